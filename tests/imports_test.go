@@ -94,20 +94,21 @@ var allowed = map[string]string{
 
 	// Tools.
 	"internal/clientconf": "auth broker/interbroker internal/config",
-	"internal/ops":        "acl metadata protocol internal/health",
+	"internal/ops":        "acl auth metadata protocol internal/health",
 	"internal/backup":     "acl metadata internal/platform internal/records internal/schema",
 	"internal/bundle":     "internal/config",
 	"internal/devcluster": "internal/owner internal/probe",
 	"internal/doctor":     "acl auth log broker/interbroker broker/security internal/config internal/drift internal/node internal/platform internal/probe",
-	"internal/kafkatools": "log protocol internal/config internal/node internal/recordjson",
+	"internal/kafkatools": "acl log protocol internal/clientconf internal/cmdline internal/config internal/node internal/ops internal/recordjson",
+	"internal/cmdline":    "acl metadata protocol internal/balance internal/clientconf internal/config internal/ops internal/platform internal/probe internal/records",
 	"internal/migrate":    "metadata protocol zkstore internal/clientconf internal/config internal/node internal/ops internal/owner",
 	"internal/recordjson": "protocol broker/txn internal/config",
 	"internal/testbroker": "brokertest",
-	"internal/cli": "acl auth metadata metadata/raftstore protocol internal/backup internal/balance internal/clientconf internal/config internal/hanging " +
+	"internal/cli": "acl auth metadata metadata/raftstore protocol internal/backup internal/balance internal/clientconf internal/cmdline internal/config internal/hanging " +
 		"internal/health internal/kafkatools internal/migrate internal/ops internal/owner internal/platform internal/probe internal/records internal/schema",
 	"internal/cli/nodecmd": "broker internal/bundle internal/cli internal/config internal/devcluster internal/doctor internal/kafkatools " +
 		"internal/loggers internal/migrate internal/node internal/platform internal/testbroker",
-	"cmd": "internal/cli internal/cli/nodecmd",
+	"cmd": "internal/cli internal/cli/nodecmd internal/kafkatools",
 
 	// Tests and packaging.
 	"internal/testkit":         "acl log metadata protocol",

@@ -1,5 +1,5 @@
 // Command barnabas is a Kafka-wire-compatible broker and the tool to administer it.
-// docs/cli.md lists its commands; packages cli and nodecmd implement them.
+// docs/cli.md lists its commands; packages cli, nodecmd and kafkatools implement them.
 package main
 
 import (
@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/nodecmd"
+	"github.com/barnabas-broker/barnabas/internal/kafkatools"
 )
 
 // version is set by the linker. If it is not, versionString uses the module version from the build information.
@@ -16,7 +17,7 @@ var version string
 
 func main() {
 	args := os.Args[1:]
-	if tool := cli.ToolName(os.Args[0]); tool != "" {
+	if tool := kafkatools.ToolName(os.Args[0]); tool != "" {
 		args = append([]string{tool}, args...) // called as kafka-topics.sh and the like
 	}
 	os.Exit(run(args, os.Stdout, os.Stderr))

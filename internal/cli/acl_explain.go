@@ -5,13 +5,16 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/aclflags"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -27,10 +30,10 @@ specific hosts do not apply. The answer is computed from the ACLs; no request is
 reveal super.users and allow.everyone.if.no.acl.found, so pass --config to take them into account.
 For example:
   barnabas acl explain User:alice Read topic:orders --host 10.0.0.1`,
-		complete: []string{"", strings.Join(operationNames()[1:], "|"), "topic:|group:|cluster|transactional-id:|delegation-token:|user:"},
-		flags: func(f *flagSet) {
-			f.string(&host, "host", 0, "ADDRESS", "the address that the principal connects from")
-			f.string(&file, "config", 0, "FILE", "the broker's server.properties, for super.users and allow.everyone.if.no.acl.found")
+		complete: []string{"", strings.Join(aclflags.OperationNames()[1:], "|"), "topic:|group:|cluster|transactional-id:|delegation-token:|user:"},
+		flags: func(f *cmdline.FlagSet) {
+			f.String(&host, "host", 0, "ADDRESS", "the address that the principal connects from")
+			f.String(&file, "config", 0, "FILE", "the broker's server.properties, for super.users and allow.everyone.if.no.acl.found")
 		},
 		run: func(e *env, args []string) error {
 			q, err := parseQuestion(args, host)
@@ -56,14 +59,14 @@ For example:
 func parseQuestion(args []string, host string) (q acl.Action, err error) {
 	kind, name, ok := strings.Cut(args[0], ":")
 	if !ok || kind == "" || name == "" {
-		return q, badUsage("%q is not a principal such as User:alice", args[0])
+		return q, cmdline.Usagef("%q is not a principal such as User:alice", args[0])
 	}
 	q.Principal = auth.Principal{Type: kind, Name: name}
-	if q.Operation, err = parseOperation(args[1]); err != nil {
+	if q.Operation, err = aclflags.ParseOperation(args[1]); err != nil {
 		return q, err
 	}
 	if q.Operation == acl.All {
-		return q, badUsage("name a single operation, not All")
+		return q, cmdline.Usagef("name a single operation, not All")
 	}
 	if q.Resource, err = parseResource(args[2]); err != nil {
 		return q, err
@@ -73,11 +76,11 @@ func parseQuestion(args []string, host string) (q acl.Action, err error) {
 		for _, op := range q.Resource.Type.Operations() {
 			names = append(names, op.Name())
 		}
-		return q, badUsage("%s does not apply to a %s; valid operations: %s", q.Operation.Name(), q.Resource.Type.Name(), strings.Join(names, ", "))
+		return q, cmdline.Usagef("%s does not apply to a %s; valid operations: %s", q.Operation.Name(), q.Resource.Type.Name(), strings.Join(names, ", "))
 	}
 	if host != "" {
 		if q.Host, err = netip.ParseAddr(host); err != nil {
-			return q, badUsage("--host must be an IP address, not %q", host)
+			return q, cmdline.Usagef("--host must be an IP address, not %q", host)
 		}
 	}
 	return q, nil
@@ -96,7 +99,7 @@ func parseResource(text string) (acl.Resource, error) {
 	case t == acl.ClusterResource:
 		return acl.Cluster(), nil
 	case t <= acl.AnyResource || name == "":
-		return acl.Resource{}, badUsage("%q is not a resource such as topic:orders, group:billing, cluster, transactional-id:t1, delegation-token:ID or user:User:alice", text)
+		return acl.Resource{}, cmdline.Usagef("%q is not a resource such as topic:orders, group:billing, cluster, transactional-id:t1, delegation-token:ID or user:User:alice", text)
 	}
 	return acl.Resource{Type: t, Name: name}, nil
 }
@@ -113,25 +116,25 @@ type authorizerSettings struct {
 func (a *admin) authorizerSettings(ctx context.Context, file string) (s authorizerSettings, err error) {
 	values := map[string]string{}
 	if file != "" {
-		if values, err = readProperties(file); err != nil {
+		if values, err = session.ReadProperties(file); err != nil {
 			return s, err
 		}
 	} else {
 		s.notes = append(s.notes, "Brokers do not show super.users and allow.everyone.if.no.acl.found: --config server.properties takes them into account.")
 	}
-	m, err := a.topics(ctx)
+	m, err := a.TopicMetadata(ctx)
 	if err != nil {
 		return s, err
 	}
 	if len(m.Brokers) == 0 {
-		return s, &failure{what: "the cluster's metadata lists no brokers"}
+		return s, &session.Failure{What: "the cluster's metadata lists no brokers"}
 	}
 	keys := append([]string{"barnabas.acl.dry.run", "barnabas.acl.principal.groups"}, config.ProtectedTopicKeys...)
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
 	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, formatNumber(m.Brokers[0].NodeID), keys
 	req.Resources = append(req.Resources, r)
-	resources, err := a.describeConfigs(ctx, req)
+	resources, err := a.DescribeConfigs(ctx, req)
 	if err != nil {
 		s.notes = append(s.notes, "The broker does not show its settings: barnabas.acl.* are not taken into account.")
 	}
@@ -144,10 +147,10 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 	}
 	s.options.ProtectedTopics = config.ProtectedTopics(func(key string) string { return values[key] })
 	if s.options.SuperUsers, err = acl.ParseSuperUsers(values["super.users"]); err != nil {
-		return s, &failure{what: "cannot read super.users", why: err.Error()}
+		return s, &session.Failure{What: "cannot read super.users", Cause: err}
 	}
 	if s.options.Groups, err = acl.ParseGroups(values["barnabas.acl.principal.groups"]); err != nil {
-		return s, &failure{what: "cannot read barnabas.acl.principal.groups", why: err.Error()}
+		return s, &session.Failure{What: "cannot read barnabas.acl.principal.groups", Cause: err}
 	}
 	if s.options.AllowEveryoneIfNoACLFound, err = isOn(values, "allow.everyone.if.no.acl.found"); err != nil {
 		return s, err
@@ -170,32 +173,15 @@ func isOn(values map[string]string, name string) (bool, error) {
 	}
 	on, err := key.Bool(value)
 	if err != nil {
-		return false, &failure{what: fmt.Sprintf("cannot use %s=%s", name, value), why: err.Error()}
+		return false, &session.Failure{What: fmt.Sprintf("cannot use %s=%s", name, value), Cause: err}
 	}
 	return on, nil
-}
-
-// readProperties reads a properties file. If a key appears twice, the last value wins.
-func readProperties(path string) (map[string]string, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, &failure{what: "cannot read the file", why: err.Error()}
-	}
-	props, err := config.ParseProperties(data)
-	if err != nil {
-		return nil, &failure{what: "cannot use " + path, why: err.Error()}
-	}
-	values := map[string]string{}
-	for _, p := range props {
-		values[p.Name] = p.Value
-	}
-	return values, nil
 }
 
 // authorizer loads all ACLs of the cluster into an authorizer that makes the same decisions as the broker's.
 func (a *admin) authorizer(ctx context.Context, options acl.Options) (*acl.StandardAuthorizer, error) {
 	everything := acl.Everything
-	list, err := a.describeACLs(ctx, &everything)
+	list, err := a.DescribeACLs(ctx, &everything)
 	if err != nil {
 		return nil, err
 	}
@@ -241,8 +227,8 @@ func (e *env) showExplanation(x acl.Explanation, notes []string) error {
 		if out.Host != "" {
 			from = " from " + out.Host
 		}
-		_, err := fmt.Fprintf(w, "%s %s on %s%s %s: %s.\n", escapeControls(out.Principal), out.Operation,
-			escapeControls(resourceText(x.Action.Resource.Type, x.Action.Resource.Name)), from, verdict, out.Why)
+		_, err := fmt.Fprintf(w, "%s %s on %s%s %s: %s.\n", session.EscapeControls(out.Principal), out.Operation,
+			session.EscapeControls(ops.FormatACLResource(x.Action.Resource.Type, x.Action.Resource.Name)), from, verdict, out.Why)
 		for _, c := range x.ACLs {
 			mark, why := "  ", ""
 			switch {
@@ -251,10 +237,10 @@ func (e *env) showExplanation(x acl.Explanation, notes []string) error {
 			case c.Why != "":
 				why = "   (" + c.Why + ")"
 			}
-			fmt.Fprintln(w, mark+escapeControls(aclText(c.Binding))+escapeControls(why))
+			fmt.Fprintln(w, mark+session.EscapeControls(ops.FormatACL(c.Binding))+session.EscapeControls(why))
 		}
 		if out.Grant != "" {
-			fmt.Fprintln(w, "To allow it: "+escapeControls(out.Grant))
+			fmt.Fprintln(w, "To allow it: "+session.EscapeControls(out.Grant))
 		}
 		for _, n := range out.Notes {
 			fmt.Fprintln(w, "Note: "+n)

@@ -9,6 +9,9 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 func aclLintCommand() *command {
@@ -20,12 +23,12 @@ It reports ACLs that can never match, are made redundant by another ACL, are pro
 access, need a second ACL to work, or name topics that do not exist. The exit code is 4 if it finds any.
 With --admin it also reports ACLs that have decided no request since the broker started. Give the address of the
 broker's administration port (barnabas.admin.listener), and run the command on the broker's machine.`,
-		flags: func(f *flagSet) {
-			f.string(&adminURL, "admin", 0, "HOST:PORT", "administration port of a broker; also report ACLs that it has not used")
+		flags: func(f *cmdline.FlagSet) {
+			f.String(&adminURL, "admin", 0, "HOST:PORT", "administration port of a broker; also report ACLs that it has not used")
 		},
 		run: func(e *env, _ []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				m, err := a.topics(ctx)
+				m, err := a.TopicMetadata(ctx)
 				if err != nil {
 					return err
 				}
@@ -37,7 +40,7 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 				if adminURL != "" {
 					unused, err := unusedACLs(ctx, adminURL)
 					if err != nil {
-						return &failure{what: "cannot query the administration port", why: err.Error(), do: "Its address is in barnabas.admin.listener. Run this command on the broker's machine."}
+						return &session.Failure{What: "cannot query the administration port", Cause: err, Advice: "Its address is in barnabas.admin.listener. Run this command on the broker's machine."}
 					}
 					for i := range unused {
 						found = append(found, acl.Finding{Kind: acl.Idle, Binding: &unused[i], Text: "has not decided any request since the broker started"})
@@ -47,7 +50,7 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 					return err
 				}
 				if len(found) > 0 {
-					return errFound
+					return session.ErrFound
 				}
 				return nil
 			})
@@ -82,9 +85,9 @@ func (e *env) showFindings(found []acl.Finding) error {
 		for _, f := range found {
 			text := f.Text
 			if f.Other != nil {
-				text += ": " + aclText(f.Other)
+				text += ": " + ops.FormatACL(f.Other)
 			}
-			if _, err := fmt.Fprintf(w, "%-10s %s\n           %s\n", f.Kind, escapeControls(aclText(f.Binding)), escapeControls(text)); err != nil {
+			if _, err := fmt.Fprintf(w, "%-10s %s\n           %s\n", f.Kind, session.EscapeControls(ops.FormatACL(f.Binding)), session.EscapeControls(text)); err != nil {
 				return err
 			}
 		}

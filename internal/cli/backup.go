@@ -8,9 +8,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/sr"
-
 	"github.com/barnabas-broker/barnabas/internal/backup"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/twmb/franz-go/pkg/sr"
 )
 
 func backupCommand() *command {
@@ -25,21 +27,21 @@ which is a name or a pattern such as 'orders*', it also saves the committed reco
 group offsets. Topics are read one after another while clients keep running. Passwords cannot be saved. DIR must be
 new or empty.`,
 		complete: []string{"", "topic"},
-		flags: func(f *flagSet) {
-			f.bool(&noRecords, "no-records", 0, "save only the metadata; needed if no TOPIC is named")
-			f.bool(&o.NoSchemas, "no-schemas", 0, "do not save the schemas of the records")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&noRecords, "no-records", 0, "save only the metadata; needed if no TOPIC is named")
+			f.Bool(&o.NoSchemas, "no-schemas", 0, "do not save the schemas of the records")
 			registryFlag(f, &registry)
 		},
 		run: func(e *env, args []string) error {
 			if o.Topics = args[1:]; noRecords != (len(o.Topics) == 0) {
-				return badUsage("either name the topics whose records are saved ('*' for all), or give --no-records")
+				return cmdline.Usagef("either name the topics whose records are saved ('*' for all), or give --no-records")
 			}
 			source, err := e.backupCluster(registry)
 			if err != nil {
 				return err
 			}
 			defer source.Client.Close()
-			m, warnings, err := backup.Save(e.ctx, source, args[0], o)
+			m, warnings, err := backup.Save(e.Ctx, source, args[0], o)
 			if err != nil {
 				return backupFailure(err)
 			}
@@ -51,7 +53,7 @@ new or empty.`,
 
 // backupCluster returns the cluster of e, with the registry at a URL or else its own. The caller closes the client.
 func (e *env) backupCluster(registryURL string) (*backup.Cluster, error) {
-	client, err := e.connect()
+	client, err := e.Connect()
 	if err != nil {
 		return nil, err
 	}
@@ -62,15 +64,15 @@ func (e *env) backupCluster(registryURL string) (*backup.Cluster, error) {
 		}
 		return registry, err
 	})
-	return &backup.Cluster{Client: client, Timeout: e.timeout, Registry: registry}, nil
+	return &backup.Cluster{Client: client, Timeout: e.Timeout, Registry: registry}, nil
 }
 
 // backupFailure turns the errors of package backup into failures.
 func backupFailure(err error) error {
 	var all []error
-	for _, one := range flattenErrors(err) {
+	for _, one := range session.FlattenErrors(err) {
 		if b, ok := errors.AsType[*backup.Error](one); ok {
-			one = &failure{what: escapeControls(b.What), why: escapeControls(b.Why), do: b.Advice, err: b.Err}
+			one = &session.Failure{What: session.EscapeControls(b.What), Why: session.EscapeControls(b.Why), Advice: b.Advice, RequestErr: b.Err}
 		}
 		all = append(all, one)
 	}
@@ -79,7 +81,7 @@ func backupFailure(err error) error {
 
 func (e *env) printWarnings(warnings []string) {
 	for _, warning := range warnings {
-		fmt.Fprintln(e.stderr, "barnabas: warning:", escapeControls(warning))
+		fmt.Fprintln(e.Stderr, "barnabas: warning:", session.EscapeControls(warning))
 	}
 }
 
@@ -96,12 +98,12 @@ func writeManifest(w io.Writer, m *backup.Manifest) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(w, "%s, %d of them with records; %s\n%s", count(len(m.Topics), "topic"), len(t.rows), clusterConfigText(&m.ClusterConfig), passwordsLine(m.Users))
+	_, err := fmt.Fprintf(w, "%s, %d of them with records; %s\n%s", ops.FormatCount(len(m.Topics), "topic"), len(t.rows), clusterConfigText(&m.ClusterConfig), passwordsLine(m.Users))
 	return err
 }
 
 func clusterConfigText(c *backup.ClusterConfig) string {
-	return fmt.Sprintf("%s, %s, %s for all brokers", count(len(c.ACLs), "ACL"), count(len(c.Quotas), "quota"), count(len(c.Settings), "setting"))
+	return fmt.Sprintf("%s, %s, %s for all brokers", ops.FormatCount(len(c.ACLs), "ACL"), ops.FormatCount(len(c.Quotas), "quota"), ops.FormatCount(len(c.Settings), "setting"))
 }
 
 // passwordsLine returns a line that names the users, or "" if there are none.
@@ -114,5 +116,5 @@ func passwordsLine(users []backup.User) string {
 		return ""
 	}
 	slices.Sort(names)
-	return "the backup has no passwords of these users: " + escapeControls(strings.Join(slices.Compact(names), ", ")) + "\n"
+	return "the backup has no passwords of these users: " + session.EscapeControls(strings.Join(slices.Compact(names), ", ")) + "\n"
 }

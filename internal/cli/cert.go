@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 )
 
 func certCommand() *command {
@@ -43,9 +45,9 @@ type certDir struct {
 	wrote []string
 }
 
-func (d *certDir) addFlags(f *flagSet) {
-	f.string(&d.dir, "dir", 'd', "DIR", "directory of the certificate files (default: "+defaultCADir+")")
-	f.bool(&d.force, "force", 0, "overwrite existing files")
+func (d *certDir) addFlags(f *cmdline.FlagSet) {
+	f.String(&d.dir, "dir", 'd', "DIR", "directory of the certificate files (default: "+defaultCADir+")")
+	f.Bool(&d.force, "force", 0, "overwrite existing files")
 }
 
 func (d *certDir) path(name string) string { return filepath.Join(d.dir, name) }
@@ -61,10 +63,10 @@ func (d *certDir) write(name string, data []byte, secret bool) error {
 	}
 	f, err := os.OpenFile(d.path(name), flag, mode)
 	if errors.Is(err, fs.ErrExist) {
-		return &failure{what: d.path(name) + " already exists", do: "--force overwrites it."}
+		return &session.Failure{What: d.path(name) + " already exists", Advice: "--force overwrites it."}
 	}
 	if err != nil {
-		return &failure{what: "cannot write", why: err.Error()}
+		return &session.Failure{What: "cannot write", Cause: err}
 	}
 	d.wrote = append(d.wrote, d.path(name))
 	_, err = f.Write(data)
@@ -79,15 +81,15 @@ func (d *certDir) load() (*tlsconf.DevCA, error) {
 	d.dir = cmp.Or(d.dir, defaultCADir)
 	key, err := os.ReadFile(d.path(caKeyFile))
 	if err != nil {
-		return nil, &failure{what: "there is no certificate authority in " + d.dir, why: err.Error(), do: "`barnabas cert ca` makes one."}
+		return nil, &session.Failure{What: "there is no certificate authority in " + d.dir, Cause: err, Advice: "`barnabas cert ca` makes one."}
 	}
 	chain, err := os.ReadFile(d.path(caFile))
 	if err != nil {
-		return nil, &failure{what: "cannot read the authority", why: err.Error()}
+		return nil, &session.Failure{What: "cannot read the authority", Cause: err}
 	}
 	ca, err := tlsconf.LoadDevCA(tlsconf.PEMPair{Key: key, Chain: chain}, nil)
 	if err != nil {
-		return nil, &failure{what: "cannot use the authority in " + d.dir, why: err.Error()}
+		return nil, &session.Failure{What: "cannot use the authority in " + d.dir, Cause: err}
 	}
 	return ca, nil
 }
@@ -96,7 +98,7 @@ func (d *certDir) load() (*tlsconf.DevCA, error) {
 func (d *certDir) password() (string, error) {
 	data, err := os.ReadFile(d.path(passwordFile))
 	if err != nil {
-		return "", &failure{what: "cannot read the password of the stores", why: err.Error()}
+		return "", &session.Failure{What: "cannot read the password of the stores", Cause: err}
 	}
 	return strings.TrimSpace(string(data)), nil
 }
@@ -111,9 +113,9 @@ func certCACommand() *command {
 	return &command{
 		name: "ca", summary: "Make a certificate authority for development",
 		detail: certDetail + "\nIt writes ca.pem (the certificate that clients and brokers trust), ca.p12 (the same for older Java clients),\nca-key.pem (the key) and password.txt (the password of all PKCS12 stores).",
-		flags: func(f *flagSet) {
+		flags: func(f *cmdline.FlagSet) {
 			d.addFlags(f)
-			f.string(&name, "name", 0, "NAME", "the authority's common name (default: "+caDefaultName+")")
+			f.String(&name, "name", 0, "NAME", "the authority's common name (default: "+caDefaultName+")")
 		},
 		run: func(e *env, _ []string) error {
 			if _, err := d.makeAuthority(name); err != nil {
@@ -129,7 +131,7 @@ func certCACommand() *command {
 func (d *certDir) makeAuthority(name string) (*tlsconf.DevCA, error) {
 	d.dir = cmp.Or(d.dir, defaultCADir)
 	if err := os.MkdirAll(d.dir, 0o755); err != nil {
-		return nil, &failure{what: "cannot make the directory", why: err.Error()}
+		return nil, &session.Failure{What: "cannot make the directory", Cause: err}
 	}
 	ca, err := tlsconf.NewDevCA(name, nil)
 	if err != nil {
@@ -163,10 +165,10 @@ type certFlags struct {
 	organization string
 }
 
-func (c *certFlags) addFlags(f *flagSet) {
+func (c *certFlags) addFlags(f *cmdline.FlagSet) {
 	c.certDir.addFlags(f)
-	f.int32(&c.days, "days", 0, "N", "days for which the certificate is valid (default: 365)")
-	f.string(&c.organization, "organization", 0, "NAME", "organization (O) in the certificate's subject")
+	f.Int32(&c.days, "days", 0, "N", "days for which the certificate is valid (default: 365)")
+	f.String(&c.organization, "organization", 0, "NAME", "organization (O) in the certificate's subject")
 }
 
 // issue creates a certificate and writes it, with its key and chain, to two files: NAME.pem, and NAME.p12 for older Java
@@ -183,7 +185,7 @@ func (c *certFlags) issue(file string, want tlsconf.DevCertificate) error {
 	want.Organization = c.organization
 	if c.days != 0 {
 		if c.days < 0 {
-			return badUsage("--days must be at least 1")
+			return cmdline.Usagef("--days must be at least 1")
 		}
 		want.Validity = time.Duration(c.days) * 24 * time.Hour
 	}
@@ -204,7 +206,7 @@ func (c *certFlags) issue(file string, want tlsconf.DevCertificate) error {
 // fileName returns an error if name is not a plain file name, so that no file is written outside the directory.
 func fileName(name string) error {
 	if name == "" || strings.ContainsAny(name, "/\\\x00\n") || strings.HasPrefix(name, ".") {
-		return badUsage("%q cannot be the name of a file", name)
+		return cmdline.Usagef("%q cannot be the name of a file", name)
 	}
 	return nil
 }
@@ -215,9 +217,9 @@ func certServerCommand() *command {
 	return &command{
 		name: "server", args: "HOST...", minArgs: 1, maxArgs: -1, summary: "Make a broker's certificate",
 		detail: certDetail + "\nList every name and address that clients connect to, including the advertised ones. The first HOST is the common name.\nIt writes NAME.pem, NAME.p12 and NAME.properties, which has the lines to add to the broker's server.properties.",
-		flags: func(f *flagSet) {
+		flags: func(f *cmdline.FlagSet) {
 			c.addFlags(f)
-			f.string(&name, "name", 0, "NAME", "base name of the files (default: the first HOST)")
+			f.String(&name, "name", 0, "NAME", "base name of the files (default: the first HOST)")
 		},
 		run: func(e *env, args []string) error {
 			file := args[0]
@@ -265,7 +267,7 @@ func certClientCommand() *command {
 			if err != nil {
 				return err
 			}
-			bootstrap := e.bootstrap
+			bootstrap := e.Bootstrap
 			bootstrap = cmp.Or(bootstrap, net.JoinHostPort("localhost", "9093"))
 			for _, file := range clientConfigs(dir, args[0], bootstrap, password) {
 				if err := c.write(file.name, []byte(file.text), file.secret); err != nil {
@@ -293,9 +295,9 @@ func certShowCommand() *command {
 	return &command{
 		name: "show", args: "FILE", minArgs: 1, maxArgs: 1, summary: "Show the certificates of a PEM, PKCS12 or JKS store",
 		detail: "\nSUBJECT is shown in the form that ssl.principal.mapping.rules are matched against.",
-		flags: func(f *flagSet) {
-			f.string(&file, "password-file", 0, "FILE", "read the store's password from this file")
-			f.string(&variable, "password-env", 0, "NAME", "read the store's password from this environment variable")
+		flags: func(f *cmdline.FlagSet) {
+			f.String(&file, "password-file", 0, "FILE", "read the store's password from this file")
+			f.String(&variable, "password-env", 0, "NAME", "read the store's password from this environment variable")
 		},
 		run: func(e *env, args []string) error {
 			password := ""
@@ -307,7 +309,7 @@ func certShowCommand() *command {
 			}
 			list, err := readCertificates(args[0], password)
 			if err != nil {
-				return &failure{what: "cannot read " + args[0], why: err.Error()}
+				return &session.Failure{What: "cannot read " + args[0], Cause: err}
 			}
 			return e.showCertificates(list)
 		},

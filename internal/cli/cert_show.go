@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 )
 
 // readCertificates reads a store of any format.
@@ -57,7 +58,7 @@ func (e *env) showCertificates(list []certificateShown) error {
 			if c.Key {
 				key = "yes"
 			}
-			t.row(c.Alias, key, c.Subject, c.Issuer, textOrDash(strings.Join(c.Hosts, ",")), c.Expires)
+			t.row(c.Alias, key, c.Subject, c.Issuer, session.TextOrDash(strings.Join(c.Hosts, ",")), c.Expires)
 		}
 		return t.writeTo(w)
 	})

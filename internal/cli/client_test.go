@@ -4,13 +4,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func TestClientIDComesFromTheProperties(t *testing.T) {
 	for want, properties := range map[string][]string{"barnabas": nil, "billing": {"client.id=billing"}} {
-		e := &env{properties: properties, timeout: time.Minute}
-		cl, err := e.connect()
+		e := &env{Env: &session.Env{Properties: properties, Timeout: time.Minute}}
+		cl, err := e.Connect()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -33,7 +36,7 @@ func clusterInfoCommand() *command {
 		name: "info", summary: "Show the cluster's id, controller, size and features",
 		run: func(e *env, _ []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				m, err := a.cluster().NewestTopics(ctx)
+				m, err := a.Cluster().NewestTopics(ctx)
 				if err != nil {
 					return err
 				}
@@ -66,9 +69,9 @@ func clusterInfoCommand() *command {
 					}
 				}
 				return e.show(info, func(w io.Writer) error {
-					fmt.Fprintf(w, "cluster %s  controller %d\n", escapeControls(info.ClusterID), info.Controller)
-					_, err := fmt.Fprintf(w, "%s  %s  %s: %d without a leader, %d under-replicated\n", count(info.Brokers, "broker"), count(info.Topics, "topic"),
-						count(info.Partitions, "partition"), info.Leaderless, info.UnderReplicated)
+					fmt.Fprintf(w, "cluster %s  controller %d\n", session.EscapeControls(info.ClusterID), info.Controller)
+					_, err := fmt.Fprintf(w, "%s  %s  %s: %d without a leader, %d under-replicated\n", ops.FormatCount(info.Brokers, "broker"), ops.FormatCount(info.Topics, "topic"),
+						ops.FormatCount(info.Partitions, "partition"), info.Leaderless, info.UnderReplicated)
 					if err != nil || len(features) == 0 {
 						return err
 					}
@@ -85,9 +88,9 @@ func clusterInfoCommand() *command {
 
 // features asks one broker for the features of the cluster.
 func (a *admin) features(ctx context.Context) ([]featureRange, error) {
-	resp, err := request[*kmsg.ApiVersionsResponse](ctx, a, ops.APIVersionsRequest())
+	resp, err := ops.Request[*kmsg.ApiVersionsResponse](ctx, a.Admin, ops.APIVersionsRequest())
 	if err != nil {
-		return nil, wrapFailure(err, "cannot read API versions")
+		return nil, session.WrapFailure(err, "cannot read API versions")
 	}
 	features := []featureRange{}
 	for _, f := range resp.SupportedFeatures {
@@ -118,7 +121,7 @@ func clusterBrokersCommand() *command {
 				InSync     int    `json:"inSync"`
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				m, err := a.cluster().NewestTopics(ctx)
+				m, err := a.Cluster().NewestTopics(ctx)
 				if err != nil {
 					return err
 				}
@@ -147,7 +150,7 @@ func clusterBrokersCommand() *command {
 					if r.Controller {
 						controller = "yes"
 					}
-					t.row(formatNumber(r.ID), r.Host, formatNumber(r.Port), textOrDash(r.Rack), textOrDash(controller), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
+					t.row(formatNumber(r.ID), r.Host, formatNumber(r.Port), session.TextOrDash(r.Rack), session.TextOrDash(controller), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
 				}
 				return e.show(rows, t.writeTo)
 			})
@@ -161,11 +164,11 @@ func clusterLogDirsCommand() *command {
 	broker := int32(-1)
 	return &command{
 		name: "log-dirs", summary: "Show log directories, their size and free space",
-		flags: func(f *flagSet) {
-			f.int32(&broker, "broker", 0, "ID", "only this broker")
-			f.strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
-			f.setCompletion("topic")
-			f.bool(&partitions, "partitions", 0, "list the partitions")
+		flags: func(f *cmdline.FlagSet) {
+			f.Int32(&broker, "broker", 0, "ID", "only this broker")
+			f.Strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
+			f.SetCompletion("topic")
+			f.Bool(&partitions, "partitions", 0, "list the partitions")
 		},
 		run: func(e *env, _ []string) error {
 			type replica struct {
@@ -188,7 +191,7 @@ func clusterLogDirsCommand() *command {
 				var set kadm.TopicsSet
 				if len(topics) > 0 {
 					var err error
-					if set, err = a.partitionsOf(ctx, topics); err != nil {
+					if set, err = planning.PartitionsOf(ctx, a.Admin, topics); err != nil {
 						return err
 					}
 				}
@@ -200,7 +203,7 @@ func clusterLogDirsCommand() *command {
 					described, err = a.DescribeAllLogDirs(ctx, set)
 				}
 				if err != nil {
-					return wrapFailure(err, "cannot read log directories")
+					return session.WrapFailure(err, "cannot read log directories")
 				}
 				dirs := []dir{}
 				described.Each(func(d kadm.DescribedLogDir) {
@@ -248,8 +251,8 @@ func clusterAPIVersionsCommand() *command {
 	broker := int32(-1)
 	return &command{
 		name: "api-versions", summary: "Show the APIs of a broker and their versions",
-		flags: func(f *flagSet) {
-			f.int32(&broker, "broker", 0, "ID", "id of the broker to query (default: any)")
+		flags: func(f *cmdline.FlagSet) {
+			f.Int32(&broker, "broker", 0, "ID", "id of the broker to query (default: any)")
 		},
 		run: func(e *env, _ []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
@@ -259,10 +262,10 @@ func clusterAPIVersionsCommand() *command {
 				if broker >= 0 {
 					resp, err = a.broker(int(broker)).Request(ctx, req)
 				} else {
-					resp, err = a.raw.Request(ctx, req)
+					resp, err = a.Raw.Request(ctx, req)
 				}
 				if err != nil {
-					return wrapFailure(err, "cannot read API versions")
+					return session.WrapFailure(err, "cannot read API versions")
 				}
 				type row struct {
 					Key  int16  `json:"key"`
@@ -283,7 +286,7 @@ func clusterAPIVersionsCommand() *command {
 	}
 }
 
-func (a *admin) broker(id int) *kgo.Broker { return a.raw.Broker(id) }
+func (a *admin) broker(id int) *kgo.Broker { return a.Raw.Broker(id) }
 
 func clusterProducersCommand() *command {
 	return &command{
@@ -291,13 +294,13 @@ func clusterProducersCommand() *command {
 		complete: []string{"topic"},
 		run: func(e *env, args []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				set, err := a.partitionsOf(ctx, args)
+				set, err := planning.PartitionsOf(ctx, a.Admin, args)
 				if err != nil {
 					return err
 				}
 				described, err := a.DescribeProducers(ctx, set)
 				if err != nil && len(described) == 0 {
-					return wrapFailure(err, "cannot describe producers")
+					return session.WrapFailure(err, "cannot describe producers")
 				}
 				type row struct {
 					Topic            string `json:"topic"`
@@ -313,13 +316,13 @@ func clusterProducersCommand() *command {
 				t := newTable("TOPIC", ">PARTITION", ">PRODUCER ID", ">EPOCH", ">LAST SEQUENCE", "LAST WRITE", ">OPEN TXN FROM")
 				for _, p := range described.SortedPartitions() {
 					if p.Err != nil {
-						errs = append(errs, wrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition))
+						errs = append(errs, session.WrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition))
 						continue
 					}
 					for _, d := range p.ActiveProducers.Sorted() {
 						r := row{d.Topic, d.Partition, d.ProducerID, d.ProducerEpoch, d.LastSequence, d.LastTimestamp, d.CoordinatorEpoch, d.CurrentTxnStartOffset}
 						rows = append(rows, r)
-						t.row(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch), formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), orDash(r.TxnStartOffset))
+						t.row(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch), formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
 					}
 				}
 				if len(rows) > 0 || len(errs) == 0 {

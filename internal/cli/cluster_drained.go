@@ -26,7 +26,7 @@ func (a *admin) updateDrainedList(ctx context.Context, op kmsg.IncrementalAlterC
 		items[i] = strconv.Itoa(int(id))
 	}
 	value := strings.Join(items, ",")
-	_, err := a.alterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []configChange{{op, metadata.DrainedBrokersKey, &value}}, false)
+	_, err := a.AlterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []ops.ConfigChange{{Op: op, Key: metadata.DrainedBrokersKey, Value: &value}}, false)
 	// Apache Kafka does not know this setting. Version 3.9 rejects it with UNKNOWN_SERVER_ERROR.
 	if errors.Is(err, kerr.UnknownServerError) || errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest) {
 		return false, nil
@@ -44,7 +44,7 @@ func (a *admin) updateDrained(ctx context.Context, s *ops.State, task *replicaTa
 			return false, err
 		}
 		if !known {
-			fmt.Fprintln(a.env.stderr, "barnabas: warning: this cluster does not remember drained brokers, and may give them new partitions: drain all brokers that you want to remove in one command")
+			fmt.Fprintln(a.env.Stderr, "barnabas: warning: this cluster does not remember drained brokers, and may give them new partitions: drain all brokers that you want to remove in one command")
 		}
 		changed = known
 	}
@@ -58,7 +58,7 @@ func (a *admin) updateDrained(ctx context.Context, s *ops.State, task *replicaTa
 		if _, err := a.updateDrainedList(ctx, kmsg.IncrementalAlterConfigOpSubtract, back); err != nil {
 			return changed, err
 		}
-		fmt.Fprintf(a.env.stderr, "no longer drained: %s\n", formatNumbers(back))
+		fmt.Fprintf(a.env.Stderr, "no longer drained: %s\n", formatNumbers(back))
 	}
 	return changed, nil
 }

@@ -6,6 +6,9 @@ import (
 	"io"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -31,20 +34,20 @@ func clusterElectCommand() *command {
 Without --execute it only shows what it would do. Use --unclean for partitions that are offline because all in-sync
 replicas are permanently lost: an out-of-sync replica becomes the leader, and the records that it lacks are lost.`,
 		complete: []string{"topic"},
-		flags: func(f *flagSet) {
-			f.bool(&unclean, "unclean", 0, "elect replicas that are not in sync, for partitions without a leader; loses records")
-			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&unclean, "unclean", 0, "elect replicas that are not in sync, for partitions without a leader; loses records")
+			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, topics []string) error {
 			if unclean && len(topics) == 0 {
-				return badUsage("--unclean needs the topics that may lose records")
+				return cmdline.Usagef("--unclean needs the topics that may lose records")
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				s, err := a.cluster().State(ctx)
+				s, err := a.Cluster().State(ctx)
 				if err != nil {
 					return err
 				}
-				chosen, err := partitionsNamed(s, topics)
+				chosen, err := planning.PartitionsNamed(s, topics)
 				if err != nil {
 					return err
 				}
@@ -58,13 +61,13 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 					for _, c := range elections {
 						names = append(names, protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition})
 					}
-					if err := a.cluster().Elect(ctx, kind, names); err != nil {
+					if err := a.Cluster().Elect(ctx, kind, names); err != nil {
 						return err
 					}
 				}
 				err = e.show(elections, func(w io.Writer) error { return writeElections(w, elections) })
 				if err == nil && !execute && len(elections) > 0 {
-					fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
+					fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 				}
 				return err
 			})
@@ -97,7 +100,7 @@ func writeElections(w io.Writer, elections []election) error {
 	}
 	t := newTable("TOPIC", ">PARTITION", ">LEADER", ">NEW LEADER")
 	for _, c := range elections {
-		t.row(c.Topic, formatNumber(c.Partition), orDash(int64(c.From)), formatNumber(c.To))
+		t.row(c.Topic, formatNumber(c.Partition), session.OrDash(int64(c.From)), formatNumber(c.To))
 	}
 	return t.writeTo(w)
 }

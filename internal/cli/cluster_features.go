@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -28,13 +30,13 @@ func clusterFeaturesCommand() *command {
 You can downgrade Barnabas to the previous version as long as the feature levels have not been raised. Without
 --execute, the command asks the controller to validate the change, and shows which levels cannot be lowered again.
 'barnabas cluster info' lists the current levels.`,
-		flags: func(f *flagSet) {
-			f.bool(&latest, "latest", 0, "raise each feature to the highest level that all brokers support")
-			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&latest, "latest", 0, "raise each feature to the highest level that all brokers support")
+			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, args []string) error {
 			if latest == (len(args) > 0) {
-				return badUsage("this command needs either --latest or features with their levels, such as share.version=2")
+				return cmdline.Usagef("this command needs either --latest or features with their levels, such as share.version=2")
 			}
 			wanted, err := parseFeatures(args)
 			if err != nil {
@@ -58,7 +60,7 @@ You can downgrade Barnabas to the previous version as long as the feature levels
 				}
 				err = e.show(changes, func(w io.Writer) error { return writeFeatureChanges(w, changes) })
 				if err == nil && !execute && len(changes) > 0 {
-					fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
+					fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 				}
 				return err
 			})
@@ -72,10 +74,10 @@ func parseFeatures(args []string) (wanted []featureChange, err error) {
 		name, level, ok := strings.Cut(arg, "=")
 		n, err := strconv.ParseInt(level, 10, 16)
 		if !ok || name == "" || err != nil || n < 0 {
-			return nil, badUsage("%q is not FEATURE=LEVEL, such as share.version=2", arg)
+			return nil, cmdline.Usagef("%q is not FEATURE=LEVEL, such as share.version=2", arg)
 		}
 		if slices.ContainsFunc(wanted, func(c featureChange) bool { return c.Name == name }) {
-			return nil, badUsage("%s is named twice", name)
+			return nil, cmdline.Usagef("%s is named twice", name)
 		}
 		wanted = append(wanted, featureChange{Name: name, To: int16(n)})
 	}
@@ -93,14 +95,14 @@ type commonFeature struct {
 func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
 	brokers, err := a.ListBrokers(ctx)
 	if err != nil {
-		return nil, wrapFailure(err, "cannot list brokers")
+		return nil, session.WrapFailure(err, "cannot list brokers")
 	}
 	var common []commonFeature
 	counts := map[string]int{}
 	for _, b := range brokers {
 		answer, err := a.broker(int(b.NodeID)).RetriableRequest(ctx, ops.APIVersionsRequest())
 		if err != nil {
-			return nil, wrapFailure(err, "cannot read the features of broker %d", b.NodeID)
+			return nil, session.WrapFailure(err, "cannot read the features of broker %d", b.NodeID)
 		}
 		resp := answer.(*kmsg.ApiVersionsResponse)
 		for _, f := range resp.SupportedFeatures {
@@ -148,7 +150,7 @@ func featureChanges(features []commonFeature, wanted []featureChange) []featureC
 func (a *admin) updateFeatures(ctx context.Context, changes []featureChange, validateOnly bool) error {
 	const upgrade, safeDowngrade = 1, 2
 	req := kmsg.NewPtrUpdateFeaturesRequest()
-	req.TimeoutMillis, req.ValidateOnly = a.timeoutMs, validateOnly
+	req.TimeoutMillis, req.ValidateOnly = a.TimeoutMs, validateOnly
 	for _, c := range changes {
 		update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
 		update.Feature, update.MaxVersionLevel, update.UpgradeType = c.Name, c.To, upgrade
@@ -157,15 +159,15 @@ func (a *admin) updateFeatures(ctx context.Context, changes []featureChange, val
 		}
 		req.FeatureUpdates = append(req.FeatureUpdates, update)
 	}
-	resp, err := request[*kmsg.UpdateFeaturesResponse](ctx, a, req)
+	resp, err := ops.Request[*kmsg.UpdateFeaturesResponse](ctx, a.Admin, req)
 	if err != nil {
-		return wrapFailure(err, "cannot change features")
+		return session.WrapFailure(err, "cannot change features")
 	}
-	if err := brokerRefusal(resp.ErrorCode, resp.ErrorMessage, "cannot change features"); err != nil {
+	if err := ops.Refused(resp.ErrorCode, resp.ErrorMessage, "cannot change features"); err != nil {
 		return err
 	}
 	for _, r := range resp.Results { // v1 has an error code for each feature
-		if err := brokerRefusal(r.ErrorCode, r.ErrorMessage, "cannot change %s", r.Feature); err != nil {
+		if err := ops.Refused(r.ErrorCode, r.ErrorMessage, "cannot change %s", r.Feature); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,11 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/hanging"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -39,20 +43,20 @@ ends a transaction that one of them has open. The cluster does not know which ou
 to readers, and --abort hides them for good. Without --execute it only shows what it would do. It needs Read on the topics,
 Describe on __transaction_state and on all transactional ids, and for --execute Alter on the cluster.`,
 		complete: []string{"topic"},
-		flags: func(f *flagSet) {
-			f.int64(&o.producer, "producer", 0, "ID", "only the transactions of this producer id")
-			f.bool(&o.commit, "commit", 0, "commit them: readers of committed records get their records")
-			f.bool(&o.abort, "abort", 0, "abort them: readers of committed records never get their records")
-			f.bool(&o.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+		flags: func(f *cmdline.FlagSet) {
+			f.Int64(&o.producer, "producer", 0, "ID", "only the transactions of this producer id")
+			f.Bool(&o.commit, "commit", 0, "commit them: readers of committed records get their records")
+			f.Bool(&o.abort, "abort", 0, "abort them: readers of committed records never get their records")
+			f.Bool(&o.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, topics []string) error {
 			switch ends := o.commit || o.abort; {
 			case o.commit && o.abort:
-				return badUsage("--commit and --abort exclude each other")
+				return cmdline.Usagef("--commit and --abort exclude each other")
 			case o.execute && !ends:
-				return badUsage("--execute requires --commit or --abort")
+				return cmdline.Usagef("--execute requires --commit or --abort")
 			case ends && len(topics) == 0:
-				return badUsage("--commit and --abort need the topics whose transactions they end")
+				return cmdline.Usagef("--commit and --abort need the topics whose transactions they end")
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error { return o.run(ctx, a, topics) })
 		},
@@ -106,11 +110,11 @@ func (o *hangingOptions) write(w io.Writer, rows []hangingRow) error {
 	}
 	t := newTable("TOPIC", ">PARTITION", ">PRODUCER ID", ">OPEN FROM", "LAST WRITE", "TRANSACTIONAL ID", "ITS LAST STATE", "OUTCOME")
 	for _, r := range rows {
-		outcome := textOrDash(r.Outcome)
+		outcome := session.TextOrDash(r.Outcome)
 		if r.Ended {
 			outcome += ": done"
 		}
-		t.row(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.StartOffset), formatTimestamp(r.LastTimestamp), textOrDash(r.TransactionalID), textOrDash(r.State), outcome)
+		t.row(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.StartOffset), formatTimestamp(r.LastTimestamp), session.TextOrDash(r.TransactionalID), session.TextOrDash(r.State), outcome)
 	}
 	if err := t.writeTo(w); err != nil || o.execute {
 		return err
@@ -119,16 +123,16 @@ func (o *hangingOptions) write(w io.Writer, rows []hangingRow) error {
 	if first := rows[0]; first.Outcome == "" {
 		next = fmt.Sprintf("`barnabas consume -p %d --offset %d --max 10 -- %s` shows the first records; add --commit or --abort to end a transaction", first.Partition, first.StartOffset, first.Topic)
 	}
-	_, err := fmt.Fprintf(w, "\nNothing was changed: %s.\n", escapeControls(next))
+	_, err := fmt.Fprintf(w, "\nNothing was changed: %s.\n", session.EscapeControls(next))
 	return err
 }
 
 // partitionsOrAll is like partitionsOf, but returns the partitions of all topics, internal ones too, if none is named.
 func (a *admin) partitionsOrAll(ctx context.Context, specs []string) (kadm.TopicsSet, error) {
 	if len(specs) > 0 {
-		return a.partitionsOf(ctx, specs)
+		return planning.PartitionsOf(ctx, a.Admin, specs)
 	}
-	m, err := a.topics(ctx)
+	m, err := a.TopicMetadata(ctx)
 	return m.Topics.TopicsSet(), err
 }
 
@@ -139,11 +143,11 @@ func (a *admin) openTransactions(ctx context.Context, set kadm.TopicsSet) (open 
 	}
 	described, err := a.DescribeProducers(ctx, set)
 	if err != nil {
-		return nil, wrapFailure(err, "cannot describe producers")
+		return nil, session.WrapFailure(err, "cannot describe producers")
 	}
 	for _, p := range described.SortedPartitions() {
 		if p.Err != nil {
-			return nil, wrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition)
+			return nil, session.WrapFailure(p.Err, "cannot describe producers of %s-%d", p.Topic, p.Partition)
 		}
 		for _, d := range p.ActiveProducers.Sorted() {
 			if d.CurrentTxnStartOffset >= 0 {
@@ -158,8 +162,8 @@ func (a *admin) openTransactions(ctx context.Context, set kadm.TopicsSet) (open 
 const cannotCheckTransactions = "cannot check the transactions with their coordinators"
 
 func hiddenIDsFailure() error {
-	return &failure{what: cannotCheckTransactions, why: "this user may not describe all transactional ids",
-		do: "Allow Describe on the transactional id '*', and deny it on none."}
+	return &session.Failure{What: cannotCheckTransactions, Why: "this user may not describe all transactional ids",
+		Advice: "Allow Describe on the transactional id '*', and deny it on none."}
 }
 
 // checkNoHiddenIDs returns an error if the ACLs hide a transactional id from this user. A live transaction with such an id
@@ -167,7 +171,7 @@ func hiddenIDsFailure() error {
 func (a *admin) checkNoHiddenIDs(ctx context.Context) error {
 	filter := acl.Everything
 	filter.ResourceType = acl.TransactionalIDResource
-	bindings, err := a.describeACLs(ctx, &filter)
+	bindings, err := a.DescribeACLs(ctx, &filter)
 	if errors.Is(err, kerr.SecurityDisabled) {
 		return nil
 	}
@@ -185,13 +189,13 @@ func (a *admin) checkNoHiddenIDs(ctx context.Context) error {
 	slices.Sort(ids)
 	m, err := a.BrokerMetadata(ctx)
 	if err != nil || len(m.Brokers) == 0 {
-		return &failure{what: cannotCheckTransactions, why: "the brokers are not known", err: err}
+		return &session.Failure{What: cannotCheckTransactions, Why: "the brokers are not known", RequestErr: err}
 	}
 	// Any broker will do, because it checks the right before it looks for the coordinator.
 	req := &kmsg.DescribeTransactionsRequest{TransactionalIDs: slices.Compact(ids)}
 	resp, err := a.broker(int(m.Brokers[0].NodeID)).RetriableRequest(ctx, req)
 	if err != nil {
-		return wrapFailure(err, cannotCheckTransactions)
+		return session.WrapFailure(err, cannotCheckTransactions)
 	}
 	for _, d := range resp.(*kmsg.DescribeTransactionsResponse).TransactionStates {
 		if d.ErrorCode == kerr.TransactionalIDAuthorizationFailed.Code {
@@ -218,11 +222,11 @@ func (a *admin) findHanging(ctx context.Context, candidates []hanging.Transactio
 	}
 	m, err := a.Metadata(ctx, metadata.TransactionStateTopic)
 	if err != nil {
-		return nil, wrapFailure(err, cannotCheckTransactions)
+		return nil, session.WrapFailure(err, cannotCheckTransactions)
 	}
 	states := m.Topics[metadata.TransactionStateTopic]
 	if states.Err != nil && !errors.Is(states.Err, kerr.UnknownTopicOrPartition) { // without the topic there is no coordinator
-		return nil, wrapFailure(states.Err, cannotCheckTransactions)
+		return nil, session.WrapFailure(states.Err, cannotCheckTransactions)
 	}
 	for _, p := range states.Partitions.Sorted() {
 		c.Coordinators = append(c.Coordinators, p.Leader)
@@ -231,7 +235,7 @@ func (a *admin) findHanging(ctx context.Context, candidates []hanging.Transactio
 	if errors.Is(err, protocol.ErrTransactionalIDAuthorizationFailed) {
 		return nil, hiddenIDsFailure()
 	} else if err != nil {
-		return nil, wrapFailure(err, cannotCheckTransactions)
+		return nil, session.WrapFailure(err, cannotCheckTransactions)
 	}
 	return found, nil
 }
@@ -243,19 +247,19 @@ func (a *admin) endHanging(ctx context.Context, t hanging.Transaction, commit bo
 	if still, err := a.findHanging(ctx, []hanging.Transaction{t}); err != nil {
 		return err
 	} else if len(still) == 0 {
-		return &failure{what: what, why: "it has changed since it was found", do: "Run the command again."}
+		return &session.Failure{What: what, Why: "it has changed since it was found", Advice: "Run the command again."}
 	}
 	marker := kmsg.NewWriteTxnMarkersRequestMarker()
 	marker.ProducerID, marker.ProducerEpoch = t.ProducerID, t.ProducerEpoch
 	marker.Committed = commit
 	marker.CoordinatorEpoch = max(t.CoordinatorEpoch, 0) // a higher epoch would fence the real coordinator
 	marker.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: t.Topic, Partitions: []int32{t.Partition}}}
-	resp, err := request[*kmsg.WriteTxnMarkersResponse](ctx, a, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}})
+	resp, err := ops.Request[*kmsg.WriteTxnMarkersResponse](ctx, a.Admin, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}})
 	if err != nil {
-		return wrapFailure(err, "%s", what)
+		return session.WrapFailure(err, "%s", what)
 	}
 	if len(resp.Markers) != 1 || len(resp.Markers[0].Topics) != 1 || len(resp.Markers[0].Topics[0].Partitions) != 1 {
-		return &failure{what: what, why: "the broker's answer is not about this partition"}
+		return &session.Failure{What: what, Why: "the broker's answer is not about this partition"}
 	}
-	return brokerRefusal(resp.Markers[0].Topics[0].Partitions[0].ErrorCode, nil, "%s", what)
+	return ops.Refused(resp.Markers[0].Topics[0].Partitions[0].ErrorCode, nil, "%s", what)
 }

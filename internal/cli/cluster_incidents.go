@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/health"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 )
@@ -12,7 +13,7 @@ import (
 func warnOfSettings(w io.Writer, s *ops.State) {
 	for _, i := range s.Incidents {
 		if i.Kind() == health.KindSettings {
-			fmt.Fprintln(w, "barnabas: warning:", escapeControls(describeIncident(i)))
+			fmt.Fprintln(w, "barnabas: warning:", session.EscapeControls(describeIncident(i)))
 		}
 	}
 }

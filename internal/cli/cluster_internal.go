@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/barnabas-broker/barnabas/internal/ops"
@@ -46,11 +48,11 @@ func (a *admin) findThin(ctx context.Context, s *ops.State) (thin []string) {
 			replicas[p.Topic] = len(p.Replicas)
 		}
 	}
-	for _, topic := range sortedKeys(internalFactors) {
+	for _, topic := range slices.Sorted(maps.Keys(internalFactors)) {
 		key := internalFactors[topic]
 		if n, there := replicas[topic]; there && n < min(settings[key], brokers) {
 			thin = append(thin, fmt.Sprintf("%s has %s, and %s is %d: barnabas cluster reassign %s --replicas %d --execute",
-				topic, count(n, "replica"), key, settings[key], topic, min(settings[key], brokers)))
+				topic, ops.FormatCount(n, "replica"), key, settings[key], topic, min(settings[key], brokers)))
 		}
 	}
 	return thin

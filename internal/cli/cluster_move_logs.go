@@ -5,9 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
@@ -26,27 +30,27 @@ func clusterMoveLogsCommand() *command {
 	return &command{
 		name: "move-logs", args: "BROKER", minArgs: 1, maxArgs: 1, summary: "Move replicas from one log directory of a broker to another, while it runs",
 		detail: "Without --execute it only shows what it would do.",
-		flags: func(f *flagSet) {
-			f.string(&from, "from", 0, "DIR", "log directory to empty")
-			f.string(&to, "to", 0, "DIR", "destination log directory; must be in the broker's log.dirs")
-			f.strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
-			f.setCompletion("topic")
-			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
-			f.duration(&wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
+		flags: func(f *cmdline.FlagSet) {
+			f.String(&from, "from", 0, "DIR", "log directory to empty")
+			f.String(&to, "to", 0, "DIR", "destination log directory; must be in the broker's log.dirs")
+			f.Strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
+			f.SetCompletion("topic")
+			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+			f.Duration(&wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
 		},
 		run: func(e *env, args []string) error {
-			broker, err := brokerID(args[0])
+			broker, err := cmdline.ParseBrokerID(args[0])
 			switch {
 			case err != nil:
 				return err
 			case from == "" || to == "" || from == to:
-				return badUsage("this command needs --from and --to, two directories")
+				return cmdline.Usagef("this command needs --from and --to, two directories")
 			case wait > 0 && !execute:
-				return badUsage("--wait requires --execute")
+				return cmdline.Usagef("--wait requires --execute")
 			}
 			var moves []logMove
 			err = e.withAdmin(func(ctx context.Context, a *admin) error {
-				dirs, err := a.logDirs(ctx, broker)
+				dirs, err := a.LogDirs(ctx, broker)
 				if err != nil {
 					return err
 				}
@@ -64,7 +68,7 @@ func clusterMoveLogsCommand() *command {
 				return err
 			}
 			if !execute {
-				fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
+				fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 				return nil
 			}
 			return e.watchLogMoves(broker, to, moves, wait)
@@ -72,21 +76,15 @@ func clusterMoveLogsCommand() *command {
 	}
 }
 
-// logDirs describes the log directories of a broker.
-func (a *admin) logDirs(ctx context.Context, broker int32) (kadm.DescribedLogDirs, error) {
-	dirs, err := a.DescribeBrokerLogDirs(ctx, broker, nil)
-	return dirs, wrapFailure(err, "cannot read the log directories of broker %d", broker)
-}
-
 // planLogMoves lists the replicas in the source directory and checks that the destination directory has room for them.
 func planLogMoves(dirs kadm.DescribedLogDirs, from, to string, topics []string) ([]logMove, error) {
 	for _, name := range []string{from, to} {
 		dir, known := dirs[name]
 		if !known {
-			return nil, &failure{what: "the broker has no log directory " + name, why: fmt.Sprintf("it has %v", sortedKeys(dirs))}
+			return nil, &session.Failure{What: "the broker has no log directory " + name, Why: fmt.Sprintf("it has %v", slices.Sorted(maps.Keys(dirs)))}
 		}
 		if dir.Err != nil {
-			return nil, wrapFailure(dir.Err, "cannot use %s", name)
+			return nil, session.WrapFailure(dir.Err, "cannot use %s", name)
 		}
 	}
 	moves, total := []logMove{}, int64(0)
@@ -97,7 +95,7 @@ func planLogMoves(dirs kadm.DescribedLogDirs, from, to string, topics []string) 
 		}
 	}
 	if free := dirs[to].UsableBytes; free >= 0 && total > free {
-		return nil, &failure{what: to + " has too little disk space", why: fmt.Sprintf("it would get %s and has %s free", size(total), size(free))}
+		return nil, &session.Failure{What: to + " has too little disk space", Why: fmt.Sprintf("it would get %s and has %s free", size(total), size(free))}
 	}
 	return moves, nil
 }
@@ -115,7 +113,7 @@ func writeLogMoves(w io.Writer, moves []logMove) error {
 	if err := t.writeTo(w); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%s, %s to move\n", count(len(moves), "replica"), size(total))
+	_, err := fmt.Fprintf(w, "%s, %s to move\n", ops.FormatCount(len(moves), "replica"), size(total))
 	return err
 }
 
@@ -126,11 +124,11 @@ func (a *admin) moveLogs(ctx context.Context, broker int32, to string, moves []l
 	}
 	resp, err := a.AlterBrokerReplicaLogDirs(ctx, broker, kadm.AlterReplicaLogDirsReq{to: set})
 	if err != nil {
-		return wrapFailure(err, "cannot move replicas of broker %d", broker)
+		return session.WrapFailure(err, "cannot move replicas of broker %d", broker)
 	}
 	var errs []error
 	for _, r := range resp.Sorted() {
-		errs = append(errs, wrapFailure(r.Err, "cannot move %s-%d", r.Topic, r.Partition))
+		errs = append(errs, session.WrapFailure(r.Err, "cannot move %s-%d", r.Topic, r.Partition))
 	}
 	return errors.Join(errs...)
 }
@@ -139,7 +137,7 @@ func (a *admin) moveLogs(ctx context.Context, broker int32, to string, moves []l
 func (e *env) watchLogMoves(broker int32, to string, moves []logMove, wait time.Duration) error {
 	left := 0
 	err := e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
-		dirs, err := a.logDirs(ctx, broker)
+		dirs, err := a.LogDirs(ctx, broker)
 		if err != nil {
 			return false, err
 		}
@@ -155,12 +153,12 @@ func (e *env) watchLogMoves(broker int32, to string, moves []logMove, wait time.
 	case err != nil:
 		return err
 	case left == 0:
-		fmt.Fprintln(e.stderr, "done")
+		fmt.Fprintln(e.Stderr, "done")
 		return nil
 	}
-	fmt.Fprintf(e.stderr, "%s still being moved; `barnabas cluster log-dirs --partitions` shows when they are done\n", count(left, "replica"))
+	fmt.Fprintf(e.Stderr, "%s still being moved; `barnabas cluster log-dirs --partitions` shows when they are done\n", ops.FormatCount(left, "replica"))
 	if wait > 0 {
-		return errFound
+		return session.ErrFound
 	}
 	return nil
 }

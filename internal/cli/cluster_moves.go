@@ -10,15 +10,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
-
-// reassignment is a plan, in the format that kafka-reassign-partitions.sh also accepts.
-type reassignment struct {
-	Version    int        `json:"version"`
-	Partitions []ops.Move `json:"partitions"`
-}
 
 // mover executes reassignment plans. Its fields are the flags that the reassigning commands share.
 type mover struct {
@@ -27,10 +24,10 @@ type mover struct {
 	rate    *int64 // bytes per second; nil leaves the cluster's current limit unchanged
 }
 
-func (m *mover) addFlags(f *flagSet) {
-	f.bool(&m.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
-	f.duration(&m.wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
-	f.add("rate", 0, "SIZE", "with --execute: bytes per second that each broker may copy, such as 50MB; stays in effect; 0 for no limit", func(text string) error {
+func (m *mover) addFlags(f *cmdline.FlagSet) {
+	f.Bool(&m.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+	f.Duration(&m.wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
+	f.Add("rate", 0, "SIZE", "with --execute: bytes per second that each broker may copy, such as 50MB; stays in effect; 0 for no limit", func(text string) error {
 		rate, err := strconv.ParseInt(text, 10, 64)
 		ok := err == nil
 		if !ok {
@@ -63,28 +60,28 @@ type replicaTask struct {
 // run shows the moves that a task needs and, with --execute, makes them.
 func (m *mover) run(e *env, task replicaTask) error {
 	if m.wait > 0 && !m.execute {
-		return badUsage("--wait requires --execute")
+		return cmdline.Usagef("--wait requires --execute")
 	}
 	if m.rate != nil && !m.execute {
-		return badUsage("--rate requires --execute")
+		return cmdline.Usagef("--rate requires --execute")
 	}
 	var moves []ops.Move
 	waited := map[protocol.TopicPartition]bool{}
 	err := e.withAdmin(func(ctx context.Context, a *admin) error {
-		s, err := a.cluster().State(ctx)
+		s, err := a.Cluster().State(ctx)
 		if err != nil {
 			return err
 		}
-		warnOfSettings(e.stderr, s)
-		sizes, room, err := a.cluster().PartitionSizes(ctx)
+		warnOfSettings(e.Stderr, s)
+		sizes, room, err := a.Cluster().PartitionSizes(ctx)
 		if err != nil {
 			return err
 		}
 		plan := func() ([]ops.Move, error) {
 			s.SetSizes(sizes)
 			if task.byLoad {
-				if err := a.cluster().SetLoads(ctx, s, time.Now()); err != nil {
-					fmt.Fprintln(e.stderr, "barnabas: warning: the load of partitions is not known, so the plan ignores it:", escapeControls(err.Error()))
+				if err := a.Cluster().SetLoads(ctx, s, time.Now()); err != nil {
+					fmt.Fprintln(e.Stderr, "barnabas: warning: the load of partitions is not known, so the plan ignores it:", session.EscapeControls(err.Error()))
 				}
 			}
 			return task.plan(s)
@@ -93,9 +90,9 @@ func (m *mover) run(e *env, task replicaTask) error {
 			return err
 		}
 		if !s.DrainedKnown {
-			fmt.Fprintln(e.stderr, "barnabas: warning: cannot tell which brokers are drained: that requires DescribeConfigs on the cluster, and Barnabas brokers")
+			fmt.Fprintln(e.Stderr, "barnabas: warning: cannot tell which brokers are drained: that requires DescribeConfigs on the cluster, and Barnabas brokers")
 		}
-		warnOfLost(s, e.stderr, moves)
+		warnOfLost(s, e.Stderr, moves)
 		refusal := checkRoom(moves, sizes, room)
 		if m.execute && refusal != nil {
 			return refusal
@@ -111,7 +108,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 				return err
 			}
 			if changed { // plan again: a topic may have been created on a broker just before it was marked as drained
-				if s, err = a.cluster().State(ctx); err != nil {
+				if s, err = a.Cluster().State(ctx); err != nil {
 					return err
 				}
 				if moves, err = plan(); err != nil {
@@ -125,21 +122,21 @@ func (m *mover) run(e *env, task replicaTask) error {
 			}
 		}
 		if m.execute {
-			if err := a.cluster().Reassign(ctx, moves); err != nil {
+			if err := a.Cluster().Reassign(ctx, moves); err != nil {
 				return err
 			}
 		}
-		return errors.Join(e.show(reassignment{1, moves}, func(w io.Writer) error { return writeMoves(w, moves, sizes) }), refusal)
+		return errors.Join(e.show(planning.Reassignment{1, moves}, func(w io.Writer) error { return writeMoves(w, moves, sizes) }), refusal)
 	})
 	if err != nil {
 		return err
 	}
 	if !m.execute {
 		if len(waited) > 0 {
-			fmt.Fprintf(e.stderr, "%s being copied already\n", count(len(waited), "partition"))
+			fmt.Fprintf(e.Stderr, "%s being copied already\n", ops.FormatCount(len(waited), "partition"))
 		}
 		if len(moves) > 0 {
-			fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
+			fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 		}
 		return nil
 	}
@@ -157,7 +154,7 @@ func (m *mover) electPreferredLeaders(e *env, task replicaTask, waited map[proto
 	left := 0
 	var copies progress
 	err := e.pollWithAdmin(watchInterval, m.wait, func(ctx context.Context, a *admin) (bool, error) {
-		s, err := a.cluster().State(ctx)
+		s, err := a.Cluster().State(ctx)
 		if err != nil {
 			return false, err
 		}
@@ -176,17 +173,17 @@ func (m *mover) electPreferredLeaders(e *env, task replicaTask, waited map[proto
 		}
 		if left = len(moving); left > 0 && m.wait > 0 {
 			if copies.isDue(time.Now()) {
-				bytes, err := a.cluster().BytesLeft(ctx, moving)
+				bytes, err := a.Cluster().BytesLeft(ctx, moving)
 				if err != nil {
 					return false, err
 				}
 				if line := copies.line(time.Now(), left, bytes); line != "" {
-					fmt.Fprintln(e.stderr, line)
+					fmt.Fprintln(e.Stderr, line)
 				}
 			}
 			return false, nil
 		}
-		if err := a.cluster().Elect(ctx, electPreferred, complete); err != nil && e.isUnreachable(err) {
+		if err := a.Cluster().Elect(ctx, electPreferred, complete); err != nil && e.IsUnreachable(err) {
 			return false, err
 		}
 		return true, nil // if a preferred leader is not in sync yet, the controller elects it later
@@ -195,12 +192,12 @@ func (m *mover) electPreferredLeaders(e *env, task replicaTask, waited map[proto
 	case err != nil:
 		return err
 	case left == 0:
-		fmt.Fprintln(e.stderr, "done")
+		fmt.Fprintln(e.Stderr, "done")
 	case m.wait > 0:
-		fmt.Fprintf(e.stderr, "%s of %d still being copied; `barnabas cluster status` shows when they are done\n", count(left, "partition"), len(waited))
-		return errFound
+		fmt.Fprintf(e.Stderr, "%s of %d still being copied; `barnabas cluster status` shows when they are done\n", ops.FormatCount(left, "partition"), len(waited))
+		return session.ErrFound
 	default:
-		fmt.Fprintf(e.stderr, "%s being copied; `barnabas cluster status` shows when they are done\n", count(left, "partition"))
+		fmt.Fprintf(e.Stderr, "%s being copied; `barnabas cluster status` shows when they are done\n", ops.FormatCount(left, "partition"))
 	}
 	return nil
 }
@@ -221,7 +218,7 @@ func writeMoves(w io.Writer, moves []ops.Move, sizes map[protocol.TopicPartition
 	if err := t.writeTo(w); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%s, %s to copy\n", count(len(moves), "partition"), size(total))
+	_, err := fmt.Fprintf(w, "%s, %s to copy\n", ops.FormatCount(len(moves), "partition"), size(total))
 	return err
 }
 
@@ -235,7 +232,7 @@ func warnOfLost(s *ops.State, w io.Writer, moves []ops.Move) {
 		}
 	}
 	for _, line := range lost.AppendLine(nil, "these partitions cannot be copied until a broker with an in-sync replica is back") {
-		fmt.Fprintln(w, "barnabas: warning: "+escapeControls(line))
+		fmt.Fprintln(w, "barnabas: warning: "+session.EscapeControls(line))
 	}
 }
 
@@ -250,7 +247,7 @@ func checkRoom(moves []ops.Move, sizes map[protocol.TopicPartition]int64, room m
 	var errs []error
 	for _, id := range slices.Sorted(maps.Keys(incoming)) {
 		if free, known := room[id]; known && incoming[id] > free {
-			errs = append(errs, &failure{what: fmt.Sprintf("broker %d has too little disk space", id), why: fmt.Sprintf("it would get %s and has %s free", size(incoming[id]), size(free))})
+			errs = append(errs, &session.Failure{What: fmt.Sprintf("broker %d has too little disk space", id), Why: fmt.Sprintf("it would get %s and has %s free", size(incoming[id]), size(free))})
 		}
 	}
 	return errors.Join(errs...)

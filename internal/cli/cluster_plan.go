@@ -19,7 +19,10 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // Names of the files in the output directory of `cluster plan`. That directory also has one subdirectory per node.
@@ -45,20 +48,20 @@ The command only writes files; it contacts no broker. Clients connect to PORT (d
 and with --secure brokers connect to each other at PORT+2. Keep the output directory: it holds the cluster's secrets
 and, with --secure, a certificate authority and the administrator's password. If you run the command again with more
 hosts, it adds their files and leaves the existing ones unchanged.`,
-		flags: func(f *flagSet) {
-			f.string(&hosts, "hosts", 0, "HOST[:PORT],...", "names or addresses at which clients and other nodes reach the machines")
-			f.string(&racks, "racks", 0, "RACK,...", "the rack or zone of each host")
-			f.bool(&secure, "secure", 0, "enable TLS, password authentication and ACLs")
-			f.string(&logDirs, "log-dirs", 0, "DIR,...", "data directories on each machine (default: "+logDirs+")")
-			f.string(&out, "out", 0, "DIR", "directory to write to (default: "+defaultPlanDir+")")
+		flags: func(f *cmdline.FlagSet) {
+			f.String(&hosts, "hosts", 0, "HOST[:PORT],...", "names or addresses at which clients and other nodes reach the machines")
+			f.String(&racks, "racks", 0, "RACK,...", "the rack or zone of each host")
+			f.Bool(&secure, "secure", 0, "enable TLS, password authentication and ACLs")
+			f.String(&logDirs, "log-dirs", 0, "DIR,...", "data directories on each machine (default: "+logDirs+")")
+			f.String(&out, "out", 0, "DIR", "directory to write to (default: "+defaultPlanDir+")")
 		},
 		run: func(e *env, _ []string) error {
-			nodes, err := parsePlannedHosts(splitList(hosts), splitList(racks))
+			nodes, err := parsePlannedHosts(cmdline.SplitList(hosts), cmdline.SplitList(racks))
 			if err != nil {
 				return err
 			}
-			if dirs := splitList(logDirs); len(dirs) == 0 || slices.ContainsFunc(dirs, func(d string) bool { return !filepath.IsAbs(d) || strings.ContainsAny(d, "\\\n\r") }) {
-				return badUsage("--log-dirs must list absolute paths")
+			if dirs := cmdline.SplitList(logDirs); len(dirs) == 0 || slices.ContainsFunc(dirs, func(d string) bool { return !filepath.IsAbs(d) || strings.ContainsAny(d, "\\\n\r") }) {
+				return cmdline.Usagef("--log-dirs must list absolute paths")
 			}
 			dir, err := filepath.Abs(out)
 			if err != nil {
@@ -72,11 +75,11 @@ hosts, it adds their files and leaves the existing ones unchanged.`,
 				err = w.addNodes(nodes)
 			}
 			if err != nil {
-				var told *failure
+				var told *session.Failure
 				if errors.As(err, &told) {
 					return err
 				}
-				return &failure{what: "cannot write the plan", why: err.Error()}
+				return &session.Failure{What: "cannot write the plan", Cause: err}
 			}
 			return w.printSummary(e)
 		},
@@ -188,14 +191,14 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 func (w *planWriter) addNodes(nodes []plannedNode) error {
 	common, err := os.ReadFile(filepath.Join(w.dir, commonFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return &failure{what: w.shown + " already exists and does not contain a plan", do: "Use --out to name a new directory."}
+		return &session.Failure{What: w.shown + " already exists and does not contain a plan", Advice: "Use --out to name a new directory."}
 	} else if err != nil {
 		return err
 	}
 	w.common, w.grown = string(common), true
 	planned := strings.Contains(w.common, "\nbarnabas.scram.users=")
 	if w.secure && !planned {
-		return &failure{what: "the cluster in " + w.shown + " was planned without --secure", do: "--out names another directory, for a new cluster."}
+		return &session.Failure{What: "the cluster in " + w.shown + " was planned without --secure", Advice: "--out names another directory, for a new cluster."}
 	}
 	w.secure = planned
 	before, err := w.readNodes()
@@ -221,8 +224,8 @@ func (w *planWriter) addNodes(nodes []plannedNode) error {
 		return nil
 	}
 	if len(before) < 3 {
-		return &failure{what: "the cluster in " + w.shown + " was planned for " + count(len(before), "node") + ", and its settings depend on that number",
-			do: "Make a new plan for all nodes in another directory (--out), and list the existing hosts first; docs/cluster.md has the steps."}
+		return &session.Failure{What: "the cluster in " + w.shown + " was planned for " + ops.FormatCount(len(before), "node") + ", and its settings depend on that number",
+			Advice: "Make a new plan for all nodes in another directory (--out), and list the existing hosts first; docs/cluster.md has the steps."}
 	}
 	if w.secure {
 		if w.ca, err = (&certDir{dir: filepath.Join(w.dir, defaultCADir)}).load(); err != nil {
@@ -276,7 +279,7 @@ func (w *planWriter) readNodes() ([]plannedNode, error) {
 				first, _, _ := strings.Cut(p.Value, ",")
 				n.Port, _ = strconv.Atoi(first[strings.LastIndexByte(first, ':')+1:])
 			case "controller.quorum.voters": // nodes that were added later list more voters
-				for _, voter := range splitList(p.Value) {
+				for _, voter := range cmdline.SplitList(p.Value) {
 					id, _, _ := strings.Cut(voter, "@")
 					voters[id] = voter
 				}
@@ -361,11 +364,11 @@ func (w *planWriter) nextSteps() planSteps {
 func (w *planWriter) printSummary(e *env) error {
 	steps := w.nextSteps()
 	if w.size == 2 {
-		fmt.Fprintln(e.stderr, "barnabas: warning: while one of two nodes is down, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
+		fmt.Fprintln(e.Stderr, "barnabas: warning: while one of two nodes is down, topics cannot be created and partitions get no new leader; three nodes survive the loss of one")
 	}
 	hasRack := func(n plannedNode) bool { return n.Rack != "" }
 	if rackless := slices.DeleteFunc(slices.Clone(w.nodes), hasRack); len(rackless) > 0 && len(rackless) < len(w.nodes) {
-		fmt.Fprintf(e.stderr, "barnabas: warning: some nodes have a rack, but not %s, so all replicas of a partition can be placed in one rack; "+
+		fmt.Fprintf(e.Stderr, "barnabas: warning: some nodes have a rack, but not %s, so all replicas of a partition can be placed in one rack; "+
 			"add broker.rack to their %s, and plan further nodes with --racks\n", addressesOf(rackless), nodeFile)
 	}
 	result := struct {

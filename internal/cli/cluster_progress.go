@@ -13,9 +13,9 @@ import (
 // so an interrupted command leaves nothing to clean up.
 func (a *admin) limitRate(ctx context.Context, bytesPerSecond int64) error {
 	value := formatNumber(bytesPerSecond)
-	_, err := a.alterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []configChange{{kmsg.IncrementalAlterConfigOpSet, ops.ReassignmentRateKey, &value}}, false)
+	_, err := a.AlterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []ops.ConfigChange{{Op: kmsg.IncrementalAlterConfigOpSet, Key: ops.ReassignmentRateKey, Value: &value}}, false)
 	if err == nil && bytesPerSecond > 0 {
-		fmt.Fprintf(a.env.stderr, "each broker copies at most %s per second, in this and in later reassignments; --rate 0 removes the limit\n", size(bytesPerSecond))
+		fmt.Fprintf(a.env.Stderr, "each broker copies at most %s per second, in this and in later reassignments; --rate 0 removes the limit\n", size(bytesPerSecond))
 	}
 	return err
 }
@@ -38,7 +38,7 @@ func (p *progress) line(now time.Time, partitions int, left int64) string {
 		p.began, p.firstLeft = now, left
 		return ""
 	}
-	text := fmt.Sprintf("%s and %s left", count(partitions, "partition"), size(left))
+	text := fmt.Sprintf("%s and %s left", ops.FormatCount(partitions, "partition"), size(left))
 	rate := float64(p.firstLeft-left) / now.Sub(p.began).Seconds()
 	if rate < 1 {
 		return text + "; copying is not catching up with the producers"

@@ -8,8 +8,10 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/balance"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
-	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -24,21 +26,21 @@ Without --execute it only shows what it would do. -o json prints a plan for --fr
 kafka-reassign-partitions.sh. New replicas go to the brokers that have the fewest, in different racks if possible.
 Drained brokers get replicas only if you name them.`,
 		complete: []string{"topic"},
-		flags: func(f *flagSet) {
-			f.bool(&o.allTopics, "all-topics", 0, "reassign all topics, including internal ones")
-			f.int32(&o.replicas, "replicas", 'r', "N", "new number of replicas per partition")
-			f.string(&o.brokers, "brokers", 0, "1,2,3", "place the replicas only on these brokers")
-			f.notEmpty()
-			f.string(&o.assignment, "assignment", 0, "1:2,2:3", "broker ids: 1:2,2:3 puts one partition on brokers 1 and 2, the next on 2 and 3; the first of each is the preferred leader")
-			f.string(&o.file, "from-file", 0, "FILE", "read the plan from this JSON file; - for standard input")
-			f.bool(&o.cancel, "cancel", 0, "cancel reassignments and restore the previous replicas (of all topics if none is named)")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&o.allTopics, "all-topics", 0, "reassign all topics, including internal ones")
+			f.Int32(&o.replicas, "replicas", 'r', "N", "new number of replicas per partition")
+			f.String(&o.brokers, "brokers", 0, "1,2,3", "place the replicas only on these brokers")
+			f.NotEmpty()
+			f.String(&o.assignment, "assignment", 0, "1:2,2:3", "broker ids: 1:2,2:3 puts one partition on brokers 1 and 2, the next on 2 and 3; the first of each is the preferred leader")
+			f.String(&o.file, "from-file", 0, "FILE", "read the plan from this JSON file; - for standard input")
+			f.Bool(&o.cancel, "cancel", 0, "cancel reassignments and restore the previous replicas (of all topics if none is named)")
 			m.addFlags(f)
 		},
 		run: func(e *env, topics []string) error {
 			if err := o.check(topics); err != nil {
 				return err
 			}
-			task, err := o.task(e.stdin, topics)
+			task, err := o.task(e.Stdin, topics)
 			if err != nil {
 				return err
 			}
@@ -59,18 +61,18 @@ type reassignOptions struct {
 
 func (o *reassignOptions) check(topics []string) error {
 	switch {
-	case countTrue(o.replicas != 0 || o.brokers != "", o.assignment != "", o.file != "", o.cancel) != 1:
-		return badUsage("this command needs --replicas or --brokers or both, or one of --assignment, --from-file and --cancel")
+	case cmdline.CountTrue(o.replicas != 0 || o.brokers != "", o.assignment != "", o.file != "", o.cancel) != 1:
+		return cmdline.Usagef("this command needs --replicas or --brokers or both, or one of --assignment, --from-file and --cancel")
 	case o.file != "" && (len(topics) > 0 || o.allTopics):
-		return badUsage("--from-file already names the partitions: leave out the topics")
+		return cmdline.Usagef("--from-file already names the partitions: leave out the topics")
 	case len(topics) > 0 && o.allTopics:
-		return badUsage("--all-topics and the name of a topic exclude each other")
+		return cmdline.Usagef("--all-topics and the name of a topic exclude each other")
 	case len(topics) == 0 && !o.allTopics && o.file == "" && !o.cancel:
-		return badUsage("this command needs a topic, or --all-topics")
+		return cmdline.Usagef("this command needs a topic, or --all-topics")
 	case o.assignment != "" && len(topics) != 1:
-		return badUsage("--assignment is for the partitions of one topic")
+		return cmdline.Usagef("--assignment is for the partitions of one topic")
 	case o.replicas < 0:
-		return badUsage("a partition has at least one replica")
+		return cmdline.Usagef("a partition has at least one replica")
 	}
 	return nil
 }
@@ -95,13 +97,13 @@ func (o *reassignOptions) task(stdin io.Reader, topics []string) (replicaTask, e
 // planner returns a function that computes the moves from the state of the cluster. The function also returns the partitions that the
 // options name.
 func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*ops.State) ([]ops.Move, []*ops.Partition, error), error) {
-	assignment, err := parseAssignments(o.assignment)
+	assignment, err := cmdline.ParseAssignments(o.assignment)
 	if err != nil {
 		return nil, err
 	}
 	var only []int32
-	for _, item := range splitList(o.brokers) {
-		id, err := brokerID(item)
+	for _, item := range cmdline.SplitList(o.brokers) {
+		id, err := cmdline.ParseBrokerID(item)
 		if err != nil {
 			return nil, err
 		}
@@ -118,15 +120,15 @@ func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*ops.S
 			moves, err := checkMoves(s, file)
 			return moves, movedPartitions(s, file), err
 		}
-		chosen, err := partitionsNamed(s, topics)
+		chosen, err := planning.PartitionsNamed(s, topics)
 		switch {
 		case err != nil:
 			return nil, nil, err
 		case o.cancel:
-			return cancellationMoves(chosen), nil, nil
+			return planning.CancellationMoves(chosen), nil, nil
 		case assignment != nil:
 			if len(assignment) != len(chosen) {
-				return nil, nil, badUsage("--assignment lists %s, but the command selects %d", count(len(assignment), "partition"), len(chosen))
+				return nil, nil, cmdline.Usagef("--assignment lists %s, but the command selects %d", ops.FormatCount(len(assignment), "partition"), len(chosen))
 			}
 			var moves []ops.Move
 			for i, p := range chosen {
@@ -135,7 +137,7 @@ func (o *reassignOptions) planner(stdin io.Reader, topics []string) (func(*ops.S
 			moves, err = checkMoves(s, moves)
 			return moves, chosen, err
 		}
-		moves, err := planPlacement(s, chosen, int(o.replicas), only)
+		moves, err := planning.PlanPlacement(s, chosen, int(o.replicas), only)
 		return moves, chosen, err
 	}, nil
 }
@@ -150,51 +152,6 @@ func movedPartitions(s *ops.State, moves []ops.Move) (chosen []*ops.Partition) {
 	return chosen
 }
 
-// planPlacement plans the moves that give each chosen partition the requested number of replicas; 0 keeps the current number. If the
-// list of brokers is not empty, the replicas may be placed on those brokers only.
-func planPlacement(s *ops.State, chosen []*ops.Partition, replicas int, only []int32) ([]ops.Move, error) {
-	excluded := s.Drained
-	if len(only) > 0 {
-		excluded = nil
-		for _, b := range s.Brokers {
-			if !slices.Contains(only, b.ID) {
-				excluded = append(excluded, b.ID)
-			}
-		}
-	}
-	for _, id := range only {
-		if !s.IsLive(id) {
-			return nil, cannotGetReplicas(s, id)
-		}
-	}
-	p := balance.NewPlan(s.Brokers, s.Partitions, excluded...)
-	for _, c := range chosen {
-		i, _ := s.Index(c.Name())
-		t := p.Partition(i)
-		wanted := replicas
-		if wanted == 0 {
-			wanted = len(t.Replicas)
-		}
-		if !p.Place(t, wanted) {
-			why, do := "each needs its own broker, and only "+count(p.UsableBrokers(), "broker")+" can be used", ""
-			if len(only) == 0 && len(excluded) > 0 {
-				why += ", not counting the drained brokers " + formatNumbers(excluded)
-				do = "To use a drained broker, list it in --brokers with the others. To use all drained brokers again, run: " + metadata.UndrainCommand
-			}
-			return nil, &failure{what: fmt.Sprintf("%s-%d cannot have %s", t.Topic, t.Partition, count(wanted, "replica")), why: why, do: do}
-		}
-	}
-	return p.Moves(), nil
-}
-
-// cannotGetReplicas returns the reason why a broker gets no replicas.
-func cannotGetReplicas(s *ops.State, id int32) error {
-	if s.Broker(id) == nil {
-		return unknownBroker(s, id)
-	}
-	return &failure{what: fmt.Sprintf("broker %d cannot get replicas", id), why: "it is down or fenced"}
-}
-
 // checkMoves validates the moves from --from-file or --assignment and fills in the current replicas of each partition. It drops
 // moves that change nothing.
 func checkMoves(s *ops.State, wanted []ops.Move) ([]ops.Move, error) {
@@ -202,73 +159,25 @@ func checkMoves(s *ops.State, wanted []ops.Move) ([]ops.Move, error) {
 	for _, m := range wanted {
 		i, known := s.Index(m.Name())
 		if !known {
-			return nil, wrapFailure(kerr.UnknownTopicOrPartition, "cannot reassign %s-%d", m.Topic, m.Partition)
+			return nil, session.WrapFailure(kerr.UnknownTopicOrPartition, "cannot reassign %s-%d", m.Topic, m.Partition)
 		}
 		m.From = s.Partitions[i].Replicas
 		for n, id := range m.To {
 			if slices.Contains(m.To[:n], id) {
-				return nil, &failure{what: fmt.Sprintf("%s-%d cannot have two replicas on broker %d", m.Topic, m.Partition, id)}
+				return nil, &session.Failure{What: fmt.Sprintf("%s-%d cannot have two replicas on broker %d", m.Topic, m.Partition, id)}
 			}
 			if !slices.Contains(m.From, id) && !s.IsLive(id) {
-				return nil, cannotGetReplicas(s, id)
+				return nil, planning.CannotGetReplicas(s, id)
 			}
 		}
 		if len(m.To) == 0 {
-			return nil, &failure{what: fmt.Sprintf("%s-%d needs a replica", m.Topic, m.Partition)}
+			return nil, &session.Failure{What: fmt.Sprintf("%s-%d needs a replica", m.Topic, m.Partition)}
 		}
 		if !slices.Equal(m.From, m.To) {
 			moves = append(moves, m)
 		}
 	}
 	return moves, nil
-}
-
-// cancellationMoves returns the moves that cancel ongoing reassignments: the partitions get back the replicas that they had.
-func cancellationMoves(chosen []*ops.Partition) []ops.Move {
-	moves := []ops.Move{}
-	for _, p := range chosen {
-		if p.Moving {
-			moves = append(moves, ops.Move{Topic: p.Topic, Partition: p.Partition, To: p.Origin, From: p.Replicas})
-		}
-	}
-	return moves
-}
-
-// partitionsNamed returns the partitions named by arguments of the form TOPIC or TOPIC:0,3. Without arguments it returns all
-// partitions.
-func partitionsNamed(s *ops.State, specs []string) ([]*ops.Partition, error) {
-	there := map[string][]*ops.Partition{}
-	var all []*ops.Partition
-	for i := range s.Partitions {
-		p := &s.Partitions[i]
-		there[p.Topic] = append(there[p.Topic], p)
-		all = append(all, p)
-	}
-	if len(specs) == 0 {
-		return all, nil
-	}
-	var chosen []*ops.Partition
-	for _, spec := range specs {
-		topic, partitions, err := topicPartitions(spec)
-		if err != nil {
-			return nil, err
-		}
-		known := there[topic]
-		if known == nil {
-			return nil, wrapFailure(kerr.UnknownTopicOrPartition, "cannot find topic %s", topic)
-		}
-		var numbers []int32
-		for _, p := range known {
-			numbers = append(numbers, p.Partition)
-			if partitions == nil || slices.Contains(partitions, p.Partition) {
-				chosen = append(chosen, p)
-			}
-		}
-		if err := hasPartitions(topic, numbers, partitions); err != nil {
-			return nil, err
-		}
-	}
-	return chosen, nil
 }
 
 // readReassignment reads a plan as -o json and kafka-reassign-partitions.sh --generate write it.
@@ -279,9 +188,9 @@ func readReassignment(name string, stdin io.Reader) ([]ops.Move, error) {
 	} else {
 		content, err = os.ReadFile(name)
 	}
-	var plan reassignment
+	var plan planning.Reassignment
 	if err == nil {
-		err = decodeJSON(content, &plan)
+		err = cmdline.DecodeJSON(content, &plan)
 	}
 	if err == nil && plan.Version != 1 {
 		err = fmt.Errorf("its version is %d, not 1", plan.Version)
@@ -292,7 +201,7 @@ func readReassignment(name string, stdin io.Reader) ([]ops.Move, error) {
 		}
 	}
 	if err != nil {
-		return nil, &failure{what: "cannot read the plan " + name, why: err.Error()}
+		return nil, &session.Failure{What: "cannot read the plan " + name, Cause: err}
 	}
 	return plan.Partitions, nil
 }
@@ -306,14 +215,14 @@ func clusterDrainCommand() *command {
 Without --execute it only shows what it would do. It also works for a broker that is permanently down, because data is
 copied from the in-sync replicas. A drained broker gets no new replicas until a command names it, or until you run
 "cluster balance --drained".`,
-		flags: func(f *flagSet) {
-			f.bool(&leaders, "leaders", 0, "move only leadership, not replicas; `cluster balance --leaders` undoes this")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&leaders, "leaders", 0, "move only leadership, not replicas; `cluster balance --leaders` undoes this")
 			m.addFlags(f)
 		},
 		run: func(e *env, args []string) error {
 			var ids []int32
 			for _, arg := range args {
-				id, err := brokerID(arg)
+				id, err := cmdline.ParseBrokerID(arg)
 				if err != nil {
 					return err
 				}
@@ -345,12 +254,12 @@ func intersects(a, b []int32) bool {
 func planDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
 	for _, id := range ids {
 		if s.Broker(id) == nil {
-			return nil, unknownBroker(s, id)
+			return nil, planning.UnknownBroker(s, id)
 		}
 	}
 	p := balance.NewPlan(s.Brokers, s.Partitions, slices.Concat(ids, s.Excluded())...)
 	if p.UsableBrokers() == 0 {
-		return nil, &failure{what: cannotDrain(ids), why: "no other broker is available", do: "Add a broker first."}
+		return nil, &session.Failure{What: cannotDrain(ids), Why: "no other broker is available", Advice: "Add a broker first."}
 	}
 	var left ops.PartitionTally
 	for _, id := range ids {
@@ -359,8 +268,8 @@ func planDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
 		}
 	}
 	if left.Count > 0 {
-		return nil, &failure{what: cannotDrain(ids), why: left.AppendLine(nil, "no other broker can take a replica")[0],
-			do: "Add a broker first, or reduce the number of replicas of these topics with `barnabas cluster reassign --replicas`."}
+		return nil, &session.Failure{What: cannotDrain(ids), Why: left.AppendLine(nil, "no other broker can take a replica")[0],
+			Advice: "Add a broker first, or reduce the number of replicas of these topics with `barnabas cluster reassign --replicas`."}
 	}
 	return p.Moves(), nil
 }
@@ -377,14 +286,14 @@ func planLeaderDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
 	p := balance.NewPlan(s.Brokers, s.Partitions, ids...)
 	for _, id := range ids {
 		if s.Broker(id) == nil {
-			return nil, unknownBroker(s, id)
+			return nil, planning.UnknownBroker(s, id)
 		}
 		var left ops.PartitionTally
 		for _, t := range p.DrainLeaders(id) {
 			left.Add(t)
 		}
 		if left.Count > 0 {
-			return nil, &failure{what: fmt.Sprintf("cannot move leadership away from broker %d", id), why: left.AppendLine(nil, "no other replica is in sync")[0]}
+			return nil, &session.Failure{What: fmt.Sprintf("cannot move leadership away from broker %d", id), Why: left.AppendLine(nil, "no other replica is in sync")[0]}
 		}
 	}
 	return p.Moves(), nil
@@ -396,9 +305,9 @@ func clusterBalanceCommand() *command {
 	return &command{
 		name: "balance", summary: "Spread replicas and leaders evenly over all brokers, including new ones",
 		detail: "Without --execute it only shows what it would do. It balances each topic first, then disk usage, then replica counts,\nthen the load (what producers have written in the last hour).\nIt never reduces the number of racks that a partition spans.",
-		flags: func(f *flagSet) {
-			f.bool(&leaders, "leaders", 0, "balance only the leaders; no data is copied")
-			f.bool(&drained, "drained", 0, "give replicas to drained brokers again")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&leaders, "leaders", 0, "balance only the leaders; no data is copied")
+			f.Bool(&drained, "drained", 0, "give replicas to drained brokers again")
 			m.addFlags(f)
 		},
 		run: func(e *env, _ []string) error {
@@ -409,7 +318,7 @@ func clusterBalanceCommand() *command {
 						excluded = s.Drained
 					}
 					if len(excluded) > 0 && !leaders {
-						fmt.Fprintf(e.stderr, "skipping the drained brokers %s; add --drained to include them\n", formatNumbers(excluded))
+						fmt.Fprintf(e.Stderr, "skipping the drained brokers %s; add --drained to include them\n", formatNumbers(excluded))
 					}
 					p := balance.NewPlan(s.Brokers, s.Partitions, slices.Concat(excluded, s.Differing())...)
 					before := p.LeaderLoad()
@@ -418,7 +327,7 @@ func clusterBalanceCommand() *command {
 					}
 					p.BalanceLeaders()
 					if line := describeLoad(before, p.LeaderLoad()); line != "" {
-						fmt.Fprintln(e.stderr, line)
+						fmt.Fprintln(e.Stderr, line)
 					}
 					return p.Moves(), nil
 				},

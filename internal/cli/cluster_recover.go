@@ -10,6 +10,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/owner"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
@@ -23,9 +26,9 @@ DIR is the node's metadata.log.dir or, if that is not set, the first of its log.
 node is contacted. Without --execute, the command only shows the node's metadata and what may be lost. Run it that way
 on every remaining node, and recover the node with the highest term (in a tie, the highest entry). On all other nodes,
 run it with --rejoin before you start them again.`,
-		flags: func(f *flagSet) {
-			f.bool(&rejoin, "rejoin", 0, "discard this node's metadata so that it joins the recovered cluster; records are kept")
-			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&rejoin, "rejoin", 0, "discard this node's metadata so that it joins the recovered cluster; records are kept")
+			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 		},
 		run: func(e *env, args []string) error {
 			dir := args[0]
@@ -41,7 +44,7 @@ run it with --rejoin before you start them again.`,
 				store, err = raftstore.OpenStopped(dir)
 			}
 			if err != nil {
-				return &failure{what: "cannot read the metadata of this node", why: err.Error()}
+				return &session.Failure{What: "cannot read the metadata of this node", Cause: err}
 			}
 			r := recoveryOf(store)
 			switch {
@@ -54,12 +57,12 @@ run it with --rejoin before you start them again.`,
 				err = cmp.Or(err, store.Close())
 			}
 			if err != nil {
-				return &failure{what: "cannot change the metadata of this node", why: err.Error()}
+				return &session.Failure{What: "cannot change the metadata of this node", Cause: err}
 			}
 			r.Rejoin, r.Done = rejoin, execute
 			err = e.show(r, r.writeTo)
 			if err == nil && !execute {
-				fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
+				fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 			}
 			return err
 		},
@@ -116,7 +119,7 @@ func (r *recovery) writeTo(w io.Writer) error {
 		return err
 	}
 	fmt.Fprintf(w, "\nvoters: %s; from now on: %d\n", formatNumbers(r.Voters), r.Node)
-	fmt.Fprintf(w, "%s: node %d can lead %d at once", count(r.Leads+r.Waiting, "partition"), r.Node, r.Leads)
+	fmt.Fprintf(w, "%s: node %d can lead %d at once", ops.FormatCount(r.Leads+r.Waiting, "partition"), r.Node, r.Leads)
 	if r.Waiting > 0 {
 		fmt.Fprintf(w, "; %d are offline until one of the brokers that have them is back: %s", r.Waiting, formatNumbers(r.WaitFor))
 	}

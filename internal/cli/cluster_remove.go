@@ -9,6 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -45,7 +48,7 @@ func planRemoval(s *ops.State, id int32) (removePlan, error) {
 	b := s.Broker(id)
 	plan.drained = slices.Contains(s.Drained, id)
 	if b == nil && !plan.Votes && !plan.drained { // with ZooKeeper, a stopped broker appears only in the replica lists of partitions
-		return plan, unknownBroker(s, id)
+		return plan, planning.UnknownBroker(s, id)
 	}
 	if b != nil {
 		plan.Registered, plan.address = b.Address != "", b.Address
@@ -58,9 +61,9 @@ func planRemoval(s *ops.State, id int32) (removePlan, error) {
 	}
 	switch {
 	case held.Count > 0:
-		return plan, &failure{what: what, why: held.AppendLine(nil, "it has replicas")[0], do: fmt.Sprintf("`barnabas cluster drain %d --execute --wait 1h` moves them to others.", id)}
+		return plan, &session.Failure{What: what, Why: held.AppendLine(nil, "it has replicas")[0], Advice: fmt.Sprintf("`barnabas cluster drain %d --execute --wait 1h` moves them to others.", id)}
 	case s.IsLive(id):
-		return plan, &failure{what: what, why: errRuns.Error(), do: "Stop it first.", err: errRuns}
+		return plan, &session.Failure{What: what, Why: errRuns.Error(), Advice: "Stop it first.", RequestErr: errRuns}
 	}
 	return plan, nil
 }
@@ -71,13 +74,13 @@ func clusterRemoveCommand() *command {
 	return &command{
 		name: "remove", args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Remove brokers or controllers that have been drained and permanently stopped",
 		detail: "Without --execute it only shows what it would do. If a node's controller is still running, only its broker is\nunregistered, and the node remains a voter.",
-		flags: func(f *flagSet) {
-			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
-			f.duration(&wait, "wait", 'w', "DURATION", "wait up to this long for the nodes to stop")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for the nodes to stop")
 		},
 		run: func(e *env, args []string) error {
 			for _, arg := range args {
-				id, err := brokerID(arg)
+				id, err := cmdline.ParseBrokerID(arg)
 				if err != nil {
 					return err
 				}
@@ -86,7 +89,7 @@ func clusterRemoveCommand() *command {
 				}
 			}
 			if !execute {
-				fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
+				fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 			}
 			return nil
 		},
@@ -98,7 +101,7 @@ func clusterRemoveCommand() *command {
 func (e *env) removeNode(id int32, execute bool, wait time.Duration) error {
 	var running error // set if the last attempt failed because the node was still running
 	err := e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
-		s, err := a.cluster().State(ctx)
+		s, err := a.Cluster().State(ctx)
 		if err != nil {
 			return false, err
 		}
@@ -133,7 +136,7 @@ func (p *removePlan) writeTo(w io.Writer) error {
 	case p.KeepsVote:
 		fmt.Fprintf(w, "node %d stays in the metadata quorum: its controller runs\n", p.Broker)
 	case p.Votes:
-		fmt.Fprintf(w, vote, p.Broker, count(p.VotersLeft, "voter"), p.VotersLeft/2+1)
+		fmt.Fprintf(w, vote, p.Broker, ops.FormatCount(p.VotersLeft, "voter"), p.VotersLeft/2+1)
 	}
 	return nil
 }
@@ -143,7 +146,7 @@ func (p *removePlan) writeTo(w io.Writer) error {
 func (a *admin) isResponding(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, ops.BrokerTimeout)
 	defer cancel()
-	broker, err := a.cluster().At(address)
+	broker, err := a.Cluster().At(address)
 	if err == nil {
 		_, err = broker.Request(ctx, ops.APIVersionsRequest())
 	}
@@ -154,35 +157,35 @@ func (a *admin) isResponding(ctx context.Context, address string) bool {
 // in between would leave a voter that is not listed as a broker and is easy to overlook.
 func (a *admin) remove(ctx context.Context, p *removePlan) error {
 	if p.Registered && a.isResponding(ctx, p.address) {
-		return &failure{what: fmt.Sprintf("broker %d cannot be removed", p.Broker), why: errRuns.Error(), do: "Stop it first.", err: errRuns}
+		return &session.Failure{What: fmt.Sprintf("broker %d cannot be removed", p.Broker), Why: errRuns.Error(), Advice: "Stop it first.", RequestErr: errRuns}
 	}
 	if p.Votes && p.directory != [16]byte{} {
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
 		req.VoterID, req.VoterDirectoryID = p.Broker, p.directory
-		resp, err := request[*kmsg.RemoveRaftVoterResponse](ctx, a, req)
+		resp, err := ops.Request[*kmsg.RemoveRaftVoterResponse](ctx, a.Admin, req)
 		if err != nil {
-			return wrapFailure(err, "cannot remove node %d from the metadata quorum", p.Broker)
+			return session.WrapFailure(err, "cannot remove node %d from the metadata quorum", p.Broker)
 		}
 		// A node can stop being a broker and remain a controller. Only the quorum leader knows for certain that the
 		// controller is running, and it then rejects the request.
 		p.KeepsVote = p.Registered && resp.ErrorCode == kerr.InvalidRequest.Code
 		if resp.ErrorCode != kerr.VoterNotFound.Code && !p.KeepsVote {
-			if err := brokerRefusal(resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", p.Broker); err != nil {
+			if err := ops.Refused(resp.ErrorCode, resp.ErrorMessage, "cannot remove node %d from the metadata quorum", p.Broker); err != nil {
 				return err
 			}
 		}
 	} else if p.Votes {
-		return &failure{what: fmt.Sprintf("cannot remove node %d from the metadata quorum", p.Broker), why: "the voters of this cluster are fixed by controller.quorum.voters",
-			do: "Remove it from there on every controller, and restart them one by one."}
+		return &session.Failure{What: fmt.Sprintf("cannot remove node %d from the metadata quorum", p.Broker), Why: "the voters of this cluster are fixed by controller.quorum.voters",
+			Advice: "Remove it from there on every controller, and restart them one by one."}
 	}
 	if p.Registered {
 		req := kmsg.NewPtrUnregisterBrokerRequest()
 		req.BrokerID = p.Broker
-		resp, err := request[*kmsg.UnregisterBrokerResponse](ctx, a, req)
+		resp, err := ops.Request[*kmsg.UnregisterBrokerResponse](ctx, a.Admin, req)
 		if err != nil {
-			return wrapFailure(err, "cannot unregister broker %d", p.Broker)
+			return session.WrapFailure(err, "cannot unregister broker %d", p.Broker)
 		}
-		if err := brokerRefusal(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", p.Broker); err != nil {
+		if err := ops.Refused(resp.ErrorCode, resp.ErrorMessage, "cannot unregister broker %d", p.Broker); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
@@ -114,7 +116,7 @@ func (s *clusterStatus) isSettled() bool { return len(s.Problems) == s.lasting &
 // expectBrokers adds a problem if the cluster knows fewer brokers than there should be.
 func (s *clusterStatus) expectBrokers(brokers int) {
 	if known := len(s.Brokers); known < brokers {
-		s.Problems = append(s.Problems, fmt.Sprintf("%d of %s joined the cluster", known, count(brokers, "broker")))
+		s.Problems = append(s.Problems, fmt.Sprintf("%d of %s joined the cluster", known, ops.FormatCount(brokers, "broker")))
 		s.Healthy = false
 	}
 }
@@ -124,18 +126,18 @@ func clusterStatusCommand() *command {
 	var brokers int32
 	return &command{
 		name: "status", summary: "Show the health of brokers, partitions and the metadata quorum",
-		flags: func(f *flagSet) {
-			f.duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a healthy cluster with no reassignments; exit code 4 on timeout")
-			f.int32(&brokers, "brokers", 0, "N", "expected number of brokers; reports brokers that have never started")
+		flags: func(f *cmdline.FlagSet) {
+			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a healthy cluster with no reassignments; exit code 4 on timeout")
+			f.Int32(&brokers, "brokers", 0, "N", "expected number of brokers; reports brokers that have never started")
 		},
 		run: func(e *env, _ []string) error {
 			var status clusterStatus
 			err := e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
-				s, err := a.cluster().State(ctx)
+				s, err := a.Cluster().State(ctx)
 				if err != nil {
 					return false, err
 				}
-				if err := a.cluster().FindOffline(ctx, s); err != nil {
+				if err := a.Cluster().FindOffline(ctx, s); err != nil {
 					return false, err
 				}
 				status = statusOf(s, a.findThin(ctx, s)...)
@@ -148,7 +150,7 @@ func clusterStatusCommand() *command {
 			if err := e.show(status, status.writeTo); err != nil || status.isSettled() || wait == 0 {
 				return err
 			}
-			return errFound
+			return session.ErrFound
 		},
 	}
 }
@@ -156,11 +158,11 @@ func clusterStatusCommand() *command {
 func (s *clusterStatus) writeTo(w io.Writer) error {
 	verdict := "healthy"
 	if !s.Healthy {
-		verdict = count(len(s.Problems), "problem")
+		verdict = ops.FormatCount(len(s.Problems), "problem")
 	}
-	fmt.Fprintf(w, "cluster %s  %s  %s, %d being reassigned\n", escapeControls(s.ClusterID), verdict, count(s.Partitions, "partition"), s.Moving)
+	fmt.Fprintf(w, "cluster %s  %s  %s, %d being reassigned\n", session.EscapeControls(s.ClusterID), verdict, ops.FormatCount(s.Partitions, "partition"), s.Moving)
 	for _, p := range s.Problems {
-		fmt.Fprintln(w, "  "+escapeControls(p))
+		fmt.Fprintln(w, "  "+session.EscapeControls(p))
 	}
 	fmt.Fprintln(w)
 	t := newTable(">BROKER", "ADDRESS", "RACK", "STATE", "METADATA", ">LEADS", ">REPLICAS", ">IN SYNC")
@@ -169,7 +171,7 @@ func (s *clusterStatus) writeTo(w io.Writer) error {
 		if b.Drained {
 			state += ", drained"
 		}
-		t.row(formatNumber(b.ID), textOrDash(b.Address), textOrDash(b.Rack), state, textOrDash(b.Metadata), formatNumber(b.Leads), formatNumber(b.Replicas), formatNumber(b.InSync))
+		t.row(formatNumber(b.ID), session.TextOrDash(b.Address), session.TextOrDash(b.Rack), state, session.TextOrDash(b.Metadata), formatNumber(b.Leads), formatNumber(b.Replicas), formatNumber(b.InSync))
 	}
 	for _, c := range s.Controllers {
 		t.row(formatNumber(c.ID), "-", "-", c.State, c.Metadata, "-", "-", "-")

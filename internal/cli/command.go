@@ -1,10 +1,9 @@
 package cli
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
 	"github.com/spf13/cobra"
 )
 
@@ -19,24 +18,9 @@ type command struct {
 	// complete gives the shell completions of each positional argument: "topic" or "group" for names from the cluster, or a
 	// list of words separated by "|". The last entry also applies to all further arguments.
 	complete []string
-	flags    func(*flagSet)
+	flags    func(*cmdline.FlagSet)
 	run      func(*env, []string) error
 	sub      []*command
-}
-
-var (
-	errFound = errors.New("found") // causes exit code 4; the findings have already been printed
-	errShown = errors.New("shown") // an error that has been printed
-)
-
-// usageError reports an invalid command line.
-type usageError struct{ path, message string }
-
-func (e *usageError) Error() string { return e.message }
-
-// badUsage returns a usageError, for invalid or conflicting flags and arguments.
-func badUsage(format string, args ...any) error {
-	return &usageError{message: fmt.Sprintf(format, args...)}
 }
 
 // build returns the command as a cobra command. If args begins with the name of a subcommand, the others are left out.
@@ -47,16 +31,16 @@ func (c *command) build(s Streams, args []string) *cobra.Command {
 		return cmd
 	}
 	e := newEnv(s)
-	f := &flagSet{}
+	f := &cmdline.FlagSet{}
 	if c.flags != nil {
 		c.flags(f)
 	}
 	e.globalFlags(f)
-	for i := range f.flags {
-		d := &f.flags[i]
-		d.addTo(cmd.Flags())
-		if d.complete != "" {
-			cmd.RegisterFlagCompletionFunc(d.name, e.completer(d.complete))
+	for i := range f.Flags {
+		d := &f.Flags[i]
+		d.AddTo(cmd.Flags())
+		if d.Complete != "" {
+			cmd.RegisterFlagCompletionFunc(d.Name, e.completer(d.Complete))
 		}
 	}
 	if len(c.complete) > 0 {

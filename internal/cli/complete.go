@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/spf13/cobra"
 )
@@ -36,7 +37,7 @@ fish:  barnabas completion fish | source         in ~/.config/fish/config.fish`,
 			case "fish":
 				return cmd.Root().GenFishCompletion(cmd.OutOrStdout(), true)
 			}
-			return badUsage("there is no completion for %q; supported shells: bash, zsh, fish", args[0])
+			return cmdline.Usagef("there is no completion for %q; supported shells: bash, zsh, fish", args[0])
 		},
 	}
 }
@@ -87,11 +88,11 @@ func withPrefix(words []string, prefix string) []string {
 // clusterNames returns the names of the cluster's topics, if what is "topic", or of its groups. It returns none after an
 // error.
 func (e *env) clusterNames(what string) []string {
-	e.timeout = completionWait
+	e.Timeout = completionWait
 	var names []string
 	e.withAdmin(func(ctx context.Context, a *admin) (err error) {
 		if what == "topic" {
-			m, err := a.topics(ctx)
+			m, err := a.TopicMetadata(ctx)
 			for _, t := range m.Topics.Sorted() {
 				if !t.IsInternal {
 					names = append(names, t.Topic)
@@ -99,7 +100,7 @@ func (e *env) clusterNames(what string) []string {
 			}
 			return err
 		}
-		listed, _ := ops.ListGroups(ctx, a.client(), nil, nil)
+		listed, _ := ops.ListGroups(ctx, a.AsClient(), nil, nil)
 		for _, g := range listed {
 			names = append(names, g.ID)
 		}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -29,7 +31,7 @@ selects the settings that all brokers share.`
 // configResource reads TYPE [NAME] from the front of args.
 func configResource(args []string) (kind kmsg.ConfigResourceType, name string, rest []string, err error) {
 	if len(args) == 0 {
-		return 0, "", nil, badUsage("this command needs TYPE [NAME]")
+		return 0, "", nil, cmdline.Usagef("this command needs TYPE [NAME]")
 	}
 	switch args[0] {
 	case "topic", "topics":
@@ -45,30 +47,12 @@ func configResource(args []string) (kind kmsg.ConfigResourceType, name string, r
 	case "broker-logger", "broker-loggers":
 		kind = kmsg.ConfigResourceTypeBrokerLogger
 	default:
-		return 0, "", nil, badUsage("%q is not one of %s", args[0], strings.ReplaceAll(configTypes, "|", ", "))
+		return 0, "", nil, cmdline.Usagef("%q is not one of %s", args[0], strings.ReplaceAll(configTypes, "|", ", "))
 	}
 	if len(args) < 2 || args[1] == "" {
-		return 0, "", nil, badUsage("this command needs the name of the %s", args[0])
+		return 0, "", nil, cmdline.Usagef("this command needs the name of the %s", args[0])
 	}
 	return kind, args[1], args[2:], nil
-}
-
-// configEntry is one setting as describe shows it.
-type configEntry struct {
-	Name          string          `json:"name"`
-	Value         *string         `json:"value"` // null if the value is sensitive or not set
-	Source        string          `json:"source"`
-	ReadOnly      bool            `json:"readOnly"`
-	Sensitive     bool            `json:"sensitive"`
-	Type          string          `json:"type,omitempty"`
-	Documentation string          `json:"documentation,omitempty"`
-	Synonyms      []configSynonym `json:"synonyms,omitempty"`
-}
-
-type configSynonym struct {
-	Name   string  `json:"name"`
-	Value  *string `json:"value"`
-	Source string  `json:"source"`
 }
 
 func configDescribeCommand() *command {
@@ -77,10 +61,10 @@ func configDescribeCommand() *command {
 	return &command{
 		name: "describe", args: "TYPE [NAME]", minArgs: 1, maxArgs: 2, summary: "Show the settings that have been set explicitly, or all with --all", detail: configDetail,
 		complete: []string{configTypes, "topic"},
-		flags: func(f *flagSet) {
-			f.bool(&all, "all", 'a', "include settings that have their default value")
-			f.strings(&keys, "key", 'k', "KEY", "only this setting; may be repeated")
-			f.bool(&docs, "docs", 0, "include type and documentation")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&all, "all", 'a', "include settings that have their default value")
+			f.Strings(&keys, "key", 'k', "KEY", "only this setting; may be repeated")
+			f.Bool(&docs, "docs", 0, "include type and documentation")
 		},
 		run: func(e *env, args []string) error {
 			kind, name, _, err := configResource(args)
@@ -93,26 +77,26 @@ func configDescribeCommand() *command {
 			r.ResourceType, r.ResourceName, r.ConfigNames = kind, name, keys
 			req.Resources = append(req.Resources, r)
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				resources, err := a.describeConfigs(ctx, req)
+				resources, err := a.DescribeConfigs(ctx, req)
 				if err != nil {
 					return err
 				}
-				entries := []configEntry{}
+				entries := []ops.ConfigEntry{}
 				for i := range resources {
 					for _, c := range resources[i].Configs {
 						if !all && len(keys) == 0 && !isSet(&c) {
 							continue
 						}
-						entries = append(entries, newConfigEntry(&c, docs))
+						entries = append(entries, ops.NewConfigEntry(&c, docs))
 					}
 				}
-				slices.SortFunc(entries, func(a, b configEntry) int { return strings.Compare(a.Name, b.Name) })
+				slices.SortFunc(entries, func(a, b ops.ConfigEntry) int { return strings.Compare(a.Name, b.Name) })
 				var errs []error
 				for _, key := range keys {
 					// For the cluster-wide broker defaults, the response contains only the keys that are set, so a missing
 					// key is not an error there.
-					if !slices.ContainsFunc(entries, func(c configEntry) bool { return c.Name == key }) && (kind != kmsg.ConfigResourceTypeBroker || name != "") {
-						errs = append(errs, &failure{what: fmt.Sprintf("%s has no setting %s", ops.DescribeResource(kind, name), key)})
+					if !slices.ContainsFunc(entries, func(c ops.ConfigEntry) bool { return c.Name == key }) && (kind != kmsg.ConfigResourceTypeBroker || name != "") {
+						errs = append(errs, &session.Failure{What: fmt.Sprintf("%s has no setting %s", ops.DescribeResource(kind, name), key)})
 					}
 				}
 				if len(entries) > 0 || len(errs) == 0 {
@@ -129,24 +113,10 @@ func isSet(c *kmsg.DescribeConfigsResponseResourceConfig) bool {
 	return c.Source != kmsg.ConfigSourceDefaultConfig && c.Source != kmsg.ConfigSourceUnknown || c.Source == kmsg.ConfigSourceUnknown && !c.IsDefault
 }
 
-func newConfigEntry(c *kmsg.DescribeConfigsResponseResourceConfig, docs bool) configEntry {
-	entry := configEntry{Name: c.Name, Value: c.Value, Source: c.Source.String(), ReadOnly: c.ReadOnly, Sensitive: c.IsSensitive}
-	for _, s := range c.ConfigSynonyms {
-		entry.Synonyms = append(entry.Synonyms, configSynonym{s.Name, s.Value, s.Source.String()})
-	}
-	if docs {
-		entry.Type = c.ConfigType.String()
-		if c.Documentation != nil {
-			entry.Documentation = *c.Documentation
-		}
-	}
-	return entry
-}
-
-func writeConfigs(w io.Writer, entries []configEntry, docs bool) error {
+func writeConfigs(w io.Writer, entries []ops.ConfigEntry, docs bool) error {
 	if docs {
 		for _, c := range entries {
-			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n", c.Name, withReadableUnit(c.Name, entryValue(&c)), strings.ToLower(c.Type), sourceText(c.Source), c.Documentation)
+			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n", c.Name, withReadableUnit(c.Name, ops.FormatConfigEntry(&c)), strings.ToLower(c.Type), sourceText(c.Source), c.Documentation)
 			if err != nil {
 				return err
 			}
@@ -159,24 +129,9 @@ func writeConfigs(w io.Writer, entries []configEntry, docs bool) error {
 		if c.ReadOnly {
 			from += ", read-only"
 		}
-		t.row(c.Name, withReadableUnit(c.Name, entryValue(&c)), from)
+		t.row(c.Name, withReadableUnit(c.Name, ops.FormatConfigEntry(&c)), from)
 	}
 	return t.writeTo(w)
-}
-
-func entryValue(c *configEntry) string {
-	switch {
-	case c.Value != nil:
-		return *c.Value
-	case c.Sensitive:
-		return "[redacted]"
-	}
-	return "-"
-}
-
-func configValue(c *kmsg.DescribeConfigsResponseResourceConfig) string {
-	entry := newConfigEntry(c, false)
-	return entryValue(&entry)
 }
 
 func sourceText(source string) string {
@@ -195,74 +150,6 @@ func sourceText(source string) string {
 	return strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(source, "_CONFIG"), "_", " "))
 }
 
-// describeConfigs sends a DescribeConfigs request and returns an error if any resource cannot be read.
-func (a *admin) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsRequest) ([]kmsg.DescribeConfigsResponseResource, error) {
-	var resources []kmsg.DescribeConfigsResponseResource
-	for _, shard := range a.raw.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			return nil, wrapFailure(shard.Err, "cannot read settings")
-		}
-		resources = append(resources, shard.Resp.(*kmsg.DescribeConfigsResponse).Resources...)
-	}
-	return resources, ops.ConfigsError(resources)
-}
-
-// configChange is one step of IncrementalAlterConfigs.
-type configChange struct {
-	op    kmsg.IncrementalAlterConfigOp
-	key   string
-	value *string
-}
-
-func configChanges(set, del []string) ([]configChange, error) {
-	pairs, err := keyValues(set)
-	if err != nil {
-		return nil, err
-	}
-	var changes []configChange
-	for _, kv := range pairs {
-		changes = append(changes, configChange{kmsg.IncrementalAlterConfigOpSet, kv[0], kmsg.StringPtr(kv[1])})
-	}
-	for _, key := range del {
-		if strings.Contains(key, "=") {
-			return nil, badUsage("%q: to reset a setting to its default, give only the key", key)
-		}
-		changes = append(changes, configChange{kmsg.IncrementalAlterConfigOpDelete, key, nil})
-	}
-	return changes, nil
-}
-
-// alterConfigs applies the changes to each resource and returns the names of the resources that accepted them.
-func (a *admin) alterConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names []string, changes []configChange, validateOnly bool) (altered []string, err error) {
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.ValidateOnly = validateOnly
-	for _, name := range names {
-		r := kmsg.NewIncrementalAlterConfigsRequestResource()
-		r.ResourceType, r.ResourceName = kind, name
-		for _, change := range changes {
-			c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-			c.Name, c.Op, c.Value = change.key, change.op, change.value
-			r.Configs = append(r.Configs, c)
-		}
-		req.Resources = append(req.Resources, r)
-	}
-	var errs []error
-	for _, shard := range a.raw.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			errs = append(errs, wrapFailure(shard.Err, "cannot change settings"))
-			continue
-		}
-		for _, r := range shard.Resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-			if err := brokerRefusal(r.ErrorCode, r.ErrorMessage, "cannot change settings of %s", ops.DescribeResource(r.ResourceType, r.ResourceName)); err != nil {
-				errs = append(errs, err)
-				continue
-			}
-			altered = append(altered, r.ResourceName)
-		}
-	}
-	return altered, errors.Join(errs...)
-}
-
 func configSetCommand() *command {
 	return configEditCommand("set", "Change settings", kmsg.IncrementalAlterConfigOpSet)
 }
@@ -272,8 +159,8 @@ func configEditCommand(name, summary string, op kmsg.IncrementalAlterConfigOp) *
 	return &command{
 		name: name, args: "TYPE [NAME] KEY=VALUE...", minArgs: 2, maxArgs: -1, summary: summary, detail: configDetail + unitDetail,
 		complete: []string{configTypes, "topic"},
-		flags: func(f *flagSet) {
-			f.bool(&validateOnly, "validate-only", 0, "check only, change nothing")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&validateOnly, "validate-only", 0, "check only, change nothing")
 		},
 		run: func(e *env, args []string) error {
 			kind, resource, rest, err := configResource(args)
@@ -283,15 +170,15 @@ func configEditCommand(name, summary string, op kmsg.IncrementalAlterConfigOp) *
 			if rest, err = withoutUnits(rest); err != nil {
 				return err
 			}
-			changes, err := configChanges(rest, nil)
+			changes, err := cmdline.ConfigChanges(rest, nil)
 			if err != nil {
 				return err
 			}
 			if len(changes) == 0 {
-				return badUsage("this command needs KEY=VALUE")
+				return cmdline.Usagef("this command needs KEY=VALUE")
 			}
 			for i := range changes {
-				changes[i].op = op
+				changes[i].Op = op
 			}
 			return e.changeConfigs(kind, resource, changes, validateOnly)
 		},
@@ -303,29 +190,29 @@ func configDeleteCommand() *command {
 	return &command{
 		name: "delete", args: "TYPE [NAME] KEY...", minArgs: 2, maxArgs: -1, summary: "Reset settings to their defaults", detail: configDetail,
 		complete: []string{configTypes, "topic"},
-		flags: func(f *flagSet) {
-			f.bool(&validateOnly, "validate-only", 0, "check only, change nothing")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&validateOnly, "validate-only", 0, "check only, change nothing")
 		},
 		run: func(e *env, args []string) error {
 			kind, resource, keys, err := configResource(args)
 			if err != nil {
 				return err
 			}
-			changes, err := configChanges(nil, keys)
+			changes, err := cmdline.ConfigChanges(nil, keys)
 			if err != nil {
 				return err
 			}
 			if len(changes) == 0 {
-				return badUsage("this command needs KEY")
+				return cmdline.Usagef("this command needs KEY")
 			}
 			return e.changeConfigs(kind, resource, changes, validateOnly)
 		},
 	}
 }
 
-func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes []configChange, validateOnly bool) error {
+func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes []ops.ConfigChange, validateOnly bool) error {
 	return e.withAdmin(func(ctx context.Context, a *admin) error {
-		if _, err := a.alterConfigs(ctx, kind, []string{name}, changes, validateOnly); err != nil {
+		if _, err := a.AlterConfigs(ctx, kind, []string{name}, changes, validateOnly); err != nil {
 			return err
 		}
 		verb := "changed "
@@ -334,7 +221,7 @@ func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes [
 		}
 		var keys []string
 		for _, c := range changes {
-			keys = append(keys, c.key)
+			keys = append(keys, c.Key)
 		}
 		return e.done(map[string]any{"changed": keys, "validateOnly": validateOnly},
 			verb+strings.Join(keys, ", ")+" of "+ops.DescribeResource(kind, name))
@@ -348,7 +235,7 @@ func configListCommand() *command {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				listed, err := a.ListConfigResources(ctx)
 				if err != nil {
-					return wrapFailure(err, "cannot list config resources")
+					return session.WrapFailure(err, "cannot list config resources")
 				}
 				type row struct {
 					Type string `json:"type"`

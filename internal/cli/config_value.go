@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
 )
 
 // unitDetail is the help text about units, for the commands that change settings.
@@ -38,7 +40,7 @@ func configNumber(key, value string) (string, error) {
 			return value, nil
 		}
 		if d%u.unit != 0 {
-			return "", badUsage("%s=%s: the value must be a whole number of %s", key, value, u.name)
+			return "", cmdline.Usagef("%s=%s: the value must be a whole number of %s", key, value, u.name)
 		}
 		return strconv.FormatInt(int64(d/u.unit), 10), nil
 	}

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/backup"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // copyFlags are the flags of copy.
@@ -37,23 +40,23 @@ some topics only. --mask replaces a part with meaningless data, and --keep repla
 Within one run, equal values get equal replacements, so related records stay related.
   barnabas copy --from prod:9092 --to localhost:9092 'orders*' --since -1d --max 10000 --mask value.email`,
 		complete: []string{"topic"},
-		flags: func(f *flagSet) {
-			f.string(&c.from, "from", 0, "HOST:PORT,...", "source cluster (default: --bootstrap-server)")
-			f.string(&c.to, "to", 0, "HOST:PORT,...", "target cluster")
-			f.string(&c.fromConfig, "from-config", 0, "FILE", "client properties file for the source cluster (default: --command-config)")
-			f.string(&c.toConfig, "to-config", 0, "FILE", "client properties file for the target cluster")
-			f.string(&c.fromRegistry, "from-registry", 0, "URL", "schema registry of the source (default: $BARNABAS_REGISTRY, or the cluster's own)")
-			f.string(&c.toRegistry, "to-registry", 0, "URL", "schema registry of the target (default: the cluster's own)")
-			f.string(&c.since, "since", 0, "TIME", "only records at or after this time (2026-01-31T12:00:00Z, milliseconds, -1h, -1d)")
-			f.notEmpty()
-			f.int64(&c.options.Max, "max", 'n', "N", "only the newest N records of each partition, at most")
-			f.strings(&c.mask, "mask", 0, "PART", "part of each record to mask, such as value.email; may be repeated")
-			f.strings(&c.keep, "keep", 0, "PART", "part of each record to keep, while all others are masked; may be repeated")
-			f.bool(&c.options.Groups, "groups", 0, "copy the committed offsets of consumer groups too")
-			f.bool(&c.options.Append, "append", 0, "write to topics that have records already")
-			f.bool(&c.options.NoSchemas, "no-schemas", 0, "write records without their schemas, whatever their ids mean in the target")
-			f.int32(&c.replicas, "replication-factor", 0, "N", "replication factor of new topics (default: the target cluster's default)")
-			f.bool(&c.dryRun, "dry-run", 0, "check everything and show what would be copied, but write nothing")
+		flags: func(f *cmdline.FlagSet) {
+			f.String(&c.from, "from", 0, "HOST:PORT,...", "source cluster (default: --bootstrap-server)")
+			f.String(&c.to, "to", 0, "HOST:PORT,...", "target cluster")
+			f.String(&c.fromConfig, "from-config", 0, "FILE", "client properties file for the source cluster (default: --command-config)")
+			f.String(&c.toConfig, "to-config", 0, "FILE", "client properties file for the target cluster")
+			f.String(&c.fromRegistry, "from-registry", 0, "URL", "schema registry of the source (default: $BARNABAS_REGISTRY, or the cluster's own)")
+			f.String(&c.toRegistry, "to-registry", 0, "URL", "schema registry of the target (default: the cluster's own)")
+			f.String(&c.since, "since", 0, "TIME", "only records at or after this time (2026-01-31T12:00:00Z, milliseconds, -1h, -1d)")
+			f.NotEmpty()
+			f.Int64(&c.options.Max, "max", 'n', "N", "only the newest N records of each partition, at most")
+			f.Strings(&c.mask, "mask", 0, "PART", "part of each record to mask, such as value.email; may be repeated")
+			f.Strings(&c.keep, "keep", 0, "PART", "part of each record to keep, while all others are masked; may be repeated")
+			f.Bool(&c.options.Groups, "groups", 0, "copy the committed offsets of consumer groups too")
+			f.Bool(&c.options.Append, "append", 0, "write to topics that have records already")
+			f.Bool(&c.options.NoSchemas, "no-schemas", 0, "write records without their schemas, whatever their ids mean in the target")
+			f.Int32(&c.replicas, "replication-factor", 0, "N", "replication factor of new topics (default: the target cluster's default)")
+			f.Bool(&c.dryRun, "dry-run", 0, "check everything and show what would be copied, but write nothing")
 		},
 		run: func(e *env, args []string) error {
 			if err := c.parse(args); err != nil {
@@ -70,25 +73,25 @@ func (c *copyFlags) parse(topics []string) (err error) {
 	o.Topics = topics
 	o.Replicas = int16(c.replicas)
 	if c.to == "" {
-		return badUsage("--to is required: the address of the target cluster")
+		return cmdline.Usagef("--to is required: the address of the target cluster")
 	}
 	if c.replicas < -1 || c.replicas != int32(o.Replicas) {
-		return badUsage("a topic cannot have %d replicas", c.replicas)
+		return cmdline.Usagef("a topic cannot have %d replicas", c.replicas)
 	}
 	if o.Masks, err = backup.ParseMasks(c.mask, c.keep); err != nil {
-		return badUsage("%v", err)
+		return cmdline.Usagef("%v", err)
 	}
 	if c.since != "" {
-		if o.Since, err = parseMoment(c.since, time.Now()); err != nil {
-			return badUsage("--since: %v", err)
+		if o.Since, err = cmdline.ParseMoment(c.since, time.Now()); err != nil {
+			return cmdline.Usagef("--since: %v", err)
 		}
 	}
 	return nil
 }
 
 func (c *copyFlags) run(e *env) error {
-	e.bootstrap = cmp.Or(c.from, e.bootstrap)
-	e.commandConfig = cmp.Or(c.fromConfig, e.commandConfig)
+	e.Bootstrap = cmp.Or(c.from, e.Bootstrap)
+	e.CommandConfig = cmp.Or(c.fromConfig, e.CommandConfig)
 	source, err := e.backupCluster(c.fromRegistry)
 	if err != nil {
 		return err
@@ -98,24 +101,24 @@ func (c *copyFlags) run(e *env) error {
 		if name == "BARNABAS_REGISTRY" { // it names the registry of the source
 			return ""
 		}
-		return e.getenv(name)
+		return e.Getenv(name)
 	}
-	to := &env{ctx: e.ctx, stdin: e.stdin, stdout: e.stdout, stderr: e.stderr, getenv: getenv, output: e.output, timeout: e.timeout, bootstrap: c.to, commandConfig: c.toConfig}
+	to := &env{Env: &session.Env{Ctx: e.Ctx, Stdin: e.Stdin, Stdout: e.Stdout, Stderr: e.Stderr, Getenv: getenv, Timeout: e.Timeout, Bootstrap: c.to, CommandConfig: c.toConfig}, output: e.output}
 	target, err := to.backupCluster(c.toRegistry)
 	if err != nil {
 		return err
 	}
 	defer target.Client.Close()
-	plan, err := backup.PlanCopy(e.ctx, source, target, c.options)
+	plan, err := backup.PlanCopy(e.Ctx, source, target, c.options)
 	if err != nil {
 		return backupFailure(err)
 	}
 	e.printWarnings(plan.Warnings)
 	report := plan.Report
 	if c.dryRun {
-		defer fmt.Fprintln(e.stderr, "nothing was changed: leave out --dry-run to copy")
+		defer fmt.Fprintln(e.Stderr, "nothing was changed: leave out --dry-run to copy")
 	} else {
-		report, err = plan.Execute(e.ctx)
+		report, err = plan.Execute(e.Ctx)
 		e.printWarnings(report.Warnings)
 	}
 	return errors.Join(e.show(report.Topics, func(w io.Writer) error { return writeCopy(w, &report) }), backupFailure(err))
@@ -135,7 +138,7 @@ func writeCopy(w io.Writer, r *backup.Report) error {
 			if m.Kept {
 				verb = "kept"
 			}
-			fmt.Fprintf(&b, "%s: %s %s in %d of %s\n", topic.Topic, m.Part, verb, m.Records, count(int(m.Of), "record"))
+			fmt.Fprintf(&b, "%s: %s %s in %d of %s\n", topic.Topic, m.Part, verb, m.Records, ops.FormatCount(int(m.Of), "record"))
 		}
 	}
 	_, err := io.WriteString(w, b.String())

@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
 // onListing is called for each answer with offsets, before the client gets it.
@@ -43,8 +44,8 @@ func TestRecordsAfterTheTimeAreNotDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	e := &env{ctx: t.Context(), stdout: io.Discard, stderr: io.Discard, output: "table"}
-	a := &admin{Client: kadm.NewClient(cl), raw: cl, env: e, timeoutMs: 10_000}
+	e := &env{Env: &session.Env{Ctx: t.Context(), Stdout: io.Discard, Stderr: io.Discard}, output: "table"}
+	a := &admin{Admin: ops.NewAdmin(cl, 10*time.Second, nil), env: e}
 	if err := e.deleteRecords(t.Context(), a, "t", nil, -1, strconv.FormatInt(at.UnixMilli(), 10)); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/nodecmd"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -72,7 +73,7 @@ func selectFlags(cmd *cobra.Command, common bool) *pflag.FlagSet {
 	selected := pflag.NewFlagSet("", pflag.ContinueOnError)
 	selected.SortFlags = false
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if _, isCommon := f.Annotations[cli.CommonFlag]; isCommon == common && f.Name != "help" {
+		if _, isCommon := f.Annotations[cmdline.CommonFlag]; isCommon == common && f.Name != "help" {
 			selected.AddFlag(f)
 		}
 	})

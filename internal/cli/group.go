@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
-	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 func groupCommand() *command {
@@ -21,11 +22,11 @@ func groupListCommand() *command {
 	var states, types []string
 	return &command{
 		name: "list", summary: "List groups",
-		flags: func(f *flagSet) {
-			f.strings(&states, "state", 's', "STATE", "only groups in this state; may be repeated")
-			f.setCompletion("Stable|Empty|PreparingRebalance|CompletingRebalance|Dead")
-			f.strings(&types, "type", 't', "TYPE", "only groups of this type: classic or consumer; may be repeated")
-			f.setCompletion("classic|consumer")
+		flags: func(f *cmdline.FlagSet) {
+			f.Strings(&states, "state", 's', "STATE", "only groups in this state; may be repeated")
+			f.SetCompletion("Stable|Empty|PreparingRebalance|CompletingRebalance|Dead")
+			f.Strings(&types, "type", 't', "TYPE", "only groups of this type: classic or consumer; may be repeated")
+			f.SetCompletion("classic|consumer")
 		},
 		run: func(e *env, _ []string) error {
 			type row struct {
@@ -36,14 +37,14 @@ func groupListCommand() *command {
 				Coordinator  int32  `json:"coordinator"`
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				listed, errs := ops.ListGroups(ctx, a.client(), states, types)
+				listed, errs := ops.ListGroups(ctx, a.AsClient(), states, types)
 				rows := []row{}
 				for _, g := range listed {
 					rows = append(rows, row{g.ID, g.State, g.Type, g.ProtocolType, g.Coordinator.NodeID})
 				}
 				t := newTable("GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR")
 				for _, r := range rows {
-					t.row(r.Group, textOrDash(r.State), textOrDash(r.Type), textOrDash(r.ProtocolType), formatNumber(r.Coordinator))
+					t.row(r.Group, session.TextOrDash(r.State), session.TextOrDash(r.Type), session.TextOrDash(r.ProtocolType), formatNumber(r.Coordinator))
 				}
 				if len(rows) > 0 || len(errs) == 0 {
 					errs = append(errs, e.show(rows, t.writeTo))
@@ -62,13 +63,13 @@ func groupDeleteCommand() *command {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				resp, err := a.DeleteGroups(ctx, groups...)
 				if len(resp) == 0 && err != nil {
-					return wrapFailure(err, "cannot delete %s", strings.Join(groups, ", "))
+					return session.WrapFailure(err, "cannot delete %s", strings.Join(groups, ", "))
 				}
 				deleted, errs := []string{}, []error{}
 				var lines []string
 				for _, r := range resp.Sorted() {
 					if r.Err != nil {
-						errs = append(errs, wrapFailure(r.Err, "cannot delete group %s", r.Group))
+						errs = append(errs, session.WrapFailure(r.Err, "cannot delete group %s", r.Group))
 						continue
 					}
 					deleted = append(deleted, r.Group)
@@ -88,22 +89,22 @@ func groupDeleteOffsetsCommand() *command {
 	return &command{
 		name: "delete-offsets", args: "GROUP", minArgs: 1, maxArgs: 1, summary: "Delete a group's committed offsets of topics that it no longer reads",
 		complete: []string{"group"},
-		flags: func(f *flagSet) {
-			f.strings(&topics, "topic", 't', "TOPIC[:0,3]", "topic, or some of its partitions; may be repeated")
-			f.setCompletion("topic")
+		flags: func(f *cmdline.FlagSet) {
+			f.Strings(&topics, "topic", 't', "TOPIC[:0,3]", "topic, or some of its partitions; may be repeated")
+			f.SetCompletion("topic")
 		},
 		run: func(e *env, args []string) error {
 			if len(topics) == 0 {
-				return badUsage("this command needs --topic")
+				return cmdline.Usagef("this command needs --topic")
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				set, err := a.partitionsOf(ctx, topics)
+				set, err := planning.PartitionsOf(ctx, a.Admin, topics)
 				if err != nil {
 					return err
 				}
 				resp, err := a.DeleteOffsets(ctx, args[0], set)
 				if err != nil {
-					return wrapFailure(err, "cannot delete offsets of group %s", args[0])
+					return session.WrapFailure(err, "cannot delete offsets of group %s", args[0])
 				}
 				type row struct {
 					Topic     string `json:"topic"`
@@ -113,7 +114,7 @@ func groupDeleteOffsetsCommand() *command {
 				for _, topic := range set.Sorted() {
 					for _, p := range topic.Partitions {
 						if err := resp[topic.Topic][p]; err != nil {
-							errs = append(errs, wrapFailure(err, "cannot delete the offset of group %s in %s-%d", args[0], topic.Topic, p))
+							errs = append(errs, session.WrapFailure(err, "cannot delete the offset of group %s in %s-%d", args[0], topic.Topic, p))
 							continue
 						}
 						rows = append(rows, row{topic.Topic, p})
@@ -127,45 +128,4 @@ func groupDeleteOffsetsCommand() *command {
 			})
 		},
 	}
-}
-
-// partitionsOf resolves arguments of the form TOPIC or TOPIC:0,3. A topic without a partition list stands for all its
-// partitions.
-func (a *admin) partitionsOf(ctx context.Context, specs []string) (kadm.TopicsSet, error) {
-	set := kadm.TopicsSet{}
-	var names []string
-	wanted := map[string][]int32{}
-	for _, spec := range specs {
-		topic, partitions, err := topicPartitions(spec)
-		if err != nil {
-			return nil, err
-		}
-		names = append(names, topic)
-		wanted[topic] = append(wanted[topic], partitions...)
-	}
-	m, err := a.topics(ctx, names...)
-	if err != nil {
-		return nil, err
-	}
-	for topic, partitions := range wanted {
-		there := m.Topics[topic].Partitions.Numbers()
-		if err := hasPartitions(topic, there, partitions); err != nil {
-			return nil, err
-		}
-		if len(partitions) == 0 {
-			partitions = there
-		}
-		set.Add(topic, partitions...)
-	}
-	return set, nil
-}
-
-// hasPartitions returns an error for the first of the wanted partitions that does not exist.
-func hasPartitions(topic string, there, wanted []int32) error {
-	for _, p := range wanted {
-		if !slices.Contains(there, p) {
-			return &failure{what: fmt.Sprintf("topic %s has no partition %d", topic, p), why: "it has " + count(len(there), "partition")}
-		}
-	}
-	return nil
 }

@@ -5,50 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
-
-// groupDescription is one group as describe shows it.
-type groupDescription struct {
-	Group        string              `json:"group"`
-	State        string              `json:"state"`
-	ProtocolType string              `json:"protocolType,omitempty"`
-	Assignor     string              `json:"assignor,omitempty"`
-	Coordinator  string              `json:"coordinator"`
-	Members      []memberDescription `json:"members"`
-	Offsets      []groupOffset       `json:"offsets"`
-	TotalLag     int64               `json:"totalLag"`
-
-	groupType string // see ops.Group.Type
-}
-
-type memberDescription struct {
-	MemberID   string             `json:"memberId"`
-	InstanceID string             `json:"instanceId,omitempty"`
-	ClientID   string             `json:"clientId"`
-	Host       string             `json:"host"`
-	Assigned   map[string][]int32 `json:"assigned"`
-}
-
-// groupOffset is the position of a group in one partition.
-type groupOffset struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Committed int64  `json:"committed"` // -1: none
-	Start     int64  `json:"start"`     // -1: not known
-	End       int64  `json:"end"`       // -1: not known
-	Lag       int64  `json:"lag"`       // -1: not known
-	MemberID  string `json:"memberId,omitempty"`
-	ClientID  string `json:"clientId,omitempty"`
-	Host      string `json:"host,omitempty"`
-	Metadata  string `json:"metadata,omitempty"`
-	Error     string `json:"error,omitempty"`
-}
 
 func groupDescribeCommand() *command {
 	return &command{
@@ -59,7 +22,7 @@ func groupDescribeCommand() *command {
 				described, err := a.describeGroups(ctx, groups)
 				parts := make([]func(io.Writer) error, len(described))
 				for i := range described {
-					parts[i] = described[i].writeTo
+					parts[i] = func(w io.Writer) error { return writeGroupDescription(w, &described[i]) }
 				}
 				if len(described) == 0 && err != nil {
 					return err
@@ -75,15 +38,15 @@ func groupOffsetsCommand() *command {
 	return &command{
 		name: "offsets", args: "GROUP...", minArgs: 1, maxArgs: -1, summary: "Show committed offsets and lag of groups",
 		complete: []string{"group"},
-		flags: func(f *flagSet) {
-			f.strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
-			f.setCompletion("topic")
+		flags: func(f *cmdline.FlagSet) {
+			f.Strings(&topics, "topic", 't', "TOPIC", "only this topic; may be repeated")
+			f.SetCompletion("topic")
 		},
 		run: func(e *env, groups []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				type row struct {
 					Group string `json:"group"`
-					groupOffset
+					ops.GroupOffset
 				}
 				rows, errs := []row{}, []error{}
 				found := map[string]bool{}
@@ -100,12 +63,12 @@ func groupOffsetsCommand() *command {
 						}
 						found[o.Topic] = true
 						rows = append(rows, row{group, o})
-						t.row(group, o.Topic, formatNumber(o.Partition), orDash(o.Committed), orDash(o.End), orDash(o.Lag))
+						t.row(group, o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag))
 					}
 				}
 				missing := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return found[name] })
 				if len(missing) > 0 && len(errs) == 0 {
-					_, err := a.topics(ctx, missing...) // fails if one of the topics does not exist
+					_, err := a.TopicMetadata(ctx, missing...) // fails if one of the topics does not exist
 					errs = append(errs, err)
 				}
 				if err := errors.Join(errs...); len(rows) == 0 && err != nil {
@@ -118,10 +81,10 @@ func groupOffsetsCommand() *command {
 }
 
 // describeGroups describes the named groups, of any type.
-func (a *admin) describeGroups(ctx context.Context, names []string) (all []groupDescription, err error) {
+func (a *admin) describeGroups(ctx context.Context, names []string) (all []ops.GroupDescription, err error) {
 	var errs []error
 	for _, name := range names {
-		d, err := a.describeGroup(ctx, name)
+		d, err := a.DescribeGroup(ctx, name)
 		if err != nil {
 			errs = append(errs, err)
 			if ctx.Err() != nil {
@@ -134,70 +97,19 @@ func (a *admin) describeGroups(ctx context.Context, names []string) (all []group
 	return all, errors.Join(errs...)
 }
 
-func (a *admin) describeGroup(ctx context.Context, name string) (d groupDescription, err error) {
-	g, err := ops.DescribeGroup(ctx, a.client(), name)
-	if err != nil {
-		return d, err
-	}
-	d = groupDescription{Group: name, State: g.State, ProtocolType: g.ProtocolType, Assignor: g.Assignor,
-		Coordinator: brokerText(g.Coordinator), Members: []memberDescription{}, groupType: g.Type}
-	for _, m := range g.Members {
-		d.Members = append(d.Members, memberDescription{MemberID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host, Assigned: m.Assigned})
-	}
-	if d.Offsets, d.TotalLag, err = a.groupOffsets(ctx, g); err != nil {
-		return d, err
-	}
-	if d.State == "Dead" && len(d.Members) == 0 && len(d.Offsets) == 0 {
-		return d, wrapFailure(kerr.GroupIDNotFound, "cannot describe group %s", name)
-	}
-	return d, nil
-}
-
-// groupOffsets returns one entry for each partition that has a committed offset or is assigned to one of g.Members.
-func (a *admin) groupOffsets(ctx context.Context, g *ops.Group) (all []groupOffset, totalLag int64, err error) {
-	offsets := ops.FetchOffsets(ctx, a.client(), *g)[0]
-	if offsets.Err != nil {
-		return nil, 0, offsets.Err
-	}
-	owners := g.Owners()
-	offsets.Include(slices.Collect(maps.Keys(owners)))
-	if err := ops.ReadLag(ctx, a.client(), offsets); err != nil {
-		return nil, 0, wrapFailure(err, "cannot list the end offsets of the partitions of group %s", g.ID)
-	}
-	all = []groupOffset{}
-	for _, p := range offsets.Positions {
-		o := groupOffset{Topic: p.Topic, Partition: p.Partition, Committed: p.Committed, Start: p.Start, End: p.End, Lag: p.Lag, Metadata: p.Metadata}
-		if m := owners[p.TopicPartition]; m != nil {
-			o.MemberID, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
-		}
-		if p.Err != nil {
-			o.Error = p.Err.Error()
-		}
-		all = append(all, o)
-	}
-	return all, offsets.TotalLag(), nil
-}
-
 // committedOffsets returns the entries of groupOffsets for the partitions that have a committed offset. It describes the
 // group only if it finds none: the group may not exist, or it may be a share group.
-func (a *admin) committedOffsets(ctx context.Context, name string) ([]groupOffset, error) {
-	offsets, _, err := a.groupOffsets(ctx, &ops.Group{ID: name})
+func (a *admin) committedOffsets(ctx context.Context, name string) ([]ops.GroupOffset, error) {
+	offsets, _, err := a.GroupOffsets(ctx, &ops.Group{ID: name})
 	if len(offsets) > 0 || err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return offsets, err
 	}
-	d, err := a.describeGroup(ctx, name)
-	return slices.DeleteFunc(d.Offsets, func(o groupOffset) bool { return o.Committed < 0 }), err
+	d, err := a.DescribeGroup(ctx, name)
+	return slices.DeleteFunc(d.Offsets, func(o ops.GroupOffset) bool { return o.Committed < 0 }), err
 }
 
-func brokerText(b kgo.BrokerMetadata) string {
-	if b.Host == "" {
-		return formatNumber(b.NodeID)
-	}
-	return fmt.Sprintf("%d (%s:%d)", b.NodeID, b.Host, b.Port)
-}
-
-func (d *groupDescription) writeTo(w io.Writer) error {
-	line := fmt.Sprintf("group %s  %s  coordinator %s  %s", escapeControls(d.Group), d.State, d.Coordinator, count(len(d.Members), "member"))
+func writeGroupDescription(w io.Writer, d *ops.GroupDescription) error {
+	line := fmt.Sprintf("group %s  %s  coordinator %s  %s", session.EscapeControls(d.Group), d.State, d.Coordinator, ops.FormatCount(len(d.Members), "member"))
 	if d.Assignor != "" {
 		line += "  assignor " + d.Assignor
 	}
@@ -211,7 +123,7 @@ func (d *groupDescription) writeTo(w io.Writer) error {
 			for _, partitions := range m.Assigned {
 				n += len(partitions)
 			}
-			t.row(m.MemberID, textOrDash(m.InstanceID), textOrDash(m.ClientID), textOrDash(m.Host), formatNumber(n))
+			t.row(m.MemberID, session.TextOrDash(m.InstanceID), session.TextOrDash(m.ClientID), session.TextOrDash(m.Host), formatNumber(n))
 		}
 		if err := t.writeTo(w); err != nil {
 			return err
@@ -222,7 +134,7 @@ func (d *groupDescription) writeTo(w io.Writer) error {
 	}
 	t := newTable("TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG", "MEMBER")
 	for _, o := range d.Offsets {
-		t.row(o.Topic, formatNumber(o.Partition), orDash(o.Committed), orDash(o.End), orDash(o.Lag), textOrDash(o.MemberID))
+		t.row(o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag), session.TextOrDash(o.MemberID))
 	}
 	return t.writeTo(w)
 }

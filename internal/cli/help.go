@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -72,9 +72,9 @@ func ArgCount(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) < least:
-			return badUsage("it needs %s", strings.TrimPrefix(cmd.Use, cmd.Name()+" "))
+			return cmdline.Usagef("it needs %s", strings.TrimPrefix(cmd.Use, cmd.Name()+" "))
 		case most >= 0 && len(args) > most:
-			return badUsage("%q is one argument too many", args[most])
+			return cmdline.Usagef("%q is one argument too many", args[most])
 		}
 		return nil
 	}
@@ -90,54 +90,26 @@ func flagError(cmd *cobra.Command, err error) error {
 		var names []string
 		cmd.Flags().VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
 		if letters := unknown.GetSpecifiedShortnames(); letters != "" {
-			return unknownFlag("-"+letters, names)
+			return cmdline.UnknownFlag("-"+letters, names)
 		}
-		return unknownFlag("--"+unknown.GetSpecifiedName(), names)
+		return cmdline.UnknownFlag("--"+unknown.GetSpecifiedName(), names)
 	case errors.As(err, &missing):
 		placeholder, _ := pflag.UnquoteUsage(missing.GetFlag())
-		return badUsage("--%s needs a value: %s", missing.GetFlag().Name, placeholder)
+		return cmdline.Usagef("--%s needs a value: %s", missing.GetFlag().Name, placeholder)
 	case errors.As(err, &invalid):
 		if invalid.GetFlag().Value.Type() == "int" && errors.Is(err, strconv.ErrSyntax) {
-			return badUsage("--%s: %q is not a whole number", invalid.GetFlag().Name, invalid.GetValue())
+			return cmdline.Usagef("--%s: %q is not a whole number", invalid.GetFlag().Name, invalid.GetValue())
 		}
-		return badUsage("--%s: %v", invalid.GetFlag().Name, invalid.Unwrap())
+		return cmdline.Usagef("--%s: %v", invalid.GetFlag().Name, invalid.Unwrap())
 	}
-	return badUsage("%v", err)
-}
-
-// unknownFlag returns the usage error for arg, which is none of the flags in names.
-func unknownFlag(arg string, names []string) error {
-	name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
-	if similar := mostSimilar(name, names); similar != "" {
-		return badUsage("there is no flag %s; did you mean --%s?", arg, similar)
-	}
-	return badUsage("there is no flag %s", arg)
+	return cmdline.Usagef("%v", err)
 }
 
 // unknownCommand returns the usage error for name, which is no subcommand of parent.
 func unknownCommand(parent *cobra.Command, name string) error {
 	names := subcommandNames(parent)
-	if similar := mostSimilar(name, names); similar != "" {
-		return badUsage("there is no command %q; did you mean %s?", name, similar)
+	if similar := cmdline.MostSimilar(name, names); similar != "" {
+		return cmdline.Usagef("there is no command %q; did you mean %s?", name, similar)
 	}
-	return badUsage("there is no command %q; there are %s", name, strings.Join(names, ", "))
-}
-
-// mostSimilar returns the name that typed is a prefix or a misspelling of, or "" if no name is similar.
-func mostSimilar(typed string, names []string) string {
-	if len(typed) < 2 {
-		return ""
-	}
-	best := ""
-	bestDistance := len(typed)/2 + 1
-	for _, name := range names {
-		distance := config.EditDistance(typed, name, bestDistance)
-		if strings.HasPrefix(name, typed) {
-			distance = 0
-		}
-		if distance < bestDistance {
-			best, bestDistance = name, distance
-		}
-	}
-	return best
+	return cmdline.Usagef("there is no command %q; there are %s", name, strings.Join(names, ", "))
 }

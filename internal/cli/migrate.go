@@ -8,8 +8,12 @@ import (
 	"os"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/migrate/kraft"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/spf13/cobra"
 )
@@ -42,7 +46,7 @@ next step; see 'barnabas migrate --help'.`,
 				if err := e.show(p, func(w io.Writer) error { return writeMigrationPlan(w, p) }); err != nil || len(p.Obstacles) == 0 && p.Next.Go {
 					return err
 				}
-				return errFound
+				return session.ErrFound
 			})
 		},
 	}
@@ -56,15 +60,15 @@ func migrateCheckCommand(supported []metadata.FeatureRange) *command {
 		detail: `
 Run it before a broker of Apache Kafka is replaced by Barnabas, before the way back, and before the controllers
 are stopped. The command changes nothing. The exit code is 0 for go, and 4 for no go.`,
-		flags: func(f *flagSet) {
-			f.duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a go")
-			f.bool(&o.EmptyDisk, "empty-disk", 0, "the new broker starts without the data of the old one")
-			f.bool(&o.AllowUnavailable, "allow-unavailable", 0, "accept partitions that have too few replicas to stay available while the broker is down")
+		flags: func(f *cmdline.FlagSet) {
+			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a go")
+			f.Bool(&o.EmptyDisk, "empty-disk", 0, "the new broker starts without the data of the old one")
+			f.Bool(&o.AllowUnavailable, "allow-unavailable", 0, "accept partitions that have too few replicas to stay available while the broker is down")
 		},
 		run: func(e *env, args []string) error {
 			id, err := int32(-1), error(nil)
 			if args[0] != "controllers" {
-				if id, err = brokerID(args[0]); err != nil {
+				if id, err = cmdline.ParseBrokerID(args[0]); err != nil {
 					return err
 				}
 			}
@@ -77,7 +81,7 @@ are stopped. The command changes nothing. The exit code is 0 for go, and 4 for n
 				case id < 0:
 					v = m.CheckControllers()
 				case m.Broker(id) == nil && m.Quorum.Role(id) == "":
-					return false, unknownBroker(m.State, id)
+					return false, planning.UnknownBroker(m.State, id)
 				default:
 					v = m.CheckBroker(id, o)
 				}
@@ -89,7 +93,7 @@ are stopped. The command changes nothing. The exit code is 0 for go, and 4 for n
 			if err := e.show(v, func(w io.Writer) error { return writeVerdict(w, v) }); err != nil || v.Go {
 				return err
 			}
-			return errFound
+			return session.ErrFound
 		},
 	}
 }
@@ -101,19 +105,19 @@ func writeVerdict(w io.Writer, v kraft.Verdict) error {
 	}
 	_, err := fmt.Fprintln(w, verdict+v.Step)
 	for _, line := range v.Reasons {
-		_, err = fmt.Fprintln(w, "  "+escapeControls(line))
+		_, err = fmt.Fprintln(w, "  "+session.EscapeControls(line))
 	}
 	for _, line := range v.Notes {
-		_, err = fmt.Fprintln(w, "  note: "+escapeControls(line))
+		_, err = fmt.Fprintln(w, "  note: "+session.EscapeControls(line))
 	}
 	return err
 }
 
 func writeMigrationPlan(w io.Writer, p kraft.Plan) error {
-	fmt.Fprintf(w, "Cluster %s: %s, controllers %s.\nFeatures: %s.\n\n", escapeControls(p.ClusterID), count(p.Partitions, "partition"), formatNumbers(p.Controllers), escapeControls(p.Features))
+	fmt.Fprintf(w, "Cluster %s: %s, controllers %s.\nFeatures: %s.\n\n", session.EscapeControls(p.ClusterID), ops.FormatCount(p.Partitions, "partition"), formatNumbers(p.Controllers), session.EscapeControls(p.Features))
 	t := newTable(">BROKER", "PROGRAM", ">REPLICAS", ">DATA", ">FREE", "LISTENERS")
 	for _, b := range p.Brokers {
-		t.row(formatNumber(b.ID), b.Program, formatNumber(b.Replicas), size(b.DataBytes), size(b.FreeBytes), textOrDash(b.Listeners))
+		t.row(formatNumber(b.ID), b.Program, formatNumber(b.Replicas), size(b.DataBytes), size(b.FreeBytes), session.TextOrDash(b.Listeners))
 	}
 	if err := t.writeTo(w); err != nil {
 		return err
@@ -126,7 +130,7 @@ func writeMigrationPlan(w io.Writer, p kraft.Plan) error {
 			fmt.Fprintf(w, "\n%s:\n", section.heading)
 		}
 		for _, line := range section.lines {
-			fmt.Fprintln(w, "  "+escapeControls(line))
+			fmt.Fprintln(w, "  "+session.EscapeControls(line))
 		}
 	}
 	fmt.Fprintln(w)
@@ -135,9 +139,9 @@ func writeMigrationPlan(w io.Writer, p kraft.Plan) error {
 
 // readMigration reads the state of a cluster in KRaft mode.
 func (a *admin) readMigration(ctx context.Context, supported []metadata.FeatureRange) (*kraft.Migration, error) {
-	m, err := kraft.Read(ctx, a.cluster(), a.raw, supported)
+	m, err := kraft.Read(ctx, a.Cluster(), a.Raw, supported)
 	if errors.Is(err, kraft.ErrZooKeeper) {
-		return nil, &failure{what: err.Error(), do: "Run: barnabas migrate plan server.properties, with a file that sets zookeeper.connect"}
+		return nil, &session.Failure{Cause: err, Advice: "Run: barnabas migrate plan server.properties, with a file that sets zookeeper.connect"}
 	}
 	return m, err
 }
@@ -150,7 +154,7 @@ func readSettingsFiles(paths []string) (files []kraft.SettingsFile, err error) {
 			properties, err = config.ParseProperties(data)
 		}
 		if err != nil {
-			return nil, &failure{what: "cannot read " + path, why: err.Error()}
+			return nil, &session.Failure{What: "cannot read " + path, Cause: err}
 		}
 		file := kraft.SettingsFile{Path: path, Settings: map[string]string{}}
 		for _, p := range properties {

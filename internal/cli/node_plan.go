@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // plannedNode is one machine of the cluster that `cluster plan` configures. Clients connect to Port and controllers to
@@ -50,10 +53,10 @@ var hostName = sync.OnceValue(func() *regexp.Regexp {
 // parsePlannedHosts parses hosts, each with an optional port. Each host must be a different machine.
 func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 	if len(hosts) == 0 {
-		return nil, badUsage("--hosts is required, for example kafka-1,kafka-2,kafka-3")
+		return nil, cmdline.Usagef("--hosts is required, for example kafka-1,kafka-2,kafka-3")
 	}
 	if len(racks) != 0 && len(racks) != len(hosts) {
-		return nil, badUsage("--racks has %s for %s", count(len(racks), "rack"), count(len(hosts), "host"))
+		return nil, cmdline.Usagef("--racks has %s for %s", ops.FormatCount(len(racks), "rack"), ops.FormatCount(len(hosts), "host"))
 	}
 	var nodes []plannedNode
 	seen := map[string]bool{}
@@ -62,23 +65,23 @@ func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 		if host, port, err := net.SplitHostPort(text); err == nil {
 			n.Host = host
 			if n.Port, err = strconv.Atoi(port); err != nil || n.Port < 1 || n.Port > 65533 {
-				return nil, badUsage("%s: the port must be from 1 to 65533, since nodes also use the two ports after it", text)
+				return nil, cmdline.Usagef("%s: the port must be from 1 to 65533, since nodes also use the two ports after it", text)
 			}
 		}
 		address, err := netip.ParseAddr(n.Host)
 		if err != nil && !hostName().MatchString(n.Host) || address.Zone() != "" {
-			return nil, badUsage("%q is not a host name or address", text)
+			return nil, cmdline.Usagef("%q is not a host name or address", text)
 		}
 		if err == nil && address.IsUnspecified() {
-			return nil, badUsage("%s is not the address of a machine", n.Host)
+			return nil, cmdline.Usagef("%s is not the address of a machine", n.Host)
 		}
 		if seen[strings.ToLower(n.Host)] {
-			return nil, badUsage("%s is listed twice; `barnabas dev-cluster` runs several brokers on one machine", n.Host)
+			return nil, cmdline.Usagef("%s is listed twice; `barnabas dev-cluster` runs several brokers on one machine", n.Host)
 		}
 		seen[strings.ToLower(n.Host)] = true
 		if len(racks) != 0 {
 			if n.Rack = racks[i]; strings.ContainsAny(n.Rack, "\\\n\r") {
-				return nil, badUsage("%q cannot be the name of a rack", n.Rack)
+				return nil, cmdline.Usagef("%q cannot be the name of a rack", n.Rack)
 			}
 		}
 		nodes = append(nodes, n)

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
@@ -36,7 +37,7 @@ func (t *table) writeTo(w io.Writer) error {
 	}
 	for _, row := range t.rows {
 		for i := range row {
-			row[i] = escapeControls(row[i])
+			row[i] = session.EscapeControls(row[i])
 			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
 		}
 	}
@@ -63,23 +64,12 @@ func (t *table) writeTo(w io.Writer) error {
 	return b.Flush()
 }
 
-// escapeControls escapes the control characters in s, so that s cannot manipulate a terminal.
-func escapeControls(s string) string {
-	for _, r := range s {
-		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == utf8.RuneError {
-			quoted := strconv.Quote(s)
-			return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
-		}
-	}
-	return s
-}
-
 // show prints a result. With -o json it encodes v; otherwise it calls the text function.
 func (e *env) show(v any, text func(w io.Writer) error) error {
 	if e.output != "json" {
-		return text(e.stdout)
+		return text(e.Stdout)
 	}
-	enc := json.NewEncoder(e.stdout)
+	enc := json.NewEncoder(e.Stdout)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
@@ -95,21 +85,6 @@ func (e *env) done(results any, lines ...string) error {
 
 func formatNumber[T ~int | ~int16 | ~int32 | ~int64](n T) string {
 	return strconv.FormatInt(int64(n), 10)
-}
-
-// orDash formats n, or returns "-" if n is negative, which means unknown.
-func orDash(n int64) string {
-	if n < 0 {
-		return "-"
-	}
-	return strconv.FormatInt(n, 10)
-}
-
-func textOrDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
 }
 
 func formatNumbers(list []int32) string { return ops.FormatIDs(list) }

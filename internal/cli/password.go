@@ -8,6 +8,8 @@ import (
 	"os"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"golang.org/x/term"
 )
 
@@ -18,11 +20,11 @@ type passwordSource struct {
 	stdin, generate bool
 }
 
-func (p *passwordSource) addFlags(f *flagSet) {
-	f.string(&p.file, "password-file", 0, "FILE", "read the password from this file, without the line end")
-	f.string(&p.variable, "password-env", 0, "NAME", "read the password from this environment variable")
-	f.bool(&p.stdin, "password-stdin", 0, "read the password from standard input, without the line end")
-	f.bool(&p.generate, "generate", 0, "generate a password and print it")
+func (p *passwordSource) addFlags(f *cmdline.FlagSet) {
+	f.String(&p.file, "password-file", 0, "FILE", "read the password from this file, without the line end")
+	f.String(&p.variable, "password-env", 0, "NAME", "read the password from this environment variable")
+	f.Bool(&p.stdin, "password-stdin", 0, "read the password from standard input, without the line end")
+	f.Bool(&p.generate, "generate", 0, "generate a password and print it")
 }
 
 const passwordDetail = `
@@ -32,8 +34,8 @@ const passwordMaxBytes = 4096
 
 // read returns the password, and reports whether it was generated and therefore has to be shown.
 func (p *passwordSource) read(e *env, user string) (password string, made bool, err error) {
-	if n := countTrue(p.file != "", p.variable != "", p.stdin, p.generate); n > 1 {
-		return "", false, badUsage("use only one of --password-file, --password-env, --password-stdin and --generate")
+	if n := cmdline.CountTrue(p.file != "", p.variable != "", p.stdin, p.generate); n > 1 {
+		return "", false, cmdline.Usagef("use only one of --password-file, --password-env, --password-stdin and --generate")
 	}
 	switch {
 	case p.generate:
@@ -41,15 +43,15 @@ func (p *passwordSource) read(e *env, user string) (password string, made bool, 
 	case p.file != "":
 		data, err := os.ReadFile(p.file)
 		if err != nil {
-			return "", false, &failure{what: "cannot read the password", why: err.Error()}
+			return "", false, &session.Failure{What: "cannot read the password", Cause: err}
 		}
 		password = string(data)
 	case p.variable != "":
-		password = e.getenv(p.variable)
+		password = e.Getenv(p.variable)
 	case p.stdin:
-		data, err := io.ReadAll(io.LimitReader(e.stdin, passwordMaxBytes+1))
+		data, err := io.ReadAll(io.LimitReader(e.Stdin, passwordMaxBytes+1))
 		if err != nil {
-			return "", false, &failure{what: "cannot read the password", why: err.Error()}
+			return "", false, &session.Failure{What: "cannot read the password", Cause: err}
 		}
 		password = string(data)
 	default:
@@ -59,14 +61,14 @@ func (p *passwordSource) read(e *env, user string) (password string, made bool, 
 	}
 	password = strings.TrimSuffix(strings.TrimSuffix(password, "\n"), "\r")
 	if password == "" || len(password) > passwordMaxBytes {
-		return "", false, &failure{what: "the password is empty, or longer than 4096 bytes"}
+		return "", false, &session.Failure{What: "the password is empty, or longer than 4096 bytes"}
 	}
 	return password, false, nil
 }
 
 // askPassword asks for the password twice on the terminal, which does not show what is typed.
 func (e *env) askPassword(user string) (string, error) {
-	in, ok := e.stdin.(*os.File)
+	in, ok := e.Stdin.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
 		return "", errNoTerminal
 	}
@@ -79,7 +81,7 @@ func (e *env) askPassword(user string) (string, error) {
 		return "", err
 	}
 	if first != second {
-		return "", &failure{what: "the passwords differ"}
+		return "", &session.Failure{What: "the passwords differ"}
 	}
 	return first, nil
 }
@@ -89,10 +91,10 @@ func (e *env) askPassword(user string) (string, error) {
 func (e *env) readHidden(terminal int, prompt string) (string, error) {
 	before, err := term.GetState(terminal)
 	if err != nil {
-		return "", wrapFailure(err, "cannot read the password")
+		return "", session.WrapFailure(err, "cannot read the password")
 	}
-	fmt.Fprint(e.stderr, prompt)
-	defer fmt.Fprintln(e.stderr)
+	fmt.Fprint(e.Stderr, prompt)
+	defer fmt.Fprintln(e.Stderr)
 	var line []byte
 	done := make(chan error, 1)
 	go func() {
@@ -102,10 +104,10 @@ func (e *env) readHidden(terminal int, prompt string) (string, error) {
 	}()
 	select {
 	case err := <-done:
-		return string(line), wrapFailure(err, "cannot read the password")
-	case <-e.ctx.Done():
+		return string(line), session.WrapFailure(err, "cannot read the password")
+	case <-e.Ctx.Done():
 		term.Restore(terminal, before)
-		return "", e.ctx.Err()
+		return "", e.Ctx.Err()
 	}
 }
 

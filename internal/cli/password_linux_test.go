@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"golang.org/x/sys/unix"
 )
 
@@ -46,7 +47,7 @@ func TestPasswordPromptHidesInputAndEndsOnASignal(t *testing.T) {
 		keyboard, terminal := openTerminal(t)
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
-		e := &env{ctx: ctx, stdin: terminal, stderr: io.Discard}
+		e := &env{Env: &session.Env{Ctx: ctx, Stdin: terminal, Stderr: io.Discard}}
 		result := make(chan string, 1)
 		go func() {
 			password, err := e.askPassword("alice")
@@ -73,7 +74,7 @@ func TestPasswordPromptNeedsATerminal(t *testing.T) {
 	}
 	defer null.Close()
 	for _, stdin := range []io.Reader{null, strings.NewReader("a\na\n")} {
-		if _, err := (&env{stdin: stdin}).askPassword("alice"); err != errNoTerminal {
+		if _, err := (&env{Env: &session.Env{Stdin: stdin}}).askPassword("alice"); err != errNoTerminal {
 			t.Errorf("%T: %v", stdin, err)
 		}
 	}

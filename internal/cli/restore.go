@@ -10,6 +10,9 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/backup"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 func restoreCommand() *command {
@@ -24,14 +27,14 @@ Without --execute it checks the backup, asks the cluster, and shows what it woul
 An existing topic keeps its settings. It must be empty or begin with the records of the backup, so an interrupted
 restore goes on when it is run again. Offsets start at 0 again, and consumer groups resume at the same records. Schemas
 keep their ids. If you name topics, ACLs, quotas and broker settings are not restored.`,
-		flags: func(f *flagSet) {
-			f.bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
-			f.string(&o.As, "as", 0, "NAME", "restore one topic under this name, without the offsets of its groups")
-			f.notEmpty()
-			f.int32(&replicas, "replication-factor", 0, "N", "replication factor of new topics (default: as in the backup)")
-			f.bool(&withACLs, "acls", 0, "create the ACLs of the backup; read them in the dry run first, because a backup is not signed")
-			f.bool(&o.NoACLs, "no-acls", 0, "leave the ACLs of the backup out")
-			f.bool(&o.NoSchemas, "no-schemas", 0, "write records without their schemas, whatever their ids mean in this cluster")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&execute, "execute", 'x', "make the change; without it the command only shows what it would do")
+			f.String(&o.As, "as", 0, "NAME", "restore one topic under this name, without the offsets of its groups")
+			f.NotEmpty()
+			f.Int32(&replicas, "replication-factor", 0, "N", "replication factor of new topics (default: as in the backup)")
+			f.Bool(&withACLs, "acls", 0, "create the ACLs of the backup; read them in the dry run first, because a backup is not signed")
+			f.Bool(&o.NoACLs, "no-acls", 0, "leave the ACLs of the backup out")
+			f.Bool(&o.NoSchemas, "no-schemas", 0, "write records without their schemas, whatever their ids mean in this cluster")
 			registryFlag(f, &registry)
 		},
 		run: func(e *env, args []string) error {
@@ -39,9 +42,9 @@ keep their ids. If you name topics, ACLs, quotas and broker settings are not res
 			o.Replicas = int16(replicas)
 			switch {
 			case replicas < 0 || replicas != int32(o.Replicas):
-				return badUsage("a topic cannot have %d replicas", replicas)
+				return cmdline.Usagef("a topic cannot have %d replicas", replicas)
 			case withACLs && (o.NoACLs || len(o.Topics) > 0):
-				return badUsage("--acls cannot be combined with --no-acls or with topics")
+				return cmdline.Usagef("--acls cannot be combined with --no-acls or with topics")
 			}
 			dir, err := os.OpenRoot(args[0])
 			if err != nil {
@@ -53,7 +56,7 @@ keep their ids. If you name topics, ACLs, quotas and broker settings are not res
 				return err
 			}
 			defer target.Client.Close()
-			plan, err := backup.PlanRestore(e.ctx, target, dir, o)
+			plan, err := backup.PlanRestore(e.Ctx, target, dir, o)
 			if err != nil {
 				return backupFailure(err)
 			}
@@ -67,22 +70,22 @@ func (e *env) restore(plan *backup.Plan, execute, withACLs bool) error {
 	e.printWarnings(plan.Warnings)
 	var unconfirmed error
 	if len(plan.ACLs) > 0 && !withACLs {
-		unconfirmed = &failure{what: "nothing was changed", why: "the backup has " + count(len(plan.ACLs), "ACL") + " that the cluster lacks",
-			do: "A backup is not signed, so read the list. Then add --acls to create them, or --no-acls to leave them out."}
+		unconfirmed = &session.Failure{What: "nothing was changed", Why: "the backup has " + ops.FormatCount(len(plan.ACLs), "ACL") + " that the cluster lacks",
+			Advice: "A backup is not signed, so read the list. Then add --acls to create them, or --no-acls to leave them out."}
 	}
 	if !execute || unconfirmed != nil {
 		if err := e.show(plan.Report, func(w io.Writer) error { return writeRestore(w, &plan.Report, "would restore") }); err != nil || unconfirmed != nil {
 			return errors.Join(err, unconfirmed)
 		}
-		fmt.Fprintln(e.stderr, "nothing was changed: add --execute to apply")
+		fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 		return nil
 	}
-	done, err := plan.Execute(e.ctx)
+	done, err := plan.Execute(e.Ctx)
 	e.printWarnings(done.Warnings)
 	verb := "restored"
 	if !done.IsComplete {
 		verb = "restored only"
-		defer fmt.Fprintln(e.stderr, "barnabas: the restore is not complete; the same command goes on where it has stopped")
+		defer fmt.Fprintln(e.Stderr, "barnabas: the restore is not complete; the same command goes on where it has stopped")
 	}
 	return errors.Join(e.show(done, func(w io.Writer) error { return writeRestore(w, &done, verb) }), backupFailure(err))
 }
@@ -90,9 +93,11 @@ func (e *env) restore(plan *backup.Plan, execute, withACLs bool) error {
 // writeRestore prints each change of a restore, and a summary that begins with the verb.
 func writeRestore(w io.Writer, r *backup.Report, verb string) error {
 	var b strings.Builder
-	line := func(format string, args ...any) { fmt.Fprintln(&b, escapeControls(fmt.Sprintf(format, args...))) }
+	line := func(format string, args ...any) {
+		fmt.Fprintln(&b, session.EscapeControls(fmt.Sprintf(format, args...)))
+	}
 	for _, a := range r.ACLs {
-		line("ACL: %s", aclText(a.Binding()))
+		line("ACL: %s", ops.FormatACL(a.Binding()))
 	}
 	for _, q := range r.Quotas {
 		var entity []string
@@ -116,24 +121,24 @@ func writeRestore(w io.Writer, r *backup.Report, verb string) error {
 	for _, topic := range r.Topics {
 		note := ""
 		if topic.Present > 0 {
-			note = count(int(topic.Present), "record") + " already there"
+			note = ops.FormatCount(int(topic.Present), "record") + " already there"
 		}
 		if topic.WithRecords {
 			t.row(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups), note)
 		}
-		created += countTrue(topic.Created)
+		created += cmdline.CountTrue(topic.Created)
 		records += int(topic.Records)
 	}
 	if len(t.rows) > 0 {
 		t.writeTo(&b)
 	}
-	line("%s %s; %s, %s, %s", verb, count(records, "record"), count(created, "new topic"), count(len(r.Schemas), "schema"), clusterConfigText(&r.ClusterConfig))
+	line("%s %s; %s, %s, %s", verb, ops.FormatCount(records, "record"), ops.FormatCount(created, "new topic"), ops.FormatCount(len(r.Schemas), "schema"), clusterConfigText(&r.ClusterConfig))
 	_, err := io.WriteString(w, b.String()+passwordsLine(r.Users))
 	return err
 }
 
 func writeSchemas(b *strings.Builder, schemas []backup.Schema) {
 	for _, s := range schemas {
-		fmt.Fprintf(b, "schema: %s version %d, id %d\n", escapeControls(s.Subject), s.Version, s.ID)
+		fmt.Fprintf(b, "schema: %s version %d, id %d\n", session.EscapeControls(s.Subject), s.Version, s.ID)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -42,28 +44,28 @@ func newSchemaRow(s sr.SubjectSchema) schemaRow {
 }
 
 // registryFlag adds the flag for the address of the schema registry.
-func registryFlag(f *flagSet, url *string) {
-	f.string(url, "registry", 'r', "URL", "schema registry URL (default: $BARNABAS_REGISTRY, or the cluster's own registry)")
+func registryFlag(f *cmdline.FlagSet, url *string) {
+	f.String(url, "registry", 'r', "URL", "schema registry URL (default: $BARNABAS_REGISTRY, or the cluster's own registry)")
 }
 
 func schemaListCommand() *command {
 	var url string
 	return &command{
 		name: "list", args: "[SUBJECT]...", maxArgs: -1, summary: "List subjects with their newest schemas, or all versions of the given subjects",
-		flags: func(f *flagSet) { registryFlag(f, &url) },
+		flags: func(f *cmdline.FlagSet) { registryFlag(f, &url) },
 		run: func(e *env, subjects []string) error {
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				rows := []schemaRow{}
 				if len(subjects) == 0 {
 					names, err := registry.Subjects(ctx)
 					if err != nil {
-						return wrapFailure(err, "cannot list subjects")
+						return session.WrapFailure(err, "cannot list subjects")
 					}
 					slices.Sort(names)
 					for _, name := range names {
 						s, err := registry.SchemaByVersion(ctx, name, -1)
 						if err != nil {
-							return wrapFailure(err, "cannot read the newest schema of %s", name)
+							return session.WrapFailure(err, "cannot read the newest schema of %s", name)
 						}
 						rows = append(rows, newSchemaRow(s))
 					}
@@ -71,7 +73,7 @@ func schemaListCommand() *command {
 				for _, subject := range subjects {
 					all, err := registry.Schemas(ctx, subject)
 					if err != nil {
-						return wrapFailure(err, "cannot read the schemas of %s", subject)
+						return session.WrapFailure(err, "cannot read the schemas of %s", subject)
 					}
 					for _, s := range all {
 						rows = append(rows, newSchemaRow(s))
@@ -91,7 +93,7 @@ func schemaShowCommand() *command {
 	var url string
 	return &command{
 		name: "show", args: "SUBJECT[:VERSION]|ID", minArgs: 1, maxArgs: 1, summary: "Print a schema: the newest of a subject, one of its versions, or the one with an id",
-		flags: func(f *flagSet) { registryFlag(f, &url) },
+		flags: func(f *cmdline.FlagSet) { registryFlag(f, &url) },
 		run: func(e *env, args []string) error {
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				found, err := findSchema(ctx, registry, args[0])
@@ -111,7 +113,7 @@ func schemaShowCommand() *command {
 func findSchema(ctx context.Context, registry *sr.Client, name string) (schemaRow, error) {
 	if id, err := strconv.Atoi(name); err == nil {
 		s, err := registry.SchemaByID(ctx, id)
-		return schemaRow{ID: id, Type: s.Type.String(), Schema: s.Schema}, wrapFailure(err, "cannot read schema %d", id)
+		return schemaRow{ID: id, Type: s.Type.String(), Schema: s.Schema}, session.WrapFailure(err, "cannot read schema %d", id)
 	}
 	subject, version := name, -1
 	if i := strings.LastIndexByte(subject, ':'); i > 0 {
@@ -120,7 +122,7 @@ func findSchema(ctx context.Context, registry *sr.Client, name string) (schemaRo
 		}
 	}
 	s, err := registry.SchemaByVersion(ctx, subject, version)
-	return newSchemaRow(s), wrapFailure(err, "cannot read the schema of %s", name)
+	return newSchemaRow(s), session.WrapFailure(err, "cannot read the schema of %s", name)
 }
 
 func schemaCheckCommand() *command {
@@ -128,7 +130,7 @@ func schemaCheckCommand() *command {
 	return &command{
 		name: "check", args: "SUBJECT FILE|-", minArgs: 2, maxArgs: 2, summary: "Check whether a schema is compatible with a subject, without registering it",
 		detail: "\nThe exit code is 4 if the schema is not compatible.",
-		flags:  func(f *flagSet) { registryFlag(f, &url); schemaTypeFlag(f, &kind) },
+		flags:  func(f *cmdline.FlagSet) { registryFlag(f, &url); schemaTypeFlag(f, &kind) },
 		run: func(e *env, args []string) error {
 			s, err := e.readSchema(args[1], kind)
 			if err != nil {
@@ -137,7 +139,7 @@ func schemaCheckCommand() *command {
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				answer, err := registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), args[0], -1, s)
 				if err != nil {
-					return wrapFailure(err, "cannot check the schema")
+					return session.WrapFailure(err, "cannot check the schema")
 				}
 				result := struct {
 					Compatible bool     `json:"compatible"`
@@ -152,7 +154,7 @@ func schemaCheckCommand() *command {
 					return err
 				})
 				if err == nil && !answer.Is {
-					err = errFound
+					err = session.ErrFound
 				}
 				return err
 			})
@@ -164,7 +166,7 @@ func schemaRegisterCommand() *command {
 	var url, kind string
 	return &command{
 		name: "register", args: "SUBJECT FILE|-", minArgs: 2, maxArgs: 2, summary: "Register a schema as the next version of a subject, if it is compatible",
-		flags: func(f *flagSet) { registryFlag(f, &url); schemaTypeFlag(f, &kind) },
+		flags: func(f *cmdline.FlagSet) { registryFlag(f, &url); schemaTypeFlag(f, &kind) },
 		run: func(e *env, args []string) error {
 			s, err := e.readSchema(args[1], kind)
 			if err != nil {
@@ -173,7 +175,7 @@ func schemaRegisterCommand() *command {
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				made, err := registry.CreateSchema(ctx, args[0], s)
 				if err != nil {
-					return wrapFailure(err, "cannot register the schema")
+					return session.WrapFailure(err, "cannot register the schema")
 				}
 				row := newSchemaRow(made)
 				row.Schema = ""
@@ -183,24 +185,24 @@ func schemaRegisterCommand() *command {
 	}
 }
 
-func schemaTypeFlag(f *flagSet, kind *string) {
-	f.string(kind, "type", 0, "avro|json|protobuf", "schema type (default: protobuf for a .proto file, otherwise avro)")
+func schemaTypeFlag(f *cmdline.FlagSet, kind *string) {
+	f.String(kind, "type", 0, "avro|json|protobuf", "schema type (default: protobuf for a .proto file, otherwise avro)")
 }
 
 // readSchema reads a schema from a file, or from the standard input for "-".
 func (e *env) readSchema(path, kind string) (s sr.Schema, err error) {
-	in := e.stdin
+	in := e.Stdin
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
-			return s, &failure{what: "cannot read the schema", why: err.Error()}
+			return s, &session.Failure{What: "cannot read the schema", Cause: err}
 		}
 		defer f.Close()
 		in = f
 	}
 	text, err := io.ReadAll(io.LimitReader(in, maxSchemaBytes))
 	if err != nil {
-		return s, &failure{what: "cannot read the schema", why: err.Error()}
+		return s, &session.Failure{What: "cannot read the schema", Cause: err}
 	}
 	if kind == "" && strings.HasSuffix(path, ".proto") {
 		kind = "protobuf"
@@ -208,7 +210,7 @@ func (e *env) readSchema(path, kind string) (s sr.Schema, err error) {
 	types := map[string]sr.SchemaType{"": sr.TypeAvro, "avro": sr.TypeAvro, "json": sr.TypeJSON, "protobuf": sr.TypeProtobuf}
 	t, ok := types[strings.ToLower(kind)]
 	if !ok {
-		return s, badUsage("--type must be avro, json or protobuf, not %q", kind)
+		return s, cmdline.Usagef("--type must be avro, json or protobuf, not %q", kind)
 	}
 	return sr.Schema{Schema: string(text), Type: t}, nil
 }
@@ -219,18 +221,18 @@ func (e *env) withRegistry(url string, f func(context.Context, *sr.Client) error
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(e.ctx, e.timeout)
+	ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
 	defer cancel()
 	return f(ctx, registry)
 }
 
 // registryClient returns a schema registry client that uses the same credentials as the Kafka client.
 func (e *env) registryClient(url string) (*sr.Client, error) {
-	c, err := e.client()
+	c, err := e.ClientConfig()
 	if err != nil {
 		return nil, err
 	}
-	urls := splitList(cmp.Or(url, e.getenv("BARNABAS_REGISTRY")))
+	urls := cmdline.SplitList(cmp.Or(url, e.Getenv("BARNABAS_REGISTRY")))
 	if len(urls) == 0 {
 		if err := e.withAdmin(func(ctx context.Context, a *admin) error {
 			urls, err = a.registryURLs(ctx, c.Protocol.TLS())
@@ -251,7 +253,7 @@ func (e *env) registryClient(url string) (*sr.Client, error) {
 	}
 	registry, err := sr.NewClient(opts...)
 	if err != nil {
-		return nil, &failure{what: "cannot use the registry", why: err.Error()}
+		return nil, &session.Failure{What: "cannot use the registry", Cause: err}
 	}
 	return registry, nil
 }
@@ -267,7 +269,7 @@ func addToken(r *http.Request, mechanism sasl.Mechanism) error {
 	return err
 }
 
-var errNoRegistry = &failure{what: "the cluster has no schema registry", why: "no broker has barnabas.http.listeners for this client", do: "--registry or BARNABAS_REGISTRY names another one."}
+var errNoRegistry = &session.Failure{What: "the cluster has no schema registry", Why: "no broker has barnabas.http.listeners for this client", Advice: "--registry or BARNABAS_REGISTRY names another one."}
 
 // registryURLs returns the URLs of the cluster's own registry, from the settings of the brokers. If the client uses TLS, only
 // HTTPS URLs are returned, so that its password is never sent unencrypted.
@@ -275,23 +277,23 @@ func (a *admin) registryURLs(ctx context.Context, encrypted bool) (urls []string
 	const key = "barnabas.http.listeners"
 	brokers, err := a.ListBrokers(ctx)
 	if err != nil {
-		return nil, wrapFailure(err, "cannot list brokers")
+		return nil, session.WrapFailure(err, "cannot list brokers")
 	}
 	for _, b := range brokers {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		resource := kmsg.NewDescribeConfigsRequestResource()
 		resource.ResourceType, resource.ResourceName, resource.ConfigNames = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.NodeID)), []string{key}
 		req.Resources = append(req.Resources, resource)
-		resources, err := a.describeConfigs(ctx, req)
+		resources, err := a.DescribeConfigs(ctx, req)
 		if err != nil {
-			return nil, errors.Join(&failure{what: "cannot find the registry of the cluster", do: "--registry or BARNABAS_REGISTRY names it."}, err)
+			return nil, errors.Join(&session.Failure{What: "cannot find the registry of the cluster", Advice: "--registry or BARNABAS_REGISTRY names it."}, err)
 		}
 		for _, r := range resources {
 			for _, s := range r.Configs {
 				if s.Name != key || s.Value == nil {
 					continue
 				}
-				for _, l := range splitList(*s.Value) {
+				for _, l := range cmdline.SplitList(*s.Value) {
 					scheme, address, _ := strings.Cut(l, "://")
 					host, port, err := net.SplitHostPort(address)
 					if err != nil || encrypted && scheme != "HTTPS" {

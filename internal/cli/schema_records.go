@@ -9,11 +9,12 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sr"
-
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/records"
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
 )
 
 // schemaReader converts the keys and values that consume prints to JSON, if they start with a schema id. Other binary data
@@ -47,7 +48,7 @@ func (s *schemaReader) decode(r *kgo.Record, data []byte) (json.RawMessage, int,
 		}
 		s.schemas = serde.NewSchemas(registry)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.e.ctx), s.e.timeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.e.Ctx), s.e.Timeout)
 	defer cancel()
 	text, _, err := s.schemas.Decode(ctx, data, serde.MaxBytes)
 	if err == nil {
@@ -56,7 +57,7 @@ func (s *schemaReader) decode(r *kgo.Record, data []byte) (json.RawMessage, int,
 	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
 	if _, unreachable := errors.AsType[*url.Error](err); unreachable || isRefusal && (refusal.StatusCode == http.StatusUnauthorized || refusal.StatusCode >= 500) {
 		if s.url != "" {
-			return nil, 0, wrapFailure(err, "cannot read schema %d", id)
+			return nil, 0, session.WrapFailure(err, "cannot read schema %d", id)
 		}
 		s.isAbsent = true
 	}
@@ -66,7 +67,7 @@ func (s *schemaReader) decode(r *kgo.Record, data []byte) (json.RawMessage, int,
 
 func (s *schemaReader) warn(r *kgo.Record, err error) {
 	if !s.warned {
-		fmt.Fprintf(s.e.stderr, "barnabas: warning: offset %d of %s-%d cannot be read with a schema, so such records are shown as they are: %s\n", r.Offset, r.Topic, r.Partition, escapeControls(err.Error()))
+		fmt.Fprintf(s.e.Stderr, "barnabas: warning: offset %d of %s-%d cannot be read with a schema, so such records are shown as they are: %s\n", r.Offset, r.Topic, r.Partition, session.EscapeControls(err.Error()))
 	}
 	s.warned = true
 }
@@ -89,7 +90,10 @@ func (s *schemaReader) wrapOutput(write func([]byte, *kgo.Record) ([]byte, error
 			return write(b, r)
 		case s.e.output == "json":
 			all := records.NewJSON(r)
-			all.KeyJSON, all.KeySchema, all.ValueJSON, all.ValueSchema = j.KeyJSON, j.KeySchema, j.ValueJSON, j.ValueSchema
+			all.KeyJSON = j.KeyJSON
+			all.KeySchema = j.KeySchema
+			all.ValueJSON = j.ValueJSON
+			all.ValueSchema = j.ValueSchema
 			line, err := json.Marshal(all)
 			return append(append(b, line...), '\n'), err
 		}
@@ -114,17 +118,17 @@ type schemaWriter struct {
 	keys, values *serde.Codec // nil without a schema
 }
 
-func (w *schemaWriter) addFlags(f *flagSet) {
-	f.string(&w.valueSchema, "value-schema", 0, "latest|SUBJECT[:VERSION]|ID", "encode JSON values with this schema; latest uses the subject TOPIC-value")
-	f.string(&w.keySchema, "key-schema", 0, "latest|SUBJECT[:VERSION]|ID", "encode JSON keys with this schema; latest uses the subject TOPIC-key")
-	f.string(&w.message, "message", 0, "NAME", "Protobuf message type of the values (default: the first in the schema)")
+func (w *schemaWriter) addFlags(f *cmdline.FlagSet) {
+	f.String(&w.valueSchema, "value-schema", 0, "latest|SUBJECT[:VERSION]|ID", "encode JSON values with this schema; latest uses the subject TOPIC-value")
+	f.String(&w.keySchema, "key-schema", 0, "latest|SUBJECT[:VERSION]|ID", "encode JSON keys with this schema; latest uses the subject TOPIC-key")
+	f.String(&w.message, "message", 0, "NAME", "Protobuf message type of the values (default: the first in the schema)")
 	registryFlag(f, &w.url)
 }
 
 // open fetches the schemas that the flags name from the registry.
 func (w *schemaWriter) open(e *env, topic string) error {
 	if w.valueSchema == "" && w.message != "" || w.valueSchema == "" && w.keySchema == "" && w.url != "" {
-		return badUsage("--message and --registry need a schema: --value-schema latest, for example")
+		return cmdline.Usagef("--message and --registry need a schema: --value-schema latest, for example")
 	}
 	if w.valueSchema == "" && w.keySchema == "" {
 		return nil
@@ -142,7 +146,7 @@ func (w *schemaWriter) open(e *env, topic string) error {
 				return nil, err
 			}
 			codec, err := serde.NewSchemas(registry).Codec(serde.InContextOf(ctx, name), found.ID)
-			return codec, wrapFailure(err, "cannot use the schema of %s", name)
+			return codec, session.WrapFailure(err, "cannot use the schema of %s", name)
 		}
 		var err1, err2 error
 		w.keys, err1 = codecOf(w.keySchema, topic+"-key")
@@ -151,8 +155,8 @@ func (w *schemaWriter) open(e *env, topic string) error {
 	})
 }
 
-// encode replaces the JSON key and value of a record with their encodings under the schemas.
-func (w *schemaWriter) encode(r *kgo.Record) (err error) {
+// Encode replaces the JSON key and value of a record with their encodings under the schemas.
+func (w *schemaWriter) Encode(r *kgo.Record) (err error) {
 	if w.keys != nil && r.Key != nil {
 		if r.Key, err = w.keys.Encode(r.Key, ""); err != nil {
 			return fmt.Errorf("the key does not fit the schema %d: %w", w.keys.ID, err)
@@ -166,8 +170,8 @@ func (w *schemaWriter) encode(r *kgo.Record) (err error) {
 	return nil
 }
 
-// takeJSON copies the keyJson and valueJson fields of an input line into r, for the parts that have a schema.
-func (w *schemaWriter) takeJSON(r *kgo.Record, j *records.JSON) error {
+// TakeJSON copies the keyJson and valueJson fields of an input line into r, for the parts that have a schema.
+func (w *schemaWriter) TakeJSON(r *kgo.Record, j *records.JSON) error {
 	if w.keys == nil && j.KeyJSON != nil && j.Key == nil || w.values == nil && j.ValueJSON != nil && j.Value == nil {
 		return errors.New("keyJson needs --key-schema, and valueJson needs --value-schema")
 	}

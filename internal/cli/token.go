@@ -5,11 +5,13 @@ import (
 	"encoding/base64"
 	"errors"
 	"io"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
@@ -17,82 +19,6 @@ func tokenCommand() *command {
 	return &command{name: "token", summary: "create, list, renew and expire delegation tokens", sub: []*command{
 		tokenCreateCommand(), tokenListCommand(), tokenRenewCommand(), tokenExpireCommand(),
 	}}
-}
-
-// delegationToken is a token as brokers describe it. Its HMAC is a password.
-type delegationToken struct {
-	ID        string   `json:"id"`
-	HMAC      string   `json:"hmac,omitempty"`
-	Owner     string   `json:"owner"`
-	Requester string   `json:"requester"`
-	Renewers  []string `json:"renewers"`
-	Issued    int64    `json:"issuedMs"`
-	Expires   int64    `json:"expiresMs"`
-	Max       int64    `json:"maxMs"`
-}
-
-func parsePrincipals(list []string) ([]kadm.Principal, error) {
-	var out []kadm.Principal
-	for _, text := range list {
-		kind, name, ok := strings.Cut(strings.TrimSpace(text), ":")
-		if !ok || kind == "" || name == "" {
-			return nil, badUsage("expected a string in format principalType:principalName but got %s", text)
-		}
-		out = append(out, kadm.Principal{Type: kind, Name: name})
-	}
-	return out, nil
-}
-
-func principalTexts(list ...kadm.Principal) []string {
-	texts := []string{}
-	for _, p := range list {
-		texts = append(texts, p.Type+":"+p.Name)
-	}
-	return texts
-}
-
-func newDelegationToken(t kadm.DelegationToken) delegationToken {
-	return delegationToken{ID: t.TokenID, HMAC: base64.StdEncoding.EncodeToString(t.HMAC),
-		Owner: principalTexts(t.Owner)[0], Requester: principalTexts(t.TokenRequesterPrincipal)[0], Renewers: principalTexts(t.Renewers...),
-		Issued: t.IssueTimestamp.UnixMilli(), Expires: t.ExpiryTimestamp.UnixMilli(), Max: t.MaxTimestamp.UnixMilli()}
-}
-
-// milliseconds converts n milliseconds to a Duration, capped so that it does not overflow.
-func milliseconds(n int64) time.Duration {
-	return time.Duration(min(n, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
-}
-
-// createToken creates a delegation token. A lifetimeMs of -1 means the broker's maximum. If owner is empty, the token
-// belongs to the caller's principal.
-func (a *admin) createToken(ctx context.Context, owner, renewers []kadm.Principal, lifetimeMs int64) (delegationToken, error) {
-	wanted := kadm.CreateDelegationToken{Renewers: renewers, MaxLifetime: milliseconds(lifetimeMs)}
-	if len(owner) > 0 {
-		wanted.Owner = &owner[0]
-	}
-	t, err := a.CreateDelegationToken(ctx, wanted)
-	return newDelegationToken(t), wrapFailure(err, "cannot create a token")
-}
-
-// describeTokens returns the tokens that the caller may see. If owners are given, it returns only their tokens.
-func (a *admin) describeTokens(ctx context.Context, owners []kadm.Principal) ([]delegationToken, error) {
-	described, err := a.DescribeDelegationTokens(ctx, owners...)
-	list := []delegationToken{}
-	for _, t := range described {
-		list = append(list, newDelegationToken(t))
-	}
-	slices.SortFunc(list, func(x, y delegationToken) int { return strings.Compare(x.ID, y.ID) })
-	return list, wrapFailure(err, "cannot list tokens")
-}
-
-func (a *admin) renewToken(ctx context.Context, hmac []byte, periodMs int64) (expiresMs int64, err error) {
-	at, err := a.RenewDelegationToken(ctx, hmac, milliseconds(periodMs))
-	return at.UnixMilli(), wrapFailure(err, "cannot renew the token")
-}
-
-// expireToken sets when a token expires. A negative period expires it immediately.
-func (a *admin) expireToken(ctx context.Context, hmac []byte, periodMs int64) (expiresMs int64, err error) {
-	at, err := a.ExpireDelegationToken(ctx, hmac, milliseconds(periodMs))
-	return at.UnixMilli(), wrapFailure(err, "cannot expire the token")
 }
 
 func tokenCreateCommand() *command {
@@ -105,21 +31,21 @@ func tokenCreateCommand() *command {
 It prints the token's id and HMAC. To log in with the token, use SCRAM with the id as the user name and the HMAC as the
 password, and add tokenauth=true to sasl.jaas.config. To create a token you must be authenticated by SASL or a client
 certificate, and not by another token.`,
-		flags: func(f *flagSet) {
-			f.string(&owner, "owner", 0, "PRINCIPAL", "principal that the token authenticates as (default: you)")
-			f.notEmpty()
-			f.strings(&renewers, "renewer", 0, "PRINCIPAL", "another principal that may renew the token; may be repeated")
-			f.duration(&lifetime, "max-lifetime", 0, "DURATION", "maximum lifetime (default: the broker's delegation.token.max.lifetime.ms)")
+		flags: func(f *cmdline.FlagSet) {
+			f.String(&owner, "owner", 0, "PRINCIPAL", "principal that the token authenticates as (default: you)")
+			f.NotEmpty()
+			f.Strings(&renewers, "renewer", 0, "PRINCIPAL", "another principal that may renew the token; may be repeated")
+			f.Duration(&lifetime, "max-lifetime", 0, "DURATION", "maximum lifetime (default: the broker's delegation.token.max.lifetime.ms)")
 		},
 		run: func(e *env, _ []string) error {
 			var owners []kadm.Principal
 			if owner != "" {
 				var err error
-				if owners, err = parsePrincipals([]string{owner}); err != nil {
+				if owners, err = cmdline.ParsePrincipals([]string{owner}); err != nil {
 					return err
 				}
 			}
-			who, err := parsePrincipals(renewers)
+			who, err := cmdline.ParsePrincipals(renewers)
 			if err != nil {
 				return err
 			}
@@ -128,7 +54,7 @@ certificate, and not by another token.`,
 				lifetimeMs = lifetime.Milliseconds()
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				t, err := a.createToken(ctx, owners, who, lifetimeMs)
+				t, err := a.CreateToken(ctx, owners, who, lifetimeMs)
 				if err != nil {
 					return err
 				}
@@ -143,17 +69,17 @@ func tokenListCommand() *command {
 	var secrets bool
 	return &command{
 		name: "list", summary: "List delegation tokens",
-		flags: func(f *flagSet) {
-			f.strings(&owners, "owner", 0, "PRINCIPAL", "only tokens of this owner; may be repeated")
-			f.bool(&secrets, "show-hmac", 0, "include the HMACs; keep them secret, like passwords")
+		flags: func(f *cmdline.FlagSet) {
+			f.Strings(&owners, "owner", 0, "PRINCIPAL", "only tokens of this owner; may be repeated")
+			f.Bool(&secrets, "show-hmac", 0, "include the HMACs; keep them secret, like passwords")
 		},
 		run: func(e *env, _ []string) error {
-			who, err := parsePrincipals(owners)
+			who, err := cmdline.ParsePrincipals(owners)
 			if err != nil {
 				return err
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				list, err := a.describeTokens(ctx, who)
+				list, err := a.DescribeTokens(ctx, who)
 				if err != nil {
 					return err
 				}
@@ -169,7 +95,7 @@ func tokenListCommand() *command {
 					}
 					t := newTable(headings...)
 					for _, d := range list {
-						row := []string{d.ID, d.Owner, d.Requester, textOrDash(strings.Join(d.Renewers, ",")), formatTimestamp(d.Expires), formatTimestamp(d.Max)}
+						row := []string{d.ID, d.Owner, d.Requester, session.TextOrDash(strings.Join(d.Renewers, ",")), formatTimestamp(d.Expires), formatTimestamp(d.Max)}
 						if secrets {
 							row = append(row, d.HMAC)
 						}
@@ -186,25 +112,25 @@ func tokenListCommand() *command {
 // gave or, with --hmac-stdin, reads the HMAC from standard input.
 type tokenHMAC struct{ stdin bool }
 
-func (h *tokenHMAC) addFlags(f *flagSet) {
-	f.bool(&h.stdin, "hmac-stdin", 0, "identify the token by its HMAC, which is read from standard input")
+func (h *tokenHMAC) addFlags(f *cmdline.FlagSet) {
+	f.Bool(&h.stdin, "hmac-stdin", 0, "identify the token by its HMAC, which is read from standard input")
 }
 
 func (h *tokenHMAC) find(ctx context.Context, e *env, a *admin, args []string) ([]byte, error) {
 	if h.stdin == (len(args) == 1) {
-		return nil, badUsage("give either a token id or --hmac-stdin, but not both")
+		return nil, cmdline.Usagef("give either a token id or --hmac-stdin, but not both")
 	}
 	text := ""
 	if h.stdin {
-		text = strings.TrimSpace(e.readAnswer())
+		text = strings.TrimSpace(e.ReadAnswer())
 	} else {
-		list, err := a.describeTokens(ctx, nil)
+		list, err := a.DescribeTokens(ctx, nil)
 		if err != nil {
 			return nil, err
 		}
-		i := slices.IndexFunc(list, func(t delegationToken) bool { return t.ID == args[0] })
+		i := slices.IndexFunc(list, func(t ops.DelegationToken) bool { return t.ID == args[0] })
 		if i < 0 || list[i].HMAC == "" {
-			return nil, &failure{what: "there is no token " + args[0] + ", or you may not see it", do: "If you have the token's HMAC, leave out the id and pass the HMAC on standard input with --hmac-stdin."}
+			return nil, &session.Failure{What: "there is no token " + args[0] + ", or you may not see it", Advice: "If you have the token's HMAC, leave out the id and pass the HMAC on standard input with --hmac-stdin."}
 		}
 		text = list[i].HMAC
 	}
@@ -216,14 +142,14 @@ func (h *tokenHMAC) find(ctx context.Context, e *env, a *admin, args []string) (
 }
 
 func tokenRenewCommand() *command {
-	t := tokenTime{flag: "period", usage: "time from now until the token expires (default: the broker's delegation.token.expiry.time.ms)", set: (*admin).renewToken}
+	t := tokenTime{flag: "period", usage: "time from now until the token expires (default: the broker's delegation.token.expiry.time.ms)", set: (*admin).RenewToken}
 	return &command{
 		name: "renew", args: "[TOKEN]", maxArgs: 1, summary: "Renew a delegation token", flags: t.addFlags, run: t.run,
 	}
 }
 
 func tokenExpireCommand() *command {
-	t := tokenTime{flag: "in", usage: "time from now until the token expires (default: immediately)", otherwise: "the token is gone", set: (*admin).expireToken}
+	t := tokenTime{flag: "in", usage: "time from now until the token expires (default: immediately)", otherwise: "the token is gone", set: (*admin).ExpireToken}
 	return &command{
 		name: "expire", args: "[TOKEN]", maxArgs: 1, summary: "Expire a delegation token, now or after a given duration", flags: t.addFlags, run: t.run,
 	}
@@ -239,9 +165,9 @@ type tokenTime struct {
 	period time.Duration
 }
 
-func (t *tokenTime) addFlags(f *flagSet) {
+func (t *tokenTime) addFlags(f *cmdline.FlagSet) {
 	t.hmac.addFlags(f)
-	f.duration(&t.period, t.flag, 0, "DURATION", t.usage)
+	f.Duration(&t.period, t.flag, 0, "DURATION", t.usage)
 }
 
 func (t *tokenTime) run(e *env, args []string) error {

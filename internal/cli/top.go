@@ -13,11 +13,11 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
-	"golang.org/x/term"
-
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/term"
 )
 
 // minTopInterval keeps top from putting constant load on a large cluster.
@@ -53,13 +53,13 @@ func topCommand() *command {
 	interval, times := 2*time.Second, int32(0)
 	return &command{
 		name: "top", summary: "continuously show problems, busy topics and lagging groups",
-		flags: func(f *flagSet) {
-			f.duration(&interval, "interval", 'i', "DURATION", "time between updates (default: 2s)")
-			f.int32(&times, "times", 'n', "N", "exit after N updates (default: run until interrupted)")
+		flags: func(f *cmdline.FlagSet) {
+			f.Duration(&interval, "interval", 'i', "DURATION", "time between updates (default: 2s)")
+			f.Int32(&times, "times", 'n', "N", "exit after N updates (default: run until interrupted)")
 		},
 		run: func(e *env, _ []string) error {
 			if interval < minTopInterval {
-				return badUsage("--interval must be at least %v", minTopInterval)
+				return cmdline.Usagef("--interval must be at least %v", minTopInterval)
 			}
 			return e.top(interval, int(times))
 		},
@@ -76,7 +76,7 @@ func (e *env) top(interval time.Duration, times int) error {
 			now, err = a.topSample(ctx, before)
 			return err
 		})
-		if e.ctx.Err() != nil {
+		if e.Ctx.Err() != nil {
 			return nil // an interrupt is the normal way to end top
 		}
 		if err != nil {
@@ -87,7 +87,7 @@ func (e *env) top(interval time.Duration, times int) error {
 		}
 		before = now
 		select {
-		case <-e.ctx.Done():
+		case <-e.Ctx.Done():
 			return nil
 		case <-time.After(max(interval, 5*time.Since(began)) - time.Since(began)): // spend at most a fifth of the time on requests
 		}
@@ -95,14 +95,14 @@ func (e *env) top(interval time.Duration, times int) error {
 }
 
 func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, error) {
-	state, err := a.cluster().State(ctx)
+	state, err := a.Cluster().State(ctx)
 	if err != nil {
 		return nil, err
 	}
 	status := statusOf(state)
 	now := &topSample{Time: time.Now(), ClusterID: state.ID, Problems: status.Problems, Brokers: len(state.Brokers), Partitions: len(state.Partitions), Topics: []topTopic{}, Groups: []topGroup{}}
 	if now.ends, err = a.ListEndOffsets(ctx); err != nil && len(now.ends) == 0 && len(state.Partitions) > 0 {
-		return nil, wrapFailure(err, "cannot list offsets")
+		return nil, session.WrapFailure(err, "cannot list offsets")
 	}
 	starts, _ := a.ListStartOffsets(ctx) // an error is ignored: it only makes the record counts less accurate
 	now.addTopics(starts, before)
@@ -140,13 +140,13 @@ func (s *topSample) addTopics(starts kadm.ListedOffsets, before *topSample) {
 }
 
 func (a *admin) addGroups(ctx context.Context, s, before *topSample) error {
-	listed, errs := ops.ListGroups(ctx, a.client(), nil, nil)
+	listed, errs := ops.ListGroups(ctx, a.AsClient(), nil, nil)
 	if len(errs) > 0 && len(listed) == 0 {
 		return errs[0]
 	}
 	listed = slices.CompactFunc(listed, func(a, b ops.Group) bool { return a.ID == b.ID })
-	groups := ops.FetchOffsets(ctx, a.client(), listed...)
-	_ = ops.ReadLag(ctx, a.client(), groups...) // the status names the brokers that do not answer
+	groups := ops.FetchOffsets(ctx, a.AsClient(), listed...)
+	_ = ops.ReadLag(ctx, a.AsClient(), groups...) // the status names the brokers that do not answer
 	old := map[string]int64{}
 	if before != nil {
 		for _, g := range before.Groups {
@@ -173,14 +173,14 @@ func (a *admin) addGroups(ctx context.Context, s, before *topSample) error {
 // one. With -o json each sample is one line.
 func (e *env) showTop(s *topSample, once bool) error {
 	if e.output == "json" {
-		enc := json.NewEncoder(e.stdout)
+		enc := json.NewEncoder(e.Stdout)
 		enc.SetEscapeHTML(false)
 		return enc.Encode(s)
 	}
 	var screen bytes.Buffer
 	lines, columns := 40, 0
 	clear := false
-	if f, ok := e.stdout.(*os.File); ok && !once {
+	if f, ok := e.Stdout.(*os.File); ok && !once {
 		if c, l, err := term.GetSize(int(f.Fd())); err == nil && c > 0 && l > 0 {
 			lines, columns, clear = l, c, true
 		}
@@ -192,7 +192,7 @@ func (e *env) showTop(s *topSample, once bool) error {
 	if clear {
 		text = "\x1b[H\x1b[J" + cutLines(text, lines-1, columns) // move the cursor to the top left and clear the screen
 	}
-	_, err := io.WriteString(e.stdout, text)
+	_, err := io.WriteString(e.Stdout, text)
 	return err
 }
 
@@ -217,12 +217,12 @@ func cutLines(text string, lines, columns int) string {
 func (s *topSample) writeTo(w io.Writer, lines int) error {
 	verdict := "healthy"
 	if len(s.Problems) > 0 {
-		verdict = count(len(s.Problems), "problem")
+		verdict = ops.FormatCount(len(s.Problems), "problem")
 	}
-	fmt.Fprintf(w, "%s  cluster %s  %s  %s  %s\n", s.Time.UTC().Format("15:04:05"), escapeControls(s.ClusterID), verdict, count(s.Brokers, "broker"), count(s.Partitions, "partition"))
+	fmt.Fprintf(w, "%s  cluster %s  %s  %s  %s\n", s.Time.UTC().Format("15:04:05"), session.EscapeControls(s.ClusterID), verdict, ops.FormatCount(s.Brokers, "broker"), ops.FormatCount(s.Partitions, "partition"))
 	shown := s.Problems[:min(len(s.Problems), 5)]
 	for _, p := range shown {
-		fmt.Fprintln(w, "  "+escapeControls(p))
+		fmt.Fprintln(w, "  "+session.EscapeControls(p))
 	}
 	rows := max(3, (lines-len(shown)-5)/2)
 	topics := newTable("TOPIC", ">RECORDS", ">NEW/S")

@@ -2,13 +2,14 @@ package cli
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -24,8 +25,8 @@ func topicListCommand() *command {
 	var internal bool
 	return &command{
 		name: "list", summary: "List topics", maxArgs: 0,
-		flags: func(f *flagSet) {
-			f.bool(&internal, "internal", 'i', "include internal topics, such as __consumer_offsets")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&internal, "internal", 'i', "include internal topics, such as __consumer_offsets")
 		},
 		run: func(e *env, _ []string) error {
 			type row struct {
@@ -36,7 +37,7 @@ func topicListCommand() *command {
 				Internal          bool   `json:"internal"`
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				m, err := a.topics(ctx)
+				m, err := a.TopicMetadata(ctx)
 				if err != nil {
 					return err
 				}
@@ -46,7 +47,7 @@ func topicListCommand() *command {
 					if d.IsInternal && !internal {
 						continue
 					}
-					r := row{d.Topic, topicID(d.ID), len(d.Partitions), d.Partitions.NumReplicas(), d.IsInternal}
+					r := row{d.Topic, ops.FormatTopicID(d.ID), len(d.Partitions), d.Partitions.NumReplicas(), d.IsInternal}
 					rows = append(rows, r)
 					t.row(r.Name, formatNumber(r.Partitions), formatNumber(r.ReplicationFactor))
 				}
@@ -66,34 +67,34 @@ func topicCreateCommand() *command {
 	o.partitions, o.replicas = -1, -1
 	return &command{
 		name: "create", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Create topics",
-		flags: func(f *flagSet) {
-			f.int32(&o.partitions, "partitions", 'p', "N", "number of partitions (default: the broker's num.partitions)")
-			f.int32(&o.replicas, "replicas", 'r', "N", "replication factor (default: the broker's default.replication.factor)")
-			f.strings(&o.configs, "config", 'c', "KEY=VALUE", "a setting of the topic, such as retention.ms=7d; may be repeated")
-			f.string(&o.assignment, "assignment", 0, "0:1,1:2", "brokers of each partition, instead of -p and -r")
-			f.bool(&o.ifNotExists, "if-not-exists", 0, "no error if the topic exists")
-			f.bool(&o.validateOnly, "validate-only", 0, "check only, create nothing")
+		flags: func(f *cmdline.FlagSet) {
+			f.Int32(&o.partitions, "partitions", 'p', "N", "number of partitions (default: the broker's num.partitions)")
+			f.Int32(&o.replicas, "replicas", 'r', "N", "replication factor (default: the broker's default.replication.factor)")
+			f.Strings(&o.configs, "config", 'c', "KEY=VALUE", "a setting of the topic, such as retention.ms=7d; may be repeated")
+			f.String(&o.assignment, "assignment", 0, "0:1,1:2", "brokers of each partition, instead of -p and -r")
+			f.Bool(&o.ifNotExists, "if-not-exists", 0, "no error if the topic exists")
+			f.Bool(&o.validateOnly, "validate-only", 0, "check only, create nothing")
 		},
 		run: func(e *env, names []string) error {
 			withNumbers, err := withoutUnits(o.configs)
 			if err != nil {
 				return err
 			}
-			configs, err := keyValues(withNumbers)
+			configs, err := cmdline.KeyValues(withNumbers)
 			if err != nil {
 				return err
 			}
-			assignment, err := parseAssignments(o.assignment)
+			assignment, err := cmdline.ParseAssignments(o.assignment)
 			if err != nil {
 				return err
 			}
 			if assignment != nil && (o.partitions >= 0 || o.replicas >= 0) {
-				return badUsage("--assignment cannot be combined with --partitions or --replicas")
+				return cmdline.Usagef("--assignment cannot be combined with --partitions or --replicas")
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				created, err := a.createTopics(ctx, names, o.partitions, o.replicas, assignment, configs, o.validateOnly)
+				created, err := a.CreateTopics(ctx, names, o.partitions, o.replicas, assignment, configs, o.validateOnly)
 				if err != nil {
-					return wrapFailure(err, "cannot create %s", strings.Join(names, ", "))
+					return session.WrapFailure(err, "cannot create %s", strings.Join(names, ", "))
 				}
 				type result struct {
 					Name              string `json:"name"`
@@ -109,18 +110,18 @@ func topicCreateCommand() *command {
 						lines = append(lines, "topic "+t.Topic+" exists already")
 						continue
 					}
-					if err := brokerRefusal(t.ErrorCode, t.ErrorMessage, "cannot create topic %s", t.Topic); err != nil {
+					if err := ops.Refused(t.ErrorCode, t.ErrorMessage, "cannot create topic %s", t.Topic); err != nil {
 						errs = append(errs, err)
 						continue
 					}
-					results = append(results, result{t.Topic, topicID(t.TopicID), !o.validateOnly, t.NumPartitions, t.ReplicationFactor})
+					results = append(results, result{t.Topic, ops.FormatTopicID(t.TopicID), !o.validateOnly, t.NumPartitions, t.ReplicationFactor})
 					verb := "created topic "
 					if o.validateOnly {
 						verb = "could create topic "
 					}
 					line := verb + t.Topic
 					if t.NumPartitions > 0 {
-						line += fmt.Sprintf(" with %s, %s each", count(int(t.NumPartitions), "partition"), count(int(t.ReplicationFactor), "replica"))
+						line += fmt.Sprintf(" with %s, %s each", ops.FormatCount(int(t.NumPartitions), "partition"), ops.FormatCount(int(t.ReplicationFactor), "replica"))
 					}
 					lines = append(lines, line)
 				}
@@ -133,64 +134,6 @@ func topicCreateCommand() *command {
 	}
 }
 
-// createTopics creates topics that share the same settings, and returns the result for each.
-func (a *admin) createTopics(ctx context.Context, names []string, partitions, replicas int32, assignment [][]int32, configs [][2]string, validateOnly bool) ([]kmsg.CreateTopicsResponseTopic, error) {
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.NumPartitions, t.ReplicationFactor = partitions, int16(replicas)
-	for i, replicas := range assignment {
-		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: replicas})
-	}
-	for _, kv := range configs {
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: kv[0], Value: &kv[1]})
-	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis, req.ValidateOnly = a.timeoutMs, validateOnly
-	for _, t.Topic = range names {
-		req.Topics = append(req.Topics, t)
-	}
-	resp, err := request[*kmsg.CreateTopicsResponse](ctx, a, req)
-	if err != nil {
-		return nil, err
-	}
-	return resp.Topics, nil
-}
-
-// addPartitions sends a CreatePartitions request and returns the result for each topic.
-func (a *admin) addPartitions(ctx context.Context, names []string, partitions int32, assignment [][]int32, validateOnly bool) ([]kmsg.CreatePartitionsResponseTopic, error) {
-	req := kmsg.NewPtrCreatePartitionsRequest()
-	req.TimeoutMillis, req.ValidateOnly = a.timeoutMs, validateOnly
-	t := kmsg.CreatePartitionsRequestTopic{Count: partitions}
-	for _, replicas := range assignment {
-		t.Assignment = append(t.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: replicas})
-	}
-	for _, t.Topic = range names {
-		req.Topics = append(req.Topics, t)
-	}
-	resp, err := request[*kmsg.CreatePartitionsResponse](ctx, a, req)
-	if err != nil {
-		return nil, wrapFailure(err, "cannot add partitions")
-	}
-	return resp.Topics, nil
-}
-
-// parseAssignments parses a replica assignment such as 0:1,1:2. Commas separate the partitions, and colons separate the brokers
-// of a partition.
-func parseAssignments(s string) ([][]int32, error) {
-	var all [][]int32
-	for _, partition := range splitList(s) {
-		var replicas []int32
-		for _, broker := range strings.Split(partition, ":") {
-			n, err := strconv.ParseInt(strings.TrimSpace(broker), 10, 32)
-			if err != nil {
-				return nil, badUsage("%q is not an assignment such as 0:1,1:2 (partition 0 on brokers 0 and 1, partition 1 on 1 and 2)", s)
-			}
-			replicas = append(replicas, int32(n))
-		}
-		all = append(all, replicas)
-	}
-	return all, nil
-}
-
 func topicAlterCommand() *command {
 	var o struct {
 		partitions   int32
@@ -201,15 +144,15 @@ func topicAlterCommand() *command {
 	return &command{
 		name: "alter", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Add partitions to topics and change their settings",
 		complete: []string{"topic"},
-		flags: func(f *flagSet) {
-			f.int32(&o.partitions, "partitions", 'p', "N", "new total number of partitions; must be higher than the current number")
-			f.string(&o.assignment, "assignment", 0, "0:1,1:2", "brokers of each new partition")
-			f.strings(&o.set, "config", 'c', "KEY=VALUE", "a setting to change, such as retention.ms=7d; may be repeated")
-			f.strings(&o.del, "delete-config", 'd', "KEY", "a setting to reset to its default; may be repeated")
-			f.bool(&o.validateOnly, "validate-only", 0, "check only, change nothing")
+		flags: func(f *cmdline.FlagSet) {
+			f.Int32(&o.partitions, "partitions", 'p', "N", "new total number of partitions; must be higher than the current number")
+			f.String(&o.assignment, "assignment", 0, "0:1,1:2", "brokers of each new partition")
+			f.Strings(&o.set, "config", 'c', "KEY=VALUE", "a setting to change, such as retention.ms=7d; may be repeated")
+			f.Strings(&o.del, "delete-config", 'd', "KEY", "a setting to reset to its default; may be repeated")
+			f.Bool(&o.validateOnly, "validate-only", 0, "check only, change nothing")
 		},
 		run: func(e *env, names []string) error {
-			assignment, err := parseAssignments(o.assignment)
+			assignment, err := cmdline.ParseAssignments(o.assignment)
 			if err != nil {
 				return err
 			}
@@ -217,31 +160,31 @@ func topicAlterCommand() *command {
 			if err != nil {
 				return err
 			}
-			changes, err := configChanges(set, o.del)
+			changes, err := cmdline.ConfigChanges(set, o.del)
 			if err != nil {
 				return err
 			}
 			if o.partitions == 0 && len(changes) == 0 {
-				return badUsage("nothing to change: it needs --partitions, --config or --delete-config")
+				return cmdline.Usagef("nothing to change: it needs --partitions, --config or --delete-config")
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				var errs []error
 				var done []string
 				if o.partitions != 0 {
-					grown, err := a.addPartitions(ctx, names, o.partitions, assignment, o.validateOnly)
+					grown, err := a.AddPartitions(ctx, names, o.partitions, assignment, o.validateOnly)
 					if err != nil {
 						return err
 					}
 					for _, t := range grown {
-						if err := brokerRefusal(t.ErrorCode, t.ErrorMessage, "cannot add partitions to topic %s", t.Topic); err != nil {
+						if err := ops.Refused(t.ErrorCode, t.ErrorMessage, "cannot add partitions to topic %s", t.Topic); err != nil {
 							errs = append(errs, err)
 							continue
 						}
-						done = append(done, fmt.Sprintf("topic %s has %s", t.Topic, count(int(o.partitions), "partition")))
+						done = append(done, fmt.Sprintf("topic %s has %s", t.Topic, ops.FormatCount(int(o.partitions), "partition")))
 					}
 				}
 				if len(changes) > 0 {
-					altered, err := a.alterConfigs(ctx, kmsg.ConfigResourceTypeTopic, names, changes, o.validateOnly)
+					altered, err := a.AlterConfigs(ctx, kmsg.ConfigResourceTypeTopic, names, changes, o.validateOnly)
 					errs = append(errs, err)
 					for _, name := range altered {
 						done = append(done, "changed settings of topic "+name)
@@ -264,22 +207,22 @@ func topicDeleteCommand() *command {
 	return &command{
 		name: "delete", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Delete topics and all their records",
 		complete: []string{"topic"},
-		flags: func(f *flagSet) {
-			f.bool(&ifExists, "if-exists", 0, "no error if a topic does not exist")
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&ifExists, "if-exists", 0, "no error if a topic does not exist")
 		},
 		run: func(e *env, names []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				req := kmsg.NewPtrDeleteTopicsRequest()
-				req.TimeoutMillis = a.timeoutMs
+				req.TimeoutMillis = a.TimeoutMs
 				req.TopicNames = names
 				for _, name := range names {
 					t := kmsg.NewDeleteTopicsRequestTopic()
 					t.Topic = kmsg.StringPtr(name)
 					req.Topics = append(req.Topics, t)
 				}
-				resp, err := request[*kmsg.DeleteTopicsResponse](ctx, a, req)
+				resp, err := ops.Request[*kmsg.DeleteTopicsResponse](ctx, a.Admin, req)
 				if err != nil {
-					return wrapFailure(err, "cannot delete %s", strings.Join(names, ", "))
+					return session.WrapFailure(err, "cannot delete %s", strings.Join(names, ", "))
 				}
 				deleted, errs := []string{}, []error{}
 				var lines []string
@@ -292,7 +235,7 @@ func topicDeleteCommand() *command {
 						lines = append(lines, "there is no topic "+name)
 						continue
 					}
-					if err := brokerRefusal(t.ErrorCode, t.ErrorMessage, "cannot delete topic %s", name); err != nil {
+					if err := ops.Refused(t.ErrorCode, t.ErrorMessage, "cannot delete topic %s", name); err != nil {
 						errs = append(errs, err)
 						continue
 					}
@@ -306,23 +249,6 @@ func topicDeleteCommand() *command {
 			})
 		},
 	}
-}
-
-// count formats a number with a noun in singular or plural: "1 partition", "2 partitions".
-func count(n int, what string) string {
-	s := strconv.Itoa(n) + " " + what
-	if n != 1 {
-		s += "s"
-	}
-	return s
-}
-
-// topicID writes a topic's id as Kafka does; "" for none.
-func topicID(id [16]byte) string {
-	if id == [16]byte{} {
-		return ""
-	}
-	return base64.RawURLEncoding.EncodeToString(id[:])
 }
 
 // printSections writes several parts with an empty line between them.

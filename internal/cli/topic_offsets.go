@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/recordio"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func topicOffsetsCommand() *command {
@@ -16,24 +18,24 @@ func topicOffsetsCommand() *command {
 	return &command{
 		name: "offsets", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "Show the first and last offsets of topics, or those at a time",
 		complete: []string{"topic"},
-		flags: func(f *flagSet) {
-			f.string(&at, "at", 0, "TIME", "show the offset at earliest, latest, max-timestamp, or a time (2026-01-31T12:00:00Z, milliseconds, -1h)")
-			f.setCompletion("earliest|latest|max-timestamp")
-			f.string(&partitions, "partitions", 'p', "0,3,5-7", "only these partitions")
+		flags: func(f *cmdline.FlagSet) {
+			f.String(&at, "at", 0, "TIME", "show the offset at earliest, latest, max-timestamp, or a time (2026-01-31T12:00:00Z, milliseconds, -1h)")
+			f.SetCompletion("earliest|latest|max-timestamp")
+			f.String(&partitions, "partitions", 'p', "0,3,5-7", "only these partitions")
 		},
 		run: func(e *env, names []string) error {
-			only, err := partitionList(partitions)
+			only, err := cmdline.PartitionList(partitions)
 			if err != nil {
 				return err
 			}
 			wanted := func(p int32) bool { return len(only) == 0 || slices.Contains(only, p) }
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				m, err := a.topics(ctx, names...)
+				m, err := a.TopicMetadata(ctx, names...)
 				if err != nil {
 					return err
 				}
 				for _, name := range names {
-					if err := hasPartitions(name, m.Topics[name].Partitions.Numbers(), only); err != nil {
+					if err := ops.CheckPartitions(name, m.Topics[name].Partitions.Numbers(), only); err != nil {
 						return err
 					}
 				}
@@ -49,11 +51,11 @@ func topicOffsetsCommand() *command {
 func (e *env) offsetRanges(ctx context.Context, a *admin, names []string, wanted func(int32) bool) error {
 	start, err := a.ListStartOffsets(ctx, names...)
 	if err != nil {
-		return wrapFailure(err, "cannot list offsets")
+		return session.WrapFailure(err, "cannot list offsets")
 	}
 	end, err := a.ListEndOffsets(ctx, names...)
 	if err != nil {
-		return wrapFailure(err, "cannot list offsets")
+		return session.WrapFailure(err, "cannot list offsets")
 	}
 	type row struct {
 		Topic     string `json:"topic"`
@@ -63,13 +65,13 @@ func (e *env) offsetRanges(ctx context.Context, a *admin, names []string, wanted
 	}
 	rows, errs := []row{}, []error{}
 	t := newTable("TOPIC", ">PARTITION", ">START", ">END", ">OFFSETS")
-	for _, first := range sortedOffsets(start) {
+	for _, first := range ops.SortedOffsets(start) {
 		last, _ := end.Lookup(first.Topic, first.Partition)
 		if !wanted(first.Partition) {
 			continue
 		}
 		if err := errors.Join(first.Err, last.Err); err != nil {
-			errs = append(errs, wrapFailure(err, "cannot list offsets of %s-%d", first.Topic, first.Partition))
+			errs = append(errs, session.WrapFailure(err, "cannot list offsets of %s-%d", first.Topic, first.Partition))
 			continue
 		}
 		rows = append(rows, row{first.Topic, first.Partition, first.Offset, last.Offset})
@@ -79,7 +81,7 @@ func (e *env) offsetRanges(ctx context.Context, a *admin, names []string, wanted
 }
 
 func (e *env) offsetsAt(ctx context.Context, a *admin, names []string, at string, wanted func(int32) bool) error {
-	listed, err := a.offsetsAt(ctx, at, names)
+	listed, err := recordio.OffsetsAt(ctx, a.Admin, at, names)
 	if err != nil {
 		return err
 	}
@@ -92,92 +94,18 @@ func (e *env) offsetsAt(ctx context.Context, a *admin, names []string, at string
 	}
 	rows, errs := []row{}, []error{}
 	t := newTable("TOPIC", ">PARTITION", ">OFFSET", "TIMESTAMP")
-	for _, o := range sortedOffsets(listed) {
+	for _, o := range ops.SortedOffsets(listed) {
 		if !wanted(o.Partition) {
 			continue
 		}
 		if o.Err != nil {
-			errs = append(errs, wrapFailure(o.Err, "cannot list offsets of %s-%d", o.Topic, o.Partition))
+			errs = append(errs, session.WrapFailure(o.Err, "cannot list offsets of %s-%d", o.Topic, o.Partition))
 			continue
 		}
 		rows = append(rows, row{o.Topic, o.Partition, o.Offset, o.Timestamp, o.LeaderEpoch})
-		t.row(o.Topic, formatNumber(o.Partition), orDash(o.Offset), formatTimestamp(o.Timestamp))
+		t.row(o.Topic, formatNumber(o.Partition), session.OrDash(o.Offset), formatTimestamp(o.Timestamp))
 	}
 	return errors.Join(append(errs, e.show(rows, t.writeTo))...)
-}
-
-// offsetsAt lists the offsets at a named position, such as "earliest" or "latest", or at a time.
-func (a *admin) offsetsAt(ctx context.Context, at string, names []string) (kadm.ListedOffsets, error) {
-	var listed kadm.ListedOffsets
-	var err error
-	switch at {
-	case "earliest", "start", "beginning":
-		listed, err = a.ListStartOffsets(ctx, names...)
-	case "latest", "end":
-		listed, err = a.ListEndOffsets(ctx, names...)
-	case "max-timestamp":
-		listed, err = a.ListMaxTimestampOffsets(ctx, names...)
-	default:
-		when, bad := parseMoment(at, time.Now())
-		if bad != nil {
-			return nil, badUsage("%v", bad)
-		}
-		listed, err = a.ListOffsetsAfterMilli(ctx, when.UnixMilli(), names...)
-	}
-	return listed, wrapFailure(err, "cannot list offsets")
-}
-
-// The List*Offsets methods of kadm fail the whole listing if one partition has no leader. The methods below override them:
-// they return an error for that partition, and the offsets of the other partitions.
-
-func (a *admin) ListStartOffsets(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
-	return withErrors(a.Client.ListStartOffsets(ctx, topics...))
-}
-
-func (a *admin) ListEndOffsets(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
-	return withErrors(a.Client.ListEndOffsets(ctx, topics...))
-}
-
-func (a *admin) ListCommittedOffsets(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
-	return withErrors(a.Client.ListCommittedOffsets(ctx, topics...))
-}
-
-func (a *admin) ListMaxTimestampOffsets(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
-	return withErrors(a.Client.ListMaxTimestampOffsets(ctx, topics...))
-}
-
-func (a *admin) ListOffsetsAfterMilli(ctx context.Context, ms int64, topics ...string) (kadm.ListedOffsets, error) {
-	return withErrors(a.Client.ListOffsetsAfterMilli(ctx, ms, topics...))
-}
-
-// withErrors converts the errors of the individual broker requests behind a listing into errors of the affected partitions.
-func withErrors(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
-	var parts *kadm.ShardErrors
-	if !errors.As(err, &parts) || parts.AllFailed {
-		return listed, err
-	}
-	for _, part := range parts.Errs {
-		req, ok := part.Req.(*kmsg.ListOffsetsRequest)
-		if !ok {
-			return listed, err
-		}
-		for _, t := range req.Topics {
-			if listed[t.Topic] == nil {
-				listed[t.Topic] = map[int32]kadm.ListedOffset{}
-			}
-			for _, p := range t.Partitions {
-				listed[t.Topic][p.Partition] = kadm.ListedOffset{Topic: t.Topic, Partition: p.Partition, Timestamp: -1, Offset: -1, LeaderEpoch: -1, Err: part.Err}
-			}
-		}
-	}
-	return listed, nil
-}
-
-func sortedOffsets(l kadm.ListedOffsets) []kadm.ListedOffset {
-	var all []kadm.ListedOffset
-	l.Each(func(o kadm.ListedOffset) { all = append(all, o) })
-	slices.SortFunc(all, func(a, b kadm.ListedOffset) int { return comparePartitions(a.Topic, a.Partition, b.Topic, b.Partition) })
-	return all
 }
 
 func topicDeleteRecordsCommand() *command {
@@ -191,18 +119,18 @@ func topicDeleteRecordsCommand() *command {
 	return &command{
 		name: "delete-records", args: "TOPIC", minArgs: 1, maxArgs: 1, summary: "Delete the oldest records of a topic",
 		complete: []string{"topic"},
-		flags: func(f *flagSet) {
-			f.int64(&o.offset, "before-offset", 0, "OFFSET", "delete records before this offset")
-			f.string(&o.time, "before-time", 0, "TIME", "delete records older than this time (2026-01-31T12:00:00Z, milliseconds, -24h)")
-			f.bool(&o.all, "all", 0, "delete all current records")
-			f.string(&o.partitions, "partitions", 'p', "0,3,5-7", "only these partitions; required with --before-offset if the topic has several")
-			f.notEmpty()
+		flags: func(f *cmdline.FlagSet) {
+			f.Int64(&o.offset, "before-offset", 0, "OFFSET", "delete records before this offset")
+			f.String(&o.time, "before-time", 0, "TIME", "delete records older than this time (2026-01-31T12:00:00Z, milliseconds, -24h)")
+			f.Bool(&o.all, "all", 0, "delete all current records")
+			f.String(&o.partitions, "partitions", 'p', "0,3,5-7", "only these partitions; required with --before-offset if the topic has several")
+			f.NotEmpty()
 		},
 		run: func(e *env, names []string) error {
-			if n := countTrue(o.offset >= 0, o.time != "", o.all); n != 1 {
-				return badUsage("this command needs one of --before-offset, --before-time and --all")
+			if n := cmdline.CountTrue(o.offset >= 0, o.time != "", o.all); n != 1 {
+				return cmdline.Usagef("this command needs one of --before-offset, --before-time and --all")
 			}
-			only, err := partitionList(o.partitions)
+			only, err := cmdline.PartitionList(o.partitions)
 			if err != nil {
 				return err
 			}
@@ -214,12 +142,12 @@ func topicDeleteRecordsCommand() *command {
 }
 
 func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []int32, offset int64, at string) error {
-	m, err := a.topics(ctx, topic)
+	m, err := a.TopicMetadata(ctx, topic)
 	if err != nil {
 		return err
 	}
 	partitions := m.Topics[topic].Partitions.Numbers()
-	if err := hasPartitions(topic, partitions, only); err != nil {
+	if err := ops.CheckPartitions(topic, partitions, only); err != nil {
 		return err
 	}
 	if len(only) > 0 {
@@ -227,7 +155,7 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 	}
 	slices.Sort(partitions)
 	if offset >= 0 && len(only) == 0 && len(partitions) > 1 {
-		return badUsage("topic %s has %d partitions: use --partitions to say which ones offset %d applies to", topic, len(partitions), offset)
+		return cmdline.Usagef("topic %s has %d partitions: use --partitions to say which ones offset %d applies to", topic, len(partitions), offset)
 	}
 	before := kadm.Offsets{}
 	if offset >= 0 {
@@ -242,24 +170,24 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 		// include newer records. So read the log end offset first, and use the lower of the two offsets.
 		end, err := a.ListEndOffsets(ctx, topic)
 		if err != nil {
-			return wrapFailure(err, "cannot list offsets")
+			return session.WrapFailure(err, "cannot list offsets")
 		}
-		listed, err := a.offsetsAt(ctx, at, []string{topic})
+		listed, err := recordio.OffsetsAt(ctx, a.Admin, at, []string{topic})
 		if err != nil {
 			return err
 		}
 		for _, p := range partitions {
-			last, err1 := listedOffset(end, topic, p)
-			offset, err2 := listedOffset(listed, topic, p)
+			last, err1 := recordio.ListedOffset(end, topic, p)
+			offset, err2 := recordio.ListedOffset(listed, topic, p)
 			if err := cmp.Or(err1, err2); err != nil {
-				return wrapFailure(err, "cannot list offsets of %s-%d", topic, p)
+				return session.WrapFailure(err, "cannot list offsets of %s-%d", topic, p)
 			}
 			before.AddOffset(topic, p, min(offset, last), -1)
 		}
 	}
 	resp, err := a.DeleteRecords(ctx, before)
 	if err != nil {
-		return wrapFailure(err, "cannot delete records of topic %s", topic)
+		return session.WrapFailure(err, "cannot delete records of topic %s", topic)
 	}
 	type row struct {
 		Topic     string `json:"topic"`
@@ -270,7 +198,7 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 	t := newTable("TOPIC", ">PARTITION", ">NEW START")
 	for _, r := range resp.Sorted() {
 		if r.Err != nil {
-			errs = append(errs, wrapFailure(r.Err, "cannot delete records of %s-%d", r.Topic, r.Partition))
+			errs = append(errs, session.WrapFailure(r.Err, "cannot delete records of %s-%d", r.Topic, r.Partition))
 			continue
 		}
 		rows = append(rows, row{r.Topic, r.Partition, r.LowWatermark})

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,7 +17,7 @@ func TestListingOffsetsWithoutOneLeader(t *testing.T) {
 	topic.Partitions = append(topic.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: 3})
 	part.Topics = append(part.Topics, topic)
 	listed := kadm.ListedOffsets{"t": {0: {Topic: "t", Offset: 7}}}
-	got, err := withErrors(listed, &kadm.ShardErrors{Errs: []kadm.ShardError{{Req: part, Err: kerr.LeaderNotAvailable}}})
+	got, err := ops.WithErrors(listed, &kadm.ShardErrors{Errs: []kadm.ShardError{{Req: part, Err: kerr.LeaderNotAvailable}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +27,7 @@ func TestListingOffsetsWithoutOneLeader(t *testing.T) {
 	if o, _ := got.Lookup("t", 3); !errors.Is(o.Err, kerr.LeaderNotAvailable) {
 		t.Errorf("partition 3: %+v", o)
 	}
-	if _, err := withErrors(nil, &kadm.ShardErrors{AllFailed: true}); err == nil {
+	if _, err := ops.WithErrors(nil, &kadm.ShardErrors{AllFailed: true}); err == nil {
 		t.Error("an answer without any partition is no error")
 	}
 }

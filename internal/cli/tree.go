@@ -3,12 +3,14 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/kafkatools"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -19,8 +21,6 @@ const (
 	UsageExitCode = "barnabas.usage-exit-code"
 	// SingleDashFlags, on a command, makes it accept -name for --name, as Go's package flag does.
 	SingleDashFlags = "barnabas.single-dash-flags"
-	// CommonFlag, on a flag, means that all administration commands have it.
-	CommonFlag = "barnabas.common-flag"
 )
 
 // ExitCode is the error of a command that has already printed why it failed. [Run] returns it and prints nothing.
@@ -31,40 +31,37 @@ func (c ExitCode) Error() string { return "exit code " + strconv.Itoa(int(c)) }
 
 // Exit returns nil for code 0, and otherwise the code as an [ExitCode].
 func Exit(code int) error {
-	if code == exitOK {
+	if code == session.ExitOK {
 		return nil
 	}
 	return ExitCode(code)
 }
 
 // UsageError returns the error for an invalid command line. [Run] prints it with a pointer to the command's help.
-func UsageError(format string, args ...any) error { return badUsage(format, args...) }
+func UsageError(format string, args ...any) error { return cmdline.Usagef(format, args...) }
 
 // Run runs one command line, without the program's name, and returns the exit code. The first argument may be the name of a
 // Kafka tool. The commands in added join the tree; they must be new for each call. Run is safe for concurrent use.
 func Run(args []string, s Streams, added ...*cobra.Command) int {
-	if len(args) > 0 && ToolName(args[0]) != "" && findCommand(added, args) == nil {
-		e := newEnv(s)
-		stop := e.cancelOnSignal()
-		defer stop()
-		return e.runTool(ToolName(args[0]), args[1:])
+	if len(args) > 0 && kafkatools.ToolName(args[0]) != "" && findCommand(added, args) == nil {
+		return kafkatools.Run(kafkatools.ToolName(args[0]), args[1:], s)
 	}
 	cmd, err := execute(Tree(args, s, added...), args)
 	var code ExitCode
 	switch {
 	case err == nil:
-		return exitOK
+		return session.ExitOK
 	case errors.As(err, &code):
 		return int(code)
-	case errors.As(err, new(*usageError)):
-		printUsageError(s.Stderr, cmd.CommandPath(), err)
+	case errors.As(err, new(*cmdline.UsageError)):
+		cmdline.PrintUsageError(s.Stderr, cmd.CommandPath(), err)
 		if own, err := strconv.Atoi(cmd.Annotations[UsageExitCode]); err == nil {
 			return own
 		}
-		return exitUsage
+		return session.ExitUsage
 	}
 	fmt.Fprintf(s.Stderr, "%s: %v\n", cmd.CommandPath(), err)
-	return exitError
+	return session.ExitError
 }
 
 // execute runs the command that args name, and returns that command and its error.
@@ -160,13 +157,13 @@ func runParent(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0 && cmd.HasParent():
 		writeHelp(cmd.ErrOrStderr(), cmd)
-		return ExitCode(exitUsage)
+		return ExitCode(session.ExitUsage)
 	case len(args) == 0 || args[0] == "-h" || args[0] == "--help":
 		return cmd.Help()
 	case args[0] == "help":
 		return showHelp(cmd, args[1:])
 	case strings.HasPrefix(args[0], "-"):
-		return unknownFlag(args[0], []string{"help"})
+		return cmdline.UnknownFlag(args[0], []string{"help"})
 	}
 	return unknownCommand(cmd, args[0])
 }
@@ -187,7 +184,7 @@ func normalizeFlags(cmd *cobra.Command, args []string) ([]string, error) {
 		case word[0] == '-':
 			flag = cmd.Flags().Lookup(name[1:])
 		case strings.HasPrefix(word, "test."):
-			return nil, unknownFlag(args[i], nil)
+			return nil, cmdline.UnknownFlag(args[i], nil)
 		case singleDash && cmd.Flags().Lookup(name) != nil:
 			flag = cmd.Flags().Lookup(name)
 			args[i] = "-" + args[i]
@@ -214,8 +211,4 @@ func shortFlagWithValue(flags *pflag.FlagSet, letters string) (flag *pflag.Flag,
 		}
 	}
 	return nil, ""
-}
-
-func printUsageError(w io.Writer, path string, err error) {
-	fmt.Fprintf(w, "%s: %v\nSee: %s --help\n", path, err, path)
 }

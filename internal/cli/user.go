@@ -4,12 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
@@ -24,17 +25,17 @@ func userListCommand() *command {
 		name: "list", args: "[USER]...", maxArgs: -1, summary: "List users and their mechanisms",
 		run: func(e *env, args []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				list, err := a.scramUsers(ctx, args...)
+				list, err := a.ScramUsers(ctx, args...)
 				if err != nil {
 					return err
 				}
 				for _, name := range args {
 					if !hasUser(list, name) {
-						return &failure{what: "there is no user " + name}
+						return &session.Failure{What: "there is no user " + name}
 					}
 				}
 				if list == nil {
-					list = []scramCredential{}
+					list = []ops.ScramCredential{}
 				}
 				return e.show(list, func(w io.Writer) error {
 					t := newTable("USER", "MECHANISM", ">ITERATIONS")
@@ -48,8 +49,8 @@ func userListCommand() *command {
 	}
 }
 
-func hasUser(list []scramCredential, name string) bool {
-	return slices.ContainsFunc(list, func(c scramCredential) bool { return c.User == name })
+func hasUser(list []ops.ScramCredential, name string) bool {
+	return slices.ContainsFunc(list, func(c ops.ScramCredential) bool { return c.User == name })
 }
 
 // scramFlags are the flags of the commands user create and user password.
@@ -59,27 +60,27 @@ type scramFlags struct {
 	password   passwordSource
 }
 
-func (s *scramFlags) addFlags(f *flagSet, otherwise string) {
-	f.strings(&s.mechanisms, "mechanism", 'm', "MECHANISM", "SCRAM-SHA-256 or SCRAM-SHA-512; may be repeated (default: "+otherwise+")")
-	f.setCompletion("SCRAM-SHA-256|SCRAM-SHA-512")
-	f.int32(&s.iterations, "iterations", 0, "N", "hash iterations, 4096 to 16384 (default: 8192)")
+func (s *scramFlags) addFlags(f *cmdline.FlagSet, otherwise string) {
+	f.Strings(&s.mechanisms, "mechanism", 'm', "MECHANISM", "SCRAM-SHA-256 or SCRAM-SHA-512; may be repeated (default: "+otherwise+")")
+	f.SetCompletion("SCRAM-SHA-256|SCRAM-SHA-512")
+	f.Int32(&s.iterations, "iterations", 0, "N", "hash iterations, 4096 to 16384 (default: 8192)")
 	s.password.addFlags(f)
 }
 
 const userIterations = 8192
 
 // upsertions returns one credential for each of the mechanisms, with the iteration count from the flags.
-func (s *scramFlags) upsertions(mechanisms []kadm.ScramMechanism, password string) ([]scramUpsertion, error) {
+func (s *scramFlags) upsertions(mechanisms []kadm.ScramMechanism, password string) ([]ops.ScramUpsertion, error) {
 	n := int(s.iterations)
 	if n == 0 {
 		n = userIterations
 	}
-	if n < scramMinIterations || n > scramMaxIterations {
-		return nil, badUsage("--iterations must be between %d and %d", scramMinIterations, scramMaxIterations)
+	if n < ops.ScramMinIterations || n > ops.ScramMaxIterations {
+		return nil, cmdline.Usagef("--iterations must be between %d and %d", ops.ScramMinIterations, ops.ScramMaxIterations)
 	}
-	var set []scramUpsertion
+	var set []ops.ScramUpsertion
 	for _, m := range mechanisms {
-		set = append(set, scramUpsertion{m, n, password})
+		set = append(set, ops.ScramUpsertion{Mechanism: m, Iterations: n, Password: password})
 	}
 	return set, nil
 }
@@ -87,10 +88,10 @@ func (s *scramFlags) upsertions(mechanisms []kadm.ScramMechanism, password strin
 func parseMechanisms(names []string) ([]kadm.ScramMechanism, error) {
 	var list []kadm.ScramMechanism
 	for _, name := range names {
-		for _, one := range splitList(name) {
-			m := parseScramMechanism(one)
+		for _, one := range cmdline.SplitList(name) {
+			m := ops.ParseScramMechanism(one)
 			if m == 0 {
-				return nil, badUsage("%q is neither SCRAM-SHA-256 nor SCRAM-SHA-512", one)
+				return nil, cmdline.Usagef("%q is neither SCRAM-SHA-256 nor SCRAM-SHA-512", one)
 			}
 			list = append(list, m)
 		}
@@ -104,7 +105,7 @@ func userCreateCommand() *command {
 	return &command{
 		name: "create", args: "USER", minArgs: 1, maxArgs: 1, summary: "Create a user with a password",
 		detail: passwordDetail,
-		flags:  func(f *flagSet) { s.addFlags(f, "SCRAM-SHA-512") },
+		flags:  func(f *cmdline.FlagSet) { s.addFlags(f, "SCRAM-SHA-512") },
 		run: func(e *env, args []string) error {
 			if len(s.mechanisms) == 0 {
 				s.mechanisms = []string{kadm.ScramSha512.String()}
@@ -117,13 +118,13 @@ func userCreateCommand() *command {
 				return err
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				have, err := a.scramUsers(ctx, args[0])
+				have, err := a.ScramUsers(ctx, args[0])
 				if err != nil {
 					return err
 				}
 				for _, c := range have {
-					if slices.Contains(mechanisms, parseScramMechanism(c.Mechanism)) {
-						return &failure{what: fmt.Sprintf("user %s has a password for %s already", c.User, c.Mechanism), do: "`barnabas user password` changes it."}
+					if slices.Contains(mechanisms, ops.ParseScramMechanism(c.Mechanism)) {
+						return &session.Failure{What: fmt.Sprintf("user %s has a password for %s already", c.User, c.Mechanism), Advice: "`barnabas user password` changes it."}
 					}
 				}
 				return e.setPassword(args[0], mechanisms, &s, "created user")
@@ -137,23 +138,23 @@ func userPasswordCommand() *command {
 	return &command{
 		name: "password", args: "USER", minArgs: 1, maxArgs: 1, summary: "Change a user's password",
 		detail: passwordDetail + "\nExisting connections stay open; new connections need the new password.",
-		flags:  func(f *flagSet) { s.addFlags(f, "all of the user's mechanisms") },
+		flags:  func(f *cmdline.FlagSet) { s.addFlags(f, "all of the user's mechanisms") },
 		run: func(e *env, args []string) error {
 			mechanisms, err := parseMechanisms(s.mechanisms)
 			if err != nil {
 				return err
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				have, err := a.scramUsers(ctx, args[0])
+				have, err := a.ScramUsers(ctx, args[0])
 				if err != nil {
 					return err
 				}
 				if len(have) == 0 {
-					return &failure{what: "there is no user " + args[0], do: "`barnabas user create` creates one."}
+					return &session.Failure{What: "there is no user " + args[0], Advice: "`barnabas user create` creates one."}
 				}
 				if len(mechanisms) == 0 {
 					for _, c := range have {
-						mechanisms = append(mechanisms, parseScramMechanism(c.Mechanism))
+						mechanisms = append(mechanisms, ops.ParseScramMechanism(c.Mechanism))
 					}
 				}
 				return e.setPassword(args[0], mechanisms, &s, "changed the password of user")
@@ -174,19 +175,19 @@ func userHashCommand() *command {
 		detail: passwordDetail + `
 It prints an option to add to the PlainLoginModule in the broker's configuration, and contacts no broker. Do not use the
 option with Apache Kafka, which would treat the hash itself as the password.`,
-		flags: func(f *flagSet) {
-			f.int32(&iterations, "iterations", 0, "N", fmt.Sprintf("hash iterations, 10000 to 1000000 (default: %d)", plainIterations))
+		flags: func(f *cmdline.FlagSet) {
+			f.Int32(&iterations, "iterations", 0, "N", fmt.Sprintf("hash iterations, 10000 to 1000000 (default: %d)", plainIterations))
 			source.addFlags(f)
 		},
 		run: func(e *env, args []string) error {
 			if strings.ContainsAny(args[0], " \t\"'=;") {
-				return badUsage("the user name %q must not contain whitespace, quotes, = or ;", args[0])
+				return cmdline.Usagef("the user name %q must not contain whitespace, quotes, = or ;", args[0])
 			}
 			if iterations == 0 {
 				iterations = plainIterations
 			}
 			if _, err := auth.HashPlainPassword("", int(iterations)); err != nil {
-				return badUsage("--iterations: %v", err)
+				return cmdline.Usagef("--iterations: %v", err)
 			}
 			password, made, err := source.read(e, args[0])
 			if err != nil {
@@ -222,8 +223,8 @@ func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scra
 	if err != nil {
 		return err
 	}
-	e.warnOfEavesdroppers()
-	err = e.withAdmin(func(ctx context.Context, a *admin) error { return a.setScram(ctx, user, set, nil) })
+	e.WarnOfEavesdroppers()
+	err = e.withAdmin(func(ctx context.Context, a *admin) error { return a.SetScram(ctx, user, set, nil) })
 	if err != nil {
 		return err
 	}
@@ -244,30 +245,14 @@ func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scra
 	return e.done(result, lines...)
 }
 
-// warnOfEavesdroppers prints a warning before a password-equivalent secret is sent over the network unencrypted.
-func (e *env) warnOfEavesdroppers() {
-	if e.conf == nil || e.conf.TLS != nil {
-		return
-	}
-	for _, server := range splitList(e.bootstrap) {
-		host, _, err := net.SplitHostPort(server)
-		address, err2 := netip.ParseAddr(host)
-		if err == nil && (host == "localhost" || err2 == nil && address.IsLoopback()) {
-			continue
-		}
-		fmt.Fprintln(e.stderr, "barnabas: warning: the connection is not encrypted; an eavesdropper could log in as the user")
-		return
-	}
-}
-
 func userDeleteCommand() *command {
 	var names []string
 	return &command{
 		name: "delete", args: "USER", minArgs: 1, maxArgs: 1, summary: "Delete a user's passwords",
 		detail: "\nThe user's ACLs and quotas stay: `barnabas acl delete --principal User:NAME` deletes the ACLs.",
-		flags: func(f *flagSet) {
-			f.strings(&names, "mechanism", 'm', "MECHANISM", "only for this mechanism; may be repeated")
-			f.setCompletion("SCRAM-SHA-256|SCRAM-SHA-512")
+		flags: func(f *cmdline.FlagSet) {
+			f.Strings(&names, "mechanism", 'm', "MECHANISM", "only for this mechanism; may be repeated")
+			f.SetCompletion("SCRAM-SHA-256|SCRAM-SHA-512")
 		},
 		run: func(e *env, args []string) error {
 			mechanisms, err := parseMechanisms(names)
@@ -275,21 +260,21 @@ func userDeleteCommand() *command {
 				return err
 			}
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				have, err := a.scramUsers(ctx, args[0])
+				have, err := a.ScramUsers(ctx, args[0])
 				if err != nil {
 					return err
 				}
 				var remove []kadm.ScramMechanism
 				var gone []string
 				for _, c := range have {
-					if m := parseScramMechanism(c.Mechanism); len(mechanisms) == 0 || slices.Contains(mechanisms, m) {
+					if m := ops.ParseScramMechanism(c.Mechanism); len(mechanisms) == 0 || slices.Contains(mechanisms, m) {
 						remove, gone = append(remove, m), append(gone, c.Mechanism)
 					}
 				}
 				if len(remove) == 0 {
-					return &failure{what: "user " + args[0] + " has no such password"}
+					return &session.Failure{What: "user " + args[0] + " has no such password"}
 				}
-				if err := a.setScram(ctx, args[0], nil, remove); err != nil {
+				if err := a.SetScram(ctx, args[0], nil, remove); err != nil {
 					return err
 				}
 				return e.done(map[string]any{"user": args[0], "mechanisms": gone}, fmt.Sprintf("deleted the password of user %s for %s", args[0], strings.Join(gone, ", ")))

@@ -56,3 +56,14 @@ func (t *PartitionTally) AppendLine(lines []string, problem string) []string {
 	}
 	return append(lines, fmt.Sprintf("%s: %s-%d and %d more", problem, t.first.Topic, t.first.Partition, t.Count-1))
 }
+
+// FormatCount formats a number with a noun in singular or plural: "1 partition", "2 partitions".
+func FormatCount(n int, what string) string { return strconv.Itoa(n) + " " + Plural(n, what) }
+
+// Plural returns noun if n is 1, and otherwise noun with an s.
+func Plural(n int, noun string) string {
+	if n == 1 {
+		return noun
+	}
+	return noun + "s"
+}

@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"context"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
+)
+
+// Streams connect a command to its process: the standard streams and the environment variables.
+type Streams = session.Streams
+
+// env is the session of one administration command.
+type env struct {
+	*session.Env
+	output string // table or json
+}
+
+func newEnv(s Streams) *env { return &env{Env: session.NewEnv(s)} }
+
+// admin is an [ops.Admin] with the methods of this package, some of which print.
+type admin struct {
+	*ops.Admin
+	env *env
+}
+
+// withAdmin is [session.Env.WithAdmin] for an admin of this package.
+func (e *env) withAdmin(fn func(ctx context.Context, a *admin) error) error {
+	return e.WithAdmin(func(ctx context.Context, a *ops.Admin) error { return fn(ctx, &admin{a, e}) })
+}
+
+// pollWithAdmin is [session.Env.PollWithAdmin] for an admin of this package.
+func (e *env) pollWithAdmin(interval, patience time.Duration, fn func(ctx context.Context, a *admin) (done bool, err error)) error {
+	return e.PollWithAdmin(interval, patience, func(ctx context.Context, a *ops.Admin) (bool, error) { return fn(ctx, &admin{a, e}) })
+}

@@ -1,0 +1,115 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// The range of SCRAM iteration counts that brokers accept, and the count that kafka-configs uses by default.
+	ScramMinIterations     = 4096
+	ScramMaxIterations     = 16384
+	ScramDefaultIterations = 4096
+)
+
+// ParseScramMechanism parses the name of a SCRAM mechanism. It returns 0 for any other name.
+func ParseScramMechanism(name string) kadm.ScramMechanism {
+	for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
+		if m.String() == strings.ToUpper(name) {
+			return m
+		}
+	}
+	return 0
+}
+
+// ScramCredential is one credential of a user, as brokers show it.
+type ScramCredential struct {
+	User       string `json:"user"`
+	Mechanism  string `json:"mechanism"`
+	Iterations int32  `json:"iterations"`
+}
+
+// ScramUsers returns the credentials of some users, or of all. Users without credentials are left out.
+func (a *Admin) ScramUsers(ctx context.Context, names ...string) ([]ScramCredential, error) {
+	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	for _, name := range names {
+		u := kmsg.NewDescribeUserSCRAMCredentialsRequestUser()
+		u.Name = name
+		req.Users = append(req.Users, u)
+	}
+	resp, err := Request[*kmsg.DescribeUserSCRAMCredentialsResponse](ctx, a, req)
+	if err != nil {
+		return nil, wrapError(err, "cannot list users")
+	}
+	if err := Refused(resp.ErrorCode, resp.ErrorMessage, "cannot list users"); err != nil {
+		return nil, err
+	}
+	var list []ScramCredential
+	var errs []error
+	for _, r := range resp.Results {
+		if r.ErrorCode != kerr.ResourceNotFound.Code {
+			errs = append(errs, Refused(r.ErrorCode, r.ErrorMessage, "cannot read user %s", r.User))
+		}
+		for _, c := range r.CredentialInfos {
+			list = append(list, ScramCredential{r.User, kadm.ScramMechanism(c.Mechanism).String(), c.Iterations})
+		}
+	}
+	slices.SortFunc(list, func(x, y ScramCredential) int {
+		return strings.Compare(x.User+"\x00"+x.Mechanism, y.User+"\x00"+y.Mechanism)
+	})
+	return list, errors.Join(errs...)
+}
+
+// SetScram sets a user's password for some mechanisms and deletes it for others. Each change needs its own request, because
+// brokers allow a user to appear only once per request.
+func (a *Admin) SetScram(ctx context.Context, user string, set []ScramUpsertion, remove []kadm.ScramMechanism) error {
+	for _, m := range remove {
+		req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+		d := kmsg.NewAlterUserSCRAMCredentialsRequestDeletion()
+		d.Name, d.Mechanism = user, int8(m)
+		req.Deletions = append(req.Deletions, d)
+		if err := a.alterScram(ctx, user, req); err != nil {
+			return err
+		}
+	}
+	for _, s := range set {
+		req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+		u := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
+		u.Name = user
+		u.Mechanism = int8(s.Mechanism)
+		u.Iterations = int32(s.Iterations)
+		u.Salt = auth.NewScramSalt()
+		u.SaltedPassword = auth.SaltPassword(auth.ScramHash(s.Mechanism), s.Password, u.Salt, u.Iterations)
+		req.Upsertions = append(req.Upsertions, u)
+		if err := a.alterScram(ctx, user, req); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *Admin) alterScram(ctx context.Context, user string, req *kmsg.AlterUserSCRAMCredentialsRequest) error {
+	resp, err := Request[*kmsg.AlterUserSCRAMCredentialsResponse](ctx, a, req)
+	if err != nil {
+		return wrapError(err, "cannot change user %s", user)
+	}
+	var errs []error
+	for _, r := range resp.Results {
+		errs = append(errs, Refused(r.ErrorCode, r.ErrorMessage, "cannot change user %s", user))
+	}
+	return errors.Join(errs...)
+}
+
+// ScramUpsertion is a password to set.
+type ScramUpsertion struct {
+	Mechanism  kadm.ScramMechanism
+	Iterations int
+	Password   string
+}

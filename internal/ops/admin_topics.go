@@ -1,0 +1,165 @@
+package ops
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// CreateTopics creates topics that share the same settings, and returns the result for each.
+func (a *Admin) CreateTopics(ctx context.Context, names []string, partitions, replicas int32, assignment [][]int32, configs [][2]string, validateOnly bool) ([]kmsg.CreateTopicsResponseTopic, error) {
+	t := kmsg.NewCreateTopicsRequestTopic()
+	t.NumPartitions, t.ReplicationFactor = partitions, int16(replicas)
+	for i, replicas := range assignment {
+		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: replicas})
+	}
+	for _, kv := range configs {
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: kv[0], Value: &kv[1]})
+	}
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.TimeoutMillis, req.ValidateOnly = a.TimeoutMs, validateOnly
+	for _, t.Topic = range names {
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := Request[*kmsg.CreateTopicsResponse](ctx, a, req)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Topics, nil
+}
+
+// AddPartitions sends a CreatePartitions request and returns the result for each topic.
+func (a *Admin) AddPartitions(ctx context.Context, names []string, partitions int32, assignment [][]int32, validateOnly bool) ([]kmsg.CreatePartitionsResponseTopic, error) {
+	req := kmsg.NewPtrCreatePartitionsRequest()
+	req.TimeoutMillis, req.ValidateOnly = a.TimeoutMs, validateOnly
+	t := kmsg.CreatePartitionsRequestTopic{Count: partitions}
+	for _, replicas := range assignment {
+		t.Assignment = append(t.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: replicas})
+	}
+	for _, t.Topic = range names {
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := Request[*kmsg.CreatePartitionsResponse](ctx, a, req)
+	if err != nil {
+		return nil, wrapError(err, "cannot add partitions")
+	}
+	return resp.Topics, nil
+}
+
+// FormatTopicID writes a topic's id as Kafka does; "" for none.
+func FormatTopicID(id [16]byte) string {
+	if id == [16]byte{} {
+		return ""
+	}
+	return base64.RawURLEncoding.EncodeToString(id[:])
+}
+
+// TopicDescription is one topic as describe shows it.
+type TopicDescription struct {
+	Name              string                 `json:"name"`
+	ID                string                 `json:"id,omitempty"`
+	Internal          bool                   `json:"internal"`
+	ReplicationFactor int                    `json:"replicationFactor"`
+	SizeBytes         int64                  `json:"sizeBytes"` // total size of all replicas; -1 if not known
+	Configs           map[string]string      `json:"configs"`   // topic-level overrides only
+	Partitions        []PartitionDescription `json:"partitions"`
+}
+
+func (t *TopicDescription) fill(configs []kmsg.DescribeConfigsResponseResource, dirs kadm.DescribedAllLogDirs) {
+	for _, r := range configs {
+		if r.ResourceName != t.Name {
+			continue
+		}
+		for _, c := range r.Configs {
+			if c.Source == kmsg.ConfigSourceDynamicTopicConfig {
+				t.Configs[c.Name] = FormatConfigValue(&c)
+			}
+		}
+	}
+	dirs.Each(func(d kadm.DescribedLogDir) {
+		for _, replica := range d.Topics[t.Name] {
+			if replica.IsFuture {
+				continue
+			}
+			t.SizeBytes = max(t.SizeBytes, 0) + replica.Size
+			for i := range t.Partitions {
+				if p := &t.Partitions[i]; p.Partition == replica.Partition && p.Leader == d.Broker {
+					p.SizeBytes = replica.Size
+				}
+			}
+		}
+	})
+}
+
+// PartitionDescription is one partition of a [TopicDescription].
+type PartitionDescription struct {
+	Partition   int32   `json:"partition"`
+	Leader      int32   `json:"leader"` // -1 if there is no leader
+	LeaderEpoch int32   `json:"leaderEpoch"`
+	Replicas    []int32 `json:"replicas"`
+	ISR         []int32 `json:"isr"`
+	Offline     []int32 `json:"offlineReplicas"`
+	SizeBytes   int64   `json:"sizeBytes"` // size of the leader's replica; -1 if not known
+	Error       string  `json:"error,omitempty"`
+}
+
+// DescribeTopics combines the metadata, settings and sizes of topics. Sizes remain unknown if the user may not describe log
+// directories.
+func (a *Admin) DescribeTopics(ctx context.Context, names []string) ([]TopicDescription, error) {
+	m, err := a.TopicMetadata(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	all := []TopicDescription{}
+	set := kadm.TopicsSet{}
+	for _, d := range m.Topics.Sorted() {
+		t := TopicDescription{Name: d.Topic, ID: FormatTopicID(d.ID), Internal: d.IsInternal,
+			ReplicationFactor: d.Partitions.NumReplicas(), SizeBytes: -1, Configs: map[string]string{}}
+		for _, p := range d.Partitions.Sorted() {
+			out := PartitionDescription{p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, p.OfflineReplicas, -1, ""}
+			if p.Err != nil {
+				out.Error = p.Err.Error()
+			}
+			t.Partitions = append(t.Partitions, out)
+			set.Add(d.Topic, p.Partition)
+		}
+		all = append(all, t)
+	}
+	if len(all) == 0 {
+		return all, nil
+	}
+	configs := kmsg.NewPtrDescribeConfigsRequest()
+	for i := range all {
+		r := kmsg.NewDescribeConfigsRequestResource()
+		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, all[i].Name
+		configs.Resources = append(configs.Resources, r)
+	}
+	sizes := make(chan kadm.DescribedAllLogDirs, 1)
+	go func() {
+		dirs, _ := a.DescribeAllLogDirs(ctx, set)
+		sizes <- dirs
+	}()
+	described, err := a.DescribeConfigs(ctx, configs)
+	if err != nil {
+		return nil, err
+	}
+	dirs := <-sizes
+	for i := range all {
+		all[i].fill(described, dirs)
+	}
+	return all, nil
+}
+
+// CheckPartitions returns an error for the first of the wanted partitions that does not exist.
+func CheckPartitions(topic string, there, wanted []int32) error {
+	for _, p := range wanted {
+		if !slices.Contains(there, p) {
+			return &Error{Op: fmt.Sprintf("topic %s has no partition %d", topic, p), Reason: "it has " + FormatCount(len(there), "partition")}
+		}
+	}
+	return nil
+}
