@@ -12,7 +12,7 @@ import (
 // editID identifies one change of a snapshot while it is being made. A part of the index whose edit
 // field points to it was made by this change: no other goroutine can see that part yet, so the
 // change may modify it in place. All other parts are shared with older snapshots and are copied
-// before they change. The blank field gives the struct a non-zero size, so that each edit has a unique address.
+// before they change. The blank field gives the struct a non-zero size, so that each editID has a unique address.
 type editID struct{ _ byte }
 
 // indexedACL is an ACL in the index.

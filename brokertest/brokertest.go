@@ -222,7 +222,7 @@ func (b *Broker) stopKeepingPorts() error {
 	return b.haltWith((*node.Node).Close)
 }
 
-// discard is halt for a broker whose data is removed next. It keeps the configuration, because loading that is slow.
+// discard is like stopKeepingPorts, for a broker whose data is removed next. It keeps the configuration, because loading that is slow.
 func (b *Broker) discard() error { return b.haltWith((*node.Node).Discard) }
 
 func (b *Broker) haltWith(end func(*node.Node, context.Context) error) error {
@@ -247,7 +247,7 @@ func (b *Broker) haltWith(end func(*node.Node, context.Context) error) error {
 	return nil
 }
 
-// resume starts a stopped broker on the ports that halt has kept. After an error it can be called again.
+// resume starts a stopped broker on the ports that stopKeepingPorts has kept. After an error it can be called again.
 func (b *Broker) resume() error {
 	defer b.releasePorts()
 	for deadline := time.Now().Add(portTimeout); ; time.Sleep(20 * time.Millisecond) {

@@ -165,7 +165,7 @@ func (b *Broker) comeUp(ctx context.Context) error {
 	if !b.stopped.Load() {
 		return errors.New("the broker runs")
 	}
-	if err := b.stopKeepingPorts(); err != nil { // Stop does not record the ports, so halt does it now
+	if err := b.stopKeepingPorts(); err != nil { // Stop does not record the ports, so stopKeepingPorts does it now
 		return err
 	}
 	if err := b.resume(); err != nil {

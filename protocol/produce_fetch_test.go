@@ -279,7 +279,7 @@ func TestDecodeAllocatesNothingOnceWarm(t *testing.T) {
 	}
 }
 
-// toKmsg says the same as r in kmsg's words.
+// produceToKmsg converts r to the type of package kmsg.
 func produceToKmsg(r *protocol.ProduceResponse, version int16) *kmsg.ProduceResponse {
 	k := &kmsg.ProduceResponse{Version: version, ThrottleMillis: r.ThrottleMs}
 	rest := r.Partitions

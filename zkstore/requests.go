@@ -145,7 +145,7 @@ func (s *Store) controlledShutdown(ctx context.Context, r *kmsg.ControlledShutdo
 }
 
 // checkController returns an error code if a controller's request must be refused, because it comes from an earlier controller or is
-// meant for an earlier registration of this broker. If it comes from a newer controller, obey records that controller in the
+// meant for an earlier registration of this broker. If it comes from a newer controller, it records that controller in the
 // image. The caller must hold mu.
 func (s *Store) checkController(controller, controllerEpoch int32, brokerEpoch int64, isKRaft bool) protocol.ErrorCode {
 	switch known := s.Image().ControllerEpoch(); {

@@ -114,7 +114,7 @@ func (s signer) sign(alg string, signed []byte) []byte {
 	panic("no such key")
 }
 
-// make makes a token; header and claims may be changed.
+// token makes a token; header and claims may be changed.
 func (s signer) token(alg string, header, claims map[string]any) string {
 	h := map[string]any{"alg": alg, "kid": s.id, "typ": "JWT"}
 	maps.Copy(h, header)

@@ -11,7 +11,7 @@ const replayShards = 16
 
 // ReplayCache remembers the authenticators of the last minutes, so that each can open only one
 // session. Looking an authenticator up and storing it is one atomic step. All mechanisms of the
-// same service share one Replays: an authenticator that was sniffed from a listener without encryption
+// same service share one ReplayCache: an authenticator that was sniffed from a listener without encryption
 // must not work on another listener either.
 type ReplayCache struct {
 	limit  int // authenticators per client and shard; a shard holds twice as many in total

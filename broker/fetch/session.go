@@ -107,7 +107,7 @@ func (s *sessionCache) get(id int32, who auth.Principal) (*session, int) {
 }
 
 // updateTotals updates the totals after a request has changed a session. The session's lock is held. If the session has grown
-// and there is not enough memory, resized deletes it and reports false.
+// and there is not enough memory, updateTotals deletes it and reports false.
 func (s *sessionCache) updateTotals(session *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

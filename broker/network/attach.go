@@ -51,7 +51,7 @@ func (c *Conn) Represent(r Represented) error {
 	return nil
 }
 
-// recount counts a connection for a represented client. It holds s.mu, so that forget sees the address that is counted.
+// recount counts a connection for a represented client. It holds s.mu, so that removeConn sees the address that is counted.
 func (s *Server) recount(c *Conn, client netip.Addr) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,7 +10,7 @@ var ErrRepeated error = protocol.Errorf(protocol.ErrInvalidRequest, "Duplicate i
 
 // ResponseBudget tracks how much a response has cost so far. A small request can name the same large item many times. Like Apache
 // Kafka, the broker answers each duplicate, but only until the response becomes large. The zero value is ready to use. A
-// Budget is not safe for concurrent use.
+// ResponseBudget is not safe for concurrent use.
 type ResponseBudget struct {
 	spent int
 	named map[any]struct{}

@@ -240,7 +240,7 @@ func (l *connectionLimits) represent(listener string, broker, client netip.Addr)
 	return nil
 }
 
-// representedGone is gone for a connection that represent has moved.
+// representedGone is like release, for a connection that the method represent has moved.
 func (l *connectionLimits) representedGone(listener string, client netip.Addr) {
 	l.mu.Lock()
 	l.listeners[listener].represented--

@@ -67,7 +67,7 @@ func TestTheMostSpecificQuotaCounts(t *testing.T) {
 	}
 }
 
-// clock counts milliseconds from an hour that is none of a wall clock's.
+// at returns the time ms milliseconds after an arbitrary start.
 func at(ms int64) time.Time { return time.UnixMilli(1_000_000 + ms) }
 
 func TestABurstIsDividedByTenSecondsAtLeast(t *testing.T) {

@@ -24,7 +24,7 @@ const (
 	resumeExisting // go on if they are the first records of the source, and refuse otherwise
 )
 
-// transfer writes one topic to the target: survey reads the source, check asks the target, and execute writes.
+// transfer writes one topic to the target: scanSource reads the source, check asks the target, and execute writes.
 type transfer struct {
 	Topic                   // with its name and replicas in the target
 	source     recordSource // nil if only the topic is created

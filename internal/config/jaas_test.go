@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
 
-// show writes entries as testdata/java-17/jaas.txt has them.
+// showJAAS writes entries as testdata/java-17/jaas.txt has them.
 func showJAAS(entries []JAASEntry) string {
 	var b strings.Builder
 	for _, e := range entries {

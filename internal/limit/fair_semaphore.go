@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// FairSemaphore is a fair semaphore that limits how many callers do costly work for clients at a time. A turn is one of its
+// FairSemaphore is a fair semaphore that limits how many callers do costly work for clients at a time. A permit is one of its
 // slots. Clients with waiting callers are served round-robin, so a flood from one client does not hold up the others.
 type FairSemaphore struct {
 	maxWaiting int // limit on waiting callers per client
@@ -22,26 +22,26 @@ func NewFairSemaphore(callers, maxWaiting int) *FairSemaphore {
 	return &FairSemaphore{free: callers, maxWaiting: maxWaiting, waiting: map[Client][]chan struct{}{}}
 }
 
-// Acquire waits for a turn. It returns false at once if too many callers of the client wait already.
+// Acquire waits for a permit. It returns false at once if too many callers of the client wait already.
 func (t *FairSemaphore) Acquire(from Client) bool {
-	turn := t.enqueue(from)
-	if turn == nil {
+	granted := t.enqueue(from)
+	if granted == nil {
 		return false
 	}
-	<-turn
+	<-granted
 	return true
 }
 
-// enqueue returns a channel that is closed when the turn comes; nil if too many wait.
+// enqueue returns a channel that is closed when the caller has a permit; nil if too many wait.
 func (t *FairSemaphore) enqueue(from Client) chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	turn := make(chan struct{})
+	granted := make(chan struct{})
 	if t.free > 0 { // a free slot means that no caller is waiting
 		t.free--
 		t.taken++
-		close(turn)
-		return turn
+		close(granted)
+		return granted
 	}
 	callers := t.waiting[from]
 	if len(callers) >= t.maxWaiting {
@@ -50,8 +50,8 @@ func (t *FairSemaphore) enqueue(from Client) chan struct{} {
 	if len(callers) == 0 {
 		t.order = append(t.order, from)
 	}
-	t.waiting[from] = append(callers, turn)
-	return turn
+	t.waiting[from] = append(callers, granted)
+	return granted
 }
 
 // Release releases a slot. If callers are waiting, the slot goes to the oldest caller of the first client in t.order. That
@@ -76,14 +76,14 @@ func (t *FairSemaphore) Release() {
 	t.order = append(t.order, from)
 }
 
-// InUse returns how many callers have a turn.
+// InUse returns how many callers have a permit.
 func (t *FairSemaphore) InUse() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.taken
 }
 
-// Waiting returns how many callers wait for a turn.
+// Waiting returns how many callers wait for a permit.
 func (t *FairSemaphore) Waiting() (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -28,7 +28,7 @@ type controllerAccess struct {
 	acls     *acl.StandardAuthorizer // nil if no authorizer is configured: every principal is allowed
 	complete atomic.Bool             // the field acls has caught up with the cluster's metadata
 
-	cancel context.CancelFunc // stops the copying of ACLs; nil until follow is called
+	cancel context.CancelFunc // stops the copying of ACLs; nil until followACLs is called
 	wg     sync.WaitGroup
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // Kafka's protocol can neither count nor search topics, so a client has to list all partitions. With 50,000 partitions that
-// takes a quarter of a second. Census and Search are therefore answered directly from the metadata, and need the same
+// takes a quarter of a second. TopicCounts and Search are therefore answered directly from the metadata, and need the same
 // Describe right as a listing.
 
 // TopicCounts counts the topics that a person may describe.

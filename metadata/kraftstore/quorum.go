@@ -197,7 +197,7 @@ func (q *controllerTracker) dialUntil(ctx context.Context, changed <-chan struct
 
 var errClosed = errors.New("the connections to the controllers are closed")
 
-// registerConn registers a new connection. If the controller is no longer active, enter closes the connection and returns false.
+// registerConn registers a new connection. If the controller is no longer active, it closes the connection and returns false.
 func (q *controllerTracker) registerConn(c Conn, address string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -48,7 +48,7 @@ const (
 
 const adminPassword = "admin secret"
 
-// open makes the keys, starts the KDC, the issuer and the broker, and gives every
+// openWorld makes the keys, starts the KDC, the issuer and the broker, and gives every
 // principal its own topics and groups: those that begin with its name and a dash.
 func openWorld(cache *peers.Cache, dir string, kind peers.Kind, principals []*principal) (_ *world, err error) {
 	w := &world{cache: cache, dir: dir, kind: kind, addr: map[string]string{}}

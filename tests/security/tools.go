@@ -27,7 +27,7 @@ var toolClasses4 = map[string]string{
 	"kafka-configs": "kafka.admin.ConfigCommand",
 }
 
-// step is one command, and what it must print. ID and HMAC are those of the token that was
+// toolStep is one command, and what it must print. ID and HMAC are those of the token that was
 // made last.
 type toolStep struct {
 	tool string

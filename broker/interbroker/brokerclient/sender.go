@@ -103,7 +103,7 @@ func (s *Sender[T]) send(broker int32, q *sendQueue[T]) {
 }
 
 // roundTrip sends one request and returns the response. The other broker may have closed a connection that was idle. If a
-// request fails on an existing connection, exchange repeats it on a new one.
+// request fails on an existing connection, roundTrip repeats it on a new one.
 func (s *Sender[T]) roundTrip(broker int32, q *sendQueue[T], items []T) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(s.p.Ctx, requestTimeout)
 	defer cancel()

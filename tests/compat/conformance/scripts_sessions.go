@@ -15,7 +15,7 @@ type fetchSession struct {
 	epoch int32
 }
 
-// open begins a session with the topics of a request.
+// openSession begins a session with the topics of a request.
 func (t *T) openSession(c *Conn, req *kmsg.FetchRequest) *fetchSession {
 	req.SessionID, req.SessionEpoch = 0, 0
 	return &fetchSession{t: t, c: c, id: int32(c.do(req).int("SessionId")), epoch: 1}
