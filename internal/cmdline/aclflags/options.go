@@ -319,7 +319,10 @@ func (g *Group) Filters() []acl.Filter {
 	var list []acl.Filter
 	for i := range g.Entries {
 		f, e := g.Pattern.filter(), &g.Entries[i]
-		f.Principal, f.Host, f.Operation, f.Permission = &e.Principal, &e.Host, e.Operation, e.Permission
+		f.Principal = &e.Principal
+		f.Host = &e.Host
+		f.Operation = e.Operation
+		f.Permission = e.Permission
 		list = append(list, f)
 	}
 	return list
