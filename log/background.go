@@ -59,6 +59,10 @@ func (m *Manager) runBackground(ctx context.Context) {
 			return
 		case <-m.kick:
 		case <-timer.C:
+			select {
+			case <-m.kick: // this round serves it too
+			default:
+			}
 		}
 		m.RunDeletions()
 		next := time.Now().Add(time.Minute)

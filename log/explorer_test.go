@@ -178,7 +178,9 @@ func (h *history) newMachine() machine {
 func (h *history) run() {
 	s := h.newMachine()
 	for n := 0; n < 8 && h.violation == nil; n++ {
-		p := &process{history: h, machine: s, r: h.r, gates: make([]interleavedMutex, len(s.parts))}
+		// A process has its own random numbers and serials, because its goroutines go on for a moment after its death.
+		h.serial = n << 20
+		p := &process{history: h, machine: s, r: rand.New(rand.NewPCG(h.r.Uint64(), 0)), gates: make([]interleavedMutex, len(s.parts))}
 		p.dieAt = h.changes + 1 + h.r.IntN([]int{60, 150, 400, 800}[h.r.IntN(4)])
 		if h.has["long"] && n%3 == 1 {
 			p.dieAt += 1000
