@@ -104,7 +104,7 @@ func (b *broker) start() {
 		Connect: b.connect, ReplicaLagMax: c.replicaLagMax, FetchPartitionMaxBytes: c.fetchBytes, FetchBackoff: 500 * time.Millisecond,
 		NoBackground: true, Now: b.clock,
 	})
-	b.every(5*time.Second, b.disk.root.writeJournal)
+	b.every(5*time.Second, b.disk.storage.SyncNames)
 	b.after(5*time.Second, b.logs.RunCheckpoint)
 	b.every(time.Second, b.logs.RunUrgent)
 	b.every(time.Second, func() { b.logs.RunProgress() })
@@ -126,7 +126,7 @@ func (b *broker) start() {
 // kill ends the process. What it wrote stays in the page cache.
 func (b *broker) kill() {
 	b.up, b.disturbed = false, b.world.now
-	b.disk.mount = nil
+	b.disk.endProcess()
 	b.cluster.network.hangUp(&b.host)
 	for _, other := range b.cluster.brokers {
 		if other != b && other.up && b.cluster.network.connected(&b.host, &other.host) {

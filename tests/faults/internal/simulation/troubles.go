@@ -2,12 +2,12 @@ package simulation
 
 import (
 	"hash/fnv"
-	"io/fs"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/crashfs"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -41,28 +41,24 @@ type activeTrouble struct {
 }
 
 // changes are the operations that change a file or a directory.
-var changes = []string{"create", "write", "rename", "remove", "mkdir", "chtimes"}
+var changes = []crashfs.Kind{crashfs.Create, crashfs.Write, crashfs.Truncate, crashfs.Rename, crashfs.Remove, crashfs.Mkdir, crashfs.SetModTime}
 
 // refuse returns the error of an operation, or nil.
-func (t *troubles) refuse(op, name string) error {
+func (t *troubles) refuse(op crashfs.Op) error {
 	if t.ignored {
 		return nil
 	}
 	for _, a := range t.active {
-		code := syscall.Errno(0)
 		switch {
-		case !strings.HasPrefix(name, a.dir+"/"):
+		case !strings.HasPrefix(op.Path, a.dir+"/"):
 		case a.trouble == brokenDisk:
-			code = syscall.EIO
-		case a.trouble == brokenLog && slices.Contains(changes, op):
-			code = syscall.EPERM
-		case a.trouble == fullDisk && (op == "grow" || op == "create" || op == "mkdir"):
-			code = syscall.ENOSPC
-		case a.trouble == noDescriptors && op == "open" && t.strikes(name):
-			code = syscall.EMFILE
-		}
-		if code != 0 {
-			return &fs.PathError{Op: op, Path: name, Err: code}
+			return syscall.EIO
+		case a.trouble == brokenLog && slices.Contains(changes, op.Kind):
+			return syscall.EPERM
+		case a.trouble == fullDisk && op.Grows && op.Kind != crashfs.Rename:
+			return crashfs.Midway(syscall.ENOSPC)
+		case a.trouble == noDescriptors && (op.Kind == crashfs.Open || op.Kind == crashfs.Create) && t.strikes(op.Path):
+			return syscall.EMFILE
 		}
 	}
 	return nil
