@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -29,6 +30,7 @@ func (p *process) resume(part *partitionModel) *violation {
 		return violationf("a log is gone or offline after a start", "topic id %v: %v", l.TopicID(), l.Err())
 	}
 	p.tracef("%v is %d..%d in %s", part.tp, l.LogStartOffset(), l.LogEndOffset(), l.Dir())
+	p.checkCheckpoints(part, l)
 	lost, f := part.adopt(l)
 	if f != nil {
 		return f
@@ -68,8 +70,29 @@ func (p *process) create(part *partitionModel) *violation {
 	}
 	part.deleting = false
 	p.checkSynced("a creation", since, l.Dir())
+	p.checkCheckpoints(part, l)
 	l.BecomeFollower(part.epoch)
 	return nil
+}
+
+// checkCheckpoints asserts that no checkpoint on the disk has an offset above the log's own. It is called after the operations
+// that lower offsets. A start on a full disk is exempt, because it refuses appends until it has written the checkpoints.
+func (p *process) checkCheckpoints(part *partitionModel, l *Log) {
+	d := l.location.Load().dir
+	if p.concurrent || !d.claimed.Load() {
+		return
+	}
+	limits := map[string]int64{RecoveryPointCheckpointName: l.RecoveryPoint(), LogStartCheckpointName: l.LogStartOffset()}
+	if p.failUntil.IsZero() { // after an error, these two are corrected later
+		limits[HighWatermarkCheckpointName], limits[CleanerOffsetCheckpointName] = l.HighWatermark(), l.LogEndOffset()
+	}
+	synced := p.disk.Synced()
+	for _, name := range slices.Sorted(maps.Keys(limits)) {
+		offsets, _ := NewCheckpointFile(synced, d.path+"/"+name).Read()
+		if offsets[part.tp] > limits[name] {
+			p.fail(part, violationf("a checkpoint is ahead of its log", "%s has %d, the log %d", name, offsets[part.tp], limits[name]))
+		}
+	}
 }
 
 // commit raises the high watermark.
@@ -289,6 +312,7 @@ func (p *process) truncate(part *partitionModel, l *Log) {
 			_, part.written = part.below(to)
 			part.durable = part.written
 			p.checkSynced("a truncation", since, l.Dir())
+			p.checkCheckpoints(part, l)
 		}
 	}
 	part.truncations++
