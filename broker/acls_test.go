@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -159,7 +160,7 @@ func TestAnACLCountsAtOnceOnOpenConnections(t *testing.T) {
 	change := func(permission acl.Permission) {
 		t.Helper()
 		a := metadata.ACL{ResourceType: 2, ResourceName: "ord", PatternType: 4, Principal: "User:ANONYMOUS", Host: "127.0.0.1", Operation: 3, Permission: permission}
-		if errs, err := b.Broker().Store().CreateACLs(t.Context(), []metadata.ACL{a}); err != nil || errs[0] != nil {
+		if errs, err := inspect.Broker(b).Store().CreateACLs(t.Context(), []metadata.ACL{a}); err != nil || errs[0] != nil {
 			t.Fatal(err, errs)
 		}
 	}
@@ -173,7 +174,7 @@ func TestAnACLCountsAtOnceOnOpenConnections(t *testing.T) {
 		t.Errorf("after a restart: %d", code)
 	}
 	any := acl.Filter{ResourceType: 1, PatternType: 1, Operation: 1, Permission: 1}
-	if _, err := b.Broker().Store().DeleteACLs(t.Context(), []acl.Filter{any}); err != nil {
+	if _, err := inspect.Broker(b).Store().DeleteACLs(t.Context(), []acl.Filter{any}); err != nil {
 		t.Fatal(err)
 	}
 	if code := metadataOf(); code != int16(protocol.ErrTopicAuthorizationFailed) {

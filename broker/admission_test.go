@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -27,7 +28,7 @@ func TestFetchesThatWaitAreCounted(t *testing.T) {
 		}
 		return fetch
 	}
-	held := func() int64 { _, held := b.Broker().Panics(); return held }
+	held := func() int64 { _, held := inspect.Broker(b).Panics(); return held }
 	first, second := dial(t, b), dial(t, b)
 	first.send(large(1000))
 	eventually(t, func() bool { return held() > 200_000 })
@@ -48,7 +49,7 @@ func TestFetchesThatWaitAreCounted(t *testing.T) {
 // While a request waits for memory, the answers to earlier requests on its connection are sent.
 func TestAnswersDoNotWaitForMemory(t *testing.T) {
 	b := brokertest.Start(t)
-	release := b.Broker().Server().HoldMemory()
+	release := inspect.Broker(b).Server().HoldMemory()
 	defer release()
 	w := dial(t, b)
 	makeTopic(w, "answered")
@@ -92,7 +93,7 @@ func TestRequestsBetweenNodesAreDistinguishedFromClientRequests(t *testing.T) {
 		{"bob", protocol.KeyFetch, false},
 	} {
 		session := &network.Session{Principal: auth.User(tt.user), Host: netip.MustParseAddr("127.0.0.1")}
-		if got := b.Broker().IsBetweenNodes(session, tt.key); got != tt.want {
+		if got := inspect.Broker(b).IsBetweenNodes(session, tt.key); got != tt.want {
 			t.Errorf("%s, key %d: %v", tt.user, tt.key, got)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -65,7 +66,7 @@ func TestAPIVersionsChecksClusterAfterAuthentication(t *testing.T) {
 func TestUnregisterController(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
-	active := b.Broker().Store().Image().ControllerID()
+	active := inspect.Broker(b).Store().Image().ControllerID()
 	for id, want := range map[int32]protocol.ErrorCode{active: protocol.ErrInvalidRequest, active + 1: protocol.ErrControllerIDNotRegistered, -1: protocol.ErrControllerIDNotRegistered} {
 		req := kmsg.NewPtrUnregisterControllerRequest()
 		req.ControllerID = id

@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -57,8 +58,8 @@ func TestARefusalIsRecordedWithTheCommandThatWouldAllowIt(t *testing.T) {
 func TestNewClusterCreatesItsAuditTopic(t *testing.T) {
 	alone := brokertest.Start(t, "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "controller.listener.names=CONTROLLER", "barnabas.audit.topic=audit")
 	for _, b := range append(brokertest.StartCluster(t, 3, "barnabas.audit.topic=audit"), alone) {
-		if b.Store().Image().Topic("audit") == nil {
-			t.Errorf("broker %d serves without the topic", b.Broker().NodeID)
+		if inspect.Store(b).Image().Topic("audit") == nil {
+			t.Errorf("broker %d serves without the topic", inspect.Broker(b).NodeID)
 		}
 	}
 }
@@ -68,7 +69,7 @@ func TestNewClusterCreatesItsAuditTopic(t *testing.T) {
 func TestAllBrokersWriteToTheAuditTopic(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3, "barnabas.audit.topic=audit", "barnabas.audit.fail.closed=true", "num.partitions=1")
 	brokertest.AwaitMetadata(t, brokers...)
-	leader := brokers[0].Store().Image().Topic("audit").Partitions[0].Leader
+	leader := inspect.Store(brokers[0]).Image().Topic("audit").Partitions[0].Leader
 	var want []string
 	create := func(b *brokertest.Broker, topic string) {
 		t.Helper()
@@ -78,7 +79,7 @@ func TestAllBrokersWriteToTheAuditTopic(t *testing.T) {
 		if resp := dial(t, b).call(req).(*kmsg.CreateTopicsResponse); resp.Topics[0].ErrorCode != 0 {
 			t.Errorf("%s: %v", topic, protocol.ErrorCode(resp.Topics[0].ErrorCode))
 		}
-		want = append(want, fmt.Sprint(b.Broker().NodeID, " begun ", topic), fmt.Sprint(b.Broker().NodeID, " succeeded ", topic))
+		want = append(want, fmt.Sprint(inspect.Broker(b).NodeID, " begun ", topic), fmt.Sprint(inspect.Broker(b).NodeID, " succeeded ", topic))
 	}
 	for n, b := range brokers {
 		create(b, fmt.Sprint("first-", n))
@@ -177,7 +178,7 @@ func TestUnrecordedChangeIsRefusedWhenAuditFailsClosed(t *testing.T) {
 	if _, _, err := w.receive(); err == nil {
 		t.Error("the request is answered")
 	}
-	if b.Broker().Store().Image().Topic("orders") != nil {
+	if inspect.Broker(b).Store().Image().Topic("orders") != nil {
 		t.Error("the topic is there")
 	}
 	w = dial(t, b)
@@ -187,7 +188,7 @@ func TestUnrecordedChangeIsRefusedWhenAuditFailsClosed(t *testing.T) {
 	}
 	w = dial(t, b)
 	makeTopic(w, "on-demand")
-	if b.Broker().Store().Image().Topic("on-demand") != nil {
+	if inspect.Broker(b).Store().Image().Topic("on-demand") != nil {
 		t.Error("a topic is made on demand")
 	}
 }
@@ -220,7 +221,7 @@ func TestATopicMadeOnDemandIsRecorded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	b := brokertest.Start(t, "barnabas.audit.log.file="+path, "barnabas.audit.fail.closed=true")
 	makeTopic(dial(t, b), "on-demand")
-	if b.Broker().Store().Image().Topic("on-demand") == nil {
+	if inspect.Broker(b).Store().Image().Topic("on-demand") == nil {
 		t.Fatal("the topic is not there")
 	}
 	found := events(t, path)
@@ -250,7 +251,7 @@ func TestTopicsOfStreamsGroupsAreRecorded(t *testing.T) {
 	w.call(find)
 	before := len(events(t, path))
 	join := joinStreams("app", "words", "app-counts-changelog")
-	for b.Broker().Store().Image().Topic("app-counts-changelog") == nil { // until the coordinator has loaded
+	for inspect.Broker(b).Store().Image().Topic("app-counts-changelog") == nil { // until the coordinator has loaded
 		w.call(join)
 	}
 	found := events(t, path)[before:]

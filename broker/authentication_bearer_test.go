@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -191,7 +192,7 @@ func TestSilentConnectionIsClosed(t *testing.T) {
 		"TLS":  sslOptions(f, "none"),
 	} {
 		b := brokertest.Start(t, options...)
-		b.Broker().SetAuthTimeout(50 * time.Millisecond)
+		inspect.Broker(b).SetAuthTimeout(50 * time.Millisecond)
 		if _, _, err := dial(t, b).receive(); !errors.Is(err, io.EOF) {
 			t.Errorf("%s: got %v, want the end of the connection", name, err)
 		}
@@ -213,7 +214,7 @@ func TestChangedCertificatesAreShownToNewConnections(t *testing.T) {
 	f.ca = next
 	f.issueServer(t)
 	f.write(t, "ca.pem", next.Certificate())
-	if err := b.Broker().ReloadTLS(); err != nil {
+	if err := inspect.Broker(b).ReloadTLS(); err != nil {
 		t.Fatal(err)
 	}
 	if err := creates(t, saslClient(t, b, nil, kgo.DialTLSConfig(f.client(t, "alice"))), "after"); err != nil {
@@ -226,7 +227,7 @@ func TestChangedCertificatesAreShownToNewConnections(t *testing.T) {
 		t.Errorf("a connection from before: %v", err)
 	}
 	f.write(t, "server.pem", []byte("nonsense"))
-	if err := b.Broker().ReloadTLS(); err == nil {
+	if err := inspect.Broker(b).ReloadTLS(); err == nil {
 		t.Error("nonsense was taken for a key store")
 	}
 	if err := creates(t, saslClient(t, b, nil, kgo.DialTLSConfig(f.client(t, "alice"))), "after-nonsense"); err != nil {

@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -171,7 +172,7 @@ func (w *wire) authenticate(user, password string) *kmsg.SASLAuthenticateRespons
 
 func TestASessionEndsUnlessItIsRenewedInTime(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", "listener.name.sasl_plaintext.plain.connections.max.reauth.ms=3000")...)
-	advance := b.Broker().PutSessionsForward()
+	advance := inspect.Broker(b).PutSessionsForward()
 	w := dial(t, b)
 	if resp := w.authenticate("alice", "secret"); resp.ErrorCode != 0 || resp.SessionLifetimeMillis != 3000 {
 		t.Fatalf("%+v", resp)
@@ -461,10 +462,10 @@ func TestConnectionsThatSayNothingAreNoFailedLogins(t *testing.T) {
 			}
 			w.call(kmsg.NewPtrApiVersionsRequest())
 			w.conn.Close()
-			for b.Broker().Server().Connections() > 0 {
+			for inspect.Broker(b).Server().Connections() > 0 {
 				time.Sleep(time.Millisecond)
 			}
-			if n := b.Broker().FailedAuthentications(); n != 0 {
+			if n := inspect.Broker(b).FailedAuthentications(); n != 0 {
 				t.Errorf("%d count as failed logins", n)
 			}
 		})

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -68,7 +69,7 @@ func TestATopicThatComesWhileItsDeletionIsAskedForNeedsDelete(t *testing.T) {
 // topic exists or not.
 func TestTopicsWithoutPartitionsDoNotTellWhatIsThere(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
-	store := b.Broker().Store()
+	store := inspect.Broker(b).Store()
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}, {Name: "mine", Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil || made[1].Err != nil {
@@ -169,7 +170,7 @@ func TestDenialWithTwoPossibleRightsIsReported(t *testing.T) {
 func TestAConsumerIsNotReportedForBeingNoBroker(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	b := brokertest.Start(t, authorizerOption, "barnabas.audit.log.file="+path)
-	allowAnonymous(t, b.Broker().Store(), topicACL, "mine", describeOp)
+	allowAnonymous(t, inspect.Broker(b).Store(), topicACL, "mine", describeOp)
 	w := dial(t, b)
 	for _, topic := range []string{"mine", "hidden"} {
 		w.call(sweepRequest(protocol.KeyOffsetForLeaderEpoch, 4, topic))
@@ -203,7 +204,7 @@ func TestSecretIsWithheldIfAuditFails(t *testing.T) {
 // topics exist.
 func TestRightsToGroupsDoNotTellWhichTopicsThereAre(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
-	store := b.Broker().Store()
+	store := inspect.Broker(b).Store()
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
@@ -233,7 +234,7 @@ func TestRightsToGroupsDoNotTellWhichTopicsThereAre(t *testing.T) {
 // Fetch sessions and waiting fetches do not keep the rights with which they began: both are refused when the ACL is gone.
 func TestAnACLThatIsGoneEndsTheFetchesUnderIt(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
-	store := b.Broker().Store()
+	store := inspect.Broker(b).Store()
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
@@ -253,9 +254,9 @@ func TestAnACLThatIsGoneEndsTheFetchesUnderIt(t *testing.T) {
 	next.ReplicaID, next.MaxBytes, next.MaxWaitMillis, next.MinBytes, next.SessionID, next.SessionEpoch = -1, 1<<20, 20_000, 1, first.SessionID, 1
 	again := fetchOf("t", 1, 1<<20) // from the end on: it waits
 	next.Topics = again.Topics
-	before := b.Broker().RequestsOf(protocol.KeyFetch)
+	before := inspect.Broker(b).RequestsOf(protocol.KeyFetch)
 	waits.send(next)
-	eventually(t, func() bool { return b.Broker().RequestsOf(protocol.KeyFetch) > before })
+	eventually(t, func() bool { return inspect.Broker(b).RequestsOf(protocol.KeyFetch) > before })
 	name := "t"
 	gone, err := store.DeleteACLs(t.Context(), []acl.Filter{{ResourceType: topicACL, ResourceName: &name, PatternType: 3, Operation: readACL, Permission: 3}})
 	if err != nil || len(gone[0].Deleted) != 1 {
@@ -288,10 +289,10 @@ func TestAnACLThatIsGoneEndsTheFetchesUnderIt(t *testing.T) {
 // Followers ask for offsets with ClusterAction alone.
 func TestClusterActionIsEnoughForListOffsets(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
-	if _, err := b.Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}}}); err != nil {
+	if _, err := inspect.Store(b).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}}}); err != nil {
 		t.Fatal(err)
 	}
-	allowAnonymous(t, b.Store(), 4, "kafka-cluster", 9)
+	allowAnonymous(t, inspect.Store(b), 4, "kafka-cluster", 9)
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(7)
 	req.ReplicaID = -1

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -109,7 +110,7 @@ func TestClientsAddPartitionsAsBrokersDo(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := brokertest.Start(t, tt.options...)
-			store := b.Broker().Store()
+			store := inspect.Broker(b).Store()
 			topics := []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}, {Name: "other", Partitions: 1, ReplicationFactor: 1}}
 			if out, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: topics}); err != nil || out[0].Err != nil || out[1].Err != nil {
 				t.Fatal(err, out)

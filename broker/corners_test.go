@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,7 +18,7 @@ import (
 // newTopic creates a topic of one partition and returns its id.
 func newTopic(t *testing.T, b *brokertest.Broker, name string, configs ...metadata.ConfigEntry) [16]byte {
 	t.Helper()
-	made, err := b.Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: name, Partitions: 1, ReplicationFactor: 1, Configs: configs}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
@@ -66,7 +67,7 @@ func TestAnIDInAFetchSessionStaysBoundToItsName(t *testing.T) {
 		}
 		return resp.Topics[0].Partitions[0].ErrorCode
 	}
-	if _, err := b.Broker().Store().DeleteTopics(t.Context(), []metadata.TopicRef{{Name: "bound"}}); err != nil {
+	if _, err := inspect.Broker(b).Store().DeleteTopics(t.Context(), []metadata.TopicRef{{Name: "bound"}}); err != nil {
 		t.Fatal(err)
 	}
 	if code := protocol.ErrorCode(next(1)); code != protocol.ErrUnknownTopicOrPartition {
@@ -80,7 +81,7 @@ func TestAnIDInAFetchSessionStaysBoundToItsName(t *testing.T) {
 
 func TestTheOrderOfAFetchSessionChangesByIncrementalAnswersOnly(t *testing.T) {
 	b := brokertest.Start(t)
-	made, err := b.Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "turns", Partitions: 2, ReplicationFactor: 1}}})
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "turns", Partitions: 2, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
@@ -202,7 +203,7 @@ func TestDescribeQuorumShowsOneVoterAndOnlyTheOnePartition(t *testing.T) {
 		rt.Partitions = append(rt.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 		req.Topics = append(req.Topics, rt)
 		p := w.call(req).(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
-		id := b.Broker().Store().Image().ControllerID()
+		id := inspect.Broker(b).Store().Image().ControllerID()
 		if p.ErrorCode != 0 || p.LeaderID != id || p.LeaderEpoch < 1 || p.HighWatermark < 1 ||
 			len(p.CurrentVoters) != 1 || p.CurrentVoters[0].ReplicaID != id || p.CurrentVoters[0].LogEndOffset < p.HighWatermark {
 			t.Errorf("v%d: %+v", version, p)
@@ -240,7 +241,7 @@ func TestDescribeQuorumNamesAddresses(t *testing.T) {
 func TestUnregisterBrokerKeepsTheOneThatIsAsked(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
-	for id, want := range map[int32]protocol.ErrorCode{77: protocol.ErrBrokerIDNotRegistered, b.Broker().Store().Image().ControllerID(): protocol.ErrInvalidRequest} {
+	for id, want := range map[int32]protocol.ErrorCode{77: protocol.ErrBrokerIDNotRegistered, inspect.Broker(b).Store().Image().ControllerID(): protocol.ErrInvalidRequest} {
 		req := kmsg.NewPtrUnregisterBrokerRequest()
 		req.BrokerID = id
 		if resp := w.call(req).(*kmsg.UnregisterBrokerResponse); resp.ErrorCode != int16(want) {
@@ -305,7 +306,7 @@ func TestRefusalsHaveApachesForm(t *testing.T) {
 	if resp := w.call(list).(*kmsg.ListPartitionReassignmentsResponse); resp.ErrorCode != int16(protocol.ErrClusterAuthorizationFailed) || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		t.Errorf("ListPartitionReassignments: %+v", resp)
 	}
-	if _, err := b.Broker().Store().CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 2, ResourceName: "hidden", PatternType: 3,
+	if _, err := inspect.Broker(b).Store().CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 2, ResourceName: "hidden", PatternType: 3,
 		Principal: "User:ANONYMOUS", Host: "*", Operation: 8, Permission: 3}}); err != nil {
 		t.Fatal(err)
 	}
@@ -410,10 +411,10 @@ func TestListConfigResourcesNamesATypeOnce(t *testing.T) {
 func TestProducerWithAnOldTopicIDDoesNotWriteToTheNewTopic(t *testing.T) {
 	b := brokertest.Start(t)
 	id := newTopic(t, b, "made-again")
-	image := b.Broker().Store().Image()
+	image := inspect.Broker(b).Store().Image()
 	command := metadata.ReplicaCommand{TopicPartition: protocol.TopicPartition{Topic: "made-again"}, TopicID: protocol.UUID{9}, IsNew: true,
 		ControllerEpoch: image.ControllerEpoch(), State: image.Topic("made-again").Partitions[0]}
-	if errs := b.Broker().FollowController(image, []metadata.ReplicaCommand{command}); errs[0] != nil {
+	if errs := inspect.Broker(b).FollowController(image, []metadata.ReplicaCommand{command}); errs[0] != nil {
 		t.Fatal(errs)
 	}
 	req := kmsg.NewPtrProduceRequest()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -184,7 +185,7 @@ func TestATokenThatHasExpiredIsRefusedAndSwept(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", tokenKey)...)
 	alice := plainClient(t, b, "alice", "secret")
 	token := createToken(t, alice, "", -1)
-	store := b.Broker().Store()
+	store := inspect.Broker(b).Store()
 	if err := store.SetDelegationTokenExpiry(t.Context(), token.TokenID, time.Now().Add(-time.Second).UnixMilli()); err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +199,7 @@ func TestATokenThatHasExpiredIsRefusedAndSwept(t *testing.T) {
 		t.Errorf("%d %v", at, code)
 	}
 	kept := createToken(t, alice, "", 1000000)
-	b.Broker().RemoveExpiredTokens(t.Context(), time.Now())
+	inspect.Broker(b).RemoveExpiredTokens(t.Context(), time.Now())
 	if store.Image().DelegationToken(token.TokenID) != nil || store.Image().DelegationToken(kept.TokenID) == nil {
 		t.Error("the sweep took the wrong one")
 	}
@@ -245,7 +246,7 @@ func TestTokensOfOthersNeedACLs(t *testing.T) {
 	}
 	allow := func(kind acl.ResourceType, name string, operation acl.Operation) {
 		t.Helper()
-		errs, err := b.Broker().Store().CreateACLs(t.Context(), []metadata.ACL{{ResourceType: kind, ResourceName: name, PatternType: 3,
+		errs, err := inspect.Broker(b).Store().CreateACLs(t.Context(), []metadata.ACL{{ResourceType: kind, ResourceName: name, PatternType: 3,
 			Principal: "User:bob", Host: "*", Operation: operation, Permission: 3}})
 		if err != nil || errs[0] != nil {
 			t.Fatal(err, errs)
@@ -329,7 +330,7 @@ func TestDryRunHidesTokenSecrets(t *testing.T) {
 	if refused != 1 {
 		t.Errorf("%d refusals on record, want 1: %s", refused, lines)
 	}
-	errs, err := b.Broker().Store().CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 7, ResourceName: "User:alice", PatternType: 3,
+	errs, err := inspect.Broker(b).Store().CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 7, ResourceName: "User:alice", PatternType: 3,
 		Principal: "User:bob", Host: "*", Operation: 14, Permission: 3}})
 	if err != nil || errs[0] != nil {
 		t.Fatal(err, errs)

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
@@ -361,7 +362,7 @@ func TestMoveResumesAfterControllerSendsReplica(t *testing.T) {
 // records.
 func TestATopicDeletedWhileItMovesLeavesNoCopy(t *testing.T) {
 	b, adm, _, _ := twoDirs(t, 20)
-	dirs := b.Broker().Config().Broker().LogDirs
+	dirs := inspect.Broker(b).Config().Broker().LogDirs
 	setThrottle(t, adm, 40_000) // half a second
 	for _, dir := range dirs {
 		moveTo(t, b, "moving", dir)
@@ -443,7 +444,7 @@ func TestReplicasLeadAfterTheDirectoryTheyWereMadeInIsRemoved(t *testing.T) {
 	waitForDir(t, b, added)
 	b.Stop()
 	b = start(added)
-	if p := b.Store().Image().Topic("moving").Partitions[0]; p.Leader < 0 {
+	if p := inspect.Store(b).Image().Topic("moving").Partitions[0]; p.Leader < 0 {
 		t.Errorf("the partition has no leader: %+v", p)
 	}
 	ends, err := adminOf(t, b).ListEndOffsets(t.Context(), "moving")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -24,12 +25,12 @@ func TestLogOfAnotherTopicIDGivesWayToANewReplica(t *testing.T) {
 	} {
 		b := brokertest.Start(t)
 		createTopic(t, b, "t")
-		image := b.Broker().Store().Image()
+		image := inspect.Broker(b).Store().Image()
 		state := *image.Topic("t").Partition(0)
 		state.Leader, state.Replicas, state.ISR = 2, []int32{1, 2}, c.isr
 		command := metadata.ReplicaCommand{TopicPartition: protocol.TopicPartition{Topic: "t"}, TopicID: protocol.NewUUID(), ControllerEpoch: image.ControllerEpoch(),
 			State: &state, IsNew: c.isNew}
-		if errs := b.Broker().FollowController(image, []metadata.ReplicaCommand{command}); !slices.Equal(errs, []error{c.want}) {
+		if errs := inspect.Broker(b).FollowController(image, []metadata.ReplicaCommand{command}); !slices.Equal(errs, []error{c.want}) {
 			t.Errorf("new: %v, in sync: %v: %v", c.isNew, c.isr, errs)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -87,11 +88,11 @@ func TestReassignedOnlyReplicaIsSyncedBeforeItTakesOver(t *testing.T) {
 	produceKB(t, brokers[0], "acknowledged", 10, 1)
 	tp := protocol.TopicPartition{Topic: "moving"}
 	move := metadata.AlterReassignments{Reassignments: []metadata.Reassignment{{TopicPartition: tp, Replicas: []int32{2}}}}
-	if _, err := brokers[0].Store().AlterPartitionReassignments(t.Context(), move); err != nil {
+	if _, err := inspect.Store(brokers[0]).AlterPartitionReassignments(t.Context(), move); err != nil {
 		t.Fatal(err)
 	}
 	waitForMoving(t, brokers[0], "the replica moves", func(p *metadata.Partition) bool { return slices.Equal(p.Replicas, []int32{2}) })
-	if synced := brokers[1].Broker().Parts().Logs.Get(tp).DurableOffset(); synced != 10 {
+	if synced := inspect.Broker(brokers[1]).Parts().Logs.Get(tp).DurableOffset(); synced != 10 {
 		t.Errorf("the only replica has synced %d of 10 acknowledged records", synced)
 	}
 }
@@ -129,7 +130,7 @@ func TestOpenTransactionOnDurableTopicEndsAfterPowerCut(t *testing.T) {
 	// the broker renames a file during it.
 	eventually(t, func() bool { return os.RemoveAll(afterCut) == nil && os.CopyFS(afterCut, os.DirFS(dir)) == nil })
 	os.Remove(filepath.Join(afterCut, ".barnabas-progress"))
-	for l := range b.Broker().Parts().Logs.Logs() {
+	for l := range inspect.Broker(b).Parts().Logs.Logs() {
 		if l.DurableOffset() == 0 && l.LogEndOffset() > 0 {
 			if err := os.Truncate(filepath.Join(afterCut, l.Partition().String(), "00000000000000000000.log"), 0); err != nil {
 				t.Fatal(err)
@@ -141,7 +142,7 @@ func TestOpenTransactionOnDurableTopicEndsAfterPowerCut(t *testing.T) {
 	if err := openTransaction(t, b, "payments").EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	l := b.Broker().Parts().Logs.Get(protocol.TopicPartition{Topic: "payments"})
+	l := inspect.Broker(b).Parts().Logs.Get(protocol.TopicPartition{Topic: "payments"})
 	eventually(t, func() bool { return l.LastStableOffset() == 4 }) // two records and two markers
 }
 
@@ -153,7 +154,7 @@ func TestMarkerIsAsDurableAsTheTransactionLog(t *testing.T) {
 	if err := openTransaction(t, b, "clicks").EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	l := b.Broker().Parts().Logs.Get(protocol.TopicPartition{Topic: "clicks"})
+	l := inspect.Broker(b).Parts().Logs.Get(protocol.TopicPartition{Topic: "clicks"})
 	eventually(t, func() bool { return l.DurableOffset() == 2 })
 }
 
@@ -179,7 +180,7 @@ func TestInternalTopicsAreAsDurableAsTheMostDurableTopic(t *testing.T) {
 	expect := func(when string, want log.Durability, topics ...string) {
 		t.Helper()
 		for _, topic := range topics {
-			if got := b.Broker().Parts().Logs.Get(protocol.TopicPartition{Topic: topic}).Config().Durable; got != want {
+			if got := inspect.Broker(b).Parts().Logs.Get(protocol.TopicPartition{Topic: topic}).Config().Durable; got != want {
 				t.Errorf("%s: %s has durability %d, want %d", when, topic, got, want)
 			}
 		}

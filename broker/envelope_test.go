@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -85,7 +86,7 @@ func TestOtherBrokerRecordsListenerAndAddressOfHTTPClient(t *testing.T) {
 		{ResourceType: acl.TopicResource, ResourceName: "orders", PatternType: acl.Literal, Principal: "User:ANONYMOUS", Host: "*", Operation: acl.Describe, Permission: acl.Allow},
 		{ResourceType: acl.TopicResource, ResourceName: "other", PatternType: acl.Literal, Principal: "User:ANONYMOUS", Host: "*", Operation: acl.Write, Permission: acl.Allow},
 	}
-	if _, err := brokers[0].Store().CreateACLs(t.Context(), allowed); err != nil {
+	if _, err := inspect.Store(brokers[0]).CreateACLs(t.Context(), allowed); err != nil {
 		t.Fatal(err)
 	}
 	brokertest.AwaitMetadata(t, brokers...)

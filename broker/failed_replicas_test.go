@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kadm"
 )
@@ -17,7 +18,7 @@ import (
 func createMoving(t *testing.T, b *brokertest.Broker, brokers ...int32) {
 	t.Helper()
 	size := "5000"
-	_, err := b.Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "moving", Partitions: -1, ReplicationFactor: -1,
+	_, err := inspect.Store(b).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "moving", Partitions: -1, ReplicationFactor: -1,
 		Assignments: []metadata.ReplicaAssignment{{Brokers: brokers}}, Configs: []metadata.ConfigEntry{{Name: "segment.bytes", Value: &size}}}}})
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +29,7 @@ func createMoving(t *testing.T, b *brokertest.Broker, brokers ...int32) {
 func waitForMoving(t *testing.T, b *brokertest.Broker, what string, isSo func(*metadata.Partition) bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
-		p := b.Store().Image().Topic("moving").Partitions[0]
+		p := inspect.Store(b).Image().Topic("moving").Partitions[0]
 		if isSo(p) {
 			return
 		}
@@ -74,11 +75,11 @@ func TestFollowerWhoseDiskFailedStaysOutOfTheISR(t *testing.T) {
 	waitForMoving(t, brokers[2], "the directories are not known", func(p *metadata.Partition) bool {
 		return !p.Directory(1).IsZero() && !p.Directory(2).IsZero() && len(p.ISR) == 2
 	})
-	brokers[1].Broker().FailDir(dirOf(t, brokers[1], "moving"), syscall.EIO)
+	inspect.Broker(brokers[1]).FailDir(dirOf(t, brokers[1], "moving"), syscall.EIO)
 	waitForMoving(t, brokers[2], "a follower has no disk", func(p *metadata.Partition) bool { return slices.Equal(p.ISR, []int32{1}) })
-	epoch := brokers[2].Store().Image().Topic("moving").Partitions[0].PartitionEpoch
+	epoch := inspect.Store(brokers[2]).Image().Topic("moving").Partitions[0].PartitionEpoch
 	time.Sleep(500 * time.Millisecond) // ten looks of the leader
-	if p := brokers[2].Store().Image().Topic("moving").Partitions[0]; p.PartitionEpoch != epoch {
+	if p := inspect.Store(brokers[2]).Image().Topic("moving").Partitions[0]; p.PartitionEpoch != epoch {
 		t.Fatalf("the ISR has changed again: %+v", p)
 	}
 	topics, err := kadm.NewClient(newClient(t, brokers[2])).ListTopics(t.Context(), "moving")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,7 +34,7 @@ func startReplicated(t *testing.T, options ...string) (*brokertest.Broker, *test
 func startReplicatedPartitions(t *testing.T, count int32, options ...string) (*brokertest.Broker, *testFollower) {
 	t.Helper()
 	b := brokertest.Start(t, options...)
-	store, ctx := b.Broker().Store(), context.Background()
+	store, ctx := inspect.Broker(b).Store(), context.Background()
 	epoch, err := store.RegisterBroker(ctx, metadata.BrokerRegistration{
 		ID: 2, Incarnation: protocol.UUID{2}, PreviousEpoch: -1, Rack: "near",
 		Endpoints: []metadata.Endpoint{{Name: "PLAINTEXT", Host: "localhost", Port: 1}},
@@ -162,7 +163,7 @@ func TestDeleteRecordsDoesNotWaitForAFencedBroker(t *testing.T) {
 	if got := f.fetch(1); got.LogStartOffset != 1 {
 		t.Errorf("log start offset %d", got.LogStartOffset)
 	}
-	if _, err := b.Broker().Store().Heartbeat(context.Background(), metadata.BrokerHeartbeat{ID: 2, Epoch: f.epoch, WantFence: true}); err != nil {
+	if _, err := inspect.Broker(b).Store().Heartbeat(context.Background(), metadata.BrokerHeartbeat{ID: 2, Epoch: f.epoch, WantFence: true}); err != nil {
 		t.Fatal(err)
 	}
 	if got := <-answer; got.ErrorCode != 0 || got.LowWatermark != 1 {
@@ -177,7 +178,7 @@ func TestWaitingFollowerIsAnsweredWhenTheBrokerLeadsMore(t *testing.T) {
 	f.fetch(0)
 	f.send(f.request(0, 0)) // would wait for a minute
 	create := metadata.NewTopic{Name: "another", Partitions: -1, ReplicationFactor: -1, Assignments: []metadata.ReplicaAssignment{{Brokers: []int32{1, 2}}}}
-	if _, err := b.Broker().Store().CreateTopics(context.Background(), metadata.CreateTopics{Topics: []metadata.NewTopic{create}}); err != nil {
+	if _, err := inspect.Broker(b).Store().CreateTopics(context.Background(), metadata.CreateTopics{Topics: []metadata.NewTopic{create}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := f.receive(); err != nil {
@@ -213,7 +214,7 @@ func TestLeaderRefusesFollowers(t *testing.T) {
 // the ISRs, although its requests do not name them.
 func TestFollowerThatRegistersAgainJoinsTheISR(t *testing.T) {
 	b, f := startReplicated(t)
-	store, ctx := b.Broker().Store(), context.Background()
+	store, ctx := inspect.Broker(b).Store(), context.Background()
 	if err := store.UnregisterBroker(ctx, 2); err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +244,7 @@ func TestFollowerThatRegistersAgainJoinsTheISR(t *testing.T) {
 // not refused.
 func TestEarlyFollowerIsHeld(t *testing.T) {
 	b, f := startReplicated(t)
-	store, ctx := b.Broker().Store(), context.Background()
+	store, ctx := inspect.Broker(b).Store(), context.Background()
 	if _, err := store.RegisterBroker(ctx, metadata.BrokerRegistration{ID: 3, Incarnation: protocol.UUID{3}, PreviousEpoch: -1}); err != nil {
 		t.Fatal(err)
 	}
@@ -381,7 +382,7 @@ func TestFollowerOfATopicThatTheLeaderHearsOfLater(t *testing.T) {
 	if !refused {
 		t.Fatalf("%+v", resp.Topics)
 	}
-	created, err := b.Broker().Store().CreateTopics(context.Background(), metadata.CreateTopics{Topics: []metadata.NewTopic{{
+	created, err := inspect.Broker(b).Store().CreateTopics(context.Background(), metadata.CreateTopics{Topics: []metadata.NewTopic{{
 		Name: "later", Partitions: -1, ReplicationFactor: -1, Assignments: []metadata.ReplicaAssignment{{Brokers: []int32{1, 2}}},
 	}}})
 	if err != nil || created[0].Err != nil {
@@ -410,7 +411,7 @@ func TestFollowerOfATopicThatTheLeaderHearsOfLater(t *testing.T) {
 // and the follower gets the records that are appended later.
 func TestFollowerOfAPartitionThatCameBack(t *testing.T) {
 	b, f := startReplicated(t)
-	store, ctx := b.Broker().Store(), context.Background()
+	store, ctx := inspect.Broker(b).Store(), context.Background()
 	state := func() *metadata.Partition { return store.Image().Topic("replicated").Partitions[0] }
 	fetch := func(topics ...kmsg.FetchRequestTopic) *kmsg.FetchResponse {
 		t.Helper()

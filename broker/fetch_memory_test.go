@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -46,7 +47,7 @@ func TestWaitingFetchesOfAConnectionTakeBoundedMemory(t *testing.T) {
 			fetch.MaxWaitMillis, fetch.MinBytes, fetch.MaxBytes = 1<<30, 1<<30, 1<<30
 			fetch.Topics[0].Partitions = slices.Repeat(fetch.Topics[0].Partitions, c.partitions)
 			frames := bytes.Repeat(w.frame(fetch), c.fetches)
-			before, metrics := liveBytes(), &b.Broker().Metrics
+			before, metrics := liveBytes(), &inspect.Broker(b).Metrics
 			go w.conn.Write(frames) // the broker may stop reading
 			eventually(t, func() bool {
 				return metrics.Fetches.Load() >= int64(c.fetches*c.partitions) || metrics.BytesOut.Load() > 0
@@ -70,7 +71,7 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 		w.produceBatch("t", oneRecord(t, "k", strings.Repeat("v", valueSize)))
 	}
 	attach := func(user string) *wire {
-		conn, err := b.Broker().Sockets.Attach(network.Represented{Principal: auth.User(user), Address: netip.MustParseAddr("127.0.0.1")})
+		conn, err := inspect.Broker(b).Sockets.Attach(network.Represented{Principal: auth.User(user), Address: netip.MustParseAddr("127.0.0.1")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,7 +103,7 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 		}
 		stalled, unread = append(stalled, w), unread+int(binary.BigEndian.Uint32(size[:]))
 	}
-	converted := b.Broker().Server().Converted
+	converted := inspect.Broker(b).Server().Converted
 
 	for range 10 {
 		stall("greedy")
@@ -140,10 +141,10 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 	}
 
 	// A fetch that waits for more records holds none.
-	waiting, before := fetchFrom(3, batches-2, 1<<30), b.Broker().Metrics.FetchConversion.Load()
+	waiting, before := fetchFrom(3, batches-2, 1<<30), inspect.Broker(b).Metrics.FetchConversion.Load()
 	waiting.MinBytes = 1 << 20
 	w.send(waiting)
-	eventually(t, func() bool { return b.Broker().Metrics.FetchConversion.Load() > before && converted() == 0 })
+	eventually(t, func() bool { return inspect.Broker(b).Metrics.FetchConversion.Load() > before && converted() == 0 })
 }
 
 // A record without key and value takes about 8 bytes in a batch, and 34 as a message.
@@ -175,7 +176,7 @@ func TestRecordsThatGrowByConversionStayWithinTheirMemory(t *testing.T) {
 				}
 				offset++
 			}
-			eventually(t, func() bool { return b.Broker().Server().Converted() == 0 })
+			eventually(t, func() bool { return inspect.Broker(b).Server().Converted() == 0 })
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -21,7 +22,7 @@ func TestOldFetchesGetPastWhatConversionLeavesNothingOf(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := b.Broker().AppendAsIs("old", 0, batch); err != nil {
+		if err := inspect.Broker(b).AppendAsIs("old", 0, batch); err != nil {
 			t.Fatal(err)
 		}
 	}

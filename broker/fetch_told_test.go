@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -63,7 +64,7 @@ func TestFollowerGetsTheHighWatermarkAgainAfterATruncation(t *testing.T) {
 // A follower that has begun a leader epoch ignores answers of the one before. So it needs the high watermark again in each leader epoch.
 func TestFollowerGetsTheHighWatermarkInEachLeaderEpoch(t *testing.T) {
 	b, f := startFollowed(t)
-	store, ctx := b.Broker().Store(), context.Background()
+	store, ctx := inspect.Broker(b).Store(), context.Background()
 	if _, err := store.RegisterBroker(ctx, metadata.BrokerRegistration{ID: 3, Incarnation: protocol.UUID{3}, PreviousEpoch: -1}); err != nil {
 		t.Fatal(err)
 	}

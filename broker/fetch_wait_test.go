@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -100,12 +101,12 @@ func TestAFetchWaitsForATopicThatWasUnknownWhenItsSessionBegan(t *testing.T) {
 	id := newTopic(t, b, "late")
 	reads, writes := dial(t, b), dial(t, b)
 	session := reads.call(fetchVersion(13, "", id)).(*kmsg.FetchResponse).SessionID
-	b.Broker().ForgetFetchedNames()
+	inspect.Broker(b).ForgetFetchedNames()
 	next := fetchVersion(13, "", id)
 	next.SessionID, next.SessionEpoch, next.Topics, next.MaxWaitMillis = session, 1, nil, 3_600_000
-	before := b.Broker().RequestsOf(protocol.KeyFetch)
+	before := inspect.Broker(b).RequestsOf(protocol.KeyFetch)
 	reads.send(next)
-	eventually(t, func() bool { return b.Broker().RequestsOf(protocol.KeyFetch) > before })
+	eventually(t, func() bool { return inspect.Broker(b).RequestsOf(protocol.KeyFetch) > before })
 	writes.produceTo("late", 1)
 	if _, _, err := reads.receive(); err != nil {
 		t.Errorf("no answer though there is a record: %v", err)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -15,11 +16,11 @@ func TestPartitionsAreLookedUpWhileTheirTopicGrows(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for !b.Broker().Hosts("growing", 20) {
+		for !inspect.Broker(b).Hosts("growing", 20) {
 		}
 	}()
 	for n := int32(2); n <= 21; n++ {
-		made, err := b.Broker().Store().CreatePartitions(t.Context(), metadata.CreatePartitions{Topics: []metadata.NewPartitions{{Topic: "growing", Count: n}}})
+		made, err := inspect.Broker(b).Store().CreatePartitions(t.Context(), metadata.CreatePartitions{Topics: []metadata.NewPartitions{{Topic: "growing", Count: n}}})
 		if err != nil || made[0].Err != nil {
 			t.Fatal(err, made)
 		}
@@ -31,10 +32,10 @@ func TestPartitionsAreLookedUpWhileTheirTopicGrows(t *testing.T) {
 func TestAWriterThatHasNotBegunIsNotStalled(t *testing.T) {
 	b := brokertest.Start(t, "connections.max.idle.ms=-1")
 	dial(t, b)
-	eventually(t, func() bool { return b.Broker().Server().Connections() == 1 })
-	b.Broker().Server().BeginWriting(11 * time.Minute)
-	b.Broker().Server().Sweep(0)
-	if _, answers := b.Broker().SlowClosed(); answers != 0 {
+	eventually(t, func() bool { return inspect.Broker(b).Server().Connections() == 1 })
+	inspect.Broker(b).Server().BeginWriting(11 * time.Minute)
+	inspect.Broker(b).Server().Sweep(0)
+	if _, answers := inspect.Broker(b).SlowClosed(); answers != 0 {
 		t.Error("it is closed")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -69,7 +70,7 @@ func TestInternalTopicsWaitForTheirReplicas(t *testing.T) {
 		}
 	}
 	for _, name := range coordinatorTopics {
-		if topic := first.Store().Image().Topic(name); topic == nil || len(topic.Partitions[0].Replicas) != 3 {
+		if topic := inspect.Store(first).Image().Topic(name); topic == nil || len(topic.Partitions[0].Replicas) != 3 {
 			t.Errorf("%s: %+v", name, topic)
 		}
 	}
@@ -81,7 +82,7 @@ func TestInternalTopicsLeaveOutDrainedBrokers(t *testing.T) {
 	drain := func(op metadata.ConfigOp) {
 		t.Helper()
 		id := "3"
-		out, err := brokers[0].Store().IncrementalAlterConfigs(t.Context(), metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
+		out, err := inspect.Store(brokers[0]).IncrementalAlterConfigs(t.Context(), metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
 			Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Changes: []metadata.ConfigChange{{Name: metadata.DrainedBrokersKey, Op: op, Value: &id}}}}})
 		if err != nil || out[0].Err != nil {
 			t.Fatal(err, out)
@@ -95,7 +96,7 @@ func TestInternalTopicsLeaveOutDrainedBrokers(t *testing.T) {
 	drain(metadata.ConfigSubtract)
 	for _, name := range coordinatorTopics[:2] {
 		eventually(t, func() bool {
-			topic := brokers[0].Store().Image().Topic(name)
+			topic := inspect.Store(brokers[0]).Image().Topic(name)
 			return topic != nil && len(topic.Partitions[0].Replicas) == 3
 		})
 	}
@@ -118,7 +119,7 @@ func TestInternalTopicsOfASingleNode(t *testing.T) {
 				t.Errorf("%v, want %v", got, tt.want)
 			}
 			for _, name := range coordinatorTopics {
-				if topic := b.Store().Image().Topic(name); (topic != nil) != (tt.want == protocol.None) || topic != nil && len(topic.Partitions[0].Replicas) != 1 {
+				if topic := inspect.Store(b).Image().Topic(name); (topic != nil) != (tt.want == protocol.None) || topic != nil && len(topic.Partitions[0].Replicas) != 1 {
 					t.Errorf("%s: %+v", name, topic)
 				}
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -45,7 +46,7 @@ func TestPartitionOfADirectoryThatFailedAndWasTakenOutStaysOffline(t *testing.T)
 	if t.Failed() {
 		t.FailNow()
 	}
-	partition := func() *metadata.Partition { return other.Store().Image().Topic("moving").Partitions[0] }
+	partition := func() *metadata.Partition { return inspect.Store(other).Image().Topic("moving").Partitions[0] }
 	wait := func(what string, done func() bool) {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
@@ -54,7 +55,7 @@ func TestPartitionOfADirectoryThatFailedAndWasTakenOutStaysOffline(t *testing.T)
 			}
 		}
 	}
-	_, err := b.Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "moving", Partitions: -1, ReplicationFactor: -1,
+	_, err := inspect.Store(b).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "moving", Partitions: -1, ReplicationFactor: -1,
 		Assignments: []metadata.ReplicaAssignment{{Brokers: []int32{2}}}}}})
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +67,7 @@ func TestPartitionOfADirectoryThatFailedAndWasTakenOutStaysOffline(t *testing.T)
 		left = dirs[1]
 	}
 	wait("the directory is not known", func() bool { return !partition().Directory(2).IsZero() })
-	b.Broker().FailDir(failed, syscall.EIO)
+	inspect.Broker(b).FailDir(failed, syscall.EIO)
 	wait("the partition has a leader", func() bool { return partition().Leader < 0 })
 	b.Stop()
 	b = start(1, left)

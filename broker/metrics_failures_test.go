@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -51,7 +52,7 @@ func TestFailureCountersCountWhatApacheCounts(t *testing.T) {
 			t.Errorf("%s: error %d, want %d", step.name, got, step.want)
 		}
 		var out exposition.Writer
-		b.Broker().WriteMetrics(&out, true)
+		inspect.Broker(b).WriteMetrics(&out, true)
 		for name, want := range map[string]int{"failedproducerequests": step.produces, "failedfetchrequests": step.fetch} {
 			for _, topic := range []string{"", `{topic="orders"}`} {
 				line := "kafka_server_brokertopicmetrics_" + name + "_total" + topic + " " + string(rune('0'+want)) + "\n"

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -40,7 +41,7 @@ func BenchmarkScrapeOfConsumerLag(b *testing.B) {
 	size, began := 0, processorTime(b)
 	for b.Loop() {
 		var out exposition.Writer
-		broker.Broker().WriteMetrics(&out, true)
+		inspect.Broker(broker).WriteMetrics(&out, true)
 		size = len(out.Bytes())
 	}
 	b.ReportMetric((processorTime(b)-began)/1e6/float64(b.N), "processor-ms/op")
@@ -75,7 +76,7 @@ func TestConsumerLagComesFromLeaders(t *testing.T) {
 	}
 	var out exposition.Writer
 	for _, b := range brokers {
-		b.Broker().WriteMetrics(&out, false)
+		inspect.Broker(b).WriteMetrics(&out, false)
 	}
 	for p := range 6 {
 		want := fmt.Sprintf(`kafka_consumergroup_lag{consumergroup="billing",topic="orders",partition="%d"} %d`+"\n", p, p)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -49,7 +50,7 @@ func metricsOf(t *testing.T) string {
 		t.Fatal(err)
 	}
 	var w exposition.Writer
-	b.Broker().WriteMetrics(&w, true)
+	inspect.Broker(b).WriteMetrics(&w, true)
 	cl.Close()
 	return string(w.Bytes())
 }
@@ -102,7 +103,7 @@ func TestFetchesOfFollowersAreCountedApart(t *testing.T) {
 		w.call(fetch)
 	}
 	var out exposition.Writer
-	b.Broker().WriteMetrics(&out, false)
+	inspect.Broker(b).WriteMetrics(&out, false)
 	for _, want := range []string{
 		`kafka_network_requestmetrics_requests_total{request="Fetch",version="12"} 3`,
 		`kafka_network_requestmetrics_requests_total{request="FetchConsumer",version="12"} 2`,
@@ -122,11 +123,11 @@ func TestBytesForFollowersAreCountedApart(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3)
 	brokers[0].CreateTopics(brokertest.Topic{Name: "orders", Replicas: 3, Records: []brokertest.Record{{Value: []byte("one")}}})
 	eventually(t, func() bool {
-		return slices.ContainsFunc(brokers, func(b *brokertest.Broker) bool { return b.Broker().Metrics.ReplicationBytesOut.Load() > 0 })
+		return slices.ContainsFunc(brokers, func(b *brokertest.Broker) bool { return inspect.Broker(b).Metrics.ReplicationBytesOut.Load() > 0 })
 	})
 	for _, b := range brokers {
 		var out exposition.Writer
-		b.Broker().WriteMetrics(&out, false)
+		inspect.Broker(b).WriteMetrics(&out, false)
 		for line := range strings.Lines(string(out.Bytes())) {
 			if strings.HasPrefix(line, "kafka_server_brokertopicmetrics_bytesout_total") && !strings.HasSuffix(line, " 0\n") {
 				t.Errorf("without a consumer: %s", line)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -30,7 +31,7 @@ func TestOffsetsAreGatheredAsTheirTopicIsConfigured(t *testing.T) {
 	}
 	want := func(n int) {
 		t.Helper()
-		if got := b.Broker().OffsetsMaxBatchBytes(0); got != n {
+		if got := inspect.Broker(b).OffsetsMaxBatchBytes(0); got != n {
 			t.Errorf("%d bytes, want %d", got, n)
 		}
 	}

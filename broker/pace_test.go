@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -13,17 +14,17 @@ func TestARequestThatComesTooSlowlyClosesItsConnection(t *testing.T) {
 	slow, other := dial(t, b), dial(t, b)
 	other.call(kmsg.NewPtrApiVersionsRequest())
 	slow.conn.Write(slow.frame(largeMetadataRequest())[:1000])
-	eventually(t, func() bool { requests, _ := b.Broker().Server().Waiting(); return requests == 1 })
-	b.Broker().Server().Sweep(time.Minute)
+	eventually(t, func() bool { requests, _ := inspect.Broker(b).Server().Waiting(); return requests == 1 })
+	inspect.Broker(b).Server().Sweep(time.Minute)
 	other.call(kmsg.NewPtrApiVersionsRequest())
-	if requests, _ := b.Broker().SlowClosed(); requests != 0 {
+	if requests, _ := inspect.Broker(b).SlowClosed(); requests != 0 {
 		t.Fatal("closed within the minute")
 	}
-	b.Broker().Server().Sweep(time.Minute + 3*time.Second)
+	inspect.Broker(b).Server().Sweep(time.Minute + 3*time.Second)
 	if _, _, err := slow.receive(); err == nil {
 		t.Fatal("it was answered")
 	}
-	if requests, answers := b.Broker().SlowClosed(); requests != 1 || answers != 0 {
+	if requests, answers := inspect.Broker(b).SlowClosed(); requests != 1 || answers != 0 {
 		t.Errorf("counted %d and %d", requests, answers)
 	}
 	other.call(kmsg.NewPtrApiVersionsRequest())
@@ -65,7 +66,7 @@ func TestAClientThatTakesNoAnswerIsClosed(t *testing.T) {
 		other.call(produceOf("unread", 1, batch))
 	}
 	other.conn.Close() // its last answer may seem to be under way still when minutes are skipped
-	eventually(t, func() bool { return b.Broker().Server().Connections() == 0 })
+	eventually(t, func() bool { return inspect.Broker(b).Server().Connections() == 0 })
 	w := dial(t, b)
 	// More than fits into the socket buffers.
 	for range 200 {
@@ -73,13 +74,13 @@ func TestAClientThatTakesNoAnswerIsClosed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, func() bool { _, answers := b.Broker().Server().Waiting(); return answers == 1 })
-	b.Broker().Server().Sweep(9 * time.Minute)
-	if _, answers := b.Broker().SlowClosed(); answers != 0 {
+	eventually(t, func() bool { _, answers := inspect.Broker(b).Server().Waiting(); return answers == 1 })
+	inspect.Broker(b).Server().Sweep(9 * time.Minute)
+	if _, answers := inspect.Broker(b).SlowClosed(); answers != 0 {
 		t.Fatal("closed too early")
 	}
-	b.Broker().Server().Sweep(11 * time.Minute)
-	if _, answers := b.Broker().SlowClosed(); answers != 1 {
+	inspect.Broker(b).Server().Sweep(11 * time.Minute)
+	if _, answers := inspect.Broker(b).SlowClosed(); answers != 1 {
 		t.Fatal("it is still there")
 	}
 	eventually(t, func() bool { _, err := w.conn.Write([]byte{0}); return err != nil })

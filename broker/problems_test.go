@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,7 +20,7 @@ func TestPartitionThatFailsWhileServedIsAProblem(t *testing.T) {
 	dir := t.TempDir()
 	b := brokertest.Start(t, "log.dirs="+dir)
 	createTopic(t, b, "t")
-	if p := b.Broker().Problems(); len(p) != 0 {
+	if p := inspect.Broker(b).Problems(); len(p) != 0 {
 		t.Fatal(p)
 	}
 	path := filepath.Join(dir, "t-0")
@@ -37,17 +38,17 @@ func TestPartitionThatFailsWhileServedIsAProblem(t *testing.T) {
 	if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.ErrKafkaStorageError {
 		t.Fatal(code)
 	}
-	if p := b.Broker().Problems(); len(p) != 1 || !strings.Contains(p[0], "cannot be read or written: 1") {
+	if p := inspect.Broker(b).Problems(); len(p) != 1 || !strings.Contains(p[0], "cannot be read or written: 1") {
 		t.Errorf("problems: %q", p)
 	}
 	var w exposition.Writer
-	b.Broker().WriteMetrics(&w, false)
+	inspect.Broker(b).WriteMetrics(&w, false)
 	if !strings.Contains(string(w.Bytes()), "kafka_server_replicamanager_offlinereplicacount 1\n") {
 		t.Error("no metric counts the partition")
 	}
-	image := b.Broker().Store().Image()
+	image := inspect.Broker(b).Store().Image()
 	commands := metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(image.Brokers()[0].ID)
-	if errs := b.Broker().FollowController(image, commands); len(errs) != 1 || errs[0] != protocol.ErrKafkaStorageError {
+	if errs := inspect.Broker(b).FollowController(image, commands); len(errs) != 1 || errs[0] != protocol.ErrKafkaStorageError {
 		t.Errorf("a controller on ZooKeeper that asks is answered %v", errs)
 	}
 }
@@ -91,7 +92,7 @@ func TestStartWithoutTheCoordinatorsPartitions(t *testing.T) {
 	if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.None {
 		t.Error(code)
 	}
-	if p := b.Broker().Problems(); len(p) != 1 || !strings.Contains(p[0], "cannot be read or written: 3") {
+	if p := inspect.Broker(b).Problems(); len(p) != 1 || !strings.Contains(p[0], "cannot be read or written: 3") {
 		t.Errorf("problems: %q", p)
 	}
 }
@@ -107,7 +108,7 @@ func TestPartitionWithoutADirectoryIsAProblem(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Restart()
-	if p := b.Broker().Problems(); len(p) != 1 || !strings.Contains(p[0], "cannot be read or written: 1") {
+	if p := inspect.Broker(b).Problems(); len(p) != 1 || !strings.Contains(p[0], "cannot be read or written: 1") {
 		t.Errorf("problems: %q", p)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,9 +18,9 @@ import (
 // startWithWideACLs starts a broker whose clients may do everything with all topics, and create and delete on the cluster.
 func startWithWideACLs(t *testing.T, options ...string) (*brokertest.Broker, *kgo.Client) {
 	b := brokertest.Start(t, append(options, authorizerOption)...)
-	allowAnonymous(t, b.Store(), acl.TopicResource, "*", acl.All)
-	allowAnonymous(t, b.Store(), acl.ClusterResource, acl.Cluster().Name, acl.Create)
-	allowAnonymous(t, b.Store(), acl.ClusterResource, acl.Cluster().Name, acl.Delete)
+	allowAnonymous(t, inspect.Store(b), acl.TopicResource, "*", acl.All)
+	allowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.Create)
+	allowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.Delete)
 	return b, newClient(t, b)
 }
 
@@ -45,7 +46,7 @@ func TestWildcardACLsCannotChangeAuditTopic(t *testing.T) {
 	_, err = admin.DeleteTopic(ctx, "audit")
 	refused("DeleteTopics", err)
 
-	allowAnonymous(t, b.Store(), acl.TopicResource, "audit", acl.Delete)
+	allowAnonymous(t, inspect.Store(b), acl.TopicResource, "audit", acl.Delete)
 	if _, err = admin.DeleteTopic(ctx, "audit"); err != nil {
 		t.Errorf("DeleteTopics with an ACL for the name: %v", err)
 	}
@@ -81,7 +82,7 @@ func TestMetadataDoesNotCreateProtectedTopic(t *testing.T) {
 
 func TestStreamsGroupDoesNotCreateProtectedTopic(t *testing.T) {
 	b, _ := startWithWideACLs(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
-	allowAnonymous(t, b.Store(), acl.GroupResource, "app", acl.All)
+	allowAnonymous(t, inspect.Store(b), acl.GroupResource, "app", acl.All)
 	createTopic(t, b, "words")
 	w := dial(t, b)
 	find := kmsg.NewPtrFindCoordinatorRequest() // makes the offsets topic
@@ -93,7 +94,7 @@ func TestStreamsGroupDoesNotCreateProtectedTopic(t *testing.T) {
 		if kerr.IsRetriable(err) { // the coordinator is loading
 			continue
 		}
-		if err != nil || b.Store().Image().Topic("_schemas") != nil {
+		if err != nil || inspect.Store(b).Image().Topic("_schemas") != nil {
 			t.Errorf("the heartbeat has failed or has created the topic: %v", err)
 		}
 		if status := fmt.Sprint(resp.Status); !strings.Contains(status, "Unauthorized to CREATE on topic _schemas") {
@@ -107,7 +108,7 @@ func TestStreamsGroupDoesNotCreateProtectedTopic(t *testing.T) {
 func TestClusterActionOpensAuditTopicOnlyWithoutClusterSecret(t *testing.T) {
 	for secret, want := range map[string]error{"": nil, strings.Repeat("s", 32): kerr.TopicAuthorizationFailed} {
 		b, client := startWithWideACLs(t, "barnabas.audit.topic=audit", "barnabas.cluster.secret="+secret)
-		allowAnonymous(t, b.Store(), acl.ClusterResource, acl.Cluster().Name, acl.ClusterAction)
+		allowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.ClusterAction)
 		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "audit", Value: []byte("{}")}).FirstErr(); !errors.Is(err, want) {
 			t.Errorf("with the secret %q: %v", secret, err)
 		}

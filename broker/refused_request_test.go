@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -44,7 +45,7 @@ func TestARequestInPlaceOfATokenIsRefusedInItsOwnForm(t *testing.T) {
 	if code := refused(heartbeat).(*kmsg.HeartbeatResponse).ErrorCode; code != illegal {
 		t.Errorf("Heartbeat: %d", code)
 	}
-	if b.Broker().Store().Image().Topic("t") != nil {
+	if inspect.Broker(b).Store().Image().Topic("t") != nil {
 		t.Error("the topic is there")
 	}
 	// A request that cannot be decoded gets no answer.

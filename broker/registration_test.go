@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -17,7 +18,7 @@ import (
 // must recover from that and join the cluster.
 func TestBrokerRegistersAgainAfterALateRegistration(t *testing.T) {
 	brokers := startTwo(t)
-	store := brokers[0].Broker().Store()
+	store := inspect.Broker(brokers[0]).Store()
 	before := store.Image().Broker(2)
 	late := metadata.BrokerRegistration{ID: 2, Incarnation: protocol.UUID{9}, PreviousEpoch: -1, Fenced: true, LogDirs: before.LogDirs}
 	epoch, err := store.RegisterBroker(context.Background(), late)
@@ -40,7 +41,7 @@ func TestBrokersHeartbeatWithoutAnInterval(t *testing.T) {
 	brokers := startTwo(t, "broker.heartbeat.interval.ms=0", "broker.session.timeout.ms=1000")
 	time.Sleep(1500 * time.Millisecond)
 	eventually(t, func() bool { // a broker that sends no heartbeats stays fenced; on a busy machine one may be late
-		image := brokers[0].Broker().Store().Image()
+		image := inspect.Broker(brokers[0]).Store().Image()
 		return image.IsAlive(1) && image.IsAlive(2)
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -111,7 +112,7 @@ func TestElementsOfARequestAreLimited(t *testing.T) {
 func TestATransactionNamedAgainAndAgainDoesNotTellItsPartitionsEachTime(t *testing.T) {
 	b := brokertest.Start(t)
 	const partitions, times = 500, 3000
-	made, err := b.Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: "t", Partitions: partitions, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
@@ -71,7 +72,7 @@ func topicOf(t *testing.T, size int) *brokertest.Broker {
 	t.Helper()
 	b := brokertest.Start(t, "group.initial.rebalance.delay.ms=0")
 	small := "100" // bytes: room for one batch
-	made, err := b.Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: "t", Partitions: int32(size), ReplicationFactor: 1, Configs: []metadata.ConfigEntry{{Name: "segment.bytes", Value: &small}}}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)

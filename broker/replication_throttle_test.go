@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -11,7 +12,7 @@ import (
 // leader.replication.throttled.rate delays only followers that are listed and not in sync.
 func TestLeaderThrottlesFollowersThatAreBehind(t *testing.T) {
 	b, f := startReplicated(t, "replication.quota.window.size.seconds=3600") // what is copied counts as long as the test runs
-	store, ctx := b.Broker().Store(), context.Background()
+	store, ctx := inspect.Broker(b).Store(), context.Background()
 	set := func(resource metadata.ConfigResource, key, value string) {
 		t.Helper()
 		results, err := store.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -97,7 +98,7 @@ func TestAPipelineIsReadLate(t *testing.T) {
 	for _, slabs := range []int64{1024, 1, 0} {
 		t.Run(fmt.Sprint(slabs, " slabs"), func(t *testing.T) {
 			b := brokertest.Start(t)
-			b.Broker().Server().SetBuffers(slabs)
+			inspect.Broker(b).Server().SetBuffers(slabs)
 			w := dial(t, b)
 			makeTopic(w, "pipeline")
 			w.call(produceOf("pipeline", 1, recordsOf(t, 100)))
@@ -149,7 +150,7 @@ func TestAPipelineIsReadLate(t *testing.T) {
 func TestClientsThatDoNotReadShareTheSlabs(t *testing.T) {
 	b := brokertest.Start(t, "socket.send.buffer.bytes=16384")
 	const slabs = 4
-	b.Broker().Server().SetBuffers(slabs)
+	inspect.Broker(b).Server().SetBuffers(slabs)
 	var memory, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&memory)
@@ -185,9 +186,9 @@ func TestClientsThatDoNotReadShareTheSlabs(t *testing.T) {
 	for _, w := range deaf {
 		w.conn.Close()
 	}
-	for waited := 0; b.Broker().Server().BuffersLeft() != slabs; waited++ {
+	for waited := 0; inspect.Broker(b).Server().BuffersLeft() != slabs; waited++ {
 		if waited > 6000 {
-			t.Fatalf("%d of %d slabs are free although none is in use", b.Broker().Server().BuffersLeft(), slabs)
+			t.Fatalf("%d of %d slabs are free although none is in use", inspect.Broker(b).Server().BuffersLeft(), slabs)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -68,12 +69,12 @@ func TestUsersThatDoNotExistHaveOneSaltOnAllListeners(t *testing.T) {
 				scram("one"), scram("two"), "connection.failed.authentication.delay.ms=0",
 				"delegation.token.secret.key="+key, "barnabas.scram.users=SCRAM-SHA-256=[name=alice,password=a]")
 			for _, user := range []string{"alice", "nobody"} {
-				one, two := saltOf(t, b.Broker().Addresses()["ONE"], "SCRAM-SHA-256", user), saltOf(t, b.Broker().Addresses()["TWO"], "SCRAM-SHA-256", user)
+				one, two := saltOf(t, inspect.Broker(b).Addresses()["ONE"], "SCRAM-SHA-256", user), saltOf(t, inspect.Broker(b).Addresses()["TWO"], "SCRAM-SHA-256", user)
 				if one != two {
 					t.Errorf("%s: %s on one listener, %s on the other", user, one, two)
 				}
 				b.Restart()
-				if again := saltOf(t, b.Broker().Addresses()["ONE"], "SCRAM-SHA-256", user); again != one {
+				if again := saltOf(t, inspect.Broker(b).Addresses()["ONE"], "SCRAM-SHA-256", user); again != one {
 					t.Errorf("%s: %s before a restart, %s after it", user, one, again)
 				}
 			}
@@ -100,7 +101,7 @@ func TestUsersThatDoNotExistLookLikeThoseThatDo(t *testing.T) {
 	check("SCRAM-SHA-256", "carol", "4096")
 	check("SCRAM-SHA-256", "nobody", "8192")
 	check("SCRAM-SHA-512", "nobody", "4096")
-	results, err := b.Broker().Store().AlterUserScramCredentials(t.Context(), nil, []metadata.ScramUpsertion{{User: "dave", Mechanism: metadata.ScramSHA512,
+	results, err := inspect.Broker(b).Store().AlterUserScramCredentials(t.Context(), nil, []metadata.ScramUpsertion{{User: "dave", Mechanism: metadata.ScramSHA512,
 		Iterations: 16384, Salt: auth.NewScramSalt(), SaltedPassword: make([]byte, 64)}})
 	if err != nil || results[0].Err != nil {
 		t.Fatal(err, results)

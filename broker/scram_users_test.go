@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -131,7 +132,7 @@ func TestDeletedFirstUserStaysDeleted(t *testing.T) {
 		t.Fatal(err, done)
 	}
 	brokers[2].Restart()
-	if hasSCRAM(brokers[2].Store(), "admin") || creations() != first {
+	if hasSCRAM(inspect.Store(brokers[2]), "admin") || creations() != first {
 		t.Error("the restart has created the user again")
 	}
 }

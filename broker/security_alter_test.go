@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -111,7 +112,7 @@ func TestABadKeyStoreIsRefusedWhereItIsSet(t *testing.T) {
 		t.Error(err)
 	}
 	var w exposition.Writer
-	b.Broker().WriteMetrics(&w, false)
+	inspect.Broker(b).WriteMetrics(&w, false)
 	for _, role := range []string{"key", "trusted"} {
 		if want := `barnabas_tls_certificate_expiry_timestamp_seconds{listener="SSL",role="` + role + `"} `; !strings.Contains(string(w.Bytes()), want) {
 			t.Errorf("no %s in the metrics", want)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -290,7 +291,7 @@ func TestListenerIgnoresProxyHeaders(t *testing.T) {
 			t.Errorf("%s: %q, %v", name, answer, err)
 		}
 	}
-	if b.Broker().Store().Image().Topic("by-nobody") != nil {
+	if inspect.Broker(b).Store().Image().Topic("by-nobody") != nil {
 		t.Error("a topic was made")
 	}
 }

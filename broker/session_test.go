@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -88,7 +89,7 @@ func TestARefusedLoginWaitsForItsAnswerWithoutAGoroutine(t *testing.T) {
 		w.call(handshake("PLAIN", 1))
 		w.send(token("alice", "wrong"))
 	}
-	for b.Broker().FailedAuthentications() < 100 || runtime.NumGoroutine() > before+10 {
+	for inspect.Broker(b).FailedAuthentications() < 100 || runtime.NumGoroutine() > before+10 {
 		time.Sleep(10 * time.Millisecond)
 	}
 }
@@ -117,7 +118,7 @@ func TestARefusedClientSeesTheAnswerWhateverElseItHasSent(t *testing.T) {
 
 func TestUnauthenticatedConnectionsShareAMemoryLimit(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
-	b.Broker().Server().LimitUnauthenticated(1000, 20_000) // half of it for one address
+	inspect.Broker(b).Server().LimitUnauthenticated(1000, 20_000) // half of it for one address
 	begin := func() *wire {
 		w := dial(t, b)
 		w.conn.Write([]byte{0, 0, 15, 255}) // of 4 KiB
@@ -145,7 +146,7 @@ func TestUnauthenticatedConnectionsShareAMemoryLimit(t *testing.T) {
 			<-closed
 		}
 	}
-	for b.Broker().Unauthenticated().Bytes != 0 {
+	for inspect.Broker(b).Unauthenticated().Bytes != 0 {
 		time.Sleep(time.Millisecond)
 	}
 	if resp := dial(t, b).authenticate("alice", "secret"); resp.ErrorCode != 0 {
@@ -159,8 +160,8 @@ func TestOneAddressLeavesMemoryForOtherLogins(t *testing.T) {
 	password := strings.Repeat("p", 3000)
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_long="`+password+`";`)...)
-	b.Broker().Server().LimitUnauthenticated(1000, limit)
-	b.Broker().Server().SetAuthTimeout(time.Hour)
+	inspect.Broker(b).Server().LimitUnauthenticated(1000, limit)
+	inspect.Broker(b).Server().SetAuthTimeout(time.Hour)
 	other := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	for range limit / frame {
 		conn, err := other.Dial("tcp", b.Address())
@@ -168,7 +169,7 @@ func TestOneAddressLeavesMemoryForOtherLogins(t *testing.T) {
 			t.Skip("no second loopback address:", err)
 		}
 		defer conn.Close()
-		before := b.Broker().Unauthenticated()
+		before := inspect.Broker(b).Unauthenticated()
 		conn.Write(append([]byte{0, 0, 15, 252, 0, 17, 0, 1}, make([]byte, 4000)...)) // not the whole frame
 		closed := make(chan struct{})
 		go func() {
@@ -180,7 +181,7 @@ func TestOneAddressLeavesMemoryForOtherLogins(t *testing.T) {
 			case <-closed:
 				return true
 			default:
-				return b.Broker().Unauthenticated().Bytes > before.Bytes
+				return inspect.Broker(b).Unauthenticated().Bytes > before.Bytes
 			}
 		})
 	}
@@ -191,7 +192,7 @@ func TestOneAddressLeavesMemoryForOtherLogins(t *testing.T) {
 
 func TestUnauthenticatedConnectionsPerAddressAreLimited(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
-	b.Broker().Server().LimitUnauthenticated(3, 1<<20)
+	inspect.Broker(b).Server().LimitUnauthenticated(3, 1<<20)
 	var in []*wire
 	for range 6 { // authenticated connections do not count
 		w := dial(t, b)
@@ -225,7 +226,7 @@ func TestUnauthenticatedConnectionsPerAddressAreLimited(t *testing.T) {
 func TestChangeOfPrincipalOnOneConnection(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit")
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", "barnabas.su.enable=true", "barnabas.audit.log.file="+audit)...)
-	advance := b.Broker().PutSessionsForward()
+	advance := inspect.Broker(b).PutSessionsForward()
 	setSCRAM(t, saslClient(t, b, plain.Auth{User: "alice", Pass: "secret"}.AsMechanism()), "bob", "other")
 	w := dial(t, b)
 	w.authenticate("alice", "secret")
@@ -369,7 +370,7 @@ func TestOnePortForClientsWithAndWithoutTLS(t *testing.T) {
 	if err := startError(t, sslOptions(f, "required", "barnabas.tls.optional.enable=true")); err == nil || !strings.Contains(err.Error(), "ssl.client.auth") {
 		t.Error("a listener that asks for certificates opened for clients without:", err)
 	}
-	ssl.Broker().SetAuthTimeout(50 * time.Millisecond)
+	inspect.Broker(ssl).SetAuthTimeout(50 * time.Millisecond)
 	silent := dial(t, ssl)
 	if _, err := silent.conn.Read(make([]byte, 1)); err != io.EOF {
 		t.Error("a client that sends nothing:", err)

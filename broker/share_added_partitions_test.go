@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -11,7 +12,7 @@ import (
 // A topic gets another partition, and a record is written to it between two heartbeats of a share group's member.
 func TestShareGroupGetsFirstRecordsOfAnAddedPartition(t *testing.T) {
 	b := brokertest.Start(t)
-	store := b.Broker().Store()
+	store := inspect.Broker(b).Store()
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -82,7 +83,7 @@ func TestShareGroupOfARealClient(t *testing.T) {
 func TestFirstShareFetchHasRecordsOfOnePartition(t *testing.T) {
 	b := brokertest.Start(t)
 	const partitions = 4
-	made, err := b.Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: "jobs", Partitions: partitions, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
@@ -154,7 +155,7 @@ func TestShareFetchOfManyPartitions(t *testing.T) {
 // partition because of that.
 func TestAcknowledgementOfAnUnreadPartitionLeavesNothing(t *testing.T) {
 	b := brokertest.Start(t)
-	made, err := b.Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 1, ReplicationFactor: 1}}})
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
@@ -182,7 +183,7 @@ func TestAcknowledgementOfAnUnreadPartitionLeavesNothing(t *testing.T) {
 	if len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].ErrorCode == 0 {
 		t.Fatalf("%+v", resp)
 	}
-	if n := b.Broker().SharedPartitions(); n != 0 {
+	if n := inspect.Broker(b).SharedPartitions(); n != 0 {
 		t.Errorf("%d partitions are remembered", n)
 	}
 }
@@ -192,7 +193,7 @@ func TestAcknowledgementOfAnUnreadPartitionLeavesNothing(t *testing.T) {
 func TestShareOffsetsOfWhatIsNamedAgainAndAgain(t *testing.T) {
 	b := brokertest.Start(t)
 	const partitions, times = 100, 20_000
-	made, err := b.Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: "jobs", Partitions: partitions, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
@@ -239,14 +240,14 @@ func TestShareOffsetsOfWhatIsNamedAgainAndAgain(t *testing.T) {
 func TestSharePartitionNamedManyTimesIsOneCall(t *testing.T) {
 	const times = 5000
 	brokers := brokertest.StartCluster(t, 2, "share.coordinator.state.topic.num.partitions=2")
-	created, err := brokers[0].Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 2, ReplicationFactor: 1}}})
+	created, err := inspect.Broker(brokers[0]).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 2, ReplicationFactor: 1}}})
 	if err != nil || created[0].Err != nil {
 		t.Fatal(err, created)
 	}
 	brokertest.AwaitMetadata(t, brokers...)
 	calls := func(key int16) (n int64) {
 		for _, b := range brokers {
-			n += b.Broker().RequestsOf(key)
+			n += inspect.Broker(b).RequestsOf(key)
 		}
 		return n
 	}
@@ -304,7 +305,7 @@ type shareReader struct {
 func startShareReader(t *testing.T, records int, startOffset int64) *shareReader {
 	t.Helper()
 	b := brokertest.Start(t)
-	made, err := b.Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 1, ReplicationFactor: 1}}})
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
@@ -384,7 +385,7 @@ func TestShareGroupGoesOnWhereTheLogHasLostItsEnd(t *testing.T) {
 func TestShareOffsetsAreSetWhileASessionIsOpen(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3)
 	const partitions = 6
-	made, err := brokers[0].Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: partitions, ReplicationFactor: 1}}})
+	made, err := inspect.Store(brokers[0]).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: partitions, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,7 +15,7 @@ import (
 // its first member comes before the former one gives the records back or after. Another broker keeps the state.
 func TestRecreatedShareGroupBeginsAtItsOwnOffset(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 2, "share.coordinator.state.topic.num.partitions=1", "offsets.topic.num.partitions=1")
-	made, err := brokers[0].Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: -1, ReplicationFactor: -1,
+	made, err := inspect.Store(brokers[0]).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "jobs", Partitions: -1, ReplicationFactor: -1,
 		Assignments: []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{1}}, {Partition: 1, Brokers: []int32{2}}}}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
@@ -64,9 +65,9 @@ func TestRecreatedShareGroupBeginsAtItsOwnOffset(t *testing.T) {
 		begin(1)
 		for n := range int32(2) {
 			if group == "released" {
-				before := brokers[n].Broker().SharedPartitions()
+				before := inspect.Broker(brokers[n]).SharedPartitions()
 				fetch(n, "former", -1)
-				eventually(t, func() bool { return brokers[n].Broker().SharedPartitions() < before })
+				eventually(t, func() bool { return inspect.Broker(brokers[n]).SharedPartitions() < before })
 			}
 			offset := int64(-1)
 			eventually(t, func() bool { offset = fetch(n, "next", 0); return offset >= 0 })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -129,7 +130,7 @@ const (
 
 func TestAPrincipalWithoutACLsIsRefusedByEveryAPIInEveryVersion(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
-	store := b.Broker().Store()
+	store := inspect.Broker(b).Store()
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
@@ -228,7 +229,7 @@ func errorCodes(v reflect.Value, seen map[protocol.ErrorCode]int) {
 // handlers ask for.
 func TestAPrincipalWithAllACLsIsRefusedByNoAPI(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
-	store := b.Broker().Store()
+	store := inspect.Broker(b).Store()
 	var acls []metadata.ACL
 	for kind, name := range map[acl.ResourceType]string{2: "*", 3: "*", 4: "kafka-cluster", 5: "*"} {
 		acls = append(acls, metadata.ACL{ResourceType: kind, ResourceName: name, PatternType: 3, Principal: "User:ANONYMOUS", Host: "*", Operation: 2, Permission: 3})

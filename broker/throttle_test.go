@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,7 +17,7 @@ import (
 func setQuota(t *testing.T, b *brokertest.Broker, key string, value float64) {
 	t.Helper()
 	user := "ANONYMOUS"
-	res, err := b.Broker().Store().AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{{
+	res, err := inspect.Broker(b).Store().AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{{
 		Entity:  []metadata.QuotaComponent{{Type: "user", Name: &user}},
 		Changes: []metadata.QuotaChange{{Key: key, Value: value, Remove: value == 0}}}}, false)
 	if err != nil || res[0].Err != nil {
@@ -74,7 +75,7 @@ func TestAFetchOverItsQuotaCarriesNothing(t *testing.T) {
 	if resp := fetch(dial(t, b)); resp.ThrottleMillis <= 0 || resp.SessionID != 0 {
 		t.Errorf("over its quota, asking for a session: %+v", resp)
 	}
-	if n := b.Broker().FetchSessions(); n != 0 {
+	if n := inspect.Broker(b).FetchSessions(); n != 0 {
 		t.Errorf("%d sessions are kept whose ids no client received", n)
 	}
 }
@@ -175,14 +176,14 @@ func TestTopicsMadeOnTheWayCountInTheMutationQuota(t *testing.T) {
 	if !told {
 		t.Error("the group does not tell why its internal topic is missing")
 	}
-	if b.Broker().Store().Image().Topic("app-counts-changelog") != nil {
+	if inspect.Broker(b).Store().Image().Topic("app-counts-changelog") != nil {
 		t.Error("an internal topic is made past the quota")
 	}
 }
 
 func createTopic(t *testing.T, b *brokertest.Broker, name string) {
 	t.Helper()
-	made, err := b.Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}})
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
 		t.Fatal(err, made)
 	}
@@ -191,7 +192,7 @@ func createTopic(t *testing.T, b *brokertest.Broker, name string) {
 func TestConnectionsOverTheRateOfTheirAddressAreClosed(t *testing.T) {
 	b := brokertest.Start(t)
 	ip := "127.0.0.1"
-	res, err := b.Broker().Store().AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{{
+	res, err := inspect.Broker(b).Store().AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{{
 		Entity:  []metadata.QuotaComponent{{Type: "ip", Name: &ip}},
 		Changes: []metadata.QuotaChange{{Key: "connection_creation_rate", Value: 1}}}}, false)
 	if err != nil || res[0].Err != nil {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -58,7 +59,7 @@ func TestTimedOutProduceRequestsAreForgotten(t *testing.T) {
 			t.Fatal(protocol.ErrorCode(code))
 		}
 	}
-	if n := b.Broker().WaitingWriters("replicated", 0); n > 200 {
+	if n := inspect.Broker(b).WaitingWriters("replicated", 0); n > 200 {
 		t.Errorf("%d requests still wait", n)
 	}
 }

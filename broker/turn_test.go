@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // A client that does not read its responses does not delay the authentication of other clients.
@@ -16,14 +17,14 @@ func TestAnAnswerThatWaitsForItsSocketTakesNoTurn(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		b.Broker().Server().ServeFullConn(server)
+		inspect.Broker(b).Server().ServeFullConn(server)
 	}()
 	w := &wire{t: t, conn: client}
 	w.send(handshake("PLAIN", 1))
 	if _, err := client.Read(make([]byte, 1)); err != nil { // the rest is being written
 		t.Fatal(err)
 	}
-	if turns := b.Broker().Server().Processors(); turns != 0 {
+	if turns := inspect.Broker(b).Server().Processors(); turns != 0 {
 		t.Errorf("the answer to a handshake waits with %d turns", turns)
 	}
 	client.Close()

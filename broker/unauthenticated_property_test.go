@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -298,13 +299,13 @@ func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := brokertest.Start(t, tt.options...)
-			b.Broker().Server().LimitUnauthenticated(100_000, 64<<20)
-			made, err := b.Broker().Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
+			inspect.Broker(b).Server().LimitUnauthenticated(100_000, 64<<20)
+			made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
 				{Name: hidden, Partitions: 1, ReplicationFactor: 1}, {Name: "t", Partitions: 1, ReplicationFactor: 1}}})
 			if err != nil || made[0].Err != nil {
 				t.Fatal(err, made)
 			}
-			version := b.Broker().Store().Image().Version()
+			version := inspect.Broker(b).Store().Image().Version()
 			for seed := *firstSeed; seed < *firstSeed+*clientsPerListener; seed++ {
 				r := rand.New(rand.NewPCG(seed, 0))
 				s := generateStream(r)
@@ -358,12 +359,12 @@ func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
 							continue
 						}
 					}
-					if b.Broker().RequestsOf(key) > 0 {
+					if inspect.Broker(b).RequestsOf(key) > 0 {
 						t.Fatalf("-unauthenticated.seed %d: %s was served before authentication; sent % x", seed, protocol.APIName(key), s.bytes)
 					}
 				}
 			}
-			if now := b.Broker().Store().Image().Version(); now != version {
+			if now := inspect.Broker(b).Store().Image().Version(); now != version {
 				t.Fatalf("unauthenticated clients have changed the metadata, from -unauthenticated.seed %d on: version %d, was %d", *firstSeed, now, version)
 			}
 		})

@@ -33,21 +33,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/platform"
-	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // Broker is a running test broker. The brokers of a cluster share their rules, clock, events and recorded requests. The
 // methods for those, as well as Reset and Close, have the same effect on whichever broker they are called.
 type Broker struct {
 	*cluster
+	nodeHandle
 	options []string
 	disk    disk
 
-	server  atomic.Pointer[node.Node] // keeps the most recent server while the broker is stopped
 	stopped atomic.Bool
 	lagging atomic.Bool // leaders refuse this broker's replica fetches; see ReplicasOutOfSync
 
@@ -57,6 +56,9 @@ type Broker struct {
 	ports  map[string]int // by listener name; a restart uses the same ports
 	held   []func()       // functions that release the ports reserved while the broker is stopped
 }
+
+// nodeHandle holds the running node, and the most recent one while the broker is stopped.
+type nodeHandle = inspect.Handle
 
 // Start starts a broker that ends with the test. Each option is a Kafka configuration,
 // "key=value"; one that does not exist fails the test. "as=2.8" gives the broker the APIs and versions of that release.
@@ -151,7 +153,7 @@ func (b *Broker) start() error {
 	if s.Broker() == nil {
 		return errors.Join(errors.New("start the broker: process.roles has no broker"), s.Close(context.Background()))
 	}
-	b.server.Store(s)
+	inspect.SetNode(b, s)
 	b.stopped.Store(false)
 	return nil
 }
@@ -172,11 +174,11 @@ func (b *Broker) fail(err error) {
 // HTTP and HTTPS refer to the listeners of barnabas.http.listeners.
 func (b *Broker) Address(listener ...string) string {
 	if len(listener) > 0 {
-		if address := b.server.Load().HTTPAddress(listener[0]); address != "" {
+		if address := inspect.Node(b).HTTPAddress(listener[0]); address != "" {
 			return address
 		}
 	}
-	for _, l := range b.Broker().Listeners() {
+	for _, l := range inspect.Broker(b).Listeners() {
 		if len(listener) == 0 || strings.EqualFold(l.Name, listener[0]) {
 			return l.Address
 		}
@@ -184,12 +186,6 @@ func (b *Broker) Address(listener ...string) string {
 	b.fail(fmt.Errorf("the broker has no listener %s", strings.Join(listener, "")))
 	return ""
 }
-
-// Broker returns the broker itself.
-func (b *Broker) Broker() *broker.Broker { return b.server.Load().Broker() }
-
-// Store returns the store with the broker's metadata.
-func (b *Broker) Store() metadata.Store { return b.server.Load().Store() }
 
 // portTimeout is how long Restart waits for a port that another process has taken while the broker was stopped.
 const portTimeout = 10 * time.Second
@@ -226,9 +222,9 @@ func (b *Broker) stopKeepingPorts() error {
 func (b *Broker) discard() error { return b.haltWith((*node.Node).Discard) }
 
 func (b *Broker) haltWith(end func(*node.Node, context.Context) error) error {
-	addresses := b.Broker().Addresses()
-	for _, l := range b.Broker().Config().Broker().HTTPListeners {
-		addresses[l.Name] = b.server.Load().HTTPAddress(l.Name)
+	addresses := inspect.Broker(b).Addresses()
+	for _, l := range inspect.Broker(b).Config().Broker().HTTPListeners {
+		addresses[l.Name] = inspect.Node(b).HTTPAddress(l.Name)
 	}
 	if err := b.stopWith(end); err != nil {
 		return err
@@ -306,7 +302,7 @@ func (b *Broker) stopWith(end func(*node.Node, context.Context) error) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := end(b.server.Load(), ctx); err != nil {
+	if err := end(inspect.Node(b), ctx); err != nil {
 		return fmt.Errorf("stop the broker: %w", err)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -47,7 +48,7 @@ func TestATopicIsThereWithItsLeaderWhenItsCreationIsAnswered(t *testing.T) {
 func TestAddressNamesAListener(t *testing.T) {
 	b := brokertest.Start(t, "listeners=SECOND://127.0.0.1:0,FIRST://127.0.0.1:0,THIRD://127.0.0.1:0", "inter.broker.listener.name=FIRST",
 		"listener.security.protocol.map=FIRST:PLAINTEXT,SECOND:PLAINTEXT,THIRD:PLAINTEXT")
-	addresses := b.Broker().Addresses()
+	addresses := inspect.Broker(b).Addresses()
 	if b.Address() != addresses["SECOND"] {
 		t.Errorf("the address is %s, not that of the first listener in %v", b.Address(), addresses)
 	}
@@ -60,13 +61,13 @@ func TestAddressNamesAListener(t *testing.T) {
 
 func TestRestartKeepsPortsAndData(t *testing.T) {
 	b := brokertest.Start(t, "listeners=ONE://127.0.0.1:0,TWO://127.0.0.1:0", "inter.broker.listener.name=ONE", "listener.security.protocol.map=ONE:PLAINTEXT,TWO:PLAINTEXT")
-	adm, before := admin(t, b), b.Broker().Addresses()
+	adm, before := admin(t, b), inspect.Broker(b).Addresses()
 	if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "kept"); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
 		b.Restart()
-		if after := b.Broker().Addresses(); !maps.Equal(before, after) {
+		if after := inspect.Broker(b).Addresses(); !maps.Equal(before, after) {
 			t.Errorf("addresses were %v and are %v", before, after)
 		}
 		if topics, err := adm.ListTopics(t.Context()); err != nil || !topics.Has("kept") { // by the client of before

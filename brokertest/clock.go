@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/txn"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // maxAhead is how far the clock can be ahead of the system's.
@@ -51,7 +52,7 @@ func (c *cluster) advance(d time.Duration) (err error) {
 	// registered here, with the current settings.
 	var failed error
 	for _, b := range c.runningBrokers() {
-		logs, settings := b.Broker().Parts().Logs, b.Broker().Config().Broker()
+		logs, settings := inspect.Broker(b).Parts().Logs, inspect.Broker(b).Config().Broker()
 		defer moved.OnAdvance(settings.Log.RetentionCheckInterval, logs.RunRetention)()
 		defer moved.OnAdvance(settings.Log.ProducerIDExpirationCheckInterval, logs.RunProducerExpiration)()
 		defer moved.OnAdvance(settings.Cleaner.Backoff, func() { failed = cmp.Or(failed, logs.RunCompaction(context.Background())) })()
@@ -64,7 +65,7 @@ func (c *cluster) advance(d time.Duration) (err error) {
 // waitForCoordinators waits until the coordinators have finished their pending writes, including the markers of aborted transactions.
 func (c *cluster) waitForCoordinators(ctx context.Context) error {
 	for _, b := range c.runningBrokers() {
-		parts := b.Broker().Parts()
+		parts := inspect.Broker(b).Parts()
 		err := retryUntilOK(ctx, func() error {
 			if !parts.Transactions.Idle() {
 				return fmt.Errorf("the transaction coordinator of broker %d is still writing", b.id())

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 const day = 24 * time.Hour
@@ -153,7 +154,7 @@ func TestClockExpiresTokens(t *testing.T) {
 			}
 		}
 	}
-	if token := b.Store().Image().DelegationToken(token.TokenID); token != nil {
+	if token := inspect.Store(b).Image().DelegationToken(token.TokenID); token != nil {
 		t.Error("the delegation token is still stored")
 	}
 }

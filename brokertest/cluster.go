@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/clock"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // awaitTimeout is how long a test waits until its brokers know of each other's changes. Only a broken cluster reaches it.
@@ -154,7 +155,7 @@ func (c *cluster) startAll(start func(*Broker) error) error {
 	}
 	if len(c.brokers) == 1 {
 		// Nearly every test has a producer, whose first record would wait for this.
-		return c.brokers[0].Broker().Parts().ReserveProducerIDs(context.Background())
+		return inspect.Broker(c.brokers[0]).Parts().ReserveProducerIDs(context.Background())
 	}
 	// A broker starts serving as soon as it knows of its own registration. Wait until it knows the other brokers too, or a
 	// client could get an incomplete list of brokers.
@@ -171,7 +172,7 @@ func (c *cluster) awaitRunning(ctx context.Context) error {
 	return retryUntilOK(ctx, func() error {
 		for _, b := range c.runningBrokers() {
 			for _, other := range c.brokers {
-				if b.Store().Image().IsAlive(other.id()) == other.stopped.Load() {
+				if inspect.Store(b).Image().IsAlive(other.id()) == other.stopped.Load() {
 					return fmt.Errorf("broker %d does not know whether broker %d runs", b.id(), other.id())
 				}
 			}
@@ -180,7 +181,7 @@ func (c *cluster) awaitRunning(ctx context.Context) error {
 	})
 }
 
-func (b *Broker) id() int32 { return b.Broker().NodeID }
+func (b *Broker) id() int32 { return inspect.Broker(b).NodeID }
 
 func (c *cluster) close() error {
 	c.changing.Lock()
@@ -206,10 +207,10 @@ func AwaitMetadata(t testing.TB, brokers ...*Broker) {
 func awaitMetadata(ctx context.Context, brokers []*Broker) error {
 	newest := int64(0)
 	for _, b := range brokers {
-		newest = max(newest, b.Store().Image().Version())
+		newest = max(newest, inspect.Store(b).Image().Version())
 	}
 	return retryUntilOK(ctx, func() error {
-		if slices.ContainsFunc(brokers, func(b *Broker) bool { return b.Store().Image().Version() < newest }) {
+		if slices.ContainsFunc(brokers, func(b *Broker) bool { return inspect.Store(b).Image().Version() < newest }) {
 			return errors.New("not all brokers have the newest metadata")
 		}
 		return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -43,7 +44,7 @@ func TestTopicsFromOneDocument(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("the records are\n%s", strings.Join(got, "\n"))
 	}
-	if image := b.Store().Image(); image.Topic("empty") == nil || image.Config(metadata.TopicResource, "orders")["retention.ms"] != "-1" {
+	if image := inspect.Store(b).Image(); image.Topic("empty") == nil || image.Config(metadata.TopicResource, "orders")["retention.ms"] != "-1" {
 		t.Error("a topic or a setting is missing")
 	}
 }

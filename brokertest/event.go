@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // EventKind says what happens in an [Event].
@@ -182,6 +184,6 @@ func (b *Broker) setDiskFull(full bool) error {
 		return errStopped
 	}
 	b.disk.full.Store(full)
-	b.Broker().Parts().Logs.RunSpaceCheck()
+	inspect.Broker(b).Parts().Logs.RunSpaceCheck()
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/txn"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -27,9 +28,9 @@ func (c *cluster) coordinatorOf(ctx context.Context, topic, key string) (protoco
 		return tp, nil, fmt.Errorf("%q has no coordinator", key)
 	}
 	if topic == metadata.OffsetsTopic {
-		return tp, b, b.Broker().Parts().Groups.WaitLoaded(ctx)
+		return tp, b, inspect.Broker(b).Parts().Groups.WaitLoaded(ctx)
 	}
-	return tp, b, b.Broker().Parts().Transactions.WaitLoaded(ctx)
+	return tp, b, inspect.Broker(b).Parts().Transactions.WaitLoaded(ctx)
 }
 
 func (c *cluster) moveCoordinator(ctx context.Context, e Event) (int32, error) {
@@ -142,7 +143,7 @@ func (c *cluster) findTransaction(ctx context.Context, id string) (*txn.Coordina
 	if err != nil {
 		return nil, txn.Description{}, err
 	}
-	transactions := b.Broker().Parts().Transactions
+	transactions := inspect.Broker(b).Parts().Transactions
 	d, code := transactions.Describe(id)
 	if code != protocol.None {
 		return nil, d, fmt.Errorf("%s: %w", id, code)

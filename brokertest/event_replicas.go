@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // store returns the metadata store of a running broker.
-func (c *cluster) store() metadata.Store { return c.runningBrokers()[0].Store() }
+func (c *cluster) store() metadata.Store { return inspect.Store(c.runningBrokers()[0]) }
 
 func (c *cluster) newLeader(ctx context.Context, e Event) (int32, error) {
 	return c.moveLeader(ctx, protocol.TopicPartition{Topic: e.Topic, Partition: e.Partition}, e.Broker)
@@ -114,7 +115,7 @@ func (b *Broker) fallBehind(ctx context.Context) error {
 		}
 		errs := []error{errors.New("the broker is still in sync")}
 		for id, partitions := range changes {
-			_, err := b.broker(id).Store().AlterPartition(ctx, metadata.AlterPartition{Broker: id, Epoch: image.Broker(id).Epoch, Partitions: partitions})
+			_, err := inspect.Store(b.broker(id)).AlterPartition(ctx, metadata.AlterPartition{Broker: id, Epoch: image.Broker(id).Epoch, Partitions: partitions})
 			errs = append(errs, err)
 		}
 		return errors.Join(append(errs, b.elect(ctx, leaders))...)
@@ -132,7 +133,7 @@ func (b *Broker) catchUp(ctx context.Context) error {
 // awaitInSync waits until the broker is in the ISR of all its partitions that have a leader.
 func (b *Broker) awaitInSync(ctx context.Context) error {
 	return retryUntilOK(ctx, func() error {
-		for t := range b.Store().Image().Topics() {
+		for t := range inspect.Store(b).Image().Topics() {
 			for i, p := range t.Partitions {
 				if p.Leader != metadata.NoLeader && p.HasReplica(b.id()) && !p.InISR(b.id()) {
 					return fmt.Errorf("broker %d is not in sync in %s-%d", b.id(), t.Name, i)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -103,7 +104,7 @@ func awaitAnswer(t *testing.T, b *brokertest.Broker, broker int32, api string, e
 }
 
 func partition(b *brokertest.Broker) *metadata.Partition {
-	return b.Store().Image().Topic("orders").Partitions[0]
+	return inspect.Store(b).Image().Topic("orders").Partitions[0]
 }
 
 // One cluster serves all events that need one, because it takes long to start.

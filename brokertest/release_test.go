@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // The lowest and the highest version of each API are those of franz-go's table, in every release that has ApiVersions.
@@ -112,7 +113,7 @@ func TestOlderReleaseAnswersByItsDefaults(t *testing.T) {
 
 func TestOlderReleaseLimitsSessionTimeouts(t *testing.T) {
 	for release, want := range map[string]time.Duration{"0.9": 30 * time.Second, "0.10.0": 5 * time.Minute, "2.2": 5 * time.Minute, "2.3": 30 * time.Minute} {
-		if got := brokertest.Start(t, "as="+release).Broker().Config().Broker().Group.MaxSessionTimeout; got != want {
+		if got := inspect.Broker(brokertest.Start(t, "as="+release)).Config().Broker().Group.MaxSessionTimeout; got != want {
 			t.Errorf("as=%s: the longest session timeout is %v, want %v", release, got, want)
 		}
 	}

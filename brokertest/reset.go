@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/clock"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // Reset replaces the brokers by empty ones on the same ports: without topics, groups, dynamic settings, rules and the
@@ -26,11 +27,11 @@ func (c *cluster) reset() error {
 	defer c.changing.Unlock()
 	var dirs []string
 	for _, b := range c.brokers {
-		metadataDir, err := node.MetadataDir(b.Broker().Config())
+		metadataDir, err := node.MetadataDir(inspect.Broker(b).Config())
 		if err != nil {
 			return err
 		}
-		dirs = append(append(dirs, b.Broker().Config().Broker().LogDirs...), metadataDir)
+		dirs = append(append(dirs, inspect.Broker(b).Config().Broker().LogDirs...), metadataDir)
 	}
 	for _, dir := range dirs {
 		if !isBelow(c.dir.path, dir) && (c.t == nil || !isBelow(filepath.Dir(c.t.TempDir()), dir)) { // all results of t.TempDir have the same parent

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -68,7 +69,7 @@ func TestResetEmptiesOnlyDirectoriesOfTheTest(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Reset()
-	if count := b.Broker().Image().TopicCount(); count > 0 {
+	if count := inspect.Broker(b).Image().TopicCount(); count > 0 {
 		t.Errorf("after a reset there are still %d topics", count)
 	}
 }
@@ -82,7 +83,7 @@ func TestResetLeavesNoRemovedFileOpen(t *testing.T) {
 	if err := produceOne(t.Context(), t, b); err != nil {
 		t.Fatal(err)
 	}
-	b.Broker().Parts().Logs.RunProgress()
+	inspect.Broker(b).Parts().Logs.RunProgress()
 	b.Reset()
 	descriptors, _ := filepath.Glob("/proc/self/fd/*")
 	for _, descriptor := range descriptors {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -97,7 +98,7 @@ func (b *Broker) createTopics(ctx context.Context, topics []Topic) error {
 	}
 	var records []*kgo.Record
 	for _, t := range topics {
-		own, err := t.records(cmp.Or(t.Partitions, b.Broker().Config().Broker().Topics.NumPartitions), b.Now())
+		own, err := t.records(cmp.Or(t.Partitions, inspect.Broker(b).Config().Broker().Topics.NumPartitions), b.Now())
 		if err != nil {
 			return fmt.Errorf("topic %s: %w", t.Name, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -80,7 +81,7 @@ const ownClient = "barnabas-test-control"
 func (c *cluster) client(options ...kgo.Opt) (*kgo.Client, error) {
 	var seeds []string
 	for _, b := range c.runningBrokers() {
-		for _, l := range b.Broker().Listeners() {
+		for _, l := range inspect.Broker(b).Listeners() {
 			if l.Protocol.String() == "PLAINTEXT" {
 				seeds = append(seeds, l.Address)
 			}

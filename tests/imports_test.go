@@ -81,7 +81,7 @@ var allowed = map[string]string{
 	"internal/stats":        core + "broker/request internal/limit",
 	"internal/web":          "acl auth protocol broker/audit broker/request broker/security internal/config internal/limit",
 	"internal/web/console":  "acl auth protocol broker/interbroker broker/request internal/limit internal/ops internal/schema internal/stats internal/web",
-	"internal/web/monitor":  "acl auth internal/exposition",
+	"internal/web/monitor":  "acl auth internal/exposition internal/limit",
 	"internal/web/registry": core + "broker/coordinator/internaltopic broker/interbroker/brokerclient broker/quota broker/request internal/limit internal/schema internal/web",
 	"internal/web/rest":     "acl auth metadata protocol broker/request internal/limit internal/pattern internal/schema internal/web",
 	"internal/balance":      "internal/clientconf internal/config internal/ops",
@@ -103,7 +103,7 @@ var allowed = map[string]string{
 	"internal/cmdline":    "acl metadata protocol internal/balance internal/clientconf internal/config internal/ops internal/platform internal/probe internal/records",
 	"internal/migrate":    "metadata protocol zkstore internal/clientconf internal/config internal/node internal/ops internal/owner",
 	"internal/recordjson": "protocol broker/txn internal/config",
-	"internal/testbroker": "brokertest",
+	"internal/testbroker": "brokertest internal/testkit/inspect",
 	"internal/cli": "acl auth metadata metadata/raftstore protocol internal/backup internal/balance internal/clientconf internal/cmdline internal/config internal/hanging " +
 		"internal/health internal/kafkatools internal/migrate internal/ops internal/owner internal/platform internal/probe internal/records internal/schema",
 	"internal/cli/nodecmd": "broker internal/bundle internal/cli internal/config internal/devcluster internal/doctor internal/kafkatools " +

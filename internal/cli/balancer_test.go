@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/balance"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -21,11 +22,11 @@ func TestBalancerFillsAndReplacesBrokers(t *testing.T) {
 		o.run(0, "produce", "orders", "a", "b", "c")
 	}
 	o.run(0, "cluster", "drain", "3", "--execute", "--wait", "1m")
-	balancer := &balance.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
+	balancer := &balance.Balancer{Config: inspect.Broker(brokers[0]).Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	now := time.Now()
 	replicasOn := func(topic string, id int32) (n int) {
-		for _, p := range brokers[0].Store().Image().Topic(topic).Partitions {
+		for _, p := range inspect.Store(brokers[0]).Image().Topic(topic).Partitions {
 			if slices.Contains(p.Replicas, id) {
 				n++
 			}
@@ -84,7 +85,7 @@ func TestBalancerReplacesABrokerBesideAStuckReassignment(t *testing.T) {
 	brokers[3].Stop()
 
 	var log strings.Builder
-	balancer := &balance.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
+	balancer := &balance.Balancer{Config: inspect.Broker(brokers[0]).Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
 		Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	now := time.Now()
 	stepUntil := func(what string, done func() bool) {
@@ -99,7 +100,7 @@ func TestBalancerReplacesABrokerBesideAStuckReassignment(t *testing.T) {
 	}
 	replaced := func(topic string) func() bool {
 		return func() bool {
-			return !slices.Contains(brokers[0].Store().Image().Topic(topic).Partitions[0].Replicas, 4)
+			return !slices.Contains(inspect.Store(brokers[0]).Image().Topic(topic).Partitions[0].Replicas, 4)
 		}
 	}
 	stepUntil("the replacement in the other topic", replaced("other"))
@@ -144,12 +145,12 @@ func TestBalancerKeepsAReassignmentMadeWhileItPlans(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("the balancer has not planned")
 		}
-		balancer := &balance.Balancer{Config: brokers[0].Broker().Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
+		balancer := &balance.Balancer{Config: inspect.Broker(brokers[0]).Config, Address: brokers[0].Address(), InCharge: func() bool { return true },
 			Logger: slog.New(slog.NewTextHandler(log, nil))}
 		balancer.Step(t.Context(), time.Now())
 	}
 	brokertest.AwaitMetadata(t, brokers...)
-	for i, p := range brokers[0].Store().Image().Topic("orders").Partitions {
+	for i, p := range inspect.Store(brokers[0]).Image().Topic("orders").Partitions {
 		if !slices.Equal(p.Replicas, []int32{1, 2}) || len(p.Removing) > 0 {
 			t.Errorf("partition %d: %+v", i, p)
 		}

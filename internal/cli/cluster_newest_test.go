@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -15,11 +16,11 @@ func TestNewestMetadata(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "cluster", "status", "--wait", "1m")
-	leader := brokers[0].Store().(metadata.QuorumStore).Quorum().LeaderID
+	leader := inspect.Store(brokers[0]).(metadata.QuorumStore).Quorum().LeaderID
 	late := brokers[leader%3]
 	release := make(chan struct{})
 	var held atomic.Bool
-	t.Cleanup(late.Store().Subscribe(func(*metadata.Delta, *metadata.Image) {
+	t.Cleanup(inspect.Store(late).Subscribe(func(*metadata.Delta, *metadata.Image) {
 		if held.Load() {
 			<-release
 		}
@@ -28,7 +29,7 @@ func TestNewestMetadata(t *testing.T) {
 	t.Cleanup(func() { close(release) })
 
 	// Not by a command, which might ask the late broker to create it.
-	if out, err := brokers[leader-1].Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: -1, ReplicationFactor: -1, Assignments: []metadata.ReplicaAssignment{
+	if out, err := inspect.Store(brokers[leader-1]).CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: -1, ReplicationFactor: -1, Assignments: []metadata.ReplicaAssignment{
 		{Partition: 0, Brokers: []int32{1, 2}}, {Partition: 1, Brokers: []int32{2, 3}}, {Partition: 2, Brokers: []int32{3, 1}}}}}}); err != nil || out[0].Err != nil {
 		t.Fatal(err, out)
 	}

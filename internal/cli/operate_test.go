@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // operator calls commands on a cluster.
@@ -75,9 +76,9 @@ func TestRollingRestart(t *testing.T) {
 		o.run(0, "cluster", "can-restart", id, "--wait", "1m")
 		b := brokers[id[0]-'1']
 		b.Restart()
-		for deadline := time.Now().Add(time.Minute); b.Broker().ReplicasBehind() > 0; time.Sleep(10 * time.Millisecond) {
+		for deadline := time.Now().Add(time.Minute); inspect.Broker(b).ReplicasBehind() > 0; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatalf("%d replicas of broker %s are not in sync after a minute", b.Broker().ReplicasBehind(), id)
+				t.Fatalf("%d replicas of broker %s are not in sync after a minute", inspect.Broker(b).ReplicasBehind(), id)
 			}
 		}
 	}
@@ -254,7 +255,7 @@ func TestRemoveBrokerOfRunningController(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3)
 	o := newOperator(t, brokers)
 	o.run(0, "cluster", "drain", "3", "-x", "-w", "1m")
-	before := brokers[2].Broker().Config()
+	before := inspect.Broker(brokers[2]).Config()
 	brokers[2].Stop()
 	overrides := []string{"process.roles=controller", "barnabas.admin.listener="}
 	for _, key := range []string{"node.id", "log.dirs", "controller.listener.names", "controller.quorum.voters", "barnabas.cluster.secret"} {
@@ -290,7 +291,7 @@ func TestRecoverCluster(t *testing.T) {
 	o.run(0, "cluster", "status", "--wait", "1m")
 	var dirs []string
 	for _, b := range brokers {
-		dirs = append(dirs, b.Broker().Config().Broker().LogDirs[0])
+		dirs = append(dirs, inspect.Broker(b).Config().Broker().LogDirs[0])
 	}
 	o.expect("another process", o.run(1, "cluster", "recover", dirs[2]))
 	o.expect("there is no metadata in", o.run(1, "cluster", "recover", t.TempDir()))
@@ -365,7 +366,7 @@ func TestReplacedDiskLeadsAgain(t *testing.T) {
 	o.run(0, "topic", "create", "orders", "--assignment", "2:1,2:3")
 	o.run(0, "produce", "orders", "a", "b", "c")
 	o.run(0, "cluster", "status", "--wait", "1m")
-	dir := brokers[1].Broker().Config().Broker().LogDirs[0]
+	dir := inspect.Broker(brokers[1]).Config().Broker().LogDirs[0]
 	brokers[1].Stop()
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/nodecmd"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
@@ -84,17 +85,17 @@ func TestSecureScripts(t *testing.T) {
 					"listener.name."+listener+".scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")
 			}
 			b := brokertest.Start(env.T().(testing.TB), options...)
-			for name, address := range b.Broker().Addresses() {
+			for name, address := range inspect.Broker(b).Addresses() {
 				env.Setenv(name, address)
 			}
 			properties := func(user string) string {
-				return "bootstrap.servers=" + b.Broker().Addresses()["SASL_SSL"] + "\nsecurity.protocol=SASL_SSL\nssl.truststore.type=PEM\n" +
+				return "bootstrap.servers=" + inspect.Broker(b).Addresses()["SASL_SSL"] + "\nsecurity.protocol=SASL_SSL\nssl.truststore.type=PEM\n" +
 					"ssl.truststore.location=" + trust + "\nsasl.mechanism=PLAIN\nsasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule " +
 					"required \\\n username=\"" + user + "\" password=\"" + user + "-secret\";\n"
 			}
 			write("admin.properties", properties("admin"))
 			write("alice.properties", properties("alice"))
-			write("node.properties", "node.id=7\nlisteners=SASL_SSL://127.0.0.1:9092\nadvertised.listeners=SASL_SSL://"+b.Broker().Addresses()["SASL_SSL"]+
+			write("node.properties", "node.id=7\nlisteners=SASL_SSL://127.0.0.1:9092\nadvertised.listeners=SASL_SSL://"+inspect.Broker(b).Addresses()["SASL_SSL"]+
 				"\nsecurity.inter.broker.protocol=SASL_SSL\nsasl.mechanism.inter.broker.protocol=PLAIN\nsasl.enabled.mechanisms=PLAIN\nssl.truststore.type=PEM\nssl.truststore.location="+trust+
 				"\nssl.keystore.type=PEM\nssl.keystore.location="+filepath.Join(env.WorkDir, "broker.pem")+
 				"\nlistener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" password=\"admin-secret\";\n")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // freeAddress returns an address of this machine that nothing listens on. Its host is drawn, so that no other
@@ -38,7 +39,7 @@ func TestBrokersJoinASingleNode(t *testing.T) {
 			}
 			b := brokertest.Start(t, append(first, common...)...)
 			brokertest.Start(t, append(second, common...)...)
-			if n := len(b.Store().Image().Brokers()); n != 2 {
+			if n := len(inspect.Store(b).Image().Brokers()); n != 2 {
 				t.Errorf("the cluster has %d brokers, not 2", n)
 			}
 		})
@@ -66,7 +67,7 @@ func TestNodesThatNameEachOtherAreOneCluster(t *testing.T) {
 			t.Cleanup(func() { b.Close() })
 			mu.Lock()
 			defer mu.Unlock()
-			ids[b.Store().Image().ClusterID()] = true
+			ids[inspect.Store(b).Image().ClusterID()] = true
 		})
 	}
 	starting.Wait()

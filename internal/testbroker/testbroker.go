@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // readyMessage is the line of JSON that the command prints when the broker is ready.
@@ -60,11 +61,11 @@ func Run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writ
 		defer cancel()
 		control.Shutdown(closing) // waits for control requests in progress, such as a reset of the broker
 	}()
-	line := readyMessage{Bootstrap: b.Bootstrap(), Brokers: map[int32]string{}, Listeners: b.Broker().Addresses(), Control: "http://" + listener.Addr().String()}
+	line := readyMessage{Bootstrap: b.Bootstrap(), Brokers: map[int32]string{}, Listeners: inspect.Broker(b).Addresses(), Control: "http://" + listener.Addr().String()}
 	for _, each := range b.Brokers() {
-		line.Brokers[each.Broker().NodeID] = each.Address()
+		line.Brokers[inspect.Broker(each).NodeID] = each.Address()
 	}
-	for _, l := range b.Broker().Config().Broker().HTTPListeners {
+	for _, l := range inspect.Broker(b).Config().Broker().HTTPListeners {
 		line.Listeners[l.Name] = b.Address(l.Name)
 	}
 	if err := json.NewEncoder(stdout).Encode(line); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // Two people use the console in a real browser. The browser reports scripts that fail and content that the policy
@@ -136,7 +137,7 @@ func grantRefusedRights(t *testing.T, b *brokertest.Broker, alice, carol *tab) {
 	carol.leave("document.querySelector('.login .button').click()")
 	carol.wants("User:carol")
 	pages := []string{"/", "/topics", "/groups", "/security", "/security/refusals", "/security/explain?principal=User:erik&name=x", "/security/new-user",
-		"/brokers", "/brokers/all/settings", fmt.Sprintf("/brokers/%d/settings?settings=all", b.Broker().NodeID)}
+		"/brokers", "/brokers/all/settings", fmt.Sprintf("/brokers/%d/settings?settings=all", inspect.Broker(b).NodeID)}
 	for _, path := range pages {
 		carol.visit(path)
 		if text := carol.text(); contains(text, "orders", "billing", "User:alice", "SASL_PLAINTEXT", "Fullest disk") {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // withSCRAM are more options for secured.
@@ -89,7 +90,7 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 	}
 	alice, bob := logIn(t, byForm, "alice", "secret"), logIn(t, byForm, "bob", "other")
 	alice.get("/security?find=Write")
-	deleteACL, id := alice.link("/security/delete-acl"), fmt.Sprint(byForm.Broker().NodeID)
+	deleteACL, id := alice.link("/security/delete-acl"), fmt.Sprint(inspect.Broker(byForm).NodeID)
 	for _, tt := range []struct {
 		path   string
 		fields []string

@@ -20,6 +20,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -305,7 +306,7 @@ func TestPagesShowWhatACLsAllow(t *testing.T) {
 	}
 	for _, a := range []metadata.ACL{{ResourceName: "orders", Operation: 8}, {ResourceName: "orders", Operation: 10}} {
 		a.ResourceType, a.PatternType, a.Principal, a.Host, a.Permission = 2, 3, "User:bob", "*", 3
-		if errs, err := b.Store().CreateACLs(t.Context(), []metadata.ACL{a}); err != nil || errs[0] != nil {
+		if errs, err := inspect.Store(b).CreateACLs(t.Context(), []metadata.ACL{a}); err != nil || errs[0] != nil {
 			t.Fatal(err, errs)
 		}
 	}
@@ -356,7 +357,7 @@ func TestConsoleReadsFromEveryBroker(t *testing.T) {
 	p.get("/topics/t/records")
 	p.wants("bob without a right", 403, "User:bob")
 	for _, operation := range []acl.Operation{acl.Read, acl.Describe} {
-		if errs, err := brokers[0].Store().CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 2, ResourceName: "t", PatternType: 3, Principal: "User:bob", Host: "127.0.0.0/8", Operation: operation, Permission: 3}}); err != nil || errs[0] != nil {
+		if errs, err := inspect.Store(brokers[0]).CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 2, ResourceName: "t", PatternType: 3, Principal: "User:bob", Host: "127.0.0.0/8", Operation: operation, Permission: 3}}); err != nil || errs[0] != nil {
 			t.Fatal(err, errs)
 		}
 	}

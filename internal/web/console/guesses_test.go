@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // No hash is computed for a client that has closed its side of the connection. The right password needs none after its
@@ -62,7 +63,7 @@ func TestGuessesOnHalfClosedConnectionsCount(t *testing.T) {
 	if most := 11 + int(time.Since(began)/(10*time.Second)); checked > most {
 		t.Errorf("%d guesses are checked, want at most %d", checked, most)
 	}
-	if n := b.Broker().Sockets.Metrics.FailedAuthentications.Load(); n != rounds*atOnce {
+	if n := inspect.Broker(b).Sockets.Metrics.FailedAuthentications.Load(); n != rounds*atOnce {
 		t.Errorf("%d of %d failed logins are noted", n, rounds*atOnce)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -108,10 +109,10 @@ func TestSessionEndsWhenUserIsDeleted(t *testing.T) {
 		if err := json.Unmarshal(line, &e); err != nil || e.Mechanism != "form" || logins.Add(1) != 2 {
 			return err
 		}
-		_, err := b.Store().AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA256}}, nil)
+		_, err := inspect.Store(b).AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA256}}, nil)
 		return err
 	})
-	b.Broker().Audit = audit.New(audit.Options{Sinks: []audit.Sink{deleteAtSecondLogin}, FailClosed: true})
+	inspect.Broker(b).Audit = audit.New(audit.Options{Sinks: []audit.Sink{deleteAtSecondLogin}, FailClosed: true})
 
 	early, late := logIn(t, b, "dora", "fourth"), visitor(t, b)
 	late.get("/login")
@@ -132,7 +133,7 @@ func TestChangedPlainUsersAreLoggedOut(t *testing.T) {
 	b := brokertest.Start(t, secured(key+"="+module+` user_bob="other" user_carl="third";`)...)
 	alice, bob, carl := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other"), logIn(t, b, "carl", "third")
 	admin := kadm.NewClient(client(t, b, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())))
-	changed, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: kadm.StringPtr(module + ` user_carl="new";`)}}, b.Broker().NodeID)
+	changed, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: kadm.StringPtr(module + ` user_carl="new";`)}}, inspect.Broker(b).NodeID)
 	if err != nil || changed[0].Err != nil {
 		t.Fatal(err, changed)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
@@ -74,7 +75,7 @@ func TestGuessesDoNotStopAConnectionThatHasLoggedIn(t *testing.T) {
 	if got := running("secret"); got != 200 {
 		t.Errorf("the connection that has logged in: status %d", got)
 	}
-	if n := b.Broker().Sockets.Metrics.FailedAuthentications.Load(); int(n) != tries {
+	if n := inspect.Broker(b).Sockets.Metrics.FailedAuthentications.Load(); int(n) != tries {
 		t.Errorf("%d of %d failed logins are noted", n, tries)
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -189,7 +190,7 @@ func TestSchemasReferToOthers(t *testing.T) {
 
 func allow(t *testing.T, b *brokertest.Broker, principal string, kind acl.ResourceType, name string, operation acl.Operation) {
 	t.Helper()
-	errs, err := b.Store().CreateACLs(t.Context(), []metadata.ACL{{ResourceType: kind, ResourceName: name, PatternType: 3,
+	errs, err := inspect.Store(b).CreateACLs(t.Context(), []metadata.ACL{{ResourceType: kind, ResourceName: name, PatternType: 3,
 		Principal: principal, Host: "*", Operation: operation, Permission: 3}})
 	if err != nil || errs[0] != nil {
 		t.Fatal(err, errs)

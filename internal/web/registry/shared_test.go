@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -41,7 +42,7 @@ func TestReadOnlyModeKeepsLevels(t *testing.T) {
 func TestHalfClosedConnectionDoesNotSkipTheQuota(t *testing.T) {
 	b := guarded(t, "quota.window.size.seconds=3600")
 	user := "bob"
-	results, err := b.Store().AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{{
+	results, err := inspect.Store(b).AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{{
 		Entity:  []metadata.QuotaComponent{{Type: "user", Name: &user}},
 		Changes: []metadata.QuotaChange{{Key: "request_percentage", Value: 1e-12}}}}, false)
 	if err != nil || results[0].Err != nil {

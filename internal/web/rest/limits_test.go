@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // guarded starts a broker with the topic orders, which alice may read from 127.0.0.1 only. bob has no rights.
@@ -110,7 +111,7 @@ func TestInstanceStateIsBounded(t *testing.T) {
 
 func TestHeadersOfARecordAreBounded(t *testing.T) {
 	b, _, alice, _ := guarded(t)
-	caller{t, alice.url, "admin", "a"}.do("POST", "/v3/clusters/"+b.Store().Image().ClusterID()+"/topics/orders/records", "application/json",
+	caller{t, alice.url, "admin", "a"}.do("POST", "/v3/clusters/"+inspect.Store(b).Image().ClusterID()+"/topics/orders/records", "application/json",
 		`{"headers":[`+strings.Repeat("{},", 1000)+`{}]}`, 200, "more than 1000 headers")
 }
 

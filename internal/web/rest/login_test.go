@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -15,7 +16,7 @@ func TestOpenConnectionRefusesDeletedUser(t *testing.T) {
 		"connection.failed.authentication.delay.ms=0", "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	dora := caller{t, "http://" + b.Address("HTTP"), "dora", "d"}
 	dora.do("GET", "/topics", jsonV2, "", 200, "[]")
-	results, err := b.Store().AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA512}}, nil)
+	results, err := inspect.Store(b).AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA512}}, nil)
 	if err != nil || results[0].Err != nil {
 		t.Fatal(err, results)
 	}

@@ -7,12 +7,13 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 func setQuota(t *testing.T, b *brokertest.Broker, user, key string, value float64) {
 	t.Helper()
-	results, err := b.Store().AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{{
+	results, err := inspect.Store(b).AlterClientQuotas(t.Context(), []metadata.QuotaAlteration{{
 		Entity: []metadata.QuotaComponent{{Type: "user", Name: &user}}, Changes: []metadata.QuotaChange{{Key: key, Value: value}}}}, false)
 	if err != nil || results[0].Err != nil {
 		t.Fatal(err, results)
@@ -23,7 +24,7 @@ func setQuota(t *testing.T, b *brokertest.Broker, user, key string, value float6
 func untilThrottled(t *testing.T, b *brokertest.Broker, user string, kind quota.Kind, request func()) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); request() {
-		for _, u := range b.Broker().Quotas.Usages(time.Now()) {
+		for _, u := range inspect.Broker(b).Quotas.Usages(time.Now()) {
 			if u.Kind == kind && u.Entity.User.Name == user && u.Throttled > 0 {
 				return
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 const (
@@ -85,7 +86,7 @@ func (c caller) newInstance(group, settings string) string {
 func TestRecordsAreWrittenAndReadByHTTP(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=2", "group.initial.rebalance.delay.ms=0")
 	c := caller{t: t, url: "http://" + b.Address("HTTP")}
-	cluster := b.Store().Image().ClusterID()
+	cluster := inspect.Store(b).Image().ClusterID()
 	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1}]}`, 404, `"error_code":40401`)
 	c.do("POST", "/v3/clusters/"+cluster+"/topics", "application/json", `{"topic_name":"orders","partitions_count":2,"configs":[{"name":"retention.ms","value":"1000000"}]}`, 201, `"partitions_count":2`)
 	c.do("POST", "/v3/clusters/"+cluster+"/topics", "application/json", `{"topic_name":"orders"}`, 400, "already exists")
@@ -194,7 +195,7 @@ func TestCallersOfHTTPHaveTheirOwnRights(t *testing.T) {
 func TestOtherBrokersServeCallersOfHTTP(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3, "barnabas.http.listeners=HTTP://127.0.0.1:0", "group.initial.rebalance.delay.ms=0")
 	c := caller{t: t, url: "http://" + brokers[0].Address("HTTP")}
-	c.do("POST", "/v3/clusters/"+brokers[0].Store().Image().ClusterID()+"/topics", "application/json", `{"topic_name":"orders","partitions_count":6}`, 201, "")
+	c.do("POST", "/v3/clusters/"+inspect.Store(brokers[0]).Image().ClusterID()+"/topics", "application/json", `{"topic_name":"orders","partitions_count":6}`, 201, "")
 	brokertest.AwaitMetadata(t, brokers...)
 	for _, partition := range []string{"0", "1", "2", "3", "4", "5"} {
 		c.do("POST", "/topics/orders/partitions/"+partition, jsonV2, `{"records":[{"value":`+partition+`}]}`, 200, `"offset":0`)
@@ -210,7 +211,7 @@ func TestOtherBrokersServeCallersOfHTTP(t *testing.T) {
 func newOrders(t *testing.T) (c caller, v3 string) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "group.initial.rebalance.delay.ms=0")
 	c = caller{t: t, url: "http://" + b.Address("HTTP")}
-	topics := "/v3/clusters/" + b.Store().Image().ClusterID() + "/topics"
+	topics := "/v3/clusters/" + inspect.Store(b).Image().ClusterID() + "/topics"
 	c.do("POST", topics, "application/json", `{"topic_name":"orders","partitions_count":1,"configs":[{"name":"retention.ms","value":"-1"}]}`, 201, "")
 	return c, topics + "/orders/records"
 }
@@ -252,7 +253,7 @@ func TestPositionOfASubscriberIsRefusedBeforeItReads(t *testing.T) {
 func TestHEADTakesNoRecords(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	c := caller{t: t, url: "http://" + b.Address("HTTP")}
-	c.do("POST", "/v3/clusters/"+b.Store().Image().ClusterID()+"/topics", "application/json", `{"topic_name":"orders"}`, 201, "")
+	c.do("POST", "/v3/clusters/"+inspect.Store(b).Image().ClusterID()+"/topics", "application/json", `{"topic_name":"orders"}`, 201, "")
 	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1}]}`, 200, `"offset":0`)
 	instance := c.newInstance("billing", `{"format":"json","auto.offset.reset":"earliest"}`)
 	c.do("POST", instance+"/assignments", jsonV2, `{"partitions":[{"topic":"orders","partition":0}]}`, 204, "")
@@ -265,7 +266,7 @@ func TestHEADTakesNoRecords(t *testing.T) {
 func TestDeletedConsumerOfAPatternHasCommitted(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "group.initial.rebalance.delay.ms=0")
 	c := caller{t: t, url: "http://" + b.Address("HTTP")}
-	c.do("POST", "/v3/clusters/"+b.Store().Image().ClusterID()+"/topics", "application/json", `{"topic_name":"orders","partitions_count":1}`, 201, "")
+	c.do("POST", "/v3/clusters/"+inspect.Store(b).Image().ClusterID()+"/topics", "application/json", `{"topic_name":"orders","partitions_count":1}`, 201, "")
 	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1}]}`, 200, `"offset":0`)
 	instance := c.newInstance("billing", `{"format":"json","auto.offset.reset":"earliest"}`)
 	c.do("POST", instance+"/subscription", jsonV2, `{"topic_pattern":"ord.*"}`, 204, "")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -62,7 +63,7 @@ func TestFetchedRecordsNeedThePresentRight(t *testing.T) {
 func TestTopicsAreShownAsTheACLsAllow(t *testing.T) {
 	b, _, alice, _ := guarded(t)
 	alice.do("GET", "/topics/orders", jsonV2, "", 200, `"configs":{}`)
-	for _, list := range []string{"/topics", "/v3/clusters/" + b.Store().Image().ClusterID() + "/topics"} {
+	for _, list := range []string{"/topics", "/v3/clusters/" + inspect.Store(b).Image().ClusterID() + "/topics"} {
 		alice.do("GET", list, jsonV2, "", 200, `"orders"`)
 		alice.do("GET", "/topics/secret", jsonV2, "", 403, "40301")
 		alice.do("GET", list, jsonV2, "", 200, `"orders"`)

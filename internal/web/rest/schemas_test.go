@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 func quoted(text string) string {
@@ -20,7 +21,7 @@ const avroOrder = `{"type":"record","name":"Order","fields":[{"name":"n","type":
 func TestRecordsWithSchemas(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=1")
 	c := caller{t: t, url: "http://" + b.Address("HTTP")}
-	topics := "/v3/clusters/" + b.Store().Image().ClusterID() + "/topics"
+	topics := "/v3/clusters/" + inspect.Store(b).Image().ClusterID() + "/topics"
 	for i, tt := range []struct{ format, schema, value, wire string }{
 		{"avro", avroOrder, `{"n":1,"note":{"string":"a"}}`, `"AAAAAAECAgJh"`},
 		{"jsonschema", `{"properties":{"n":{"type":"integer"}}}`, `{"n":1}`, `"AAAAAAJ7Im4iOjF9"`},
@@ -64,7 +65,7 @@ func TestRecordsWithSchemas(t *testing.T) {
 func TestBodiesOfProduceRequests(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=1")
 	c := caller{t: t, url: "http://" + b.Address("HTTP")}
-	c.do("POST", "/v3/clusters/"+b.Store().Image().ClusterID()+"/topics", "application/json", `{"topic_name":"t"}`, 201, "")
+	c.do("POST", "/v3/clusters/"+inspect.Store(b).Image().ClusterID()+"/topics", "application/json", `{"topic_name":"t"}`, 201, "")
 	c.do("POST", "/topics/t", binaryV2, "", 422, "no records")
 	c.do("POST", "/topics/t", binaryV2, `{"records":[{"value":"","headers":[]}]}`, 422, "headers")
 	c.do("POST", "/topics/t", binaryV2, `{"records":[{"value":""},1]}`, 400, "not valid for this path")
