@@ -33,8 +33,8 @@ func (l *Log) validate(v *protocol.Validator, a *GroupAppend, cfg *Config, nowMs
 	return nil
 }
 
-// refused returns the AppendInfo for an append that wrote nothing.
-func (l *Log) refused() AppendInfo {
+// emptyAppendInfo returns the AppendInfo for an append that wrote nothing.
+func (l *Log) emptyAppendInfo() AppendInfo {
 	return AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTime: -1, MaxTimestamp: -1, LogStartOffset: l.LogStartOffset(), LeaderEpoch: -1}
 }
 
@@ -162,10 +162,10 @@ func (a txnAppender) AppendAbortedTxn(t AbortedTxn) error {
 func (l *Log) AppendAsFollower(records []byte, leaderEpoch int32) (AppendInfo, error) {
 	set, err := l.checkReplicated(records, leaderEpoch)
 	if err != nil {
-		return l.refused(), err
+		return l.emptyAppendInfo(), err
 	}
 	if set.size == 0 {
-		return l.refused(), nil
+		return l.emptyAppendInfo(), nil
 	}
 	l.mu.Lock()
 	info, err := l.appendAsFollowerLocked(set, records[:set.size], leaderEpoch)
@@ -257,34 +257,34 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedSet,
 
 func (l *Log) appendAsFollowerLocked(set replicatedSet, records []byte, leaderEpoch int32) (AppendInfo, error) {
 	if err := l.Err(); err != nil {
-		return l.refused(), err
+		return l.emptyAppendInfo(), err
 	}
 	if err := l.checkRoleLocked(false, leaderEpoch); err != nil {
-		return l.refused(), err
+		return l.emptyAppendInfo(), err
 	}
 	if end := l.logEndOffset.Load(); set.firstOffset < end {
-		return l.refused(), &OutOfOrderOffsetsError{Partition: l.partition, First: set.firstOffset, LogEnd: end}
+		return l.emptyAppendInfo(), &OutOfOrderOffsetsError{Partition: l.partition, First: set.firstOffset, LogEnd: end}
 	}
 	// Check this last. After the disk has filled up, only one append per second is let through to test for free space, and
 	// that attempt should not be spent on an append that fails the checks above.
-	if err := l.location.Load().dir.refuse(OriginReplication); err != nil {
-		return l.refused(), err
+	if err := l.location.Load().dir.checkRoomForAppend(OriginReplication); err != nil {
+		return l.emptyAppendInfo(), err
 	}
 	cfg := l.config.Load()
 	now := l.manager.nowMs()
 	producers, err := l.producersLocked()
 	if err != nil {
-		return l.refused(), err
+		return l.emptyAppendInfo(), err
 	}
 	// A single batch must be replicated even if segment.bytes has been lowered below its size since the leader wrote it.
 	if int64(len(records)) > cfg.SegmentSize && set.count > 1 {
-		return l.refused(), protocol.Errorf(protocol.ErrRecordListTooLarge,
+		return l.emptyAppendInfo(), protocol.Errorf(protocol.ErrRecordListTooLarge,
 			"Message batch size is %d bytes in append to partition %v, which exceeds the maximum configured segment size of %d.",
 			len(records), l.partition, cfg.SegmentSize)
 	}
 	s, err := l.segmentForLocked(cfg, int64(len(records)), set.rollOffset, set.lastOffset, set.maxTimestamp, now)
 	if err != nil {
-		return l.refused(), err
+		return l.emptyAppendInfo(), err
 	}
 	err = l.prepareReplicatedLocked(producers, records)
 	if err == nil {
@@ -295,7 +295,7 @@ func (l *Log) appendAsFollowerLocked(set replicatedSet, records []byte, leaderEp
 		if c := l.epochs.Load(); c != nil {
 			c.TruncateFromEnd(l.logEndOffset.Load()) // drop the epochs just added for batches that were not written
 		}
-		return l.refused(), err
+		return l.emptyAppendInfo(), err
 	}
 	l.voidAllVerificationsLocked()
 	err = l.commitLocked(producers, set.lastOffset+1)

@@ -49,7 +49,7 @@ func (l *Log) validateGroup(v *protocol.Validator, group []GroupAppend, cfg *Con
 		a.Err = l.validate(v, a, cfg, nowMs)
 		a.appending = a.Err == nil && len(a.result.Batches) > 0
 		if !a.appending {
-			a.Info = l.refused()
+			a.Info = l.emptyAppendInfo()
 		}
 		if a.result.Rewritten {
 			return i + 1
@@ -87,7 +87,7 @@ func (l *Log) appendValidated(group []GroupAppend, cfg *Config, nowMs int64) {
 		switch {
 		case !a.appending:
 		case a.Err != nil:
-			a.Err, a.Info = l.fail("append", a.Err), l.refused()
+			a.Err, a.Info = l.fail("append", a.Err), l.emptyAppendInfo()
 		case !a.Info.Duplicate:
 			a.Info.MustSync = mustSync
 		}
@@ -122,7 +122,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 	if err := l.checkRoleLocked(true, a.Options.LeaderEpoch); err != nil {
 		return err
 	}
-	if err := l.location.Load().dir.refuse(a.Options.Origin); err != nil {
+	if err := l.location.Load().dir.checkRoomForAppend(a.Options.Origin); err != nil {
 		return err
 	}
 	producers, err := l.producersLocked()
@@ -130,7 +130,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 		return err
 	}
 	w.assign(r, a.Options.LeaderEpoch)
-	if w.gathered > 0 && !w.joins(r) {
+	if w.gathered > 0 && !w.fitsPendingWrite(r) {
 		if err := w.write(); err != nil {
 			return err
 		}
@@ -163,7 +163,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 	if r.Header.HasProducerID() && !l.producersSeen.Load() {
 		l.producersSeen.Store(true)
 	}
-	if w.exclusive(r) || w.gathered == 0 && w.at == w.count-1 {
+	if w.mustWriteAlone(r) || w.gathered == 0 && w.at == w.count-1 {
 		if err := l.writeLocked(w.segment, w.cfg, r.Batches, r.LastOffset); err != nil {
 			producers.Discard()
 			return err
@@ -188,17 +188,17 @@ func (w *groupWriter) assign(r *protocol.ValidateResult, leaderEpoch int32) {
 	r.Assign(first, leaderEpoch)
 }
 
-// exclusive reports whether a batch must be written alone, and before the producers' state includes it. A transactional or
+// mustWriteAlone reports whether a batch must be written alone, and before the producers' state includes it. A transactional or
 // control batch can also change the last stable offset and the transaction index, and readers must not see those changes
 // before the batch is in the log.
-func (w *groupWriter) exclusive(r *protocol.ValidateResult) bool {
+func (w *groupWriter) mustWriteAlone(r *protocol.ValidateResult) bool {
 	return r.Header.IsTransactional() || r.Header.IsControl()
 }
 
-// joins reports whether a batch can go into the same write as the batches gathered so far. If in doubt, it returns false.
-func (w *groupWriter) joins(r *protocol.ValidateResult) bool {
+// fitsPendingWrite reports whether a batch can go into the same write as the batches gathered so far. If in doubt, it returns false.
+func (w *groupWriter) fitsPendingWrite(r *protocol.ValidateResult) bool {
 	s, size := w.segment, int64(len(w.bytes)+len(r.Batches))
-	if size > maxGroupBytes || w.exclusive(r) || s.size.Load() == 0 {
+	if size > maxGroupBytes || w.mustWriteAlone(r) || s.size.Load() == 0 {
 		return false
 	}
 	_, x, err := w.log.openForAppendLocked(s)

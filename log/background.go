@@ -121,7 +121,7 @@ func (m *Manager) wakeBackground() {
 
 // RunRetention applies the retention settings to all current logs. A future log gets its start offset when it is swapped in.
 func (m *Manager) RunRetention() {
-	for _, l := range m.snapshot() {
+	for _, l := range m.currentLogs() {
 		// The cleaner applies retention to compacted logs, so that segments are not deleted while they are being compacted.
 		if l.isEmpty() || l.config.Load().Compact {
 			continue
@@ -184,11 +184,11 @@ func (m *Manager) RunProgress() (changed int) {
 		}
 		switch {
 		case err != nil:
-		case d.progress.grown():
+		case d.progress.needsRewrite():
 			err = d.progress.rewrite(slices.DeleteFunc(d.logs(), (*Log).isFlushed))
 		default:
 			var skipped []*Log
-			skipped, err = d.progress.note(dirty)
+			skipped, err = d.progress.addNotes(dirty)
 			for _, l := range skipped {
 				if !l.closed.Load() {
 					d.markDirty(l)
@@ -210,7 +210,7 @@ func (m *Manager) RunProgress() (changed int) {
 // written once it lacks more than half that number.
 func (l *Log) writeOlderEpochs() error {
 	c := l.epochs.Load()
-	if c == nil || l.failure.Load() != nil || c.unwritten() <= progressEpochs/2 {
+	if c == nil || l.failure.Load() != nil || c.unwrittenCount() <= progressEpochs/2 {
 		return nil
 	}
 	return c.Flush(l.fs(), l.Dir())
@@ -218,7 +218,7 @@ func (l *Log) writeOlderEpochs() error {
 
 // logs returns the current logs in the directory.
 func (d *dataDir) logs() []*Log {
-	return slices.DeleteFunc(d.manager.snapshot(), func(l *Log) bool { return l.location.Load().dir != d })
+	return slices.DeleteFunc(d.manager.currentLogs(), func(l *Log) bool { return l.location.Load().dir != d })
 }
 
 // After snapshotEvery appended bytes the producers' state is written to a file even if no segment is rolled. That
@@ -290,7 +290,7 @@ func dropSnapshots(p *ProducerStateManager, segments segmentList) error {
 // RunDeletions removes the files whose file.delete.delay.ms has passed. The removals are not synced: if a power cut brings
 // such a file back, its name tells the next start to remove it.
 func (m *Manager) RunDeletions() {
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		if err := d.deletions.run(m.opts.Now()); err != nil {
 			d.fail("delete files", err)
 		}

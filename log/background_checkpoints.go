@@ -28,7 +28,7 @@ func newCheckpoint(d *dataDir, name string, offsetOf func(*Log) (int64, bool)) *
 
 // RunCheckpoint writes the recovery point checkpoint of each directory in which a recovery point has changed.
 func (m *Manager) RunCheckpoint() {
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		d.recoveryPoints.flushOrFail()
 	}
 }
@@ -36,14 +36,14 @@ func (m *Manager) RunCheckpoint() {
 // RunStartCheckpoint writes the log start offset checkpoints that are out of date: their last write has failed, or
 // retention has made entries unnecessary.
 func (m *Manager) RunStartCheckpoint() {
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		d.logStarts.flushOrFail()
 	}
 }
 
 // RunWatermarkCheckpoint writes the high watermark checkpoint of each directory in which a high watermark has changed.
 func (m *Manager) RunWatermarkCheckpoint() {
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		d.highWatermarks.flushOrFail()
 	}
 }
@@ -137,10 +137,10 @@ func (d *dataDir) writeCheckpoints() error {
 	return nil
 }
 
-// claim replaces the checkpoints that the start has found. They may have entries of deleted logs, or offsets above the end
+// replaceCheckpoints replaces the checkpoints that the start has found. They may have entries of deleted logs, or offsets above the end
 // of a log, which would be wrong for new batches. The start calls claim, but it must also succeed on a full disk. So appends
 // and creations call claim too, and fail until it has succeeded once.
-func (d *dataDir) claim() error {
+func (d *dataDir) replaceCheckpoints() error {
 	if d.claimed.Load() {
 		return nil
 	}

@@ -97,8 +97,15 @@ type batchScanner struct {
 
 // reset starts a new scan from pos to end. A batch must begin at pos.
 func (s *batchScanner) reset(file File, path string, pos, end int64) {
-	s.file, s.path, s.start, s.next, s.end = file, path, pos, pos, end
-	s.at, s.filled, s.header, s.whole = 0, 0, batchHeader{}, false
+	s.file = file
+	s.path = path
+	s.start = pos
+	s.next = pos
+	s.end = end
+	s.at = 0
+	s.filled = 0
+	s.header = batchHeader{}
+	s.whole = false
 }
 
 // newBatchScanner returns a scanner that reads window bytes at a time. Long scans use a larger window.

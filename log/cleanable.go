@@ -193,7 +193,7 @@ func (c *cleanedSegment) AppendAbortedTxn(t AbortedTxn) error {
 func (c *cleanedSegment) Append(lastOffset, maxTimestamp, offsetOfMaxTimestamp int64, batches []byte) error {
 	s := c.segment
 	pos := s.size.Load()
-	if !s.fits(lastOffset) || pos+int64(len(batches)) > 1<<31-1 {
+	if !s.canHoldOffset(lastOffset) || pos+int64(len(batches)) > 1<<31-1 {
 		return fmt.Errorf("append to cleaned segment %d: offset %d or another %d bytes would overflow the segment", s.baseOffset, lastOffset, len(batches))
 	}
 	if _, err := c.file.WriteAt(batches, pos); err != nil {

@@ -185,14 +185,14 @@ func (c *Cleaner) Configure(opts CleanerOptions) error {
 // Options returns the options currently in effect.
 func (c *Cleaner) Options() CleanerOptions {
 	o := c.opts
-	s, _ := c.current()
+	s, _ := c.currentSettings()
 	o.Threads, o.DedupeBufferSize, o.IOBufferSize = s.threads, s.dedupeBufferSize, s.ioBufferSize
 	o.MaxBytesPerSecond, o.Backoff = s.maxBytesPerSecond, s.backoff
 	return o
 }
 
-// current returns the current settings and a channel that is closed when they change.
-func (c *Cleaner) current() (cleanerSettings, <-chan struct{}) {
+// currentSettings returns the current settings and a channel that is closed when they change.
+func (c *Cleaner) currentSettings() (cleanerSettings, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.settings, c.altered
@@ -201,7 +201,7 @@ func (c *Cleaner) current() (cleanerSettings, <-chan struct{}) {
 // Run compacts logs in the configured number of goroutines until ctx is done. It returns after all of them have stopped.
 func (c *Cleaner) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		settings, altered := c.current()
+		settings, altered := c.currentSettings()
 		running, stop := context.WithCancel(ctx)
 		var wg sync.WaitGroup
 		for range settings.threads {
@@ -269,7 +269,7 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 		if !ok || !log.Config().Compact {
 			continue
 		}
-		l, err := assess(log, checkpoint, hasCheckpoint, nowMs)
+		l, err := findCleanable(log, checkpoint, hasCheckpoint, nowMs)
 		if errors.Is(err, errSegmentGone) || errors.Is(err, ErrClosed) {
 			continue // deleted or replaced during the assessment; the next call assesses it again
 		}
@@ -287,9 +287,9 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 		if l.totalBytes() == 0 {
 			continue
 		}
-		status.MaxDirtyRatio = max(status.MaxDirtyRatio, l.ratio())
+		status.MaxDirtyRatio = max(status.MaxDirtyRatio, l.dirtyRatio())
 		status.MaxOverdue = max(status.MaxOverdue, time.Duration(l.overdueMs)*time.Millisecond)
-		if l.isDue() && (filthiest == nil || l.ratio() > filthiest.ratio()) {
+		if l.isDue() && (filthiest == nil || l.dirtyRatio() > filthiest.dirtyRatio()) {
 			filthiest = l
 		}
 	}
@@ -365,7 +365,7 @@ func (c *Cleaner) markUncleanable(tp protocol.TopicPartition) {
 // compact runs one pass over a log that grabFilthiest has claimed.
 func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	started := c.opts.Now()
-	settings, _ := c.current()
+	settings, _ := c.currentSettings()
 	var seed [16]byte
 	c.opts.Rand(seed[:])
 	pass := &cleanerPass{

@@ -52,7 +52,7 @@ func (f *batchFilter) filter(dst []byte, h *protocol.RecordBatch, batch []byte) 
 		f.stats.RecordsRead += int64(max(h.RecordCount, 0))
 		return dst, keptBatch{}, false, nil
 	}
-	chosen, err := f.choose(h, batch, discardRecords)
+	chosen, err := f.chooseRecords(h, batch, discardRecords)
 	if err != nil {
 		return dst, keptBatch{}, false, err
 	}
@@ -91,7 +91,7 @@ type chosenRecords struct {
 	oddMagic     bool // a record's magic differs from that of its wrapper message (KAFKA-4298)
 }
 
-func (f *batchFilter) choose(h *protocol.RecordBatch, batch []byte, discardRecords bool) (chosenRecords, error) {
+func (f *batchFilter) chooseRecords(h *protocol.RecordBatch, batch []byte, discardRecords bool) (chosenRecords, error) {
 	c := chosenRecords{maxOffset: -1, maxTimestamp: -1}
 	f.kept = f.kept[:0]
 	if discardRecords {

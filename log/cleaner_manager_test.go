@@ -25,29 +25,8 @@ func TestManagerCompactsApacheDirectories(t *testing.T) {
 
 func testManagerCompacts(t *testing.T, fsys fs.FS, r goldenRound, modified map[string]time.Time) {
 	dir := t.TempDir()
-	from, to := "in"+r.name, filepath.Join(dir, "t-0")
-	if err := os.Mkdir(to, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	files, err := fs.ReadDir(fsys, from)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range files {
-		b, err := fs.ReadFile(fsys, from+"/"+f.Name())
-		if err != nil {
-			t.Fatal(err)
-		}
-		path := filepath.Join(to, f.Name())
-		if err := os.WriteFile(path, b, 0o644); err != nil {
-			t.Fatal(err)
-		}
-		if m, ok := modified[from+"/"+f.Name()]; ok {
-			if err := os.Chtimes(path, m, m); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
+	to := filepath.Join(dir, "t-0")
+	copyGoldenLog(t, fsys, "in"+r.name, to, modified)
 	tp := protocol.TopicPartition{Topic: "t"}
 	for name, offset := range map[string]int64{
 		CleanerOffsetCheckpointName: r.values["dirty"], HighWatermarkCheckpointName: r.values["leo"],
@@ -165,6 +144,32 @@ func TestCompactionBeginsAnewForALogOfTheSameName(t *testing.T) {
 		}
 		if offset, ok := m.Cleaner().Checkpoint(l.DataDir(), testPartition); ok {
 			t.Errorf("%s: the next log counts as compacted up to offset %d", name, offset)
+		}
+	}
+}
+
+// copyGoldenLog copies the files of a log into a new directory, with their modification times.
+func copyGoldenLog(t *testing.T, fsys fs.FS, from, to string, modified map[string]time.Time) {
+	if err := os.Mkdir(to, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	files, err := fs.ReadDir(fsys, from)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range files {
+		b, err := fs.ReadFile(fsys, from+"/"+f.Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		path := filepath.Join(to, f.Name())
+		if err := os.WriteFile(path, b, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if m, ok := modified[from+"/"+f.Name()]; ok {
+			if err := os.Chtimes(path, m, m); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
 }

@@ -21,8 +21,8 @@ type logToClean struct {
 
 func (l *logToClean) totalBytes() int64 { return l.cleanBytes + l.cleanableBytes }
 
-// ratio returns the dirty ratio: the cleanable bytes as a fraction of the clean and cleanable bytes together.
-func (l *logToClean) ratio() float64 {
+// dirtyRatio returns the dirty ratio: the cleanable bytes as a fraction of the clean and cleanable bytes together.
+func (l *logToClean) dirtyRatio() float64 {
 	if l.totalBytes() == 0 {
 		return 0
 	}
@@ -30,13 +30,13 @@ func (l *logToClean) ratio() float64 {
 }
 
 func (l *logToClean) isDue() bool {
-	return l.overdueMs > 0 && l.cleanableBytes > 0 || l.ratio() > l.config.MinDirtyRatio
+	return l.overdueMs > 0 && l.cleanableBytes > 0 || l.dirtyRatio() > l.config.MinDirtyRatio
 }
 
-// assess determines which part of a log can be compacted. That part starts at the checkpoint, or at the log start offset
+// findCleanable determines which part of a log can be compacted. That part starts at the checkpoint, or at the log start offset
 // if the checkpoint is missing or outside the log. It ends at the earliest of: the active segment, the last stable offset,
 // and the first segment with a record younger than min.compaction.lag.ms.
-func assess(log CleanableLog, checkpoint int64, hasCheckpoint bool, nowMs int64) (*logToClean, error) {
+func findCleanable(log CleanableLog, checkpoint int64, hasCheckpoint bool, nowMs int64) (*logToClean, error) {
 	l := &logToClean{log: log, config: log.Config(), partition: log.Partition()}
 	logStartOffset := log.LogStartOffset()
 	l.firstDirtyOffset = logStartOffset
@@ -112,7 +112,7 @@ func totalSize(segments []CleanableSegment) int64 {
 // returns nil. It drops the error, which the next call of grabFilthiest finds and reports.
 func (c *Cleaner) assessClaimed(old *logToClean) *logToClean {
 	checkpoint, hasCheckpoint := c.Checkpoint(old.log.DataDir(), old.partition)
-	l, err := assess(old.log, checkpoint, hasCheckpoint, c.opts.Now().UnixMilli())
+	l, err := findCleanable(old.log, checkpoint, hasCheckpoint, c.opts.Now().UnixMilli())
 	if err != nil || !l.config.Compact || !l.isDue() {
 		c.release(old.partition)
 		return nil

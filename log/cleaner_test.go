@@ -343,7 +343,7 @@ func TestWhatMayBeCompacted(t *testing.T) {
 		if tt.change != nil {
 			tt.change(&c, &log)
 		}
-		got, err := assess(&log, tt.checkpoint, tt.checkpoint >= 0, tt.nowMs)
+		got, err := findCleanable(&log, tt.checkpoint, tt.checkpoint >= 0, tt.nowMs)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -51,7 +51,7 @@ type dataDir struct {
 	hasLinks bool // some log's directory is a symbolic link; set during the start
 
 	failure  atomic.Pointer[StorageError] // why the directory is offline, or nil
-	claimed  atomic.Bool                  // see [dataDir.claim]
+	claimed  atomic.Bool                  // see [dataDir.replaceCheckpoints]
 	logCount atomic.Int64
 
 	// Partitions deleted from this directory that may still have entries in its checkpoints. Guarded by Manager.changing.
@@ -109,7 +109,7 @@ func (d *dataDir) fail(op string, err error) error {
 		d.manager.cleaner.DropDir(d.path)
 	}
 	if d.manager.opts.OnDirFailure != nil {
-		d.manager.opts.OnDirFailure(d.path, failure, len(d.manager.live()))
+		d.manager.opts.OnDirFailure(d.path, failure, len(d.manager.onlineDirs()))
 	}
 	return failure
 }
@@ -142,7 +142,7 @@ func (d *dataDir) noteDeleted(tp protocol.TopicPartition) {
 // forgetDeleted rewrites the checkpoints before a partition is created, if they may have entries for a deleted
 // partition of the same name. Those entries would be wrong for the new one.
 func (d *dataDir) forgetDeleted(tp protocol.TopicPartition) error {
-	if err := d.claim(); err != nil || !d.deleted[tp] {
+	if err := d.replaceCheckpoints(); err != nil || !d.deleted[tp] {
 		return err
 	}
 	err := d.writeCheckpoints()

@@ -39,19 +39,19 @@ type diskSpace struct {
 
 const fullRetryMs = 1000
 
-// refuse returns an error if an append must be refused now. The batches of coordinators are small, so they are
+// checkRoomForAppend returns an error if an append must be refused now. The batches of coordinators are small, so they are
 // accepted as long as there is any room.
-func (d *dataDir) refuse(origin AppendOrigin) error {
+func (d *dataDir) checkRoomForAppend(origin AppendOrigin) error {
 	r := d.space.refusal.Load()
 	switch {
 	case r == nil, r.Err == nil && origin == OriginCoordinator:
-		return d.claim()
+		return d.replaceCheckpoints()
 	case r.Err == nil:
 		return r
 	}
 	now := d.manager.nowMs()
 	if at := d.space.tryAtMs.Load(); now >= at && d.space.tryAtMs.CompareAndSwap(at, now+fullRetryMs) {
-		return d.claim() // let this append through to test whether there is space again
+		return d.replaceCheckpoints() // let this append through to test whether there is space again
 	}
 	return r
 }
@@ -117,7 +117,7 @@ func (OS) Usage(name string) (total, usable int64, err error) {
 
 // RunSpaceCheck checks the free space of the data directories. The background loop calls it every second.
 func (m *Manager) RunSpaceCheck() {
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		d.checkSpace()
 	}
 }

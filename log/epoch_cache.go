@@ -159,9 +159,9 @@ func (c *LeaderEpochCache) assign(e EpochEntry) bool {
 	return true
 }
 
-// found records the leader epoch of a batch that recovery has found in the log. If the cache has a different epoch for the
+// noteRecovered records the leader epoch of a batch that recovery has found in the log. If the cache has a different epoch for the
 // batch's offset, the entries at and after that offset are out of date and are removed.
-func (c *LeaderEpochCache) found(epoch int32, baseOffset int64) {
+func (c *LeaderEpochCache) noteRecovered(epoch int32, baseOffset int64) {
 	if latest, ok := c.Latest(); epoch < 0 || ok && latest.Epoch == epoch && latest.StartOffset <= baseOffset {
 		return
 	}
@@ -201,8 +201,8 @@ func (c *LeaderEpochCache) replace(entries []EpochEntry, endOffset int64) {
 	}
 }
 
-// unwritten returns the number of newest entries that the file lacks.
-func (c *LeaderEpochCache) unwritten() int {
+// unwrittenCount returns the number of newest entries that the file lacks.
+func (c *LeaderEpochCache) unwrittenCount() int {
 	c.flushMu.Lock()
 	defer c.flushMu.Unlock()
 	entries, known := c.Entries(), 0

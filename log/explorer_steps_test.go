@@ -331,7 +331,7 @@ func (p *process) background() {
 		{"a second passes", func() { time.Sleep(time.Second) }},
 		{"producers expire", func() { time.Sleep(producerExpiration + time.Second); p.m.RunProducerExpiration() }},
 		{"snapshots", func() {
-			for _, l := range p.m.snapshot() {
+			for _, l := range p.m.currentLogs() {
 				l.snapshotBytes += snapshotEvery / 2
 			}
 		}},

@@ -241,8 +241,8 @@ func (l *Log) syncNames() error {
 // namesChanged reports whether files were created or removed that no completed sync of the directory covers.
 func (l *Log) namesChanged() bool { return l.syncedNameChanges.Load() != l.nameChanges.Load() }
 
-// gone reports whether a segment no longer belongs to the log, or is about to be replaced.
-func (l *Log) gone(s *segment) bool {
+// isSegmentGone reports whether a segment no longer belongs to the log, or is about to be replaced.
+func (l *Log) isSegmentGone(s *segment) bool {
 	if s.gone.Load() {
 		return true
 	}
@@ -257,7 +257,7 @@ func (l *Log) syncSegment(s *segment) error {
 		return nil
 	}
 	o, err := l.acquire(s, false)
-	if isNotExist(err) && l.gone(s) {
+	if isNotExist(err) && l.isSegmentGone(s) {
 		return nil
 	}
 	if err != nil {

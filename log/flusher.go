@@ -60,7 +60,7 @@ func (f *flusher) sync(l *Log) {
 	}
 	f.mu.Unlock()
 	if closed {
-		f.finish(l, ErrClosed)
+		f.answerDurable(l, ErrClosed)
 		return
 	}
 	if f.dir.manager.opts.NoBackground {
@@ -133,11 +133,11 @@ func (f *flusher) step() {
 func (f *flusher) syncAll(logs []*Log) {
 	journaled, left := f.dir.journal.write(logs)
 	for _, l := range journaled {
-		f.finish(l, nil)
+		f.answerDurable(l, nil)
 	}
 	for _, l := range left {
 		if f.dir.manager.opts.NoBackground {
-			f.finish(l, l.syncBatches())
+			f.answerDurable(l, l.syncBatches())
 			continue
 		}
 		// The next journal write does not wait for these syncs. A log never has two of them running, because it is queued
@@ -146,13 +146,13 @@ func (f *flusher) syncAll(logs []*Log) {
 			f.slots <- struct{}{}
 			err := l.syncBatches()
 			<-f.slots
-			f.finish(l, err)
+			f.answerDurable(l, err)
 		})
 	}
 }
 
-// finish answers the waiters whose batches are durable now.
-func (f *flusher) finish(l *Log, err error) {
+// answerDurable answers the waiters whose batches are durable now.
+func (f *flusher) answerDurable(l *Log, err error) {
 	if err != nil {
 		failure := l.fail("sync", err)
 		if f.tryLater(l, err) {

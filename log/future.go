@@ -30,7 +30,7 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 		return nil, err
 	}
 	if future := m.Future(tp); future != nil {
-		if future.continues(current, d) {
+		if future.canResumeCopy(current, d) {
 			return future, nil
 		}
 		if err := m.deleteFuture(tp); err != nil {
@@ -60,8 +60,8 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 	return future, nil
 }
 
-// continues reports whether the existing future log l can be reused for moving the log current to the data directory d.
-func (l *Log) continues(current *Log, d *dataDir) bool {
+// canResumeCopy reports whether the existing future log l can be reused for moving the log current to the data directory d.
+func (l *Log) canResumeCopy(current *Log, d *dataDir) bool {
 	return l.Err() == nil && l.location.Load().dir == d && l.TopicID() == current.TopicID() && l.LogEndOffset() <= current.LogEndOffset()
 }
 

@@ -47,7 +47,7 @@ func checksumOf(entries []PartitionOffset) int64 {
 
 // writtenByOthers reports whether another program wrote the recovery point checkpoint. That program may have changed the
 // logs too, which makes this program's [progressFile] and [journal] stale. Both are valid only if this program was the
-// last to write the recovery points. See [dataDir.claim].
+// last to write the recovery points. See [dataDir.replaceCheckpoints].
 func writtenByOthers(recoveryPoints map[protocol.TopicPartition]int64) bool {
 	_, ours := recoveryPoints[checksumEntry]
 	return !ours && len(recoveryPoints) > 0

@@ -134,7 +134,7 @@ func testGoldenRound(t *testing.T, fsys fs.FS, r goldenRound, modified map[strin
 	l := &memoryLog{config: config, logEnd: r.values["leo"], lastStable: r.values["lso"], lastRecords: r.lastRecords}
 	l.segments = goldenSegments(t, fsys, "in"+r.name, l, modified)
 
-	picked, err := assess(l, r.values["dirty"], true, r.values["now"])
+	picked, err := findCleanable(l, r.values["dirty"], true, r.values["now"])
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -167,7 +167,10 @@ func (j *journal) beginLocked(f *journalFile) error {
 		j.files = append(j.files, f)
 	}
 	j.generation++
-	f.generation, f.size, f.isFree, f.logs = j.generation, journalHeaderSize, false, map[journalKey]bool{}
+	f.generation = j.generation
+	f.size = journalHeaderSize
+	f.isFree = false
+	f.logs = map[journalKey]bool{}
 	f.salt = uint64(j.dir.manager.opts.Rand(math.MaxInt64))
 	header := binary.BigEndian.AppendUint64([]byte(journalMagic), f.generation)
 	header = binary.BigEndian.AppendUint64(header, f.salt)
@@ -213,15 +216,15 @@ func (j *journal) emptyFull() {
 	j.mu.Unlock()
 	for _, f := range full {
 		if m := j.dir.manager; m.opts.NoBackground || f.isOld {
-			j.empty(f)
+			j.emptyFullFile(f)
 		} else {
-			m.wg.Go(func() { j.empty(f) })
+			m.wg.Go(func() { j.emptyFullFile(f) })
 		}
 	}
 }
 
-// empty syncs the logs that have records in a full file, so that the file can be reused.
-func (j *journal) empty(f *journalFile) {
+// emptyFullFile syncs the logs that have records in a full file, so that the file can be reused.
+func (j *journal) emptyFullFile(f *journalFile) {
 	j.mu.Lock()
 	if slices.ContainsFunc(j.files, func(older *journalFile) bool { return slices.Contains(older.voidedBy, f) }) {
 		f.isEmptying = false
@@ -233,7 +236,7 @@ func (j *journal) empty(f *journalFile) {
 	logs := slices.DeleteFunc(j.dir.logs(), func(l *Log) bool { return !named[journalKeyOf(l)] })
 	var err error
 	if f.isOld {
-		err = j.dir.unloaded(named)
+		err = j.dir.unloadedLogError(named)
 	}
 	if err == nil {
 		err = j.syncAll(logs)
@@ -252,7 +255,11 @@ func (j *journal) empty(f *journalFile) {
 			err = syncFile(f.file)
 		}
 		if err == nil {
-			f.isFree, f.isFull, f.isOld, f.logs, f.voidedBy = true, false, false, nil, nil
+			f.isFree = true
+			f.isFull = false
+			f.isOld = false
+			f.logs = nil
+			f.voidedBy = nil
 		}
 	}
 	if err != nil {
@@ -269,10 +276,10 @@ func (j *journal) syncAll(logs []*Log) error {
 	})
 }
 
-// unloaded returns the load error of a log that could not be loaded and may be in the given set, or nil if there is no such
+// unloadedLogError returns the load error of a log that could not be loaded and may be in the given set, or nil if there is no such
 // log. A journal file with records of such a log must be kept, because the next startup may be able to load the log and will
 // need them.
-func (d *dataDir) unloaded(named map[journalKey]bool) error {
+func (d *dataDir) unloadedLogError(named map[journalKey]bool) error {
 	d.manager.mu.RLock()
 	defer d.manager.mu.RUnlock()
 	for tp, failure := range d.manager.broken {

@@ -85,7 +85,7 @@ func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err erro
 		return end, true, nil
 	case err == nil:
 		// A recovery point that another program has written, or that is missing, may be below the end.
-		return end, s.size.Load() == 0 || end > r.recoveryPoint && r.gapsBelow < 0 && s.fits(end-1), nil
+		return end, s.size.Load() == 0 || end > r.recoveryPoint && r.gapsBelow < 0 && s.canHoldOffset(end-1), nil
 	case !errors.As(err, new(*CorruptBatchError)):
 		return 0, false, err
 	}
@@ -138,12 +138,12 @@ func (r *logLoad) mustRecover(i int) bool {
 	case r.segments[i+1].baseOffset <= r.recoveryPoint:
 		return false
 	}
-	return !r.trusts(s, r.segments[i+1].baseOffset)
+	return !r.canSkipRecovery(s, r.segments[i+1].baseOffset)
 }
 
-// trusts reports whether a rolled segment can skip recovery. It can if the log's progress note (see [progressFile]) was
+// canSkipRecovery reports whether a rolled segment can skip recovery. It can if the log's progress note (see [progressFile]) was
 // written after the roll, and the segment still ends at the base offset of the following segment, given as next.
-func (r *logLoad) trusts(s *segment, next int64) bool {
+func (r *logLoad) canSkipRecovery(s *segment, next int64) bool {
 	if r.note == nil || s.baseOffset >= r.note.base {
 		return false
 	}

@@ -229,7 +229,7 @@ func (m *Manager) open(ctx context.Context) error {
 	for _, r := range loads {
 		r.finish()
 	}
-	if len(m.live()) == 0 {
+	if len(m.onlineDirs()) == 0 {
 		return fmt.Errorf("no data directory can be used: %w", m.dirs[0].err())
 	}
 	m.startBackground()
@@ -241,11 +241,11 @@ func (m *Manager) makeCleaner() error {
 		return nil
 	}
 	o := *m.opts.Cleaner
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		o.Dirs = append(o.Dirs, d.path)
 	}
 	o.Logs = func(yield func(CleanableLog) bool) {
-		for _, l := range m.snapshot() {
+		for _, l := range m.currentLogs() {
 			if l.Err() == nil && !yield(l) {
 				return
 			}
@@ -263,7 +263,7 @@ func (m *Manager) makeCleaner() error {
 	for tp := range m.futures {
 		m.pauseCleaning(tp) // see CreateFuture
 	}
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		m.correctCleanerCheckpoint(d)
 	}
 	return nil
@@ -288,8 +288,8 @@ func (m *Manager) resumeCleaning(tp protocol.TopicPartition) {
 	}
 }
 
-// live returns the directories that are not offline.
-func (m *Manager) live() []*dataDir {
+// onlineDirs returns the directories that are not offline.
+func (m *Manager) onlineDirs() []*dataDir {
 	return slices.DeleteFunc(slices.Clone(m.dirs), func(d *dataDir) bool { return d.err() != nil })
 }
 
@@ -297,7 +297,7 @@ func (m *Manager) live() []*dataDir {
 // same broker of the same cluster, and writes those that are missing.
 func (m *Manager) checkIdentities() error {
 	owner := owner{m.clusterID, m.nodeID, make(map[protocol.UUID]string)}
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		p, err := ReadMetaProperties(m.opts.FS, d.path)
 		switch {
 		case isNotExist(err):
@@ -341,7 +341,7 @@ func (m *Manager) checkIdentities() error {
 // once, before other goroutines use the manager.
 func (m *Manager) Identify(clusterID, metadataDir string) {
 	m.clusterID = clusterID
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		p := d.meta
 		if p.DirectoryID.IsZero() {
 			p.ClusterID, p.NodeID, p.DirectoryID = clusterID, m.nodeID, d.id
@@ -421,13 +421,13 @@ func (m *Manager) Future(tp protocol.TopicPartition) *Log {
 }
 
 // Logs iterates over the current logs, in no particular order.
-func (m *Manager) Logs() iter.Seq[*Log] { return slices.Values(m.snapshot()) }
+func (m *Manager) Logs() iter.Seq[*Log] { return slices.Values(m.currentLogs()) }
 
-// snapshot returns the current logs.
-func (m *Manager) snapshot() []*Log { return m.list(m.logs) }
+// currentLogs returns the current logs.
+func (m *Manager) currentLogs() []*Log { return m.list(m.logs) }
 
 // everyLog returns all current and future logs.
-func (m *Manager) everyLog() []*Log { return append(m.snapshot(), m.list(m.futures)...) }
+func (m *Manager) everyLog() []*Log { return append(m.currentLogs(), m.list(m.futures)...) }
 
 // list returns the current or the future logs. They are sorted for tests that must be repeatable, such as a simulation.
 func (m *Manager) list(of map[protocol.TopicPartition]*Log) []*Log {

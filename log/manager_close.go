@@ -111,7 +111,7 @@ func (l *Log) isUntouched() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.epochs.Load()
-	return l.producers == nil && !l.producersLost && l.isFlushed() && (l.isEmpty() || c == nil || c.unwritten() == 0)
+	return l.producers == nil && !l.producersLost && l.isFlushed() && (l.isEmpty() || c == nil || c.unwrittenCount() == 0)
 }
 
 // inParallel calls do for each log, with a bounded number of concurrent calls. With [ManagerOptions.NoBackground] the calls

@@ -44,7 +44,7 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 		name string
 	}
 	var jobs []job
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		r := &dirLoad{manager: m, dir: d}
 		if err := r.prepare(); err != nil {
 			d.fail("load", err)
@@ -122,7 +122,7 @@ func (r *dirLoad) finish() {
 	if len(r.names)+len(r.recoveryPoints)+len(r.logStarts)+len(r.highWatermarks) == 0 {
 		d.claimed.Store(true) // a new directory has nothing to replace
 	}
-	d.claim()
+	d.replaceCheckpoints()
 	r.manager.opts.Logger.Info("Loaded logs", "dir", d.path, "count", len(r.names), "clean", r.clean)
 }
 
@@ -256,15 +256,15 @@ func (r *dirLoad) loadOne(name string) {
 		}
 		err := load.checkNote().run()
 		if err != nil {
-			l.abandon()
+			l.closeUnloaded()
 		}
 		return err
 	})
 	if err != nil {
 		if suffix == "" && load.failed {
-			d.progress.keep(progressNote{partition: tp, base: baseFailed})
+			d.progress.keepNote(progressNote{partition: tp, base: baseFailed})
 		} else if suffix == "" && load.lostMemory {
-			d.progress.keep(progressNote{partition: tp, base: baseLostMemory})
+			d.progress.keepNote(progressNote{partition: tp, base: baseLostMemory})
 		}
 		r.leaveOut(l, err)
 		return
@@ -310,8 +310,8 @@ func (r *logLoad) checkNote() *logLoad {
 	return r
 }
 
-// abandon closes the files of a log that could not be loaded.
-func (l *Log) abandon() {
+// closeUnloaded closes the files of a log that could not be loaded.
+func (l *Log) closeUnloaded() {
 	for _, s := range *segmentsOrNone(l) {
 		if o := s.open.Load(); o != nil {
 			o.indexes.Store(nil)

@@ -14,7 +14,7 @@ import (
 // dirFor chooses the directory of a new log: the one that hint names by path or id, or
 // the one with the fewest logs among those that have room.
 func (m *Manager) dirFor(hint string) (*dataDir, error) {
-	live := m.live()
+	live := m.onlineDirs()
 	if len(live) == 0 {
 		return nil, m.dirs[0].err()
 	}
@@ -102,7 +102,7 @@ func (m *Manager) beginCreation(spec NewLog) (*Log, error) {
 	m.deleteFuture(spec.Partition) // a copy of an earlier log, whose checkpoint entries the new log must not inherit
 	// A deletion that has failed leaves the old log under its name. The new log goes to the same data directory, which sets
 	// the old one aside. Otherwise a start would find both, and could prefer the old one.
-	for _, d := range m.live() {
+	for _, d := range m.onlineDirs() {
 		if spec.Dir == "" && len(m.dirs) > 1 {
 			if _, err := m.opts.FS.Stat(filepath.Join(d.path, spec.Partition.String())); err == nil {
 				spec.Dir = d.path
@@ -230,7 +230,7 @@ func (m *Manager) Delete(partitions ...protocol.TopicPartition) error {
 			m.opts.Logger.Error("Cannot delete the future log of a deleted partition", "partition", tp, "err", err)
 		}
 		if l == nil {
-			for _, d := range m.live() {
+			for _, d := range m.onlineDirs() {
 				d.noteDeleted(tp) // a checkpoint may have an entry for it
 			}
 			unknown = ErrUnknownLog

@@ -24,7 +24,7 @@ func (l *Log) recallBatches(p *ProducerStateManager, segments segmentList, below
 	if r == nil {
 		return nil
 	}
-	err := l.scanTail(segments, below, size, r.see)
+	err := l.scanTail(segments, below, size, r.addBatch)
 	var corrupt *CorruptBatchError
 	if errors.As(err, &corrupt) {
 		return nil // not fatal here: a read of that batch will report the corruption
@@ -121,9 +121,9 @@ func (m *ProducerStateManager) newRecall() *producerRecall {
 	return &producerRecall{of: m.table, seen: make(map[int64]*producer)}
 }
 
-// see adds a batch to those gathered for its producer, which are kept in sequence order. If the batch does not continue
+// addBatch adds a batch to those gathered for its producer, which are kept in sequence order. If the batch does not continue
 // the sequence, the earlier batches are dropped, because they cannot be among the producer's last ones.
-func (r *producerRecall) see(h *protocol.RecordBatch) {
+func (r *producerRecall) addBatch(h *protocol.RecordBatch) {
 	if !h.HasProducerID() || h.IsControl() {
 		return
 	}

@@ -465,7 +465,10 @@ func (m *ProducerStateManager) Discard() {
 	}
 	// A follower's append may hold batches of many producers. Free large slices, so that an idle log uses little memory.
 	if cap(t.pending) > 4 {
-		t.pending, t.places, t.started, t.completed = nil, nil, nil, nil
+		t.pending = nil
+		t.places = nil
+		t.started = nil
+		t.completed = nil
 		return
 	}
 	clear(t.pending)

@@ -44,7 +44,7 @@ type progressFile struct {
 	size   int64
 	buf    []byte
 	failed bool   // the directory has failed, so no more notes are written
-	kept   []byte // encoded notes that are copied into each new file, see progressFile.keep
+	kept   []byte // encoded notes that are copied into each new file, see progressFile.keepNote
 }
 
 const (
@@ -240,18 +240,18 @@ func (p *progressFile) restart(logs []*Log) error {
 	return nil
 }
 
-// keep stores a note that is then written at the beginning of each new progress file. It is called during startup for a log
+// keepNote stores a note that is then written at the beginning of each new progress file. It is called during startup for a log
 // that could not be loaded, so that the next startup still knows to check that log. Nothing has to be written now, because
 // the existing file leads to the same check.
-func (p *progressFile) keep(n progressNote) {
+func (p *progressFile) keepNote(n progressNote) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.kept = n.append(p.kept)
 }
 
-// note adds a note for each of the logs. The first call begins a new file. Logs that are being truncated get no note
+// addNotes adds a note for each of the logs. The first call begins a new file. Logs that are being truncated get no note
 // and are returned in skipped.
-func (p *progressFile) note(logs []*Log) (skipped []*Log, err error) {
+func (p *progressFile) addNotes(logs []*Log) (skipped []*Log, err error) {
 	if p.bootID == "" || len(logs) == 0 {
 		return nil, nil
 	}
@@ -329,8 +329,8 @@ func (p *progressFile) rewriteLocked(records []byte) error {
 	return nil
 }
 
-// grown reports whether the file should be rewritten.
-func (p *progressFile) grown() bool {
+// needsRewrite reports whether the file should be rewritten.
+func (p *progressFile) needsRewrite() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.size > progressGrown

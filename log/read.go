@@ -175,7 +175,7 @@ func (r *segmentRead) run() (found bool, err error) {
 	first := scan.header
 	size := r.end - first.pos
 	if size > r.maxBytes {
-		if size, err = r.cut(o, scan, first); err != nil {
+		if size, err = r.wholeBatchesSize(o, scan, first); err != nil {
 			return false, err
 		}
 	}
@@ -183,9 +183,9 @@ func (r *segmentRead) run() (found bool, err error) {
 	return true, nil
 }
 
-// cut returns the total size of the whole batches that fit into maxBytes, starting with the batch first. If that batch
+// wholeBatchesSize returns the total size of the whole batches that fit into maxBytes, starting with the batch first. If that batch
 // alone is too large, cut returns its full size when minOneBatch is set, and otherwise maxBytes.
-func (r *segmentRead) cut(o *openSegment, scan *batchScanner, first batchHeader) (int64, error) {
+func (r *segmentRead) wholeBatchesSize(o *openSegment, scan *batchScanner, first batchHeader) (int64, error) {
 	if first.size > r.maxBytes {
 		r.nextOffset = first.lastOffset + 1
 		if r.minOneBatch {

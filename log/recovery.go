@@ -211,7 +211,7 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 			lastIndexed = h.pos
 		}
 		r.markers = r.markers || h.magic >= 2 && scan.batch.IsControl()
-		epochs.found(r.epochOf(&h), h.baseOffset)
+		epochs.noteRecovered(r.epochOf(&h), h.baseOffset)
 		end, nextOffset = h.end(), h.lastOffset+1
 	}
 }
@@ -232,7 +232,7 @@ func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, next int64) 
 	switch {
 	case h.baseOffset < next:
 		return offsetsError(o.path, h, "the lowest possible is", next)
-	case !r.segment.fits(h.lastOffset):
+	case !r.segment.canHoldOffset(h.lastOffset):
 		return offsetsError(o.path, h, "the segment begins at", r.segment.baseOffset)
 	case h.lastOffset >= r.limit:
 		if _, err := r.checkFollowing(scan, next); err != nil {
@@ -316,7 +316,7 @@ func (l *Log) epochsInBatches(segments segmentList) (*LeaderEpochCache, error) {
 	epochs := &LeaderEpochCache{flushed: new([]EpochEntry)} // makes the next flush overwrite the damaged file
 	for _, s := range segments {
 		err := l.scanSegment(s, 0, func(scan *batchScanner) error {
-			epochs.found(scan.header.epoch, scan.header.baseOffset)
+			epochs.noteRecovered(scan.header.epoch, scan.header.baseOffset)
 			return nil
 		})
 		if errors.As(err, new(*CorruptBatchError)) {

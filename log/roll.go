@@ -21,7 +21,7 @@ func (l *Log) segmentForLocked(cfg *Config, size, firstOffset, lastOffset, maxTi
 
 func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTimestamp, nowMs int64) (bool, error) {
 	have := s.size.Load()
-	if have > 0 && have > cfg.SegmentSize-size || !s.fits(lastOffset) {
+	if have > 0 && have > cfg.SegmentSize-size || !s.canHoldOffset(lastOffset) {
 		return true, nil
 	}
 	if have > 0 {

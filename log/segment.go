@@ -69,8 +69,8 @@ func (s *segment) sync(f File) error {
 	return err
 }
 
-// fits reports whether an offset can be stored as a 32-bit distance from the base offset.
-func (s *segment) fits(offset int64) bool {
+// canHoldOffset reports whether an offset can be stored as a 32-bit distance from the base offset.
+func (s *segment) canHoldOffset(offset int64) bool {
 	return offset >= s.baseOffset && offset-s.baseOffset <= 1<<31-1
 }
 

@@ -29,7 +29,7 @@ func (c *segmentCache) add(o *openSegment) {
 	c.open = append(c.open, o)
 	c.mu.Unlock()
 	for tries := 0; tries < 2*c.max; {
-		victim, n := c.victim(o)
+		victim, n := c.pickToEvict(o)
 		if victim == nil {
 			return
 		}
@@ -56,9 +56,9 @@ func (c *segmentCache) remove(o *openSegment) {
 	delete(c.at, o)
 }
 
-// victim returns a segment to close if too many are open, else nil. It never returns the segment passed as its argument. n
+// pickToEvict returns a segment to close if too many are open, else nil. It never returns the segment passed as its argument. n
 // is the number of segments examined.
-func (c *segmentCache) victim(but *openSegment) (o *openSegment, n int) {
+func (c *segmentCache) pickToEvict(but *openSegment) (o *openSegment, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.open) <= c.max {

@@ -31,7 +31,7 @@ func (r *logLoad) splitWideSegments() error {
 		s, next := r.segments[i], r.segments[i+1]
 		// After an interrupted split, the new segment may begin less than 2^31 offsets after s, so that s no longer looks
 		// too wide. The damaged-index mark from step 2 is then the only sign of the split.
-		wide := !s.fits(next.baseOffset - 1)
+		wide := !s.canHoldOffset(next.baseOffset - 1)
 		if !wide && !slices.Contains(r.damagedTxnIndexes, s.baseOffset) {
 			continue
 		}
@@ -54,7 +54,7 @@ func (r *logLoad) splitWideSegments() error {
 // batch, so an out-of-range offset is accepted as real only if all offsets ascend and stay below the next segment.
 func (r *logLoad) findSplit(s, next *segment) (pos, base int64, err error) {
 	l := r.log
-	if end, err := l.endOfSegment(s); err == nil && (end == s.baseOffset || s.fits(end-1)) {
+	if end, err := l.endOfSegment(s); err == nil && (end == s.baseOffset || s.canHoldOffset(end-1)) {
 		return -1, 0, nil
 	}
 	o, err := l.acquire(s, false)
@@ -75,7 +75,7 @@ func (r *logLoad) findSplit(s, next *segment) (pos, base int64, err error) {
 			return -1, 0, nil
 		case !ok:
 			return pos, base, err
-		case s.fits(h.lastOffset):
+		case s.canHoldOffset(h.lastOffset):
 			continue
 		case pos < 0:
 			pos, base = h.pos, baseOfSplit(h, end)

@@ -33,9 +33,9 @@ func (l *Log) OffsetForTimestamp(timestamp int64, upTo UpTo) (TimestampOffset, e
 	case TimestampLatestTiered, TimestampEarliestPendingUpload:
 		return none, nil
 	case TimestampMax:
-		found, err = l.retrying(l.recordWithMaxTimestamp)
+		found, err = l.retrySearch(l.recordWithMaxTimestamp)
 	default:
-		found, err = l.retrying(func(segments segmentList) (TimestampOffset, error) { return l.recordFrom(segments, timestamp) })
+		found, err = l.retrySearch(func(segments segmentList) (TimestampOffset, error) { return l.recordFrom(segments, timestamp) })
 	}
 	if err != nil {
 		return none, l.fail("search by timestamp", err)
@@ -46,8 +46,8 @@ func (l *Log) OffsetForTimestamp(timestamp int64, upTo UpTo) (TimestampOffset, e
 	return found, nil
 }
 
-// retrying calls search again if the batches that it read were deleted or truncated during the search.
-func (l *Log) retrying(search func(segmentList) (TimestampOffset, error)) (TimestampOffset, error) {
+// retrySearch calls search again if the batches that it read were deleted or truncated during the search.
+func (l *Log) retrySearch(search func(segmentList) (TimestampOffset, error)) (TimestampOffset, error) {
 	for {
 		seen := l.seen()
 		found, err := search(*seen.segments)

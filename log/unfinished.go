@@ -54,9 +54,9 @@ func (l *Log) finishLocked(op string, rest func() error) error {
 	return failure
 }
 
-// finish retries the log's half-done operation and its unwritten transaction index entries. If the operation succeeds, the
+// retryUnfinished retries the log's half-done operation and its unwritten transaction index entries. If the operation succeeds, the
 // log returns to service.
-func (l *Log) finish() {
+func (l *Log) retryUnfinished() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	dir := l.location.Load().dir
@@ -99,7 +99,7 @@ func (l *Log) finishRestLocked(dir *dataDir) {
 // finishLogs runs finish for all logs of the directory that have something to finish.
 func (d *dataDir) finishLogs() {
 	for _, l := range d.unfinished.take() {
-		l.finish()
+		l.retryUnfinished()
 	}
 }
 

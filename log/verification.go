@@ -42,7 +42,7 @@ func (l *Log) BeginVerification(producerID int64, epoch int16, sequence int32) (
 	}
 	v.index = len(l.verifications)
 	l.verifications = append(l.verifications, v)
-	if !producers.knows(producerID) {
+	if !producers.hasProducer(producerID) {
 		l.noteSequenceLocked(producerID, firstSequence{epoch, sequence, l.manager.nowMs()})
 	}
 	return v, producers.hasOpenTransaction(producerID, epoch), nil
@@ -65,7 +65,7 @@ func (v *Verification) End() {
 func (l *Log) NoteRefused(producerID int64, epoch int16, sequence int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if producers, err := l.producersLocked(); err != nil || !producers.knows(producerID) {
+	if producers, err := l.producersLocked(); err != nil || !producers.hasProducer(producerID) {
 		l.noteSequenceLocked(producerID, firstSequence{epoch, sequence, l.manager.nowMs()})
 	}
 }
@@ -94,7 +94,7 @@ func (l *Log) noteSequenceLocked(producerID int64, s firstSequence) {
 // out of order.
 func (l *Log) checkFirstSequenceLocked(producers *ProducerStateManager, h *protocol.RecordBatch) error {
 	s, ok := l.firstSequences[h.ProducerID]
-	if ok && !producers.knows(h.ProducerID) && h.ProducerEpoch == s.epoch && h.BaseSequence > s.sequence {
+	if ok && !producers.hasProducer(h.ProducerID) && h.ProducerEpoch == s.epoch && h.BaseSequence > s.sequence {
 		return protocol.Errorf(protocol.ErrOutOfOrderSequenceNumber,
 			"Out of order sequence number for producer %d at offset %d in partition %s: %d (incoming seq. number), %d (earliest seen sequence)",
 			h.ProducerID, h.BaseOffset, l.partition, h.BaseSequence, s.sequence)
@@ -137,7 +137,7 @@ func (l *Log) checkTransactionLocked(producers *ProducerStateManager, h *protoco
 	if v := opts.Verification; v != nil && v.log != l {
 		// The partition has moved to another data directory since the verification began. The batches that follow this
 		// one must not be appended before it.
-		if !producers.knows(h.ProducerID) {
+		if !producers.hasProducer(h.ProducerID) {
 			l.noteSequenceLocked(h.ProducerID, firstSequence{h.ProducerEpoch, h.BaseSequence, l.manager.nowMs()})
 		}
 		return protocol.ErrNotLeaderOrFollower
@@ -155,8 +155,8 @@ func (l *Log) checkTransactionLocked(producers *ProducerStateManager, h *protoco
 	return nil
 }
 
-// knows reports whether anything of a producer is remembered.
-func (m *ProducerStateManager) knows(producerID int64) bool {
+// hasProducer reports whether anything of a producer is remembered.
+func (m *ProducerStateManager) hasProducer(producerID int64) bool {
 	return m.table != nil && m.table.producers[producerID] != nil
 }
 
