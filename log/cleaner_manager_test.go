@@ -25,8 +25,8 @@ func TestManagerCompactsApacheDirectories(t *testing.T) {
 
 func testManagerCompacts(t *testing.T, fsys fs.FS, r goldenRound, modified map[string]time.Time) {
 	dir := t.TempDir()
-	to := filepath.Join(dir, "t-0")
-	copyGoldenLog(t, fsys, "in"+r.name, to, modified)
+	from, to := "in"+r.name, filepath.Join(dir, "t-0")
+	files := copyGoldenLog(t, fsys, from, to, modified)
 	tp := protocol.TopicPartition{Topic: "t"}
 	for name, offset := range map[string]int64{
 		CleanerOffsetCheckpointName: r.values["dirty"], HighWatermarkCheckpointName: r.values["leo"],
@@ -148,8 +148,8 @@ func TestCompactionBeginsAnewForALogOfTheSameName(t *testing.T) {
 	}
 }
 
-// copyGoldenLog copies the files of a log into a new directory, with their modification times.
-func copyGoldenLog(t *testing.T, fsys fs.FS, from, to string, modified map[string]time.Time) {
+// copyGoldenLog copies the files of a log into a new directory, with their modification times, and returns them.
+func copyGoldenLog(t *testing.T, fsys fs.FS, from, to string, modified map[string]time.Time) []fs.DirEntry {
 	if err := os.Mkdir(to, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -172,4 +172,5 @@ func copyGoldenLog(t *testing.T, fsys fs.FS, from, to string, modified map[strin
 			}
 		}
 	}
+	return files
 }
