@@ -378,3 +378,29 @@ func TestStartOnFullDiskServesReads(t *testing.T) {
 	m.dirs[0].noteWritten()
 	appendNumbersUpTo(t, l, 5)
 }
+
+// Neither the log nor its future log can be loaded on a full disk. The journal must keep the log's records for the next start.
+func TestJournalIsKeptForBrokenLogWithBrokenFutureLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // repetitions wait
+		disk := twoDisks()
+		m, l := startOn(t, disk, "boot-1")
+		future, err := m.CreateFuture(testPartition, "/b")
+		noError(t, err)
+		for range 3 {
+			appendDurably(t, l)
+		}
+		noError(t, errorOf(copyToFuture(l, future)))
+		disk.SyncNames()
+		fsys := faultyOn(disk.Synced())
+		fsys.failOpensAfter(1, 1<<30, syscall.EMFILE)
+		fsys.failIn = "/a/t-0/"
+		noError(t, fsys.disk.Mkdir(future.Dir()+"/"+segmentName(1, logSuffix), 0o755))
+		m = testManager(t, "", func(o *ManagerOptions) { o.Dirs, o.FS, o.BootID = []string{"/a", "/b"}, fsys, "boot-2" })
+		if m.Get(testPartition) != nil || m.Future(testPartition) != nil {
+			t.Fatal("a log was loaded")
+		}
+		if _, l = startOn(t, fsys.disk.AfterKill(), "boot-2"); l.LogEndOffset() != 3 {
+			t.Errorf("3 records were acknowledged as durable, and the log has %d", l.LogEndOffset())
+		}
+	})
+}

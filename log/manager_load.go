@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -312,7 +313,7 @@ func (r *logLoad) checkNote() *logLoad {
 
 // closeUnloaded closes the files of a log that could not be loaded.
 func (l *Log) closeUnloaded() {
-	for _, s := range *segmentsOrNone(l) {
+	for _, s := range *cmp.Or(l.segments.Load(), new(segmentList)) {
 		if o := s.open.Load(); o != nil {
 			o.indexes.Store(nil)
 		}
@@ -344,8 +345,16 @@ func (r *dirLoad) leaveOut(l *Log, err error) {
 	}
 	m.opts.Logger.Error("Partition is offline, its log could not be loaded", "partition", l.partition, "dir", r.dir.path, "err", err)
 	m.mu.Lock()
-	m.broken[l.partition] = failure
+	other := m.broken[l.partition]
+	if other == nil || other.log.IsFuture() {
+		m.broken[l.partition] = failure
+	}
 	m.mu.Unlock()
+	// The entry protects the log's journal records and checkpoint entries, and a partition has only one. A future log does not
+	// need it. A second current log is protected by taking its directory offline.
+	if other != nil && !other.log.IsFuture() && !l.IsFuture() {
+		r.dir.fail(failure.Op, err)
+	}
 }
 
 // brokenLog is a log that could not be loaded, or is absent.
@@ -354,13 +363,6 @@ type brokenLog struct {
 	log       *Log                  // kept so that it can be deleted with its topic; nil if absent
 	offsets   map[*checkpoint]int64 // the log's offset in each checkpoint file at startup
 	gapsBelow int64                 // see gaps.go
-}
-
-func segmentsOrNone(l *Log) *segmentList {
-	if s := l.segments.Load(); s != nil {
-		return s
-	}
-	return &segmentList{}
 }
 
 func (r *dirLoad) addLoaded(l *Log, unsynced bool) {
