@@ -308,30 +308,6 @@ func replicasBehind(image *metadata.Image, broker int32) (n int) {
 	return n
 }
 
-// Problems describes data directories that failed or are full, and counts partitions without a usable log. The broker
-// continues to serve all other partitions.
-func (b *Broker) Problems() []string {
-	var problems []string
-	for _, d := range b.logs.Dirs() {
-		switch {
-		case d.Err != nil:
-			problems = append(problems, d.Err.Error())
-		case d.Full != nil:
-			problems = append(problems, d.Full.Error())
-		}
-	}
-	offline := 0
-	for p := range b.Replicas.All() {
-		if p.Role() != nil && p.Err() != nil {
-			offline++
-		}
-	}
-	if offline > 0 {
-		problems = append(problems, fmt.Sprintf("partitions that are offline because their logs cannot be read or written: %d", offline))
-	}
-	return problems
-}
-
 // endpoints returns the advertised addresses of this broker.
 func (b *Broker) endpoints() []metadata.Endpoint {
 	var all []metadata.Endpoint

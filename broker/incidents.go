@@ -2,19 +2,32 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/drift"
 	"github.com/barnabas-broker/barnabas/internal/health"
+	"github.com/barnabas-broker/barnabas/internal/incident"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Incidents returns the [health.Watch] of this broker. The caller runs it, and must stop it before closing the broker.
 func (b *Broker) Incidents() *health.Watch { return b.incidents }
+
+// Problems returns the headlines of the open incidents, for /readyz. Its readers have not shown any right on topics, groups or
+// settings.
+func (b *Broker) Problems() (headlines []string) {
+	for _, i := range b.incidents.Open() {
+		headlines = append(headlines, i.Headline())
+	}
+	return headlines
+}
 
 // refreshPatience is how long a request for the open incidents waits for the settings of other brokers.
 const refreshPatience = 2 * time.Second
@@ -26,7 +39,7 @@ func (b *Broker) reports(r *network.Request, names []string) (entries []config.E
 	if slices.Contains(names, drift.HiddenName) && b.IsBetweenNodes(r.Session, protocol.KeyEnvelope) { // has ClusterAction
 		entries = drift.Hidden(b.Config())
 	}
-	if !slices.Contains(names, health.ListName) {
+	if !slices.Contains(names, incident.ListName) {
 		return entries
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), refreshPatience)
@@ -35,10 +48,16 @@ func (b *Broker) reports(r *network.Request, names []string) (entries []config.E
 	isHidden := func(name acl.Resource) bool { return !b.Decide(r, acl.DescribeConfigs, name).Allowed }
 	for _, i := range b.incidents.Open() {
 		if !slices.ContainsFunc(i.Names, isHidden) {
-			entries = append(entries, i.Entry())
+			entries = append(entries, entryOfIncident(i))
 		}
 	}
 	return entries
+}
+
+func entryOfIncident(i incident.Incident) config.Entry {
+	value, _ := json.Marshal(i) // no field can fail
+	return config.Entry{Name: incident.ListName, Value: kmsg.StringPtr(string(value)), ReadOnly: true,
+		Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigTypeString}
 }
 
 func (b *Broker) newWatch() *health.Watch {
@@ -46,11 +65,19 @@ func (b *Broker) newWatch() *health.Watch {
 		NodeID: b.NodeID, Store: b.Metadata, Dirs: b.logs.Dirs, Connections: b.Sockets.Pressure, Settings: b.drift.Report,
 		Lines: b.opts.Loggers.Lines, Logger: b.opts.Loggers.Logger("incident", b.opts.Logger.Handler()),
 		OpenTransactions: b.transactions.OpenTransactions, FindHanging: b.transactions.FindHanging,
+		OfflineReplicas: func() (offline int) {
+			for p := range b.Replicas.All() {
+				if p.Role() != nil && p.Err() != nil {
+					offline++
+				}
+			}
+			return offline
+		},
 		Certificates: func() (all []health.Certificate) {
-			for _, l := range b.listeners {
-				for _, e := range l.security.Expiries() {
+			for _, l := range b.openListeners() {
+				for _, e := range l.Expiries {
 					if e.Role != "trusted" { // skip the trust store: it often contains old CA certificates that no client uses
-						all = append(all, health.Certificate{Listener: l.name, Subject: e.Subject, NotAfter: e.NotAfter})
+						all = append(all, health.Certificate{Listener: l.Name, Subject: e.Subject, NotAfter: e.NotAfter})
 					}
 				}
 			}

@@ -33,6 +33,13 @@ func (m *ClusterMetrics) HasLeader() bool {
 	return ok && store.LocalQuorum().LeaderID >= 0
 }
 
+// isController reports whether this node is the active controller. A leader that has lost its majority cannot write that to
+// the metadata, so the image still names it.
+func (m *ClusterMetrics) isController(image *metadata.Image) bool {
+	store, hasQuorum := m.store.(metadata.QuorumStore)
+	return image.ControllerID() == m.node && (!hasQuorum || store.LocalQuorum().LeaderID == m.node)
+}
+
 // count counts elections. An election is unclean if the new leader was not in sync.
 func (m *ClusterMetrics) count(d *metadata.Delta, _ *metadata.Image) {
 	for _, p := range d.Partitions {
@@ -72,7 +79,7 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	}
 	const controller = "kafka_controller_kafkacontroller_"
 	w.Gauge(controller+"activecontrollercount", "1 on the node that is the controller.")
-	w.Bool(image.ControllerID() == m.node)
+	w.Bool(m.isController(image))
 	w.Gauge(controller+"globaltopiccount", "Topics of the cluster.", int64(image.TopicCount()))
 	w.Gauge(controller+"globalpartitioncount", "Partitions of the cluster.", int64(image.PartitionCount()))
 	w.Gauge(controller+"offlinepartitionscount", "Partitions of the cluster without a leader.", leaderless)

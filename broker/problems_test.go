@@ -38,8 +38,8 @@ func TestPartitionThatFailsWhileServedIsAProblem(t *testing.T) {
 	if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.ErrKafkaStorageError {
 		t.Fatal(code)
 	}
-	if p := inspect.Broker(b).Problems(); len(p) != 1 || !strings.Contains(p[0], "cannot be read or written: 1") {
-		t.Errorf("problems: %q", p)
+	if p := inspect.Broker(b).Incidents().Open(); len(p) != 1 || !strings.Contains(p[0].Cause, "cannot be read or written: 1") {
+		t.Errorf("problems: %+v", p)
 	}
 	var w exposition.Writer
 	inspect.Broker(b).WriteMetrics(&w, false)
@@ -92,8 +92,8 @@ func TestStartWithoutTheCoordinatorsPartitions(t *testing.T) {
 	if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.None {
 		t.Error(code)
 	}
-	if p := inspect.Broker(b).Problems(); len(p) != 1 || !strings.Contains(p[0], "cannot be read or written: 3") {
-		t.Errorf("problems: %q", p)
+	if p := inspect.Broker(b).Incidents().Open(); len(p) != 1 || !strings.Contains(p[0].Cause, "cannot be read or written: 3") {
+		t.Errorf("problems: %+v", p)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestPartitionWithoutADirectoryIsAProblem(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Restart()
-	if p := inspect.Broker(b).Problems(); len(p) != 1 || !strings.Contains(p[0], "cannot be read or written: 1") {
-		t.Errorf("problems: %q", p)
+	if p := inspect.Broker(b).Incidents().Open(); len(p) != 1 || !strings.Contains(p[0].Cause, "cannot be read or written: 1") {
+		t.Errorf("problems: %+v", p)
 	}
 }

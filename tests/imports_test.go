@@ -38,7 +38,7 @@ var allowed = map[string]string{
 	"broker": core + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/fetch broker/group broker/interbroker " +
 		"broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request broker/security broker/share " +
 		"broker/share/sharestate broker/telemetry broker/txn " +
-		"internal/clock internal/config internal/drift internal/exposition internal/health internal/loggers internal/platform internal/stats",
+		"internal/clock internal/config internal/drift internal/exposition internal/health internal/incident internal/loggers internal/platform internal/stats",
 	"broker/admin":                     handler + "broker/audit broker/security internal/config internal/loggers",
 	"broker/audit":                     "auth internal/limit",
 	"broker/coordinator":               "protocol internal/clock",
@@ -67,6 +67,7 @@ var allowed = map[string]string{
 	"internal/drift":      "log metadata protocol internal/config",
 	"internal/exposition": "internal/platform",
 	"internal/hanging":    "protocol broker/coordinator",
+	"internal/incident":   "acl",
 	"internal/limit":      "",
 	"internal/loggers":    "",
 	"internal/owner":      "",
@@ -77,10 +78,10 @@ var allowed = map[string]string{
 	"internal/schema":     "protocol internal/pattern",
 
 	// What stands around the broker.
-	"internal/health":       "acl log metadata protocol broker/network internal/config internal/drift internal/hanging",
+	"internal/health":       "acl log metadata protocol broker/network internal/drift internal/hanging internal/incident",
 	"internal/stats":        core + "broker/request internal/limit",
 	"internal/web":          "acl auth protocol broker/audit broker/request broker/security internal/config internal/limit",
-	"internal/web/console":  "acl auth protocol broker/interbroker broker/request internal/limit internal/ops internal/schema internal/stats internal/web",
+	"internal/web/console":  "acl auth protocol broker/interbroker broker/request internal/incident internal/limit internal/ops internal/schema internal/stats internal/web",
 	"internal/web/monitor":  "acl auth internal/exposition internal/limit",
 	"internal/web/registry": core + "broker/coordinator/internaltopic broker/interbroker/brokerclient broker/quota broker/request internal/limit internal/schema internal/web",
 	"internal/web/rest":     "acl auth metadata protocol broker/request internal/limit internal/pattern internal/schema internal/web",
@@ -94,7 +95,7 @@ var allowed = map[string]string{
 
 	// Tools.
 	"internal/clientconf": "auth broker/interbroker internal/config",
-	"internal/ops":        "acl auth metadata protocol internal/health",
+	"internal/ops":        "acl auth metadata protocol internal/incident",
 	"internal/backup":     "acl metadata internal/platform internal/records internal/schema",
 	"internal/bundle":     "internal/config",
 	"internal/devcluster": "internal/owner internal/probe",
@@ -105,7 +106,7 @@ var allowed = map[string]string{
 	"internal/recordjson": "protocol broker/txn internal/config",
 	"internal/testbroker": "brokertest internal/testkit/inspect",
 	"internal/cli": "acl auth metadata metadata/raftstore protocol internal/backup internal/balance internal/clientconf internal/cmdline internal/config internal/hanging " +
-		"internal/health internal/kafkatools internal/migrate internal/ops internal/owner internal/platform internal/probe internal/records internal/schema",
+		"internal/incident internal/kafkatools internal/migrate internal/ops internal/owner internal/platform internal/probe internal/records internal/schema",
 	"internal/cli/nodecmd": "broker internal/bundle internal/cli internal/config internal/devcluster internal/doctor internal/kafkatools " +
 		"internal/loggers internal/migrate internal/node internal/platform internal/testbroker",
 	"cmd": "internal/cli internal/cli/nodecmd internal/kafkatools",

@@ -46,14 +46,11 @@ type clusterStatus struct {
 func statusOf(s *ops.State, thin ...string) clusterStatus {
 	out := clusterStatus{ClusterID: s.ID, Partitions: len(s.Partitions), Problems: []string{}, Brokers: []brokerStatus{}}
 	leads, replicas, inSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
-	var leaderless, offline, underMin, behind ops.PartitionTally
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
 		leads[p.Leader]++
-		missing := false
 		for _, id := range p.Replicas {
 			replicas[id]++
-			missing = missing || !slices.Contains(p.ISR, id)
 		}
 		for _, id := range p.ISR {
 			inSync[id]++
@@ -61,23 +58,15 @@ func statusOf(s *ops.State, thin ...string) clusterStatus {
 		if p.Moving {
 			out.Moving++
 		}
-		switch {
-		case p.Leader < 0:
-			leaderless.Add(p)
-		case p.Offline:
-			offline.Add(p)
-		case len(p.ISR) < p.MinISR:
-			underMin.Add(p)
-		case missing && !p.Moving:
-			behind.Add(p)
-		}
 	}
-	out.Leaderless, out.UnderMinISR, out.UnderReplicated = leaderless.Count, underMin.Count, behind.Count
+	seen := s.Symptoms()
+	out.Leaderless = seen.Leaderless.Count
+	out.UnderMinISR = seen.UnderMinISR.Count
+	out.UnderReplicated = seen.Behind.Count
 	for _, b := range s.Brokers {
 		state := "serving"
 		if !b.Live {
 			state = "away"
-			out.Problems = append(out.Problems, fmt.Sprintf("broker %d is down", b.ID))
 		}
 		if b.Address == "" {
 			state = "unknown"
@@ -85,27 +74,20 @@ func statusOf(s *ops.State, thin ...string) clusterStatus {
 		out.Brokers = append(out.Brokers, brokerStatus{b.ID, b.Address, b.Rack, state, s.Quorum.Role(b.ID), leads[b.ID], replicas[b.ID], inSync[b.ID], slices.Contains(s.Drained, b.ID)})
 	}
 	if q := s.Quorum; q != nil {
-		if q.Leader < 0 {
-			out.Problems = append(out.Problems, "the metadata quorum has no leader")
-		}
 		for _, v := range q.Voters {
 			if s.Broker(v.ID) == nil {
 				out.Controllers = append(out.Controllers, brokerStatus{ID: v.ID, State: "controller", Metadata: q.Role(v.ID)})
 			}
-			if !v.InSync && q.Leader >= 0 {
-				out.Problems = append(out.Problems, fmt.Sprintf("voter %d of the metadata quorum is down or lagging", v.ID))
-			}
 		}
 	}
-	out.Problems = leaderless.AppendLine(out.Problems, "without a leader")
-	out.Problems = offline.AppendLine(out.Problems, "offline, because the leader's disk failed or was replaced")
-	out.Problems = underMin.AppendLine(out.Problems, "fewer replicas in sync than min.insync.replicas")
-	out.Problems = behind.AppendLine(out.Problems, "replicas that are not in sync")
-	out.Problems = append(out.Problems, thin...)
-	for _, i := range s.Incidents {
-		out.Problems = append(out.Problems, describeIncident(i))
+	for _, problem := range ops.Problems(s.Incidents, seen) {
+		out.Problems = append(out.Problems, describeIncident(problem))
+		if !ops.IsAboutAvailability(problem) {
+			out.lasting++
+		}
 	}
-	out.lasting = len(thin) + len(s.Incidents)
+	out.Problems = append(out.Problems, thin...)
+	out.lasting += len(thin)
 	out.Healthy = len(out.Problems) == 0
 	return out
 }
@@ -116,9 +98,14 @@ func (s *clusterStatus) isSettled() bool { return len(s.Problems) == s.lasting &
 // expectBrokers adds a problem if the cluster knows fewer brokers than there should be.
 func (s *clusterStatus) expectBrokers(brokers int) {
 	if known := len(s.Brokers); known < brokers {
-		s.Problems = append(s.Problems, fmt.Sprintf("%d of %s joined the cluster", known, ops.FormatCount(brokers, "broker")))
-		s.Healthy = false
+		s.addProblem(fmt.Sprintf("%d of %s joined the cluster", known, ops.FormatCount(brokers, "broker")))
 	}
+}
+
+// addProblem adds a problem that waiting may resolve.
+func (s *clusterStatus) addProblem(text string) {
+	s.Problems = append(s.Problems, text)
+	s.Healthy = false
 }
 
 func clusterStatusCommand() *command {
@@ -137,10 +124,11 @@ func clusterStatusCommand() *command {
 				if err != nil {
 					return false, err
 				}
-				if err := a.Cluster().FindOffline(ctx, s); err != nil {
-					return false, err
-				}
+				err = a.Cluster().FindOffline(ctx, s)
 				status = statusOf(s, a.findThin(ctx, s)...)
+				if err != nil {
+					status.addProblem("Offline partitions may be missing here: " + err.Error())
+				}
 				status.expectBrokers(int(brokers))
 				return status.isSettled(), nil
 			})

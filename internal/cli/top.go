@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -79,13 +80,17 @@ func (e *env) top(interval time.Duration, times int) error {
 		if e.Ctx.Err() != nil {
 			return nil // an interrupt is the normal way to end top
 		}
-		if err != nil {
+		switch {
+		case err == nil:
+			before = now
+		case before == nil:
 			return err
+		default: // an outage is the time when top is watched most
+			now = before.outdated(err)
 		}
 		if err := e.showTop(now, times == 1); err != nil || n == times {
 			return err
 		}
-		before = now
 		select {
 		case <-e.Ctx.Done():
 			return nil
@@ -94,6 +99,14 @@ func (e *env) top(interval time.Duration, times int) error {
 	}
 }
 
+// outdated returns a copy of the sample that says first why there is no newer one.
+func (s *topSample) outdated(err error) *topSample {
+	old := *s
+	old.Problems = slices.Concat([]string{"All figures are old: " + err.Error()}, s.Problems)
+	return &old
+}
+
+// topSample fails only if the state of the cluster cannot be read. A later request that fails adds a problem.
 func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, error) {
 	state, err := a.Cluster().State(ctx)
 	if err != nil {
@@ -101,14 +114,31 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 	}
 	status := statusOf(state)
 	now := &topSample{Time: time.Now(), ClusterID: state.ID, Problems: status.Problems, Brokers: len(state.Brokers), Partitions: len(state.Partitions), Topics: []topTopic{}, Groups: []topGroup{}}
-	if now.ends, err = a.ListEndOffsets(ctx); err != nil && len(now.ends) == 0 && len(state.Partitions) > 0 {
-		return nil, session.WrapFailure(err, "cannot list offsets")
+	// The requests below also go to dead brokers that the metadata still names. Each waits for them only briefly.
+	hasDeadBroker := slices.ContainsFunc(state.Brokers, func(b ops.Broker) bool { return !b.Live })
+	read := func(what string, request func(context.Context) error) {
+		ctx := ctx
+		if hasDeadBroker {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, ops.BrokerTimeout)
+			defer cancel()
+		}
+		if err := request(ctx); err != nil {
+			now.Problems = append(now.Problems, what+" may be missing or too low: "+err.Error())
+		}
 	}
-	starts, _ := a.ListStartOffsets(ctx) // an error is ignored: it only makes the record counts less accurate
+	var starts kadm.ListedOffsets
+	if len(state.Partitions) > 0 {
+		read("Records", func(ctx context.Context) (err error) {
+			var listing sync.WaitGroup
+			defer listing.Wait()
+			listing.Go(func() { starts, _ = a.ListStartOffsets(ctx) }) // it fails at the same brokers
+			now.ends, err = a.ListEndOffsets(ctx)
+			return err
+		})
+	}
 	now.addTopics(starts, before)
-	if err := a.addGroups(ctx, now, before); err != nil {
-		return nil, err
-	}
+	read("Groups and their lag", func(ctx context.Context) error { return a.addGroups(ctx, now, before) })
 	return now, nil
 }
 

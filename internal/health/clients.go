@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/incident"
 )
 
 // floodRefusals is how many connections have to be refused between two checks to count as a flood.
@@ -80,7 +81,7 @@ func (w *Watch) checkReaders(now time.Time) []finding {
 	}
 	r.looked, r.behind, r.found = now, behind, nil
 	if stuck > 0 {
-		r.found = []finding{{key: "stuck", names: []acl.Resource{acl.Group(worst.Group), acl.Topic(worst.Topic)}, over: "No consumer is stuck any more",
+		r.found = []finding{{key: incident.KindStuck, names: []acl.Resource{acl.Group(worst.Group), acl.Topic(worst.Topic)}, over: "No consumer is stuck any more",
 			cause: fmt.Sprintf("A consumer is stuck: group %.200q has members and stays at offset %d of %s-%d, with %d records left; partitions with a stuck consumer: %d",
 				worst.Group, worst.Committed, worst.Topic, worst.Partition, worst.End-worst.Committed, stuck),
 			// The name of the group is a client's choice, so it stays out of a command that may be pasted into a shell.

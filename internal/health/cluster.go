@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/incident"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const (
@@ -21,37 +23,44 @@ const (
 	clockInterval = time.Minute
 )
 
-// clusterState caches the problems found in the last metadata image, so that it is not scanned again until the metadata
-// changes.
-type clusterState struct {
-	image      *metadata.Image
-	found      []finding
-	controller int32 // id of the last known controller; -1 if none has been seen
+// imageFindings caches the problems found in a metadata image, so that it is not scanned again until the metadata changes.
+type imageFindings struct {
+	image *metadata.Image
+	found []finding
 }
 
-func (w *Watch) checkCluster() []finding {
-	c, image := &w.cluster, w.Store.Image()
-	if image == c.image {
-		return c.found
+func (w *Watch) checkImage() []finding {
+	image := w.Store.Image()
+	last := w.lastImage.Load()
+	if last == nil || last.image != image {
+		last = &imageFindings{image, findInImage(image)}
+		w.lastImage.Store(last)
 	}
-	c.image, c.found = image, findInImage(image)
-	if id := image.ControllerID(); id >= 0 && id != c.controller {
-		if c.controller >= 0 {
-			w.log(slog.LevelInfo, fmt.Sprintf("The controller has moved from node %d to node %d, because node %d was stopped or did not answer in time", c.controller, id, c.controller),
-				"do", "nothing, unless it moves often; `barnabas cluster status` shows all nodes")
-		}
-		c.controller = id
-	}
-	return c.found
+	return last.found
 }
 
-// findInImage finds brokers that host replicas but are down, and partitions without a leader.
+// logControllerMove logs once that another node has become the controller. That is an event, and no incident.
+func (w *Watch) logControllerMove() {
+	id := w.Store.Image().ControllerID()
+	if id < 0 || id == w.controller {
+		return
+	}
+	if w.controller >= 0 {
+		w.log(slog.LevelInfo, fmt.Sprintf("The controller has moved from node %d to node %d, because node %d was stopped or did not answer in time", w.controller, id, w.controller),
+			"do", "nothing, unless it moves often; `barnabas cluster status` shows all nodes")
+	}
+	w.controller = id
+}
+
+// findInImage finds brokers that host replicas but are down, and partitions that lack a leader or an in-sync replica.
 func findInImage(image *metadata.Image) (found []finding) {
 	missing := map[int32]int{} // the number of replicas on each broker that is down
 	leaderless := 0
 	var topic string // these three variables describe the first partition without a leader
 	var partition int
 	var waitsFor []int32
+	behind := 0
+	var firstBehind protocol.TopicPartition
 	for t := range image.Topics() {
 		for i, p := range t.Partitions {
 			for _, id := range p.Replicas {
@@ -63,11 +72,15 @@ func findInImage(image *metadata.Image) (found []finding) {
 				if leaderless++; leaderless == 1 || t.Name < topic {
 					topic, partition, waitsFor = t.Name, i, p.ISR
 				}
+			} else if len(p.ISR) < len(p.Replicas) && !p.IsReassigning() {
+				if behind++; behind == 1 || t.Name < firstBehind.Topic {
+					firstBehind = protocol.TopicPartition{Topic: t.Name, Partition: int32(i)}
+				}
 			}
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(missing)) {
-		f := finding{key: fmt.Sprint("broker ", id), over: fmt.Sprintf("Broker %d is back, or has no replicas any more", id),
+		f := finding{key: fmt.Sprint(incident.KindBroker, " ", id), over: fmt.Sprintf("Broker %d is back, or has no replicas any more", id),
 			cause: fmt.Sprintf("Broker %d is gone; partitions that lack a replica as a result: %d", id, missing[id]),
 			do:    fmt.Sprintf("start it; if it is lost for good, `barnabas cluster drain %d --execute` copies its partitions to the others", id)}
 		if b := image.Broker(id); b != nil && b.InControlledShutdown {
@@ -75,8 +88,14 @@ func findInImage(image *metadata.Image) (found []finding) {
 		}
 		found = append(found, f)
 	}
+	if behind > 0 {
+		found = append(found, finding{key: incident.KindBehind, names: []acl.Resource{acl.Topic(firstBehind.Topic)}, patience: restartPatience,
+			over:  "All replicas are in sync again",
+			cause: fmt.Sprintf("Partitions with replicas that are not in sync: %d, such as %s-%d", behind, firstBehind.Topic, firstBehind.Partition),
+			do:    "nothing, if all brokers run and their disks have room; `barnabas topic describe --under-replicated` lists the partitions"})
+	}
 	if leaderless > 0 {
-		found = append(found, finding{key: "leaderless", names: []acl.Resource{acl.Topic(topic)}, over: "All partitions have a leader again",
+		found = append(found, finding{key: incident.KindLeaderless, names: []acl.Resource{acl.Topic(topic)}, over: "All partitions have a leader again",
 			cause: fmt.Sprintf("Partitions without a leader, which clients cannot use: %d. %s-%d waits for its in-sync replicas, on brokers %v", leaderless, topic, partition, waitsFor),
 			do: fmt.Sprintf("start one of these brokers, or repair its disk; `barnabas cluster status` lists all such partitions. "+
 				"Only if these replicas are lost for good: `%s`", commandFor("cluster elect --unclean", topic))})
@@ -89,9 +108,10 @@ func (w *Watch) checkQuorum() []finding {
 	if !ok || store.LocalQuorum().LeaderID >= 0 {
 		return nil
 	}
-	return []finding{{key: "quorum", patience: electionPatience, over: "The metadata quorum has a leader again",
-		cause: "The metadata quorum is lost: this node reaches too few controllers, so partition leaders cannot be elected and topics cannot be changed",
-		do:    "start the other controllers; `barnabas doctor server.properties` says why they are not reached. If most are lost for good: `barnabas cluster recover DIR`"}}
+	return []finding{{key: incident.KindQuorum, patience: electionPatience, over: "The metadata quorum has a leader again",
+		cause: fmt.Sprintf("The metadata quorum is lost, so what node %d says of brokers and partitions may be old: it reaches too few controllers. "+
+			"While the metadata quorum has no leader, partition leaders cannot be elected and topics cannot be changed", w.NodeID),
+		do: "start the other controllers; `barnabas doctor server.properties` says why they are not reached. If most are lost for good: `barnabas cluster recover DIR`"}}
 }
 
 // clockState holds the result of the last comparison with the controller's clock.

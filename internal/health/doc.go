@@ -5,5 +5,6 @@
 // So a [Watch] checks the state of the broker every few seconds, logs each incident when it begins, repeats the line
 // while the incident lasts, and logs its end. It changes nothing. docs/troubleshooting.md lists the lines.
 //
-// The watch also keeps the list of open incidents. Tools get it from a broker with [Ask].
+// The watch also keeps the list of open incidents. /readyz, the console, `cluster status` and `top` show that list; they
+// get it with incident.Ask.
 package health

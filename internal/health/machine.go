@@ -3,22 +3,34 @@ package health
 import (
 	"fmt"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/incident"
 )
 
 func (w *Watch) checkDirs() (found []finding) {
 	for _, d := range w.Dirs() {
 		switch {
 		case d.Err != nil:
-			found = append(found, finding{key: "failed " + d.Path, over: "Data directory " + d.Path + " is online again",
+			found = append(found, finding{key: incident.KindFailed + " " + d.Path, over: "Data directory " + d.Path + " is online again",
 				cause: fmt.Sprintf("Data directory %s has failed, and its partitions are not served here: %v", d.Path, d.Err),
 				do:    "repair or replace the disk, and restart the broker when `barnabas cluster can-restart " + fmt.Sprint(w.NodeID) + "` allows it"})
 		case d.Full != nil:
-			found = append(found, finding{key: "full " + d.Path, linger: time.Minute, over: "The disk of " + d.Path + " has room again",
+			found = append(found, finding{key: incident.KindFull + " " + d.Path, linger: time.Minute, over: "The disk of " + d.Path + " has room again",
 				cause: fmt.Sprintf("The disk of %s is full, and records for its partitions are refused", d.Path),
 				do:    "`barnabas cluster log-dirs` shows the largest partitions; `barnabas topic delete-records TOPIC --before-time -24h` makes room at once"})
 		}
 	}
 	return found
+}
+
+func (w *Watch) checkOffline() []finding {
+	offline := w.OfflineReplicas()
+	if offline == 0 {
+		return nil
+	}
+	return []finding{{key: incident.KindOffline, over: "No partition is offline on this broker any more",
+		cause: fmt.Sprintf("Partitions that are offline because their logs cannot be read or written: %d", offline),
+		do:    "earlier lines of the broker's log name them and the error; repair the files or the disk, and restart the broker"}}
 }
 
 // expiryNotice is how long before a certificate expires the warnings begin.
@@ -46,5 +58,5 @@ func (w *Watch) checkCertificates(now time.Time) []finding {
 	if now.Before(first.NotAfter) {
 		return []finding{{key: "certificate expires", daily: true, cause: which + " expires at " + end, do: do, over: "The certificate that was to expire soon is replaced, or has expired"}}
 	}
-	return []finding{{key: "certificate expired", cause: which + " has expired at " + end + ", and clients refuse it", do: do, over: "The expired certificate is replaced"}}
+	return []finding{{key: incident.KindExpired + " certificate", cause: which + " has expired at " + end + ", and clients refuse it", do: do, over: "The expired certificate is replaced"}}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/drift"
+	"github.com/barnabas-broker/barnabas/internal/incident"
 )
 
 // answerPatience is how long the settings of another broker may be unknown before that is an incident.
@@ -25,7 +26,7 @@ func (w *Watch) checkSettings() (found []finding) {
 		for _, d := range byBroker[id] {
 			texts = append(texts, d.String())
 		}
-		found = append(found, finding{key: fmt.Sprint(KindSettings, " ", id), broker: &id, do: drift.Advice(byBroker[id]),
+		found = append(found, finding{key: fmt.Sprint(incident.KindSettings, " ", id), broker: &id, do: drift.Advice(byBroker[id]),
 			cause: fmt.Sprintf("Settings of broker %d differ, so the balancer gives it no replicas: %s", id, strings.Join(texts, "; ")),
 			over:  fmt.Sprintf("The settings of broker %d agree with the others again", id)})
 	}
@@ -33,7 +34,7 @@ func (w *Watch) checkSettings() (found []finding) {
 		return found
 	}
 	ids := slices.Sorted(maps.Keys(r.Unheard))
-	f := finding{key: fmt.Sprint(KindUncompared, " ", w.NodeID), patience: answerPatience, over: "The settings of the other brokers are known",
+	f := finding{key: fmt.Sprint(incident.KindUncompared, " ", w.NodeID), patience: answerPatience, tentative: true, over: "The settings of the other brokers are known",
 		cause: fmt.Sprintf("Settings cannot be compared: broker %d does not know those of brokers %v (broker %d: %v)", w.NodeID, ids, ids[0], r.Unheard[ids[0]]),
 		do:    "start these brokers, or `barnabas cluster remove` those that are lost for good; with ACLs, the brokers' user needs DescribeConfigs on the cluster"}
 	if r.Waiting {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/hanging"
+	"github.com/barnabas-broker/barnabas/internal/incident"
 )
 
 // hangingInterval is the time between two looks at the open transactions. The coordinators are asked only about those
@@ -50,7 +51,7 @@ func (w *Watch) checkTransactions(now time.Time) []finding {
 	first := slices.MinFunc(s.hanging, func(a, b hanging.Found) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.StartOffset, b.StartOffset))
 	})
-	return []finding{{key: fmt.Sprint(KindHanging, " ", w.NodeID), names: []acl.Resource{acl.Topic(first.Topic)}, over: "No transaction hangs any more",
+	return []finding{{key: fmt.Sprint(incident.KindHanging, " ", w.NodeID), names: []acl.Resource{acl.Topic(first.Topic)}, over: "No transaction hangs any more",
 		cause: fmt.Sprintf("A transaction hangs: producer %d has it open in %s-%d from offset %d, and no coordinator will end it, so readers of committed records stop there; hanging transactions on broker %d: %d",
 			first.ProducerID, first.Topic, first.Partition, first.StartOffset, w.NodeID, len(s.hanging)),
 		do: "`" + commandFor("cluster hanging-transactions", fmt.Sprintf("%s:%d", first.Topic, first.Partition)) + "` shows it, and how to commit or abort it"}}

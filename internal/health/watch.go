@@ -25,16 +25,19 @@ const (
 	repeatLines = 12
 )
 
-// Sources give a [Watch] access to the state of the broker. All fields are required.
+// Sources give a [Watch] access to the state of the broker. All fields are required. Any goroutine may call Dirs,
+// OfflineReplicas, Certificates and Settings.
 type Sources struct {
 	NodeID       int32
 	Store        metadata.Store
 	Dirs         func() []log.DirStatus
 	Certificates func() []Certificate
 	Connections  func() network.Pressure
+	// OfflineReplicas returns how many replicas of this broker have no usable log.
+	OfflineReplicas func() int
 	// Positions returns the committed offsets in the topics that groups are reading. It may wait for other brokers.
 	Positions func() []Position
-	// Settings returns the last comparison of the brokers' settings. Any goroutine may call it.
+	// Settings returns the last comparison of the brokers' settings.
 	Settings func() *drift.Report
 	// OpenTransactions returns the open transactions of the partitions that this broker leads. FindHanging asks the
 	// coordinators about some of them, and may wait for other brokers.
@@ -51,11 +54,15 @@ type finding struct {
 	cause  string
 	do     string         // advice for the operator, including a command to run
 	over   string         // the line that is logged when the incident ends
-	broker *int32         // see Incident.Broker
+	broker *int32         // see incident.Incident.Broker
 	names  []acl.Resource // the topics and groups that cause and do name
 	// patience is how long the problem must last before it is logged. linger is how long it must be absent before it counts
 	// as over.
 	patience, linger time.Duration
+	// tentative is true if the finding is normal at first, so that it is not even listed before patience has passed.
+	tentative bool
+	// observed is true if the finding comes from Watch.Check alone, and not from Watch.checkPresent.
+	observed bool
 	// daily is true if there is no harm yet, so that one line a day is enough.
 	daily bool
 }
@@ -78,14 +85,16 @@ type openIncident struct {
 	line        int64     // the value of Watch.otherLines when the incident was last logged
 }
 
-// Watch logs incidents, and keeps the list of those that are open. One goroutine at a time may use it.
+// Watch logs incidents, and keeps the list of those that are open. One goroutine at a time may call Run or Check.
 type Watch struct {
 	Sources
 	ongoing map[string]*openIncident
-	own     int64                      // lines that the watch has logged
-	open    atomic.Pointer[[]Incident] // as of the last check; nil before the first
+	own     int64                                   // lines that the watch has logged
+	checked atomic.Pointer[map[string]openIncident] // a copy of ongoing as of the last check; nil before the first
 
-	cluster clusterState
+	lastImage  atomic.Pointer[imageFindings]
+	controller int32 // id of the last known controller; -1 if none has been seen
+
 	clock   clockState
 	flood   floodState
 	readers readerState
@@ -95,7 +104,7 @@ type Watch struct {
 
 // New returns a watch that has seen nothing yet.
 func New(s Sources) *Watch {
-	return &Watch{Sources: s, ongoing: map[string]*openIncident{}, cluster: clusterState{controller: -1}}
+	return &Watch{Sources: s, ongoing: map[string]*openIncident{}, controller: -1}
 }
 
 // Run checks every two seconds until ctx ends.
@@ -115,8 +124,12 @@ func (w *Watch) Run(ctx context.Context) {
 // Check examines the broker once, and logs the incidents that are new, due for a repeat, or over. The argument now is this
 // machine's clock.
 func (w *Watch) Check(now func() time.Time) {
-	found := slices.Concat(w.checkCluster(), w.checkQuorum(), w.checkClock(now), w.checkDirs(), w.checkCertificates(now()), w.checkFlood(), w.checkReaders(now()),
-		w.checkSettings(), w.checkTransactions(now()))
+	w.logControllerMove()
+	found := slices.Concat(w.ofThisBroker(w.checkClock(now), w.checkFlood(), w.checkReaders(now())), w.checkTransactions(now()))
+	for i := range found {
+		found[i].observed = true
+	}
+	found = append(found, w.checkPresent(now())...)
 	at := now()
 	for _, f := range found {
 		o := w.ongoing[f.key]
@@ -142,13 +155,11 @@ func (w *Watch) Check(now func() time.Time) {
 			o.logged, o.line = at, w.otherLines()
 		}
 	}
-	var open []Incident
-	for _, o := range w.ongoing {
-		if !o.logged.IsZero() {
-			open = append(open, o.incident(o.since))
-		}
+	checked := map[string]openIncident{}
+	for key, o := range w.ongoing {
+		checked[key] = *o
 	}
-	w.open.Store(&open)
+	w.checked.Store(&checked)
 }
 
 func (w *Watch) isDue(o *openIncident, now time.Time) bool {

@@ -93,7 +93,7 @@ func (w *httpListeners) open(ctx context.Context, b *broker.Broker) error {
 // listenConsole opens the listener of the console.
 func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener) error {
 	pages := console.NewHandler(console.Options{NodeID: w.broker.NodeID, Version: w.opts.Version, Logger: w.broker.Logger,
-		Connect: w.connectForConsole, Registry: w.registry().Client})
+		Connect: w.connectForConsole, Registry: w.registry().Client, IsQuorumLost: w.broker.Incidents().IsQuorumLost})
 	provider, err := w.provider(l)
 	if err != nil {
 		return err

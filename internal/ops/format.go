@@ -38,6 +38,11 @@ type PartitionTally struct {
 	first *Partition
 }
 
+// TallyOf returns the tally of count partitions, of which the given one is the first.
+func TallyOf(count int, topic string, partition int32) PartitionTally {
+	return PartitionTally{Count: count, first: &Partition{Topic: topic, Partition: partition}}
+}
+
 // Add counts a partition.
 func (t *PartitionTally) Add(p *Partition) {
 	t.Count++

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/health"
+	"github.com/barnabas-broker/barnabas/internal/incident"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,7 +23,7 @@ type State struct {
 	// DrainedKnown is false if the list of drained brokers could not be read, for example because this user is not
 	// authorized.
 	DrainedKnown bool
-	Incidents    []health.Incident // what the brokers report, ordered by key
+	Incidents    []incident.Incident // what the brokers report; see Problems
 }
 
 // Broker is a broker as an operator sees it.
@@ -132,22 +132,25 @@ func (c *Cluster) State(ctx context.Context) (*State, error) {
 	return s, nil
 }
 
-// FindOffline sets Offline for the partitions whose leader cannot serve them, because the disk is lost or has failed.
+// FindOffline sets Offline for the partitions whose leader cannot serve them, because the disk is lost or has failed. It asks
+// only live leaders. If one of them fails, the answers of the others are still used.
 func (c *Cluster) FindOffline(ctx context.Context, s *State) error {
-	if len(s.Partitions) == 0 {
+	var names []protocol.TopicPartition
+	for i := range s.Partitions {
+		if p := &s.Partitions[i]; s.IsLive(p.Leader) {
+			names = append(names, p.Name())
+		}
+	}
+	if len(names) == 0 {
 		return nil
 	}
-	names := make([]protocol.TopicPartition, len(s.Partitions))
-	for i := range s.Partitions {
-		names[i] = s.Partitions[i].Name()
-	}
 	offsets := ListOffsets(ctx, c.client, names, LatestOffset)
-	if err := offsets.unreachableError(); err != nil {
-		return wrapError(err, "cannot list offsets")
-	}
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
 		p.Offline = errors.Is(offsets[p.Name()].Err, kerr.KafkaStorageError)
+	}
+	if err := offsets.unreachableError(); err != nil {
+		return wrapError(err, "cannot list offsets")
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-broker/barnabas/internal/health"
+	"github.com/barnabas-broker/barnabas/internal/incident"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -106,11 +106,11 @@ func TestHangingTransactionIsShownAndEndedOnlyWithRights(t *testing.T) {
 	n.says(`WARN A transaction hangs: producer 9001 .*: 1 `, func() { n.ahead += time.Minute })
 	client := n.client().Broker(int(n.server.NodeID()))
 	isListed := func() bool {
-		open, err := health.Ask(t.Context(), client, n.server.NodeID())
+		open, err := incident.Ask(t.Context(), client, n.server.NodeID())
 		if err != nil {
 			t.Fatal(err)
 		}
-		return slices.ContainsFunc(open, func(i health.Incident) bool { return i.Kind() == health.KindHanging })
+		return slices.ContainsFunc(open, func(i incident.Incident) bool { return i.Kind() == incident.KindHanging })
 	}
 	if !isListed() {
 		t.Error("the incident is not listed")

@@ -276,6 +276,10 @@ func TestLogNamesAStuckConsumer(t *testing.T) {
 	}
 	n.ahead += 6 * time.Minute
 	n.says(`WARN A consumer is stuck: group "billing" .* offset 2 of orders-0, with 3 records left; .*: 1 .* do=.*barnabas consume orders -p 0 --offset 2 --max 1`)
+	n.command(0, "cluster status --wait 1m", `Broker 1: A consumer is stuck: group "billing"`)
+	if degraded := n.server.Broker().Problems(); !slices.Contains(degraded, "A consumer is stuck") {
+		t.Errorf("/readyz has %q, and must name no group or topic", degraded)
+	}
 	commitOne()
 	n.ahead += 6 * time.Minute
 	n.says(`INFO No consumer is stuck any more`)

@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/doctor"
 	"github.com/barnabas-broker/barnabas/internal/drift"
-	"github.com/barnabas-broker/barnabas/internal/health"
+	"github.com/barnabas-broker/barnabas/internal/incident"
 	"github.com/barnabas-broker/barnabas/log"
 )
 
@@ -115,7 +115,7 @@ func TestBrokerThatLacksTheRetentionOfOthersDeletesNothing(t *testing.T) {
 
 	// A client gets the list of incidents, but not the settings that DescribeConfigs hides.
 	client := first.client().Broker(1)
-	if _, err := health.Ask(t.Context(), client, 1); err != nil {
+	if _, err := incident.Ask(t.Context(), client, 1); err != nil {
 		t.Error(err)
 	}
 	if entries, err := drift.Describe(t.Context(), client, "1", drift.HiddenName); len(entries) > 0 || err != nil {

@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,10 +11,8 @@ import (
 )
 
 const (
-	// The overview warns of a certificate that expires within expiresSoon, and marks the warning as severe within
-	// expiresNow.
+	// The page marks a certificate that expires within expiresSoon.
 	expiresSoon = 30 * 24 * time.Hour
-	expiresNow  = 7 * 24 * time.Hour
 
 	certificatesOnPage = 50 // a trust store may have hundreds
 )
@@ -60,6 +57,7 @@ func (v *pageRequest) brokersPage() error {
 	if err != nil {
 		return err
 	}
+	v.askIncidents(info) // finds the brokers that do not answer
 	p := &brokersPage{Cluster: info}
 	answers := v.queryStats(info, stats.Question{Broker: true, Size: true})
 	for _, b := range info.Brokers {
@@ -117,19 +115,6 @@ func (all brokerStats) certificates(now time.Time) (found []certificate) {
 		return cmp.Or(cmp.Compare(a.Left, b.Left), cmp.Compare(a.Broker, b.Broker))
 	})
 	return found
-}
-
-// certificateTroubles returns a warning for the overview page if a certificate that a listener presents expires soon. It
-// reports only the first such certificate. Certificates in trust stores appear only on the brokers page, because trust
-// stores often hold authorities that no client uses any more.
-func certificateTroubles(all []certificate) []clusterProblem {
-	for _, c := range all {
-		if c.Soon() && c.Role != "trusted" {
-			return []clusterProblem{{c.Left < expiresNow, fmt.Sprintf("The certificate %s of broker %d, listener %s, %s.", c.Subject, c.Broker, c.Listener, c.When()),
-				"Replace the certificate file. The broker reads it without a restart.", "barnabas cert show FILE", "/brokers"}}
-		}
-	}
-	return nil
 }
 
 // quorum returns the state of the metadata quorum, or nil if there is no quorum or the user may not see it.

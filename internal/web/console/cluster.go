@@ -170,7 +170,7 @@ type brokerInfo struct {
 	ID      int32
 	Address string
 	Rack    string
-	Away    bool // the controller has fenced it
+	Away    bool // the controller has fenced it, or askIncidents got no answer from it
 }
 
 // clusterInfo is the information about the cluster that every user may see.

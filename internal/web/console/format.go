@@ -118,7 +118,7 @@ func toSentence(s string) string {
 		return ""
 	}
 	first, size := utf8.DecodeRuneInString(s)
-	s = string(unicode.ToUpper(first)) + s[size:]
+	s = string(unicode.ToUpper(first)) + strings.ReplaceAll(s[size:], "\n", "; ") // errors.Join puts each error on a line
 	if !strings.HasSuffix(s, ".") {
 		s += "."
 	}

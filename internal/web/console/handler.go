@@ -36,6 +36,8 @@ type Options struct {
 	Registry func(who *request.Caller) (*sr.Client, error)
 	// Connect returns a connection to a broker. Requests on the connection are authorized as the caller who.
 	Connect func(ctx context.Context, who *request.Caller, broker int32) (Conn, error)
+	// IsQuorumLost reports whether this node knows no leader of the metadata quorum. Every page then says that it may be old.
+	IsQuorumLost func() bool
 }
 
 // Handler serves the pages.
@@ -164,6 +166,8 @@ type page struct {
 	Version  string
 	Node     int32
 	Body     any
+
+	QuorumLost bool // the metadata behind the page may be old
 }
 
 func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, name, title, section string, body any) {
@@ -171,6 +175,7 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, nam
 		Version: h.options.Version, Node: h.options.NodeID, Body: body}
 	if who := web.MayCall(r); who != nil {
 		p.User = who.Principal.String()
+		p.QuorumLost = h.options.IsQuorumLost()
 	}
 	var b bytes.Buffer
 	if err := h.pages[name].Execute(&b, &p); err != nil {

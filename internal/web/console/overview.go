@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/stats"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -62,22 +62,14 @@ func (v *pageRequest) overviewPage() error {
 		return err
 	}
 	o := &overviewPage{Cluster: info, Groups: -1}
-	for _, b := range info.Brokers {
-		if !b.Away {
-			o.Live++
-			continue
-		}
-		o.Troubles = append(o.Troubles, clusterProblem{true, fmt.Sprintf("Broker %d is down.", b.ID),
-			"Its log says why it stopped. Start it again on its machine.", "systemctl start barnabas", "/brokers"})
-	}
-	if err := v.findPartitionTroubles(o); err != nil {
+	if err := v.findProblems(o); err != nil {
 		return err
 	}
 	disks, err := v.disks(info)
 	if o.Disks = disks; isDenied(err) {
 		o.Hidden = append(o.Hidden, *v.problemOf(err))
 	} else if err != nil {
-		o.Troubles = append(o.Troubles, clusterProblem{true, toSentence(err.Error()), "The disks of this broker are not known.", "barnabas cluster status", "/brokers"})
+		o.Troubles = append(o.Troubles, clusterProblem{false, "The disks of some brokers are not known.", toSentence(err.Error()), "barnabas cluster status", "/brokers"})
 	}
 	o.Troubles = append(o.Troubles, diskTroubles(disks)...)
 	if groups, err := v.listGroups(info); err == nil {
@@ -85,7 +77,6 @@ func (v *pageRequest) overviewPage() error {
 	}
 	answers := v.queryStats(info, stats.Question{Totals: true, Broker: true})
 	o.Charts, o.Incomplete = answers.charts(), answers.incomplete()
-	o.Troubles = append(o.Troubles, certificateTroubles(answers.certificates(time.Now()))...)
 	slices.SortStableFunc(o.Troubles, func(a, b clusterProblem) int {
 		switch {
 		case a.Severe == b.Severe:
@@ -98,41 +89,40 @@ func (v *pageRequest) overviewPage() error {
 	return v.showPage("overview", "Overview", "overview", o)
 }
 
-func tallyText(t stats.ProblemCount, what string) string {
-	if t.Count == 1 {
-		return fmt.Sprintf("Partition %s-%d %s.", t.First.Topic, t.First.Partition, what)
-	}
-	return fmt.Sprintf("%s partitions, %s-%d among them, %s.", numberText(t.Count), t.First.Topic, t.First.Partition, what)
-}
-
-// findPartitionTroubles counts the topics and partitions that the user may see, and adds warnings about leaderless and
-// under-replicated partitions to o.
-func (v *pageRequest) findPartitionTroubles(o *overviewPage) error {
+// findProblems adds the open incidents to o, and counts the brokers, topics and partitions. A user who may not see an incident
+// still gets its symptoms in the topics that the user may see.
+func (v *pageRequest) findProblems(o *overviewPage) error {
 	a, err := v.askOwn(stats.Question{Census: true})
 	if err != nil {
 		return err
 	}
 	o.Topics, o.Partitions = a.Census.Topics, a.Census.Partitions
-	if a.Census.Leaderless.Count > 0 {
-		o.Troubles = append(o.Troubles, clusterProblem{true, tallyText(a.Census.Leaderless, "cannot be read or written: there is no leader"),
-			"Start the brokers that have the replicas.", "barnabas topic describe --unavailable", "/topics?only=trouble"})
+	reported, refused := v.askIncidents(o.Cluster)
+	if refused {
+		o.Hidden = append(o.Hidden, *v.problemOf(&deniedError{acl.DescribeConfigs, acl.Cluster()}))
 	}
-	if a.Census.Behind.Count > 0 {
-		o.Troubles = append(o.Troubles, clusterProblem{false, tallyText(a.Census.Behind, "may be at risk: under-replicated (some replicas are not in sync)"),
-			"This resolves itself once all brokers are running and their disks have free space.", "barnabas topic describe --under-replicated", "/topics?only=trouble"})
+	tallyOf := func(c stats.ProblemCount) ops.PartitionTally {
+		return ops.TallyOf(c.Count, c.First.Topic, c.First.Partition)
+	}
+	seen := ops.Symptoms{NoQuorum: v.options.IsQuorumLost(), Leaderless: tallyOf(a.Census.Leaderless), Behind: tallyOf(a.Census.Behind)}
+	for _, b := range o.Cluster.Brokers {
+		if b.Away {
+			seen.Down = append(seen.Down, b.ID)
+		} else {
+			o.Live++
+		}
+	}
+	for _, problem := range ops.Problems(reported, seen) {
+		o.Troubles = append(o.Troubles, problemOfIncident(problem))
 	}
 	return nil
 }
 
+// diskTroubles warns of disks that are nearly full. That is not an incident yet.
 func diskTroubles(disks []disk) (found []clusterProblem) {
 	for i := range disks {
-		d := &disks[i]
-		where := fmt.Sprintf("%s of broker %d", d.Dir, d.Broker)
-		switch {
-		case d.Err != "":
-			found = append(found, clusterProblem{true, fmt.Sprintf("The data directory %s has failed: %s.", where, d.Err), "Replace the disk, then start the broker again.", "barnabas cluster status", "/brokers"})
-		case d.Total > 0 && d.Used() >= diskNearlyFull:
-			found = append(found, clusterProblem{d.Used() >= 97, fmt.Sprintf("The disk with %s is %d%% full: %s are free.", where, d.Used(), sizeText(d.Free)),
+		if d := &disks[i]; d.Err == "" && d.Used() >= diskNearlyFull {
+			found = append(found, clusterProblem{d.Used() >= 97, fmt.Sprintf("The disk with %s of broker %d is %d%% full: %s are free.", d.Dir, d.Broker, d.Used(), sizeText(d.Free)),
 				"Keep the records of large topics for a shorter time.", "barnabas config set topic TOPIC retention.ms=1d", "/brokers"})
 		}
 	}

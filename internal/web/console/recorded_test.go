@@ -169,7 +169,7 @@ func TestCertificateThatExpiresSoonIsATrouble(t *testing.T) {
 	alice, bob := logIn(t, b, "alice", "secret"), logIn(t, b, "bob", "other")
 	for _, path := range []string{"/", "/brokers"} {
 		alice.get(path)
-		alice.wants(path, 200, "CN=shop", "expires in 3 days")
+		alice.wants(path, 200, "CN=shop", map[string]string{"/": "of listener METRICS expires at", "/brokers": "expires in 3 days"}[path])
 		bob.get(path)
 		bob.lacks(path, "CN=shop")
 	}
@@ -253,7 +253,7 @@ func TestTopicsAreCountedAndSearched(t *testing.T) {
 	p.until("/topics?only=trouble", "No topic matches")
 
 	brokers[2].Stop()
-	p.until("/", "cannot be read or written", "Partition safe-0 may be at risk")
+	p.until("/", "Partitions without a leader", "not in sync: 1, such as safe-0")
 	p.until("/topics?only=trouble", "1 without a leader", "1 not in sync")
 	p.get("/brokers")
 	p.wants("the brokers", 200, "away")

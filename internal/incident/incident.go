@@ -1,0 +1,149 @@
+// Package incident defines an open incident, and how a tool gets the incidents of a broker.
+//
+// Package health finds the incidents and keeps their list. This package knows nothing of the broker, so that tools can
+// import it.
+package incident
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+)
+
+// ListName is the name by which a tool asks DescribeConfigs for the open incidents of a broker. It is not a setting, and is
+// listed only if it is asked for. The answer has one entry for each [Incident], with JSON as its value. Every Kafka client
+// can send this request, and brokers of Apache Kafka return nothing for it.
+const ListName = "barnabas.incidents"
+
+// The kinds of incidents on which tools act.
+const (
+	KindQuorum     = "quorum"     // the node knows no leader of the metadata quorum, so its metadata may be old
+	KindBroker     = "broker"     // a broker is down
+	KindLeaderless = "leaderless" // partitions have no leader
+	KindBehind     = "behind"     // partitions have replicas that are not in sync
+	KindOffline    = "offline"    // the logs of partitions cannot be read or written
+	KindFailed     = "failed"     // a data directory has failed
+	KindFull       = "full"       // the disk of a data directory is full
+	KindExpired    = "expired"    // a certificate has expired
+	KindSettings   = "settings"   // the settings of Incident.Broker differ from the cluster's
+	KindUncompared = "uncompared" // the settings of other brokers are not known
+	KindStuck      = "stuck"      // a consumer group commits nothing although records are left
+	KindHanging    = "hanging"    // a transaction is open in a partition, but not at its coordinator
+)
+
+// Incident is an open incident.
+type Incident struct {
+	// Key identifies the incident on the broker that reports it. Its first word is the kind.
+	Key string `json:"key"`
+	// Broker is the broker that is concerned: for KindSettings the one that differs, and for an incident of one machine
+	// the one that reports it. It is nil for an incident of the whole cluster.
+	Broker *int32 `json:"broker,omitempty"`
+	// Cause says what is wrong. Names of topics and groups, addresses of clients and values of settings stand only after
+	// its first ": "; see Headline.
+	Cause string    `json:"cause"`
+	Do    string    `json:"do"` // advice for the operator, including a command to run
+	Since time.Time `json:"since"`
+	// Names are the topics and groups that Cause and Do name. The incident is shown only to a client that may see them all.
+	Names []acl.Resource `json:"-"`
+}
+
+// Kind returns the kind of the incident, such as [KindSettings].
+func (i Incident) Kind() string {
+	kind, _, _ := strings.Cut(i.Key, " ")
+	return kind
+}
+
+// Headline returns the part of Cause that may be shown to a reader whose rights are not known.
+func (i Incident) Headline() string {
+	headline, _, _ := strings.Cut(i.Cause, ": ")
+	return headline
+}
+
+// Text returns Cause for a list of the whole cluster, in which "this machine" needs a name.
+func (i Incident) Text() string {
+	if i.Broker == nil || i.Kind() == KindSettings {
+		return i.Cause
+	}
+	return fmt.Sprintf("Broker %d: %s", *i.Broker, i.Cause)
+}
+
+// Compare orders incidents for display. A lost quorum comes first, because it puts all others in doubt.
+func Compare(a, b Incident) int {
+	rank := func(i Incident) int {
+		if i.Kind() == KindQuorum {
+			return 0
+		}
+		return 1
+	}
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a.Key, b.Key))
+}
+
+// Ask asks a broker for its open incidents. The client needs DescribeConfigs on the cluster, and on the topics and groups
+// that an incident names. If the broker refuses, the error is a *kerr.Error.
+func Ask(ctx context.Context, broker kmsg.Requestor, id int32) ([]Incident, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.SetVersion(4)
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: []string{ListName}}}
+	resp, err := req.RequestWith(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	var open []Incident
+	for _, r := range resp.Resources {
+		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
+			return nil, err
+		}
+		for _, e := range r.Configs {
+			if e.Name != ListName || e.Value == nil {
+				continue
+			}
+			var i Incident
+			if err := json.Unmarshal([]byte(*e.Value), &i); err != nil {
+				return nil, fmt.Errorf("read an incident of broker %d: %w", id, err)
+			}
+			open = append(open, i)
+		}
+	}
+	return open, nil
+}
+
+// Merge makes one list of the lists of several brokers, which are given by broker id. An incident that several of them
+// report appears once.
+//
+// Each broker finds dead brokers and damaged partitions in its own copy of the metadata, and a copy can be behind. Such an
+// incident therefore counts only if all lists have it.
+func Merge(lists map[int32][]Incident) (merged []Incident) {
+	type identity struct {
+		key    string
+		broker int32
+	}
+	reports := map[identity]int{}
+	for _, id := range slices.Sorted(maps.Keys(lists)) {
+		for _, i := range lists[id] {
+			same := identity{i.Key, -1}
+			if i.Broker != nil {
+				same.broker = *i.Broker
+			}
+			needed := 1
+			if kind := i.Kind(); kind == KindBroker || kind == KindLeaderless || kind == KindBehind {
+				needed = len(lists)
+			}
+			if reports[same]++; reports[same] == needed {
+				merged = append(merged, i)
+			}
+		}
+	}
+	slices.SortStableFunc(merged, Compare)
+	return merged
+}
