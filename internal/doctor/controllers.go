@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
@@ -22,15 +23,15 @@ func (x *examination) checkControllers(ctx context.Context) {
 	if b.ZooKeeper.Connect != "" {
 		return
 	}
-	var own *config.Listener
-	for i := range b.Listeners {
-		if l := &b.Listeners[i]; l.Controller {
-			own = l
-			break
-		}
-	}
+	own := x.start.ControllerListener
 	if own == nil && !b.Metadata.NoController {
 		return // no other node can join this one
+	}
+	for _, v := range b.Metadata.Controllers {
+		x.advertisedController(net.JoinHostPort(v.Host, strconv.Itoa(v.Port)))
+	}
+	if x.start.Store == node.StoreApache || x.start.Undecided != nil {
+		return // checkStart has asked the controllers; the checks below speak the protocol between Barnabas nodes
 	}
 	secret, err := interbroker.ClusterSecret(x.c.Broker())
 	if err != nil {
@@ -40,21 +41,18 @@ func (x *examination) checkControllers(ctx context.Context) {
 	name, protocol := b.Metadata.ControllerListener, b.Metadata.ControllerProtocol
 	if own != nil {
 		name, protocol = own.Name, own.Protocol
-		if !x.running && own.Port != 0 {
-			if err := x.s.Listen(ctx, address(*own)); err != nil {
-				x.add("controllers", Problem, "Stop the program that uses the port, or choose another port.", "controller listener %s cannot bind %s: %v", own.Name, address(*own), err)
-			}
-		}
 	}
 	dialer, err := interbroker.NewDialer(x.c, name, protocol, secret)
 	if err != nil {
 		x.add("controllers", Problem, "", "%v", err)
 		return
 	}
+	if own != nil && !x.running && own.Port != 0 {
+		x.checkControllerSocket(ctx, dialer, *own)
+	}
 	for _, v := range b.Metadata.Controllers {
 		at := net.JoinHostPort(v.Host, strconv.Itoa(v.Port))
-		x.advertisedController(at)
-		if own != nil && v.ID >= 0 && v.ID == b.NodeID {
+		if x.start.IsSelf(v) {
 			if v.Port != own.Port && own.Port != 0 {
 				x.add("controllers", Warning, "The two ports must be the same, unless something in between translates ports.", "other nodes connect to this controller at %s, but listener %s binds port %d", at, own.Name, own.Port)
 			}
@@ -62,6 +60,22 @@ func (x *examination) checkControllers(ctx context.Context) {
 		}
 		x.checkController(ctx, dialer, v.Host, at)
 	}
+}
+
+// checkControllerSocket checks whether the controller listener can bind its port. On a node that is only a controller, this
+// port alone shows that the node runs.
+func (x *examination) checkControllerSocket(ctx context.Context, dialer *interbroker.Dialer, l config.Listener) {
+	err := x.s.Listen(ctx, address(l))
+	if err == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	if x.running = x.s.Connect(ctx, dialer, localAddress(l)) == nil; x.running {
+		x.add("controllers", Warning, "Nothing to do if it is this node.", "controller listener %s: a node of this cluster runs on %s already", l.Name, address(l))
+		return
+	}
+	x.add("controllers", Problem, "Stop the program that uses the port, or choose another port.", "controller listener %s cannot bind %s: %v", l.Name, address(l), err)
 }
 
 // advertisedController reports a problem for each listener that advertises the address of a controller, which does not serve clients.

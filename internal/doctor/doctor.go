@@ -14,7 +14,6 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
-	"github.com/barnabas-broker/barnabas/log"
 )
 
 // Options of an examination.
@@ -32,6 +31,8 @@ type examination struct {
 	c *config.Config
 	Report
 
+	start *node.Decisions // what a start would decide
+
 	hostName string // the host name of this machine
 	running  bool   // a broker, possibly this one, already runs on the port of a listener
 }
@@ -44,6 +45,7 @@ func Examine(ctx context.Context, o Options) *Report {
 	if x.c == nil {
 		return &x.Report
 	}
+	x.checkStart(ctx)
 	for _, w := range x.c.Weaknesses() {
 		if !w.Local {
 			x.add("security", Warning, "Change "+w.Key+"; security.profile=strict refuses to start with it.", "%s: %s", w.Key, w.Text)
@@ -102,6 +104,28 @@ func (x *examination) checkConfiguration() {
 		x.fileMode()
 	}
 	x.add("configuration", OK, "", "the configuration is valid")
+}
+
+// checkStart reports the decisions of a start.
+func (x *examination) checkStart(ctx context.Context) {
+	asking := node.AskOnce
+	if x.o.Offline {
+		asking = node.AskNever
+	}
+	x.start = node.Decide(ctx, node.Options{Config: x.c, Import: x.o.Import}, asking)
+	for _, r := range x.start.Refusals {
+		x.add(r.Area, Problem, "", "%v", r.Err)
+	}
+	switch {
+	case x.start.Store == node.StoreApache:
+		x.add("controllers", OK, "", "the controllers are Apache Kafka's: this broker joins their cluster, and converts nothing")
+	case x.start.Undecided == nil:
+	case x.o.Offline:
+		x.add("controllers", Skipped, "", "only the controllers can tell whether they are Apache Kafka's or Barnabas nodes")
+	default:
+		x.add("controllers", Warning, "Start the controllers, or correct their addresses and this node's credentials.",
+			"a start would wait: %s", strings.ReplaceAll(x.start.Undecided.Error(), "\n", "; "))
+	}
 }
 
 // fileMode warns if the configuration file holds secrets and other users can read it.
@@ -164,7 +188,7 @@ func (x *examination) checkFiles() {
 	}
 }
 
-// checkACLs checks the settings of the authorizer. Without a super user, no client could create the first ACL.
+// checkACLs looks for mistakes in the super users that a start accepts. Without a super user, no client could create the first ACL.
 func (x *examination) checkACLs() {
 	a := x.c.Broker().Authorization
 	if a.ClassName == "" {
@@ -172,11 +196,7 @@ func (x *examination) checkACLs() {
 	}
 	users, err := acl.ParseSuperUsers(a.SuperUsers)
 	if err != nil {
-		x.add("acl", Problem, "The format is super.users=User:admin;User:broker.", "super.users: %v", err)
-		return
-	}
-	if _, err := acl.ParseGroups(a.PrincipalGroups); err != nil {
-		x.add("acl", Problem, "", "barnabas.acl.principal.groups: %v", err)
+		return // checkStart has reported it
 	}
 	for _, u := range users {
 		if strings.Contains(u.Name, ",User:") {
@@ -201,16 +221,6 @@ const (
 // checkStorage checks the data directories.
 func (x *examination) checkStorage() {
 	b := x.c.Broker()
-	if err := log.CheckDirs(log.OS{}, b.LogDirs, b.NodeID); err != nil {
-		x.add("storage", Problem, "Correct log.dirs or node.id.", "%v", err)
-	}
-	metadataDir, err := node.MetadataDir(x.c)
-	if err == nil && b.ZooKeeper.Connect == "" && !x.o.Import {
-		err = node.CheckApacheDirs(b, metadataDir)
-	}
-	if err != nil {
-		x.add("storage", Problem, "", "%v", err)
-	}
 	for _, dir := range b.LogDirs {
 		info, err := x.s.Stat(dir)
 		switch {

@@ -150,7 +150,7 @@ func TestEachAilmentIsFound(t *testing.T) {
 				return nil
 			}
 		}},
-		{name: "console without users", status: Problem, text: "no client can log in", more: []string{"barnabas.console.listener=HTTP://:9645", "sasl.enabled.mechanisms=GSSAPI"}},
+		{name: "console without users", status: Problem, text: "no client could log in", more: []string{"barnabas.console.listener=HTTP://:9645", "sasl.enabled.mechanisms=GSSAPI"}},
 		{name: "name of the console's settings taken", status: Problem, text: "give it another name", more: []string{"barnabas.console.listener=HTTP://:9645", "listeners=SSL://:9093,CONSOLE://:9094", "listener.security.protocol.map=SSL:SSL,CONSOLE:SSL"}},
 		{name: "lost metadata store", status: Problem, text: "__cluster_metadata-1 is missing", do: func(t *testing.T, p *patient) {
 			if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {

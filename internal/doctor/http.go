@@ -21,10 +21,14 @@ func (x *examination) httpListeners(ctx context.Context) {
 }
 
 func (x *examination) httpListener(ctx context.Context, key string, l config.Listener) {
+	var err error
 	if !x.running && l.Port != 0 { // a running broker already holds the port
-		if err := x.s.Listen(ctx, address(l)); err != nil {
-			x.add("listener", Problem, "Choose another port.", "%s: %s cannot be bound: %v", key, address(l), err)
-		}
+		err = x.s.Listen(ctx, address(l))
+	}
+	if err != nil {
+		x.add("listener", Problem, "Choose another port.", "%s: %s cannot be bound: %v", key, address(l), err)
+	} else {
+		x.add("listener", OK, "", "%s: %s", key, address(l))
 	}
 	check := security.CheckListener(ctx, x.c, l, x.o.Offline)
 	switch {
@@ -33,15 +37,4 @@ func (x *examination) httpListener(ctx context.Context, key string, l config.Lis
 	case check.TLS != nil:
 		x.checkCertificate(l, check.TLS)
 	}
-	provider := l.Name == config.ConsoleListener && x.c.Broker().ConsoleOpenID.Issuer != ""
-	if provider && x.c.HTTPTokenListener(l) == "" {
-		x.add("listener", Problem, "Name a listener with OAUTHBEARER in barnabas.http.login.listener.", "barnabas.console.oidc.issuer is set, but no listener checks access tokens")
-		return
-	}
-	tokens := (provider || l.Name != config.ConsoleListener) && x.c.HTTPTokenListener(l) != ""
-	if !x.c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() && !tokens && x.c.HTTPPasswordListener(l) == "" {
-		x.add("listener", Problem, "Name a listener with PLAIN or SCRAM in barnabas.http.login.listener, or use HTTPS with client certificates.", "%s: no listener provides users with passwords for it, so no client can log in", key)
-		return
-	}
-	x.add("listener", OK, "", "%s: %s", key, address(l))
 }

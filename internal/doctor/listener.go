@@ -80,14 +80,13 @@ func (x *examination) checkSocket(ctx context.Context, l config.Listener) (runni
 		x.add("listener", OK, "", "listener %s can bind %s", l.Name, address(l))
 		return false
 	}
-	host := l.Host
-	if a, e := netip.ParseAddr(host); host == "" || e == nil && a.IsUnspecified() {
-		host = "localhost"
-	}
-	r, probeErr := x.s.Probe(ctx, net.JoinHostPort(host, fmt.Sprint(l.Port)))
+	r, probeErr := x.s.Probe(ctx, localAddress(l))
 	switch {
 	case probeErr == nil && r.Kafka:
 		x.add("listener", Warning, "Nothing to do if it is this broker.", "listener %s: a broker runs on %s already; it %s", l.Name, address(l), r.String())
+		return true
+	case probeErr == nil && r.ClientCertIsRequired: // the probe has no certificate, so it cannot learn more
+		x.add("listener", Warning, "Nothing to do if it is this broker.", "listener %s: a server that requires client certificates runs on %s already", l.Name, address(l))
 		return true
 	case probeErr == nil:
 		x.add("listener", Problem, "Stop it, or choose another port.", "listener %s: %s is used by a program that is not a Kafka broker", l.Name, address(l))
@@ -95,6 +94,14 @@ func (x *examination) checkSocket(ctx context.Context, l config.Listener) (runni
 		x.add("listener", Problem, "", "listener %s cannot bind %s: %v", l.Name, address(l), err)
 	}
 	return false
+}
+
+// localAddress returns an address at which this machine reaches a listener.
+func localAddress(l config.Listener) string {
+	if a, err := netip.ParseAddr(l.Host); l.Host == "" || err == nil && a.IsUnspecified() {
+		l.Host = "localhost"
+	}
+	return address(l)
 }
 
 // checkAdvertisedAddress checks whether clients can connect to the address that the listener advertises.

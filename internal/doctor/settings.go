@@ -53,7 +53,7 @@ func (x *examination) settings(ctx context.Context) {
 		others[id] = 1
 	}
 	effective, _ := x.c.WithDynamic(nil, cluster)
-	all[b.NodeID] = drift.Of(effective)
+	all[x.start.NodeID] = drift.Of(effective)
 	differences := drift.Compare(all, func() map[int32]int { return others })
 	for _, d := range differences {
 		x.add("settings", Warning, "Unless this is a step of a rolling change, "+drift.Advice([]drift.Difference{d})+".", "broker %d: %s", d.Broker, d)
@@ -71,13 +71,13 @@ func (x *examination) seedBrokers() (seeds []string) {
 	if l == nil {
 		return nil
 	}
-	own := slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller })
+	own := x.start.ControllerListener
 	for _, v := range b.Metadata.Controllers {
 		port := cmp.Or(l.AdvertisedPort, l.Port)
-		if own >= 0 {
-			port = v.Port + l.Port - b.Listeners[own].Port
+		if own != nil {
+			port = v.Port + l.Port - own.Port
 		}
-		if v.ID != b.NodeID {
+		if !x.start.IsSelf(v) {
 			seeds = append(seeds, net.JoinHostPort(v.Host, strconv.Itoa(port)))
 		}
 	}
@@ -121,7 +121,7 @@ func (x *examination) askSettings(ctx context.Context, dialer *interbroker.Diale
 	var mu sync.Mutex // guards all and the report
 	var asking sync.WaitGroup
 	for _, b := range brokers {
-		if b.NodeID == x.c.Broker().NodeID {
+		if b.NodeID == x.start.NodeID {
 			continue
 		}
 		asking.Go(func() {

@@ -37,13 +37,13 @@ type apacheControllers struct {
 const findOutTimeout = 5 * time.Second
 
 // findApache finds out whether the configured controllers run Apache Kafka or Barnabas. The same server.properties is valid
-// for both kinds of cluster, so it has to ask the controllers, and waits until one of them answers. It returns nil if they
+// for both kinds of cluster, so it has to ask the controllers, for as long as asking says. It returns nil if they
 // are Barnabas nodes. It also returns nil, without asking, if the configuration rules out Apache's controllers.
 //
 // The controllers may be in the middle of their replacement, which can still be undone. So findApache does not count a
 // Barnabas that waits for the others. The result moved is true if this broker last ran under Apache Kafka's controllers, as
 // the metadata directory shows, and Barnabas has replaced them since.
-func findApache(ctx context.Context, c *config.Config, metadataDir string, logger *slog.Logger) (_ *apacheControllers, moved bool, _ error) {
+func findApache(ctx context.Context, c *config.Config, metadataDir string, asking Asking, logger *slog.Logger) (_ *apacheControllers, moved bool, _ error) {
 	m := &c.Broker().Metadata
 	if !m.NoController || m.Secret != "" || len(m.Controllers) == 0 { // only Barnabas has a cluster secret
 		return nil, false, nil
@@ -51,6 +51,9 @@ func findApache(ctx context.Context, c *config.Config, metadataDir string, logge
 	dialer, err := interbroker.NewDialer(c, m.ControllerListener, m.ControllerProtocol, nil)
 	if err != nil {
 		return nil, false, err
+	}
+	if asking == AskNever {
+		return nil, false, fmt.Errorf("%w: none was asked", errNoControllerAnswers)
 	}
 	found := &apacheControllers{dialer: dialer, nodeID: nodeID(c.Broker())}
 	seen, ranUnderApache := readFollowed(metadataDir)
@@ -79,16 +82,27 @@ func findApache(ctx context.Context, c *config.Config, metadataDir string, logge
 			}
 			failures = append(failures, fmt.Errorf("%s: %w", address, err))
 		}
+		unanswered := fmt.Errorf("%w: %w", errNoControllerAnswers, errors.Join(failures...))
+		if asking == AskOnce {
+			return nil, false, unanswered
+		}
 		if time.Since(warned) > 5*time.Second {
 			logger.Warn("Waiting for a controller that answers", "err", errors.Join(failures...))
 			warned = time.Now()
 		}
 		select {
 		case <-ctx.Done():
-			return nil, false, fmt.Errorf("no controller answers: %w", errors.Join(failures...))
+			return nil, false, unanswered
 		case <-time.After(200 * time.Millisecond):
 		}
 	}
+}
+
+// errNoControllerAnswers means that findApache has ended without a result.
+var errNoControllerAnswers = errors.New("no controller answers")
+
+func idOfControllerError(id int32) error {
+	return fmt.Errorf("node.id=%d is the id of a controller: a broker needs another one", id)
 }
 
 // isRefusal reports whether another node has answered with an error, as opposed to not at all.
@@ -216,10 +230,6 @@ func (n *Node) followApache(ctx context.Context, c *config.Config, schema metada
 			return nil, err
 		}
 	}
-	errSameID := fmt.Errorf("node.id=%d is the id of a controller: a broker needs another one", n.logs.NodeID())
-	if slices.ContainsFunc(m.Controllers, func(v config.Voter) bool { return v.ID == n.logs.NodeID() }) {
-		return nil, errSameID
-	}
 	opened, err := kraftstore.Open(ctx, kraftstore.Options{
 		Dial: n.apache.dial, Controllers: n.apache.addresses, Listener: m.ControllerListener,
 		NodeID: n.logs.NodeID(), ClusterID: id, DirectoryID: n.directoryID(), StoppedEpoch: n.logs.StoppedEpoch(),
@@ -231,10 +241,11 @@ func (n *Node) followApache(ctx context.Context, c *config.Config, schema metada
 	if err != nil {
 		return nil, fmt.Errorf("follow the metadata of the controllers at %s: %w", strings.Join(n.apache.addresses, ", "), err)
 	}
-	// Check the id again against the actual voters: controller.quorum.bootstrap.servers has no ids, and the controllers do
+	// Decide has checked the id against the configured voters. Check the actual ones too:
+	// controller.quorum.bootstrap.servers has no ids, and the controllers do
 	// not check for this conflict themselves.
 	if slices.ContainsFunc(opened.LocalQuorum().Voters, func(v metadata.QuorumReplica) bool { return v.NodeID == n.logs.NodeID() }) {
-		return nil, errors.Join(errSameID, opened.Close())
+		return nil, errors.Join(idOfControllerError(n.logs.NodeID()), opened.Close())
 	}
 	return opened, nil
 }

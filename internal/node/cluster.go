@@ -67,23 +67,19 @@ func (s *laterStore) RemoveDelegationToken(context.Context, string) error {
 // because non-voting brokers may connect to it, and the configuration does not say whether there are such brokers.
 func (n *Node) joinCluster(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*quorumLinks, error) {
 	b := c.Broker()
-	// Of several controller listeners, open the one to which other nodes connect.
-	i := slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller && l.Name == b.Metadata.ControllerListener })
-	if i < 0 {
-		i = slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller })
-	}
-	if i < 0 {
+	own := controllerListener(b)
+	if own == nil {
 		if b.Metadata.NoController {
 			return n.followControllers(c)
 		}
 		return nil, nil
 	}
-	listener := b.Listeners[i]
+	listener := *own
 	out := &quorumLinks{votes: b.Metadata.AutoJoin, onlyVoter: true}
 	for _, v := range b.Metadata.Controllers {
 		address := net.JoinHostPort(v.Host, strconv.Itoa(v.Port))
 		out.voters = append(out.voters, raftstore.Voter{NodeID: v.ID, Address: address})
-		if v.ID == nodeID(b) || v.ID < 0 && isOwnAddress(listener, v) {
+		if isOwnVoter(v, nodeID(b), listener) {
 			out.address, out.votes = address, true
 		} else {
 			out.onlyVoter = false
@@ -178,6 +174,26 @@ func (n *Node) followControllers(c *config.Config) (*quorumLinks, error) {
 		out.voters = append(out.voters, raftstore.Voter{NodeID: v.ID, Address: net.JoinHostPort(v.Host, strconv.Itoa(v.Port))})
 	}
 	return out, nil
+}
+
+// controllerListener returns the controller listener to which other nodes connect, or nil if the node has none.
+func controllerListener(b *config.Broker) *config.Listener {
+	i := slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller && l.Name == b.Metadata.ControllerListener })
+	if i < 0 {
+		i = slices.IndexFunc(b.Listeners, func(l config.Listener) bool { return l.Controller })
+	}
+	if i < 0 {
+		return nil
+	}
+	return &b.Listeners[i]
+}
+
+// isOwnVoter reports whether a configured controller is the node with the given id and controller listener.
+func isOwnVoter(v config.Voter, id int32, l config.Listener) bool {
+	if v.ID < 0 {
+		return isOwnAddress(l, v)
+	}
+	return v.ID == id
 }
 
 // isOwnAddress reports whether an entry of controller.quorum.bootstrap.servers refers to this node. Such entries have no

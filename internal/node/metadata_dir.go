@@ -69,9 +69,9 @@ func (e *ApacheDirError) Error() string {
 		"To convert it, stop all nodes of the cluster, copy their data directories, and start Barnabas with --import. To leave it as it is, choose other log.dirs", e.Dir)
 }
 
-// CheckApacheDirs returns an ApacheDirError if one of the directories has metadata of Apache Kafka and Barnabas
+// checkApacheDirs returns an ApacheDirError if one of the directories has metadata of Apache Kafka and Barnabas
 // has never run there. metadataDir is what MetadataDir returned.
-func CheckApacheDirs(b *config.Broker, metadataDir string) error {
+func checkApacheDirs(b *config.Broker, metadataDir string) error {
 	if hasStore(metadataDir) {
 		return nil // already imported; Apache's metadata directory is left in place
 	}

@@ -78,7 +78,7 @@ func (n *Node) prepareMove(b *config.Broker, dir string) error {
 	switch id := n.logs.ClusterID(); {
 	case isBeforeMove(b, dir):
 		return os.RemoveAll(filepath.Join(dir, raftstore.DirName))
-	case b.Metadata.NoController && n.apache == nil && id != "" && CheckApacheDirs(b, dir) != nil:
+	case b.Metadata.NoController && n.apache == nil && id != "" && checkApacheDirs(b, dir) != nil:
 		return followedPosition{clusterID: id}.write(dir)
 	}
 	return nil

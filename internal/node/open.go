@@ -43,24 +43,21 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 			return nil, err
 		}
 	}
-	metadataDir, err := n.chooseStore(ctx)
-	if err != nil {
+	decided := Decide(ctx, opts, AskUntilAnswered)
+	if err := decided.err(); err != nil {
 		return nil, err // nothing has been written yet
 	}
-	if err := n.openLogs(ctx); err != nil {
+	n.apache = decided.apache
+	if err := n.openLogs(ctx, decided.NodeID); err != nil {
+		return nil, err
+	}
+	secretsDir, err := n.openStore(ctx, decided.metadataDir, decided.authorizer)
+	if err != nil {
 		return nil, err
 	}
 	b := opts.Config.Broker()
-	authorizer, err := broker.NewAuthorizer(b.Authorization)
-	if err != nil {
-		return nil, err
-	}
-	secretsDir, err := n.openStore(ctx, metadataDir, authorizer)
-	if err != nil {
-		return nil, err
-	}
 	if !b.Metadata.NoBroker {
-		if err := n.startBroker(ctx, secretsDir, authorizer); err != nil {
+		if err := n.startBroker(ctx, secretsDir, decided.authorizer); err != nil {
 			return nil, err
 		}
 	}
@@ -74,35 +71,11 @@ func (n *Node) namedLogger(name string) *slog.Logger {
 	return n.opts.Loggers.Logger(name, n.logger.Handler())
 }
 
-// chooseStore decides which metadata store the node uses, and refuses data directories that belong to another kind. It
-// writes nothing. It sets n.apache if the controllers are Apache Kafka's. metadataDir is empty with ZooKeeper.
-func (n *Node) chooseStore(ctx context.Context) (metadataDir string, err error) {
+// openLogs opens the data directories and recovers their logs. If id is -1, ZooKeeper gives the node one.
+func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 	c := n.opts.Config
 	b := c.Broker()
-	if b.ZooKeeper.Connect != "" {
-		return "", refuseEmbedded(b)
-	}
-	if metadataDir, err = MetadataDir(c); err != nil {
-		return "", err
-	}
-	moved := false // the controllers were replaced while this broker was down
-	if !hasStore(metadataDir) || isBeforeMove(b, metadataDir) {
-		if n.apache, moved, err = findApache(ctx, c, metadataDir, n.logger); err != nil {
-			return "", err
-		}
-	}
-	if n.apache == nil && !moved && !n.opts.Import {
-		err = CheckApacheDirs(b, metadataDir)
-	}
-	return metadataDir, err
-}
-
-// openLogs opens the data directories and recovers their logs.
-func (n *Node) openLogs(ctx context.Context) (err error) {
-	c := n.opts.Config
-	b := c.Broker()
-	id := nodeID(b)
-	if b.ZooKeeper.Connect != "" && knownNodeID(b) < 0 {
+	if id < 0 {
 		if id, err = drawNodeID(ctx, c, n.namedLogger("zkstore")); err != nil {
 			return err
 		}
@@ -134,7 +107,7 @@ func (n *Node) openLogs(ctx context.Context) (err error) {
 	return err
 }
 
-// openStore opens the metadata store that chooseStore has chosen, and writes the cluster's id to the data directories. It
+// openStore opens the metadata store that Decide has chosen, and writes the cluster's id to the data directories. It
 // returns the directory for the node's own secrets.
 func (n *Node) openStore(ctx context.Context, metadataDir string, authorizer acl.Authorizer) (secretsDir string, err error) {
 	c := n.opts.Config

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -115,7 +114,7 @@ func (w *httpListeners) provider(l config.Listener) (*web.Provider, error) {
 	}
 	_, tokens := w.broker.Parts().Security.HTTPLogins(l)
 	if tokens == nil {
-		return nil, errors.New("barnabas.console.oidc.issuer is set, but no listener checks the provider's tokens: name one with the mechanism OAUTHBEARER in barnabas.http.login.listener")
+		return nil, errNoTokenListener // only if settings in the metadata have removed what Decide saw
 	}
 	transport, err := tokens.Transport()
 	if err != nil {
@@ -193,9 +192,6 @@ func (w *httpListeners) listen(ctx context.Context, l config.Listener, h http.Ha
 	passwords, tokens := w.broker.Parts().Security.HTTPLogins(l)
 	o := web.Options{Context: w.broker.Context, Listener: l, Security: authentication, Passwords: passwords, Tokens: tokens,
 		Anonymous: w.broker.Config().HTTPAnonymous(l.Name), Handler: h, Site: site}
-	if passwords == nil && (o.Tokens == nil || site != nil && site.Provider == nil) && !o.Anonymous && l.Protocol != config.SSL {
-		return nil, errors.New("no client could log in: name a listener with the mechanism PLAIN or SCRAM in barnabas.http.login.listener (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
-	}
 	return web.Listen(ctx, o)
 }
 

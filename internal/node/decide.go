@@ -1,0 +1,174 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/log"
+)
+
+// StoreKind says what keeps the metadata of a node.
+type StoreKind int
+
+// The kinds of metadata stores.
+const (
+	StoreUndecided StoreKind = iota // see Decisions.Undecided and Decisions.Refusals
+	StoreEmbedded                   // the Raft quorum of Barnabas nodes, or this node alone
+	StoreZooKeeper
+	StoreApache // controllers of Apache Kafka in KRaft mode
+)
+
+// Asking says how long [Decide] asks the controllers whose they are, if the configuration and the directories leave that open.
+type Asking int
+
+// The ways to ask.
+const (
+	AskNever Asking = iota
+	AskOnce
+	AskUntilAnswered // or until the context ends
+)
+
+// Refusal is a reason why a node does not start.
+type Refusal struct {
+	Area string // storage, controllers, acl or listener
+	Err  error
+}
+
+// Decisions is what a start decides before it writes or binds anything.
+type Decisions struct {
+	Refusals []Refusal
+	NodeID   int32 // -1 if ZooKeeper will give the node its id
+	Store    StoreKind
+	// Undecided says why the controllers have not told whose they are. A start waits until they do.
+	Undecided error
+	// ControllerListener is the listener to which other nodes connect; nil if the node has none.
+	ControllerListener *config.Listener
+
+	metadataDir string             // empty with ZooKeeper
+	apache      *apacheControllers // nil unless Store is StoreApache
+	authorizer  acl.Authorizer
+}
+
+// Decide returns the decisions with which [Open] begins. It only reads, so it may be called while the node runs. Of opts it
+// uses Config, Import, FS and Logger.
+func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
+	if opts.Logger == nil {
+		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+	if opts.FS == nil {
+		opts.FS = log.OS{}
+	}
+	b := opts.Config.Broker()
+	d := &Decisions{NodeID: nodeID(b), ControllerListener: controllerListener(b)}
+	if b.ZooKeeper.Connect != "" {
+		d.NodeID = knownNodeID(b)
+	}
+	var err error
+	d.authorizer, err = broker.NewAuthorizer(b.Authorization)
+	d.refuse("acl", err)
+	if !b.Metadata.NoBroker {
+		d.checkHTTPLogins(opts.Config)
+	}
+	d.refuse("storage", log.CheckDirs(opts.FS, b.LogDirs, d.NodeID))
+	if len(d.Refusals) > 0 && asking == AskUntilAnswered {
+		asking = AskNever // no answer could make the node start
+	}
+	d.chooseStore(ctx, opts, asking)
+	return d
+}
+
+// refuse adds a refusal unless err is nil, and reports whether it has.
+func (d *Decisions) refuse(area string, err error) bool {
+	if err != nil {
+		d.Refusals = append(d.Refusals, Refusal{area, err})
+	}
+	return err != nil
+}
+
+// err returns why the node cannot start, or nil if it can.
+func (d *Decisions) err() error {
+	if len(d.Refusals) == 0 {
+		return d.Undecided
+	}
+	var all []error
+	for _, r := range d.Refusals {
+		all = append(all, r.Err)
+	}
+	return errors.Join(all...)
+}
+
+// chooseStore decides which metadata store the node uses, and refuses data directories that belong to another kind.
+func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking) {
+	c := opts.Config
+	b := c.Broker()
+	if b.ZooKeeper.Connect != "" {
+		d.Store = StoreZooKeeper
+		d.refuse("storage", refuseEmbedded(b))
+		return
+	}
+	var err error
+	if d.metadataDir, err = MetadataDir(c); d.refuse("storage", err) {
+		return
+	}
+	moved := false // the controllers were replaced while this broker was down
+	if !hasStore(d.metadataDir) || isBeforeMove(b, d.metadataDir) {
+		d.apache, moved, err = findApache(ctx, c, d.metadataDir, asking, opts.Logger)
+	}
+	switch {
+	case errors.Is(err, errNoControllerAnswers):
+		d.Undecided = err
+	case err != nil:
+		d.refuse("controllers", err)
+	case d.apache != nil:
+		d.Store = StoreApache
+		if slices.ContainsFunc(b.Metadata.Controllers, func(v config.Voter) bool { return v.ID == d.NodeID }) {
+			d.refuse("controllers", idOfControllerError(d.NodeID))
+		}
+	default:
+		d.Store = StoreEmbedded
+		if !moved && !opts.Import {
+			d.refuse("storage", checkApacheDirs(b, d.metadataDir))
+		}
+	}
+}
+
+// IsSelf reports whether one of the configured controllers is this node.
+func (d *Decisions) IsSelf(v config.Voter) bool {
+	return d.ControllerListener != nil && isOwnVoter(v, d.NodeID, *d.ControllerListener)
+}
+
+var (
+	errNoTokenListener = errors.New("barnabas.console.oidc.issuer is set, but no listener checks the provider's tokens: name one with the mechanism OAUTHBEARER in barnabas.http.login.listener")
+	errNoLogin         = errors.New("no client could log in: name a listener with the mechanism PLAIN or SCRAM in barnabas.http.login.listener (OAUTHBEARER is enough for API clients, but not for browsers without an identity provider)")
+)
+
+// checkHTTPLogins refuses each HTTP listener at which no client could log in.
+func (d *Decisions) checkHTTPLogins(c *config.Config) {
+	check := func(key string, l config.Listener, takesTokens bool) {
+		hasTokens := takesTokens && c.HTTPTokenListener(l) != ""
+		if !hasTokens && c.HTTPPasswordListener(l) == "" && !c.HTTPAnonymous(l.Name) && !l.Protocol.TLS() {
+			d.refuse("listener", fmt.Errorf("%s: %w", key, errNoLogin))
+		}
+	}
+	b := c.Broker()
+	if l := b.Console; l != nil {
+		hasProvider := b.ConsoleOpenID.Issuer != "" // a browser gets a token only from a provider
+		if hasProvider && c.HTTPTokenListener(*l) == "" {
+			d.refuse("listener", errNoTokenListener)
+		} else {
+			check("barnabas.console.listener", *l, hasProvider)
+		}
+	}
+	if b.Metrics != nil {
+		check("barnabas.metrics.listener", *b.Metrics, true)
+	}
+	for _, l := range b.HTTPListeners {
+		check("barnabas.http.listeners: "+l.Name, l, true)
+	}
+}
