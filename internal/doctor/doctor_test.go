@@ -122,145 +122,150 @@ func TestAHealthyBrokerHasNeitherProblemsNorWarnings(t *testing.T) {
 	}
 }
 
+// ailment is something that is wrong with a node, and the check that must report it.
+type ailment struct {
+	name   string
+	status Status
+	text   string
+	more   []string
+	system func(*System)
+	do     func(*testing.T, *patient)
+}
+
+var ailments = []ailment{
+	{name: "invalid key", status: Problem, text: "num.partitions", more: []string{"num.partitions=none"}},
+	{name: "invalid keys of two kinds", status: Problem, text: "queued.max.request.bytes", more: []string{"num.partitions=none", "queued.max.request.bytes=1"}},
+	{name: "unknown key beside an invalid one", status: Warning, text: "super.user", more: []string{"super.user=User:admin", "num.partitions=none"}},
+	{name: "administration port taken", status: Problem, text: "barnabas.admin.listener", more: []string{"barnabas.admin.listener=127.0.0.1:9645"}, system: func(s *System) {
+		s.Listen = func(_ context.Context, address string) error {
+			if address == "127.0.0.1:9645" {
+				return errors.New("in use")
+			}
+			return nil
+		}
+	}},
+	{name: "port of the console taken", status: Problem, text: "barnabas.console.listener: :9645", more: []string{"barnabas.console.listener=HTTPS://:9645"}, system: func(s *System) {
+		s.Listen = func(_ context.Context, address string) error {
+			if address == ":9645" {
+				return errors.New("in use")
+			}
+			return nil
+		}
+	}},
+	{name: "console without users", status: Problem, text: "no client could log in", more: []string{"barnabas.console.listener=HTTP://:9645", "sasl.enabled.mechanisms=GSSAPI"}},
+	{name: "name of the console's settings taken", status: Problem, text: "give it another name", more: []string{"barnabas.console.listener=HTTP://:9645", "listeners=SSL://:9093,CONSOLE://:9094", "listener.security.protocol.map=SSL:SSL,CONSOLE:SSL"}},
+	{name: "lost metadata store", status: Problem, text: "__cluster_metadata-1 is missing", do: func(t *testing.T, p *patient) {
+		if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		text := "version=1\ncluster.id=x\nnode.id=7\nbarnabas.metadata.dir=" + filepath.Join(p.dir, "data") + "\n"
+		if err := os.WriteFile(filepath.Join(p.dir, "data", "meta.properties"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}},
+	{name: "directory of Apache Kafka", status: Problem, text: "--import", do: func(t *testing.T, p *patient) {
+		dir := filepath.Join(p.dir, "data", "__cluster_metadata-0")
+		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), []byte("x"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}},
+	{name: "unknown key", status: Warning, text: "super.user", more: []string{"super.user=User:admin"}},
+	{name: "weakness", status: Warning, text: "allow.everyone", more: []string{"allow.everyone.if.no.acl.found=true"}},
+	{name: "port taken by a stranger", status: Problem, text: "not a Kafka broker", system: func(s *System) {
+		s.Listen = func(context.Context, string) error { return errors.New("in use") }
+		s.Probe = func(context.Context, string) (probe.Result, error) { return probe.Result{}, nil }
+	}},
+	{name: "already running", status: Warning, text: "a broker runs", system: func(s *System) {
+		s.Listen = func(context.Context, string) error { return errors.New("in use") }
+		s.Probe = func(context.Context, string) (probe.Result, error) { return probe.Result{Kafka: true}, nil }
+	}},
+	{name: "no such address", status: Problem, text: "cannot bind", system: func(s *System) {
+		s.Listen = func(context.Context, string) error { return errors.New("cannot assign requested address") }
+	}},
+	{name: "unresolvable", status: Problem, text: "cannot be resolved", system: func(s *System) {
+		s.Resolve = func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("no such host") }
+	}},
+	{name: "resolves to loopback", status: Warning, text: "127.0.1.1", system: func(s *System) {
+		s.Resolve = func(context.Context, string) ([]netip.Addr, error) {
+			return []netip.Addr{netip.MustParseAddr("127.0.1.1")}, nil
+		}
+	}},
+	{name: "loopback advertised", status: Warning, text: "loopback address", more: []string{"advertised.listeners=SSL://127.0.0.1:9093,SASL_SSL://127.0.0.1:9094"}},
+	{name: "another host", status: Problem, text: "the certificate is not valid for that host", more: []string{"advertised.listeners=SSL://other.example.com:9093,SASL_SSL://broker.example.com:9094"}},
+	{name: "expired", status: Problem, text: "expired on", system: func(s *System) {
+		s.Now = func() time.Time { return time.Now().AddDate(2, 0, 0) }
+	}},
+	{name: "expires soon", status: Warning, text: "expires on", system: func(s *System) {
+		s.Now = func() time.Time { return time.Now().AddDate(0, 0, 350) }
+	}},
+	{name: "clock", status: Problem, text: "not valid before", system: func(s *System) {
+		s.Now = func() time.Time { return time.Now().AddDate(0, 0, -2) }
+	}},
+	{name: "missing store", status: Problem, text: "nowhere.pem", more: []string{"ssl.keystore.location=/nowhere.pem"}},
+	{name: "unreadable authority", status: Warning, text: `certificate "kafka1" (no subject) cannot be read`, do: func(t *testing.T, p *patient) {
+		f, err := os.OpenFile(filepath.Join(p.dir, "ca.pem"), os.O_APPEND|os.O_WRONLY, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if _, err := f.WriteString("-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n"); err != nil {
+			t.Fatal(err)
+		}
+	}},
+	{name: "key of another certificate", status: Problem, text: "does not belong to its certificate", do: func(t *testing.T, p *patient) {
+		other, _ := tlsconf.NewDevCA("other", nil)
+		pair, _ := other.Issue(tlsconf.DevCertificate{CommonName: "x", Server: true})
+		mine, err := os.ReadFile(filepath.Join(p.dir, "broker.pem"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, chain, _ := bytes.Cut(mine, []byte("-----END PRIVATE KEY-----\n"))
+		if err := os.WriteFile(filepath.Join(p.dir, "broker.pem"), append(pair.Key, chain...), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}},
+	{name: "no JAAS", status: Problem, text: "SCRAM-SHA-256", more: []string{"sasl.enabled.mechanisms=SCRAM-SHA-256"}},
+	{name: "no users", status: Warning, text: "PLAIN has no users", more: []string{"listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required;"}},
+	{name: "no key table", status: Problem, text: "GSSAPI", more: []string{"sasl.enabled.mechanisms=GSSAPI",
+		`listener.name.sasl_ssl.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required keyTab="/nowhere.keytab" principal="kafka/x@Y";`}},
+	{name: "no issuer", status: Problem, text: "OAUTHBEARER", more: []string{"sasl.enabled.mechanisms=OAUTHBEARER",
+		"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a", "sasl.oauthbearer.expected.audience=b",
+		`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`}},
+	{name: "no audience", status: Problem, text: "sasl.oauthbearer.allow.unverified.audience=true", more: []string{"sasl.enabled.mechanisms=OAUTHBEARER",
+		"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a",
+		`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`}},
+	{name: "unverified audience", status: Warning, text: "accepts tokens of any audience", more: []string{"sasl.enabled.mechanisms=OAUTHBEARER",
+		"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a", "sasl.oauthbearer.allow.unverified.audience=true",
+		`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`}},
+	{name: "an address that is none", status: Problem, text: "barnabas.address.principals", more: []string{"barnabas.address.principals=10.1.2.3/8=User:a"}},
+	{name: "nobody's name", status: Problem, text: "barnabas.anonymous.principal", more: []string{"listener.name.ssl.barnabas.anonymous.principal=nobody"}},
+	{name: "a certificate that may be left out", status: Problem, text: "barnabas.tls.optional.enable", more: []string{"listener.name.ssl.barnabas.tls.optional.enable=true", "ssl.client.auth=required"}},
+	{name: "SCRAM users", status: Problem, text: "barnabas.scram.users: ", more: []string{"barnabas.scram.users=carl=secret"}},
+	{name: "no file of SCRAM users", status: Problem, text: "barnabas.scram.users.file", more: []string{"barnabas.scram.users.file=/nowhere"}},
+	{name: "nowhere to record to", status: Problem, text: "barnabas.audit.log.file", more: []string{"barnabas.audit.log.file=/nowhere/audit.log"}, system: func(s *System) {
+		s.Writable = func(dir string) bool { return dir != "/nowhere" }
+	}},
+	{name: "no super user", status: Problem, text: "no client can create the first ACL", more: []string{"super.users="}},
+	{name: "commas", status: Warning, text: "is read as one principal", more: []string{"super.users=User:a,User:b"}},
+	{name: "bad super user", status: Problem, text: "super.users", more: []string{"super.users=admin"}},
+	{name: "directory not writable", status: Problem, text: "cannot be created", system: func(s *System) { s.Writable = func(string) bool { return false } }},
+	{name: "little room", status: Warning, text: "MiB are free", system: func(s *System) {
+		s.Free = func(string) (uint64, uint64, error) { return 100 << 20, 1 << 40, nil }
+	}},
+	{name: "few files", status: Warning, text: "at most 1024", system: func(s *System) { s.MaxFiles = func() (uint64, error) { return 1024, nil } }},
+	{name: "another node's directory", status: Problem, text: "belongs to broker 7", more: []string{"node.id=1"}, do: func(t *testing.T, p *patient) {
+		if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		text := "version=1\ncluster.id=x\nnode.id=7\n"
+		if err := os.WriteFile(filepath.Join(p.dir, "data", "meta.properties"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}},
+}
+
 func TestEachAilmentIsFound(t *testing.T) {
-	for _, tt := range []struct {
-		name   string
-		status Status
-		text   string
-		more   []string
-		system func(*System)
-		do     func(*testing.T, *patient)
-	}{
-		{name: "invalid key", status: Problem, text: "num.partitions", more: []string{"num.partitions=none"}},
-		{name: "invalid keys of two kinds", status: Problem, text: "queued.max.request.bytes", more: []string{"num.partitions=none", "queued.max.request.bytes=1"}},
-		{name: "unknown key beside an invalid one", status: Warning, text: "super.user", more: []string{"super.user=User:admin", "num.partitions=none"}},
-		{name: "administration port taken", status: Problem, text: "barnabas.admin.listener", more: []string{"barnabas.admin.listener=127.0.0.1:9645"}, system: func(s *System) {
-			s.Listen = func(_ context.Context, address string) error {
-				if address == "127.0.0.1:9645" {
-					return errors.New("in use")
-				}
-				return nil
-			}
-		}},
-		{name: "port of the console taken", status: Problem, text: "barnabas.console.listener: :9645", more: []string{"barnabas.console.listener=HTTPS://:9645"}, system: func(s *System) {
-			s.Listen = func(_ context.Context, address string) error {
-				if address == ":9645" {
-					return errors.New("in use")
-				}
-				return nil
-			}
-		}},
-		{name: "console without users", status: Problem, text: "no client could log in", more: []string{"barnabas.console.listener=HTTP://:9645", "sasl.enabled.mechanisms=GSSAPI"}},
-		{name: "name of the console's settings taken", status: Problem, text: "give it another name", more: []string{"barnabas.console.listener=HTTP://:9645", "listeners=SSL://:9093,CONSOLE://:9094", "listener.security.protocol.map=SSL:SSL,CONSOLE:SSL"}},
-		{name: "lost metadata store", status: Problem, text: "__cluster_metadata-1 is missing", do: func(t *testing.T, p *patient) {
-			if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {
-				t.Fatal(err)
-			}
-			text := "version=1\ncluster.id=x\nnode.id=7\nbarnabas.metadata.dir=" + filepath.Join(p.dir, "data") + "\n"
-			if err := os.WriteFile(filepath.Join(p.dir, "data", "meta.properties"), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}},
-		{name: "directory of Apache Kafka", status: Problem, text: "--import", do: func(t *testing.T, p *patient) {
-			dir := filepath.Join(p.dir, "data", "__cluster_metadata-0")
-			if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), []byte("x"), 0o600)); err != nil {
-				t.Fatal(err)
-			}
-		}},
-		{name: "unknown key", status: Warning, text: "super.user", more: []string{"super.user=User:admin"}},
-		{name: "weakness", status: Warning, text: "allow.everyone", more: []string{"allow.everyone.if.no.acl.found=true"}},
-		{name: "port taken by a stranger", status: Problem, text: "not a Kafka broker", system: func(s *System) {
-			s.Listen = func(context.Context, string) error { return errors.New("in use") }
-			s.Probe = func(context.Context, string) (probe.Result, error) { return probe.Result{}, nil }
-		}},
-		{name: "already running", status: Warning, text: "a broker runs", system: func(s *System) {
-			s.Listen = func(context.Context, string) error { return errors.New("in use") }
-			s.Probe = func(context.Context, string) (probe.Result, error) { return probe.Result{Kafka: true}, nil }
-		}},
-		{name: "no such address", status: Problem, text: "cannot bind", system: func(s *System) {
-			s.Listen = func(context.Context, string) error { return errors.New("cannot assign requested address") }
-		}},
-		{name: "unresolvable", status: Problem, text: "cannot be resolved", system: func(s *System) {
-			s.Resolve = func(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("no such host") }
-		}},
-		{name: "resolves to loopback", status: Warning, text: "127.0.1.1", system: func(s *System) {
-			s.Resolve = func(context.Context, string) ([]netip.Addr, error) {
-				return []netip.Addr{netip.MustParseAddr("127.0.1.1")}, nil
-			}
-		}},
-		{name: "loopback advertised", status: Warning, text: "loopback address", more: []string{"advertised.listeners=SSL://127.0.0.1:9093,SASL_SSL://127.0.0.1:9094"}},
-		{name: "another host", status: Problem, text: "the certificate is not valid for that host", more: []string{"advertised.listeners=SSL://other.example.com:9093,SASL_SSL://broker.example.com:9094"}},
-		{name: "expired", status: Problem, text: "expired on", system: func(s *System) {
-			s.Now = func() time.Time { return time.Now().AddDate(2, 0, 0) }
-		}},
-		{name: "expires soon", status: Warning, text: "expires on", system: func(s *System) {
-			s.Now = func() time.Time { return time.Now().AddDate(0, 0, 350) }
-		}},
-		{name: "clock", status: Problem, text: "not valid before", system: func(s *System) {
-			s.Now = func() time.Time { return time.Now().AddDate(0, 0, -2) }
-		}},
-		{name: "missing store", status: Problem, text: "nowhere.pem", more: []string{"ssl.keystore.location=/nowhere.pem"}},
-		{name: "unreadable authority", status: Warning, text: `certificate "kafka1" (no subject) cannot be read`, do: func(t *testing.T, p *patient) {
-			f, err := os.OpenFile(filepath.Join(p.dir, "ca.pem"), os.O_APPEND|os.O_WRONLY, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer f.Close()
-			if _, err := f.WriteString("-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n"); err != nil {
-				t.Fatal(err)
-			}
-		}},
-		{name: "key of another certificate", status: Problem, text: "does not belong to its certificate", do: func(t *testing.T, p *patient) {
-			other, _ := tlsconf.NewDevCA("other", nil)
-			pair, _ := other.Issue(tlsconf.DevCertificate{CommonName: "x", Server: true})
-			mine, err := os.ReadFile(filepath.Join(p.dir, "broker.pem"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, chain, _ := bytes.Cut(mine, []byte("-----END PRIVATE KEY-----\n"))
-			if err := os.WriteFile(filepath.Join(p.dir, "broker.pem"), append(pair.Key, chain...), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}},
-		{name: "no JAAS", status: Problem, text: "SCRAM-SHA-256", more: []string{"sasl.enabled.mechanisms=SCRAM-SHA-256"}},
-		{name: "no users", status: Warning, text: "PLAIN has no users", more: []string{"listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required;"}},
-		{name: "no key table", status: Problem, text: "GSSAPI", more: []string{"sasl.enabled.mechanisms=GSSAPI",
-			`listener.name.sasl_ssl.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required keyTab="/nowhere.keytab" principal="kafka/x@Y";`}},
-		{name: "no issuer", status: Problem, text: "OAUTHBEARER", more: []string{"sasl.enabled.mechanisms=OAUTHBEARER",
-			"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a", "sasl.oauthbearer.expected.audience=b",
-			`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`}},
-		{name: "no audience", status: Problem, text: "sasl.oauthbearer.allow.unverified.audience=true", more: []string{"sasl.enabled.mechanisms=OAUTHBEARER",
-			"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a",
-			`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`}},
-		{name: "unverified audience", status: Warning, text: "accepts tokens of any audience", more: []string{"sasl.enabled.mechanisms=OAUTHBEARER",
-			"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys", "sasl.oauthbearer.expected.issuer=a", "sasl.oauthbearer.allow.unverified.audience=true",
-			`listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`}},
-		{name: "an address that is none", status: Problem, text: "barnabas.address.principals", more: []string{"barnabas.address.principals=10.1.2.3/8=User:a"}},
-		{name: "nobody's name", status: Problem, text: "barnabas.anonymous.principal", more: []string{"listener.name.ssl.barnabas.anonymous.principal=nobody"}},
-		{name: "a certificate that may be left out", status: Problem, text: "barnabas.tls.optional.enable", more: []string{"listener.name.ssl.barnabas.tls.optional.enable=true", "ssl.client.auth=required"}},
-		{name: "SCRAM users", status: Problem, text: "barnabas.scram.users: ", more: []string{"barnabas.scram.users=carl=secret"}},
-		{name: "no file of SCRAM users", status: Problem, text: "barnabas.scram.users.file", more: []string{"barnabas.scram.users.file=/nowhere"}},
-		{name: "nowhere to record to", status: Problem, text: "barnabas.audit.log.file", more: []string{"barnabas.audit.log.file=/nowhere/audit.log"}, system: func(s *System) {
-			s.Writable = func(dir string) bool { return dir != "/nowhere" }
-		}},
-		{name: "no super user", status: Problem, text: "no client can create the first ACL", more: []string{"super.users="}},
-		{name: "commas", status: Warning, text: "is read as one principal", more: []string{"super.users=User:a,User:b"}},
-		{name: "bad super user", status: Problem, text: "super.users", more: []string{"super.users=admin"}},
-		{name: "directory not writable", status: Problem, text: "cannot be created", system: func(s *System) { s.Writable = func(string) bool { return false } }},
-		{name: "little room", status: Warning, text: "MiB are free", system: func(s *System) {
-			s.Free = func(string) (uint64, uint64, error) { return 100 << 20, 1 << 40, nil }
-		}},
-		{name: "few files", status: Warning, text: "at most 1024", system: func(s *System) { s.MaxFiles = func() (uint64, error) { return 1024, nil } }},
-		{name: "another node's directory", status: Problem, text: "belongs to broker 7", more: []string{"node.id=1"}, do: func(t *testing.T, p *patient) {
-			if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {
-				t.Fatal(err)
-			}
-			text := "version=1\ncluster.id=x\nnode.id=7\n"
-			if err := os.WriteFile(filepath.Join(p.dir, "data", "meta.properties"), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}},
-	} {
+	for _, tt := range ailments {
 		t.Run(tt.name, func(t *testing.T) {
 			p, s := newPatient(t), healthy()
 			if tt.system != nil {
@@ -276,7 +281,7 @@ func TestEachAilmentIsFound(t *testing.T) {
 	}
 }
 
-func TestOfflineAsksNobody(t *testing.T) {
+func TestOfflineContactsNoServer(t *testing.T) {
 	s := healthy()
 	s.Resolve = func(context.Context, string) ([]netip.Addr, error) {
 		t.Error("a name server is asked")
