@@ -404,3 +404,19 @@ func TestJournalIsKeptForBrokenLogWithBrokenFutureLog(t *testing.T) {
 		}
 	})
 }
+
+// The current log replaces a batch that has been copied, and then deletes it. Its leader epochs no longer show the difference.
+func TestMoveKeepsNoTruncatedTransactionBelowTheLogStart(t *testing.T) {
+	m, l := startOn(t, twoDisks(), "boot-1")
+	noError(t, errorOf(appendAsLeader(l, testBatch(t, 1, 10, 1), AppendOptions{RequestVersion: 9})), l.BecomeFollower(0))
+	appendCommitted(t, l, transactionalBatch(t, 1, 7, 0))
+	future, err := m.CreateFuture(testPartition, "/b")
+	noError(t, err, errorOf(copyToFuture(l, future)), errorOf(truncateTo(l, 1)), l.BecomeFollower(1))
+	appendNumbersUpTo(t, l, 4)
+	noError(t, errorOf(l.DeleteRecordsTo(2)))
+	moved, err := finishMove(t, m)
+	noError(t, err)
+	if stable := moved.LastStableOffset(); stable != 4 {
+		t.Errorf("the last stable offset is %d, want 4", stable)
+	}
+}

@@ -132,17 +132,9 @@ func readFile(fsys FS, name string, maxSize int64) ([]byte, error) {
 // syncs a file with the suffix ".tmp", renames that over the target, and syncs the directory.
 func writeFileAtomically(fsys FS, name string, content []byte) error {
 	tmp := name + ".tmp"
-	f, err := fsys.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
-	if err != nil {
-		return err
-	}
-	if _, err = f.WriteAt(content, 0); err == nil {
-		if err = syncFile(f); isFull(err) {
-			err = errors.Unwrap(err) // not a disk failure: the old file is intact, and the write is retried later
-		}
-	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
+	err := writeWholeFile(fsys, tmp, content, true)
+	if failed := new(syncError); errors.As(err, &failed) && isFull(err) {
+		err = failed.err // not a disk failure: the old file is intact, and the write is retried later
 	}
 	if err == nil {
 		err = fsys.Rename(tmp, name)

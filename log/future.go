@@ -84,28 +84,29 @@ func (l *Log) divergesAt(current *Log) int64 {
 }
 
 // TruncateDiverging removes from a future log the records that the current log no longer has. It must be called before
-// each step of filling the future log.
-func (l *Log) TruncateDiverging(current *Log) error {
+// each step of filling the future log. The copy begins again in three cases:
+//
+//   - The current log was truncated, and there are no leader epochs that show where the logs diverge.
+//   - A truncation has lowered the start of the current log. The future log cannot grow at its front.
+//   - The logs agree in no record above the start of the current log. The earlier ones cannot be compared, and a truncated
+//     transaction among them would stay open.
+func (l *Log) TruncateDiverging(current *Log) (err error) {
 	truncations := current.Truncations()
-	// Without leader epochs it is unknown where the logs diverge. A truncation can also lower the start of the current log,
-	// and the future log cannot grow at its front. In both cases the copy begins again.
-	unknown := truncations != l.comparedAt.Load() && l.LatestEpoch() < 0 && l.LogEndOffset() > l.LogStartOffset()
-	if start := current.LogStartOffset(); unknown || start < l.LogStartOffset() {
-		if err := l.TruncateFullyAndStartAt(start, l.LeaderEpoch()); err != nil {
-			return err
-		}
-	}
-	l.comparedAt.Store(truncations)
-	for {
-		offset := min(l.divergesAt(current), current.LogEndOffset())
-		if offset >= l.LogEndOffset() {
+	unknown := truncations != l.comparedAt.Load() && l.LatestEpoch() < 0
+	for err == nil {
+		start, offset := current.LogStartOffset(), min(l.divergesAt(current), current.LogEndOffset())
+		switch {
+		case start < l.LogStartOffset(), !l.isEmpty() && (unknown || offset <= start):
+			err = l.TruncateFullyAndStartAt(start, l.LeaderEpoch())
+		case offset < l.LogEndOffset():
+			_, err = l.TruncateTo(offset, l.LeaderEpoch())
+		default:
+			l.comparedAt.Store(truncations)
 			l.forgetReplicated(current.HighWatermark())
 			return nil
 		}
-		if _, err := l.TruncateTo(offset, l.LeaderEpoch()); err != nil {
-			return err
-		}
 	}
+	return err
 }
 
 // forgetReplicated removes from the producer state the transactions that end below the high watermark of the current log. A

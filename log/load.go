@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -210,18 +211,14 @@ func (r *logLoad) endOfSwap(name string, base int64) (int64, error) {
 	scan := r.log.manager.scanner()
 	defer r.log.manager.scanners.Put(scan)
 	scan.reset(f, path, 0, info.Size())
-	end := base
-	for {
-		ok, err := scan.scan()
-		if err != nil || !ok {
-			var corrupt *CorruptBatchError
-			if errors.As(err, &corrupt) {
-				err = nil
-			}
-			return end, err
-		}
-		end = scan.header.lastOffset + 1
+	_, err = scan.find(math.MaxInt64) // leaves the header of the last valid batch
+	if errors.As(err, new(*CorruptBatchError)) {
+		err = nil
 	}
+	if scan.header.size == 0 {
+		return base, err
+	}
+	return scan.header.lastOffset + 1, err
 }
 
 // listFiles finds the segments and snapshots, and removes indexes without a segment.

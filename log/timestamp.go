@@ -196,15 +196,9 @@ func (o *openSegment) confirmsTime(e indexEntry) (bool, error) {
 	if err := o.walkFrom(scan, offset, o.segment.size.Load()); err != nil {
 		return false, err
 	}
-	for {
-		ok, err := scan.scan()
-		if err != nil || !ok {
-			return false, err
-		}
-		if h := &scan.header; h.lastOffset >= offset {
-			return h.maxTime == e.key && (h.baseOffset <= offset || h.magic < 2), nil
-		}
-	}
+	found, err := scan.find(offset)
+	h := &scan.header
+	return found && h.maxTime == e.key && (h.baseOffset <= offset || h.magic < 2), err
 }
 
 // largestTimestampLocked returns the time that retention uses: the segment's largest timestamp or, if its records have
