@@ -96,7 +96,7 @@ func (a *StandardAuthorizer) decide(s *Snapshot, who auth.Principal, host netip.
 	}
 	q := a.newQuery(who, host, op)
 	d := a.applyOverrides(s.decide(&q, resource))
-	if !d.Refused() && a.needsNamingACL(s, Action{Principal: who, Host: host, Operation: op, Resource: resource}) {
+	if !d.Refused() && a.lacksProtectedTopicACL(s, Action{Principal: who, Host: host, Operation: op, Resource: resource}) {
 		return a.applyOverrides(Decision{Reason: ProtectedTopic, Covered: d.Covered})
 	}
 	return d
@@ -140,7 +140,7 @@ func (a *StandardAuthorizer) AuthorizeAny(who auth.Principal, host netip.Addr, o
 		return Decision{Allowed: true, Reason: DefaultAllow}
 	}
 	if !d.Allowed {
-		d = s.decideAny(&q, t)
+		d = s.decideForAnyName(&q, t)
 	}
 	if !d.Allowed && a.opts.DryRun {
 		d.Allowed, d.DryRun = true, true

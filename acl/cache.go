@@ -49,7 +49,7 @@ func (c *Cache) Authorize(a *StandardAuthorizer, who auth.Principal, host netip.
 	if c.snapshot != s || c.who != who || c.host != host {
 		c.reset(s, who, host)
 	}
-	set := c.set(hash)
+	set := c.slotsForHash(hash)
 	for i := range set {
 		if e := &set[i]; e.op == op && e.t == resource.Type && e.name == resource.Name {
 			d := e.decision
@@ -67,8 +67,8 @@ func (c *Cache) Authorize(a *StandardAuthorizer, who auth.Principal, host netip.
 	return d
 }
 
-// set returns the slots for a hash, or nil before the first decision is stored.
-func (c *Cache) set(hash uint64) []cachedDecision {
+// slotsForHash returns the slots for a hash, or nil before the first decision is stored.
+func (c *Cache) slotsForHash(hash uint64) []cachedDecision {
 	if len(c.slots) == 0 {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (c *Cache) put(hash uint64, e cachedDecision) {
 		c.missed = 0
 	}
 	c.missed++
-	set := c.set(hash)
+	set := c.slotsForHash(hash)
 	for i := range set {
 		if set[i].t == UnknownResource {
 			set[i] = e

@@ -30,7 +30,7 @@ type hostACLs struct {
 	rules []*indexedACL
 }
 
-func newCell(rules []*indexedACL) hostACLs {
+func newHostACLs(rules []*indexedACL) hostACLs {
 	c := hostACLs{rules: rules}
 	for _, r := range rules {
 		if r.Permission == Deny {
@@ -81,8 +81,8 @@ func (g *principalACLs) empty() bool {
 	return len(g.any.rules) == 0 && len(g.hosts) == 0 && len(g.networks) == 0 && len(g.inert) == 0
 }
 
-// rulesOf returns the ACLs for the given host.
-func (g *principalACLs) rulesOf(h *hostPattern) []*indexedACL {
+// aclsForHost returns the ACLs for the given host.
+func (g *principalACLs) aclsForHost(h *hostPattern) []*indexedACL {
 	switch {
 	case h.every:
 		return g.any.rules
@@ -104,26 +104,26 @@ func (g *principalACLs) findNetwork(prefix netip.Prefix) int {
 	return slices.IndexFunc(g.networks, func(n networkACLs) bool { return n.prefix == prefix })
 }
 
-// with returns g with the rule r added or, if remove is true, removed. It copies g first unless g belongs to the edit ed.
-func (g *principalACLs) with(ed *editID, r *indexedACL, remove bool) *principalACLs {
+// withAddedOrRemoved returns g with the rule r added or, if remove is true, removed. It copies g first unless g belongs to the edit ed.
+func (g *principalACLs) withAddedOrRemoved(ed *editID, r *indexedACL, remove bool) *principalACLs {
 	if g.edit != ed {
 		copied := *g
 		copied.edit, copied.hosts, copied.networks = ed, maps.Clone(g.hosts), slices.Clone(g.networks)
 		g = &copied
 	}
-	rules := withRule(g.rulesOf(&r.host), r, remove)
+	rules := withACLAddedOrRemoved(g.aclsForHost(&r.host), r, remove)
 	switch {
 	case r.host.every:
-		g.any = newCell(rules)
+		g.any = newHostACLs(rules)
 	case r.host.network.IsValid():
 		i := g.findNetwork(r.host.network)
 		switch {
 		case i < 0:
-			g.networks = append(g.networks, networkACLs{r.host.network, newCell(rules)})
+			g.networks = append(g.networks, networkACLs{r.host.network, newHostACLs(rules)})
 		case len(rules) == 0:
 			g.networks = slices.Delete(g.networks, i, i+1)
 		default:
-			g.networks[i].hostACLs = newCell(rules)
+			g.networks[i].hostACLs = newHostACLs(rules)
 		}
 	case r.host.address.IsValid():
 		if len(rules) == 0 {
@@ -133,7 +133,7 @@ func (g *principalACLs) with(ed *editID, r *indexedACL, remove bool) *principalA
 		if g.hosts == nil {
 			g.hosts = map[netip.Addr]*hostACLs{}
 		}
-		c := newCell(rules)
+		c := newHostACLs(rules)
 		g.hosts[r.host.address] = &c
 	default:
 		g.inert = rules
@@ -143,18 +143,18 @@ func (g *principalACLs) with(ed *editID, r *indexedACL, remove bool) *principalA
 
 // has reports whether the ACL is among those of g.
 func (g *principalACLs) has(r *indexedACL) bool {
-	return g != nil && slices.ContainsFunc(g.rulesOf(&r.host), func(have *indexedACL) bool { return have.Binding == r.Binding })
+	return g != nil && slices.ContainsFunc(g.aclsForHost(&r.host), func(have *indexedACL) bool { return have.Binding == r.Binding })
 }
 
-func withRule(rules []*indexedACL, r *indexedACL, remove bool) []*indexedACL {
+func withACLAddedOrRemoved(rules []*indexedACL, r *indexedACL, remove bool) []*indexedACL {
 	if !remove {
 		return append(slices.Clip(rules), r)
 	}
 	return slices.DeleteFunc(slices.Clone(rules), func(have *indexedACL) bool { return have.Binding == r.Binding })
 }
 
-// all appends every ACL of g.
-func (g *principalACLs) all(dst []*indexedACL) []*indexedACL {
+// appendAll appends every ACL of g.
+func (g *principalACLs) appendAll(dst []*indexedACL) []*indexedACL {
 	dst = append(dst, g.any.rules...)
 	for _, c := range g.hosts {
 		dst = append(dst, c.rules...)
@@ -192,8 +192,8 @@ func (e *patternACLs) get(who auth.Principal) *principalACLs {
 
 func (e *patternACLs) empty() bool { return len(e.few) == 0 && len(e.many) == 0 }
 
-// with returns e, which may be nil, with r added or removed; nil when nothing is left.
-func (e *patternACLs) with(ed *editID, r *indexedACL, remove bool) *patternACLs {
+// withAddedOrRemoved returns e, which may be nil, with r added or removed; nil when nothing is left.
+func (e *patternACLs) withAddedOrRemoved(ed *editID, r *indexedACL, remove bool) *patternACLs {
 	switch {
 	case e == nil && remove:
 		return nil
@@ -210,7 +210,7 @@ func (e *patternACLs) with(ed *editID, r *indexedACL, remove bool) *patternACLs 
 		}
 		g = &principalACLs{edit: ed, who: who}
 	}
-	e.put(g.with(ed, r, remove))
+	e.put(g.withAddedOrRemoved(ed, r, remove))
 	if e.empty() {
 		return nil
 	}
@@ -244,16 +244,16 @@ func (e *patternACLs) put(g *principalACLs) {
 	}
 }
 
-// all appends every ACL of e.
-func (e *patternACLs) all(dst []*indexedACL) []*indexedACL {
+// appendAll appends every ACL of e.
+func (e *patternACLs) appendAll(dst []*indexedACL) []*indexedACL {
 	if e == nil {
 		return dst
 	}
 	for _, g := range e.few {
-		dst = g.all(dst)
+		dst = g.appendAll(dst)
 	}
 	for _, g := range e.many {
-		dst = g.all(dst)
+		dst = g.appendAll(dst)
 	}
 	return dst
 }

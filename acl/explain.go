@@ -27,15 +27,15 @@ func (a *StandardAuthorizer) Explain(q Action) Explanation {
 	x.Grant = q.GrantCommand(x.Decision)
 	for _, b := range s.Covering(q.Resource) {
 		c := Considered{Binding: b}
-		c.Why = a.whyNot(b, &q)
+		c.Why = a.mismatchReason(b, &q)
 		c.Applies = c.Why == ""
 		x.ACLs = append(x.ACLs, c)
 	}
 	return x
 }
 
-// whyNot returns the reason why an ACL that covers the resource does not apply; empty if it does.
-func (a *StandardAuthorizer) whyNot(b *Binding, q *Action) string {
+// mismatchReason returns the reason why an ACL that covers the resource does not apply; empty if it does.
+func (a *StandardAuthorizer) mismatchReason(b *Binding, q *Action) string {
 	who, ok := parsePrincipal(b.Principal)
 	mine := ok && (who == q.Principal || who == everybody)
 	for _, group := range a.opts.Groups[q.Principal] {

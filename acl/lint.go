@@ -46,7 +46,7 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 		add := func(kind string, other *Binding, text string) {
 			found = append(found, Finding{kind, b, other, text})
 		}
-		s.lintShape(b, add)
+		s.lintSingleACL(b, add)
 		if other := s.findShadowing(b); other != nil {
 			add(Shadowed, other, "another ACL already decides every request that this one matches")
 		}
@@ -64,8 +64,8 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 	return found
 }
 
-// lintShape finds the faults that one ACL has regardless of the others.
-func (s *Snapshot) lintShape(b *Binding, add func(kind string, other *Binding, text string)) {
+// lintSingleACL finds the faults that one ACL has regardless of the others.
+func (s *Snapshot) lintSingleACL(b *Binding, add func(kind string, other *Binding, text string)) {
 	if h, ok := parseHost(b.Host); !ok {
 		add(Inert, nil, "its host is neither an IP address nor a network: host names never match")
 	} else if h.address.Is6() && HostText(h.address) != b.Host {

@@ -16,10 +16,10 @@ func (a *StandardAuthorizer) Protects(topic string) bool {
 	})
 }
 
-// needsNamingACL reports whether an action that the ordinary rules allow must be refused, because it changes a protected
+// lacksProtectedTopicACL reports whether an action that the ordinary rules allow must be refused, because it changes a protected
 // topic and no ACL with the topic's name allows it. A principal with ClusterAction needs no such ACL for Write: it is a
 // broker, and brokers write these topics through each other. With Options.BrokersProveSecret no ACL makes a broker.
-func (a *StandardAuthorizer) needsNamingACL(s *Snapshot, q Action) bool {
+func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool {
 	if q.Resource.Type != TopicResource || changesTopic&(1<<q.Operation) == 0 || !a.Protects(q.Resource.Name) {
 		return false
 	}
@@ -27,6 +27,6 @@ func (a *StandardAuthorizer) needsNamingACL(s *Snapshot, q Action) bool {
 		return false
 	}
 	return !slices.ContainsFunc(s.Covering(q.Resource), func(b *Binding) bool {
-		return b.Permission == Allow && b.PatternType == Literal && b.ResourceName == q.Resource.Name && a.whyNot(b, &q) == ""
+		return b.Permission == Allow && b.PatternType == Literal && b.ResourceName == q.Resource.Name && a.mismatchReason(b, &q) == ""
 	})
 }

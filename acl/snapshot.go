@@ -78,7 +78,7 @@ func (s *Snapshot) without(removed []Binding) *Snapshot {
 		gone[b] = true
 	}
 	next, ed := &Snapshot{}, new(editID)
-	for r := range s.rules() {
+	for r := range s.allIndexedACLs() {
 		if !gone[r.Binding] {
 			next.addOrRemove(ed, r.Binding, false)
 		}
@@ -98,7 +98,7 @@ func (s *Snapshot) addOrRemove(ed *editID, b Binding, remove bool) {
 	who, _ := parsePrincipal(b.Principal)
 	r := &indexedACL{Binding: b}
 	r.host, _ = parseHost(b.Host)
-	if t.entries(&b).get(who).has(r) != remove {
+	if t.aclsForPattern(&b).get(who).has(r) != remove {
 		return // nothing to do: already added, or already removed
 	}
 	if remove {
@@ -108,13 +108,13 @@ func (s *Snapshot) addOrRemove(ed *editID, b Binding, remove bool) {
 	}
 	t.putShard(ed, who, r, remove)
 	if b.PatternType == Literal && b.ResourceName == Wildcard {
-		t.wildcard = t.wildcard.with(ed, r, remove)
+		t.wildcard = t.wildcard.withAddedOrRemoved(ed, r, remove)
 		return
 	}
 	if t.root == nil {
 		t.root = &radixNode{edit: ed}
 	}
-	t.root = t.root.with(ed, b.ResourceName, r, remove)
+	t.root = t.root.withAddedOrRemoved(ed, b.ResourceName, r, remove)
 }
 
 func (t *typeIndex) shard(n int) *shard {
@@ -131,8 +131,8 @@ func (h *shard) rulesOf(who auth.Principal) []*indexedACL {
 	return h.rules[who]
 }
 
-// entries returns the ACLs of b's pattern, nil if there is none.
-func (t *typeIndex) entries(b *Binding) *patternACLs {
+// aclsForPattern returns the ACLs of b's pattern, nil if there is none.
+func (t *typeIndex) aclsForPattern(b *Binding) *patternACLs {
 	if b.PatternType == Literal && b.ResourceName == Wildcard {
 		return t.wildcard
 	}
@@ -189,7 +189,7 @@ func (t *typeIndex) putShard(ed *editID, who auth.Principal, r *indexedACL, remo
 // Bindings yields all ACLs, in no order.
 func (s *Snapshot) Bindings() iter.Seq[*Binding] {
 	return func(yield func(*Binding) bool) {
-		for r := range s.rules() {
+		for r := range s.allIndexedACLs() {
 			if !yield(&r.Binding) {
 				return
 			}
@@ -197,7 +197,7 @@ func (s *Snapshot) Bindings() iter.Seq[*Binding] {
 	}
 }
 
-func (s *Snapshot) rules() iter.Seq[*indexedACL] {
+func (s *Snapshot) allIndexedACLs() iter.Seq[*indexedACL] {
 	return func(yield func(*indexedACL) bool) {
 		for i := range s.types {
 			if s.types[i].byPrincipal == nil {
@@ -238,9 +238,9 @@ func (s *Snapshot) Covering(resource Resource) []*Binding {
 	}
 	var rules []*indexedACL
 	t := &s.types[resource.Type]
-	rules = t.wildcard.all(rules)
+	rules = t.wildcard.appendAll(rules)
 	for w := t.walk(resource.Name); w.next(); {
-		rules = w.found.all(rules)
+		rules = w.found.appendAll(rules)
 	}
 	covering := make([]*Binding, len(rules))
 	for i, r := range rules {
@@ -253,7 +253,7 @@ func (s *Snapshot) Covering(resource Resource) []*Binding {
 // Unused returns the ACLs that have not determined any decision since they were added or since this process started.
 func (s *Snapshot) Unused() []*Binding {
 	var unused []*Binding
-	for r := range s.rules() {
+	for r := range s.allIndexedACLs() {
 		if !r.used.Load() {
 			unused = append(unused, &r.Binding)
 		}
@@ -337,11 +337,11 @@ func (s *Snapshot) decide(q *accessQuery, resource Resource) Decision {
 	t := &s.types[resource.Type]
 	v := matchState{bit: 1 << q.op}
 	if t.wildcard != nil && v.checkPattern(t.wildcard, q) {
-		return v.denied(q.op)
+		return v.denyDecision(q.op)
 	}
 	for w := t.walk(resource.Name); w.next(); {
 		if v.checkPattern(w.found, q) {
-			return v.denied(q.op)
+			return v.denyDecision(q.op)
 		}
 	}
 	if v.allow == nil {
@@ -358,7 +358,7 @@ type matchState struct {
 	deny    *hostACLs
 }
 
-func (v *matchState) denied(op Operation) Decision { return v.deny.decision(Deny, op) }
+func (v *matchState) denyDecision(op Operation) Decision { return v.deny.decision(Deny, op) }
 
 func (c *hostACLs) decision(p Permission, op Operation) Decision {
 	d := Decision{Allowed: p == Allow, Reason: MatchingACL, Covered: true}
@@ -418,32 +418,32 @@ func (v *matchState) checkHost(c *hostACLs) bool {
 	return false
 }
 
-// decideAny decides whether the operation is allowed on at least one name of type t. That is the case if there is an ALLOW
+// decideForAnyName decides whether the operation is allowed on at least one name of type t. That is the case if there is an ALLOW
 // whose pattern no DENY covers completely. Implied operations are ignored.
-func (s *Snapshot) decideAny(q *accessQuery, t ResourceType) Decision {
+func (s *Snapshot) decideForAnyName(q *accessQuery, t ResourceType) Decision {
 	if t <= AnyResource || t >= resourceTypeCount || q.op < 0 || q.op >= operationCount {
 		return Decision{}
 	}
 	x := &s.types[t]
 	v := matchState{bit: 1 << q.op}
 	if x.wildcard != nil && v.checkPattern(x.wildcard, q) {
-		return v.denied(q.op)
+		return v.denyDecision(q.op)
 	}
 	if r := x.findUndeniedAllow(q, q.who); r != nil {
-		return r.decides()
+		return r.markUsedAndAllow()
 	}
 	if r := x.findUndeniedAllow(q, everybody); r != nil {
-		return r.decides()
+		return r.markUsedAndAllow()
 	}
 	for _, group := range q.groups {
 		if r := x.findUndeniedAllow(q, group); r != nil {
-			return r.decides()
+			return r.markUsedAndAllow()
 		}
 	}
 	return Decision{Covered: true}
 }
 
-func (r *indexedACL) decides() Decision {
+func (r *indexedACL) markUsedAndAllow() Decision {
 	if !r.used.Load() {
 		r.used.Store(true)
 	}

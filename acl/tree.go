@@ -18,9 +18,9 @@ type radixNode struct {
 	prefixed *patternACLs // ACLs for names that begin with the path
 }
 
-// with returns n with r added or removed. name is the part of the ACL's name that follows the path
+// withAddedOrRemoved returns n with r added or removed. name is the part of the ACL's name that follows the path
 // of n. It returns nil if nothing is left of n.
-func (n *radixNode) with(ed *editID, name string, r *indexedACL, remove bool) *radixNode {
+func (n *radixNode) withAddedOrRemoved(ed *editID, name string, r *indexedACL, remove bool) *radixNode {
 	if n.edit != ed {
 		copied := *n
 		copied.edit, copied.children = ed, slices.Clone(n.children)
@@ -28,9 +28,9 @@ func (n *radixNode) with(ed *editID, name string, r *indexedACL, remove bool) *r
 	}
 	if name == "" {
 		if r.PatternType == Prefixed {
-			n.prefixed = n.prefixed.with(ed, r, remove)
+			n.prefixed = n.prefixed.withAddedOrRemoved(ed, r, remove)
 		} else {
-			n.literal = n.literal.with(ed, r, remove)
+			n.literal = n.literal.withAddedOrRemoved(ed, r, remove)
 		}
 		return n.prune(ed)
 	}
@@ -41,7 +41,7 @@ func (n *radixNode) with(ed *editID, name string, r *indexedACL, remove bool) *r
 		}
 		leaf := &radixNode{edit: ed, label: name}
 		n.index += name[:1]
-		n.children = append(n.children, leaf.with(ed, "", r, false))
+		n.children = append(n.children, leaf.withAddedOrRemoved(ed, "", r, false))
 		return n
 	}
 	child := n.children[at]
@@ -54,7 +54,7 @@ func (n *radixNode) with(ed *editID, name string, r *indexedACL, remove bool) *r
 		lower.edit, lower.label, lower.children = ed, child.label[common:], slices.Clone(child.children)
 		child = &radixNode{edit: ed, label: child.label[:common], index: lower.label[:1], children: []*radixNode{&lower}}
 	}
-	child = child.with(ed, name[common:], r, remove)
+	child = child.withAddedOrRemoved(ed, name[common:], r, remove)
 	if child != nil {
 		n.children[at] = child
 		return n

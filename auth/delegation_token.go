@@ -56,7 +56,7 @@ func (t *TokenSecrets) Matches(id string, mac []byte) bool { return hmac.Equal(t
 // credential takes about a millisecond, so the last 10,000 results are cached. Call it only with ids that exist.
 func (t *TokenSecrets) Credential(id string, h ScramHash) ScramCredential {
 	key := tokenCredentialKey{id, h}
-	if c := t.cached(key); c != nil {
+	if c := t.cachedCredential(key); c != nil {
 		return c.credential
 	}
 	mac := t.HMAC(id)
@@ -76,7 +76,7 @@ func (t *TokenSecrets) Credential(id string, h ScramHash) ScramCredential {
 	return c
 }
 
-func (t *TokenSecrets) cached(key tokenCredentialKey) *tokenCredential {
+func (t *TokenSecrets) cachedCredential(key tokenCredentialKey) *tokenCredential {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.byID[key]

@@ -166,7 +166,7 @@ func (g *Gate) BadFrameSize(size int) Verdict {
 func (g *Gate) HandleFrame(frame []byte) Verdict {
 	switch g.state {
 	case gateOpen:
-		return g.request(frame)
+		return g.handleFrameWhenOpen(frame)
 	case expectToken:
 		return g.handleToken(frame)
 	case expectWrongToken:
@@ -177,9 +177,9 @@ func (g *Gate) HandleFrame(frame []byte) Verdict {
 	return g.handleFirstFrame(frame)
 }
 
-// request handles a frame on an open gate. Every request goes through it, so it allocates
+// handleFrameWhenOpen handles a frame on an open gate. Every request goes through it, so it allocates
 // nothing.
-func (g *Gate) request(frame []byte) Verdict {
+func (g *Gate) handleFrameWhenOpen(frame []byte) Verdict {
 	delayed := g.delayed
 	g.delayed = 0
 	if len(frame) >= 2 && int16(frame[0])<<8|int16(frame[1]) == protocol.KeySASLHandshake && g.mayReauthenticate() {
@@ -214,7 +214,7 @@ func (g *Gate) handleFirstFrame(frame []byte) Verdict {
 		if g.state != expectAnything {
 			return g.close(CloseNow, err)
 		}
-		return g.rawGSSAPI(frame, err)
+		return g.handleRawGSSAPIToken(frame, err)
 	}
 	if g.state == expectAnything {
 		g.state = expectVersions
@@ -225,15 +225,15 @@ func (g *Gate) handleFirstFrame(frame []byte) Verdict {
 	case g.options.Anonymous:
 		return Verdict{Do: Serve}
 	case h.Key == protocol.KeyAPIVersions:
-		return g.apiVersions(h, frame)
+		return g.handleAPIVersions(h, frame)
 	}
 	// The body is not even parsed: a client has to authenticate before the broker works for it.
 	return g.close(CloseDelayed, fmt.Errorf("request with key %d before authentication", h.Key))
 }
 
-// rawGSSAPI handles a first frame that is not a request. Kafka 0.9 clients send a GSSAPI token without a handshake, so the
+// handleRawGSSAPIToken handles a first frame that is not a request. Kafka 0.9 clients send a GSSAPI token without a handshake, so the
 // frame is treated as such a token.
-func (g *Gate) rawGSSAPI(frame []byte, err error) Verdict {
+func (g *Gate) handleRawGSSAPIToken(frame []byte, err error) Verdict {
 	m := g.options.mechanism([]byte(MechanismGSSAPI))
 	if m == nil {
 		return g.close(CloseDelayed, fmt.Errorf("the first frame is not a Kafka request and GSSAPI is not enabled: %w", err))
@@ -248,9 +248,9 @@ func (g *Gate) beginExchange(m Mechanism, framed bool) {
 	g.state = expectToken
 }
 
-// apiVersions handles an ApiVersions request before authentication. A client may send only one that succeeds. Requests that
+// handleAPIVersions handles an ApiVersions request before authentication. A client may send only one that succeeds. Requests that
 // are answered with an error, such as those of an unknown version, do not count toward that limit.
-func (g *Gate) apiVersions(h protocol.RequestHeader, frame []byte) Verdict {
+func (g *Gate) handleAPIVersions(h protocol.RequestHeader, frame []byte) Verdict {
 	if g.state == expectHandshake {
 		return g.close(CloseNow, errors.New("a second ApiVersions before authentication"))
 	}
@@ -304,13 +304,13 @@ func (g *Gate) mechanismNames() []string {
 // handleToken handles a frame of an exchange: a bare token, or one in a SaslAuthenticate request.
 func (g *Gate) handleToken(frame []byte) Verdict {
 	if !g.framed {
-		step, err := g.step(frame)
+		step, err := g.stepExchange(frame)
 		if err != nil {
 			return g.close(CloseDelayed, err) // bare tokens have no place for an error code
 		}
 		v := g.onStepSucceeded(step)
 		if step.Token != nil {
-			v.Answer = appendSized(step.Token)
+			v.Answer = appendSizePrefixed(step.Token)
 		}
 		return v
 	}
@@ -319,13 +319,13 @@ func (g *Gate) handleToken(frame []byte) Verdict {
 		return g.close(CloseNow, err)
 	}
 	if h.Key != protocol.KeySASLAuthenticate {
-		return g.illegalState(h)
+		return g.refuseUnexpectedRequest(h)
 	}
 	var req protocol.SASLAuthenticateRequest
 	if err := req.Decode(h.Version, frame[h.BodyPos:]); err != nil {
 		return g.close(CloseNow, err)
 	}
-	step, err := g.step(req.AuthBytes)
+	step, err := g.stepExchange(req.AuthBytes)
 	if err != nil {
 		return g.onStepFailed(h, err)
 	}
@@ -338,9 +338,9 @@ func (g *Gate) handleToken(frame []byte) Verdict {
 	return v
 }
 
-// step passes a token to the exchange. If that completes a re-authentication, it checks that the
+// stepExchange passes a token to the exchange. If that completes a re-authentication, it checks that the
 // connection may change to the new identity.
-func (g *Gate) step(token []byte) (Step, error) {
+func (g *Gate) stepExchange(token []byte) (Step, error) {
 	if g.rounds++; g.rounds > maxRounds {
 		return Step{}, &Failure{Reason: fmt.Errorf("the SASL exchange has more than %d tokens", maxRounds)}
 	}
@@ -372,12 +372,12 @@ func (g *Gate) onStepSucceeded(step Step) Verdict {
 	v := Verdict{Do: Reply, Authenticated: step.Done, Previous: g.identity}
 	g.identity = step.Done
 	g.state, g.exchange, g.mechanism = gateOpen, nil, nil
-	g.setLifetime(g.options.Now())
+	g.setSessionLifetime(g.options.Now())
 	return v
 }
 
-// setLifetime limits the session to connections.max.reauth.ms or the credential's expiry, whichever comes first.
-func (g *Gate) setLifetime(now time.Time) {
+// setSessionLifetime limits the session to connections.max.reauth.ms or the credential's expiry, whichever comes first.
+func (g *Gate) setSessionLifetime(now time.Time) {
 	g.expires, g.lifetime = false, 0
 	if g.options.MaxReauth != nil {
 		if limit := g.options.MaxReauth(g.identity.Mechanism); limit > 0 {
@@ -414,11 +414,11 @@ func (g *Gate) onStepFailed(h protocol.RequestHeader, err error) Verdict {
 	return v
 }
 
-// illegalState refuses a request that came instead of a SaslAuthenticate. The client expects the
+// refuseUnexpectedRequest refuses a request that came instead of a SaslAuthenticate. The client expects the
 // response of the API that it called. The gate can build those of SaslHandshake and ApiVersions;
 // for any other API it leaves the response to its caller, see Verdict.Code.
-func (g *Gate) illegalState(h protocol.RequestHeader) Verdict {
-	v := g.close(CloseDelayed, &Failure{Message: "Unexpected Kafka request of type " + apacheName(h.Key) + " during SASL authentication."})
+func (g *Gate) refuseUnexpectedRequest(h protocol.RequestHeader) Verdict {
+	v := g.close(CloseDelayed, &Failure{Message: "Unexpected Kafka request of type " + apacheAPIName(h.Key) + " during SASL authentication."})
 	switch {
 	case h.Key == protocol.KeySASLHandshake && (h.Version == 0 || h.Version == 1):
 		resp := protocol.SASLHandshakeResponse{ErrorCode: protocol.ErrIllegalSASLState}
@@ -433,8 +433,8 @@ func (g *Gate) illegalState(h protocol.RequestHeader) Verdict {
 	return v
 }
 
-// apacheName returns an API's name as Apache Kafka spells it in messages, such as LIST_OFFSETS for ListOffsets.
-func apacheName(key int16) string {
+// apacheAPIName returns an API's name as Apache Kafka spells it in messages, such as LIST_OFFSETS for ListOffsets.
+func apacheAPIName(key int16) string {
 	var out []byte
 	for i, c := range []byte(protocol.APIName(key)) {
 		if i > 0 && c >= 'A' && c <= 'Z' {
@@ -454,8 +454,8 @@ func (g *Gate) close(how Action, err error) Verdict {
 	return v
 }
 
-// appendSized returns a bare frame: the size of the token, and the token.
-func appendSized(token []byte) []byte {
+// appendSizePrefixed returns a bare frame: the size of the token, and the token.
+func appendSizePrefixed(token []byte) []byte {
 	n := len(token)
 	return append([]byte{byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)}, token...)
 }

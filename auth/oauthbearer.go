@@ -66,7 +66,7 @@ func (e *bearerExchange) Step(message []byte) (Step, error) {
 	if e.refused != "" {
 		return Step{}, &Failure{Message: e.refused, Reason: e.reason}
 	}
-	first, err := parseBearerFirst(message)
+	first, err := parseBearerClientFirst(message)
 	if err != nil {
 		return Step{}, &Failure{Reason: err}
 	}
@@ -103,17 +103,17 @@ func (e *bearerExchange) refuse(reason error) Step {
 	return Step{Token: text, Refused: reason}
 }
 
-// bearerFirst is a client's first message, where ^A is the byte 0x01:
+// bearerClientFirst is a client's first message, where ^A is the byte 0x01:
 //
 //	n,[a=<authzid>],^A(<key>=<value>^A)*^A
 //
 // One of the pairs is auth=Bearer <token>; the others are extensions.
-type bearerFirst struct{ authzid, token string }
+type bearerClientFirst struct{ authzid, token string }
 
-func parseBearerFirst(message []byte) (bearerFirst, error) {
-	var f bearerFirst
-	fail := func(what string) (bearerFirst, error) {
-		return bearerFirst{}, errors.New("OAUTHBEARER message: " + what)
+func parseBearerClientFirst(message []byte) (bearerClientFirst, error) {
+	var f bearerClientFirst
+	fail := func(what string) (bearerClientFirst, error) {
+		return bearerClientFirst{}, errors.New("OAUTHBEARER message: " + what)
 	}
 	header, rest, ok := strings.Cut(string(message), "\x01")
 	if !ok {
@@ -142,7 +142,7 @@ func parseBearerFirst(message []byte) (bearerFirst, error) {
 			return fail("it does not end with 0x01 0x01")
 		}
 		key, value, ok := strings.Cut(pair, "=")
-		if !ok || !isLetters(key) || !bearerValue(value) {
+		if !ok || !isLetters(key) || !isValidBearerValue(value) {
 			return fail("a key or value is malformed")
 		}
 		if key == "auth" {
@@ -165,14 +165,14 @@ func parseBearerFirst(message []byte) (bearerFirst, error) {
 		return fail("the scheme is not Bearer")
 	}
 	f.token = strings.TrimLeft(token, " ")
-	if !bearerTokenText(f.token) {
+	if !isB64Token(f.token) {
 		return fail("no token follows Bearer")
 	}
 	return f, nil
 }
 
-// bearerValue reports whether s is a valid value for a key: not empty, and only visible ASCII and white space.
-func bearerValue(s string) bool {
+// isValidBearerValue reports whether s is a valid value for a key: not empty, and only visible ASCII and white space.
+func isValidBearerValue(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; (c < 0x20 || c > 0x7e) && c != '\t' && c != '\r' && c != '\n' {
 			return false
@@ -181,8 +181,8 @@ func bearerValue(s string) bool {
 	return s != ""
 }
 
-// bearerTokenText reports whether s is a b64token of RFC 6750.
-func bearerTokenText(s string) bool {
+// isB64Token reports whether s is a b64token of RFC 6750.
+func isB64Token(s string) bool {
 	body := strings.TrimRight(s, "=")
 	for i := range len(body) {
 		switch c := body[i]; {

@@ -114,14 +114,14 @@ func (e *plainExchange) Step(token []byte) (Step, error) {
 	case len(password) == 0:
 		return Step{}, &Failure{Message: "Authentication failed: password not specified"}
 	case !utf8.Valid(token):
-		return Step{}, plainRefused(errors.New("the token is not UTF-8"))
+		return Step{}, invalidPasswordFailure(errors.New("the token is not UTF-8"))
 	}
 	fits, err := e.verifier.VerifyPlain(&e.peer, user, password)
 	switch {
 	case err != nil:
 		return Step{}, &Failure{Reason: err, Retriable: true}
 	case !fits:
-		return Step{}, plainRefused(fmt.Errorf("unknown user %.128q or wrong password", user))
+		return Step{}, invalidPasswordFailure(fmt.Errorf("unknown user %.128q or wrong password", user))
 	case len(authzid) > 0 && string(authzid) != user:
 		// This comes after the password check, so that a client without the password learns nothing from it.
 		return Step{}, &Failure{Message: differentAuthorizationID, Reason: fmt.Errorf("user %.128q requested a different authorization id, %.128q", user, authzid)}
@@ -129,7 +129,7 @@ func (e *plainExchange) Step(token []byte) (Step, error) {
 	return Step{Token: []byte{}, Done: &Identity{Principal: User(user), Mechanism: MechanismPlain}}, nil
 }
 
-func plainRefused(reason error) *Failure {
+func invalidPasswordFailure(reason error) *Failure {
 	return &Failure{Message: "Authentication failed: Invalid username or password", Reason: reason}
 }
 

@@ -16,7 +16,7 @@ func ReadFile(path string, maxBytes int64) ([]byte, error) {
 	// the path may point to another file by then.
 	info, err := os.Stat(path)
 	if err == nil {
-		err = printableName(path, info, maxBytes)
+		err = checkFileTypeAndSize(path, info, maxBytes)
 	}
 	if err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ func ReadFile(path string, maxBytes int64) ([]byte, error) {
 	}
 	defer f.Close()
 	if info, err = f.Stat(); err == nil {
-		err = printableName(path, info, maxBytes)
+		err = checkFileTypeAndSize(path, info, maxBytes)
 	}
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func ReadFile(path string, maxBytes int64) ([]byte, error) {
 	return data[:n], err
 }
 
-func printableName(path string, info os.FileInfo, maxBytes int64) error {
+func checkFileTypeAndSize(path string, info os.FileInfo, maxBytes int64) error {
 	if !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a regular file", path)
 	}

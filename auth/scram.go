@@ -158,14 +158,14 @@ func (e *scramExchange) Step(token []byte) (Step, error) {
 }
 
 func (e *scramExchange) handleClientFirst(token []byte) (Step, error) {
-	first, err := parseScramFirst(token)
+	first, err := parseScramClientFirst(token)
 	if err != nil {
 		return Step{}, &Failure{Reason: err}
 	}
 	if first.authzid != "" && first.authzid != first.user {
 		return Step{}, &Failure{Message: differentAuthorizationID, Reason: fmt.Errorf("user %.128q requested a different authorization id, %.128q", first.user, first.authzid)}
 	}
-	e.lookUp(first)
+	e.lookUpCredentialOrFake(first)
 	ours := make([]byte, scramNonceBytes)
 	if _, err := io.ReadFull(e.scram.options.Rand, ours); err != nil {
 		return Step{}, &Failure{Reason: fmt.Errorf("make a nonce: %w", err)}
@@ -181,8 +181,8 @@ func (e *scramExchange) handleClientFirst(token []byte) (Step, error) {
 	return Step{Token: []byte(answer)}, nil
 }
 
-// lookUp finds the user's credential. If there is none, it substitutes a fake one that looks real but matches no password.
-func (e *scramExchange) lookUp(first scramFirst) {
+// lookUpCredentialOrFake finds the user's credential. If there is none, it substitutes a fake one that looks real but matches no password.
+func (e *scramExchange) lookUpCredentialOrFake(first scramClientFirst) {
 	o := &e.scram.options
 	e.identity = Identity{Mechanism: o.Hash.Mechanism()}
 	found := false
@@ -218,7 +218,7 @@ func (e *scramExchange) lookUp(first scramFirst) {
 // fakeCredential makes a credential for a user that does not exist, so that a client cannot find out
 // which users exist. The salt has the format that Apache Kafka's tools use, and is always the same for a name. The keys are
 // random and match no password.
-func (s *Scram) fakeCredential(first scramFirst) ScramCredential {
+func (s *Scram) fakeCredential(first scramClientFirst) ScramCredential {
 	mac := hmac.New(sha512.New, s.pepper)
 	fmt.Fprintf(mac, "%s\x00%t\x00%s", s.Name(), first.tokenAuth, first.user)
 	sum := mac.Sum(nil)
@@ -250,7 +250,7 @@ func NewScramSalt() []byte {
 }
 
 func (e *scramExchange) handleClientFinal(token []byte) (Step, error) {
-	final, err := parseScramFinal(token)
+	final, err := parseScramClientFinal(token)
 	if err != nil {
 		return Step{}, &Failure{Reason: err}
 	}
@@ -296,10 +296,10 @@ func digestOf(h ScramHash, b []byte) []byte {
 	return d.Sum(nil)
 }
 
-// scramFirst is a client's first message:
+// scramClientFirst is a client's first message:
 //
 //	n,[a=<authzid>],n=<user>,r=<nonce>[,<name>=<value>]...
-type scramFirst struct {
+type scramClientFirst struct {
 	gs2Header string
 	authzid   string
 	user      string
@@ -308,10 +308,10 @@ type scramFirst struct {
 	bare      []byte // the message starting at n=, as received
 }
 
-func parseScramFirst(token []byte) (scramFirst, error) {
-	var f scramFirst
-	fail := func(what string) (scramFirst, error) {
-		return scramFirst{}, errors.New("first message: " + what)
+func parseScramClientFirst(token []byte) (scramClientFirst, error) {
+	var f scramClientFirst
+	fail := func(what string) (scramClientFirst, error) {
+		return scramClientFirst{}, errors.New("first message: " + what)
 	}
 	if !utf8.Valid(token) || bytes.IndexByte(token, 0) >= 0 {
 		return fail("it is not UTF-8 without NUL")
@@ -361,20 +361,20 @@ func parseScramFirst(token []byte) (scramFirst, error) {
 	return f, nil
 }
 
-// scramFinal is a client's final message:
+// scramClientFinal is a client's final message:
 //
 //	c=<base64>,r=<nonce>[,<name>=<value>]...,p=<base64>
-type scramFinal struct {
+type scramClientFinal struct {
 	channelBinding []byte
 	nonce          string
 	proof          []byte
 	withoutProof   []byte // the message up to the proof, as received
 }
 
-func parseScramFinal(token []byte) (scramFinal, error) {
-	var f scramFinal
-	fail := func(what string) (scramFinal, error) {
-		return scramFinal{}, errors.New("final message: " + what)
+func parseScramClientFinal(token []byte) (scramClientFinal, error) {
+	var f scramClientFinal
+	fail := func(what string) (scramClientFinal, error) {
+		return scramClientFinal{}, errors.New("final message: " + what)
 	}
 	at := bytes.LastIndex(token, []byte(",p="))
 	if at < 0 {

@@ -24,7 +24,7 @@ type handlers struct {
 	*request.Context // what the handlers of all APIs use
 
 	// These fields do not change once the broker accepts connections.
-	directed     directedStore // the metadata store if its controller sends commands (ZooKeeper); else nil
+	directed     controllerDirectedStore // the metadata store if its controller sends commands (ZooKeeper); else nil
 	produces     *produce.Handlers
 	fetches      *fetch.Handlers
 	groupAPIs    *group.Handlers
@@ -51,7 +51,7 @@ type api struct {
 	handle func(*handlers, *network.Request)
 }
 
-func right(op acl.Operation, resource acl.ResourceType) request.Right {
+func newRight(op acl.Operation, resource acl.ResourceType) request.Right {
 	return request.Right{Operation: op, Resource: resource}
 }
 
@@ -59,32 +59,32 @@ func needs(n ...request.Right) []request.Right { return n }
 
 // The rights that the rows of apiTable name. They never change.
 var (
-	mayReadTopic              = right(acl.Read, acl.TopicResource)
-	mayWriteTopic             = right(acl.Write, acl.TopicResource)
-	mayCreateTopic            = right(acl.Create, acl.TopicResource)
-	mayDeleteTopic            = right(acl.Delete, acl.TopicResource)
-	mayAlterTopic             = right(acl.Alter, acl.TopicResource)
-	mayDescribeTopic          = right(acl.Describe, acl.TopicResource)
-	mayDescribeTopicConfigs   = right(acl.DescribeConfigs, acl.TopicResource)
-	mayAlterTopicConfigs      = right(acl.AlterConfigs, acl.TopicResource)
-	mayReadGroup              = right(acl.Read, acl.GroupResource)
-	mayDescribeGroup          = right(acl.Describe, acl.GroupResource)
-	mayDeleteGroup            = right(acl.Delete, acl.GroupResource)
-	mayDescribeGroupConfigs   = right(acl.DescribeConfigs, acl.GroupResource)
-	mayAlterGroupConfigs      = right(acl.AlterConfigs, acl.GroupResource)
-	mayActAsBroker            = right(acl.ClusterAction, acl.ClusterResource)
-	mayCreateCluster          = right(acl.Create, acl.ClusterResource)
-	mayDeleteCluster          = right(acl.Delete, acl.ClusterResource)
-	mayAlterCluster           = right(acl.Alter, acl.ClusterResource)
-	mayDescribeCluster        = right(acl.Describe, acl.ClusterResource)
-	mayDescribeClusterConfigs = right(acl.DescribeConfigs, acl.ClusterResource)
-	mayAlterClusterConfigs    = right(acl.AlterConfigs, acl.ClusterResource)
-	mayWriteIdempotently      = right(acl.IdempotentWrite, acl.ClusterResource)
-	mayWriteTxn               = right(acl.Write, acl.TransactionalIDResource)
-	mayDescribeTxn            = right(acl.Describe, acl.TransactionalIDResource)
-	mayCreateTokens           = right(acl.CreateTokens, acl.UserResource)
-	mayDescribeTokens         = right(acl.DescribeTokens, acl.UserResource)
-	mayDescribeToken          = right(acl.Describe, acl.DelegationTokenResource)
+	mayReadTopic              = newRight(acl.Read, acl.TopicResource)
+	mayWriteTopic             = newRight(acl.Write, acl.TopicResource)
+	mayCreateTopic            = newRight(acl.Create, acl.TopicResource)
+	mayDeleteTopic            = newRight(acl.Delete, acl.TopicResource)
+	mayAlterTopic             = newRight(acl.Alter, acl.TopicResource)
+	mayDescribeTopic          = newRight(acl.Describe, acl.TopicResource)
+	mayDescribeTopicConfigs   = newRight(acl.DescribeConfigs, acl.TopicResource)
+	mayAlterTopicConfigs      = newRight(acl.AlterConfigs, acl.TopicResource)
+	mayReadGroup              = newRight(acl.Read, acl.GroupResource)
+	mayDescribeGroup          = newRight(acl.Describe, acl.GroupResource)
+	mayDeleteGroup            = newRight(acl.Delete, acl.GroupResource)
+	mayDescribeGroupConfigs   = newRight(acl.DescribeConfigs, acl.GroupResource)
+	mayAlterGroupConfigs      = newRight(acl.AlterConfigs, acl.GroupResource)
+	mayActAsBroker            = newRight(acl.ClusterAction, acl.ClusterResource)
+	mayCreateCluster          = newRight(acl.Create, acl.ClusterResource)
+	mayDeleteCluster          = newRight(acl.Delete, acl.ClusterResource)
+	mayAlterCluster           = newRight(acl.Alter, acl.ClusterResource)
+	mayDescribeCluster        = newRight(acl.Describe, acl.ClusterResource)
+	mayDescribeClusterConfigs = newRight(acl.DescribeConfigs, acl.ClusterResource)
+	mayAlterClusterConfigs    = newRight(acl.AlterConfigs, acl.ClusterResource)
+	mayWriteIdempotently      = newRight(acl.IdempotentWrite, acl.ClusterResource)
+	mayWriteTxn               = newRight(acl.Write, acl.TransactionalIDResource)
+	mayDescribeTxn            = newRight(acl.Describe, acl.TransactionalIDResource)
+	mayCreateTokens           = newRight(acl.CreateTokens, acl.UserResource)
+	mayDescribeTokens         = newRight(acl.DescribeTokens, acl.UserResource)
+	mayDescribeToken          = newRight(acl.Describe, acl.DelegationTokenResource)
 )
 
 // apiTable returns the APIs that this broker serves. Each API is served in all versions that Apache Kafka 3.9 or 4.4

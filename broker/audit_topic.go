@@ -92,7 +92,7 @@ func newAuditTopic(c *request.Context, topic string, p *brokerclient.Pool, ensur
 // Write appends the line as a record without a key.
 func (s *auditTopic) Write(line []byte, done func(error)) {
 	l := auditLine{value: line, time: time.Now(), done: done}
-	if isLed, err := s.appendHere(&l); isLed && !request.CodeOf(err).Retriable() {
+	if isLed, err := s.appendToLocalLeader(&l); isLed && !request.CodeOf(err).Retriable() {
 		done(err)
 		return
 	}
@@ -107,11 +107,11 @@ func (s *auditTopic) Write(line []byte, done func(error)) {
 		s.waiting.Add(-size)
 		done(err)
 	}
-	s.send(l)
+	s.sendToLeader(l)
 }
 
-// appendHere appends to a partition that this broker leads. It reports false if there is none.
-func (s *auditTopic) appendHere(l *auditLine) (isLed bool, err error) {
+// appendToLocalLeader appends to a partition that this broker leads. It reports false if there is none.
+func (s *auditTopic) appendToLocalLeader(l *auditLine) (isLed bool, err error) {
 	topic := s.Image().Topic(s.topic)
 	if topic == nil {
 		return true, fmt.Errorf("topic %s: %w", s.topic, protocol.ErrUnknownTopicOrPartition)
@@ -124,7 +124,7 @@ func (s *auditTopic) appendHere(l *auditLine) (isLed bool, err error) {
 		if partition == nil {
 			continue
 		}
-		batch, err := batchOf(*l)
+		batch, err := encodeAuditBatch(*l)
 		if err != nil {
 			return true, err
 		}
@@ -134,13 +134,13 @@ func (s *auditTopic) appendHere(l *auditLine) (isLed bool, err error) {
 	return false, nil
 }
 
-// send delivers the line to the leader of one of the topic's partitions. While no partition has a leader, it retries.
-func (s *auditTopic) send(l auditLine) {
+// sendToLeader delivers the line to the leader of one of the topic's partitions. While no partition has a leader, it retries.
+func (s *auditTopic) sendToLeader(l auditLine) {
 	if s.Ctx.Err() != nil {
 		l.done(ErrClosing)
 		return
 	}
-	isLed, err := s.appendHere(&l)
+	isLed, err := s.appendToLocalLeader(&l)
 	if isLed && err == nil { // this broker has become a leader
 		l.done(nil)
 		return
@@ -161,7 +161,7 @@ func (s *auditTopic) send(l auditLine) {
 func (s *auditTopic) request(lines []auditLine) kmsg.Request {
 	r := kmsg.NewPtrProduceRequest()
 	r.Version, r.Acks, r.TimeoutMillis = 9, 1, int32(auditPatience.Milliseconds())
-	batch, err := batchOf(lines...)
+	batch, err := encodeAuditBatch(lines...)
 	if err != nil {
 		batch = nil // the leader rejects null records, which fails the lines
 	}
@@ -169,7 +169,7 @@ func (s *auditTopic) request(lines []auditLine) kmsg.Request {
 	return r
 }
 
-func batchOf(lines ...auditLine) ([]byte, error) {
+func encodeAuditBatch(lines ...auditLine) ([]byte, error) {
 	var w protocol.BatchBuilder
 	w.Reset(nil, protocol.BatchOptions{})
 	for i := range lines {
@@ -195,7 +195,7 @@ func (s *auditTopic) onResponse(lines []auditLine, response kmsg.Response, err e
 			l.done(nil)
 		case isTooLarge:
 			l.isAlone = true
-			s.send(l)
+			s.sendToLeader(l)
 		default:
 			s.retryOrFail(l, err)
 		}
@@ -214,7 +214,7 @@ func (s *auditTopic) retryOrFail(l auditLine, err error) {
 			s.ensure(s.Ctx, s.topic) // it logs a failure, and the next retry calls it again
 			s.creating.Store(false)
 		}
-		s.send(l)
+		s.sendToLeader(l)
 	})
 }
 

@@ -26,9 +26,9 @@ func NewAuthorizer(c config.Authorization) (acl.Authorizer, error) {
 		DryRun: c.DryRun, Groups: groups, ProtectedTopics: c.ProtectedTopics, BrokersProveSecret: c.BrokersProveSecret}), nil
 }
 
-// applyToSecurity applies changes of ACLs, quotas and delegation tokens.
-func (b *Broker) applyToSecurity(d *metadata.Delta, image *metadata.Image) {
-	b.applyToQuotas(d, image)
+// applySecurityChanges applies changes of ACLs, quotas and delegation tokens.
+func (b *Broker) applySecurityChanges(d *metadata.Delta, image *metadata.Image) {
+	b.applyQuotaChanges(d, image)
 	if removed := b.security.Apply(d, image); removed != nil {
 		b.admin.CloseTokenSessions(removed)
 	}
@@ -60,13 +60,13 @@ func (b *Broker) UnusedACLs() []*acl.Binding {
 	return b.ACLs.Snapshot().Unused()
 }
 
-func newQuotas(c config.Quota) *quota.Manager {
+func newQuotaManager(c config.Quota) *quota.Manager {
 	return quota.NewManager(quota.Options{Windows: c.WindowCount, WindowSize: c.WindowSize,
 		ControllerWindows: c.ControllerWindowCount, ControllerWindowSize: c.ControllerWindowSize})
 }
 
-// applyToQuotas applies changes of the quotas.
-func (b *Broker) applyToQuotas(d *metadata.Delta, image *metadata.Image) {
+// applyQuotaChanges applies changes of the quotas.
+func (b *Broker) applyQuotaChanges(d *metadata.Delta, image *metadata.Image) {
 	if len(d.Quotas) > 0 {
 		b.Quotas.SetLimits(quota.NewLimits(image.AllQuotas()))
 		b.Sockets.TimeEachRequest(b.Quotas.Limits().Any(quota.Request))

@@ -26,7 +26,7 @@ func TestReplicasBehind(t *testing.T) {
 	}
 	image, _ := draft.Finish(1)
 	for broker, want := range map[int32]int{1: 0, 2: 1, 3: 1, 4: 0} {
-		if n := replicasBehind(image, broker); n != want {
+		if n := countOutOfSyncReplicas(image, broker); n != want {
 			t.Errorf("broker %d: %d behind, not %d", broker, n, want)
 		}
 	}

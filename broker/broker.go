@@ -165,7 +165,7 @@ func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
 	b.drift.Apply(d, image)
 	b.telemetry.Apply(d, image)
 	first := d.Before.Version() == 0 && !b.ready.Load()
-	b.commandReplicas(d, image)
+	b.applyDeltaToLocalReplicas(d, image)
 	if first {
 		b.node.SetAsideStrays(image)
 		b.node.ResumeMoves()
@@ -208,7 +208,7 @@ func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 	var deleted []group.Topic
 	for _, t := range d.TopicsDeleted {
 		if c := b.coordinatorOf(t.Name); c != nil {
-			for n := range t.Partitions { // with ZooKeeper, followController has resigned already; doing it again is harmless
+			for n := range t.Partitions { // with ZooKeeper, applyControllerCommands has resigned already; doing it again is harmless
 				c.Resign(int32(n), -1)
 			}
 			continue
@@ -224,7 +224,7 @@ func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 		b.shares.TopicsDeleted(ids)
 	}
 	if b.directed != nil {
-		return // with ZooKeeper, followController has already notified the coordinators
+		return // with ZooKeeper, applyControllerCommands has already notified the coordinators
 	}
 	for _, p := range d.Partitions {
 		if c := b.coordinatorOf(p.Topic.Name); c != nil && p.LeaderChanged() {
@@ -232,18 +232,18 @@ func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 			if p.Before != nil {
 				before = p.Before.LeaderEpoch
 			}
-			changeCoordinator(c, p.Partition, before, p.After, b.NodeID)
+			notifyCoordinatorOfLeader(c, p.Partition, before, p.After, b.NodeID)
 		}
 	}
 }
 
-// changeCoordinator tells a coordinator which broker leads one of its partitions now. before is the leader epoch that was
+// notifyCoordinatorOfLeader tells a coordinator which broker leads one of its partitions now. before is the leader epoch that was
 // known until now, -1 if none was.
 //
 // A broker that was cut off learns of several changes at once. If the leader epoch rose by more than one, another broker
 // may have led the partition in between. Then the state in memory is out of date, and the coordinator loads the partition
 // again.
-func changeCoordinator(c topicCoordinator, partition, before int32, now *metadata.Partition, nodeID int32) {
+func notifyCoordinatorOfLeader(c topicCoordinator, partition, before int32, now *metadata.Partition, nodeID int32) {
 	if now.Leader != nodeID {
 		c.Resign(partition, now.LeaderEpoch)
 		return
@@ -268,7 +268,7 @@ func (b *Broker) applyBrokerConfig(d *metadata.Delta, image *metadata.Image) {
 		b.Logger.Warn(n.Message, "key", n.Setting.Name)
 	}
 	b.live.Store(next)
-	b.Sockets.Configure(serverSettings(next))
+	b.Sockets.Configure(socketServerSettings(next))
 	b.security.Configure(next)
 	if err := b.peers.Configure(next); err != nil {
 		b.Logger.Error("changed settings of TLS or SASL are invalid; connections to other brokers keep the old ones", "err", err)
@@ -289,15 +289,15 @@ func (b *Broker) ReplicasBehind() int {
 	if !b.opts.Clustered || b.caughtUp.Load() {
 		return 0
 	}
-	n := replicasBehind(b.Image(), b.NodeID)
+	n := countOutOfSyncReplicas(b.Image(), b.NodeID)
 	if n == 0 && b.ready.Load() {
 		b.caughtUp.Store(true)
 	}
 	return n
 }
 
-// replicasBehind counts replicas of a broker that are not in sync and have a leader to copy from.
-func replicasBehind(image *metadata.Image, broker int32) (n int) {
+// countOutOfSyncReplicas counts replicas of a broker that are not in sync and have a leader to copy from.
+func countOutOfSyncReplicas(image *metadata.Image, broker int32) (n int) {
 	for t := range image.Topics() {
 		for _, p := range t.Partitions {
 			if p.Leader != metadata.NoLeader && p.HasReplica(broker) && !p.InISR(broker) {
@@ -308,8 +308,8 @@ func replicasBehind(image *metadata.Image, broker int32) (n int) {
 	return n
 }
 
-// endpoints returns the advertised addresses of this broker.
-func (b *Broker) endpoints() []metadata.Endpoint {
+// advertisedEndpoints returns the advertised addresses of this broker.
+func (b *Broker) advertisedEndpoints() []metadata.Endpoint {
 	var all []metadata.Endpoint
 	for _, l := range b.listeners {
 		if l.cfg.Advertised {

@@ -33,8 +33,8 @@ func (l nodeListener) CertificatePrincipal(tls.ConnectionState) (auth.Principal,
 // ExplainHandshake adds a hint to a TLS handshake error if the cluster secret is the cause.
 func (l nodeListener) ExplainHandshake(err error) error { return l.secret.Explain(err) }
 
-// readSecret reads the cluster's secret, if brokers use it to authenticate each other.
-func (b *Broker) readSecret() (err error) {
+// readClusterSecret reads the cluster's secret, if brokers use it to authenticate each other.
+func (b *Broker) readClusterSecret() (err error) {
 	c := b.opts.Config.Broker()
 	if !c.Authorization.BrokersProveSecret {
 		return nil

@@ -39,7 +39,7 @@ func TestCoordinatorLoadsAnewAfterAnotherLeader(t *testing.T) {
 		if tt.before != nil {
 			before = tt.before.LeaderEpoch
 		}
-		changeCoordinator(&c, 4, before, tt.after, 1)
+		notifyCoordinatorOfLeader(&c, 4, before, tt.after, 1)
 		if got := fmt.Sprint(c); got != tt.want {
 			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
 		}

@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// directedStore is a metadata store for a cluster whose controller sends commands to each broker, as in ZooKeeper
+// controllerDirectedStore is a metadata store for a cluster whose controller sends commands to each broker, as in ZooKeeper
 // clusters. With other stores, a broker derives the roles of its replicas from the metadata.
-type directedStore interface {
+type controllerDirectedStore interface {
 	// Direct registers the function f, which carries out the controller's commands. f is called with the commands that are
 	// currently in force, and then with all later ones. It returns an error for each command, or nil if all succeeded.
 	Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []error)
@@ -29,11 +29,11 @@ type directedStore interface {
 	HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
 }
 
-// directedTable returns the API table of a broker with a directedStore. It adds the requests that brokers of such a cluster
+// controllerDirectedAPITable returns the API table of a broker with a controllerDirectedStore. It adds the requests that brokers of such a cluster
 // send to each other, and leaves out consumer (KIP-848), share and streams groups, as Apache Kafka does. These groups are
 // left out because the next coordinator may be an Apache broker. Kafka versions before 3.4.1 cannot load a partition of
 // __consumer_offsets that contains records of such groups, and would lose the offsets of all other groups in that partition.
-func directedTable() []api {
+func controllerDirectedAPITable() []api {
 	rows := slices.DeleteFunc(apiTable(), func(a api) bool {
 		switch a.Key {
 		case protocol.KeyConsumerGroupHeartbeat, protocol.KeyShareGroupHeartbeat, protocol.KeyAlterShareGroupOffsets, protocol.KeyStreamsGroupHeartbeat:
@@ -44,15 +44,15 @@ func directedTable() []api {
 	for _, key := range []int16{protocol.KeyLeaderAndISR, protocol.KeyStopReplica, protocol.KeyUpdateMetadata, protocol.KeyControlledShutdown,
 		protocol.KeyAlterPartition, protocol.KeyAllocateProducerIDs} {
 		s := schema.Lookup(key)
-		rows = append(rows, api{API: network.API{Key: key, Name: s.Name, Min: s.Min, Max: s.Max}, handle: (*handlers).handleBrokerRequest,
-			needs: needs(right(acl.ClusterAction, acl.ClusterResource))})
+		rows = append(rows, api{API: network.API{Key: key, Name: s.Name, Min: s.Min, Max: s.Max}, handle: (*handlers).handleInterBrokerRequest,
+			needs: needs(newRight(acl.ClusterAction, acl.ClusterResource))})
 	}
 	return rows
 }
 
-// handleBrokerRequest, keys 4 to 7, 56 and 67: requests of the controller and of other brokers in clusters on ZooKeeper.
+// handleInterBrokerRequest, keys 4 to 7, 56 and 67: requests of the controller and of other brokers in clusters on ZooKeeper.
 // Needs ClusterAction on the cluster.
-func (h *handlers) handleBrokerRequest(r *network.Request) {
+func (h *handlers) handleInterBrokerRequest(r *network.Request) {
 	if !h.Authorize(r, acl.ClusterAction, acl.Cluster()) {
 		resp := r.Msg.ResponseKind()
 		setErrorCode(resp, protocol.ErrClusterAuthorizationFailed)
@@ -72,14 +72,14 @@ func setErrorCode(resp kmsg.Response, code protocol.ErrorCode) {
 	reflect.ValueOf(resp).Elem().FieldByName("ErrorCode").SetInt(int64(code))
 }
 
-// followController carries out commands of the controller and returns an error for each, in the same order.
-func (b *Broker) followController(image *metadata.Image, asked []metadata.ReplicaCommand) []error {
+// applyControllerCommands carries out commands of the controller and returns an error for each, in the same order.
+func (b *Broker) applyControllerCommands(image *metadata.Image, asked []metadata.ReplicaCommand) []error {
 	errs := make([]error, len(asked))
 	before := make([]int32, len(asked)) // for each command, the replica's previous leader epoch, or -1 if there was no replica
 	kept := make([]metadata.ReplicaCommand, 0, len(asked))
 	places := make([]int, 0, len(asked))
 	for i := range asked {
-		before[i], errs[i] = b.checkCommand(&asked[i])
+		before[i], errs[i] = b.rejectStaleCommand(&asked[i])
 		if errs[i] == nil {
 			kept, places = append(kept, asked[i]), append(places, i)
 		}
@@ -101,7 +101,7 @@ func (b *Broker) followController(image *metadata.Image, asked []metadata.Replic
 		case c.State == nil:
 			coordinator.Resign(c.Partition, -1)
 		case c.State.LeaderEpoch != before[i]:
-			changeCoordinator(coordinator, c.Partition, before[i], c.State, b.NodeID)
+			notifyCoordinatorOfLeader(coordinator, c.Partition, before[i], c.State, b.NodeID)
 		}
 	}
 	if leads {
@@ -115,14 +115,14 @@ func (b *Broker) followController(image *metadata.Image, asked []metadata.Replic
 	return errs
 }
 
-// checkCommand rejects a command that is not newer than the replica's current role. It returns the replica's leader epoch,
+// rejectStaleCommand rejects a command that is not newer than the replica's current role. It returns the replica's leader epoch,
 // or -1 if there is no replica.
 //
 // The log's topic id may differ from the command's. Usually that means that the log belongs to an earlier topic with the
 // same name, and package replication sets that log aside and starts a new one. But the topic may also have lost its id, for
 // example because a Kafka 2.7 tool rewrote its znode. The command is therefore rejected, and the log kept, if the log may
 // have records that no other replica has.
-func (b *Broker) checkCommand(c *metadata.ReplicaCommand) (leaderEpoch int32, err error) {
+func (b *Broker) rejectStaleCommand(c *metadata.ReplicaCommand) (leaderEpoch int32, err error) {
 	leaderEpoch = -1
 	if l := b.logs.Get(c.TopicPartition); c.State != nil && l != nil && !c.TopicID.IsZero() && !l.TopicID().IsZero() && l.TopicID() != c.TopicID {
 		if !c.IsNew && c.State.InISR(b.NodeID) {

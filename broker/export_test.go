@@ -17,7 +17,7 @@ func (b *Broker) Store() metadata.Store { return b.Metadata }
 
 // FollowController carries out what a controller on ZooKeeper commands, for tests.
 func (b *Broker) FollowController(image *metadata.Image, commands []metadata.ReplicaCommand) []error {
-	return b.followController(image, commands)
+	return b.applyControllerCommands(image, commands)
 }
 
 // RequestsOf returns how many requests of an API have been begun, for tests.

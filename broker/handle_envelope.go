@@ -14,7 +14,7 @@ import (
 var envelopeAPI = api{
 	API:    network.API{Key: protocol.KeyEnvelope, Name: "Envelope"},
 	handle: (*handlers).handleEnvelope,
-	needs:  needs(right(acl.ClusterAction, acl.ClusterResource)),
+	needs:  needs(newRight(acl.ClusterAction, acl.ClusterResource)),
 }
 
 // handleEnvelope, key 58, v0: another broker declares that it will send all later requests on this connection on behalf of a
@@ -35,7 +35,7 @@ func (h *handlers) handleEnvelope(r *network.Request) {
 	switch l := h.Config().Broker().Listeners.InterBroker(); {
 	case r.Session.TokenID != "" || r.Session.IsRepresented():
 		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
-	case l == nil || r.Session.Listener.Name() != l.Name || !h.Authorize(r, acl.ClusterAction, acl.Cluster()) || !h.ByProof && !h.isSuper(r):
+	case l == nil || r.Session.Listener.Name() != l.Name || !h.Authorize(r, acl.ClusterAction, acl.Cluster()) || !h.ByProof && !h.isSuperUser(r):
 		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
 	case err != nil || who.Principal.Type == request.NodePrincipal.Type:
 		resp.ErrorCode = int16(protocol.ErrInvalidRequest)
@@ -63,7 +63,7 @@ func (h *handlers) answerConsole(r *network.Request, question []byte) {
 	r.Reply(resp)
 }
 
-func (h *handlers) isSuper(r *network.Request) bool {
+func (h *handlers) isSuperUser(r *network.Request) bool {
 	reason := h.Access.Authorize(r.Session.Principal, r.Session.Host, acl.Alter, acl.Cluster()).Reason
 	return reason == acl.SuperUser || reason == acl.NoAuthorizer
 }

@@ -14,9 +14,9 @@ import (
 // telemetryCodecs are the codecs with which clients may compress their metrics, the best first.
 var telemetryCodecs = []int8{compress.Zstd, compress.LZ4, compress.Gzip, compress.Snappy}
 
-// telemetryClient returns the client attributes that telemetry subscriptions are matched against. Only the connection's
+// telemetryClientAttributes returns the client attributes that telemetry subscriptions are matched against. Only the connection's
 // reading goroutine calls it.
-func telemetryClient(r *network.Request) telemetry.Client {
+func telemetryClientAttributes(r *network.Request) telemetry.Client {
 	c := request.ClientOf(r)
 	client := telemetry.Client{
 		Connection: r.Conn.ID(), ID: r.ClientID, SoftwareName: c.SoftwareName, SoftwareVersion: c.SoftwareVersion,
@@ -33,7 +33,7 @@ func telemetryClient(r *network.Request) telemetry.Client {
 func (h *handlers) handleGetTelemetrySubscriptions(r *network.Request) {
 	req := r.Msg.(*kmsg.GetTelemetrySubscriptionsRequest)
 	resp := kmsg.NewPtrGetTelemetrySubscriptionsResponse()
-	s, err := h.telemetry.Subscription(protocol.UUID(req.ClientInstanceID), telemetryClient(r))
+	s, err := h.telemetry.Subscription(protocol.UUID(req.ClientInstanceID), telemetryClientAttributes(r))
 	if err != nil {
 		resp.ErrorCode = request.ErrorCode(err)
 		r.Reply(resp)
@@ -55,7 +55,7 @@ func (h *handlers) handlePushTelemetry(r *network.Request) {
 	err := h.telemetry.Push(telemetry.Push{
 		ClientInstanceID: protocol.UUID(req.ClientInstanceID), SubscriptionID: req.SubscriptionID,
 		Terminating: req.Terminating, Codec: req.CompressionType, Metrics: req.Metrics,
-	}, telemetryClient(r))
+	}, telemetryClientAttributes(r))
 	if err != nil {
 		h.Logger.Debug("metrics of a client refused", "clientId", r.ClientID, "err", err)
 	}

@@ -32,10 +32,10 @@ func (b *Broker) Problems() (headlines []string) {
 // refreshPatience is how long a request for the open incidents waits for the settings of other brokers.
 const refreshPatience = 2 * time.Second
 
-// reports returns the entries of DescribeConfigs that are not settings, if the request asks for them by name: the open
+// pseudoConfigEntries returns the entries of DescribeConfigs that are not settings, if the request asks for them by name: the open
 // incidents, and for other nodes the settings that are otherwise hidden. The caller has checked DescribeConfigs on the
 // cluster.
-func (b *Broker) reports(r *network.Request, names []string) (entries []config.Entry) {
+func (b *Broker) pseudoConfigEntries(r *network.Request, names []string) (entries []config.Entry) {
 	if slices.Contains(names, drift.HiddenName) && b.IsBetweenNodes(r.Session, protocol.KeyEnvelope) { // has ClusterAction
 		entries = drift.Hidden(b.Config())
 	}
@@ -48,19 +48,19 @@ func (b *Broker) reports(r *network.Request, names []string) (entries []config.E
 	isHidden := func(name acl.Resource) bool { return !b.Decide(r, acl.DescribeConfigs, name).Allowed }
 	for _, i := range b.incidents.Open() {
 		if !slices.ContainsFunc(i.Names, isHidden) {
-			entries = append(entries, entryOfIncident(i))
+			entries = append(entries, incidentConfigEntry(i))
 		}
 	}
 	return entries
 }
 
-func entryOfIncident(i incident.Incident) config.Entry {
+func incidentConfigEntry(i incident.Incident) config.Entry {
 	value, _ := json.Marshal(i) // no field can fail
 	return config.Entry{Name: incident.ListName, Value: kmsg.StringPtr(string(value)), ReadOnly: true,
 		Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigTypeString}
 }
 
-func (b *Broker) newWatch() *health.Watch {
+func (b *Broker) newHealthWatch() *health.Watch {
 	return health.New(health.Sources{
 		NodeID: b.NodeID, Store: b.Metadata, Dirs: b.logs.Dirs, Connections: b.Sockets.Pressure, Settings: b.drift.Report,
 		Lines: b.opts.Loggers.Lines, Logger: b.opts.Loggers.Logger("incident", b.opts.Logger.Handler()),
@@ -74,7 +74,7 @@ func (b *Broker) newWatch() *health.Watch {
 			return offline
 		},
 		Certificates: func() (all []health.Certificate) {
-			for _, l := range b.openListeners() {
+			for _, l := range b.allListeners() {
 				for _, e := range l.Expiries {
 					if e.Role != "trusted" { // skip the trust store: it often contains old CA certificates that no client uses
 						all = append(all, health.Certificate{Listener: l.Name, Subject: e.Subject, NotAfter: e.NotAfter})
@@ -91,7 +91,7 @@ func (b *Broker) newWatch() *health.Watch {
 					ends[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = -1
 				}
 			}
-			b.lagEnds.read(b, ends)
+			b.lagEnds.fillHighWatermarks(b, ends)
 			for i, p := range all {
 				all[i].End = ends[protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}]
 			}

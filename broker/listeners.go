@@ -53,8 +53,8 @@ func (b *Broker) listen(ctx context.Context, cfg config.Listener) (*listener, er
 	return l, nil
 }
 
-// serverSettings returns the settings of the socket server from a configuration.
-func serverSettings(c *config.Config) network.Settings {
+// socketServerSettings returns the settings of the socket server from a configuration.
+func socketServerSettings(c *config.Config) network.Settings {
 	n := &c.Broker().Network
 	s := network.Settings{
 		MaxConnections: n.MaxConnections, MaxConnectionsPerIP: n.MaxConnectionsPerIP,

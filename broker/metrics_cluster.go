@@ -20,7 +20,7 @@ type ClusterMetrics struct {
 // NewClusterMetrics starts to count events for a node, until Close is called.
 func NewClusterMetrics(node int32, store metadata.Store) *ClusterMetrics {
 	m := &ClusterMetrics{node: node, store: store}
-	m.cancelWatch = store.Subscribe(m.count)
+	m.cancelWatch = store.Subscribe(m.countElections)
 	return m
 }
 
@@ -40,8 +40,8 @@ func (m *ClusterMetrics) isController(image *metadata.Image) bool {
 	return image.ControllerID() == m.node && (!hasQuorum || store.LocalQuorum().LeaderID == m.node)
 }
 
-// count counts elections. An election is unclean if the new leader was not in sync.
-func (m *ClusterMetrics) count(d *metadata.Delta, _ *metadata.Image) {
+// countElections counts elections. An election is unclean if the new leader was not in sync.
+func (m *ClusterMetrics) countElections(d *metadata.Delta, _ *metadata.Image) {
 	for _, p := range d.Partitions {
 		if p.Before == nil || p.After.Leader == metadata.NoLeader || p.After.Leader == p.Before.Leader {
 			continue

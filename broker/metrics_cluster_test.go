@@ -21,7 +21,7 @@ func TestElectionsAreCounted(t *testing.T) {
 		}
 		next, delta := draft.Finish(image.Version() + 1)
 		image = next
-		m.count(delta, image)
+		m.countElections(delta, image)
 		if m.elections.Load() != elections || m.uncleanElections.Load() != unclean {
 			t.Fatalf("%d elections, %d unclean, not %d and %d", m.elections.Load(), m.uncleanElections.Load(), elections, unclean)
 		}

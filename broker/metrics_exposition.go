@@ -24,18 +24,18 @@ const (
 // gives it, and lag metrics get the names of kafka_exporter. The other metrics have names of our own. docs/metrics.md lists
 // them all. If the argument partitions is true, per-topic and per-partition metrics are included.
 func (b *Broker) WriteMetrics(w *exposition.Writer, partitions bool) {
-	b.writeTraffic(w, partitions)
-	b.writeRequests(w)
-	b.writeCapacity(w)
-	b.writeConnections(w)
-	b.writeSecurity(w, partitions)
-	b.writeReplicas(w)
+	b.writeTrafficMetrics(w, partitions)
+	b.writeRequestMetrics(w)
+	b.writeCapacityMetrics(w)
+	b.writeConnectionMetrics(w)
+	b.writeSecurityMetrics(w, partitions)
+	b.writeReplicaMetrics(w)
 	b.cluster.Write(w)
-	b.writeLogs(w)
-	b.writeGroups(w)
-	b.writeLag(w)
+	b.writeLogMetrics(w)
+	b.writeGroupMetrics(w)
+	b.writeConsumerLagMetrics(w)
 	if partitions {
-		b.writePartitions(w)
+		b.writePartitionMetrics(w)
 	}
 }
 
@@ -47,9 +47,9 @@ func (b *Broker) trafficByTopic() map[string]*replication.Traffic {
 	return all
 }
 
-// writeTraffic writes how much clients produced and fetched, for all topics together. If topics is set, it adds the
+// writeTrafficMetrics writes how much clients produced and fetched, for all topics together. If topics is set, it adds the
 // numbers of each topic under the same names, as Kafka does.
-func (b *Broker) writeTraffic(w *exposition.Writer, topics bool) {
+func (b *Broker) writeTrafficMetrics(w *exposition.Writer, topics bool) {
 	m := &b.Metrics
 	var traffic map[string]*replication.Traffic
 	var names []string
@@ -87,9 +87,9 @@ func (b *Broker) writeTraffic(w *exposition.Writer, topics bool) {
 	w.Counter("kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total", "Fetch sessions evicted to make room for new ones.", evicted)
 }
 
-// writeRequests writes the metrics of each API that has received requests. Like Apache Kafka, it reports Fetch requests a
+// writeRequestMetrics writes the metrics of each API that has received requests. Like Apache Kafka, it reports Fetch requests a
 // second time, split into FetchConsumer and FetchFollower.
-func (b *Broker) writeRequests(w *exposition.Writer) {
+func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 	used := func(fn func(name string, a *network.APIMetrics)) {
 		for i := range b.table {
 			if a := &b.Sockets.Metrics.APIs[b.table[i].Key]; a.Requests() > 0 {
@@ -139,21 +139,21 @@ func (b *Broker) writeRequests(w *exposition.Writer) {
 	w.Gauge("kafka_network_socketserver_memorypoolused", "Bytes of memory used by decoded requests.", b.Sockets.Memory.Held())
 }
 
-// writeCapacity writes how much load the broker could still take. Apache has separate threads for the network and for
+// writeCapacityMetrics writes how much load the broker could still take. Apache has separate threads for the network and for
 // handling requests. Here the same threads do both, so the idle metrics for the two thread pools have the same value.
-func (b *Broker) writeCapacity(w *exposition.Writer) {
+func (b *Broker) writeCapacityMetrics(w *exposition.Writer) {
 	idle := b.processor.idleShare()
 	w.Gauge("kafka_network_socketserver_networkprocessoravgidle_percent", "Idle fraction, from 0 to 1, of the CPU time available to the broker in the last minute or two.")
 	w.Float(idle)
 	w.Gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", "Same as the idle fraction of the network processors, because the threads that serve connections also handle requests.")
 	w.Float(idle)
-	if read, written, ok := diskBytes(); ok {
+	if read, written, ok := processDiskIOBytes(); ok {
 		w.Gauge("kafka_server_kafkaserver_linux_disk_read_bytes", "Bytes that the process has read from disk.", read)
 		w.Gauge("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes that the process has written to disk.", written)
 	}
 }
 
-func (b *Broker) writeConnections(w *exposition.Writer) {
+func (b *Broker) writeConnectionMetrics(w *exposition.Writer) {
 	m := &b.Sockets.Metrics
 	w.Gauge("kafka_server_socket_server_metrics_connection_count", "Connections open.")
 	for _, l := range b.listeners {
@@ -177,8 +177,8 @@ func (b *Broker) writeConnections(w *exposition.Writer) {
 	}
 }
 
-// writeReplicas counts the replicas on this broker by their state in the metadata that it has applied.
-func (b *Broker) writeReplicas(w *exposition.Writer) {
+// writeReplicaMetrics counts the replicas on this broker by their state in the metadata that it has applied.
+func (b *Broker) writeReplicaMetrics(w *exposition.Writer) {
 	var held, led, offline, underReplicated, underMinISR, atMinISR, lag int64
 	for p := range b.Replicas.All() {
 		role := p.Role()
@@ -217,7 +217,7 @@ func (b *Broker) writeReplicas(w *exposition.Writer) {
 	w.Counter("kafka_server_replicamanager_isrexpands_total", "Followers of partitions led here that joined the in-sync replicas.", expands)
 }
 
-func (b *Broker) writeLogs(w *exposition.Writer) {
+func (b *Broker) writeLogMetrics(w *exposition.Writer) {
 	dirs := b.logs.Dirs()
 	offline := int64(0)
 	w.Gauge("kafka_log_logmanager_logdirectoryoffline", "1 if the directory failed and is not used.")
@@ -254,11 +254,11 @@ func (b *Broker) writeLogs(w *exposition.Writer) {
 	}
 	w.Gauge("barnabas_log_logs", "Logs open.", int64(b.logs.Count()))
 	if cleaner := b.logs.Cleaner(); cleaner != nil {
-		writeCleaner(w, cleaner.Status())
+		writeCleanerMetrics(w, cleaner.Status())
 	}
 }
 
-func writeCleaner(w *exposition.Writer, s log.CleanerStatus) {
+func writeCleanerMetrics(w *exposition.Writer, s log.CleanerStatus) {
 	w.Gauge("kafka_log_logcleanermanager_uncleanable_partitions_count", "Logs that cannot be compacted because of an error.", int64(s.UncleanableCount))
 	w.Gauge("kafka_log_logcleanermanager_max_dirty_percent", "Uncompacted fraction of the dirtiest log at the last check.")
 	w.Float(s.MaxDirtyRatio * 100)
@@ -270,7 +270,7 @@ func writeCleaner(w *exposition.Writer, s log.CleanerStatus) {
 	w.Float(s.LastMapUtilization * 100)
 }
 
-func (b *Broker) writeGroups(w *exposition.Writer) {
+func (b *Broker) writeGroupMetrics(w *exposition.Writer) {
 	s := b.groups.Stats()
 	const manager, coordinator = "kafka_coordinator_group_groupmetadatamanager_", "kafka_server_group_coordinator_metrics_"
 	w.Gauge(manager+"numgroups", "Groups coordinated here.", int64(s.Groups))
@@ -326,7 +326,7 @@ func oneIf(condition bool) int64 {
 	return 0
 }
 
-func (b *Broker) writePartitions(w *exposition.Writer) {
+func (b *Broker) writePartitionMetrics(w *exposition.Writer) {
 	type one struct {
 		p    *replication.Partition
 		log  *log.Log

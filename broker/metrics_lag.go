@@ -28,10 +28,10 @@ type endOffsetCache struct {
 	waiting map[int32]int
 }
 
-// writeLag writes committed offsets and how far groups are behind, under the names of
+// writeConsumerLagMetrics writes committed offsets and how far groups are behind, under the names of
 // kafka_exporter, so that dashboards and alerts made for it work.
-func (b *Broker) writeLag(w *exposition.Writer) {
-	offsets, ends := b.committedAndEnds()
+func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
+	offsets, ends := b.committedOffsetsAndWatermarks()
 	w.Gauge("kafka_consumergroup_current_offset", "Offset that a group has committed, on the broker that coordinates the group.")
 	for i := range offsets {
 		o := &offsets[i]
@@ -46,22 +46,22 @@ func (b *Broker) writeLag(w *exposition.Writer) {
 	}
 }
 
-// committedAndEnds returns the committed offsets of the groups that this broker coordinates, and the high watermarks of their
+// committedOffsetsAndWatermarks returns the committed offsets of the groups that this broker coordinates, and the high watermarks of their
 // partitions; -1 where the leader does not answer.
-func (b *Broker) committedAndEnds() ([]group.CommittedOffset, map[protocol.TopicPartition]int64) {
+func (b *Broker) committedOffsetsAndWatermarks() ([]group.CommittedOffset, map[protocol.TopicPartition]int64) {
 	offsets, ends := b.groups.CommittedOffsets(), map[protocol.TopicPartition]int64{}
 	for i := range offsets {
 		ends[protocol.TopicPartition{Topic: offsets[i].Topic, Partition: offsets[i].Partition}] = -1
 	}
 	// Read the high watermarks after the committed offsets. A high watermark that was read before the last commit would make
 	// the lag appear too small.
-	b.lagEnds.read(b, ends)
+	b.lagEnds.fillHighWatermarks(b, ends)
 	return offsets, ends
 }
 
-// read stores in the map ends the high watermark of each partition that is a key of the map. An entry is left unchanged if
+// fillHighWatermarks stores in the map ends the high watermark of each partition that is a key of the map. An entry is left unchanged if
 // its high watermark cannot be determined.
-func (l *endOffsetCache) read(b *Broker, ends map[protocol.TopicPartition]int64) {
+func (l *endOffsetCache) fillHighWatermarks(b *Broker, ends map[protocol.TopicPartition]int64) {
 	remote := map[int32][]protocol.TopicPartition{}
 	image := b.Image()
 	for tp := range ends {
@@ -86,7 +86,7 @@ func (l *endOffsetCache) read(b *Broker, ends map[protocol.TopicPartition]int64)
 	found := map[protocol.TopicPartition]int64{}
 	var all sync.WaitGroup
 	for leader, partitions := range remote {
-		if !l.begin(leader) {
+		if !l.tryAcquireLeaderSlot(leader) {
 			continue
 		}
 		left := len(partitions)
@@ -99,7 +99,7 @@ func (l *endOffsetCache) read(b *Broker, ends map[protocol.TopicPartition]int64)
 					found[tp] = end
 				}
 				if left--; left == 0 {
-					l.end(leader)
+					l.releaseLeaderSlot(leader)
 					all.Done()
 				}
 			}})
@@ -121,7 +121,7 @@ func (l *endOffsetCache) read(b *Broker, ends map[protocol.TopicPartition]int64)
 	maps.Copy(ends, found)
 }
 
-func (l *endOffsetCache) begin(leader int32) bool {
+func (l *endOffsetCache) tryAcquireLeaderSlot(leader int32) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting == nil {
@@ -134,7 +134,7 @@ func (l *endOffsetCache) begin(leader int32) bool {
 	return true
 }
 
-func (l *endOffsetCache) end(leader int32) {
+func (l *endOffsetCache) releaseLeaderSlot(leader int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting[leader]--; l.waiting[leader] == 0 {

@@ -11,7 +11,7 @@ import (
 // number of label values would otherwise be unbounded.
 const throttledMost = 20
 
-func (b *Broker) writeSecurity(w *exposition.Writer, detailed bool) {
+func (b *Broker) writeSecurityMetrics(w *exposition.Writer, detailed bool) {
 	w.Counter("barnabas_broker_authorizations_refused_total", "Authorizations denied, including those that were allowed only because of a dry run.", b.Metrics.RefusedAuthorizations.Load())
 	w.Counter("barnabas_broker_authentications_total", "Successful authentications by certificate or SASL, including re-authentications.", b.Sockets.Metrics.Authentications.Load())
 	w.Counter("barnabas_broker_authentications_failed_total", "Authentications that failed.", b.Sockets.Metrics.FailedAuthentications.Load())
@@ -30,7 +30,7 @@ func (b *Broker) writeSecurity(w *exposition.Writer, detailed bool) {
 	w.Counter("barnabas_audit_events_total", "Events written to the audit log.", written)
 	w.Counter("barnabas_audit_events_lost_total", "Events that a sink of the audit log failed to write.", lost)
 
-	b.writeExpiries(w)
+	b.writeCertExpiryMetrics(w)
 	tokens := 0
 	for range b.Image().DelegationTokens() {
 		tokens++
@@ -64,8 +64,8 @@ func (b *Broker) writeSecurity(w *exposition.Writer, detailed bool) {
 	}
 }
 
-// writeExpiries writes when certificates expire, so that an alert can fire some weeks before.
-func (b *Broker) writeExpiries(w *exposition.Writer) {
+// writeCertExpiryMetrics writes when certificates expire, so that an alert can fire some weeks before.
+func (b *Broker) writeCertExpiryMetrics(w *exposition.Writer) {
 	w.Gauge("barnabas_tls_certificate_expiry_timestamp_seconds", "When the earliest certificate in a listener's stores expires, in seconds since 1970, by use: key, chain or trusted.")
 	for _, l := range b.listeners {
 		told := map[string]bool{}

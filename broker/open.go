@@ -45,18 +45,18 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 	}
 	b := &Broker{handlers: new(handlers), opts: opts, logs: opts.Logs}
 	b.processor.begin()
-	b.buildContext()
+	b.buildHandlerContext()
 	b.buildAPITable()
 	b.buildDataPath()
 	if err := b.buildControlPath(); err != nil {
 		return nil, err
 	}
-	if err := b.openConnections(ctx); err != nil {
+	if err := b.openListenersAndPeers(ctx); err != nil {
 		b.Close(ctx)
 		return nil, err
 	}
 	b.buildCoordinators()
-	b.incidents = b.newWatch()
+	b.incidents = b.newHealthWatch()
 	b.Replicas = replication.NewManager(b.replicationOptions())
 	return b, nil
 }
@@ -66,15 +66,15 @@ func (b *Broker) namedLogger(name string) *slog.Logger {
 	return b.opts.Loggers.Logger(name, b.opts.Logger.Handler())
 }
 
-// buildContext builds what the handlers of all APIs use.
-func (b *Broker) buildContext() {
+// buildHandlerContext builds what the handlers of all APIs use.
+func (b *Broker) buildHandlerContext() {
 	b.live.Store(b.opts.Config)
 	b.Context = &request.Context{
 		NodeID:   b.opts.NodeID,
 		Logger:   b.namedLogger("broker"),
 		Metadata: b.opts.Store,
 		Config:   b.live.Load,
-		Quotas:   newQuotas(b.opts.Config.Broker().Quota),
+		Quotas:   newQuotaManager(b.opts.Config.Broker().Quota),
 		Access:   b.opts.Authorizer,
 		Clock:    b.opts.Clock,
 	}
@@ -82,15 +82,15 @@ func (b *Broker) buildContext() {
 	b.ACLs, _ = b.opts.Authorizer.(*acl.StandardAuthorizer)
 	b.Refusals.Every = 10 * time.Second
 	b.Refusals.Most = 1024
-	b.recorder = b.newRecorder()
+	b.recorder = b.newStatsRecorder()
 	b.OnRefusal = b.recorder.RecordRefusal
 }
 
 // buildAPITable chooses the APIs that the broker serves with its kind of metadata store.
 func (b *Broker) buildAPITable() {
 	b.table = apiTable()
-	if b.directed, _ = b.opts.Store.(directedStore); b.directed != nil {
-		b.table = directedTable()
+	if b.directed, _ = b.opts.Store.(controllerDirectedStore); b.directed != nil {
+		b.table = controllerDirectedAPITable()
 	}
 	if b.opts.ApacheControllers {
 		b.requireFeatures()
@@ -112,7 +112,7 @@ func (b *Broker) buildDataPath() {
 	c := b.opts.Config.Broker()
 	b.Sockets = network.New(network.Options{
 		Handler:            connectionHandler{b.handlers},
-		Settings:           serverSettings(b.opts.Config),
+		Settings:           socketServerSettings(b.opts.Config),
 		Logger:             b.Logger,
 		Repeats:            &b.Refusals,
 		IsBetweenNodes:     b.Context.IsBetweenNodes,
@@ -143,7 +143,7 @@ func (b *Broker) buildControlPath() (err error) {
 		return err
 	}
 	b.apiVersions.Store(b.supportedVersions())
-	if err := b.readSecret(); err != nil {
+	if err := b.readClusterSecret(); err != nil {
 		return err
 	}
 	b.ByProof = b.secret != nil
@@ -161,7 +161,7 @@ func (b *Broker) buildControlPath() (err error) {
 		Directed:  b.directed != nil,
 		Logs:      b.logs,
 		Features:  SupportedFeatures(),
-		Endpoints: b.endpoints,
+		Endpoints: b.advertisedEndpoints,
 		Ready:     b.Ready,
 	})
 	b.admin = admin.New(b.Context, admin.Options{
@@ -172,14 +172,14 @@ func (b *Broker) buildControlPath() (err error) {
 		Tokens:      b.security.Tokens(),
 		MoveReplica: b.node.MoveReplica,
 		WaitLoaded:  b.waitForCoordinator,
-		Reports:     b.reports,
+		Reports:     b.pseudoConfigEntries,
 	})
 	b.drift = b.newDriftMonitor()
 	return nil
 }
 
-// openConnections binds the listeners for clients and brokers, and prepares the connections to other brokers.
-func (b *Broker) openConnections(ctx context.Context) error {
+// openListenersAndPeers binds the listeners for clients and brokers, and prepares the connections to other brokers.
+func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 	for _, l := range b.opts.Config.Broker().Listeners {
 		if l.Controller {
 			continue

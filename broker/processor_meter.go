@@ -34,10 +34,10 @@ func (m *cpuMeter) begin() { m.newer = sampleProcessor(); m.older = m.newer }
 
 // idleShare returns the idle share, from 0 to 1.
 func (m *cpuMeter) idleShare() float64 {
-	return m.idleAt(sampleProcessor(), availableCPUs())
+	return m.idleShareAt(sampleProcessor(), availableCPUs())
 }
 
-func (m *cpuMeter) idleAt(now processorSample, processors float64) float64 {
+func (m *cpuMeter) idleShareAt(now processorSample, processors float64) float64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now.at.Sub(m.newer.at) >= meterWindow {
@@ -66,15 +66,15 @@ func availableCPUs() float64 {
 	}
 	for line := range bytes.Lines(content) {
 		if group, ok := bytes.CutPrefix(bytes.TrimSpace(line), []byte("0::")); ok {
-			return min(count, processorLimit("/sys/fs/cgroup", string(group), count))
+			return min(count, cgroupCPULimit("/sys/fs/cgroup", string(group), count))
 		}
 	}
 	return count
 }
 
-// processorLimit returns the lowest CPU limit, in processors, of a control group and its parents. The result is capped at
+// cgroupCPULimit returns the lowest CPU limit, in processors, of a control group and its parents. The result is capped at
 // the argument most.
-func processorLimit(root, group string, most float64) float64 {
+func cgroupCPULimit(root, group string, most float64) float64 {
 	for dir := filepath.Clean("/" + group); ; dir = filepath.Dir(dir) {
 		if content, err := os.ReadFile(filepath.Join(root, dir, "cpu.max")); err == nil { // "150000 100000", or "max 100000"
 			quota, period, _ := bytes.Cut(bytes.TrimSpace(content), []byte(" "))
@@ -90,8 +90,8 @@ func processorLimit(root, group string, most float64) float64 {
 	}
 }
 
-// diskBytes returns how many bytes storage devices have read and written for this process.
-func diskBytes() (read, written int64, ok bool) {
+// processDiskIOBytes returns how many bytes storage devices have read and written for this process.
+func processDiskIOBytes() (read, written int64, ok bool) {
 	content, err := os.ReadFile("/proc/self/io")
 	if err != nil {
 		return 0, 0, false

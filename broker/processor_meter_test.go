@@ -24,7 +24,7 @@ func TestProcessorMeterAveragesTheLastMinutes(t *testing.T) {
 		{130, 80, 0.8571}, // 20 of 140 since the second 60
 		{190, 300, 0},     // more than there is: the clocks differ
 	} {
-		if got := m.idleAt(at(step.seconds, step.used), 2); math.Abs(got-step.want) > 0.001 {
+		if got := m.idleShareAt(at(step.seconds, step.used), 2); math.Abs(got-step.want) > 0.001 {
 			t.Errorf("after %v s with %v s used: %v idle, want %v", step.seconds, step.used, got, step.want)
 		}
 	}
@@ -44,7 +44,7 @@ func TestProcessorLimitIsTheLowestOfAllGroups(t *testing.T) {
 		}
 	}
 	for group, want := range map[string]float64{"/a/b": 1.5, "/a": 1.5, "/c": 4, "/": 4, "/missing": 4} {
-		if got := processorLimit(root, group, 4); got != want {
+		if got := cgroupCPULimit(root, group, 4); got != want {
 			t.Errorf("%s: %v processors, want %v", group, got, want)
 		}
 	}

@@ -57,7 +57,7 @@ may ask for; which of them it asks for depends on the request.
 		}
 	}
 	fmt.Fprintf(&b, "\n%d APIs are served.\n\n## Not served\n\nA request with one of these keys closes the connection, as Apache does with keys it does not offer.\n\n", served)
-	directed := newAPIIndex(directedTable())
+	directed := newAPIIndex(controllerDirectedAPITable())
 	for _, s := range schema.All() {
 		switch {
 		case index.lookup(s.Key) != nil:

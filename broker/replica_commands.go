@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// commandReplicas applies a metadata change to the replicas of this broker and their settings.
-func (b *Broker) commandReplicas(d *metadata.Delta, image *metadata.Image) {
+// applyDeltaToLocalReplicas applies a metadata change to the replicas of this broker and their settings.
+func (b *Broker) applyDeltaToLocalReplicas(d *metadata.Delta, image *metadata.Image) {
 	settingsOf := b.topicSettings(image)
 	if b.updateHighestDurability(d) { // first, so that no new durable topic is served before the state topics are durable
 		b.Replicas.Configure(settingsOf, stateTopics...)

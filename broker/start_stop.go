@@ -13,7 +13,7 @@ func (b *Broker) Start(ctx context.Context) error {
 	if err := b.register(ctx); err != nil {
 		return err
 	}
-	if err := b.followMetadata(ctx); err != nil {
+	if err := b.applyAndSubscribeMetadata(ctx); err != nil {
 		return err
 	}
 	seeded, err := b.security.SeedScramUsers(ctx, b.Metadata)
@@ -56,16 +56,16 @@ func (b *Broker) register(ctx context.Context) (err error) {
 	return err
 }
 
-// followMetadata applies the present metadata and subscribes to its changes.
-func (b *Broker) followMetadata(ctx context.Context) error {
+// applyAndSubscribeMetadata applies the present metadata and subscribes to its changes.
+func (b *Broker) applyAndSubscribeMetadata(ctx context.Context) error {
 	b.unsubscribe = []func(){
 		b.Metadata.Subscribe(b.applyToReplicas), // first: a coordinator needs the replicas of the same change
 		b.Metadata.Subscribe(b.applyToCoordinators),
-		b.Metadata.Subscribe(b.applyToSecurity),
+		b.Metadata.Subscribe(b.applySecurityChanges),
 	}
 	b.cluster = NewClusterMetrics(b.NodeID, b.Metadata)
 	if b.directed != nil {
-		b.directed.Direct(b.followController)
+		b.directed.Direct(b.applyControllerCommands)
 	}
 	if err := b.Config().CheckProfile(); err != nil {
 		return fmt.Errorf("a dynamic setting violates security.profile: %w; start a broker with security.profile=default and delete the setting", err)

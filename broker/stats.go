@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-func (b *Broker) newRecorder() *stats.Recorder {
+func (b *Broker) newStatsRecorder() *stats.Recorder {
 	return stats.New(stats.Options{Context: b.Context, Version: b.opts.Version, Interval: b.opts.Config.Broker().ConsoleHistoryInterval,
 		Logs: b.logs, Lags: b.eachLag, Listeners: b.listenerStates})
 }
@@ -14,7 +14,7 @@ func (b *Broker) newRecorder() *stats.Recorder {
 // eachLag implements [stats.Options].Lags. It calls the function each for every committed offset, with the group's lag on
 // that partition, or with -1 if the high watermark is unknown.
 func (b *Broker) eachLag(each func(group string, partition protocol.TopicPartition, lag int64)) {
-	offsets, ends := b.committedAndEnds()
+	offsets, ends := b.committedOffsetsAndWatermarks()
 	for i := range offsets {
 		o := &offsets[i]
 		tp, lag := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}, int64(-1)
@@ -32,8 +32,8 @@ type OpenListener struct {
 	Expiries    []tlsconf.Expiry // of its certificates
 }
 
-// openListeners returns the listeners for Kafka's clients, and those of Options.OtherListeners.
-func (b *Broker) openListeners() (all []OpenListener) {
+// allListeners returns the listeners for Kafka's clients, and those of Options.OtherListeners.
+func (b *Broker) allListeners() (all []OpenListener) {
 	for _, l := range b.listeners {
 		all = append(all, OpenListener{Name: l.name, Connections: l.Open(), Expiries: l.security.Expiries()})
 	}
@@ -45,7 +45,7 @@ func (b *Broker) openListeners() (all []OpenListener) {
 
 // listenerStates implements [stats.Options].Listeners.
 func (b *Broker) listenerStates() (all []stats.Listener) {
-	for _, open := range b.openListeners() {
+	for _, open := range b.allListeners() {
 		l := stats.Listener{Name: open.Name, Connections: open.Connections}
 		for _, e := range open.Expiries {
 			l.Certificates = append(l.Certificates, stats.Certificate{Role: e.Role, Subject: e.Subject, NotAfter: e.NotAfter})

@@ -96,7 +96,7 @@ func Open(options ...string) (*Broker, error) {
 }
 
 func open(t testing.TB, count int, options []string) (*cluster, error) {
-	dir, err := newTemporary()
+	dir, err := newTempDir()
 	if err != nil {
 		return nil, err
 	}
@@ -158,8 +158,8 @@ func (b *Broker) start() error {
 	return nil
 }
 
-// fail ends the test if there is an error, or panics if there is no test.
-func (b *Broker) fail(err error) {
+// failOnError ends the test if there is an error, or panics if there is no test.
+func (b *Broker) failOnError(err error) {
 	if err == nil {
 		return
 	}
@@ -183,7 +183,7 @@ func (b *Broker) Address(listener ...string) string {
 			return l.Address
 		}
 	}
-	b.fail(fmt.Errorf("the broker has no listener %s", strings.Join(listener, "")))
+	b.failOnError(fmt.Errorf("the broker has no listener %s", strings.Join(listener, "")))
 	return ""
 }
 
@@ -197,8 +197,8 @@ func (b *Broker) Restart() {
 		b.t.Helper()
 	}
 	defer b.lock()()
-	b.fail(b.stopKeepingPorts())
-	b.fail(b.resume())
+	b.failOnError(b.stopKeepingPorts())
+	b.failOnError(b.resume())
 }
 
 // lock keeps other goroutines from stopping or starting this broker.
@@ -215,13 +215,13 @@ func (b *Broker) lock() (unlock func()) {
 // have new values.
 func (b *Broker) stopKeepingPorts() error {
 	b.config = nil
-	return b.haltWith((*node.Node).Close)
+	return b.stopKeepingPortsWith((*node.Node).Close)
 }
 
-// discard is like stopKeepingPorts, for a broker whose data is removed next. It keeps the configuration, because loading that is slow.
-func (b *Broker) discard() error { return b.haltWith((*node.Node).Discard) }
+// stopKeepingConfig is like stopKeepingPorts, for a broker whose data is removed next. It keeps the configuration, because loading that is slow.
+func (b *Broker) stopKeepingConfig() error { return b.stopKeepingPortsWith((*node.Node).Discard) }
 
-func (b *Broker) haltWith(end func(*node.Node, context.Context) error) error {
+func (b *Broker) stopKeepingPortsWith(end func(*node.Node, context.Context) error) error {
 	addresses := inspect.Broker(b).Addresses()
 	for _, l := range inspect.Broker(b).Config().Broker().HTTPListeners {
 		addresses[l.Name] = inspect.Node(b).HTTPAddress(l.Name)
@@ -267,7 +267,7 @@ func (b *Broker) AddRule(r Rule) int {
 		b.t.Helper()
 	}
 	added, err := b.rules.add(r)
-	b.fail(err)
+	b.failOnError(err)
 	return added.ID
 }
 

@@ -31,10 +31,10 @@ func (b *Broker) Advance(d time.Duration) {
 	if b.t != nil {
 		b.t.Helper()
 	}
-	b.fail(b.advance(d))
+	b.failOnError(b.advanceClock(d))
 }
 
-func (c *cluster) advance(d time.Duration) (err error) {
+func (c *cluster) advanceClock(d time.Duration) (err error) {
 	c.changing.Lock()
 	defer c.changing.Unlock()
 	moved := c.clock.Load()

@@ -66,7 +66,7 @@ func (b *Broker) Bootstrap() string {
 
 // open starts count brokers with their data below dir. If count is 0, the options decide how many brokers there are.
 func (c *cluster) open(dir string, count int, options []string) (err error) {
-	if c.release, options, err = releaseOption(options); err != nil {
+	if c.release, options, err = expandReleaseOption(options); err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(options, func(o string) bool { return strings.HasPrefix(o, "brokers=") }); i >= 0 && count == 0 {

@@ -57,11 +57,11 @@ func (b *Broker) Control() http.Handler {
 		if a.AdvanceMs == nil || *a.AdvanceMs < 0 || *a.AdvanceMs > maxAhead.Milliseconds() {
 			return nil, fmt.Errorf("advanceMs is required and must be between 0 and %d", maxAhead.Milliseconds())
 		}
-		err := b.advance(time.Duration(*a.AdvanceMs) * time.Millisecond)
+		err := b.advanceClock(time.Duration(*a.AdvanceMs) * time.Millisecond)
 		return now(), err
 	}))
 	mux.Handle("POST /events", postHandler(http.StatusOK, func(ctx context.Context, e Event) (any, error) {
-		id, err := b.cause(ctx, e)
+		id, err := b.triggerEvent(ctx, e)
 		if id < 0 {
 			return struct{}{}, err
 		}

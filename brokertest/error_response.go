@@ -21,14 +21,14 @@ func errorResponse(req kmsg.Request, code protocol.ErrorCode) kmsg.Response {
 	for _, f := range schema.Lookup(req.Key()).Response.Fields {
 		atTop = atTop || f.Name == "ErrorCode" && f.Versions.Contain(req.GetVersion())
 	}
-	if !atTop || errorsAtBoth(req) {
+	if !atTop || hasTopAndResourceErrors(req) {
 		fillErrors(to, from, code)
 	}
-	markError(to, code)
+	setErrorField(to, code)
 	switch resp := resp.(type) {
 	case *kmsg.FetchResponse:
 		resp.SessionID = req.(*kmsg.FetchRequest).SessionID
-		fillFetch(resp)
+		setEmptyFetchFields(resp)
 	case *kmsg.CreateTopicsResponse:
 		for i := range resp.Topics {
 			resp.Topics[i].Configs = []kmsg.CreateTopicsResponseTopicConfig{}
@@ -58,8 +58,8 @@ func errorResponse(req kmsg.Request, code protocol.ErrorCode) kmsg.Response {
 	return resp
 }
 
-// isOfSession reports whether an error concerns a whole fetch session.
-func isOfSession(code protocol.ErrorCode) bool {
+// isFetchSessionError reports whether an error concerns a whole fetch session.
+func isFetchSessionError(code protocol.ErrorCode) bool {
 	return code == protocol.ErrFetchSessionIDNotFound || code == protocol.ErrInvalidFetchSessionEpoch || code == protocol.ErrFetchSessionTopicIDError
 }
 
@@ -69,11 +69,11 @@ func fetchErrorResponse(req *kmsg.FetchRequest, code protocol.ErrorCode) kmsg.Re
 	resp := kmsg.NewPtrFetchResponse()
 	resp.SetVersion(req.Version)
 	fillErrors(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem(), code)
-	fillFetch(resp)
+	setEmptyFetchFields(resp)
 	return resp
 }
 
-func fillFetch(resp *kmsg.FetchResponse) {
+func setEmptyFetchFields(resp *kmsg.FetchResponse) {
 	for i := range resp.Topics {
 		for j := range resp.Topics[i].Partitions {
 			p := &resp.Topics[i].Partitions[j]
@@ -82,8 +82,8 @@ func fillFetch(resp *kmsg.FetchResponse) {
 	}
 }
 
-// errorsAtBoth reports whether the error is both at the top level and in each resource of the request.
-func errorsAtBoth(req kmsg.Request) bool {
+// hasTopAndResourceErrors reports whether the error is both at the top level and in each resource of the request.
+func hasTopAndResourceErrors(req kmsg.Request) bool {
 	switch req.(type) {
 	case *kmsg.FetchRequest:
 		return req.GetVersion() < 13 // for clients that ignore the top-level error
@@ -97,8 +97,8 @@ func errorsAtBoth(req kmsg.Request) bool {
 var unknown = map[string]bool{"BaseOffset": true, "LowWatermark": true, "NumPartitions": true, "ReplicationFactor": true,
 	"NodeID": true, "Port": true, "ProducerID": true, "ProducerEpoch": true, "LeaderEpoch": true, "Offset": true, "Generation": true}
 
-// markError sets the error in one struct of a response, and reports whether the struct has a field for it.
-func markError(to reflect.Value, code protocol.ErrorCode) (marked bool) {
+// setErrorField sets the error in one struct of a response, and reports whether the struct has a field for it.
+func setErrorField(to reflect.Value, code protocol.ErrorCode) (marked bool) {
 	for i := range to.NumField() {
 		field, name := to.Field(i), to.Type().Field(i).Name
 		if name == "ErrorCode" {
@@ -125,8 +125,8 @@ func fillErrors(to, from reflect.Value, code protocol.ErrorCode) {
 		for j := range source.Len() {
 			element, asked := reflect.New(field.Type().Elem()), source.Index(j)
 			element.Interface().(interface{ Default() }).Default()
-			marked := markError(element.Elem(), code)
-			copyNames(element.Elem(), asked)
+			marked := setErrorField(element.Elem(), code)
+			copyIdentifyingFields(element.Elem(), asked)
 			if !marked {
 				fillErrors(element.Elem(), asked, code)
 			}
@@ -138,9 +138,9 @@ func fillErrors(to, from reflect.Value, code protocol.ErrorCode) {
 // names are the fields by which a request names a resource.
 var names = []string{"Topic", "TopicID", "Partition", "Group", "TransactionalID", "ResourceType", "ResourceName", "MemberID", "InstanceID"}
 
-// copyNames copies the identifying fields of a request element. If that element is a plain string or number, its value is
+// copyIdentifyingFields copies the identifying fields of a request element. If that element is a plain string or number, its value is
 // copied.
-func copyNames(to, from reflect.Value) {
+func copyIdentifyingFields(to, from reflect.Value) {
 	for _, name := range names {
 		field, source := to.FieldByName(name), from
 		if !field.IsValid() {

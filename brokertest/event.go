@@ -65,12 +65,12 @@ var eventKinds = map[EventKind]struct {
 	needs, takes string
 	cause        func(*cluster, context.Context, Event) (broker int32, err error)
 }{
-	NewLeader:          {"topic", "partition broker", (*cluster).newLeader},
-	BrokerDown:         {"", "broker", onBroker((*Broker).goDown)},
-	BrokerUp:           {"", "broker", onBroker((*Broker).comeUp)},
+	NewLeader:          {"topic", "partition broker", (*cluster).moveLeaderForEvent},
+	BrokerDown:         {"", "broker", onBroker((*Broker).stopForEvent)},
+	BrokerUp:           {"", "broker", onBroker((*Broker).restartForEvent)},
 	CoordinatorMoves:   {"", "group transactionalId broker", (*cluster).moveCoordinator},
-	ReplicasOutOfSync:  {"", "broker", onBroker((*Broker).fallBehind)},
-	ReplicasInSync:     {"", "broker", onBroker((*Broker).catchUp)},
+	ReplicasOutOfSync:  {"", "broker", onBroker((*Broker).pauseFollowers)},
+	ReplicasInSync:     {"", "broker", onBroker((*Broker).resumeFollowers)},
 	DiskFull:           {"", "broker", onBroker(func(b *Broker, _ context.Context) error { return b.setDiskFull(true) })},
 	DiskFreed:          {"", "broker", onBroker(func(b *Broker, _ context.Context) error { return b.setDiskFull(false) })},
 	SessionExpires:     {"group", "clientId", (*cluster).expireSessions},
@@ -87,12 +87,12 @@ func (b *Broker) Cause(e Event) (broker int32) {
 	if b.t != nil {
 		b.t.Helper()
 	}
-	broker, err := b.cause(context.Background(), e)
-	b.fail(err)
+	broker, err := b.triggerEvent(context.Background(), e)
+	b.failOnError(err)
 	return broker
 }
 
-func (c *cluster) cause(ctx context.Context, e Event) (broker int32, err error) {
+func (c *cluster) triggerEvent(ctx context.Context, e Event) (broker int32, err error) {
 	kind, ok := eventKinds[e.Kind]
 	if !ok {
 		return noBroker, fmt.Errorf("there is no event %q; the events are %v", e.Kind, slices.Sorted(maps.Keys(eventKinds)))
@@ -150,7 +150,7 @@ var (
 	errAlone   = errors.New("this needs a cluster: start three brokers")
 )
 
-func (b *Broker) goDown(ctx context.Context) error {
+func (b *Broker) stopForEvent(ctx context.Context) error {
 	switch {
 	case b.stopped.Load():
 		return errStopped
@@ -163,7 +163,7 @@ func (b *Broker) goDown(ctx context.Context) error {
 	return b.awaitRunning(ctx)
 }
 
-func (b *Broker) comeUp(ctx context.Context) error {
+func (b *Broker) restartForEvent(ctx context.Context) error {
 	if !b.stopped.Load() {
 		return errors.New("the broker runs")
 	}

@@ -18,7 +18,7 @@ import (
 // coordinatorOf returns the partition of an internal topic that a key maps to, and the leader of that partition. It waits
 // until the leader has loaded its coordinator state.
 func (c *cluster) coordinatorOf(ctx context.Context, topic, key string) (protocol.TopicPartition, *Broker, error) {
-	t := c.store().Image().Topic(topic)
+	t := c.metadataStore().Image().Topic(topic)
 	if t == nil {
 		return protocol.TopicPartition{}, nil, fmt.Errorf("no client has used %q yet", key)
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// store returns the metadata store of a running broker.
-func (c *cluster) store() metadata.Store { return inspect.Store(c.runningBrokers()[0]) }
+// metadataStore returns the metadata store of a running broker.
+func (c *cluster) metadataStore() metadata.Store { return inspect.Store(c.runningBrokers()[0]) }
 
-func (c *cluster) newLeader(ctx context.Context, e Event) (int32, error) {
+func (c *cluster) moveLeaderForEvent(ctx context.Context, e Event) (int32, error) {
 	return c.moveLeader(ctx, protocol.TopicPartition{Topic: e.Topic, Partition: e.Partition}, e.Broker)
 }
 
@@ -23,7 +23,7 @@ func (c *cluster) moveLeader(ctx context.Context, tp protocol.TopicPartition, to
 	if len(c.brokers) == 1 {
 		return noBroker, errAlone
 	}
-	p := c.store().Image().Partition(tp)
+	p := c.metadataStore().Image().Partition(tp)
 	if p == nil {
 		return noBroker, fmt.Errorf("there is no partition %v", tp)
 	}
@@ -36,7 +36,7 @@ func (c *cluster) moveLeader(ctx context.Context, tp protocol.TopicPartition, to
 	case !slices.Contains(candidates, to):
 		return noBroker, fmt.Errorf("broker %d cannot become the leader of %v: the leader is %d, and the other in-sync replicas are %v", to, tp, p.Leader, candidates)
 	}
-	return to, c.elect(ctx, map[protocol.TopicPartition]int32{tp: to})
+	return to, c.electAsPreferredLeaders(ctx, map[protocol.TopicPartition]int32{tp: to})
 }
 
 // leaderCandidates returns the replicas that can take over a partition from its leader.
@@ -47,14 +47,14 @@ func (c *cluster) leaderCandidates(p *metadata.Partition) []int32 {
 	})
 }
 
-// elect makes brokers the preferred leaders of partitions and elects them, as an administrator would. It waits until all
+// electAsPreferredLeaders makes brokers the preferred leaders of partitions and elects them, as an administrator would. It waits until all
 // brokers know.
-func (c *cluster) elect(ctx context.Context, leaders map[protocol.TopicPartition]int32) error {
+func (c *cluster) electAsPreferredLeaders(ctx context.Context, leaders map[protocol.TopicPartition]int32) error {
 	err := retryUntilOK(ctx, func() error {
 		var reorder metadata.AlterReassignments
 		var election metadata.ElectLeaders
 		for tp, to := range leaders {
-			if p := c.store().Image().Partition(tp); p != nil && p.Leader != to {
+			if p := c.metadataStore().Image().Partition(tp); p != nil && p.Leader != to {
 				others := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return id == to })
 				reorder.Reassignments = append(reorder.Reassignments, metadata.Reassignment{TopicPartition: tp, Replicas: append([]int32{to}, others...)})
 				election.Partitions = append(election.Partitions, tp)
@@ -63,10 +63,10 @@ func (c *cluster) elect(ctx context.Context, leaders map[protocol.TopicPartition
 		if len(election.Partitions) == 0 {
 			return nil
 		}
-		if err := firstError(c.store().AlterPartitionReassignments(ctx, reorder)); err != nil {
+		if err := firstError(c.metadataStore().AlterPartitionReassignments(ctx, reorder)); err != nil {
 			return err
 		}
-		return firstError(c.store().ElectLeaders(ctx, election))
+		return firstError(c.metadataStore().ElectLeaders(ctx, election))
 	})
 	if err != nil {
 		return err
@@ -83,16 +83,16 @@ func firstError(results []metadata.PartitionResult, err error) error {
 	return err
 }
 
-// fallBehind stops the followers on a broker. Their leaders would wait for replica.lag.time.max.ms before they shrink the
-// ISR, so fallBehind sends the ISR changes to the controller on the leaders' behalf.
-func (b *Broker) fallBehind(ctx context.Context) error {
+// pauseFollowers stops the followers on a broker. Their leaders would wait for replica.lag.time.max.ms before they shrink the
+// ISR, so pauseFollowers sends the ISR changes to the controller on the leaders' behalf.
+func (b *Broker) pauseFollowers(ctx context.Context) error {
 	if len(b.brokers) == 1 {
 		return errAlone
 	}
 	b.lagging.Store(true)
 	return retryUntilOK(ctx, func() error {
 		leaders, changes := map[protocol.TopicPartition]int32{}, map[int32][]metadata.ISRChange{}
-		image := b.store().Image()
+		image := b.metadataStore().Image()
 		for t := range image.Topics() {
 			for i, p := range t.Partitions {
 				switch successors := b.leaderCandidates(p); {
@@ -118,11 +118,11 @@ func (b *Broker) fallBehind(ctx context.Context) error {
 			_, err := inspect.Store(b.broker(id)).AlterPartition(ctx, metadata.AlterPartition{Broker: id, Epoch: image.Broker(id).Epoch, Partitions: partitions})
 			errs = append(errs, err)
 		}
-		return errors.Join(append(errs, b.elect(ctx, leaders))...)
+		return errors.Join(append(errs, b.electAsPreferredLeaders(ctx, leaders))...)
 	})
 }
 
-func (b *Broker) catchUp(ctx context.Context) error {
+func (b *Broker) resumeFollowers(ctx context.Context) error {
 	if b.stopped.Load() {
 		return errStopped
 	}

@@ -13,7 +13,7 @@ const partInterval = 10 * time.Millisecond
 // sendInParts sends half of an intercepted answer, or all of it slowly. The parameter kept is the request's entry in the
 // recording, or nil if recording is off.
 func (a *activeRule) sendInParts(r *network.Request, kept *recordedRequest) {
-	answer, err := wholeAnswer(r)
+	answer, err := frameWithFileRecords(r)
 	r.DropAnswer()
 	time.Sleep(a.Rule.Delay)
 	switch {
@@ -50,8 +50,8 @@ func sendPart(r *network.Request, part []byte) bool {
 	}
 }
 
-// wholeAnswer returns the frame of an answer, with the records that would be sent from log files.
-func wholeAnswer(r *network.Request) ([]byte, error) {
+// frameWithFileRecords returns the frame of an answer, with the records that would be sent from log files.
+func frameWithFileRecords(r *network.Request) ([]byte, error) {
 	var answer []byte
 	from := 0
 	for i := range r.Attachments {

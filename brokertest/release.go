@@ -41,9 +41,9 @@ var earlierDefaults = []struct {
 	{0, 10, "group.max.session.timeout.ms=30000"},
 }
 
-// releaseOption replaces the option "as=2.8" by the defaults of that release, which the other options override. It returns
+// expandReleaseOption replaces the option "as=2.8" by the defaults of that release, which the other options override. It returns
 // nil if there is no such option.
-func releaseOption(options []string) (*apacheRelease, []string, error) {
+func expandReleaseOption(options []string) (*apacheRelease, []string, error) {
 	i := slices.IndexFunc(options, func(o string) bool { return strings.HasPrefix(o, "as=") })
 	if i < 0 {
 		return nil, options, nil

@@ -97,11 +97,11 @@ func (rec *requestRecorder) begin(r *network.Request) *recordedRequest {
 	if !rec.on.Load() {
 		return nil
 	}
-	k := &recordedRequest{Request: Request{Time: time.Now(), Broker: brokerOf(r), ClientID: r.ClientID, API: r.APIName(), Version: r.Version}, recorder: rec, key: r.Key, body: message{size: len(r.Body)}}
+	k := &recordedRequest{Request: Request{Time: time.Now(), Broker: receivingBrokerID(r), ClientID: r.ClientID, API: r.APIName(), Version: r.Version}, recorder: rec, key: r.Key, body: message{size: len(r.Body)}}
 	if len(r.Body) <= keptBytes {
 		k.body.bytes = slices.Clone(r.Body)
 	}
-	k.awaitAnswer(r)
+	k.installAnswerHook(r)
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	if rec.clients == nil {
@@ -121,8 +121,8 @@ func (rec *requestRecorder) begin(r *network.Request) *recordedRequest {
 	return k
 }
 
-// awaitAnswer installs a hook that records the request's answer just before it is sent. It does not block.
-func (k *recordedRequest) awaitAnswer(r *network.Request) {
+// installAnswerHook installs a hook that records the request's answer just before it is sent. It does not block.
+func (k *recordedRequest) installAnswerHook(r *network.Request) {
 	r.InterceptAnswer(func() {
 		k.noteAnswer(r)
 		r.SendAnswer()
@@ -212,19 +212,19 @@ func (m message) describe(read func([]byte) error, into any) string {
 		return fmt.Sprintf("{%d bytes}", m.size)
 	}
 	var text strings.Builder
-	describe(&text, reflect.ValueOf(into).Elem())
+	writeNonZeroFields(&text, reflect.ValueOf(into).Elem())
 	if text.Len() > maxTextLength {
 		return text.String()[:maxTextLength] + "…"
 	}
 	return text.String()
 }
 
-// describe writes the fields of a message that are not 0 or empty. Of byte slices, such as records, it writes the length.
-func describe(w *strings.Builder, v reflect.Value) {
+// writeNonZeroFields writes the fields of a message that are not 0 or empty. Of byte slices, such as records, it writes the length.
+func writeNonZeroFields(w *strings.Builder, v reflect.Value) {
 	switch {
 	case w.Len() > maxTextLength:
 	case v.Kind() == reflect.Pointer && !v.IsNil():
-		describe(w, v.Elem())
+		writeNonZeroFields(w, v.Elem())
 	case v.Kind() == reflect.Struct:
 		w.WriteByte('{')
 		separator := ""
@@ -234,7 +234,7 @@ func describe(w *strings.Builder, v reflect.Value) {
 				continue
 			}
 			w.WriteString(separator + name + ":")
-			describe(w, v.Field(i))
+			writeNonZeroFields(w, v.Field(i))
 			separator = " "
 		}
 		w.WriteByte('}')
@@ -246,7 +246,7 @@ func describe(w *strings.Builder, v reflect.Value) {
 			if i > 0 {
 				w.WriteByte(' ')
 			}
-			describe(w, v.Index(i))
+			writeNonZeroFields(w, v.Index(i))
 		}
 		if v.Len() > maxElements {
 			fmt.Fprintf(w, " … %d in all", v.Len())

@@ -18,7 +18,7 @@ func (b *Broker) Reset() {
 	if b.t != nil {
 		b.t.Helper()
 	}
-	b.fail(b.reset())
+	b.failOnError(b.reset())
 }
 
 // reset implements Reset. It can be called again after an error.
@@ -40,7 +40,7 @@ func (c *cluster) reset() error {
 	}
 	c.rules.removeAll()
 	c.recorder.clear()
-	if err := c.forEachBroker((*Broker).discard); err != nil {
+	if err := c.forEachBroker((*Broker).stopKeepingConfig); err != nil {
 		return err
 	}
 	for _, b := range c.brokers {

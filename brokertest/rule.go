@@ -247,8 +247,8 @@ func (c *cluster) brokerByClientID(clientID string) *Broker {
 	return nil
 }
 
-// brokerOf returns the id of the broker that received a request.
-func brokerOf(r *network.Request) int32 { return request.ClientOf(r).Context.NodeID }
+// receivingBrokerID returns the id of the broker that received a request.
+func receivingBrokerID(r *network.Request) int32 { return request.ClientOf(r).Context.NodeID }
 
 // intercept sees every request before its handler does, and applies the rules. The parameter kept is the request's entry in
 // the recording, or nil if recording is off.
@@ -280,7 +280,7 @@ func (rs *rules) intercept(r *network.Request, handle func(*network.Request), ke
 	case rule.Rule.After:
 		r.InterceptAnswer(func() {
 			if kept != nil {
-				kept.awaitAnswer(r)
+				kept.installAnswerHook(r)
 			}
 			if rule.Rule.Delay == 0 {
 				rule.failRequest(r, message)
@@ -312,7 +312,7 @@ func (a *activeRule) failRequest(r *network.Request, message kmsg.Request) {
 		r.NeverReply()
 	case a.Rule.Error != "":
 		response := errorResponse(message, a.code)
-		if fetch, ok := message.(*kmsg.FetchRequest); ok && !isOfSession(a.code) {
+		if fetch, ok := message.(*kmsg.FetchRequest); ok && !isFetchSessionError(a.code) {
 			response = fetchErrorResponse(fetch, a.code)
 		}
 		if !a.Rule.After {
@@ -344,10 +344,10 @@ func (rs *rules) match(r *network.Request, message kmsg.Request) (rule *activeRu
 			a.Rule.Count > 0 && a.Applied >= a.Rule.Count || a.Rule.Error != "" && noErrorResponse[r.Key] {
 			continue
 		}
-		if a.Rule.Broker != 0 && a.Rule.Broker != brokerOf(r) || a.Rule.Principal != "" && a.Rule.Principal != r.Session.Principal.String() {
+		if a.Rule.Broker != 0 && a.Rule.Broker != receivingBrokerID(r) || a.Rule.Principal != "" && a.Rule.Principal != r.Session.Principal.String() {
 			continue
 		}
-		if inSession && (a.Rule.Topic != "" || a.Rule.Error != "" && !isOfSession(a.code)) {
+		if inSession && (a.Rule.Topic != "" || a.Rule.Error != "" && !isFetchSessionError(a.code)) {
 			return nil, true
 		}
 		if a.Rule.Topic != "" {

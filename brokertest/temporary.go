@@ -37,9 +37,9 @@ func temporaryParent() string {
 // directories of the brokers that this process has started.
 var cleaned sync.Once
 
-func newTemporary() (*tempDir, error) {
+func newTempDir() (*tempDir, error) {
 	parent := temporaryParent()
-	cleaned.Do(func() { removeAbandoned(parent) })
+	cleaned.Do(func() { removeAbandonedTempDirs(parent) })
 	path, err := os.MkdirTemp(parent, temporaryPrefix)
 	if err != nil {
 		return nil, err
@@ -79,8 +79,8 @@ func (t *tempDir) remove() error {
 	return err
 }
 
-// removeAbandoned removes directories whose process has ended without removing them.
-func removeAbandoned(parent string) {
+// removeAbandonedTempDirs removes directories whose process has ended without removing them.
+func removeAbandonedTempDirs(parent string) {
 	locks, _ := filepath.Glob(filepath.Join(parent, temporaryPrefix+"*", lockName))
 	for _, name := range locks {
 		lock, err := os.OpenFile(name, os.O_RDWR, 0)

@@ -49,8 +49,8 @@ func (r *Record) UnmarshalJSON(b []byte) error {
 	if err := decodeStrictly(b, &read); err != nil {
 		return err
 	}
-	key, keyErr := bytesOf("key", read.Key, read.KeyBase64)
-	value, valueErr := bytesOf("value", read.Value, read.ValueBase64)
+	key, keyErr := keyOrValueBytes("key", read.Key, read.KeyBase64)
+	value, valueErr := keyOrValueBytes("value", read.Value, read.ValueBase64)
 	*r = Record{Key: key, Value: value, Headers: read.Headers, Partition: read.Partition}
 	if read.TimestampMs != nil {
 		r.Timestamp = time.UnixMilli(*read.TimestampMs)
@@ -58,9 +58,9 @@ func (r *Record) UnmarshalJSON(b []byte) error {
 	return errors.Join(keyErr, valueErr)
 }
 
-// bytesOf returns the bytes of a key or value: the content of a JSON string, the compact text of any other JSON value, or
+// keyOrValueBytes returns the bytes of a key or value: the content of a JSON string, the compact text of any other JSON value, or
 // the binary form if no JSON value is given.
-func bytesOf(name string, value json.RawMessage, binary []byte) ([]byte, error) {
+func keyOrValueBytes(name string, value json.RawMessage, binary []byte) ([]byte, error) {
 	switch {
 	case value != nil && binary != nil:
 		return nil, fmt.Errorf("a record may have %[1]s or %[1]sBase64, not both", name)
@@ -82,7 +82,7 @@ func (b *Broker) CreateTopics(topics ...Topic) {
 	if b.t != nil {
 		b.t.Helper()
 	}
-	b.fail(b.createTopics(context.Background(), topics))
+	b.failOnError(b.createTopics(context.Background(), topics))
 }
 
 func (b *Broker) createTopics(ctx context.Context, topics []Topic) error {

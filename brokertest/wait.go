@@ -70,7 +70,7 @@ func (b *Broker) Await(c Condition) {
 	if b.t != nil {
 		b.t.Helper()
 	}
-	b.fail(b.await(context.Background(), c))
+	b.failOnError(b.await(context.Background(), c))
 }
 
 // ownClient is the client id of this package's own requests to the brokers. Rules and the "as=" option do not apply to these
@@ -166,12 +166,12 @@ func (c Condition) describeUnmet(ctx context.Context, client *kgo.Client) (strin
 	if c.Lag == nil {
 		return "", nil
 	}
-	return c.missingLag(ctx, ops.NewClient(client), group)
+	return c.describeUnmetLag(ctx, ops.NewClient(client), group)
 }
 
-// missingLag is the part of missing for c.Lag. It counts all partitions of the topics that the group reads, because a
+// describeUnmetLag is the part of missing for c.Lag. It counts all partitions of the topics that the group reads, because a
 // partition without a committed offset has not been processed at all.
-func (c Condition) missingLag(ctx context.Context, client ops.Client, group *ops.Group) (string, error) {
+func (c Condition) describeUnmetLag(ctx context.Context, client ops.Client, group *ops.Group) (string, error) {
 	offsets := ops.FetchOffsets(ctx, client, *group)[0]
 	if offsets.Err != nil {
 		return "", offsets.Err

@@ -10,9 +10,9 @@ import (
 // errAbsent is the error of a partition that had records and whose log directory is missing.
 var errAbsent = errors.New("its directory is missing although it had records: put it back, or delete the topic")
 
-// findAbsent finds the partitions that had records according to the high watermark checkpoint, and that have no log in
+// findMissingLogs finds the partitions that had records according to the high watermark checkpoint, and that have no log in
 // any directory.
-func (r *dirLoad) findAbsent() {
+func (r *dirLoad) findMissingLogs() {
 	m := r.manager
 	// After a kill, the checkpoint may still list partitions that were deleted. They do not count as absent.
 	deleted := map[protocol.TopicPartition]bool{}

@@ -18,9 +18,9 @@ func (l *Log) Append(records []byte, opts AppendOptions) (AppendInfo, error) {
 	return group[0].Info, group[0].Err
 }
 
-// validate checks the records of an append. If it returns no error and a.result has no batches, there is nothing to
+// validateAppend checks the records of an append. If it returns no error and a.result has no batches, there is nothing to
 // append.
-func (l *Log) validate(v *protocol.Validator, a *GroupAppend, cfg *Config, nowMs int64) error {
+func (l *Log) validateAppend(v *protocol.Validator, a *GroupAppend, cfg *Config, nowMs int64) error {
 	settings := validateSettings(l.partition, cfg, &a.Options, nowMs)
 	if err := v.Validate(a.Records, &settings, &a.result); err != nil {
 		return err
@@ -103,8 +103,8 @@ func (l *Log) noteEpochLocked(epoch int32, offset int64) error {
 	return err
 }
 
-// commitLocked applies the batches just written to the producers' state.
-func (l *Log) commitLocked(producers *ProducerStateManager, endOffset int64) error {
+// commitProducerStateLocked applies the batches just written to the producers' state.
+func (l *Log) commitProducerStateLocked(producers *ProducerStateManager, endOffset int64) error {
 	if err := producers.Commit(endOffset, (*activeTxnAppender)(l)); err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (a txnAppender) AppendAbortedTxn(t AbortedTxn) error {
 		defer a.log.nameChanges.Add(1) // after Append has created the file
 	}
 	err := x.Append(t)
-	if err != nil && isShortage(err) {
+	if err != nil && isResourceShortage(err) {
 		x.addPending(t)
 		a.log.notePendingTxnsLocked(err)
 		err = nil
@@ -201,8 +201,8 @@ func (l *Log) AppendFetched(records []byte, sourceStart int64, leaderEpoch int32
 	return l.AppendAsFollower(records, leaderEpoch)
 }
 
-// replicatedSet summarizes the batches of one fetch from a leader.
-type replicatedSet struct {
+// replicatedBatchesSummary summarizes the batches of one fetch from a leader.
+type replicatedBatchesSummary struct {
 	size         int
 	count        int
 	firstOffset  int64 // base offset of the first batch; for magic 0 and 1, that batch's last offset
@@ -214,8 +214,8 @@ type replicatedSet struct {
 }
 
 // checkReplicated checks the batches' lengths, checksums and order.
-func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedSet, error) {
-	set := replicatedSet{firstOffset: -1, lastOffset: -1, maxTimestamp: noTimestamp, lastEpoch: -1}
+func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedBatchesSummary, error) {
+	set := replicatedBatchesSummary{firstOffset: -1, lastOffset: -1, maxTimestamp: noTimestamp, lastEpoch: -1}
 	for pos := 0; pos < len(records); {
 		h, err := parseBatchHeader(records[pos:], int64(pos))
 		if errors.Is(err, protocol.ErrBatchTruncated) || err == nil && h.end() > int64(len(records)) {
@@ -255,7 +255,7 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedSet,
 	return set, nil
 }
 
-func (l *Log) appendAsFollowerLocked(set replicatedSet, records []byte, leaderEpoch int32) (AppendInfo, error) {
+func (l *Log) appendAsFollowerLocked(set replicatedBatchesSummary, records []byte, leaderEpoch int32) (AppendInfo, error) {
 	if err := l.Err(); err != nil {
 		return l.emptyAppendInfo(), err
 	}
@@ -282,7 +282,7 @@ func (l *Log) appendAsFollowerLocked(set replicatedSet, records []byte, leaderEp
 			"Message batch size is %d bytes in append to partition %v, which exceeds the maximum configured segment size of %d.",
 			len(records), l.partition, cfg.SegmentSize)
 	}
-	s, err := l.segmentForLocked(cfg, int64(len(records)), set.rollOffset, set.lastOffset, set.maxTimestamp, now)
+	s, err := l.segmentForAppendLocked(cfg, int64(len(records)), set.rollOffset, set.lastOffset, set.maxTimestamp, now)
 	if err != nil {
 		return l.emptyAppendInfo(), err
 	}
@@ -298,7 +298,7 @@ func (l *Log) appendAsFollowerLocked(set replicatedSet, records []byte, leaderEp
 		return l.emptyAppendInfo(), err
 	}
 	l.voidAllVerificationsLocked()
-	err = l.commitLocked(producers, set.lastOffset+1)
+	err = l.commitProducerStateLocked(producers, set.lastOffset+1)
 	return AppendInfo{
 		FirstOffset: set.firstOffset, LastOffset: set.lastOffset, LogAppendTime: -1, LogStartOffset: l.logStartOffset.Load(),
 		MaxTimestamp: set.maxTimestamp, Size: len(records), LeaderEpoch: set.lastEpoch, MustSync: l.mustSyncLocked(cfg),
@@ -352,9 +352,9 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 		return l.undoWriteLocked(s, pos, err)
 	}
 	if l.location.Load().dir.space.refusal.Load() != nil {
-		l.location.Load().dir.noteWritten()
+		l.location.Load().dir.recheckSpaceIfFull()
 	}
-	if err := s.noteWritten(x, cfg.IndexInterval, pos, batches); err != nil {
+	if err := s.indexWrittenBatches(x, cfg.IndexInterval, pos, batches); err != nil {
 		return err
 	}
 	l.snapshotBytes += int64(len(batches))
@@ -364,7 +364,7 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 	l.endVersion.Add(1)
 	l.missing = 0
 	if !l.dirty.Load() {
-		l.location.Load().dir.markDirty(l)
+		l.location.Load().dir.queueForProgressNote(l)
 	}
 	return nil
 }
@@ -372,8 +372,8 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 // undoWriteLocked truncates the segment at pos to remove whatever a failed write left there. Otherwise recovery could find
 // complete batches whose append was reported as failed. It returns the error of the write.
 func (l *Log) undoWriteLocked(s *segment, pos int64, err error) error {
-	cutErr := l.finishLocked("append to", func() error {
-		o, err := l.acquire(s, false)
+	cutErr := l.finishOrGoOfflineLocked("append to", func() error {
+		o, err := l.acquireSegment(s, false)
 		if err != nil {
 			return err
 		}
@@ -386,9 +386,9 @@ func (l *Log) undoWriteLocked(s *segment, pos int64, err error) error {
 	return err
 }
 
-// noteWritten adds the index entries for whole batches that have been written at pos: one entry for each batch that
+// indexWrittenBatches adds the index entries for whole batches that have been written at pos: one entry for each batch that
 // begins more than interval bytes after the previous entry.
-func (s *segment) noteWritten(x *activeIndexes, interval, pos int64, batches []byte) error {
+func (s *segment) indexWrittenBatches(x *activeIndexes, interval, pos int64, batches []byte) error {
 	for len(batches) > 0 {
 		h, err := parseBatchHeader(batches, pos)
 		if err != nil {
@@ -404,7 +404,7 @@ func (s *segment) noteWritten(x *activeIndexes, interval, pos int64, batches []b
 		}
 		if s.bytesSinceIndex > interval {
 			x.offsets.append(indexEntry{h.lastOffset - s.baseOffset, uint32(pos)})
-			x.noteTime(s)
+			x.maybeAppendTimeEntry(s)
 			s.bytesSinceIndex = 0
 		}
 		s.bytesSinceIndex += h.size
@@ -414,9 +414,9 @@ func (s *segment) noteWritten(x *activeIndexes, interval, pos int64, batches []b
 	return nil
 }
 
-// noteTime adds the segment's largest timestamp to the time index if it has grown since
+// maybeAppendTimeEntry adds the segment's largest timestamp to the time index if it has grown since
 // the newest entry.
-func (x *activeIndexes) noteTime(s *segment) {
+func (x *activeIndexes) maybeAppendTimeEntry(s *segment) {
 	s.timeDirty = false
 	largest := s.maxTimestamp.Load()
 	if largest <= x.lastTime.key {
@@ -432,7 +432,7 @@ func (l *Log) openForAppendLocked(s *segment) (*openSegment, *activeIndexes, err
 	o := s.open.Load()
 	if o == nil {
 		var err error
-		if o, err = l.acquire(s, s.size.Load() == 0); err != nil {
+		if o, err = l.acquireSegment(s, s.size.Load() == 0); err != nil {
 			return nil, nil, err
 		}
 		// The segment's own reference keeps the file open: an active segment is closed only with mu held.

@@ -35,18 +35,18 @@ func (l *Log) AppendGroup(group []GroupAppend) {
 	v := validators.Get().(*protocol.Validator)
 	defer validators.Put(v)
 	for len(group) > 0 {
-		n := l.validateGroup(v, group, cfg, now)
+		n := l.validateAppendGroup(v, group, cfg, now)
 		l.appendValidated(group[:n], cfg, now)
 		group = group[n:]
 	}
 }
 
-// validateGroup validates appends from the start of the group and returns how many it has validated. It stops after
+// validateAppendGroup validates appends from the start of the group and returns how many it has validated. It stops after
 // the first one whose records v has rewritten: they are in v's own memory, which the next call overwrites.
-func (l *Log) validateGroup(v *protocol.Validator, group []GroupAppend, cfg *Config, nowMs int64) int {
+func (l *Log) validateAppendGroup(v *protocol.Validator, group []GroupAppend, cfg *Config, nowMs int64) int {
 	for i := range group {
 		a := &group[i]
-		a.Err = l.validate(v, a, cfg, nowMs)
+		a.Err = l.validateAppend(v, a, cfg, nowMs)
 		a.appending = a.Err == nil && len(a.result.Batches) > 0
 		if !a.appending {
 			a.Info = l.emptyAppendInfo()
@@ -129,7 +129,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 	if err != nil {
 		return err
 	}
-	w.assign(r, a.Options.LeaderEpoch)
+	w.assignOffsets(r, a.Options.LeaderEpoch)
 	if w.gathered > 0 && !w.fitsPendingWrite(r) {
 		if err := w.write(); err != nil {
 			return err
@@ -140,7 +140,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 		return err
 	}
 	if w.gathered == 0 {
-		if w.segment, err = l.segmentForLocked(w.cfg, int64(len(r.Batches)), first, r.LastOffset, r.MaxTimestamp, w.nowMs); err != nil {
+		if w.segment, err = l.segmentForAppendLocked(w.cfg, int64(len(r.Batches)), first, r.LastOffset, r.MaxTimestamp, w.nowMs); err != nil {
 			return err
 		}
 	}
@@ -173,14 +173,14 @@ func (w *groupWriter) append(a *GroupAppend) error {
 			l.voidVerificationsLocked(&r.Header, a.Options.TransactionVersion)
 		}
 		w.appended, w.from = true, w.at+1
-		return l.commitLocked(producers, r.LastOffset+1)
+		return l.commitProducerStateLocked(producers, r.LastOffset+1)
 	}
 	w.appended = true
 	w.gather(r)
-	return l.commitLocked(producers, r.LastOffset+1)
+	return l.commitProducerStateLocked(producers, r.LastOffset+1)
 }
 
-func (w *groupWriter) assign(r *protocol.ValidateResult, leaderEpoch int32) {
+func (w *groupWriter) assignOffsets(r *protocol.ValidateResult, leaderEpoch int32) {
 	first := w.log.logEndOffset.Load()
 	if w.gathered > 0 {
 		first = w.end

@@ -278,7 +278,7 @@ func TestSnapshotOnAFullDiskIsLeftOut(t *testing.T) {
 	}
 	fsys.set(failsWith(syscall.ENOSPC, "write"))
 	l.mu.Lock()
-	err := l.takeSnapshotLocked(l.producers)
+	err := l.takeProducerSnapshotLocked(l.producers)
 	l.mu.Unlock()
 	fsys.set(nil)
 	if err != nil {

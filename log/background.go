@@ -24,7 +24,7 @@ func (m *Manager) startBackground() {
 		m.wg.Go(func() { d.flusher.run(ctx) })
 	}
 	m.wg.Go(func() { m.runBackground(ctx) })
-	m.wg.Go(func() { m.runProgress(ctx) })
+	m.wg.Go(func() { m.runProgressNoteWriter(ctx) })
 	if m.cleaner != nil {
 		m.wg.Go(func() { m.cleaner.Run(ctx) })
 	}
@@ -77,7 +77,7 @@ func (m *Manager) runBackground(ctx context.Context) {
 			}
 		}
 		for _, d := range m.dirs {
-			if due, ok := d.deletions.next(); ok {
+			if due, ok := d.deletions.nextDueTime(); ok {
 				if wait := due.Sub(m.opts.Now()); time.Now().Add(wait).Before(next) {
 					next = time.Now().Add(max(wait, time.Millisecond))
 				}
@@ -87,7 +87,7 @@ func (m *Manager) runBackground(ctx context.Context) {
 	}
 }
 
-func (m *Manager) runProgress(ctx context.Context) {
+func (m *Manager) runProgressNoteWriter(ctx context.Context) {
 	timer := time.NewTimer(m.opts.ProgressInterval)
 	defer timer.Stop()
 	for {
@@ -95,7 +95,7 @@ func (m *Manager) runProgress(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-			timer.Reset(progressPause(m.opts.ProgressInterval, m.RunProgress()))
+			timer.Reset(progressNoteInterval(m.opts.ProgressInterval, m.RunProgress()))
 		}
 	}
 }
@@ -103,9 +103,9 @@ func (m *Manager) runProgress(ctx context.Context) {
 // fewChangedLogs is the number of logs whose progress notes cost so little that they are written more often.
 const fewChangedLogs = 250
 
-// progressPause returns the time until the next progress notes, after a round in which the given number of logs had changed.
+// progressNoteInterval returns the time until the next progress notes, after a round in which the given number of logs had changed.
 // A start after a kill reads everything that was written since the last notes, which can be a gigabyte in a second.
-func progressPause(interval time.Duration, changed int) time.Duration {
+func progressNoteInterval(interval time.Duration, changed int) time.Duration {
 	if changed > 0 && changed <= fewChangedLogs {
 		return interval / 4
 	}
@@ -136,14 +136,14 @@ func (m *Manager) RunRetention() {
 // RunRolledFlush syncs the segments that have been rolled. Normally the flushers do this in the background.
 func (m *Manager) RunRolledFlush() {
 	for _, d := range m.dirs {
-		d.flusher.step()
+		d.flusher.handlePendingRequests()
 	}
 }
 
 // RunFlush syncs the logs whose flush.ms has passed.
 func (m *Manager) RunFlush() {
 	now := m.nowMs()
-	for _, l := range m.everyLog() {
+	for _, l := range m.currentAndFutureLogs() {
 		if !l.isFlushed() && now-l.lastFlushMs.Load() >= durationMs(l.config.Load().FlushInterval) {
 			l.Flush()
 		}
@@ -156,12 +156,12 @@ func (l *Log) isFlushed() bool { return l.recoveryPoint.Load() >= l.logEndOffset
 // syncs that failed for lack of disk space or descriptors.
 func (m *Manager) RunUrgent() {
 	for _, d := range m.dirs {
-		d.finishLogs()
-		d.flusher.retry()
-		d.journal.emptyFull()
+		d.retryUnfinishedLogs()
+		d.flusher.requeuePostponed()
+		d.journal.recycleFullFiles()
 		if m.cleaner != nil {
 			if err := m.cleaner.retryCheckpoint(d.path); err != nil {
-				d.warn("write the cleaner's checkpoint", err)
+				d.warnRateLimited("write the cleaner's checkpoint", err)
 			}
 		}
 	}
@@ -170,7 +170,7 @@ func (m *Manager) RunUrgent() {
 // RunProgress records how far each changed log has been written, and returns how many logs had changed. See progressFile.
 func (m *Manager) RunProgress() (changed int) {
 	for _, d := range m.dirs {
-		dirty := d.takeDirty()
+		dirty := d.takeProgressNoteQueue()
 		if d.err() != nil || len(dirty) == 0 {
 			continue
 		}
@@ -178,9 +178,9 @@ func (m *Manager) RunProgress() (changed int) {
 		var err error
 		for _, l := range dirty {
 			if l.snapshotDue() {
-				l.takeSnapshot()
+				l.takeProducerSnapshot()
 			}
-			err = cmp.Or(err, l.writeOlderEpochs())
+			err = cmp.Or(err, l.writeEpochsIfLagging())
 		}
 		switch {
 		case err != nil:
@@ -191,13 +191,13 @@ func (m *Manager) RunProgress() (changed int) {
 			skipped, err = d.progress.addNotes(dirty)
 			for _, l := range skipped {
 				if !l.closed.Load() {
-					d.markDirty(l)
+					d.queueForProgressNote(l)
 				}
 			}
 		}
 		if err != nil {
 			for _, l := range dirty {
-				d.markDirty(l)
+				d.queueForProgressNote(l)
 			}
 			d.fail("note progress", err)
 		}
@@ -205,10 +205,10 @@ func (m *Manager) RunProgress() (changed int) {
 	return changed
 }
 
-// writeOlderEpochs writes the leader epoch file if too many epochs are missing from it. Recovery needs every epoch to be
+// writeEpochsIfLagging writes the leader epoch file if too many epochs are missing from it. Recovery needs every epoch to be
 // either in that file or in the log's progress note, and a note holds only the newest progressEpochs epochs. So the file is
 // written once it lacks more than half that number.
-func (l *Log) writeOlderEpochs() error {
+func (l *Log) writeEpochsIfLagging() error {
 	c := l.epochs.Load()
 	if c == nil || l.failure.Load() != nil || c.unwrittenCount() <= progressEpochs/2 {
 		return nil
@@ -231,9 +231,9 @@ func (l *Log) snapshotDue() bool {
 	return l.snapshotBytes >= snapshotEvery && l.producers != nil && !l.producers.IsEmpty()
 }
 
-// takeSnapshot writes a producer snapshot at the log end offset. Like the appends that it describes, the snapshot is
+// takeProducerSnapshot writes a producer snapshot at the log end offset. Like the appends that it describes, the snapshot is
 // synced by the next flush. The snapshot before it is kept, in case a power cut damages the new one.
-func (l *Log) takeSnapshot() {
+func (l *Log) takeProducerSnapshot() {
 	l.mu.Lock()
 	if l.producers == nil || l.Err() != nil {
 		l.mu.Unlock()
@@ -245,7 +245,7 @@ func (l *Log) takeSnapshot() {
 		err = l.producers.TakeSnapshot()
 	}
 	if err == nil {
-		err = dropSnapshots(l.producers, *l.segments.Load())
+		err = pruneMidSegmentSnapshots(l.producers, *l.segments.Load())
 	}
 	l.mu.Unlock()
 	if err != nil {
@@ -253,24 +253,24 @@ func (l *Log) takeSnapshot() {
 	}
 }
 
-// takeSnapshotLocked writes a producer snapshot that is not essential for recovery. If disk space or descriptors are
+// takeProducerSnapshotLocked writes a producer snapshot that is not essential for recovery. If disk space or descriptors are
 // lacking, it skips the snapshot and returns no error.
-func (l *Log) takeSnapshotLocked(p *ProducerStateManager) error {
+func (l *Log) takeProducerSnapshotLocked(p *ProducerStateManager) error {
 	if err := l.flushPendingTxnsLocked(); err != nil {
-		if isShortage(err) {
+		if isResourceShortage(err) {
 			return nil
 		}
 		return err
 	}
 	err := p.TakeSnapshot()
-	if err != nil && isShortage(err) {
+	if err != nil && isResourceShortage(err) {
 		return p.RemoveSnapshot(p.EndOffset())
 	}
 	return err
 }
 
-// dropSnapshots removes the snapshots that are not at the base offset of a segment, except for the two newest of them.
-func dropSnapshots(p *ProducerStateManager, segments segmentList) error {
+// pruneMidSegmentSnapshots removes the snapshots that are not at the base offset of a segment, except for the two newest of them.
+func pruneMidSegmentSnapshots(p *ProducerStateManager, segments segmentList) error {
 	kept := 0
 	offsets := p.Snapshots()
 	for i := len(offsets) - 1; i >= 0; i-- {
@@ -291,7 +291,7 @@ func dropSnapshots(p *ProducerStateManager, segments segmentList) error {
 // such a file back, its name tells the next start to remove it.
 func (m *Manager) RunDeletions() {
 	for _, d := range m.onlineDirs() {
-		if err := d.deletions.run(m.opts.Now()); err != nil {
+		if err := d.deletions.removeDue(m.opts.Now()); err != nil {
 			d.fail("delete files", err)
 		}
 	}
@@ -300,7 +300,7 @@ func (m *Manager) RunDeletions() {
 // RunProducerExpiration forgets producers that have not written for producer.id.expiration.ms.
 func (m *Manager) RunProducerExpiration() {
 	now := m.nowMs()
-	for _, l := range m.everyLog() {
+	for _, l := range m.currentAndFutureLogs() {
 		l.mu.Lock()
 		if l.producers != nil {
 			l.producers.RemoveExpired(now)
@@ -312,7 +312,7 @@ func (m *Manager) RunProducerExpiration() {
 
 // RunIdleClose closes the segments that have not been used since its last call.
 func (m *Manager) RunIdleClose() {
-	for _, o := range m.cache.idle() {
-		o.log.evict(o)
+	for _, o := range m.cache.idleSegments() {
+		o.log.tryEvictSegment(o)
 	}
 }

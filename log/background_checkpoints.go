@@ -29,7 +29,7 @@ func newCheckpoint(d *dataDir, name string, offsetOf func(*Log) (int64, bool)) *
 // RunCheckpoint writes the recovery point checkpoint of each directory in which a recovery point has changed.
 func (m *Manager) RunCheckpoint() {
 	for _, d := range m.onlineDirs() {
-		d.recoveryPoints.flushOrFail()
+		d.recoveryPoints.writeIfStaleOrFail()
 	}
 }
 
@@ -37,25 +37,25 @@ func (m *Manager) RunCheckpoint() {
 // retention has made entries unnecessary.
 func (m *Manager) RunStartCheckpoint() {
 	for _, d := range m.onlineDirs() {
-		d.logStarts.flushOrFail()
+		d.logStarts.writeIfStaleOrFail()
 	}
 }
 
 // RunWatermarkCheckpoint writes the high watermark checkpoint of each directory in which a high watermark has changed.
 func (m *Manager) RunWatermarkCheckpoint() {
 	for _, d := range m.onlineDirs() {
-		d.highWatermarks.flushOrFail()
+		d.highWatermarks.writeIfStaleOrFail()
 	}
 }
 
 // write makes the present offsets durable.
 func (c *checkpoint) write() error {
 	c.changed.Store(true)
-	return c.flush()
+	return c.writeIfStale()
 }
 
-// flush writes the file if it is out of date. Calls that wait for a write in progress share the next one.
-func (c *checkpoint) flush() error {
+// writeIfStale writes the file if it is out of date. Calls that wait for a write in progress share the next one.
+func (c *checkpoint) writeIfStale() error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	if !c.changed.Swap(false) {
@@ -68,9 +68,9 @@ func (c *checkpoint) flush() error {
 	return err
 }
 
-// flushOrFail is flush with the error handling of [dataDir.fail].
-func (c *checkpoint) flushOrFail() error {
-	if err := c.flush(); err != nil {
+// writeIfStaleOrFail is flush with the error handling of [dataDir.fail].
+func (c *checkpoint) writeIfStaleOrFail() error {
+	if err := c.writeIfStale(); err != nil {
 		return c.dir.fail("write a checkpoint", err)
 	}
 	return nil
@@ -112,7 +112,7 @@ func (c *checkpoint) entries() (entries []PartitionOffset) {
 	}
 	m.mu.RUnlock()
 	if c == d.recoveryPoints {
-		return withChecksum(entries)
+		return appendChecksumEntry(entries)
 	}
 	return entries
 }

@@ -111,9 +111,9 @@ func (s *batchScanner) reset(file File, path string, pos, end int64) {
 // newBatchScanner returns a scanner that reads window bytes at a time. Long scans use a larger window.
 func newBatchScanner(window int) *batchScanner { return &batchScanner{window: make([]byte, window)} }
 
-// bytes returns the current batch. If the whole batch is in the window, the result points into the window. Otherwise the
+// batchBytes returns the current batch. If the whole batch is in the window, the result points into the window. Otherwise the
 // batch is read into buf, which grows as needed.
-func (s *batchScanner) bytes(buf *[]byte) ([]byte, error) {
+func (s *batchScanner) batchBytes(buf *[]byte) ([]byte, error) {
 	h := &s.header
 	if h.pos >= s.at && h.end() <= s.at+int64(s.filled) {
 		return s.window[h.pos-s.at:][:h.size], nil
@@ -136,7 +136,7 @@ func (s *batchScanner) scan() (bool, error) {
 	if s.next >= s.end {
 		return false, nil
 	}
-	b, err := s.peek(s.next)
+	b, err := s.peekHeader(s.next)
 	if err != nil {
 		return false, err
 	}
@@ -159,7 +159,7 @@ func (l *Log) scanSegment(s *segment, offset int64, see func(*batchScanner) erro
 	if s.size.Load() == 0 {
 		return nil
 	}
-	o, err := l.acquire(s, false)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return err
 	}
@@ -168,10 +168,10 @@ func (l *Log) scanSegment(s *segment, offset int64, see func(*batchScanner) erro
 	defer l.manager.longScanners.Put(scan)
 	scan.reset(o.file.f, o.path, 0, s.size.Load())
 	if offset > s.baseOffset {
-		err = o.walkFrom(scan, offset, scan.end)
+		err = o.seekScannerToOffset(scan, offset, scan.end)
 	}
 	for more := true; more && err == nil; {
-		if more, err = scan.find(offset); more {
+		if more, err = scan.advanceToOffset(offset); more {
 			err = see(scan)
 		}
 	}
@@ -200,8 +200,8 @@ func (l *Log) scanRange(segments segmentList, from, to int64, see func(*segment,
 	return nil
 }
 
-// peek returns enough bytes at pos for a header, or fewer at the end of the file.
-func (s *batchScanner) peek(pos int64) ([]byte, error) {
+// peekHeader returns enough bytes at pos for a header, or fewer at the end of the file.
+func (s *batchScanner) peekHeader(pos int64) ([]byte, error) {
 	want := min(headerPeekSize, s.end-pos)
 	if pos < s.at || pos+want > s.at+int64(s.filled) {
 		size := min(int64(len(s.window)), s.end-pos)
@@ -221,8 +221,8 @@ func (s *batchScanner) peek(pos int64) ([]byte, error) {
 	return s.window[from:min(int64(s.filled), from+headerPeekSize)], nil
 }
 
-// find advances to the first batch whose last offset is at or above offset, and reports whether there is one.
-func (s *batchScanner) find(offset int64) (bool, error) {
+// advanceToOffset advances to the first batch whose last offset is at or above offset, and reports whether there is one.
+func (s *batchScanner) advanceToOffset(offset int64) (bool, error) {
 	for {
 		ok, err := s.scan()
 		if !ok || err != nil {
@@ -234,9 +234,9 @@ func (s *batchScanner) find(offset int64) (bool, error) {
 	}
 }
 
-// findEnd scans to the first batch that extends beyond the file position limit, and returns its position and base offset.
+// findBatchPastLimit scans to the first batch that extends beyond the file position limit, and returns its position and base offset.
 // ok is false if the scan reached the end of the file without finding such a batch.
-func (s *batchScanner) findEnd(limit int64) (pos, nextOffset int64, ok bool, err error) {
+func (s *batchScanner) findBatchPastLimit(limit int64) (pos, nextOffset int64, ok bool, err error) {
 	for {
 		more, err := s.scan()
 		if err != nil {

@@ -68,7 +68,7 @@ func (c *CheckpointFile) Read() (map[protocol.TopicPartition]int64, error) {
 // Write durably replaces the file's contents; a crash leaves the old ones or the new ones. It sorts the entries. It needs
 // no disk space if the file has these entries already.
 func (c *CheckpointFile) Write(entries []PartitionOffset) error {
-	sortEntries(entries)
+	sortByTopicPartition(entries)
 	b := AppendOffsetCheckpoint(nil, entries)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +81,7 @@ func (c *CheckpointFile) Write(entries []PartitionOffset) error {
 	return nil
 }
 
-func sortEntries(entries []PartitionOffset) {
+func sortByTopicPartition(entries []PartitionOffset) {
 	slices.SortFunc(entries, func(a, b PartitionOffset) int {
 		return cmp.Or(cmp.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Partition, b.Partition.Partition))
 	})

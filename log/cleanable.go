@@ -24,7 +24,7 @@ func (l *Log) CleanableSegments() []CleanableSegment {
 // AbortedTxnsIn returns the aborted transactions that overlap the offset range [from, to).
 func (l *Log) AbortedTxnsIn(from, to int64) ([]AbortedTxn, error) {
 	for {
-		seen := l.seen()
+		seen := l.captureReaderView()
 		segments := *seen.segments
 		txns, err := l.collectAborted(segments[max(0, segments.floor(from)):], from, to)
 		if err == nil || !l.changedSince(seen, err) {
@@ -74,7 +74,7 @@ func (s *cleanableSegment) LastModified() time.Time {
 func (s *cleanableSegment) LargestTimestamp() (int64, error) {
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
-	return s.log.largestTimestampLocked(s.segment)
+	return s.log.retentionTimestampLocked(s.segment)
 }
 
 func (s *cleanableSegment) FirstBatchTimestamp() (int64, error) {
@@ -89,19 +89,19 @@ func (s *cleanableSegment) FirstBatchTimestamp() (int64, error) {
 func (s *cleanableSegment) NextOffset() (int64, error) { return s.log.endOfSegment(s.segment) }
 
 func (s *cleanableSegment) PositionBefore(offset int64) (int64, error) {
-	o, err := s.log.acquire(s.segment, false)
+	o, err := s.log.acquireSegment(s.segment, false)
 	if err != nil {
 		return 0, err
 	}
 	defer o.file.release()
-	scan := s.log.manager.scanner()
+	scan := s.log.manager.pooledScanner()
 	defer s.log.manager.scanners.Put(scan)
-	err = o.walkFrom(scan, offset, s.segment.size.Load())
+	err = o.seekScannerToOffset(scan, offset, s.segment.size.Load())
 	return scan.next, err
 }
 
 func (s *cleanableSegment) ReadAt(p []byte, pos int64) (int, error) {
-	o, err := s.log.acquire(s.segment, false)
+	o, err := s.log.acquireSegment(s.segment, false)
 	if err != nil {
 		return 0, err
 	}
@@ -199,7 +199,7 @@ func (c *cleanedSegment) Append(lastOffset, maxTimestamp, offsetOfMaxTimestamp i
 	if _, err := c.file.WriteAt(batches, pos); err != nil {
 		return err
 	}
-	if err := s.noteWritten(c.indexes, c.log.config.Load().IndexInterval, pos, batches); err != nil {
+	if err := s.indexWrittenBatches(c.indexes, c.log.config.Load().IndexInterval, pos, batches); err != nil {
 		return err
 	}
 	s.size.Store(pos + int64(len(batches)))
@@ -207,7 +207,7 @@ func (c *cleanedSegment) Append(lastOffset, maxTimestamp, offsetOfMaxTimestamp i
 }
 
 func (c *cleanedSegment) Seal(modified time.Time) error {
-	c.indexes.noteTime(c.segment)
+	c.indexes.maybeAppendTimeEntry(c.segment)
 	if err := errors.Join(c.indexes.offsets.write(), c.indexes.times.write(), syncFile(c.file)); err != nil {
 		return err
 	}
@@ -267,7 +267,7 @@ func (l *Log) ReplaceSegments(cleaned CleanedSegment, old []CleanableSegment) er
 		// files, it assumes that the compaction pass was complete.
 		c.file.Close()
 		c.file = nil // there is nothing left to discard
-		if undoErr := l.finishLocked("replace segments of", func() error {
+		if undoErr := l.finishOrGoOfflineLocked("replace segments of", func() error {
 			if err := c.remove(swapSuffix); err != nil {
 				return err
 			}
@@ -277,13 +277,13 @@ func (l *Log) ReplaceSegments(cleaned CleanedSegment, old []CleanableSegment) er
 		}
 		return l.fail("replace segments", err)
 	}
-	if err := l.replaceLocked(c, segments, first, len(old), producers); err != nil {
+	if err := l.replaceSegmentsLocked(c, segments, first, len(old), producers); err != nil {
 		return l.fail("replace segments", err)
 	}
 	return nil
 }
 
-func (l *Log) replaceLocked(c *cleanedSegment, segments segmentList, first, count int, producers *ProducerStateManager) error {
+func (l *Log) replaceSegmentsLocked(c *cleanedSegment, segments segmentList, first, count int, producers *ProducerStateManager) error {
 	s := c.segment
 	// Readers use the open file of the new segment, so they do not need the final names of its files yet. The segment
 	// cannot be closed while mu is held.
@@ -296,11 +296,11 @@ func (l *Log) replaceLocked(c *cleanedSegment, segments segmentList, first, coun
 	}
 	old := segments[first : first+count]
 	for _, s := range old {
-		l.setGone(s)
+		l.markSegmentGone(s)
 	}
 	l.setSegmentsLocked(slices.Concat(segments[:first], segmentList{s}, segments[first+count:]))
 	delay := l.config.Load().FileDeleteDelay
-	return l.finishLocked("replace segments of", func() error {
+	return l.finishOrGoOfflineLocked("replace segments of", func() error {
 		for len(old) > 0 {
 			if err := l.deleteReplacedLocked(old[0], s, producers, delay); err != nil {
 				return err

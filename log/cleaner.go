@@ -148,7 +148,7 @@ func NewCleaner(opts CleanerOptions) (*Cleaner, error) {
 		dirs:        make(map[string]*cleanerDir),
 	}
 	c.changed.L = &c.mu
-	c.throttle.set(o.MaxBytesPerSecond)
+	c.throttle.setRate(o.MaxBytesPerSecond)
 	for _, dir := range o.Dirs {
 		d := &cleanerDir{file: NewCheckpointFile(o.FS, filepath.Join(dir, CleanerOffsetCheckpointName))}
 		offsets, err := d.file.Read()
@@ -175,7 +175,7 @@ func (c *Cleaner) Configure(opts CleanerOptions) error {
 	defer c.mu.Unlock()
 	if settings != c.settings {
 		c.settings = settings
-		c.throttle.set(settings.maxBytesPerSecond)
+		c.throttle.setRate(settings.maxBytesPerSecond)
 		close(c.altered)
 		c.altered = make(chan struct{})
 	}
@@ -244,7 +244,7 @@ func sleepOrDone(ctx context.Context, d time.Duration) {
 func (c *Cleaner) CleanOnce(ctx context.Context) (cleaned bool, err error) {
 	filthiest, err := c.grabFilthiest()
 	if filthiest != nil {
-		filthiest = c.assessClaimed(filthiest)
+		filthiest = c.reassessAfterClaim(filthiest)
 	}
 	if filthiest != nil {
 		err = errors.Join(err, c.compact(ctx, filthiest))
@@ -306,7 +306,7 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 	status.LastPass, status.LastPassDuration, status.LastMapUtilization = c.status.LastPass, c.status.LastPassDuration, c.status.LastMapUtilization
 	c.status = status
 	// The log may have been paused, or claimed by another goroutine, since it was assessed.
-	if filthiest != nil && !c.takeLocked(filthiest.partition) {
+	if filthiest != nil && !c.tryClaimLocked(filthiest.partition) {
 		filthiest = nil
 	}
 	return filthiest, errors.Join(errs...)
@@ -334,7 +334,7 @@ func (c *Cleaner) mayClean(log CleanableLog, tp protocol.TopicPartition) (checkp
 	return checkpoint, hasCheckpoint, true
 }
 
-func (c *Cleaner) takeLocked(tp protocol.TopicPartition) bool {
+func (c *Cleaner) tryClaimLocked(tp protocol.TopicPartition) bool {
 	if c.partitions[tp] != nil {
 		return false
 	}
@@ -406,7 +406,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	switch {
 	case isDiskError(err):
 		c.opts.OnDirFailure(l.log.DataDir(), err)
-	case isTemporary(err), isFull(err): // a later pass will retry
+	case isDescriptorOrMemoryShortage(err), isDiskFull(err): // a later pass will retry
 	default:
 		c.markUncleanable(l.partition)
 	}
@@ -439,7 +439,7 @@ func (c *Cleaner) deleteOldSegments(ctx context.Context) error {
 			continue
 		}
 		c.mu.Lock()
-		taken := c.takeLocked(tp)
+		taken := c.tryClaimLocked(tp)
 		c.mu.Unlock()
 		if !taken {
 			continue

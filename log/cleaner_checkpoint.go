@@ -64,7 +64,7 @@ func (m *Manager) correctCleanerCheckpoint(d *dataDir) {
 		return changed
 	})
 	if err != nil {
-		d.warn("write the cleaner's checkpoint", err)
+		d.warnRateLimited("write the cleaner's checkpoint", err)
 	}
 }
 

@@ -35,7 +35,7 @@ type keptBatch struct {
 
 // filter appends the surviving part of batch to dst, and reports whether there was any. h is the batch's header.
 func (f *batchFilter) filter(dst []byte, h *protocol.RecordBatch, batch []byte) ([]byte, keptBatch, bool, error) {
-	canDiscard, err := f.txns.onBatch(h, batch)
+	canDiscard, err := f.txns.observeBatchCanDrop(h, batch)
 	if err != nil {
 		return dst, keptBatch{}, false, err
 	}
@@ -58,7 +58,7 @@ func (f *batchFilter) filter(dst []byte, h *protocol.RecordBatch, batch []byte) 
 	}
 	switch {
 	case chosen.count > 0:
-		return f.write(dst, h, batch, &chosen, canDiscard && h.IsControl())
+		return f.appendKeptBatch(dst, h, batch, &chosen, canDiscard && h.IsControl())
 	case keepEmpty:
 		empty := emptiedHeader(h)
 		return append(dst, empty...), keptBatch{lastOffset: h.LastOffset(), maxTimestamp: h.MaxTimestamp}, true, nil
@@ -143,9 +143,9 @@ func (f *batchFilter) isKept(h *protocol.RecordBatch, r *protocol.Record) bool {
 	return !set || f.nowMs < horizonMs
 }
 
-// write appends the batch with the chosen records. It copies the batch unchanged if all records are kept and no delete
+// appendKeptBatch appends the batch with the chosen records. It copies the batch unchanged if all records are kept and no delete
 // horizon has to be set.
-func (f *batchFilter) write(dst []byte, h *protocol.RecordBatch, batch []byte, c *chosenRecords, endsNothing bool) ([]byte, keptBatch, bool, error) {
+func (f *batchFilter) appendKeptBatch(dst []byte, h *protocol.RecordBatch, batch []byte, c *chosenRecords, endsNothing bool) ([]byte, keptBatch, bool, error) {
 	f.stats.RecordsKept += int64(c.count)
 	horizonMs, horizonSet := h.DeleteHorizon()
 	setHorizon := h.Magic >= 2 && (c.tombstones || endsNothing) && !horizonSet

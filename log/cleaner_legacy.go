@@ -65,15 +65,15 @@ func appendLegacyMessage(dst []byte, magic int8, offset int64, attributes byte, 
 	if magic > 0 {
 		dst = be.AppendUint64(dst, uint64(timestamp))
 	}
-	dst = appendSized(dst, key)
-	dst = appendSized(dst, value)
+	dst = appendLengthPrefixed(dst, key)
+	dst = appendLengthPrefixed(dst, value)
 	be.PutUint32(dst[start+8:], uint32(len(dst)-start-12))
 	be.PutUint32(dst[start+12:], crc32.ChecksumIEEE(dst[start+16:]))
 	return dst
 }
 
-// appendSized appends the length of b and then b. A nil slice is written as the length -1.
-func appendSized(dst, b []byte) []byte {
+// appendLengthPrefixed appends the length of b and then b. A nil slice is written as the length -1.
+func appendLengthPrefixed(dst, b []byte) []byte {
 	if b == nil {
 		return binary.BigEndian.AppendUint32(dst, 1<<32-1)
 	}

@@ -13,7 +13,7 @@ func (m *Manager) RunCompaction(ctx context.Context) error {
 		return nil
 	}
 	var errs []error
-	logs := m.everyLog()
+	logs := m.currentAndFutureLogs()
 	for _, l := range logs {
 		if l.config.Load().Compact && !l.IsFuture() && !l.isEmpty() {
 			errs = append(errs, l.rollIfOld())
@@ -38,7 +38,7 @@ func (l *Log) rollIfOld() error {
 		return nil
 	}
 	nowMs, end := l.manager.nowMs(), l.logEndOffset.Load()
-	if _, err := l.segmentForLocked(l.config.Load(), 0, end, end, nowMs, nowMs); err != nil {
+	if _, err := l.segmentForAppendLocked(l.config.Load(), 0, end, end, nowMs, nowMs); err != nil {
 		return l.fail("roll a segment", err)
 	}
 	return nil

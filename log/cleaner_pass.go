@@ -87,7 +87,7 @@ func (p *cleanerPass) buildOffsetMap() error {
 		return err
 	}
 	txns := newCleanedTransactions()
-	txns.add(aborted)
+	txns.addAborted(aborted)
 	for i, segment := range dirty {
 		next := p.firstUncleanableOffset
 		if i+1 < len(dirty) {
@@ -115,7 +115,7 @@ func (p *cleanerPass) mapSegment(segment CleanableSegment, txns *cleanedTransact
 	}
 	var records protocol.RecordsBuffer
 	err = p.readBatches(segment, position, &p.stats.MapBytesRead, func(h *protocol.RecordBatch, batch []byte) error {
-		aborted, err := txns.onBatch(h, batch)
+		aborted, err := txns.observeBatchCanDrop(h, batch)
 		if err != nil {
 			return err
 		}
@@ -276,7 +276,7 @@ func (p *cleanerPass) cleanGroup(group []CleanableSegment, txns *cleanedTransact
 		if err != nil {
 			return err
 		}
-		txns.add(aborted)
+		txns.addAborted(aborted)
 		filter.keepLegacyDeletes = segment.LastModified().UnixMilli() > legacyHorizonMs
 		if err := p.cleanSegment(segment, cleaned, filter); err != nil {
 			return fmt.Errorf("segment %d: %w", segment.BaseOffset(), err)

@@ -77,12 +77,12 @@ func findCleanable(log CleanableLog, checkpoint int64, hasCheckpoint bool, nowMs
 	l.cleanableBytes = totalSize(segmentsIn(segments, min(l.firstDirtyOffset, l.firstUncleanableOffset), l.firstUncleanableOffset))
 
 	var err error
-	l.overdueMs, err = compactionOverdue(dirty, nowMs-max(l.config.MaxCompactLag.Milliseconds(), 0))
+	l.overdueMs, err = compactionOverdueMs(dirty, nowMs-max(l.config.MaxCompactLag.Milliseconds(), 0))
 	return l, err
 }
 
-// compactionOverdue returns by how many milliseconds the oldest dirty record has exceeded max.compaction.lag.ms.
-func compactionOverdue(dirty []CleanableSegment, cleanUntilMs int64) (int64, error) {
+// compactionOverdueMs returns by how many milliseconds the oldest dirty record has exceeded max.compaction.lag.ms.
+func compactionOverdueMs(dirty []CleanableSegment, cleanUntilMs int64) (int64, error) {
 	if cleanUntilMs <= 0 {
 		return 0, nil
 	}
@@ -107,10 +107,10 @@ func totalSize(segments []CleanableSegment) int64 {
 	return total
 }
 
-// assessClaimed assesses a log again after this goroutine has claimed it, because the log may have been truncated between
-// the first assessment and the claim. If the log is no longer due or cannot be assessed, assessClaimed releases it and
+// reassessAfterClaim assesses a log again after this goroutine has claimed it, because the log may have been truncated between
+// the first assessment and the claim. If the log is no longer due or cannot be assessed, reassessAfterClaim releases it and
 // returns nil. It drops the error, which the next call of grabFilthiest finds and reports.
-func (c *Cleaner) assessClaimed(old *logToClean) *logToClean {
+func (c *Cleaner) reassessAfterClaim(old *logToClean) *logToClean {
 	checkpoint, hasCheckpoint := c.Checkpoint(old.log.DataDir(), old.partition)
 	l, err := findCleanable(old.log, checkpoint, hasCheckpoint, c.opts.Now().UnixMilli())
 	if err != nil || !l.config.Compact || !l.isDue() {

@@ -15,7 +15,7 @@ type cleanerThrottle struct {
 	changed chan struct{}
 }
 
-func (t *cleanerThrottle) set(perSecond float64) {
+func (t *cleanerThrottle) setRate(perSecond float64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.perSecond, t.free = perSecond, time.Time{} // forget the delay accumulated at the old rate
@@ -27,7 +27,7 @@ func (t *cleanerThrottle) set(perSecond float64) {
 
 // wait blocks until the rate allows the given number of bytes, or until ctx is done. Idle time earns no credit.
 func (t *cleanerThrottle) wait(ctx context.Context, bytes int) error {
-	delay, changed := t.take(time.Now(), bytes)
+	delay, changed := t.reserve(time.Now(), bytes)
 	if delay <= 0 {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (t *cleanerThrottle) wait(ctx context.Context, bytes int) error {
 	}
 }
 
-func (t *cleanerThrottle) take(now time.Time, bytes int) (delay time.Duration, changed <-chan struct{}) {
+func (t *cleanerThrottle) reserve(now time.Time, bytes int) (delay time.Duration, changed <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.perSecond <= 0 {

@@ -12,11 +12,11 @@ func TestCleanerFollowsItsThrottle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		var throttle cleanerThrottle
-		throttle.set(1)
+		throttle.setRate(1)
 		done := make(chan error)
 		go func() { done <- throttle.wait(context.Background(), 1<<20) }()
 		time.Sleep(time.Second)
-		throttle.set(1 << 30)
+		throttle.setRate(1 << 30)
 		if err := <-done; err != nil || time.Since(began) > time.Second {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}

@@ -28,14 +28,14 @@ func newCleanedTransactions() *cleanedTransactions {
 	return &cleanedTransactions{ongoing: make(map[int64]*ongoingTxn), committed: make(map[int64]struct{})}
 }
 
-// add adds the aborted transactions of the part of the log that is scanned next. A transaction that spans two parts is
+// addAborted adds the aborted transactions of the part of the log that is scanned next. A transaction that spans two parts is
 // added twice, which is harmless.
-func (c *cleanedTransactions) add(txns []AbortedTxn) {
+func (c *cleanedTransactions) addAborted(txns []AbortedTxn) {
 	c.aborted = append(c.aborted, txns...)
 	slices.SortStableFunc(c.aborted, func(a, b AbortedTxn) int { return cmp.Compare(b.FirstOffset, a.FirstOffset) })
 }
 
-func (c *cleanedTransactions) beginUpTo(offset int64) {
+func (c *cleanedTransactions) beginAbortedUpTo(offset int64) {
 	for n := len(c.aborted); n > 0 && c.aborted[n-1].FirstOffset <= offset; n-- {
 		txn := c.aborted[n-1]
 		c.aborted = c.aborted[:n-1]
@@ -45,10 +45,10 @@ func (c *cleanedTransactions) beginUpTo(offset int64) {
 	}
 }
 
-// onBatch is called for each batch, in log order. It reports whether the batch can be dropped with all its records: a
+// observeBatchCanDrop is called for each batch, in log order. It reports whether the batch can be dropped with all its records: a
 // batch of an aborted transaction, or a marker whose transaction has no batch left.
-func (c *cleanedTransactions) onBatch(h *protocol.RecordBatch, batch []byte) (canDiscard bool, err error) {
-	c.beginUpTo(h.LastOffset())
+func (c *cleanedTransactions) observeBatchCanDrop(h *protocol.RecordBatch, batch []byte) (canDiscard bool, err error) {
+	c.beginAbortedUpTo(h.LastOffset())
 	if h.IsControl() {
 		return c.onControlBatch(h, batch)
 	}

@@ -35,7 +35,7 @@ type dataDir struct {
 	meta    MetaProperties // contents of meta.properties; DirectoryID is zero if the file is missing
 
 	// home is the location shared by all logs in this directory whose directory name has no suffix.
-	home *location
+	home *logLocation
 
 	recoveryPoints *checkpoint
 	logStarts      *checkpoint
@@ -43,7 +43,7 @@ type dataDir struct {
 	progress       *progressFile
 	journal        *journal
 	flusher        *flusher
-	deletions      deletions
+	deletions      deletionQueue
 	space          diskSpace
 	unfinished     unfinishedLogs
 	warnedMs       atomic.Int64 // when the warn method last logged an error
@@ -63,7 +63,7 @@ type dataDir struct {
 
 func newDataDir(m *Manager, path string) *dataDir {
 	d := &dataDir{path: path, manager: m, deleted: make(map[protocol.TopicPartition]bool)}
-	d.home = &location{dir: d}
+	d.home = &logLocation{dir: d}
 	d.recoveryPoints = newCheckpoint(d, RecoveryPointCheckpointName, recoveryPointOf)
 	d.logStarts = newCheckpoint(d, LogStartCheckpointName, logStartOf)
 	d.highWatermarks = newCheckpoint(d, HighWatermarkCheckpointName, highWatermarkOf)
@@ -88,11 +88,11 @@ func (d *dataDir) err() error {
 func (d *dataDir) fail(op string, err error) error {
 	failure := &StorageError{Dir: d.path, Op: op, Err: err}
 	if d.manager.running.Load() && !isDiskError(err) {
-		failure.Temporary = isShortage(err)
-		if isFull(err) {
+		failure.Temporary = isResourceShortage(err)
+		if isDiskFull(err) {
 			d.noteFull(err)
 		} else {
-			d.warn(op, err)
+			d.warnRateLimited(op, err)
 		}
 		return failure
 	}
@@ -103,7 +103,7 @@ func (d *dataDir) fail(op string, err error) error {
 	d.manager.opts.Logger.Error("Data directory is offline, its partitions are not served until it is repaired and the broker restarted",
 		"dir", d.path, "operation", op, "err", err)
 	if d.lock != nil {
-		d.progress.fail()
+		d.progress.markFailed()
 	}
 	if d.manager.cleaner != nil {
 		d.manager.cleaner.DropDir(d.path)
@@ -114,8 +114,8 @@ func (d *dataDir) fail(op string, err error) error {
 	return failure
 }
 
-// warn logs an error that left the directory in service, at most once a minute.
-func (d *dataDir) warn(op string, err error) {
+// warnRateLimited logs an error that left the directory in service, at most once a minute.
+func (d *dataDir) warnRateLimited(op string, err error) {
 	now := d.manager.nowMs()
 	if last := d.warnedMs.Load(); last != 0 && now-last < 60_000 || !d.warnedMs.CompareAndSwap(last, now) {
 		return
@@ -123,8 +123,8 @@ func (d *dataDir) warn(op string, err error) {
 	d.manager.opts.Logger.Warn("An operation failed in a data directory and will be retried", "dir", d.path, "operation", op, "err", err)
 }
 
-// markDirty queues the log so that the next [Manager.RunProgress] records how far it has been written.
-func (d *dataDir) markDirty(l *Log) {
+// queueForProgressNote queues the log so that the next [Manager.RunProgress] records how far it has been written.
+func (d *dataDir) queueForProgressNote(l *Log) {
 	if l.dirty.Swap(true) {
 		return
 	}
@@ -136,12 +136,12 @@ func (d *dataDir) markDirty(l *Log) {
 // noteDeleted remembers that the checkpoints may still have entries for a deleted log.
 func (d *dataDir) noteDeleted(tp protocol.TopicPartition) {
 	d.deleted[tp] = true
-	d.noteWatermark() // otherwise the next start would find the stale entry and consider the partition absent
+	d.markWatermarkCheckpointStale() // otherwise the next start would find the stale entry and consider the partition absent
 }
 
-// forgetDeleted rewrites the checkpoints before a partition is created, if they may have entries for a deleted
+// purgeDeletedFromCheckpoints rewrites the checkpoints before a partition is created, if they may have entries for a deleted
 // partition of the same name. Those entries would be wrong for the new one.
-func (d *dataDir) forgetDeleted(tp protocol.TopicPartition) error {
+func (d *dataDir) purgeDeletedFromCheckpoints(tp protocol.TopicPartition) error {
 	if err := d.replaceCheckpoints(); err != nil || !d.deleted[tp] {
 		return err
 	}
@@ -152,8 +152,8 @@ func (d *dataDir) forgetDeleted(tp protocol.TopicPartition) error {
 	return err
 }
 
-// takeDirty returns the logs that markDirty has queued, and empties the queue.
-func (d *dataDir) takeDirty() []*Log {
+// takeProgressNoteQueue returns the logs that queueForProgressNote has queued, and empties the queue.
+func (d *dataDir) takeProgressNoteQueue() []*Log {
 	d.dirtyMu.Lock()
 	defer d.dirtyMu.Unlock()
 	dirty := d.dirty
@@ -164,8 +164,8 @@ func (d *dataDir) takeDirty() []*Log {
 	return dirty
 }
 
-// open creates the directory if need be and locks it.
-func (d *dataDir) open() error {
+// createAndLock creates the directory if need be and locks it.
+func (d *dataDir) createAndLock() error {
 	fsys := d.manager.opts.FS
 	info, err := fsys.Stat(d.path)
 	switch {
@@ -182,7 +182,7 @@ func (d *dataDir) open() error {
 		return d.fail("open", errors.New("it is not a directory"))
 	}
 	lock, err := fsys.Lock(filepath.Join(d.path, lockName))
-	if isLocked(err) {
+	if isLockHeldError(err) {
 		return &InUseError{Dir: d.path}
 	}
 	if err != nil {
@@ -203,8 +203,8 @@ func (e *InUseError) Error() string {
 	return fmt.Sprintf("data directory %s is in use: its .lock is held by another process, which may be a running broker", e.Dir)
 }
 
-// noteWatermark marks the high watermark checkpoint as out of date.
-func (d *dataDir) noteWatermark() {
+// markWatermarkCheckpointStale marks the high watermark checkpoint as out of date.
+func (d *dataDir) markWatermarkCheckpointStale() {
 	if !d.highWatermarks.changed.Load() {
 		d.highWatermarks.changed.Store(true)
 	}
@@ -218,7 +218,7 @@ func (d *dataDir) unlock() {
 	}
 }
 
-// isLocked reports whether a lock could not be taken because it is held already.
-func isLocked(err error) bool {
+// isLockHeldError reports whether a lock could not be taken because it is held already.
+func isLockHeldError(err error) bool {
 	return errors.Is(err, syscall.EWOULDBLOCK)
 }

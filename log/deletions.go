@@ -15,21 +15,21 @@ type deletion struct {
 	told bool   // a failure to remove it has been logged
 }
 
-// deletions holds the files of a data directory that are waiting for file.delete.delay.ms to pass. They have already been
+// deletionQueue holds the files of a data directory that are waiting for file.delete.delay.ms to pass. They have already been
 // renamed, so if the broker stops first, the next start recognizes and removes them.
-type deletions struct {
+type deletionQueue struct {
 	mu      sync.Mutex
 	waiting []deletion
 }
 
-func (d *deletions) add(x deletion) {
+func (d *deletionQueue) add(x deletion) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.waiting = append(d.waiting, x)
 }
 
-// next returns the time at which the next file is due.
-func (d *deletions) next() (time.Time, bool) {
+// nextDueTime returns the time at which the next file is due.
+func (d *deletionQueue) nextDueTime() (time.Time, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var next time.Time
@@ -44,9 +44,9 @@ func (d *deletions) next() (time.Time, bool) {
 // deletionRetry is the delay before a failed removal is retried.
 const deletionRetry = time.Minute
 
-// run removes the files that are due. It removes one at a time, because removing a large file keeps the file system busy
+// removeDue removes the files that are due. It removes one at a time, because removing a large file keeps the file system busy
 // for a while. Files that cannot be removed are retried later. Only disk errors are returned.
-func (d *deletions) run(now time.Time) error {
+func (d *deletionQueue) removeDue(now time.Time) error {
 	d.mu.Lock()
 	var due []deletion
 	d.waiting = slices.DeleteFunc(d.waiting, func(x deletion) bool {

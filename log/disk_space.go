@@ -27,9 +27,9 @@ func (e *DiskFullError) Error() string {
 // Unwrap returns KAFKA_STORAGE_ERROR.
 func (e *DiskFullError) Unwrap() error { return protocol.ErrKafkaStorageError }
 
-// minUsable returns how many bytes must be free in a file system for records to be accepted: 1% of its size, but between
+// minFreeBytes returns how many bytes must be free in a file system for records to be accepted: 1% of its size, but between
 // 16 MiB and 1 GiB. This reserve is for indexes, checkpoints, the metadata store and committed group offsets.
-func minUsable(total int64) int64 { return min(max(total/100, 16<<20), 1<<30) }
+func minFreeBytes(total int64) int64 { return min(max(total/100, 16<<20), 1<<30) }
 
 // diskSpace records whether a data directory has room for records.
 type diskSpace struct {
@@ -59,16 +59,16 @@ func (d *dataDir) checkRoomForAppend(origin AppendOrigin) error {
 // noteFull records that a write failed for lack of space, so that further appends are refused.
 func (d *dataDir) noteFull(err error) {
 	d.space.tryAtMs.Store(d.manager.nowMs() + fullRetryMs)
-	_, usable := d.usage()
+	_, usable := d.totalAndFreeBytes()
 	r := &DiskFullError{Dir: d.path, Usable: usable, Err: err}
 	if before := d.space.refusal.Swap(r); before == nil {
 		d.manager.opts.Logger.Error("Data directory is full, records are refused until space is freed", "dir", d.path, "usable", usable, "err", err)
 	}
 }
 
-// noteWritten is called after a successful write. If appends are being refused because an earlier write failed, it checks
+// recheckSpaceIfFull is called after a successful write. If appends are being refused because an earlier write failed, it checks
 // whether they can be accepted again.
-func (d *dataDir) noteWritten() {
+func (d *dataDir) recheckSpaceIfFull() {
 	if r := d.space.refusal.Load(); r != nil && r.Err != nil {
 		d.updateSpace(r)
 	}
@@ -82,8 +82,8 @@ func (d *dataDir) checkSpace() {
 }
 
 func (d *dataDir) updateSpace(before *DiskFullError) {
-	total, usable := d.usage()
-	needed := minUsable(total)
+	total, usable := d.totalAndFreeBytes()
+	needed := minFreeBytes(total)
 	if before != nil && before.Err == nil {
 		needed += needed / 4 // hysteresis, so that the state does not flap
 	}
@@ -98,8 +98,8 @@ func (d *dataDir) updateSpace(before *DiskFullError) {
 	}
 }
 
-// usage returns the size and the free space of the directory's file system in bytes, or -1 for both if unknown.
-func (d *dataDir) usage() (total, usable int64) {
+// totalAndFreeBytes returns the size and the free space of the directory's file system in bytes, or -1 for both if unknown.
+func (d *dataDir) totalAndFreeBytes() (total, usable int64) {
 	if s, ok := d.manager.opts.FS.(interface {
 		Usage(string) (int64, int64, error)
 	}); ok {

@@ -19,12 +19,12 @@ func (m *Manager) resolveDuplicates() {
 	for _, d := range m.duplicates {
 		kept, other, suffix := d.resolve()
 		m.mu.Lock()
-		m.listOf(kept)[kept.partition] = kept
+		m.logMapFor(kept)[kept.partition] = kept
 		m.mu.Unlock()
 		m.opts.Logger.Warn("A partition has two logs in the data directories, one of them is taken out of service",
 			"partition", kept.partition, "kept", kept.Dir(), "logEndOffset", kept.LogEndOffset(), "leaderEpoch", kept.LatestEpoch(),
 			"other", other.Dir(), "otherLogEndOffset", other.LogEndOffset(), "otherLeaderEpoch", other.LatestEpoch(), "renamedTo", suffix)
-		if err := m.retire(suffix, other); err != nil {
+		if err := m.closeAndRenameLogs(suffix, other); err != nil {
 			m.opts.Logger.Error("Cannot rename the second log of a partition", "partition", other.partition, "dir", other.Dir(), "err", err)
 		}
 	}
@@ -47,15 +47,15 @@ func (d duplicateLogs) resolve() (kept, other *Log, otherSuffix string) {
 	switch order := cmp.Or(cmp.Compare(a.LatestEpoch(), b.LatestEpoch()), cmp.Compare(a.LogEndOffset(), b.LogEndOffset())); {
 	case order > 0:
 		return a, b, straySuffix
-	case order < 0 || !sameRecords(a, b):
+	case order < 0 || !endWithSameBatch(a, b):
 		return b, a, straySuffix
 	}
 	return b, a, deleteSuffix
 }
 
-// sameRecords reports whether two logs end with the same batch, written in the same leader epoch. If they do, all earlier
+// endWithSameBatch reports whether two logs end with the same batch, written in the same leader epoch. If they do, all earlier
 // batches are the same too.
-func sameRecords(a, b *Log) bool {
+func endWithSameBatch(a, b *Log) bool {
 	if a.Size() == 0 && b.Size() == 0 {
 		return true
 	}
@@ -81,8 +81,8 @@ func (l *Log) createdNs() int64 {
 	return info.ModTime().UnixNano()
 }
 
-// listOf returns the map that the log belongs in: the current logs or the future logs.
-func (m *Manager) listOf(l *Log) map[protocol.TopicPartition]*Log {
+// logMapFor returns the map that the log belongs in: the current logs or the future logs.
+func (m *Manager) logMapFor(l *Log) map[protocol.TopicPartition]*Log {
 	if l.IsFuture() {
 		return m.futures
 	}

@@ -370,12 +370,12 @@ func TestStartOnFullDiskServesReads(t *testing.T) {
 	fsys.failAfter(1, 0, syscall.ENOSPC)
 	m, l = startOn(t, fsys, "boot-1")
 	noError(t, checkNumbers(l, 0, 4))
-	m.dirs[0].noteWritten()
+	m.dirs[0].recheckSpaceIfFull()
 	if _, err := appendNumber(l); err == nil {
 		t.Error("a record was appended under the old checkpoints")
 	}
 	fsys.repair()
-	m.dirs[0].noteWritten()
+	m.dirs[0].recheckSpaceIfFull()
 	appendNumbersUpTo(t, l, 5)
 }
 

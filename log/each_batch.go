@@ -15,10 +15,10 @@ import (
 // until fn returns.
 func (l *Log) EachBatch(from int64, fn func(batch []byte) error, damaged func(from, to int64, err error)) error {
 	next, stop := max(from, l.logStartOffset.Load()), l.logEndOffset.Load()
-	var w batchWalk
+	var w damageTolerantScan
 	for next < stop {
-		seen := l.seen()
-		segments, end, activeSize := l.end()
+		seen := l.captureReaderView()
+		segments, end, activeSize := l.segmentsAndEnd()
 		i := max(segments.floor(next), 0)
 		s, limit, size := segments[i], end, activeSize
 		if i < len(segments)-1 {
@@ -31,7 +31,7 @@ func (l *Log) EachBatch(from int64, fn func(batch []byte) error, damaged func(fr
 			next = limit
 			continue
 		}
-		o, err := l.acquire(s, false)
+		o, err := l.acquireSegment(s, false)
 		if err != nil {
 			if l.changedSince(seen, err) {
 				continue
@@ -49,8 +49,8 @@ func (l *Log) EachBatch(from int64, fn func(batch []byte) error, damaged func(fr
 	return nil
 }
 
-// batchWalk scans one segment's file from the start, verifying checksums and skipping damaged parts.
-type batchWalk struct {
+// damageTolerantScan scans one segment's file from the start, verifying checksums and skipping damaged parts.
+type damageTolerantScan struct {
 	file File
 	path string
 	size int64 // size of the file
@@ -64,21 +64,21 @@ type batchWalk struct {
 
 const batchWalkWindow = 1 << 20
 
-func (w *batchWalk) reset(file File, path string, size, next, end int64) {
-	*w = batchWalk{file: file, path: path, size: size, next: next, end: end, window: w.window[:0]}
+func (w *damageTolerantScan) reset(file File, path string, size, next, end int64) {
+	*w = damageTolerantScan{file: file, path: path, size: size, next: next, end: end, window: w.window[:0]}
 }
 
-func (w *batchWalk) run(fn func(batch []byte) error, damaged func(from, to int64, err error)) error {
+func (w *damageTolerantScan) run(fn func(batch []byte) error, damaged func(from, to int64, err error)) error {
 	var failure error // why the previous batch could not be read, or nil
 	for w.pos < w.size {
-		batch, last, err := w.batch(w.pos)
+		batch, last, err := w.verifiedBatchAt(w.pos)
 		var corrupt *CorruptBatchError
 		switch {
 		case errors.As(err, &corrupt):
 			if failure == nil {
 				failure = err
 			}
-			if w.pos, err = w.resume(w.pos + 1); err != nil {
+			if w.pos, err = w.findNextBatchStart(w.pos + 1); err != nil {
 				return err
 			}
 			continue
@@ -106,8 +106,8 @@ func (w *batchWalk) run(fn func(batch []byte) error, damaged func(from, to int64
 	return nil
 }
 
-// resume finds the next position at which a batch may begin. After damaged bytes, every position must be tried.
-func (w *batchWalk) resume(pos int64) (int64, error) {
+// findNextBatchStart finds the next position at which a batch may begin. After damaged bytes, every position must be tried.
+func (w *damageTolerantScan) findNextBatchStart(pos int64) (int64, error) {
 	const least = protocol.BatchMagicPos + 1
 	for ; pos+least <= w.size; pos++ {
 		b, err := w.bytes(pos, least)
@@ -124,8 +124,8 @@ func (w *batchWalk) resume(pos int64) (int64, error) {
 	return w.size, nil
 }
 
-// batch returns the batch at pos and its last offset, after verifying the checksum.
-func (w *batchWalk) batch(pos int64) (batch []byte, last int64, err error) {
+// verifiedBatchAt returns the batch at pos and its last offset, after verifying the checksum.
+func (w *damageTolerantScan) verifiedBatchAt(pos int64) (batch []byte, last int64, err error) {
 	unsound := func(err error) error { return &CorruptBatchError{Path: w.path, Pos: pos, Err: err} }
 	header, err := w.bytes(pos, min(headerPeekSize, w.size-pos))
 	if err != nil {
@@ -148,7 +148,7 @@ func (w *batchWalk) batch(pos int64) (batch []byte, last int64, err error) {
 }
 
 // bytes returns n bytes of the file, starting at pos.
-func (w *batchWalk) bytes(pos, n int64) ([]byte, error) {
+func (w *damageTolerantScan) bytes(pos, n int64) ([]byte, error) {
 	if from := pos - w.at; from >= 0 && from+n <= int64(len(w.window)) {
 		return w.window[from : from+n], nil
 	}

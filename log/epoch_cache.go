@@ -105,8 +105,8 @@ func (c *LeaderEpochCache) write(fsys FS, dir string, sync bool) error {
 	return nil
 }
 
-// retire prevents all further writes of the file, and waits for a write that is under way.
-func (c *LeaderEpochCache) retire() {
+// disableWrites prevents all further writes of the file, and waits for a write that is under way.
+func (c *LeaderEpochCache) disableWrites() {
 	c.flushMu.Lock()
 	defer c.flushMu.Unlock()
 	c.retired = true
@@ -174,9 +174,9 @@ func (c *LeaderEpochCache) noteRecovered(epoch int32, baseOffset int64) {
 	}
 }
 
-// replace substitutes the given entries for the cached ones in the offset range that starts at the first given entry and
+// replaceRange substitutes the given entries for the cached ones in the offset range that starts at the first given entry and
 // ends before endOffset.
-func (c *LeaderEpochCache) replace(entries []EpochEntry, endOffset int64) {
+func (c *LeaderEpochCache) replaceRange(entries []EpochEntry, endOffset int64) {
 	if len(entries) == 0 {
 		return
 	}

@@ -74,30 +74,34 @@ func (e *StorageError) Unwrap() []error { return []error{protocol.ErrKafkaStorag
 // unknown what is on the disk.
 func isDiskError(err error) bool {
 	var failed *syncError
-	return errors.As(err, &failed) || isOneOf(err, syscall.EIO, syscall.EROFS, syscall.ESTALE, syscall.ENODEV, syscall.ENXIO, syscall.ENOTCONN) ||
-		isOneOf(err, diskErrors...)
+	return errors.As(err, &failed) || isAnyOfErrors(err, syscall.EIO, syscall.EROFS, syscall.ESTALE, syscall.ENODEV, syscall.ENXIO, syscall.ENOTCONN) ||
+		isAnyOfErrors(err, diskErrors...)
 }
 
-// isTemporary reports whether descriptors or memory were lacking for a moment. The disk is not at fault, and the
+// isDescriptorOrMemoryShortage reports whether descriptors or memory were lacking for a moment. The disk is not at fault, and the
 // operation can be repeated.
-func isTemporary(err error) bool {
-	return isOneOf(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EINTR, syscall.EAGAIN) || isOneOf(err, temporaryErrors...)
+func isDescriptorOrMemoryShortage(err error) bool {
+	return isAnyOfErrors(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EINTR, syscall.EAGAIN) || isAnyOfErrors(err, temporaryErrors...)
 }
 
-// isOfOneFile reports whether an error concerns a single file, for example one that is immutable or in use by another
+// isSingleFileError reports whether an error concerns a single file, for example one that is immutable or in use by another
 // program.
-func isOfOneFile(err error) bool { return !isDiskError(err) && !isTemporary(err) && !isFull(err) }
-
-// isShortage reports whether disk space, descriptors or memory were lacking, so that the operation can be repeated
-// later.
-func isShortage(err error) bool { return !isDiskError(err) && (isTemporary(err) || isFull(err)) }
-
-// isFull reports whether there was no space left on the disk, or in the quota of the broker's user.
-func isFull(err error) bool {
-	return isOneOf(err, syscall.ENOSPC, syscall.EDQUOT) || isOneOf(err, fullErrors...)
+func isSingleFileError(err error) bool {
+	return !isDiskError(err) && !isDescriptorOrMemoryShortage(err) && !isDiskFull(err)
 }
 
-func isOneOf(err error, codes ...error) bool {
+// isResourceShortage reports whether disk space, descriptors or memory were lacking, so that the operation can be repeated
+// later.
+func isResourceShortage(err error) bool {
+	return !isDiskError(err) && (isDescriptorOrMemoryShortage(err) || isDiskFull(err))
+}
+
+// isDiskFull reports whether there was no space left on the disk, or in the quota of the broker's user.
+func isDiskFull(err error) bool {
+	return isAnyOfErrors(err, syscall.ENOSPC, syscall.EDQUOT) || isAnyOfErrors(err, fullErrors...)
+}
+
+func isAnyOfErrors(err error, codes ...error) bool {
 	for _, code := range codes {
 		if errors.Is(err, code) {
 			return true
@@ -128,7 +132,7 @@ func (e *unfinishedError) Unwrap() error { return e.err }
 func retryOnShortage(do func() error) error {
 	for wait := time.Millisecond; ; wait *= 2 {
 		err := do()
-		if err == nil || !isShortage(err) {
+		if err == nil || !isResourceShortage(err) {
 			return err
 		}
 		if wait > time.Second {

@@ -461,7 +461,7 @@ func (p *process) stop() {
 	if p.next == nil && (!p.diskFailed || p.r.IntN(2) == 0) {
 		p.tracef("clean stop")
 		p.aimFaults(40)
-		inService := !slices.ContainsFunc(p.m.everyLog(), func(l *Log) bool { return l.Err() != nil })
+		inService := !slices.ContainsFunc(p.m.currentAndFutureLogs(), func(l *Log) bool { return l.Err() != nil })
 		if err := p.m.Close(context.Background()); err == nil && inService && !p.diskFailed && p.next == nil {
 			for _, part := range p.parts {
 				part.durable = part.written

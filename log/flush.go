@@ -35,7 +35,7 @@ func (l *Log) Flush() error {
 	return nil
 }
 
-// flushTo is like Flush, but only for the records below offset.
+// requestFlush is like Flush, but only for the records below offset.
 func (l *Log) flushTo(offset int64) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -101,10 +101,10 @@ func (l *Log) syncFiles(f *flush) error {
 	for _, offset := range f.snapshots {
 		names = append(names, ProducerSnapshotName(offset))
 	}
-	if err := l.syncNamed(names...); err != nil {
+	if err := l.syncNamedFiles(names...); err != nil {
 		return err
 	}
-	if err := l.syncNames(); err != nil {
+	if err := l.syncLogDir(); err != nil {
 		return err
 	}
 	f.unwritten = cmp.Or(f.unwritten, l.writeEpochs(true))
@@ -117,7 +117,7 @@ func (l *Log) endFlushLocked(f *flush) error {
 	if l.truncations.Load() != f.truncations {
 		return f.unwritten
 	}
-	l.raiseSyncedLocked(f.offset)
+	l.raiseSyncedOffsetLocked(f.offset)
 	if f.unwritten != nil {
 		return f.unwritten
 	}
@@ -128,10 +128,10 @@ func (l *Log) endFlushLocked(f *flush) error {
 	return nil
 }
 
-// retryIfFull takes the result of the flush at the end of an operation. If the disk was full, all files are synced
+// deferFlushIfDiskFull takes the result of the flush at the end of an operation. If the disk was full, all files are synced
 // and the operation has succeeded. The flusher writes the rest when there is room.
-func (l *Log) retryIfFull(err error) error {
-	if isFull(err) && l.location.Load().dir.flusher.tryLater(l, err) {
+func (l *Log) deferFlushIfDiskFull(err error) error {
+	if isDiskFull(err) && l.location.Load().dir.flusher.postponeIfTemporary(l, err) {
 		return nil
 	}
 	return err
@@ -145,21 +145,21 @@ func (l *Log) writeEpochs(sync bool) error {
 	return nil
 }
 
-// flushAll flushes logs that take no appends at the moment, because they are being created, loaded or closed. Unlike a
+// flushInactiveLogs flushes logs that take no appends at the moment, because they are being created, loaded or closed. Unlike a
 // flush of a log in service, it also syncs partition.metadata and an unchanged leader epoch file. The caller syncs the data
 // directory. If there are at least sharedFrom logs, one sync of the whole file system replaces the syncs of their files.
 //
-// The error of each log is passed through the function failed. flushAll returns the first error that is left.
-func (d *dataDir) flushAll(ctx context.Context, logs []*Log, sharedFrom int, failed func(*Log, error) error) error {
-	syncAll := d.sharedSync(len(logs), sharedFrom)
+// The error of each log is passed through the function failed. flushInactiveLogs returns the first error that is left.
+func (d *dataDir) flushInactiveLogs(ctx context.Context, logs []*Log, sharedFrom int, failed func(*Log, error) error) error {
+	syncAll := d.fileSystemSyncFunc(len(logs), sharedFrom)
 	if syncAll == nil {
 		return d.manager.inParallel(ctx, logs, func(l *Log) error {
 			var err error
 			retryOnShortage(func() error {
-				if err = l.syncNamed(PartitionMetadataName, LeaderEpochCheckpointName); err == nil {
+				if err = l.syncNamedFiles(PartitionMetadataName, LeaderEpochCheckpointName); err == nil {
 					err = l.flushTo(l.LogEndOffset())
 				}
-				if isFull(err) {
+				if isDiskFull(err) {
 					return nil // a start must not wait for space, because only a running broker can free some
 				}
 				return err
@@ -198,9 +198,9 @@ const (
 	sharedCreationSyncFrom = 256
 )
 
-// sharedSync returns a function that syncs the directory's whole file system, if count is at least from. It returns nil
+// fileSystemSyncFunc returns a function that syncs the directory's whole file system, if count is at least from. It returns nil
 // if there are fewer logs, if the system has no such call, or if some log may be in another file system.
-func (d *dataDir) sharedSync(count, from int) func() error {
+func (d *dataDir) fileSystemSyncFunc(count, from int) func() error {
 	fsys, ok := d.manager.opts.FS.(interface{ SyncAll(string) error })
 	if !ok || d.hasLinks || count < cmp.Or(d.manager.opts.sharedSyncFrom, from) {
 		return nil
@@ -208,7 +208,7 @@ func (d *dataDir) sharedSync(count, from int) func() error {
 	return func() error {
 		return retryOnShortage(func() error {
 			err := fsys.SyncAll(d.path)
-			if err != nil && !isTemporary(err) { // without a descriptor the sync has not begun
+			if err != nil && !isDescriptorOrMemoryShortage(err) { // without a descriptor the sync has not begun
 				return &syncError{err}
 			}
 			return err
@@ -216,8 +216,8 @@ func (d *dataDir) sharedSync(count, from int) func() error {
 	}
 }
 
-// syncNamed syncs those of the named files in the log's directory that exist.
-func (l *Log) syncNamed(names ...string) error {
+// syncNamedFiles syncs those of the named files in the log's directory that exist.
+func (l *Log) syncNamedFiles(names ...string) error {
 	for _, name := range names {
 		if err := syncIfExists(l.fs(), filepath.Join(l.Dir(), name)); err != nil {
 			return err
@@ -226,11 +226,11 @@ func (l *Log) syncNamed(names ...string) error {
 	return nil
 }
 
-// syncNames syncs the log's directory, which makes its file names durable.
-func (l *Log) syncNames() error {
+// syncLogDir syncs the log's directory, which makes its file names durable.
+func (l *Log) syncLogDir() error {
 	changes := l.nameChanges.Load()
-	if err := l.fs().SyncDir(l.Dir()); isFull(err) {
-		return &syncError{err} // retryIfFull must not take it for a failed write
+	if err := l.fs().SyncDir(l.Dir()); isDiskFull(err) {
+		return &syncError{err} // deferFlushIfDiskFull must not take it for a failed write
 	} else if err != nil {
 		return err
 	}
@@ -238,8 +238,8 @@ func (l *Log) syncNames() error {
 	return nil
 }
 
-// namesChanged reports whether files were created or removed that no completed sync of the directory covers.
-func (l *Log) namesChanged() bool { return l.syncedNameChanges.Load() != l.nameChanges.Load() }
+// needsDirSync reports whether files were created or removed that no completed sync of the directory covers.
+func (l *Log) needsDirSync() bool { return l.syncedNameChanges.Load() != l.nameChanges.Load() }
 
 // isSegmentGone reports whether a segment no longer belongs to the log, or is about to be replaced.
 func (l *Log) isSegmentGone(s *segment) bool {
@@ -256,7 +256,7 @@ func (l *Log) syncSegment(s *segment) error {
 	if s.size.Load() == 0 {
 		return nil
 	}
-	o, err := l.acquire(s, false)
+	o, err := l.acquireSegment(s, false)
 	if isNotExist(err) && l.isSegmentGone(s) {
 		return nil
 	}
@@ -290,7 +290,7 @@ func (l *Log) StartWriteback(n int64) {
 	if from >= to {
 		return
 	}
-	o, err := l.acquire(s, false)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return
 	}
@@ -357,13 +357,13 @@ func (l *Log) WaitDurable(offset int64, done func(error)) {
 	l.waiters.waiting = append(l.waiters.waiting, durableWaiter{offset, done})
 	l.mu.Unlock()
 	if first {
-		l.location.Load().dir.flusher.sync(l)
+		l.location.Load().dir.flusher.requestSyncForWaiters(l)
 	}
 }
 
-// raiseSyncedLocked records that the batches below offset are synced in the log's own files. The flusher then answers
+// raiseSyncedOffsetLocked records that the batches below offset are synced in the log's own files. The flusher then answers
 // the waiters.
-func (l *Log) raiseSyncedLocked(offset int64) {
+func (l *Log) raiseSyncedOffsetLocked(offset int64) {
 	l.syncedOffset.Store(max(l.syncedOffset.Load(), offset))
 	if offset > l.durableOffset.Load() {
 		l.durableOffset.Store(offset)
@@ -417,7 +417,7 @@ func (l *Log) syncBatches() error {
 		return err
 	}
 	truncations := l.truncations.Load()
-	segments, end, size := l.end()
+	segments, end, size := l.segmentsAndEnd()
 	from := l.syncedOffset.Load()
 	if end <= from {
 		return nil
@@ -429,14 +429,14 @@ func (l *Log) syncBatches() error {
 			return err
 		}
 	}
-	if newFiles || l.namesChanged() {
-		if err := l.syncNames(); err != nil {
+	if newFiles || l.needsDirSync() {
+		if err := l.syncLogDir(); err != nil {
 			return err
 		}
 	}
 	l.mu.Lock()
 	if l.truncations.Load() == truncations && end > l.syncedOffset.Load() {
-		l.raiseSyncedLocked(end)
+		l.raiseSyncedOffsetLocked(end)
 		if end == l.durableOffset.Load() {
 			l.durableIn, l.durablePos = segments.active(), size
 		}

@@ -32,8 +32,8 @@ func newFlusher(d *dataDir) *flusher {
 	return &flusher{dir: d, flush: make(map[*Log]int64), soon: make(map[*Log]bool), wake: make(chan struct{}, 1), slots: make(chan struct{}, flusherParallel)}
 }
 
-// flushTo requests a background flush of l up to offset.
-func (f *flusher) flushTo(l *Log, offset int64) {
+// requestFlush requests a background flush of l up to offset.
+func (f *flusher) requestFlush(l *Log, offset int64) {
 	f.mu.Lock()
 	if _, queued := f.flush[l]; !queued {
 		f.order = append(f.order, l)
@@ -51,8 +51,8 @@ func (f *flusher) syncSoon(l *Log) {
 	f.signal()
 }
 
-// sync requests a sync of the log's batches on behalf of its pending WaitDurable calls.
-func (f *flusher) sync(l *Log) {
+// requestSyncForWaiters requests a sync of the log's batches on behalf of its pending WaitDurable calls.
+func (f *flusher) requestSyncForWaiters(l *Log) {
 	f.mu.Lock()
 	closed := f.closed
 	if !closed {
@@ -60,11 +60,11 @@ func (f *flusher) sync(l *Log) {
 	}
 	f.mu.Unlock()
 	if closed {
-		f.answerDurable(l, ErrClosed)
+		f.notifyDurableWaiters(l, ErrClosed)
 		return
 	}
 	if f.dir.manager.opts.NoBackground {
-		f.step()
+		f.handlePendingRequests()
 		return
 	}
 	f.signal()
@@ -82,21 +82,21 @@ func (f *flusher) run(ctx context.Context) {
 	for {
 		select {
 		case <-f.wake:
-			f.step()
+			f.handlePendingRequests()
 		case <-ctx.Done():
 			f.mu.Lock()
 			f.closed = true
 			f.mu.Unlock()
-			f.step()
+			f.handlePendingRequests()
 			f.syncing.Wait()
 			return
 		}
 	}
 }
 
-// step handles all pending requests. Batches with waiters come first, because rolled segments are not urgent. However,
+// handlePendingRequests handles all pending requests. Batches with waiters come first, because rolled segments are not urgent. However,
 // each round also flushes one log with rolled segments, so that a steady stream of waiters cannot starve them.
-func (f *flusher) step() {
+func (f *flusher) handlePendingRequests() {
 	for {
 		f.mu.Lock()
 		soon := f.soon
@@ -124,7 +124,7 @@ func (f *flusher) step() {
 		if l != nil {
 			if err := l.flushTo(offset); err != nil {
 				l.fail("flush", err)
-				f.tryLater(l, err)
+				f.postponeIfTemporary(l, err)
 			}
 		}
 	}
@@ -133,11 +133,11 @@ func (f *flusher) step() {
 func (f *flusher) syncAll(logs []*Log) {
 	journaled, left := f.dir.journal.write(logs)
 	for _, l := range journaled {
-		f.answerDurable(l, nil)
+		f.notifyDurableWaiters(l, nil)
 	}
 	for _, l := range left {
 		if f.dir.manager.opts.NoBackground {
-			f.answerDurable(l, l.syncBatches())
+			f.notifyDurableWaiters(l, l.syncBatches())
 			continue
 		}
 		// The next journal write does not wait for these syncs. A log never has two of them running, because it is queued
@@ -146,37 +146,37 @@ func (f *flusher) syncAll(logs []*Log) {
 			f.slots <- struct{}{}
 			err := l.syncBatches()
 			<-f.slots
-			f.answerDurable(l, err)
+			f.notifyDurableWaiters(l, err)
 		})
 	}
 }
 
-// answerDurable answers the waiters whose batches are durable now.
-func (f *flusher) answerDurable(l *Log, err error) {
+// notifyDurableWaiters answers the waiters whose batches are durable now.
+func (f *flusher) notifyDurableWaiters(l *Log, err error) {
 	if err != nil {
 		failure := l.fail("sync", err)
-		if f.tryLater(l, err) {
+		if f.postponeIfTemporary(l, err) {
 			return // the waiters keep waiting
 		}
 		err = failure
 	}
-	f.answer(l, err)
+	f.notifyWaiters(l, err)
 }
 
-// answer passes err to all waiters of the log or, if err is nil, answers those whose batches are durable.
-func (f *flusher) answer(l *Log, err error) {
+// notifyWaiters passes err to all waiters of the log or, if err is nil, answers those whose batches are durable.
+func (f *flusher) notifyWaiters(l *Log, err error) {
 	waiters, again := l.takeDurableWaiters(err != nil)
 	for _, w := range waiters {
 		w.done(err)
 	}
 	if again {
-		f.sync(l)
+		f.requestSyncForWaiters(l)
 	}
 }
 
-// tryLater schedules another flush of the log if err is temporary, and reports whether it did.
-func (f *flusher) tryLater(l *Log, err error) bool {
-	if !isShortage(err) {
+// postponeIfTemporary schedules another flush of the log if err is temporary, and reports whether it did.
+func (f *flusher) postponeIfTemporary(l *Log, err error) bool {
+	if !isResourceShortage(err) {
 		return false
 	}
 	f.mu.Lock()
@@ -188,19 +188,19 @@ func (f *flusher) tryLater(l *Log, err error) bool {
 	return true
 }
 
-// retry queues the flushes that tryLater has postponed.
-func (f *flusher) retry() {
+// requeuePostponed queues the flushes that postponeIfTemporary has postponed.
+func (f *flusher) requeuePostponed() {
 	f.mu.Lock()
 	later := f.later
 	f.later = nil
 	f.mu.Unlock()
 	for _, l := range later {
-		f.flushTo(l, l.LogEndOffset())
+		f.requestFlush(l, l.LogEndOffset())
 		l.mu.Lock()
 		waiting := l.waiters != nil && len(l.waiters.waiting) > 0
 		l.mu.Unlock()
 		if waiting {
-			f.sync(l)
+			f.requestSyncForWaiters(l)
 		}
 	}
 }

@@ -133,7 +133,7 @@ func readFile(fsys FS, name string, maxSize int64) ([]byte, error) {
 func writeFileAtomically(fsys FS, name string, content []byte) error {
 	tmp := name + ".tmp"
 	err := writeWholeFile(fsys, tmp, content, true)
-	if failed := new(syncError); errors.As(err, &failed) && isFull(err) {
+	if failed := new(syncError); errors.As(err, &failed) && isDiskFull(err) {
 		err = failed.err // not a disk failure: the old file is intact, and the write is retried later
 	}
 	if err == nil {

@@ -55,7 +55,7 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 			if err := l.Flush(); err == nil || l.RecoveryPoint() != 0 {
 				t.Errorf("a flush says that all is synced up to %d: %v", l.RecoveryPoint(), err)
 			}
-			l.takeSnapshot()
+			l.takeProducerSnapshot()
 			if l.Err() != nil || time.Since(started) > 0 {
 				t.Fatalf("%v; the log was locked for %v", l.Err(), time.Since(started))
 			}

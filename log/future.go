@@ -25,7 +25,7 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 	if current == nil {
 		return nil, ErrUnknownLog
 	}
-	d, err := m.dirFor(dir)
+	d, err := m.chooseDirForNewLog(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 		return nil, fmt.Errorf("%v is in %s already", tp, d.path)
 	}
 	id := protocol.NewUUID()
-	future := m.newLog(tp, &location{dir: d, name: fmt.Sprintf("%v.%x%s", tp, id[:], futureSuffix), future: true})
+	future := m.newLog(tp, &logLocation{dir: d, name: fmt.Sprintf("%v.%x%s", tp, id[:], futureSuffix), future: true})
 	future.SetConfig(current.Config())
 	future.comparedAt.Store(current.Truncations())
 	if err := m.createDir(future, current.TopicID()); err != nil {
@@ -66,7 +66,7 @@ func (l *Log) canResumeCopy(current *Log, d *dataDir) bool {
 }
 
 // Futures iterates over the logs that are to replace current ones, in no particular order.
-func (m *Manager) Futures() iter.Seq[*Log] { return slices.Values(m.list(m.futures)) }
+func (m *Manager) Futures() iter.Seq[*Log] { return slices.Values(m.listLogs(m.futures)) }
 
 // divergesAt returns the offset at which the future log l diverges from the current log, judging by their leader epochs. The
 // logs can diverge if the current log was truncated after its records had been copied. If they do not diverge, divergesAt
@@ -102,16 +102,16 @@ func (l *Log) TruncateDiverging(current *Log) (err error) {
 			_, err = l.TruncateTo(offset, l.LeaderEpoch())
 		default:
 			l.comparedAt.Store(truncations)
-			l.forgetReplicated(current.HighWatermark())
+			l.dropReplicatedTxns(current.HighWatermark())
 			return nil
 		}
 	}
 	return err
 }
 
-// forgetReplicated removes from the producer state the transactions that end below the high watermark of the current log. A
+// dropReplicatedTxns removes from the producer state the transactions that end below the high watermark of the current log. A
 // future log has no high watermark of its own, so without this call it would remember every completed transaction.
-func (l *Log) forgetReplicated(highWatermark int64) {
+func (l *Log) dropReplicatedTxns(highWatermark int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.producers != nil {
@@ -161,12 +161,12 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 	if err := future.prepareSwap(current); err != nil {
 		return nil, err
 	}
-	if err := future.takeOwnName(); err != nil {
+	if err := future.renameFutureToCurrent(); err != nil {
 		return nil, err
 	}
 	future.setHighWatermark(current.HighWatermark())
 	future.SetConfig(current.Config()) // it may have been changed since the move began
-	future.takeRole(current)
+	future.copyRoleFrom(current)
 	m.mu.Lock()
 	m.logs[tp] = future
 	delete(m.futures, tp)
@@ -181,10 +181,10 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 	}
 	// All batches of the old log are durable in the new one.
 	current.mu.Lock()
-	current.raiseSyncedLocked(current.LogEndOffset())
+	current.raiseSyncedOffsetLocked(current.LogEndOffset())
 	current.mu.Unlock()
-	from.flusher.answer(current, nil)
-	return future, m.retire(deleteSuffix, current)
+	from.flusher.notifyWaiters(current, nil)
+	return future, m.closeAndRenameLogs(deleteSuffix, current)
 }
 
 // prepareSwap checks that the future log l has the same batches as the current log, which no longer changes. Then it does
@@ -198,7 +198,7 @@ func (l *Log) prepareSwap(current *Log) error {
 	if offset := l.divergesAt(current); offset < end {
 		return fmt.Errorf("swap the logs of %v: the future log has different records from offset %d on", l.partition, offset)
 	}
-	if err := l.takeLeaderEpoch(current); err != nil {
+	if err := l.copyLeaderEpochFrom(current); err != nil {
 		return err
 	}
 	l.setHighWatermark(current.HighWatermark())
@@ -211,8 +211,8 @@ func (l *Log) prepareSwap(current *Log) error {
 	return l.location.Load().dir.writeCheckpoints()
 }
 
-// takeOwnName renames a future log's directory to the plain topic-partition name.
-func (l *Log) takeOwnName() error {
+// renameFutureToCurrent renames a future log's directory to the plain topic-partition name.
+func (l *Log) renameFutureToCurrent() error {
 	l.flushMu.Lock() // a flush opens files by their names
 	defer l.flushMu.Unlock()
 	l.mu.Lock()

@@ -306,7 +306,7 @@ func TestKillBetweenTheRenamesOfAMove(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			dirs := []string{t.TempDir(), t.TempDir()}
 			m, current, future := move(t, dirs, tt.records)
-			if err := future.takeOwnName(); err != nil { // the first of SwapFuture's two renames
+			if err := future.renameFutureToCurrent(); err != nil { // the first of SwapFuture's two renames
 				t.Fatal(err)
 			}
 			tt.after(t, current, future)

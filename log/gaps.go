@@ -22,7 +22,7 @@ import (
 // Apache Kafka, and earlier versions of this program, name a segment after its first batch, and compact batches that are not
 // synced. A checkpoint that they wrote is recognized by its lack of the checksum entry that this program adds
 // (checksumEntry). In that case recovery cannot tell whether a gap is a loss, and accepts it, except for an empty segment
-// that compaction cannot have left (see isLost). The same holds for a log that is not in the checkpoint. Such a log has been
+// that compaction cannot have left (see hasLostBatches). The same holds for a log that is not in the checkpoint. Such a log has been
 // moved here by hand, because a creation and a start add their logs to the checkpoint before the first append.
 //
 // Apache Kafka ignores our entries and drops them when it writes the file. The checksum covers
@@ -36,26 +36,26 @@ const (
 
 var checksumEntry = protocol.TopicPartition{Topic: ownEntries + "checksum"}
 
-func withChecksum(entries []PartitionOffset) []PartitionOffset {
-	return append(entries, PartitionOffset{checksumEntry, checksumOf(entries)})
+func appendChecksumEntry(entries []PartitionOffset) []PartitionOffset {
+	return append(entries, PartitionOffset{checksumEntry, checkpointChecksum(entries)})
 }
 
-func checksumOf(entries []PartitionOffset) int64 {
-	sortEntries(entries)
+func checkpointChecksum(entries []PartitionOffset) int64 {
+	sortByTopicPartition(entries)
 	return int64(crc32.Checksum(AppendOffsetCheckpoint(nil, entries), progressTable))
 }
 
-// writtenByOthers reports whether another program wrote the recovery point checkpoint. That program may have changed the
+// writtenByOtherProgram reports whether another program wrote the recovery point checkpoint. That program may have changed the
 // logs too, which makes this program's [progressFile] and [journal] stale. Both are valid only if this program was the
 // last to write the recovery points. See [dataDir.replaceCheckpoints].
-func writtenByOthers(recoveryPoints map[protocol.TopicPartition]int64) bool {
+func writtenByOtherProgram(recoveryPoints map[protocol.TopicPartition]int64) bool {
 	_, ours := recoveryPoints[checksumEntry]
 	return !ours && len(recoveryPoints) > 0
 }
 
-// takeGaps removes this program's own entries from a parsed recovery point checkpoint and returns the gapsBelow offsets
+// extractGapOffsets removes this program's own entries from a parsed recovery point checkpoint and returns the gapsBelow offsets
 // among them. It returns nil if the checksum is missing or wrong, which means that nothing is known about gaps.
-func takeGaps(recoveryPoints map[protocol.TopicPartition]int64) (gapsBelow map[protocol.TopicPartition]int64) {
+func extractGapOffsets(recoveryPoints map[protocol.TopicPartition]int64) (gapsBelow map[protocol.TopicPartition]int64) {
 	checksum, known := recoveryPoints[checksumEntry]
 	delete(recoveryPoints, checksumEntry)
 	entries := make([]PartitionOffset, 0, len(recoveryPoints))
@@ -67,7 +67,7 @@ func takeGaps(recoveryPoints map[protocol.TopicPartition]int64) (gapsBelow map[p
 			delete(recoveryPoints, tp)
 		}
 	}
-	if !known || checksum != checksumOf(entries) {
+	if !known || checksum != checkpointChecksum(entries) {
 		return nil
 	}
 	return gapsBelow
@@ -93,9 +93,9 @@ func (l *Log) SyncForCompaction(offset int64) error {
 	return nil
 }
 
-// nextBaseLocked returns the base offset for a new segment that follows the active one and must be able to hold offsets up
+// nextSegmentBaseLocked returns the base offset for a new segment that follows the active one and must be able to hold offsets up
 // to lastOffset.
-func (l *Log) nextBaseLocked(firstOffset, lastOffset int64) (int64, error) {
+func (l *Log) nextSegmentBaseLocked(firstOffset, lastOffset int64) (int64, error) {
 	end := l.logEndOffset.Load()
 	if base := end - max(l.missing, 0); l.missing >= 0 && lastOffset-base <= math.MaxInt32 {
 		return base, nil

@@ -35,7 +35,7 @@ func TestReadersWaitForTheSegmentThatReplacesAGoneOne(t *testing.T) {
 			if err := l.closeSegmentLocked(old); err != nil {
 				t.Fatal(err)
 			}
-			l.setGone(old)
+			l.markSegmentGone(old)
 			done := make(chan error, 1)
 			go func() { done <- read(l) }()
 			select {

@@ -126,7 +126,7 @@ func TestGapsOutlastAKilledTruncationAndAPowerCut(t *testing.T) {
 	}
 	l.setHighWatermark(l.LogEndOffset())
 	_, err := m.Cleaner().CleanOnce(t.Context())
-	if err = errors.Join(err, l.invalidateAbove(0)); err != nil {
+	if err = errors.Join(err, l.invalidateSyncRecordsAbove(0)); err != nil {
 		t.Fatal(err)
 	}
 	for _, boot := range []string{"1", "2"} {

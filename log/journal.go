@@ -21,7 +21,7 @@ import (
 // durable. Without it, a producer that waits for durability would need a separate sync for each log that it wrote to.
 // Instead, the unsynced batches of all logs with pending [Log.WaitDurable] calls are copied into the journal, which is
 // synced once. After a power cut, startup copies the batches that the logs have lost back from the journal, see
-// [logLoad.restore]. Apache Kafka ignores the journal's files.
+// [logLoad.restoreFromJournal]. Apache Kafka ignores the journal's files.
 //
 // The journal has several files and writes to one at a time. When that file is full, it is emptied: the logs that have
 // records in it are synced, and the file becomes free for reuse. The blocks of a reused file are already allocated, so a
@@ -34,7 +34,7 @@ import (
 //
 //	0 CRC-32C     4   covers the salt and the rest of the record, so records from an earlier use of the file are invalid
 //	4 length      4   size of the batches in bytes
-//	8 partition   4   its highest bit is set if all earlier records of the log are void, see [journal.forget]
+//	8 partition   4   its highest bit is set if all earlier records of the log are void, see [journal.voidLogRecords]
 //	12 topic id  16
 //	28 offset     8   everything below this offset was already durable, in the log's own files or in earlier records
 //	36 batches        the log's batches, starting at that offset
@@ -111,10 +111,10 @@ func (j *journal) fs() FS { return j.dir.manager.opts.FS }
 
 func journalKeyOf(l *Log) journalKey { return journalKey{l.TopicID(), l.partition.Partition} }
 
-// fileLocked returns the file to write to. It returns nil if all files are full and still waiting for their logs to be
+// writableFileLocked returns the file to write to. It returns nil if all files are full and still waiting for their logs to be
 // synced. If the argument must is true, it uses an extra file in that case. While the other files are full, only callers
 // that pass true may write to the extra file.
-func (j *journal) fileLocked(must bool) (*journalFile, error) {
+func (j *journal) writableFileLocked(must bool) (*journalFile, error) {
 	inUse := 0
 	for _, f := range j.files {
 		if !f.isFree {
@@ -140,16 +140,16 @@ func (j *journal) fileLocked(must bool) (*journalFile, error) {
 		if inUse >= journalMaxFiles && !must {
 			return nil, nil
 		}
-		next = &journalFile{name: j.freeName()}
+		next = &journalFile{name: j.unusedFileName()}
 	}
-	if err := j.beginLocked(next); err != nil {
+	if err := j.beginGenerationLocked(next); err != nil {
 		next.isFree = true // the file holds no needed records
 		return nil, err
 	}
 	return next, nil
 }
 
-func (j *journal) freeName() string {
+func (j *journal) unusedFileName() string {
 	for n := 0; ; n++ {
 		name := fmt.Sprint(journalPrefix, n)
 		if !slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.name == name }) {
@@ -158,8 +158,8 @@ func (j *journal) freeName() string {
 	}
 }
 
-// beginLocked makes a file the current one, under a new generation.
-func (j *journal) beginLocked(f *journalFile) error {
+// beginGenerationLocked makes a file the current one, under a new generation.
+func (j *journal) beginGenerationLocked(f *journalFile) error {
 	if err := j.openFile(f); err != nil {
 		return err
 	}
@@ -202,9 +202,9 @@ func (j *journal) openFile(f *journalFile) error {
 	return err
 }
 
-// emptyFull empties all full files, oldest first. It waits for the files of an earlier process, so that a start returns
+// recycleFullFiles empties all full files, oldest first. It waits for the files of an earlier process, so that a start returns
 // with an empty journal, and leaves the others to the background. If emptying a file fails, the next call retries it.
-func (j *journal) emptyFull() {
+func (j *journal) recycleFullFiles() {
 	var full []*journalFile
 	j.mu.Lock()
 	for _, f := range j.files {
@@ -216,15 +216,15 @@ func (j *journal) emptyFull() {
 	j.mu.Unlock()
 	for _, f := range full {
 		if m := j.dir.manager; m.opts.NoBackground || f.isOld {
-			j.emptyFullFile(f)
+			j.recycleFullFile(f)
 		} else {
-			m.wg.Go(func() { j.emptyFullFile(f) })
+			m.wg.Go(func() { j.recycleFullFile(f) })
 		}
 	}
 }
 
-// emptyFullFile syncs the logs that have records in a full file, so that the file can be reused.
-func (j *journal) emptyFullFile(f *journalFile) {
+// recycleFullFile syncs the logs that have records in a full file, so that the file can be reused.
+func (j *journal) recycleFullFile(f *journalFile) {
 	j.mu.Lock()
 	if slices.ContainsFunc(j.files, func(older *journalFile) bool { return slices.Contains(older.voidedBy, f) }) {
 		f.isEmptying = false
@@ -263,7 +263,7 @@ func (j *journal) emptyFullFile(f *journalFile) {
 		}
 	}
 	if err != nil {
-		j.dir.warn("empty a file of the journal", err)
+		j.dir.warnRateLimited("empty a file of the journal", err)
 	}
 }
 
@@ -295,20 +295,20 @@ func (d *dataDir) unloadedLogError(named map[journalKey]bool) error {
 	return nil
 }
 
-// forget voids all journal records of a log, so that startup does not restore them. It is called before the log is truncated
+// voidLogRecords voids all journal records of a log, so that startup does not restore them. It is called before the log is truncated
 // or leaves the directory. The caller holds the log's mu and has set Log.truncating. If the log keeps batches that are
 // durable only in the journal, the caller must sync them first.
-func (j *journal) forget(l *Log) error {
+func (j *journal) voidLogRecords(l *Log) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	key := journalKeyOf(l)
-	if !j.hasLocked(key) {
+	if !j.hasLiveRecordsLocked(key) {
 		return nil
 	}
 	f := j.current
 	if f == nil {
 		var err error
-		if f, err = j.fileLocked(true); err != nil {
+		if f, err = j.writableFileLocked(true); err != nil {
 			return err
 		} else if f == nil {
 			return ErrClosed
@@ -334,14 +334,14 @@ func (j *journal) noteVoid(key journalKey, by *journalFile) {
 	}
 }
 
-// has reports whether the journal holds records of the log that have not been voided.
-func (j *journal) has(l *Log) bool {
+// hasLiveRecords reports whether the journal holds records of the log that have not been voided.
+func (j *journal) hasLiveRecords(l *Log) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.hasLocked(journalKeyOf(l))
+	return j.hasLiveRecordsLocked(journalKeyOf(l))
 }
 
-func (j *journal) hasLocked(key journalKey) bool {
+func (j *journal) hasLiveRecordsLocked(key journalKey) bool {
 	return slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.logs[key] })
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // read reads the journal files that an earlier process has left, and returns the records that have not been voided. The
-// caller must call emptyFull once all logs have been loaded.
+// caller must call recycleFullFiles once all logs have been loaded.
 func (j *journal) read(names []string) (map[journalKey][]journalRecord, error) {
 	records := map[journalKey][]journalRecord{}
 	contents := map[*journalFile][]byte{}
@@ -62,10 +62,10 @@ func (j *journal) readRecords(f *journalFile, b []byte, records map[journalKey][
 	}
 }
 
-// restore appends to segment s the batches that it has lost but that are still in the journal. The argument next is the
+// restoreFromJournal appends to segment s the batches that it has lost but that are still in the journal. The argument next is the
 // offset at which s currently ends, and limit is the base offset of the following segment. restore reports whether it
 // appended anything.
-func (r *logLoad) restore(s *segment, next, limit int64) (restored bool, err error) {
+func (r *logLoad) restoreFromJournal(s *segment, next, limit int64) (restored bool, err error) {
 	if next < r.recoveryPoint {
 		// Below the recovery point, all batches were synced in the log's own files. Those that are missing may have been
 		// removed by compaction, so they must not be restored.
@@ -92,7 +92,7 @@ func (r *logLoad) restore(s *segment, next, limit int64) (restored bool, err err
 				return restored, nil
 			}
 			if o == nil {
-				if o, err = l.acquire(s, true); err != nil {
+				if o, err = l.acquireSegment(s, true); err != nil {
 					return false, err
 				}
 				defer o.file.release()

@@ -21,7 +21,7 @@ func (l *Log) journalTail() (t journalTail, ok bool) {
 	defer l.mu.Unlock()
 	s := l.segments.Load().active()
 	t = journalTail{l, l.truncations.Load(), s, l.durableOffset.Load(), l.logEndOffset.Load(), l.durablePos, s.size.Load()}
-	ok = l.durableIn == s && t.size-t.pos <= journalMaxBytes && !l.namesChanged() &&
+	ok = l.durableIn == s && t.size-t.pos <= journalMaxBytes && !l.needsDirSync() &&
 		l.Err() == nil && !l.IsFuture() && !l.TopicID().IsZero()
 	return t, ok
 }
@@ -48,11 +48,11 @@ func (j *journal) write(logs []*Log) (done, left []*Log) {
 	}
 	written, err := j.writeTails(tails)
 	if err != nil {
-		j.dir.warn("write the journal", err)
+		j.dir.warnRateLimited("write the journal", err)
 	}
-	j.emptyFull()
+	j.recycleFullFiles()
 	for i := range tails {
-		if l := tails[i].log; written && l.raiseJournaled(&tails[i]) {
+		if l := tails[i].log; written && l.raiseDurableAfterJournaling(&tails[i]) {
 			done = append(done, l)
 		} else {
 			left = append(left, l)
@@ -61,9 +61,9 @@ func (j *journal) write(logs []*Log) (done, left []*Log) {
 	return done, left
 }
 
-// raiseJournaled raises the log's durable offset after the batches in t have been written to the journal. It returns false,
+// raiseDurableAfterJournaling raises the log's durable offset after the batches in t have been written to the journal. It returns false,
 // and changes nothing, if the log may have been truncated or retired since t was taken.
-func (l *Log) raiseJournaled(t *journalTail) bool {
+func (l *Log) raiseDurableAfterJournaling(t *journalTail) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.truncations.Load() != t.truncations || l.truncating.Load() || l.durableIn != t.segment {
@@ -80,7 +80,7 @@ func (l *Log) raiseJournaled(t *journalTail) bool {
 func (j *journal) writeTails(tails []journalTail) (written bool, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	f, err := j.fileLocked(false)
+	f, err := j.writableFileLocked(false)
 	if f == nil {
 		return false, err
 	}
@@ -89,7 +89,7 @@ func (j *journal) writeTails(tails []journalTail) (written bool, err error) {
 		t := &tails[i]
 		start := len(j.buf)
 		j.buf = append(j.buf, make([]byte, journalRecordSize)...)
-		o, err := t.log.acquire(t.segment, false)
+		o, err := t.log.acquireSegment(t.segment, false)
 		if err != nil {
 			return false, nil // the log then syncs its own files, which reports the error
 		}
@@ -100,7 +100,7 @@ func (j *journal) writeTails(tails []journalTail) (written bool, err error) {
 		}
 		sealJournalRecord(j.buf[start:], f.salt, journalKeyOf(t.log), t.from, false)
 	}
-	// A truncation sets Log.truncating before it calls journal.forget, which waits for j.mu. So either this check sees the
+	// A truncation sets Log.truncating before it calls journal.voidLogRecords, which waits for j.mu. So either this check sees the
 	// truncation, or the record that forget writes comes after these records and voids them.
 	for i := range tails {
 		if l := tails[i].log; l.truncating.Load() || l.truncations.Load() != tails[i].truncations {

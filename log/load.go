@@ -94,7 +94,7 @@ func (r *logLoad) run() error {
 	if err != nil {
 		return err
 	}
-	return r.finish(end)
+	return r.setOffsetsAndProducers(end)
 }
 
 // finishSwaps removes files that were to be deleted, and finishes or undoes an interrupted compaction: .cleaned files
@@ -189,7 +189,7 @@ func (r *logLoad) removeLeftover(name string) error {
 	r.tidied = true
 	path := filepath.Join(r.dir, name)
 	err := removeIfExists(r.log.fs(), path)
-	if err != nil && isOfOneFile(err) {
+	if err != nil && isSingleFileError(err) {
 		r.log.manager.opts.Logger.Warn("A file that is no longer needed cannot be removed", "path", path, "err", err)
 		return nil
 	}
@@ -208,10 +208,10 @@ func (r *logLoad) endOfSwap(name string, base int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	scan := r.log.manager.scanner()
+	scan := r.log.manager.pooledScanner()
 	defer r.log.manager.scanners.Put(scan)
 	scan.reset(f, path, 0, info.Size())
-	_, err = scan.find(math.MaxInt64) // leaves the header of the last valid batch
+	_, err = scan.advanceToOffset(math.MaxInt64) // leaves the header of the last valid batch
 	if errors.As(err, new(*CorruptBatchError)) {
 		err = nil
 	}
@@ -253,7 +253,7 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 				return err
 			}
 			s := newSegment(base, now)
-			s.jitter = l.manager.jitter(l.config.Load())
+			s.jitter = l.manager.segmentRollJitter(l.config.Load())
 			s.size.Store(info.Size())
 			r.segments = append(r.segments, s)
 			bySegment[base] = s
@@ -310,13 +310,13 @@ func (r *logLoad) readEpochs() error {
 	return nil
 }
 
-// finish sets the log's offsets, and loads the producers' state if there is any.
-func (r *logLoad) finish(end int64) error {
+// setOffsetsAndProducers sets the log's offsets, and loads the producers' state if there is any.
+func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	l := r.log
 	if len(r.segments) > 0 && end < r.logStart {
 		l.manager.opts.Logger.Warn("Deleting all segments because the log ends before its start, segment files must have been removed",
 			"partition", l.partition, "logEndOffset", end, "logStartOffset", r.logStart)
-		if err := r.drop(r.segments); err != nil {
+		if err := r.deleteSegmentsLater(r.segments); err != nil {
 			return err
 		}
 		r.segments, r.recovered = nil, true
@@ -324,7 +324,7 @@ func (r *logLoad) finish(end int64) error {
 	}
 	if len(r.segments) == 0 {
 		end = max(r.logStart, 0)
-		s, err := r.firstSegment(end)
+		s, err := r.createFirstSegment(end)
 		if err != nil {
 			return err
 		}
@@ -349,7 +349,7 @@ func (r *logLoad) finish(end int64) error {
 	}
 	l.gapsBelow.Store(gapsBelow)
 	if r.noEpochs {
-		c, err := l.epochsInBatches(r.segments)
+		c, err := l.rebuildEpochsFromBatches(r.segments)
 		if err != nil {
 			return err
 		}
@@ -370,16 +370,16 @@ func (r *logLoad) finish(end int64) error {
 	if err := r.loadProducers(end); err != nil {
 		return err
 	}
-	if err := r.rewriteAfterFailure(); err != nil {
+	if err := r.rewriteAfterFailedSync(); err != nil {
 		return err
 	}
 	return r.removeDamageMarks()
 }
 
-// rewriteAfterFailure writes the log's small files again after a failed sync. Their bytes may be in the page cache only,
+// rewriteAfterFailedSync writes the log's small files again after a failed sync. Their bytes may be in the page cache only,
 // and no later sync would write them. The journal finds a log by the topic id in partition.metadata. The modification time is
 // kept, because it tells which of two logs is newer (see duplicateLogs).
-func (r *logLoad) rewriteAfterFailure() error {
+func (r *logLoad) rewriteAfterFailedSync() error {
 	if !r.failed {
 		return nil
 	}
@@ -404,13 +404,13 @@ func (r *logLoad) rewriteAfterFailure() error {
 	return nil
 }
 
-// firstSegment creates the first segment of an empty log that starts at base. The file name tells the next start where the
+// createFirstSegment creates the first segment of an empty log that starts at base. The file name tells the next start where the
 // log begins, even after a power cut.
-func (r *logLoad) firstSegment(base int64) (*segment, error) {
+func (r *logLoad) createFirstSegment(base int64) (*segment, error) {
 	l := r.log
 	if base == 0 {
 		s := newSegment(0, l.manager.nowMs())
-		s.jitter = l.manager.jitter(l.config.Load())
+		s.jitter = l.manager.segmentRollJitter(l.config.Load())
 		return s, nil
 	}
 	return l.newSegmentLocked(l.config.Load(), base, l.manager.nowMs())

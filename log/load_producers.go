@@ -15,8 +15,8 @@ const noTxnsDoubted = math.MaxInt64 - 1
 // may lack entries, even below the recovery point.
 const damagedTxnIndexSuffix = TxnIndexSuffix + ".damaged"
 
-// checkTxnIndexes sets damaged transaction indexes aside. They are rebuilt from the batches.
-func (r *logLoad) checkTxnIndexes() error {
+// setAsideDamagedTxnIndexes sets damaged transaction indexes aside. They are rebuilt from the batches.
+func (r *logLoad) setAsideDamagedTxnIndexes() error {
 	r.txnsFrom = noTxnsDoubted
 	for _, s := range r.segments {
 		if slices.Contains(r.damagedTxnIndexes, s.baseOffset) {
@@ -31,7 +31,7 @@ func (r *logLoad) checkTxnIndexes() error {
 			r.log.manager.opts.Logger.Warn("Transaction index is damaged and will be rebuilt", "partition", r.log.partition, "err", err)
 			r.txnsFrom, r.recovered = min(r.txnsFrom, s.baseOffset), true
 			r.damagedTxnIndexes = append(r.damagedTxnIndexes, s.baseOffset)
-			if err = r.log.fs().Rename(x.Path(), s.path(r.dir, damagedTxnIndexSuffix)); err == nil || isFull(err) {
+			if err = r.log.fs().Rename(x.Path(), s.path(r.dir, damagedTxnIndexSuffix)); err == nil || isDiskFull(err) {
 				err = x.Reset()
 			}
 		}
@@ -42,11 +42,11 @@ func (r *logLoad) checkTxnIndexes() error {
 	return nil
 }
 
-// markUnindexed marks the transaction index of a segment as damaged if an operator or another program has deleted the
+// markDamagedIfIndexesMissing marks the transaction index of a segment as damaged if an operator or another program has deleted the
 // segment's index files. The missing offset index is the only sign of such a deletion, and recovery recreates that index
 // first. Without the mark, a startup after a crash during recovery would not know that the transaction index must be
 // rebuilt.
-func (r *logLoad) markUnindexed(s *segment) error {
+func (r *logLoad) markDamagedIfIndexesMissing(s *segment) error {
 	if r.recoveryPoint <= s.baseOffset || r.indexed[s.baseOffset] {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (r *logLoad) removeDamageMarks() error {
 		return nil
 	}
 	if err := r.log.flushLocked(min(slices.Min(r.damagedTxnIndexes), r.recoveryPoint)); err != nil {
-		return r.log.retryIfFull(err)
+		return r.log.deferFlushIfDiskFull(err)
 	}
 	for _, base := range r.damagedTxnIndexes {
 		if err := r.removeLeftover(segmentName(base, damagedTxnIndexSuffix)); err != nil {
@@ -75,11 +75,11 @@ func (r *logLoad) removeDamageMarks() error {
 	return nil
 }
 
-// doubtTxns removes the entries that may be wrong from a recovered segment's transaction index: those at or above the
+// dropSuspectTxnEntries removes the entries that may be wrong from a recovered segment's transaction index: those at or above the
 // segment's end and, if the page cache was lost, those above the recovery point. In the latter case the file can lack
 // entries even though later entries, or producer snapshots, reached the disk. txnsFrom is lowered to the offset from which
 // entries must be rebuilt.
-func (r *logLoad) doubtTxns(s *segment, end int64, markers bool) error {
+func (r *logLoad) dropSuspectTxnEntries(s *segment, end int64, markers bool) error {
 	from := end
 	switch {
 	case r.recoveryPoint > s.baseOffset && !r.indexed[s.baseOffset]: // the segment's index files were deleted from outside
@@ -108,7 +108,7 @@ func (r *logLoad) loadProducers(end int64) error {
 	if err := p.RemoveSnapshotsAfter(end); err != nil { // they describe lost batches
 		return err
 	}
-	drop := dropSnapshots
+	drop := pruneMidSegmentSnapshots
 	if r.clean {
 		drop = l.removeStraySnapshots
 	}

@@ -9,15 +9,15 @@ import (
 func (r *logLoad) recoverSegments() (int64, error) {
 	l := r.log
 	l.segments.Store(&r.segments) // for the lookups that recovery makes
-	if err := r.splitWideSegments(); err != nil {
+	if err := r.splitOffsetOverflowSegments(); err != nil {
 		return 0, err
 	}
-	if err := r.checkTxnIndexes(); err != nil {
+	if err := r.setAsideDamagedTxnIndexes(); err != nil {
 		return 0, err
 	}
 	if r.note != nil {
 		// Recovery skips the batches that the progress note covers, so it would miss their epochs.
-		r.epochs.replace(r.note.epochs, r.note.logEndOffset)
+		r.epochs.replaceRange(r.note.epochs, r.note.logEndOffset)
 	}
 	end := max(r.logStart, 0)
 	if n := len(r.segments); n > 0 {
@@ -42,7 +42,7 @@ func (r *logLoad) recoverSegments() (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if restored, err := r.restore(s, next, limit); err != nil {
+		if restored, err := r.restoreFromJournal(s, next, limit); err != nil {
 			return 0, err
 		} else if restored {
 			if next, cut, err = r.recoverSegment(s, limit); err != nil {
@@ -51,10 +51,10 @@ func (r *logLoad) recoverSegments() (int64, error) {
 			l.manager.opts.Logger.Info("Restored records from the journal", "partition", l.partition, "baseOffset", s.baseOffset, "nextOffset", next)
 		}
 		end = next
-		if !last && (cut > 0 && !r.overlapped || r.isLost(s, next, limit)) {
+		if !last && (cut > 0 && !r.overlapped || r.hasLostBatches(s, next, limit)) {
 			l.manager.opts.Logger.Warn("A log segment is damaged or was lost, the segments after it are dropped",
 				"partition", l.partition, "baseOffset", s.baseOffset, "offset", next, "segments", len(r.segments)-i-1)
-			if err := r.drop(r.segments[i+1:]); err != nil {
+			if err := r.deleteSegmentsLater(r.segments[i+1:]); err != nil {
 				return 0, err
 			}
 			r.segments = r.segments[: i+1 : i+1]
@@ -90,14 +90,14 @@ func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err erro
 		return 0, false, err
 	}
 	r.log.manager.opts.Logger.Warn("Found a corrupt segment although the shutdown was clean, checking it", "partition", r.log.partition, "baseOffset", s.baseOffset, "err", err)
-	sound, err = r.endsAsItWasLeft(s)
+	sound, err = r.isDamagedOnlyInMiddle(s)
 	return r.recoveryPoint, sound, err
 }
 
-// isLost reports whether segment s has lost batches, given that it ends at offset end and the following segment begins at
+// hasLostBatches reports whether segment s has lost batches, given that it ends at offset end and the following segment begins at
 // offset next. After a power cut, an unsynced file can be short or empty even though the following file exists, because
 // file systems write names and contents at different times.
-func (r *logLoad) isLost(s *segment, end, next int64) bool {
+func (r *logLoad) hasLostBatches(s *segment, end, next int64) bool {
 	if end >= next || next <= max(r.recoveryPoint, r.gapsBelow) || !r.lostMemory && !r.failed {
 		return false
 	}
@@ -105,16 +105,16 @@ func (r *logLoad) isLost(s *segment, end, next int64) bool {
 	return r.gapsBelow >= 0 || s.size.Load() == 0 && !r.compacted && !r.log.config.Load().Compact
 }
 
-// endsAsItWasLeft reports whether the last segment is damaged only in its middle: valid batches follow the damage, and the
+// isDamagedOnlyInMiddle reports whether the last segment is damaged only in its middle: valid batches follow the damage, and the
 // file ends exactly at the log end offset of the clean shutdown. Such a segment is not recovered, because recovery would
 // remove those valid batches.
-func (r *logLoad) endsAsItWasLeft(s *segment) (bool, error) {
-	o, err := r.log.acquire(s, false)
+func (r *logLoad) isDamagedOnlyInMiddle(s *segment) (bool, error) {
+	o, err := r.log.acquireSegment(s, false)
 	if err != nil {
 		return false, err
 	}
 	defer o.file.release()
-	var walk batchWalk
+	var walk damageTolerantScan
 	walk.reset(o.file.f, o.path, s.size.Load(), s.baseOffset, r.recoveryPoint)
 	sound := int64(0) // bytes up to the end of the last sound batch
 	err = walk.run(func(batch []byte) error {
@@ -148,16 +148,16 @@ func (r *logLoad) canSkipRecovery(s *segment, next int64) bool {
 		return false
 	}
 	end, err := r.log.endOfSegment(s)
-	return err == nil && end == next && !r.lostPages(s)
+	return err == nil && end == next && !r.hadWritebackFailure(s)
 }
 
-// lostPages reports whether the kernel has failed to write some of a segment to the disk. Then neither the page cache
+// hadWritebackFailure reports whether the kernel has failed to write some of a segment to the disk. Then neither the page cache
 // nor the progress note can be trusted.
-func (r *logLoad) lostPages(s *segment) bool {
+func (r *logLoad) hadWritebackFailure(s *segment) bool {
 	if r.failed {
 		return true
 	}
-	o, err := r.log.acquire(s, true)
+	o, err := r.log.acquireSegment(s, true)
 	if err != nil {
 		return false // the next step that opens the file returns this error
 	}
@@ -172,17 +172,17 @@ func (r *logLoad) lostPages(s *segment) bool {
 		r.failed, r.note = true, nil
 		// The kernel reports the error only once. Record it in the progress file, so that the next startup still knows
 		// about it if this one is interrupted.
-		r.log.location.Load().dir.progress.fail()
+		r.log.location.Load().dir.progress.markFailed()
 	}
 	return r.failed
 }
 
 func (r *logLoad) recoverSegment(s *segment, limit int64) (next, cut int64, err error) {
 	r.recovered = true
-	if err := r.markUnindexed(s); err != nil {
+	if err := r.markDamagedIfIndexesMissing(s); err != nil {
 		return 0, 0, err
 	}
-	rec := segmentRecovery{log: r.log, segment: s, dir: r.dir, trustedOffset: r.recoveryPoint, limit: limit, rewrite: r.lostPages(s)}
+	rec := segmentRecovery{log: r.log, segment: s, dir: r.dir, trustedOffset: r.recoveryPoint, limit: limit, rewrite: r.hadWritebackFailure(s)}
 	switch {
 	case r.note == nil:
 	case s.baseOffset < r.note.base:
@@ -205,14 +205,14 @@ func (r *logLoad) recoverSegment(s *segment, limit int64) (next, cut int64, err 
 	if err != nil {
 		return 0, 0, fmt.Errorf("recover segment %d: %w", s.baseOffset, err)
 	}
-	if err := r.doubtTxns(s, next, rec.markers); err != nil {
+	if err := r.dropSuspectTxnEntries(s, next, rec.markers); err != nil {
 		return 0, 0, err
 	}
 	return next, cut, nil
 }
 
-// drop renames the files of segments for later deletion.
-func (r *logLoad) drop(segments segmentList) error {
+// deleteSegmentsLater renames the files of segments for later deletion.
+func (r *logLoad) deleteSegmentsLater(segments segmentList) error {
 	l := r.log
 	for _, s := range segments {
 		if err := l.closeSegmentLocked(s); err != nil {

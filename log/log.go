@@ -102,13 +102,13 @@ type Log struct {
 
 	// Read without mu, written with it held: a fetch never waits behind an append.
 
-	location atomic.Pointer[location]
+	location atomic.Pointer[logLocation]
 	config   atomic.Pointer[Config]
 	segments atomic.Pointer[segmentList]
 	epochs   atomic.Pointer[LeaderEpochCache] // nil until needed
 
 	// endVersion is a sequence lock. It is odd while the log end offset and the active segment's size are being changed, so
-	// that readers can retry until they get a matching pair, see [Log.end].
+	// that readers can retry until they get a matching pair, see [Log.segmentsAndEnd].
 	endVersion        atomic.Uint32
 	truncations       atomic.Uint32 // incremented before and after readable data is truncated
 	truncating        atomic.Bool   // a truncation is in progress: write no progress note
@@ -168,8 +168,8 @@ type Log struct {
 	flushMu sync.Mutex // held while the log is flushed: one flush at a time
 }
 
-// location is the place of a log's directory. It is replaced as a whole when the replica is renamed or moved.
-type location struct {
+// logLocation is the place of a log's directory. It is replaced as a whole when the replica is renamed or moved.
+type logLocation struct {
 	dir    *dataDir
 	name   string // the directory's name if it has a suffix; "" means the plain topic-partition name
 	future bool
@@ -231,10 +231,10 @@ func (l *Log) DataDir() string { return l.location.Load().dir.path }
 // Dir is the log's own directory.
 func (l *Log) Dir() string {
 	loc := l.location.Load()
-	return filepath.Join(loc.dir.path, l.nameAt(loc))
+	return filepath.Join(loc.dir.path, l.dirNameAt(loc))
 }
 
-func (l *Log) nameAt(loc *location) string {
+func (l *Log) dirNameAt(loc *logLocation) string {
 	if loc.name != "" {
 		return loc.name
 	}
@@ -289,7 +289,7 @@ func (l *Log) fail(op string, err error) error {
 	case isDiskError(err):
 		return dir.fail(op, err)
 	case errors.As(err, &unfinished):
-	case isTemporary(err), isFull(err):
+	case isDescriptorOrMemoryShortage(err), isDiskFull(err):
 		return dir.fail(op, err)
 	}
 	return l.takeOffline(&StorageError{Dir: dir.path, Op: op, Err: err})
@@ -303,7 +303,7 @@ func (l *Log) takeOffline(failure *StorageError) error {
 	}
 	l.manager.failures.Add(1)
 	dir := l.location.Load().dir
-	if err := dir.progress.forget(l); err != nil {
+	if err := dir.progress.invalidateNote(l); err != nil {
 		dir.fail("note progress", err)
 	}
 	message := "Partition is offline, it is not served until it is repaired and the broker restarted"
@@ -351,7 +351,7 @@ func (l *Log) setHighWatermark(offset int64) int64 {
 func (l *Log) setHighWatermarkLocked(offset int64) int64 {
 	offset = min(max(offset, l.logStartOffset.Load()), l.logEndOffset.Load())
 	l.highWatermark.Store(offset)
-	l.location.Load().dir.noteWatermark()
+	l.location.Load().dir.markWatermarkCheckpointStale()
 	l.updateFirstUnstableLocked()
 	return offset
 }
@@ -395,8 +395,8 @@ func (l *Log) updateFirstUnstableLocked() {
 	}
 }
 
-// end returns a consistent view of the segment list, the log end offset and the size of the active segment.
-func (l *Log) end() (segments segmentList, logEndOffset, activeSize int64) {
+// segmentsAndEnd returns a consistent view of the segment list, the log end offset and the size of the active segment.
+func (l *Log) segmentsAndEnd() (segments segmentList, logEndOffset, activeSize int64) {
 	for {
 		version := l.endVersion.Load()
 		segments = *l.segments.Load()
@@ -512,7 +512,7 @@ func (l *Log) reloadProducersLocked(p *ProducerStateManager, end int64) error {
 }
 
 // reloadProducersBelowLocked is like reloadProducersLocked, but uses only snapshots whose offset is less than below.
-// recall is the argument size of [Log.recallBatches].
+// recall is the argument size of [Log.reloadRecentProducerBatches].
 //
 // The state covers all batches in the segments, also those below the log start offset. If the checkpoint with that offset
 // is lost, these batches are served again, and their transactions must still be known.
@@ -523,7 +523,7 @@ func (l *Log) reloadProducersBelowLocked(p *ProducerStateManager, end, below, re
 	if err := l.closeVanishedTxns(p); err != nil {
 		return err
 	}
-	if err := l.recallBatches(p, *l.segments.Load(), p.EndOffset(), recall); err != nil {
+	if err := l.reloadRecentProducerBatches(p, *l.segments.Load(), p.EndOffset(), recall); err != nil {
 		return err
 	}
 	if err := l.replayProducers(p, *l.segments.Load(), p.EndOffset(), end); err != nil {

@@ -55,7 +55,7 @@ func kill(m *Manager) {
 		d.unlock()
 		d.progress.close(false)
 	}
-	for _, l := range m.everyLog() {
+	for _, l := range m.currentAndFutureLogs() {
 		for _, s := range *l.segments.Load() {
 			if o := s.open.Swap(nil); o != nil {
 				o.file.release()

@@ -155,7 +155,7 @@ type Manager struct {
 	logs    map[protocol.TopicPartition]*Log
 	futures map[protocol.TopicPartition]*Log
 	broken  map[protocol.TopicPartition]*brokenLog // logs that could not be loaded
-	absent  map[protocol.TopicPartition]*brokenLog // missing logs that had records, see findAbsent
+	absent  map[protocol.TopicPartition]*brokenLog // missing logs that had records, see findMissingLogs
 
 	duplicates []duplicateLogs // partitions with two logs; used only during startup
 	absentDirs []protocol.UUID // see NoteAbsentDirs
@@ -209,11 +209,11 @@ func (m *Manager) open(ctx context.Context) error {
 	}
 	for _, d := range m.dirs {
 		var inUse *InUseError
-		if err := d.open(); errors.As(err, &inUse) {
+		if err := d.createAndLock(); errors.As(err, &inUse) {
 			return err
 		}
 	}
-	if err := m.checkIdentities(); err != nil {
+	if err := m.checkMetaProperties(); err != nil {
 		return err
 	}
 	loads, err := m.load(ctx)
@@ -227,7 +227,7 @@ func (m *Manager) open(ctx context.Context) error {
 	m.running.Store(true)
 	m.RunSpaceCheck()
 	for _, r := range loads {
-		r.finish()
+		r.voidPreviousRunState()
 	}
 	if len(m.onlineDirs()) == 0 {
 		return fmt.Errorf("no data directory can be used: %w", m.dirs[0].err())
@@ -293,10 +293,10 @@ func (m *Manager) onlineDirs() []*dataDir {
 	return slices.DeleteFunc(slices.Clone(m.dirs), func(d *dataDir) bool { return d.err() != nil })
 }
 
-// checkIdentities reads meta.properties of all directories, which must belong to the
+// checkMetaProperties reads meta.properties of all directories, which must belong to the
 // same broker of the same cluster, and writes those that are missing.
-func (m *Manager) checkIdentities() error {
-	owner := owner{m.clusterID, m.nodeID, make(map[protocol.UUID]string)}
+func (m *Manager) checkMetaProperties() error {
+	owner := brokerIdentity{m.clusterID, m.nodeID, make(map[protocol.UUID]string)}
 	for _, d := range m.onlineDirs() {
 		p, err := ReadMetaProperties(m.opts.FS, d.path)
 		switch {
@@ -312,7 +312,7 @@ func (m *Manager) checkIdentities() error {
 			d.fail("read meta.properties", err)
 			continue
 		}
-		if err := owner.check(d.path, p); err != nil {
+		if err := owner.checkDirOwnership(d.path, p); err != nil {
 			return err
 		}
 		if p.DirectoryID.IsZero() {
@@ -362,10 +362,10 @@ func (m *Manager) Identify(clusterID, metadataDir string) {
 
 func (m *Manager) nowMs() int64 { return m.opts.Now().UnixMilli() }
 
-func (m *Manager) scanner() *batchScanner { return m.scanners.Get().(*batchScanner) }
+func (m *Manager) pooledScanner() *batchScanner { return m.scanners.Get().(*batchScanner) }
 
-// jitter returns how much earlier than segment.ms a segment rolls, so that segments do not all roll at once.
-func (m *Manager) jitter(cfg *Config) int64 {
+// segmentRollJitter returns how much earlier than segment.ms a segment rolls, so that segments do not all roll at once.
+func (m *Manager) segmentRollJitter(cfg *Config) int64 {
 	most := min(cfg.SegmentJitter, cfg.SegmentAge).Milliseconds()
 	if most <= 0 {
 		return 0
@@ -373,7 +373,7 @@ func (m *Manager) jitter(cfg *Config) int64 {
 	return m.opts.Rand(most)
 }
 
-func (m *Manager) newLog(tp protocol.TopicPartition, at *location) *Log {
+func (m *Manager) newLog(tp protocol.TopicPartition, at *logLocation) *Log {
 	l := &Log{partition: tp, manager: m}
 	l.location.Store(at)
 	cfg := m.opts.Config
@@ -424,13 +424,15 @@ func (m *Manager) Future(tp protocol.TopicPartition) *Log {
 func (m *Manager) Logs() iter.Seq[*Log] { return slices.Values(m.currentLogs()) }
 
 // currentLogs returns the current logs.
-func (m *Manager) currentLogs() []*Log { return m.list(m.logs) }
+func (m *Manager) currentLogs() []*Log { return m.listLogs(m.logs) }
 
-// everyLog returns all current and future logs.
-func (m *Manager) everyLog() []*Log { return append(m.currentLogs(), m.list(m.futures)...) }
+// currentAndFutureLogs returns all current and future logs.
+func (m *Manager) currentAndFutureLogs() []*Log {
+	return append(m.currentLogs(), m.listLogs(m.futures)...)
+}
 
-// list returns the current or the future logs. They are sorted for tests that must be repeatable, such as a simulation.
-func (m *Manager) list(of map[protocol.TopicPartition]*Log) []*Log {
+// listLogs returns the current or the future logs. They are sorted for tests that must be repeatable, such as a simulation.
+func (m *Manager) listLogs(of map[protocol.TopicPartition]*Log) []*Log {
 	m.mu.RLock()
 	logs := slices.AppendSeq(make([]*Log, 0, len(of)), maps.Values(of))
 	m.mu.RUnlock()
@@ -457,7 +459,7 @@ func (m *Manager) Dirs() []DirStatus {
 		if list[i].Err != nil {
 			continue
 		}
-		list[i].Total, list[i].Usable = d.usage()
+		list[i].Total, list[i].Usable = d.totalAndFreeBytes()
 		if full := d.space.refusal.Load(); full != nil {
 			list[i].Full = full
 		}

@@ -13,7 +13,7 @@ import (
 func (m *Manager) Close(ctx context.Context) error {
 	m.cancel()
 	m.wg.Wait()
-	logs := m.everyLog()
+	logs := m.currentAndFutureLogs()
 	var wg sync.WaitGroup
 	errs := make([]error, len(m.dirs))
 	for i, d := range m.dirs {
@@ -32,8 +32,8 @@ func (m *Manager) Discard() error {
 	m.cancel()
 	m.wg.Wait()
 	var errs []error
-	for _, l := range m.everyLog() {
-		l.dropIndexes()
+	for _, l := range m.currentAndFutureLogs() {
+		l.dropUnwrittenIndexEntries()
 		errs = append(errs, l.close())
 	}
 	for _, d := range m.dirs {
@@ -43,8 +43,8 @@ func (m *Manager) Discard() error {
 	return errors.Join(errs...)
 }
 
-// dropIndexes forgets the index entries that are only in memory, so that closing the log does not write them.
-func (l *Log) dropIndexes() {
+// dropUnwrittenIndexEntries forgets the index entries that are only in memory, so that closing the log does not write them.
+func (l *Log) dropUnwrittenIndexEntries() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range *l.segments.Load() {
@@ -58,7 +58,7 @@ func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) err
 	defer d.unlock()
 	defer d.progress.close(false)
 	defer d.journal.close(false)
-	d.finishLogs()
+	d.retryUnfinishedLogs()
 	logs := slices.DeleteFunc(slices.Clone(everyLog), func(l *Log) bool { return l.location.Load().dir != d })
 	if d.err() != nil {
 		m.inParallel(ctx, logs, (*Log).close)
@@ -67,11 +67,11 @@ func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) err
 	// The marker of a clean shutdown comes last, and only if the next start can trust every log without a check.
 	count := len(logs)
 	logs = slices.DeleteFunc(logs, func(l *Log) bool { return l.failure.Load() != nil })
-	whole := len(logs) == count && !m.hasBroken(d)
-	used := slices.DeleteFunc(slices.Clone(logs), (*Log).isUntouched)
-	err := m.inParallel(ctx, used, (*Log).completeFiles)
+	whole := len(logs) == count && !m.hasBrokenLog(d)
+	used := slices.DeleteFunc(slices.Clone(logs), (*Log).needsNoShutdownWrite)
+	err := m.inParallel(ctx, used, (*Log).prepareCleanShutdown)
 	if err == nil {
-		err = d.flushAll(ctx, used, sharedSyncFrom, func(_ *Log, err error) error { return err })
+		err = d.flushInactiveLogs(ctx, used, sharedSyncFrom, func(_ *Log, err error) error { return err })
 		if err != nil && ctx.Err() == nil {
 			err = d.fail("sync the logs", err)
 		}
@@ -94,8 +94,8 @@ func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) err
 	return nil
 }
 
-// hasBroken reports whether a log in the directory could not be loaded.
-func (m *Manager) hasBroken(d *dataDir) bool {
+// hasBrokenLog reports whether a log in the directory could not be loaded.
+func (m *Manager) hasBrokenLog(d *dataDir) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, failure := range m.broken {
@@ -106,8 +106,8 @@ func (m *Manager) hasBroken(d *dataDir) bool {
 	return false
 }
 
-// isUntouched reports whether a shutdown has nothing to write for the log. Every change of batches loads the producers.
-func (l *Log) isUntouched() bool {
+// needsNoShutdownWrite reports whether a shutdown has nothing to write for the log. Every change of batches loads the producers.
+func (l *Log) needsNoShutdownWrite() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.epochs.Load()
@@ -162,18 +162,18 @@ func (l *Log) close() error {
 	return nil
 }
 
-// completeFiles completes the log's files for a clean shutdown: the largest timestamp of the active segment gets its
+// prepareCleanShutdown completes the log's files for a clean shutdown: the largest timestamp of the active segment gets its
 // index entry, and the log gets a producer snapshot at its end. The caller flushes the log.
-func (l *Log) completeFiles() error {
+func (l *Log) prepareCleanShutdown() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.completeFilesLocked(); err != nil {
+	if err := l.prepareCleanShutdownLocked(); err != nil {
 		return l.fail("close", err)
 	}
 	return nil
 }
 
-func (l *Log) completeFilesLocked() error {
+func (l *Log) prepareCleanShutdownLocked() error {
 	if err := l.Err(); err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (l *Log) completeFilesLocked() error {
 		if err != nil {
 			return err
 		}
-		x.noteTime(active)
+		x.maybeAppendTimeEntry(active)
 	}
 	if l.producersLost {
 		if _, err := l.producersLocked(); err != nil {

@@ -35,7 +35,7 @@ type dirLoad struct {
 }
 
 // load finds the logs in all directories, loads them in parallel, and flushes those that a crash or the repair may have
-// left unsynced. It returns what [dirLoad.finish] needs.
+// left unsynced. It returns what [dirLoad.voidPreviousRunState] needs.
 func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	m.wasClean, m.stoppedEpoch = true, -1
 	var loads []*dirLoad
@@ -47,7 +47,7 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	var jobs []job
 	for _, d := range m.onlineDirs() {
 		r := &dirLoad{manager: m, dir: d}
-		if err := r.prepare(); err != nil {
+		if err := r.readDirStateFiles(); err != nil {
 			d.fail("load", err)
 			continue
 		}
@@ -81,7 +81,7 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 	close(next)
 	wg.Wait()
 	for _, r := range loads {
-		r.findAbsent()
+		r.findMissingLogs()
 		wg.Go(func() { r.flushLogs(ctx) })
 		if m.opts.NoBackground {
 			wg.Wait() // one directory after the other, as in inParallel
@@ -94,8 +94,8 @@ func (m *Manager) load(ctx context.Context) ([]*dirLoad, error) {
 // flushLogs makes durable what the last process has left in the page cache, and what recovery has changed. Afterwards the
 // recovery point of each log is at its end. A log that cannot be synced goes offline.
 func (r *dirLoad) flushLogs(ctx context.Context) {
-	err := r.dir.flushAll(ctx, r.unsynced, sharedSyncFrom, func(l *Log, err error) error {
-		if err = l.retryIfFull(err); err != nil && !isDiskError(err) {
+	err := r.dir.flushInactiveLogs(ctx, r.unsynced, sharedSyncFrom, func(l *Log, err error) error {
+		if err = l.deferFlushIfDiskFull(err); err != nil && !isDiskError(err) {
 			l.takeOffline(&StorageError{Dir: r.dir.path, Op: "sync " + l.partition.String(), Err: err})
 			return nil
 		}
@@ -106,9 +106,9 @@ func (r *dirLoad) flushLogs(ctx context.Context) {
 	}
 }
 
-// finish voids what the last process has recorded about the logs, which are all synced now. The notes and the journal go
+// voidPreviousRunState voids what the last process has recorded about the logs, which are all synced now. The notes and the journal go
 // first: those of a time before another program used the directory are valid again once the checkpoints are this program's.
-func (r *dirLoad) finish() {
+func (r *dirLoad) voidPreviousRunState() {
 	d := r.dir
 	if d.err() != nil {
 		return
@@ -119,7 +119,7 @@ func (r *dirLoad) finish() {
 			return
 		}
 	}
-	d.journal.emptyFull()
+	d.journal.recycleFullFiles()
 	if len(r.names)+len(r.recoveryPoints)+len(r.logStarts)+len(r.highWatermarks) == 0 {
 		d.claimed.Store(true) // a new directory has nothing to replace
 	}
@@ -127,9 +127,9 @@ func (r *dirLoad) finish() {
 	r.manager.opts.Logger.Info("Loaded logs", "dir", d.path, "count", len(r.names), "clean", r.clean)
 }
 
-// prepare reads the files that belong to the directory itself. It removes the marker of the clean shutdown, so that a later
+// readDirStateFiles reads the files that belong to the directory itself. It removes the marker of the clean shutdown, so that a later
 // crash is not mistaken for a clean shutdown.
-func (r *dirLoad) prepare() error {
+func (r *dirLoad) readDirStateFiles() error {
 	fsys, d := r.manager.opts.FS, r.dir
 	clean, epoch, err := readCleanShutdown(fsys, d.path)
 	if err != nil {
@@ -156,7 +156,7 @@ func (r *dirLoad) prepare() error {
 		}
 	}
 	r.recoveryPoints = r.readCheckpoint(d.recoveryPoints.CheckpointFile)
-	others := writtenByOthers(r.recoveryPoints)
+	others := writtenByOtherProgram(r.recoveryPoints)
 	// Remove the outdated journal and progress files. If Apache Kafka has run on this directory, it has left them in place,
 	// and they would appear valid again as soon as this program writes the recovery point checkpoint.
 	if clean || others {
@@ -182,17 +182,17 @@ func (r *dirLoad) prepare() error {
 	if others {
 		clear(r.notes) // empty but not nil, because nil means that the page cache was lost
 	}
-	r.gapsBelow = takeGaps(r.recoveryPoints)
+	r.gapsBelow = extractGapOffsets(r.recoveryPoints)
 	r.logStarts = r.readCheckpoint(d.logStarts.CheckpointFile)
 	r.highWatermarks = r.readCheckpoint(d.highWatermarks.CheckpointFile)
 	if !clean {
 		r.compacted = r.readCheckpoint(NewCheckpointFile(fsys, filepath.Join(d.path, CleanerOffsetCheckpointName)))
 		// A sync of the file system reports the write errors of all files once, also old ones. If the sync after recovery
 		// were the first, such an error would take the directory offline.
-		if syncAll := d.sharedSync(len(r.names), sharedSyncFrom); syncAll != nil && syncAll() != nil {
+		if syncAll := d.fileSystemSyncFunc(len(r.names), sharedSyncFrom); syncAll != nil && syncAll() != nil {
 			r.failed = true
 			clear(r.notes)
-			d.progress.fail()
+			d.progress.markFailed()
 		}
 	}
 	// Recovery relies on the checkpoints that it has read, and on the marker being gone.
@@ -231,7 +231,7 @@ func (r *dirLoad) loadOne(name string) {
 		}
 		return
 	case suffix == deleteSuffix:
-		l := m.newLog(tp, &location{dir: d, name: name})
+		l := m.newLog(tp, &logLocation{dir: d, name: name})
 		l.closed.Store(true)
 		l.segments.Store(&segmentList{newSegment(0, m.nowMs())})
 		d.deletions.add(deletion{due: m.opts.Now(), log: l})
@@ -239,7 +239,7 @@ func (r *dirLoad) loadOne(name string) {
 	}
 	at := d.home
 	if suffix != "" {
-		at = &location{dir: d, name: name, future: true}
+		at = &logLocation{dir: d, name: name, future: true}
 	}
 	var l *Log
 	var load logLoad
@@ -255,7 +255,7 @@ func (r *dirLoad) loadOne(name string) {
 			load.note = &n
 			load.lostMemory, load.failed = n.base == baseLostMemory, r.failed || n.base == baseFailed
 		}
-		err := load.checkNote().run()
+		err := load.discardStaleProgressNote().run()
 		if err != nil {
 			l.closeUnloaded()
 		}
@@ -267,7 +267,7 @@ func (r *dirLoad) loadOne(name string) {
 		} else if suffix == "" && load.lostMemory {
 			d.progress.keepNote(progressNote{partition: tp, base: baseLostMemory})
 		}
-		r.leaveOut(l, err)
+		r.handleLoadFailure(l, err)
 		return
 	}
 	if load.recovered && !r.clean {
@@ -298,9 +298,9 @@ func (r *dirLoad) gapsBelowOf(tp protocol.TopicPartition, unknown int64) int64 {
 	return r.gapsBelow[tp]
 }
 
-// checkNote discards the log's progress note (see progressFile) if the note belongs to another topic of the same name or
+// discardStaleProgressNote discards the log's progress note (see progressFile) if the note belongs to another topic of the same name or
 // has been invalidated.
-func (r *logLoad) checkNote() *logLoad {
+func (r *logLoad) discardStaleProgressNote() *logLoad {
 	if r.note == nil {
 		return r
 	}
@@ -324,9 +324,9 @@ func (l *Log) closeUnloaded() {
 	}
 }
 
-// leaveOut handles a log that could not be loaded. It takes the log out of service or, after a disk error, the whole data
+// handleLoadFailure handles a log that could not be loaded. It takes the log out of service or, after a disk error, the whole data
 // directory.
-func (r *dirLoad) leaveOut(l *Log, err error) {
+func (r *dirLoad) handleLoadFailure(l *Log, err error) {
 	m := r.manager
 	if isDiskError(err) {
 		r.dir.fail("load "+l.partition.String(), err)
@@ -373,7 +373,7 @@ func (r *dirLoad) addLoaded(l *Log, unsynced bool) {
 		r.unsynced = append(r.unsynced, l)
 	}
 	r.dir.logCount.Add(1)
-	logs := m.listOf(l)
+	logs := m.logMapFor(l)
 	if other := logs[l.partition]; other != nil {
 		m.duplicates = append(m.duplicates, duplicateLogs{other, l})
 		return

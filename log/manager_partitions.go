@@ -11,9 +11,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// dirFor chooses the directory of a new log: the one that hint names by path or id, or
+// chooseDirForNewLog chooses the directory of a new log: the one that hint names by path or id, or
 // the one with the fewest logs among those that have room.
-func (m *Manager) dirFor(hint string) (*dataDir, error) {
+func (m *Manager) chooseDirForNewLog(hint string) (*dataDir, error) {
 	live := m.onlineDirs()
 	if len(live) == 0 {
 		return nil, m.dirs[0].err()
@@ -109,7 +109,7 @@ func (m *Manager) beginCreation(spec NewLog) (*Log, error) {
 			}
 		}
 	}
-	d, err := m.dirFor(spec.Dir)
+	d, err := m.chooseDirForNewLog(spec.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -127,11 +127,11 @@ func (d *dataDir) commitCreation(logs []*Log) error {
 		return nil
 	}
 	m := d.manager
-	err := d.flushAll(context.Background(), logs, sharedCreationSyncFrom, func(_ *Log, err error) error { return err })
+	err := d.flushInactiveLogs(context.Background(), logs, sharedCreationSyncFrom, func(_ *Log, err error) error { return err })
 	if err == nil {
 		m.mu.Lock()
 		for _, l := range logs {
-			m.listOf(l)[l.partition] = l
+			m.logMapFor(l)[l.partition] = l
 		}
 		m.mu.Unlock()
 		err = d.recoveryPoints.write()
@@ -140,7 +140,7 @@ func (d *dataDir) commitCreation(logs []*Log) error {
 		return nil
 	}
 	for _, l := range logs {
-		m.unlist(m.listOf(l), l.partition)
+		m.unregisterLog(m.logMapFor(l), l.partition)
 		l.undoCreation()
 	}
 	return d.fail("create logs", err)
@@ -149,7 +149,7 @@ func (d *dataDir) commitCreation(logs []*Log) error {
 // undoCreation removes a log whose creation has failed after createDir. If that fails too, an empty directory stays.
 func (l *Log) undoCreation() {
 	d := l.location.Load().dir
-	l.noMoreFiles()
+	l.closeAndAwaitOpens()
 	d.logCount.Add(-1)
 	d.noteDeleted(l.partition)
 	if l.fs().RemoveAll(l.Dir()) == nil {
@@ -161,12 +161,12 @@ func (l *Log) undoCreation() {
 // batch. The caller continues with [dataDir.commitCreation].
 func (m *Manager) createDir(l *Log, topicID protocol.UUID) error {
 	d, dir := l.location.Load().dir, l.Dir()
-	if err := d.forgetDeleted(l.partition); err != nil {
+	if err := d.purgeDeletedFromCheckpoints(l.partition); err != nil {
 		return err
 	}
 	err := m.opts.FS.Mkdir(dir, 0o755)
 	s := newSegment(0, m.nowMs())
-	s.jitter, s.inNewDir = m.jitter(l.Config()), err == nil
+	s.jitter, s.inNewDir = m.segmentRollJitter(l.Config()), err == nil
 	if err != nil {
 		if info, statErr := m.opts.FS.Stat(dir); statErr == nil && info.IsDir() {
 			err = m.setAsideLeftover(l)
@@ -218,7 +218,7 @@ func (m *Manager) Delete(partitions ...protocol.TopicPartition) error {
 	var logs []*Log
 	var unknown error
 	for _, tp := range partitions {
-		l := m.unlist(m.logs, tp)
+		l := m.unregisterLog(m.logs, tp)
 		m.mu.Lock()
 		if broken := m.broken[tp]; l == nil && broken != nil {
 			l = broken.log // delete it too, or every start would find it again
@@ -239,7 +239,7 @@ func (m *Manager) Delete(partitions ...protocol.TopicPartition) error {
 		defer m.pauseCleaning(tp)()
 		logs = append(logs, l)
 	}
-	err := m.retire(deleteSuffix, logs...)
+	err := m.closeAndRenameLogs(deleteSuffix, logs...)
 	for _, l := range logs {
 		if m.cleaner != nil {
 			err = errors.Join(err, m.cleaner.RemoveCheckpoint(l.DataDir(), l.partition))
@@ -257,16 +257,16 @@ func (m *Manager) DeleteFuture(tp protocol.TopicPartition) error {
 
 // deleteFuture is DeleteFuture for callers that hold m.changing.
 func (m *Manager) deleteFuture(tp protocol.TopicPartition) error {
-	future := m.unlist(m.futures, tp)
+	future := m.unregisterLog(m.futures, tp)
 	if future == nil {
 		return ErrUnknownLog
 	}
 	defer m.resumeCleaning(tp)
-	return m.retire(deleteSuffix, future)
+	return m.closeAndRenameLogs(deleteSuffix, future)
 }
 
-// unlist removes a partition's log from the current or the future logs. It returns the log, or nil.
-func (m *Manager) unlist(list map[protocol.TopicPartition]*Log, tp protocol.TopicPartition) *Log {
+// unregisterLog removes a partition's log from the current or the future logs. It returns the log, or nil.
+func (m *Manager) unregisterLog(list map[protocol.TopicPartition]*Log, tp protocol.TopicPartition) *Log {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	l := list[tp]
@@ -280,7 +280,7 @@ func (m *Manager) MarkStray(tp protocol.TopicPartition) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
 	defer m.pauseCleaning(tp)()
-	l := m.unlist(m.logs, tp)
+	l := m.unregisterLog(m.logs, tp)
 	if l == nil {
 		return ErrUnknownLog
 	}
@@ -291,7 +291,7 @@ func (m *Manager) MarkStray(tp protocol.TopicPartition) error {
 			m.opts.Logger.Warn("Cleaner checkpoint of a stray log was not removed", "partition", tp, "err", err)
 		}
 	}
-	return m.retire(straySuffix, l)
+	return m.closeAndRenameLogs(straySuffix, l)
 }
 
 // suffixedName returns the directory name for a log that is not current: topic-partition, a dot, a unique id and the
@@ -302,19 +302,19 @@ func suffixedName(tp protocol.TopicPartition, suffix string) string {
 	return tp.Topic[:min(len(tp.Topic), 255-len(end))] + end
 }
 
-// retire closes logs that have been removed from all lists, and durably renames their directories. Only then it schedules the
+// closeAndRenameLogs closes logs that have been removed from all lists, and durably renames their directories. Only then it schedules the
 // removal of deleted logs: otherwise a power cut could leave a part of their files under the old name.
-func (m *Manager) retire(suffix string, logs ...*Log) (first error) {
+func (m *Manager) closeAndRenameLogs(suffix string, logs ...*Log) (first error) {
 	renamed := make(map[*dataDir][]*Log)
 	for _, l := range logs {
 		d := l.location.Load().dir
 		d.logCount.Add(-1)
 		d.noteDeleted(l.partition)
-		l.noMoreFiles()
+		l.closeAndAwaitOpens()
 		l.mu.Lock()
 		err := l.retireLocked(suffix)
 		l.mu.Unlock()
-		d.flusher.answer(l, ErrClosed)
+		d.flusher.notifyWaiters(l, ErrClosed)
 		if first = cmp.Or(first, err); err == nil {
 			renamed[d] = append(renamed[d], l)
 		}
@@ -335,16 +335,16 @@ func (m *Manager) retire(suffix string, logs ...*Log) (first error) {
 	return first
 }
 
-// noMoreFiles closes the log, and waits until none of its files is being opened or created. After that, another log may
+// closeAndAwaitOpens closes the log, and waits until none of its files is being opened or created. After that, another log may
 // reuse the directory's name.
-func (l *Log) noMoreFiles() {
+func (l *Log) closeAndAwaitOpens() {
 	l.mu.Lock()
 	l.openMu.Lock()
 	l.closed.Store(true)
 	l.openMu.Unlock()
 	l.mu.Unlock()
 	if c := l.epochs.Load(); c != nil {
-		c.retire()
+		c.disableWrites()
 	}
 }
 
@@ -361,18 +361,18 @@ func (l *Log) retireLocked(suffix string) error {
 	if err != nil {
 		return err
 	}
-	if err := retryOnShortage(func() error { return loc.dir.progress.forget(l) }); err != nil {
+	if err := retryOnShortage(func() error { return loc.dir.progress.invalidateNote(l) }); err != nil {
 		return loc.dir.fail("note progress", err)
 	}
 	// Delete the log even if there is no space to record that in the journal. The stale journal records could be applied
 	// to another log only if the replica returns, with the same topic id, before the journal file is emptied.
-	if err := loc.dir.journal.forget(l); err != nil && !isShortage(err) {
+	if err := loc.dir.journal.voidLogRecords(l); err != nil && !isResourceShortage(err) {
 		return loc.dir.fail("write the journal", err)
 	}
 	name := suffixedName(l.partition, suffix)
 	if err := retryOnShortage(func() error { return l.fs().Rename(l.Dir(), filepath.Join(loc.dir.path, name)) }); err != nil {
 		return loc.dir.fail("rename the directory of "+l.partition.String(), err)
 	}
-	l.location.Store(&location{dir: loc.dir, name: name})
+	l.location.Store(&logLocation{dir: loc.dir, name: name})
 	return nil
 }

@@ -92,15 +92,15 @@ func ParseMetaProperties(b []byte) (MetaProperties, error) {
 	return p, nil
 }
 
-// owner is the broker that all data directories must belong to.
-type owner struct {
+// brokerIdentity is the broker that all data directories must belong to.
+type brokerIdentity struct {
 	clusterID   string // if "", taken from the first directory that has one
 	nodeID      int32  // if -1, taken from the first directory that has one
 	directories map[protocol.UUID]string
 }
 
-// check returns an error if a directory belongs to another broker, or is a copy of a directory checked earlier.
-func (o *owner) check(dir string, p MetaProperties) error {
+// checkDirOwnership returns an error if a directory belongs to another broker, or is a copy of a directory checked earlier.
+func (o *brokerIdentity) checkDirOwnership(dir string, p MetaProperties) error {
 	if p.ClusterID == "" && p.NodeID < 0 {
 		return fmt.Errorf("%s does not identify the owner of its directory: it has no cluster.id, broker.id or node.id",
 			filepath.Join(dir, MetaPropertiesName))
@@ -126,7 +126,7 @@ func (o *owner) check(dir string, p MetaProperties) error {
 // CheckDirs returns an error if the broker nodeID cannot start with these data directories. A nodeID of -1 matches any
 // broker. CheckDirs only reads meta.properties and changes nothing.
 func CheckDirs(fsys FS, dirs []string, nodeID int32) error {
-	owner := owner{"", nodeID, make(map[protocol.UUID]string)}
+	owner := brokerIdentity{"", nodeID, make(map[protocol.UUID]string)}
 	for i, dir := range dirs {
 		if slices.Contains(dirs[:i], dir) {
 			return fmt.Errorf("data directory %s is named twice", dir)
@@ -137,7 +137,7 @@ func CheckDirs(fsys FS, dirs []string, nodeID int32) error {
 		} else if err != nil {
 			continue // it is new, or will be offline
 		}
-		if err := owner.check(dir, p); err != nil {
+		if err := owner.checkDirOwnership(dir, p); err != nil {
 			return err
 		}
 		owner.directories[p.DirectoryID] = dir
@@ -205,7 +205,7 @@ func parseJavaProperties(b []byte) (map[string]string, error) {
 		if line == "" || line[0] == '#' || line[0] == '!' {
 			continue
 		}
-		end := keyEnd(line)
+		end := propertyKeyEnd(line)
 		key, err := unescapeProperty(line[:end])
 		if err != nil {
 			return nil, err
@@ -243,7 +243,7 @@ func isContinued(line string) bool {
 	return (len(line)-len(strings.TrimRight(line, "\\")))%2 == 1
 }
 
-func keyEnd(line string) int {
+func propertyKeyEnd(line string) int {
 	for i := 0; i < len(line); i++ {
 		switch line[i] {
 		case '\\':

@@ -60,7 +60,7 @@ func TestFlushBesideSyncOfDirectoryMakesNamesDurable(t *testing.T) {
 			} else {
 				fsys.beforeOpen = func(name string, _ int) error {
 					if _, err := fsys.Stat(index); name == index && err != nil {
-						return l.syncNames()
+						return l.syncLogDir()
 					}
 					return nil
 				}

@@ -16,7 +16,7 @@ import (
 // one, and the start must find the others.
 func TestRetriesAreKnownAfterAStart(t *testing.T) {
 	for name, snapshot := range map[string]func(*Log){
-		"snapshots": func(l *Log) { l.takeSnapshot() },
+		"snapshots": func(l *Log) { l.takeProducerSnapshot() },
 		"none":      func(*Log) {},
 		"rolls": func(l *Log) {
 			l.mu.Lock()
@@ -120,7 +120,7 @@ func TestProducersAreTheSameAfterAStart(t *testing.T) {
 				mustAppend(t, l, b)
 				sequences[id] += int32(count)
 				if r.IntN(30) == 0 {
-					l.takeSnapshot()
+					l.takeProducerSnapshot()
 				}
 			}
 			want := known(l)

@@ -25,7 +25,7 @@ func (m *Manager) RunProducerLimit() {
 		return
 	}
 	added.Store(0)
-	logs := m.everyLog()
+	logs := m.currentAndFutureLogs()
 	counts := make([]int, len(logs))
 	m.producerCount = 0
 	for i, l := range logs {
@@ -39,7 +39,7 @@ func (m *Manager) RunProducerLimit() {
 	if m.producerCount <= limit {
 		return
 	}
-	most, forgotten := fairLimit(counts, limit-limit/10), 0
+	most, forgotten := maxMinFairCap(counts, limit-limit/10), 0
 	for i, l := range logs {
 		if counts[i] <= most {
 			continue
@@ -54,9 +54,9 @@ func (m *Manager) RunProducerLimit() {
 	m.opts.Logger.Warn("Too many producer ids are in use, the oldest are forgotten", "limit", limit, "forgotten", forgotten)
 }
 
-// fairLimit returns the largest cap such that, if every element of counts is reduced to at most that cap, their sum is at
+// maxMinFairCap returns the largest cap such that, if every element of counts is reduced to at most that cap, their sum is at
 // most total.
-func fairLimit(counts []int, total int) int {
+func maxMinFairCap(counts []int, total int) int {
 	counts = slices.Sorted(slices.Values(counts))
 	for i, n := range counts {
 		if share := total / (len(counts) - i); n > share {

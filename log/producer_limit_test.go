@@ -61,7 +61,7 @@ func TestFairLimit(t *testing.T) {
 		total  int
 		want   int
 	}{{[]int{100}, 90, 90}, {[]int{100, 10}, 90, 80}, {[]int{50, 10, 50}, 90, 40}, {[]int{0, 0, 500}, 90, 90}, {[]int{30, 30, 31}, 90, 30}} {
-		if got := fairLimit(tt.counts, tt.total); got != tt.want {
+		if got := maxMinFairCap(tt.counts, tt.total); got != tt.want {
 			t.Errorf("%v limited to %d: %d each, not %d", tt.counts, tt.total, got, tt.want)
 		}
 	}

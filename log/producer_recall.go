@@ -15,12 +15,12 @@ const (
 	recallSizeAfterCrash = 16 << 20
 )
 
-// recallBatches completes the state that has just been loaded from a snapshot. A snapshot has only the last batch of each
+// reloadRecentProducerBatches completes the state that has just been loaded from a snapshot. A snapshot has only the last batch of each
 // producer, but a producer may send its last five batches again. The other four are read from the end of the log below the
 // snapshot's offset, at most size bytes back. A producer whose batches lie further back is left with only its last
 // batch, which is all that Apache Kafka restores for any producer.
-func (l *Log) recallBatches(p *ProducerStateManager, segments segmentList, below, size int64) error {
-	r := p.newRecall()
+func (l *Log) reloadRecentProducerBatches(p *ProducerStateManager, segments segmentList, below, size int64) error {
+	r := p.newRecentBatchCollector()
 	if r == nil {
 		return nil
 	}
@@ -30,7 +30,7 @@ func (l *Log) recallBatches(p *ProducerStateManager, segments segmentList, below
 		return nil // not fatal here: a read of that batch will report the corruption
 	}
 	if err == nil {
-		r.finish()
+		r.applyToProducers()
 	}
 	return err
 }
@@ -54,7 +54,7 @@ func (l *Log) scanTail(segments segmentList, below, size int64, see func(h *prot
 	for {
 		start := max(0, end-size)
 		if start > 0 {
-			if start, err = l.batchBefore(segments[i], start); err != nil {
+			if start, err = l.indexedPositionAtOrBefore(segments[i], start); err != nil {
 				return err
 			}
 		}
@@ -66,16 +66,16 @@ func (l *Log) scanTail(segments segmentList, below, size int64, see func(h *prot
 		end = segments[i].size.Load()
 	}
 	for _, s := range slices.Backward(spans) {
-		if err := l.scanSpan(s.segment, s.start, s.end, see); err != nil {
+		if err := l.scanByteRange(s.segment, s.start, s.end, see); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// batchBefore returns a position at or before pos where a batch begins, from the offset index.
-func (l *Log) batchBefore(s *segment, pos int64) (int64, error) {
-	o, err := l.acquire(s, false)
+// indexedPositionAtOrBefore returns a position at or before pos where a batch begins, from the offset index.
+func (l *Log) indexedPositionAtOrBefore(s *segment, pos int64) (int64, error) {
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return 0, err
 	}
@@ -84,11 +84,11 @@ func (l *Log) batchBefore(s *segment, pos int64) (int64, error) {
 	return int64(e.value), err
 }
 
-func (l *Log) scanSpan(s *segment, start, end int64, see func(h *protocol.RecordBatch)) error {
+func (l *Log) scanByteRange(s *segment, start, end int64, see func(h *protocol.RecordBatch)) error {
 	if start >= end {
 		return nil
 	}
-	o, err := l.acquire(s, false)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return err
 	}
@@ -107,23 +107,23 @@ func (l *Log) scanSpan(s *segment, start, end int64, see func(h *protocol.Record
 	}
 }
 
-// producerRecall gathers the last batches of the producers in a snapshot.
-type producerRecall struct {
+// recentBatchCollector gathers the last batches of the producers in a snapshot.
+type recentBatchCollector struct {
 	of   *producerTable
 	seen map[int64]*producer
 }
 
-// newRecall returns a producerRecall for the known producers, or nil if there are none.
-func (m *ProducerStateManager) newRecall() *producerRecall {
+// newRecentBatchCollector returns a recentBatchCollector for the known producers, or nil if there are none.
+func (m *ProducerStateManager) newRecentBatchCollector() *recentBatchCollector {
 	if m.table == nil || len(m.table.producers) == 0 {
 		return nil
 	}
-	return &producerRecall{of: m.table, seen: make(map[int64]*producer)}
+	return &recentBatchCollector{of: m.table, seen: make(map[int64]*producer)}
 }
 
 // addBatch adds a batch to those gathered for its producer, which are kept in sequence order. If the batch does not continue
 // the sequence, the earlier batches are dropped, because they cannot be among the producer's last ones.
-func (r *producerRecall) addBatch(h *protocol.RecordBatch) {
+func (r *recentBatchCollector) addBatch(h *protocol.RecordBatch) {
 	if !h.HasProducerID() || h.IsControl() {
 		return
 	}
@@ -145,8 +145,8 @@ func (r *producerRecall) addBatch(h *protocol.RecordBatch) {
 	})
 }
 
-// finish gives each producer the gathered batches, if the last of them is the batch that the snapshot has.
-func (r *producerRecall) finish() {
+// applyToProducers gives each producer the gathered batches, if the last of them is the batch that the snapshot has.
+func (r *recentBatchCollector) applyToProducers() {
 	for id, p := range r.seen {
 		known := r.of.producers[id]
 		last, _ := p.lastBatch()

@@ -352,7 +352,7 @@ func (m *ProducerStateManager) removeSnapshots(remove func(offset int64) bool) e
 		err := m.fs.Remove(m.snapshotPath(offset))
 		switch {
 		case err == nil, errors.Is(err, os.ErrNotExist):
-		case isOfOneFile(err):
+		case isSingleFileError(err):
 			m.logger.Warn("A producer snapshot cannot be deleted", "partition", m.partition, "offset", offset, "err", err)
 		default:
 			errs = append(errs, fmt.Errorf("delete producer snapshot: %w", err))

@@ -293,7 +293,7 @@ func (m *ProducerStateManager) pendingFor(producerID int64) *pendingProducer {
 		m.table = &producerTable{producers: make(map[int64]*producer, 1)}
 	}
 	t := m.table
-	if i := t.placeOf(producerID); i >= 0 {
+	if i := t.pendingIndex(producerID); i >= 0 {
 		return &t.pending[i]
 	}
 	if t.places != nil {
@@ -311,8 +311,8 @@ func (m *ProducerStateManager) pendingFor(producerID int64) *pendingProducer {
 	return p
 }
 
-// placeOf returns the index of a producer in pending, or -1.
-func (t *producerTable) placeOf(producerID int64) int {
+// pendingIndex returns the index of a producer in pending, or -1.
+func (t *producerTable) pendingIndex(producerID int64) int {
 	if len(t.pending) < 16 {
 		for i := range t.pending {
 			if t.pending[i].producerID == producerID {
@@ -447,7 +447,7 @@ func (m *ProducerStateManager) Commit(endOffset int64, index AbortedTxnAppender)
 				LastStableOffset: t.lastStableOffset(txn),
 			}))
 		}
-		t.complete(txn)
+		t.markTxnUnreplicated(txn)
 	}
 	m.Discard()
 	return err
@@ -496,8 +496,8 @@ func (t *producerTable) lastStableOffset(txn CompletedTxn) int64 {
 	return txn.LastOffset + 1
 }
 
-// complete moves the transaction to those whose marker is not yet below the high watermark.
-func (t *producerTable) complete(txn CompletedTxn) {
+// markTxnUnreplicated moves the transaction to those whose marker is not yet below the high watermark.
+func (t *producerTable) markTxnUnreplicated(txn CompletedTxn) {
 	for i, o := range t.ongoing {
 		if o.firstOffset == txn.FirstOffset && o.producerID == txn.ProducerID {
 			t.ongoing = slices.Delete(t.ongoing, i, i+1)

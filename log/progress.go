@@ -208,9 +208,9 @@ func (p *progressFile) read() (notes map[protocol.TopicPartition]progressNote, f
 	return notes, false, nil
 }
 
-// fail stops the writing of notes and marks the file so that the next startup trusts nothing above the recovery points.
+// markFailed stops the writing of notes and marks the file so that the next startup trusts nothing above the recovery points.
 // This is best effort, because the file system may reject the write.
-func (p *progressFile) fail() {
+func (p *progressFile) markFailed() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.failed || p.bootID == "" {
@@ -336,11 +336,11 @@ func (p *progressFile) needsRewrite() bool {
 	return p.size > progressGrown
 }
 
-// forget makes the next start check all of the log above its recovery point. It is called with Log.truncating set.
+// invalidateNote makes the next start check all of the log above its recovery point. It is called with Log.truncating set.
 //
 // If the disk is full, it removes the file, and the next start trusts no log above its recovery point. The next note
 // begins a new file. Otherwise no topic could be deleted on a full disk to make room.
-func (p *progressFile) forget(l *Log) error {
+func (p *progressFile) invalidateNote(l *Log) error {
 	if p.bootID == "" {
 		return nil
 	}
@@ -358,7 +358,7 @@ func (p *progressFile) forget(l *Log) error {
 		p.buf = n.append(p.buf[:0])
 		err = p.appendLocked()
 	}
-	if isFull(err) {
+	if isDiskFull(err) {
 		return p.removeLocked()
 	}
 	return err
@@ -389,7 +389,7 @@ func (p *progressFile) close(remove bool) error {
 // progressNote returns the current note of the log. The note's epochs share memory with the epoch cache and must not be
 // modified.
 func (l *Log) progressNote() progressNote {
-	segments, end, size := l.end()
+	segments, end, size := l.segmentsAndEnd()
 	n := progressNote{
 		partition: l.partition, topicID: l.TopicID(), logEndOffset: end,
 		base: segments.active().baseOffset, size: size, noProducers: !l.producersSeen.Load(),

@@ -15,7 +15,7 @@ import (
 // log end offset or below the log start offset, the error is an [OffsetOutOfRangeError].
 func (l *Log) Read(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (FetchData, error) {
 	for {
-		seen := l.seen()
+		seen := l.captureReaderView()
 		data, err := l.read(offset, maxBytes, upTo, minOneBatch)
 		if upTo == UpToLastStable && err == nil && (seen.truncating || l.truncations.Load() != seen.truncations) {
 			// A truncation ran during the read, so retry. It may have removed an abort marker and its index entry after the
@@ -42,7 +42,7 @@ type readerView struct {
 	truncating bool
 }
 
-func (l *Log) seen() readerView {
+func (l *Log) captureReaderView() readerView {
 	return readerView{l.segments.Load(), l.truncations.Load(), l.truncating.Load()}
 }
 
@@ -59,14 +59,14 @@ func (l *Log) changedSince(v readerView, err error) bool {
 		defer l.mu.Unlock()
 		return l.Err() == nil
 	}
-	return l.seen() != v && l.Err() == nil
+	return l.captureReaderView() != v && l.Err() == nil
 }
 
 func (l *Log) read(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (FetchData, error) {
 	data := FetchData{FirstOffset: offset, NextOffset: offset, HighWatermark: l.highWatermark.Load(), LastStableOffset: l.LastStableOffset()}
 	// Load the segments after the last stable offset. That order guarantees that the segments contain the markers of all
 	// transactions below that offset.
-	segments, end, activeSize := l.end()
+	segments, end, activeSize := l.segmentsAndEnd()
 	// Load this after the segments. Deletion raises the log start offset before it removes segments, so this value is
 	// never older than the list.
 	data.LogStartOffset = l.logStartOffset.Load()
@@ -150,7 +150,7 @@ type segmentRead struct {
 // run reports whether the segment holds something to read.
 func (r *segmentRead) run() (found bool, err error) {
 	l := r.log
-	o, err := l.acquire(r.segment, false)
+	o, err := l.acquireSegment(r.segment, false)
 	if err != nil {
 		return false, err
 	}
@@ -159,17 +159,17 @@ func (r *segmentRead) run() (found bool, err error) {
 			o.file.release()
 		}
 	}()
-	scan := l.manager.scanner()
+	scan := l.manager.pooledScanner()
 	defer l.manager.scanners.Put(scan)
 	if r.limited {
-		if r.end, err = limitPosition(o, scan, r.limit, r.end, r.limitSlot); err != nil {
+		if r.end, err = cachedLimitPosition(o, scan, r.limit, r.end, r.limitSlot); err != nil {
 			return false, err
 		}
 	}
-	if err := o.walkFrom(scan, r.offset, r.end); err != nil {
+	if err := o.seekScannerToOffset(scan, r.offset, r.end); err != nil {
 		return false, err
 	}
-	if found, err := scan.find(r.offset); !found || err != nil {
+	if found, err := scan.advanceToOffset(r.offset); !found || err != nil {
 		return false, err
 	}
 	first := scan.header
@@ -207,11 +207,11 @@ func (r *segmentRead) wholeBatchesSize(o *openSegment, scan *batchScanner, first
 			scan.header.size = first.size // hint for the scanner: neighboring batches tend to have similar sizes
 		}
 	}
-	pos, nextOffset, ok, err := scan.findEnd(limit)
+	pos, nextOffset, ok, err := scan.findBatchPastLimit(limit)
 	if err != nil && scan.start > first.pos {
 		// The index may be wrong, so scan again from the first batch.
 		scan.reset(o.file.f, o.path, first.pos, r.end)
-		pos, nextOffset, ok, err = scan.findEnd(limit)
+		pos, nextOffset, ok, err = scan.findBatchPastLimit(limit)
 	}
 	if err != nil {
 		return 0, err
@@ -222,18 +222,18 @@ func (r *segmentRead) wholeBatchesSize(o *openSegment, scan *batchScanner, first
 	return pos - first.pos, nil
 }
 
-// limitPosition returns the file position at which a segment's batches below the offset given as limit end. Many reads
+// cachedLimitPosition returns the file position at which a segment's batches below the offset given as limit end. Many reads
 // have the same limit, so the last result is cached in o.limits[slot]. A negative slot bypasses the cache.
-func limitPosition(o *openSegment, scan *batchScanner, limit, end int64, slot int) (int64, error) {
+func cachedLimitPosition(o *openSegment, scan *batchScanner, limit, end int64, slot int) (int64, error) {
 	if slot >= 0 {
 		if pos, ok := o.limits[slot].load(limit); ok && pos <= end {
 			return pos, nil
 		}
 	}
-	if err := o.walkFrom(scan, limit, end); err != nil {
+	if err := o.seekScannerToOffset(scan, limit, end); err != nil {
 		return 0, err
 	}
-	found, err := scan.find(limit)
+	found, err := scan.advanceToOffset(limit)
 	if err != nil {
 		return 0, err
 	}
@@ -293,7 +293,7 @@ func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedT
 // waiting longer would not make it larger. It also returns EnoughBytes if a read would fail.
 func (l *Log) BytesFrom(offset int64, upTo UpTo) int64 {
 	for {
-		seen := l.seen()
+		seen := l.captureReaderView()
 		n, err := l.bytesFrom(offset, upTo)
 		if err == nil {
 			return n
@@ -308,7 +308,7 @@ func (l *Log) BytesFrom(offset int64, upTo UpTo) int64 {
 const EnoughBytes = math.MaxInt64
 
 func (l *Log) bytesFrom(offset int64, upTo UpTo) (int64, error) {
-	segments, end, activeSize := l.end()
+	segments, end, activeSize := l.segmentsAndEnd()
 	limit := end
 	switch upTo {
 	case UpToHighWatermark:
@@ -358,12 +358,12 @@ func (l *Log) positionOf(s *segment, offset, size int64, slot int) (int64, error
 	if size == 0 || offset <= s.baseOffset {
 		return 0, nil
 	}
-	o, err := l.acquire(s, false)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return 0, err
 	}
 	defer o.file.release()
-	scan := l.manager.scanner()
+	scan := l.manager.pooledScanner()
 	defer l.manager.scanners.Put(scan)
-	return limitPosition(o, scan, offset, size, slot)
+	return cachedLimitPosition(o, scan, offset, size, slot)
 }

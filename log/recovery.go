@@ -42,12 +42,12 @@ type segmentRecovery struct {
 // run returns the offset after the last valid batch and how many bytes were cut off.
 func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, err error) {
 	l, s := r.log, r.segment
-	o, err := l.acquire(s, true)
+	o, err := l.acquireSegment(s, true)
 	if err != nil {
 		return 0, 0, err
 	}
 	defer o.file.release()
-	x, err := r.soundIndexes()
+	x, err := r.keepValidIndexEntries()
 	if err != nil {
 		return 0, 0, err
 	}
@@ -57,7 +57,7 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 	}
 	size := s.size.Load()
 	if e, ok := x.times.last(); ok {
-		confirmed, err := o.confirmsTime(e)
+		confirmed, err := o.confirmsTimeIndexEntry(e)
 		o.cache.reset() // the index file is not complete yet
 		var corrupt *CorruptBatchError
 		if err != nil && !errors.As(err, &corrupt) {
@@ -67,7 +67,7 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 			if err := errors.Join(x.offsets.truncate(0), x.times.truncate(0)); err != nil {
 				return 0, 0, err
 			}
-			r.forgetTimestamps(x)
+			r.resetMaxTimestamp(x)
 			from = 0
 		}
 	}
@@ -75,7 +75,7 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 	if err != nil && from > 0 && errors.Is(err, errUnsoundIndex) {
 		// The index and the batch that it points to disagree. Discard the indexes and scan the whole segment.
 		if err = errors.Join(x.offsets.truncate(0), x.times.truncate(0)); err == nil {
-			r.forgetTimestamps(x)
+			r.resetMaxTimestamp(x)
 			end, nextOffset, err = r.scan(o, x, epochs, 0, size)
 		}
 	}
@@ -92,18 +92,18 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 		s.firstTimestamp = timestampUnknown
 	}
 	// Add a time index entry for the largest timestamp, as when a segment is closed.
-	x.noteTime(s)
+	x.maybeAppendTimeEntry(s)
 	o.indexes.Store(x)
-	if err := o.writeIndexes(); err != nil && (!isFull(err) || isDiskError(err)) {
+	if err := o.writeIndexes(); err != nil && (!isDiskFull(err) || isDiskError(err)) {
 		return 0, 0, err // a full disk is tolerated: lookups work with an incomplete index
 	}
 	o.indexes.Store(nil)
 	return nextOffset, size - end, nil
 }
 
-// soundIndexes reads the index files up to the first entry that cannot be right or that points to batches which must
+// keepValidIndexEntries reads the index files up to the first entry that cannot be right or that points to batches which must
 // be checked again, and drops the rest.
-func (r *segmentRecovery) soundIndexes() (*activeIndexes, error) {
+func (r *segmentRecovery) keepValidIndexEntries() (*activeIndexes, error) {
 	fsys, s := r.log.fs(), r.segment
 	trusted := func(e indexEntry) bool {
 		return e.value > 0 && (int64(e.value) < r.trustedPos || s.baseOffset+e.key < r.trustedOffset) && int64(e.value) < s.size.Load()
@@ -121,14 +121,14 @@ func (r *segmentRecovery) soundIndexes() (*activeIndexes, error) {
 		return nil, err
 	}
 	x := &activeIndexes{}
-	if x.offsets, err = rewriteIndex(fsys, s.path(r.dir, indexSuffix), offsetEntrySize, len(offsets)); err != nil {
+	if x.offsets, err = truncateAndOpenIndex(fsys, s.path(r.dir, indexSuffix), offsetEntrySize, len(offsets)); err != nil {
 		return nil, err
 	}
-	if x.times, err = rewriteIndex(fsys, s.path(r.dir, timeIndexSuffix), timeEntrySize, len(times)); err != nil {
+	if x.times, err = truncateAndOpenIndex(fsys, s.path(r.dir, timeIndexSuffix), timeEntrySize, len(times)); err != nil {
 		return nil, err
 	}
 	x.offsets.before = x.times
-	r.forgetTimestamps(x)
+	r.resetMaxTimestamp(x)
 	if e, ok := x.times.last(); ok {
 		x.lastTime = e
 		s.maxTimestamp.Store(e.key)
@@ -137,15 +137,15 @@ func (r *segmentRecovery) soundIndexes() (*activeIndexes, error) {
 	return x, nil
 }
 
-// forgetTimestamps resets the segment's largest timestamp, so that the next scan recomputes it.
-func (r *segmentRecovery) forgetTimestamps(x *activeIndexes) {
+// resetMaxTimestamp resets the segment's largest timestamp, so that the next scan recomputes it.
+func (r *segmentRecovery) resetMaxTimestamp(x *activeIndexes) {
 	x.lastTime = indexEntry{key: noTimestamp}
 	r.segment.maxTimestamp.Store(noTimestamp)
 	r.segment.maxTimestampOffset = r.segment.baseOffset
 }
 
-// rewriteIndex cuts an index file after its first count entries and opens it.
-func rewriteIndex(fsys FS, path string, entrySize, count int) (*sparseIndex, error) {
+// truncateAndOpenIndex cuts an index file after its first count entries and opens it.
+func truncateAndOpenIndex(fsys FS, path string, entrySize, count int) (*sparseIndex, error) {
 	x := newSparseIndex(fsys, path, entrySize)
 	f, err := fsys.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
@@ -187,7 +187,7 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 			nextOffset = max(nextOffset, h.baseOffset)
 		}
 		if err == nil {
-			err = r.check(o, scan, nextOffset)
+			err = r.checkBatch(o, scan, nextOffset)
 		}
 		var corrupt *CorruptBatchError
 		if errors.As(err, &corrupt) {
@@ -207,7 +207,7 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 		}
 		if h.pos-lastIndexed > interval {
 			x.offsets.append(indexEntry{h.lastOffset - s.baseOffset, uint32(h.pos)})
-			x.noteTime(s)
+			x.maybeAppendTimeEntry(s)
 			lastIndexed = h.pos
 		}
 		r.markers = r.markers || h.magic >= 2 && scan.batch.IsControl()
@@ -225,26 +225,26 @@ func (r *segmentRecovery) epochOf(h *batchHeader) int32 {
 	return h.epoch
 }
 
-// check returns a [CorruptBatchError] if a batch is damaged or its offsets are impossible. next is the offset after the
+// checkBatch returns a [CorruptBatchError] if a batch is damaged or its offsets are impossible. next is the offset after the
 // batch before it.
-func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, next int64) error {
+func (r *segmentRecovery) checkBatch(o *openSegment, scan *batchScanner, next int64) error {
 	h := &scan.header
 	switch {
 	case h.baseOffset < next:
-		return offsetsError(o.path, h, "the lowest possible is", next)
+		return offsetConflictError(o.path, h, "the lowest possible is", next)
 	case !r.segment.canHoldOffset(h.lastOffset):
-		return offsetsError(o.path, h, "the segment begins at", r.segment.baseOffset)
+		return offsetConflictError(o.path, h, "the segment begins at", r.segment.baseOffset)
 	case h.lastOffset >= r.limit:
-		if _, err := r.checkFollowing(scan, next); err != nil {
+		if _, err := r.checkAgainstNextBatch(scan, next); err != nil {
 			return err // the base offset is damaged; batches left by a truncation would be in order
 		}
 		r.overlapped = true
-		return offsetsError(o.path, h, "the next segment begins at", r.limit)
+		return offsetConflictError(o.path, h, "the next segment begins at", r.limit)
 	}
 	trusted := h.end() <= r.trustedPos || h.lastOffset < r.trustedOffset
 	if !trusted {
 		scan.whole = true // all following batches need their checksum verified too
-		b, err := r.verify(scan)
+		b, err := r.verifyChecksum(scan)
 		if err == nil && r.rewrite {
 			_, err = o.file.f.WriteAt(b, h.pos)
 		}
@@ -252,33 +252,33 @@ func (r *segmentRecovery) check(o *openSegment, scan *batchScanner, next int64) 
 			return err
 		}
 	}
-	doubted, err := r.checkFollowing(scan, next)
+	doubted, err := r.checkAgainstNextBatch(scan, next)
 	if doubted && trusted {
-		_, err = r.verify(scan)
+		_, err = r.verifyChecksum(scan)
 	}
 	return err
 }
 
-// checkFollowing compares a batch with what follows it. This finds two kinds of damage that would otherwise be missed: a
+// checkAgainstNextBatch compares a batch with what follows it. This finds two kinds of damage that would otherwise be missed: a
 // wrong base offset, which the checksum does not cover, and a wrong length in a trusted batch, whose checksum is not
 // verified. The result doubted means that the length may be wrong.
 //
 // An offset gap before the batch does not prove damage: compaction leaves gaps, and the header of a compressed legacy
 // message has only its last offset. The batch's offsets count as too high only if the next batch, or the known end of the
 // log, shows that they belong inside that gap.
-func (r *segmentRecovery) checkFollowing(scan *batchScanner, next int64) (doubted bool, err error) {
+func (r *segmentRecovery) checkAgainstNextBatch(scan *batchScanner, next int64) (doubted bool, err error) {
 	h := &scan.header
 	endWithoutGap := next + (h.lastOffset - h.baseOffset + 1)
 	if h.end() == r.knownSize {
 		if endWithoutGap <= r.knownEnd && r.knownEnd <= h.lastOffset {
-			return false, offsetsError(scan.path, h, "the log ended at", r.knownEnd)
+			return false, offsetConflictError(scan.path, h, "the log ended at", r.knownEnd)
 		}
 		return h.lastOffset+1 != r.knownEnd, nil
 	}
 	if h.end() == scan.end {
 		return false, nil
 	}
-	b, err := scan.peek(h.end())
+	b, err := scan.peekHeader(h.end())
 	if err != nil {
 		return false, err
 	}
@@ -287,14 +287,14 @@ func (r *segmentRecovery) checkFollowing(scan *batchScanner, next int64) (doubte
 		return true, nil
 	}
 	if h.baseOffset > next && following.baseOffset == endWithoutGap {
-		return false, offsetsError(scan.path, h, "the next batch begins at", following.baseOffset)
+		return false, offsetConflictError(scan.path, h, "the next batch begins at", following.baseOffset)
 	}
 	return following.baseOffset <= h.lastOffset, nil
 }
 
-// verify reads the scanner's current batch and verifies its checksum.
-func (r *segmentRecovery) verify(scan *batchScanner) ([]byte, error) {
-	b, err := scan.bytes(&r.buf)
+// verifyChecksum reads the scanner's current batch and verifies its checksum.
+func (r *segmentRecovery) verifyChecksum(scan *batchScanner) ([]byte, error) {
+	b, err := scan.batchBytes(&r.buf)
 	if err != nil {
 		return nil, err
 	}
@@ -304,15 +304,15 @@ func (r *segmentRecovery) verify(scan *batchScanner) ([]byte, error) {
 	return b, nil
 }
 
-// offsetsError returns the error for a batch whose offsets contradict another offset. The string argument describes that
+// offsetConflictError returns the error for a batch whose offsets contradict another offset. The string argument describes that
 // other offset, as in "the next segment begins at".
-func offsetsError(path string, h *batchHeader, but string, offset int64) error {
+func offsetConflictError(path string, h *batchHeader, but string, offset int64) error {
 	err := fmt.Errorf("%w: %d to %d, but %s %d", errBatchOffsets, h.baseOffset, h.lastOffset, but, offset)
 	return &CorruptBatchError{Path: path, Pos: h.pos, Err: err}
 }
 
-// epochsInBatches rebuilds the leader epochs from the batch headers. It is used when the epoch file is damaged.
-func (l *Log) epochsInBatches(segments segmentList) (*LeaderEpochCache, error) {
+// rebuildEpochsFromBatches rebuilds the leader epochs from the batch headers. It is used when the epoch file is damaged.
+func (l *Log) rebuildEpochsFromBatches(segments segmentList) (*LeaderEpochCache, error) {
 	epochs := &LeaderEpochCache{flushed: new([]EpochEntry)} // makes the next flush overwrite the damaged file
 	for _, s := range segments {
 		err := l.scanSegment(s, 0, func(scan *batchScanner) error {
@@ -336,7 +336,7 @@ func (l *Log) endOfSegment(s *segment) (int64, error) {
 	if size == 0 {
 		return s.baseOffset, nil
 	}
-	o, err := l.acquire(s, false)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return 0, err
 	}
@@ -345,7 +345,7 @@ func (l *Log) endOfSegment(s *segment) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	scan := l.manager.scanner()
+	scan := l.manager.pooledScanner()
 	defer l.manager.scanners.Put(scan)
 	scan.reset(o.file.f, o.path, int64(e.value), size)
 	next := s.baseOffset
@@ -359,7 +359,7 @@ func (l *Log) endOfSegment(s *segment) (int64, error) {
 			return next, disorder
 		}
 		if scan.header.baseOffset < next && disorder == nil {
-			disorder = offsetsError(o.path, &scan.header, "the lowest possible is", next)
+			disorder = offsetConflictError(o.path, &scan.header, "the lowest possible is", next)
 		}
 		next = scan.header.lastOffset + 1
 	}
@@ -383,7 +383,7 @@ func (l *Log) replayProducers(p *ProducerStateManager, segments segmentList, fro
 			if scan.header.size > largestControlBatch {
 				return &CorruptBatchError{Path: scan.path, Pos: scan.header.pos, Err: protocol.ErrBatchLength}
 			}
-			if control, err = scan.bytes(&buf); err != nil {
+			if control, err = scan.batchBytes(&buf); err != nil {
 				return err
 			}
 		}

@@ -14,10 +14,10 @@ func (l *Log) DeleteOldSegments() (int, error) {
 	n, err := l.deleteOldSegmentsLocked()
 	l.mu.Unlock()
 	if err == nil && n > 0 {
-		err = l.retryIfFull(l.flushTo((*l.segments.Load())[0].baseOffset))
+		err = l.deferFlushIfDiskFull(l.flushTo((*l.segments.Load())[0].baseOffset))
 	}
 	if now, needed := logStartOf(l); err == nil && needed && now > start { // a segment could not be renamed
-		err = l.retryIfFull(l.location.Load().dir.logStarts.flush())
+		err = l.deferFlushIfDiskFull(l.location.Load().dir.logStarts.writeIfStale())
 	}
 	if err != nil {
 		return n, l.fail("delete segments", err)
@@ -56,7 +56,7 @@ func (l *Log) deleteOldSegmentsLocked() (int, error) {
 	if cfg.RetentionAge >= 0 && cfg.RetentionAge != Forever {
 		oldest := l.manager.nowMs() - cfg.RetentionAge.Milliseconds()
 		n, err := l.deleteWhileLocked("retention time breach", func(s *segment, _ int64, _ bool) (bool, error) {
-			t, err := l.largestTimestampLocked(s)
+			t, err := l.retentionTimestampLocked(s)
 			return t < oldest, err
 		})
 		deleted += n
@@ -126,7 +126,7 @@ func (l *Log) deleteOldestLocked(segments segmentList, n int, producers *Produce
 			l.setSegmentsLocked(segments[i:])
 			return i, err
 		}
-		l.location.Load().dir.warn("delete a segment of "+l.partition.String(), err)
+		l.location.Load().dir.warnRateLimited("delete a segment of "+l.partition.String(), err)
 		if isNotExist(statErr) {
 			continue // the next start removes its indexes
 		}
@@ -156,7 +156,7 @@ func (l *Log) deleteSegmentsLocked(segments segmentList, producers *ProducerStat
 func (l *Log) deleteSegmentLocked(s *segment, producers *ProducerStateManager, reason string) error {
 	dir := l.Dir()
 	delay := l.config.Load().FileDeleteDelay
-	l.setGone(s)
+	l.markSegmentGone(s)
 	if err := l.closeSegmentLocked(s); err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (l *Log) deleteSegmentLocked(s *segment, producers *ProducerStateManager, r
 			continue
 		}
 		err := l.deleteLater(s.path(dir, suffix), delay)
-		if err != nil && (suffix == logSuffix || !isOfOneFile(err)) {
+		if err != nil && (suffix == logSuffix || !isSingleFileError(err)) {
 			return err // a leftover index is tolerated: the next start removes it
 		}
 	}

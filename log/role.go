@@ -67,9 +67,9 @@ func (l *Log) checkRoleLocked(leading bool, leaderEpoch int32) error {
 	return nil
 }
 
-// takeLeaderEpoch adds the current leader epoch of another log, which has the same batches, to this log's epoch cache if
+// copyLeaderEpochFrom adds the current leader epoch of another log, which has the same batches, to this log's epoch cache if
 // that log is the leader. Copying the batches does not transfer an epoch in which nothing has been written yet.
-func (l *Log) takeLeaderEpoch(from *Log) error {
+func (l *Log) copyLeaderEpochFrom(from *Log) error {
 	if !from.leading.Load() {
 		return nil
 	}
@@ -78,8 +78,8 @@ func (l *Log) takeLeaderEpoch(from *Log) error {
 	return l.noteEpochLocked(from.LeaderEpoch(), l.logEndOffset.Load())
 }
 
-// takeRole copies the role and leader epoch from the log that this one replaces.
-func (l *Log) takeRole(from *Log) {
+// copyRoleFrom copies the role and leader epoch from the log that this one replaces.
+func (l *Log) copyRoleFrom(from *Log) {
 	from.mu.Lock()
 	leaderEpoch, leading := from.leaderEpoch.Load(), from.leading.Load()
 	from.mu.Unlock()

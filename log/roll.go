@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// segmentForLocked returns the segment for an append of size bytes, with offsets from about firstOffset to lastOffset.
+// segmentForAppendLocked returns the segment for an append of size bytes, with offsets from about firstOffset to lastOffset.
 // That is the active segment, unless it is too old, its indexes are full, or the append would make it too large or its
 // offsets too far apart. In those cases a new segment is rolled.
-func (l *Log) segmentForLocked(cfg *Config, size, firstOffset, lastOffset, maxTimestamp, nowMs int64) (*segment, error) {
+func (l *Log) segmentForAppendLocked(cfg *Config, size, firstOffset, lastOffset, maxTimestamp, nowMs int64) (*segment, error) {
 	s := l.segments.Load().active()
 	roll, err := l.shouldRollLocked(s, cfg, size, lastOffset, maxTimestamp, nowMs)
 	if err != nil || !roll {
@@ -25,7 +25,7 @@ func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTim
 		return true, nil
 	}
 	if have > 0 {
-		waited, err := l.waitedForRollLocked(s, maxTimestamp, nowMs)
+		waited, err := l.segmentAgeMsLocked(s, maxTimestamp, nowMs)
 		if err != nil {
 			return false, err
 		}
@@ -45,9 +45,9 @@ func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTim
 		int64(x.times.count()) >= cfg.MaxIndexSize/timeEntrySize-1, nil
 }
 
-// waitedForRollLocked returns the age of the segment in milliseconds. It uses the timestamps of the records if they
+// segmentAgeMsLocked returns the age of the segment in milliseconds. It uses the timestamps of the records if they
 // have any, so that replicas roll at the same offsets.
-func (l *Log) waitedForRollLocked(s *segment, maxTimestamp, nowMs int64) (int64, error) {
+func (l *Log) segmentAgeMsLocked(s *segment, maxTimestamp, nowMs int64) (int64, error) {
 	first, err := l.firstTimestampLocked(s)
 	if err != nil {
 		return 0, err
@@ -64,12 +64,12 @@ func (l *Log) firstTimestampLocked(s *segment) (int64, error) {
 	if s.firstTimestamp != timestampUnknown {
 		return s.firstTimestamp, nil
 	}
-	o, err := l.acquire(s, false)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return 0, err
 	}
 	defer o.file.release()
-	scan := l.manager.scanner()
+	scan := l.manager.pooledScanner()
 	defer l.manager.scanners.Put(scan)
 	scan.reset(o.file.f, o.path, 0, s.size.Load())
 	ok, err := scan.scan()
@@ -92,7 +92,7 @@ func (l *Log) firstTimestampLocked(s *segment) (int64, error) {
 func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*segment, error) {
 	segments := *l.segments.Load()
 	active := segments.active()
-	base, err := l.nextBaseLocked(firstOffset, lastOffset)
+	base, err := l.nextSegmentBaseLocked(firstOffset, lastOffset)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 	if err != nil {
 		return nil, err
 	}
-	if err := l.deactivateLocked(active); err != nil {
+	if err := l.sealSegmentLocked(active); err != nil {
 		return nil, err
 	}
 	s, err := l.newSegmentLocked(cfg, base, nowMs)
@@ -117,14 +117,14 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 
 	// Take a snapshot at the base of each segment, so that recovery never needs to replay older segments.
 	producers.SetEndOffset(base)
-	if err := l.takeSnapshotLocked(producers); err != nil {
+	if err := l.takeProducerSnapshotLocked(producers); err != nil {
 		return nil, err
 	}
 	l.snapshotBytes = 0
 	if l.highWatermark.Load() > l.logEndOffset.Load() {
 		l.setHighWatermarkLocked(l.logEndOffset.Load())
 	}
-	l.location.Load().dir.flusher.flushTo(l, base)
+	l.location.Load().dir.flusher.requestFlush(l, base)
 	l.manager.opts.Logger.Info("Rolled new log segment", "partition", l.partition, "offset", base)
 	return s, nil
 }
@@ -134,7 +134,7 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 // other segments before anything is appended here. The index files are created later.
 func (l *Log) newSegmentLocked(cfg *Config, base, nowMs int64) (*segment, error) {
 	s := newSegment(base, nowMs)
-	s.jitter = l.manager.jitter(cfg)
+	s.jitter = l.manager.segmentRollJitter(cfg)
 	dir := l.Dir()
 	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, TxnIndexSuffix} {
 		if err := removeIfExists(l.fs(), s.path(dir, suffix)); err != nil {
@@ -159,15 +159,15 @@ func (l *Log) setSegmentsLocked(segments segmentList) {
 	l.endVersion.Add(1)
 }
 
-// deactivateLocked completes the files of a segment that will not be appended to again:
+// sealSegmentLocked completes the files of a segment that will not be appended to again:
 // its largest timestamp gets an entry, and its indexes are written and dropped from
 // memory.
-func (l *Log) deactivateLocked(s *segment) error {
+func (l *Log) sealSegmentLocked(s *segment) error {
 	_, x, err := l.openForAppendLocked(s)
 	if err != nil {
 		return err
 	}
-	x.noteTime(s)
+	x.maybeAppendTimeEntry(s)
 	o := s.open.Load()
 	if err := o.writeIndexes(); err != nil {
 		return err

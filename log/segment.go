@@ -203,9 +203,9 @@ func (o *openSegment) lookup(target int64, byValue bool) (indexEntry, int, error
 	return e, slot, err
 }
 
-// walkFrom positions the scanner at or before the batch that contains offset. It uses the position from the offset index
+// seekScannerToOffset positions the scanner at or before the batch that contains offset. It uses the position from the offset index
 // or, if the index is wrong, the start of the segment: a damaged index must not make a reader miss a batch.
-func (o *openSegment) walkFrom(scan *batchScanner, offset, end int64) error {
+func (o *openSegment) seekScannerToOffset(scan *batchScanner, offset, end int64) error {
 	e, _, err := o.lookupOffset(offset)
 	if err != nil {
 		return err
@@ -247,9 +247,9 @@ func (o *openSegment) lookupTime(timestamp int64) (indexEntry, int, error) {
 	return e, slot, err
 }
 
-// acquire opens the segment if necessary and returns it with a reference to its file, which the caller must release. If
+// acquireSegment opens the segment if necessary and returns it with a reference to its file, which the caller must release. If
 // create is set, a missing file is created: the active segment may have none before the first append.
-func (l *Log) acquire(s *segment, create bool) (*openSegment, error) {
+func (l *Log) acquireSegment(s *segment, create bool) (*openSegment, error) {
 	for {
 		if o := s.open.Load(); o != nil {
 			if o.file.tryAcquire() {
@@ -318,8 +318,8 @@ func (l *Log) closeSegmentLocked(s *segment) error {
 	return err
 }
 
-// setGone tells readers that the segment's files are about to be renamed.
-func (l *Log) setGone(s *segment) {
+// markSegmentGone tells readers that the segment's files are about to be renamed.
+func (l *Log) markSegmentGone(s *segment) {
 	l.openMu.Lock()
 	defer l.openMu.Unlock()
 	s.gone.Store(true)

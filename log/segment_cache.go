@@ -33,7 +33,7 @@ func (c *segmentCache) add(o *openSegment) {
 		if victim == nil {
 			return
 		}
-		if victim.log.evict(victim) {
+		if victim.log.tryEvictSegment(victim) {
 			return
 		}
 		tries += n
@@ -76,9 +76,9 @@ func (c *segmentCache) pickToEvict(but *openSegment) (o *openSegment, n int) {
 	return nil, n
 }
 
-// idle returns the open segments that have not been used since the last call, or since
+// idleSegments returns the open segments that have not been used since the last call, or since
 // the clock hand passed.
-func (c *segmentCache) idle() []*openSegment {
+func (c *segmentCache) idleSegments() []*openSegment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var idle []*openSegment
@@ -90,9 +90,9 @@ func (c *segmentCache) idle() []*openSegment {
 	return idle
 }
 
-// evict closes a segment for the cache and reports whether it did. It must not wait for the log's lock: its caller has
+// tryEvictSegment closes a segment for the cache and reports whether it did. It must not wait for the log's lock: its caller has
 // just opened another segment and may hold the lock of that segment's log.
-func (l *Log) evict(o *openSegment) bool {
+func (l *Log) tryEvictSegment(o *openSegment) bool {
 	if !l.mu.TryLock() {
 		return false
 	}

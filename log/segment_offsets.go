@@ -15,7 +15,7 @@ func (l *Log) SegmentOffsetsBefore(timestamp int64, maxCount int, upTo UpTo) ([]
 	if maxCount < 0 {
 		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "invalid maximum number of offsets: %d", maxCount)
 	}
-	segments, end, activeSize := l.end()
+	segments, end, activeSize := l.segmentsAndEnd()
 	start := l.logStartOffset.Load()
 	type place struct{ offset, time int64 }
 	places := make([]place, 0, len(segments)+1)

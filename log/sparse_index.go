@@ -274,8 +274,8 @@ func (x *sparseIndex) truncate(count int) error {
 func (x *sparseIndex) lookup(target int64, byValue bool) (e indexEntry, slot int, err error) {
 	t := x.tail.Load()
 	entries := t.entries[:t.n.Load()]
-	if len(entries) > 0 && !above(entries[0], target, byValue) {
-		i := sort.Search(len(entries), func(i int) bool { return above(entries[i], target, byValue) }) - 1
+	if len(entries) > 0 && !isEntryAbove(entries[0], target, byValue) {
+		i := sort.Search(len(entries), func(i int) bool { return isEntryAbove(entries[i], target, byValue) }) - 1
 		return entries[i], t.base + i, nil
 	}
 	if t.base == 0 {
@@ -284,7 +284,7 @@ func (x *sparseIndex) lookup(target int64, byValue bool) (e indexEntry, slot int
 	return x.cache.lookup(x.fs, indexFile{path: *x.path.Load()}, x.entrySize, t.base, target, byValue)
 }
 
-func above(e indexEntry, target int64, byValue bool) bool {
+func isEntryAbove(e indexEntry, target int64, byValue bool) bool {
 	if byValue {
 		return int64(e.value) > target
 	}
@@ -354,11 +354,11 @@ func (c *indexCache) lookup(fsys FS, file indexFile, entrySize, count int, targe
 
 func (p *indexPiece) covers(target int64, byValue bool) bool {
 	n := len(p.entries)
-	return n > 1 && (p.base == 0 || !above(p.entries[0], target, byValue)) && above(p.entries[n-1], target, byValue)
+	return n > 1 && (p.base == 0 || !isEntryAbove(p.entries[0], target, byValue)) && isEntryAbove(p.entries[n-1], target, byValue)
 }
 
 func (p *indexPiece) find(target int64, byValue bool) (indexEntry, int) {
-	i := sort.Search(len(p.entries), func(i int) bool { return above(p.entries[i], target, byValue) }) - 1
+	i := sort.Search(len(p.entries), func(i int) bool { return isEntryAbove(p.entries[i], target, byValue) }) - 1
 	if i < 0 {
 		return indexEntry{}, -1
 	}
@@ -390,7 +390,7 @@ func readIndexPiece(fsys FS, path string, entrySize, count int, target int64, by
 		if _, err := f.ReadAt(b[:entrySize], int64(mid)*pieceSize*int64(entrySize)); err != nil {
 			return nil, err
 		}
-		if above(parseIndexEntry(b[:], entrySize), target, byValue) {
+		if isEntryAbove(parseIndexEntry(b[:], entrySize), target, byValue) {
 			high = mid
 		} else {
 			low = mid

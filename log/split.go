@@ -24,9 +24,9 @@ import (
 // Each step is durable before the next begins. After a crash, startup either repeats the split, or finds the new segment
 // from step 3 and continues with step 4. Recovery then rebuilds the indexes of both parts.
 
-// splitWideSegments splits the segments whose offsets are too far apart. It skips the last segment: the cleaner never writes
+// splitOffsetOverflowSegments splits the segments whose offsets are too far apart. It skips the last segment: the cleaner never writes
 // that one, so an out-of-range offset in it can only be damage.
-func (r *logLoad) splitWideSegments() error {
+func (r *logLoad) splitOffsetOverflowSegments() error {
 	for i := 0; i < len(r.segments)-1; i++ { // a segment created by a split is examined in the next iteration
 		s, next := r.segments[i], r.segments[i+1]
 		// After an interrupted split, the new segment may begin less than 2^31 offsets after s, so that s no longer looks
@@ -57,7 +57,7 @@ func (r *logLoad) findSplit(s, next *segment) (pos, base int64, err error) {
 	if end, err := l.endOfSegment(s); err == nil && (end == s.baseOffset || s.canHoldOffset(end-1)) {
 		return -1, 0, nil
 	}
-	o, err := l.acquire(s, false)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return -1, 0, err
 	}
@@ -84,7 +84,7 @@ func (r *logLoad) findSplit(s, next *segment) (pos, base int64, err error) {
 			}
 		}
 		scan.whole = true
-		b, err := scan.bytes(&buf)
+		b, err := scan.batchBytes(&buf)
 		if err != nil || h.lastOffset >= next.baseOffset || protocol.CheckCRC(b) != nil {
 			return -1, 0, err
 		}
@@ -113,7 +113,7 @@ func (r *logLoad) split(i int, pos, base int64) error {
 		rest := newSegment(base, s.created)
 		rest.jitter = s.jitter
 		rest.size.Store(s.size.Load() - pos)
-		if err := copyPart(fsys, path, temporary, pos, rest.size.Load()); err != nil {
+		if err := copyRangeToNewFile(fsys, path, temporary, pos, rest.size.Load()); err != nil {
 			return err
 		}
 		if err := r.discardIndexes(s, base); err != nil {
@@ -127,7 +127,7 @@ func (r *logLoad) split(i int, pos, base int64) error {
 	if err := fsys.SyncDir(r.dir); err != nil {
 		return err
 	}
-	if err := copyPart(fsys, path, temporary, 0, pos); err != nil {
+	if err := copyRangeToNewFile(fsys, path, temporary, 0, pos); err != nil {
 		return err
 	}
 	if err := fsys.Rename(temporary, path); err != nil {
@@ -160,9 +160,9 @@ func (r *logLoad) discardIndexes(s *segment, base int64) error {
 	return fsys.SyncDir(r.dir)
 }
 
-// copyPart copies size bytes at pos of a file to a new file, and syncs it. The copy keeps the modification time, which
+// copyRangeToNewFile copies size bytes at pos of a file to a new file, and syncs it. The copy keeps the modification time, which
 // retention uses if the records have no timestamps.
-func copyPart(fsys FS, from, to string, pos, size int64) error {
+func copyRangeToNewFile(fsys FS, from, to string, pos, size int64) error {
 	in, err := fsys.OpenFile(from, os.O_RDONLY, 0)
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ func TestCheckpointHasNoRecoveryPointAboveTheLog(t *testing.T) {
 				t.Fatal("the checkpoint was written")
 			}
 			fsys.repair()
-			m.dirs[0].noteWritten()
+			m.dirs[0].recheckSpaceIfFull()
 			_, err := truncateTo(l, 10)
 			must(err)
 			return m, l

@@ -35,7 +35,9 @@ func (l *Log) OffsetForTimestamp(timestamp int64, upTo UpTo) (TimestampOffset, e
 	case TimestampMax:
 		found, err = l.retrySearch(l.recordWithMaxTimestamp)
 	default:
-		found, err = l.retrySearch(func(segments segmentList) (TimestampOffset, error) { return l.recordFrom(segments, timestamp) })
+		found, err = l.retrySearch(func(segments segmentList) (TimestampOffset, error) {
+			return l.firstRecordFromTimestamp(segments, timestamp)
+		})
 	}
 	if err != nil {
 		return none, l.fail("search by timestamp", err)
@@ -49,7 +51,7 @@ func (l *Log) OffsetForTimestamp(timestamp int64, upTo UpTo) (TimestampOffset, e
 // retrySearch calls search again if the batches that it read were deleted or truncated during the search.
 func (l *Log) retrySearch(search func(segmentList) (TimestampOffset, error)) (TimestampOffset, error) {
 	for {
-		seen := l.seen()
+		seen := l.captureReaderView()
 		found, err := search(*seen.segments)
 		if err == nil || !l.changedSince(seen, err) {
 			return found, err
@@ -81,8 +83,8 @@ func (l *Log) recordWithMaxTimestamp(segments segmentList) (TimestampOffset, err
 	return l.searchSegment(in, largest, 0)
 }
 
-// recordFrom finds the first record whose timestamp is not below timestamp.
-func (l *Log) recordFrom(segments segmentList, timestamp int64) (TimestampOffset, error) {
+// firstRecordFromTimestamp finds the first record whose timestamp is not below timestamp.
+func (l *Log) firstRecordFromTimestamp(segments segmentList, timestamp int64) (TimestampOffset, error) {
 	start := l.logStartOffset.Load()
 	for i, s := range segments {
 		if s.size.Load() == 0 || i+1 < len(segments) && segments[i+1].baseOffset <= start {
@@ -128,7 +130,7 @@ func (l *Log) maxTimestampOfLocked(s *segment) (int64, error) {
 // findMaxTimestamp returns the largest timestamp of a closed segment and its offset. It uses the last time index entry if
 // the batches confirm that entry, and otherwise scans all batches.
 func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
-	o, err := l.acquire(s, false)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -138,7 +140,7 @@ func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 		return 0, 0, err
 	}
 	if count > 0 {
-		confirmed, err := o.confirmsTime(e)
+		confirmed, err := o.confirmsTimeIndexEntry(e)
 		if err == nil && confirmed {
 			// Entries may be missing at the end of the index, so check the newest batches for a larger timestamp.
 			var last indexEntry
@@ -187,23 +189,23 @@ func (o *openSegment) largestTimestampFrom(pos int64) (largest, offset int64, er
 	}
 }
 
-// confirmsTime reports whether the batch that a time index entry points to has the timestamp of the entry.
-func (o *openSegment) confirmsTime(e indexEntry) (bool, error) {
+// confirmsTimeIndexEntry reports whether the batch that a time index entry points to has the timestamp of the entry.
+func (o *openSegment) confirmsTimeIndexEntry(e indexEntry) (bool, error) {
 	m := o.log.manager
-	scan := m.scanner()
+	scan := m.pooledScanner()
 	defer m.scanners.Put(scan)
 	offset := o.segment.baseOffset + int64(e.value)
-	if err := o.walkFrom(scan, offset, o.segment.size.Load()); err != nil {
+	if err := o.seekScannerToOffset(scan, offset, o.segment.size.Load()); err != nil {
 		return false, err
 	}
-	found, err := scan.find(offset)
+	found, err := scan.advanceToOffset(offset)
 	h := &scan.header
 	return found && h.maxTime == e.key && (h.baseOffset <= offset || h.magic < 2), err
 }
 
-// largestTimestampLocked returns the time that retention uses: the segment's largest timestamp or, if its records have
+// retentionTimestampLocked returns the time that retention uses: the segment's largest timestamp or, if its records have
 // none, the time at which its file was last written.
-func (l *Log) largestTimestampLocked(s *segment) (int64, error) {
+func (l *Log) retentionTimestampLocked(s *segment) (int64, error) {
 	t, err := l.maxTimestampOfLocked(s)
 	if err != nil || t >= 0 {
 		return t, err
@@ -227,7 +229,7 @@ func (l *Log) lastModified(s *segment) (int64, error) {
 
 // searchSegment finds the first record in the segment with an offset >= from and a timestamp >= timestamp.
 func (l *Log) searchSegment(s *segment, timestamp, from int64) (TimestampOffset, error) {
-	o, err := l.acquire(s, false)
+	o, err := l.acquireSegment(s, false)
 	if err != nil {
 		return noTimestampOffset, err
 	}
@@ -239,7 +241,7 @@ func (l *Log) searchSegment(s *segment, timestamp, from int64) (TimestampOffset,
 	// All batches before the one that a time index entry points to have smaller timestamps.
 	offset := max(from, s.baseOffset)
 	if slot >= 0 {
-		confirmed, err := o.confirmsTime(t)
+		confirmed, err := o.confirmsTimeIndexEntry(t)
 		var corrupt *CorruptBatchError
 		if err != nil && !errors.As(err, &corrupt) {
 			return noTimestampOffset, err
@@ -248,9 +250,9 @@ func (l *Log) searchSegment(s *segment, timestamp, from int64) (TimestampOffset,
 			offset = max(offset, s.baseOffset+int64(t.value))
 		}
 	}
-	scan := l.manager.scanner()
+	scan := l.manager.pooledScanner()
 	defer l.manager.scanners.Put(scan)
-	if err := o.walkFrom(scan, offset, s.size.Load()); err != nil {
+	if err := o.seekScannerToOffset(scan, offset, s.size.Load()); err != nil {
 		return noTimestampOffset, err
 	}
 	for {

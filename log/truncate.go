@@ -18,10 +18,10 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 		return false, fmt.Errorf("truncate %v: offset %d is negative", l.partition, offset)
 	}
 	if offset < l.logEndOffset.Load() {
-		defer l.truncateCleaned(offset)()
+		defer l.pauseCleanerForTruncation(offset)()
 	}
 	var cut []durableWaiter
-	defer func() { answerCut(cut) }()
+	defer func() { failTruncatedWaiters(cut) }()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.Err(); err != nil {
@@ -45,27 +45,27 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 	if l.rest != nil { // the truncation will be finished later and may not have lowered the end yet
 		end = min(end, offset)
 	}
-	cut = l.takeCutLocked(end)
+	cut = l.takeTruncatedWaitersLocked(end)
 	if err != nil {
 		return false, l.fail("truncate", err)
 	}
 	return true, nil
 }
 
-// takeCutLocked removes and returns the waiters for records at or above end, which have been or will be truncated.
-func (l *Log) takeCutLocked(end int64) []durableWaiter {
+// takeTruncatedWaitersLocked removes and returns the waiters for records at or above end, which have been or will be truncated.
+func (l *Log) takeTruncatedWaitersLocked(end int64) []durableWaiter {
 	return l.takeWaitersLocked(func(w durableWaiter) bool { return w.offset > end })
 }
 
-func answerCut(waiters []durableWaiter) {
+func failTruncatedWaiters(waiters []durableWaiter) {
 	for _, w := range waiters {
 		w.done(ErrTruncated)
 	}
 }
 
-// truncateCleaned pauses compaction until the function that it returns is called. That function also lowers the
+// pauseCleanerForTruncation pauses compaction until the function that it returns is called. That function also lowers the
 // cleaner's checkpoint to the segment that was cut.
-func (l *Log) truncateCleaned(offset int64) (done func()) {
+func (l *Log) pauseCleanerForTruncation(offset int64) (done func()) {
 	m := l.manager
 	if m.cleaner == nil || l.IsFuture() {
 		return func() {}
@@ -94,7 +94,7 @@ func (l *Log) truncateLocked(offset int64) error {
 	l.truncating.Store(true)
 	defer l.truncating.Store(false)
 	// The segment that is cut must be synced again, as a whole.
-	if err := l.invalidateAbove(cut.kept.baseOffset); err != nil {
+	if err := l.invalidateSyncRecordsAbove(cut.kept.baseOffset); err != nil {
 		return err
 	}
 	if cut.size, err = l.positionOf(cut.kept, offset, cut.kept.size.Load(), -1); err != nil {
@@ -111,7 +111,7 @@ func (l *Log) truncateLocked(offset int64) error {
 	l.endVersion.Add(1)
 	// Increment again, because a concurrent sync may have read the new counter together with the old end offset.
 	l.truncations.Add(1)
-	return l.finishLocked("truncate", cut.finish)
+	return l.finishOrGoOfflineLocked("truncate", cut.finish)
 }
 
 // truncation holds the state for the steps that remain after the log end offset has been lowered in memory.
@@ -153,10 +153,10 @@ func (t *truncation) finish() error {
 		return err
 	}
 	// The later segments must be gone for good before this one is cut, or a power cut could leave a hole before them.
-	if err := l.syncNames(); err != nil {
+	if err := l.syncLogDir(); err != nil {
 		return err
 	}
-	if err := l.cutSegmentLocked(t.kept, t.offset, t.size); err != nil {
+	if err := l.truncateSegmentLocked(t.kept, t.offset, t.size); err != nil {
 		return err
 	}
 	end, err := l.endOfSegment(t.kept)
@@ -171,7 +171,7 @@ func (t *truncation) finish() error {
 	if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {
 		return err
 	}
-	if err := l.takeSnapshotLocked(t.producers); err != nil {
+	if err := l.takeProducerSnapshotLocked(t.producers); err != nil {
 		return err
 	}
 	l.setHighWatermarkLocked(l.highWatermark.Load())
@@ -186,22 +186,22 @@ func (t *truncation) finish() error {
 // must not mix with new batches: a batch with an old first sector and a new second one can look valid, because the checksum
 // does not cover the base offset. committed says that the truncation has lowered the high watermark.
 func (l *Log) commitTruncationLocked(committed bool) error {
-	err := l.retryIfFull(l.flushLocked(l.recoveryPoint.Load()))
+	err := l.deferFlushIfDiskFull(l.flushLocked(l.recoveryPoint.Load()))
 	if err == nil && committed {
-		err = l.retryIfFull(l.location.Load().dir.highWatermarks.write())
+		err = l.deferFlushIfDiskFull(l.location.Load().dir.highWatermarks.write())
 	}
 	return err
 }
 
-// invalidateAbove invalidates everything on disk that marks the log above offset as synced or complete: the progress note, the
+// invalidateSyncRecordsAbove invalidates everything on disk that marks the log above offset as synced or complete: the progress note, the
 // journal records and the recovery point. It must be called before that part is truncated and overwritten. Otherwise
 // recovery after a crash would trust the new batches without checking them.
-func (l *Log) invalidateAbove(offset int64) error {
+func (l *Log) invalidateSyncRecordsAbove(offset int64) error {
 	dir := l.location.Load().dir
-	if err := dir.progress.forget(l); err != nil {
+	if err := dir.progress.invalidateNote(l); err != nil {
 		return err
 	}
-	if err := l.leaveJournalLocked(); err != nil {
+	if err := l.syncAndVoidJournalLocked(); err != nil {
 		return err
 	}
 	gapsBelow, recoveryPoint := l.gapsBelow.Load(), l.recoveryPoint.Load()
@@ -235,12 +235,12 @@ func (l *Log) lowerStartLocked(offset int64) error {
 	return err
 }
 
-// leaveJournalLocked invalidates the log's records in the journal. It first syncs the segments, because some batches may
+// syncAndVoidJournalLocked invalidates the log's records in the journal. It first syncs the segments, because some batches may
 // be durable only in the journal.
-func (l *Log) leaveJournalLocked() error {
+func (l *Log) syncAndVoidJournalLocked() error {
 	l.durableIn = nil
 	journal := l.location.Load().dir.journal
-	if synced := l.syncedOffset.Load(); synced < l.logEndOffset.Load() && journal.has(l) {
+	if synced := l.syncedOffset.Load(); synced < l.logEndOffset.Load() && journal.hasLiveRecords(l) {
 		segments := *l.segments.Load()
 		for _, s := range segments[max(0, segments.floor(synced)):] {
 			if err := l.syncSegment(s); err != nil {
@@ -248,12 +248,12 @@ func (l *Log) leaveJournalLocked() error {
 			}
 		}
 	}
-	return journal.forget(l)
+	return journal.voidLogRecords(l)
 }
 
-// cutSegmentLocked truncates a segment's files and prepares the segment for appends. pos is the file position of the batch
+// truncateSegmentLocked truncates a segment's files and prepares the segment for appends. pos is the file position of the batch
 // that contains offset.
-func (l *Log) cutSegmentLocked(s *segment, offset, pos int64) error {
+func (l *Log) truncateSegmentLocked(s *segment, offset, pos int64) error {
 	o, x, err := l.openForAppendLocked(s)
 	if err != nil {
 		return err
@@ -325,9 +325,9 @@ func (l *Log) rescanMaxTimestampLocked(s *segment, x *activeIndexes, o *openSegm
 // TruncateFullyAndStartAt removes everything and starts an empty log at offset. It is for a follower whose log ends
 // below the start of the leader's log. leaderEpoch is as for [Log.TruncateTo].
 func (l *Log) TruncateFullyAndStartAt(offset int64, leaderEpoch int32) error {
-	defer l.truncateCleaned(offset)()
+	defer l.pauseCleanerForTruncation(offset)()
 	var cut []durableWaiter
-	defer func() { answerCut(cut) }()
+	defer func() { failTruncatedWaiters(cut) }()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.Err(); err != nil {
@@ -358,14 +358,14 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 	}
 	l.truncating.Store(true)
 	defer l.truncating.Store(false)
-	if err := l.invalidateAbove(offset); err != nil {
+	if err := l.invalidateSyncRecordsAbove(offset); err != nil {
 		return err
 	}
 	segments, committed := *l.segments.Load(), offset < l.HighWatermark()
 	// Increment now, even if the remaining steps run later, so that a flush in progress does not record its offsets as
 	// synced.
 	l.truncations.Add(1)
-	return l.finishLocked("truncate", func() error {
+	return l.finishOrGoOfflineLocked("truncate", func() error {
 		if err := l.lowerStartLocked(offset); err != nil {
 			return err
 		}
@@ -428,7 +428,7 @@ func RaiseLogStartOffsets(changes []StartChange) {
 	}
 	for i := range changes {
 		if c := &changes[i]; c.Err == nil {
-			c.Err = c.Log.location.Load().dir.logStarts.flushOrFail()
+			c.Err = c.Log.location.Load().dir.logStarts.writeIfStaleOrFail()
 		}
 	}
 }

@@ -198,7 +198,7 @@ func (x *TransactionIndex) flushPending() error {
 
 // write adds an entry to the file.
 func (x *TransactionIndex) write(t AbortedTxn) error {
-	if err := x.learnEnd(); err != nil {
+	if err := x.loadEndIfUnknown(); err != nil {
 		return err
 	}
 	if t.LastOffset <= x.lastOffset {
@@ -222,8 +222,8 @@ func (x *TransactionIndex) setEnd(size, lastOffset int64) {
 	x.size, x.lastOffset = size, lastOffset
 }
 
-// learnEnd reads the file to find its size and last offset, unless they are already known.
-func (x *TransactionIndex) learnEnd() error {
+// loadEndIfUnknown reads the file to find its size and last offset, unless they are already known.
+func (x *TransactionIndex) loadEndIfUnknown() error {
 	if x.size >= 0 {
 		return nil
 	}

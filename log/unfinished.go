@@ -36,10 +36,10 @@ func (u *unfinishedLogs) take() []*Log {
 	return logs
 }
 
-// finishLocked calls the function rest, which performs the remaining steps of an operation that must not stay half done.
+// finishOrGoOfflineLocked calls the function rest, which performs the remaining steps of an operation that must not stay half done.
 // That function must be able to resume after an error. If the steps cannot be completed now, the log goes out of service
 // until a retry completes them.
-func (l *Log) finishLocked(op string, rest func() error) error {
+func (l *Log) finishOrGoOfflineLocked(op string, rest func() error) error {
 	err := retryOnShortage(rest)
 	if !errors.As(err, new(*unfinishedError)) {
 		return err
@@ -67,14 +67,14 @@ func (l *Log) retryUnfinished() {
 		l.fail("write aborted transactions", err)
 	}
 	if l.rest != nil {
-		l.finishRestLocked(dir)
+		l.retryRemainingStepsLocked(dir)
 	}
 	if l.hasPendingTxns || l.rest != nil {
 		dir.unfinished.add(l)
 	}
 }
 
-func (l *Log) finishRestLocked(dir *dataDir) {
+func (l *Log) retryRemainingStepsLocked(dir *dataDir) {
 	l.finishing.Store(true)
 	err := l.rest()
 	l.finishing.Store(false)
@@ -84,11 +84,11 @@ func (l *Log) finishRestLocked(dir *dataDir) {
 		l.rest = nil
 		l.failure.Store(nil)
 		l.manager.recoveries.Add(1)
-		dir.markDirty(l)
+		dir.queueForProgressNote(l)
 		l.manager.opts.Logger.Info("Partition is in service again", "partition", l.partition, "dir", l.Dir(), "operation", failure.Op)
 	case isDiskError(err):
 		dir.fail(failure.Op, err)
-	case !isShortage(err):
+	case !isResourceShortage(err):
 		l.rest = nil
 		l.failure.Store(&StorageError{Dir: dir.path, Op: failure.Op, Err: err})
 		l.manager.opts.Logger.Error("Partition stays offline until it is repaired and the broker restarted",
@@ -96,8 +96,8 @@ func (l *Log) finishRestLocked(dir *dataDir) {
 	}
 }
 
-// finishLogs runs finish for all logs of the directory that have something to finish.
-func (d *dataDir) finishLogs() {
+// retryUnfinishedLogs runs finish for all logs of the directory that have something to finish.
+func (d *dataDir) retryUnfinishedLogs() {
 	for _, l := range d.unfinished.take() {
 		l.retryUnfinished()
 	}
@@ -106,7 +106,7 @@ func (d *dataDir) finishLogs() {
 // notePendingTxnsLocked notes that a transaction index lacks entries, because of err.
 func (l *Log) notePendingTxnsLocked(err error) {
 	dir := l.location.Load().dir
-	if isFull(err) {
+	if isDiskFull(err) {
 		dir.noteFull(err) // refuses appends, so that few entries accumulate in memory
 	}
 	if !l.hasPendingTxns {
@@ -129,6 +129,6 @@ func (l *Log) flushPendingTxnsLocked() error {
 	}
 	l.hasPendingTxns = false
 	l.nameChanges.Add(1)
-	l.location.Load().dir.noteWritten()
+	l.location.Load().dir.recheckSpaceIfFull()
 	return nil
 }

@@ -43,7 +43,7 @@ func (l *Log) BeginVerification(producerID int64, epoch int16, sequence int32) (
 	v.index = len(l.verifications)
 	l.verifications = append(l.verifications, v)
 	if !producers.hasProducer(producerID) {
-		l.noteSequenceLocked(producerID, firstSequence{epoch, sequence, l.manager.nowMs()})
+		l.noteFirstSequenceLocked(producerID, firstSequence{epoch, sequence, l.manager.nowMs()})
 	}
 	return v, producers.hasOpenTransaction(producerID, epoch), nil
 }
@@ -66,11 +66,11 @@ func (l *Log) NoteRefused(producerID int64, epoch int16, sequence int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if producers, err := l.producersLocked(); err != nil || !producers.hasProducer(producerID) {
-		l.noteSequenceLocked(producerID, firstSequence{epoch, sequence, l.manager.nowMs()})
+		l.noteFirstSequenceLocked(producerID, firstSequence{epoch, sequence, l.manager.nowMs()})
 	}
 }
 
-func (l *Log) noteSequenceLocked(producerID int64, s firstSequence) {
+func (l *Log) noteFirstSequenceLocked(producerID int64, s firstSequence) {
 	if old, ok := l.firstSequences[producerID]; ok && (old.epoch > s.epoch || old.epoch == s.epoch && old.sequence <= s.sequence) {
 		return
 	}
@@ -138,7 +138,7 @@ func (l *Log) checkTransactionLocked(producers *ProducerStateManager, h *protoco
 		// The partition has moved to another data directory since the verification began. The batches that follow this
 		// one must not be appended before it.
 		if !producers.hasProducer(h.ProducerID) {
-			l.noteSequenceLocked(h.ProducerID, firstSequence{h.ProducerEpoch, h.BaseSequence, l.manager.nowMs()})
+			l.noteFirstSequenceLocked(h.ProducerID, firstSequence{h.ProducerEpoch, h.BaseSequence, l.manager.nowMs()})
 		}
 		return protocol.ErrNotLeaderOrFollower
 	}

@@ -63,7 +63,7 @@ func TestWritebackLeavesOnlyTheEndOfALogInThePageCache(t *testing.T) {
 
 func TestProgressIsNotedMoreOftenWhileFewLogsChange(t *testing.T) {
 	for changed, want := range map[int]time.Duration{0: time.Second, 1: time.Second / 4, fewChangedLogs + 1: time.Second} {
-		if got := progressPause(time.Second, changed); got != want {
+		if got := progressNoteInterval(time.Second, changed); got != want {
 			t.Errorf("%d changed logs: a pause of %v, want %v", changed, got, want)
 		}
 	}

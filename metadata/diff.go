@@ -32,7 +32,7 @@ func (d *Draft) delta(after *Image) *Delta {
 	for id := range d.tokens {
 		out.DelegationTokens = append(out.DelegationTokens, id)
 	}
-	out.finish()
+	out.compareClusterAndSort()
 	return out
 }
 
@@ -84,7 +84,7 @@ func Diff(before, after *Image) *Delta {
 		}
 	}
 	out.diffSecurity()
-	out.finish()
+	out.compareClusterAndSort()
 	return out
 }
 
@@ -188,9 +188,9 @@ func (d *Delta) compareACL(old, acl *ACL) {
 	}
 }
 
-// finish compares the features and the controller of the two images. It also sorts the delta's lists, which were filled
+// compareClusterAndSort compares the features and the controller of the two images. It also sorts the delta's lists, which were filled
 // from Go maps. Created topics and partitions need no sorting, because topics were compared in name order.
-func (d *Delta) finish() {
+func (d *Delta) compareClusterAndSort() {
 	d.Features = !maps.Equal(d.Before.features, d.After.features)
 	d.Controller = d.Before.controllerID != d.After.controllerID || d.Before.controllerEpoch != d.After.controllerEpoch
 	slices.SortFunc(d.TopicsDeleted, compareTopicNames)

@@ -44,7 +44,7 @@ func NewDraft(base *Image) *Draft {
 // Finish returns the image with all records applied, and what differs from the base. The
 // draft may not be used again.
 func (d *Draft) Finish(version int64) (*Image, *Delta) {
-	d.next.topicsSorted = d.next.topicsSorted.apply(d.sortedEdits())
+	d.next.topicsSorted = d.next.topicsSorted.withEdits(d.sortedEdits())
 	d.next.version = version
 	image := d.next
 	return &image, d.delta(&image)
@@ -203,8 +203,8 @@ func (d *Draft) putTopic(t *Topic) {
 	}
 }
 
-// ownTopic returns a copy of a topic that the draft may change, nil if there is no such topic.
-func (d *Draft) ownTopic(id protocol.UUID) *Topic {
+// writableTopic returns a copy of a topic that the draft may change, nil if there is no such topic.
+func (d *Draft) writableTopic(id protocol.UUID) *Topic {
 	if t := d.topics[id]; t != nil {
 		return t
 	}
@@ -266,18 +266,18 @@ func (d *Draft) removeTopic(r *RemoveTopicRecord) error {
 }
 
 func (d *Draft) addPartitions(r *PartitionsRecord) error {
-	t := d.ownTopic(r.TopicID)
+	t := d.writableTopic(r.TopicID)
 	if t == nil || int(r.First) != len(t.Partitions) {
 		return fmt.Errorf("%w: partitions from %d on of topic %s", ErrRecordDoesNotFit, r.First, r.TopicID)
 	}
 	t.Partitions = slices.Grow(t.Partitions, len(r.Partitions))
 	copies := make([]Partition, len(r.Partitions))
 	for i, p := range r.Partitions {
-		if err := p.check(); err != nil {
+		if err := p.checkInvariants(); err != nil {
 			return err
 		}
 		copies[i] = *p
-		d.next.intern.partition(&copies[i])
+		d.next.intern.internPartitionLists(&copies[i])
 		t.Partitions = append(t.Partitions, &copies[i])
 	}
 	d.next.partitionCount += len(r.Partitions)
@@ -288,12 +288,12 @@ func (d *Draft) changePartition(r *PartitionChangeRecord) error {
 	if d.next.topicsByID.get(r.TopicID).Partition(r.Partition) == nil {
 		return fmt.Errorf("%w: change of partition %d of topic %s", ErrRecordDoesNotFit, r.Partition, r.TopicID)
 	}
-	t := d.ownTopic(r.TopicID)
+	t := d.writableTopic(r.TopicID)
 	p := t.Partitions[r.Partition].Merge(r)
-	if err := p.check(); err != nil {
+	if err := p.checkInvariants(); err != nil {
 		return err
 	}
-	d.next.intern.partition(p)
+	d.next.intern.internPartitionLists(p)
 	t.Partitions[r.Partition] = p
 	return nil
 }
@@ -308,15 +308,15 @@ func (d *Draft) Topics() iter.Seq[*Topic] { return d.next.topicsByID.all() }
 // PutPartition sets the state of a partition to p, whatever state it had. If the partition number equals the topic's
 // partition count, the partition is added. It is for stores that receive complete partition states rather than changes.
 func (d *Draft) PutPartition(topic protocol.UUID, number int32, p *Partition) error {
-	t := d.ownTopic(topic)
+	t := d.writableTopic(topic)
 	if t == nil || number < 0 || int(number) > len(t.Partitions) {
 		return fmt.Errorf("%w: state of partition %d of topic %s", ErrRecordDoesNotFit, number, topic)
 	}
-	if err := p.check(); err != nil {
+	if err := p.checkInvariants(); err != nil {
 		return err
 	}
 	state := *p
-	d.next.intern.partition(&state)
+	d.next.intern.internPartitionLists(&state)
 	if int(number) == len(t.Partitions) {
 		t.Partitions = append(t.Partitions, &state)
 		d.next.partitionCount++
@@ -355,8 +355,8 @@ func (p *Partition) Merge(r *PartitionChangeRecord) *Partition {
 	return &next
 }
 
-// check returns an error if an invariant of the partition does not hold.
-func (p *Partition) check() error {
+// checkInvariants returns an error if an invariant of the partition does not hold.
+func (p *Partition) checkInvariants() error {
 	switch {
 	case len(p.Replicas) == 0:
 		return fmt.Errorf("%w: partition without replicas", ErrRecordDoesNotFit)
@@ -373,17 +373,17 @@ func (p *Partition) check() error {
 	return nil
 }
 
-// partition replaces the slices in p with shared copies. No other goroutine may have access to p yet.
-func (n *listInterner) partition(p *Partition) {
+// internPartitionLists replaces the slices in p with shared copies. No other goroutine may have access to p yet.
+func (n *listInterner) internPartitionLists(p *Partition) {
 	sameISR := equalIDs(p.ISR, p.Replicas)
-	p.Replicas = n.list(p.Replicas)
+	p.Replicas = n.internBrokerIDs(p.Replicas)
 	if sameISR {
 		p.ISR = p.Replicas
 	} else {
-		p.ISR = n.list(p.ISR)
+		p.ISR = n.internBrokerIDs(p.ISR)
 	}
-	p.Adding, p.Removing = n.list(p.Adding), n.list(p.Removing)
-	p.Directories = n.directories(p.Directories)
+	p.Adding, p.Removing = n.internBrokerIDs(p.Adding), n.internBrokerIDs(p.Removing)
+	p.Directories = n.internDirectoryIDs(p.Directories)
 }
 
 func (d *Draft) setConfig(r *ConfigRecord) {

@@ -52,15 +52,15 @@ type quotaSet struct {
 func EmptyImage() *Image {
 	return &Image{
 		controllerID:    NoLeader,
-		topicsByName:    newTable(func(t *Topic) string { return t.Name }, hashString),
-		topicsByID:      newTable(func(t *Topic) protocol.UUID { return t.ID }, hashUUID),
-		topicsColliding: newTable(func(t *Topic) string { return collisionName(t.Name) }, hashString),
-		configs:         newTable(func(c *configSet) ConfigResource { return c.resource }, hashComparable[ConfigResource]),
-		quotas:          newTable(func(q *quotaSet) QuotaEntity { return q.entity }, hashComparable[QuotaEntity]),
-		scram: newTable(func(c *ScramCredential) ScramDeletion { return ScramDeletion{c.User, c.Mechanism} },
+		topicsByName:    newPersistentMap(func(t *Topic) string { return t.Name }, hashString),
+		topicsByID:      newPersistentMap(func(t *Topic) protocol.UUID { return t.ID }, hashUUID),
+		topicsColliding: newPersistentMap(func(t *Topic) string { return collisionName(t.Name) }, hashString),
+		configs:         newPersistentMap(func(c *configSet) ConfigResource { return c.resource }, hashComparable[ConfigResource]),
+		quotas:          newPersistentMap(func(q *quotaSet) QuotaEntity { return q.entity }, hashComparable[QuotaEntity]),
+		scram: newPersistentMap(func(c *ScramCredential) ScramDeletion { return ScramDeletion{c.User, c.Mechanism} },
 			hashComparable[ScramDeletion]),
-		acls:   newTable(func(a *ACL) protocol.UUID { return a.ID }, hashUUID),
-		tokens: newTable(func(t *DelegationToken) string { return t.ID }, hashString),
+		acls:   newPersistentMap(func(a *ACL) protocol.UUID { return a.ID }, hashUUID),
+		tokens: newPersistentMap(func(t *DelegationToken) string { return t.ID }, hashString),
 		intern: newInterner(),
 	}
 }

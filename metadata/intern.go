@@ -24,7 +24,7 @@ func newInterner() *listInterner {
 	return &listInterner{ids: map[string][]int32{}, dirs: map[string][]protocol.UUID{}}
 }
 
-func (n *listInterner) list(ids []int32) []int32 {
+func (n *listInterner) internBrokerIDs(ids []int32) []int32 {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -45,8 +45,8 @@ func (n *listInterner) list(ids []int32) []int32 {
 	return known
 }
 
-// directories returns the shared copy of a list of directory ids, or nil if all the ids are zero.
-func (n *listInterner) directories(ids []protocol.UUID) []protocol.UUID {
+// internDirectoryIDs returns the shared copy of a list of directory ids, or nil if all the ids are zero.
+func (n *listInterner) internDirectoryIDs(ids []protocol.UUID) []protocol.UUID {
 	if !slices.ContainsFunc(ids, func(id protocol.UUID) bool { return !id.IsZero() }) {
 		return nil
 	}

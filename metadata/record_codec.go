@@ -28,12 +28,12 @@ var ErrRecordVersion = errors.New("metadata record of an unknown type or version
 // AppendRecord appends the encoding of r to dst.
 func AppendRecord(dst []byte, r Record) []byte {
 	c := codec{buf: append(dst, byte(r.recordType()), 0)}
-	c.record(r)
+	c.encodeSizedRecord(r)
 	return c.buf
 }
 
-// record writes the size and the payload of a record.
-func (c *codec) record(r Record) {
+// encodeSizedRecord writes the size and the payload of a record.
+func (c *codec) encodeSizedRecord(r Record) {
 	// The size precedes the payload but is not known yet. Reserve two bytes, which is what it usually takes.
 	start := len(c.buf)
 	c.buf = append(c.buf, 0, 0)
@@ -57,7 +57,7 @@ func AppendRecords(dst []byte, records []Record) []byte {
 	c := codec{buf: binary.AppendUvarint(dst, uint64(len(records)))}
 	for _, r := range records {
 		c.buf = append(c.buf, byte(r.recordType()), 0)
-		c.record(r)
+		c.encodeSizedRecord(r)
 	}
 	return c.buf
 }
@@ -240,8 +240,8 @@ func (c *codec) float(v *float64) {
 	}
 }
 
-// ids encodes or decodes a list of broker ids. A decoded list is never nil.
-func (c *codec) ids(v *[]int32) {
+// brokerIDs encodes or decodes a list of broker ids. A decoded list is never nil.
+func (c *codec) brokerIDs(v *[]int32) {
 	if n := c.count(len(*v), 1); c.reads {
 		*v = make([]int32, n)
 	}
@@ -260,8 +260,8 @@ func (c *codec) uuids(v *[]protocol.UUID) {
 	}
 }
 
-// list encodes or decodes a list whose elements take at least size bytes each. An empty list is decoded as nil.
-func list[T any](c *codec, v *[]T, size int, field func(*T)) {
+// codeList encodes or decodes a list whose elements take at least size bytes each. An empty list is decoded as nil.
+func codeList[T any](c *codec, v *[]T, size int, field func(*T)) {
 	n := c.count(len(*v), size)
 	for i := range n {
 		if c.reads {

@@ -41,14 +41,14 @@ func (r *BrokerRecord) codeFields(c *codec) {
 	codeInteger(c, &r.ID)
 	codeInteger(c, &r.Epoch)
 	c.uuid(&r.Incarnation)
-	list(c, &r.Endpoints, 4, func(e *Endpoint) {
+	codeList(c, &r.Endpoints, 4, func(e *Endpoint) {
 		c.string(&e.Name)
 		c.string(&e.Host)
 		codeInteger(c, &e.Port)
 		codeInteger(c, &e.SecurityProtocol)
 	})
 	c.string(&r.Rack)
-	list(c, &r.Features, 3, func(f *FeatureRange) {
+	codeList(c, &r.Features, 3, func(f *FeatureRange) {
 		c.string(&f.Name)
 		codeInteger(c, &f.Min)
 		codeInteger(c, &f.Max)
@@ -108,8 +108,8 @@ const (
 	partitionFlags          = 1<<6 - 1
 )
 
-// flags returns the encoding flags of p. previous is the preceding partition in the record, or nil for the first one.
-func (p *Partition) flags(previous *Partition) (flags uint8) {
+// encodingFlags returns the encoding flags of p. previous is the preceding partition in the record, or nil for the first one.
+func (p *Partition) encodingFlags(previous *Partition) (flags uint8) {
 	if equalIDs(p.ISR, p.Replicas) {
 		flags |= partitionISRIsReplicas
 	}
@@ -133,13 +133,13 @@ func (p *Partition) flags(previous *Partition) (flags uint8) {
 func (p *Partition) codeFields(c *codec, previous *Partition) {
 	var flags uint8
 	if !c.reads {
-		flags = p.flags(previous)
+		flags = p.encodingFlags(previous)
 	}
 	codeByte(c, &flags, partitionFlags+1)
 	has := func(flag uint8) bool { return flags&flag != 0 }
 	switch {
 	case !has(partitionSameAsPrevious):
-		c.ids(&p.Replicas)
+		c.brokerIDs(&p.Replicas)
 		if has(partitionHasDirectories) {
 			if c.uuids(&p.Directories); len(p.Directories) == 0 {
 				c.fail()
@@ -152,7 +152,7 @@ func (p *Partition) codeFields(c *codec, previous *Partition) {
 		p.Replicas, p.Directories = previous.Replicas, previous.Directories
 	}
 	if !has(partitionISRIsReplicas) {
-		c.ids(&p.ISR)
+		c.brokerIDs(&p.ISR)
 	} else if c.reads {
 		p.ISR = p.Replicas
 	}
@@ -170,8 +170,8 @@ func (p *Partition) codeFields(c *codec, previous *Partition) {
 		codeByte(c, &p.Recovery, 2)
 	}
 	if has(partitionIsReassigning) {
-		c.ids(&p.Adding)
-		c.ids(&p.Removing)
+		c.brokerIDs(&p.Adding)
+		c.brokerIDs(&p.Removing)
 		if !p.IsReassigning() {
 			c.fail()
 		}
@@ -204,16 +204,16 @@ func (r *PartitionChangeRecord) codeFields(c *codec) {
 		codeInteger(c, derefOrNew(c, &r.Leader))
 	}
 	if flags&changesISR != 0 {
-		c.ids(&r.ISR)
+		c.brokerIDs(&r.ISR)
 	}
 	if flags&changesReplicas != 0 {
-		c.ids(&r.Replicas)
+		c.brokerIDs(&r.Replicas)
 	}
 	if flags&changesAdding != 0 {
-		c.ids(derefOrNew(c, &r.Adding))
+		c.brokerIDs(derefOrNew(c, &r.Adding))
 	}
 	if flags&changesRemoving != 0 {
-		c.ids(derefOrNew(c, &r.Removing))
+		c.brokerIDs(derefOrNew(c, &r.Removing))
 	}
 	if flags&changesDirectories != 0 {
 		c.uuids(&r.Directories)
@@ -260,7 +260,7 @@ func (r *DelegationTokenRecord) codeFields(c *codec) {
 	c.string(&r.ID)
 	c.string(&r.Owner)
 	c.string(&r.Requester)
-	list(c, &r.Renewers, 1, c.string)
+	codeList(c, &r.Renewers, 1, c.string)
 	codeInteger(c, &r.IssueTimestampMs)
 	codeInteger(c, &r.ExpiryTimestampMs)
 	codeInteger(c, &r.MaxTimestampMs)

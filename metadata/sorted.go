@@ -47,8 +47,8 @@ func (s sortedTopics) from(name string) iter.Seq[*Topic] {
 	}
 }
 
-// apply returns the list with the edits applied. The edits must be sorted by name, with at most one per name.
-func (s sortedTopics) apply(edits []topicEdit) sortedTopics {
+// withEdits returns the list with the edits applied. The edits must be sorted by name, with at most one per name.
+func (s sortedTopics) withEdits(edits []topicEdit) sortedTopics {
 	if len(edits) == 0 {
 		return s
 	}

@@ -16,7 +16,7 @@ import (
 // Within one [Draft] shards are copied at most once: a shard that carries the draft's token
 // is the draft's own and is written in place.
 type persistentMap[K comparable, T any] struct {
-	kind   *tableKind[K, T]
+	kind   *persistentMapFuncs[K, T]
 	shards []*tableShard[T] // the length is a power of two; nil shards are empty
 	owner  *draftToken      // the draft that may modify the shards slice in place
 	count  int
@@ -28,8 +28,8 @@ type tableShard[T any] struct {
 	owner *draftToken
 }
 
-// tableKind holds the functions that a table shares with all its later versions.
-type tableKind[K comparable, T any] struct {
+// persistentMapFuncs holds the functions that a table shares with all its later versions.
+type persistentMapFuncs[K comparable, T any] struct {
 	key  func(*T) K
 	hash func(K) uint64
 }
@@ -56,8 +56,8 @@ func hashUUID(id protocol.UUID) uint64 {
 
 func hashComparable[K comparable](k K) uint64 { return maphash.Comparable(tableSeed, k) }
 
-func newTable[K comparable, T any](key func(*T) K, hash func(K) uint64) persistentMap[K, T] {
-	return persistentMap[K, T]{kind: &tableKind[K, T]{key: key, hash: hash}}
+func newPersistentMap[K comparable, T any](key func(*T) K, hash func(K) uint64) persistentMap[K, T] {
+	return persistentMap[K, T]{kind: &persistentMapFuncs[K, T]{key: key, hash: hash}}
 }
 
 // get returns the entry of key k, or nil.

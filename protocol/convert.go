@@ -60,7 +60,7 @@ func DownConvert(dst []byte, batches []byte, toMagic int8, fromOffset int64) (_ 
 		if cap(c.set) > maxKeptWindow {
 			c.set = nil
 		}
-		c.buf.giveTurn()
+		c.buf.releaseLargeSlot()
 		downConverters.Put(c)
 	}()
 	start := len(dst)
@@ -139,7 +139,7 @@ func (c *downConverter) convert(dst, b []byte, h *RecordBatch, toMagic int8, fro
 			inner -= baseOffset
 		}
 		set = appendMessage(set, toMagic, attributes, inner, r.Timestamp, r.Key, r.Value)
-		c.buf.noteSize(len(set))
+		c.buf.acquireSlotIfLarge(len(set))
 	}
 	if codec == CodecNone {
 		return dst, nil

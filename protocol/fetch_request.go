@@ -171,7 +171,7 @@ func (r *FetchRequest) decodePartition(b *Reader, p *FetchPartition) {
 		default:
 			continue
 		}
-		b.closeTag(&value)
+		b.checkTagConsumed(&value)
 	}
 }
 
@@ -216,7 +216,7 @@ func (r *FetchRequest) decodeTags(b *Reader) {
 		default:
 			continue
 		}
-		b.closeTag(&value)
+		b.checkTagConsumed(&value)
 	}
 }
 

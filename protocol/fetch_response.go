@@ -118,7 +118,7 @@ func (r *FetchResponse) Size(version int16) (size, recordsSize int) {
 		size += lengthSize(flexible, t.PartitionCount)
 		for i := range rest[:t.PartitionCount] {
 			p := &rest[i]
-			size += p.size(version)
+			size += p.sizeWithoutRecords(version)
 			recordsSize += max(p.RecordsSize, 0)
 		}
 		rest = rest[t.PartitionCount:]
@@ -132,8 +132,8 @@ func (r *FetchResponse) Size(version int16) (size, recordsSize int) {
 	return size + recordsSize, recordsSize
 }
 
-// size returns the encoded size of the partition without its records.
-func (p *FetchResponsePartition) size(version int16) int {
+// sizeWithoutRecords returns the encoded size of the partition without its records.
+func (p *FetchResponsePartition) sizeWithoutRecords(version int16) int {
 	flexible := version >= 12
 	n := 4 + 2 + 8 + lengthSize(flexible, p.RecordsSize)
 	if version >= 4 {
@@ -209,11 +209,11 @@ func (r *FetchResponse) AppendTo(dst []byte, gaps []RecordsGap, version int16) (
 		dst = AppendArrayLength(dst, flexible, t.PartitionCount)
 		for range t.PartitionCount {
 			p := &r.Partitions[next]
-			dst = p.appendBefore(dst, version)
+			dst = p.appendBeforeRecords(dst, version)
 			if p.RecordsSize > 0 {
 				gaps = append(gaps, RecordsGap{Partition: next, Pos: len(dst), Size: p.RecordsSize})
 			}
-			dst = p.appendAfter(dst, version)
+			dst = p.appendAfterRecords(dst, version)
 			next++
 		}
 		if flexible {
@@ -226,8 +226,8 @@ func (r *FetchResponse) AppendTo(dst []byte, gaps []RecordsGap, version int16) (
 	return dst, gaps
 }
 
-// appendBefore appends the fields that precede the records, including the records' length.
-func (p *FetchResponsePartition) appendBefore(dst []byte, version int16) []byte {
+// appendBeforeRecords appends the fields that precede the records, including the records' length.
+func (p *FetchResponsePartition) appendBeforeRecords(dst []byte, version int16) []byte {
 	be := binary.BigEndian
 	flexible := version >= 12
 	dst = be.AppendUint32(dst, uint32(p.Partition))
@@ -261,8 +261,8 @@ func (p *FetchResponsePartition) appendBefore(dst []byte, version int16) []byte 
 
 const epochTagSize = 2 + 4 + 8 + 1
 
-// appendAfter appends the tag section, which follows the records.
-func (p *FetchResponsePartition) appendAfter(dst []byte, version int16) []byte {
+// appendAfterRecords appends the tag section, which follows the records.
+func (p *FetchResponsePartition) appendAfterRecords(dst []byte, version int16) []byte {
 	be := binary.BigEndian
 	if version < 12 {
 		return dst

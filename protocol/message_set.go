@@ -208,10 +208,10 @@ func (buf *RecordsBuffer) beginLegacy(b []byte) error {
 		return fmt.Errorf("%w: compressed set is null", ErrRecord)
 	}
 	codec, most := compressCodec(wrapper.magic, wrapper.codec()), buf.maxDecompressed()
-	free := freeMemory(wrapper.size)
+	free := decompressionAllowance(wrapper.size)
 	set, err := compress.AppendDecompress(buf.window[:0], codec, wrapper.value, min(most, free))
 	if errors.Is(err, compress.ErrTooLarge) && most > free {
-		buf.noteSize(free + 1)
+		buf.acquireSlotIfLarge(free + 1)
 		set, err = compress.AppendDecompress(set[:0], codec, wrapper.value, most)
 	}
 	buf.window = set[:cap(set)]

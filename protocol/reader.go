@@ -259,9 +259,9 @@ func (r *Reader) SkipTags() {
 	}
 }
 
-// closeTag fails if a tagged field's Reader has failed, or has unread bytes: then the field's size and content
+// checkTagConsumed fails if a tagged field's Reader has failed, or has unread bytes: then the field's size and content
 // disagree.
-func (r *Reader) closeTag(value *Reader) {
+func (r *Reader) checkTagConsumed(value *Reader) {
 	if value.err != nil {
 		r.fail(value.err)
 	} else if value.Remaining() > 0 {

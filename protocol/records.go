@@ -119,7 +119,7 @@ func WalkRecords(b []byte, h *RecordBatch, buf *RecordsBuffer, fn func(*Record) 
 			recordsBuffers.Put(buf)
 		}()
 	}
-	defer buf.giveTurn()
+	defer buf.releaseLargeSlot()
 	if err := buf.beginWalk(b, h, false); err != nil {
 		return err
 	}
@@ -309,7 +309,7 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	if len(b) > 0 && b[0] < 0x80 {
 		size = uint32(b[0])
 	} else {
-		size, n = longUvarint(b)
+		size, n = multiByteUvarint(b)
 	}
 	if n == 0 || size&1 != 0 || size < 2 {
 		return 0, errRecordSize
@@ -329,7 +329,7 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	if len(b) > 0 && b[0] < 0x80 {
 		timestampDelta = uint64(b[0])
 	} else {
-		timestampDelta, n = longUvarlong(b)
+		timestampDelta, n = multiByteUvarlong(b)
 	}
 	if n == 0 {
 		return 0, errRecordShort
@@ -340,13 +340,13 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	if len(b) > 0 && b[0] < 0x80 {
 		offsetDelta = uint32(b[0])
 	} else {
-		offsetDelta, n = longUvarint(b)
+		offsetDelta, n = multiByteUvarint(b)
 	}
 	if n == 0 {
 		return 0, errRecordShort
 	}
 	b = b[n:]
-	buf.resolveDeltas(zigzag64(timestampDelta), zigzag(offsetDelta), whole)
+	buf.resolveDeltas(decodeZigzag64(timestampDelta), decodeZigzag(offsetDelta), whole)
 
 	// Read the key and the value. This is varbytes, inlined twice by hand.
 	var keySize uint32
@@ -354,7 +354,7 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	if len(b) > 0 && b[0] < 0x80 {
 		keySize = uint32(b[0])
 	} else {
-		keySize, n = longUvarint(b)
+		keySize, n = multiByteUvarint(b)
 	}
 	if n == 0 {
 		return 0, errRecordShort
@@ -373,7 +373,7 @@ func (buf *RecordsBuffer) parseRecord(b []byte) (int, error) {
 	if len(b) > 0 && b[0] < 0x80 {
 		valueSize = uint32(b[0])
 	} else {
-		valueSize, n = longUvarint(b)
+		valueSize, n = multiByteUvarint(b)
 	}
 	if n == 0 {
 		return 0, errRecordShort

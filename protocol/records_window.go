@@ -22,7 +22,7 @@ func (buf *RecordsBuffer) nextCompressed() error {
 	}
 	whole := n + int(size)
 	if buf.reader.skim && whole > len(buf.window) {
-		return buf.skimLarge(n, int(size))
+		return buf.skipLargeRecord(n, int(size))
 	}
 	if err := buf.ensureAvailable(whole); err != nil {
 		return err
@@ -45,7 +45,7 @@ func (buf *RecordsBuffer) ensureAvailable(n int) error {
 	have := copy(buf.window, r.rest)
 	for have < n {
 		if have == len(buf.window) {
-			buf.noteSize(2 * len(buf.window))
+			buf.acquireSlotIfLarge(2 * len(buf.window))
 			larger := make([]byte, 2*len(buf.window))
 			copy(larger, buf.window)
 			buf.window = larger
@@ -71,9 +71,9 @@ func decompressError(err error) error {
 	return fmt.Errorf("%w: %w", ErrDecompress, err)
 }
 
-// skimLarge skips a record that is larger than the window. The record's length field is n bytes long, and size is its value.
-// skimLarge sets only the fields that RecordsBuffer.resolveDeltas sets, and whether the key is null.
-func (buf *RecordsBuffer) skimLarge(n, size int) error {
+// skipLargeRecord skips a record that is larger than the window. The record's length field is n bytes long, and size is its value.
+// skipLargeRecord sets only the fields that RecordsBuffer.resolveDeltas sets, and whether the key is null.
+func (buf *RecordsBuffer) skipLargeRecord(n, size int) error {
 	rec := &buf.record
 	buf.reader.rest = buf.reader.rest[n:]
 	left := size
@@ -117,7 +117,7 @@ func (buf *RecordsBuffer) skimLarge(n, size int) error {
 	if err != nil {
 		return err
 	}
-	buf.resolveDeltas(zigzag64(timestampDelta), offsetDelta, size)
+	buf.resolveDeltas(decodeZigzag64(timestampDelta), offsetDelta, size)
 	rec.Key, rec.Value, rec.rawHeaders = nil, nil, nil
 	for i := range 2 {
 		length, err := field()

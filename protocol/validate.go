@@ -118,7 +118,7 @@ func (v *Validator) Validate(records []byte, s *ValidateSettings, r *ValidateRes
 	if err != nil {
 		*r = ValidateResult{}
 		if fault.Is(err) { // after a panic the scratch memory may be in any state
-			v.buf.giveTurn()
+			v.buf.releaseLargeSlot()
 			*v = Validator{MaxDecompressedBytes: v.MaxDecompressedBytes, SkipRecords: v.SkipRecords}
 		}
 	}
@@ -133,7 +133,7 @@ func (v *Validator) validate(records []byte, s *ValidateSettings, r *ValidateRes
 	}
 	var set batchSet
 	if s.Origin == OriginClient && s.RequestVersion >= 3 {
-		if err := checkRequest(records, s.RequestVersion, &set.first); err != nil {
+		if err := checkSingleBatch(records, s.RequestVersion, &set.first); err != nil {
 			return err
 		}
 		err = set.check(records, s)
@@ -171,7 +171,7 @@ func (v *Validator) validate(records []byte, s *ValidateSettings, r *ValidateRes
 		return v.rebuildBatch(records[:set.size], &set, s, r)
 	}
 	if v.SkipRecords && !s.CompactedTopic && s.MaxRecordBytes == 0 {
-		if err := v.trustHeader(&set.first, s); err != nil {
+		if err := v.checkHeaderOnly(&set.first, s); err != nil {
 			return err
 		}
 	} else {
@@ -195,11 +195,11 @@ func (v *Validator) releaseBuffers() {
 	if cap(v.builder.scratch) > maxKeptWindow {
 		v.builder.scratch = nil
 	}
-	v.buf.giveTurn()
+	v.buf.releaseLargeSlot()
 }
 
-// trustHeader is used instead of Validator.checkRecords if SkipRecords is set. It makes the checks that the header alone allows.
-func (v *Validator) trustHeader(h *RecordBatch, s *ValidateSettings) error {
+// checkHeaderOnly is used instead of Validator.checkRecords if SkipRecords is set. It makes the checks that the header alone allows.
+func (v *Validator) checkHeaderOnly(h *RecordBatch, s *ValidateSettings) error {
 	v.count = int64(h.RecordCount)
 	v.maxTimestamp = max(h.MaxTimestamp, -1)
 	if code, message := checkTimestamp(h, h.MaxTimestamp, h.LastOffset(), s); code != None {
@@ -225,17 +225,17 @@ func (v *Validator) checkRecords(b []byte, h *RecordBatch, s *ValidateSettings, 
 			break
 		}
 		if r.Magic != h.Magic {
-			v.refuse(index, ErrInvalidRecord, fmt.Sprintf("Record's magic %d does not match outer magic %d in topic partition %v",
+			v.addRecordError(index, ErrInvalidRecord, fmt.Sprintf("Record's magic %d does not match outer magic %d in topic partition %v",
 				r.Magic, h.Magic, s.Partition))
 			continue
 		}
 		if s.CompactedTopic && r.Key == nil {
-			v.refuse(index, ErrInvalidRecord,
+			v.addRecordError(index, ErrInvalidRecord,
 				"Compacted topic cannot accept message without key in topic partition "+s.Partition.String())
 			continue
 		}
 		if code, message := checkTimestamp(h, r.Timestamp, r.Offset, s); code != None {
-			v.refuse(index, code, message)
+			v.addRecordError(index, code, message)
 			continue
 		}
 		if v.errs != nil {
@@ -252,7 +252,7 @@ func (v *Validator) checkRecords(b []byte, h *RecordBatch, s *ValidateSettings, 
 			if err := v.builder.AppendWalked(v.builder.lastOffset+1, r); err != nil {
 				return recordsError(err, s)
 			}
-			v.buf.noteSize(v.builder.Size())
+			v.buf.acquireSlotIfLarge(v.builder.Size())
 		}
 	}
 	return v.errs.err()
@@ -285,11 +285,11 @@ func (v *Validator) assignInPlace(b []byte, h *RecordBatch, s *ValidateSettings,
 		SetBatchTimestamp(b, s.TimestampType, maxTimestamp)
 		*h, _ = ParseRecordBatch(b) // cannot fail: the batch was parsed before
 	}
-	v.result(b, h, s, r, false)
+	v.fillResult(b, h, s, r, false)
 }
 
-// result fills in r for the finished batch b, whose records have been counted.
-func (v *Validator) result(b []byte, h *RecordBatch, s *ValidateSettings, r *ValidateResult, rewritten bool) {
+// fillResult fills in r for the finished batch b, whose records have been counted.
+func (v *Validator) fillResult(b []byte, h *RecordBatch, s *ValidateSettings, r *ValidateResult, rewritten bool) {
 	r.Batches = b
 	r.Rewritten = rewritten
 	r.RecordCount = v.count
@@ -307,7 +307,7 @@ func (v *Validator) result(b []byte, h *RecordBatch, s *ValidateSettings, r *Val
 // offsets.
 func (v *Validator) rebuildBatch(b []byte, set *batchSet, s *ValidateSettings, r *ValidateResult) error {
 	h := &set.first
-	opts := v.options(s)
+	opts := v.batchOptions(s)
 	opts.Transactional = h.IsTransactional()
 	opts.Control = h.IsControl()
 	if h.HasProducerID() {
@@ -327,7 +327,7 @@ func (v *Validator) rebuildBatch(b []byte, set *batchSet, s *ValidateSettings, r
 // convertMessageSet validates a message set of magic 0 or 1 and builds one batch of all its
 // records.
 func (v *Validator) convertMessageSet(set []byte, head *batchSet, s *ValidateSettings, r *ValidateResult) error {
-	v.builder.Reset(v.out[:0], v.options(s))
+	v.builder.Reset(v.out[:0], v.batchOptions(s))
 	for len(set) > 0 {
 		h, rest, err := nextBatch(set)
 		if err != nil {
@@ -346,7 +346,7 @@ func (v *Validator) convertMessageSet(set []byte, head *batchSet, s *ValidateSet
 	return v.rebuiltResult(s, r)
 }
 
-func (v *Validator) options(s *ValidateSettings) BatchOptions {
+func (v *Validator) batchOptions(s *ValidateSettings) BatchOptions {
 	return BatchOptions{
 		BaseOffset:      s.FirstOffset,
 		LeaderEpoch:     s.LeaderEpoch,
@@ -371,7 +371,7 @@ func (v *Validator) rebuiltResult(s *ValidateSettings, r *ValidateResult) error 
 	}
 	h, err := ParseRecordBatch(b)
 	if err == nil {
-		v.result(b, &h, s, r, true)
+		v.fillResult(b, &h, s, r, true)
 	}
 	return err
 }

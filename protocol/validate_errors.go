@@ -35,7 +35,7 @@ type recordErrors struct {
 	timestamp bool // at least one record has an invalid timestamp
 }
 
-func (v *Validator) refuse(index int32, code ErrorCode, message string) {
+func (v *Validator) addRecordError(index int32, code ErrorCode, message string) {
 	if v.errs == nil {
 		v.errs = new(recordErrors)
 	}

@@ -26,7 +26,7 @@ func CheckProduceShape(records []byte, version int16) error {
 		return nil
 	}
 	var h RecordBatch
-	return checkRequest(records, version, &h)
+	return checkSingleBatch(records, version, &h)
 }
 
 // CheckFirstBatch returns a [*ShapeError] if the records of a Produce request do not begin with a batch or message, judging
@@ -44,9 +44,9 @@ func CheckFirstBatch(records []byte) error {
 	return nil
 }
 
-// checkRequest checks that the records of a Produce request of v3 or later are exactly one batch, and stores its
+// checkSingleBatch checks that the records of a Produce request of v3 or later are exactly one batch, and stores its
 // header in h.
-func checkRequest(records []byte, version int16, h *RecordBatch) error {
+func checkSingleBatch(records []byte, version int16, h *RecordBatch) error {
 	var rest []byte
 	var err error
 	*h, rest, err = nextBatch(records)

@@ -10,7 +10,7 @@ const (
 // or it is too long.
 func varint(b []byte) (v int32, size int) {
 	u, n := uvarint(b)
-	return zigzag(u), n
+	return decodeZigzag(u), n
 }
 
 // uvarint reads a varint without zigzag decoding it.
@@ -18,10 +18,10 @@ func uvarint(b []byte) (u uint32, size int) {
 	if len(b) > 0 && b[0] < 0x80 {
 		return uint32(b[0]), 1
 	}
-	return longUvarint(b)
+	return multiByteUvarint(b)
 }
 
-func longUvarint(b []byte) (u uint32, size int) {
+func multiByteUvarint(b []byte) (u uint32, size int) {
 	if len(b) > 1 && b[1] < 0x80 {
 		return uint32(b[0]&0x7f) | uint32(b[1])<<7, 2
 	}
@@ -34,17 +34,17 @@ func longUvarint(b []byte) (u uint32, size int) {
 	return 0, 0
 }
 
-func zigzag(u uint32) int32 { return int32(u>>1) ^ -int32(u&1) }
+func decodeZigzag(u uint32) int32 { return int32(u>>1) ^ -int32(u&1) }
 
 // uvarlong reads a 64-bit varint as uvarint does a 32-bit one.
 func uvarlong(b []byte) (u uint64, size int) {
 	if len(b) > 0 && b[0] < 0x80 {
 		return uint64(b[0]), 1
 	}
-	return longUvarlong(b)
+	return multiByteUvarlong(b)
 }
 
-func longUvarlong(b []byte) (u uint64, size int) {
+func multiByteUvarlong(b []byte) (u uint64, size int) {
 	if len(b) > 1 && b[1] < 0x80 {
 		return uint64(b[0]&0x7f) | uint64(b[1])<<7, 2
 	}
@@ -57,7 +57,7 @@ func longUvarlong(b []byte) (u uint64, size int) {
 	return 0, 0
 }
 
-func zigzag64(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }
+func decodeZigzag64(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }
 
 // varbytes reads bytes that are prefixed with their length as a varint. A length of -1 means null, and so does any other
 // negative length, as in Apache Kafka.

@@ -38,9 +38,9 @@ func (p *catchUpPacer) maxBytes(limit int32) int32 {
 	return int32(p.step)
 }
 
-// count adds the offsets that a response has brought for a partition, and those by which the leader's high watermark has
+// addProgress adds the offsets that a response has brought for a partition, and those by which the leader's high watermark has
 // grown since the response before.
-func (p *catchUpPacer) count(copied, written int64, now time.Time) {
+func (p *catchUpPacer) addProgress(copied, written int64, now time.Time) {
 	p.copied, p.written = p.copied+copied, p.written+written
 	if now.Sub(p.began) >= paceWindow {
 		p.isOutpaced = 3*p.written > p.copied
@@ -89,12 +89,12 @@ func (f *fetcher) rest(ctx context.Context, began time.Time) {
 	}
 }
 
-// noteCaughtUp is called after the records of a response were appended to a partition of a catch-up fetcher. copied and
-// written are as for catchUpPacer.count.
-func (f *fetcher) noteCaughtUp(p *followedPartition, bytes, copied, written int64) {
+// noteCatchUpProgress is called after the records of a response were appended to a partition of a catch-up fetcher. copied and
+// written are as for catchUpPacer.addProgress.
+func (f *fetcher) noteCatchUpProgress(p *followedPartition, bytes, copied, written int64) {
 	now := f.manager.opts.Now()
 	f.stepBytes += bytes
-	f.pace.count(copied, written, now)
+	f.pace.addProgress(copied, written, now)
 	if role := p.Role(); len(role.ISR) < role.MinISR {
 		f.urgentUntil = now.Add(paceWindow)
 	}

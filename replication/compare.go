@@ -15,9 +15,9 @@ import (
 // dies before the follower has fetched the truncated records again, committed records can be lost. So this follower keeps
 // its log, fetches the records above its high watermark, compares them with its own, and removes only what differs.
 
-// comparesFrom returns the offset at which to start comparing the log with a new leader's log, or -1 if no comparison is
+// comparisonStartOffset returns the offset at which to start comparing the log with a new leader's log, or -1 if no comparison is
 // needed.
-func (p *Partition) comparesFrom() int64 {
+func (p *Partition) comparisonStartOffset() int64 {
 	l, err := p.Log()
 	if err != nil || l.LatestEpoch() >= 0 || l.HighWatermark() >= l.LogEndOffset() {
 		return -1
@@ -25,20 +25,20 @@ func (p *Partition) comparesFrom() int64 {
 	return l.HighWatermark()
 }
 
-// takeFetched appends the records of a fetch response. If the log is still being compared with the leader's, it compares
+// compareAndAppend appends the records of a fetch response. If the log is still being compared with the leader's, it compares
 // them first.
-func (f *fetcher) takeFetched(ctx context.Context, p *followedPartition, answer *kmsg.FetchResponseTopicPartition) (err, connErr error) {
+func (f *fetcher) compareAndAppend(ctx context.Context, p *followedPartition, answer *kmsg.FetchResponseTopicPartition) (err, connErr error) {
 	if p.compared < 0 {
 		return p.appendFetched(p.leaderEpoch, answer), nil
 	}
 	if len(answer.RecordBatches) == 0 {
-		if atEnd, err, connErr := f.isAtEnd(ctx, p, answer); err != nil || connErr != nil || !atEnd {
+		if atEnd, err, connErr := f.comparisonReachedLeaderEnd(ctx, p, answer); err != nil || connErr != nil || !atEnd {
 			return err, connErr // the next response may have room for this partition
 		}
 	}
 	rest := answer.RecordBatches
-	err = p.changeFollowed(func(l *log.Log) (err error) {
-		if rest, p.compared, err = commonBatches(l, p.compared, rest); err != nil {
+	err = p.withFollowerLog(func(l *log.Log) (err error) {
+		if rest, p.compared, err = skipMatchingBatches(l, p.compared, rest); err != nil {
 			return err
 		}
 		if len(rest) == 0 && len(answer.RecordBatches) > 0 {
@@ -59,11 +59,11 @@ func (f *fetcher) takeFetched(ctx context.Context, p *followedPartition, answer 
 	return p.appendFetched(p.leaderEpoch, &next), nil
 }
 
-// isAtEnd reports whether the leader's log ends at the offset that the comparison has reached. It is called after a
+// comparisonReachedLeaderEnd reports whether the leader's log ends at the offset that the comparison has reached. It is called after a
 // response without records. Such a response proves nothing by itself, because the leader also sends one if other
 // partitions filled the response or if it is throttling this follower. The high watermark in the response is no proof
 // either, because a new leader may have an older high watermark than this follower.
-func (f *fetcher) isAtEnd(ctx context.Context, p *followedPartition, answer *kmsg.FetchResponseTopicPartition) (atEnd bool, err, connErr error) {
+func (f *fetcher) comparisonReachedLeaderEnd(ctx context.Context, p *followedPartition, answer *kmsg.FetchResponseTopicPartition) (atEnd bool, err, connErr error) {
 	if answer.HighWatermark > p.compared {
 		return false, nil, nil
 	}
@@ -71,10 +71,10 @@ func (f *fetcher) isAtEnd(ctx context.Context, p *followedPartition, answer *kms
 	return end <= p.compared, err, connErr
 }
 
-// commonBatches compares batches with the log's own batches, starting at offset from. It returns the first batch that
+// skipMatchingBatches compares batches with the log's own batches, starting at offset from. It returns the first batch that
 // differs together with all later ones, and the offset that follows the matching batches. An incomplete batch at the end
 // is ignored.
-func commonBatches(l *log.Log, from int64, batches []byte) (rest []byte, next int64, err error) {
+func skipMatchingBatches(l *log.Log, from int64, batches []byte) (rest []byte, next int64, err error) {
 	var own []byte
 	for len(batches) > 0 {
 		last, magic, size, err := protocol.PeekBatch(batches) // in old formats this is the last offset of a message

@@ -47,13 +47,13 @@ func (e *FeedEntry) Remove() {
 
 // Mark makes the next Take return the entry. It is used when the last fetch did not read all available records.
 func (e *FeedEntry) Mark() {
-	if wake := e.mark(); wake != nil {
+	if wake := e.markChanged(); wake != nil {
 		wake()
 	}
 }
 
-// mark adds the entry to the changed ones. It returns the function that wakes the waiting fetch, nil if none waits.
-func (e *FeedEntry) mark() (wake func()) {
+// markChanged adds the entry to the changed ones. It returns the function that wakes the waiting fetch, nil if none waits.
+func (e *FeedEntry) markChanged() (wake func()) {
 	f := e.feed
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -108,7 +108,7 @@ func (f *Feed) Close() {
 	f.closed, f.changed, f.wake = true, nil, nil
 }
 
-func (e *FeedEntry) isOver() bool {
+func (e *FeedEntry) isRemovedOrClosed() bool {
 	e.feed.mu.Lock()
 	defer e.feed.mu.Unlock()
 	return e.removed || e.feed.closed
@@ -129,7 +129,7 @@ func (l *waiterList) markFeeds(brokers []int32) {
 	l.mu.Lock()
 	for _, e := range l.feeds {
 		if slices.Contains(brokers, e.feed.Broker) {
-			if wake := e.mark(); wake != nil {
+			if wake := e.markChanged(); wake != nil {
 				wakes = append(wakes, wake)
 			}
 		}
@@ -150,7 +150,7 @@ func (l *waiterList) removeFeeds() {
 func (l *waiterList) dropFeedsLocked() {
 	kept := l.feeds[:0]
 	for _, e := range l.feeds {
-		if !e.isOver() {
+		if !e.isRemovedOrClosed() {
 			kept = append(kept, e)
 		}
 	}

@@ -37,8 +37,8 @@ type fetcher struct {
 	byKey      map[followKey]*followedPartition
 	dirty      map[*followedPartition]struct{} // partitions whose state may have changed since the last request
 	delayed    map[*followedPartition]struct{} // partitions that are left out of fetches until their notBefore time
-	startsSeen time.Time                       // when noticeLogStarts last checked all partitions
-	logsFailed int64                           // value of log.Manager.Failures at the last check by noticeFailures
+	startsSeen time.Time                       // when detectLogStartChanges last checked all partitions
+	logsFailed int64                           // value of log.Manager.Failures at the last check by detectFailedLogs
 	failures   int                             // consecutive failures of the connection
 	byNames    bool                            // the leader does not support topic ids in Fetch
 
@@ -89,7 +89,7 @@ func (f *fetcher) setFollowed(p *Partition, leaderEpoch int32) {
 func (f *fetcher) run(ctx context.Context) {
 	defer f.disconnect()
 	for ctx.Err() == nil {
-		request, until := f.next(f.manager.opts.Now())
+		request, until := f.nextRequest(f.manager.opts.Now())
 		if request == nil {
 			f.pause(ctx, until)
 			continue
@@ -107,15 +107,15 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 }
 
-// next returns the request to send now. If there is none, until is the time at which to call next again. A zero time means
+// nextRequest returns the request to send now. If there is none, until is the time at which to call next again. A zero time means
 // to wait for the next change.
 //
 // Changes come first, so that no request is sent for a leader epoch that has ended. Syncs come before the request is built,
 // because its fetch offsets tell the leader which records this replica has.
-func (f *fetcher) next(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
-	f.takeChanges()
+func (f *fetcher) nextRequest(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
+	f.applyQueuedChanges()
 	f.awaitSynced()
-	return f.request(now)
+	return f.buildRequest(now)
 }
 
 // syncTimeout is how long a fetcher waits for syncs before it continues without the partitions that are not synced yet.
@@ -155,7 +155,7 @@ func (f *fetcher) awaitSynced() {
 func (f *fetcher) disconnectAndBackOff(err error) (until time.Time) {
 	f.disconnect()
 	f.failures++
-	if isReported(f.failures) {
+	if shouldLogFailure(f.failures) {
 		f.manager.opts.Logger.Warn("cannot fetch from a leader", "broker", f.source.Broker, "failures", f.failures, "err", err)
 	}
 	return f.manager.opts.Now().Add(f.backoff(f.failures))
@@ -167,9 +167,9 @@ func (f *fetcher) backoff(failures int) time.Duration {
 	return min(10*time.Millisecond<<min(failures-1, 10), f.manager.opts.FetchBackoff)
 }
 
-// isReported reports whether to log a failure, given the number of consecutive failures. The first, second, fourth, eighth
+// shouldLogFailure reports whether to log a failure, given the number of consecutive failures. The first, second, fourth, eighth
 // and so on are logged.
-func isReported(failures int) bool { return failures&(failures-1) == 0 }
+func shouldLogFailure(failures int) bool { return failures&(failures-1) == 0 }
 
 // pause blocks until the given time or until a change arrives. A zero time means no timeout.
 func (f *fetcher) pause(ctx context.Context, until time.Time) {
@@ -209,9 +209,9 @@ func (f *fetcher) beginSession() {
 	}
 }
 
-// takeChanges applies the changes that the controller's commands have queued since the last call: which partitions to
+// applyQueuedChanges applies the changes that the controller's commands have queued since the last call: which partitions to
 // follow, and in which leader epochs.
-func (f *fetcher) takeChanges() {
+func (f *fetcher) applyQueuedChanges() {
 	f.mu.Lock()
 	changes := f.changes
 	f.changes = map[*Partition]int32{}
@@ -225,22 +225,22 @@ func (f *fetcher) takeChanges() {
 		case leaderEpoch == noLeader:
 			continue
 		case now == nil:
-			now = &followedPartition{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparesFrom()}
+			now = &followedPartition{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparisonStartOffset()}
 			f.partitions[p] = now
 			if f.session.usesIDs && p.TopicID.IsZero() {
 				f.beginSession()
 			}
 			f.byKey[f.session.keyOf(p)] = now
 		case now.leaderEpoch != leaderEpoch:
-			*now = followedPartition{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparesFrom()}
+			*now = followedPartition{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparisonStartOffset()}
 		}
 		f.dirty[now] = struct{}{}
 	}
 }
 
-// request builds the next request. Its results have the same meaning as those of fetcher.next. Unlike that method, it does
+// buildRequest builds the next request. Its results have the same meaning as those of fetcher.nextRequest. Unlike that method, it does
 // not apply the controller's changes first.
-func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
+func (f *fetcher) buildRequest(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
 	if f.session.isNew() {
 		f.beginSession()
 	}
@@ -254,8 +254,8 @@ func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time)
 		delete(f.delayed, p)
 		f.dirty[p] = struct{}{}
 	}
-	f.noticeLogStarts(now)
-	f.noticeFailures()
+	f.detectLogStartChanges(now)
+	f.detectFailedLogs()
 	states := make(map[followKey]fetchState, len(f.dirty))
 	for p := range f.dirty {
 		key := f.session.keyOf(p.Partition)
@@ -271,7 +271,7 @@ func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time)
 		}
 	}
 	clear(f.dirty)
-	r = f.session.request(states)
+	r = f.session.buildRequest(states)
 	if len(f.session.known) == 0 && f.session.isNew() {
 		return nil, until
 	}
@@ -296,7 +296,7 @@ func (f *fetcher) request(now time.Time) (r *kmsg.FetchRequest, until time.Time)
 // reports the new offsets, so that the leader does not redirect consumers to this replica for records that it has deleted.
 const logStartsPeriod = 5 * time.Second
 
-func (f *fetcher) noticeLogStarts(now time.Time) {
+func (f *fetcher) detectLogStartChanges(now time.Time) {
 	if now.Sub(f.startsSeen) < logStartsPeriod {
 		return
 	}
@@ -311,9 +311,9 @@ func (f *fetcher) noticeLogStarts(now time.Time) {
 // throttledPause is how often a throttled partition checks whether its throttle has changed.
 const throttledPause = time.Second
 
-// noticeFailures finds partitions whose logs have failed, so that the next request removes them from the fetch session.
+// detectFailedLogs finds partitions whose logs have failed, so that the next request removes them from the fetch session.
 // Otherwise the leader, which assumes that every replica in the session is healthy, would let a failed replica join the ISR.
-func (f *fetcher) noticeFailures() {
+func (f *fetcher) detectFailedLogs() {
 	failures := f.manager.opts.Logs.Failures()
 	if failures == f.logsFailed {
 		return
@@ -418,7 +418,7 @@ func (f *fetcher) handleResponse(ctx context.Context, response *kmsg.FetchRespon
 				if err := f.handlePartition(ctx, p, &topic.Partitions[j]); err != nil {
 					return err
 				}
-				if p.failures == 0 && !p.fenced && f.isMisplaced(p, &topic.Partitions[j]) {
+				if p.failures == 0 && !p.fenced && f.belongsInOtherFetcher(p, &topic.Partitions[j]) {
 					misplaced = append(misplaced, p)
 				}
 			}
@@ -468,7 +468,7 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, ans
 	switch code := protocol.ErrorCode(answer.ErrorCode); {
 	case code == protocol.ErrOffsetOutOfRange:
 		var connErr error
-		if err, connErr = f.findOffset(ctx, p); connErr != nil {
+		if err, connErr = f.handleOffsetOutOfRange(ctx, p); connErr != nil {
 			return connErr
 		}
 	case code == protocol.ErrFencedLeaderEpoch:
@@ -482,12 +482,12 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, ans
 		p.inRangeErrors = 0
 		lag, highWatermark := p.Lag(), p.leaderHighWatermark.Load()
 		var connErr error
-		if err, connErr = f.takeFetched(ctx, p, answer); connErr != nil {
+		if err, connErr = f.compareAndAppend(ctx, p, answer); connErr != nil {
 			return connErr
 		}
 		if f.source.CatchUp && err == nil {
 			written := max(0, answer.HighWatermark-highWatermark)
-			f.noteCaughtUp(p, int64(len(answer.RecordBatches)), max(0, lag+written-p.Lag()), written)
+			f.noteCatchUpProgress(p, int64(len(answer.RecordBatches)), max(0, lag+written-p.Lag()), written)
 		}
 		p.lacksCommitted = err == nil && p.Lag() > 0
 		now := f.manager.opts.Now()
@@ -502,13 +502,13 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, ans
 	case err == nil:
 		p.failures = 0
 	case errors.Is(err, log.ErrStaleLeaderEpoch):
-		p.fenced = true // a newer command began another leader epoch; takeChanges will apply it
+		p.fenced = true // a newer command began another leader epoch; applyQueuedChanges will apply it
 	default:
 		f.session.resendPartition(f.session.keyOf(p.Partition))
 		p.failures++
 		p.notBefore = f.manager.opts.Now().Add(f.backoff(p.failures))
 		f.delayed[p] = struct{}{}
-		if p.failures > 4 && isReported(p.failures) {
+		if p.failures > 4 && shouldLogFailure(p.failures) {
 			f.manager.opts.Logger.Warn("cannot follow a partition", "topic", p.Topic, "partition", p.Partition.Partition, "broker", f.source.Broker,
 				"failures", p.failures, "err", err)
 		}
@@ -516,10 +516,10 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, ans
 	return nil
 }
 
-// findOffset handles OFFSET_OUT_OF_RANGE. If the follower has more records than the leader, as after an unclean election,
+// handleOffsetOutOfRange handles OFFSET_OUT_OF_RANGE. If the follower has more records than the leader, as after an unclean election,
 // it truncates its log. If the leader has already deleted the records that the follower needs next, the follower restarts
 // its log at the leader's log start offset.
-func (f *fetcher) findOffset(ctx context.Context, p *followedPartition) (err, connErr error) {
+func (f *fetcher) handleOffsetOutOfRange(ctx context.Context, p *followedPartition) (err, connErr error) {
 	l, err := p.Log()
 	if err != nil {
 		return err, nil
@@ -529,7 +529,7 @@ func (f *fetcher) findOffset(ctx context.Context, p *followedPartition) (err, co
 		return err, connErr
 	}
 	if end < l.LogEndOffset() {
-		return p.changeFollowed(func(l *log.Log) error {
+		return p.withFollowerLog(func(l *log.Log) error {
 			_, err := l.TruncateTo(end, p.leaderEpoch)
 			return err
 		}), nil
@@ -543,16 +543,16 @@ func (f *fetcher) findOffset(ctx context.Context, p *followedPartition) (err, co
 		return nil, nil
 	}
 	if start <= l.LogEndOffset() {
-		return f.doWithoutEpochs(p), nil
+		return f.handleUnknownEpoch(p), nil
 	}
-	return p.changeFollowed(func(l *log.Log) error { return l.TruncateFullyAndStartAt(start, p.leaderEpoch) }), nil
+	return p.withFollowerLog(func(l *log.Log) error { return l.TruncateFullyAndStartAt(start, p.leaderEpoch) }), nil
 }
 
-// doWithoutEpochs handles a leader that refuses an offset although it is inside its log. Such a leader does not know the
+// handleUnknownEpoch handles a leader that refuses an offset although it is inside its log. Such a leader does not know the
 // leader epoch of the follower's last record: Apache Kafka keeps no epochs for topics in old message formats. After three
 // such errors, fetches stop sending the last fetched epoch. Only committed records are certain to match, so the log is
 // then compared with the leader's, starting at the high watermark.
-func (f *fetcher) doWithoutEpochs(p *followedPartition) error {
+func (f *fetcher) handleUnknownEpoch(p *followedPartition) error {
 	if p.inRangeErrors++; p.inRangeErrors < 3 || p.noEpochs {
 		return nil // retry first: the leader's log may have grown since the error
 	}

@@ -104,10 +104,10 @@ func (fs *fetcherSet) fetcherLocked(source Source) *fetcher {
 	return f
 }
 
-// isMisplaced reports whether a partition belongs in the other fetcher of its leader, given the answer that it has just
+// belongsInOtherFetcher reports whether a partition belongs in the other fetcher of its leader, given the answer that it has just
 // processed without an error. A partition stays while the fetcher has state about its missing epochs, and after
 // OFFSET_OUT_OF_RANGE, which comes without a high watermark.
-func (f *fetcher) isMisplaced(p *followedPartition, answer *kmsg.FetchResponseTopicPartition) bool {
+func (f *fetcher) belongsInOtherFetcher(p *followedPartition, answer *kmsg.FetchResponseTopicPartition) bool {
 	l, err := p.Log()
 	if err != nil || answer.ErrorCode != 0 || p.compared >= 0 || p.noEpochs && !f.source.CatchUp {
 		return false

@@ -25,7 +25,7 @@ func (p *Partition) appendFetched(leaderEpoch int32, answer *kmsg.FetchResponseT
 	p.leaderHighWatermark.Store(answer.HighWatermark)
 	highWatermark, lastStable := l.HighWatermark(), l.LastStableOffset()
 	if l.RaiseHighWatermark(answer.HighWatermark, leaderEpoch) {
-		p.followedHighWatermark(l, highWatermark, lastStable)
+		p.wakeFollowerConsumers(l, highWatermark, lastStable)
 	}
 	if start := min(answer.LogStartOffset, l.HighWatermark()); start > l.LogStartOffset() {
 		_, err = l.RaiseLogStartOffset(start)
@@ -51,8 +51,8 @@ const joinTimeout = 5 * time.Second
 // acks=all would wait too, so such a follower is neither throttled nor passed to the catch-up fetcher.
 func (p *Partition) isJoining(now time.Time) bool { return now.UnixNano() < p.joinsUntil.Load() }
 
-// followedHighWatermark wakes consumers that read from this follower, after its high watermark has moved.
-func (p *Partition) followedHighWatermark(l *log.Log, highWatermark, lastStable int64) {
+// wakeFollowerConsumers wakes consumers that read from this follower, after its high watermark has moved.
+func (p *Partition) wakeFollowerConsumers(l *log.Log, highWatermark, lastStable int64) {
 	if p.waiters.count.Load() == 0 {
 		return
 	}
@@ -62,8 +62,8 @@ func (p *Partition) followedHighWatermark(l *log.Log, highWatermark, lastStable 
 	p.waiters.notifyGrowth(g)
 }
 
-// changeFollowed calls change with the partition's log. The log cannot be replaced during the call.
-func (p *Partition) changeFollowed(change func(*log.Log) error) error {
+// withFollowerLog calls change with the partition's log. The log cannot be replaced during the call.
+func (p *Partition) withFollowerLog(change func(*log.Log) error) error {
 	p.gate.RLock()
 	defer p.gate.RUnlock()
 	l, err := p.Log()
@@ -76,7 +76,7 @@ func (p *Partition) changeFollowed(change func(*log.Log) error) error {
 // truncateDiverging removes the records that the leader in leaderEpoch does not have. The arguments epoch and endOffset are
 // the diverging epoch from the leader's response, and the offset at which that epoch ends in the leader's log.
 func (p *Partition) truncateDiverging(leaderEpoch, epoch int32, endOffset int64) error {
-	return p.changeFollowed(func(l *log.Log) error {
+	return p.withFollowerLog(func(l *log.Log) error {
 		to := l.DivergingOffset(epoch, endOffset)
 		if highWatermark := l.HighWatermark(); to < highWatermark {
 			p.manager.opts.Logger.Warn("truncating committed records that the leader does not have", "topic", p.Topic,

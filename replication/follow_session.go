@@ -57,9 +57,9 @@ func (s *followSession) restart(usesIDs bool) {
 	s.epoch, s.usesIDs, s.known = 0, usesIDs, map[followKey]fetchState{}
 }
 
-// request builds the next fetch request from the given partition states. It includes only the states that differ from what
+// buildRequest builds the next fetch request from the given partition states. It includes only the states that differ from what
 // the leader already knows.
-func (s *followSession) request(states map[followKey]fetchState) *kmsg.FetchRequest {
+func (s *followSession) buildRequest(states map[followKey]fetchState) *kmsg.FetchRequest {
 	r := kmsg.NewPtrFetchRequest()
 	r.Version = fetchVersion
 	if !s.usesIDs {

@@ -45,7 +45,7 @@ func newISRUpdates(m *Manager) *isrUpdates {
 	return &isrUpdates{manager: m, wake: make(chan struct{}, 1), pending: map[*Partition]isrUpdate{}}
 }
 
-func (u *isrUpdates) request(p *Partition, leaderEpoch int32, isrChange *isrProposal) {
+func (u *isrUpdates) enqueue(p *Partition, leaderEpoch int32, isrChange *isrProposal) {
 	u.mu.Lock()
 	u.pending[p] = isrUpdate{leaderEpoch, isrChange}
 	u.mu.Unlock()
@@ -81,7 +81,7 @@ func (u *isrUpdates) run(ctx context.Context) {
 
 // sendPending sends the pending proposals. It returns false if any proposal must be retried or has been postponed.
 func (u *isrUpdates) sendPending(ctx context.Context) (done bool) {
-	r, waits := u.next()
+	r, waits := u.nextRequest()
 	if r == nil {
 		return !waits
 	}
@@ -98,14 +98,14 @@ type ISRRequest struct {
 	pending map[*Partition]isrUpdate
 }
 
-// next returns the request to send now, or nil if there is none. The result waits reports whether a proposal was
+// nextRequest returns the request to send now, or nil if there is none. The result waits reports whether a proposal was
 // postponed.
 //
 // The proposal of a leader whose log has failed is postponed: its followers cannot fetch, but they must stay in the ISR
 // because one of them has to take over. The proposal is not discarded, for two reasons. The log may return to service before
 // there is a new leader, and the leader makes no other proposal until this one is answered. Also, the controller may already
 // have accepted it even though no response arrived.
-func (u *isrUpdates) next() (r *ISRRequest, waits bool) {
+func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	u.mu.Lock()
 	pending := u.pending
 	u.pending = map[*Partition]isrUpdate{}
@@ -160,12 +160,12 @@ func (r *ISRRequest) Answered(results []metadata.AlterPartitionResult, err error
 	for i, result := range results {
 		p := r.asked[i]
 		update := r.pending[p]
-		if !p.isrAnswered(update, result) {
+		if !p.handleISRResponse(update, result) {
 			r.updates.requeue(r.pending, p)
 			done = false
 		}
 		switch {
-		case !update.isMade(result):
+		case !update.isApplied(result):
 		case update.proposal.isExpansion:
 			grown++
 		default:
@@ -197,18 +197,18 @@ func (p *Partition) awaitsAnswerTo(u isrUpdate) bool {
 		p.leader.partitionEpoch == u.proposal.partitionEpoch
 }
 
-// isMade reports whether the controller has applied the update.
-func (u *isrUpdate) isMade(r metadata.AlterPartitionResult) bool {
+// isApplied reports whether the controller has applied the update.
+func (u *isrUpdate) isApplied(r metadata.AlterPartitionResult) bool {
 	return r.Err == nil && r.State != nil && r.State.PartitionEpoch > u.proposal.partitionEpoch
 }
 
-// isrAnswered processes the controller's answer for one partition. It reports false if the update must be sent again.
-func (p *Partition) isrAnswered(u isrUpdate, r metadata.AlterPartitionResult) bool {
+// handleISRResponse processes the controller's answer for one partition. It reports false if the update must be sent again.
+func (p *Partition) handleISRResponse(u isrUpdate, r metadata.AlterPartitionResult) bool {
 	logger := p.manager.opts.Logger.With("topic", p.Topic, "partition", p.Partition, "isr", u.proposal.isr)
 	refused := event{kind: proposalRefused, partitionEpoch: u.proposal.partitionEpoch}
 	var code protocol.ErrorCode
 	switch {
-	case u.isMade(r):
+	case u.isApplied(r):
 		logger.Debug("in-sync replicas changed", "leaderEpoch", r.State.LeaderEpoch, "partitionEpoch", r.State.PartitionEpoch)
 		if u.proposal.isExpansion {
 			p.manager.isrs.expands.Add(1)

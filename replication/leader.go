@@ -165,10 +165,10 @@ func (l *leader) isSettled() bool {
 	return true
 }
 
-// readyToJoin returns the followers that need only one more fetch to join the ISR. The caller must make their fetch sessions
+// followersReadyToJoin returns the followers that need only one more fetch to join the ISR. The caller must make their fetch sessions
 // read the partition again, because a follower that has caught up no longer lists the partition in its fetches. Such a
 // follower can be outside the ISR because, at its last fetch, it was not eligible or another ISR change was in flight.
-func (l *leader) readyToJoin(now time.Time) (brokers []int32) {
+func (l *leader) followersReadyToJoin(now time.Time) (brokers []int32) {
 	if l.proposed != nil || now.Before(l.proposeFrom) {
 		return nil
 	}

@@ -221,7 +221,7 @@ func TestRestartedFollowerJoinsAfterItsFirstFetch(t *testing.T) {
 			if _, isrChange := l.step(event{kind: ticked, now: at(second), logEnd: 100}); isrChange != nil {
 				t.Fatalf("%d s after its last fetch the follower is proposed for the ISR: %v", second-1, isrChange.isr)
 			}
-			if !slices.Equal(l.readyToJoin(at(second)), []int32{2}) {
+			if !slices.Equal(l.followersReadyToJoin(at(second)), []int32{2}) {
 				t.Fatal("the follower is not asked to fetch")
 			}
 		}

@@ -100,9 +100,9 @@ type Manager struct {
 	applying        sync.Mutex // serializes Apply and Configure; locked before mu
 	controllerEpoch int32      // from the newest command; this field and the next two are guarded by m.applying
 	settingsOf      func(topic string) TopicSettings
-	unready         map[*Partition]bool // partitions for startUnready to retry; true if the replica was in sync before
+	unready         map[*Partition]bool // partitions for retryUnreadyPartitions to retry; true if the replica was in sync before
 
-	started atomic.Int64 // number of partitions that startUnready has started
+	started atomic.Int64 // number of partitions that retryUnreadyPartitions has started
 
 	mu     sync.RWMutex // guards the maps but not the partitions in them; held only briefly
 	topics map[string]*hostedTopic
@@ -152,7 +152,7 @@ func (m *Manager) tickLoop(ctx context.Context) {
 // failed. Their followers cannot keep up, but must stay in the ISR because one of them has to become the next leader. It
 // also tries again to start partitions that could not be started.
 func (m *Manager) RunTick() {
-	m.startUnready()
+	m.retryUnreadyPartitions()
 	now := m.opts.Now()
 	for p := range m.All() {
 		if p.isSettled.Load() && p.lowWatermark.count.Load() == 0 {
@@ -312,12 +312,12 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 			for int(c.Partition) >= len(partitions) {
 				partitions = append(partitions, nil)
 			}
-			p = m.create(c, settings.Log, &topic.traffic)
+			p = m.createPartition(c, settings.Log, &topic.traffic)
 			partitions[c.Partition] = p
 		}
 		if err := p.applyRole(c, settings.MinInSyncReplicas); err != nil {
 			if isTemporary(err) {
-				m.unready[p] = isOld(c, m.opts.BrokerID)
+				m.unready[p] = wasInSyncReplica(c, m.opts.BrokerID)
 			}
 			m.opts.Logger.Error("cannot become leader or follower of a partition", "topic", p.Topic, "partition", p.Partition, "err", err)
 			fail(i, err)
@@ -331,7 +331,7 @@ func (m *Manager) applyToTopic(commands []Command, settingsOf func(topic string)
 	m.publish(topic, partitions)
 	var deleted []protocol.TopicPartition
 	for _, i := range stopped {
-		m.stop(before[commands[i].Partition], &commands[i])
+		m.stopPartition(before[commands[i].Partition], &commands[i])
 		if commands[i].Action == StopAndDelete {
 			deleted = append(deleted, before[commands[i].Partition].TopicPartition)
 		}
@@ -354,7 +354,7 @@ func (m *Manager) createLogs(commands []Command) {
 		switch {
 		case c.Action != BecomeLeader && c.Action != BecomeFollower, c.Partition < 0, c.ControllerEpoch < m.controllerEpoch:
 		case m.opts.Logs.Get(c.TopicPartition) != nil, m.Get(c.Topic, c.Partition) != nil:
-		case isOld(c, m.opts.BrokerID) && m.opts.Logs.CheckAbsent(c.TopicPartition) != nil:
+		case wasInSyncReplica(c, m.opts.BrokerID) && m.opts.Logs.CheckAbsent(c.TopicPartition) != nil:
 		default:
 			if len(logs) == 0 || logs[len(logs)-1].Partition.Topic != c.Topic {
 				cfg = m.settingsOf(c.Topic).Log
@@ -420,8 +420,8 @@ func (m *Manager) publish(t *hostedTopic, partitions []*Partition) {
 	}
 }
 
-// stop shuts down a partition that has already been removed from the lookup maps.
-func (m *Manager) stop(p *Partition, c *Command) {
+// stopPartition shuts down a partition that has already been removed from the lookup maps.
+func (m *Manager) stopPartition(p *Partition, c *Command) {
 	reason := protocol.ErrNotLeaderOrFollower
 	if c.TopicDeleted {
 		reason = protocol.ErrUnknownTopicOrPartition
@@ -440,17 +440,17 @@ func (m *Manager) deleteUnhosted(c *Command) error {
 	return m.opts.Logs.Delete(c.TopicPartition)
 }
 
-// create opens the log of a partition that is new on this broker. If that fails, it still returns a Partition, which
+// createPartition opens the log of a partition that is new on this broker. If that fails, it still returns a Partition, which
 // answers every request with the error.
-func (m *Manager) create(c *Command, cfg *log.Config, traffic *Traffic) *Partition {
+func (m *Manager) createPartition(c *Command, cfg *log.Config, traffic *Traffic) *Partition {
 	p := &Partition{TopicPartition: c.TopicPartition, TopicID: c.TopicID, brokerID: m.opts.BrokerID, manager: m, Traffic: traffic}
 	p.role.Store(&Role{Leader: noLeader, LeaderEpoch: -1, PartitionEpoch: -1})
-	l, err := m.openLog(p, cfg, isOld(c, m.opts.BrokerID))
+	l, err := m.openLog(p, cfg, wasInSyncReplica(c, m.opts.BrokerID))
 	if err != nil {
 		m.opts.Logger.Error("partition is offline", "topic", p.Topic, "partition", p.Partition, "err", err)
 		p.openErr.Store(&err)
 		if isTemporary(err) {
-			m.unready[p] = isOld(c, m.opts.BrokerID)
+			m.unready[p] = wasInSyncReplica(c, m.opts.BrokerID)
 		}
 		return p
 	}
@@ -458,18 +458,20 @@ func (m *Manager) create(c *Command, cfg *log.Config, traffic *Traffic) *Partiti
 	return p
 }
 
-// isOld reports whether the broker already had the replica before this command and is in its ISR, so that its log may have
+// wasInSyncReplica reports whether the broker already had the replica before this command and is in its ISR, so that its log may have
 // contained records.
-func isOld(c *Command, broker int32) bool { return !c.IsNew && slices.Contains(c.ISR, broker) }
+func wasInSyncReplica(c *Command, broker int32) bool {
+	return !c.IsNew && slices.Contains(c.ISR, broker)
+}
 
 func isTemporary(err error) bool {
 	var storage *log.StorageError
 	return errors.As(err, &storage) && storage.Temporary
 }
 
-// startUnready tries again to start partitions that could not get a log, or take their role, because disk space, memory
+// retryUnreadyPartitions tries again to start partitions that could not get a log, or take their role, because disk space, memory
 // or file descriptors were short. Otherwise a topic that was created while the disk was full would stay offline.
-func (m *Manager) startUnready() {
+func (m *Manager) retryUnreadyPartitions() {
 	if !m.applying.TryLock() {
 		return // the next tick retries
 	}

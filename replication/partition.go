@@ -17,7 +17,7 @@ import (
 //   - Leader: the role names this broker, and the field leader holds the state machine of the leader epoch.
 //   - Follower: the role names another broker, from which a fetcher copies records, or no broker.
 //   - Without a log: the log could not be opened, and openErr says why. Roles are still applied, so that the replica can
-//     start as soon as it gets a log; see Manager.startUnready.
+//     start as soon as it gets a log; see Manager.retryUnreadyPartitions.
 //   - Closed: the replica was stopped. This state is final; if the partition returns, it gets a new Partition.
 //
 // Invariant: a writer is acknowledged as replicated only by a high watermark of the leader epoch in which it waits. In a later
@@ -358,7 +358,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	var readyToJoin []int32
 	if e.kind == ticked {
 		p.isSettled.Store(p.leader.isSettled())
-		readyToJoin = p.leader.readyToJoin(e.now)
+		readyToJoin = p.leader.followersReadyToJoin(e.now)
 	} else if p.isSettled.Load() {
 		p.isSettled.Store(false)
 	}
@@ -373,7 +373,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 		p.committed.completeUpTo(leaderEpoch, reached)
 	}
 	if isrChange != nil {
-		p.manager.isrs.request(p, leaderEpoch, isrChange)
+		p.manager.isrs.enqueue(p, leaderEpoch, isrChange)
 	}
 	if e.kind != appended {
 		p.lowWatermark.wake()

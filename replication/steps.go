@@ -16,7 +16,7 @@ import (
 // NextISRRequest returns the next request for the controller, or nil if no ISR change is pending. The caller passes the
 // response to [ISRRequest.Answered].
 func (m *Manager) NextISRRequest() *ISRRequest {
-	r, _ := m.isrs.next()
+	r, _ := m.isrs.nextRequest()
 	return r
 }
 
@@ -44,7 +44,7 @@ func (m *Manager) Sources() []Source {
 // again, and a zero time means after the next change. An error means that the connection could not be opened.
 func (m *Manager) NextFetch(source Source) (r *kmsg.FetchRequest, until time.Time, err error) {
 	f := m.fetcherOf(source)
-	if r, until = f.next(m.opts.Now()); r == nil {
+	if r, until = f.nextRequest(m.opts.Now()); r == nil {
 		return nil, until, nil
 	}
 	if err := f.connect(context.Background()); err != nil {

@@ -43,7 +43,7 @@ func Wait(partitions []*Partition, upTo log.UpTo, missing int64, wake func()) *W
 		p.waiters.add(&w.registrations[i])
 	}
 	if w.fired.Load() {
-		w.leave() // remove the registrations added after it was woken
+		w.unregister() // remove the registrations added after it was woken
 	}
 	return w
 }
@@ -68,11 +68,11 @@ func (w *Waiter) Cancel() bool {
 	if !w.fired.CompareAndSwap(false, true) {
 		return false
 	}
-	w.leave()
+	w.unregister()
 	return true
 }
 
-func (w *Waiter) leave() {
+func (w *Waiter) unregister() {
 	for i := range w.registrations {
 		w.registrations[i].partition.waiters.remove(&w.registrations[i])
 	}
@@ -136,7 +136,7 @@ func (l *waiterList) notifyGrowth(g readableGrowth) {
 	}
 	if g[log.UpToLogEnd] > 0 {
 		for _, e := range l.feeds {
-			if wake := e.mark(); wake != nil {
+			if wake := e.markChanged(); wake != nil {
 				wakes = append(wakes, wake)
 			}
 		}

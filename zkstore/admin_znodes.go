@@ -53,8 +53,8 @@ func (s *Store) deleteAsController(path string) error {
 	return err
 }
 
-// electAsAsked runs the preferred leader elections that a tool has requested in preferredElectionPath.
-func (s *Store) electAsAsked() error {
+// runRequestedElections runs the preferred leader elections that a tool has requested in preferredElectionPath.
+func (s *Store) runRequestedElections() error {
 	for {
 		entries, stat, err := s.readPartitions(preferredElectionPath)
 		if err != nil || stat == nil {
@@ -82,9 +82,9 @@ func (s *Store) electAsAsked() error {
 	}
 }
 
-// reassignAsAsked starts the reassignments that a tool has requested in reassignPath. It removes completed ones from that
+// runRequestedReassignments starts the reassignments that a tool has requested in reassignPath. It removes completed ones from that
 // znode, and deletes the znode when all are complete.
-func (s *Store) reassignAsAsked() error {
+func (s *Store) runRequestedReassignments() error {
 	for {
 		entries, stat, err := s.readPartitions(reassignPath)
 		if err != nil || stat == nil {
@@ -108,7 +108,7 @@ func (s *Store) reassignAsAsked() error {
 		case len(left) == 0:
 			err = s.deleteAsController(reassignPath)
 		default: // drop completed reassignments, or the next controller would redo them and undo later changes
-			err = s.keepEntries(left, stat.Version)
+			err = s.rewriteReassignmentZnode(left, stat.Version)
 		}
 		if err != nil {
 			return err
@@ -116,8 +116,8 @@ func (s *Store) reassignAsAsked() error {
 	}
 }
 
-// keepEntries rewrites the reassignment znode so that it lists only the given reassignments, which are still in progress.
-func (s *Store) keepEntries(left []partitionEntry, version int32) error {
+// rewriteReassignmentZnode rewrites the reassignment znode so that it lists only the given reassignments, which are still in progress.
+func (s *Store) rewriteReassignmentZnode(left []partitionEntry, version int32) error {
 	t := &transaction{store: s}
 	t.set(reassignPath, encode(&partitionsNode{Version: 1, Partitions: left}), version)
 	if err := t.commit(); err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// assignTopics creates topics that this broker needs, without the controller. It writes settings and assignments to
-// ZooKeeper, as Apache Kafka's brokers do, and the controller brings the partitions online. assignTopics returns once this
+// createTopicsWithoutController creates topics that this broker needs, without the controller. It writes settings and assignments to
+// ZooKeeper, as Apache Kafka's brokers do, and the controller brings the partitions online. createTopicsWithoutController returns once this
 // broker knows the leaders of those partitions.
-func (s *Store) assignTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
+func (s *Store) createTopicsWithoutController(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
 	var results []metadata.CreateTopicResult
 	var assigned []*metadata.Topic
 	err := s.withLock(ctx, func() (err error) {
@@ -47,7 +47,7 @@ func (s *Store) writeAssignments(in metadata.CreateTopics) (results []metadata.C
 	refused := map[string]error{}
 	for _, topic := range delta.TopicsCreated {
 		t := &transaction{store: s}
-		t.topic(delta.After, topic)
+		t.writeNewTopic(delta.After, topic)
 		switch err := t.commit(); {
 		case err == nil:
 			assigned = append(assigned, topic)

@@ -296,8 +296,8 @@ func (s *Store) markDelivered(broker int32, version int64, topics []*metadata.To
 			continue
 		}
 		if d.waitsFor = slices.DeleteFunc(d.waitsFor, func(id int32) bool { return id == broker }); len(d.waitsFor) == 0 {
-			if err := s.endDeletion(t.Name); err != nil {
-				s.session.noteChange(s.session.chroot + deleteTopicsPath) // finishDeletions tries again
+			if err := s.removeDeletedTopicZnodes(t.Name); err != nil {
+				s.session.noteChange(s.session.chroot + deleteTopicsPath) // deleteMarkedTopics tries again
 			}
 		}
 	}

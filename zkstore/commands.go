@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// decisionRunner is Store.run, Store.runAndTell or Store.runAnywhere.
+// decisionRunner is Store.runAsController, Store.runAndAwaitDelivery or Store.runOnAnyBroker.
 type decisionRunner func(context.Context, decision) error
 
 // runDecision passes the function decide to the runner, and returns the result of the decision or the error of the whole
@@ -32,9 +32,9 @@ func runDecision[T any](ctx context.Context, run decisionRunner, decide func(*co
 // CreateTopics implements metadata.Store.
 func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
 	if in.OnDemand && !s.leads.Load() {
-		return s.assignTopics(ctx, in)
+		return s.createTopicsWithoutController(ctx, in)
 	}
-	return runDecision(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.CreateTopicResult, error) {
+	return runDecision(ctx, s.runAndAwaitDelivery, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.CreateTopicResult, error) {
 		kept := metadata.CreateTopics{ValidateOnly: in.ValidateOnly}
 		var refused []metadata.CreateTopicResult
 		for _, t := range in.Topics {
@@ -51,7 +51,7 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 
 // DeleteTopics implements metadata.Store.
 func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([]metadata.DeleteTopicResult, error) {
-	return runDecision(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.DeleteTopicResult, error) {
+	return runDecision(ctx, s.runAndAwaitDelivery, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.DeleteTopicResult, error) {
 		records, out := c.DeleteTopics(m, topics)
 		return records, out, nil
 	})
@@ -59,7 +59,7 @@ func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([
 
 // CreatePartitions implements metadata.Store.
 func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitions) ([]metadata.TopicResult, error) {
-	return runDecision(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.TopicResult, error) {
+	return runDecision(ctx, s.runAndAwaitDelivery, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.TopicResult, error) {
 		records, out := c.CreatePartitions(m, in)
 		return records, out, nil
 	})
@@ -67,19 +67,19 @@ func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitio
 
 // AlterPartition implements metadata.Store.
 func (s *Store) AlterPartition(ctx context.Context, in metadata.AlterPartition) ([]metadata.AlterPartitionResult, error) {
-	in = withGivenIDs(s.Image(), in)
+	in = replacePlaceholderTopicIDs(s.Image(), in)
 	if !s.leads.Load() {
-		return s.askISRs(ctx, in)
+		return s.sendISRChanges(ctx, in)
 	}
-	return runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
+	return runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
 		return c.AlterPartition(m, in)
 	})
 }
 
-// withGivenIDs returns the request with the topic ids that the image uses. While a topic has no id, a placeholder derived
+// replacePlaceholderTopicIDs returns the request with the topic ids that the image uses. While a topic has no id, a placeholder derived
 // from its name is used (metadata.IDOfName). A replica that was created during that time still sends the placeholder after
 // the topic has been given a real id.
-func withGivenIDs(image *metadata.Image, in metadata.AlterPartition) metadata.AlterPartition {
+func replacePlaceholderTopicIDs(image *metadata.Image, in metadata.AlterPartition) metadata.AlterPartition {
 	if !slices.ContainsFunc(in.Partitions, func(c metadata.ISRChange) bool {
 		return metadata.IsIDOfName(c.TopicID) && image.TopicByID(c.TopicID) == nil
 	}) {
@@ -100,14 +100,14 @@ func withGivenIDs(image *metadata.Image, in metadata.AlterPartition) metadata.Al
 
 // ElectLeaders implements metadata.Store.
 func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]metadata.PartitionResult, error) {
-	return runDecision(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult, error) {
+	return runDecision(ctx, s.runAndAwaitDelivery, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult, error) {
 		return c.ElectLeaders(m, in)
 	})
 }
 
 // AlterPartitionReassignments implements metadata.Store.
 func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.AlterReassignments) ([]metadata.PartitionResult, error) {
-	return runDecision(ctx, s.runAndTell, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult, error) {
+	return runDecision(ctx, s.runAndAwaitDelivery, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult, error) {
 		records, out := c.AlterPartitionReassignments(m, in)
 		return records, out, nil
 	})
@@ -127,7 +127,7 @@ func (s *Store) ListPartitionReassignments(ctx context.Context, partitions []pro
 // AssignReplicasToDirs implements metadata.Store. ZooKeeper does not store the assignment, so it is lost when the process
 // ends. The broker then looks for its replicas in all its directories.
 func (s *Store) AssignReplicasToDirs(ctx context.Context, in metadata.AssignReplicasToDirs) ([]metadata.AssignDirResult, error) {
-	return runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AssignDirResult, error) {
+	return runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AssignDirResult, error) {
 		return c.AssignReplicasToDirs(m, in)
 	})
 }
@@ -137,17 +137,17 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	check := func(a *metadata.ConfigAlteration) (metadata.ConfigResource, error) {
 		for _, c := range a.Changes {
 			if c.Op != metadata.ConfigDelete {
-				if err := s.checkPassword(a.Resource, c.Name); err != nil {
+				if err := s.checkPasswordStorable(a.Resource, c.Name); err != nil {
 					return a.Resource, err
 				}
 			}
 		}
-		return a.Resource, checkZnode(a.Resource)
+		return a.Resource, checkResourceStorable(a.Resource)
 	}
 	return alterConfigs(in.Alterations, check,
 		func(kept []metadata.ConfigAlteration) ([]metadata.ConfigResult, error) {
 			in.Alterations = kept
-			return runDecision(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult, error) {
+			return runDecision(ctx, s.runOnAnyBroker, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult, error) {
 				records, out := c.IncrementalAlterConfigs(m, in)
 				return records, out, nil
 			})
@@ -158,16 +158,16 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]metadata.ConfigResult, error) {
 	check := func(r *metadata.ConfigReplacement) (metadata.ConfigResource, error) {
 		for _, c := range r.Entries {
-			if err := s.checkPassword(r.Resource, c.Name); err != nil {
+			if err := s.checkPasswordStorable(r.Resource, c.Name); err != nil {
 				return r.Resource, err
 			}
 		}
-		return r.Resource, checkZnode(r.Resource)
+		return r.Resource, checkResourceStorable(r.Resource)
 	}
 	return alterConfigs(in.Replacements, check,
 		func(kept []metadata.ConfigReplacement) ([]metadata.ConfigResult, error) {
 			in.Replacements = kept
-			return runDecision(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult, error) {
+			return runDecision(ctx, s.runOnAnyBroker, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult, error) {
 				records, out := c.AlterConfigs(m, in)
 				return records, out, nil
 			})
@@ -196,9 +196,9 @@ func alterConfigs[T any](all []T, check func(*T) (metadata.ConfigResource, error
 	return refused, nil
 }
 
-// checkZnode returns an error if the settings of this kind of resource cannot be stored in ZooKeeper. Resources that are
+// checkResourceStorable returns an error if the settings of this kind of resource cannot be stored in ZooKeeper. Resources that are
 // invalid for other reasons are left for the controller to refuse.
-func checkZnode(r metadata.ConfigResource) error {
+func checkResourceStorable(r metadata.ConfigResource) error {
 	if r.Name == "" || r.Type != metadata.GroupResource && r.Type != metadata.ClientMetricsResource {
 		return nil
 	}
@@ -207,19 +207,19 @@ func checkZnode(r metadata.ConfigResource) error {
 
 // Heartbeat implements metadata.Store.
 func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
-	if err := s.tellFailures(ctx, &h); err != nil {
+	if err := s.reportLogFailures(ctx, &h); err != nil {
 		return metadata.BrokerHeartbeatResult{}, err
 	}
 	if !s.leads.Load() { // no heartbeat is sent: the ZooKeeper session shows that the broker is alive
 		if h.WantShutDown {
-			return s.askShutdown(ctx)
+			return s.requestControlledShutdown(ctx)
 		}
 		if h.AsksToStop {
 			return s.askToStop(ctx)
 		}
 		return metadata.BrokerHeartbeatResult{IsCaughtUp: true}, nil
 	}
-	return runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
+	return runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
 		return c.Heartbeat(m, h)
 	})
 }
@@ -229,7 +229,7 @@ func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int
 	if !s.leads.Load() {
 		return s.askProducerIDs(ctx)
 	}
-	return runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.ProducerIDBlock, error) {
+	return runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.ProducerIDBlock, error) {
 		return c.AllocateProducerIDs(m, broker, epoch)
 	})
 }
@@ -241,7 +241,7 @@ func (s *Store) UpdateFeatures(context.Context, []metadata.FeatureUpdate, bool) 
 
 // AlterClientQuotas implements metadata.Store.
 func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.QuotaAlteration, validateOnly bool) ([]metadata.QuotaResult, error) {
-	return runDecision(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.QuotaResult, error) {
+	return runDecision(ctx, s.runOnAnyBroker, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.QuotaResult, error) {
 		records, out := c.AlterClientQuotas(m, alterations, validateOnly)
 		return records, out, nil
 	})
@@ -249,7 +249,7 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 
 // AlterUserScramCredentials implements metadata.Store.
 func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
-	return runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.UserResult, error) {
+	return runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.UserResult, error) {
 		records, out := c.AlterUserScramCredentials(m, deletions, upsertions)
 		return records, out, nil
 	})
@@ -257,7 +257,7 @@ func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metad
 
 // CreateACLs implements metadata.Store.
 func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, error) {
-	return runDecision(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []error, error) {
+	return runDecision(ctx, s.runOnAnyBroker, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []error, error) {
 		records, out := c.CreateACLs(m, acls)
 		hasSlash := func(name string) bool { return strings.Contains(name, "/") } // a slash separates znode names
 		for i, a := range acls {
@@ -271,7 +271,7 @@ func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, e
 
 // DeleteACLs implements metadata.Store.
 func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadata.ACLDeletion, error) {
-	return runDecision(ctx, s.runAnywhere, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ACLDeletion, error) {
+	return runDecision(ctx, s.runOnAnyBroker, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ACLDeletion, error) {
 		records, out := c.DeleteACLs(m, filters)
 		return records, out, nil
 	})
@@ -279,21 +279,21 @@ func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadat
 
 // CreateDelegationToken implements metadata.Store.
 func (s *Store) CreateDelegationToken(ctx context.Context, t metadata.DelegationToken) error {
-	return s.runAnywhere(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
+	return s.runOnAnyBroker(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		return c.CreateDelegationToken(m, t)
 	})
 }
 
 // SetDelegationTokenExpiry implements metadata.Store.
 func (s *Store) SetDelegationTokenExpiry(ctx context.Context, id string, expiryTimestampMs int64) error {
-	return s.runAnywhere(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
+	return s.runOnAnyBroker(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		return c.SetDelegationTokenExpiry(m, id, expiryTimestampMs)
 	})
 }
 
 // RemoveDelegationToken implements metadata.Store.
 func (s *Store) RemoveDelegationToken(ctx context.Context, id string) error {
-	return s.runAnywhere(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
+	return s.runOnAnyBroker(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		return c.RemoveDelegationToken(m, id), nil
 	})
 }

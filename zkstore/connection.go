@@ -240,9 +240,9 @@ func (l *sessionLease) noteResponse() {
 	}
 }
 
-// isSure reports whether the session is certain to be still alive. The monotonic clock and the wall clock must agree on
+// isCertainlyAlive reports whether the session is certain to be still alive. The monotonic clock and the wall clock must agree on
 // this, because the first stops while the machine sleeps and the second can be changed.
-func (l *sessionLease) isSure() bool {
+func (l *sessionLease) isCertainlyAlive() bool {
 	heard := l.heard.Load()
 	if heard == nil {
 		return false

@@ -46,18 +46,18 @@ func TestAnswersFromBeforeAPauseProveNothing(t *testing.T) {
 	server.answer(-1, "a change of a znode")
 	server.answer(pingID, "the ping from before the pause")
 	read()
-	if l.isSure() {
+	if l.isCertainlyAlive() {
 		t.Error("the session is taken for one that lasts")
 	}
 	server.answer(pingID, "the new ping")
 	read()
-	if !l.isSure() {
+	if !l.isCertainlyAlive() {
 		t.Error("the session lasts, and that is not known")
 	}
 	l.notePing(time.Now().Add(-time.Hour)) // gets no answer: the connection is lost
 	l.noteConnect(time.Now())
 	l.begin(time.Minute)
-	if !l.isSure() {
+	if !l.isCertainlyAlive() {
 		t.Error("a new connection does not prove that the session lasts")
 	}
 }

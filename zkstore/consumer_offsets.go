@@ -31,7 +31,7 @@ func (s *Store) ConsumerOffsets(ctx context.Context, group string, partitions []
 
 func (s *Store) consumerOffset(ctx context.Context, path string) (int64, error) {
 	var data []byte
-	err := s.untilConnected(ctx, func(session *session) (err error) {
+	err := s.retryOnConnectionLoss(ctx, func(session *session) (err error) {
 		data, _, err = session.conn.Get(session.chroot + path)
 		return err
 	})
@@ -108,7 +108,7 @@ func (s *Store) SetConsumerOffsets(ctx context.Context, group string, partitions
 }
 
 func (s *Store) setConsumerOffset(ctx context.Context, path string, data []byte) error {
-	return s.untilConnected(ctx, func(session *session) error {
+	return s.retryOnConnectionLoss(ctx, func(session *session) error {
 		for {
 			_, err := session.conn.Set(session.chroot+path, data, -1)
 			if !errors.Is(err, zk.ErrNoNode) {
@@ -125,9 +125,9 @@ func (s *Store) setConsumerOffset(ctx context.Context, path string, data []byte)
 	})
 }
 
-// untilConnected calls f, and retries it for as long as it fails because the connection or session is lost, or until ctx
+// retryOnConnectionLoss calls f, and retries it for as long as it fails because the connection or session is lost, or until ctx
 // ends.
-func (s *Store) untilConnected(ctx context.Context, f func(*session) error) error {
+func (s *Store) retryOnConnectionLoss(ctx context.Context, f func(*session) error) error {
 	for {
 		if ctx.Err() != nil {
 			return protocol.ErrRequestTimedOut

@@ -107,8 +107,8 @@ func (s *Store) epochOfBroker() int64 {
 	return -1
 }
 
-// askISRs sends the controller the ISR changes that this broker's partition leaders propose.
-func (s *Store) askISRs(ctx context.Context, in metadata.AlterPartition) ([]metadata.AlterPartitionResult, error) {
+// sendISRChanges sends the controller the ISR changes that this broker's partition leaders propose.
+func (s *Store) sendISRChanges(ctx context.Context, in metadata.AlterPartition) ([]metadata.AlterPartitionResult, error) {
 	image := s.Image()
 	request := kmsg.NewPtrAlterPartitionRequest()
 	request.Version, request.BrokerID, request.BrokerEpoch = 3, s.opts.NodeID, s.epochOfBroker()
@@ -165,7 +165,7 @@ func (s *Store) askISRs(ctx context.Context, in metadata.AlterPartition) ([]meta
 			if known := image.Topic(name).Partition(p.Partition); known != nil {
 				state.Replicas = known.Replicas
 			}
-			results[i].State, results[i].Err = stateOf(state), nil
+			results[i].State, results[i].Err = normalizePartitionState(state), nil
 		}
 	}
 	return results, nil
@@ -180,7 +180,7 @@ func (s *Store) askProducerIDs(ctx context.Context) (block metadata.ProducerIDBl
 	if errors.Is(err, protocol.ErrUnsupportedVersion) {
 		var taken metadata.ProducerIDBlock
 		if err := s.withLock(ctx, func() (err error) {
-			taken, err = s.takeProducerIDs()
+			taken, err = s.reserveProducerIDBlock()
 			return err
 		}); err != nil {
 			return block, err
@@ -197,8 +197,8 @@ func (s *Store) askProducerIDs(ctx context.Context) (block metadata.ProducerIDBl
 	return metadata.ProducerIDBlock{First: response.ProducerIDStart, Count: response.ProducerIDLen}, nil
 }
 
-// takeProducerIDs reserves a block of producer ids in ZooKeeper. The caller must hold mu.
-func (s *Store) takeProducerIDs() (block metadata.ProducerIDBlock, err error) {
+// reserveProducerIDBlock reserves a block of producer ids in ZooKeeper. The caller must hold mu.
+func (s *Store) reserveProducerIDBlock() (block metadata.ProducerIDBlock, err error) {
 	for {
 		data, stat, err := s.session.get(producerIDsPath)
 		if err != nil || stat == nil {
@@ -206,7 +206,7 @@ func (s *Store) takeProducerIDs() (block metadata.ProducerIDBlock, err error) {
 		}
 		first := int64(0)
 		if len(data) > 0 {
-			end, err := blockEnd(data)
+			end, err := lastReservedProducerID(data)
 			if err != nil {
 				return block, err
 			}
@@ -231,8 +231,8 @@ const (
 	shutdownTries = 3
 )
 
-// askShutdown asks the controller to move this broker's leaderships to other brokers.
-func (s *Store) askShutdown(ctx context.Context) (metadata.BrokerHeartbeatResult, error) {
+// requestControlledShutdown asks the controller to move this broker's leaderships to other brokers.
+func (s *Store) requestControlledShutdown(ctx context.Context) (metadata.BrokerHeartbeatResult, error) {
 	result := metadata.BrokerHeartbeatResult{IsCaughtUp: true}
 	for try := 1; ; try++ {
 		request := kmsg.NewPtrControlledShutdownRequest()

@@ -40,19 +40,19 @@ func (s *Store) beginDeletion(topic *metadata.Topic) {
 	}
 }
 
-// endDeletions removes the znodes of each deleted topic whose replicas all other brokers have deleted.
-func (s *Store) endDeletions() (err error) {
+// removeAcknowledgedDeletions removes the znodes of each deleted topic whose replicas all other brokers have deleted.
+func (s *Store) removeAcknowledgedDeletions() (err error) {
 	for name, d := range s.deletions {
 		if len(d.waitsFor) == 0 {
-			err = errors.Join(err, s.endDeletion(name))
+			err = errors.Join(err, s.removeDeletedTopicZnodes(name))
 		}
 	}
 	return err
 }
 
-// endDeletion removes the znodes of a deleted topic. Until that succeeds, the topic stays in s.deletions, so that the store
+// removeDeletedTopicZnodes removes the znodes of a deleted topic. Until that succeeds, the topic stays in s.deletions, so that the store
 // ignores its remaining znodes when it reads ZooKeeper.
-func (s *Store) endDeletion(name string) error {
+func (s *Store) removeDeletedTopicZnodes(name string) error {
 	if err := s.deleteTopic(name); err != nil {
 		return fmt.Errorf("remove the znodes of the deleted topic %s: %w", name, err)
 	}
@@ -60,9 +60,9 @@ func (s *Store) endDeletion(name string) error {
 	return nil
 }
 
-// finishDeletions deletes the topics that a tool or an earlier controller has marked for deletion under deleteTopicsPath.
+// deleteMarkedTopics deletes the topics that a tool or an earlier controller has marked for deletion under deleteTopicsPath.
 // It also retries the topics whose znodes could not be removed earlier.
-func (s *Store) finishDeletions() error {
+func (s *Store) deleteMarkedTopics() error {
 	names, err := s.session.children(deleteTopicsPath)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (s *Store) finishDeletions() error {
 	if err := s.apply(records); err != nil {
 		return err
 	}
-	return errors.Join(err, s.endDeletions()) // also ends deletions whose marker znode was removed but the response lost
+	return errors.Join(err, s.removeAcknowledgedDeletions()) // also ends deletions whose marker znode was removed but the response lost
 }
 
 // deleteTopic removes a topic's znodes. The znode that marks the topic for deletion is removed last, so that an

@@ -13,10 +13,10 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 )
 
-// settleController finds out which broker is the controller. If there is none, this broker becomes the controller, except
+// findOrBecomeController finds out which broker is the controller. If there is none, this broker becomes the controller, except
 // in two cases: an Apache Kafka broker is registered, or other brokers are registered while this one is not yet. In a new
 // session it also reads all metadata. The caller must hold mu.
-func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
+func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) error {
 	data, _, err := s.session.get(migrationPath)
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 				return err
 			}
 			delete(all, s.opts.NodeID)
-			if s.foreignBroker(all) >= 0 || len(all) > 0 && s.registration == nil {
+			if s.nonBarnabasBrokerID(all) >= 0 || len(all) > 0 && s.registration == nil {
 				return s.beginFollowing(metadata.NoLeader, isNewSession)
 			}
 			epoch, err := s.tryBecomeController()
@@ -70,7 +70,7 @@ func (s *Store) settleController(ctx context.Context, isNewSession bool) error {
 		}
 		// The znode names this broker. If it belongs to the current session, the response to the election was lost. If it
 		// belongs to the previous session, it is stale. In both cases, delete it and run the election again.
-		if stat.EphemeralOwner == s.session.conn.SessionID() || s.isLastSession(stat) {
+		if stat.EphemeralOwner == s.session.conn.SessionID() || s.ownedByPreviousSession(stat) {
 			if err := s.resign(); err != nil {
 				return err
 			}
@@ -134,7 +134,7 @@ func (s *Store) resign() error {
 // controller left unfinished. The caller must hold mu.
 func (s *Store) startAsController(epoch int32) error {
 	s.logger.Info("This broker is the controller", "controllerEpoch", epoch)
-	if err := s.takeOver(s.opts.NodeID, epoch); err != nil {
+	if err := s.readAllMetadata(s.opts.NodeID, epoch); err != nil {
 		return err
 	}
 	// The epoch was raised before the metadata was read, so the fenced writes of the previous controller have failed since
@@ -158,9 +158,9 @@ func (s *Store) startAsController(epoch int32) error {
 // finishTakeover completes what an earlier controller has left unfinished: deletions, partitions without a first leader,
 // elections and reassignments. The caller must hold mu.
 func (s *Store) finishTakeover() error {
-	err := errors.Join(s.finishDeletions(), s.bringOnline(), s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
+	err := errors.Join(s.deleteMarkedTopics(), s.electInitialLeaders(), s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		return c.TakeOver(m), nil
-	}), s.followFailedDirs(), s.electAsAsked(), s.reassignAsAsked())
+	}), s.handleFailedDirReports(), s.runRequestedElections(), s.runRequestedReassignments())
 	s.takeoverFinished = err == nil
 	return err
 }
@@ -181,15 +181,15 @@ func (s *Store) beginFollowing(controller int32, isNewSession bool) error {
 	if !isNewSession {
 		return s.apply([]metadata.Record{&metadata.ControllerRecord{ID: controller, Epoch: epoch}})
 	}
-	return s.takeOver(controller, epoch)
+	return s.readAllMetadata(controller, epoch)
 }
 
-// takeOver reads all metadata from ZooKeeper, when there is a new controller or a new session.
-func (s *Store) takeOver(controller, epoch int32) error {
+// readAllMetadata reads all metadata from ZooKeeper, when there is a new controller or a new session.
+func (s *Store) readAllMetadata(controller, epoch int32) error {
 	clear(s.deletions)
 	r := s.reader()
 	if controller == s.opts.NodeID {
-		s.takeCare(r)
+		s.enableTopicRepair(r)
 	}
 	records, err := r.readAll()
 	if err != nil {
@@ -218,9 +218,9 @@ func (s *Store) takeOver(controller, epoch int32) error {
 	return s.apply(append(records, changed...))
 }
 
-// foreignBroker returns the id of a broker that does not run Barnabas, or -1 if there is none. While such a broker exists,
+// nonBarnabasBrokerID returns the id of a broker that does not run Barnabas, or -1 if there is none. While such a broker exists,
 // an Apache Kafka broker has to be the controller.
-func (s *Store) foreignBroker(all map[int32]brokerZnode) int32 {
+func (s *Store) nonBarnabasBrokerID(all map[int32]brokerZnode) int32 {
 	for id, b := range all {
 		if !b.isOurs && id != s.opts.NodeID {
 			return id

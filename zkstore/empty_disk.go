@@ -29,7 +29,7 @@ func (e *EmptyDiskError) Error() string {
 // repeated for up to two session timeouts.
 func (s *Store) awaitLeavingISRs(ctx context.Context, clusterID string) error {
 	for deadline := time.Now().Add(2 * s.opts.SessionTimeout); ; {
-		inISR, err := s.checkISRs(clusterID)
+		inISR, err := s.isInReplicatedISR(clusterID)
 		if err != nil || !inISR || time.Now().After(deadline) {
 			return err
 		}
@@ -41,9 +41,9 @@ func (s *Store) awaitLeavingISRs(ctx context.Context, clusterID string) error {
 	}
 }
 
-// checkISRs reports whether this broker is in the ISR of a replicated partition. It returns an [EmptyDiskError] if no other
+// isInReplicatedISR reports whether this broker is in the ISR of a replicated partition. It returns an [EmptyDiskError] if no other
 // member of such an ISR is registered.
-func (s *Store) checkISRs(clusterID string) (inISR bool, err error) {
+func (s *Store) isInReplicatedISR(clusterID string) (inISR bool, err error) {
 	deleted, err := s.session.children(deleteTopicsPath)
 	if err != nil {
 		return false, err

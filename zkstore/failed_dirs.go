@@ -23,10 +23,10 @@ type failedDirNode struct {
 	Event   int   `json:"event"`
 }
 
-// tellFailures notifies the controller if this broker has failed directories or replicas that were not reported yet, or if
+// reportLogFailures notifies the controller if this broker has failed directories or replicas that were not reported yet, or if
 // replicas are back in service. The latter matters because an Apache Kafka controller does not elect a replica that was
 // offline when the controller last checked.
-func (s *Store) tellFailures(ctx context.Context, h *metadata.BrokerHeartbeat) error {
+func (s *Store) reportLogFailures(ctx context.Context, h *metadata.BrokerHeartbeat) error {
 	count, told := int32(len(h.OfflineDirs)), s.toldReplicas.Load()
 	isNew := func(tp protocol.TopicPartition) bool { return told == nil || !slices.Contains(*told, tp) }
 	if count <= s.toldDirs.Load() && !slices.ContainsFunc(h.FailedReplicas, isNew) && h.RecoveredReplicas <= s.toldRecoveries.Load() {
@@ -34,7 +34,7 @@ func (s *Store) tellFailures(ctx context.Context, h *metadata.BrokerHeartbeat) e
 		return nil
 	}
 	path := failedDirsPath + "/log_dir_event_"
-	err := s.untilConnected(ctx, func(session *session) error {
+	err := s.retryOnConnectionLoss(ctx, func(session *session) error {
 		_, err := session.conn.Create(session.chroot+path, encode(&failedDirNode{Version: 1, Broker: s.opts.NodeID, Event: 1}), zk.FlagSequence, s.aclFor(path))
 		return err
 	})
@@ -46,8 +46,8 @@ func (s *Store) tellFailures(ctx context.Context, h *metadata.BrokerHeartbeat) e
 	return err
 }
 
-// followFailedDirs runs on the controller and handles the brokers' reports under failedDirsPath. The caller must hold mu.
-func (s *Store) followFailedDirs() error {
+// handleFailedDirReports runs on the controller and handles the brokers' reports under failedDirsPath. The caller must hold mu.
+func (s *Store) handleFailedDirReports() error {
 	names, err := s.session.children(failedDirsPath)
 	for _, name := range names {
 		path := failedDirsPath + "/" + name
@@ -58,7 +58,7 @@ func (s *Store) followFailedDirs() error {
 				d.cancel()
 				delete(s.updaters, node.Broker) // reconcileUpdaters starts a new updater, which resends the full state
 			} else if node.Broker == s.opts.NodeID {
-				failed = s.leaveFailedLogs()
+				failed = s.leaveISRsOfFailedLogs()
 			}
 		}
 		if failed == nil {
@@ -70,8 +70,8 @@ func (s *Store) followFailedDirs() error {
 	return err
 }
 
-// leaveFailedLogs removes this broker from the ISRs of partitions whose logs it cannot serve.
-func (s *Store) leaveFailedLogs() error {
+// leaveISRsOfFailedLogs removes this broker from the ISRs of partitions whose logs it cannot serve.
+func (s *Store) leaveISRsOfFailedLogs() error {
 	if s.carryOut == nil {
 		return nil
 	}

@@ -45,7 +45,7 @@ func (s *Store) watchLoop() {
 			if failures++; failures&(failures-1) == 0 {
 				s.logger.Error("Cannot apply a change from ZooKeeper, will try again", "failures", failures, "err", err)
 			}
-			session.returnChanges(changed, min(100*time.Millisecond<<min(failures-1, 10), 10*time.Second))
+			session.requeueChanges(changed, min(100*time.Millisecond<<min(failures-1, 10), 10*time.Second))
 		case <-s.balancing.C:
 			s.mu.Lock()
 			if err := s.electPreferredLeaders(); err != nil {
@@ -94,7 +94,7 @@ func (s *Store) renewSession(ctx context.Context) {
 // If another broker is the controller, broker changes and most topic changes arrive in the controller's requests instead.
 func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) error {
 	if _, ok := changed[controllerPath]; ok {
-		if err := s.settleController(ctx, false); err != nil {
+		if err := s.findOrBecomeController(ctx, false); err != nil {
 			return err
 		}
 	}
@@ -115,13 +115,13 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 			take(r.readNewTopics())
 		// The controller sends new topics, but reports a deletion only to brokers that were up at the time.
 		case path == topicsPath:
-			take(r.goneTopics())
+			take(r.goneTopicRemovals())
 		case isTopic && !strings.Contains(topic, "/") && leads:
-			take(r.topic(topic))
+			take(r.readTopic(topic))
 		}
 	}
 	if brokersChanged {
-		failed = errors.Join(failed, s.followBrokers(ctx))
+		failed = errors.Join(failed, s.handleBrokerChange(ctx))
 	}
 	if !s.leads.Load() {
 		return failed
@@ -130,29 +130,29 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 		return errors.Join(failed, s.finishTakeover())
 	}
 	if _, ok := changed[deleteTopicsPath]; ok {
-		failed = errors.Join(failed, s.finishDeletions())
+		failed = errors.Join(failed, s.deleteMarkedTopics())
 	}
 	if _, ok := changed[configChangesPath]; ok {
 		failed = errors.Join(failed, s.electUnclean()) // the changed configuration may allow unclean elections
 	}
 	if _, ok := changed[failedDirsPath]; ok {
-		failed = errors.Join(failed, s.followFailedDirs())
+		failed = errors.Join(failed, s.handleFailedDirReports())
 	}
 	if _, ok := changed[preferredElectionPath]; ok {
-		failed = errors.Join(failed, s.electAsAsked())
+		failed = errors.Join(failed, s.runRequestedElections())
 	}
 	if _, ok := changed[reassignPath]; ok {
-		failed = errors.Join(failed, s.reassignAsAsked())
+		failed = errors.Join(failed, s.runRequestedReassignments())
 	}
-	return errors.Join(failed, s.bringOnline())
+	return errors.Join(failed, s.electInitialLeaders())
 }
 
-// followBrokers is called when a broker has registered or disappeared. The controller applies that change. Any other
+// handleBrokerChange is called when a broker has registered or disappeared. The controller applies that change. Any other
 // broker only checks whether a controller must be elected.
-func (s *Store) followBrokers(ctx context.Context) error {
+func (s *Store) handleBrokerChange(ctx context.Context) error {
 	if !s.leads.Load() {
 		if s.Image().ControllerID() == metadata.NoLeader {
-			return s.settleController(ctx, false)
+			return s.findOrBecomeController(ctx, false)
 		}
 		return nil
 	}
@@ -160,7 +160,7 @@ func (s *Store) followBrokers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if foreign := s.foreignBroker(all); foreign >= 0 {
+	if foreign := s.nonBarnabasBrokerID(all); foreign >= 0 {
 		s.logger.Info("A broker of Apache Kafka has registered and is to become the controller", "broker", foreign)
 		return s.resign()
 	}
@@ -201,9 +201,9 @@ func (s *Store) followBrokers(ctx context.Context) error {
 	return nil
 }
 
-// bringOnline gives a leader to partitions that have never had one. They belong to topics that another program created,
+// electInitialLeaders gives a leader to partitions that have never had one. They belong to topics that another program created,
 // because such a program writes only the assignment.
-func (s *Store) bringOnline() error {
+func (s *Store) electInitialLeaders() error {
 	return s.changeAsController(func(_ *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		var records []metadata.Record
 		for t := range m.Topics() {
@@ -274,8 +274,8 @@ func (s *Store) purgeNotifications(dir string, names []string) error {
 	return nil
 }
 
-// skipChanges marks all existing notifications as handled, because the caller is about to read everything anyway.
-func (s *Store) skipChanges(dir string) error {
+// skipExistingNotifications marks all existing notifications as handled, because the caller is about to read everything anyway.
+func (s *Store) skipExistingNotifications(dir string) error {
 	names, err := s.session.children(dir)
 	s.lastChange[dir] = -1
 	for _, name := range names {

@@ -120,21 +120,21 @@ func encode(node any) []byte {
 
 func decode(path string, data []byte, node any) error {
 	if err := json.Unmarshal(data, node); err != nil {
-		return &unclearError{path, err}
+		return &unusableZnodeError{path, err}
 	}
 	return nil
 }
 
-// unclearError reports that a znode is malformed, or that this broker is not permitted to write it.
-type unclearError struct {
+// unusableZnodeError reports that a znode is malformed, or that this broker is not permitted to write it.
+type unusableZnodeError struct {
 	path string
 	err  error
 }
 
-func (e *unclearError) Error() string {
+func (e *unusableZnodeError) Error() string {
 	return fmt.Sprintf("znode %s cannot be used: %v", e.path, e.err)
 }
-func (e *unclearError) Unwrap() error { return e.err }
+func (e *unusableZnodeError) Unwrap() error { return e.err }
 
 // topicNodeOf returns the content of the znode that holds a topic's assignment.
 func topicNodeOf(t *metadata.Topic) *topicNode {

@@ -55,8 +55,8 @@ var keyFactories = map[string]func() hash.Hash{
 	"PBKDF2WITHHMACSHA384": sha512.New384, "PBKDF2WITHHMACSHA512": sha512.New,
 }
 
-// blockFor derives the key from a secret.
-func blockFor(secret, keyFactory string, salt []byte, iterations, keyLength int) (cipher.Block, error) {
+// cipherFromSecret derives the key from a secret.
+func cipherFromSecret(secret, keyFactory string, salt []byte, iterations, keyLength int) (cipher.Block, error) {
 	newHash := keyFactories[strings.ToUpper(keyFactory)]
 	if newHash == nil {
 		return nil, fmt.Errorf("the key factory %q is not supported", keyFactory)
@@ -83,7 +83,7 @@ func (e *PasswordEncoder) encode(password string) (string, error) {
 	keyLength, iterations := cmp.Or(e.KeyLength, 128), cmp.Or(e.Iterations, 4096)
 	salt := make([]byte, encoderSaltBytes)
 	rand.Read(salt)
-	block, err := blockFor(e.Secret, keyFactory, salt, iterations, keyLength)
+	block, err := cipherFromSecret(e.Secret, keyFactory, salt, iterations, keyLength)
 	if err != nil {
 		return "", err
 	}
@@ -147,7 +147,7 @@ func decodePassword(secret, text string) (string, error) {
 	if failed != nil {
 		return "", errors.New("it is not encrypted, or damaged")
 	}
-	block, err := blockFor(secret, fields["keyFactoryAlgorithm"], salt, iterations, keyLength)
+	block, err := cipherFromSecret(secret, fields["keyFactoryAlgorithm"], salt, iterations, keyLength)
 	if err != nil {
 		return "", err
 	}
@@ -213,7 +213,7 @@ func (e *PasswordEncoder) decodeAll(config map[string]string, failed func(key st
 
 // decryptPasswords decrypts the passwords in config, if path is the znode with this broker's own settings.
 func (s *Store) decryptPasswords(path string, config map[string]string) map[string]string {
-	if path != s.ownSettings() {
+	if path != s.ownConfigPath() {
 		return config
 	}
 	return s.opts.Passwords.decodeAll(config, func(key string, err error) {
@@ -224,7 +224,7 @@ func (s *Store) decryptPasswords(path string, config map[string]string) map[stri
 // encryptPasswords encrypts the passwords in config, if path is the znode with this broker's own settings.
 func (s *Store) encryptPasswords(path string, config map[string]string) (map[string]string, error) {
 	e := &s.opts.Passwords
-	if e.IsPassword == nil || path != s.ownSettings() {
+	if e.IsPassword == nil || path != s.ownConfigPath() {
 		return config, nil
 	}
 	encoded := maps.Clone(config)
@@ -241,17 +241,17 @@ func (s *Store) encryptPasswords(path string, config map[string]string) (map[str
 	return encoded, nil
 }
 
-// ownSettings returns the path below /config of the znode with this broker's settings. This broker can read the passwords
+// ownConfigPath returns the path below /config of the znode with this broker's settings. This broker can read the passwords
 // in that znode only, because each broker may have a secret of its own.
-func (s *Store) ownSettings() string { return "brokers/" + strconv.Itoa(int(s.opts.NodeID)) }
+func (s *Store) ownConfigPath() string { return "brokers/" + strconv.Itoa(int(s.opts.NodeID)) }
 
-// checkPassword returns an error if a setting is a password that cannot be stored.
-func (s *Store) checkPassword(r metadata.ConfigResource, key string) error {
+// checkPasswordStorable returns an error if a setting is a password that cannot be stored.
+func (s *Store) checkPasswordStorable(r metadata.ConfigResource, key string) error {
 	e := &s.opts.Passwords
 	if r.Type != metadata.BrokerResource || e.IsPassword == nil || !e.IsPassword(key) {
 		return nil
 	}
-	if path, _ := configPathOf(r); path != s.ownSettings() {
+	if path, _ := configPathOf(r); path != s.ownConfigPath() {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Only broker %s can store its password %s.", r.Name, key)
 	}
 	if e.Secret == "" {
@@ -260,13 +260,13 @@ func (s *Store) checkPassword(r metadata.ConfigResource, key string) error {
 	return nil
 }
 
-// renewPasswords encrypts this broker's passwords with the new secret, where they still use the old one.
-func (s *Store) renewPasswords() error {
+// reencryptPasswords encrypts this broker's passwords with the new secret, where they still use the old one.
+func (s *Store) reencryptPasswords() error {
 	e := &s.opts.Passwords
 	if e.OldSecret == "" || e.IsPassword == nil {
 		return nil
 	}
-	path := configPath + "/" + s.ownSettings()
+	path := configPath + "/" + s.ownConfigPath()
 	for {
 		data, stat, err := s.session.get(path)
 		if err != nil || len(data) == 0 {
@@ -295,7 +295,7 @@ func (s *Store) renewPasswords() error {
 		}
 		change := configChangesPath + "/config_change_"
 		_, err = s.session.multi(&zk.SetDataRequest{Path: path, Data: encode(&node), Version: stat.Version},
-			&zk.CreateRequest{Path: change, Data: encode(&changeNode{Version: 2, EntityPath: s.ownSettings()}), Acl: s.aclFor(change), Flags: zk.FlagSequence})
+			&zk.CreateRequest{Path: change, Data: encode(&changeNode{Version: 2, EntityPath: s.ownConfigPath()}), Acl: s.aclFor(change), Flags: zk.FlagSequence})
 		switch {
 		case errors.Is(err, zk.ErrBadVersion), errors.Is(err, errUnknown): // read the znode again and retry
 		case err != nil:

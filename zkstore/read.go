@@ -22,7 +22,7 @@ type reader struct {
 	session   *session
 	image     *metadata.Image
 	isDeleted func(topic string) bool // reports whether a topic is being deleted
-	// giveID assigns an id to a topic without one, such as a topic created by the tools of Kafka 2.7 and older. The function
+	// assignTopicID assigns an id to a topic without one, such as a topic created by the tools of Kafka 2.7 and older. The function
 	// is nil unless this broker is the controller.
 	giveID func(path string, node *topicNode, version int32, known *metadata.Topic) (protocol.UUID, error)
 	// prepare creates a topic's "partitions" znode, which must exist before the topic's first leaders are elected. The
@@ -78,20 +78,20 @@ func (r *reader) rereadKnownTopics() ([]metadata.Record, error) {
 	for t := range r.image.Topics() {
 		names = append(names, t.Name)
 	}
-	return readEach(names, r.topic)
+	return readEach(names, r.readTopic)
 }
 
 // readAll reads all znodes that make up the image, except those of the brokers and the controller.
 func (r *reader) readAll() ([]metadata.Record, error) {
-	return inTurn(r.readNewTopics, r.readSettings, r.producerIDs)
+	return readSequentially(r.readNewTopics, r.readSettings, r.readProducerIDs)
 }
 
 // readSettings reads what any broker may change: settings, quotas, users, ACLs and tokens.
 func (r *reader) readSettings() ([]metadata.Record, error) {
-	return inTurn(r.readConfigs, r.readACLs, r.readTokens)
+	return readSequentially(r.readConfigs, r.readACLs, r.readTokens)
 }
 
-func inTurn(reads ...func() ([]metadata.Record, error)) ([]metadata.Record, error) {
+func readSequentially(reads ...func() ([]metadata.Record, error)) ([]metadata.Record, error) {
 	var all []metadata.Record
 	for _, read := range reads {
 		records, err := read()
@@ -110,15 +110,15 @@ func (r *reader) readNewTopics() ([]metadata.Record, error) {
 		return nil, err
 	}
 	names = slices.DeleteFunc(names, r.isDeleted)
-	records, err := readEach(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return r.image.Topic(name) != nil }), r.topic)
+	records, err := readEach(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return r.image.Topic(name) != nil }), r.readTopic)
 	if err != nil {
 		return nil, err
 	}
-	return append(records, r.withoutOthers(names)...), nil
+	return append(records, r.topicRemovalsExcept(names)...), nil
 }
 
-// goneTopics returns the records that remove the topics that are in the image but no longer in ZooKeeper.
-func (r *reader) goneTopics() ([]metadata.Record, error) {
+// goneTopicRemovals returns the records that remove the topics that are in the image but no longer in ZooKeeper.
+func (r *reader) goneTopicRemovals() ([]metadata.Record, error) {
 	if err := r.session.sync(topicsPath); err != nil {
 		return nil, err
 	}
@@ -126,11 +126,11 @@ func (r *reader) goneTopics() ([]metadata.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.withoutOthers(names), nil
+	return r.topicRemovalsExcept(names), nil
 }
 
-// withoutOthers returns the records that remove all topics from the image except those named.
-func (r *reader) withoutOthers(names []string) (records []metadata.Record) {
+// topicRemovalsExcept returns the records that remove all topics from the image except those named.
+func (r *reader) topicRemovalsExcept(names []string) (records []metadata.Record) {
 	present := make(map[string]struct{}, len(names))
 	for _, name := range names {
 		present[name] = struct{}{}
@@ -143,11 +143,11 @@ func (r *reader) withoutOthers(names []string) (records []metadata.Record) {
 	return records
 }
 
-// topic reads a topic with its partitions and settings. A partition that was never online has no leader and the leader
+// readTopic reads a topic with its partitions and settings. A partition that was never online has no leader and the leader
 // epoch -1.
-func (r *reader) topic(name string) ([]metadata.Record, error) {
-	records, err := r.understoodTopic(name)
-	var unclear *unclearError
+func (r *reader) readTopic(name string) ([]metadata.Record, error) {
+	records, err := r.readTopicStrict(name)
+	var unclear *unusableZnodeError
 	if r.unclear != nil && errors.As(err, &unclear) {
 		r.unclear(err)
 		return nil, nil
@@ -155,16 +155,16 @@ func (r *reader) topic(name string) ([]metadata.Record, error) {
 	return records, err
 }
 
-// refusedBy turns a ZooKeeper authorization error into an unclearError, which affects only this znode. Otherwise one
+// wrapAuthorizationError turns a ZooKeeper authorization error into an unusableZnodeError, which affects only this znode. Otherwise one
 // write-protected topic would make a decision on several topics fail.
-func refusedBy(path string, err error) error {
+func wrapAuthorizationError(path string, err error) error {
 	if errors.Is(err, zk.ErrNoAuth) {
-		return &unclearError{path, err}
+		return &unusableZnodeError{path, err}
 	}
 	return err
 }
 
-func (r *reader) understoodTopic(name string) ([]metadata.Record, error) {
+func (r *reader) readTopicStrict(name string) ([]metadata.Record, error) {
 	path := topicsPath + "/" + name
 	data, stat, err := r.session.get(path)
 	if err != nil || data == nil || r.isDeleted(name) {
@@ -179,15 +179,15 @@ func (r *reader) understoodTopic(name string) ([]metadata.Record, error) {
 	switch {
 	case node.TopicID != "":
 		if id, err = protocol.ParseUUID(node.TopicID); err != nil {
-			return nil, &unclearError{path, fmt.Errorf("it has the topic id %q: %w", node.TopicID, err)}
+			return nil, &unusableZnodeError{path, fmt.Errorf("it has the topic id %q: %w", node.TopicID, err)}
 		}
 	case r.giveID != nil:
 		id, err = r.giveID(path, &node, stat.Version, known)
 		if errors.Is(err, zk.ErrBadVersion) || errors.Is(err, errUnknown) {
-			return r.understoodTopic(name)
+			return r.readTopicStrict(name)
 		}
 		if err != nil {
-			return nil, refusedBy(path, err)
+			return nil, wrapAuthorizationError(path, err)
 		}
 	case known != nil:
 		id = known.ID
@@ -199,23 +199,23 @@ func (r *reader) understoodTopic(name string) ([]metadata.Record, error) {
 		number := strconv.Itoa(i)
 		replicas := node.Partitions[number]
 		if len(replicas) == 0 {
-			return &unclearError{path, fmt.Errorf("it has no replicas for partition %d of %d", i, len(partitions))}
+			return &unusableZnodeError{path, fmt.Errorf("it has no replicas for partition %d of %d", i, len(partitions))}
 		}
 		partitions[i] = &metadata.Partition{Replicas: replicas, Adding: node.Adding[number], Removing: node.Removing[number]}
-		return r.state(path+"/partitions/"+number+"/state", partitions[i])
+		return r.readPartitionState(path+"/partitions/"+number+"/state", partitions[i])
 	})
 	if err != nil {
 		return nil, err
 	}
 	if r.prepare != nil && slices.ContainsFunc(partitions, func(p *metadata.Partition) bool { return p.PartitionEpoch < 0 }) {
 		if err := r.prepare(path); err != nil {
-			return nil, refusedBy(path, err)
+			return nil, wrapAuthorizationError(path, err)
 		}
 	}
 	var records []metadata.Record
 	if known != nil {
 		if known.ID == id && slices.EqualFunc(known.Partitions, partitions, samePartition) {
-			return r.config(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
+			return r.readConfigChanges(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
 		}
 		records = append(records, &metadata.RemoveTopicRecord{ID: known.ID})
 	}
@@ -223,7 +223,7 @@ func (r *reader) understoodTopic(name string) ([]metadata.Record, error) {
 	// Removing the topic also removes its settings, so read the settings against an empty image, which yields a record for
 	// every one of them.
 	r = &reader{session: r.session, image: metadata.EmptyImage(), isDeleted: r.isDeleted, readable: r.readable}
-	config, err := r.config(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
+	config, err := r.readConfigChanges(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
 	return append(records, config...), err
 }
 
@@ -232,10 +232,10 @@ func samePartition(a, b *metadata.Partition) bool {
 		slices.Equal(a.ISR, b.ISR) && slices.Equal(a.Replicas, b.Replicas) && slices.Equal(a.Adding, b.Adding) && slices.Equal(a.Removing, b.Removing)
 }
 
-func (r *reader) state(path string, p *metadata.Partition) error {
+func (r *reader) readPartitionState(path string, p *metadata.Partition) error {
 	var data []byte
 	var stat *zk.Stat
-	err := r.session.read(func() (err error) {
+	err := r.session.retryRead(func() (err error) {
 		// No watch is needed, because only the controller writes this znode.
 		data, stat, err = r.session.conn.Get(r.session.chroot + path)
 		return err
@@ -259,7 +259,7 @@ func (r *reader) state(path string, p *metadata.Partition) error {
 	p.ISR = node.ISR
 	p.PartitionEpoch = stat.Version
 	p.Recovery = metadata.LeaderRecoveryState(node.Recovery)
-	stateOf(p)
+	normalizePartitionState(p)
 	return nil
 }
 
@@ -311,12 +311,12 @@ func (r *reader) readEntity(path string) ([]metadata.Record, error) {
 		if r.image.Topic(name) == nil {
 			return nil, nil
 		}
-		return r.config(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
+		return r.readConfigChanges(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
 	case "brokers":
 		if name == defaultEntity {
 			name = ""
 		}
-		return r.config(metadata.ConfigResource{Type: metadata.BrokerResource, Name: name})
+		return r.readConfigChanges(metadata.ConfigResource{Type: metadata.BrokerResource, Name: name})
 	}
 	entity, ok := quotaEntityOf(path)
 	if !ok {
@@ -335,7 +335,7 @@ func (r *reader) configMap(path string) (map[string]string, error) {
 	return node.Config, err
 }
 
-func (r *reader) config(resource metadata.ConfigResource) ([]metadata.Record, error) {
+func (r *reader) readConfigChanges(resource metadata.ConfigResource) ([]metadata.Record, error) {
 	path, _ := configPathOf(resource)
 	now, err := r.configMap(path)
 	if err != nil {
@@ -508,12 +508,12 @@ func (r *reader) readToken(id string) ([]metadata.Record, error) {
 	return []metadata.Record{token}, nil
 }
 
-func (r *reader) producerIDs() ([]metadata.Record, error) {
+func (r *reader) readProducerIDs() ([]metadata.Record, error) {
 	data, _, err := r.session.get(producerIDsPath)
 	if err != nil || len(data) == 0 {
 		return nil, err
 	}
-	end, err := blockEnd(data)
+	end, err := lastReservedProducerID(data)
 	if err != nil {
 		return nil, err
 	}
@@ -523,8 +523,8 @@ func (r *reader) producerIDs() ([]metadata.Record, error) {
 	return []metadata.Record{&metadata.ProducerIDsRecord{Next: end + 1}}, nil
 }
 
-// blockEnd returns the last producer id of the block that was reserved last.
-func blockEnd(data []byte) (int64, error) {
+// lastReservedProducerID returns the last producer id of the block that was reserved last.
+func lastReservedProducerID(data []byte) (int64, error) {
 	var node producerIDsNode
 	if err := decode(producerIDsPath, data, &node); err != nil {
 		return 0, err

@@ -34,7 +34,7 @@ func (s *Store) RegisterBroker(ctx context.Context, r metadata.BrokerRegistratio
 
 // register writes the broker's znode and adds the broker to the image. The caller must hold mu.
 func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (epoch int64, err error) {
-	created, err := s.createBroker(ctx, r)
+	created, err := s.createBrokerZnode(ctx, r)
 	if err != nil {
 		return 0, err
 	}
@@ -49,7 +49,7 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 		}
 		s.registration = r
 		if s.Image().ControllerID() == metadata.NoLeader {
-			return created, s.settleController(ctx, false)
+			return created, s.findOrBecomeController(ctx, false)
 		}
 		return created, nil
 	}
@@ -71,12 +71,12 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 		s.session.multi(&zk.DeleteRequest{Path: brokersPath + "/" + strconv.Itoa(int(r.ID)), Version: -1})
 		return 0, err
 	}
-	return epoch, s.bringOnline()
+	return epoch, s.electInitialLeaders()
 }
 
-// createBroker writes the znode of a broker and returns the id of the creating transaction, which is the broker's epoch. If
-// an earlier process left a znode, createBroker may have to wait until that process's session expires.
-func (s *Store) createBroker(ctx context.Context, r *metadata.BrokerRegistration) (epoch int64, err error) {
+// createBrokerZnode writes the znode of a broker and returns the id of the creating transaction, which is the broker's epoch. If
+// an earlier process left a znode, createBrokerZnode may have to wait until that process's session expires.
+func (s *Store) createBrokerZnode(ctx context.Context, r *metadata.BrokerRegistration) (epoch int64, err error) {
 	path := brokersPath + "/" + strconv.Itoa(int(r.ID))
 	node := encode(brokerNodeOf(r, time.Now().UnixMilli()))
 	patience, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
@@ -100,7 +100,7 @@ func (s *Store) createBroker(ctx context.Context, r *metadata.BrokerRegistration
 			}
 			return responses[0].Stat.Czxid, nil
 		}
-		if s.isLastSession(stat) {
+		if s.ownedByPreviousSession(stat) {
 			if _, err := s.session.multi(&zk.DeleteRequest{Path: path, Version: stat.Version}); err == nil || errors.Is(err, zk.ErrNoNode) {
 				continue
 			}

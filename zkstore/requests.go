@@ -19,7 +19,7 @@ import (
 func (s *Store) HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response {
 	switch r := r.(type) {
 	case *kmsg.LeaderAndISRRequest:
-		return s.leaderAndISR(r)
+		return s.handleLeaderAndISR(r)
 	case *kmsg.StopReplicaRequest:
 		return s.stopReplica(r)
 	case *kmsg.UpdateMetadataRequest:
@@ -33,7 +33,7 @@ func (s *Store) HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
 		return s.alterPartition(ctx, r)
 	case *kmsg.AllocateProducerIDsRequest:
 		resp := r.ResponseKind().(*kmsg.AllocateProducerIDsResponse)
-		block, err := runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.ProducerIDBlock, error) {
+		block, err := runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.ProducerIDBlock, error) {
 			return c.AllocateProducerIDs(m, r.BrokerID, r.BrokerEpoch)
 		})
 		resp.ErrorCode, resp.ProducerIDStart, resp.ProducerIDLen = codeOf(err), block.First, block.Count
@@ -78,7 +78,7 @@ func (s *Store) alterPartition(ctx context.Context, r *kmsg.AlterPartitionReques
 			in.Partitions = append(in.Partitions, change)
 		}
 	}
-	results, err := runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
+	results, err := runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
 		return c.AlterPartition(m, in)
 	})
 	if err != nil {
@@ -119,7 +119,7 @@ func (s *Store) controlledShutdown(ctx context.Context, r *kmsg.ControlledShutdo
 	ctx, cancel := context.WithTimeout(ctx, handOverPatience)
 	defer cancel()
 	for {
-		result, err := runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
+		result, err := runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
 			epoch := r.BrokerEpoch
 			if b := m.Broker(r.BrokerID); b != nil && r.Version < 2 {
 				epoch = b.Epoch
@@ -144,10 +144,10 @@ func (s *Store) controlledShutdown(ctx context.Context, r *kmsg.ControlledShutdo
 	}
 }
 
-// checkController returns an error code if a controller's request must be refused, because it comes from an earlier controller or is
+// checkControllerRequest returns an error code if a controller's request must be refused, because it comes from an earlier controller or is
 // meant for an earlier registration of this broker. If it comes from a newer controller, it records that controller in the
 // image. The caller must hold mu.
-func (s *Store) checkController(controller, controllerEpoch int32, brokerEpoch int64, isKRaft bool) protocol.ErrorCode {
+func (s *Store) checkControllerRequest(controller, controllerEpoch int32, brokerEpoch int64, isKRaft bool) protocol.ErrorCode {
 	switch known := s.Image().ControllerEpoch(); {
 	case brokerEpoch >= 0 && brokerEpoch < s.brokerEpoch:
 		return protocol.ErrStaleBrokerEpoch
@@ -166,8 +166,8 @@ func (s *Store) checkController(controller, controllerEpoch int32, brokerEpoch i
 	return protocol.None
 }
 
-// leaderAndISR handles a LeaderAndIsr request: it makes this broker's replicas leaders or followers.
-func (s *Store) leaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
+// handleLeaderAndISR handles a LeaderAndIsr request: it makes this broker's replicas leaders or followers.
+func (s *Store) handleLeaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.LeaderAndISRResponse)
 	topics := r.TopicStates
 	if r.Version < 2 {
@@ -177,16 +177,16 @@ func (s *Store) leaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	code := s.checkController(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 2, r.BrokerEpoch), r.IsKRaftController)
+	code := s.checkControllerRequest(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 2, r.BrokerEpoch), r.IsKRaftController)
 	resp.ErrorCode = int16(code)
 	var commands []metadata.ReplicaCommand
 	var names []string
 	for _, t := range topics {
-		names = s.addUnknown(names, t.Topic, t.TopicID)
+		names = s.appendTopicIfUnknown(names, t.Topic, t.TopicID)
 		for _, p := range t.PartitionStates {
 			commands = append(commands, metadata.ReplicaCommand{
 				TopicPartition: protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}, TopicID: t.TopicID, ControllerEpoch: r.ControllerEpoch, IsNew: p.IsNew,
-				State: stateOf(&metadata.Partition{Replicas: p.Replicas, ISR: p.ISR, Adding: p.AddingReplicas, Removing: p.RemovingReplicas, Leader: p.Leader,
+				State: normalizePartitionState(&metadata.Partition{Replicas: p.Replicas, ISR: p.ISR, Adding: p.AddingReplicas, Removing: p.RemovingReplicas, Leader: p.Leader,
 					LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.ZKVersion, Recovery: metadata.LeaderRecoveryState(p.LeaderRecoveryState)}),
 			})
 		}
@@ -262,10 +262,10 @@ func brokerEpochOf(has bool, epoch int64) int64 {
 	return epoch
 }
 
-// stateOf adjusts a partition state from a controller or from ZooKeeper so that it satisfies the invariants of
+// normalizePartitionState adjusts a partition state from a controller or from ZooKeeper so that it satisfies the invariants of
 // [metadata.Partition]. At the end of a reassignment, or if the assignment was written by hand, the ISR can have members
 // that are no longer replicas.
-func stateOf(p *metadata.Partition) *metadata.Partition {
+func normalizePartitionState(p *metadata.Partition) *metadata.Partition {
 	p.ISR = slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool { return !p.HasReplica(id) })
 	if p.Leader != metadata.NoLeader && !p.InISR(p.Leader) {
 		p.ISR = append(p.ISR, p.Leader)
@@ -276,8 +276,8 @@ func stateOf(p *metadata.Partition) *metadata.Partition {
 	return p
 }
 
-// addUnknown adds a topic to names if the image does not have it.
-func (s *Store) addUnknown(names []string, name string, id protocol.UUID) []string {
+// appendTopicIfUnknown adds a topic to names if the image does not have it.
+func (s *Store) appendTopicIfUnknown(names []string, name string, id protocol.UUID) []string {
 	if known := s.Image().Topic(name); known != nil && (known.ID == id || id.IsZero()) {
 		return names
 	}
@@ -295,7 +295,7 @@ func (s *Store) readTopicConfigs(names []string) error {
 	}
 	r := s.reader()
 	records, err := readEach(names, func(name string) ([]metadata.Record, error) {
-		return r.config(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
+		return r.readConfigChanges(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
 	})
 	if err != nil {
 		return err
@@ -326,7 +326,7 @@ func (s *Store) stopReplica(r *kmsg.StopReplicaRequest) kmsg.Response {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	code := s.checkController(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 1, r.BrokerEpoch), r.IsKRaftController)
+	code := s.checkControllerRequest(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 1, r.BrokerEpoch), r.IsKRaftController)
 	resp.ErrorCode = int16(code)
 	for i, code := range s.executeReplicaCommands(code, commands) {
 		resp.Partitions = append(resp.Partitions, kmsg.StopReplicaResponsePartition{Topic: commands[i].Topic, Partition: commands[i].Partition, ErrorCode: int16(code)})
@@ -358,9 +358,9 @@ func (s *Store) updateMetadata(r *kmsg.UpdateMetadataRequest) kmsg.Response {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	code := s.checkController(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 5, r.BrokerEpoch), r.IsKRaftController)
+	code := s.checkControllerRequest(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 5, r.BrokerEpoch), r.IsKRaftController)
 	if code == protocol.None {
-		if err := s.takeMetadata(r.LiveBrokers, topics); err != nil {
+		if err := s.applyBrokersAndTopics(r.LiveBrokers, topics); err != nil {
 			s.logger.Error("Cannot apply the metadata update from the controller", "err", err)
 			code = protocol.ErrUnknownServerError
 		}
@@ -369,7 +369,7 @@ func (s *Store) updateMetadata(r *kmsg.UpdateMetadataRequest) kmsg.Response {
 	return resp
 }
 
-func (s *Store) takeMetadata(brokers []kmsg.UpdateMetadataRequestLiveBroker, topics []kmsg.UpdateMetadataRequestTopicState) error {
+func (s *Store) applyBrokersAndTopics(brokers []kmsg.UpdateMetadataRequestLiveBroker, topics []kmsg.UpdateMetadataRequestTopicState) error {
 	// The request may list a topic twice: as deleted, and as created again. In that case the deletion is ignored and only
 	// the new topic is applied.
 	there := map[string]bool{}
@@ -379,20 +379,20 @@ func (s *Store) takeMetadata(brokers []kmsg.UpdateMetadataRequestLiveBroker, top
 	topics = slices.DeleteFunc(topics, func(t kmsg.UpdateMetadataRequestTopicState) bool { return isDeletion(&t) && there[t.Topic] })
 	var names []string
 	for _, t := range topics {
-		names = s.addUnknown(names, t.Topic, t.TopicID)
+		names = s.appendTopicIfUnknown(names, t.Topic, t.TopicID)
 	}
 	if err := s.readTopicConfigs(names); err != nil {
 		return err
 	}
 	image := s.Image()
 	draft := metadata.NewDraft(image)
-	for _, r := range s.liveBrokers(image, brokers) {
+	for _, r := range s.liveBrokerRecords(image, brokers) {
 		if err := draft.Apply(r); err != nil {
 			return err
 		}
 	}
 	for i := range topics {
-		if err := s.takeTopic(draft, image, &topics[i]); err != nil {
+		if err := s.applyTopicState(draft, image, &topics[i]); err != nil {
 			return err
 		}
 	}
@@ -401,8 +401,8 @@ func (s *Store) takeMetadata(brokers []kmsg.UpdateMetadataRequestLiveBroker, top
 	return nil
 }
 
-// liveBrokers returns the records that make the brokers in an image match the controller's list.
-func (s *Store) liveBrokers(image *metadata.Image, live []kmsg.UpdateMetadataRequestLiveBroker) (records []metadata.Record) {
+// liveBrokerRecords returns the records that make the brokers in an image match the controller's list.
+func (s *Store) liveBrokerRecords(image *metadata.Image, live []kmsg.UpdateMetadataRequestLiveBroker) (records []metadata.Record) {
 	named := map[int32]bool{s.opts.NodeID: true} // this broker maintains its own entry
 	for _, b := range live {
 		named[b.ID] = true
@@ -438,8 +438,8 @@ func isDeletion(t *kmsg.UpdateMetadataRequestTopicState) bool {
 	return slices.ContainsFunc(t.PartitionStates, func(p kmsg.UpdateMetadataRequestTopicPartition) bool { return p.Leader == deletedTopicLeader })
 }
 
-// takeTopic applies the partition states of one topic to the draft.
-func (s *Store) takeTopic(draft *metadata.Draft, image *metadata.Image, t *kmsg.UpdateMetadataRequestTopicState) error {
+// applyTopicState applies the partition states of one topic to the draft.
+func (s *Store) applyTopicState(draft *metadata.Draft, image *metadata.Image, t *kmsg.UpdateMetadataRequestTopicState) error {
 	known, id := image.Topic(t.Topic), protocol.UUID(t.TopicID)
 	if id.IsZero() {
 		id = metadata.IDOfName(t.Topic)
@@ -464,7 +464,7 @@ func (s *Store) takeTopic(draft *metadata.Draft, image *metadata.Image, t *kmsg.
 			continue
 		}
 		// There is a gap: earlier partitions have never had a leader and exist only in ZooKeeper. Read the topic from there.
-		records, err := s.reader().topic(t.Topic)
+		records, err := s.reader().readTopic(t.Topic)
 		for _, r := range records {
 			err = errors.Join(err, draft.Apply(r))
 		}
@@ -498,7 +498,7 @@ func (s *Store) takeTopic(draft *metadata.Draft, image *metadata.Image, t *kmsg.
 		if old := known.Partition(p.Partition); old != nil && (old.LeaderEpoch > p.LeaderEpoch || old.LeaderEpoch == p.LeaderEpoch && old.PartitionEpoch > p.ZKVersion) {
 			continue
 		}
-		state := stateOf(&metadata.Partition{Replicas: p.Replicas, ISR: p.ISR, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.ZKVersion})
+		state := normalizePartitionState(&metadata.Partition{Replicas: p.Replicas, ISR: p.ISR, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.ZKVersion})
 		if err := draft.PutPartition(id, p.Partition, state); err != nil {
 			return err
 		}

@@ -164,8 +164,8 @@ func (s *session) takeChanges() map[string]struct{} {
 	return changed
 }
 
-// returnChanges requeues paths whose changes could not be handled, and triggers a retry after the given pause.
-func (s *session) returnChanges(paths map[string]struct{}, pause time.Duration) {
+// requeueChanges requeues paths whose changes could not be handled, and triggers a retry after the given pause.
+func (s *session) requeueChanges(paths map[string]struct{}, pause time.Duration) {
 	s.mu.Lock()
 	maps.Copy(s.changed, paths)
 	s.mu.Unlock()
@@ -179,8 +179,8 @@ func (s *session) wakeUp() {
 	}
 }
 
-// read calls f, and retries it for as long as the connection is lost, until the session ends.
-func (s *session) read(f func() error) error {
+// retryRead calls f, and retries it for as long as the connection is lost, until the session ends.
+func (s *session) retryRead(f func() error) error {
 	for {
 		err := f()
 		if !errors.Is(err, zk.ErrConnectionClosed) && !errors.Is(err, zk.ErrNoServer) {
@@ -197,7 +197,7 @@ func (s *session) read(f func() error) error {
 // get returns a znode's data and watches it. For a znode that does not exist it returns nil data and a nil stat, and
 // watches nothing.
 func (s *session) get(path string) (data []byte, stat *zk.Stat, err error) {
-	err = s.read(func() error {
+	err = s.retryRead(func() error {
 		var err error
 		data, stat, _, err = s.conn.GetW(s.chroot + path)
 		return err
@@ -211,7 +211,7 @@ func (s *session) get(path string) (data []byte, stat *zk.Stat, err error) {
 // sync makes the server catch up with the ensemble. Otherwise it may not yet have a change that the controller has
 // announced.
 func (s *session) sync(path string) error {
-	return s.read(func() error {
+	return s.retryRead(func() error {
 		_, err := s.conn.Sync(s.chroot + path)
 		return err
 	})
@@ -221,14 +221,14 @@ func (s *session) sync(path string) error {
 func (s *session) getOrWatch(path string) (data []byte, stat *zk.Stat, err error) {
 	for {
 		there := false
-		err = s.read(func() (err error) {
+		err = s.retryRead(func() (err error) {
 			there, _, _, err = s.conn.ExistsW(s.chroot + path)
 			return err
 		})
 		if err != nil || !there {
 			return nil, nil, err
 		}
-		err = s.read(func() (err error) {
+		err = s.retryRead(func() (err error) {
 			data, stat, err = s.conn.Get(s.chroot + path)
 			return err
 		})
@@ -240,7 +240,7 @@ func (s *session) getOrWatch(path string) (data []byte, stat *zk.Stat, err error
 
 // children returns the names below a znode, none if it does not exist, and watches them.
 func (s *session) children(path string) (names []string, err error) {
-	err = s.read(func() error {
+	err = s.retryRead(func() error {
 		var err error
 		names, _, _, err = s.conn.ChildrenW(s.chroot + path)
 		return err
@@ -324,7 +324,7 @@ func (s *session) missingPaths(paths []string) (missing []string, err error) {
 	var wg sync.WaitGroup
 	for i, path := range paths {
 		wg.Go(func() {
-			errs[i] = s.read(func() error {
+			errs[i] = s.retryRead(func() error {
 				there, _, err := s.conn.Exists(path)
 				is[i] = !there
 				return err

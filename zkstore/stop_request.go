@@ -52,7 +52,7 @@ func (s *Store) isControllerOurs(ctx context.Context) (isOurs bool, err error) {
 		return false, protocol.ErrNotController
 	}
 	path := brokersPath + "/" + strconv.Itoa(int(id))
-	err = s.untilConnected(ctx, func(session *session) error {
+	err = s.retryOnConnectionLoss(ctx, func(session *session) error {
 		data, _, err := session.conn.Get(session.chroot + path)
 		if err == nil {
 			_, isOurs, err = brokerOf(path, id, data)
@@ -68,7 +68,7 @@ func (s *Store) isControllerOurs(ctx context.Context) (isOurs bool, err error) {
 // answerStopRequest decides, as the controller, whether another broker may stop.
 func (s *Store) answerStopRequest(ctx context.Context, r *kmsg.AlterPartitionRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.AlterPartitionResponse)
-	reason, err := runDecision(ctx, s.run, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, string, error) {
+	reason, err := runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, string, error) {
 		return c.RequestStop(m, r.BrokerID, r.BrokerEpoch)
 	})
 	resp.ErrorCode = codeOf(err)

@@ -65,7 +65,7 @@ type Conn interface {
 //   - It is the controller: its session has created the ephemeral znode /controller. See startAsController.
 //   - Its session has expired. It keeps the last image, and renewSession retries until there is a new session.
 //
-// settleController chooses between the first two, at the start of each session and whenever /controller changes.
+// findOrBecomeController chooses between the first two, at the start of each session and whenever /controller changes.
 //
 // Invariant: a change that this broker decides is published only after ZooKeeper has accepted it. The image may lag behind
 // ZooKeeper, but it is never ahead.
@@ -232,13 +232,13 @@ func (s *Store) beginSession(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := s.renewPasswords(); err != nil {
+	if err := s.reencryptPasswords(); err != nil {
 		return err
 	}
 	// Skip the existing notifications before reading everything. A change made during the read gets a newer notification, so
 	// it is not missed.
 	for _, dir := range []string{configChangesPath, aclChangesPath, prefixedChangesPath, tokenChangesPath} {
-		if err := s.skipChanges(dir); err != nil {
+		if err := s.skipExistingNotifications(dir); err != nil {
 			return err
 		}
 	}
@@ -247,7 +247,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 	}
 	// The controller is settled, and all metadata read, before the broker registers. A controller sends commands as soon as it
 	// sees the registration.
-	if err := s.settleController(ctx, true); err != nil {
+	if err := s.findOrBecomeController(ctx, true); err != nil {
 		return err
 	}
 	if s.registration != nil {
@@ -261,7 +261,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 func (s *Store) reader() *reader {
 	r := &reader{session: s.session, image: s.Image(), readable: s.decryptPasswords, isDeleted: func(topic string) bool { return s.deletions[topic] != nil }}
 	if s.leads.Load() {
-		s.takeCare(r)
+		s.enableTopicRepair(r)
 	}
 	// Before registration an unreadable topic must be an error. If it were skipped, the broker would assume that the topic's
 	// logs belong to no topic, and rename them as stray logs.
@@ -271,15 +271,15 @@ func (s *Store) reader() *reader {
 	return r
 }
 
-// takeCare lets a reader add missing ids and znodes to topics, which only the controller may do.
-func (s *Store) takeCare(r *reader) {
-	r.giveID = s.giveID
+// enableTopicRepair lets a reader add missing ids and znodes to topics, which only the controller may do.
+func (s *Store) enableTopicRepair(r *reader) {
+	r.giveID = s.assignTopicID
 	r.prepare = func(path string) error { return s.session.ensurePaths(s.aclFor, path+"/partitions") }
 }
 
-// giveID writes an id into the znode of a topic that has none. It uses the topic's id in the image if there is one, and
+// assignTopicID writes an id into the znode of a topic that has none. It uses the topic's id in the image if there is one, and
 // otherwise a new id.
-func (s *Store) giveID(path string, node *topicNode, version int32, known *metadata.Topic) (id protocol.UUID, err error) {
+func (s *Store) assignTopicID(path string, node *topicNode, version int32, known *metadata.Topic) (id protocol.UUID, err error) {
 	if known != nil {
 		id = known.GivenID()
 	}
@@ -416,9 +416,9 @@ func (s *Store) decideAndWrite(decide decision) error {
 		case err == nil:
 			s.publish(delta, next)
 			if len(delta.TopicsDeleted) > 0 {
-				if err := s.endDeletions(); err != nil {
+				if err := s.removeAcknowledgedDeletions(); err != nil {
 					s.logger.Warn("What is left of deleted topics cannot be removed from ZooKeeper yet", "err", err)
-					s.session.noteChange(s.session.chroot + deleteTopicsPath) // finishDeletions tries again
+					s.session.noteChange(s.session.chroot + deleteTopicsPath) // deleteMarkedTopics tries again
 				}
 			}
 			return nil
@@ -470,15 +470,17 @@ func (s *Store) reload() error {
 	return s.apply(append(records, changed...))
 }
 
-// isLastSession reports whether a znode is an ephemeral znode of the previous session. That session belonged either to
+// ownedByPreviousSession reports whether a znode is an ephemeral znode of the previous session. That session belonged either to
 // this process or to one that has ended, so the znode can safely be removed.
-func (s *Store) isLastSession(stat *zk.Stat) bool {
+func (s *Store) ownedByPreviousSession(stat *zk.Stat) bool {
 	return stat != nil && stat.EphemeralOwner != 0 && stat.EphemeralOwner == s.lastSession
 }
 
 // MayBeReplaced reports whether other brokers may have taken over partitions that this broker believes it leads. That is
 // possible from the moment its ZooKeeper session may have expired until the controller has sent its current leaderships.
-func (s *Store) MayBeReplaced() bool { return s.replaced.Load() || !s.current.Load().lease.isSure() }
+func (s *Store) MayBeReplaced() bool {
+	return s.replaced.Load() || !s.current.Load().lease.isCertainlyAlive()
+}
 
 // commandLocalReplicas carries out commands for this broker's own replicas.
 func (s *Store) commandLocalReplicas(image *metadata.Image, commands []metadata.ReplicaCommand) {
@@ -502,23 +504,23 @@ func (s *Store) Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []erro
 // decision computes the records for a metadata change, based on the image m.
 type decision func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error)
 
-// run carries out a command that only the controller may decide. It returns when ctx ends, even if there is no result yet.
-func (s *Store) run(ctx context.Context, decide decision) error {
-	return s.runAnywhere(ctx, s.byController(decide))
+// runAsController carries out a command that only the controller may decide. It returns when ctx ends, even if there is no result yet.
+func (s *Store) runAsController(ctx context.Context, decide decision) error {
+	return s.runOnAnyBroker(ctx, s.requireController(decide))
 }
 
-// runAndTell is like run, but for changes that clients expect to see on other brokers. It waits, for a bounded time, until
+// runAndAwaitDelivery is like run, but for changes that clients expect to see on other brokers. It waits, for a bounded time, until
 // the other brokers have acknowledged them.
-func (s *Store) runAndTell(ctx context.Context, decide decision) error {
-	err := s.run(ctx, decide)
+func (s *Store) runAndAwaitDelivery(ctx context.Context, decide decision) error {
+	err := s.runAsController(ctx, decide)
 	if err == nil {
 		s.awaitDelivery(ctx)
 	}
 	return err
 }
 
-// byController makes a decision fail with ErrNotController while this broker is not the controller.
-func (s *Store) byController(decide decision) decision {
+// requireController makes a decision fail with ErrNotController while this broker is not the controller.
+func (s *Store) requireController(decide decision) decision {
 	return func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error) {
 		if !s.leads.Load() {
 			return nil, protocol.ErrNotController
@@ -529,11 +531,11 @@ func (s *Store) byController(decide decision) decision {
 
 // changeAsController is like Store.decideAndWrite, but fails unless this broker is the controller. The caller must hold mu.
 func (s *Store) changeAsController(decide decision) error {
-	return s.decideAndWrite(s.byController(decide))
+	return s.decideAndWrite(s.requireController(decide))
 }
 
-// runAnywhere is like Store.run, but for changes that any broker may write to ZooKeeper itself.
-func (s *Store) runAnywhere(ctx context.Context, decide decision) error {
+// runOnAnyBroker is like Store.runAsController, but for changes that any broker may write to ZooKeeper itself.
+func (s *Store) runOnAnyBroker(ctx context.Context, decide decision) error {
 	return s.withLock(ctx, func() error { return s.decideAndWrite(decide) })
 }
 

@@ -41,10 +41,10 @@ type staleError struct{ records []metadata.Record }
 
 func (e *staleError) Error() string { return "ZooKeeper was changed concurrently" }
 
-// put writes a znode that any broker may write. It creates the znode and its parents if they are missing; nil data removes
-// the znode. Before writing, put rereads the znode by calling the function read. If the znode differs from the image, the
+// putIfNotStale writes a znode that any broker may write. It creates the znode and its parents if they are missing; nil data removes
+// the znode. Before writing, put rereads the znode by calling the function retryRead. If the znode differs from the image, the
 // decision was based on stale data, and the transaction fails with a staleError so that the decision is made again.
-func (t *transaction) put(path string, data []byte, read func(*reader) ([]metadata.Record, error)) {
+func (t *transaction) putIfNotStale(path string, data []byte, read func(*reader) ([]metadata.Record, error)) {
 	_, stat, err := t.store.session.get(path)
 	if err == nil {
 		var records []metadata.Record
@@ -102,7 +102,7 @@ func (s *Store) write(delta *metadata.Delta) error {
 	}
 	for _, topic := range delta.TopicsCreated {
 		created[topic.Name] = true
-		t.topic(after, topic)
+		t.writeNewTopic(after, topic)
 		t.create(topicsPath+"/"+topic.Name+"/partitions", nil)
 	}
 	t.writePartitions(delta, created)
@@ -110,8 +110,8 @@ func (s *Store) write(delta *metadata.Delta) error {
 	t.writeACLs(delta)
 	t.writeTokens(delta)
 	if next := after.NextProducerID(); next != delta.Before.NextProducerID() {
-		t.put(producerIDsPath, encode(&producerIDsNode{Version: 1, Broker: s.opts.NodeID,
-			BlockStart: strconv.FormatInt(delta.Before.NextProducerID(), 10), BlockEnd: strconv.FormatInt(next-1, 10)}), (*reader).producerIDs)
+		t.putIfNotStale(producerIDsPath, encode(&producerIDsNode{Version: 1, Broker: s.opts.NodeID,
+			BlockStart: strconv.FormatInt(delta.Before.NextProducerID(), 10), BlockEnd: strconv.FormatInt(next-1, 10)}), (*reader).readProducerIDs)
 	}
 	if err := t.commit(); err != nil {
 		return err
@@ -123,8 +123,8 @@ func (s *Store) write(delta *metadata.Delta) error {
 	})
 }
 
-// topic writes the settings and the assignment of a new topic.
-func (t *transaction) topic(image *metadata.Image, topic *metadata.Topic) {
+// writeNewTopic writes the settings and the assignment of a new topic.
+func (t *transaction) writeNewTopic(image *metadata.Image, topic *metadata.Topic) {
 	config := image.Config(metadata.TopicResource, topic.Name)
 	if config == nil {
 		config = map[string]string{}
@@ -152,7 +152,7 @@ func (t *transaction) writePartitions(delta *metadata.Delta, created map[string]
 		state := encode(stateNodeOf(p.After, epoch))
 		if p.Before == nil && !created[p.Topic.Name] && !extended[p.Topic.Name] {
 			extended[p.Topic.Name] = true
-			assign(p.Topic) // write the assignment first: if the rest is interrupted, bringOnline completes it
+			assign(p.Topic) // write the assignment first: if the rest is interrupted, electInitialLeaders completes it
 		}
 		switch {
 		case p.Before == nil:
@@ -209,17 +209,17 @@ func (t *transaction) writeConfigs(delta *metadata.Delta, isDone func(topic stri
 		config, err := t.store.encryptPasswords(path, config)
 		t.err = errors.Join(t.err, err)
 		data := encode(&configNode{Version: 1, Config: config})
-		if len(config) == 0 && t.mayRemove(path) {
+		if len(config) == 0 && t.mayRemoveEntityZnode(path) {
 			data = nil
 		}
-		t.put(configPath+"/"+path, data, func(r *reader) ([]metadata.Record, error) { return r.readEntity(path) })
+		t.putIfNotStale(configPath+"/"+path, data, func(r *reader) ([]metadata.Record, error) { return r.readEntity(path) })
 		t.notifyChange(configChangesPath+"/config_change_", encode(&changeNode{Version: 2, EntityPath: path}))
 	}
 }
 
-// mayRemove reports whether the znode of an entity without quotas and credentials may be removed. A user's znode stays while
+// mayRemoveEntityZnode reports whether the znode of an entity without quotas and credentials may be removed. A user's znode stays while
 // there are quotas for clients of that user. The znodes of topics and brokers always stay.
-func (t *transaction) mayRemove(path string) bool {
+func (t *transaction) mayRemoveEntityZnode(path string) bool {
 	if _, ok := quotaEntityOf(path); !ok {
 		return false
 	}
@@ -263,7 +263,7 @@ func (t *transaction) writeACLs(delta *metadata.Delta) {
 		if len(n.ACLs) > 0 {
 			data = encode(n)
 		}
-		t.put(resource.path(), data, func(r *reader) ([]metadata.Record, error) { return r.resourceACLs(resource) })
+		t.putIfNotStale(resource.path(), data, func(r *reader) ([]metadata.Record, error) { return r.resourceACLs(resource) })
 		name := resource.resourceType.String()
 		if resource.patternType == acl.Prefixed {
 			t.notifyChange(prefixedChangesPath+"/acl_changes_", encode(&aclChangeNode{Version: 1, ResourceType: name, Name: resource.name, PatternType: "PREFIXED"}))
@@ -279,7 +279,7 @@ func (t *transaction) writeTokens(delta *metadata.Delta) {
 		if token := delta.After.DelegationToken(id); token != nil {
 			data = encode(tokenNodeOf(token))
 		}
-		t.put(tokensPath+"/"+id, data, func(r *reader) ([]metadata.Record, error) { return r.readToken(id) })
+		t.putIfNotStale(tokensPath+"/"+id, data, func(r *reader) ([]metadata.Record, error) { return r.readToken(id) })
 		t.notifyChange(tokenChangesPath+"/token_change_", []byte(id))
 	}
 }

@@ -72,10 +72,10 @@ func ParseKeySet(data []byte) (*KeySet, error) {
 		if err := josejson.Unmarshal(text, &k); err != nil {
 			continue
 		}
-		if !k.verifies() {
+		if !k.allowsVerification() {
 			continue
 		}
-		key, err := k.public()
+		key, err := k.toPublicKey()
 		if err != nil && bad == nil {
 			bad = fmt.Errorf("key %d of the key set: %w", i, err)
 		}
@@ -92,20 +92,20 @@ func ParseKeySet(data []byte) (*KeySet, error) {
 	return out, nil
 }
 
-// verifies reports whether the key may be used to verify signatures. As in jose4j, which Kafka uses,
+// allowsVerification reports whether the key may be used to verify signatures. As in jose4j, which Kafka uses,
 // a missing field allows every use, and an empty one allows none.
-func (k *jwk) verifies() bool {
+func (k *jwk) allowsVerification() bool {
 	return (k.Use == nil || *k.Use == "sig") && (k.Uses == nil || slices.Contains(k.Uses, "verify"))
 }
 
 // coordinateBytes is the size of a coordinate on each supported curve of type EC.
 var coordinateBytes = map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}
 
-// public builds the public key. It returns nil for unsupported key types, which include symmetric keys.
+// toPublicKey builds the public key. It returns nil for unsupported key types, which include symmetric keys.
 //
 // The library gets only the public numbers, bounded and in canonical form. Otherwise it would refuse keys that Apache Kafka
 // accepts: those with padding, with coordinates of another length, or with a thumbprint in another encoding.
-func (k *jwk) public() (crypto.PublicKey, error) {
+func (k *jwk) toPublicKey() (crypto.PublicKey, error) {
 	members := map[string]string{"kty": k.Kind, "crv": k.Curve}
 	switch size := coordinateBytes[k.Curve]; {
 	case k.Kind == "RSA":
@@ -182,8 +182,8 @@ func (k *jwk) certifiesOtherKey(key crypto.PublicKey) bool {
 // maxCandidates limits how many keys are tried when verifying a token that has no key id.
 const maxCandidates = 8
 
-// candidates returns the keys that may have signed the token.
-func (s *KeySet) candidates(t *token, a algorithm) []publicKey {
+// candidateKeys returns the keys that may have signed the token.
+func (s *KeySet) candidateKeys(t *token, a algorithm) []publicKey {
 	var out []publicKey
 	for _, k := range s.keys {
 		if k.kind != a.kind || a.curve != "" && k.curve != a.curve || k.algorithm != "" && k.algorithm != t.algorithm {

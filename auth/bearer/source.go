@@ -55,11 +55,11 @@ type KeySource struct {
 	missing chan struct{} // capacity 1; signals that a token had an unknown key id
 
 	mu     sync.Mutex
-	asked  []askedID // unknown ids that caused a refresh, oldest first
-	paused time.Time // unknown ids cause no refresh until this time
+	asked  []requestedKeyID // unknown ids that caused a refresh, oldest first
+	paused time.Time        // unknown ids cause no refresh until this time
 }
 
-type askedID struct {
+type requestedKeyID struct {
 	id string
 	at time.Time
 }
@@ -216,7 +216,7 @@ func (s *KeySource) RequestRefresh(keyID string) {
 	if len(s.asked) == missingIDs {
 		s.asked = append(s.asked[:0], s.asked[1:]...)
 	}
-	s.asked = append(s.asked, askedID{keyID, now})
+	s.asked = append(s.asked, requestedKeyID{keyID, now})
 	s.paused = now.Add(missingPause)
 	select {
 	case s.missing <- struct{}{}:

@@ -87,7 +87,7 @@ func (v *Validator) ValidateBearer(text string) (auth.BearerToken, error) {
 	if err != nil {
 		return auth.BearerToken{}, err
 	}
-	if err := v.checkParties(claims); err != nil {
+	if err := v.checkIssuerAndAudience(claims); err != nil {
 		return auth.BearerToken{}, err
 	}
 	return checkTimeClaims(claims, v.o.SubClaim, v.o.ScopeClaim, v.o.Now(), v.skew, true)
@@ -109,7 +109,7 @@ func (v *Validator) VerifySignature(_ context.Context, text string) (payload []b
 		v.o.Keys.RequestRefresh(t.keyID)
 		return nil, fmt.Errorf("the issuer has no key %.100q", t.keyID)
 	}
-	for _, k := range set.candidates(t, algorithms[t.algorithm]) {
+	for _, k := range set.candidateKeys(t, algorithms[t.algorithm]) {
 		if payload, err := t.verify(k.key); err == nil {
 			return payload, nil
 		}
@@ -117,7 +117,7 @@ func (v *Validator) VerifySignature(_ context.Context, text string) (payload []b
 	return nil, errors.New("the signature matches none of the issuer's keys")
 }
 
-func (v *Validator) checkParties(claims map[string]any) error {
+func (v *Validator) checkIssuerAndAudience(claims map[string]any) error {
 	if issuer, _ := claims["iss"].(string); v.o.Issuer != "" && issuer != v.o.Issuer {
 		return fmt.Errorf("the token has the unexpected issuer %.200q", issuer)
 	}

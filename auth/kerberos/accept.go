@@ -55,9 +55,9 @@ type securityContext struct {
 	authenticatorUsec int
 }
 
-// accept checks an initial token. The client has to have a ticket for this service and to prove,
+// acceptInitialToken checks an initial token. The client has to have a ticket for this service and to prove,
 // with the authenticator, that it knows the ticket's session key.
-func (m *Mechanism) accept(token []byte, peer auth.Peer) (securityContext, error) {
+func (m *Mechanism) acceptInitialToken(token []byte, peer auth.Peer) (securityContext, error) {
 	inner, err := unframeInitialToken(token)
 	if err != nil {
 		return securityContext{}, err
@@ -66,11 +66,11 @@ func (m *Mechanism) accept(token []byte, peer auth.Peer) (securityContext, error
 	if err := request.Unmarshal(inner); err != nil {
 		return securityContext{}, errors.New("the AP-REQ is malformed")
 	}
-	ticket, err := m.openTicket(&request, peer)
+	ticket, err := m.decryptAndCheckTicket(&request, peer)
 	if err != nil {
 		return securityContext{}, err
 	}
-	authenticator, err := m.openAuthenticator(&request, ticket)
+	authenticator, err := m.decryptAndCheckAuthenticator(&request, ticket)
 	if err != nil {
 		return securityContext{}, err
 	}
@@ -84,16 +84,16 @@ func (m *Mechanism) accept(token []byte, peer auth.Peer) (securityContext, error
 		authenticatorTime: authenticator.CTime, authenticatorUsec: authenticator.Cusec,
 	}
 	if authenticator.SubKey.KeyType != 0 || len(authenticator.SubKey.KeyValue) != 0 {
-		if err := sessionKey(authenticator.SubKey); err != nil {
+		if err := checkSessionKey(authenticator.SubKey); err != nil {
 			return securityContext{}, fmt.Errorf("subkey: %w", err)
 		}
 		c.key = authenticator.SubKey
 	}
-	if c.mutual, err = m.parseChecksum(authenticator.Cksum); err != nil {
+	if c.mutual, err = m.parseGSSChecksumFlags(authenticator.Cksum); err != nil {
 		return securityContext{}, err
 	}
 	// This comes last, so that only valid authenticators are remembered.
-	switch m.replays.check(client, request.EncryptedAuthenticator.Cipher, m.now(), 2*m.skew) {
+	switch m.replays.checkAndRemember(client, request.EncryptedAuthenticator.Cipher, m.now(), 2*m.skew) {
 	case replaySeen:
 		return securityContext{}, &auth.Failure{Reason: fmt.Errorf("replay of an authenticator of %v", client), Retriable: true}
 	case replayFull:
@@ -129,8 +129,8 @@ func frameContextToken(id, inner []byte) []byte {
 	return slices.Concat([]byte{0x60}, asn1tools.MarshalLengthBytes(len(body)), body)
 }
 
-// openTicket decrypts the ticket with one of the service's keys and checks that it is valid.
-func (m *Mechanism) openTicket(request *messages.APReq, peer auth.Peer) (*messages.EncTicketPart, error) {
+// decryptAndCheckTicket decrypts the ticket with one of the service's keys and checks that it is valid.
+func (m *Mechanism) decryptAndCheckTicket(request *messages.APReq, peer auth.Peer) (*messages.EncTicketPart, error) {
 	t := &request.Ticket
 	switch {
 	case request.PVNO != iana.PVNO || t.TktVNO != iana.PVNO:
@@ -148,10 +148,10 @@ func (m *Mechanism) openTicket(request *messages.APReq, peer auth.Peer) (*messag
 	if err := part.Unmarshal(plain); err != nil {
 		return nil, errors.New("the encrypted part of the ticket is malformed")
 	}
-	if err := sessionKey(part.Key); err != nil {
+	if err := checkSessionKey(part.Key); err != nil {
 		return nil, err
 	}
-	return part, m.judgeTicket(part, peer)
+	return part, m.checkTicketValidity(part, peer)
 }
 
 func (m *Mechanism) decryptTicket(t *messages.Ticket) ([]byte, error) {
@@ -165,7 +165,7 @@ func (m *Mechanism) decryptTicket(t *messages.Ticket) ([]byte, error) {
 		len(keys), t.EncPart.EType, t.EncPart.KVNO)
 }
 
-func (m *Mechanism) judgeTicket(t *messages.EncTicketPart, peer auth.Peer) error {
+func (m *Mechanism) checkTicketValidity(t *messages.EncTicketPart, peer auth.Peer) error {
 	now := m.now()
 	start := t.StartTime
 	if start.IsZero() {
@@ -194,8 +194,8 @@ func (m *Mechanism) judgeTicket(t *messages.EncTicketPart, peer auth.Peer) error
 	return fmt.Errorf("the ticket is not valid for the client address %v", address)
 }
 
-// openAuthenticator decrypts the authenticator with the ticket's key and checks it against the ticket.
-func (m *Mechanism) openAuthenticator(request *messages.APReq, ticket *messages.EncTicketPart) (*types.Authenticator, error) {
+// decryptAndCheckAuthenticator decrypts the authenticator with the ticket's key and checks it against the ticket.
+func (m *Mechanism) decryptAndCheckAuthenticator(request *messages.APReq, ticket *messages.EncTicketPart) (*types.Authenticator, error) {
 	sealed := request.EncryptedAuthenticator
 	if sealed.EType != ticket.Key.KeyType {
 		return nil, errors.New("the authenticator and the ticket's key have different encryption types")
@@ -238,10 +238,10 @@ func clientName(ticket *messages.EncTicketPart) (Name, error) {
 	return n, nil
 }
 
-// parseChecksum reads the checksum field of the authenticator. In GSSAPI this field holds flags and not a checksum:
+// parseGSSChecksumFlags reads the checksum field of the authenticator. In GSSAPI this field holds flags and not a checksum:
 //
 //	16 (4 bytes, little-endian) | hash of the channel bindings (16) | flags (4) | ...
-func (m *Mechanism) parseChecksum(sum types.Checksum) (mutual bool, err error) {
+func (m *Mechanism) parseGSSChecksumFlags(sum types.Checksum) (mutual bool, err error) {
 	if sum.CksumType != checksumGSSAPI || len(sum.Checksum) < 24 || binary.LittleEndian.Uint32(sum.Checksum) != 16 {
 		return false, errors.New("the authenticator's checksum is not a GSSAPI checksum")
 	}
@@ -252,9 +252,9 @@ func (m *Mechanism) parseChecksum(sum types.Checksum) (mutual bool, err error) {
 	return flags&contextMutual != 0, nil
 }
 
-// reply builds the AP-REP, which proves to the client that we could read its ticket. It carries no acceptor subkey (a key
+// buildAPRep builds the AP-REP, which proves to the client that we could read its ticket. It carries no acceptor subkey (a key
 // chosen by the server), because not all clients support one.
-func (c *securityContext) reply(sequence uint64) ([]byte, error) {
+func (c *securityContext) buildAPRep(sequence uint64) ([]byte, error) {
 	part, err := asn1.Marshal(messages.EncAPRepPart{CTime: c.authenticatorTime, Cusec: c.authenticatorUsec, SequenceNumber: int64(sequence)})
 	if err != nil {
 		return nil, fmt.Errorf("make the AP-REP: %w", err)

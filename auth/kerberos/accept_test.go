@@ -191,15 +191,15 @@ func TestAuthenticatorIsAcceptedOnceOnAllListeners(t *testing.T) {
 }
 
 func TestReplayCache(t *testing.T) {
-	c := newReplays(replayShards * 4)
+	c := newReplayCache(replayShards * 4)
 	now, keep := testNow, 10*time.Minute
 	authenticator := func(n int) []byte { return []byte{byte(n), byte(n >> 8), 7} }
 	fresh, full := 0, 0
 	for n := range 2000 {
-		switch c.check(Name{}, authenticator(n), now, keep) {
+		switch c.checkAndRemember(Name{}, authenticator(n), now, keep) {
 		case replayFresh:
 			fresh++
-			if c.check(Name{}, authenticator(n), now.Add(keep-1), keep) != replaySeen {
+			if c.checkAndRemember(Name{}, authenticator(n), now.Add(keep-1), keep) != replaySeen {
 				t.Fatal("it was forgotten early")
 			}
 		case replayFull:
@@ -209,7 +209,7 @@ func TestReplayCache(t *testing.T) {
 	if fresh != replayShards*4 || fresh+full != 2000 {
 		t.Fatalf("%d fresh, %d refused", fresh, full)
 	}
-	if got := c.check(Name{}, authenticator(0), now.Add(keep), keep); got != replayFresh {
+	if got := c.checkAndRemember(Name{}, authenticator(0), now.Add(keep), keep); got != replayFresh {
 		t.Fatalf("after its time it is %v", got)
 	}
 }
@@ -310,7 +310,7 @@ func TestFlippedBitsAreRefused(t *testing.T) {
 			}
 			bad := append([]byte(nil), token...)
 			bad[at/8] ^= 1 << (at % 8)
-			if _, err := unwrap(bad, key); err == nil {
+			if _, err := unwrapInitiatorToken(bad, key); err == nil {
 				t.Fatalf("sealed %v: a change of bit %d was not detected", seal, at)
 			}
 		}
@@ -329,7 +329,7 @@ func FuzzAccept(f *testing.F) {
 	m := testMechanism(f, kt, nil)
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		defer fuzzcost.Bound(t, len(first)+len(second), 64)()
-		m.replays = newReplays(replayShards)
+		m.replays = newReplayCache(replayShards)
 		e := &exchange{m: m}
 		step, err := e.step(first) // not Step: a panic shall show
 		if err != nil {
@@ -359,12 +359,12 @@ func FuzzAuthenticator(f *testing.F) {
 		i := newInitiator(t, kt, 18)
 		i.ticket.Key = types.EncryptionKey{KeyType: 18, KeyValue: make([]byte, 32)}
 		first := i.requestWith(t, authenticator)
-		m.replays = newReplays(replayShards)
+		m.replays = newReplayCache(replayShards)
 		e := &exchange{m: m}
 		if _, err := e.step(first); err == nil {
 			e.step(token)
 		}
-		unwrap(token, i.ticket.Key)
+		unwrapInitiatorToken(token, i.ticket.Key)
 	})
 }
 
@@ -383,7 +383,7 @@ func FuzzKeytab(f *testing.F) {
 // Every user of the realm can get a ticket for the service, and make authenticators without the KDC.
 func TestOneClientLeavesRoomForAuthenticatorsOfOthers(t *testing.T) {
 	kt := testKeytab(t, 18)
-	m := testMechanism(t, kt, func(o *Options) { o.Replays = newReplays(replayShards * 8) })
+	m := testMechanism(t, kt, func(o *Options) { o.Replays = newReplayCache(replayShards * 8) })
 	logIn := func(user string) error {
 		i := newInitiator(t, kt, 18)
 		i.ticket.CName.NameString, i.auth.CName.NameString = []string{user}, []string{user}

@@ -77,7 +77,7 @@ func NewClient(o ClientOptions) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	newestOnly(table, name)
+	keepNewestKeys(table, name)
 	if len(table.Entries) == 0 {
 		return nil, fmt.Errorf("the keytab %s has no key for %v", o.Keytab, name)
 	}
@@ -180,7 +180,7 @@ func (s *ClientSession) unwrapOffer(token []byte) ([]byte, error) {
 		return nil, errors.New("not an RFC 4121 per-message token")
 	}
 	extra := int(binary.BigEndian.Uint16(token[4:]))
-	body := rotateBack(token[wrapHeaderSize:], int(binary.BigEndian.Uint16(token[6:])))
+	body := undoRightRotation(token[wrapHeaderSize:], int(binary.BigEndian.Uint16(token[6:])))
 	if extra > len(body) {
 		return nil, errors.New("the checksum is longer than the token")
 	}

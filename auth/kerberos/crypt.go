@@ -33,9 +33,9 @@ func decrypt(ciphertext []byte, key types.EncryptionKey, usage uint32) ([]byte, 
 	return crypto.DecryptMessage(bytes.Clone(ciphertext), key, usage)
 }
 
-// sessionKey returns an error if the key's type cannot be used for the per-message tokens of RFC 4121, or if its length is
+// checkSessionKey returns an error if the key's type cannot be used for the per-message tokens of RFC 4121, or if its length is
 // wrong for its type.
-func sessionKey(key types.EncryptionKey) error {
+func checkSessionKey(key types.EncryptionKey) error {
 	if size, ok := keySizes[key.KeyType]; !ok || size != len(key.KeyValue) {
 		return fmt.Errorf("invalid session key: type %d, %d bytes", key.KeyType, len(key.KeyValue))
 	}
@@ -75,10 +75,10 @@ func wrapChecksum(payload, header []byte, key types.EncryptionKey, usage uint32)
 	return etype.GetChecksumHash(key.KeyValue, checked, usage)
 }
 
-// unwrap returns the payload of an initiator's per-message token, encrypted or not. It does not
+// unwrapInitiatorToken returns the payload of an initiator's per-message token, encrypted or not. It does not
 // check the sequence number, because not all clients send the one that they announced. That is
 // safe, because a token is valid only with its session key.
-func unwrap(token []byte, key types.EncryptionKey) ([]byte, error) {
+func unwrapInitiatorToken(token []byte, key types.EncryptionKey) ([]byte, error) {
 	if len(token) < wrapHeaderSize || token[0] != 5 || token[1] != 4 || token[3] != 0xff {
 		return nil, errors.New("not an RFC 4121 per-message token")
 	}
@@ -92,7 +92,7 @@ func unwrap(token []byte, key types.EncryptionKey) ([]byte, error) {
 		return nil, fmt.Errorf("unknown flags %#x", flags)
 	}
 	extra := int(binary.BigEndian.Uint16(token[4:]))
-	body := rotateBack(token[wrapHeaderSize:], int(binary.BigEndian.Uint16(token[6:])))
+	body := undoRightRotation(token[wrapHeaderSize:], int(binary.BigEndian.Uint16(token[6:])))
 	if flags&wrapSealed != 0 {
 		return decryptWrapToken(token[:wrapHeaderSize], body, extra, key)
 	}
@@ -129,8 +129,8 @@ func decryptWrapToken(header, body []byte, filler int, key types.EncryptionKey) 
 	return plain[:len(plain)-wrapHeaderSize-filler], nil
 }
 
-// rotateBack undoes a rotation to the right by count bytes.
-func rotateBack(b []byte, count int) []byte {
+// undoRightRotation undoes a rotation to the right by count bytes.
+func undoRightRotation(b []byte, count int) []byte {
 	if len(b) == 0 {
 		return nil
 	}

@@ -159,13 +159,13 @@ func (e *exchange) step(token []byte) (auth.Step, error) {
 		answer, err = e.handleTicket(token)
 	case expectEmpty:
 		if len(token) != 0 {
-			return auth.Step{}, fail("got a token of %d bytes, expected an empty one", len(token))
+			return auth.Step{}, authFailuref("got a token of %d bytes, expected an empty one", len(token))
 		}
 		answer, err = e.offerSecurityLayers()
 	case expectChoice:
 		return e.handleLayerChoice(token)
 	default:
-		return auth.Step{}, fail("unexpected token after the exchange was complete")
+		return auth.Step{}, authFailuref("unexpected token after the exchange was complete")
 	}
 	if err != nil {
 		var failure *auth.Failure
@@ -177,14 +177,14 @@ func (e *exchange) step(token []byte) (auth.Step, error) {
 	return auth.Step{Token: answer}, nil
 }
 
-func fail(format string, args ...any) *auth.Failure {
+func authFailuref(format string, args ...any) *auth.Failure {
 	return &auth.Failure{Reason: fmt.Errorf(format, args...)}
 }
 
 // handleTicket handles the AP-REQ, which authenticates the client, and returns the next token: an AP-REP
 // if the client asked for one, otherwise the offer of security layers.
 func (e *exchange) handleTicket(token []byte) ([]byte, error) {
-	context, err := e.m.accept(token, e.peer)
+	context, err := e.m.acceptInitialToken(token, e.peer)
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +199,7 @@ func (e *exchange) handleTicket(token []byte) ([]byte, error) {
 	var random [4]byte
 	rand.Read(random[:])
 	e.sequence = uint64(binary.BigEndian.Uint32(random[:]) & 0x3fffffff)
-	answer, err := context.reply(e.sequence)
+	answer, err := context.buildAPRep(e.sequence)
 	if err != nil {
 		return nil, err
 	}
@@ -220,17 +220,17 @@ func (e *exchange) offerSecurityLayers() ([]byte, error) {
 // must be empty, the client's Kerberos principal, or its mapped user name. The name of this service is accepted too, because
 // kafka-python sends that. Whichever name it sends, the client is authenticated as its mapped user.
 func (e *exchange) handleLayerChoice(token []byte) (auth.Step, error) {
-	payload, err := unwrap(token, e.context.key)
+	payload, err := unwrapInitiatorToken(token, e.context.key)
 	if err != nil {
 		return auth.Step{}, &auth.Failure{Reason: fmt.Errorf("choice of a security layer: %w", err)}
 	}
 	if len(payload) < 4 || payload[0] != noSecurityLayer[0] {
-		return auth.Step{}, fail("the client chose a security layer that was not offered")
+		return auth.Step{}, authFailuref("the client chose a security layer that was not offered")
 	}
 	switch authzid := string(payload[4:]); authzid {
 	case "", e.user, e.context.client.String(), e.m.service.Service + "@" + e.m.service.Host:
 	default:
-		return auth.Step{}, fail("%v requested a different authorization id, %.200q", e.context.client, authzid)
+		return auth.Step{}, authFailuref("%v requested a different authorization id, %.200q", e.context.client, authzid)
 	}
 	return auth.Step{Done: &auth.Identity{Principal: auth.User(e.user), Mechanism: auth.MechanismGSSAPI}}, nil
 }

@@ -41,9 +41,9 @@ const (
 )
 
 // NewReplayCache returns an empty replay cache.
-func NewReplayCache() *ReplayCache { return newReplays(replayLimit) }
+func NewReplayCache() *ReplayCache { return newReplayCache(replayLimit) }
 
-func newReplays(limit int) *ReplayCache {
+func newReplayCache(limit int) *ReplayCache {
 	c := &ReplayCache{limit: max(limit/replayShards, 1)}
 	for i := range c.shards {
 		c.shards[i].seen, c.shards[i].of = map[[16]byte]replayEntry{}, map[uint64]int{}
@@ -51,11 +51,11 @@ func newReplays(limit int) *ReplayCache {
 	return c
 }
 
-// check looks up an authenticator by the hash of its ciphertext, and remembers a new one for the given duration. Call it
+// checkAndRemember looks up an authenticator by the hash of its ciphertext, and remembers a new one for the given duration. Call it
 // last, for authenticators that are otherwise valid, so that only clients with a ticket can fill the cache. A shard has room
 // for twice c.limit entries. Once it is half full, it refuses any client that already holds at least an eighth as many
 // entries as are still free, so that one client cannot lock the others out.
-func (c *ReplayCache) check(from Name, ciphertext []byte, now time.Time, keep time.Duration) replayVerdict {
+func (c *ReplayCache) checkAndRemember(from Name, ciphertext []byte, now time.Time, keep time.Duration) replayVerdict {
 	sum := sha256.Sum256(ciphertext)
 	key := [16]byte(sum[:16])
 	shard := &c.shards[binary.BigEndian.Uint64(sum[16:])%replayShards]

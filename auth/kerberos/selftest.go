@@ -25,7 +25,7 @@ func (m *Mechanism) SelfTest(krb5Conf string, keytabData []byte) error {
 	if err := table.Unmarshal(keytabData); err != nil {
 		return errors.New("the keytab is malformed")
 	}
-	newestOnly(table, m.service)
+	keepNewestKeys(table, m.service)
 	name := types.NewPrincipalName(1, m.service.withoutRealm())
 	c := client.NewWithKeytab(name.PrincipalNameString(), m.service.Realm, table, conf, client.DisablePAFXFAST(true))
 	defer c.Destroy()
@@ -51,15 +51,15 @@ func (m *Mechanism) SelfTest(krb5Conf string, keytabData []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err := m.accept(frameContextToken(tokenAPReq, der), auth.Peer{}); err != nil {
+	if _, err := m.acceptInitialToken(frameContextToken(tokenAPReq, der), auth.Peer{}); err != nil {
 		return fmt.Errorf("accept a ticket that the KDC has just made for %v: %w", m.service, err)
 	}
 	return nil
 }
 
-// newestOnly removes all entries except the service's keys with the highest version, which are the ones that the KDC uses.
+// keepNewestKeys removes all entries except the service's keys with the highest version, which are the ones that the KDC uses.
 // The library would choose by timestamp, but timestamps have a resolution of only one second.
-func newestOnly(table *keytab.Keytab, service Name) {
+func keepNewestKeys(table *keytab.Keytab, service Name) {
 	newest := uint32(0)
 	kept := table.Entries[:0]
 	for _, e := range table.Entries {

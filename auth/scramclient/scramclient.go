@@ -47,7 +47,7 @@ func (m *mechanism) Authenticate(ctx context.Context, host string) (sasl.Session
 			mechanism = token.AsSha256Mechanism()
 		}
 		s, first, err := mechanism.Authenticate(ctx, host)
-		return boundedSession{s}, first, err
+		return serverCheckingSession{s}, first, err
 	}
 	hash := scram.SHA512
 	if sha256 {
@@ -61,7 +61,7 @@ func (m *mechanism) Authenticate(ctx context.Context, host string) (sasl.Session
 	}
 	c := conversation{client.NewConversation()}
 	_, first, err := c.Challenge(nil)
-	return boundedSession{c}, first, err
+	return serverCheckingSession{c}, first, err
 }
 
 // conversation adapts the library's ClientConversation to sasl.Session.
@@ -81,12 +81,12 @@ const (
 	maxIterations   = 1_000_000
 )
 
-// boundedSession checks each message of the server before a library reads it, so that a hostile server cannot keep this process
+// serverCheckingSession checks each message of the server before a library reads it, so that a hostile server cannot keep this process
 // computing.
-type boundedSession struct{ sasl.Session }
+type serverCheckingSession struct{ sasl.Session }
 
 // Challenge implements sasl.Session.
-func (s boundedSession) Challenge(message []byte) (bool, []byte, error) {
+func (s serverCheckingSession) Challenge(message []byte) (bool, []byte, error) {
 	if len(message) > maxMessageBytes {
 		return false, nil, errors.New("SCRAM: the server's message is too long")
 	}

@@ -8,30 +8,30 @@ import (
 	"strings"
 )
 
-// unreadableError is the error for a certificate that crypto/x509 cannot parse. That package is stricter than Java,
+// unreadableCertError is the error for a certificate that crypto/x509 cannot parse. That package is stricter than Java,
 // especially about the characters in names.
-type unreadableError struct {
+type unreadableCertError struct {
 	subject string // the certificate's subject, as far as it can be parsed
 	err     error
 }
 
-func (e *unreadableError) Error() string {
+func (e *unreadableCertError) Error() string {
 	return fmt.Sprintf("(%s) cannot be read: %v", e.subject, e.err)
 }
 
-func (e *unreadableError) Unwrap() error { return e.err }
+func (e *unreadableCertError) Unwrap() error { return e.err }
 
 // parseCertificate reads a certificate. All errors are unreadableErrors.
 func parseCertificate(der []byte) (*x509.Certificate, error) {
 	c, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, &unreadableError{subjectOf(der), err}
+		return nil, &unreadableCertError{subjectOfUnreadableCert(der), err}
 	}
 	return c, nil
 }
 
-// subjectOf returns the subject of a certificate that cannot be read as a whole.
-func subjectOf(der []byte) string {
+// subjectOfUnreadableCert returns the subject of a certificate that cannot be read as a whole.
+func subjectOfUnreadableCert(der []byte) string {
 	var c struct {
 		Signed struct {
 			Version   int `asn1:"optional,explicit,default:0,tag:0"`
@@ -70,14 +70,14 @@ func (s *Store) warnings() (list []string) {
 	for _, t := range s.Trusted {
 		if t.Certificate.SerialNumber.Sign() < 0 {
 			list = append(list, fmt.Sprintf("the trust store's certificate %q (%s) has a negative serial number: it is accepted here, other programs may refuse it",
-				t.Alias, subjectOf(t.Certificate.Raw)))
+				t.Alias, subjectOfUnreadableCert(t.Certificate.Raw)))
 		}
 	}
 	return list
 }
 
-// noTrusted is the error of a trust store without a certificate that can be used.
-func noTrusted(s *Store) error {
+// noTrustedCertsError is the error of a trust store without a certificate that can be used.
+func noTrustedCertsError(s *Store) error {
 	if len(s.Skipped) > 0 {
 		return fmt.Errorf("the trust store holds no trusted certificate that can be used: %s", strings.Join(s.Skipped, "; "))
 	}

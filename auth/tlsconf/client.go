@@ -24,7 +24,7 @@ type Client struct {
 // NewClient reads the stores as [ClientConfig] does.
 func NewClient(options Options, verifyHost bool) (*Client, error) {
 	// compute the digest before reading the stores; see NewServer
-	c := &Client{options: options, verifyHost: verifyHost, seen: options.digest()}
+	c := &Client{options: options, verifyHost: verifyHost, seen: options.storeFilesDigest()}
 	var err error
 	if c.current, _, err = ClientConfig(options, verifyHost); err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func NewClient(options Options, verifyHost bool) (*Client, error) {
 func (c *Client) Config() *tls.Config {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if digest := c.options.digest(); digest != c.seen {
+	if digest := c.options.storeFilesDigest(); digest != c.seen {
 		if next, _, err := ClientConfig(c.options, c.verifyHost); err == nil {
 			c.current, c.seen = next, digest
 		}

@@ -67,7 +67,7 @@ func NewDevCA(commonName string, now func() time.Time) (*DevCA, error) {
 
 // LoadDevCA restores an authority from the PEM that Pair returned.
 func LoadDevCA(pair PEMPair, now func() time.Time) (*DevCA, error) {
-	store, err := pemStore(pair.Joined(), Passwords{})
+	store, err := storeFromPEM(pair.Joined(), Passwords{})
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func formatRDN(rdn asn1.RawValue) (string, error) {
 		}
 		oid := a.Type.String()
 		keyword := dnKeywords[oid]
-		text, isText := dnText(a.Value)
+		text, isText := decodeDNString(a.Value)
 		if keyword == "" {
 			keyword = oid
 		}
@@ -64,8 +64,8 @@ func formatRDN(rdn asn1.RawValue) (string, error) {
 	return strings.Join(out, "+"), nil
 }
 
-// dnText decodes the string types.
-func dnText(v asn1.RawValue) (string, bool) {
+// decodeDNString decodes the string types.
+func decodeDNString(v asn1.RawValue) (string, bool) {
 	const t61, general, universal = 20, 27, 28
 	if v.Class != asn1.ClassUniversal || v.IsCompound {
 		return "", false
@@ -85,16 +85,16 @@ func decodeUTF8(b []byte) string {
 		c, size := utf8.DecodeRune(b)
 		s.WriteRune(c)
 		if c == utf8.RuneError && size == 1 {
-			size = malformedUTF8(b)
+			size = malformedUTF8Length(b)
 		}
 		b = b[size:]
 	}
 	return s.String()
 }
 
-// malformedUTF8 returns how many bytes at the beginning of b Java replaces by one replacement
+// malformedUTF8Length returns how many bytes at the beginning of b Java replaces by one replacement
 // character. b does not begin with a valid character.
-func malformedUTF8(b []byte) int {
+func malformedUTF8Length(b []byte) int {
 	follows := func(i int) bool { return len(b) > i && b[i]&0xc0 == 0x80 }
 	switch {
 	case !follows(1):

@@ -59,7 +59,7 @@ func parseJKS(data []byte, passwords Passwords) (*Store, error) {
 				out.Skipped = append(out.Skipped, fmt.Sprintf("key %q: one of its certificates %v", alias, unreadable))
 				continue
 			}
-			key, err := openJKSKey(sealed, passwords.key())
+			key, err := decryptJKSKey(sealed, passwords.key())
 			if err != nil {
 				return nil, fmt.Errorf("key %q: %w", alias, err)
 			}
@@ -110,9 +110,9 @@ func utf16Password(password string) []byte {
 	return b
 }
 
-// openJKSKey decrypts a key. The data consists of a salt, the key XORed with a stream of chained SHA-1 digests, and the
+// decryptJKSKey decrypts a key. The data consists of a salt, the key XORed with a stream of chained SHA-1 digests, and the
 // SHA-1 of the password and the key.
-func openJKSKey(sealed []byte, password string) ([]byte, error) {
+func decryptJKSKey(sealed []byte, password string) ([]byte, error) {
 	var info encryptedPrivateKeyInfo
 	if rest, err := asn1.Unmarshal(sealed, &info); err != nil || len(rest) > 0 {
 		return nil, errors.New("the key is malformed")

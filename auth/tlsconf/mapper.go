@@ -68,7 +68,7 @@ func parseMappingRule(pattern, replacement, letters string) (mappingRule, error)
 	if r.pattern, err = javaregexp.Compile(pattern); err != nil {
 		return mappingRule{}, err
 	}
-	if replacement, err = literalReferences(replacement, r.pattern.Groups()); err != nil {
+	if replacement, err = escapeUnknownGroupRefs(replacement, r.pattern.Groups()); err != nil {
 		return mappingRule{}, err
 	}
 	r.replacement, err = r.pattern.Replacement(replacement)
@@ -79,11 +79,11 @@ var groupReference = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`\$(\d+)`)
 })
 
-// literalReferences puts a backslash before each $n for which there is no group n, so that it stays literal text. It copies
+// escapeUnknownGroupRefs puts a backslash before each $n for which there is no group n, so that it stays literal text. It copies
 // Kafka's behavior, including two quirks. First, digits are dropped from the right of n until it names a group. Second, the
 // position of each backslash ignores those inserted earlier, so the second one lands one byte too far to the left. If the
 // pattern has no groups at all, nothing changes.
-func literalReferences(replacement string, groups int) (string, error) {
+func escapeUnknownGroupRefs(replacement string, groups int) (string, error) {
 	if groups == 0 {
 		return replacement, nil
 	}

@@ -17,10 +17,10 @@ var protocols = []protocolVersion{
 	{"TLSv1", tls.VersionTLS10}, {"TLSv1.1", tls.VersionTLS11}, {"TLSv1.2", tls.VersionTLS12}, {"TLSv1.3", tls.VersionTLS13},
 }
 
-// versionsOf turns ssl.enabled.protocols, with ssl.protocol as the upper limit, into Go's range of versions. A range cannot
+// tlsVersionRange turns ssl.enabled.protocols, with ssl.protocol as the upper limit, into Go's range of versions. A range cannot
 // have gaps, so enabled versions that are older than a gap are left out with a warning. If none is left, it returns an
 // error.
-func versionsOf(enabled []string, protocol string) (lowest, highest uint16, warnings []string, err error) {
+func tlsVersionRange(enabled []string, protocol string) (lowest, highest uint16, warnings []string, err error) {
 	if len(enabled) == 0 {
 		enabled = []string{"TLSv1.2", "TLSv1.3"}
 	}
@@ -62,19 +62,19 @@ func versionsOf(enabled []string, protocol string) (lowest, highest uint16, warn
 	return lowest, highest, warnings, nil
 }
 
-// brokenSuite reports whether a cipher suite is never offered, although Go lists it among the insecure
+// isBrokenSuite reports whether a cipher suite is never offered, although Go lists it among the insecure
 // ones that can be enabled. Java disables these suites too.
-func brokenSuite(s *tls.CipherSuite) bool {
+func isBrokenSuite(s *tls.CipherSuite) bool {
 	return strings.Contains(s.Name, "_RC4_") || strings.Contains(s.Name, "_3DES_")
 }
 
 // renegotiationInfo is not a cipher suite, but Java lists it among them. Go always supports it.
 const renegotiationInfo = "TLS_EMPTY_RENEGOTIATION_INFO_SCSV"
 
-// suitesOf turns ssl.cipher.suites into Go's suite ids for TLS 1.2 and below; Go always offers all TLS 1.3 suites. If the
+// cipherSuiteIDs turns ssl.cipher.suites into Go's suite ids for TLS 1.2 and below; Go always offers all TLS 1.3 suites. If the
 // list has only TLS 1.3 suites, or none of them, the range of versions is narrowed to match. Suites that Go does not support
 // are left out with a warning, as long as at least one suite remains.
-func suitesOf(names []string, lowest, highest uint16) (ids []uint16, newLowest, newHighest uint16, warnings []string, err error) {
+func cipherSuiteIDs(names []string, lowest, highest uint16) (ids []uint16, newLowest, newHighest uint16, warnings []string, err error) {
 	if len(names) == 0 {
 		return nil, lowest, highest, nil, nil
 	}
@@ -128,7 +128,7 @@ func findSuite(name string) (s *tls.CipherSuite, insecure bool) {
 		}
 	}
 	for _, s := range tls.InsecureCipherSuites() {
-		if s.Name == name && !brokenSuite(s) {
+		if s.Name == name && !isBrokenSuite(s) {
 			return s, true
 		}
 	}

@@ -76,7 +76,7 @@ func (o *Options) readKeystore() (*Store, error) {
 	case pem && !o.KeystorePassword.IsEmpty():
 		return nil, errors.New("ssl.keystore.password cannot be set with PEM; an encrypted key is opened by ssl.key.password")
 	case inline:
-		return pemStore([]byte(o.KeystoreKey.Reveal()+"\n"+o.KeystoreCertificateChain.Reveal()), Passwords{Key: o.KeyPassword})
+		return storeFromPEM([]byte(o.KeystoreKey.Reveal()+"\n"+o.KeystoreCertificateChain.Reveal()), Passwords{Key: o.KeyPassword})
 	case o.KeystoreLocation == "" && !o.KeystorePassword.IsEmpty():
 		return nil, errors.New("ssl.keystore.password is set without ssl.keystore.location")
 	case o.KeystoreLocation == "":
@@ -104,7 +104,7 @@ func (o *Options) readTruststore() (*Store, error) {
 	case pem && !o.TruststorePassword.IsEmpty():
 		return nil, errors.New("ssl.truststore.password cannot be set with PEM")
 	case inline:
-		return requireTrustedCertificates(pemStore([]byte(o.TruststoreCertificates.Reveal()), Passwords{}))
+		return requireTrustedCertificates(storeFromPEM([]byte(o.TruststoreCertificates.Reveal()), Passwords{}))
 	case o.TruststoreLocation == "" && !o.TruststorePassword.IsEmpty():
 		return nil, errors.New("ssl.truststore.password is set without ssl.truststore.location")
 	case o.TruststoreLocation == "":
@@ -129,7 +129,7 @@ func (o *Options) readStore(prefix, kind, path string, passwords Passwords) (*St
 	}
 	s, err := ParseStore(data, passwords)
 	switch {
-	case err != nil && !isFormat(kind):
+	case err != nil && !isSupportedStoreType(kind):
 		return nil, fmt.Errorf("%s.location %s: %w; %s.type=%s is a format of a Java provider: convert the store with keytool -importkeystore -deststoretype PKCS12",
 			prefix, path, err, prefix, kind)
 	case err != nil:
@@ -138,8 +138,8 @@ func (o *Options) readStore(prefix, kind, path string, passwords Passwords) (*St
 	return s, nil
 }
 
-// isFormat reports whether this package can read stores of the given type. As in Java, case is ignored.
-func isFormat(kind string) bool {
+// isSupportedStoreType reports whether this package can read stores of the given type. As in Java, case is ignored.
+func isSupportedStoreType(kind string) bool {
 	return kind == "" || slices.ContainsFunc([]Format{JKS, PKCS12, PEM}, func(f Format) bool { return strings.EqualFold(kind, string(f)) })
 }
 
@@ -211,7 +211,7 @@ func (o *Options) load() (*loadedStores, error) {
 // isFormatMismatch reports whether a store's actual format differs from its configured type. Mixing up JKS and PKCS12 is not a
 // mismatch, because Java reads both formats with either type.
 func isFormatMismatch(configured string, found Format) bool {
-	return configured != "" && !strings.EqualFold(configured, string(found)) && (found == PEM || !isFormat(configured) || strings.EqualFold(configured, string(PEM)))
+	return configured != "" && !strings.EqualFold(configured, string(found)) && (found == PEM || !isSupportedStoreType(configured) || strings.EqualFold(configured, string(PEM)))
 }
 
 // strongSuites are the suites of TLS 1.2 with forward secrecy and authenticated encryption. All suites of TLS 1.3 have both.
@@ -226,12 +226,12 @@ func (o *Options) config(m *loadedStores, pool *x509.CertPool) (*tls.Config, err
 	if err != nil {
 		return nil, err
 	}
-	lowest, highest, warnings, err := versionsOf(o.EnabledProtocols, o.Protocol)
+	lowest, highest, warnings, err := tlsVersionRange(o.EnabledProtocols, o.Protocol)
 	if err != nil {
 		return nil, err
 	}
 	m.warnings = append(m.warnings, warnings...)
-	ids, lowest, highest, warnings, err := suitesOf(o.CipherSuites, lowest, highest)
+	ids, lowest, highest, warnings, err := cipherSuiteIDs(o.CipherSuites, lowest, highest)
 	if err != nil {
 		return nil, err
 	}

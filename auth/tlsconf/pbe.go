@@ -70,7 +70,7 @@ var hashes = []struct {
 	{asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 2, 6}, asn1.ObjectIdentifier{1, 2, 840, 113549, 2, 13}, sha512.New512_256},
 }
 
-func macHash(oid asn1.ObjectIdentifier) func() hash.Hash {
+func hashForMACOID(oid asn1.ObjectIdentifier) func() hash.Hash {
 	for _, h := range hashes {
 		if h.mac.Equal(oid) {
 			return h.new
@@ -79,7 +79,7 @@ func macHash(oid asn1.ObjectIdentifier) func() hash.Hash {
 	return nil
 }
 
-func digestHash(oid asn1.ObjectIdentifier) func() hash.Hash {
+func hashForDigestOID(oid asn1.ObjectIdentifier) func() hash.Hash {
 	for _, h := range hashes {
 		if h.digest.Equal(oid) {
 			return h.new
@@ -152,7 +152,7 @@ func derivePBKDF2(kdf pkix.AlgorithmIdentifier, password string, size int) ([]by
 	}
 	prf := sha1.New
 	if len(p.PRF.Algorithm) > 0 {
-		if prf = macHash(p.PRF.Algorithm); prf == nil {
+		if prf = hashForMACOID(p.PRF.Algorithm); prf == nil {
 			return nil, fmt.Errorf("PBKDF2 with %v is not supported", p.PRF.Algorithm)
 		}
 	}

@@ -76,8 +76,8 @@ func parsePEM(text []byte, passwords Passwords) (*pemContent, error) {
 	return out, nil
 }
 
-// pemStore builds a store from PEM text that holds either a key with its chain, or trusted certificates.
-func pemStore(text []byte, passwords Passwords) (*Store, error) {
+// storeFromPEM builds a store from PEM text that holds either a key with its chain, or trusted certificates.
+func storeFromPEM(text []byte, passwords Passwords) (*Store, error) {
 	content, err := parsePEM(text, passwords)
 	if err != nil {
 		return nil, err

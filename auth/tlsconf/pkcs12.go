@@ -98,7 +98,7 @@ func parsePKCS12(data []byte, passwords Passwords) (*Store, error) {
 			return nil, err
 		}
 	}
-	return r.store()
+	return r.buildStore()
 }
 
 // unmarshal is asn1.Unmarshal of the whole of data.
@@ -117,7 +117,7 @@ func (m *macData) check(data []byte, password string) error {
 		if err := unmarshal(algorithm.Parameters.FullBytes, &p); err != nil {
 			return fmt.Errorf("PBMAC1: %w", err)
 		}
-		newHash := macHash(p.Scheme.Algorithm)
+		newHash := hashForMACOID(p.Scheme.Algorithm)
 		if newHash == nil {
 			return fmt.Errorf("PBMAC1 with %v is not supported", p.Scheme.Algorithm)
 		}
@@ -127,7 +127,7 @@ func (m *macData) check(data []byte, password string) error {
 		}
 		return checkMAC(newHash, key, data, m.Digest.Digest)
 	}
-	newHash := digestHash(algorithm.Algorithm)
+	newHash := hashForDigestOID(algorithm.Algorithm)
 	if newHash == nil {
 		return fmt.Errorf("MAC with %v is not supported", algorithm.Algorithm)
 	}
@@ -257,8 +257,8 @@ func (b *safeBag) attributes() (alias string, id []byte, trusted bool) {
 	return alias, id, trusted
 }
 
-// store matches each key with its certificate, by id or else by public key, and builds its chain by following the issuers.
-func (r *pkcs12Reader) store() (*Store, error) {
+// buildStore matches each key with its certificate, by id or else by public key, and builds its chain by following the issuers.
+func (r *pkcs12Reader) buildStore() (*Store, error) {
 	out := &r.out
 	for _, k := range r.keys {
 		var leaf *x509.Certificate

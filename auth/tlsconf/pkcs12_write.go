@@ -42,7 +42,7 @@ func (p PEMPair) PKCS12(alias, password string) ([]byte, error) {
 		return nil, err
 	}
 	id := sha256.Sum256(chain[0].Raw)
-	attributes := []bagAttribute{friendlyName(alias), {oidLocalKeyID, setOf(marshalDER(id[:20]))}}
+	attributes := []bagAttribute{friendlyName(alias), {oidLocalKeyID, asn1Set(marshalDER(id[:20]))}}
 	certs := []safeBag{certBag(chain[0].Raw, attributes)}
 	for _, c := range chain[1:] {
 		certs = append(certs, certBag(c.Raw, nil))
@@ -79,12 +79,12 @@ func explicitTag(b []byte) asn1.RawValue {
 	return asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: b}
 }
 
-func setOf(b []byte) asn1.RawValue {
+func asn1Set(b []byte) asn1.RawValue {
 	return asn1.RawValue{Tag: asn1.TagSet, IsCompound: true, Bytes: b}
 }
 
 func friendlyName(alias string) bagAttribute {
-	return bagAttribute{oidFriendlyName, setOf(marshalDER(asn1.RawValue{Tag: asn1.TagBMPString, Bytes: utf16Password(alias)}))}
+	return bagAttribute{oidFriendlyName, asn1Set(marshalDER(asn1.RawValue{Tag: asn1.TagBMPString, Bytes: utf16Password(alias)}))}
 }
 
 func certBag(raw []byte, attributes []bagAttribute) safeBag {
@@ -96,7 +96,7 @@ func certBag(raw []byte, attributes []bagAttribute) safeBag {
 
 // trustedBag holds a certificate that Java trusts.
 func trustedBag(raw []byte, alias string) safeBag {
-	return certBag(raw, []bagAttribute{friendlyName(alias), {oidTrustedKeyUsage, setOf(marshalDER(oidAnyUsage))}})
+	return certBag(raw, []bagAttribute{friendlyName(alias), {oidTrustedKeyUsage, asn1Set(marshalDER(oidAnyUsage))}})
 }
 
 // algorithmIdentifier names an algorithm with its parameters.

@@ -28,7 +28,7 @@ type Server struct {
 // NewServer reads the stores. It fails on whatever is wrong with them or the options.
 func NewServer(options Options) (*Server, error) {
 	// Compute the digest before loading. If a file changes in between, Reload sees a different digest and loads it again.
-	s := &Server{options: options, seen: options.digest()}
+	s := &Server{options: options, seen: options.storeFilesDigest()}
 	m, err := options.load()
 	if err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func (s *Server) Warnings() []string { return s.current.Load().warnings }
 func (s *Server) Reload() (changed bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	digest := s.options.digest()
+	digest := s.options.storeFilesDigest()
 	if digest == s.seen {
 		return false, nil
 	}
@@ -68,7 +68,7 @@ func (s *Server) Reload() (changed bool, err error) {
 func (s *Server) Alter(options Options) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	digest := options.digest() // compute the digest before loading; see NewServer
+	digest := options.storeFilesDigest() // compute the digest before loading; see NewServer
 	if _, err := s.replaceLocked(options); err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (s *Server) Check(options Options) error {
 	if err != nil {
 		return err
 	}
-	return options.mayReplace(s.current.Load(), next)
+	return options.checkReloadAllowed(s.current.Load(), next)
 }
 
 func (s *Server) replaceLocked(options Options) (changed bool, err error) {
@@ -90,7 +90,7 @@ func (s *Server) replaceLocked(options Options) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if err := options.mayReplace(s.current.Load(), next); err != nil {
+	if err := options.checkReloadAllowed(s.current.Load(), next); err != nil {
 		return false, err
 	}
 	s.current.Store(next)
@@ -128,11 +128,11 @@ func (s *Server) Watch(ctx context.Context, interval time.Duration, logger *slog
 func (s *Server) digest() [sha256.Size]byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.options.digest()
+	return s.options.storeFilesDigest()
 }
 
-// digest returns the digest of the files' content. If a file cannot be read, the digest changes too.
-func (o *Options) digest() [sha256.Size]byte {
+// storeFilesDigest returns the digest of the files' content. If a file cannot be read, the digest changes too.
+func (o *Options) storeFilesDigest() [sha256.Size]byte {
 	h := sha256.New()
 	for _, path := range []string{o.KeystoreLocation, o.TruststoreLocation} {
 		if path == "" {
@@ -145,9 +145,9 @@ func (o *Options) digest() [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// mayReplace returns an error if a reload would change the subject or the alternative names of a certificate (unless the
+// checkReloadAllowed returns an error if a reload would change the subject or the alternative names of a certificate (unless the
 // options allow it), or would add or remove the trust store. Kafka has the same rules.
-func (o *Options) mayReplace(before, after *loadedStores) error {
+func (o *Options) checkReloadAllowed(before, after *loadedStores) error {
 	if (before.trusted == nil) != (after.trusted == nil) {
 		return errors.New("a trust store cannot be added or removed while the broker runs")
 	}

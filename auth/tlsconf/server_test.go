@@ -300,12 +300,12 @@ func TestVersionsAndSuites(t *testing.T) {
 		{[]string{"SSLv3", "TLSv1.2", "TLSv1.3"}, "", nil, tls.VersionTLS12, tls.VersionTLS13, 0, 1},
 		{[]string{"TLSv1", "TLSv1.2", "TLSv1.3"}, "", nil, tls.VersionTLS12, tls.VersionTLS13, 0, 1},
 	} {
-		lowest, highest, told, err := versionsOf(tt.enabled, tt.protocol)
+		lowest, highest, told, err := tlsVersionRange(tt.enabled, tt.protocol)
 		if err != nil {
 			t.Errorf("%v: %v", tt, err)
 			continue
 		}
-		ids, lowest, highest, warnings, err := suitesOf(tt.suites, lowest, highest)
+		ids, lowest, highest, warnings, err := cipherSuiteIDs(tt.suites, lowest, highest)
 		if err != nil || lowest != tt.lowest || highest != tt.highest || len(ids) != tt.ids || len(told)+len(warnings) != tt.warnings {
 			t.Errorf("%v: %x %x %v %v %v", tt, lowest, highest, ids, warnings, err)
 		}

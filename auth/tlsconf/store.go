@@ -80,7 +80,7 @@ func ParseStore(data []byte, passwords Passwords) (*Store, error) {
 	case len(data) > 0 && data[0] == 0x30:
 		s, err = parsePKCS12(data, passwords)
 	case bytes.Contains(data, []byte("-----BEGIN")):
-		s, err = pemStore(data, passwords)
+		s, err = storeFromPEM(data, passwords)
 	default:
 		return nil, errors.New("neither JKS nor PKCS#12 nor PEM")
 	}
@@ -97,7 +97,7 @@ func (s *Store) CheckTrust() error {
 	case s.hasRevocationList:
 		return errors.New("the trust store has a certificate revocation list; Barnabas does not check revocation, so revoked certificates would be accepted. Remove the list to go on without this check")
 	case len(s.Trusted) == 0:
-		return noTrusted(s)
+		return noTrustedCertsError(s)
 	}
 	return nil
 }

@@ -115,25 +115,25 @@ func TestKeysInPEM(t *testing.T) {
 		{"v1.key.pem", "wrong", false},
 		{"oldway.key.pem", "keypassword", false},
 	} {
-		s, err := pemStore(slices.Concat(read(t, tt.file), chain), passwords("", tt.password))
+		s, err := storeFromPEM(slices.Concat(read(t, tt.file), chain), passwords("", tt.password))
 		if (err == nil) != tt.ok || tt.ok && len(s.Keys) != 1 {
 			t.Errorf("%s: %+v, %v", tt.file, s, err)
 		}
 	}
 	// As it is after a properties file took its lines together.
 	flat := strings.ReplaceAll(string(slices.Concat(read(t, "rsa.key.pem"), chain)), "\n", " ")
-	if s, err := pemStore([]byte(flat), Passwords{}); err != nil || len(s.Keys) != 1 || len(s.Keys[0].Chain) != 2 {
+	if s, err := storeFromPEM([]byte(flat), Passwords{}); err != nil || len(s.Keys) != 1 || len(s.Keys[0].Chain) != 2 {
 		t.Errorf("flat: %+v, %v", s, err)
 	}
 	// With what openssl pkcs12 writes around.
 	attributes := "Bag Attributes\n    friendlyName: client\nsubject=CN = x\n" + string(read(t, "rsa.key.pem")) + "Bag Attributes\n" + string(chain)
-	if s, err := pemStore([]byte(attributes), Passwords{}); err != nil || len(s.Keys) != 1 {
+	if s, err := storeFromPEM([]byte(attributes), Passwords{}); err != nil || len(s.Keys) != 1 {
 		t.Errorf("with attributes: %+v, %v", s, err)
 	}
-	if _, err := pemStore(slices.Concat(read(t, "rsa.key.pem"), read(t, "rsa.key.pem"), chain), Passwords{}); err == nil {
+	if _, err := storeFromPEM(slices.Concat(read(t, "rsa.key.pem"), read(t, "rsa.key.pem"), chain), Passwords{}); err == nil {
 		t.Error("two keys were accepted")
 	}
-	if s, err := pemStore(slices.Concat(read(t, "rsa.key.pem"), read(t, "broker.cert.pem")), Passwords{}); err == nil && len(s.Keys) > 0 {
+	if s, err := storeFromPEM(slices.Concat(read(t, "rsa.key.pem"), read(t, "broker.cert.pem")), Passwords{}); err == nil && len(s.Keys) > 0 {
 		t.Error("a key was accepted with the certificate of another key")
 	}
 }

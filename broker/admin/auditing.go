@@ -33,12 +33,12 @@ func IsAdministrative(key int16) bool { return administrative[key] }
 // isAdministrative reports whether a request changes the cluster on behalf of an administrator. WriteTxnMarkers counts
 // only if it does not come from another broker: brokers send it whenever a producer ends a transaction.
 func (h *Handlers) isAdministrative(r *network.Request) bool {
-	return administrative[r.Key] || r.Key == protocol.KeyWriteTxnMarkers && !h.isPeer(r)
+	return administrative[r.Key] || r.Key == protocol.KeyWriteTxnMarkers && !h.isFromOtherBroker(r)
 }
 
-// isPeer reports whether a request comes from another broker. Without a cluster secret, other brokers are recognized by
+// isFromOtherBroker reports whether a request comes from another broker. Without a cluster secret, other brokers are recognized by
 // listener and client id, so an administrator with ClusterAction could pose as a broker.
-func (h *Handlers) isPeer(r *network.Request) bool {
+func (h *Handlers) isFromOtherBroker(r *network.Request) bool {
 	if h.ByProof {
 		return r.Session.Principal == request.NodePrincipal && r.Session.TokenID == ""
 	}
@@ -52,11 +52,11 @@ func (h *Handlers) isPeer(r *network.Request) bool {
 		h.Access.Authorize(r.Session.Principal, r.Session.Host, acl.ClusterAction, acl.Cluster()).Allowed
 }
 
-// hasNoRight reports whether the client lacks every right with which a request of this API could change something.
-func (h *Handlers) hasNoRight(r *network.Request) bool {
+// lacksAllMutatingRights reports whether the client lacks every right with which a request of this API could change something.
+func (h *Handlers) lacksAllMutatingRights(r *network.Request) bool {
 	switch r.Key {
 	case protocol.KeyCreateDelegationToken, protocol.KeyRenewDelegationToken, protocol.KeyExpireDelegationToken:
-		return !h.opts.Tokens.Enabled() || !mayUseTokens(r) // a client needs no ACL for its own tokens
+		return !h.opts.Tokens.Enabled() || !mayManageTokens(r) // a client needs no ACL for its own tokens
 	}
 	for _, right := range h.Rights[r.Key] {
 		switch op := right.Operation; {
@@ -80,7 +80,7 @@ func (h *Handlers) AuditBegin(r *network.Request) error {
 		return nil
 	}
 	e := request.Event(r, audit.Administration, audit.Begun)
-	e.Changes, e.NoRight = changesOf(r.Msg), h.hasNoRight(r)
+	e.Changes, e.NoRight = requestedChangesForAudit(r.Msg), h.lacksAllMutatingRights(r)
 	return h.Audit.Record(e)
 }
 
@@ -90,9 +90,9 @@ func (h *Handlers) AuditEnd(r *network.Request, resp kmsg.Response) {
 		return
 	}
 	e := request.Event(r, audit.Administration, audit.Succeeded)
-	e.Changes = changesOf(r.Msg)
+	e.Changes = requestedChangesForAudit(r.Msg)
 	codes := map[protocol.ErrorCode]int{}
-	parts := countCodes(reflect.ValueOf(resp), codes)
+	parts := countErrorCodes(reflect.ValueOf(resp), codes)
 	denied := codes[protocol.ErrTopicAuthorizationFailed] + codes[protocol.ErrGroupAuthorizationFailed] + codes[protocol.ErrClusterAuthorizationFailed] +
 		codes[protocol.ErrDelegationTokenAuthorizationFailed]
 	if parts > 0 && parts == denied {
@@ -109,20 +109,20 @@ func (h *Handlers) AuditEnd(r *network.Request, resp kmsg.Response) {
 	}
 	// Events with NoRight may be dropped by the rate limit, so set it only if the answer also shows that nothing changed.
 	// The rights alone do not prove that, because the request may just have removed its own client's rights.
-	e.NoRight = codes[protocol.None]+codes[protocol.ErrRequestTimedOut] == 0 && h.hasNoRight(r)
+	e.NoRight = codes[protocol.None]+codes[protocol.ErrRequestTimedOut] == 0 && h.lacksAllMutatingRights(r)
 	h.Audit.RecordAsync(e)
 }
 
-// countCodes counts the error codes in all parts of an answer.
-func countCodes(v reflect.Value, codes map[protocol.ErrorCode]int) (parts int) {
+// countErrorCodes counts the error codes in all parts of an answer.
+func countErrorCodes(v reflect.Value, codes map[protocol.ErrorCode]int) (parts int) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			parts = countCodes(v.Elem(), codes)
+			parts = countErrorCodes(v.Elem(), codes)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			parts += countCodes(v.Index(i), codes)
+			parts += countErrorCodes(v.Index(i), codes)
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
@@ -131,7 +131,7 @@ func countCodes(v reflect.Value, codes map[protocol.ErrorCode]int) (parts int) {
 				parts++
 				continue
 			}
-			parts += countCodes(v.Field(i), codes)
+			parts += countErrorCodes(v.Field(i), codes)
 		}
 	}
 	return parts
@@ -139,13 +139,13 @@ func countCodes(v reflect.Value, codes map[protocol.ErrorCode]int) (parts int) {
 
 const redacted = "[redacted]"
 
-// changesOf returns the changes that an administrative request asks for. It copies only the fields listed here, so that no
+// requestedChangesForAudit returns the changes that an administrative request asks for. It copies only the fields listed here, so that no
 // secret gets into an audit event. For a credential it omits the salt and the password. For a setting it includes the value
 // only if the key is known not to hold a secret.
-func changesOf(msg kmsg.Request) []audit.Change {
+func requestedChangesForAudit(msg kmsg.Request) []audit.Change {
 	var changes []audit.Change
 	prefix := ""
-	if onlyValidates(msg) {
+	if isValidateOnly(msg) {
 		prefix = "validate only: "
 	}
 	add := func(resource, what string) {
@@ -181,13 +181,13 @@ func addClusterChanges(msg kmsg.Request, add func(resource, what string)) {
 		for _, res := range req.Resources {
 			add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), "replace settings")
 			for _, c := range res.Configs {
-				add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), "set "+settingText(res.ResourceType, c.Name, c.Value))
+				add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), "set "+redactedSettingText(res.ResourceType, c.Name, c.Value))
 			}
 		}
 	case *kmsg.IncrementalAlterConfigsRequest:
 		for _, res := range req.Resources {
 			for _, c := range res.Configs {
-				add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), fmt.Sprintf("%v %s", c.Op, settingText(res.ResourceType, c.Name, c.Value)))
+				add(fmt.Sprintf("%v:%s", res.ResourceType, res.ResourceName), fmt.Sprintf("%v %s", c.Op, redactedSettingText(res.ResourceType, c.Name, c.Value)))
 			}
 		}
 	case *kmsg.UpdateFeaturesRequest:
@@ -216,7 +216,7 @@ func addTopicChanges(msg kmsg.Request, add func(resource, what string)) {
 		for _, t := range req.Topics {
 			add("Topic:"+t.Topic, "create, partitions="+strconv.Itoa(int(t.NumPartitions)))
 			for _, c := range t.Configs {
-				add("Topic:"+t.Topic, "set "+settingText(kmsg.ConfigResourceTypeTopic, c.Name, c.Value))
+				add("Topic:"+t.Topic, "set "+redactedSettingText(kmsg.ConfigResourceTypeTopic, c.Name, c.Value))
 			}
 		}
 	case *kmsg.DeleteTopicsRequest:
@@ -264,8 +264,8 @@ func addSecurityChanges(msg kmsg.Request, add func(resource, what string)) {
 	case *kmsg.DeleteACLsRequest:
 		for i := range req.Filters {
 			f := &req.Filters[i]
-			add(fmt.Sprintf("%v:%v:%s", f.ResourceType, f.ResourcePatternType, orAny(f.ResourceName)),
-				fmt.Sprintf("delete ACLs: %v %s %v from %s", f.PermissionType, orAny(f.Principal), f.Operation, orAny(f.Host)))
+			add(fmt.Sprintf("%v:%v:%s", f.ResourceType, f.ResourcePatternType, stringOrAnyMarker(f.ResourceName)),
+				fmt.Sprintf("delete ACLs: %v %s %v from %s", f.PermissionType, stringOrAnyMarker(f.Principal), f.Operation, stringOrAnyMarker(f.Host)))
 		}
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
 		for _, d := range req.Deletions {
@@ -330,8 +330,8 @@ func addGroupChanges(msg kmsg.Request, add func(resource, what string)) {
 	}
 }
 
-// onlyValidates reports whether the request has the field ValidateOnly, and that is set.
-func onlyValidates(msg kmsg.Request) bool {
+// isValidateOnly reports whether the request has the field ValidateOnly, and that is set.
+func isValidateOnly(msg kmsg.Request) bool {
 	if msg == nil {
 		return false
 	}
@@ -339,15 +339,15 @@ func onlyValidates(msg kmsg.Request) bool {
 	return field.IsValid() && field.Bool()
 }
 
-func orAny(s *string) string {
+func stringOrAnyMarker(s *string) string {
 	if s == nil {
 		return "*any*"
 	}
 	return *s
 }
 
-// settingText returns key=value. It hides the value if it could be a secret.
-func settingText(t kmsg.ConfigResourceType, name string, value *string) string {
+// redactedSettingText returns key=value. It hides the value if it could be a secret.
+func redactedSettingText(t kmsg.ConfigResourceType, name string, value *string) string {
 	scope := config.ScopeTopic
 	if t != kmsg.ConfigResourceTypeTopic {
 		scope = config.ScopeBroker

@@ -26,7 +26,7 @@ func TestAuditNamesWhatARequestChanges(t *testing.T) {
 			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "sasl.oauthbearer.jwks.endpoint.url", Value: new("https://app:secret@issuer/keys?key=secret")}}}}},
 			audit.Change{Resource: "BROKER:1", What: "SET sasl.oauthbearer.jwks.endpoint.url=https://" + config.Redacted + "@issuer/keys?" + config.Redacted}},
 	} {
-		if got := changesOf(c.request); !slices.Equal(got, []audit.Change{c.want}) {
+		if got := requestedChangesForAudit(c.request); !slices.Equal(got, []audit.Change{c.want}) {
 			t.Errorf("%T: %v", c.request, got)
 		}
 	}

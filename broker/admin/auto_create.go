@@ -13,10 +13,10 @@ import (
 // autoCreateTimeout bounds the creation of topics on demand.
 const autoCreateTimeout = 30 * time.Second
 
-// autoCreate creates topics with the broker's defaults, and internal topics with Kafka's settings for
+// autoCreateTopics creates topics with the broker's defaults, and internal topics with Kafka's settings for
 // them. It returns the error codes of topics that it could not create. A topic that another client
 // created at the same time is no error.
-func (h *Handlers) autoCreate(ctx context.Context, names []string) map[string]protocol.ErrorCode {
+func (h *Handlers) autoCreateTopics(ctx context.Context, names []string) map[string]protocol.ErrorCode {
 	ctx, cancel := context.WithTimeout(ctx, autoCreateTimeout)
 	defer cancel()
 	c := metadata.CreateTopics{OnDemand: true}
@@ -24,7 +24,7 @@ func (h *Handlers) autoCreate(ctx context.Context, names []string) map[string]pr
 	for _, name := range names {
 		if !seen[name] {
 			seen[name] = true
-			c.Topics = append(c.Topics, h.newTopic(name))
+			c.Topics = append(c.Topics, h.autoCreatedTopicSpec(name))
 		}
 	}
 	failed := map[string]protocol.ErrorCode{}
@@ -49,11 +49,11 @@ func (h *Handlers) autoCreate(ctx context.Context, names []string) map[string]pr
 	return failed
 }
 
-// newTopic returns the partitions, replicas and settings of a topic that is created on demand.
-func (h *Handlers) newTopic(name string) metadata.NewTopic {
+// autoCreatedTopicSpec returns the partitions, replicas and settings of a topic that is created on demand.
+func (h *Handlers) autoCreatedTopicSpec(name string) metadata.NewTopic {
 	c := h.Config().Broker()
-	key, factor := replicationSetting(c, name)
-	if key != "" && h.staysAlone(key) {
+	key, factor := replicationFactorSetting(c, name)
+	if key != "" && h.expectsSingleBroker(key) {
 		factor = 1
 	}
 	entry := func(key, value string) metadata.ConfigEntry { return metadata.ConfigEntry{Name: key, Value: &value} }

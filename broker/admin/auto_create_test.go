@@ -24,7 +24,7 @@ func TestTopicOnDemandHasTheBrokersPartitionsAndReplicas(t *testing.T) {
 			t.Fatal(err)
 		}
 		h := &Handlers{Context: &request.Context{Config: func() *config.Config { return settings }}}
-		if got := h.newTopic("orders"); got.Partitions != c.partitions || got.ReplicationFactor != c.replicas {
+		if got := h.autoCreatedTopicSpec("orders"); got.Partitions != c.partitions || got.ReplicationFactor != c.replicas {
 			t.Errorf("%v: %+v, want %d partitions and %d replicas", c.overrides, got, c.partitions, c.replicas)
 		}
 	}

@@ -78,7 +78,7 @@ func (h *Handlers) HandleCreateACLs(r *network.Request) {
 			return
 		}
 	}
-	if err := h.mayAlterACLs(r); err != nil {
+	if err := h.checkMayAlterACLs(r); err != nil {
 		for i := range errs {
 			errs[i] = err
 		}
@@ -123,8 +123,8 @@ func (h *Handlers) replyCreateACLs(r *network.Request, errs []error) {
 	r.Reply(resp)
 }
 
-// mayAlterACLs returns an error if the request may not change ACLs.
-func (h *Handlers) mayAlterACLs(r *network.Request) error {
+// checkMayAlterACLs returns an error if the request may not change ACLs.
+func (h *Handlers) checkMayAlterACLs(r *network.Request) error {
 	if !h.Authorize(r, acl.Alter, acl.Cluster()) {
 		return &protocol.Error{Code: protocol.ErrClusterAuthorizationFailed, Message: *clusterUnauthorizedMessage(acl.Alter)}
 	}
@@ -154,7 +154,7 @@ func (h *Handlers) HandleDeleteACLs(r *network.Request) {
 			return
 		}
 	}
-	if err := h.mayAlterACLs(r); err != nil {
+	if err := h.checkMayAlterACLs(r); err != nil {
 		fail(err)
 		return
 	}

@@ -42,7 +42,7 @@ func (h *Handlers) alterLoggers(name string, changes []kmsg.IncrementalAlterConf
 	if len(null) > 0 {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Null value not supported for : %s", strings.Join(null, ", "))
 	}
-	if err := h.isThisNode(name); err != nil {
+	if err := h.checkLoggerBrokerID(name); err != nil {
 		return err
 	}
 	for _, c := range changes {
@@ -93,8 +93,8 @@ func (h *Handlers) checkLogger(c kmsg.IncrementalAlterConfigsRequestResourceConf
 	return nil
 }
 
-// isThisNode is like isThisBroker, but has the messages that Apache uses when loggers are altered.
-func (h *Handlers) isThisNode(name string) error {
+// checkLoggerBrokerID is like checkIsThisBroker, but has the messages that Apache uses when loggers are altered.
+func (h *Handlers) checkLoggerBrokerID(name string) error {
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Node id must be an integer, but it is: %s", name)
@@ -105,9 +105,9 @@ func (h *Handlers) isThisNode(name string) error {
 	return nil
 }
 
-// withoutBlankName removes "or empty string" from the message of isThisBroker, for requests in which an empty name does
+// withoutEmptyNameHint removes "or empty string" from the message of checkIsThisBroker, for requests in which an empty name does
 // not mean all brokers.
-func withoutBlankName(err error) error {
+func withoutEmptyNameHint(err error) error {
 	var e *protocol.Error
 	if errors.As(err, &e) {
 		return protocol.Errorf(e.Code, "%s", strings.Replace(e.Message, " or empty string,", "", 1))

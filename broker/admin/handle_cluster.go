@@ -76,7 +76,7 @@ func (h *Handlers) HandleDescribeTopicPartitions(r *network.Request) {
 	if c := req.Cursor; c != nil {
 		i, found := slices.BinarySearch(names, c.Topic)
 		if c.Partition < 0 || !found && !all {
-			refuseTopicPartitions(r, req)
+			refuseInvalidCursor(r, req)
 			return
 		}
 		names = names[i:]
@@ -131,8 +131,8 @@ func (h *Handlers) HandleDescribeTopicPartitions(r *network.Request) {
 	r.Reply(resp)
 }
 
-// refuseTopicPartitions answers a request with an invalid cursor.
-func refuseTopicPartitions(r *network.Request, req *kmsg.DescribeTopicPartitionsRequest) {
+// refuseInvalidCursor answers a request with an invalid cursor.
+func refuseInvalidCursor(r *network.Request, req *kmsg.DescribeTopicPartitionsRequest) {
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	for i := range req.Topics {
 		out := kmsg.NewDescribeTopicPartitionsResponseTopic()
@@ -282,7 +282,7 @@ func (h *Handlers) HandleElectLeaders(r *network.Request) {
 	}
 	// The timeout limits the wait for the new leaders to take over. In this broker they have already taken over when the
 	// store returns, so a timeout of 0 is accepted, as by Apache Kafka with ZooKeeper. Apache Kafka with KRaft rejects 0.
-	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
+	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
 	if req.TimeoutMillis <= 0 {
 		ctx = commandContext(r)
 	}
@@ -342,7 +342,7 @@ func (h *Handlers) HandleAlterPartitionReassignments(r *network.Request) {
 				TopicPartition: protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}, Replicas: p.Replicas})
 		}
 	}
-	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
+	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
 	defer cancel()
 	results, err := h.Metadata.AlterPartitionReassignments(ctx, c)
 	if err != nil {

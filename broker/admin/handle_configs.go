@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// configResource returns the ACL resource that protects a resource of the config APIs. It reports false for an unknown
+// aclResourceForConfig returns the ACL resource that protects a resource of the config APIs. It reports false for an unknown
 // type.
-func configResource(t metadata.ResourceType, name string) (acl.Resource, bool) {
+func aclResourceForConfig(t metadata.ResourceType, name string) (acl.Resource, bool) {
 	switch t {
 	case metadata.TopicResource:
 		return acl.Topic(name), true
@@ -34,7 +34,7 @@ func (h *Handlers) HandleDescribeConfigs(r *network.Request) {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	image := h.Image()
 	if slices.ContainsFunc(req.Resources, func(asked kmsg.DescribeConfigsRequestResource) bool {
-		_, ok := configResource(metadata.ResourceType(asked.ResourceType), asked.ResourceName)
+		_, ok := aclResourceForConfig(metadata.ResourceType(asked.ResourceType), asked.ResourceName)
 		return !ok
 	}) {
 		// A resource of an unknown type fails the whole request.
@@ -55,7 +55,7 @@ func (h *Handlers) HandleDescribeConfigs(r *network.Request) {
 		err := network.ErrRepeated
 		if !r.Charge(0) {
 			err = network.ErrResponseTooLarge
-		} else if !r.Refuses(describedResourceOf(asked)) {
+		} else if !r.Refuses(resourceDedupKeyOf(asked)) {
 			out.Configs, err = h.describeConfig(r, image, metadata.ResourceType(asked.ResourceType), asked.ResourceName, asked.ConfigNames)
 		}
 		out.ErrorCode, out.ErrorMessage = request.Explain(err)
@@ -78,15 +78,15 @@ func (h *Handlers) HandleDescribeConfigs(r *network.Request) {
 	w.Reply()
 }
 
-// describedResource identifies a resource in a request, so that repetitions can be detected. describedResourceOf treats all
+// resourceDedupKey identifies a resource in a request, so that repetitions can be detected. resourceDedupKeyOf treats all
 // broker ids as the same resource, because a broker only describes its own settings.
-type describedResource struct {
+type resourceDedupKey struct {
 	kind kmsg.ConfigResourceType
 	name string
 }
 
-func describedResourceOf(asked kmsg.DescribeConfigsRequestResource) describedResource {
-	d := describedResource{asked.ResourceType, asked.ResourceName}
+func resourceDedupKeyOf(asked kmsg.DescribeConfigsRequestResource) resourceDedupKey {
+	d := resourceDedupKey{asked.ResourceType, asked.ResourceName}
 	if t := metadata.ResourceType(d.kind); (t == metadata.BrokerResource || t == metadata.BrokerLoggerResource) && d.name != "" {
 		d.name = "0"
 	}
@@ -94,7 +94,7 @@ func describedResourceOf(asked kmsg.DescribeConfigsRequestResource) describedRes
 }
 
 func (h *Handlers) describeConfig(r *network.Request, image *metadata.Image, t metadata.ResourceType, name string, keys []string) ([]config.Entry, error) {
-	resource, ok := configResource(t, name)
+	resource, ok := aclResourceForConfig(t, name)
 	if !ok {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "Unsupported resource type: %d", t)
 	}
@@ -115,7 +115,7 @@ func (h *Handlers) describeConfig(r *network.Request, image *metadata.Image, t m
 		if name == "" {
 			return c.DescribeBrokerDefault(keys), nil
 		}
-		if err := h.isThisBroker(name); err != nil {
+		if err := h.checkIsThisBroker(name); err != nil {
 			return nil, err
 		}
 		return append(c.DescribeBroker(keys), h.opts.Reports(r, keys)...), nil
@@ -123,8 +123,8 @@ func (h *Handlers) describeConfig(r *network.Request, image *metadata.Image, t m
 		if name == "" {
 			return nil, protocol.Errorf(protocol.ErrInvalidRequest, "Broker id must not be empty")
 		}
-		if err := h.isThisBroker(name); err != nil {
-			return nil, withoutBlankName(err)
+		if err := h.checkIsThisBroker(name); err != nil {
+			return nil, withoutEmptyNameHint(err)
 		}
 		return h.describeLoggers(keys), nil
 	case metadata.ClientMetricsResource:
@@ -140,8 +140,8 @@ func (h *Handlers) describeConfig(r *network.Request, image *metadata.Image, t m
 	}
 }
 
-// isThisBroker returns an error if a name is not the id of this broker.
-func (h *Handlers) isThisBroker(name string) error {
+// checkIsThisBroker returns an error if a name is not the id of this broker.
+func (h *Handlers) checkIsThisBroker(name string) error {
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Broker id must be an integer, but it is: %s", name)
@@ -152,9 +152,9 @@ func (h *Handlers) isThisBroker(name string) error {
 	return nil
 }
 
-// alterRefusal returns an error if the request may not alter a resource on this broker.
-func (h *Handlers) alterRefusal(r *network.Request, t metadata.ResourceType, name string) error {
-	resource, ok := configResource(t, name)
+// checkMayAlterConfig returns an error if the request may not alter a resource on this broker.
+func (h *Handlers) checkMayAlterConfig(r *network.Request, t metadata.ResourceType, name string) error {
+	resource, ok := aclResourceForConfig(t, name)
 	if !ok {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Unknown resource type %d", t)
 	}
@@ -168,14 +168,14 @@ func (h *Handlers) alterRefusal(r *network.Request, t metadata.ResourceType, nam
 		}
 	case metadata.BrokerResource:
 		if name != "" {
-			return h.isThisBroker(name)
+			return h.checkIsThisBroker(name)
 		}
 	}
 	return nil
 }
 
-// namesKeyTwice reports whether a request alters a key of a resource more than once.
-func namesKeyTwice(configs []kmsg.IncrementalAlterConfigsRequestResourceConfig) bool {
+// hasDuplicateConfigKey reports whether a request alters a key of a resource more than once.
+func hasDuplicateConfigKey(configs []kmsg.IncrementalAlterConfigsRequestResourceConfig) bool {
 	seen := make(map[string]bool, len(configs))
 	for _, e := range configs {
 		if seen[e.Name] {
@@ -195,11 +195,11 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 	altered := make([]bool, len(req.Resources))  // true for loggers, which are altered locally and not in the store
 	for i, asked := range req.Resources {
 		res := metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName}
-		if namesKeyTwice(asked.Configs) {
+		if hasDuplicateConfigKey(asked.Configs) {
 			refused[i] = protocol.Errorf(protocol.ErrInvalidRequest, "Error due to duplicate config keys")
 			continue
 		}
-		if refused[i] = h.alterRefusal(r, res.Type, res.Name); refused[i] != nil {
+		if refused[i] = h.checkMayAlterConfig(r, res.Type, res.Name); refused[i] != nil {
 			continue
 		}
 		if res.Type == metadata.BrokerLoggerResource {
@@ -210,20 +210,20 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 		for _, e := range asked.Configs {
 			a.Changes = append(a.Changes, metadata.ConfigChange{Name: e.Name, Op: metadata.ConfigOp(e.Op), Value: e.Value})
 		}
-		if refused[i] = checkUsedSeeds(a); refused[i] == nil {
+		if refused[i] = rejectUsedSeedsChange(a); refused[i] == nil {
 			c.Alterations = append(c.Alterations, a)
 		}
 	}
 	var results []metadata.ConfigResult
 	var failed error
 	switch {
-	case unknownConfigOp(c.Alterations):
+	case hasUnknownConfigOp(c.Alterations):
 		// Answer as Apache Kafka does: its broker forwards an unknown operation, and its controller then fails to decode it.
 		failed = protocol.ErrUnknownServerError
 	case len(c.Alterations) > 0:
 		results, failed = h.Metadata.IncrementalAlterConfigs(commandContext(r), c)
 	}
-	alterError := alterErrors(results, failed)
+	alterError := configErrorLookup(results, failed)
 	for i, asked := range req.Resources {
 		out := kmsg.NewIncrementalAlterConfigsResponseResource()
 		out.ResourceType, out.ResourceName = asked.ResourceType, asked.ResourceName
@@ -231,15 +231,15 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 		if err == nil && !altered[i] {
 			err = alterError(metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName})
 		}
-		out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), alterMessage(err)
+		out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), alterConfigErrorMessage(err)
 		resp.Resources = append(resp.Resources, out)
 	}
 	r.Reply(resp)
 }
 
-// alterErrors returns a function that looks up the error for a resource in the store's results. For a resource without a
+// configErrorLookup returns a function that looks up the error for a resource in the store's results. For a resource without a
 // result, the function returns the second argument, the error of the whole call.
-func alterErrors(results []metadata.ConfigResult, failed error) func(metadata.ConfigResource) error {
+func configErrorLookup(results []metadata.ConfigResult, failed error) func(metadata.ConfigResource) error {
 	errs := make(map[metadata.ConfigResource]error, len(results))
 	for i := range results {
 		errs[results[i].Resource] = results[i].Err
@@ -252,15 +252,15 @@ func alterErrors(results []metadata.ConfigResult, failed error) func(metadata.Co
 	}
 }
 
-func alterMessage(err error) *string {
+func alterConfigErrorMessage(err error) *string {
 	if message := request.MessageOf(err); message != nil || err == nil || request.CodeOf(err) == protocol.ErrUnknownServerError {
 		return message
 	}
 	return request.DefaultMessage(request.CodeOf(err))
 }
 
-// unknownConfigOp reports whether a request has an operation that Kafka does not know.
-func unknownConfigOp(alterations []metadata.ConfigAlteration) bool {
+// hasUnknownConfigOp reports whether a request has an operation that Kafka does not know.
+func hasUnknownConfigOp(alterations []metadata.ConfigAlteration) bool {
 	for _, a := range alterations {
 		for _, change := range a.Changes {
 			if change.Op < metadata.ConfigSet || change.Op > metadata.ConfigSubtract {
@@ -280,7 +280,7 @@ func (h *Handlers) HandleAlterConfigs(r *network.Request) {
 	refused := make([]error, len(req.Resources)) // errors found before the store is asked, by index in the request
 	for i, asked := range req.Resources {
 		res := metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName}
-		if refused[i] = h.alterRefusal(r, res.Type, res.Name); refused[i] != nil {
+		if refused[i] = h.checkMayAlterConfig(r, res.Type, res.Name); refused[i] != nil {
 			continue
 		}
 		a := metadata.ConfigReplacement{Resource: res}
@@ -296,7 +296,7 @@ func (h *Handlers) HandleAlterConfigs(r *network.Request) {
 	if len(c.Replacements) > 0 {
 		results, failed = h.Metadata.AlterConfigs(commandContext(r), c)
 	}
-	alterError := alterErrors(results, failed)
+	alterError := configErrorLookup(results, failed)
 	for i, asked := range req.Resources {
 		out := kmsg.NewAlterConfigsResponseResource()
 		out.ResourceType, out.ResourceName = asked.ResourceType, asked.ResourceName
@@ -304,7 +304,7 @@ func (h *Handlers) HandleAlterConfigs(r *network.Request) {
 		if err == nil {
 			err = alterError(metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName})
 		}
-		out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), alterMessage(err)
+		out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), alterConfigErrorMessage(err)
 		resp.Resources = append(resp.Resources, out)
 	}
 	r.Reply(resp)
@@ -335,7 +335,7 @@ func (h *Handlers) HandleListConfigResources(r *network.Request) {
 	}
 	image := h.Image()
 	for _, t := range types {
-		names, ok := h.configNames(image, t)
+		names, ok := h.configResourceNames(image, t)
 		if !ok {
 			resp = kmsg.NewPtrListConfigResourcesResponse()
 			resp.ErrorCode = int16(protocol.ErrUnsupportedVersion)
@@ -350,7 +350,7 @@ func (h *Handlers) HandleListConfigResources(r *network.Request) {
 	r.Reply(resp)
 }
 
-func (h *Handlers) configNames(image *metadata.Image, t metadata.ResourceType) ([]string, bool) {
+func (h *Handlers) configResourceNames(image *metadata.Image, t metadata.ResourceType) ([]string, bool) {
 	switch t {
 	case metadata.TopicResource:
 		var names []string

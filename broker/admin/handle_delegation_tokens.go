@@ -22,8 +22,8 @@ import (
 // noTimestamp is used for the timestamps in a response when the request fails one of the initial checks.
 const noTimestamp = -1
 
-// mayUseTokens reports whether the client may create and change tokens: it must have authenticated, but not with a token.
-func mayUseTokens(r *network.Request) bool {
+// mayManageTokens reports whether the client may create and change tokens: it must have authenticated, but not with a token.
+func mayManageTokens(r *network.Request) bool {
 	return r.Session.TokenID == "" && r.Session.Authenticated
 }
 
@@ -33,8 +33,8 @@ type tokenIssuer interface {
 	Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, error)
 }
 
-// forwardToken sends a copy of a request to the controller. It uses the newest version, whose answer has all fields.
-func forwardToken[Response kmsg.Response](issuer tokenIssuer, r *network.Request, copied kmsg.Request) (resp Response, err error) {
+// forwardTokenRequest sends a copy of a request to the controller. It uses the newest version, whose answer has all fields.
+func forwardTokenRequest[Response kmsg.Response](issuer tokenIssuer, r *network.Request, copied kmsg.Request) (resp Response, err error) {
 	copied.SetVersion(copied.MaxVersion())
 	answer, err := issuer.Forward(commandContext(r), copied)
 	if err != nil {
@@ -69,7 +69,7 @@ func (h *Handlers) HandleCreateDelegationToken(r *network.Request) {
 		resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = timestamp, timestamp, timestamp
 		r.Reply(resp)
 	}
-	if !mayUseTokens(r) {
+	if !mayManageTokens(r) {
 		fail(protocol.ErrDelegationTokenRequestNotAllowed, noTimestamp)
 		return
 	}
@@ -100,8 +100,8 @@ func (h *Handlers) HandleCreateDelegationToken(r *network.Request) {
 	}
 	now := h.Clock.Now().UnixMilli()
 	t := metadata.DelegationToken{ID: auth.NewDelegationTokenID(), Owner: owner.String(), Requester: requester.String(), Renewers: renewers,
-		IssueTimestampMs: now, MaxTimestampMs: addMs(now, lifetime)}
-	t.ExpiryTimestampMs = min(t.MaxTimestampMs, addMs(now, h.opts.Tokens.ExpiryTime.Milliseconds()))
+		IssueTimestampMs: now, MaxTimestampMs: addMsSaturating(now, lifetime)}
+	t.ExpiryTimestampMs = min(t.MaxTimestampMs, addMsSaturating(now, h.opts.Tokens.ExpiryTime.Milliseconds()))
 	release, ok := h.tokenRoom.reserve(h.Image, &t)
 	if !ok {
 		h.Logger.Warn("refused a delegation token: the requester's tokens use too much memory", "requester", t.Requester, "renewers", len(t.Renewers))
@@ -132,7 +132,7 @@ func (h *Handlers) createToken(r *network.Request, req kmsg.CreateDelegationToke
 	if !ok {
 		return h.Metadata.CreateDelegationToken(r.Context(), *t)
 	}
-	made, err := forwardToken[*kmsg.CreateDelegationTokenResponse](issuer, r, &req)
+	made, err := forwardTokenRequest[*kmsg.CreateDelegationTokenResponse](issuer, r, &req)
 	if err != nil {
 		return err
 	}
@@ -168,13 +168,13 @@ type tokenLimits struct {
 // reserve reports whether a new token is within the limits. If so, the token counts as pending until the caller calls
 // release, after the store has answered. The image is read under the lock, so a token is always in it or pending.
 func (room *tokenLimits) reserve(image func() *metadata.Image, t *metadata.DelegationToken) (release func(), ok bool) {
-	size, requester := tokenMemory(t), t.Requester
+	size, requester := estimatedTokenBytes(t), t.Requester
 	room.mu.Lock()
 	defer room.mu.Unlock()
 	total := size + room.pending[requester]
 	for other := range image().DelegationTokens() {
 		if other.Requester == requester {
-			total += tokenMemory(other)
+			total += estimatedTokenBytes(other)
 		}
 	}
 	if size > maxTokenBytes || total > maxRequesterTokenBytes {
@@ -193,8 +193,8 @@ func (room *tokenLimits) reserve(image func() *metadata.Image, t *metadata.Deleg
 	}, true
 }
 
-// tokenMemory returns about how many bytes a token takes in the metadata.
-func tokenMemory(t *metadata.DelegationToken) int {
+// estimatedTokenBytes returns about how many bytes a token takes in the metadata.
+func estimatedTokenBytes(t *metadata.DelegationToken) int {
 	size := 160 + len(t.ID) + len(t.Owner) + len(t.Requester)
 	for _, renewer := range t.Renewers {
 		size += 16 + len(renewer)
@@ -202,8 +202,8 @@ func tokenMemory(t *metadata.DelegationToken) int {
 	return size
 }
 
-// addMs adds a duration to a time. If the sum overflows, it returns the largest time.
-func addMs(ms, duration int64) int64 {
+// addMsSaturating adds a duration to a time. If the sum overflows, it returns the largest time.
+func addMsSaturating(ms, duration int64) int64 {
 	if ms > math.MaxInt64-duration {
 		return math.MaxInt64
 	}
@@ -215,13 +215,13 @@ func addMs(ms, duration int64) int64 {
 func (h *Handlers) HandleRenewDelegationToken(r *network.Request) {
 	req := r.Msg.(*kmsg.RenewDelegationTokenRequest)
 	resp := kmsg.NewPtrRenewDelegationTokenResponse()
-	if !mayUseTokens(r) {
+	if !mayManageTokens(r) {
 		resp.ErrorCode, resp.ExpiryTimestamp = request.ErrorCode(protocol.ErrDelegationTokenRequestNotAllowed), noTimestamp
 		r.Reply(resp)
 		return
 	}
 	now := h.Clock.Now().UnixMilli()
-	t, err := h.ownToken(r, req.HMAC)
+	t, err := h.findAndAuthorizeToken(r, req.HMAC)
 	if t != nil && security.TokenExpired(t, now) {
 		err = protocol.ErrDelegationTokenExpired
 	}
@@ -229,7 +229,7 @@ func (h *Handlers) HandleRenewDelegationToken(r *network.Request) {
 	case err != nil:
 	case forwards:
 		var renewed *kmsg.RenewDelegationTokenResponse
-		if renewed, err = forwardToken[*kmsg.RenewDelegationTokenResponse](issuer, r, &kmsg.RenewDelegationTokenRequest{
+		if renewed, err = forwardTokenRequest[*kmsg.RenewDelegationTokenResponse](issuer, r, &kmsg.RenewDelegationTokenRequest{
 			HMAC: req.HMAC, RenewTimeMillis: req.RenewTimeMillis}); err == nil {
 			resp.ExpiryTimestamp, err = renewed.ExpiryTimestamp, errorOfCode(renewed.ErrorCode)
 		}
@@ -238,7 +238,7 @@ func (h *Handlers) HandleRenewDelegationToken(r *network.Request) {
 		if req.RenewTimeMillis > 0 {
 			period = min(period, req.RenewTimeMillis)
 		}
-		resp.ExpiryTimestamp, err = h.setTokenExpiry(r, t, addMs(now, period))
+		resp.ExpiryTimestamp, err = h.setTokenExpiry(r, t, addMsSaturating(now, period))
 	}
 	resp.ErrorCode = request.ErrorCode(err)
 	r.Reply(resp)
@@ -249,18 +249,18 @@ func (h *Handlers) HandleRenewDelegationToken(r *network.Request) {
 func (h *Handlers) HandleExpireDelegationToken(r *network.Request) {
 	req := r.Msg.(*kmsg.ExpireDelegationTokenRequest)
 	resp := kmsg.NewPtrExpireDelegationTokenResponse()
-	if !mayUseTokens(r) {
+	if !mayManageTokens(r) {
 		resp.ErrorCode, resp.ExpiryTimestamp = request.ErrorCode(protocol.ErrDelegationTokenRequestNotAllowed), noTimestamp
 		r.Reply(resp)
 		return
 	}
 	now := h.Clock.Now().UnixMilli()
-	t, err := h.ownToken(r, req.HMAC)
+	t, err := h.findAndAuthorizeToken(r, req.HMAC)
 	switch issuer, forwards := h.servingStore().(tokenIssuer); {
 	case err != nil:
 	case forwards:
 		var expired *kmsg.ExpireDelegationTokenResponse
-		if expired, err = forwardToken[*kmsg.ExpireDelegationTokenResponse](issuer, r, &kmsg.ExpireDelegationTokenRequest{
+		if expired, err = forwardTokenRequest[*kmsg.ExpireDelegationTokenResponse](issuer, r, &kmsg.ExpireDelegationTokenRequest{
 			HMAC: req.HMAC, ExpiryPeriodMillis: req.ExpiryPeriodMillis}); err == nil {
 			resp.ExpiryTimestamp, err = expired.ExpiryTimestamp, errorOfCode(expired.ErrorCode)
 		}
@@ -272,16 +272,16 @@ func (h *Handlers) HandleExpireDelegationToken(r *network.Request) {
 	case security.TokenExpired(t, now):
 		err = protocol.ErrDelegationTokenExpired
 	default:
-		resp.ExpiryTimestamp, err = h.setTokenExpiry(r, t, addMs(now, req.ExpiryPeriodMillis))
+		resp.ExpiryTimestamp, err = h.setTokenExpiry(r, t, addMsSaturating(now, req.ExpiryPeriodMillis))
 	}
 	resp.ErrorCode = request.ErrorCode(err)
 	r.Reply(resp)
 }
 
-// ownToken finds the token with a given HMAC, and checks that the request's principal may change it. If the principal is
-// neither its owner nor a renewer, ownToken returns both the token and DELEGATION_TOKEN_OWNER_MISMATCH, because a client
+// findAndAuthorizeToken finds the token with a given HMAC, and checks that the request's principal may change it. If the principal is
+// neither its owner nor a renewer, findAndAuthorizeToken returns both the token and DELEGATION_TOKEN_OWNER_MISMATCH, because a client
 // that has the HMAC may learn whether the token has expired.
-func (h *Handlers) ownToken(r *network.Request, mac []byte) (*metadata.DelegationToken, error) {
+func (h *Handlers) findAndAuthorizeToken(r *network.Request, mac []byte) (*metadata.DelegationToken, error) {
 	if !h.opts.Tokens.Enabled() {
 		return nil, protocol.ErrDelegationTokenAuthDisabled
 	}
@@ -289,13 +289,13 @@ func (h *Handlers) ownToken(r *network.Request, mac []byte) (*metadata.Delegatio
 	if t == nil {
 		return nil, protocol.ErrDelegationTokenNotFound
 	}
-	if !ownsOrRenews(t, r.Session.Principal) {
+	if !isOwnerOrRenewer(t, r.Session.Principal) {
 		return t, protocol.ErrDelegationTokenOwnerMismatch
 	}
 	return t, nil
 }
 
-func ownsOrRenews(t *metadata.DelegationToken, p auth.Principal) bool {
+func isOwnerOrRenewer(t *metadata.DelegationToken, p auth.Principal) bool {
 	who := p.String()
 	return t.Owner == who || slices.Contains(t.Renewers, who)
 }
@@ -319,7 +319,7 @@ func (h *Handlers) HandleDescribeDelegationToken(r *network.Request) {
 	resp := kmsg.NewPtrDescribeDelegationTokenResponse()
 	resp.TokenDetails = []kmsg.DescribeDelegationTokenResponseTokenDetail{}
 	switch {
-	case !mayUseTokens(r):
+	case !mayManageTokens(r):
 		resp.ErrorCode = request.ErrorCode(protocol.ErrDelegationTokenRequestNotAllowed)
 	case !h.opts.Tokens.Enabled():
 		resp.ErrorCode = request.ErrorCode(protocol.ErrDelegationTokenAuthDisabled)
@@ -340,7 +340,7 @@ func (h *Handlers) describeTokens(r *network.Request, owners []kmsg.DescribeDele
 			!slices.ContainsFunc(t.Renewers, func(p string) bool { return asked[auth.ParsePrincipal(p)] }) {
 			continue
 		}
-		own := ownsOrRenews(t, r.Session.Principal) || t.Requester == r.Session.Principal.String()
+		own := isOwnerOrRenewer(t, r.Session.Principal) || t.Requester == r.Session.Principal.String()
 		granted := own || !h.Decide(r, acl.Describe, acl.DelegationToken(t.ID)).Refused() || !h.Decide(r, acl.DescribeTokens, acl.User(t.Owner)).Refused()
 		if !granted {
 			if !h.Decide(r, acl.Describe, acl.DelegationToken(t.ID)).Allowed {

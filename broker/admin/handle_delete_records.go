@@ -18,7 +18,7 @@ import (
 func (h *Handlers) HandleDeleteRecords(r *network.Request) {
 	req := r.Msg.(*kmsg.DeleteRecordsRequest)
 	resp := kmsg.NewPtrDeleteRecordsResponse()
-	asked := lastAsked(func(yield func(protocol.TopicPartition, int64) bool) {
+	asked := dedupeRequestedPartitions(func(yield func(protocol.TopicPartition, int64) bool) {
 		for _, t := range req.Topics {
 			for _, p := range t.Partitions {
 				if !yield(protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}, p.Offset) {
@@ -35,7 +35,7 @@ func (h *Handlers) HandleDeleteRecords(r *network.Request) {
 		for i, p := range topic.partitions {
 			out := &resp.Topics[t].Partitions[i]
 			out.Partition, out.LowWatermark = p.index, -1
-			d, err := h.checkDeletion(r, topic.name, p.index, p.value)
+			d, err := h.checkRecordDeletion(r, topic.name, p.index, p.value)
 			if err != nil {
 				out.ErrorCode = request.ErrorCode(err)
 				continue
@@ -44,9 +44,9 @@ func (h *Handlers) HandleDeleteRecords(r *network.Request) {
 			deletions = append(deletions, d)
 		}
 	}
-	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
+	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
 	defer cancel()
-	h.awaitDeletions(ctx, deleteRecords(deletions))
+	h.awaitFollowerDeletions(ctx, deleteRecords(deletions))
 	r.Reply(resp)
 }
 
@@ -58,8 +58,8 @@ type recordDeletion struct {
 	out       *kmsg.DeleteRecordsResponseTopicPartition
 }
 
-// checkDeletion checks that records of a partition may be deleted, and that this broker leads it.
-func (h *Handlers) checkDeletion(r *network.Request, topic string, n int32, offset int64) (*recordDeletion, error) {
+// checkRecordDeletion checks that records of a partition may be deleted, and that this broker leads it.
+func (h *Handlers) checkRecordDeletion(r *network.Request, topic string, n int32, offset int64) (*recordDeletion, error) {
 	if !h.Authorize(r, acl.Delete, acl.Topic(topic)) {
 		return nil, protocol.ErrTopicAuthorizationFailed
 	}
@@ -106,8 +106,8 @@ func deleteRecords(deletions []*recordDeletion) (done []*recordDeletion) {
 	return done
 }
 
-// awaitDeletions waits for the followers and fills in the answers.
-func (h *Handlers) awaitDeletions(ctx context.Context, deletions []*recordDeletion) {
+// awaitFollowerDeletions waits for the followers and fills in the answers.
+func (h *Handlers) awaitFollowerDeletions(ctx context.Context, deletions []*recordDeletion) {
 	changed := make(chan struct{}, 1)
 	for _, d := range deletions {
 		defer d.partition.WatchLowWatermark(func() {
@@ -120,7 +120,7 @@ func (h *Handlers) awaitDeletions(ctx context.Context, deletions []*recordDeleti
 	for {
 		waiting := deletions[:0]
 		for _, d := range deletions {
-			if !h.isDeleted(d) {
+			if !h.tryCompleteDeletion(d) {
 				waiting = append(waiting, d)
 			}
 		}
@@ -135,10 +135,10 @@ func (h *Handlers) awaitDeletions(ctx context.Context, deletions []*recordDeleti
 	}
 }
 
-// isDeleted reports whether the deletion has a final outcome, and writes the outcome into the answer. It is final if all
+// tryCompleteDeletion reports whether the deletion has a final outcome, and writes the outcome into the answer. It is final if all
 // replicas have deleted the records, or if this broker can no longer find out, for example because it is no longer the
 // leader.
-func (h *Handlers) isDeleted(d *recordDeletion) bool {
+func (h *Handlers) tryCompleteDeletion(d *recordDeletion) bool {
 	low, err := d.partition.LowWatermark()
 	if h.Replicas.Get(d.partition.Topic, d.partition.Partition) != d.partition {
 		err = protocol.ErrUnknownTopicOrPartition

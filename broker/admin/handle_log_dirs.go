@@ -85,7 +85,7 @@ func (h *Handlers) HandleAlterReplicaLogDirs(r *network.Request) {
 	req := r.Msg.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
 	allowed := h.Authorize(r, acl.Alter, acl.Cluster())
-	asked := lastAsked(func(yield func(protocol.TopicPartition, string) bool) {
+	asked := dedupeRequestedPartitions(func(yield func(protocol.TopicPartition, string) bool) {
 		for _, d := range req.Dirs {
 			for _, t := range d.Topics {
 				for _, n := range t.Partitions {

@@ -47,13 +47,13 @@ func (h *Handlers) HandleMetadata(r *network.Request) {
 		for _, asked := range req.Topics {
 			if asked.TopicID != [16]byte{} && !seen[asked.TopicID] { // if there is an id, the name is ignored
 				seen[asked.TopicID] = true
-				resp.Topics = append(resp.Topics, h.metadataByID(r, image, asked.TopicID))
+				resp.Topics = append(resp.Topics, h.addTopicMetadataByID(r, image, asked.TopicID))
 			}
 		}
 	default:
-		image = h.metadataByName(r, image, req, resp)
+		image = h.addTopicMetadataByName(r, image, req, resp)
 	}
-	h.addBrokers(r, image, resp)
+	h.addLiveBrokers(r, image, resp)
 	cluster := image.ClusterID()
 	resp.ClusterID, resp.ControllerID = &cluster, h.controllerID(image)
 	resp.AuthorizedOperations = request.OperationsNotAsked
@@ -107,7 +107,7 @@ func newMetadataTopic() kmsg.MetadataResponseTopic {
 	return t
 }
 
-func (h *Handlers) metadataByID(r *network.Request, image *metadata.Image, id protocol.UUID) kmsg.MetadataResponseTopic {
+func (h *Handlers) addTopicMetadataByID(r *network.Request, image *metadata.Image, id protocol.UUID) kmsg.MetadataResponseTopic {
 	topic := image.TopicByID(id)
 	if topic == nil {
 		t := newMetadataTopic()
@@ -122,9 +122,9 @@ func (h *Handlers) metadataByID(r *network.Request, image *metadata.Image, id pr
 	return h.metadataTopic(r, image, topic)
 }
 
-// metadataByName adds the topics that the request names to the answer, and creates missing ones if the client may do so.
+// addTopicMetadataByName adds the topics that the request names to the answer, and creates missing ones if the client may do so.
 // It returns the image that has the new topics.
-func (h *Handlers) metadataByName(r *network.Request, image *metadata.Image, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) *metadata.Image {
+func (h *Handlers) addTopicMetadataByName(r *network.Request, image *metadata.Image, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) *metadata.Image {
 	mayCreate := (r.Version < 4 || req.AllowAutoTopicCreation) && h.Config().Broker().Topics.AutoCreateEnable
 	failed := map[string]protocol.ErrorCode{}
 	var missing []string
@@ -152,7 +152,7 @@ func (h *Handlers) metadataByName(r *network.Request, image *metadata.Image, req
 				}
 			}
 		}
-		for name, code := range h.createOnDemand(r, missing) {
+		for name, code := range h.autoCreateAndAudit(r, missing) {
 			failed[name] = code
 		}
 		image = h.Image()
@@ -183,13 +183,13 @@ func (h *Handlers) metadataByName(r *network.Request, image *metadata.Image, req
 	return image
 }
 
-// createOnDemand calls autoCreate, charges the new partitions to the client's quota, and writes an audit event. It returns
+// autoCreateAndAudit calls autoCreateTopics, charges the new partitions to the client's quota, and writes an audit event. It returns
 // the error codes of topics that were not created.
-func (h *Handlers) createOnDemand(r *network.Request, names []string) map[string]protocol.ErrorCode {
+func (h *Handlers) autoCreateAndAudit(r *network.Request, names []string) map[string]protocol.ErrorCode {
 	refused, spent := map[string]protocol.ErrorCode{}, map[string]int{}
 	names = slices.DeleteFunc(names, func(name string) bool {
 		if _, twice := spent[name]; !twice && refused[name] == protocol.None {
-			n := h.newTopic(name)
+			n := h.autoCreatedTopicSpec(name)
 			if partitions := h.PartitionsOf(&n); request.MayCreate(r, partitions) {
 				spent[name] = partitions
 			} else {
@@ -205,7 +205,7 @@ func (h *Handlers) createOnDemand(r *network.Request, names []string) map[string
 		names = nil
 	}
 	if len(names) > 0 {
-		maps.Copy(refused, h.autoCreate(commandContext(r), names))
+		maps.Copy(refused, h.autoCreateTopics(commandContext(r), names))
 	}
 	unmade := 0
 	for name, partitions := range spent {
@@ -244,13 +244,13 @@ func (h *Handlers) metadataTopic(r *network.Request, image *metadata.Image, topi
 			out.Leader = -1
 		}
 		if r.Version == 0 {
-			if alive := onlyAlive(image, p.Replicas); len(alive) < len(p.Replicas) {
+			if alive := liveBrokerIDs(image, p.Replicas); len(alive) < len(p.Replicas) {
 				out.Replicas = alive
 				if out.ErrorCode == 0 {
 					out.ErrorCode = int16(protocol.ErrReplicaNotAvailable)
 				}
 			}
-			out.ISR = onlyAlive(image, p.ISR)
+			out.ISR = liveBrokerIDs(image, p.ISR)
 		}
 		t.Partitions[n] = out
 	}
@@ -271,7 +271,7 @@ func (h *Handlers) leaderError(r *network.Request, image *metadata.Image, p *met
 	return protocol.None
 }
 
-func onlyAlive(image *metadata.Image, ids []int32) []int32 {
+func liveBrokerIDs(image *metadata.Image, ids []int32) []int32 {
 	alive := make([]int32, 0, len(ids))
 	for _, id := range ids {
 		if image.IsAlive(id) {
@@ -281,8 +281,8 @@ func onlyAlive(image *metadata.Image, ids []int32) []int32 {
 	return alive
 }
 
-// addBrokers adds the live brokers that have an endpoint for the listener on which the request arrived.
-func (h *Handlers) addBrokers(r *network.Request, image *metadata.Image, resp *kmsg.MetadataResponse) {
+// addLiveBrokers adds the live brokers that have an endpoint for the listener on which the request arrived.
+func (h *Handlers) addLiveBrokers(r *network.Request, image *metadata.Image, resp *kmsg.MetadataResponse) {
 	for _, broker := range image.Brokers() {
 		e, ok := broker.Endpoint(r.Session.Listener.Endpoints())
 		if !ok || broker.Fenced {

@@ -103,7 +103,7 @@ func (h *Handlers) HandleUnregisterBroker(r *network.Request) {
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "Broker %d is still running: it is the broker that received this request.", req.BrokerID)
 	default:
 		if err = h.Metadata.UnregisterBroker(commandContext(r), req.BrokerID); err == nil {
-			err = forgetDrained(r.Context(), h.Metadata, req.BrokerID)
+			err = removeFromDrainedBrokers(r.Context(), h.Metadata, req.BrokerID)
 		}
 	}
 	if err != nil {
@@ -117,9 +117,9 @@ func (h *Handlers) HandleUnregisterBroker(r *network.Request) {
 	r.Reply(resp)
 }
 
-// forgetDrained removes a broker from the list of drained brokers, which get no new replicas. The next broker with the same
+// removeFromDrainedBrokers removes a broker from the list of drained brokers, which get no new replicas. The next broker with the same
 // id is a new one and must not start out drained.
-func forgetDrained(ctx context.Context, store metadata.Store, id int32) error {
+func removeFromDrainedBrokers(ctx context.Context, store metadata.Store, id int32) error {
 	if !slices.Contains(store.Image().DrainedBrokers(), id) {
 		return nil
 	}

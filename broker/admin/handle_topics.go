@@ -15,8 +15,8 @@ import (
 // commandContext returns the context for the metadata commands that a request asks for.
 func commandContext(r *network.Request) context.Context { return request.OnBehalfOf(r.Context(), r) }
 
-// withTimeout is like commandContext, with the timeout that the client has set.
-func (h *Handlers) withTimeout(r *network.Request, timeoutMs int32) (context.Context, context.CancelFunc) {
+// commandContextWithTimeout is like commandContext, with the timeout that the client has set.
+func (h *Handlers) commandContextWithTimeout(r *network.Request, timeoutMs int32) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(commandContext(r), time.Duration(timeoutMs)*time.Millisecond)
 }
 
@@ -35,7 +35,7 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 	spent := map[string]int{} // partitions charged to the quota, by topic
 	for _, t := range req.Topics {
 		refuse := func(code protocol.ErrorCode, message string) {
-			out := newCreatedTopic(t.Topic)
+			out := newCreateTopicEntry(t.Topic)
 			out.ErrorCode, out.ErrorMessage = int16(code), &message
 			refused = append(refused, out)
 		}
@@ -46,13 +46,13 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 			}
 			refuse(protocol.ErrInvalidRequest, "Creation of internal topic __cluster_metadata is prohibited.")
 		case names[t.Topic] > 1:
-			c.Topics = append(c.Topics, newTopicOf(t)) // the store returns one error for all duplicates
+			c.Topics = append(c.Topics, topicSpecFromRequest(t)) // the store returns one error for all duplicates
 		case (!onCluster || h.IsProtected(t.Topic)) && !h.Authorize(r, acl.Create, acl.Topic(t.Topic)):
 			refuse(protocol.ErrTopicAuthorizationFailed, "Authorization failed.")
 		default:
-			n := newTopicOf(t)
+			n := topicSpecFromRequest(t)
 			if h.Image().Topic(t.Topic) == nil { // only a topic that does not exist yet counts against the quota
-				if err := h.mutateBy(r, request.StrictCreateTopics, req.ValidateOnly, h.PartitionsOf(&n)); err != nil {
+				if err := h.chargeMutationQuota(r, request.StrictCreateTopics, req.ValidateOnly, h.PartitionsOf(&n)); err != nil {
 					refuse(request.CodeOf(err), *request.MessageOf(err))
 					continue
 				}
@@ -61,7 +61,7 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 			c.Topics = append(c.Topics, n)
 		}
 	}
-	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
+	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
 	defer cancel()
 	results, err := h.Metadata.CreateTopics(ctx, c)
 	if err != nil {
@@ -72,7 +72,7 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 	}
 	unmade := 0
 	for i := range results {
-		resp.Topics = append(resp.Topics, h.createdTopic(r, &results[i]))
+		resp.Topics = append(resp.Topics, h.createTopicResponseEntry(r, &results[i]))
 		if results[i].Err != nil {
 			unmade += spent[results[i].Name]
 		}
@@ -84,7 +84,7 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 	r.Reply(resp)
 }
 
-func newTopicOf(t kmsg.CreateTopicsRequestTopic) metadata.NewTopic {
+func topicSpecFromRequest(t kmsg.CreateTopicsRequestTopic) metadata.NewTopic {
 	n := metadata.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, ReplicationFactor: t.ReplicationFactor}
 	for _, a := range t.ReplicaAssignment {
 		n.Assignments = append(n.Assignments, metadata.ReplicaAssignment{Partition: a.Partition, Brokers: a.Replicas})
@@ -95,7 +95,7 @@ func newTopicOf(t kmsg.CreateTopicsRequestTopic) metadata.NewTopic {
 	return n
 }
 
-func newCreatedTopic(name string) kmsg.CreateTopicsResponseTopic {
+func newCreateTopicEntry(name string) kmsg.CreateTopicsResponseTopic {
 	out := kmsg.NewCreateTopicsResponseTopic()
 	out.Topic, out.NumPartitions, out.ReplicationFactor = name, -1, -1
 	out.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
@@ -105,8 +105,8 @@ func newCreatedTopic(name string) kmsg.CreateTopicsResponseTopic {
 // topicConfigMemory is about how many bytes a topic setting takes in a response, as a struct and encoded.
 const topicConfigMemory = 160
 
-func (h *Handlers) createdTopic(r *network.Request, res *metadata.CreateTopicResult) kmsg.CreateTopicsResponseTopic {
-	out := newCreatedTopic(res.Name)
+func (h *Handlers) createTopicResponseEntry(r *network.Request, res *metadata.CreateTopicResult) kmsg.CreateTopicsResponseTopic {
+	out := newCreateTopicEntry(res.Name)
 	if res.Err != nil {
 		out.ErrorCode, out.ErrorMessage = request.ErrorCode(res.Err), request.MessageOf(res.Err)
 		return out
@@ -140,7 +140,7 @@ func (h *Handlers) HandleDeleteTopics(r *network.Request) {
 	req := r.Msg.(*kmsg.DeleteTopicsRequest)
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	if !h.Config().Broker().Topics.DeleteEnable {
-		h.refuseDeletion(r, req, resp)
+		h.replyTopicDeletionDisabled(r, req, resp)
 		return
 	}
 	image := h.Image()
@@ -160,15 +160,15 @@ func (h *Handlers) HandleDeleteTopics(r *network.Request) {
 	named := map[metadata.TopicRef]int{}
 	for _, t := range asked {
 		if (t.Topic == nil) != (t.TopicID == [16]byte{}) {
-			named[topicRef(&t)]++
+			named[topicNameOrID(&t)]++
 		}
 	}
 	for _, t := range asked {
 		// A topic that is named more than once gets one error and is not deleted.
-		if n := named[topicRef(&t)]; n < 0 {
+		if n := named[topicNameOrID(&t)]; n < 0 {
 			continue
 		} else if n > 1 {
-			named[topicRef(&t)] = -1
+			named[topicNameOrID(&t)] = -1
 			what := "id"
 			if t.Topic != nil {
 				what = "name"
@@ -221,7 +221,7 @@ func (h *Handlers) HandleDeleteTopics(r *network.Request) {
 			}
 		}
 	}
-	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
+	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
 	defer cancel()
 	results, err := h.Metadata.DeleteTopics(ctx, refs)
 	if err != nil {
@@ -242,8 +242,8 @@ func nilIfEmpty(s string) *string {
 	return &s
 }
 
-// topicRef returns the name or the id by which a request names a topic.
-func topicRef(t *kmsg.DeleteTopicsRequestTopic) metadata.TopicRef {
+// topicNameOrID returns the name or the id by which a request names a topic.
+func topicNameOrID(t *kmsg.DeleteTopicsRequestTopic) metadata.TopicRef {
 	if t.Topic != nil {
 		return metadata.TopicRef{Name: *t.Topic}
 	}
@@ -262,7 +262,7 @@ func topicsToDelete(req *kmsg.DeleteTopicsRequest) []kmsg.DeleteTopicsRequestTop
 	return topics
 }
 
-func (h *Handlers) refuseDeletion(r *network.Request, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
+func (h *Handlers) replyTopicDeletionDisabled(r *network.Request, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
 	code := protocol.ErrTopicDeletionDisabled
 	if r.Version < 3 {
 		code = protocol.ErrInvalidRequest
@@ -301,7 +301,7 @@ func (h *Handlers) HandleCreatePartitions(r *network.Request) {
 		}
 		if topic := h.Image().Topic(t.Topic); topic != nil {
 			more := max(0, int(t.Count)-len(topic.Partitions))
-			if err := h.mutateBy(r, request.StrictCreatePartitions, req.ValidateOnly, more); err != nil {
+			if err := h.chargeMutationQuota(r, request.StrictCreatePartitions, req.ValidateOnly, more); err != nil {
 				add(t.Topic, err)
 				continue
 			}
@@ -309,7 +309,7 @@ func (h *Handlers) HandleCreatePartitions(r *network.Request) {
 		}
 		c.Topics = append(c.Topics, n)
 	}
-	ctx, cancel := h.withTimeout(r, req.TimeoutMillis)
+	ctx, cancel := h.commandContextWithTimeout(r, req.TimeoutMillis)
 	defer cancel()
 	results, err := h.Metadata.CreatePartitions(ctx, c)
 	if err != nil {

@@ -13,18 +13,18 @@ import (
 
 // The topics of the coordinators are created when they are first needed. In a new cluster this may be before all brokers
 // have joined, and the topic would keep too few replicas forever. So, as in Apache Kafka (KIP-115), such a topic is created
-// only when there are enough brokers. A broker that will remain the only one does not wait; see staysAlone.
+// only when there are enough brokers. A broker that will remain the only one does not wait; see expectsSingleBroker.
 
 // internalTopicCreations serializes the creation of internal topics.
 type internalTopicCreations struct {
 	mu      sync.Mutex
 	failing map[string]*request.RetryLog // rate-limits the warnings for each topic, because clients retry often
-	later   map[string]bool              // topics for which a createLater goroutine is waiting
+	later   map[string]bool              // topics for which a createWhenEnoughBrokers goroutine is waiting
 }
 
-// replicationSetting returns the name of the setting for the replication factor of an internal topic, and its value. For
+// replicationFactorSetting returns the name of the setting for the replication factor of an internal topic, and its value. For
 // other topics the name is empty, and the controller's default applies.
-func replicationSetting(c *config.Broker, topic string) (key string, factor int16) {
+func replicationFactorSetting(c *config.Broker, topic string) (key string, factor int16) {
 	switch topic {
 	case metadata.OffsetsTopic:
 		return "offsets.topic.replication.factor", c.Group.OffsetsTopicReplicationFactor
@@ -40,11 +40,11 @@ func replicationSetting(c *config.Broker, topic string) (key string, factor int1
 	return "", -1
 }
 
-// staysAlone reports whether this broker is expected to remain the only one, so that an internal topic should be created
+// expectsSingleBroker reports whether this broker is expected to remain the only one, so that an internal topic should be created
 // with one replica instead of waiting for more brokers. key names the setting for the topic's replication factor. A
 // standalone node always stays alone, because other nodes cannot join it. A node with a controller listener could be joined
 // by others. It is assumed to stay alone only if the metadata has no other node and the operator has not set key explicitly.
-func (h *Handlers) staysAlone(key string) bool {
+func (h *Handlers) expectsSingleBroker(key string) bool {
 	if !h.opts.Clustered {
 		return true
 	}
@@ -68,11 +68,11 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 	if image.Topic(name) != nil {
 		return nil
 	}
-	key, wanted := replicationSetting(h.Config().Broker(), name)
-	lowered := key != "" && wanted > 1 && h.staysAlone(key)
+	key, wanted := replicationFactorSetting(h.Config().Broker(), name)
+	lowered := key != "" && wanted > 1 && h.expectsSingleBroker(key)
 	code := protocol.ErrInvalidReplicationFactor
-	if lowered || hostCount(image) >= int(wanted) {
-		code = h.autoCreate(ctx, []string{name})[name]
+	if lowered || eligibleBrokerCount(image) >= int(wanted) {
+		code = h.autoCreateTopics(ctx, []string{name})[name]
 	}
 	if code != protocol.None {
 		if h.creations.failing == nil {
@@ -88,15 +88,15 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 			}
 			if code == protocol.ErrInvalidReplicationFactor && key != "" {
 				logger.Warn("An internal topic cannot be created until more brokers are available; clients that need it get COORDINATOR_NOT_AVAILABLE",
-					"topic", name, "brokers", hostCount(image), key, wanted)
+					"topic", name, "brokers", eligibleBrokerCount(image), key, wanted)
 			} else {
 				logger.Warn("Cannot create an internal topic", "topic", name, "err", code)
 			}
 		}
 		if key != "" {
-			if hostCount(image) < int(wanted) && !h.creations.later[name] {
+			if eligibleBrokerCount(image) < int(wanted) && !h.creations.later[name] {
 				h.creations.later[name] = true
-				h.wg.Go(func() { h.createLater(name, int(wanted)) })
+				h.wg.Go(func() { h.createWhenEnoughBrokers(name, int(wanted)) })
 			}
 			return protocol.ErrCoordinatorNotAvailable
 		}
@@ -111,8 +111,8 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 	return h.opts.WaitLoaded(ctx, name)
 }
 
-// hostCount returns how many brokers can get replicas of a new topic.
-func hostCount(image *metadata.Image) int {
+// eligibleBrokerCount returns how many brokers can get replicas of a new topic.
+func eligibleBrokerCount(image *metadata.Image) int {
 	drained, count := image.DrainedBrokers(), 0
 	for _, b := range image.Brokers() {
 		if !slices.Contains(drained, b.ID) {
@@ -122,11 +122,11 @@ func hostCount(image *metadata.Image) int {
 	return count
 }
 
-// createLater waits until there are enough brokers, and then creates an internal topic that a client has asked for.
-func (h *Handlers) createLater(name string, brokers int) {
+// createWhenEnoughBrokers waits until there are enough brokers, and then creates an internal topic that a client has asked for.
+func (h *Handlers) createWhenEnoughBrokers(name string, brokers int) {
 	enough := make(chan struct{}, 1)
 	look := func(_ *metadata.Delta, image *metadata.Image) {
-		if hostCount(image) >= brokers {
+		if eligibleBrokerCount(image) >= brokers {
 			select {
 			case enough <- struct{}{}:
 			default:

@@ -6,20 +6,20 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// askedTopic is a topic of a request, with the requested partitions and a value for each.
-type askedTopic[V any] struct {
+// requestedTopic is a topic of a request, with the requested partitions and a value for each.
+type requestedTopic[V any] struct {
 	name       string
-	partitions []askedPartition[V]
+	partitions []requestedPartition[V]
 }
 
-type askedPartition[V any] struct {
+type requestedPartition[V any] struct {
 	index int32
 	value V
 }
 
-// lastAsked returns the topics and partitions of a request in response order, as on Apache. A partition that the request
+// dedupeRequestedPartitions returns the topics and partitions of a request in response order, as on Apache. A partition that the request
 // names more than once keeps the position of its first occurrence and the value of its last.
-func lastAsked[V any](asked iter.Seq2[protocol.TopicPartition, V]) (topics []askedTopic[V]) {
+func dedupeRequestedPartitions[V any](asked iter.Seq2[protocol.TopicPartition, V]) (topics []requestedTopic[V]) {
 	type place struct{ topic, partition int }
 	byTopic, places := map[string]int{}, map[protocol.TopicPartition]place{}
 	for tp, v := range asked {
@@ -29,11 +29,11 @@ func lastAsked[V any](asked iter.Seq2[protocol.TopicPartition, V]) (topics []ask
 			if !ok {
 				t = len(topics)
 				byTopic[tp.Topic] = t
-				topics = append(topics, askedTopic[V]{name: tp.Topic})
+				topics = append(topics, requestedTopic[V]{name: tp.Topic})
 			}
 			at = place{t, len(topics[t].partitions)}
 			places[tp] = at
-			topics[t].partitions = append(topics[t].partitions, askedPartition[V]{index: tp.Partition})
+			topics[t].partitions = append(topics[t].partitions, requestedPartition[V]{index: tp.Partition})
 		}
 		topics[at.topic].partitions[at.partition].value = v
 	}

@@ -19,11 +19,11 @@ func TestOfAPartitionThatIsNamedTwiceTheLastCounts(t *testing.T) {
 			}
 		}
 	}
-	want := []askedTopic[string]{
-		{"b", []askedPartition[string]{{1, "last"}, {0, "b0"}}},
-		{"a", []askedPartition[string]{{0, "a0"}, {2, "a2"}}},
+	want := []requestedTopic[string]{
+		{"b", []requestedPartition[string]{{1, "last"}, {0, "b0"}}},
+		{"a", []requestedPartition[string]{{0, "a0"}, {2, "a2"}}},
 	}
-	if got := lastAsked(asked); !reflect.DeepEqual(got, want) {
+	if got := dedupeRequestedPartitions(asked); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 )
 
-// mutateBy charges partitions to the client's controller_mutation_rate quota with [request.ChargeMutations], unless the request is
+// chargeMutationQuota charges partitions to the client's controller_mutation_rate quota with [request.ChargeMutations], unless the request is
 // validate-only.
-func (h *Handlers) mutateBy(r *network.Request, strictFrom int16, validateOnly bool, partitions int) error {
+func (h *Handlers) chargeMutationQuota(r *network.Request, strictFrom int16, validateOnly bool, partitions int) error {
 	if validateOnly {
 		return nil
 	}

@@ -12,7 +12,7 @@ func TestTokensThatAreBeingCreatedCountAgainstTheLimit(t *testing.T) {
 	var room tokenLimits
 	token := &metadata.DelegationToken{Requester: "User:alice", Renewers: []string{strings.Repeat("r", 30_000)}}
 	var releases []func()
-	for range maxRequesterTokenBytes / tokenMemory(token) {
+	for range maxRequesterTokenBytes / estimatedTokenBytes(token) {
 		release, ok := room.reserve(metadata.EmptyImage, token)
 		if !ok {
 			t.Fatalf("refused after %d tokens", len(releases))

@@ -12,8 +12,8 @@ import (
 
 var errUsedSeeds = protocol.Errorf(protocol.ErrInvalidRequest, "Only brokers change %s.", metadata.UsedScramSeedsKey)
 
-// checkUsedSeeds returns an error if an alteration names the key.
-func checkUsedSeeds(a metadata.ConfigAlteration) error {
+// rejectUsedSeedsChange returns an error if an alteration names the key.
+func rejectUsedSeedsChange(a metadata.ConfigAlteration) error {
 	if slices.ContainsFunc(a.Changes, func(c metadata.ConfigChange) bool { return c.Name == metadata.UsedScramSeedsKey }) {
 		return errUsedSeeds
 	}

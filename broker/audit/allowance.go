@@ -110,6 +110,6 @@ func (l *Log) Summarize() {
 		if e.Outcome == Begun {
 			e.Outcome, e.Reason = Failed, ErrTooMany.Error()
 		}
-		l.store(e, func(error) {})
+		l.writeToSinks(e, func(error) {})
 	}
 }

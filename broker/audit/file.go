@@ -30,12 +30,12 @@ func (s *File) open() error {
 	if err != nil {
 		return err
 	}
-	s.f, s.torn = f, endsTorn(s.path)
+	s.f, s.torn = f, lacksFinalNewline(s.path)
 	return nil
 }
 
-// endsTorn reports whether the last line of a file has no line end. It reports false if the file cannot be read.
-func endsTorn(path string) bool {
+// lacksFinalNewline reports whether the last line of a file has no line end. It reports false if the file cannot be read.
+func lacksFinalNewline(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return false

@@ -82,7 +82,7 @@ func (l *Log) Record(e Event) error {
 		return nil
 	}
 	stored := make(chan error, 1)
-	l.write(e, func(err error) { stored <- err })
+	l.writeRateLimited(e, func(err error) { stored <- err })
 	late := time.NewTimer(storePatience)
 	defer late.Stop()
 	select {
@@ -99,15 +99,15 @@ func (l *Log) Record(e Event) error {
 // RecordAsync writes the event to every sink and does not wait for them.
 func (l *Log) RecordAsync(e Event) {
 	if l.Enabled() {
-		l.write(e, func(error) {})
+		l.writeRateLimited(e, func(error) {})
 	}
 }
 
-// write writes the event to every sink, and calls stored when all have finished. Repeated refusals and failed
+// writeRateLimited writes the event to every sink, and calls stored when all have finished. Repeated refusals and failed
 // authentications are written only once per Options.Every, with a count of the omitted ones. If such events come from one
 // address and differ only in their reason, the first few different reasons are written too. Successful logins and events
 // with NoRight are written only within their client's rate limit; see [eventAllowance].
-func (l *Log) write(e Event, stored func(error)) {
+func (l *Log) writeRateLimited(e Event, stored func(error)) {
 	e.Time, e.Node = l.opts.Now(), l.opts.Node
 	if (e.NoRight || e.Kind == Authentication && e.Outcome == Succeeded) && !l.isWithinAllowance(&e) {
 		switch {
@@ -130,12 +130,12 @@ func (l *Log) write(e Event, stored func(error)) {
 		}
 		e.Repeated = skipped
 	}
-	l.store(&e, stored)
+	l.writeToSinks(&e, stored)
 }
 
-// store gives the lines of an event to every sink, and calls stored when all have finished.
-func (l *Log) store(e *Event, stored func(error)) {
-	lines, err := linesOf(e, nil)
+// writeToSinks gives the lines of an event to every sink, and calls stored when all have finished.
+func (l *Log) writeToSinks(e *Event, stored func(error)) {
+	lines, err := appendEventLines(e, nil)
 	if err != nil {
 		l.countResult(e, err)
 		stored(err)
@@ -178,8 +178,8 @@ func (l *Log) countResult(e *Event, err error) {
 // max.message.bytes, and all changes must be recorded, however many they are.
 const lineMaxBytes = 256 << 10
 
-// linesOf appends the event as one line, or as several lines with a part of its changes each.
-func linesOf(e *Event, lines [][]byte) ([][]byte, error) {
+// appendEventLines appends the event as one line, or as several lines with a part of its changes each.
+func appendEventLines(e *Event, lines [][]byte) ([][]byte, error) {
 	line, err := json.Marshal(e)
 	if err != nil {
 		return lines, err
@@ -187,10 +187,10 @@ func linesOf(e *Event, lines [][]byte) ([][]byte, error) {
 	if n := len(e.Changes); len(line) > lineMaxBytes && n > 1 {
 		first, second := *e, *e
 		first.Changes, second.Changes, second.Repeated = e.Changes[:n/2], e.Changes[n/2:], 0
-		if lines, err = linesOf(&first, lines); err != nil {
+		if lines, err = appendEventLines(&first, lines); err != nil {
 			return lines, err
 		}
-		return linesOf(&second, lines)
+		return appendEventLines(&second, lines)
 	}
 	return append(lines, line), nil
 }

@@ -101,7 +101,7 @@ func (r *LogLimiter) entryLocked(l *logLineKey, now time.Time) *repeatCount {
 	}
 	if len(r.seen) >= r.Most && now.Sub(r.looked) >= r.Every/10 { // scan only occasionally, not for each line of a flood
 		r.looked = now
-		r.forgetLocked(now)
+		r.dropExpiredLocked(now)
 	}
 	if !r.places.Take(l.client) {
 		l.detail = other
@@ -151,9 +151,9 @@ func (r *LogLimiter) AllowVariant(client, kind, detail, variant string, now time
 	return skipped, true
 }
 
-// forgetLocked drops entries that were last written more than Every ago. If an entry still has a count of skipped lines,
+// dropExpiredLocked drops entries that were last written more than Every ago. If an entry still has a count of skipped lines,
 // it is kept for 60 times as long.
-func (r *LogLimiter) forgetLocked(now time.Time) {
+func (r *LogLimiter) dropExpiredLocked(now time.Time) {
 	for l, e := range r.seen {
 		if e.skipped == 0 && now.Sub(e.last) >= r.Every || now.Sub(e.last) >= 60*r.Every {
 			delete(r.seen, l)

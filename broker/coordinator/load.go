@@ -87,9 +87,9 @@ func (p *Partition[M, W]) startServing() (keys int, err error) {
 	}
 	p.status = active
 	loaded, a := p.machine.Begin()
-	p.queueLocked(a)
+	p.queueActionsLocked(a)
 	for _, e := range p.deferred {
-		p.queueLocked(p.machine.Step(e))
+		p.queueActionsLocked(p.machine.Step(e))
 	}
 	p.deferred = nil
 	p.mu.Unlock()
@@ -114,7 +114,7 @@ func (r *Runtime[M, W]) beginLoadLocked() {
 // endLoad records the end of an attempt to load a partition. Partitions that load concurrently are reported in a single
 // log line.
 func (r *Runtime[M, W]) endLoad(keys int, err error) {
-	var news loadNews
+	var news loadSummary
 	r.mu.Lock()
 	if err == nil {
 		r.news.partitions++
@@ -130,8 +130,8 @@ func (r *Runtime[M, W]) endLoad(keys int, err error) {
 	}
 }
 
-// loadNews counts the partitions and keys that were loaded, for one log line.
-type loadNews struct{ partitions, keys int }
+// loadSummary counts the partitions and keys that were loaded, for one log line.
+type loadSummary struct{ partitions, keys int }
 
 // WaitLoaded blocks until every partition that this broker leads has been loaded or has failed to load. If ctx ends first,
 // it returns ctx's error.

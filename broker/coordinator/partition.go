@@ -59,11 +59,11 @@ func (p *Partition[M, W]) LeaderEpoch() int32 { return p.leaderEpoch.Load() }
 func (p *Partition[M, W]) errorCode() protocol.ErrorCode {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.codeLocked()
+	return p.errorCodeLocked()
 }
 
-// codeLocked returns the error for requests.
-func (p *Partition[M, W]) codeLocked() protocol.ErrorCode {
+// errorCodeLocked returns the error for requests.
+func (p *Partition[M, W]) errorCodeLocked() protocol.ErrorCode {
 	switch p.status {
 	case active:
 		return protocol.None
@@ -77,23 +77,23 @@ func (p *Partition[M, W]) codeLocked() protocol.ErrorCode {
 // not active.
 func (p *Partition[M, W]) Do(event any) protocol.ErrorCode {
 	p.mu.Lock()
-	if code := p.codeLocked(); code != protocol.None {
+	if code := p.errorCodeLocked(); code != protocol.None {
 		p.mu.Unlock()
 		return code
 	}
 	a := p.machine.Step(event)
 	replies := a.Replies
 	a.Replies = nil // these depend on no write, and need not wait for one
-	p.queueLocked(a)
+	p.queueActionsLocked(a)
 	p.mu.Unlock()
-	call(replies)
+	callAll(replies)
 	p.drainQueues()
 	return protocol.None
 }
 
-// deliver is like Do, for an event that must not be lost. If the partition is loading, the event is queued until it is
+// doOrQueueUntilLoaded is like Do, for an event that must not be lost. If the partition is loading, the event is queued until it is
 // active.
-func (p *Partition[M, W]) deliver(event any) {
+func (p *Partition[M, W]) doOrQueueUntilLoaded(event any) {
 	for p.Do(event) == protocol.ErrCoordinatorLoadInProgress {
 		p.mu.Lock()
 		isKept := p.status == loading
@@ -114,20 +114,20 @@ func (p *Partition[M, W]) Inspect(f func(M)) protocol.ErrorCode {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.hasMachine {
-		return p.codeLocked()
+		return p.errorCodeLocked()
 	}
 	f(p.machine)
 	return protocol.None
 }
 
-// queueLocked queues a machine's actions. The method drainQueues executes them.
-func (p *Partition[M, W]) queueLocked(a Actions[W]) {
+// queueActionsLocked queues a machine's actions. The method drainQueues executes them.
+func (p *Partition[M, W]) queueActionsLocked(a Actions[W]) {
 	p.queue = append(p.queue, a.Writes...)
 	p.effects = append(p.effects, a.Effects...)
 	p.replies = append(p.replies, a.Replies...)
 }
 
-func call(list []func()) {
+func callAll(list []func()) {
 	for _, f := range list {
 		f()
 	}
@@ -150,7 +150,7 @@ func (p *Partition[M, W]) drainQueues() {
 		return
 	}
 	p.working = true
-	for n := 1; p.roundLocked(); n++ {
+	for n := 1; p.processQueuedLocked(); n++ {
 		if n%maxRounds != 0 {
 			continue
 		}
@@ -166,12 +166,12 @@ func (p *Partition[M, W]) drainQueues() {
 	p.working = false
 }
 
-// roundLocked processes the actions that are currently queued. It returns false if there was nothing to do.
+// processQueuedLocked processes the actions that are currently queued. It returns false if there was nothing to do.
 //
 // It runs the effects first, then the next append, and then the replies that were queued when the round began. If this
 // broker has the only replica, an append completes at once. With this order, the markers of a transaction and the record
 // that completes it are then written before the producer is answered, so its next transaction need not wait.
-func (p *Partition[M, W]) roundLocked() bool {
+func (p *Partition[M, W]) processQueuedLocked() bool {
 	effects, replies := p.effects, p.replies
 	p.effects, p.replies = nil, nil
 	p.callUnlocked(effects)
@@ -184,7 +184,7 @@ func (p *Partition[M, W]) roundLocked() bool {
 func (p *Partition[M, W]) callUnlocked(list []func()) {
 	if len(list) > 0 {
 		p.mu.Unlock()
-		call(list)
+		callAll(list)
 		p.mu.Lock()
 	}
 }
@@ -205,7 +205,7 @@ func (p *Partition[M, W]) appendLocked() bool {
 		p.mu.Unlock()
 		return true
 	}
-	a, err := p.takeLocked(maxBytes)
+	a, err := p.takeNextBatchLocked(maxBytes)
 	p.mu.Unlock()
 	if err == nil && p.builder.Count() > 0 {
 		r.stats.appends.Add(1)
@@ -220,8 +220,8 @@ func (p *Partition[M, W]) appendLocked() bool {
 	return true
 }
 
-// takeLocked moves the writes for the next batch from p.queue to p.inFlight, and adds their records to p.builder.
-func (p *Partition[M, W]) takeLocked(maxBytes int) (Append, error) {
+// takeNextBatchLocked moves the writes for the next batch from p.queue to p.inFlight, and adds their records to p.builder.
+func (p *Partition[M, W]) takeNextBatchLocked(maxBytes int) (Append, error) {
 	opts := p.runtime.opts
 	size, n := protocol.BatchOverhead, 0
 	for _, w := range p.queue {
@@ -268,7 +268,7 @@ func (p *Partition[M, W]) onAppended(offset int64, err error) {
 	for _, w := range p.inFlight {
 		n, _ := w.Size()
 		a := p.machine.Written(w, offset+int64(records), err)
-		p.queueLocked(a)
+		p.queueActionsLocked(a)
 		records += n
 		reload = reload || a.Reload
 	}
@@ -276,8 +276,8 @@ func (p *Partition[M, W]) onAppended(offset int64, err error) {
 	p.inFlight = p.inFlight[:0]
 	if reload {
 		// The queued writes were decided on state that differs from the log, so they must not be appended.
-		p.replies = append(p.replies, p.failLocked(err)...)
-		p.forgetLocked(loading)
+		p.replies = append(p.replies, p.failWritesLocked(err)...)
+		p.dropMachineLocked(loading)
 	}
 	p.mu.Unlock()
 	if err != nil && records > 0 {
@@ -299,9 +299,9 @@ func (p *Partition[M, W]) onAppended(offset int64, err error) {
 	p.drainQueues()
 }
 
-// failLocked fails all unfinished writes with err, including any new writes that the machine returns in response. It
+// failWritesLocked fails all unfinished writes with err, including any new writes that the machine returns in response. It
 // returns the resulting replies.
-func (p *Partition[M, W]) failLocked(err error) (replies []func()) {
+func (p *Partition[M, W]) failWritesLocked(err error) (replies []func()) {
 	unfinished := slices.Concat(p.inFlight, p.queue)
 	for len(unfinished) > 0 {
 		a := p.machine.Written(unfinished[0], -1, err)
@@ -311,8 +311,8 @@ func (p *Partition[M, W]) failLocked(err error) (replies []func()) {
 	return replies
 }
 
-// forgetLocked drops the machine and its queued writes and effects. Queued replies are still sent.
-func (p *Partition[M, W]) forgetLocked(next partitionStatus) {
+// dropMachineLocked drops the machine and its queued writes and effects. Queued replies are still sent.
+func (p *Partition[M, W]) dropMachineLocked(next partitionStatus) {
 	var none M
 	p.status, p.machine, p.hasMachine = next, none, false
 	p.queue, p.inFlight, p.effects = nil, nil, nil
@@ -326,10 +326,10 @@ func (p *Partition[M, W]) resign() {
 	var replies []func()
 	p.mu.Lock()
 	if p.status == active {
-		replies = append(p.failLocked(ErrResigned), p.machine.Unload().Replies...)
+		replies = append(p.failWritesLocked(ErrResigned), p.machine.Unload().Replies...)
 	}
-	p.forgetLocked(resigned)
+	p.dropMachineLocked(resigned)
 	p.deferred = nil
 	p.mu.Unlock()
-	call(replies)
+	callAll(replies)
 }

@@ -42,7 +42,7 @@ type Runtime[M Machine[W], W Write] struct {
 	closed     bool          // Invariant: once it is set, no goroutine is added to the wait group above
 	loading    int           // number of load attempts that are running or about to start
 	loaded     chan struct{} // closed whenever the counter above is 0
-	news       loadNews      // what was loaded since the count of attempts was last 0
+	news       loadSummary   // what was loaded since the count of attempts was last 0
 }
 
 // Stats holds counters since the runtime was created, and the current numbers of partitions.
@@ -230,14 +230,14 @@ func (r *Runtime[M, W]) Do(key string, event any) protocol.ErrorCode {
 // event is kept, and handled before the first request.
 func (r *Runtime[M, W]) Deliver(partition int32, event any) {
 	if p := r.ledPartition(partition); p != nil {
-		p.deliver(event)
+		p.doOrQueueUntilLoaded(event)
 	}
 }
 
 // DeliverAll is like Deliver, for all partitions.
 func (r *Runtime[M, W]) DeliverAll(event any) {
 	for _, p := range r.Partitions() {
-		p.deliver(event)
+		p.doOrQueueUntilLoaded(event)
 	}
 }
 

@@ -23,11 +23,11 @@ func (f *fetch) replyError(code protocol.ErrorCode) {
 			}
 		}
 	}
-	f.encode()
+	f.encodeAndSend()
 }
 
-// addPartition adds an entry for the i-th partition to the answer. It begins a new topic if needed.
-func (f *fetch) addPartition(i int) *protocol.FetchResponsePartition {
+// addResponsePartition adds an entry for the i-th partition to the answer. It begins a new topic if needed.
+func (f *fetch) addResponsePartition(i int) *protocol.FetchResponsePartition {
 	p := &f.partitions[i]
 	last := len(f.resp.Topics) - 1
 	if last < 0 || f.resp.Topics[last].Name != p.name || f.resp.Topics[last].ID != p.key.id {
@@ -42,8 +42,8 @@ func (f *fetch) reply() {
 		f.h.Sockets.Timers.Stop(&f.expired)
 		f.c.WaitingFetches.Add(-1)
 	}
-	if f.overQuota() {
-		f.answerNothingYet()
+	if f.chargeOrThrottle() {
+		f.replyThrottled()
 		return
 	}
 	if bytes := f.answerPartitions(); f.replica {
@@ -51,7 +51,7 @@ func (f *fetch) reply() {
 	} else {
 		f.h.Metrics.BytesOut.Add(bytes)
 	}
-	f.encode()
+	f.encodeAndSend()
 }
 
 // answerPartitions adds the partitions to the response and records in the session which offsets the client was sent. It
@@ -80,9 +80,9 @@ func (f *fetch) answerPartitions() (bytes int64) {
 	return bytes
 }
 
-// overQuota charges the size of the answer to the client's fetch quota. It returns true if the client must be throttled
+// chargeOrThrottle charges the size of the answer to the client's fetch quota. It returns true if the client must be throttled
 // first. In that case nothing is charged, and the answer must not contain any records.
-func (f *fetch) overQuota() bool {
+func (f *fetch) chargeOrThrottle() bool {
 	if f.replica || !f.h.Quotas.Limits().Any(quota.Fetch) {
 		return false
 	}
@@ -94,9 +94,9 @@ func (f *fetch) overQuota() bool {
 	return f.r.Throttle > 0
 }
 
-// answerNothingYet sends a response without partitions to a fetch that exceeds its quota. The session is not updated, so a
+// replyThrottled sends a response without partitions to a fetch that exceeds its quota. The session is not updated, so a
 // later response still reports the changes. A full fetch gets no session.
-func (f *fetch) answerNothingYet() {
+func (f *fetch) replyThrottled() {
 	f.dropRegions()
 	switch {
 	case f.session == nil:
@@ -105,7 +105,7 @@ func (f *fetch) answerNothingYet() {
 	default:
 		f.resp.SessionID = f.session.id
 	}
-	f.encode()
+	f.encodeAndSend()
 }
 
 // answerPartition puts the i-th partition into the answer. An incremental answer leaves it out if it has nothing new for
@@ -114,14 +114,14 @@ func (f *fetch) answerPartition(i int) int64 {
 	res := &f.results[i]
 	if f.session != nil {
 		if res.isBehind {
-			f.session.markUnread(f.partitions[i].key)
+			f.session.markForReread(f.partitions[i].key)
 		}
-		if must := f.session.noteIfChanged(&res.out, f.partitions[i].key, f.full); !must && !f.full {
+		if must := f.session.updateSentOffsets(&res.out, f.partitions[i].key, f.full); !must && !f.full {
 			res.region.Release()
 			return 0
 		}
 	}
-	out := f.addPartition(i)
+	out := f.addResponsePartition(i)
 	*out = res.out
 	f.owner = append(f.owner, i)
 	size := int64(max(0, res.out.RecordsSize))
@@ -133,8 +133,8 @@ func (f *fetch) answerPartition(i int) int64 {
 	return size
 }
 
-// encode encodes the response and sends it.
-func (f *fetch) encode() {
+// encodeAndSend encodes the response and sends it.
+func (f *fetch) encodeAndSend() {
 	r := f.r
 	f.resp.ThrottleMs = request.ThrottleMs(r)
 	encoded, gaps, err := f.resp.AppendFrame(r.Encoded[:0], f.gaps[:0], r.Version, r.CorrelationID)

@@ -34,7 +34,7 @@ func TestALargeFetchMayLookWhileItsTimerFires(t *testing.T) {
 	f := &fetch{large: true}
 	over := make(chan struct{})
 	go func() {
-		f.timeOut(replication.Wait(nil, log.UpToHighWatermark, 1, func() {}))
+		f.onTimerFired(replication.Wait(nil, log.UpToHighWatermark, 1, func() {}))
 		close(over)
 	}()
 	f.mu.Lock()

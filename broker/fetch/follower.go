@@ -33,8 +33,8 @@ func (f *fetch) checkFollower(image *metadata.Image, p *fetchPartition, role *re
 	return nil
 }
 
-// isHeld reports whether a follower's fetch should wait instead of getting err. See earlyFollowerHold.
-func (f *fetch) isHeld(err error) bool {
+// shouldDelayFollowerError reports whether a follower's fetch should wait instead of getting err. See earlyFollowerHold.
+func (f *fetch) shouldDelayFollowerError(err error) bool {
 	if !f.replica || f.late.Load() || !errors.Is(err, protocol.ErrUnknownLeaderEpoch) || time.Now().After(f.holdUntil) {
 		return false
 	}
@@ -42,9 +42,9 @@ func (f *fetch) isHeld(err error) bool {
 	return true
 }
 
-// noteFollower reports a follower's fetch offset to the partition, once per request. This may raise the high watermark, so
-// noteFollower also updates the offsets in the response.
-func (f *fetch) noteFollower(partition *replication.Partition, l *log.Log, role *replication.Role, p *fetchPartition, res *fetchResult) {
+// reportFollowerOffset reports a follower's fetch offset to the partition, once per request. This may raise the high watermark, so
+// reportFollowerOffset also updates the offsets in the response.
+func (f *fetch) reportFollowerOffset(partition *replication.Partition, l *log.Log, role *replication.Role, p *fetchPartition, res *fetchResult) {
 	if p.noted {
 		return
 	}
@@ -55,13 +55,13 @@ func (f *fetch) noteFollower(partition *replication.Partition, l *log.Log, role 
 	})
 	if err == nil {
 		f.c.Follower.Store(f.replicaID + 1)
-		describeOffsets(&res.out, l)
+		setResponseOffsets(&res.out, l)
 	}
 }
 
-// hasNews reports whether the follower does not know the partition's current high watermark or log start offset. Such a
+// followerHasStaleOffsets reports whether the follower does not know the partition's current high watermark or log start offset. Such a
 // fetch is answered at once, so that consumers that read from the follower do not lag behind.
-func (f *fetch) hasNews(p *fetchPartition, res *fetchResult) bool {
+func (f *fetch) followerHasStaleOffsets(p *fetchPartition, res *fetchResult) bool {
 	if f.session == nil {
 		return false
 	}
@@ -75,9 +75,9 @@ func (f *fetch) hasNews(p *fetchPartition, res *fetchResult) bool {
 	return told.highWatermark != res.out.HighWatermark || told.logStartOffset != res.out.LogStartOffset
 }
 
-// preferNearest directs the consumer to a follower in its own rack. It reports false if there is none, or if this broker
+// redirectToRackReplica directs the consumer to a follower in its own rack. It reports false if there is none, or if this broker
 // is in that rack itself.
-func (f *fetch) preferNearest(image *metadata.Image, partition *replication.Partition, l *log.Log, p *fetchPartition, res *fetchResult) bool {
+func (f *fetch) redirectToRackReplica(image *metadata.Image, partition *replication.Partition, l *log.Log, p *fetchPartition, res *fetchResult) bool {
 	if f.h.Config().Broker().Rack == f.rack {
 		return false
 	}
@@ -93,18 +93,18 @@ func (f *fetch) preferNearest(image *metadata.Image, partition *replication.Part
 		return false
 	}
 	res.out.PreferredReadReplica = nearest
-	describeOffsets(&res.out, l)
+	setResponseOffsets(&res.out, l)
 	return true
 }
 
-func describeOffsets(out *protocol.FetchResponsePartition, l *log.Log) {
+func setResponseOffsets(out *protocol.FetchResponsePartition, l *log.Log) {
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = l.HighWatermark(), l.LastStableOffset(), l.LogStartOffset()
 }
 
-// isHurried reports whether a follower's fetch must stop waiting because this broker has just become the leader of a
+// mustEndFollowerWait reports whether a follower's fetch must stop waiting because this broker has just become the leader of a
 // partition. The waiting fetch does not include that partition, and the follower can add it only in its next request. See
 // hurriedWait.
-func (f *fetch) isHurried() bool {
+func (f *fetch) mustEndFollowerWait() bool {
 	now := time.Now()
 	return now.UnixNano() < f.h.hurryUntil.Load() && now.Sub(f.r.Received) >= hurriedWait
 }
@@ -117,7 +117,7 @@ func (f *fetch) createSession(usesIDs bool) {
 		feed = &replication.Feed{Broker: f.replicaID}
 	}
 	f.session = f.h.sessions.create(f.partitions, f.r.Session.Principal, usesIDs, feed != nil, feed)
-	if !f.isFed() {
+	if !f.hasFeed() {
 		return
 	}
 	f.session.mu.Lock()
@@ -128,11 +128,11 @@ func (f *fetch) createSession(usesIDs bool) {
 	}
 }
 
-// isFed reports whether the session has a feed. If so, the fetch reads only the partitions that have changed.
-func (f *fetch) isFed() bool { return f.session != nil && f.session.feed != nil }
+// hasFeed reports whether the session has a feed. If so, the fetch reads only the partitions that have changed.
+func (f *fetch) hasFeed() bool { return f.session != nil && f.session.feed != nil }
 
 // addToFeed adds a partition to the session's feed. If this broker does not host the partition, the partition goes into
-// session.unhosted instead, and addHosted tries again later. The caller must hold the session's lock.
+// session.unhosted instead, and addNewlyHostedPartitions tries again later. The caller must hold the session's lock.
 func (f *fetch) addToFeed(p *sessionPartition) {
 	p.read = f.session.reads
 	name := p.name
@@ -161,9 +161,9 @@ func (f *fetch) addToFeed(p *sessionPartition) {
 	f.session.unhosted[p] = struct{}{}
 }
 
-// addHosted adds those partitions of session.unhosted that this broker now hosts to the feed and to the fetch. The caller
+// addNewlyHostedPartitions adds those partitions of session.unhosted that this broker now hosts to the feed and to the fetch. The caller
 // must hold the session's lock.
-func (f *fetch) addHosted() {
+func (f *fetch) addNewlyHostedPartitions() {
 	for p := range f.session.unhosted {
 		if e := f.session.partitions[p.key]; e == nil || e.Value.(*sessionPartition) != p {
 			delete(f.session.unhosted, p)
@@ -175,9 +175,9 @@ func (f *fetch) addHosted() {
 	}
 }
 
-// chooseForFollower selects the partitions that a follower's incremental fetch reads: those that the request names, and
+// selectFollowerPartitions selects the partitions that a follower's incremental fetch reads: those that the request names, and
 // those that have changed. The caller must hold the session's lock.
-func (f *fetch) chooseForFollower() {
+func (f *fetch) selectFollowerPartitions() {
 	f.session.reads++
 	for i := range f.partitions {
 		if e := f.session.partitions[f.partitions[i].key]; e != nil {
@@ -190,11 +190,11 @@ func (f *fetch) chooseForFollower() {
 		// every partition must see a fetch with the new epoch.
 		f.session.replicaEpoch = f.replicaEpoch
 		for key := range f.session.partitions {
-			f.session.markUnread(key)
+			f.session.markForReread(key)
 		}
 	}
-	f.addHosted()
-	f.addChangedLocked()
+	f.addNewlyHostedPartitions()
+	f.addChangedPartitionsLocked()
 	// Rotate the list so that the changed partitions come before those listed in the request. The changed ones include
 	// partitions for which the last response had no room.
 	slices.Reverse(f.partitions[:named])
@@ -202,14 +202,14 @@ func (f *fetch) chooseForFollower() {
 	slices.Reverse(f.partitions)
 }
 
-// addChanged adds the partitions that have changed since the last read.
-func (f *fetch) addChanged() {
+// addChangedPartitions adds the partitions that have changed since the last read.
+func (f *fetch) addChangedPartitions() {
 	f.session.mu.Lock()
 	defer f.session.mu.Unlock()
-	f.addChangedLocked()
+	f.addChangedPartitionsLocked()
 }
 
-func (f *fetch) addChangedLocked() {
+func (f *fetch) addChangedPartitionsLocked() {
 	for _, entry := range f.session.feed.Take() {
 		p := entry.Owner.(*sessionPartition)
 		if e := f.session.partitions[p.key]; e == nil || e.Value.(*sessionPartition) != p {
@@ -233,13 +233,13 @@ func (f *fetch) parkOnFeed() bool {
 		f.waiter.Cancel()
 		return false
 	}
-	f.waitFor(f.waiter)
+	f.armDeadlineAndClose(f.waiter)
 	return true
 }
 
-// markUnread makes the next request read a partition again, even if that request does not name it. The session's lock is
+// markForReread makes the next request read a partition again, even if that request does not name it. The session's lock is
 // held.
-func (f *session) markUnread(key fetchKey) {
+func (f *session) markForReread(key fetchKey) {
 	if e := f.partitions[key]; e != nil {
 		if entry := e.Value.(*sessionPartition).entry; entry != nil {
 			entry.Mark()

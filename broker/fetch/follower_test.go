@@ -18,7 +18,7 @@ func (noMetadata) Image() *metadata.Image { return nil }
 // The connection of a catch-up fetcher is idle once its replicas have caught up, and connections.max.idle.ms closes it. The
 // leader must not conclude that the follower, which still fetches over another connection, has hung up.
 func TestConnectionWithoutPartitionsIsNotAFollowers(t *testing.T) {
-	h := &Handlers{Context: &request.Context{Metadata: noMetadata{}}, sessions: newSessions(1, 0)}
+	h := &Handlers{Context: &request.Context{Metadata: noMetadata{}}, sessions: newSessionCache(1, 0)}
 	client, r := new(request.Client), &network.Request{Session: &network.Session{}, Version: 17}
 	session := h.sessions.create([]fetchPartition{{}}, r.Session.Principal, true, true, &replication.Feed{Broker: 2})
 	client.Follower.Store(2 + 1)

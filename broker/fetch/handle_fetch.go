@@ -111,7 +111,7 @@ func (h *Handlers) HandleFetch(r *network.Request) {
 		return
 	}
 	if f.req.IsolationLevel < 0 || f.req.IsolationLevel > 1 {
-		if f.anyFound() {
+		if f.anyPartitionReadable() {
 			if f.session != nil && f.full {
 				f.h.sessions.remove(f.session.id, f.r.Session.Principal)
 			}
@@ -222,7 +222,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 			f.h.sessions.remove(id, f.r.Session.Principal)
 		}
 		f.reserveMemory(asked)
-		f.takePartitions(usesIDs)
+		f.copyRequestPartitions(usesIDs)
 		if epoch == initialSessionEpoch && f.r.Version >= 7 {
 			f.createSession(usesIDs)
 		}
@@ -246,7 +246,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 	if usesIDs != session.usesIDs {
 		return protocol.ErrFetchSessionTopicIDError
 	}
-	f.takePartitions(usesIDs)
+	f.copyRequestPartitions(usesIDs)
 	memory := session.memory
 	for i := range f.partitions {
 		session.put(f.partitions[i])
@@ -274,7 +274,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 	}
 	f.session, f.full = session, false
 	if session.feed != nil {
-		f.chooseForFollower()
+		f.selectFollowerPartitions()
 		return protocol.None
 	}
 	f.partitions = f.partitions[:0]
@@ -298,9 +298,9 @@ func (f *fetch) reserveMemory(partitions int) {
 	f.large = true
 }
 
-// takePartitions copies the request's partitions to f.partitions. The topic names in the copy do not point into the
+// copyRequestPartitions copies the request's partitions to f.partitions. The topic names in the copy do not point into the
 // request's buffer, so they stay valid after the handler returns.
-func (f *fetch) takePartitions(usesIDs bool) {
+func (f *fetch) copyRequestPartitions(usesIDs bool) {
 	image := f.h.Image()
 	for t := range f.req.Topics {
 		asked := &f.req.Topics[t]
@@ -330,12 +330,12 @@ func (f *fetch) takePartitions(usesIDs bool) {
 	}
 }
 
-// anyFound reports whether at least one partition exists here and may be read. Only then does Apache fail a request with
+// anyPartitionReadable reports whether at least one partition exists here and may be read. Only then does Apache fail a request with
 // an unknown isolation level.
-func (f *fetch) anyFound() bool {
+func (f *fetch) anyPartitionReadable() bool {
 	image := f.h.Image()
 	for i := range f.partitions {
-		if _, err := f.find(image, &f.partitions[i]); err == nil {
+		if _, err := f.authorizeAndFindPartition(image, &f.partitions[i]); err == nil {
 			return true
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// leastTimestamp returns the lowest special (negative) timestamp that a version of ListOffsets supports.
-func leastTimestamp(version int16) int64 {
+// lowestSpecialTimestamp returns the lowest special (negative) timestamp that a version of ListOffsets supports.
+func lowestSpecialTimestamp(version int16) int64 {
 	switch {
 	case version >= 11:
 		return log.TimestampEarliestPendingUpload
@@ -91,7 +91,7 @@ func (h *Handlers) listOffset(r *network.Request, topic string, asked *kmsg.List
 	if duplicate && r.Version >= 1 {
 		return protocol.ErrInvalidRequest
 	}
-	if asked.Timestamp < leastTimestamp(r.Version) {
+	if asked.Timestamp < lowestSpecialTimestamp(r.Version) {
 		return protocol.ErrUnsupportedVersion
 	}
 	if req.ReplicaID < 0 && (req.IsolationLevel < 0 || req.IsolationLevel > 1) {
@@ -154,7 +154,7 @@ func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 		for _, asked := range t.Partitions {
 			out := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			out.Partition, out.LeaderEpoch, out.EndOffset = asked.Partition, -1, -1
-			epoch, end, err := h.epochEnd(r, t.Topic, &asked)
+			epoch, end, err := h.leaderEpochEndOffset(r, t.Topic, &asked)
 			if err != nil {
 				out.ErrorCode = request.ErrorCode(err)
 			} else {
@@ -167,7 +167,7 @@ func (h *Handlers) HandleOffsetForLeaderEpoch(r *network.Request) {
 	r.Reply(resp)
 }
 
-func (h *Handlers) epochEnd(r *network.Request, topic string, asked *kmsg.OffsetForLeaderEpochRequestTopicPartition) (int32, int64, error) {
+func (h *Handlers) leaderEpochEndOffset(r *network.Request, topic string, asked *kmsg.OffsetForLeaderEpochRequestTopicPartition) (int32, int64, error) {
 	if h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() && !h.Authorize(r, acl.Describe, acl.Topic(topic)) {
 		return -1, -1, protocol.ErrTopicAuthorizationFailed
 	}

@@ -32,12 +32,14 @@ type Handlers struct {
 
 // New returns handlers.
 func New(c *request.Context, opts Options) *Handlers {
-	return &Handlers{Context: c, sending: opts.Sending, sessions: newSessions(opts.SessionSlots, opts.SessionMemory)}
+	return &Handlers{Context: c, sending: opts.Sending, sessions: newSessionCache(opts.SessionSlots, opts.SessionMemory)}
 }
 
 // Sessions returns the number of fetch sessions, the number of partitions in them, and how many sessions were evicted
 // since the start.
-func (h *Handlers) Sessions() (sessions, partitions int, evicted int64) { return h.sessions.count() }
+func (h *Handlers) Sessions() (sessions, partitions int, evicted int64) {
+	return h.sessions.statistics()
+}
 
 // For hurriedPeriod after this broker becomes the leader of a partition, followers' fetches wait at most hurriedWait. A
 // fetch that is already waiting does not include the new partition, and the follower can add it only in its next request.

@@ -22,14 +22,14 @@ const inlineRegion = 8 << 10
 // maxInline bounds the bytes that are copied into one answer for a consumer. The rest is sent by sendfile.
 const maxInline = 1 << 20
 
-// read reads all partitions into f.results. It reports whether the answer can be sent: there are enough bytes or an error,
+// readAllPartitions reads all partitions into f.results. It reports whether the answer can be sent: there are enough bytes or an error,
 // or there is nothing to wait for.
-func (f *fetch) read() bool {
+func (f *fetch) readAllPartitions() bool {
 	f.results = f.results[:0]
 	f.held.Store(false)
 	f.r.Scratch, f.starved = f.r.Scratch[:0], false
 	image := f.h.Image()
-	enough := len(f.partitions) == 0 && !f.isFed()
+	enough := len(f.partitions) == 0 && !f.hasFeed()
 	left, got, found := f.maxBytes, int64(0), int64(0)
 	for i := range f.partitions {
 		f.results = append(f.results, fetchResult{})
@@ -43,8 +43,8 @@ func (f *fetch) read() bool {
 		switch {
 		case err != nil:
 			f.failPartition(&f.partitions[i], res, err)
-			enough = enough || !f.isHeld(err)
-		case res.out.DivergingEpoch != nil, res.out.PreferredReadReplica >= 0, f.replica && f.hasNews(&f.partitions[i], res):
+			enough = enough || !f.shouldDelayFollowerError(err)
+		case res.out.DivergingEpoch != nil, res.out.PreferredReadReplica >= 0, f.replica && f.followerHasStaleOffsets(&f.partitions[i], res):
 			enough = true
 		}
 		if res.source != nil {
@@ -59,7 +59,7 @@ func (f *fetch) read() bool {
 	}
 	f.h.Metrics.Fetches.Add(found)
 	if f.starved {
-		f.holdForMemory()
+		f.noteNoConversionMemory()
 	}
 	return enough || got >= f.minBytes || f.starved && got > 0
 }
@@ -70,7 +70,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	res.out = protocol.FetchResponsePartition{
 		Partition: p.key.partition, HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1, PreferredReadReplica: -1,
 	}
-	partition, err := f.find(image, p)
+	partition, err := f.authorizeAndFindPartition(image, p)
 	if err != nil {
 		// Apache checks its metadata before it reads, and puts the partitions that fail this check at the end of the answer.
 		res.refused = f.waiter == nil && err != protocol.ErrInconsistentTopicID
@@ -97,19 +97,19 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	if f.r.Version < 10 && f.topicIsZstd(l) {
 		return protocol.ErrUnsupportedCompressionType
 	}
-	if f.rack != "" && f.preferNearest(image, partition, l, p, res) {
+	if f.rack != "" && f.redirectToRackReplica(image, partition, l, p, res) {
 		return nil
 	}
 	if res.out.DivergingEpoch, err = replication.DivergingEpoch(l, p.lastFetchedEpoch, p.fetchOffset); err != nil {
 		return err
 	}
 	if res.out.DivergingEpoch != nil {
-		describeOffsets(&res.out, l)
+		setResponseOffsets(&res.out, l)
 		return nil
 	}
 	most := int(min(int64(p.partitionMaxBytes), left, math.MaxInt32))
 	if most < 0 {
-		return f.readNothing(l, p, res)
+		return f.handleNegativeSizeLimit(l, p, res)
 	}
 	// With a hard limit (v0–v2) the first batch is still read whole. After conversion it is cut at the limit, and the cut
 	// message tells the client to ask for more.
@@ -119,9 +119,9 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	}
 	res.out.HighWatermark, res.out.LastStableOffset, res.out.LogStartOffset = data.HighWatermark, data.LastStableOffset, data.LogStartOffset
 	if f.replica {
-		f.noteFollower(partition, l, role, p, res)
+		f.reportFollowerOffset(partition, l, role, p, res)
 	}
-	f.describeAborted(&res.out, data.AbortedTransactions)
+	f.setAbortedTransactions(&res.out, data.AbortedTransactions)
 	if data.FirstBatchTooBig && !f.hardLimit {
 		// The first batch does not fit, because other partitions have filled the answer. A part of it would be useless.
 		// Apache leaves out the aborted transactions then, too.
@@ -130,9 +130,9 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	}
 	res.region = data.Region
 	res.out.RecordsSize = int(res.region.Size())
-	res.isBehind = res.out.RecordsSize == 0 && f.isFed() && p.fetchOffset < l.LogEndOffset()
+	res.isBehind = res.out.RecordsSize == 0 && f.hasFeed() && p.fetchOffset < l.LogEndOffset()
 	if f.r.Version <= 3 && res.region.Size() > 0 {
-		return f.readOld(l, p, res, data.NextOffset, most, minOneBatch)
+		return f.readDownConverted(l, p, res, data.NextOffset, most, minOneBatch)
 	}
 	if res.region.Size() > 0 && res.region.Size() < inlineRegion && (f.replica || len(f.r.Scratch) < maxInline) {
 		return f.copyRegion(res)
@@ -140,9 +140,9 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	return nil
 }
 
-// readNothing handles a negative size limit. As with Apache, the answer is empty if there are no records to read, and an
+// handleNegativeSizeLimit handles a negative size limit. As with Apache, the answer is empty if there are no records to read, and an
 // error otherwise.
-func (f *fetch) readNothing(l *log.Log, p *fetchPartition, res *fetchResult) error {
+func (f *fetch) handleNegativeSizeLimit(l *log.Log, p *fetchPartition, res *fetchResult) error {
 	data, err := l.Read(p.fetchOffset, 1, f.upTo, true)
 	if err != nil {
 		return err
@@ -153,13 +153,13 @@ func (f *fetch) readNothing(l *log.Log, p *fetchPartition, res *fetchResult) err
 		return protocol.ErrUnknownServerError
 	}
 	res.out.HighWatermark, res.out.LastStableOffset, res.out.LogStartOffset = data.HighWatermark, data.LastStableOffset, data.LogStartOffset
-	f.describeAborted(&res.out, nil)
+	f.setAbortedTransactions(&res.out, nil)
 	return nil
 }
 
-// describeAborted sets the aborted transactions of the records that were read. Only clients with isolation level
+// setAbortedTransactions sets the aborted transactions of the records that were read. Only clients with isolation level
 // read_committed get this list, which may be empty.
-func (f *fetch) describeAborted(out *protocol.FetchResponsePartition, aborted []log.AbortedTransaction) {
+func (f *fetch) setAbortedTransactions(out *protocol.FetchResponsePartition, aborted []log.AbortedTransaction) {
 	if f.upTo != log.UpToLastStable {
 		return
 	}
@@ -169,8 +169,8 @@ func (f *fetch) describeAborted(out *protocol.FetchResponsePartition, aborted []
 	}
 }
 
-// find authorizes and finds a partition, in that order.
-func (f *fetch) find(image *metadata.Image, p *fetchPartition) (*replication.Partition, error) {
+// authorizeAndFindPartition authorizes and finds a partition, in that order.
+func (f *fetch) authorizeAndFindPartition(image *metadata.Image, p *fetchPartition) (*replication.Partition, error) {
 	name := p.name
 	if f.session != nil && f.session.usesIDs || f.r.Version >= 13 {
 		// A topic id stays bound to the name that it had when the client first requested it. If the topic is deleted later,
@@ -223,10 +223,10 @@ const maxEmptyReads = 10_000
 // no records. The client then asks for more bytes next time.
 var overflow = [...]byte{255, 255, 255, 255, 255, 255, 255, 255, 127, 255, 255, 255}
 
-// readOld down-converts the records for a client of Fetch v0–v3. Control records do not exist in the old formats and are
-// dropped. If no records are left, readOld continues with the following batches, because an empty response would not let
+// readDownConverted down-converts the records for a client of Fetch v0–v3. Control records do not exist in the old formats and are
+// dropped. If no records are left, readDownConverted continues with the following batches, because an empty response would not let
 // the client advance its offset.
-func (f *fetch) readOld(l *log.Log, p *fetchPartition, res *fetchResult, next int64, most int, minOneBatch bool) error {
+func (f *fetch) readDownConverted(l *log.Log, p *fetchPartition, res *fetchResult, next int64, most int, minOneBatch bool) error {
 	if !f.h.Config().TopicDownConversion(f.h.Image().Config(metadata.TopicResource, p.name)) {
 		return protocol.ErrUnsupportedVersion
 	}
@@ -273,9 +273,9 @@ func (f *fetch) readOld(l *log.Log, p *fetchPartition, res *fetchResult, next in
 // again and is answered. Without the wait, the client would repeat its fetch as fast as it can.
 const starvedWait = 100 * time.Millisecond
 
-// holdForMemory is called when there was no memory to down-convert records. If the fetch is then parked, it waits for
+// noteNoConversionMemory is called when there was no memory to down-convert records. If the fetch is then parked, it waits for
 // starvedWait or until its deadline, even though its partitions have records.
-func (f *fetch) holdForMemory() {
+func (f *fetch) noteNoConversionMemory() {
 	f.held.Store(true)
 	if f.holdUntil = time.Now().Add(starvedWait); f.deadline.Before(f.holdUntil) {
 		f.holdUntil = f.deadline

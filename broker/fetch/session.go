@@ -89,7 +89,7 @@ type sessionCache struct {
 	evicted int64
 }
 
-func newSessions(slots int, memory int64) *sessionCache {
+func newSessionCache(slots int, memory int64) *sessionCache {
 	return &sessionCache{slots: slots, memory: max(memory, request.MinSessionMemory), byID: map[int32]*session{}}
 }
 
@@ -154,8 +154,8 @@ func (s *sessionCache) followerFeeds() []*replication.Feed {
 	return feeds
 }
 
-// count returns the number of sessions, the number of partitions in them, and the number of evictions.
-func (s *sessionCache) count() (sessions, partitions int, evicted int64) {
+// statistics returns the number of sessions, the number of partitions in them, and the number of evictions.
+func (s *sessionCache) statistics() (sessions, partitions int, evicted int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, session := range s.byID {
@@ -269,9 +269,9 @@ func (f *session) removePartitions(key fetchKey) {
 	}
 }
 
-// noteIfChanged reports whether an incremental response must include the partition, and records the offsets that the client is
+// updateSentOffsets reports whether an incremental response must include the partition, and records the offsets that the client is
 // sent. Only incremental responses change the order of the partitions.
-func (f *session) noteIfChanged(out *protocol.FetchResponsePartition, key fetchKey, full bool) bool {
+func (f *session) updateSentOffsets(out *protocol.FetchResponsePartition, key fetchKey, full bool) bool {
 	e := f.partitions[key]
 	if e == nil {
 		return out.RecordsSize > 0 || out.ErrorCode != protocol.None

@@ -12,7 +12,7 @@ import (
 
 func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSessions(1000, 0)
+		s := newSessionCache(1000, 0)
 		alice := auth.User("alice")
 		partitions := func(count, name int) (p []fetchPartition) {
 			long := strings.Repeat("n", name)
@@ -48,7 +48,7 @@ func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 		if got, _ := s.get(first.id, alice); got != nil {
 			t.Fatal("it is still there")
 		}
-		if sessions, n, _ := s.count(); sessions != 1 || n != request.MinSessionMemory/60_000 {
+		if sessions, n, _ := s.statistics(); sessions != 1 || n != request.MinSessionMemory/60_000 {
 			t.Errorf("%d sessions, %d partitions", sessions, n)
 		}
 		// One that is not used any more makes room.

@@ -20,16 +20,16 @@ func (f *fetch) tryCompleteLocked() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for !f.ended {
-		if f.isFed() {
-			f.addChanged()
+		if f.hasFeed() {
+			f.addChangedPartitions()
 		}
-		if enough := f.read(); enough || f.late.Load() || f.isFed() && f.isHurried() || !f.mayWait() {
+		if enough := f.readAllPartitions(); enough || f.late.Load() || f.hasFeed() && f.mustEndFollowerWait() || !f.tryBeginWait() {
 			f.ended = true
 			return true
 		}
 		f.dropRegions()
 		f.dropConverted()
-		if f.isFed() {
+		if f.hasFeed() {
 			if f.parkOnFeed() {
 				break
 			}
@@ -51,9 +51,9 @@ func (f *fetch) tryCompleteLocked() bool {
 // behind those of the waiting fetches.
 const maxWaitingFetches = 4
 
-// mayWait reports whether the request may be parked. If so, it counts as waiting until it is answered, and the caller
+// tryBeginWait reports whether the request may be parked. If so, it counts as waiting until it is answered, and the caller
 // must set f.waiter.
-func (f *fetch) mayWait() bool {
+func (f *fetch) tryBeginWait() bool {
 	if f.waiter != nil || f.c.WaitingFetches.Add(1) <= maxWaitingFetches {
 		return true
 	}
@@ -80,12 +80,12 @@ func (f *fetch) park() bool {
 		return !f.waiter.Cancel() // if Cancel fails, the waiter has already fired and calls fetch.tryComplete itself
 	}
 	f.waiter.AddAvailable(available)
-	f.waitFor(f.waiter)
+	f.armDeadlineAndClose(f.waiter)
 	return true
 }
 
-// waitFor arranges for the wait to end at the deadline or when the connection closes.
-func (f *fetch) waitFor(waiter *replication.Waiter) {
+// armDeadlineAndClose arranges for the wait to end at the deadline or when the connection closes.
+func (f *fetch) armDeadlineAndClose(waiter *replication.Waiter) {
 	f.startTimer(waiter)
 	if !f.r.OnClose(func() { f.expire(waiter) }) {
 		go f.expire(waiter)
@@ -101,7 +101,7 @@ func (f *fetch) startTimer(waiter *replication.Waiter) {
 	switch {
 	case f.held.Load():
 		at = f.holdUntil
-	case f.isFed() && time.Now().UnixNano() < f.h.hurryUntil.Load():
+	case f.hasFeed() && time.Now().UnixNano() < f.h.hurryUntil.Load():
 		at = f.r.Received.Add(hurriedWait)
 	}
 	if f.large {
@@ -109,20 +109,20 @@ func (f *fetch) startTimer(waiter *replication.Waiter) {
 			at = next
 		}
 	}
-	f.h.Sockets.Timers.Start(&f.expired, at, func() { f.timeOut(waiter) })
+	f.h.Sockets.Timers.Start(&f.expired, at, func() { f.onTimerFired(waiter) })
 }
 
-// timeOut runs when the timer fires, and normally ends the wait. A fetch that has reserved memory keeps waiting until its
+// onTimerFired runs when the timer fires, and normally ends the wait. A fetch that has reserved memory keeps waiting until its
 // deadline if there is enough memory for other requests.
-func (f *fetch) timeOut(waiter *replication.Waiter) {
+func (f *fetch) onTimerFired(waiter *replication.Waiter) {
 	if f.large && !f.held.Load() && time.Now().Before(f.deadline) && f.h.Sockets.Memory.HasRoomToWait() {
-		go f.goOn(waiter)
+		go f.restartTimerIfWaiting(waiter)
 		return
 	}
 	f.expire(waiter)
 }
 
-func (f *fetch) goOn(waiter *replication.Waiter) {
+func (f *fetch) restartTimerIfWaiting(waiter *replication.Waiter) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.ended && f.waiter == waiter {

@@ -45,10 +45,10 @@ type subscribedTopic struct {
 }
 
 // consumerGroup is the membership state of a group that uses the consumer protocol (KIP-848). The group's offsets are kept
-// in [group]. A heartbeat goes through these steps:
+// in [loadClassicGroup]. A heartbeat goes through these steps:
 //
 //   - update stores what the member reports, such as a new subscription;
-//   - lookUpTopics finds the topics to which members are subscribed;
+//   - refreshSubscribedTopics finds the topics to which members are subscribed;
 //   - if a subscription or a topic has changed, reassign computes new targets and raises the epoch;
 //   - reconcile moves the member one step towards its target.
 type consumerGroup struct {
@@ -74,8 +74,8 @@ const (
 	maxLeftIDBytes = 64 // clients use a UUID as member id; longer ids are not worth the memory
 )
 
-// noteLeft remembers that a member has left the group voluntarily. See rejoinsInPart.
-func (cg *consumerGroup) noteLeft(id string) {
+// rememberLeftMember remembers that a member has left the group voluntarily. See isIncompleteRejoin.
+func (cg *consumerGroup) rememberLeftMember(id string) {
 	if len(id) > maxLeftIDBytes {
 		return
 	}
@@ -123,8 +123,8 @@ func (m *consumerMember) subscribedTopics() []string {
 	return slices.Compact(all)
 }
 
-// wantsTarget reports whether the member is subscribed to all topics in its target assignment.
-func (m *consumerMember) wantsTarget(topics Topics) bool {
+// subscribesToWholeTarget reports whether the member is subscribed to all topics in its target assignment.
+func (m *consumerMember) subscribesToWholeTarget(topics Topics) bool {
 	wanted := m.subscribedTopics()
 	for p := range m.target {
 		if _, ok := slices.BinarySearch(wanted, topics.Name(p.topic)); !ok {
@@ -134,8 +134,8 @@ func (m *consumerMember) wantsTarget(topics Topics) bool {
 	return true
 }
 
-// match updates the topics that the member's pattern matches, if the topics have changed.
-func (m *consumerMember) match(topics Topics, patterns *patternTopics) {
+// refreshPatternMatches updates the topics that the member's pattern matches, if the topics have changed.
+func (m *consumerMember) refreshPatternMatches(topics Topics, patterns *patternTopics) {
 	if m.regexp == nil {
 		m.matched = nil
 		return
@@ -185,19 +185,19 @@ func (t *patternTopics) matchingTopics(text string, p *pattern.Pattern) (found p
 	found, ok = t.found[text]
 	if !ok && t.names != nil {
 		steps := math.MaxInt
-		found = new(topicPatterns).match(map[string]*pattern.Pattern{text: p}, t.names(), &steps)[text]
+		found = new(patternMatchCache).match(map[string]*pattern.Pattern{text: p}, t.names(), &steps)[text]
 		t.found[text], ok = found, true
 	}
 	return found, ok
 }
 
-// lookUpTopics finds the subscribed topics and reports whether one of them was created, was deleted or has gained
+// refreshSubscribedTopics finds the subscribed topics and reports whether one of them was created, was deleted or has gained
 // partitions. As in Apache Kafka, the patterns of all members, not only the sender's, are matched against the topics that
 // the sender of this heartbeat may see. Otherwise a new topic would be assigned to the sender alone.
-func (cg *consumerGroup) lookUpTopics(topics Topics) (changed bool) {
+func (cg *consumerGroup) refreshSubscribedTopics(topics Topics) (changed bool) {
 	now, patterns, complete := map[string]subscribedTopic{}, newPatternTopics(topics), true
 	for _, m := range cg.members {
-		m.match(topics, patterns)
+		m.refreshPatternMatches(topics, patterns)
 		complete = complete && (m.regexp == nil || m.matchedVersion == topics.Version())
 		for _, name := range m.subscribedTopics() {
 			if _, ok := now[name]; ok {
@@ -260,7 +260,7 @@ func (cg *consumerGroup) stateName() string {
 	if len(cg.members) == 0 {
 		return "Empty"
 	}
-	if !cg.isSettled() {
+	if !cg.allReachedTargets() {
 		return "Reconciling"
 	}
 	return "Stable"

@@ -87,7 +87,7 @@ func assignUniformly(subscriptions []consumerSubscription) {
 		if !slices.Contains(t.owners, -1) {
 			continue
 		}
-		least := newLeastLoaded(load, t.subscribers)
+		least := newLoadHeap(load, t.subscribers)
 		for n, owner := range t.owners {
 			if owner < 0 {
 				t.owners[n] = least.first()
@@ -101,7 +101,7 @@ func assignUniformly(subscriptions []consumerSubscription) {
 		moved = false
 		for i := range topics {
 			t := &topics[i]
-			least := newLeastLoaded(load, t.subscribers)
+			least := newLoadHeap(load, t.subscribers)
 			for n := len(t.owners) - 1; n >= 0; n-- {
 				if from, to := t.owners[n], least.first(); load[from] > load[to]+1 {
 					t.owners[n] = to
@@ -137,7 +137,7 @@ type loadHeap struct {
 	position map[int]int
 }
 
-func newLeastLoaded(load, subscribers []int) *loadHeap {
+func newLoadHeap(load, subscribers []int) *loadHeap {
 	l := &loadHeap{load: load, heap: slices.Clone(subscribers), position: make(map[int]int, len(subscribers))}
 	slices.SortFunc(l.heap, l.compare) // a sorted list is a heap
 	for i, s := range l.heap {

@@ -23,7 +23,7 @@ type consumerHeartbeatEvent struct {
 
 func (c *core) consumerHeartbeat(e consumerHeartbeatEvent) {
 	resp, records, err := c.consumerHeartbeatAnswer(&e)
-	c.answerMember(e.req.Group, records, err, func(err error) {
+	c.answerMemberWhenReplicated(e.req.Group, records, err, func(err error) {
 		if err != nil {
 			resp = heartbeatFailed(e.req.Version, err)
 		}
@@ -83,7 +83,7 @@ func (c *core) consumerHeartbeatAnswer(e *consumerHeartbeatEvent) (*kmsg.Consume
 	req := e.req
 	g := c.groups[req.Group]
 	if err := checkConsumerHeartbeat(req, c.cfg.ConsumerAssignors); err != nil {
-		if g != nil && g.rejoinsInPart(req) {
+		if g != nil && g.isIncompleteRejoin(req) {
 			err = protocol.Errorf(protocol.ErrUnknownMemberID, "Member %s has left group %s.", req.MemberID, req.Group)
 		}
 		return nil, nil, err
@@ -103,22 +103,22 @@ func (c *core) consumerHeartbeatAnswer(e *consumerHeartbeatEvent) (*kmsg.Consume
 	if req.MemberEpoch < 0 {
 		return c.consumerLeave(g, m, req)
 	}
-	owned := ownedOf(req)
+	owned := reportedOwnedPartitions(req)
 	if err := m.checkEpoch("consumer", req.MemberEpoch, owned); err != nil {
 		return nil, nil, err
 	}
-	changed, err := g.consumer.update(m, req)
+	changed, err := g.consumer.applyHeartbeat(m, req)
 	if err != nil {
 		return nil, nil, err
 	}
-	resp, records := c.consumerStep(g, m, e, owned, changed, false)
+	resp, records := c.reconcileConsumerAndAnswer(g, m, e, owned, changed, false)
 	return resp, records, nil
 }
 
-// rejoinsInPart reports whether a member that has left sends an incomplete join request, one that lacks the fields required
+// isIncompleteRejoin reports whether a member that has left sends an incomplete join request, one that lacks the fields required
 // of a new member. librdkafka 2.15 does this if it unsubscribes while it is revoking partitions. It treats INVALID_REQUEST
 // as fatal, whereas after UNKNOWN_MEMBER_ID it joins as a new member.
-func (g *group) rejoinsInPart(req *kmsg.ConsumerGroupHeartbeatRequest) bool {
+func (g *group) isIncompleteRejoin(req *kmsg.ConsumerGroupHeartbeatRequest) bool {
 	if g.consumer == nil || req.MemberEpoch != epochJoin || req.RebalanceTimeoutMillis != -1 && req.Topics != nil {
 		return false
 	}
@@ -126,7 +126,7 @@ func (g *group) rejoinsInPart(req *kmsg.ConsumerGroupHeartbeatRequest) bool {
 	return hasLeft
 }
 
-func ownedOf(req *kmsg.ConsumerGroupHeartbeatRequest) partitionSet {
+func reportedOwnedPartitions(req *kmsg.ConsumerGroupHeartbeatRequest) partitionSet {
 	if req.Topics == nil {
 		return nil
 	}
@@ -148,8 +148,8 @@ const (
 	groupChanged                 // partitions have to be assigned anew
 )
 
-// update stores what a member of the group reports in a heartbeat, and returns what that affects.
-func (cg *consumerGroup) update(m *consumerMember, req *kmsg.ConsumerGroupHeartbeatRequest) (memberChange, error) {
+// applyHeartbeat stores what a member of the group reports in a heartbeat, and returns what that affects.
+func (cg *consumerGroup) applyHeartbeat(m *consumerMember, req *kmsg.ConsumerGroupHeartbeatRequest) (memberChange, error) {
 	change := memberUnchanged
 	if m.classic != nil {
 		m.classic, change = nil, memberChanged
@@ -161,15 +161,15 @@ func (cg *consumerGroup) update(m *consumerMember, req *kmsg.ConsumerGroupHeartb
 			change = groupChanged
 		}
 	}
-	resubscribed, err := m.update(req)
+	resubscribed, err := m.applyHeartbeat(req)
 	if resubscribed {
 		change = groupChanged
 	}
 	return change, err
 }
 
-// update stores what a member reports in a heartbeat, and reports whether its subscription has changed.
-func (m *consumerMember) update(req *kmsg.ConsumerGroupHeartbeatRequest) (resubscribed bool, err error) {
+// applyHeartbeat stores what a member reports in a heartbeat, and reports whether its subscription has changed.
+func (m *consumerMember) applyHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (resubscribed bool, err error) {
 	if req.SubscribedTopicRegex != nil && *req.SubscribedTopicRegex != m.pattern {
 		var compiled *pattern.Pattern
 		if *req.SubscribedTopicRegex != "" {
@@ -214,7 +214,7 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 	}
 	m := newConsumerMember(id)
 	m.clientID, m.clientHost = intern(e.rc.ClientID), intern(e.rc.ClientHost)
-	if _, err := m.update(req); err != nil {
+	if _, err := m.applyHeartbeat(req); err != nil {
 		return nil, nil, err // checked first, so that an invalid request creates no group
 	}
 	var records []record
@@ -223,7 +223,7 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 			g = c.getOrCreate(req.Group)
 		}
 		var err error
-		if records, err = c.becomeConsumers(g); err != nil {
+		if records, err = c.upgradeToConsumerGroup(g); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -236,13 +236,13 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 	known := cg.members[id]
 	switch {
 	case known != nil && known.isStatic == m.isStatic && known.instanceID == m.instanceID:
-		changed, err := cg.update(known, req)
+		changed, err := cg.applyHeartbeat(known, req)
 		if err != nil {
 			return nil, nil, err
 		}
-		resp, more := c.consumerStep(g, known, e, partitionSet{}, changed, true)
+		resp, more := c.reconcileConsumerAndAnswer(g, known, e, partitionSet{}, changed, true)
 		return resp, append(records, more...), nil
-	case replaced != nil && replaced.classic == nil && replaced.epoch != epochStaticLeave && c.now.monotonicMs < replaced.deadlineMs-c.staticGraceMs(g):
+	case replaced != nil && replaced.classic == nil && replaced.epoch != epochStaticLeave && c.now.monotonicMs < replaced.deadlineMs-c.staticTakeoverDelayMs(g):
 		return nil, nil, protocol.Errorf(protocol.ErrUnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.",
 			id, m.instanceID, replaced.id)
 	case replaced == nil && len(cg.members) >= c.cfg.ConsumerMaxSize:
@@ -251,9 +251,9 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 	changed := groupChanged
 	// The new member takes over the old member's target assignment, so the other members' targets do not change.
 	if replaced != nil {
-		records = append(records, g.takePlace(m, replaced)...)
-		m.match(e.topics, newPatternTopics(e.topics)) // the new member may be a different principal, with different rights
-		if slices.Equal(m.names, replaced.names) && m.pattern == replaced.pattern && m.assignor == replaced.assignor && m.wantsTarget(e.topics) {
+		records = append(records, g.replaceStaticConsumer(m, replaced)...)
+		m.refreshPatternMatches(e.topics, newPatternTopics(e.topics)) // the new member may be a different principal, with different rights
+		if slices.Equal(m.names, replaced.names) && m.pattern == replaced.pattern && m.assignor == replaced.assignor && m.subscribesToWholeTarget(e.topics) {
 			changed = memberChanged
 		}
 	}
@@ -261,15 +261,15 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 		cg.remove(known)
 	}
 	cg.add(m)
-	resp, more := c.consumerStep(g, m, e, partitionSet{}, changed, true)
+	resp, more := c.reconcileConsumerAndAnswer(g, m, e, partitionSet{}, changed, true)
 	return resp, append(records, more...), nil
 }
 
-// staticGraceMs decides when a new member may take over the instance id of a static member that has not left. That is
+// staticTakeoverDelayMs decides when a new member may take over the instance id of a static member that has not left. That is
 // allowed once the old member has missed two heartbeats, and is presumed dead. The result is the time that remains of the
 // old member's session at that point. Apache Kafka refuses the new member until the session ends, and the Java client stops
 // polling during that time.
-func (c *core) staticGraceMs(g *group) int64 {
+func (c *core) staticTakeoverDelayMs(g *group) int64 {
 	s := c.cfg.settings(g.id)
 	return max(0, (s.ConsumerSessionTimeout - 2*s.ConsumerHeartbeatInterval).Milliseconds())
 }
@@ -281,31 +281,31 @@ func (c *core) reconcileMember(g *group, m *consumerMember, topics Topics, owned
 	var records []record
 	if changed != memberUnchanged {
 		records = append(records, g.memberRecord(m))
-		m.match(topics, newPatternTopics(topics))
+		m.refreshPatternMatches(topics, newPatternTopics(topics))
 	}
 	shown := changed != memberUnchanged || cg.topicsVersion != topics.Version()
 	if changed == groupChanged || cg.topicsVersion != topics.Version() {
 		loaded, needed := cg.topics == nil, changed == groupChanged || cg.staleTargets
-		if cg.lookUpTopics(topics) || needed {
+		if cg.refreshSubscribedTopics(topics) || needed {
 			records = append(records, c.bumpEpochAndAssign(g, loaded && !needed)...)
 		}
 	}
 	moved := cg.reconcile(m, owned, nil)
 	if moved || joining {
-		records = append(records, g.currentRecord(m))
+		records = append(records, g.currentAssignmentRecord(m))
 	}
 	c.extendConsumerSession(g, m)
-	m.limitRevocation(c.now.monotonicMs, moved)
+	m.setRevocationDeadline(c.now.monotonicMs, moved)
 	if shown {
-		g.showConsumers()
+		g.refreshFromConsumerGroup()
 	}
 	return records
 }
 
-// consumerStep calls advance for a heartbeat, and also returns the answer.
-func (c *core) consumerStep(g *group, m *consumerMember, e *consumerHeartbeatEvent, owned partitionSet, changed memberChange, joining bool) (*kmsg.ConsumerGroupHeartbeatResponse, []record) {
+// reconcileConsumerAndAnswer calls advance for a heartbeat, and also returns the answer.
+func (c *core) reconcileConsumerAndAnswer(g *group, m *consumerMember, e *consumerHeartbeatEvent, owned partitionSet, changed memberChange, joining bool) (*kmsg.ConsumerGroupHeartbeatResponse, []record) {
 	before, epoch := m.assigned, m.epoch
-	g.consumer.takeBack(m, e.req.MemberEpoch, owned)
+	g.consumer.releaseUnseenUnits(m, e.req.MemberEpoch, owned)
 	records := c.reconcileMember(g, m, e.topics, owned, changed, joining)
 
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
@@ -349,7 +349,7 @@ func (c *core) bumpEpochAndAssign(g *group, onlyIfMoved bool) []record {
 	cg := g.consumer
 	var records []record
 	for _, m := range cg.updateTargets(cg.computeTargets) {
-		records = append(records, g.targetRecord(m))
+		records = append(records, g.targetAssignmentRecord(m))
 	}
 	if onlyIfMoved && len(records) == 0 {
 		return nil
@@ -357,7 +357,7 @@ func (c *core) bumpEpochAndAssign(g *group, onlyIfMoved bool) []record {
 	cg.epoch++
 	cg.reassignedMs = c.now.monotonicMs
 	c.stats.RebalancesBegun++
-	return slices.Concat(records, cg.dropUnusedPatterns(), g.consumerGroupRecords())
+	return slices.Concat(records, cg.unusedPatternTombstones(), g.consumerGroupRecords())
 }
 
 // consumerLeave removes a member that leaves. A static member that leaves temporarily (epoch -2) stays in the group and
@@ -367,10 +367,10 @@ func (c *core) consumerLeave(g *group, m *consumerMember, req *kmsg.ConsumerGrou
 	resp.Version = req.Version
 	resp.MemberID, resp.MemberEpoch = &m.id, req.MemberEpoch
 	if req.MemberEpoch == epochStaticLeave {
-		g.consumer.leaveForNow(m)
-		return resp, []record{g.currentRecord(m)}, nil
+		g.consumer.markTemporarilyLeft(m)
+		return resp, []record{g.currentAssignmentRecord(m)}, nil
 	}
-	g.consumer.noteLeft(m.id)
+	g.consumer.rememberLeftMember(m.id)
 	return resp, c.removeConsumers(g, []*consumerMember{m}), nil
 }
 
@@ -381,8 +381,8 @@ func (c *core) removeConsumers(g *group, members []*consumerMember) []record {
 		records = append(records, g.memberTombstones(m.id)...)
 		g.consumer.remove(m)
 	}
-	if c.shouldBecomeClassic(g.consumer) {
-		return append(records, c.becomeClassicWithMembers(g)...)
+	if c.shouldDowngradeToClassic(g.consumer) {
+		return append(records, c.downgradeToClassicGroup(g)...)
 	}
 	switch {
 	case g.consumer.topics != nil:
@@ -398,14 +398,14 @@ func (c *core) removeConsumers(g *group, members []*consumerMember) []record {
 		g.consumer.staleTargets = true
 		records = append(records, g.consumerGroupRecords()[0])
 	}
-	g.showConsumers()
+	g.refreshFromConsumerGroup()
 	if g.state == stateEmpty {
 		g.stateTimestampMs = c.now.wallMs
 	}
 	return records
 }
 
-func (cg *consumerGroup) removeLate(c *core, g *group) (removed int, records []record) {
+func (cg *consumerGroup) removeOverdueMembers(c *core, g *group) (removed int, records []record) {
 	late := cg.overdueMembers(c.now.monotonicMs)
 	if len(late) > 0 {
 		records = c.removeConsumers(g, late)
@@ -421,9 +421,9 @@ func (c *core) extendConsumerSession(g *group, m *consumerMember) {
 	m.deadlineMs = c.now.monotonicMs + timeoutMs
 }
 
-// showConsumers recomputes g.state and g.subscribed from the members of the consumer group. Requests about offsets read
+// refreshFromConsumerGroup recomputes g.state and g.subscribed from the members of the consumer group. Requests about offsets read
 // these fields.
-func (g *group) showConsumers() {
+func (g *group) refreshFromConsumerGroup() {
 	g.state, g.subscribed, g.subscribedKnown = stateEmpty, nil, true
 	for _, m := range g.consumer.members {
 		g.state = stateStable

@@ -39,7 +39,7 @@ func (g *group) memberRecord(m *consumerMember) record {
 	v = appendNullableCompact(v, m.pattern, m.pattern != "")
 	v = binary.BigEndian.AppendUint32(v, uint32(m.rebalanceTimeoutMs))
 	v = appendNullableCompact(v, m.assignor, m.assignor != "")
-	return record{memberKey(keyConsumerMember, g.id, m.id), appendClassicSide(v, m.classic)}
+	return record{memberKey(keyConsumerMember, g.id, m.id), appendClassicMemberState(v, m.classic)}
 }
 
 func appendNullableCompact(dst []byte, s string, present bool) []byte {
@@ -49,30 +49,30 @@ func appendNullableCompact(dst []byte, s string, present bool) []byte {
 	return protocol.AppendString(dst, true, s)
 }
 
-func (g *group) targetRecord(m *consumerMember) record {
+func (g *group) targetAssignmentRecord(m *consumerMember) record {
 	return record{memberKey(keyConsumerTargetOfMember, g.id, m.id), append(appendPartitions(make([]byte, 2, 64), m.target), 0)}
 }
 
-func (g *group) currentRecord(m *consumerMember) record {
+func (g *group) currentAssignmentRecord(m *consumerMember) record {
 	v := binary.BigEndian.AppendUint32(make([]byte, 2, 64), uint32(m.epoch))
 	v = binary.BigEndian.AppendUint32(v, uint32(m.previousEpoch))
 	v = append(v, byte(m.state))
-	v = appendPartitionsSince(v, m.assigned, m.since)
-	return record{memberKey(keyConsumerCurrent, g.id, m.id), append(appendPartitionsSince(v, m.revoking, m.since), 0)}
+	v = appendPartitionsWithEpochs(v, m.assigned, m.since)
+	return record{memberKey(keyConsumerCurrent, g.id, m.id), append(appendPartitionsWithEpochs(v, m.revoking, m.since), 0)}
 }
 
 // appendPartitions writes a set grouped by topic.
 func appendPartitions(dst []byte, set partitionSet) []byte {
-	return appendPartitionsSince(dst, set, nil)
+	return appendPartitionsWithEpochs(dst, set, nil)
 }
 
-// appendPartitionsSince is like appendPartitions, but also writes the epoch in which each partition was assigned, as Apache
+// appendPartitionsWithEpochs is like appendPartitions, but also writes the epoch in which each partition was assigned, as Apache
 // Kafka does since 4.4. Older versions skip this tagged field.
-func appendPartitionsSince(dst []byte, set partitionSet, since map[topicPartition]int32) []byte {
+func appendPartitionsWithEpochs(dst []byte, set partitionSet, since map[topicPartition]int32) []byte {
 	sorted := set.sorted()
 	dst = protocol.AppendArrayLength(dst, true, countTopics(sorted))
 	for len(sorted) > 0 {
-		n := sameTopic(sorted)
+		n := countLeadingSameTopic(sorted)
 		dst = append(dst, sorted[0].topic[:]...)
 		dst = appendPartitionNumbers(dst, sorted[:n])
 		if since == nil {
@@ -100,8 +100,8 @@ func countTopics(sorted []topicPartition) int {
 	return topics
 }
 
-// sameTopic returns how many partitions at the start of the slice belong to the same topic.
-func sameTopic(sorted []topicPartition) int {
+// countLeadingSameTopic returns how many partitions at the start of the slice belong to the same topic.
+func countLeadingSameTopic(sorted []topicPartition) int {
 	n := 1
 	for n < len(sorted) && sorted[n].topic == sorted[0].topic {
 		n++
@@ -118,12 +118,12 @@ func appendPartitionNumbers(dst []byte, partitions []topicPartition) []byte {
 }
 
 func readPartitions(r *protocol.Reader) partitionSet {
-	return readPartitionsSince(r, nil, 0)
+	return readPartitionsWithEpochs(r, nil, 0)
 }
 
-// readPartitionsSince is like readPartitions, but also records the epoch in which each partition was assigned, in the map
+// readPartitionsWithEpochs is like readPartitions, but also records the epoch in which each partition was assigned, in the map
 // argument (since). If the record contains no such epoch, it uses the last argument (unknown) instead.
-func readPartitionsSince(r *protocol.Reader, since map[topicPartition]int32, unknown int32) partitionSet {
+func readPartitionsWithEpochs(r *protocol.Reader, since map[topicPartition]int32, unknown int32) partitionSet {
 	set := partitionSet{}
 	for range r.ArrayLength(true, 18) {
 		id := r.UUID()
@@ -153,7 +153,7 @@ func readPartitionsSince(r *protocol.Reader, since map[topicPartition]int32, unk
 
 // memberTombstones returns the tombstones for all records of a member.
 func (g *group) memberTombstones(id string) []record {
-	return tombstonesFor(g.id, id, keyConsumerCurrent, keyConsumerTargetOfMember, keyConsumerMember)
+	return memberKeyTombstones(g.id, id, keyConsumerCurrent, keyConsumerTargetOfMember, keyConsumerMember)
 }
 
 // tombstones returns the tombstones for the group's own records, but not for its offsets.
@@ -172,13 +172,13 @@ func (g *group) tombstones() []record {
 		for _, key := range g.consumer.unused {
 			list = append(list, record{key: []byte(key)})
 		}
-		list = append(list, tombstonesFor(g.id, "", keyConsumerTargetEpoch, keyConsumerGroup)...)
+		list = append(list, memberKeyTombstones(g.id, "", keyConsumerTargetEpoch, keyConsumerGroup)...)
 	}
 	return list
 }
 
-// noteUnused loads a record of a consumer group that only Apache Kafka writes. Only its key is kept.
-func (l *loader) noteUnused(key []byte, isTombstone bool) error {
+// keepApacheOnlyKey loads a record of a consumer group that only Apache Kafka writes. Only its key is kept.
+func (l *loader) keepApacheOnlyKey(key []byte, isTombstone bool) error {
 	k := protocol.NewReader(key[2:])
 	groupID := string(k.String(false))
 	if isTombstone || k.Err() != nil {
@@ -195,10 +195,10 @@ func (l *loader) noteUnused(key []byte, isTombstone bool) error {
 	return nil
 }
 
-// dropUnusedPatterns returns tombstones for Apache Kafka's records of patterns that no member subscribes to any more. Apache
+// unusedPatternTombstones returns tombstones for Apache Kafka's records of patterns that no member subscribes to any more. Apache
 // Kafka compares only the number of these records with the number of patterns, so a record that is left over hides a new
 // pattern from it.
-func (cg *consumerGroup) dropUnusedPatterns() (tombstones []record) {
+func (cg *consumerGroup) unusedPatternTombstones() (tombstones []record) {
 	if len(cg.unused) == 0 {
 		return nil
 	}
@@ -269,7 +269,7 @@ func (l *loader) loadConsumerRecord(r *loadedRecord) error {
 		m.pattern, _ = readNullable(&r.Reader, true)
 		m.rebalanceTimeoutMs = r.Int32()
 		m.assignor, _ = readNullable(&r.Reader, true)
-		m.classic = readClassicSide(&r.Reader)
+		m.classic = readClassicMemberState(&r.Reader)
 		if m.regexp = nil; m.pattern != "" {
 			m.regexp, _ = pattern.Compile(m.pattern) // it compiled when it was written
 		}
@@ -278,32 +278,32 @@ func (l *loader) loadConsumerRecord(r *loadedRecord) error {
 	case keyConsumerCurrent:
 		m.epoch, m.previousEpoch, m.state = r.Int32(), r.Int32(), memberState(r.Int8())
 		m.since = map[topicPartition]int32{}
-		m.assigned = readPartitionsSince(&r.Reader, m.since, max(m.epoch, 0))
-		m.revoking = readPartitionsSince(&r.Reader, m.since, max(m.epoch, 0))
+		m.assigned = readPartitionsWithEpochs(&r.Reader, m.since, max(m.epoch, 0))
+		m.revoking = readPartitionsWithEpochs(&r.Reader, m.since, max(m.epoch, 0))
 	}
 	return r.Err()
 }
 
-func (cg *consumerGroup) goLive(c *core, g *group) {
-	cg.restore()
+func (cg *consumerGroup) activateAfterLoad(c *core, g *group) {
+	cg.rebuildIndexes()
 	for _, m := range cg.members {
 		c.extendConsumerSession(g, m)
-		m.limitRevocation(c.now.monotonicMs, false)
+		m.setRevocationDeadline(c.now.monotonicMs, false)
 	}
-	g.showConsumers()
+	g.refreshFromConsumerGroup()
 }
 
 func (cg *consumerGroup) allRecords(g *group) (records []record) {
 	for _, id := range sortedKeys(cg.members) {
 		m := cg.members[id]
-		records = append(records, g.memberRecord(m), g.targetRecord(m), g.currentRecord(m))
+		records = append(records, g.memberRecord(m), g.targetAssignmentRecord(m), g.currentAssignmentRecord(m))
 	}
 	return append(records, g.consumerGroupRecords()...)
 }
 
-// appendClassicSide writes the tagged fields of a member's record. There is only one such field, and only members that use
+// appendClassicMemberState writes the tagged fields of a member's record. There is only one such field, and only members that use
 // the classic protocol have it.
-func appendClassicSide(dst []byte, c *classicSide) []byte {
+func appendClassicMemberState(dst []byte, c *classicMemberState) []byte {
 	if c == nil {
 		return append(dst, 0)
 	}
@@ -319,14 +319,14 @@ func appendClassicSide(dst []byte, c *classicSide) []byte {
 	return append(protocol.AppendUvarint(dst, uint32(len(v))), v...)
 }
 
-func readClassicSide(r *protocol.Reader) *classicSide {
-	var c *classicSide
+func readClassicMemberState(r *protocol.Reader) *classicMemberState {
+	var c *classicMemberState
 	for range r.TagCount() {
 		tag, v := r.Tag()
 		if tag != 0 || v.Int8() != 1 {
 			continue
 		}
-		c = &classicSide{sessionTimeoutMs: v.Int32()}
+		c = &classicMemberState{sessionTimeoutMs: v.Int32()}
 		for range v.ArrayLength(true, 3) {
 			c.protocols = append(c.protocols, protocolMetadata{intern(string(v.String(true))), append([]byte(nil), v.Bytes(true)...)})
 			v.SkipTags()

@@ -34,7 +34,7 @@ func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeReque
 		out.Group = id
 		return &out, describedGroup{&out.ErrorCode, &out.ErrorMessage, &out.AuthorizedOperations}
 	}
-	resp.Groups = describeEach(c, req.Groups, groups, operations, begin, func(core *core, id string, out *kmsg.ConsumerGroupDescribeResponseGroup) func() int {
+	resp.Groups = describeGroupsOfKind(c, req.Groups, groups, operations, begin, func(core *core, id string, out *kmsg.ConsumerGroupDescribeResponseGroup) func() int {
 		g := core.groups[id]
 		if g == nil || g.consumer == nil {
 			return nil
@@ -50,7 +50,7 @@ func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeReque
 		}
 		return func() (size int) {
 			for i := range members {
-				out.Members = append(out.Members, describeConsumer(&members[i], nameOf))
+				out.Members = append(out.Members, describeConsumerMember(&members[i], nameOf))
 				size += 256 + 16*(len(members[i].assigned)+len(members[i].revoking)+len(members[i].target))
 			}
 			return size
@@ -59,7 +59,7 @@ func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeReque
 	done(resp)
 }
 
-func describeConsumer(m *consumerMember, nameOf func(protocol.UUID) string) kmsg.ConsumerGroupDescribeResponseGroupMember {
+func describeConsumerMember(m *consumerMember, nameOf func(protocol.UUID) string) kmsg.ConsumerGroupDescribeResponseGroupMember {
 	d := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 	d.MemberID = m.id
 	d.MemberEpoch = m.epoch

@@ -65,11 +65,11 @@ func (s *consumers) step(event any) {
 func (s *consumers) save(writes []*write, step func(any)) {
 	for _, w := range writes {
 		if s.fails {
-			step(writtenEvent{write: w, code: protocol.ErrNotEnoughReplicas})
+			step(writeResultEvent{write: w, code: protocol.ErrNotEnoughReplicas})
 			continue
 		}
 		if s.maxBytes > 0 && w.sizeBytes > s.maxBytes {
-			step(writtenEvent{write: w, code: protocol.ErrMessageTooLarge})
+			step(writeResultEvent{write: w, code: protocol.ErrMessageTooLarge})
 			continue
 		}
 		for _, r := range w.records {
@@ -79,7 +79,7 @@ func (s *consumers) save(writes []*write, step func(any)) {
 				s.order = append(s.order, string(r.key))
 			}
 		}
-		step(writtenEvent{write: w})
+		step(writeResultEvent{write: w})
 	}
 }
 
@@ -235,7 +235,7 @@ func TestConsumerGroupRefusals(t *testing.T) {
 func TestMemberInWrongEpochMustRejoin(t *testing.T) {
 	for epoch, than := range map[int32]string{1: "smaller", 9: "greater"} {
 		want := fmt.Sprintf("The streams group member has a %s member epoch (%d) than the one known by the group coordinator (5). The member must abandon all its partitions and rejoin.", than, epoch)
-		if err := wrongEpoch("streams", epoch, 5); !strings.HasSuffix(err.Error(), want) {
+		if err := fencedMemberEpochError("streams", epoch, 5); !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("epoch %d of 5 is answered %q, want %q", epoch, err, want)
 		}
 	}
@@ -321,7 +321,7 @@ func (s *consumers) reload() {
 	l := &loader{core: next}
 	for _, k := range s.order {
 		l.timestampMs = s.times[k]
-		if err := l.record(s.log[k].key, s.log[k].value, -1); err != nil {
+		if err := l.loadRecord(s.log[k].key, s.log[k].value, -1); err != nil {
 			s.t.Fatal(err)
 		}
 	}
@@ -414,12 +414,12 @@ func TestOffsetsSetInAnEmptyConsumerGroupHaveTheirRetention(t *testing.T) {
 	s.nowMs += retention - 1
 	commit(&client{epoch: -1}, 1)
 	s.nowMs += 2
-	s.step(expireEvent{})
+	s.step(expireOffsetsEvent{})
 	if left := s.core.groups["g"].committedPartitions(); len(left) != 1 || left[0].partition != 1 {
 		t.Errorf("left are %v, want what was committed last", left)
 	}
 	s.nowMs += retention
-	s.step(expireEvent{})
+	s.step(expireOffsetsEvent{})
 	if g := s.core.groups["g"]; g != nil {
 		t.Errorf("left is %v", g.offsets)
 	}
@@ -443,7 +443,7 @@ func TestOffsetsOfPatternSurviveTakeover(t *testing.T) {
 		s.beat(m)
 	}
 	s.reload()
-	s.step(expireEvent{})
+	s.step(expireOffsetsEvent{})
 	remove := []partitionOffset{{partition: p}}
 	s.step(deleteOffsetsEvent{groupID: "g", offsets: remove, done: func(protocol.ErrorCode) {}})
 	if remove[0].code != protocol.ErrGroupSubscribedToTopic {
@@ -455,7 +455,7 @@ func TestOffsetsOfPatternSurviveTakeover(t *testing.T) {
 	if o, ok := s.core.groups["g"].offsets[p]; !ok || o.offset != 1000 {
 		t.Errorf("the offset of a live member is %+v, %v", o, ok)
 	}
-	s.step(expireEvent{})
+	s.step(expireOffsetsEvent{})
 	if _, ok := s.core.groups["g"].offsets[p]; !ok {
 		t.Error("the offset is gone after the heartbeat")
 	}
@@ -489,12 +489,12 @@ func TestOffsetsExpireFromEndOfSessionsAfterTakeover(t *testing.T) {
 		}
 		s.reload()
 		s.nowMs += 2 * day
-		s.step(expireEvent{})
+		s.step(expireOffsetsEvent{})
 		if g := s.core.groups["g"]; g == nil || len(g.offsets) != 1 {
 			t.Errorf("streams %v: the offset expires two days after the last member has gone", streams)
 		}
 		s.nowMs += 6 * day
-		s.step(expireEvent{})
+		s.step(expireOffsetsEvent{})
 		if g := s.core.groups["g"]; g != nil {
 			t.Errorf("streams %v: %v is left", streams, g.offsets)
 		}
@@ -505,7 +505,7 @@ func TestOffsetsExpireFromEndOfSessionsAfterTakeover(t *testing.T) {
 func TestMemberThatLeftUnwrittenStaysAway(t *testing.T) {
 	leave := func(s *consumers, event any) {
 		for _, w := range s.core.step(eventTime{s.nowMs, s.nowMs}, event).writes {
-			s.step(writtenEvent{write: w, code: protocol.ErrNotEnoughReplicas})
+			s.step(writeResultEvent{write: w, code: protocol.ErrNotEnoughReplicas})
 		}
 	}
 	t.Run("consumer", func(t *testing.T) {
@@ -544,7 +544,7 @@ func TestDescribedMemberOwnsWhatItIsToGiveUp(t *testing.T) {
 	s.beat(a)
 	s.beat(b)
 	s.beat(a) // learns that it is to give up three
-	described := describeConsumer(s.core.groups["g"].consumer.members["a"], func(protocol.UUID) string { return "clicks" })
+	described := describeConsumerMember(s.core.groups["g"].consumer.members["a"], func(protocol.UUID) string { return "clicks" })
 	count := func(a kmsg.Assignment) (n int) {
 		for _, topic := range a.TopicPartitions {
 			n += len(topic.Partitions)
@@ -623,7 +623,7 @@ func TestHeartbeatWhoseWriteTimesOutIsRetriable(t *testing.T) {
 		code = protocol.ErrorCode(r.ErrorCode)
 	}})
 	for _, w := range out.writes {
-		for _, f := range s.core.step(eventTime{5001, 5001}, writtenEvent{write: w, code: protocol.ErrRequestTimedOut}).replies {
+		for _, f := range s.core.step(eventTime{5001, 5001}, writeResultEvent{write: w, code: protocol.ErrRequestTimedOut}).replies {
 			f()
 		}
 	}
@@ -637,7 +637,7 @@ func TestHeartbeatIntervalLeavesTimeForTheAnswer(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2})
 	s.beat(&client{id: "m", names: []string{"a"}})
 	for i, want := range []int32{500, 4000, 5000} {
-		s.core.step(eventTime{s.nowMs, s.nowMs}, writtenEvent{write: &write{records: make([]record, 1), timestampMs: s.nowMs - 800*int64(i), finish: func(*core, protocol.ErrorCode) {}}})
+		s.core.step(eventTime{s.nowMs, s.nowMs}, writeResultEvent{write: &write{records: make([]record, 1), timestampMs: s.nowMs - 800*int64(i), finish: func(*core, protocol.ErrorCode) {}}})
 		if resp := s.beat(&client{id: fmt.Sprint("m", i), names: []string{"a"}}); resp.HeartbeatIntervalMillis != want {
 			t.Errorf("after a write of %d ms a member is to come after %d ms, want %d", 800*i, resp.HeartbeatIntervalMillis, want)
 		}

@@ -54,7 +54,7 @@ type Coordinator struct {
 	start  time.Time // the zero point of the monotonic clock
 
 	deleted  deletedTopics
-	patterns topicPatterns // matches the patterns in consumers' subscriptions against topic names
+	patterns patternMatchCache // matches the patterns in consumers' subscriptions against topic names
 
 	mu    sync.Mutex // a leaf lock: no other lock is taken while it is held
 	stats Stats      // counters of all cores
@@ -71,7 +71,7 @@ func New(opts Options) *Coordinator {
 	c := &Coordinator{cfg: opts.Config.withDefaults(), shares: opts.Shares, clock: opts.Clock, start: opts.Clock.Now()}
 	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: OffsetsTopic, Keys: "groups", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
 		Codec: c.cfg.OffsetsTopicCodec, Timeout: c.cfg.OffsetsCommitTimeout, Clock: opts.Clock})
-	c.Every(c.cfg.OffsetsRetentionCheckInterval, expireEvent{})
+	c.Every(c.cfg.OffsetsRetentionCheckInterval, expireOffsetsEvent{})
 	return c
 }
 
@@ -81,9 +81,9 @@ func (c *Coordinator) now() eventTime {
 	return eventTime{monotonicMs: now.Sub(c.start).Milliseconds() + 1, wallMs: now.UnixMilli()}
 }
 
-// read calls f with the [core] that holds the group, while that core is locked.
-func (c *Coordinator) read(groupID string, f func(*core)) protocol.ErrorCode {
-	return c.Do(groupID, lookEvent{groupID: groupID, look: f})
+// withLockedCore calls f with the [core] that holds the group, while that core is locked.
+func (c *Coordinator) withLockedCore(groupID string, f func(*core)) protocol.ErrorCode {
+	return c.Do(groupID, readOnlyEvent{groupID: groupID, look: f})
 }
 
 // TopicsDeleted removes the committed offsets of topics that no longer exist, and rejects commits for these topics that are
@@ -100,7 +100,7 @@ func (c *Coordinator) TopicsDeleted(topics []Topic) {
 // TransactionCompleted notifies the coordinator that a producer's commit or abort marker has been written to a partition of
 // __consumer_offsets and is below the high watermark.
 func (c *Coordinator) TransactionCompleted(partition int32, producerID int64, committed bool) {
-	c.Deliver(partition, transactionEvent{producerID: producerID, committed: committed})
+	c.Deliver(partition, transactionMarkerEvent{producerID: producerID, committed: committed})
 }
 
 // Stats returns the coordinator's counters and the current values of its gauges.

@@ -90,7 +90,7 @@ func join(t *testing.T, c *Coordinator, version int16, group, memberID string, m
 	return s
 }
 
-// joinKnown joins with v4+ through MEMBER_ID_REQUIRED.
+// joinKnownMember joins with v4+ through MEMBER_ID_REQUIRED.
 func joinKnown(t *testing.T, c *Coordinator, version int16, group string, mod ...func(*kmsg.JoinGroupRequest)) *slot[kmsg.JoinGroupResponse] {
 	t.Helper()
 	first := join(t, c, version, group, "", mod...).get()

@@ -24,7 +24,7 @@ type core struct {
 	memberID func() protocol.UUID
 	stats    *Stats
 	deleted  *deletedTopics      // shared by all cores of a coordinator
-	missing  map[string]struct{} // topics that have offsets in this core but did not exist when removeOrphans last ran
+	missing  map[string]struct{} // topics that have offsets in this core but did not exist when removeDeletedTopicLeftovers last ran
 
 	groups     map[string]*group
 	shares     map[string]*shareGroup                        // an id is never in both this map and groups
@@ -36,7 +36,7 @@ type core struct {
 
 	// deletedShares lists deleted share groups, oldest first. A load restores those whose records compaction has not yet
 	// removed.
-	deletedShares []deletedShare
+	deletedShares []deletedShareGroup
 
 	now eventTime // the time of the event that is being processed
 	out actions
@@ -49,7 +49,7 @@ type actions struct {
 	wakes   []timerRequest
 	replies []func()
 
-	shareWork []*shareWork // runs outside the core; the result arrives as a shareWorkedEvent
+	shareWork []*shareStateChange // runs outside the core; the result arrives as a shareStateChangedEvent
 }
 
 // write is a list of records that belong together: they go into one batch, and succeed or fail together. A write without
@@ -89,21 +89,21 @@ type (
 		groupID string
 		atMs    int64
 	}
-	// lookEvent is a read-only access to the core. It calls the function look, which must not modify the core.
-	lookEvent struct {
+	// readOnlyEvent is a read-only access to the core. It calls the function look, which must not modify the core.
+	readOnlyEvent struct {
 		groupID string // the group that is read
 		every   bool   // all groups are read; groupID is ignored
 		look    func(*core)
 	}
-	// writtenEvent reports the outcome of a write.
-	writtenEvent struct {
+	// writeResultEvent reports the outcome of a write.
+	writeResultEvent struct {
 		write *write
 		code  protocol.ErrorCode
 	}
-	// expireEvent makes the core remove the offsets whose retention time is over.
-	expireEvent struct{}
-	// transactionEvent reports the commit or abort marker of a producer's transaction.
-	transactionEvent struct {
+	// expireOffsetsEvent makes the core remove the offsets whose retention time is over.
+	expireOffsetsEvent struct{}
+	// transactionMarkerEvent reports the commit or abort marker of a producer's transaction.
+	transactionMarkerEvent struct {
 		producerID int64
 		committed  bool
 	}
@@ -124,7 +124,7 @@ func newCore(cfg *Config, memberID func() protocol.UUID, stats *Stats) *core {
 // step processes one event. The caller owns the returned actions.
 func (c *core) step(now eventTime, event any) actions {
 	c.now, c.out = now, actions{}
-	c.expireDue(event)
+	c.handleDueDeadlines(event)
 	switch e := event.(type) {
 	case joinEvent:
 		c.join(e)
@@ -135,15 +135,15 @@ func (c *core) step(now eventTime, event any) actions {
 	case consumerHeartbeatEvent:
 		c.consumerHeartbeat(e)
 	case streamsDescriptionEvent:
-		c.describeStreams(e)
+		c.updateTopologyDescription(e)
 	case streamsHeartbeatEvent:
 		c.streamsHeartbeat(e)
 	case shareHeartbeat:
-		c.heartbeatShares(e)
+		c.shareGroupHeartbeat(e)
 	case shareOffsetsEvent:
 		c.changeShareOffsets(e)
-	case shareWorkedEvent:
-		c.shareWorked(e)
+	case shareStateChangedEvent:
+		c.onShareStateChanged(e)
 	case leaveEvent:
 		c.leave(e)
 	case commitEvent:
@@ -154,11 +154,11 @@ func (c *core) step(now eventTime, event any) actions {
 		c.deleteOffsets(e)
 	case deleteGroupEvent:
 		c.deleteGroup(e)
-	case lookEvent:
+	case readOnlyEvent:
 		e.look(c)
 	case tickEvent:
 		c.handleDeadlines(e)
-	case writtenEvent:
+	case writeResultEvent:
 		if len(e.write.records) > 0 {
 			c.writeMs = now.wallMs - e.write.timestampMs
 		}
@@ -166,11 +166,11 @@ func (c *core) step(now eventTime, event any) actions {
 			c.replicated = max(c.replicated, e.write.position)
 		}
 		e.write.finish(c, e.code)
-	case expireEvent:
+	case expireOffsetsEvent:
 		c.expireOffsets()
 	case topicsDeletedEvent:
-		c.topicsDeleted(e)
-	case transactionEvent:
+		c.onTopicsDeleted(e)
+	case transactionMarkerEvent:
 		c.endTransaction(e)
 	case unloadEvent:
 		c.unload()
@@ -208,7 +208,7 @@ func (c *core) writeParts(w *write) {
 		bytes := coordinator.RecordBytes(r.key, r.value)
 		if size += bytes; size > maxPartBytes && i > begin {
 			c.write(&write{records: w.records[begin:i], finish: func(_ *core, code protocol.ErrorCode) {
-				if standsInLog(failed) && code != protocol.None {
+				if wasAppendedToLog(failed) && code != protocol.None {
 					failed = code
 				}
 			}})
@@ -217,7 +217,7 @@ func (c *core) writeParts(w *write) {
 	}
 	w.records = w.records[begin:]
 	w.finish = func(c *core, code protocol.ErrorCode) {
-		if code == protocol.None || !standsInLog(failed) {
+		if code == protocol.None || !wasAppendedToLog(failed) {
 			code = failed
 		}
 		finish(c, code)
@@ -237,7 +237,7 @@ func (c *core) getOrCreate(groupID string) *group {
 // finishChange must be called at the end of every handler that has changed a group. If the group holds nothing and has no record
 // in the log, it is dropped. Otherwise the timer is set for the group's next deadline.
 func (c *core) finishChange(g *group) {
-	if g.generation == 0 && g.modernState() == nil && g.isVoid() {
+	if g.generation == 0 && g.modernState() == nil && g.holdsNothing() {
 		delete(c.groups, g.id)
 		return
 	}
@@ -246,9 +246,9 @@ func (c *core) finishChange(g *group) {
 
 // scheduleTick asks the shell for a tick at the next deadline of the group. If the deadline has only moved later, as after a
 // heartbeat, no new timer is needed: when the old timer fires, the core sets one for the new deadline.
-func (c *core) scheduleTick(g *group) { c.armAt(g, g.nextDeadline()) }
+func (c *core) scheduleTick(g *group) { c.requestTickAt(g, g.nextDeadline()) }
 
-func (c *core) armAt(g *group, atMs int64) {
+func (c *core) requestTickAt(g *group, atMs int64) {
 	if atMs != 0 && (g.armedMs == 0 || atMs < g.armedMs) {
 		g.armedMs = atMs
 		c.out.wakes = append(c.out.wakes, timerRequest{groupID: g.id, atMs: atMs})
@@ -258,7 +258,7 @@ func (c *core) armAt(g *group, atMs int64) {
 // handleDeadlines handles all deadlines of a group that have passed.
 func (c *core) handleDeadlines(e tickEvent) {
 	if sg := c.shares[e.groupID]; sg != nil && sg.armedMs == e.atMs {
-		c.expireShares(sg)
+		c.expireShareMembers(sg)
 		return
 	}
 	g := c.groups[e.groupID]
@@ -282,14 +282,14 @@ func (c *core) handleDeadlines(e tickEvent) {
 	c.stats.SessionsExpired += int64(len(expired))
 	c.removeMembers(g, expired, protocol.ErrUnknownMemberID)
 	if g.syncDeadlineMs != 0 && g.syncDeadlineMs <= now {
-		c.expireSync(g)
+		c.removeUnsyncedMembers(g)
 	}
 	if g.joinDeadlineMs != 0 && g.joinDeadlineMs <= now {
-		c.joinDeadline(g)
+		c.onJoinDeadline(g)
 	}
 	c.tryCompleteJoin(g)
 	if n := g.modernState(); n != nil {
-		if removed, records := n.removeLate(c, g); removed > 0 {
+		if removed, records := n.removeOverdueMembers(c, g); removed > 0 {
 			c.stats.SessionsExpired += int64(removed)
 			c.saveMembers(g, records, func(protocol.ErrorCode) {})
 		}
@@ -300,7 +300,7 @@ func (c *core) handleDeadlines(e tickEvent) {
 // unload answers all waiting members. The core is not used after that.
 func (c *core) unload() {
 	for _, sg := range c.shares {
-		c.unloadShares(sg)
+		c.unloadShareGroup(sg)
 	}
 	for _, g := range c.groups {
 		for _, m := range g.members {

@@ -213,11 +213,11 @@ func TestShareGroupForgetsTopicThatIsDeletedWithoutCoordinator(t *testing.T) {
 	s.beat(&client{id: "a", names: []string{"jobs", "kept"}})
 	s.topics = fixedTopics{2, map[string]int32{"kept": 1}}
 	s.reload()
-	s.step(expireEvent{})
+	s.step(expireOffsetsEvent{})
 	if n := len(s.core.shares["g"].initialized); n != 3 {
 		t.Errorf("%d partitions are left of 3 after the first look, which may come before the metadata", n)
 	}
-	s.step(expireEvent{})
+	s.step(expireOffsetsEvent{})
 	if left := s.core.shares["g"].initializedPartitions(); len(left) != 1 || left[0].Topic != "kept" {
 		t.Errorf("left are %v", left)
 	}

@@ -11,14 +11,14 @@ type describedGroup struct {
 	authorizedOperations *int32
 }
 
-// describeEach describes groups of one kind, in the order of the request. The callback begin creates the answer for a group,
+// describeGroupsOfKind describes groups of one kind, in the order of the request. The callback begin creates the answer for a group,
 // and the callback look fills it in while the core is locked. That callback returns nil if there is no such group. Otherwise
 // it returns a function that completes the answer without the lock and returns the answer's approximate size. The argument
 // operations is nil if the request does not ask for authorized operations.
-func describeEach[G any](c *Coordinator, ids []string, groups GroupFilter, operations func(groupID string) int32,
+func describeGroupsOfKind[G any](c *Coordinator, ids []string, groups GroupFilter, operations func(groupID string) int32,
 	begin func(id string) (*G, describedGroup), look func(core *core, id string, out *G) (rest func() int)) []G {
 	answers := make([]G, 0, len(ids))
-	var again seenNames
+	var again repeatedEntryTracker
 	for _, id := range ids {
 		out, common := begin(id)
 		code := groups.check(id)
@@ -30,7 +30,7 @@ func describeEach[G any](c *Coordinator, ids []string, groups GroupFilter, opera
 			code = protocol.ErrInvalidRequest
 		default:
 			var rest func() int
-			code = c.read(id, func(core *core) { rest = look(core, id, out) })
+			code = c.withLockedCore(id, func(core *core) { rest = look(core, id, out) })
 			switch {
 			case code != protocol.None:
 			case rest == nil:

@@ -2,9 +2,9 @@ package group
 
 import "slices"
 
-// expireDue runs before the core handles a request, and processes the deadlines of the request's group that have already
+// handleDueDeadlines runs before the core handles a request, and processes the deadlines of the request's group that have already
 // passed. The group's timer does the same, but on a busy machine it may fire only after the request has arrived.
-func (c *core) expireDue(event any) {
+func (c *core) handleDueDeadlines(event any) {
 	var groupID string
 	switch e := event.(type) {
 	case joinEvent:
@@ -31,21 +31,21 @@ func (c *core) expireDue(event any) {
 		groupID = e.groupID
 	case deleteGroupEvent:
 		groupID = e.groupID
-	case lookEvent:
+	case readOnlyEvent:
 		if e.every {
-			c.expireAllDue()
+			c.handleAllDueDeadlines()
 			return
 		}
 		groupID = e.groupID
 	default:
 		return // not a request about a group with members
 	}
-	if at := c.armedMs(groupID); c.isDue(at) {
+	if at := c.nextTickMs(groupID); c.isDue(at) {
 		c.handleDeadlines(tickEvent{groupID: groupID, atMs: at})
 	}
 }
 
-func (c *core) expireAllDue() {
+func (c *core) handleAllDueDeadlines() {
 	var due []string
 	for id, g := range c.groups {
 		if c.isDue(g.armedMs) {
@@ -59,12 +59,12 @@ func (c *core) expireAllDue() {
 	}
 	slices.Sort(due) // a fixed order keeps runs reproducible
 	for _, id := range due {
-		c.handleDeadlines(tickEvent{groupID: id, atMs: c.armedMs(id)})
+		c.handleDeadlines(tickEvent{groupID: id, atMs: c.nextTickMs(id)})
 	}
 }
 
-// armedMs returns when the shell will send the next tick for a group of any kind, 0 if it will not.
-func (c *core) armedMs(groupID string) int64 {
+// nextTickMs returns when the shell will send the next tick for a group of any kind, 0 if it will not.
+func (c *core) nextTickMs(groupID string) int64 {
 	if g := c.groups[groupID]; g != nil {
 		return g.armedMs
 	}

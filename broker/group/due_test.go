@@ -48,12 +48,12 @@ func TestRequestComesBeforeTheTimer(t *testing.T) {
 		},
 		"ListGroups": func(s *sharers) bool {
 			var list []kmsg.ListGroupsResponseGroup
-			s.step(lookEvent{every: true, look: func(c *core) { list = c.list(nil, nil, nil) }})
+			s.step(readOnlyEvent{every: true, look: func(c *core) { list = c.list(nil, nil, nil) }})
 			return len(list) == 1 && list[0].GroupState == "Empty"
 		},
 		"a description": func(s *sharers) bool {
 			members := -1
-			s.step(lookEvent{groupID: "g", look: func(c *core) {
+			s.step(readOnlyEvent{groupID: "g", look: func(c *core) {
 				if sg := c.shares["g"]; sg != nil {
 					members = len(sg.members)
 					return

@@ -15,13 +15,13 @@ func sortPartitions(list []partitionKey) {
 
 // expireOffsets removes offsets that are past their retention, and empty groups that have no offsets.
 func (c *core) expireOffsets() {
-	c.removeOrphans()
+	c.removeDeletedTopicLeftovers()
 	for _, id := range sortedKeys(c.groups) {
 		g := c.groups[id]
 		expired := c.expiredOffsets(g)
 		if len(expired) == 0 {
 			switch {
-			case !g.isVoid():
+			case !g.holdsNothing():
 			case g.generation > 0 || g.modernState() != nil: // no members or offsets, but a record in the log
 				c.removeOffsets(g, nil, func(*core, protocol.ErrorCode) {})
 			default:
@@ -66,7 +66,7 @@ func (c *core) expiredOffsets(g *group) []partitionKey {
 	}
 	var expired []partitionKey
 	for p, o := range g.offsets {
-		if onlyUnsubscribed && g.isSubscribedTo(p.topic) || g.hasPending(p) {
+		if onlyUnsubscribed && g.isSubscribedTo(p.topic) || g.hasPendingOffset(p) {
 			continue
 		}
 		since := o.commitTimestampMs

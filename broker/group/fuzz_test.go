@@ -42,17 +42,17 @@ func FuzzLoad(f *testing.F) {
 		cfg := Config{}.withDefaults()
 		l := loader{core: newCore(&cfg, protocol.NewUUID, new(Stats))}
 		l.core.now = eventTime{monotonicMs: 1, wallMs: 1}
-		if err := l.record(key, value, -1); err != nil {
+		if err := l.loadRecord(key, value, -1); err != nil {
 			return
 		}
-		_ = l.record(key, value, 7)
+		_ = l.loadRecord(key, value, 7)
 		l.activateGroups(l.core.now)
 		s := simulation{t: t, core: l.core, cfg: cfg}
 		for _, g := range l.core.groups {
 			s.wakes = []timerRequest{{groupID: g.id, atMs: g.armedMs}}
 			s.checkGroup(g)
 		}
-		l.core.step(eventTime{monotonicMs: 1 << 40, wallMs: 1 << 40}, expireEvent{})
+		l.core.step(eventTime{monotonicMs: 1 << 40, wallMs: 1 << 40}, expireOffsetsEvent{})
 	})
 }
 

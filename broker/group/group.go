@@ -85,7 +85,7 @@ type member struct {
 	sessionTimeoutMs   int32
 	protocols          []protocolMetadata
 	assignment         []byte
-	formerEpoch        int32 // the member's epoch when its consumer group became classic, or 0; see group.isGeneration
+	formerEpoch        int32 // the member's epoch when its consumer group became classic, or 0; see group.isValidGeneration
 
 	join *joinWaiter // counted in group.awaitingJoin
 	sync *syncWaiter // Invariant: nil unless the group is in stateCompletingRebalance
@@ -112,8 +112,8 @@ func (m *member) metadataFor(protocolName string) ([]byte, bool) {
 	return nil, false
 }
 
-// matches reports whether the protocols of a request are those that the member joined with.
-func (m *member) matches(protocols []kmsg.JoinGroupRequestProtocol) bool {
+// hasSameProtocols reports whether the protocols of a request are those that the member joined with.
+func (m *member) hasSameProtocols(protocols []kmsg.JoinGroupRequestProtocol) bool {
 	if len(protocols) > len(m.protocols) {
 		protocols = distinctProtocols(protocols) // copyProtocols removed duplicates too
 	}
@@ -192,7 +192,7 @@ type group struct {
 	streams  *streamsGroup // like consumer, but for a streams group; at most one of the two is set
 
 	savedState      // tracks which changes are in the log. Classic groups do not use its field unsaved.
-	unassigned bool // set during loading if the members must join again; see becomeClassicWithMembers
+	unassigned bool // set during loading if the members must join again; see downgradeToClassicGroup
 
 	armedMs int64 // when the group's timer fires next, 0 if none is set. Invariant: not later than nextDeadline
 
@@ -375,8 +375,8 @@ func (g *group) selectProtocol() string {
 	return winner
 }
 
-// currentMember checks the ids of a request that must come from a member.
-func (g *group) currentMember(id string, instanceID *string) (*member, protocol.ErrorCode) {
+// validateMemberIDs checks the ids of a request that must come from a member.
+func (g *group) validateMemberIDs(id string, instanceID *string) (*member, protocol.ErrorCode) {
 	if instanceID != nil {
 		switch m := g.static[*instanceID]; {
 		case m == nil:
@@ -414,15 +414,15 @@ func (g *group) nextDeadline() int64 {
 	return next
 }
 
-// isVoid reports whether the group has no members, no offsets and no unfinished writes.
-func (g *group) isVoid() bool {
+// holdsNothing reports whether the group has no members, no offsets and no unfinished writes.
+func (g *group) holdsNothing() bool {
 	return g.state == stateEmpty && len(g.members) == 0 && len(g.pending) == 0 && g.writes == 0 &&
 		len(g.offsets) == 0 && len(g.pendingCommits) == 0 && len(g.transactions) == 0
 }
 
-// hasPending reports whether the partition has an offset that is not committed yet: one that is being written, or one
+// hasPendingOffset reports whether the partition has an offset that is not committed yet: one that is being written, or one
 // of an open transaction.
-func (g *group) hasPending(p partitionKey) bool {
+func (g *group) hasPendingOffset(p partitionKey) bool {
 	if g.pendingCommits[p] > 0 {
 		return true
 	}

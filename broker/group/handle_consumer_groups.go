@@ -98,15 +98,15 @@ func (h *Handlers) HandleConsumerGroupDescribe(r *network.Request) {
 	operations := func(id string) int32 { return h.Operations(r, acl.Group(id)) }
 	h.groups.ConsumerGroupDescribe(req, h.Filter(r, acl.Describe), nameOf, operations, func(resp *kmsg.ConsumerGroupDescribeResponse) {
 		for i := range resp.Groups {
-			h.hideConsumerTopics(r, &resp.Groups[i])
+			h.redactUnauthorizedConsumerGroup(r, &resp.Groups[i])
 		}
 		r.Reply(resp)
 	})
 }
 
-// hideConsumerTopics replaces a group's description with an error if the group reads a topic that the client may not
+// redactUnauthorizedConsumerGroup replaces a group's description with an error if the group reads a topic that the client may not
 // describe.
-func (h *Handlers) hideConsumerTopics(r *network.Request, g *kmsg.ConsumerGroupDescribeResponseGroup) {
+func (h *Handlers) redactUnauthorizedConsumerGroup(r *network.Request, g *kmsg.ConsumerGroupDescribeResponseGroup) {
 	for _, m := range g.Members {
 		for _, t := range slices.Concat(m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions) {
 			if !h.Authorize(r, acl.Describe, acl.Topic(t.Topic)) {

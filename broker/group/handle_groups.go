@@ -142,28 +142,28 @@ func (h *Handlers) HandleOffsetCommit(r *network.Request) {
 		if r.Version >= 10 {
 			topic = image.TopicByID(t.TopicID)
 		}
-		return len(t.Partitions) == 0 && h.isLeftOut(r, topic)
+		return len(t.Partitions) == 0 && h.omitsPartitionlessTopic(r, topic)
 	})
-	if store, ok := h.Metadata.(oldOffsets); ok && r.Version == 0 {
-		h.commitOldOffsets(r, req, store)
+	if store, ok := h.Metadata.(v0OffsetStore); ok && r.Version == 0 {
+		h.commitV0Offsets(r, req, store)
 		return
 	}
 	h.opts.EnsureTopic(r.Context(), OffsetsTopic) // if this fails, the group has no coordinator and the response says so
 	h.groups.OffsetCommit(ContextOf(r), req, h.Lookup(r, acl.Read), func(resp *kmsg.OffsetCommitResponse) {
-		mergeCommitted(resp)
+		mergeCommitResponseTopics(resp)
 		r.Reply(resp)
 	})
 }
 
-// isLeftOut reports whether an answer about offsets omits a topic that the request names without partitions. Apache
+// omitsPartitionlessTopic reports whether an answer about offsets omits a topic that the request names without partitions. Apache
 // Kafka omits such a topic if it exists. A topic that the client may not read is treated like one that does not
 // exist, so that the answer does not reveal it.
-func (h *Handlers) isLeftOut(r *network.Request, topic *metadata.Topic) bool {
+func (h *Handlers) omitsPartitionlessTopic(r *network.Request, topic *metadata.Topic) bool {
 	return topic != nil && h.Decide(r, acl.Read, acl.Topic(topic.Name)).Allowed
 }
 
-// mergeCommitted merges the response entries of a topic that the request names more than once.
-func mergeCommitted(resp *kmsg.OffsetCommitResponse) {
+// mergeCommitResponseTopics merges the response entries of a topic that the request names more than once.
+func mergeCommitResponseTopics(resp *kmsg.OffsetCommitResponse) {
 	type topic struct {
 		name string
 		id   [16]byte
@@ -186,8 +186,8 @@ func mergeCommitted(resp *kmsg.OffsetCommitResponse) {
 // group and on each topic.
 func (h *Handlers) HandleOffsetFetch(r *network.Request) {
 	req := r.Msg.(*kmsg.OffsetFetchRequest)
-	if store, ok := h.Metadata.(oldOffsets); ok && r.Version == 0 {
-		h.fetchOldOffsets(r, req, store)
+	if store, ok := h.Metadata.(v0OffsetStore); ok && r.Version == 0 {
+		h.fetchV0Offsets(r, req, store)
 		return
 	}
 	if r.Version == 0 && h.Decide(r, acl.Describe, acl.Group(req.Group)).Allowed {
@@ -226,17 +226,17 @@ func (h *Handlers) HandleOffsetDelete(r *network.Request) {
 	}
 	image := h.Image()
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.OffsetDeleteRequestTopic) bool {
-		return len(t.Partitions) == 0 && h.isLeftOut(r, image.Topic(t.Topic))
+		return len(t.Partitions) == 0 && h.omitsPartitionlessTopic(r, image.Topic(t.Topic))
 	})
 	h.groups.OffsetDelete(ContextOf(r), req, h.Lookup(r, acl.Read), func(resp *kmsg.OffsetDeleteResponse) {
-		mergeDeleted(resp)
+		mergeOffsetDeleteResults(resp)
 		r.Reply(resp)
 	})
 }
 
-// mergeDeleted merges the results for each topic. Partitions that were rejected before the group was consulted (unknown or
+// mergeOffsetDeleteResults merges the results for each topic. Partitions that were rejected before the group was consulted (unknown or
 // not authorized) come first.
-func mergeDeleted(resp *kmsg.OffsetDeleteResponse) {
+func mergeOffsetDeleteResults(resp *kmsg.OffsetDeleteResponse) {
 	refused := func(p kmsg.OffsetDeleteResponseTopicPartition) bool {
 		return p.ErrorCode == int16(protocol.ErrUnknownTopicOrPartition) || p.ErrorCode == int16(protocol.ErrTopicAuthorizationFailed)
 	}

@@ -42,14 +42,14 @@ func (h *Handlers) HandleShareGroupDescribe(r *network.Request) {
 	operations := func(id string) int32 { return h.Operations(r, acl.Group(id)) }
 	h.groups.ShareGroupDescribe(req, h.Filter(r, acl.Describe), nameOf, operations, func(resp *kmsg.ShareGroupDescribeResponse) {
 		for i := range resp.Groups {
-			h.hideShareTopics(r, &resp.Groups[i])
+			h.redactUnauthorizedShareGroup(r, &resp.Groups[i])
 		}
 		r.Reply(resp)
 	})
 }
 
-// hideShareTopics replaces a group's members with an error if the group reads a topic that the client may not describe.
-func (h *Handlers) hideShareTopics(r *network.Request, g *kmsg.ShareGroupDescribeResponseGroup) {
+// redactUnauthorizedShareGroup replaces a group's members with an error if the group reads a topic that the client may not describe.
+func (h *Handlers) redactUnauthorizedShareGroup(r *network.Request, g *kmsg.ShareGroupDescribeResponseGroup) {
 	for _, m := range g.Members {
 		for _, t := range m.Assignment.TopicPartitions {
 			if !h.Authorize(r, acl.Describe, acl.Topic(t.Topic)) {

@@ -126,15 +126,15 @@ func (h *Handlers) HandleStreamsGroupDescribe(r *network.Request) {
 	operations := func(id string) int32 { return h.Operations(r, acl.Group(id)) }
 	h.groups.StreamsGroupDescribe(req, h.Filter(r, acl.Describe), operations, func(resp *kmsg.StreamsGroupDescribeResponse) {
 		for i := range resp.Groups {
-			h.hideStreamsTopics(r, &resp.Groups[i])
+			h.redactUnauthorizedStreamsGroup(r, &resp.Groups[i])
 		}
 		r.Reply(resp)
 	})
 }
 
-// hideStreamsTopics replaces a group's description with an error if its topology has a topic that the client may not
+// redactUnauthorizedStreamsGroup replaces a group's description with an error if its topology has a topic that the client may not
 // describe.
-func (h *Handlers) hideStreamsTopics(r *network.Request, g *kmsg.StreamsGroupDescribeResponseGroup) {
+func (h *Handlers) redactUnauthorizedStreamsGroup(r *network.Request, g *kmsg.StreamsGroupDescribeResponseGroup) {
 	if g.Topology == nil {
 		return
 	}

@@ -23,19 +23,19 @@ func (c *core) heartbeatCode(req *kmsg.HeartbeatRequest) protocol.ErrorCode {
 		return protocol.ErrUnknownMemberID
 	}
 	if g.consumer != nil {
-		return c.heartbeatConsumers(g, req)
+		return c.classicHeartbeatConsumerGroup(g, req)
 	}
-	m, code := g.currentMember(req.MemberID, req.InstanceID)
+	m, code := g.validateMemberIDs(req.MemberID, req.InstanceID)
 	if code != protocol.None {
 		return code
 	}
-	if !g.isGeneration(m, req.Generation) {
+	if !g.isValidGeneration(m, req.Generation) {
 		return protocol.ErrIllegalGeneration
 	}
 	// A heartbeat extends the session during a rebalance too. The deadline only moves later, so an earlier timer is nearly
 	// always set already, and there is no need to scan the other members for the group's next deadline.
 	c.extendSession(m)
-	c.armAt(g, m.sessionDeadline())
+	c.requestTickAt(g, m.sessionDeadline())
 	if g.state == statePreparingRebalance {
 		return protocol.ErrRebalanceInProgress
 	}

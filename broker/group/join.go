@@ -102,7 +102,7 @@ func (c *core) join(e joinEvent) {
 		refuse(req.MemberID, protocol.ErrInvalidSessionTimeout)
 		return
 	}
-	if !joinFits(e) {
+	if !joinStringsFitRecord(e) {
 		refuse(req.MemberID, protocol.ErrInvalidRequest)
 		return
 	}
@@ -120,13 +120,13 @@ func (c *core) join(e joinEvent) {
 	}
 	switch {
 	case g.consumer != nil && len(g.consumer.members) > 0:
-		c.joinConsumers(g, e)
+		c.classicJoinConsumerGroup(g, e)
 		return
 	case g.streams != nil && len(g.streams.members) > 0:
 		refuse(req.MemberID, protocol.ErrInconsistentGroupProtocol)
 		return
 	case g.modernState() != nil:
-		c.becomeClassic(g)
+		c.convertEmptyToClassic(g)
 	}
 	switch {
 	case !c.hasRoomFor(g, req.MemberID):
@@ -138,16 +138,16 @@ func (c *core) join(e joinEvent) {
 	case !g.supportsProtocols(req.ProtocolType, req.Protocols):
 		refuse(req.MemberID, protocol.ErrInconsistentGroupProtocol)
 	case req.MemberID == "":
-		c.joinNew(g, e, refuse)
+		c.joinNewMember(g, e, refuse)
 	default:
-		c.joinKnown(g, e, refuse)
+		c.joinKnownMember(g, e, refuse)
 	}
 	c.tryCompleteJoin(g)
 	c.finishChange(g)
 }
 
-// becomeClassic converts an empty consumer or streams group to a classic group. The group keeps its offsets.
-func (c *core) becomeClassic(g *group) {
+// convertEmptyToClassic converts an empty consumer or streams group to a classic group. The group keeps its offsets.
+func (c *core) convertEmptyToClassic(g *group) {
 	records := g.tombstones()
 	g.consumer = nil
 	g.streams = nil
@@ -157,9 +157,9 @@ func (c *core) becomeClassic(g *group) {
 	c.saveMembers(g, records, func(protocol.ErrorCode) {})
 }
 
-// joinFits reports whether the strings of the request fit into the records of __consumer_offsets. The compact strings of
+// joinStringsFitRecord reports whether the strings of the request fit into the records of __consumer_offsets. The compact strings of
 // newer request versions can be longer than the records allow.
-func joinFits(e joinEvent) bool {
+func joinStringsFitRecord(e joinEvent) bool {
 	const reserve = 64 // for the random part of member ids
 	fits := len(e.req.Group) <= maxStringBytes && len(e.req.MemberID) <= maxStringBytes && len(e.req.ProtocolType) <= maxStringBytes &&
 		len(e.rc.ClientID) <= maxStringBytes-reserve && len(e.rc.ClientHost) <= maxStringBytes
@@ -185,13 +185,13 @@ func (c *core) hasRoomFor(g *group, memberID string) bool {
 	return true
 }
 
-// joinNew handles a JoinGroup without a member id.
-func (c *core) joinNew(g *group, e joinEvent, refuse func(string, protocol.ErrorCode)) {
+// joinNewMember handles a JoinGroup without a member id.
+func (c *core) joinNewMember(g *group, e joinEvent, refuse func(string, protocol.ErrorCode)) {
 	req := e.req
 	if req.InstanceID != nil {
 		id := *req.InstanceID + "-" + uuidText(c.memberID())
 		if old := g.static[*req.InstanceID]; old != nil {
-			c.replaceStatic(g, old, id, e)
+			c.replaceStaticMember(g, old, id, e)
 		} else {
 			c.addMember(g, id, e)
 		}
@@ -211,8 +211,8 @@ func (c *core) joinNew(g *group, e joinEvent, refuse func(string, protocol.Error
 	refuse(id, protocol.ErrMemberIDRequired)
 }
 
-// joinKnown handles a JoinGroup with a member id.
-func (c *core) joinKnown(g *group, e joinEvent, refuse func(string, protocol.ErrorCode)) {
+// joinKnownMember handles a JoinGroup with a member id.
+func (c *core) joinKnownMember(g *group, e joinEvent, refuse func(string, protocol.ErrorCode)) {
 	req := e.req
 	if _, ok := g.pending[req.MemberID]; ok {
 		if req.InstanceID != nil { // pending ids are given to dynamic members only
@@ -222,7 +222,7 @@ func (c *core) joinKnown(g *group, e joinEvent, refuse func(string, protocol.Err
 		c.addMember(g, req.MemberID, e)
 		return
 	}
-	m, code := g.currentMember(req.MemberID, req.InstanceID)
+	m, code := g.validateMemberIDs(req.MemberID, req.InstanceID)
 	if code != protocol.None {
 		refuse(req.MemberID, code)
 		return
@@ -233,7 +233,7 @@ func (c *core) joinKnown(g *group, e joinEvent, refuse func(string, protocol.Err
 	case stateCompletingRebalance:
 		// A member that joins again with the same protocols has missed the answer, and gets it again. Only changed
 		// protocols begin another rebalance.
-		if m.matches(req.Protocols) {
+		if m.hasSameProtocols(req.Protocols) {
 			r := g.joinResult(m)
 			c.reply(func() { e.done(r.response(req.Version)) })
 			return
@@ -241,7 +241,7 @@ func (c *core) joinKnown(g *group, e joinEvent, refuse func(string, protocol.Err
 		c.updateMember(g, m, e)
 	case stateStable:
 		// A JoinGroup from the leader always starts a rebalance: that is how the leader requests a new assignment.
-		if m.id != g.leaderID && m.matches(req.Protocols) {
+		if m.id != g.leaderID && m.hasSameProtocols(req.Protocols) {
 			r := g.joinResult(m)
 			c.reply(func() { e.done(r.response(req.Version)) })
 			return
@@ -277,11 +277,11 @@ func (c *core) addMember(g *group, id string, e joinEvent) {
 
 // updateMember stores the protocols and timeouts of a member that joins again, and lets its JoinGroup wait.
 func (c *core) updateMember(g *group, m *member, e joinEvent) {
-	c.setJoin(g, m, e)
+	c.setWaitingJoin(g, m, e)
 	c.maybeRebalance(g)
 }
 
-func (c *core) setJoin(g *group, m *member, e joinEvent) {
+func (c *core) setWaitingJoin(g *group, m *member, e joinEvent) {
 	// This request supersedes a JoinGroup that is still waiting. The old one must be answered anyway: it may be ahead of
 	// this one on the same connection, and would block its response.
 	c.answerJoin(g, m, joinFailed(m.id, protocol.ErrRebalanceInProgress))
@@ -292,15 +292,15 @@ func (c *core) setJoin(g *group, m *member, e joinEvent) {
 	g.awaitingJoin++
 }
 
-// replaceStatic handles a static member that has restarted: the client that joins with the same instance id replaces it. A
+// replaceStaticMember handles a static member that has restarted: the client that joins with the same instance id replaces it. A
 // stable group needs no rebalance for that, unless the new client's protocols change which protocol is selected.
-func (c *core) replaceStatic(g *group, m *member, newID string, e joinEvent) {
+func (c *core) replaceStaticMember(g *group, m *member, newID string, e joinEvent) {
 	oldID, oldLeaderID := m.id, g.leaderID
 	oldProtocols, oldRebalanceTimeoutMs, oldSessionTimeoutMs := m.protocols, m.rebalanceTimeoutMs, m.sessionTimeoutMs
 	c.answerJoin(g, m, joinFailed(oldID, protocol.ErrFencedInstanceID))
 	c.answerSync(m, syncResult{code: protocol.ErrFencedInstanceID})
 	g.replaceStaticMemberID(m, newID)
-	c.setJoin(g, m, e)
+	c.setWaitingJoin(g, m, e)
 	c.extendSession(m)
 
 	switch {

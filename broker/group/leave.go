@@ -18,7 +18,7 @@ func (c *core) leave(e leaveEvent) {
 	resp.Version = req.Version
 	g := c.groups[req.Group]
 	if g != nil && g.consumer != nil {
-		c.leaveConsumers(g, e)
+		c.classicLeaveConsumerGroup(g, e)
 		return
 	}
 	if req.Version < 3 {
@@ -55,7 +55,7 @@ func (c *core) leaveOne(g *group, memberID string, instanceID *string) protocol.
 		delete(g.pending, memberID)
 		return protocol.None
 	}
-	m, code := g.currentMember(memberID, instanceID)
+	m, code := g.validateMemberIDs(memberID, instanceID)
 	if code != protocol.None {
 		return code
 	}

@@ -29,9 +29,9 @@ func (l *loader) load(batch []byte) error {
 		case h.IsControl():
 			return l.loadMarker(h, r)
 		case h.IsTransactional():
-			return l.record(r.Key, r.Value, h.ProducerID)
+			return l.loadRecord(r.Key, r.Value, h.ProducerID)
 		}
-		return l.record(r.Key, r.Value, -1)
+		return l.loadRecord(r.Key, r.Value, -1)
 	})
 	l.skipped, l.failure = l.reader.Skipped, l.reader.Failure
 	return nil
@@ -42,13 +42,13 @@ func (l *loader) loadMarker(h *protocol.RecordBatch, r *protocol.Record) error {
 	if err != nil {
 		return err
 	}
-	l.core.endTransaction(transactionEvent{producerID: h.ProducerID, committed: marker.Commit})
+	l.core.endTransaction(transactionMarkerEvent{producerID: h.ProducerID, committed: marker.Commit})
 	return nil
 }
 
 var errNoKey = errors.New("record without a key")
 
-func (l *loader) record(keyBytes, value []byte, producerID int64) error {
+func (l *loader) loadRecord(keyBytes, value []byte, producerID int64) error {
 	if keyBytes == nil {
 		return errNoKey
 	}
@@ -58,16 +58,16 @@ func (l *loader) record(keyBytes, value []byte, producerID int64) error {
 	}
 	switch key.version {
 	case keyGroupMetadata:
-		return l.group(string(key.group), value)
+		return l.loadClassicGroup(string(key.group), value)
 	case keyOffsetCommit0, keyOffsetCommit:
 		return l.loadOffset(&key, value, producerID)
 	case keyZooKeeperOffset:
-		return l.zooKeeperOffset(&key, value)
+		return l.loadZooKeeperOffset(&key, value)
 	}
 	load := (*loader).loadShareRecord
 	switch v := key.version; {
 	case v == keyConsumerTopics || v == keyConsumerRegexp:
-		return l.noteUnused(keyBytes, value == nil)
+		return l.keepApacheOnlyKey(keyBytes, value == nil)
 	case v >= keyConsumerGroup && v <= keyConsumerCurrent:
 		load = (*loader).loadConsumerRecord
 	case v >= keyStreamsGroup && v <= keyStreamsTopology && v != keyStreamsGroup+1:
@@ -88,7 +88,7 @@ func (l *loader) loadOffset(key *recordKey, value []byte, producerID int64) erro
 	if value == nil {
 		if g := c.groups[string(key.group)]; g != nil {
 			if producerID >= 0 {
-				c.keepPending(g, producerID, p, nil)
+				c.replacePendingOffsets(g, producerID, p, nil)
 			} else {
 				c.dropOffset(g, p, c.position)
 			}
@@ -104,14 +104,14 @@ func (l *loader) loadOffset(key *recordKey, value []byte, producerID int64) erro
 		g = c.getOrCreate(string(key.group))
 	}
 	if producerID >= 0 {
-		c.setPending(g, producerID, p, pendingOffset{offsetAndMetadata: o, position: c.position})
+		c.setPendingOffset(g, producerID, p, pendingOffset{offsetAndMetadata: o, position: c.position})
 	} else {
 		c.setOffset(g, p, committedOffset{offsetAndMetadata: o, position: c.position})
 	}
 	return nil
 }
 
-func (l *loader) zooKeeperOffset(key *recordKey, value []byte) error {
+func (l *loader) loadZooKeeperOffset(key *recordKey, value []byte) error {
 	p := partitionKey{topic: intern(string(key.topic)), partition: key.partition}
 	if value == nil {
 		l.core.dropZooKeeperOffset(string(key.group), p)
@@ -125,8 +125,8 @@ func (l *loader) zooKeeperOffset(key *recordKey, value []byte) error {
 	return nil
 }
 
-// group loads the record of a classic group, which replaces earlier ones. The offsets have records of their own.
-func (l *loader) group(groupID string, value []byte) error {
+// loadClassicGroup loads the record of a classic group, which replaces earlier ones. The offsets have records of their own.
+func (l *loader) loadClassicGroup(groupID string, value []byte) error {
 	c := l.core
 	var rec groupRecord
 	if value != nil {
@@ -201,7 +201,7 @@ func (l *loader) activateGroups(now eventTime) actions {
 			g.consumer.unused = sortedKeys(l.unused[id])
 		}
 		if n := g.modernState(); n != nil {
-			n.goLive(c, g)
+			n.activateAfterLoad(c, g)
 		}
 		if len(g.members) > c.cfg.MaxSize || g.unassigned {
 			g.unassigned = false
@@ -211,7 +211,7 @@ func (l *loader) activateGroups(now eventTime) actions {
 	}
 	l.unused = nil
 	for _, id := range sortedKeys(c.shares) {
-		c.restoreShares(c.shares[id])
+		c.activateShareGroup(c.shares[id])
 	}
 	return c.out
 }

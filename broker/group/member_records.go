@@ -12,8 +12,8 @@ import (
 // target assignment and one with its current assignment. Every value begins with its version, 0, and ends with its tagged
 // fields.
 
-// namesMember reports whether record keys of this version contain a member id after the group id.
-func namesMember(version int16) bool {
+// keyHasMemberID reports whether record keys of this version contain a member id after the group id.
+func keyHasMemberID(version int16) bool {
 	switch version {
 	case keyConsumerMember, keyConsumerTargetOfMember, keyConsumerCurrent, keyShareMember, keyShareTargetOfMember, keyShareCurrent,
 		keyStreamsMember, keyStreamsTargetOfMember, keyStreamsCurrent:
@@ -25,14 +25,14 @@ func namesMember(version int16) bool {
 func memberKey(version int16, groupID, memberID string) []byte {
 	key := binary.BigEndian.AppendUint16(nil, uint16(version))
 	key = protocol.AppendString(key, false, groupID)
-	if namesMember(version) {
+	if keyHasMemberID(version) {
 		key = protocol.AppendString(key, false, memberID)
 	}
 	return key
 }
 
-// tombstonesFor returns a tombstone for each of the given key versions.
-func tombstonesFor(groupID, memberID string, versions ...int16) []record {
+// memberKeyTombstones returns a tombstone for each of the given key versions.
+func memberKeyTombstones(groupID, memberID string, versions ...int16) []record {
 	list := make([]record, 0, len(versions))
 	for _, v := range versions {
 		list = append(list, record{key: memberKey(v, groupID, memberID)})
@@ -51,7 +51,7 @@ type loadedRecord struct {
 func parseLoadedRecord(version int16, key, value []byte) (r loadedRecord, err error) {
 	k := protocol.NewReader(key[2:])
 	r.version, r.groupID, r.isTombstone = version, string(k.String(false)), value == nil
-	if namesMember(version) {
+	if keyHasMemberID(version) {
 		r.memberID = string(k.String(false))
 	}
 	if err := k.Err(); err != nil || r.isTombstone {

@@ -25,23 +25,23 @@ func (s set[U]) sorted() []U { return slices.SortedFunc(maps.Keys(s), U.compare)
 
 // assignment is a set of units that a member owns or should own. For consumers it is a set of partitions.
 type assignment[U assignable[U], S any] interface {
-	known() bool // false for the zero value, which means "not reported" or "not computed yet"
+	isKnown() bool // false for the zero value, which means "not reported" or "not computed yet"
 	isEmpty() bool
 	equal(S) bool
 	// split divides the receiver's units into those that are also in the argument (keep) and the others (rest). Both results
 	// are newly allocated, even if they are empty.
 	split(wanted S) (keep, rest S)
-	// exclusive returns the units that only one member may have at a time.
-	exclusive() set[U]
-	// give adds each of the receiver's units to the first argument, the member's current assignment, if the callback isFree
+	// exclusiveUnits returns the units that only one member may have at a time.
+	exclusiveUnits() set[U]
+	// grantFreeUnits adds each of the receiver's units to the first argument, the member's current assignment, if the callback isFree
 	// allows it. It reports whether any unit was not free, so that the member has to wait.
-	give(has S, isFree func(u U, exclusive bool) bool) (waits bool)
+	grantFreeUnits(has S, isFree func(u U, exclusive bool) bool) (waits bool)
 }
 
-func (s set[U]) known() bool             { return s != nil }
+func (s set[U]) isKnown() bool           { return s != nil }
 func (s set[U]) isEmpty() bool           { return len(s) == 0 }
 func (s set[U]) equal(other set[U]) bool { return maps.Equal(s, other) }
-func (s set[U]) exclusive() set[U]       { return s }
+func (s set[U]) exclusiveUnits() set[U]  { return s }
 
 func (s set[U]) split(wanted set[U]) (keep, rest set[U]) {
 	keep, rest = set[U]{}, set[U]{}
@@ -55,7 +55,7 @@ func (s set[U]) split(wanted set[U]) (keep, rest set[U]) {
 	return keep, rest
 }
 
-func (s set[U]) give(has set[U], isFree func(U, bool) bool) (waits bool) {
+func (s set[U]) grantFreeUnits(has set[U], isFree func(U, bool) bool) (waits bool) {
 	for u := range s {
 		if _, ok := has[u]; ok {
 			continue
@@ -69,24 +69,24 @@ func (s set[U]) give(has set[U], isFree func(U, bool) bool) (waits bool) {
 	return waits
 }
 
-// newerGroup is the state of a consumer group or a streams group, apart from its offsets.
-type newerGroup interface {
+// modernGroup is the state of a consumer group or a streams group, apart from its offsets.
+type modernGroup interface {
 	kind() string // the group type, as ListGroups reports it
 	stateName() string
 	size() int // number of members
 	nextDeadline() int64
 	checkMember(memberID string, epoch int32) protocol.ErrorCode
 	mayCommit(*commitEvent) protocol.ErrorCode
-	// goLive starts the sessions of the members after the group has been loaded from the log.
-	goLive(c *core, g *group)
-	// removeLate removes members that have missed a deadline, and returns their number and the records to write.
-	removeLate(c *core, g *group) (removed int, records []record)
+	// activateAfterLoad starts the sessions of the members after the group has been loaded from the log.
+	activateAfterLoad(c *core, g *group)
+	// removeOverdueMembers removes members that have missed a deadline, and returns their number and the records to write.
+	removeOverdueMembers(c *core, g *group) (removed int, records []record)
 	// allRecords returns the records of the group and of all its members.
 	allRecords(g *group) []record
 }
 
 // modernState returns the group's consumer or streams state, or nil if it is a classic group.
-func (g *group) modernState() newerGroup {
+func (g *group) modernState() modernGroup {
 	switch {
 	case g.consumer != nil:
 		return g.consumer
@@ -128,7 +128,7 @@ type memberBase[U assignable[U], S assignment[U, S]] struct {
 	rack                 string
 	clientID, clientHost string
 	rebalanceTimeoutMs   int32
-	classic              *classicSide // nil unless the member of a consumer group speaks the classic protocol
+	classic              *classicMemberState // nil unless the member of a consumer group speaks the classic protocol
 
 	epoch, previousEpoch int32
 	state                memberState
@@ -161,16 +161,16 @@ func (a *memberBase[U, S]) checkEpoch(kind string, epoch int32, owned S) error {
 	switch {
 	case epoch == a.epoch:
 		return nil
-	case epoch < a.epoch && epoch == a.previousEpoch && owned.known():
+	case epoch < a.epoch && epoch == a.previousEpoch && owned.isKnown():
 		if _, beyond := owned.split(a.assigned); beyond.isEmpty() {
 			return nil
 		}
 	}
-	return wrongEpoch(kind, epoch, a.epoch)
+	return fencedMemberEpochError(kind, epoch, a.epoch)
 }
 
-// wrongEpoch returns the FENCED_MEMBER_EPOCH error for a member whose epoch differs from the one that the coordinator knows.
-func wrongEpoch(kind string, epoch, known int32) error {
+// fencedMemberEpochError returns the FENCED_MEMBER_EPOCH error for a member whose epoch differs from the one that the coordinator knows.
+func fencedMemberEpochError(kind string, epoch, known int32) error {
 	than := "smaller"
 	if epoch > known {
 		than = "greater"
@@ -178,10 +178,10 @@ func wrongEpoch(kind string, epoch, known int32) error {
 	return protocol.Errorf(protocol.ErrFencedMemberEpoch, "The %s group member has a %s member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", kind, than, epoch, known)
 }
 
-// limitRevocation sets the deadline by which a member must have given up the units that it is revoking: one rebalance
+// setRevocationDeadline sets the deadline by which a member must have given up the units that it is revoking: one rebalance
 // timeout from now. A running deadline is restarted only if the argument moved is true, which means that the member has just
 // been told to give up units.
-func (a *memberBase[U, S]) limitRevocation(nowMs int64, moved bool) {
+func (a *memberBase[U, S]) setRevocationDeadline(nowMs int64, moved bool) {
 	switch {
 	case a.classic != nil: // the handlers of the classic requests set this member's deadline
 	case a.state != memberMustRevoke:
@@ -191,10 +191,10 @@ func (a *memberBase[U, S]) limitRevocation(nowMs int64, moved bool) {
 	}
 }
 
-// hadAll reports whether the member has owned the units of all these offsets continuously since the given epoch or an
+// ownedAllSinceEpoch reports whether the member has owned the units of all these offsets continuously since the given epoch or an
 // earlier one. Such a commit is accepted although its epoch is old (KIP-1251): the member may not have received its newest
 // epoch yet, and no other member has read the partitions since.
-func (a *memberBase[U, S]) hadAll(offsets []partitionOffset, unitOf func(*partitionOffset) U, epoch int32) bool {
+func (a *memberBase[U, S]) ownedAllSinceEpoch(offsets []partitionOffset, unitOf func(*partitionOffset) U, epoch int32) bool {
 	for i := range offsets {
 		since, ok := a.since[unitOf(&offsets[i])]
 		if offsets[i].code == protocol.None && (!ok || epoch < since) {
@@ -251,15 +251,15 @@ func (r *memberTable[U, S, M]) remove(m M) {
 }
 
 func (r *memberTable[U, S, M]) release(m M, units S) {
-	for u := range units.exclusive() {
+	for u := range units.exclusiveUnits() {
 		if r.owners[u] == m {
 			delete(r.owners, u)
 		}
 	}
 }
 
-// restore rebuilds the indexes of members and owners after a load.
-func (r *memberTable[U, S, M]) restore() {
+// rebuildIndexes rebuilds the indexes of members and owners after a load.
+func (r *memberTable[U, S, M]) rebuildIndexes() {
 	r.staleTargets = r.loadedTargetEpoch != 0 && r.loadedTargetEpoch < r.epoch
 	for _, id := range sortedKeys(r.members) {
 		m := r.members[id]
@@ -269,7 +269,7 @@ func (r *memberTable[U, S, M]) restore() {
 			a.since = map[U]int32{}
 		}
 		for _, units := range []S{a.assigned, a.revoking} {
-			for u := range units.exclusive() {
+			for u := range units.exclusiveUnits() {
 				r.owners[u] = m
 			}
 		}
@@ -305,7 +305,7 @@ func (r *memberTable[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) boo
 	a := m.common()
 	var none S
 	if a.state == memberMustRevoke {
-		if !owned.known() {
+		if !owned.isKnown() {
 			return false
 		}
 		if still, _ := a.revoking.split(owned); !still.isEmpty() {
@@ -325,7 +325,7 @@ func (r *memberTable[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) boo
 		return true
 	}
 	// Everything that the member has is in its target. It now takes the free units of the target and enters the group epoch.
-	waits := a.target.give(keep, func(u U, exclusive bool) bool {
+	waits := a.target.grantFreeUnits(keep, func(u U, exclusive bool) bool {
 		if owner, taken := r.owners[u]; exclusive && taken && owner != m || mayHave != nil && !mayHave(u) {
 			return false
 		}
@@ -334,9 +334,9 @@ func (r *memberTable[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) boo
 		}
 		return true
 	})
-	a.assigned, a.state, a.since = keep, memberStable, make(map[U]int32, len(keep.exclusive()))
-	had := before.assigned.exclusive()
-	for u := range keep.exclusive() {
+	a.assigned, a.state, a.since = keep, memberStable, make(map[U]int32, len(keep.exclusiveUnits()))
+	had := before.assigned.exclusiveUnits()
+	for u := range keep.exclusiveUnits() {
 		a.since[u] = r.epoch
 		if _, ok := had[u]; ok {
 			a.since[u] = before.since[u]
@@ -351,16 +351,16 @@ func (r *memberTable[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) boo
 	return a.state != before.state || a.epoch != before.epoch || !a.assigned.equal(before.assigned)
 }
 
-// takeBack releases the units that a member was given in an epoch that it has never seen, because the response was lost or
+// releaseUnseenUnits releases the units that a member was given in an epoch that it has never seen, because the response was lost or
 // the member has restarted. The parameter heard is the epoch that the member sent. The member does not know that it owns
 // these units, so it would never report that it has given them up, and no other member could get them.
-func (r *memberTable[U, S, M]) takeBack(m M, heard int32, owned S) {
+func (r *memberTable[U, S, M]) releaseUnseenUnits(m M, heard int32, owned S) {
 	a := m.common()
 	if heard == a.epoch {
 		return
 	}
 	has, lacks := a.assigned.split(owned)
-	known, unheard := has.exclusive(), lacks.exclusive()
+	known, unheard := has.exclusiveUnits(), lacks.exclusiveUnits()
 	for u := range unheard {
 		if a.since[u] <= heard { // the member has been told of this unit, and may be about to start processing it
 			known[u] = struct{}{}
@@ -371,9 +371,9 @@ func (r *memberTable[U, S, M]) takeBack(m M, heard int32, owned S) {
 	a.assigned = has
 }
 
-// leaveForNow records that a static member has left and will be back. The member stays in the group and keeps its
+// markTemporarilyLeft records that a static member has left and will be back. The member stays in the group and keeps its
 // assignment, but the units that it was revoking are released.
-func (r *memberTable[U, S, M]) leaveForNow(m M) {
+func (r *memberTable[U, S, M]) markTemporarilyLeft(m M) {
 	a := m.common()
 	r.release(m, a.revoking)
 	var none S
@@ -392,7 +392,7 @@ func (r *memberTable[U, S, M]) updateTargets(assign func()) (changed []M) {
 	assign()
 	r.staleTargets = false
 	for _, id := range sortedKeys(r.members) {
-		if m := r.members[id]; !before[id].known() || !before[id].equal(m.common().target) {
+		if m := r.members[id]; !before[id].isKnown() || !before[id].equal(m.common().target) {
 			changed = append(changed, m)
 		}
 	}
@@ -419,8 +419,8 @@ func (r *memberTable[U, S, M]) nextDeadline() (next int64) {
 	return next
 }
 
-// isSettled reports whether all members have reached their targets.
-func (r *memberTable[U, S, M]) isSettled() bool {
+// allReachedTargets reports whether all members have reached their targets.
+func (r *memberTable[U, S, M]) allReachedTargets() bool {
 	for _, m := range r.members {
 		if a := m.common(); a.state != memberStable || a.epoch != r.epoch {
 			return false
@@ -458,7 +458,7 @@ func (r *memberTable[U, S, M]) checkCommit(e *commitEvent, unitOf func(*partitio
 	switch {
 	case !e.transactional && a.classic == nil && e.version < 9:
 		return protocol.ErrUnsupportedVersion
-	case e.generation == a.epoch || e.generation < a.epoch && a.hadAll(e.offsets, unitOf, e.generation):
+	case e.generation == a.epoch || e.generation < a.epoch && a.ownedAllSinceEpoch(e.offsets, unitOf, e.generation):
 		return protocol.None
 	case a.classic != nil || e.transactional && e.version < 6: // these clients do not know STALE_MEMBER_EPOCH
 		return protocol.ErrIllegalGeneration

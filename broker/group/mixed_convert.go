@@ -21,21 +21,21 @@ const (
 func (p MigrationPolicy) allowsUpgrade() bool   { return p == MigrateBothWays || p == MigrateUpgrade }
 func (p MigrationPolicy) allowsDowngrade() bool { return p == MigrateBothWays || p == MigrateDowngrade }
 
-// classicSide is the additional state of a consumer group member that speaks the classic protocol.
-type classicSide struct {
+// classicMemberState is the additional state of a consumer group member that speaks the classic protocol.
+type classicMemberState struct {
 	sessionTimeoutMs int32
 	protocols        []protocolMetadata // never empty; the first one is used
 }
 
 // subscriptionVersion returns the version of the member's subscription. Its assignment must be encoded in that version.
-func (c *classicSide) subscriptionVersion() int16 {
+func (c *classicMemberState) subscriptionVersion() int16 {
 	r := protocol.NewReader(c.protocols[0].metadata)
 	return max(r.Int16(), 0)
 }
 
-// becomeConsumers changes a classic group and its members to the consumer protocol, and returns the records to write.
+// upgradeToConsumerGroup changes a classic group and its members to the consumer protocol, and returns the records to write.
 // If it returns an error, the group has not changed.
-func (c *core) becomeConsumers(g *group) ([]record, error) {
+func (c *core) upgradeToConsumerGroup(g *group) ([]record, error) {
 	refuse := func(why string) ([]record, error) {
 		return nil, protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a consumer group: %s.", g.id, why)
 	}
@@ -51,7 +51,7 @@ func (c *core) becomeConsumers(g *group) ([]record, error) {
 		}
 		cg.epoch = g.generation
 		for _, m := range g.members {
-			why := c.takeClassic(cg, g, m)
+			why := c.convertClassicMember(cg, g, m)
 			if why != "" {
 				return refuse(why)
 			}
@@ -66,12 +66,12 @@ func (c *core) becomeConsumers(g *group) ([]record, error) {
 		c.answerSync(m, syncResult{code: protocol.ErrRebalanceInProgress})
 	}
 	records := g.tombstones()
-	g.forgetClassic()
+	g.clearClassicState()
 	g.consumer, g.streams, g.protocolType = cg, nil, consumerProtocolType
 	for _, id := range sortedKeys(cg.members) {
 		m := cg.members[id]
 		c.extendConsumerSession(g, m)
-		records = append(records, g.memberRecord(m), g.targetRecord(m), g.currentRecord(m))
+		records = append(records, g.memberRecord(m), g.targetAssignmentRecord(m), g.currentAssignmentRecord(m))
 	}
 	if len(cg.members) > 0 {
 		records = append(records, g.consumerGroupRecords()...)
@@ -79,8 +79,8 @@ func (c *core) becomeConsumers(g *group) ([]record, error) {
 	return records, nil
 }
 
-// forgetClassic clears everything that only a classic group has.
-func (g *group) forgetClassic() {
+// clearClassicState clears everything that only a classic group has.
+func (g *group) clearClassicState() {
 	g.generation = 0
 	g.protocol = ""
 	g.hasProtocol = false
@@ -97,9 +97,9 @@ func (g *group) forgetClassic() {
 	g.newMemberAdded = false
 }
 
-// takeClassic adds a member of the classic group to the new consumer group, with the partitions that it was last assigned.
+// convertClassicMember adds a member of the classic group to the new consumer group, with the partitions that it was last assigned.
 // It returns "" on success, and otherwise the reason why the member cannot be converted.
-func (c *core) takeClassic(cg *consumerGroup, g *group, m *member) (why string) {
+func (c *core) convertClassicMember(cg *consumerGroup, g *group, m *member) (why string) {
 	metadata, ok := m.metadataFor(g.protocol)
 	if !ok {
 		metadata = m.protocols[0].metadata
@@ -124,9 +124,9 @@ func (c *core) takeClassic(cg *consumerGroup, g *group, m *member) (why string) 
 	n.clientID = m.clientID
 	n.clientHost = m.clientHost
 	n.rebalanceTimeoutMs = m.rebalanceTimeoutMs
-	n.names, n.classic = s.topics, &classicSide{sessionTimeoutMs: m.sessionTimeoutMs, protocols: m.protocols}
+	n.names, n.classic = s.topics, &classicMemberState{sessionTimeoutMs: m.sessionTimeoutMs, protocols: m.protocols}
 	n.epoch, n.previousEpoch, n.since = g.generation, g.generation, map[topicPartition]int32{}
-	for p := range c.withIDs(has) {
+	for p := range c.resolveTopicIDs(has) {
 		if cg.owners[p] == nil {
 			cg.owners[p], n.assigned[p], n.since[p] = n, struct{}{}, g.generation
 		}
@@ -136,8 +136,8 @@ func (c *core) takeClassic(cg *consumerGroup, g *group, m *member) (why string) 
 	return ""
 }
 
-// withIDs replaces topic names by ids. Partitions that no longer exist are left out.
-func (c *core) withIDs(partitions []partitionKey) partitionSet {
+// resolveTopicIDs replaces topic names by ids. Partitions that no longer exist are left out.
+func (c *core) resolveTopicIDs(partitions []partitionKey) partitionSet {
 	set, topics := partitionSet{}, c.cfg.Topics()
 	for _, p := range partitions {
 		if id, count := topics.Topic(p.topic); p.partition >= 0 && p.partition < count {
@@ -159,9 +159,9 @@ func (c *core) classicAssignment(m *consumerMember) []byte {
 	return appendAssignment(nil, m.classic.subscriptionVersion(), list)
 }
 
-// shouldBecomeClassic reports whether only classic members are left in a consumer group, and the migration policy and
+// shouldDowngradeToClassic reports whether only classic members are left in a consumer group, and the migration policy and
 // group.max.size allow converting it to a classic group.
-func (c *core) shouldBecomeClassic(cg *consumerGroup) bool {
+func (c *core) shouldDowngradeToClassic(cg *consumerGroup) bool {
 	if len(cg.members) == 0 || !c.cfg.ConsumerMigration.allowsDowngrade() || len(cg.members) > c.cfg.MaxSize {
 		return false
 	}
@@ -173,11 +173,11 @@ func (c *core) shouldBecomeClassic(cg *consumerGroup) bool {
 	return true
 }
 
-// becomeClassicWithMembers changes a consumer group whose members all speak the classic protocol to a classic group.
+// downgradeToClassicGroup changes a consumer group whose members all speak the classic protocol to a classic group.
 // The members have to join again, and one of them will compute the assignment. The group's record has no leader: this
 // tells a coordinator that loads it to begin a rebalance, because the stored assignment is not for the new
 // generation.
-func (c *core) becomeClassicWithMembers(g *group) []record {
+func (c *core) downgradeToClassicGroup(g *group) []record {
 	cg := g.consumer
 	records := g.tombstones()
 	g.consumer, g.state, g.generation = nil, stateStable, cg.epoch
@@ -200,10 +200,10 @@ func (c *core) becomeClassicWithMembers(g *group) []record {
 	return records
 }
 
-// isGeneration reports whether the generation in a member's request is valid. It must be either the group's generation, or
+// isValidGeneration reports whether the generation in a member's request is valid. It must be either the group's generation, or
 // the epoch that the member had when the group changed from the consumer to the classic protocol. That epoch is valid until
 // the member joins again or the next generation begins.
-func (g *group) isGeneration(m *member, generation int32) bool {
+func (g *group) isValidGeneration(m *member, generation int32) bool {
 	return generation == g.generation || m.formerEpoch != 0 && generation == m.formerEpoch
 }
 
@@ -220,14 +220,14 @@ func (cg *consumerGroup) classicProtocolFits(id string, protocols []protocolMeta
 	})
 }
 
-// formerTombstones returns tombstones for the records that may remain from a time when the group was of another type.
-func (g *group) formerTombstones() []record {
+// formerTypeTombstones returns tombstones for the records that may remain from a time when the group was of another type.
+func (g *group) formerTypeTombstones() []record {
 	list := []record{{key: appendGroupKey(nil, g.id)}}
 	if g.consumer == nil {
-		list = append(list, tombstonesFor(g.id, "", keyConsumerTargetEpoch, keyConsumerGroup)...)
+		list = append(list, memberKeyTombstones(g.id, "", keyConsumerTargetEpoch, keyConsumerGroup)...)
 	}
 	if g.streams == nil {
-		list = append(list, tombstonesFor(g.id, "", keyStreamsTargetEpoch, keyStreamsTopology, keyStreamsGroup)...)
+		list = append(list, memberKeyTombstones(g.id, "", keyStreamsTargetEpoch, keyStreamsTopology, keyStreamsGroup)...)
 	}
 	return list
 }

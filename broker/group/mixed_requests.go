@@ -12,15 +12,15 @@ import (
 // classic one that has no leader: JoinGroup and SyncGroup are answered at once, the generation is the member's epoch, and a
 // Heartbeat tells a member to rejoin whenever it has partitions to give up or to take over.
 
-// joinConsumers handles a JoinGroup for a consumer group that has members.
-func (c *core) joinConsumers(g *group, e joinEvent) {
-	resp, records, code := c.joinConsumersAnswer(g, e)
+// classicJoinConsumerGroup handles a JoinGroup for a consumer group that has members.
+func (c *core) classicJoinConsumerGroup(g *group, e joinEvent) {
+	resp, records, code := c.classicJoinConsumerAnswer(g, e)
 	if code != protocol.None {
 		r := joinFailed(resp.memberID, code)
 		c.reply(func() { e.done(r.response(e.req.Version)) })
 		return
 	}
-	c.answerMember(g.id, records, nil, func(err error) {
+	c.answerMemberWhenReplicated(g.id, records, nil, func(err error) {
 		if err != nil {
 			resp = joinFailed(e.req.MemberID, coordinator.CodeOf(err))
 		}
@@ -28,7 +28,7 @@ func (c *core) joinConsumers(g *group, e joinEvent) {
 	})
 }
 
-func (c *core) joinConsumersAnswer(g *group, e joinEvent) (resp joinResult, records []record, code protocol.ErrorCode) {
+func (c *core) classicJoinConsumerAnswer(g *group, e joinEvent) (resp joinResult, records []record, code protocol.ErrorCode) {
 	req, cg := e.req, g.consumer
 	refuse := func(code protocol.ErrorCode) (joinResult, []record, protocol.ErrorCode) {
 		return joinResult{}, nil, code
@@ -54,7 +54,7 @@ func (c *core) joinConsumersAnswer(g *group, e joinEvent) (resp joinResult, reco
 	if !cg.classicProtocolFits(id, protocols) {
 		return refuse(protocol.ErrInconsistentGroupProtocol)
 	}
-	if req.MemberID == "" && req.InstanceID == nil && req.Version >= 4 { // KIP-394, see joinNew
+	if req.MemberID == "" && req.InstanceID == nil && req.Version >= 4 { // KIP-394, see joinNewMember
 		return joinResult{memberID: id}, nil, protocol.ErrMemberIDRequired
 	}
 	s, err := parseSubscription(protocols[0].metadata)
@@ -78,7 +78,7 @@ func (c *core) joinConsumersAnswer(g *group, e joinEvent) (resp joinResult, reco
 			m.isStatic, m.instanceID = true, *req.InstanceID
 		}
 		if replaced != nil {
-			records = g.takePlace(m, replaced)
+			records = g.replaceStaticConsumer(m, replaced)
 			m.names, m.pattern, changed = replaced.names, replaced.pattern, memberChanged
 		}
 		cg.add(m)
@@ -92,26 +92,26 @@ func (c *core) joinConsumersAnswer(g *group, e joinEvent) (resp joinResult, reco
 	m.rack = s.rack
 	m.assignor = ""
 	m.clientID, m.clientHost, m.rebalanceTimeoutMs = intern(e.rc.ClientID), intern(e.rc.ClientHost), rebalanceTimeout(req)
-	m.classic = &classicSide{sessionTimeoutMs: req.SessionTimeoutMillis, protocols: protocols}
-	owned := c.withIDs(s.owned)
+	m.classic = &classicMemberState{sessionTimeoutMs: req.SessionTimeoutMillis, protocols: protocols}
+	owned := c.resolveTopicIDs(s.owned)
 	records = append(records, c.reconcileMember(g, m, e.topics, owned, changed, true)...)
 	if m.state == memberMustRevoke && cg.reconcile(m, owned, nil) { // the member revoked everything before it joined
-		records = append(records, g.currentRecord(m))
+		records = append(records, g.currentAssignmentRecord(m))
 	}
 	m.reconcileDeadlineMs = c.now.monotonicMs + int64(m.rebalanceTimeoutMs) // the deadline for its SyncGroup
 	resp = joinResult{memberID: m.id, generation: m.epoch, protocolType: consumerProtocolType, protocol: protocols[0].name, hasProtocol: true}
-	if c.shouldBecomeClassic(cg) { // the member has replaced the last non-classic member
-		records = append(records, c.becomeClassicWithMembers(g)...)
+	if c.shouldDowngradeToClassic(cg) { // the member has replaced the last non-classic member
+		records = append(records, c.downgradeToClassicGroup(g)...)
 	}
 	return resp, records, protocol.None
 }
 
-// takePlace removes a static member and gives its target to m, which replaces it.
-func (g *group) takePlace(m, replaced *consumerMember) []record {
+// replaceStaticConsumer removes a static member and gives its target to m, which replaces it.
+func (g *group) replaceStaticConsumer(m, replaced *consumerMember) []record {
 	records := g.memberTombstones(replaced.id)
 	g.consumer.remove(replaced)
 	m.target = replaced.target
-	return append(records, g.targetRecord(m))
+	return append(records, g.targetAssignmentRecord(m))
 }
 
 // classicMember finds the member that sends a classic request.
@@ -131,8 +131,8 @@ func (cg *consumerGroup) classicMember(id string, instanceID *string) (*consumer
 	return m, protocol.None
 }
 
-// syncConsumers handles a SyncGroup from a classic member of a consumer group.
-func (c *core) syncConsumers(g *group, req *kmsg.SyncGroupRequest) syncResult {
+// classicSyncConsumerGroup handles a SyncGroup from a classic member of a consumer group.
+func (c *core) classicSyncConsumerGroup(g *group, req *kmsg.SyncGroupRequest) syncResult {
 	m, code := g.consumer.classicMember(req.MemberID, req.InstanceID)
 	switch {
 	case code != protocol.None:
@@ -142,7 +142,7 @@ func (c *core) syncConsumers(g *group, req *kmsg.SyncGroupRequest) syncResult {
 		// This case comes before the protocol check, because the member may have joined with a different protocol while the
 		// group was still classic.
 		code = protocol.ErrRebalanceInProgress
-		c.expectJoin(m)
+		c.startRejoinDeadline(m)
 	case req.ProtocolType != nil && *req.ProtocolType != consumerProtocolType, req.Protocol != nil && *req.Protocol != m.classic.protocols[0].name:
 		code = protocol.ErrInconsistentGroupProtocol
 	}
@@ -154,8 +154,8 @@ func (c *core) syncConsumers(g *group, req *kmsg.SyncGroupRequest) syncResult {
 	return syncResult{protocolType: consumerProtocolType, protocol: m.classic.protocols[0].name, hasProtocol: true, assignment: c.classicAssignment(m)}
 }
 
-// heartbeatConsumers handles a Heartbeat from a classic member of a consumer group.
-func (c *core) heartbeatConsumers(g *group, req *kmsg.HeartbeatRequest) protocol.ErrorCode {
+// classicHeartbeatConsumerGroup handles a Heartbeat from a classic member of a consumer group.
+func (c *core) classicHeartbeatConsumerGroup(g *group, req *kmsg.HeartbeatRequest) protocol.ErrorCode {
 	cg := g.consumer
 	m, code := cg.classicMember(req.MemberID, req.InstanceID)
 	if code != protocol.None {
@@ -165,23 +165,23 @@ func (c *core) heartbeatConsumers(g *group, req *kmsg.HeartbeatRequest) protocol
 		return protocol.ErrIllegalGeneration
 	}
 	c.extendConsumerSession(g, m)
-	if m.epoch < cg.epoch || m.state == memberMustRevoke || m.state == memberWaits && !cg.waitsForOthers(m) {
-		c.expectJoin(m)
+	if m.epoch < cg.epoch || m.state == memberMustRevoke || m.state == memberWaits && !cg.awaitsRevocationByOthers(m) {
+		c.startRejoinDeadline(m)
 		code = protocol.ErrRebalanceInProgress
 	}
-	c.armAt(g, m.deadline())
+	c.requestTickAt(g, m.deadline())
 	return code
 }
 
-// expectJoin gives a classic member one rebalance timeout to rejoin, unless a deadline is already running.
-func (c *core) expectJoin(m *consumerMember) {
+// startRejoinDeadline gives a classic member one rebalance timeout to rejoin, unless a deadline is already running.
+func (c *core) startRejoinDeadline(m *consumerMember) {
 	if m.reconcileDeadlineMs == 0 {
 		m.reconcileDeadlineMs = c.now.monotonicMs + int64(m.rebalanceTimeoutMs)
 	}
 }
 
-// waitsForOthers reports whether another member still has to give up a partition that is in this member's target.
-func (cg *consumerGroup) waitsForOthers(m *consumerMember) bool {
+// awaitsRevocationByOthers reports whether another member still has to give up a partition that is in this member's target.
+func (cg *consumerGroup) awaitsRevocationByOthers(m *consumerMember) bool {
 	for p := range m.target {
 		if owner := cg.owners[p]; owner != nil && owner != m {
 			return true
@@ -190,8 +190,8 @@ func (cg *consumerGroup) waitsForOthers(m *consumerMember) bool {
 	return false
 }
 
-// leaveConsumers handles a LeaveGroup for a consumer group. Administrators use it to remove members of either protocol.
-func (c *core) leaveConsumers(g *group, e leaveEvent) {
+// classicLeaveConsumerGroup handles a LeaveGroup for a consumer group. Administrators use it to remove members of either protocol.
+func (c *core) classicLeaveConsumerGroup(g *group, e leaveEvent) {
 	req := e.req
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = req.Version

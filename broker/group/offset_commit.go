@@ -43,7 +43,7 @@ type zooKeeperCommitEvent struct {
 
 func (c *core) commit(e commitEvent) {
 	refuse := func(code protocol.ErrorCode) {
-		setCodes(e.offsets, code)
+		setOffsetErrorCodes(e.offsets, code)
 		c.reply(e.done)
 	}
 	if len(e.groupID) > maxStringBytes {
@@ -79,7 +79,7 @@ func (c *core) commit(e commitEvent) {
 		refuse(code)
 		return
 	}
-	c.checkMetadata(e.offsets)
+	c.rejectOversizedMetadata(e.offsets)
 	w := c.offsetWrite(e.groupID, keyOffsetCommit, e.offsets)
 	if len(w.records) == 0 {
 		c.reply(e.done)
@@ -87,9 +87,9 @@ func (c *core) commit(e commitEvent) {
 	}
 	g.writes++
 	if e.transactional {
-		c.commitPending(g, w, &e)
+		c.commitTransactional(g, w, &e)
 	} else {
-		c.commitNow(g, w, &e)
+		c.commitNonTransactional(g, w, &e)
 	}
 }
 
@@ -119,8 +119,8 @@ func (g *group) mayCommit(e *commitEvent) (*member, protocol.ErrorCode) {
 	case e.generation < 0 && g.state == stateEmpty:
 		return nil, protocol.None
 	case e.generation >= 0 || e.memberID != "" || e.instanceID != nil:
-		m, code := g.currentMember(e.memberID, e.instanceID)
-		if code == protocol.None && !g.isGeneration(m, e.generation) {
+		m, code := g.validateMemberIDs(e.memberID, e.instanceID)
+		if code == protocol.None && !g.isValidGeneration(m, e.generation) {
 			code = protocol.ErrIllegalGeneration
 		}
 		return m, code
@@ -136,9 +136,9 @@ func (cg *consumerGroup) mayCommit(e *commitEvent) protocol.ErrorCode {
 	return cg.checkCommit(e, func(o *partitionOffset) topicPartition { return topicPartition{o.topicID, o.partition.partition} })
 }
 
-// checkMetadata sets OFFSET_METADATA_TOO_LARGE on each offset whose metadata is too long. The length is counted in UTF-16
+// rejectOversizedMetadata sets OFFSET_METADATA_TOO_LARGE on each offset whose metadata is too long. The length is counted in UTF-16
 // code units, as in Java.
-func (c *core) checkMetadata(offsets []partitionOffset) {
+func (c *core) rejectOversizedMetadata(offsets []partitionOffset) {
 	for i := range offsets {
 		o := &offsets[i]
 		metadata := o.offset.metadata
@@ -163,7 +163,7 @@ func utf16Length(s string) int {
 	return n
 }
 
-func setCodes(offsets []partitionOffset, code protocol.ErrorCode) {
+func setOffsetErrorCodes(offsets []partitionOffset, code protocol.ErrorCode) {
 	for i := range offsets {
 		if offsets[i].code == protocol.None {
 			offsets[i].code = code
@@ -199,7 +199,7 @@ func (c *core) offsetWrite(groupID string, keyVersion int16, offsets []partition
 	return w
 }
 
-func (c *core) commitNow(g *group, w *write, e *commitEvent) {
+func (c *core) commitNonTransactional(g *group, w *write, e *commitEvent) {
 	if g.pendingCommits == nil {
 		g.pendingCommits = make(map[partitionKey]int)
 	}
@@ -219,7 +219,7 @@ func (c *core) commitNow(g *group, w *write, e *commitEvent) {
 			if g.pendingCommits[o.partition]--; g.pendingCommits[o.partition] <= 0 {
 				delete(g.pendingCommits, o.partition)
 			}
-			if standsInLog(code) {
+			if wasAppendedToLog(code) {
 				c.setOffset(g, o.partition, committedOffset{offsetAndMetadata: o.offset, position: w.position})
 				c.stats.OffsetCommits++
 			}
@@ -234,8 +234,8 @@ func (c *core) commitNow(g *group, w *write, e *commitEvent) {
 	c.write(w)
 }
 
-// commitPending writes transactional offsets, and keeps them pending under the producer id until the transaction ends.
-func (c *core) commitPending(g *group, w *write, e *commitEvent) {
+// commitTransactional writes transactional offsets, and keeps them pending under the producer id until the transaction ends.
+func (c *core) commitTransactional(g *group, w *write, e *commitEvent) {
 	w.transactional = true
 	w.verification = e.verification
 	w.producerID, w.producerEpoch = e.producerID, e.producerEpoch
@@ -247,7 +247,7 @@ func (c *core) commitPending(g *group, w *write, e *commitEvent) {
 			if o.code != protocol.None {
 				continue
 			}
-			c.pendingWritten(g, producerID, o.partition, w, standsInLog(code))
+			c.onPendingOffsetWritten(g, producerID, o.partition, w, wasAppendedToLog(code))
 			o.code = commitWriteCode(code)
 		}
 		c.reply(done)
@@ -256,19 +256,19 @@ func (c *core) commitPending(g *group, w *write, e *commitEvent) {
 	c.write(w)
 	for i := range offsets {
 		if o := &offsets[i]; o.code == protocol.None {
-			c.setPending(g, producerID, o.partition, pendingOffset{offsetAndMetadata: o.offset, position: w.position, write: w})
+			c.setPendingOffset(g, producerID, o.partition, pendingOffset{offsetAndMetadata: o.offset, position: w.position, write: w})
 		}
 	}
 }
 
 func (c *core) zooKeeperCommit(e zooKeeperCommitEvent) {
 	if len(e.groupID) > maxStringBytes {
-		setCodes(e.offsets, protocol.ErrInvalidGroupID)
+		setOffsetErrorCodes(e.offsets, protocol.ErrInvalidGroupID)
 		c.reply(e.done)
 		return
 	}
 	c.deleted.markRefused(e.offsets, protocol.ErrUnknownTopicOrPartition)
-	c.checkMetadata(e.offsets)
+	c.rejectOversizedMetadata(e.offsets)
 	w := c.offsetWrite(e.groupID, keyZooKeeperOffset, e.offsets)
 	if len(w.records) == 0 {
 		c.reply(e.done)
@@ -280,7 +280,7 @@ func (c *core) zooKeeperCommit(e zooKeeperCommitEvent) {
 			if o.code != protocol.None {
 				continue
 			}
-			if standsInLog(code) {
+			if wasAppendedToLog(code) {
 				c.setZooKeeperOffset(e.groupID, o.partition, o.offset)
 			}
 			o.code = commitWriteCode(code)
@@ -314,9 +314,9 @@ func (c *core) setZooKeeperOffset(groupID string, p partitionKey, o offsetAndMet
 	offsets[p] = o
 }
 
-// standsInLog reports whether a write with this outcome has been appended to the log, so that the next leader may have it. A
+// wasAppendedToLog reports whether a write with this outcome has been appended to the log, so that the next leader may have it. A
 // write that was not replicated in time is an error for the client, which will retry, but the write is not undone.
-func standsInLog(code protocol.ErrorCode) bool {
+func wasAppendedToLog(code protocol.ErrorCode) bool {
 	return code == protocol.None || code == protocol.ErrRequestTimedOut || code == protocol.ErrNotEnoughReplicasAfterAppend
 }
 

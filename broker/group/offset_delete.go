@@ -54,7 +54,7 @@ func (c *core) deleteOffsets(e deleteOffsetsEvent) {
 		if code == protocol.None {
 			c.stats.OffsetDeletions += int64(len(remove))
 		}
-		setCodes(e.offsets, commitWriteCode(code))
+		setOffsetErrorCodes(e.offsets, commitWriteCode(code))
 		c.reply(func() { e.done(protocol.None) })
 	})
 }
@@ -62,7 +62,7 @@ func (c *core) deleteOffsets(e deleteOffsetsEvent) {
 // hasOffset reports whether the group has a committed or pending offset for the partition. Deleting it then needs a tombstone.
 func (g *group) hasOffset(p partitionKey) bool {
 	_, ok := g.offsets[p]
-	return ok || g.hasPending(p)
+	return ok || g.hasPendingOffset(p)
 }
 
 // offsetPartitions yields every partition that has a committed or pending offset. The order is unspecified, and a partition may be
@@ -89,9 +89,9 @@ func (g *group) offsetPartitions() iter.Seq[partitionKey] {
 	}
 }
 
-// heldPartitions returns, sorted, the partitions from g.held for which the function wanted returns true. It is fast if there
+// filterOffsetPartitions returns, sorted, the partitions from g.held for which the function wanted returns true. It is fast if there
 // are none.
-func (g *group) heldPartitions(wanted func(partitionKey) bool) []partitionKey {
+func (g *group) filterOffsetPartitions(wanted func(partitionKey) bool) []partitionKey {
 	var list []partitionKey
 	for p := range g.offsetPartitions() {
 		if wanted(p) {
@@ -138,7 +138,7 @@ func (c *core) wouldBeEmpty(g *group, partitions []partitionKey) bool {
 // deleteGroup removes an empty group with everything in it.
 func (c *core) deleteGroup(e deleteGroupEvent) {
 	if sg := c.shares[e.groupID]; sg != nil {
-		c.deleteShares(sg, e.done)
+		c.deleteShareGroup(sg, e.done)
 		return
 	}
 	g := c.groups[e.groupID]
@@ -151,7 +151,7 @@ func (c *core) deleteGroup(e deleteGroupEvent) {
 		return
 	}
 	clear(g.pending) // pending member ids do not keep a group alive
-	partitions := g.heldPartitions(anyPartition)
+	partitions := g.filterOffsetPartitions(anyPartition)
 	w := &write{}
 	for _, p := range partitions {
 		w.records = append(w.records, record{key: appendOffsetKey(nil, keyOffsetCommit, g.id, p)})
@@ -180,11 +180,11 @@ func (c *core) writeTombstones(g *group, w *write, partitions []partitionKey, wh
 	g.writes++
 	w.finish = func(c *core, code protocol.ErrorCode) {
 		g.writes--
-		if standsInLog(code) {
+		if wasAppendedToLog(code) {
 			for _, p := range partitions {
 				c.dropOffset(g, p, w.position)
 			}
-			if whole && g.isVoid() {
+			if whole && g.holdsNothing() {
 				delete(c.groups, g.id)
 				c.stats.GroupsRemoved++
 			}
@@ -207,7 +207,7 @@ func (c *core) dropOffset(g *group, p partitionKey, position int64) {
 	}
 	for producerID, offsets := range g.transactions {
 		if list, ok := offsets[p]; ok {
-			c.keepPending(g, producerID, p, slices.DeleteFunc(list, func(o pendingOffset) bool { return o.position < position }))
+			c.replacePendingOffsets(g, producerID, p, slices.DeleteFunc(list, func(o pendingOffset) bool { return o.position < position }))
 		}
 	}
 }

@@ -12,18 +12,18 @@ type fetchedOffset struct {
 
 var notCommitted = fetchedOffset{offset: -1, leaderEpoch: -1}
 
-// fetch returns the committed offset of a partition, or -1 if there is none. It also returns -1 if the group does not
+// fetchCommittedOffset returns the committed offset of a partition, or -1 if there is none. It also returns -1 if the group does not
 // exist, or if the offset belongs to an earlier topic with the same name. topicID is the id of the current topic,
 // zero if it is not known.
-func (g *group) fetch(p partitionKey, topicID protocol.UUID, requireStable bool) fetchedOffset {
+func (g *group) fetchCommittedOffset(p partitionKey, topicID protocol.UUID, requireStable bool) fetchedOffset {
 	if g == nil {
 		return notCommitted
 	}
-	if requireStable && g.hasPending(p) {
+	if requireStable && g.hasPendingOffset(p) {
 		return fetchedOffset{offset: -1, leaderEpoch: -1, code: protocol.ErrUnstableOffsetCommit}
 	}
 	o, ok := g.offsets[p]
-	if !ok || !o.isOf(topicID) {
+	if !ok || !o.belongsToTopicID(topicID) {
 		return notCommitted
 	}
 	return fetchedOffset{offset: o.offset, leaderEpoch: o.leaderEpoch, metadata: o.metadata}
@@ -44,11 +44,11 @@ func (g *group) committedPartitions() []partitionKey {
 	return list
 }
 
-// fetchZooKeeper returns an offset that was committed with OffsetCommit v0. If there is none, the answer is
+// fetchZooKeeperOffset returns an offset that was committed with OffsetCommit v0. If there is none, the answer is
 // UNKNOWN_TOPIC_OR_PARTITION, as Apache Kafka's is for a missing ZooKeeper node.
-func (c *core) fetchZooKeeper(groupID string, p partitionKey, topicID protocol.UUID) fetchedOffset {
+func (c *core) fetchZooKeeperOffset(groupID string, p partitionKey, topicID protocol.UUID) fetchedOffset {
 	o, ok := c.zooKeeper[groupID][p]
-	if !ok || !o.isOf(topicID) {
+	if !ok || !o.belongsToTopicID(topicID) {
 		return fetchedOffset{offset: -1, leaderEpoch: -1, code: protocol.ErrUnknownTopicOrPartition}
 	}
 	return fetchedOffset{offset: o.offset, leaderEpoch: -1, metadata: o.metadata}

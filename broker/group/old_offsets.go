@@ -13,9 +13,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// oldOffsets is implemented by a metadata store that keeps the offsets of OffsetCommit v0 itself, as the ZooKeeper store
+// v0OffsetStore is implemented by a metadata store that keeps the offsets of OffsetCommit v0 itself, as the ZooKeeper store
 // does. With other stores, the group coordinator keeps these offsets.
-type oldOffsets interface {
+type v0OffsetStore interface {
 	// ConsumerOffsets returns offsets of a group, and an error for each partition.
 	ConsumerOffsets(ctx context.Context, group string, partitions []protocol.TopicPartition) ([]int64, []error)
 	// SetConsumerOffsets stores offsets of a group and returns an error for each partition.
@@ -25,8 +25,8 @@ type oldOffsets interface {
 // oldOffsetsTimeout is how long a request waits while the store of these offsets is unavailable.
 const oldOffsetsTimeout = 30 * time.Second
 
-// commitOldOffsets answers OffsetCommit v0 for a client that may read the group.
-func (h *Handlers) commitOldOffsets(r *network.Request, req *kmsg.OffsetCommitRequest, store oldOffsets) {
+// commitV0Offsets answers OffsetCommit v0 for a client that may read the group.
+func (h *Handlers) commitV0Offsets(r *network.Request, req *kmsg.OffsetCommitRequest, store v0OffsetStore) {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
 	lookUp, metadataMaxChars := h.Lookup(r, acl.Read), h.Config().Broker().Group.OffsetMetadataMaxBytes
@@ -58,12 +58,12 @@ func (h *Handlers) commitOldOffsets(r *network.Request, req *kmsg.OffsetCommitRe
 	for i, err := range store.SetConsumerOffsets(ctx, req.Group, partitions, offsets) {
 		*codes[i] = request.ErrorCode(err)
 	}
-	mergeCommitted(resp)
+	mergeCommitResponseTopics(resp)
 	r.Reply(resp)
 }
 
-// fetchOldOffsets answers OffsetFetch v0.
-func (h *Handlers) fetchOldOffsets(r *network.Request, req *kmsg.OffsetFetchRequest, store oldOffsets) {
+// fetchV0Offsets answers OffsetFetch v0.
+func (h *Handlers) fetchV0Offsets(r *network.Request, req *kmsg.OffsetFetchRequest, store v0OffsetStore) {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Topics = make([]kmsg.OffsetFetchResponseTopic, len(req.Topics))
 	groupCode, lookUp := h.Filter(r, acl.Describe)(req.Group), h.Lookup(r, acl.Describe)

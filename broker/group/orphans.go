@@ -5,12 +5,12 @@ import (
 )
 
 // Offsets must not outlive their topic, or consumers of a new topic with the same name would start from them. They are
-// removed when the coordinator is notified of the deletion (topicsDeleted). But the removal can fail, and a group has no
+// removed when the coordinator is notified of the deletion (onTopicsDeleted). But the removal can fail, and a group has no
 // coordinator while its partition of __consumer_offsets has no leader. There are therefore three safeguards:
 //
-//   - an offset stores the id of its topic, and is never returned for another topic (offsetAndMetadata.isOf);
+//   - an offset stores the id of its topic, and is never returned for another topic (offsetAndMetadata.belongsToTopicID);
 //   - until its tombstone is written, an offset is marked (topicGone) and is not returned either;
-//   - removeOrphans periodically finds and removes the offsets that remain.
+//   - removeDeletedTopicLeftovers periodically finds and removes the offsets that remain.
 
 // topicsDeletedEvent reports that topics were deleted, so that the core removes their offsets.
 type topicsDeletedEvent struct {
@@ -18,8 +18,8 @@ type topicsDeletedEvent struct {
 	ids   map[protocol.UUID]struct{}
 }
 
-// isAbout reports whether an offset belongs to one of the deleted topics, and not to a new topic with the same name.
-func (e *topicsDeletedEvent) isAbout(p partitionKey, o *offsetAndMetadata) bool {
+// coversOffset reports whether an offset belongs to one of the deleted topics, and not to a new topic with the same name.
+func (e *topicsDeletedEvent) coversOffset(p partitionKey, o *offsetAndMetadata) bool {
 	if !contains(e.names, p.topic) {
 		return false
 	}
@@ -32,7 +32,7 @@ func (e *topicsDeletedEvent) isAbout(p partitionKey, o *offsetAndMetadata) bool 
 func (e *topicsDeletedEvent) hasPendingOfNewTopic(g *group, p partitionKey) bool {
 	for _, offsets := range g.transactions {
 		for _, o := range offsets[p] {
-			if !e.isAbout(p, &o.offsetAndMetadata) {
+			if !e.coversOffset(p, &o.offsetAndMetadata) {
 				return true
 			}
 		}
@@ -40,18 +40,18 @@ func (e *topicsDeletedEvent) hasPendingOfNewTopic(g *group, p partitionKey) bool
 	return false
 }
 
-// topicsDeleted removes the offsets of deleted topics, so that consumers of a new topic with the same name do not
+// onTopicsDeleted removes the offsets of deleted topics, so that consumers of a new topic with the same name do not
 // begin at them.
-func (c *core) topicsDeleted(e topicsDeletedEvent) {
+func (c *core) onTopicsDeleted(e topicsDeletedEvent) {
 	affected := make(map[string][]partitionKey)
 	for id, g := range c.groups {
-		remove := g.heldPartitions(func(p partitionKey) bool {
+		remove := g.filterOffsetPartitions(func(p partitionKey) bool {
 			o, ok := g.offsets[p]
-			if !contains(e.names, p.topic) || ok && !e.isAbout(p, &o.offsetAndMetadata) {
+			if !contains(e.names, p.topic) || ok && !e.coversOffset(p, &o.offsetAndMetadata) {
 				return false
 			}
 			// A tombstone would also delete the transaction's offset for the new topic. In that case only mark the old
-			// offset, and let removeOrphans remove it later.
+			// offset, and let removeDeletedTopicLeftovers remove it later.
 			isKept := e.hasPendingOfNewTopic(g, p)
 			if isKept && ok {
 				o.topicGone = true
@@ -64,15 +64,15 @@ func (c *core) topicsDeleted(e topicsDeletedEvent) {
 		}
 	}
 	for _, id := range sortedKeys(affected) {
-		c.removeGone(c.groups[id], affected[id])
+		c.removeDeletedTopicOffsets(c.groups[id], affected[id])
 	}
 	for _, id := range sortedKeys(c.shares) {
-		c.forgetSharedTopics(c.shares[id], e.ids)
+		c.forgetDeletedShareTopics(c.shares[id], e.ids)
 	}
 	for _, id := range sortedKeys(c.zooKeeper) {
 		var remove []partitionKey
 		for p, o := range c.zooKeeper[id] {
-			if e.isAbout(p, &o) {
+			if e.coversOffset(p, &o) {
 				o.topicGone = true
 				c.zooKeeper[id][p] = o
 				remove = append(remove, p)
@@ -82,8 +82,8 @@ func (c *core) topicsDeleted(e topicsDeletedEvent) {
 	}
 }
 
-// removeGone removes offsets whose topics are gone. Until the tombstones are written, the offsets are marked with topicGone.
-func (c *core) removeGone(g *group, partitions []partitionKey) {
+// removeDeletedTopicOffsets removes offsets whose topics are gone. Until the tombstones are written, the offsets are marked with topicGone.
+func (c *core) removeDeletedTopicOffsets(g *group, partitions []partitionKey) {
 	newest := c.position // commits that are written after this point are for a new topic with the same name
 	mark := func() {
 		for _, p := range partitions {
@@ -95,7 +95,7 @@ func (c *core) removeGone(g *group, partitions []partitionKey) {
 	}
 	mark()
 	c.removeOffsets(g, partitions, func(_ *core, code protocol.ErrorCode) {
-		if !standsInLog(code) {
+		if !wasAppendedToLog(code) {
 			// The tombstones were not written. Mark again, because commits that were in flight during the first
 			// mark() may have been applied since.
 			mark()
@@ -103,14 +103,14 @@ func (c *core) removeGone(g *group, partitions []partitionKey) {
 	})
 }
 
-// removeOrphans removes what topicsDeleted has left behind: committed offsets of deleted topics, and the entries of such
+// removeDeletedTopicLeftovers removes what onTopicsDeleted has left behind: committed offsets of deleted topics, and the entries of such
 // topics in share groups. They are left behind if their removal failed, or if the group had no coordinator when the topic
-// was deleted. If [Config.TopicIDs] is false, removeOrphans finds only the offsets whose removal failed.
+// was deleted. If [Config.TopicIDs] is false, removeDeletedTopicLeftovers finds only the offsets whose removal failed.
 //
 // This broker's metadata may lag, so a group that has just been loaded can have offsets for a new topic that the broker
 // does not know yet. So a topic counts as deleted only when two runs in a row have not found it; core.missing has the
 // topics that the last run did not find.
-func (c *core) removeOrphans() {
+func (c *core) removeDeletedTopicLeftovers() {
 	missing, known := map[string]struct{}{}, map[string]subscribedTopic{}
 	topics := c.cfg.Topics()
 	isGone := func(p partitionKey, o *offsetAndMetadata) bool {
@@ -122,7 +122,7 @@ func (c *core) removeOrphans() {
 			t.id, t.partitions = topics.Topic(p.topic)
 			known[p.topic] = t
 		}
-		if t.partitions > 0 && o.isOf(t.id) {
+		if t.partitions > 0 && o.belongsToTopicID(t.id) {
 			return false
 		}
 		key := p.topic + string(o.topicID[:])
@@ -133,13 +133,13 @@ func (c *core) removeOrphans() {
 		g := c.groups[id]
 		var gone []partitionKey
 		for p, o := range g.offsets {
-			if !g.hasPending(p) && isGone(p, &o.offsetAndMetadata) {
+			if !g.hasPendingOffset(p) && isGone(p, &o.offsetAndMetadata) {
 				gone = append(gone, p)
 			}
 		}
 		if len(gone) > 0 {
 			sortPartitions(gone)
-			c.removeGone(g, gone)
+			c.removeDeletedTopicOffsets(g, gone)
 		}
 	}
 	for _, id := range sortedKeys(c.zooKeeper) {
@@ -158,7 +158,7 @@ func (c *core) removeOrphans() {
 				gone[topicID] = struct{}{}
 			}
 		}
-		c.forgetSharedTopics(c.shares[id], gone)
+		c.forgetDeletedShareTopics(c.shares[id], gone)
 	}
 	c.missing = missing
 }
@@ -173,7 +173,7 @@ func (c *core) removeZooKeeperOffsets(groupID string, partitions []partitionKey)
 		w.records = append(w.records, record{key: appendOffsetKey(nil, keyZooKeeperOffset, groupID, p)})
 	}
 	w.finish = func(c *core, code protocol.ErrorCode) {
-		if !standsInLog(code) {
+		if !wasAppendedToLog(code) {
 			return
 		}
 		for _, p := range partitions {

@@ -57,9 +57,9 @@ func (c *core) tryCompleteJoin(g *group) {
 	}
 }
 
-// joinDeadline handles the expiry of the join deadline. It ends the join phase, or extends the initial rebalance delay if
+// onJoinDeadline handles the expiry of the join deadline. It ends the join phase, or extends the initial rebalance delay if
 // new members have joined during it.
-func (c *core) joinDeadline(g *group) {
+func (c *core) onJoinDeadline(g *group) {
 	if g.initialJoin && g.newMemberAdded && g.initialRemainsMs != 0 {
 		g.newMemberAdded = false
 		delay := min(c.cfg.InitialRebalanceDelay.Milliseconds(), g.initialRemainsMs)
@@ -128,8 +128,8 @@ func (g *group) electJoinedLeader() bool {
 	return false
 }
 
-// expireSync removes the members that joined but never asked for their assignment.
-func (c *core) expireSync(g *group) {
+// removeUnsyncedMembers removes the members that joined but never asked for their assignment.
+func (c *core) removeUnsyncedMembers(g *group) {
 	g.syncDeadlineMs = 0
 	if g.state != stateCompletingRebalance && g.state != stateStable || g.pendingSyncs == 0 {
 		return
@@ -182,8 +182,8 @@ func (c *core) writeGroup(g *group, assignment func(*member) []byte, finish func
 		records: records,
 		finish: func(c *core, code protocol.ErrorCode) {
 			g.writes--
-			if !standsInLog(code) {
-				g.noteUnwritten(records)
+			if !wasAppendedToLog(code) {
+				g.keepFailedTombstones(records)
 			}
 			finish(c, coordinator.WriteCode(code))
 			c.tryCompleteJoin(g)

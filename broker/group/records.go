@@ -57,8 +57,8 @@ type offsetAndMetadata struct {
 	topicID           protocol.UUID // zero: unknown
 }
 
-// isOf reports whether the offset belongs to the topic that has this id. An unknown id on either side matches.
-func (o *offsetAndMetadata) isOf(id protocol.UUID) bool {
+// belongsToTopicID reports whether the offset belongs to the topic that has this id. An unknown id on either side matches.
+func (o *offsetAndMetadata) belongsToTopicID(id protocol.UUID) bool {
 	return !o.topicGone && (id == o.topicID || id.IsZero() || o.topicID.IsZero())
 }
 

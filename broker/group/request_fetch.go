@@ -15,20 +15,20 @@ import (
 func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, done func(*kmsg.OffsetFetchResponse)) {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Version = req.Version
-	var again seenNames
+	var again repeatedEntryTracker
 	if req.Version >= 8 {
 		resp.Groups = make([]kmsg.OffsetFetchResponseGroup, len(req.Groups))
 		for i := range req.Groups {
-			c.fetchGroup(req, &req.Groups[i], groups, topics, &again, &resp.Groups[i])
+			c.fetchGroupOffsets(req, &req.Groups[i], groups, topics, &again, &resp.Groups[i])
 		}
 	} else {
-		c.fetchOne(req, groups, topics, &again, resp)
+		c.fetchSingleGroupOffsets(req, groups, topics, &again, resp)
 	}
 	done(resp)
 }
 
-// fetchOne serves the versions that request a single group, by converting to and from the multi-group format.
-func (c *Coordinator) fetchOne(req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, again *seenNames, resp *kmsg.OffsetFetchResponse) {
+// fetchSingleGroupOffsets serves the versions that request a single group, by converting to and from the multi-group format.
+func (c *Coordinator) fetchSingleGroupOffsets(req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, again *repeatedEntryTracker, resp *kmsg.OffsetFetchResponse) {
 	asked := kmsg.OffsetFetchRequestGroup{Group: req.Group}
 	if req.Topics != nil || req.Version < 2 { // a null list means all topics, but only since v2
 		asked.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(req.Topics))
@@ -37,7 +37,7 @@ func (c *Coordinator) fetchOne(req *kmsg.OffsetFetchRequest, groups GroupFilter,
 		}
 	}
 	var out kmsg.OffsetFetchResponseGroup
-	c.fetchGroup(req, &asked, groups, topics, again, &out)
+	c.fetchGroupOffsets(req, &asked, groups, topics, again, &out)
 	if out.ErrorCode != 0 && req.Version < 2 { // v0 and v1 have no top-level error code, so set it on each partition
 		for i := range asked.Topics {
 			t := kmsg.OffsetFetchResponseGroupTopic{Topic: asked.Topics[i].Topic}
@@ -62,12 +62,12 @@ func (c *Coordinator) fetchOne(req *kmsg.OffsetFetchRequest, groups GroupFilter,
 	}
 }
 
-func (c *Coordinator) fetchGroup(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, groups GroupFilter,
-	topics TopicLookup, again *seenNames, out *kmsg.OffsetFetchResponseGroup) {
+func (c *Coordinator) fetchGroupOffsets(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, groups GroupFilter,
+	topics TopicLookup, again *repeatedEntryTracker, out *kmsg.OffsetFetchResponseGroup) {
 	out.Group = asked.Group
 	code := groups.check(asked.Group)
 	if code == protocol.None && asked.MemberID != nil {
-		if readCode := c.read(asked.Group, func(core *core) {
+		if readCode := c.withLockedCore(asked.Group, func(core *core) {
 			if g := core.groups[asked.Group]; g != nil && g.modernState() != nil {
 				code = g.modernState().checkMember(*asked.MemberID, asked.MemberEpoch)
 			}
@@ -81,22 +81,22 @@ func (c *Coordinator) fetchGroup(req *kmsg.OffsetFetchRequest, asked *kmsg.Offse
 	switch {
 	case code != protocol.None:
 	case asked.Topics == nil:
-		code = c.fetchAll(req, asked.Group, topics, again, out)
+		code = c.fetchAllOffsets(req, asked.Group, topics, again, out)
 	default:
-		code = c.fetchNamed(req, asked, topics, again, out)
+		code = c.fetchRequestedOffsets(req, asked, topics, again, out)
 	}
 	if code != protocol.None {
 		out.ErrorCode, out.Topics = int16(code), nil
 	}
 }
 
-func (c *Coordinator) fetchNamed(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, topics TopicLookup, again *seenNames, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
+func (c *Coordinator) fetchRequestedOffsets(req *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, topics TopicLookup, again *repeatedEntryTracker, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
 	found := make([]Topic, len(asked.Topics)) // filled without the lock, because the lookup function is the caller's code
 	for i := range asked.Topics {
-		found[i] = lookUp(topics, req.Version >= 10, asked.Topics[i].Topic, asked.Topics[i].TopicID)
+		found[i] = lookUpTopicByIDOrName(topics, req.Version >= 10, asked.Topics[i].Topic, asked.Topics[i].TopicID)
 	}
 	out.Topics = make([]kmsg.OffsetFetchResponseGroupTopic, len(asked.Topics))
-	return c.read(asked.Group, func(core *core) {
+	return c.withLockedCore(asked.Group, func(core *core) {
 		g := core.groups[asked.Group]
 		for i := range asked.Topics {
 			a, t, o := &asked.Topics[i], &found[i], &out.Topics[i]
@@ -113,9 +113,9 @@ func (c *Coordinator) fetchNamed(req *kmsg.OffsetFetchRequest, asked *kmsg.Offse
 				case t.Err != protocol.None && (t.Err != protocol.ErrUnknownTopicOrPartition || req.Version == 0):
 					f = fetchedOffset{offset: -1, leaderEpoch: -1, code: t.Err}
 				case req.Version == 0:
-					f = core.fetchZooKeeper(asked.Group, p, t.ID)
+					f = core.fetchZooKeeperOffset(asked.Group, p, t.ID)
 				default:
-					f = g.fetch(p, t.ID, req.RequireStable)
+					f = g.fetchCommittedOffset(p, t.ID, req.RequireStable)
 				}
 				if f.metadata != "" {
 					if again.refusesPartition(asked.Group, p) {
@@ -129,19 +129,19 @@ func (c *Coordinator) fetchNamed(req *kmsg.OffsetFetchRequest, asked *kmsg.Offse
 	})
 }
 
-// fetchAll answers for every partition that the group has committed.
-func (c *Coordinator) fetchAll(req *kmsg.OffsetFetchRequest, groupID string, topics TopicLookup, again *seenNames, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
+// fetchAllOffsets answers for every partition that the group has committed.
+func (c *Coordinator) fetchAllOffsets(req *kmsg.OffsetFetchRequest, groupID string, topics TopicLookup, again *repeatedEntryTracker, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
 	if again.refusesGroup(groupID) {
 		return protocol.ErrInvalidRequest
 	}
 	var partitions []partitionKey
 	var offsets []fetchedOffset
 	var ids []protocol.UUID // the topic id stored with each offset
-	code := c.read(groupID, func(core *core) {
+	code := c.withLockedCore(groupID, func(core *core) {
 		g := core.groups[groupID]
 		partitions = g.committedPartitions()
 		for _, p := range partitions {
-			offsets, ids = append(offsets, g.fetch(p, protocol.UUID{}, req.RequireStable)), append(ids, g.offsets[p].topicID)
+			offsets, ids = append(offsets, g.fetchCommittedOffset(p, protocol.UUID{}, req.RequireStable)), append(ids, g.offsets[p].topicID)
 		}
 	})
 	out.Topics = []kmsg.OffsetFetchResponseGroupTopic{}
@@ -150,7 +150,7 @@ func (c *Coordinator) fetchAll(req *kmsg.OffsetFetchRequest, groupID string, top
 		if i == 0 || partitions[i-1].topic != p.topic {
 			topic = topics(p.topic, protocol.UUID{})
 		}
-		if !topic.isListed(req.Version) || !(&offsetAndMetadata{topicID: ids[i]}).isOf(topic.ID) {
+		if !topic.isListed(req.Version) || !(&offsetAndMetadata{topicID: ids[i]}).belongsToTopicID(topic.ID) {
 			continue
 		}
 		if n := len(out.Topics); n == 0 || out.Topics[n-1].Topic != p.topic {

@@ -114,10 +114,10 @@ func (c *Coordinator) OffsetCommit(rc RequestContext, req *kmsg.OffsetCommitRequ
 		asked, out := &req.Topics[t], &resp.Topics[t]
 		out.Topic, out.TopicID = asked.Topic, asked.TopicID
 		out.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(asked.Partitions))
-		topic := lookUp(topics, req.Version >= 10, asked.Topic, asked.TopicID)
+		topic := lookUpTopicByIDOrName(topics, req.Version >= 10, asked.Topic, asked.TopicID)
 		for i := range asked.Partitions {
 			p := &asked.Partitions[i]
-			o := offsetAndMetadata{offset: p.Offset, leaderEpoch: -1, metadata: stringOf(p.Metadata), commitTimestampMs: now, expireTimestampMs: expireMs}
+			o := offsetAndMetadata{offset: p.Offset, leaderEpoch: -1, metadata: stringOrEmpty(p.Metadata), commitTimestampMs: now, expireTimestampMs: expireMs}
 			if req.Version >= 6 {
 				o.leaderEpoch = p.LeaderEpoch
 			}
@@ -146,7 +146,7 @@ func (c *Coordinator) OffsetCommit(rc RequestContext, req *kmsg.OffsetCommitRequ
 		event = zooKeeperCommitEvent{groupID: req.Group, offsets: list.offsets, done: finish}
 	}
 	if code := c.Do(req.Group, event); code != protocol.None {
-		setCodes(list.offsets, code)
+		setOffsetErrorCodes(list.offsets, code)
 		finish()
 	}
 }
@@ -163,10 +163,10 @@ func (c *Coordinator) TxnOffsetCommit(rc RequestContext, req *kmsg.TxnOffsetComm
 		asked, out := &req.Topics[t], &resp.Topics[t]
 		out.Topic, out.TopicID = asked.Topic, asked.TopicID
 		out.Partitions = make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(asked.Partitions))
-		topic := lookUp(topics, req.Version >= 6, asked.Topic, asked.TopicID)
+		topic := lookUpTopicByIDOrName(topics, req.Version >= 6, asked.Topic, asked.TopicID)
 		for i := range asked.Partitions {
 			p := &asked.Partitions[i]
-			o := offsetAndMetadata{offset: p.Offset, leaderEpoch: -1, metadata: stringOf(p.Metadata), commitTimestampMs: now, expireTimestampMs: -1}
+			o := offsetAndMetadata{offset: p.Offset, leaderEpoch: -1, metadata: stringOrEmpty(p.Metadata), commitTimestampMs: now, expireTimestampMs: -1}
 			if req.Version >= 2 {
 				o.leaderEpoch = p.LeaderEpoch
 			}
@@ -176,7 +176,7 @@ func (c *Coordinator) TxnOffsetCommit(rc RequestContext, req *kmsg.TxnOffsetComm
 	}
 	finish := func() {
 		for i := range list.offsets {
-			*list.codes[i] = int16(txnCode(list.offsets[i].code, req.Version))
+			*list.codes[i] = int16(compatibleTxnCommitCode(list.offsets[i].code, req.Version))
 		}
 		done(resp)
 	}
@@ -197,18 +197,18 @@ func (c *Coordinator) TxnOffsetCommit(rc RequestContext, req *kmsg.TxnOffsetComm
 		code = c.Do(req.Group, event)
 	}
 	if code != protocol.None {
-		setCodes(list.offsets, code)
+		setOffsetErrorCodes(list.offsets, code)
 		finish()
 	}
 }
 
 // VerificationCode returns the error code of a TxnOffsetCommit answer if the transaction could not be verified.
 func VerificationCode(code protocol.ErrorCode, version int16) protocol.ErrorCode {
-	return txnCode(commitWriteCode(code), version)
+	return compatibleTxnCommitCode(commitWriteCode(code), version)
 }
 
-// txnCode replaces error codes that producers of this TxnOffsetCommit version do not know with codes that they know.
-func txnCode(code protocol.ErrorCode, version int16) protocol.ErrorCode {
+// compatibleTxnCommitCode replaces error codes that producers of this TxnOffsetCommit version do not know with codes that they know.
+func compatibleTxnCommitCode(code protocol.ErrorCode, version int16) protocol.ErrorCode {
 	if code == protocol.ErrConcurrentTransactions && version < 5 {
 		code = protocol.ErrCoordinatorLoadInProgress // old producers retry after this code too
 	}
@@ -221,8 +221,8 @@ func txnCode(code protocol.ErrorCode, version int16) protocol.ErrorCode {
 	return code
 }
 
-// lookUp looks up a topic by id or by name, depending on which of them the request version uses.
-func lookUp(topics TopicLookup, byID bool, name string, id protocol.UUID) Topic {
+// lookUpTopicByIDOrName looks up a topic by id or by name, depending on which of them the request version uses.
+func lookUpTopicByIDOrName(topics TopicLookup, byID bool, name string, id protocol.UUID) Topic {
 	if byID {
 		return topics("", id)
 	}
@@ -239,7 +239,7 @@ func (t *Topic) partitionCode(partition int32) protocol.ErrorCode {
 	return protocol.None
 }
 
-func stringOf(s *string) string {
+func stringOrEmpty(s *string) string {
 	if s == nil {
 		return ""
 	}
@@ -257,7 +257,7 @@ func (c *Coordinator) OffsetDelete(rc RequestContext, req *kmsg.OffsetDeleteRequ
 		asked, out := &req.Topics[t], &resp.Topics[t]
 		out.Topic = asked.Topic
 		out.Partitions = make([]kmsg.OffsetDeleteResponseTopicPartition, len(asked.Partitions))
-		topic := lookUp(topics, false, asked.Topic, protocol.UUID{})
+		topic := lookUpTopicByIDOrName(topics, false, asked.Topic, protocol.UUID{})
 		for i := range asked.Partitions {
 			out.Partitions[i].Partition = asked.Partitions[i].Partition
 			list.add(&topic, asked.Partitions[i].Partition, &out.Partitions[i].ErrorCode, offsetAndMetadata{})
@@ -330,7 +330,7 @@ func (c *Coordinator) DescribeGroups(rc RequestContext, req *kmsg.DescribeGroups
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	resp.Version = req.Version
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(req.Groups))
-	var again seenNames
+	var again repeatedEntryTracker
 	for i, id := range req.Groups {
 		out := &resp.Groups[i]
 		*out = kmsg.NewDescribeGroupsResponseGroup()
@@ -340,7 +340,7 @@ func (c *Coordinator) DescribeGroups(rc RequestContext, req *kmsg.DescribeGroups
 			code = protocol.ErrInvalidRequest
 		}
 		if code == protocol.None {
-			code = c.read(id, func(core *core) {
+			code = c.withLockedCore(id, func(core *core) {
 				if core.describe(id, out) {
 					again.Spend(describedBytes(out))
 					return
@@ -369,7 +369,7 @@ func (c *Coordinator) ListGroups(rc RequestContext, req *kmsg.ListGroupsRequest,
 	resp.Version = req.Version
 	var list []kmsg.ListGroupsResponseGroup
 	for _, p := range c.Partitions() {
-		code := p.Do(lookEvent{every: true, look: func(core *core) {
+		code := p.Do(readOnlyEvent{every: true, look: func(core *core) {
 			list = core.list(list, req.StatesFilter, req.TypesFilter)
 		}})
 		if code == protocol.ErrCoordinatorLoadInProgress {

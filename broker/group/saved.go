@@ -39,7 +39,7 @@ func (c *core) save(s *savedState, records []record, all func(tombstones []recor
 	failures := s.failures
 	put(&write{records: records, finish: func(_ *core, code protocol.ErrorCode) {
 		switch {
-		case !standsInLog(code) && len(records) > 0:
+		case !wasAppendedToLog(code) && len(records) > 0:
 			s.unsaved, s.unwritten = true, append(s.unwritten, tombstonesOf(removed)...)
 			s.failures++
 		case code == protocol.None && s.failures != failures:
@@ -69,9 +69,9 @@ func (c *core) saveMembers(g *group, records []record, finish func(protocol.Erro
 	c.finishChange(g)
 }
 
-// answerMember answers a request from a member of a consumer or streams group, once all the state that the answer depends on
+// answerMemberWhenReplicated answers a request from a member of a consumer or streams group, once all the state that the answer depends on
 // is replicated. An error is answered immediately.
-func (c *core) answerMember(groupID string, records []record, err error, answer func(error)) {
+func (c *core) answerMemberWhenReplicated(groupID string, records []record, err error, answer func(error)) {
 	g := c.groups[groupID]
 	if err != nil {
 		c.reply(func() { answer(err) })
@@ -91,11 +91,11 @@ func (c *core) answerMember(groupID string, records []record, err error, answer 
 // allRecords returns the whole state of a consumer or streams group. The records are preceded by tombstones for the group's
 // possible former types, and by the given tombstones.
 func (g *group) allRecords(tombstones []record) []record {
-	return slices.Concat(g.formerTombstones(), tombstones, g.modernState().allRecords(g))
+	return slices.Concat(g.formerTypeTombstones(), tombstones, g.modernState().allRecords(g))
 }
 
-// noteUnwritten keeps the tombstones of a failed write, so that the group's next write includes them.
-func (s *savedState) noteUnwritten(records []record) {
+// keepFailedTombstones keeps the tombstones of a failed write, so that the group's next write includes them.
+func (s *savedState) keepFailedTombstones(records []record) {
 	s.unwritten = append(s.unwritten, tombstonesOf(records)...)
 }
 

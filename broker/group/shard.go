@@ -42,7 +42,7 @@ func (s *shard) Step(event any) machineActions {
 
 // Written implements [coordinator.Machine].
 func (s *shard) Written(w *write, _ int64, err error) machineActions {
-	return s.Step(writtenEvent{write: w, code: coordinator.CodeOf(err)})
+	return s.Step(writeResultEvent{write: w, code: coordinator.CodeOf(err)})
 }
 
 // Unload implements [coordinator.Machine].
@@ -68,8 +68,8 @@ func (s *shard) applyTimers(out actions) machineActions {
 }
 
 // changeShareStates starts a change to the states of a share group that the core has asked for.
-func (s *shard) changeShareStates(w *shareWork) {
-	done := func(errs []error) { s.partition.Do(shareWorkedEvent{work: w, errs: errs}) }
+func (s *shard) changeShareStates(w *shareStateChange) {
+	done := func(errs []error) { s.partition.Do(shareStateChangedEvent{work: w, errs: errs}) }
 	if w.remove {
 		s.coordinator.shares.Delete(w.groupID, w.partitions, done)
 	} else {

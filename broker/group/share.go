@@ -35,10 +35,10 @@ type shareGroup struct {
 	// Their partitions are not in the initialized set.
 	removing map[protocol.UUID]string
 
-	work       *shareWork       // the change to the states that is in progress, or nil
-	waiting    []shareHeartbeat // heartbeats that wait for partitions to be initialized
-	incomplete bool             // some subscribed partitions have no state yet
-	unassigned bool             // the members, topics or initialized partitions have changed since the last assignment
+	work       *shareStateChange // the change to the states that is in progress, or nil
+	waiting    []shareHeartbeat  // heartbeats that wait for partitions to be initialized
+	incomplete bool              // some subscribed partitions have no state yet
+	unassigned bool              // the members, topics or initialized partitions have changed since the last assignment
 
 	savedState
 	armedMs int64 // see group.armedMs
@@ -91,8 +91,8 @@ func (s noShareStates) Delete(groupID string, partitions []SharedPartition, done
 	s.Initialize(groupID, 0, partitions, done)
 }
 
-// shareWork is a change to the states of a share group that the core has asked for.
-type shareWork struct {
+// shareStateChange is a change to the states of a share group that the core has asked for.
+type shareStateChange struct {
 	groupID    string
 	epoch      int32
 	remove     bool
@@ -100,13 +100,13 @@ type shareWork struct {
 	begun      bool // the change has been started, so the states may have been modified
 
 	// finish is called once, when the change is done. If the coordinator resigns first, abandon is called instead.
-	finish  func(c *core, sg *shareGroup, w *shareWork, errs []error)
+	finish  func(c *core, sg *shareGroup, w *shareStateChange, errs []error)
 	abandon func()
 }
 
-// shareWorkedEvent reports the outcome of a shareWork.
-type shareWorkedEvent struct {
-	work *shareWork
+// shareStateChangedEvent reports the outcome of a shareStateChange.
+type shareStateChangedEvent struct {
+	work *shareStateChange
 	errs []error // one for each element of work.partitions
 }
 
@@ -118,8 +118,8 @@ func newShareGroup(id string) *shareGroup {
 	return sg
 }
 
-// deletedShare is a share group that was deleted, and its last epoch.
-type deletedShare struct {
+// deletedShareGroup is a share group that was deleted, and its last epoch.
+type deletedShareGroup struct {
 	id    [sha256.Size]byte // ids can be long
 	epoch int32
 }
@@ -127,10 +127,10 @@ type deletedShare struct {
 // maxDeletedShares is how many deleted share groups a core remembers.
 const maxDeletedShares = 256
 
-// addShares creates a share group. If a group of this id was deleted, the new one begins in a higher epoch: partition
+// createShareGroup creates a share group. If a group of this id was deleted, the new one begins in a higher epoch: partition
 // leaders may still have the old group's states in memory, and only a higher state epoch stops them from writing those
 // states back.
-func (c *core) addShares(id string) *shareGroup {
+func (c *core) createShareGroup(id string) *shareGroup {
 	sg, digest := newShareGroup(id), sha256.Sum256([]byte(id))
 	for _, d := range c.deletedShares {
 		if d.id == digest {
@@ -141,24 +141,24 @@ func (c *core) addShares(id string) *shareGroup {
 	return sg
 }
 
-// dropShares removes a share group, and remembers its epoch for addShares.
-func (c *core) dropShares(sg *shareGroup) {
+// dropShareGroup removes a share group, and remembers its epoch for createShareGroup.
+func (c *core) dropShareGroup(sg *shareGroup) {
 	delete(c.shares, sg.id)
 	if len(c.deletedShares) == maxDeletedShares {
 		c.deletedShares = slices.Delete(c.deletedShares, 0, 1)
 	}
-	c.deletedShares = append(c.deletedShares, deletedShare{sha256.Sum256([]byte(sg.id)), sg.epoch})
+	c.deletedShares = append(c.deletedShares, deletedShareGroup{sha256.Sum256([]byte(sg.id)), sg.epoch})
 }
 
-func (c *core) shareWorked(e shareWorkedEvent) {
+func (c *core) onShareStateChanged(e shareStateChangedEvent) {
 	if sg := c.shares[e.work.groupID]; sg != nil && sg.work == e.work {
 		sg.work = nil
 		e.work.finish(c, sg, e.work, e.errs)
 	}
 }
 
-// lookUpTopics finds the subscribed topics and reports whether one was created, deleted or has more partitions.
-func (sg *shareGroup) lookUpTopics(topics Topics) (changed bool) {
+// refreshSubscribedTopics finds the subscribed topics and reports whether one was created, deleted or has more partitions.
+func (sg *shareGroup) refreshSubscribedTopics(topics Topics) (changed bool) {
 	now := map[string]subscribedTopic{}
 	for _, m := range sg.members {
 		for _, name := range m.names {
@@ -227,7 +227,7 @@ func (sg *shareGroup) computeTargets() {
 	for i, id := range ids {
 		m, target := sg.members[id], subscriptions[i].member.target
 		if len(target) == 0 {
-			if p, ok := sg.leastRead(subscriptions[i].topics, readers, m.target); ok {
+			if p, ok := sg.partitionWithFewestReaders(subscriptions[i].topics, readers, m.target); ok {
 				target[p] = struct{}{}
 				readers[p]++
 			}
@@ -236,9 +236,9 @@ func (sg *shareGroup) computeTargets() {
 	}
 }
 
-// leastRead returns the initialized partition of the given topics that has the fewest readers. In a tie it prefers a
+// partitionWithFewestReaders returns the initialized partition of the given topics that has the fewest readers. In a tie it prefers a
 // partition that the member already has.
-func (sg *shareGroup) leastRead(topics []subscribedTopic, readers map[topicPartition]int, has partitionSet) (best topicPartition, ok bool) {
+func (sg *shareGroup) partitionWithFewestReaders(topics []subscribedTopic, readers map[topicPartition]int, has partitionSet) (best topicPartition, ok bool) {
 	better := func(p topicPartition) bool {
 		if readers[p] != readers[best] {
 			return readers[p] < readers[best]
@@ -265,22 +265,22 @@ func (sg *shareGroup) state() state {
 	return stateStable
 }
 
-// armShares sets the timer for the next deadline of a share group, as core.scheduleTick does for other groups.
-func (c *core) armShares(sg *shareGroup) {
+// scheduleShareGroupTick sets the timer for the next deadline of a share group, as core.scheduleTick does for other groups.
+func (c *core) scheduleShareGroupTick(sg *shareGroup) {
 	if next := sg.nextDeadline(); next != 0 && (sg.armedMs == 0 || next < sg.armedMs) {
 		sg.armedMs = next
 		c.out.wakes = append(c.out.wakes, timerRequest{groupID: sg.id, atMs: next})
 	}
 }
 
-// expireShares removes the members whose session is over.
-func (c *core) expireShares(sg *shareGroup) {
+// expireShareMembers removes the members whose session is over.
+func (c *core) expireShareMembers(sg *shareGroup) {
 	sg.armedMs = 0
 	if late := sg.overdueMembers(c.now.monotonicMs); len(late) > 0 {
 		c.stats.SessionsExpired += int64(len(late))
-		c.saveShares(sg, c.removeShareMembers(sg, late), func(protocol.ErrorCode) {})
+		c.saveShareGroup(sg, c.removeShareMembers(sg, late), func(protocol.ErrorCode) {})
 	}
-	c.armShares(sg)
+	c.scheduleShareGroupTick(sg)
 }
 
 // removeShareMembers removes members and assigns their partitions to others.
@@ -290,27 +290,27 @@ func (c *core) removeShareMembers(sg *shareGroup, members []*shareMember) []reco
 		records = append(records, sg.memberTombstones(m.id)...)
 		sg.remove(m)
 	}
-	return append(records, c.reassignShares(sg)...)
+	return append(records, c.reassignShareGroup(sg)...)
 }
 
-// reassignShares begins the next epoch of the group with a new assignment, and returns the records to write.
-func (c *core) reassignShares(sg *shareGroup) []record {
+// reassignShareGroup begins the next epoch of the group with a new assignment, and returns the records to write.
+func (c *core) reassignShareGroup(sg *shareGroup) []record {
 	sg.epoch++
 	sg.unassigned = false
 	var records []record
 	for _, m := range sg.updateTargets(sg.computeTargets) {
-		records = append(records, sg.targetRecord(m))
+		records = append(records, sg.targetAssignmentRecord(m))
 	}
 	return append(records, sg.groupRecords()...)
 }
 
-// saveShares calls core.save for a share group.
-func (c *core) saveShares(sg *shareGroup, records []record, finish func(protocol.ErrorCode)) {
+// saveShareGroup calls core.save for a share group.
+func (c *core) saveShareGroup(sg *shareGroup, records []record, finish func(protocol.ErrorCode)) {
 	c.save(&sg.savedState, records, func(tombstones []record) []record { return slices.Concat(tombstones, sg.allRecords()) }, finish)
 }
 
-// deleteShares removes a share group without members: first the states of its partitions, then the group.
-func (c *core) deleteShares(sg *shareGroup, done func(protocol.ErrorCode)) {
+// deleteShareGroup removes a share group without members: first the states of its partitions, then the group.
+func (c *core) deleteShareGroup(sg *shareGroup, done func(protocol.ErrorCode)) {
 	switch {
 	case len(sg.members) > 0:
 		c.reply(func() { done(protocol.ErrNonEmptyGroup) })
@@ -319,20 +319,20 @@ func (c *core) deleteShares(sg *shareGroup, done func(protocol.ErrorCode)) {
 		c.reply(func() { done(protocol.ErrCoordinatorNotAvailable) })
 		return
 	}
-	c.removeStates(sg, c.partitionsWithState(sg), func() { done(protocol.ErrNotCoordinator) }, func(c *core, errs []error) {
+	c.removeShareStates(sg, c.partitionsWithState(sg), func() { done(protocol.ErrNotCoordinator) }, func(c *core, errs []error) {
 		for _, err := range errs {
 			if err != nil {
 				c.reply(func() { done(coordinator.CodeOf(err)) })
 				return
 			}
 		}
-		c.dropShares(sg)
+		c.dropShareGroup(sg)
 		c.write(&write{records: sg.tombstones(), finish: func(c *core, code protocol.ErrorCode) {
 			if code == protocol.None {
 				c.stats.GroupDeletions++
 				c.stats.GroupsRemoved++
 			}
-			if !standsInLog(code) && c.shares[sg.id] == nil && c.groups[sg.id] == nil {
+			if !wasAppendedToLog(code) && c.shares[sg.id] == nil && c.groups[sg.id] == nil {
 				// The group still exists, but its states are gone.
 				sg.unsaved = true
 				c.shares[sg.id] = sg
@@ -342,10 +342,10 @@ func (c *core) deleteShares(sg *shareGroup, done func(protocol.ErrorCode)) {
 	})
 }
 
-// removeStates removes the states of partitions. It first writes a record that marks the partitions as no longer
+// removeShareStates removes the states of partitions. It first writes a record that marks the partitions as no longer
 // initialized. This ensures that no member is assigned a partition without a state, even if the coordinator stops in between
 // or one of the states cannot be removed.
-func (c *core) removeStates(sg *shareGroup, partitions []SharedPartition, abandon func(), finish func(*core, []error)) {
+func (c *core) removeShareStates(sg *shareGroup, partitions []SharedPartition, abandon func(), finish func(*core, []error)) {
 	if len(partitions) == 0 {
 		finish(c, nil)
 		return
@@ -356,8 +356,8 @@ func (c *core) removeStates(sg *shareGroup, partitions []SharedPartition, abando
 		delete(sg.initialized, p.key())
 		sg.removing[p.TopicID] = p.Topic
 	}
-	c.startShareWork(sg, append(sg.groupRecords(), sg.initializedRecord()), &shareWork{remove: true, partitions: partitions, abandon: abandon,
-		finish: func(c *core, sg *shareGroup, w *shareWork, errs []error) {
+	c.startShareStateChange(sg, append(sg.groupRecords(), sg.initializedRecord()), &shareStateChange{remove: true, partitions: partitions, abandon: abandon,
+		finish: func(c *core, sg *shareGroup, w *shareStateChange, errs []error) {
 			for i := range partitions {
 				delete(sg.removing, partitions[i].TopicID)
 			}
@@ -373,8 +373,8 @@ func (c *core) removeStates(sg *shareGroup, partitions []SharedPartition, abando
 		}})
 }
 
-// unloadShares answers all requests that are waiting on a share group.
-func (c *core) unloadShares(sg *shareGroup) {
+// unloadShareGroup answers all requests that are waiting on a share group.
+func (c *core) unloadShareGroup(sg *shareGroup) {
 	for _, e := range sg.waiting {
 		c.reply(func() { e.done(shareHeartbeatFailed(e.req.Version, protocol.ErrNotCoordinator)) })
 	}
@@ -383,26 +383,26 @@ func (c *core) unloadShares(sg *shareGroup) {
 	}
 }
 
-// forgetSharedTopics removes deleted topics from the group's sets of initialized partitions and pending removals.
-func (c *core) forgetSharedTopics(sg *shareGroup, ids map[protocol.UUID]struct{}) {
+// forgetDeletedShareTopics removes deleted topics from the group's sets of initialized partitions and pending removals.
+func (c *core) forgetDeletedShareTopics(sg *shareGroup, ids map[protocol.UUID]struct{}) {
 	before := len(sg.initialized) + len(sg.removing)
 	maps.DeleteFunc(sg.removing, func(id protocol.UUID, _ string) bool { _, gone := ids[id]; return gone })
 	maps.DeleteFunc(sg.initialized, func(p topicPartition, _ struct{}) bool { _, gone := ids[p.topic]; return gone })
 	maps.DeleteFunc(sg.topicNames, func(id protocol.UUID, _ string) bool { _, gone := ids[id]; return gone })
 	if len(sg.initialized)+len(sg.removing) != before {
-		c.saveShares(sg, []record{sg.initializedRecord()}, func(protocol.ErrorCode) {})
+		c.saveShareGroup(sg, []record{sg.initializedRecord()}, func(protocol.ErrorCode) {})
 	}
 }
 
-// startShareWork writes records of the group and then starts a change to its states. A state that is initialized gets
+// startShareStateChange writes records of the group and then starts a change to its states. A state that is initialized gets
 // the group's epoch, and refuses lower ones from then on. So the epoch must be in the log first: otherwise the next
 // coordinator would have a lower one and could not initialize the state again.
-func (c *core) startShareWork(sg *shareGroup, records []record, w *shareWork) {
+func (c *core) startShareStateChange(sg *shareGroup, records []record, w *shareStateChange) {
 	w.groupID, w.epoch = sg.id, sg.epoch
 	sg.work = w
 	begin := func(code protocol.ErrorCode) {
 		if code != protocol.None {
-			c.shareWorked(shareWorkedEvent{work: w, errs: slices.Repeat([]error{coordinator.WriteCode(code)}, len(w.partitions))})
+			c.onShareStateChanged(shareStateChangedEvent{work: w, errs: slices.Repeat([]error{coordinator.WriteCode(code)}, len(w.partitions))})
 			return
 		}
 		w.begun = true
@@ -414,7 +414,7 @@ func (c *core) startShareWork(sg *shareGroup, records []record, w *shareWork) {
 		begin(protocol.None)
 		return
 	}
-	c.saveShares(sg, records, begin)
+	c.saveShareGroup(sg, records, begin)
 }
 
 func (sg *shareGroup) initializedPartitions() []SharedPartition {

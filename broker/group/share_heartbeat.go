@@ -42,10 +42,10 @@ func (e *shareHeartbeat) check() error {
 	return nil
 }
 
-// heartbeatShares handles a heartbeat. If a subscription adds partitions for which the group has no state yet, the
+// shareGroupHeartbeat handles a heartbeat. If a subscription adds partitions for which the group has no state yet, the
 // heartbeat is answered when the states are initialized. So the member gets its partitions with the first answer, and
 // the group reads everything that is written after this answer.
-func (c *core) heartbeatShares(e shareHeartbeat) {
+func (c *core) shareGroupHeartbeat(e shareHeartbeat) {
 	refuse := func(err error) { c.reply(func() { e.done(shareHeartbeatFailed(e.req.Version, err)) }) }
 	if err := e.check(); err != nil {
 		refuse(err)
@@ -57,7 +57,7 @@ func (c *core) heartbeatShares(e shareHeartbeat) {
 		refuse(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a share group.", e.req.GroupID))
 		return
 	case sg == nil:
-		sg = c.addShares(e.req.GroupID)
+		sg = c.createShareGroup(e.req.GroupID)
 	case sg.work != nil && sg.work.remove:
 		refuse(protocol.ErrCoordinatorNotAvailable)
 		return
@@ -70,39 +70,39 @@ func (c *core) heartbeatShares(e shareHeartbeat) {
 	if e.req.MemberEpoch == epochLeave {
 		resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 		resp.Version, resp.MemberID, resp.MemberEpoch = e.req.Version, &m.id, epochLeave
-		c.saveShares(sg, c.removeShareMembers(sg, []*shareMember{m}), func(code protocol.ErrorCode) {
+		c.saveShareGroup(sg, c.removeShareMembers(sg, []*shareMember{m}), func(code protocol.ErrorCode) {
 			c.reply(func() { e.done(resp) })
 		})
 		return
 	}
 	c.extendShareSession(sg, m)
-	c.armShares(sg)
+	c.scheduleShareGroupTick(sg)
 	var records []record
 	if changed {
 		records = append(records, sg.memberRecord(m))
 	}
 	if changed || sg.incomplete || sg.topicsVersion != e.topics.Version() {
-		if moved := sg.lookUpTopics(e.topics); moved || changed || sg.incomplete {
+		if moved := sg.refreshSubscribedTopics(e.topics); moved || changed || sg.incomplete {
 			if missing := sg.uninitializedPartitions(); len(missing) > 0 {
 				if moved || changed {
 					sg.unsaved, sg.unassigned = true, true
 				}
 				sg.incomplete, sg.waiting = true, append(sg.waiting, e)
 				if sg.work == nil {
-					c.startShareWork(sg, nil, &shareWork{partitions: missing, finish: (*core).sharesInitialized})
+					c.startShareStateChange(sg, nil, &shareStateChange{partitions: missing, finish: (*core).onShareStatesInitialized})
 				}
 				return
 			}
 			sg.incomplete = false
-			records = append(records, c.reassignShares(sg)...)
+			records = append(records, c.reassignShareGroup(sg)...)
 		}
 	}
 	c.answerShareMember(sg, m, &e, records)
 }
 
-// sharesInitialized handles the outcome of an initialization: it assigns the partitions that have a state now, and
+// onShareStatesInitialized handles the outcome of an initialization: it assigns the partitions that have a state now, and
 // answers the heartbeats that waited for them.
-func (c *core) sharesInitialized(sg *shareGroup, w *shareWork, errs []error) {
+func (c *core) onShareStatesInitialized(sg *shareGroup, w *shareStateChange, errs []error) {
 	sg.incomplete, sg.failedResets = false, partitionSet{}
 	for i := range w.partitions {
 		p := &w.partitions[i]
@@ -119,7 +119,7 @@ func (c *core) sharesInitialized(sg *shareGroup, w *shareWork, errs []error) {
 	// Members have subscribed to more partitions during this initialization, so start another one.
 	if missing := sg.uninitializedPartitions(); len(missing) > 0 && !sg.incomplete {
 		sg.incomplete = true
-		c.startShareWork(sg, nil, &shareWork{partitions: missing, finish: (*core).sharesInitialized})
+		c.startShareStateChange(sg, nil, &shareStateChange{partitions: missing, finish: (*core).onShareStatesInitialized})
 		return
 	}
 	waiting := sg.waiting
@@ -127,7 +127,7 @@ func (c *core) sharesInitialized(sg *shareGroup, w *shareWork, errs []error) {
 	var records []record
 	// Reassign only if something has changed. Nothing has if this was a retry in which every partition failed again.
 	if sg.unassigned {
-		records = append(c.reassignShares(sg), sg.initializedRecord())
+		records = append(c.reassignShareGroup(sg), sg.initializedRecord())
 	}
 	for i := range waiting {
 		e := &waiting[i]
@@ -140,7 +140,7 @@ func (c *core) sharesInitialized(sg *shareGroup, w *shareWork, errs []error) {
 		records = nil
 	}
 	if len(records) > 0 {
-		c.saveShares(sg, records, func(protocol.ErrorCode) {})
+		c.saveShareGroup(sg, records, func(protocol.ErrorCode) {})
 	}
 }
 
@@ -167,7 +167,7 @@ func (c *core) updateShareMember(sg *shareGroup, e *shareHeartbeat) (m *shareMem
 		changed = true
 	}
 	if req.MemberEpoch > 0 && req.MemberEpoch != m.epoch && req.MemberEpoch != m.previousEpoch {
-		return nil, false, wrongEpoch("share", req.MemberEpoch, m.epoch)
+		return nil, false, fencedMemberEpochError("share", req.MemberEpoch, m.epoch)
 	}
 	m.clientID, m.clientHost = intern(e.rc.ClientID), intern(e.rc.ClientHost)
 	if req.RackID != nil {
@@ -196,7 +196,7 @@ func (c *core) answerShareMember(sg *shareGroup, m *shareMember, e *shareHeartbe
 	tell := e.req.MemberEpoch == epochJoin || e.req.MemberEpoch != m.epoch || !maps.Equal(m.assigned, m.target)
 	if m.epoch != sg.epoch {
 		m.previousEpoch, m.epoch, m.assigned = m.epoch, sg.epoch, m.target
-		records = append(records, sg.currentRecord(m))
+		records = append(records, sg.currentAssignmentRecord(m))
 	}
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.Version, resp.MemberID, resp.MemberEpoch = e.req.Version, &m.id, m.epoch
@@ -212,7 +212,7 @@ func (c *core) answerShareMember(sg *shareGroup, m *shareMember, e *shareHeartbe
 			t.Partitions = append(t.Partitions, p.partition)
 		}
 	}
-	c.saveShares(sg, records, func(code protocol.ErrorCode) {
+	c.saveShareGroup(sg, records, func(code protocol.ErrorCode) {
 		if code != protocol.None {
 			resp = shareHeartbeatFailed(e.req.Version, coordinator.WriteCode(code))
 		}

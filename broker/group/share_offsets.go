@@ -25,7 +25,7 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 		refuse(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s not found.", e.groupID))
 		return
 	case sg == nil:
-		sg = c.addShares(e.groupID)
+		sg = c.createShareGroup(e.groupID)
 	case len(sg.members) > 0:
 		refuse(errNotEmpty)
 		return
@@ -41,7 +41,7 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 	sg.incomplete = true
 	abandon := func() { e.done(protocol.ErrNotCoordinator, nil) }
 	finish := func(c *core, errs []error) {
-		c.saveShares(sg, append(sg.groupRecords(), sg.initializedRecord()), func(code protocol.ErrorCode) {
+		c.saveShareGroup(sg, append(sg.groupRecords(), sg.initializedRecord()), func(code protocol.ErrorCode) {
 			c.reply(func() {
 				if code != protocol.None {
 					e.done(coordinator.WriteCode(code), nil)
@@ -51,14 +51,14 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 			})
 		})
 		if len(sg.waiting) > 0 { // heartbeats that arrived while the states were being changed
-			c.sharesInitialized(sg, &shareWork{}, nil)
+			c.onShareStatesInitialized(sg, &shareStateChange{}, nil)
 		}
 	}
 	if e.remove {
-		c.removeStates(sg, e.partitions, abandon, finish)
+		c.removeShareStates(sg, e.partitions, abandon, finish)
 		return
 	}
-	c.startShareWork(sg, records, &shareWork{partitions: e.partitions, abandon: abandon, finish: func(c *core, sg *shareGroup, w *shareWork, errs []error) {
+	c.startShareStateChange(sg, records, &shareStateChange{partitions: e.partitions, abandon: abandon, finish: func(c *core, sg *shareGroup, w *shareStateChange, errs []error) {
 		for i := range w.partitions {
 			if p := &w.partitions[i]; errs[i] == nil && !c.deleted.has(p.TopicID) {
 				sg.noteInitialized(p)
@@ -86,7 +86,7 @@ func (c *Coordinator) DeleteShareOffsets(groupID string, partitions []SharedPart
 // SharedPartitions returns the partitions for which a share group has a state, or may have one after a removal that
 // failed; ok is false if there is no such group.
 func (c *Coordinator) SharedPartitions(groupID string) (partitions []SharedPartition, ok bool, code protocol.ErrorCode) {
-	code = c.read(groupID, func(core *core) {
+	code = c.withLockedCore(groupID, func(core *core) {
 		if sg := core.shares[groupID]; sg != nil {
 			partitions, ok = core.partitionsWithState(sg), true
 		}

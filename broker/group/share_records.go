@@ -35,11 +35,11 @@ func (sg *shareGroup) memberRecord(m *shareMember) record {
 	return record{memberKey(keyShareMember, sg.id, m.id), append(v, 0)}
 }
 
-func (sg *shareGroup) targetRecord(m *shareMember) record {
+func (sg *shareGroup) targetAssignmentRecord(m *shareMember) record {
 	return record{memberKey(keyShareTargetOfMember, sg.id, m.id), append(appendPartitions(make([]byte, 2, 64), m.target), 0)}
 }
 
-func (sg *shareGroup) currentRecord(m *shareMember) record {
+func (sg *shareGroup) currentAssignmentRecord(m *shareMember) record {
 	v := binary.BigEndian.AppendUint32(make([]byte, 2, 64), uint32(m.epoch))
 	v = binary.BigEndian.AppendUint32(v, uint32(m.previousEpoch))
 	v = append(v, 0) // the member state, always stable
@@ -51,7 +51,7 @@ func (sg *shareGroup) initializedRecord() record {
 	sorted := sg.initialized.sorted()
 	v = protocol.AppendArrayLength(v, true, countTopics(sorted))
 	for len(sorted) > 0 {
-		n := sameTopic(sorted)
+		n := countLeadingSameTopic(sorted)
 		v = append(v, sorted[0].topic[:]...)
 		v = protocol.AppendString(v, true, sg.topicNames[sorted[0].topic])
 		v = appendPartitionNumbers(v, sorted[:n])
@@ -69,18 +69,18 @@ func (sg *shareGroup) allRecords() []record {
 	var records []record
 	for _, id := range sortedKeys(sg.members) {
 		m := sg.members[id]
-		records = append(records, sg.memberRecord(m), sg.targetRecord(m), sg.currentRecord(m))
+		records = append(records, sg.memberRecord(m), sg.targetAssignmentRecord(m), sg.currentAssignmentRecord(m))
 	}
 	return append(append(records, sg.groupRecords()...), sg.initializedRecord())
 }
 
 func (sg *shareGroup) memberTombstones(id string) []record {
-	return tombstonesFor(sg.id, id, keyShareCurrent, keyShareTargetOfMember, keyShareMember)
+	return memberKeyTombstones(sg.id, id, keyShareCurrent, keyShareTargetOfMember, keyShareMember)
 }
 
 // tombstones returns the tombstones that delete a group without members.
 func (sg *shareGroup) tombstones() []record {
-	return slices.Concat(sg.unwritten, tombstonesFor(sg.id, "", keyShareTargetEpoch, keyShareInitialized, keyShareGroup))
+	return slices.Concat(sg.unwritten, memberKeyTombstones(sg.id, "", keyShareTargetEpoch, keyShareInitialized, keyShareGroup))
 }
 
 // loadShareRecord loads a record of a share group.
@@ -90,7 +90,7 @@ func (l *loader) loadShareRecord(r *loadedRecord) error {
 		switch {
 		case sg == nil:
 		case r.version == keyShareGroup:
-			l.core.dropShares(sg)
+			l.core.dropShareGroup(sg)
 		case r.version == keyShareMember:
 			delete(sg.members, r.memberID)
 		}
@@ -166,10 +166,10 @@ func (sg *shareGroup) readInitialized(r *protocol.Reader) error {
 	return nil
 }
 
-// restoreShares makes a loaded share group live: its members' sessions begin.
-func (c *core) restoreShares(sg *shareGroup) {
+// activateShareGroup makes a loaded share group live: its members' sessions begin.
+func (c *core) activateShareGroup(sg *shareGroup) {
 	for _, m := range sg.members {
 		c.extendShareSession(sg, m)
 	}
-	c.armShares(sg)
+	c.scheduleShareGroupTick(sg)
 }

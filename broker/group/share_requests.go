@@ -34,7 +34,7 @@ func (c *Coordinator) ShareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, gr
 		out.GroupID = id
 		return &out, describedGroup{&out.ErrorCode, &out.ErrorMessage, &out.AuthorizedOperations}
 	}
-	resp.Groups = describeEach(c, req.GroupIDs, groups, operations, begin, func(core *core, id string, out *kmsg.ShareGroupDescribeResponseGroup) func() int {
+	resp.Groups = describeGroupsOfKind(c, req.GroupIDs, groups, operations, begin, func(core *core, id string, out *kmsg.ShareGroupDescribeResponseGroup) func() int {
 		sg := core.shares[id]
 		if sg == nil {
 			return nil

@@ -18,7 +18,7 @@ func newShareStateKeeper(t *testing.T, partitions int32) *shareStateKeeper {
 }
 
 // work changes the states of the first partitions that the group has asked for. The coordinator of the others is away.
-func (k *shareStateKeeper) work(w *shareWork, most int) (errs []error) {
+func (k *shareStateKeeper) work(w *shareStateChange, most int) (errs []error) {
 	for i := range w.partitions {
 		p := w.partitions[i].key()
 		switch epoch, exists := k.states[p]; {
@@ -43,7 +43,7 @@ func (k *shareStateKeeper) workAll(most int) {
 	for len(k.sharers.work) > 0 {
 		w := k.sharers.work[0]
 		k.sharers.work = k.sharers.work[1:]
-		k.step(shareWorkedEvent{work: w, errs: k.work(w, most)})
+		k.step(shareStateChangedEvent{work: w, errs: k.work(w, most)})
 	}
 }
 
@@ -181,7 +181,7 @@ func TestShareStatesOfASuccessorHaveAHigherEpoch(t *testing.T) {
 				k.core = newCore(k.core.cfg, protocol.NewUUID, &Stats{})
 				l := &loader{core: k.core}
 				for _, r := range append(before, newShareGroup("g").tombstones()...) {
-					if err := l.record(r.key, r.value, -1); err != nil {
+					if err := l.loadRecord(r.key, r.value, -1); err != nil {
 						t.Fatal(err)
 					}
 				}

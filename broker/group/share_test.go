@@ -17,8 +17,8 @@ import (
 // sharers drives a core as members of one share group do, and keeps what it writes.
 type sharers struct {
 	*consumers
-	work      []*shareWork // not done yet
-	workFails bool         // the next
+	work      []*shareStateChange // not done yet
+	workFails bool                // the next
 }
 
 func newSharers(t *testing.T, counts map[string]int32) *sharers {
@@ -44,7 +44,7 @@ func (s *sharers) finishWork() {
 			errs[0] = errors.New("not now")
 		}
 		s.workFails = false
-		s.step(shareWorkedEvent{work: w, errs: errs})
+		s.step(shareStateChangedEvent{work: w, errs: errs})
 	}
 }
 
@@ -217,7 +217,7 @@ func (s *sharers) reload() {
 	next := newCore(s.core.cfg, protocol.NewUUID, &Stats{})
 	l := &loader{core: next}
 	for _, k := range s.order {
-		if err := l.record(s.log[k].key, s.log[k].value, -1); err != nil {
+		if err := l.loadRecord(s.log[k].key, s.log[k].value, -1); err != nil {
 			s.t.Fatal(err)
 		}
 	}

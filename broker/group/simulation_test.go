@@ -138,7 +138,7 @@ func (s *simulation) event() {
 	case n < 66:
 		s.feed(topicsDeletedEvent{names: map[string]struct{}{"t1": {}}})
 	case n < 67:
-		s.feed(expireEvent{})
+		s.feed(expireOffsetsEvent{})
 	case n < 70:
 		s.marker(int64(s.rng.IntN(2)), s.rng.IntN(2) == 0)
 	case n < 88:
@@ -247,11 +247,11 @@ func (s *simulation) write() {
 	case 1:
 		code = protocol.ErrNotEnoughReplicasAfterAppend
 	}
-	if standsInLog(code) {
+	if wasAppendedToLog(code) {
 		s.append(writes)
 	}
 	for _, w := range writes {
-		s.feed(writtenEvent{write: w, code: code})
+		s.feed(writeResultEvent{write: w, code: code})
 	}
 }
 
@@ -290,7 +290,7 @@ func (s *simulation) append(writes []*write) {
 
 func (s *simulation) marker(producerID int64, committed bool) {
 	s.log = append(s.log, protocol.AppendEndTxnBatch(nil, producerID, 0, s.now.wallMs, protocol.EndTxnMarker{Commit: committed}))
-	s.feed(transactionEvent{producerID: producerID, committed: committed})
+	s.feed(transactionMarkerEvent{producerID: producerID, committed: committed})
 }
 
 // pass lets time go by, with the wakes that fall into it.
@@ -322,7 +322,7 @@ func (s *simulation) advance(to int64) {
 // restart loses the core and what it had not written, and loads another from the log.
 func (s *simulation) restart() {
 	for _, w := range s.queue {
-		for _, f := range s.core.step(s.now, writtenEvent{write: w, code: protocol.ErrNotLeaderOrFollower}).replies {
+		for _, f := range s.core.step(s.now, writeResultEvent{write: w, code: protocol.ErrNotLeaderOrFollower}).replies {
 			f()
 		}
 	}
@@ -424,7 +424,7 @@ func (s *simulation) checkGroup(g *group) {
 		s.fatalf("%s waits for syncs without a deadline", g.id)
 	case g.state != statePreparingRebalance && len(g.members)-static > s.cfg.MaxSize: // static ones keep their place
 		s.fatalf("%s has %d members", g.id, len(g.members))
-	case g.generation == 0 && g.isVoid():
+	case g.generation == 0 && g.holdsNothing():
 		s.fatalf("%s is void", g.id)
 	}
 	if g.state == stateStable || g.state == stateCompletingRebalance {
@@ -482,7 +482,7 @@ func (s *simulation) checkDurable() {
 		}
 	}
 	for id, l := range loaded.groups {
-		if s.core.groups[id] == nil && !l.isVoid() {
+		if s.core.groups[id] == nil && !l.holdsNothing() {
 			s.fatalf("%s is gone but in the log: %+v", id, l)
 		}
 	}
@@ -494,7 +494,7 @@ func (s *simulation) drain() {
 		for len(s.queue) > 0 {
 			w := s.take(1)
 			s.append(w)
-			s.feed(writtenEvent{write: w[0]})
+			s.feed(writeResultEvent{write: w[0]})
 			s.check()
 		}
 		s.pass(newMemberJoinTimeoutMs)

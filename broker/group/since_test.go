@@ -16,9 +16,9 @@ func TestAssignmentEpochsAreKept(t *testing.T) {
 		set[p] = struct{}{}
 	}
 	for name, written := range map[string]map[topicPartition]int32{"with epochs": want, "without": nil} {
-		r := protocol.NewReader(appendPartitionsSince(nil, set, written))
+		r := protocol.NewReader(appendPartitionsWithEpochs(nil, set, written))
 		since := map[topicPartition]int32{}
-		got := readPartitionsSince(&r, since, 9)
+		got := readPartitionsWithEpochs(&r, since, 9)
 		if r.Err() != nil || r.Remaining() != 0 || !maps.Equal(got, set) {
 			t.Fatalf("%s: %v, %v", name, got, r.Err())
 		}

@@ -43,7 +43,7 @@ func (m *memoryStorage) Append(w coordinator.Append, answer func(int64, error)) 
 	}
 	if m.fail != nil {
 		err := m.fail
-		if len(w.Batch) > 0 && standsInLog(coordinator.CodeOf(err)) {
+		if len(w.Batch) > 0 && wasAppendedToLog(coordinator.CodeOf(err)) {
 			m.appendLocked(w.Partition, w.Batch)
 		}
 		m.mu.Unlock()

@@ -30,9 +30,9 @@ var _ assignment[taskID, streamsTasks] = streamsTasks{}
 
 func newTasks() streamsTasks { return streamsTasks{taskSet{}, taskSet{}} }
 
-func (t streamsTasks) known() bool        { return t.active != nil }
-func (t streamsTasks) isEmpty() bool      { return len(t.active)+len(t.standby) == 0 }
-func (t streamsTasks) exclusive() taskSet { return t.active }
+func (t streamsTasks) isKnown() bool           { return t.active != nil }
+func (t streamsTasks) isEmpty() bool           { return len(t.active)+len(t.standby) == 0 }
+func (t streamsTasks) exclusiveUnits() taskSet { return t.active }
 
 func (t streamsTasks) equal(other streamsTasks) bool {
 	return t.active.equal(other.active) && t.standby.equal(other.standby)
@@ -50,13 +50,13 @@ func (t streamsTasks) split(wanted streamsTasks) (keep, rest streamsTasks) {
 	return keep, rest
 }
 
-func (t streamsTasks) give(has streamsTasks, isFree func(taskID, bool) bool) (waits bool) {
-	waits = t.active.give(has.active, isFree)
-	return t.standby.give(has.standby, func(task taskID, _ bool) bool { return isFree(task, false) }) || waits
+func (t streamsTasks) grantFreeUnits(has streamsTasks, isFree func(taskID, bool) bool) (waits bool) {
+	waits = t.active.grantFreeUnits(has.active, isFree)
+	return t.standby.grantFreeUnits(has.standby, func(task taskID, _ bool) bool { return isFree(task, false) }) || waits
 }
 
 // streamsGroup is the membership state of a group whose members are instances of a Kafka Streams application. The group's
-// offsets are kept in [group]. The coordinator knows the topology of the application and assigns its tasks. As in a
+// offsets are kept in [loadClassicGroup]. The coordinator knows the topology of the application and assigns its tasks. As in a
 // consumer group, each member moves to its target with its own heartbeats (see reconcile).
 type streamsGroup struct {
 	memberTable[taskID, streamsTasks, *streamsMember]
@@ -101,9 +101,9 @@ func newStreamsGroup() *streamsGroup {
 	return sg
 }
 
-// isAway reports whether the group has no active members: it is empty, or has only static members that have left
+// hasNoActiveMembers reports whether the group has no active members: it is empty, or has only static members that have left
 // temporarily.
-func (sg *streamsGroup) isAway() bool {
+func (sg *streamsGroup) hasNoActiveMembers() bool {
 	for _, m := range sg.members {
 		if m.epoch != epochStaticLeave {
 			return false
@@ -120,9 +120,9 @@ func (sg *streamsGroup) remove(m *streamsMember) {
 	}
 }
 
-// processHas reports whether another member of the same process has the task, active or as a standby. If so, m must not get
+// sameProcessHasTask reports whether another member of the same process has the task, active or as a standby. If so, m must not get
 // the task, because both members would use the same state directory.
-func (sg *streamsGroup) processHas(m *streamsMember, t taskID) bool {
+func (sg *streamsGroup) sameProcessHasTask(m *streamsMember, t taskID) bool {
 	for _, other := range sg.members {
 		if other != m && other.processID == m.processID && (other.assigned.has(t) || other.revoking.has(t)) {
 			return true
@@ -143,7 +143,7 @@ func (sg *streamsGroup) stateName() string {
 	case sg.outdated:
 		return "Assigning"
 	}
-	if !sg.isSettled() {
+	if !sg.allReachedTargets() {
 		return "Reconciling"
 	}
 	return "Stable"

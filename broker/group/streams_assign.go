@@ -16,7 +16,7 @@ func (sg *streamsGroup) assignTasks(standbys int) {
 	a := newTaskAssignment(sg)
 	a.keepCurrentOwners()
 	a.placeUnowned()
-	a.levelLoads()
+	a.balanceActiveTasks()
 	a.placeStandbys(standbys, sg.topology.statefulSubtopologies())
 	a.commit()
 }
@@ -51,7 +51,7 @@ func newTaskAssignment(sg *streamsGroup) *taskAssignment {
 		positions[i] = i
 	}
 	a.owner = make(map[taskID]*streamsMember, len(a.tasks))
-	a.loads = newLeastLoaded(make([]int, count), positions)
+	a.loads = newLoadHeap(make([]int, count), positions)
 	return a
 }
 
@@ -104,10 +104,10 @@ func (a *taskAssignment) placeUnowned() {
 	}
 }
 
-// levelLoads moves tasks to the least loaded member until the counts of active tasks differ by at most one. Tasks with the
+// balanceActiveTasks moves tasks to the least loaded member until the counts of active tasks differ by at most one. Tasks with the
 // highest partition numbers move first, so that tasks of different subtopologies with the same partition number tend to
 // stay together.
-func (a *taskAssignment) levelLoads() {
+func (a *taskAssignment) balanceActiveTasks() {
 	candidates := slices.Clone(a.tasks)
 	slices.SortStableFunc(candidates, func(x, y taskID) int { return cmp.Compare(y.partition, x.partition) })
 	for moved := true; moved; {

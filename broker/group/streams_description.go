@@ -33,7 +33,7 @@ func (c *Coordinator) StreamsGroupTopologyDescriptionUpdate(req *kmsg.StreamsGro
 	case req.MemberID == "":
 		done(protocol.Errorf(protocol.ErrInvalidRequest, "MemberId can't be empty."))
 		return
-	case !knownNodeTypes(&req.TopologyDescription):
+	case !hasOnlyKnownNodeTypes(&req.TopologyDescription):
 		done(protocol.Errorf(protocol.ErrInvalidRequest, "The topology description has a node of unknown type."))
 		return
 	}
@@ -42,13 +42,13 @@ func (c *Coordinator) StreamsGroupTopologyDescriptionUpdate(req *kmsg.StreamsGro
 	}
 }
 
-func knownNodeTypes(d *kmsg.TopologyDescription) bool {
+func hasOnlyKnownNodeTypes(d *kmsg.TopologyDescription) bool {
 	unknown := func(n kmsg.TopologyDescriptionNode) bool { return n.NodeType < 1 || n.NodeType > 3 } // source, processor, sink
 	return !slices.ContainsFunc(d.Subtopologies, func(s kmsg.TopologyDescriptionSubtopology) bool { return slices.ContainsFunc(s.Nodes, unknown) }) &&
 		!slices.ContainsFunc(d.GlobalStores, func(s kmsg.TopologyDescriptionGlobalStore) bool { return unknown(s.Source) || unknown(s.Processor) })
 }
 
-func (c *core) describeStreams(e streamsDescriptionEvent) {
+func (c *core) updateTopologyDescription(e streamsDescriptionEvent) {
 	err := error(nil)
 	switch g := c.groups[e.req.Group]; {
 	case g == nil || g.streams == nil:

@@ -25,7 +25,7 @@ func (c *core) streamsHeartbeat(e streamsHeartbeatEvent) {
 	if err == nil && c.groups[e.req.Group].streams != nil {
 		missing = c.groups[e.req.Group].streams.plan.missing
 	}
-	c.answerMember(e.req.Group, records, err, func(err error) {
+	c.answerMemberWhenReplicated(e.req.Group, records, err, func(err error) {
 		if err != nil {
 			resp = streamsHeartbeatFailed(e.req.Version, err)
 		}
@@ -117,7 +117,7 @@ func (c *core) streamsHeartbeatAnswer(e *streamsHeartbeatEvent) (*kmsg.StreamsGr
 	if err := m.checkEpoch("streams", req.MemberEpoch, owned); err != nil {
 		return nil, nil, err
 	}
-	resp, records := c.streamsStep(g, m, e, owned, m.update(req), false)
+	resp, records := c.reconcileStreamsAndAnswer(g, m, e, owned, m.applyHeartbeat(req), false)
 	return resp, records, nil
 }
 
@@ -140,8 +140,8 @@ func taskSetOf(list []kmsg.TaskIDs) taskSet {
 	return set
 }
 
-// update stores what a member reports in a heartbeat, and reports whether anything has changed.
-func (m *streamsMember) update(req *kmsg.StreamsGroupHeartbeatRequest) (changed bool) {
+// applyHeartbeat stores what a member reports in a heartbeat, and reports whether anything has changed.
+func (m *streamsMember) applyHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest) (changed bool) {
 	if req.RackID != nil && *req.RackID != m.rack {
 		m.rack, changed = *req.RackID, true
 	}
@@ -203,7 +203,7 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 	}
 	if g.streams == nil {
 		records = g.tombstones()
-		g.forgetClassic()
+		g.clearClassicState()
 		g.consumer, g.streams, g.protocolType = nil, newStreamsGroup(), streamsProtocolType
 	}
 	sg := g.streams
@@ -219,7 +219,7 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 	if len(sg.members) == 0 {
 		sg.delayUntilMs = c.now.monotonicMs + c.cfg.settings(g.id).StreamsInitialDelay.Milliseconds()
 	}
-	if sg.isAway() {
+	if sg.hasNoActiveMembers() {
 		sg.shutdownBy = ""
 	}
 	m := known
@@ -238,22 +238,22 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 			records = append(records, g.streamsMemberTombstones(replaced.id)...)
 			sg.remove(replaced)
 			m.target = replaced.target
-			records = append(records, g.streamsTargetRecord(m))
+			records = append(records, g.streamsTargetAssignmentRecord(m))
 		}
 		sg.add(m)
 	}
-	m.update(req)
+	m.applyHeartbeat(req)
 	m.topologyEpoch = topology.epoch
-	resp, more := c.streamsStep(g, m, e, newTasks(), true, true)
+	resp, more := c.reconcileStreamsAndAnswer(g, m, e, newTasks(), true, true)
 	return resp, append(records, more...), nil
 }
 
-// streamsStep computes new targets if the members or the topics have changed, and then moves the member one step
+// reconcileStreamsAndAnswer computes new targets if the members or the topics have changed, and then moves the member one step
 // towards its target. It returns the answer, and the records that must be replicated before it is sent.
-func (c *core) streamsStep(g *group, m *streamsMember, e *streamsHeartbeatEvent, owned streamsTasks, changed, joining bool) (*kmsg.StreamsGroupHeartbeatResponse, []record) {
+func (c *core) reconcileStreamsAndAnswer(g *group, m *streamsMember, e *streamsHeartbeatEvent, owned streamsTasks, changed, joining bool) (*kmsg.StreamsGroupHeartbeatResponse, []record) {
 	sg := g.streams
 	before, epoch := m.assigned, m.epoch
-	sg.takeBack(m, e.req.MemberEpoch, owned)
+	sg.releaseUnseenUnits(m, e.req.MemberEpoch, owned)
 	var records []record
 	if changed {
 		records = append(records, g.streamsMemberRecord(m))
@@ -266,9 +266,9 @@ func (c *core) streamsStep(g *group, m *streamsMember, e *streamsHeartbeatEvent,
 	if sg.outdated && sg.plan.isReady() && wait <= 0 {
 		records = append(records, c.reassignTasks(g, settings.StreamsStandbys)...)
 	}
-	moved := sg.reconcile(m, owned, func(t taskID) bool { return !sg.processHas(m, t) })
+	moved := sg.reconcile(m, owned, func(t taskID) bool { return !sg.sameProcessHasTask(m, t) })
 	if moved || joining {
-		records = append(records, g.streamsCurrentRecord(m))
+		records = append(records, g.streamsCurrentAssignmentRecord(m))
 	}
 	if changed && !m.assigned.isEmpty() || !before.equal(m.assigned) {
 		sg.endpointEpoch++
@@ -277,8 +277,8 @@ func (c *core) streamsStep(g *group, m *streamsMember, e *streamsHeartbeatEvent,
 		sg.shutdownBy = m.id
 	}
 	m.deadlineMs = c.now.monotonicMs + settings.StreamsSessionTimeout.Milliseconds()
-	m.limitRevocation(c.now.monotonicMs, moved)
-	g.showStreams()
+	m.setRevocationDeadline(c.now.monotonicMs, moved)
+	g.refreshFromStreamsGroup()
 
 	resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
 	resp.Version = e.req.Version
@@ -298,7 +298,7 @@ func (c *core) streamsStep(g *group, m *streamsMember, e *streamsHeartbeatEvent,
 		}
 		resp.HeartbeatIntervalMillis = min(resp.HeartbeatIntervalMillis, soon)
 	}
-	if joining || owned.known() && (e.req.RebalanceTimeoutMillis != -1 || !owned.equal(m.assigned)) || e.req.MemberEpoch != epoch || !before.equal(m.assigned) {
+	if joining || owned.isKnown() && (e.req.RebalanceTimeoutMillis != -1 || !owned.equal(m.assigned)) || e.req.MemberEpoch != epoch || !before.equal(m.assigned) {
 		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = taskIDs(m.assigned.active), taskIDs(m.assigned.standby), []kmsg.TaskIDs{}
 	}
 	resp.EndpointInformationEpoch = sg.endpointEpoch
@@ -314,15 +314,15 @@ const streamsImpatienceMs = 500
 // planTasks plans the tasks again after the topics or the number of standbys have changed.
 func (sg *streamsGroup) planTasks(topics Topics, standbys int) {
 	sg.plan, sg.topicsVersion, sg.standbys = planTopology(sg.topology, topics), topics.Version(), standbys
-	sg.outdated = sg.outdated || sg.plan.isReady() && !sg.targetsFit()
+	sg.outdated = sg.outdated || sg.plan.isReady() && !sg.targetsMatchPlan()
 }
 
-// targetsFit reports whether the targets contain exactly the tasks of the plan, with as many standbys as the number
+// targetsMatchPlan reports whether the targets contain exactly the tasks of the plan, with as many standbys as the number
 // of processes allows.
-func (sg *streamsGroup) targetsFit() bool {
+func (sg *streamsGroup) targetsMatchPlan() bool {
 	targeted, copies, processes := taskSet{}, 0, map[string]bool{}
 	for _, m := range sg.members {
-		if !m.target.known() {
+		if !m.target.isKnown() {
 			return false
 		}
 		maps.Copy(targeted, m.target.active)
@@ -388,11 +388,11 @@ func (sg *streamsGroup) endpoints(topics Topics) []kmsg.StreamsGroupHeartbeatRes
 		}
 		out := kmsg.NewStreamsGroupHeartbeatResponsePartitionsByUserEndpoint()
 		out.UserEndpoint.Host, out.UserEndpoint.Port = m.endpoint.host, m.endpoint.port
-		active := sg.topology.read(m.assigned.active, topics)
+		active := sg.topology.inputPartitions(m.assigned.active, topics)
 		for _, name := range sortedKeys(active) {
 			out.ActivePartitions = append(out.ActivePartitions, kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition{Topic: name, Partitions: active[name]})
 		}
-		standby := sg.topology.read(m.assigned.standby, topics)
+		standby := sg.topology.inputPartitions(m.assigned.standby, topics)
 		for _, name := range sortedKeys(standby) {
 			out.StandbyPartitions = append(out.StandbyPartitions, kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition{Topic: name, Partitions: standby[name]})
 		}
@@ -401,8 +401,8 @@ func (sg *streamsGroup) endpoints(topics Topics) []kmsg.StreamsGroupHeartbeatRes
 	return list
 }
 
-// read returns the input partitions of the given tasks, by topic name.
-func (t *streamsTopology) read(tasks taskSet, topics Topics) map[string][]int32 {
+// inputPartitions returns the input partitions of the given tasks, by topic name.
+func (t *streamsTopology) inputPartitions(tasks taskSet, topics Topics) map[string][]int32 {
 	partitions := map[string][]int32{}
 	var sources []subscribedSource // the input topics of the current task's subtopology
 	last := -1
@@ -415,7 +415,7 @@ func (t *streamsTopology) read(tasks taskSet, topics Topics) map[string][]int32 
 		}
 		if i != last {
 			last, sources = i, sources[:0]
-			for _, name := range sourcesOf(&t.subtopologies[i]) {
+			for _, name := range sourceTopicsOf(&t.subtopologies[i]) {
 				_, count := topics.Topic(name)
 				sources = append(sources, subscribedSource{name, count})
 			}
@@ -440,7 +440,7 @@ func (c *core) reassignTasks(g *group, standbys int) []record {
 	sg.epoch++
 	var records []record
 	for _, m := range sg.updateTargets(func() { sg.assignTasks(standbys) }) {
-		records = append(records, g.streamsTargetRecord(m))
+		records = append(records, g.streamsTargetAssignmentRecord(m))
 	}
 	sg.outdated, sg.delayUntilMs = false, 0
 	c.stats.RebalancesBegun++
@@ -458,14 +458,14 @@ func (c *core) streamsLeave(g *group, m *streamsMember, req *kmsg.StreamsGroupHe
 		g.streams.shutdownBy = m.id
 	}
 	if req.MemberEpoch == epochStaticLeave {
-		g.streams.leaveForNow(m)
-		return resp, []record{g.streamsCurrentRecord(m)}, nil
+		g.streams.markTemporarilyLeft(m)
+		return resp, []record{g.streamsCurrentAssignmentRecord(m)}, nil
 	}
-	return resp, c.removeStreams(g, []*streamsMember{m}), nil
+	return resp, c.removeStreamsMembers(g, []*streamsMember{m}), nil
 }
 
-// removeStreams removes members. Their tasks go to the remaining members, which learn of them with their next heartbeats.
-func (c *core) removeStreams(g *group, members []*streamsMember) []record {
+// removeStreamsMembers removes members. Their tasks go to the remaining members, which learn of them with their next heartbeats.
+func (c *core) removeStreamsMembers(g *group, members []*streamsMember) []record {
 	var records []record
 	for _, m := range members {
 		records = append(records, g.streamsMemberTombstones(m.id)...)
@@ -479,23 +479,23 @@ func (c *core) removeStreams(g *group, members []*streamsMember) []record {
 		g.streams.outdated = true
 		records = append(records, g.streamsGroupRecords()...)
 	}
-	g.showStreams()
+	g.refreshFromStreamsGroup()
 	if g.state == stateEmpty {
 		g.stateTimestampMs = c.now.wallMs
 	}
 	return records
 }
 
-func (sg *streamsGroup) removeLate(c *core, g *group) (removed int, records []record) {
+func (sg *streamsGroup) removeOverdueMembers(c *core, g *group) (removed int, records []record) {
 	late := sg.overdueMembers(c.now.monotonicMs)
 	if len(late) > 0 {
-		records = c.removeStreams(g, late)
+		records = c.removeStreamsMembers(g, late)
 	}
 	return len(late), records
 }
 
-// showStreams recomputes g.state and g.subscribed from the streams group. Requests about offsets read these fields.
-func (g *group) showStreams() {
+// refreshFromStreamsGroup recomputes g.state and g.subscribed from the streams group. Requests about offsets read these fields.
+func (g *group) refreshFromStreamsGroup() {
 	g.state, g.subscribed, g.subscribedKnown = stateEmpty, nil, true
 	if len(g.streams.members) == 0 {
 		return

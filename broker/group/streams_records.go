@@ -55,11 +55,11 @@ func (g *group) streamsMemberRecord(m *streamsMember) record {
 	return record{memberKey(keyStreamsMember, g.id, m.id), append(v, 0)}
 }
 
-func (g *group) streamsTargetRecord(m *streamsMember) record {
+func (g *group) streamsTargetAssignmentRecord(m *streamsMember) record {
 	return record{memberKey(keyStreamsTargetOfMember, g.id, m.id), append(appendTasks(make([]byte, 2, 64), m.target, nil), 0)}
 }
 
-func (g *group) streamsCurrentRecord(m *streamsMember) record {
+func (g *group) streamsCurrentAssignmentRecord(m *streamsMember) record {
 	v := binary.BigEndian.AppendUint32(make([]byte, 2, 128), uint32(m.epoch))
 	v = binary.BigEndian.AppendUint32(v, uint32(m.previousEpoch))
 	v = append(v, byte(m.state)+1) // streams records number the states from 1, consumer records from 0
@@ -244,7 +244,7 @@ func readTopicInfos(r *protocol.Reader) []kmsg.TopicInfo {
 
 // streamsMemberTombstones returns the tombstones for all records of a member.
 func (g *group) streamsMemberTombstones(id string) []record {
-	return tombstonesFor(g.id, id, keyStreamsCurrent, keyStreamsTargetOfMember, keyStreamsMember)
+	return memberKeyTombstones(g.id, id, keyStreamsCurrent, keyStreamsTargetOfMember, keyStreamsMember)
 }
 
 // streamsTombstones returns the tombstones for a streams group, but not for its offsets.
@@ -253,7 +253,7 @@ func (g *group) streamsTombstones() []record {
 	for _, id := range sortedKeys(g.streams.members) {
 		list = append(list, g.streamsMemberTombstones(id)...)
 	}
-	return append(list, tombstonesFor(g.id, "", keyStreamsTargetEpoch, keyStreamsTopology, keyStreamsGroup)...)
+	return append(list, memberKeyTombstones(g.id, "", keyStreamsTargetEpoch, keyStreamsTopology, keyStreamsGroup)...)
 }
 
 // loadStreamsRecord loads a record of a streams group.
@@ -330,25 +330,25 @@ func (m *streamsMember) load(r *protocol.Reader) {
 	}
 }
 
-// goLive implements [newerGroup]. The topics that the group needs are looked up later, at the first heartbeat.
-func (sg *streamsGroup) goLive(c *core, g *group) {
+// activateAfterLoad implements [modernGroup]. The topics that the group needs are looked up later, at the first heartbeat.
+func (sg *streamsGroup) activateAfterLoad(c *core, g *group) {
 	if sg.topology == nil {
 		sg.topology = &streamsTopology{}
 	}
-	sg.restore()
+	sg.rebuildIndexes()
 	sg.outdated = sg.staleTargets && len(sg.members) > 0
 	for _, m := range sg.members {
 		m.deadlineMs = c.now.monotonicMs + c.cfg.settings(g.id).StreamsSessionTimeout.Milliseconds()
-		m.limitRevocation(c.now.monotonicMs, false)
+		m.setRevocationDeadline(c.now.monotonicMs, false)
 	}
-	g.showStreams()
+	g.refreshFromStreamsGroup()
 }
 
 func (sg *streamsGroup) allRecords(g *group) []record {
 	records := slices.Concat(g.topologyRecords(), g.streamsGroupRecords())
 	for _, id := range sortedKeys(sg.members) {
 		m := sg.members[id]
-		records = append(records, g.streamsMemberRecord(m), g.streamsTargetRecord(m), g.streamsCurrentRecord(m))
+		records = append(records, g.streamsMemberRecord(m), g.streamsTargetAssignmentRecord(m), g.streamsCurrentAssignmentRecord(m))
 	}
 	return records
 }

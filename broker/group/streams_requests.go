@@ -31,7 +31,7 @@ func (c *Coordinator) StreamsGroupDescribe(req *kmsg.StreamsGroupDescribeRequest
 		out.Group = id
 		return &out, describedGroup{&out.ErrorCode, &out.ErrorMessage, &out.AuthorizedOperations}
 	}
-	resp.Groups = describeEach(c, req.Groups, groups, operations, begin, func(core *core, id string, out *kmsg.StreamsGroupDescribeResponseGroup) func() int {
+	resp.Groups = describeGroupsOfKind(c, req.Groups, groups, operations, begin, func(core *core, id string, out *kmsg.StreamsGroupDescribeResponseGroup) func() int {
 		g := core.groups[id]
 		if g == nil || g.streams == nil {
 			return nil

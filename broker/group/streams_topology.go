@@ -26,7 +26,7 @@ func newStreamsTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *streamsTo
 	})
 	readers := map[string]string{}
 	for i := range list {
-		for _, topic := range sourcesOf(&list[i]) {
+		for _, topic := range sourceTopicsOf(&list[i]) {
 			if _, ok := readers[topic]; !ok {
 				readers[topic] = list[i].SubtopologyID
 			}
@@ -35,8 +35,8 @@ func newStreamsTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *streamsTo
 	return &streamsTopology{epoch: t.Epoch, subtopologies: list, readers: readers}
 }
 
-// sourcesOf lists the topics that a subtopology reads, each once.
-func sourcesOf(s *kmsg.StreamsGroupHeartbeatRequestTopologySubtopology) []string {
+// sourceTopicsOf lists the topics that a subtopology reads, each once.
+func sourceTopicsOf(s *kmsg.StreamsGroupHeartbeatRequestTopologySubtopology) []string {
 	names := slices.Clone(s.SourceTopics)
 	for i := range s.RepartitionSourceTopics {
 		names = append(names, s.RepartitionSourceTopics[i].Topic)
@@ -119,7 +119,7 @@ const (
 // maxListed bounds the number of topic names in a status message, because every heartbeat response repeats the message.
 const maxListed = 100
 
-func listed(names []string) string {
+func joinNamesTruncated(names []string) string {
 	if more := len(names) - maxListed; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), more)
 	}
@@ -160,7 +160,7 @@ func planTopology(t *streamsTopology, topics Topics) streamsPlan {
 	}
 	if len(missing) > 0 {
 		slices.Sort(missing)
-		return fail(streamsMissingSource, "Source topics %s are missing.", listed(slices.Compact(missing)))
+		return fail(streamsMissingSource, "Source topics %s are missing.", joinNamesTruncated(slices.Compact(missing)))
 	}
 	t.sizeRepartitionTopics(counts, internal)
 	for i := range t.subtopologies {
@@ -177,9 +177,9 @@ func planTopology(t *streamsTopology, topics Topics) streamsPlan {
 	tasks, count, reads := map[string]int32{}, 0, 0
 	for i := range t.subtopologies {
 		s := &t.subtopologies[i]
-		tasks[s.SubtopologyID] = largestSource(s, counts)
+		tasks[s.SubtopologyID] = maxSourcePartitions(s, counts)
 		count += int(tasks[s.SubtopologyID])
-		reads += int(tasks[s.SubtopologyID]) * len(sourcesOf(s))
+		reads += int(tasks[s.SubtopologyID]) * len(sourceTopicsOf(s))
 		for j := range s.StateChangelogTopics {
 			c := &s.StateChangelogTopics[j]
 			internal[c.Topic], p.internals[c.Topic] = c, tasks[s.SubtopologyID]
@@ -197,12 +197,12 @@ func planTopology(t *streamsTopology, topics Topics) streamsPlan {
 		}
 		if partitions == 0 {
 			names = append(names, name)
-			p.missing = append(p.missing, internalTopic(internal[name], want))
+			p.missing = append(p.missing, newInternalTopic(internal[name], want))
 		}
 	}
 	p.tasks = tasks
 	if len(names) > 0 {
-		return fail(StreamsMissingInternalTopics, "Internal topics are missing: %s", listed(names))
+		return fail(StreamsMissingInternalTopics, "Internal topics are missing: %s", joinNamesTruncated(names))
 	}
 	return p
 }
@@ -218,7 +218,7 @@ func (t *streamsTopology) sizeRepartitionTopics(counts map[string]int32, interna
 	order := make([]int, len(t.subtopologies))
 	for i := range t.subtopologies {
 		s := &t.subtopologies[i]
-		order[i], most[i] = i, largestSource(s, counts)
+		order[i], most[i] = i, maxSourcePartitions(s, counts)
 		for j := range s.RepartitionSourceTopics {
 			readers[s.RepartitionSourceTopics[j].Topic] = append(readers[s.RepartitionSourceTopics[j].Topic], i)
 		}
@@ -243,7 +243,7 @@ func (t *streamsTopology) sizeRepartitionTopics(counts map[string]int32, interna
 	}
 }
 
-func internalTopic(t *kmsg.TopicInfo, partitions int32) InternalTopic {
+func newInternalTopic(t *kmsg.TopicInfo, partitions int32) InternalTopic {
 	n := InternalTopic{Name: t.Topic, Partitions: partitions, ReplicationFactor: max(t.ReplicationFactor, 0), Configs: map[string]string{}}
 	for _, c := range t.Configs {
 		n.Configs[c.Key] = c.Value
@@ -251,8 +251,8 @@ func internalTopic(t *kmsg.TopicInfo, partitions int32) InternalTopic {
 	return n
 }
 
-// largestSource returns the partition count of the largest topic that a subtopology reads.
-func largestSource(s *kmsg.StreamsGroupHeartbeatRequestTopologySubtopology, counts map[string]int32) (most int32) {
+// maxSourcePartitions returns the partition count of the largest topic that a subtopology reads.
+func maxSourcePartitions(s *kmsg.StreamsGroupHeartbeatRequestTopologySubtopology, counts map[string]int32) (most int32) {
 	for _, name := range s.SourceTopics {
 		most = max(most, counts[name])
 	}
@@ -285,7 +285,7 @@ func copartition(s *kmsg.StreamsGroupHeartbeatRequestTopologySubtopology, counts
 		var want int32
 		for _, name := range fixed {
 			if want != 0 && counts[name] != want {
-				return fmt.Sprintf("The topics %s have to have the same number of partitions.", listed(fixed))
+				return fmt.Sprintf("The topics %s have to have the same number of partitions.", joinNamesTruncated(fixed))
 			}
 			want = counts[name]
 		}

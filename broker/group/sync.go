@@ -61,19 +61,19 @@ func (c *core) sync(e syncEvent) {
 		return
 	}
 	if g.consumer != nil {
-		r := c.syncConsumers(g, req)
+		r := c.classicSyncConsumerGroup(g, req)
 		if r.code != protocol.None {
 			answer(r)
 			c.finishChange(g)
 			return
 		}
-		c.answerSynced(g, r, answer)
+		c.answerSyncWhenReplicated(g, r, answer)
 		return
 	}
-	m, code := g.currentMember(req.MemberID, req.InstanceID)
+	m, code := g.validateMemberIDs(req.MemberID, req.InstanceID)
 	switch {
 	case code != protocol.None:
-	case !g.isGeneration(m, req.Generation):
+	case !g.isValidGeneration(m, req.Generation):
 		code = protocol.ErrIllegalGeneration
 	case m.formerEpoch != 0:
 		code = protocol.ErrRebalanceInProgress // the member joined before the group became classic, perhaps with another protocol
@@ -93,7 +93,7 @@ func (c *core) sync(e syncEvent) {
 	g.clearPendingSync(m)
 	if g.state == stateStable {
 		c.extendSession(m)
-		c.answerSynced(g, g.syncResult(m), answer)
+		c.answerSyncWhenReplicated(g, g.syncResult(m), answer)
 		return
 	}
 	// Answer an earlier SyncGroup that this one supersedes.
@@ -105,9 +105,9 @@ func (c *core) sync(e syncEvent) {
 	c.finishChange(g)
 }
 
-// answerSynced answers a SyncGroup when everything that the answer depends on is replicated: the next coordinator
+// answerSyncWhenReplicated answers a SyncGroup when everything that the answer depends on is replicated: the next coordinator
 // must know the same assignment.
-func (c *core) answerSynced(g *group, r syncResult, answer func(syncResult)) {
+func (c *core) answerSyncWhenReplicated(g *group, r syncResult, answer func(syncResult)) {
 	c.saveMembers(g, nil, func(code protocol.ErrorCode) {
 		if code != protocol.None {
 			r = syncResult{code: coordinator.WriteCode(code)}
@@ -140,7 +140,7 @@ func (c *core) storeAssignment(g *group, assignment []kmsg.SyncGroupRequestGroup
 			return // a newer rebalance has already answered the waiting members
 		}
 		if code != protocol.None {
-			c.prepareRebalanceAfter(g, code)
+			c.failSyncsAndRebalance(g, code)
 			return
 		}
 		// The assignment is replicated and its generation is still the current one. Only now may members see it.
@@ -157,9 +157,9 @@ func (c *core) storeAssignment(g *group, assignment []kmsg.SyncGroupRequestGroup
 	})
 }
 
-// prepareRebalanceAfter answers the members that wait for their assignment with an error, and begins another
+// failSyncsAndRebalance answers the members that wait for their assignment with an error, and begins another
 // rebalance.
-func (c *core) prepareRebalanceAfter(g *group, code protocol.ErrorCode) {
+func (c *core) failSyncsAndRebalance(g *group, code protocol.ErrorCode) {
 	c.failSyncs(g, code)
 	c.prepareRebalance(g)
 }

@@ -24,9 +24,9 @@ const maxNameSteps = 1 << 30
 // of the topics.
 const maxTopicPatterns = 1000
 
-// topicPatterns caches, for all groups of a coordinator, which topic names each pattern has been tried against and which of
+// patternMatchCache caches, for all groups of a coordinator, which topic names each pattern has been tried against and which of
 // them matched.
-type topicPatterns struct {
+type patternMatchCache struct {
 	mu       sync.Mutex     // a leaf lock
 	numbers  map[string]int // the index of each topic name in the bit sets
 	most     int            // the largest number of names seen in one call
@@ -50,7 +50,7 @@ func (s *bitSet) add(n int) {
 }
 
 // match finds the names that each pattern matches. It subtracts the cost from *steps.
-func (t *topicPatterns) match(patterns map[string]*pattern.Pattern, names []string, steps *int) map[string]patternMatch {
+func (t *patternMatchCache) match(patterns map[string]*pattern.Pattern, names []string, steps *int) map[string]patternMatch {
 	found := make(map[string]patternMatch, len(patterns))
 	slices.Sort(names)
 	numbers, known := t.lookUpCached(patterns, names)
@@ -85,7 +85,7 @@ func (t *topicPatterns) match(patterns map[string]*pattern.Pattern, names []stri
 }
 
 // lookUpCached returns the bit set index of each name, and the cached results for each pattern. It creates missing entries.
-func (t *topicPatterns) lookUpCached(patterns map[string]*pattern.Pattern, names []string) ([]int, map[string]*topicPattern) {
+func (t *patternMatchCache) lookUpCached(patterns map[string]*pattern.Pattern, names []string) ([]int, map[string]*topicPattern) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.most = max(t.most, len(names))
@@ -138,7 +138,7 @@ func (c *Coordinator) matchTopics(groupID string, asked *string, topics Topics) 
 	// Use a separate snapshot. The snapshot in the argument topics is taken on first use, which must happen inside the core.
 	now, patterns := topics.Fresh(), map[string]*pattern.Pattern{}
 	version := now.Version()
-	c.read(groupID, func(core *core) {
+	c.withLockedCore(groupID, func(core *core) {
 		if g := core.groups[groupID]; g != nil && g.consumer != nil && g.consumer.topicsVersion != version {
 			for _, m := range g.consumer.members {
 				if m.regexp != nil {

@@ -23,7 +23,7 @@ func TestPatternsAreMatchedInSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	patterns, known := map[string]*pattern.Pattern{"p": p}, new(topicPatterns)
+	patterns, known := map[string]*pattern.Pattern{"p": p}, new(patternMatchCache)
 	match := func(names []string, most int) (found patternMatch, used int) {
 		steps := most
 		found = known.match(patterns, slices.Clone(names), &steps)["p"]
@@ -40,7 +40,7 @@ func TestPatternsAreMatchedInSteps(t *testing.T) {
 		t.Errorf("one more name takes %d steps of %d, and %d topics are found", used, all, len(grown.names))
 	}
 
-	known = new(topicPatterns)
+	known = new(patternMatchCache)
 	rounds, total := 0, 0
 	for found := (patternMatch{}); !found.complete; rounds++ {
 		var used int
@@ -55,7 +55,7 @@ func TestPatternsAreMatchedInSteps(t *testing.T) {
 }
 
 func TestRememberedPatternsAreBounded(t *testing.T) {
-	known := new(topicPatterns)
+	known := new(patternMatchCache)
 	p, err := pattern.Compile("a")
 	if err != nil {
 		t.Fatal(err)

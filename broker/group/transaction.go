@@ -6,7 +6,7 @@ import "slices"
 // written. A pending offset is not returned to consumers, but its partition is unstable: an OffsetFetch that requires
 // stable offsets gets UNSTABLE_OFFSET_COMMIT.
 
-func (c *core) setPending(g *group, producerID int64, p partitionKey, o pendingOffset) {
+func (c *core) setPendingOffset(g *group, producerID int64, p partitionKey, o pendingOffset) {
 	if g.transactions == nil {
 		g.transactions = make(map[int64]map[partitionKey][]pendingOffset)
 	}
@@ -29,8 +29,8 @@ func (c *core) setPending(g *group, producerID int64, p partitionKey, o pendingO
 	groups[g] = struct{}{}
 }
 
-// keepPending replaces the pending offsets of a producer for one partition.
-func (c *core) keepPending(g *group, producerID int64, p partitionKey, list []pendingOffset) {
+// replacePendingOffsets replaces the pending offsets of a producer for one partition.
+func (c *core) replacePendingOffsets(g *group, producerID int64, p partitionKey, list []pendingOffset) {
 	offsets := g.transactions[producerID]
 	if len(list) > 0 {
 		offsets[p] = list
@@ -50,9 +50,9 @@ func (c *core) keepPending(g *group, producerID int64, p partitionKey, list []pe
 	}
 }
 
-// pendingWritten handles the outcome of the write of a pending offset. If the write has failed, the offset that the
+// onPendingOffsetWritten handles the outcome of the write of a pending offset. If the write has failed, the offset that the
 // transaction wrote before it stays pending.
-func (c *core) pendingWritten(g *group, producerID int64, p partitionKey, w *write, inLog bool) {
+func (c *core) onPendingOffsetWritten(g *group, producerID int64, p partitionKey, w *write, inLog bool) {
 	list := g.transactions[producerID][p]
 	i := slices.IndexFunc(list, func(o pendingOffset) bool { return o.write == w })
 	if i < 0 {
@@ -70,13 +70,13 @@ func (c *core) pendingWritten(g *group, producerID int64, p partitionKey, w *wri
 		list[i].write = nil
 		list = slices.Delete(list, 0, i)
 	}
-	c.keepPending(g, producerID, p, list)
+	c.replacePendingOffsets(g, producerID, p, list)
 }
 
 // endTransaction commits or drops the pending offsets of a producer when the marker of its transaction has been
 // written. An offset whose append is under way is committed or dropped when the append ends. An offset whose write
 // was not submitted yet comes after the marker in the log, so it belongs to the next transaction and stays pending.
-func (c *core) endTransaction(e transactionEvent) {
+func (c *core) endTransaction(e transactionMarkerEvent) {
 	for g := range c.producers[e.producerID] {
 		for p, list := range g.transactions[e.producerID] {
 			var keep []pendingOffset
@@ -95,7 +95,7 @@ func (c *core) endTransaction(e transactionEvent) {
 				}
 				keep = append(keep, o)
 			}
-			c.keepPending(g, e.producerID, p, keep)
+			c.replacePendingOffsets(g, e.producerID, p, keep)
 		}
 		c.finishChange(g)
 	}

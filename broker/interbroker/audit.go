@@ -45,9 +45,9 @@ func (n *Network) auditLogin(s *stream, mechanism, principal string) {
 	}
 }
 
-// auditWithoutSASL records the login of a peer on a listener without SASL, with the same events as client listeners use.
+// auditLoginWithoutSASL records the login of a peer on a listener without SASL, with the same events as client listeners use.
 // byAddress is true if the peer's address determines its principal. A listener that authenticates no peer records nothing.
-func (n *Network) auditWithoutSASL(s *stream, byAddress bool) {
+func (n *Network) auditLoginWithoutSASL(s *stream, byAddress bool) {
 	t, overTLS := s.Conn.(*tls.Conn)
 	switch {
 	case n.opts.Secret != nil:

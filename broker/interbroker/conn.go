@@ -133,7 +133,7 @@ func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Respon
 		return nil, err
 	}
 	most := cmp.Or(c.maxResponse, maxResponseBytes)
-	if isGreeting(request.Key()) {
+	if isPreAuthAPI(request.Key()) {
 		most = min(most, maxFrameBeforeLogin)
 	}
 	body, err := readFrame(c.conn, most, reuse)
@@ -152,7 +152,7 @@ func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Respon
 		}
 		body = body[1:]
 	}
-	if isGreeting(request.Key()) {
+	if isPreAuthAPI(request.Key()) {
 		if _, err := schema.CheckResponse(request.Key(), request.GetVersion(), body); err != nil {
 			return nil, err
 		}
@@ -160,8 +160,8 @@ func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Respon
 	return response, response.ReadFrom(body)
 }
 
-// isGreeting reports whether an API is used before the other end has proved that it is a node of the cluster.
-func isGreeting(key int16) bool {
+// isPreAuthAPI reports whether an API is used before the other end has proved that it is a node of the cluster.
+func isPreAuthAPI(key int16) bool {
 	return key == int16(kmsg.ApiVersions) || key == int16(kmsg.SASLHandshake) || key == int16(kmsg.SASLAuthenticate)
 }
 

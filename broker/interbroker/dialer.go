@@ -40,7 +40,7 @@ func NewDialer(c *config.Config, listener string, protocol config.SecurityProtoc
 	}
 	if protocol.SASL() {
 		var err error
-		if d.mechanism, err = clientMechanism(c, listener); err != nil {
+		if d.mechanism, err = newSASLClientMechanism(c, listener); err != nil {
 			return nil, fmt.Errorf("log in to listener %s of other nodes: %w", listener, err)
 		}
 	}

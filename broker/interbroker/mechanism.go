@@ -15,9 +15,9 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// clientMechanism makes the client's side of the SASL mechanism by which nodes log in to each other. The credentials come from
+// newSASLClientMechanism makes the client's side of the SASL mechanism by which nodes log in to each other. The credentials come from
 // the JAAS configuration that the listener also uses for its clients.
-func clientMechanism(c *config.Config, listener string) (sasl.Mechanism, error) {
+func newSASLClientMechanism(c *config.Config, listener string) (sasl.Mechanism, error) {
 	key := "sasl.mechanism.inter.broker.protocol"
 	if l := c.Broker().Listeners.Find(listener); l == nil || l.Controller {
 		key = "sasl.mechanism.controller.protocol"
@@ -31,7 +31,7 @@ func clientMechanism(c *config.Config, listener string) (sasl.Mechanism, error) 
 	if err != nil {
 		return nil, err
 	}
-	option := optionOf(entries)
+	option := jaasOptionLookup(entries)
 	switch name {
 	case auth.MechanismPlain, auth.MechanismScramSHA256, auth.MechanismScramSHA512:
 		user, password := option("username"), option("password")
@@ -49,8 +49,8 @@ func clientMechanism(c *config.Config, listener string) (sasl.Mechanism, error) 
 	return nil, fmt.Errorf("%s=%s: nodes log in to each other by PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or GSSAPI", key, name)
 }
 
-// optionOf returns a function that looks up an option in the entries of a JAAS section.
-func optionOf(entries []config.JAASEntry) func(name string) string {
+// jaasOptionLookup returns a function that looks up an option in the entries of a JAAS section.
+func jaasOptionLookup(entries []config.JAASEntry) func(name string) string {
 	return func(name string) string {
 		for _, e := range entries {
 			if v, ok := e.Option(name); ok {
@@ -63,7 +63,7 @@ func optionOf(entries []config.JAASEntry) func(name string) string {
 
 // Kerberos creates the client side of GSSAPI for a service, with the keytab and principal of a Krb5LoginModule.
 func Kerberos(c *config.Config, service string, entries []config.JAASEntry) (sasl.Mechanism, error) {
-	option := optionOf(entries)
+	option := jaasOptionLookup(entries)
 	o := kerberos.ClientOptions{
 		Krb5Conf:    cmp.Or(c.JVMProperty("java.security.krb5.conf"), c.Environment("KRB5_CONFIG"), "/etc/krb5.conf"),
 		ServiceName: service, Keytab: strings.TrimPrefix(option("keyTab"), "file:"), Principal: option("principal"),

@@ -182,13 +182,13 @@ func (n *Network) authenticateIncoming(conn net.Conn) {
 	accepted, who, err := n.authenticate(ctx, conn)
 	inTime := stop()
 	cancel()
-	n.pending.leave(conn)
+	n.pending.remove(conn)
 	if err != nil || !inTime {
 		conn.Close()
 		if accepted != nil {
 			accepted.Close()
 		}
-		n.reportRefusal(conn, who, err)
+		n.logRefusedConn(conn, who, err)
 		return
 	}
 	select {
@@ -201,8 +201,8 @@ func (n *Network) authenticateIncoming(conn net.Conn) {
 // isDisconnect reports whether the peer has disconnected, or has timed out without sending anything.
 func isDisconnect(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) }
 
-// reportRefusal logs why a connection has not become a stream.
-func (n *Network) reportRefusal(conn net.Conn, who string, err error) {
+// logRefusedConn logs why a connection has not become a stream.
+func (n *Network) logRefusedConn(conn net.Conn, who string, err error) {
 	const message = "a connection to the controller listener is refused"
 	peer := conn.RemoteAddr().String()
 	if isDisconnect(err) {
@@ -249,7 +249,7 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 	if n.opts.Secret == nil && a != nil && a.Gate() != nil {
 		gate = auth.NewGate(a.Gate(), auth.Peer{Listener: "CONTROLLER", Address: s.address, TLS: config != nil})
 	} else {
-		n.auditWithoutSASL(s, byAddress)
+		n.auditLoginWithoutSASL(s, byAddress)
 	}
 	// A SASL mechanism may report a failure in one reply and close the connection only at a later frame. This flag ensures
 	// that the failure is audited once.
@@ -264,7 +264,7 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 			return nil, s.principal.String(), err
 		}
 		if gate == nil {
-			return n.accept(s, frame)
+			return n.answerOpenStream(s, frame)
 		}
 		verdict := gate.HandleFrame(frame)
 		if reason := cmp.Or(verdict.Refused, verdict.Err); reason != nil && !audited {
@@ -286,7 +286,7 @@ func (n *Network) authenticate(ctx context.Context, conn net.Conn) (accepted net
 			if at, expires := gate.ExpiresAt(); expires {
 				s.expiresAt = at
 			}
-			return n.accept(s, frame)
+			return n.answerOpenStream(s, frame)
 		default:
 			s.Conn.Write(verdict.Answer)
 			return nil, "", errors.Join(verdict.Err, errors.New("not authenticated"))
@@ -309,8 +309,8 @@ func answerVersions(conn net.Conn, h *protocol.RequestHeader) error {
 // maxVersionsVersion is the highest version of ApiVersions that answerVersions knows.
 const maxVersionsVersion = 4
 
-// accept answers the request that turns the connection into a stream.
-func (n *Network) accept(s *stream, frame []byte) (net.Conn, string, error) {
+// answerOpenStream answers the request that turns the connection into a stream.
+func (n *Network) answerOpenStream(s *stream, frame []byte) (net.Conn, string, error) {
 	who := s.principal.String()
 	h, err := protocol.ParseRequestHeader(frame)
 	if err == nil && h.Key == protocol.KeyAPIVersions {

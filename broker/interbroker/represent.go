@@ -78,7 +78,7 @@ func (d *Dialer) ConnectFor(ctx context.Context, address string, who Represented
 	if err != nil {
 		return nil, err
 	}
-	return c.represent(ctx, who)
+	return c.initForRepresentedClient(ctx, who)
 }
 
 // dialWithEnvelope connects to another broker and sends the envelope, so that all later requests on the connection are attributed to
@@ -111,10 +111,10 @@ func (d *Dialer) DialFor(ctx context.Context, address string, who Represented) (
 
 // Attach returns a Conn for requests of a client to this broker itself. nc is a connection inside the process.
 func Attach(ctx context.Context, nc net.Conn, who Represented) (*Conn, error) {
-	return (&Conn{conn: nc}).represent(ctx, who)
+	return (&Conn{conn: nc}).initForRepresentedClient(ctx, who)
 }
 
-func (c *Conn) represent(ctx context.Context, who Represented) (*Conn, error) {
+func (c *Conn) initForRepresentedClient(ctx context.Context, who Represented) (*Conn, error) {
 	c.formatter, c.maxResponse = kmsg.NewRequestFormatter(kmsg.FormatterClientID(who.ClientID)), who.MaxResponse
 	if err := c.askVersions(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())

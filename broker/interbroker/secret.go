@@ -28,10 +28,10 @@ const minSecretLength = 32
 // Both ends of a connection have to use the same key, and nodes that have not been restarted yet know only the old one.
 // So the connecting node lists the names of its keys in the TLS handshake, and the listening node chooses one that both
 // have.
-type Secret struct{ keys []key } // the current key first
+type Secret struct{ keys []derivedCertKey } // the current key first
 
-// key is a private key with its certificate, both derived from one secret text.
-type key struct {
+// derivedCertKey is a private key with its certificate, both derived from one secret text.
+type derivedCertKey struct {
 	certificate tls.Certificate
 	public      ed25519.PublicKey
 	name        string // names the public key in handshakes, as an application protocol (ALPN)
@@ -77,7 +77,7 @@ func NewSecret(text auth.Secret) (*Secret, error) {
 		return nil, err
 	}
 	hash := sha256.Sum256(public)
-	return &Secret{[]key{{tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}, public, "barnabas-" + hex.EncodeToString(hash[:8])}}}, nil
+	return &Secret{[]derivedCertKey{{tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}, public, "barnabas-" + hex.EncodeToString(hash[:8])}}}, nil
 }
 
 // Config returns the TLS configuration for one connection, the same for both ends. The certificates only carry the public
@@ -104,15 +104,15 @@ func (s *Secret) Config() *tls.Config {
 		// The connecting end has already verified the listening end at this point, and presents the same key.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown.certificate, nil },
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.commonKey(hello.SupportedProtos).certificate},
+			return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.negotiateKey(hello.SupportedProtos).certificate},
 				ClientAuth: tls.RequireAnyClientCert, SessionTicketsDisabled: true, VerifyConnection: known}, nil
 		},
 	}
 }
 
-// commonKey returns the key to present to a node that has offered the given key names. A node that offers no names runs an
+// negotiateKey returns the key to present to a node that has offered the given key names. A node that offers no names runs an
 // older version without this negotiation, so it gets the oldest key.
-func (s *Secret) commonKey(names []string) key {
+func (s *Secret) negotiateKey(names []string) derivedCertKey {
 	for _, k := range s.keys {
 		if slices.Contains(names, k.name) {
 			return k

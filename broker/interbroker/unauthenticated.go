@@ -49,8 +49,8 @@ func (u *pendingLogins) add(conn net.Conn, address netip.Addr) (displaced net.Co
 	return displaced
 }
 
-// leave removes a connection, if it is still there.
-func (u *pendingLogins) leave(conn net.Conn) {
+// remove removes a connection, if it is still there.
+func (u *pendingLogins) remove(conn net.Conn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.conns = slices.DeleteFunc(u.conns, func(c pendingConn) bool { return c.conn == conn })

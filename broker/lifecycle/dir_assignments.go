@@ -29,7 +29,7 @@ func failedReplicas(replicas *replication.Manager, isReported func(p *replicatio
 		role := p.Role()
 		failed = append(failed, failedReplica{p.TopicPartition, len(role.ISR) > 1, len(role.Replicas) > 1})
 	}
-	return firstToReplace(failed, maxFailedReplicas)
+	return failedReplicasToReport(failed, maxFailedReplicas)
 }
 
 // failedReplica is an in-sync replica whose log this broker cannot read or write.
@@ -38,12 +38,12 @@ type failedReplica struct {
 	othersInSync, others bool // whether the partition has other in-sync replicas, and any other replicas
 }
 
-// firstToReplace selects the failed replicas to report in one heartbeat, up to the given number. Replicas whose partition
+// failedReplicasToReport selects the failed replicas to report in one heartbeat, up to the given number. Replicas whose partition
 // has another in-sync replica come first. The controller removes them from the ISR, which makes room in the next heartbeat.
 // A partition's last in-sync replica stays in the ISR for as long as it is down, so if such replicas came first, they could
 // crowd out all others forever. Apart from that the order is deterministic, so that each heartbeat reports the same
 // replicas: the controller assumes that a replica has recovered when it is no longer reported.
-func firstToReplace(failed []failedReplica, most int) []protocol.TopicPartition {
+func failedReplicasToReport(failed []failedReplica, most int) []protocol.TopicPartition {
 	rank := func(r *failedReplica) int {
 		switch {
 		case r.othersInSync:

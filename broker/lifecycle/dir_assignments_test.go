@@ -23,7 +23,7 @@ func TestFailedReplicasWithSuccessorsAreNamedFirst(t *testing.T) {
 		{tp("behind", 0), tp("alone", 0), tp("alone", 1)},
 		{tp("behind", 0), tp("alone", 0), tp("alone", 1)},
 	} {
-		named := firstToReplace(failed, 3)
+		named := failedReplicasToReport(failed, 3)
 		if !slices.Equal(named, want) {
 			t.Errorf("a heartbeat names %v, not %v", named, want)
 		}

@@ -55,7 +55,7 @@ func (m *dirMoves) start(tp protocol.TopicPartition, dir string) error {
 	}
 	m.wantedMu.Lock()
 	delete(m.wanted, tp)
-	partition := m.n.Replicas.Get(tp.Topic, tp.Partition) // under the lock, so that startWanted cannot miss the entry
+	partition := m.n.Replicas.Get(tp.Topic, tp.Partition) // under the lock, so that startPendingMoves cannot miss the entry
 	if partition == nil && len(m.wanted) < maxWantedDirs {
 		m.wanted[protocol.TopicPartition{Topic: strings.Clone(tp.Topic), Partition: tp.Partition}] = strings.Clone(dir)
 	}
@@ -74,8 +74,8 @@ func (m *dirMoves) start(tp protocol.TopicPartition, dir string) error {
 	return m.startLocked(tp, dir)
 }
 
-// startWanted begins the moves that were requested before this broker hosted the replicas.
-func (m *dirMoves) startWanted() {
+// startPendingMoves begins the moves that were requested before this broker hosted the replicas.
+func (m *dirMoves) startPendingMoves() {
 	m.wantedMu.Lock()
 	wanted := maps.Clone(m.wanted)
 	m.wantedMu.Unlock()
@@ -122,13 +122,13 @@ func (m *dirMoves) startLocked(tp protocol.TopicPartition, dir string) error {
 	return nil
 }
 
-// resume restarts the moves that the previous process did not finish. It deletes the unfinished copy and begins a new one.
+// restartUnfinished restarts the moves that the previous process did not finish. It deletes the unfinished copy and begins a new one.
 // To continue the old copy, the broker would first have to compare it with the current log, which takes about as long as
 // copying.
 //
 // In a ZooKeeper cluster, this broker hosts no replicas until the controller's first command arrives. Until then resume
 // skips the moves of replicas that are assigned to this broker. It is called again after that command.
-func (m *dirMoves) resume() {
+func (m *dirMoves) restartUnfinished() {
 	for future := range m.n.opts.Logs.Futures() {
 		if err := m.resumeMove(future); err != nil {
 			tp := future.Partition()
@@ -211,7 +211,7 @@ func CopyAndSwap(ctx context.Context, replicas *replication.Manager, logs *log.M
 		if err != nil {
 			return false, err
 		}
-		if buf, err = copyStep(current, future, buf[:0]); err != nil {
+		if buf, err = copyNextBatches(current, future, buf[:0]); err != nil {
 			return false, err
 		}
 		if len(buf) > 0 {
@@ -225,7 +225,7 @@ func CopyAndSwap(ctx context.Context, replicas *replication.Manager, logs *log.M
 		swapped, err := partition.Replace(func(taken func(*log.Log)) error {
 			// Copy what was appended since the last step. Replace keeps further appends waiting.
 			for range lastChunks {
-				if buf, err = copyStep(current, future, buf[:0]); err != nil {
+				if buf, err = copyNextBatches(current, future, buf[:0]); err != nil {
 					return err
 				}
 				if len(buf) == 0 {
@@ -245,9 +245,9 @@ func CopyAndSwap(ctx context.Context, replicas *replication.Manager, logs *log.M
 	return false, ctx.Err()
 }
 
-// copyStep copies the next batches from the current log to the future log. It returns them, or an empty slice if the
+// copyNextBatches copies the next batches from the current log to the future log. It returns them, or an empty slice if the
 // future log has caught up. It first removes from the future log what the current log has lost by truncation or deletion.
-func copyStep(current, future *log.Log, buf []byte) ([]byte, error) {
+func copyNextBatches(current, future *log.Log, buf []byte) ([]byte, error) {
 	truncations := current.Truncations()
 	if err := future.TruncateDiverging(current); err != nil {
 		return buf, err
@@ -261,7 +261,7 @@ func copyStep(current, future *log.Log, buf []byte) ([]byte, error) {
 	data, err := current.Read(future.LogEndOffset(), int(size), log.UpToLogEnd, true)
 	var outside *log.OffsetOutOfRangeError
 	if errors.As(err, &outside) && outside.Asked < outside.LogStart {
-		return copyStep(current, future, buf) // the log start offset has moved up since it was read
+		return copyNextBatches(current, future, buf) // the log start offset has moved up since it was read
 	}
 	if err == nil {
 		buf, err = data.Region.AppendTo(buf)
@@ -271,7 +271,7 @@ func copyStep(current, future *log.Log, buf []byte) ([]byte, error) {
 		// The log was truncated, so the batches just read may not continue the records in the future log. Discard them. If
 		// they were appended, the last leader epochs of both logs would agree and TruncateDiverging could no longer detect
 		// the difference.
-		return copyStep(current, future, buf[:0])
+		return copyNextBatches(current, future, buf[:0])
 	}
 	if err != nil || len(buf) == 0 {
 		return buf, err

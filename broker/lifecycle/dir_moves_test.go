@@ -66,7 +66,7 @@ func TestMoveKeepsNoRecordsThatAreTruncatedDuringAStep(t *testing.T) {
 	}
 	follow(1, "both")
 	follow(1, "lost")
-	must(copyStep(current, future, nil))
+	must(copyNextBatches(current, future, nil))
 	follow(1, "lost")
 	beforeRead = func() {
 		must(current.TruncateTo(1, current.LeaderEpoch()))
@@ -74,7 +74,7 @@ func TestMoveKeepsNoRecordsThatAreTruncatedDuringAStep(t *testing.T) {
 		follow(2, "kept")
 	}
 	for range 3 {
-		must(copyStep(current, future, nil))
+		must(copyNextBatches(current, future, nil))
 	}
 	must(logs.SwapFuture(tp, func(*log.Log) {}))
 	var all []byte

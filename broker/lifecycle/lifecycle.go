@@ -76,10 +76,10 @@ func (n *Node) registration() metadata.BrokerRegistration {
 	return r
 }
 
-// registerAgain repairs this broker's registration if a delayed request from an earlier process of the same broker has
+// repairRegistration repairs this broker's registration if a delayed request from an earlier process of the same broker has
 // overwritten it. Such a registration lists a data directory that this process has locked. If the registration lists no such
-// directory, it belongs to another broker with the same id, and registerAgain leaves it alone.
-func (n *Node) registerAgain(ctx context.Context) {
+// directory, it belongs to another broker with the same id, and repairRegistration leaves it alone.
+func (n *Node) repairRegistration(ctx context.Context) {
 	known := n.Image().Broker(n.NodeID)
 	if known == nil || !slices.ContainsFunc(n.opts.Logs.Dirs(), func(d log.DirStatus) bool { return d.Err == nil && slices.Contains(known.LogDirs, d.ID) }) {
 		return
@@ -209,7 +209,7 @@ func (n *Node) Unfence(ctx context.Context) error {
 		}
 		if errors.Is(err, protocol.ErrStaleBrokerEpoch) {
 			stale := n.Epoch()
-			if n.registerAgain(ctx); n.Epoch() == stale {
+			if n.repairRegistration(ctx); n.Epoch() == stale {
 				return fmt.Errorf("another process has registered as broker %d: %w", n.NodeID, err)
 			}
 		}
@@ -222,9 +222,9 @@ func (n *Node) Unfence(ctx context.Context) error {
 }
 
 // KeepAlive starts a goroutine that sends heartbeats to the controller until the broker stops.
-func (n *Node) KeepAlive() { n.wg.Go(func() { n.keepAlive(n.Ctx) }) }
+func (n *Node) KeepAlive() { n.wg.Go(func() { n.heartbeatLoop(n.Ctx) }) }
 
-func (n *Node) keepAlive(ctx context.Context) {
+func (n *Node) heartbeatLoop(ctx context.Context) {
 	// The setting can be 0, as in Apache Kafka, but a ticker needs a positive interval.
 	interval := max(n.Config().Broker().Metadata.BrokerHeartbeatInterval, heartbeatRetryInterval)
 	ticker := time.NewTicker(interval)
@@ -242,7 +242,7 @@ func (n *Node) keepAlive(ctx context.Context) {
 		case err == nil:
 			n.AssignDirs(attempt)
 		case errors.Is(err, protocol.ErrStaleBrokerEpoch):
-			n.registerAgain(attempt)
+			n.repairRegistration(attempt)
 		}
 		cancel()
 		if err != nil && ctx.Err() == nil && refused.IsDue() {
@@ -264,9 +264,9 @@ func (n *Node) Resign(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, controlledShutdownTimeout)
 	defer cancel()
 	if !n.isLastAlive() {
-		n.prepareHandOver(ctx)
+		n.awaitFollowersCaughtUp(ctx)
 	}
-	// keepAlive continues to send heartbeats until the process ends. Set the flag so that they also request the shutdown,
+	// heartbeatLoop continues to send heartbeats until the process ends. Set the flag so that they also request the shutdown,
 	// and the controller does not give this broker leaderships again.
 	n.wantsShutdown.Store(true)
 	answered := time.Now()
@@ -287,15 +287,15 @@ func (n *Node) Resign(ctx context.Context) {
 	}
 	switch {
 	case n.isLastAlive():
-	case n.leadsForOthers():
+	case n.leadsReplicatedPartition():
 		n.Logger.Warn("shutting down without having handed over all partition leaderships")
 	default:
 		n.Logger.Info("shutting down before all other brokers are known to have received the new leaders")
 	}
 }
 
-// leadsForOthers reports whether this broker leads a partition that another broker has a replica of.
-func (n *Node) leadsForOthers() bool {
+// leadsReplicatedPartition reports whether this broker leads a partition that another broker has a replica of.
+func (n *Node) leadsReplicatedPartition() bool {
 	for t := range n.Image().Topics() {
 		for _, p := range t.Partitions {
 			if p.Leader == n.NodeID && len(p.Replicas) > 1 {
@@ -306,8 +306,8 @@ func (n *Node) leadsForOthers() bool {
 	return false
 }
 
-// prepareHandOver waits until the followers have copied all records, but not longer than handOverTimeout.
-func (n *Node) prepareHandOver(ctx context.Context) {
+// awaitFollowersCaughtUp waits until the followers have copied all records, but not longer than handOverTimeout.
+func (n *Node) awaitFollowersCaughtUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	if behind := n.Replicas.PrepareHandOver(ctx); len(behind) > 0 {

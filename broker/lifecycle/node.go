@@ -49,11 +49,11 @@ func (n *Node) MoveReplica(tp protocol.TopicPartition, dir string) error {
 }
 
 // ResumeMoves restarts the moves that the previous process did not finish.
-func (n *Node) ResumeMoves() { n.moves.resume() }
+func (n *Node) ResumeMoves() { n.moves.restartUnfinished() }
 
 // StartWantedMoves begins the moves that were requested before this broker hosted the replicas. The broker calls it after
 // it has created replicas.
-func (n *Node) StartWantedMoves() { n.moves.startWanted() }
+func (n *Node) StartWantedMoves() { n.moves.startPendingMoves() }
 
 // Wait waits until the goroutines of the node have ended. The caller cancels the context of the broker first.
 func (n *Node) Wait() { n.wg.Wait() }

@@ -21,10 +21,10 @@ const (
 	followerThrottledReplicas = "follower.replication.throttled.replicas"
 )
 
-// copyThrottle limits the replication traffic of the replicas that an operator has listed (KIP-73): either what this
+// replicationThrottle limits the replication traffic of the replicas that an operator has listed (KIP-73): either what this
 // broker sends to followers, or what it copies as a follower. Only replicas that are out of sync are delayed, so that those
 // in sync stay in sync.
-type copyThrottle struct {
+type replicationThrottle struct {
 	c        *request.Context
 	replicas string                          // the name of the topic setting that lists the throttled replicas
 	rate     func(*config.Replication) int64 // bytes per second
@@ -36,32 +36,32 @@ type copyThrottle struct {
 
 // SendingThrottle returns the limit on the traffic from this broker to followers.
 func SendingThrottle(c *request.Context) replication.Throttle {
-	return newThrottle(c, leaderThrottledReplicas, func(r *config.Replication) int64 { return r.LeaderThrottledRate })
+	return newReplicationThrottle(c, leaderThrottledReplicas, func(r *config.Replication) int64 { return r.LeaderThrottledRate })
 }
 
 // CopyingThrottle returns the limit on the traffic that this broker copies as a follower.
 func CopyingThrottle(c *request.Context) replication.Throttle {
-	t := newThrottle(c, followerThrottledReplicas, func(r *config.Replication) int64 { return r.FollowerThrottledRate })
+	t := newReplicationThrottle(c, followerThrottledReplicas, func(r *config.Replication) int64 { return r.FollowerThrottledRate })
 	t.reassigned = new(quota.SmoothLimiter)
 	return t
 }
 
-func newThrottle(c *request.Context, replicas string, rate func(*config.Replication) int64) *copyThrottle {
+func newReplicationThrottle(c *request.Context, replicas string, rate func(*config.Replication) int64) *replicationThrottle {
 	q := &c.Config().Broker().Quota
-	return &copyThrottle{c: c, replicas: replicas, rate: rate, measure: quota.NewReplicationMeter(q.ReplicationWindowCount, q.ReplicationWindowSize)}
+	return &replicationThrottle{c: c, replicas: replicas, rate: rate, measure: quota.NewReplicationMeter(q.ReplicationWindowCount, q.ReplicationWindowSize)}
 }
 
 // bytesPerSecond returns the rate limit of KIP-73 for a partition, math.MaxInt64 if it is not throttled.
-func (t *copyThrottle) bytesPerSecond(tp protocol.TopicPartition) int64 {
+func (t *replicationThrottle) bytesPerSecond(tp protocol.TopicPartition) int64 {
 	rate := t.rate(&t.c.Config().Broker().Replication)
-	if rate != math.MaxInt64 && !isListed(t.c.Image().Config(metadata.TopicResource, tp.Topic)[t.replicas], tp.Partition, t.c.NodeID) {
+	if rate != math.MaxInt64 && !isInThrottledReplicas(t.c.Image().Config(metadata.TopicResource, tp.Topic)[t.replicas], tp.Partition, t.c.NodeID) {
 		rate = math.MaxInt64
 	}
 	return rate
 }
 
 // reassignmentRate returns barnabas.reassignment.bytes.per.second if it applies to a partition, and otherwise 0.
-func (t *copyThrottle) reassignmentRate(tp protocol.TopicPartition) int64 {
+func (t *replicationThrottle) reassignmentRate(tp protocol.TopicPartition) int64 {
 	if rate := t.c.Config().Broker().Replication.ReassignmentRate; t.reassigned != nil && rate > 0 {
 		if p := t.c.Image().Partition(tp); p != nil && slices.Contains(p.Adding, t.c.NodeID) {
 			return rate
@@ -71,7 +71,7 @@ func (t *copyThrottle) reassignmentRate(tp protocol.TopicPartition) int64 {
 }
 
 // Wait implements replication.Throttle.
-func (t *copyThrottle) Wait(tp protocol.TopicPartition, now time.Time) (wait time.Duration) {
+func (t *replicationThrottle) Wait(tp protocol.TopicPartition, now time.Time) (wait time.Duration) {
 	if rate := t.bytesPerSecond(tp); rate != math.MaxInt64 {
 		wait = t.measure.Wait(rate, now)
 	}
@@ -82,7 +82,7 @@ func (t *copyThrottle) Wait(tp protocol.TopicPartition, now time.Time) (wait tim
 }
 
 // Record implements replication.Throttle.
-func (t *copyThrottle) Record(tp protocol.TopicPartition, bytes int64, now time.Time) {
+func (t *replicationThrottle) Record(tp protocol.TopicPartition, bytes int64, now time.Time) {
 	if bytes > 0 && t.bytesPerSecond(tp) != math.MaxInt64 {
 		t.measure.Record(bytes, now)
 	}
@@ -91,9 +91,9 @@ func (t *copyThrottle) Record(tp protocol.TopicPartition, bytes int64, now time.
 	}
 }
 
-// isListed reports whether a list like "0:1,2:1" (partition:broker) contains the replica of a partition on a broker. The
+// isInThrottledReplicas reports whether a list like "0:1,2:1" (partition:broker) contains the replica of a partition on a broker. The
 // list "*" matches all replicas.
-func isListed(list string, partition, broker int32) bool {
+func isInThrottledReplicas(list string, partition, broker int32) bool {
 	if strings.TrimSpace(list) == "*" {
 		return true
 	}

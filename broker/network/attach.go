@@ -29,7 +29,7 @@ func (r *Represented) listener(s *Server) *Listener {
 func (s *Server) Attach(r Represented) (net.Conn, error) {
 	near, far := net.Pipe()
 	peer := net.TCPAddrFromAddrPort(netip.AddrPortFrom(r.Address, 0))
-	if !s.serve(r.listener(s), attachedConn{far, peer}) {
+	if !s.serve(r.listener(s), inProcessConn{far, peer}) {
 		return nil, net.ErrClosed
 	}
 	return near, nil
@@ -41,7 +41,7 @@ func (s *Server) Attach(r Represented) (net.Conn, error) {
 //
 // It may be called once, only by a handler, before that handler returns, and with no other request in flight.
 func (c *Conn) Represent(r Represented) error {
-	if err := c.server.recount(c, r.Address); err != nil {
+	if err := c.server.countAsRepresented(c, r.Address); err != nil {
 		if skipped, ok := c.server.options.Repeats.Allow(r.Principal.String(), "connections", c.listener.name, time.Now()); ok {
 			c.logger().Info("rejected a connection for a client of another broker", "reason", err, "principal", r.Principal.String(), "host", r.Address.String(), "repeated", skipped)
 		}
@@ -51,14 +51,14 @@ func (c *Conn) Represent(r Represented) error {
 	return nil
 }
 
-// recount counts a connection for a represented client. It holds s.mu, so that removeConn sees the address that is counted.
-func (s *Server) recount(c *Conn, client netip.Addr) error {
+// countAsRepresented counts a connection for a represented client. It holds s.mu, so that removeConn sees the address that is counted.
+func (s *Server) countAsRepresented(c *Conn, client netip.Addr) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, isOpen := s.conns[c]; !isOpen {
 		return net.ErrClosed
 	}
-	if err := s.connections.represent(c.listener.name, c.address(), client); err != nil {
+	if err := s.connections.moveToClientAddress(c.listener.name, c.address(), client); err != nil {
 		return err
 	}
 	c.represents = client
@@ -68,14 +68,14 @@ func (s *Server) recount(c *Conn, client netip.Addr) error {
 // IsRepresented reports whether the client has authenticated elsewhere; see [Represented].
 func (s *Session) IsRepresented() bool { return s.Listener.attached }
 
-// attachedConn is the server's end of a connection inside the process.
-type attachedConn struct {
+// inProcessConn is the server's end of a connection inside the process.
+type inProcessConn struct {
 	net.Conn
 	peer *net.TCPAddr
 }
 
 // RemoteAddr implements net.Conn. It returns the address of the represented client.
-func (c attachedConn) RemoteAddr() net.Addr { return c.peer }
+func (c inProcessConn) RemoteAddr() net.Addr { return c.peer }
 
 // representedAuthenticator is the Authenticator of a client that has authenticated elsewhere.
 type representedAuthenticator struct{ principal auth.Principal }

@@ -10,23 +10,23 @@ import (
 // clientMemory tracks the memory that all connections of one client hold together.
 type clientMemory struct {
 	key         limit.Client
-	connections int // guarded by clientTable.mu
+	connections int // guarded by clientMemoryTable.mu
 
 	arrivals  [lanes]*MemoryPool // the client's pools for requests being received; see incomingMemory
 	converted atomic.Int64       // bytes of down-converted records; see convertedMemory
 }
 
-// clientTable has an entry for each client with an open connection that has needed memory.
+// clientMemoryTable has an entry for each client with an open connection that has needed memory.
 //
 // Lock order: mu is a leaf.
-type clientTable struct {
+type clientMemoryTable struct {
 	mu sync.Mutex
 	of map[limit.Client]*clientMemory
 }
 
-// client returns the memory accounting entry of the connection's client. The entry is chosen on the first call, by the
-// principal and address of the session at that time. The result may be nil after leaveClient. It is safe for concurrent use.
-func (c *Conn) client() *clientMemory {
+// memoryAccount returns the memory accounting entry of the connection's client. The entry is chosen on the first call, by the
+// principal and address of the session at that time. The result may be nil after releaseMemoryAccount. It is safe for concurrent use.
+func (c *Conn) memoryAccount() *clientMemory {
 	c.clientOnce.Do(func() {
 		session, all := c.session.Load(), &c.server.clients
 		key := limit.ByPrincipalAndNetwork(session.Principal, session.Host)
@@ -46,9 +46,9 @@ func (c *Conn) client() *clientMemory {
 	return c.clientMemory
 }
 
-// leaveClient removes the client's entry if this was its last connection. It is called once, when reading has ended.
-func (c *Conn) leaveClient() {
-	c.clientOnce.Do(func() {}) // a later call of Conn.client must not create an entry
+// releaseMemoryAccount removes the client's entry if this was its last connection. It is called once, when reading has ended.
+func (c *Conn) releaseMemoryAccount() {
+	c.clientOnce.Do(func() {}) // a later call of Conn.memoryAccount must not create an entry
 	entry, all := c.clientMemory, &c.server.clients
 	if entry == nil {
 		return

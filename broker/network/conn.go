@@ -73,7 +73,7 @@ type Conn struct {
 	authTimer       Timer                // the authentication deadline; also used by closeLater and linger
 	authPending     atomic.Bool          // if true, authTimer closes the connection when it fires
 	failureReported atomic.Bool          // a failed authentication has been logged
-	lingers         atomic.Bool          // the client gets time to read the last response, see closeAfterResponse
+	lingers         atomic.Bool          // the client gets time to read the last response, see lingeringClose
 	waiting         unauthenticatedEntry // guarded by Server.unauthenticated.mu
 	charged         int                  // bytes of buf that count against the memory limit of unauthenticated clients
 
@@ -97,11 +97,11 @@ type Conn struct {
 	readErr      error
 	partial      []byte // the beginning of a frame, while the connection waits without a buffer
 	readAt       time.Time
-	slowRequest  slowRequest
+	slowRequest  receiveRateMeter
 
 	arrival      incomingReservation // the memory that is reserved for the frame in buf
 	clientOnce   sync.Once
-	clientMemory *clientMemory // see Conn.client
+	clientMemory *clientMemory // see Conn.memoryAccount
 	converted    atomic.Int64  // bytes of down-converted records; see convertedMemory
 
 	ending atomic.Bool // a request is closing the connection, so no further request starts
@@ -193,8 +193,8 @@ func (c *Conn) serve() {
 	}
 	c.handler.Close()
 	c.releaseBuffers()
-	c.releaseArrival()
-	c.leaveClient()
+	c.releaseIncomingMemory()
+	c.releaseMemoryAccount()
 }
 
 // badFrameError says why the bytes that have arrived are not a valid request.
@@ -210,7 +210,7 @@ func badFrame(format string, args ...any) error {
 // request that has arrived completely. After that, Conn.flush sends all ready responses in one write.
 func (c *Conn) readLoop() error {
 	for {
-		if err := c.fillMeasured(); err != nil {
+		if err := c.readAndMeasureRate(); err != nil {
 			return err
 		}
 		c.readAt = time.Now()
@@ -222,13 +222,13 @@ func (c *Conn) readLoop() error {
 			}
 			frame, err := c.nextFrame()
 			if err != nil {
-				return c.refuseFrame(err)
+				return c.closeOnBadFrame(err)
 			}
 			if frame == nil {
 				break
 			}
 			if c.mutedUntil.Load() != 0 {
-				if err := c.waitMuted(); err != nil {
+				if err := c.waitWhileMuted(); err != nil {
 					return err
 				}
 			}
@@ -246,7 +246,7 @@ func (c *Conn) readLoop() error {
 				}
 			}
 			if err := c.dispatch(frame); err != nil {
-				return c.refuseFrame(err)
+				return c.closeOnBadFrame(err)
 			}
 			if c.ending.Load() {
 				return c.discardInput()
@@ -259,9 +259,9 @@ func (c *Conn) readLoop() error {
 	}
 }
 
-// fillMeasured reads more bytes with Conn.readAvailable, and measures how fast a partially received request is arriving. The
+// readAndMeasureRate reads more bytes with Conn.readAvailable, and measures how fast a partially received request is arriving. The
 // connection counts as active only when a request is complete, or when enough of it has arrived to meet minRequestRate.
-func (c *Conn) fillMeasured() error {
+func (c *Conn) readAndMeasureRate() error {
 	have := c.end - c.start
 	if have == 0 {
 		c.slowRequest.markComplete()
@@ -273,7 +273,7 @@ func (c *Conn) fillMeasured() error {
 		}
 		return nil
 	}
-	c.slowRequest.wait(c.server.coarseNow.Load())
+	c.slowRequest.markWaiting(c.server.coarseNow.Load())
 	if err := c.readAvailable(); err != nil {
 		return err
 	}
@@ -289,9 +289,9 @@ func (c *Conn) fillMeasured() error {
 	return nil
 }
 
-// refuseFrame closes the connection because of bytes that are not a valid request. The requests before them are answered
+// closeOnBadFrame closes the connection because of bytes that are not a valid request. The requests before them are answered
 // first, as by a broker that handles one request at a time.
-func (c *Conn) refuseFrame(err error) error {
+func (c *Conn) closeOnBadFrame(err error) error {
 	var bad *badFrameError
 	c.handler.Flush()
 	c.mu.Lock()
@@ -311,7 +311,7 @@ func (c *Conn) refuseFrame(err error) error {
 	if err := c.enqueue(r); err != nil {
 		return err
 	}
-	c.hangUpAfter(r)
+	c.closeAfterEarlierAnswers(r)
 	return c.discardInput()
 }
 
@@ -346,7 +346,7 @@ func (c *Conn) close() {
 			r.onClose = nil
 		}
 	}
-	c.addConverted(-c.out.converted)
+	c.addConvertedBytes(-c.out.converted)
 	c.out.release()
 	c.room.Broadcast()
 	nc := c.net

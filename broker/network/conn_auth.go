@@ -103,7 +103,7 @@ func (c *Conn) handshake(config *tls.Config) (_ tls.ConnectionState, err error) 
 // address determines its principal.
 func (c *Conn) serveAnonymously(recorded bool) error {
 	p, mapped := c.listener.auth.AnonymousPrincipal(c.address())
-	c.server.unauthenticated.leave(c)
+	c.server.unauthenticated.remove(c)
 	mechanism := ByAnonymous
 	if mapped {
 		mechanism = ByAddress
@@ -144,7 +144,7 @@ func (c *Conn) setAuthenticated(who auth.Identity, previous *auth.Identity) erro
 // setSession replaces the connection's session with one for the given identity, and reports the authentication to the
 // handler.
 func (c *Conn) setSession(who auth.Identity, previous *auth.Identity, authenticated bool) error {
-	c.server.unauthenticated.leave(c)
+	c.server.unauthenticated.remove(c)
 	c.server.Metrics.Authentications.Add(1)
 	c.session.Store(&Session{Principal: who.Principal, Host: c.peer.Addr(), Listener: c.listener, TokenID: who.TokenID, Authenticated: authenticated})
 	if who.TokenID != "" && !c.listener.auth.TokenExists(who.TokenID) {
@@ -202,19 +202,19 @@ func (c *Conn) Authenticated() bool { return c.gate == nil || c.gate.Open() }
 // frame has been handled completely.
 func (c *Conn) authenticate(frame []byte) (bool, error) {
 	served := c.gate.AllowsRequests()
-	if served && changesPrincipal(c.listener.auth.Gate()) && isHandshake(frame) {
-		if err := c.waitAnswered(); err != nil {
+	if served && mayChangePrincipal(c.listener.auth.Gate()) && isHandshake(frame) {
+		if err := c.waitUntilAllAnswered(); err != nil {
 			return false, err
 		}
 	}
-	v := c.askGate(frame, served)
+	v := c.passFrameToGate(frame, served)
 	switch v.Do {
 	case auth.Serve, auth.ServeAPIVersions:
 		return true, nil
 	case auth.Reply:
 		return false, c.replyToAuthentication(frame, &v, served)
 	case auth.CloseDelayed:
-		return false, c.closeDelayed(frame, &v)
+		return false, c.closeAfterFailedAuth(frame, &v)
 	}
 	if v.Expired {
 		c.server.Metrics.ExpiredSessions.Add(1)
@@ -225,9 +225,9 @@ func (c *Conn) authenticate(frame []byte) (bool, error) {
 	return false, errNotAuthenticated
 }
 
-// askGate passes a frame to the gate. For an unauthenticated client it holds a processor slot (see acquireProcessor), but
+// passFrameToGate passes a frame to the gate. For an unauthenticated client it holds a processor slot (see acquireProcessor), but
 // only during this call, because the following steps may block on the client's socket.
-func (c *Conn) askGate(frame []byte, served bool) (v auth.Verdict) {
+func (c *Conn) passFrameToGate(frame []byte, served bool) (v auth.Verdict) {
 	var err error
 	defer func() {
 		if err != nil {
@@ -259,8 +259,8 @@ func (c *Conn) isClosed() bool {
 	return c.closed
 }
 
-// changesPrincipal reports whether the principal of a connection may change after the first authentication.
-func changesPrincipal(gate *auth.GateOptions) bool {
+// mayChangePrincipal reports whether the principal of a connection may change after the first authentication.
+func mayChangePrincipal(gate *auth.GateOptions) bool {
 	return gate.Anonymous || gate.ChangePrincipal != nil
 }
 
@@ -268,9 +268,9 @@ func isHandshake(frame []byte) bool {
 	return len(frame) >= 2 && int16(binary.BigEndian.Uint16(frame)) == protocol.KeySASLHandshake
 }
 
-// waitAnswered waits until no request is in flight. This ensures that all requests of one principal have finished before
+// waitUntilAllAnswered waits until no request is in flight. This ensures that all requests of one principal have finished before
 // the connection switches to another principal.
-func (c *Conn) waitAnswered() error {
+func (c *Conn) waitUntilAllAnswered() error {
 	if err := c.flush(); err != nil {
 		return err
 	}
@@ -306,7 +306,7 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 	if v.Answer == nil {
 		return nil
 	}
-	r := c.authenticationRequest(frame)
+	r := c.authPlaceholderRequest(frame)
 	if err := c.enqueue(r); err != nil {
 		return err
 	}
@@ -316,9 +316,9 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 	return nil
 }
 
-// authenticationRequest returns a placeholder request for a frame, so that the gate's response to the frame is sent in the
+// authPlaceholderRequest returns a placeholder request for a frame, so that the gate's response to the frame is sent in the
 // right order among the other responses.
-func (c *Conn) authenticationRequest(frame []byte) *Request {
+func (c *Conn) authPlaceholderRequest(frame []byte) *Request {
 	r := requests.Get().(*Request)
 	r.Conn, r.Session, r.Received = c, c.session.Load(), time.Now()
 	r.Key = protocol.KeySASLAuthenticate
@@ -328,29 +328,29 @@ func (c *Conn) authenticationRequest(frame []byte) *Request {
 	return r
 }
 
-// closeDelayed closes the connection after connection.failed.authentication.delay.ms, and sends the gate's answer just
+// closeAfterFailedAuth closes the connection after connection.failed.authentication.delay.ms, and sends the gate's answer just
 // before closing. During the delay nothing is read and the connection holds no buffer.
-func (c *Conn) closeDelayed(frame []byte, v *auth.Verdict) error {
+func (c *Conn) closeAfterFailedAuth(frame []byte, v *auth.Verdict) error {
 	c.authenticationFailed(cmp.Or(v.Mechanism, BySASL), auth.Principal{}, v.Err)
 	if v.Answer == nil && v.Code != protocol.None {
 		if err := c.refusalResponse(frame, v); err != nil {
 			return errNotAuthenticated
 		}
 	}
-	return c.closeLater(c.authenticationRequest(frame), v.Answer, c.server.settings.Load().FailedAuthDelay)
+	return c.closeLater(c.authPlaceholderRequest(frame), v.Answer, c.server.settings.Load().FailedAuthDelay)
 }
 
-// frameSize returns an error if a frame of this size is not allowed. Until the client has authenticated, the SASL gate may
+// checkFrameSize returns an error if a frame of this size is not allowed. Until the client has authenticated, the SASL gate may
 // impose a lower limit than socket.request.max.bytes.
-func (c *Conn) frameSize(size int) error {
+func (c *Conn) checkFrameSize(size int) error {
 	most := c.gate.MaxFrameBytes()
 	if c.gate.Open() || most == 0 {
-		return c.requestSize(size)
+		return c.checkRequestSize(size)
 	}
 	if size >= 0 && size <= most {
 		return nil
 	}
 	v := c.gate.BadFrameSize(size)
 	c.server.Metrics.BadFrames.Add(1)
-	return c.closeDelayed(nil, &v)
+	return c.closeAfterFailedAuth(nil, &v)
 }

@@ -17,7 +17,7 @@ func (c *Conn) readAvailable() error {
 		c.start, c.end = 0, 0
 	}
 	if c.raw == nil {
-		return c.fillPlain()
+		return c.readFromTransport()
 	}
 	if err := c.raw.Read(c.readFn); err != nil {
 		return err
@@ -64,9 +64,9 @@ func (c *Conn) tryRead(fd uintptr) bool {
 	}
 }
 
-// fillPlain is like Conn.readAvailable, for a transport that is not a bare socket, such as TLS. Between requests it waits with a
+// readFromTransport is like Conn.readAvailable, for a transport that is not a bare socket, such as TLS. Between requests it waits with a
 // small buffer of its own.
-func (c *Conn) fillPlain() error {
+func (c *Conn) readFromTransport() error {
 	if c.start == c.end && c.buf != nil {
 		c.releaseBuffers()
 	}
@@ -99,10 +99,10 @@ func (c *Conn) nextFrame() ([]byte, error) {
 	}
 	size := int(int32(binary.BigEndian.Uint32(c.buf[c.start:])))
 	if c.gate != nil {
-		if err := c.frameSize(size); err != nil {
+		if err := c.checkFrameSize(size); err != nil {
 			return nil, err
 		}
-	} else if err := c.requestSize(size); err != nil {
+	} else if err := c.checkRequestSize(size); err != nil {
 		return nil, err
 	}
 	if have >= 4+size {
@@ -112,7 +112,7 @@ func (c *Conn) nextFrame() ([]byte, error) {
 		return frame, nil
 	}
 	if c.isUnauthenticated() {
-		return nil, c.makeSmallRoom(4 + size)
+		return nil, c.makeRoomUnauthenticated(4 + size)
 	}
 	return nil, c.makeRoom(4 + size)
 }
@@ -144,8 +144,8 @@ func (c *Conn) getBuffer() {
 	c.buf = c.buffer.bytes
 }
 
-// makeSmallRoom is makeRoom for a client that has not authenticated.
-func (c *Conn) makeSmallRoom(size int) error {
+// makeRoomUnauthenticated is makeRoom for a client that has not authenticated.
+func (c *Conn) makeRoomUnauthenticated(size int) error {
 	have := c.end - c.start
 	if c.buf == nil || c.start+size <= len(c.buf) || c.end < len(c.buf) {
 		return nil
@@ -156,7 +156,7 @@ func (c *Conn) makeSmallRoom(size int) error {
 		return nil
 	}
 	room := min(size, max(2*have, maxPartial))
-	if !c.server.unauthenticated.takeMemory(c.address(), room) {
+	if !c.server.unauthenticated.tryReserveMemory(c.address(), room) {
 		return badFrame("the unauthenticated clients of this address have reached their memory limit")
 	}
 	bigger := make([]byte, room)
@@ -169,8 +169,8 @@ func (c *Conn) makeSmallRoom(size int) error {
 	return nil
 }
 
-// requestSize returns an error if a request must not have this size.
-func (c *Conn) requestSize(size int) error {
+// checkRequestSize returns an error if a request must not have this size.
+func (c *Conn) checkRequestSize(size int) error {
 	if size <= 0 || size > c.server.options.MaxRequestBytes {
 		return badFrame("the size of a request is %d, which is not between 1 and socket.request.max.bytes=%d",
 			size, c.server.options.MaxRequestBytes)
@@ -194,7 +194,7 @@ func (c *Conn) makeRoom(size int) error {
 	if c.end < len(c.buf) {
 		return nil // fill the existing buffer first
 	}
-	if err := c.admitArrival(size); err != nil {
+	if err := c.reserveIncomingMemory(size); err != nil {
 		return err
 	}
 	var bigger []byte
@@ -220,7 +220,7 @@ func (c *Conn) dropLargeBuffer() {
 	if c.buffer != nil || c.buf == nil {
 		return
 	}
-	defer c.releaseArrival()
+	defer c.releaseIncomingMemory()
 	rest := c.buf[c.start:c.end]
 	if len(rest) > bufferSize/2 {
 		return
@@ -255,7 +255,7 @@ func (c *Conn) releaseBuffers() {
 		PutBuffer(c.buf)
 	}
 	if c.charged > 0 {
-		c.server.unauthenticated.giveMemory(c.address(), c.charged)
+		c.server.unauthenticated.releaseMemory(c.address(), c.charged)
 		c.charged = 0
 	}
 	c.buf = nil

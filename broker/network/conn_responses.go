@@ -12,7 +12,7 @@ func (c *Conn) enqueue(r *Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r.admitted == 0 {
-		c.awaitRoomLocked()
+		c.awaitQueueRoomLocked()
 	}
 	if c.closed {
 		return net.ErrClosed
@@ -28,16 +28,16 @@ func (c *Conn) enqueue(r *Request) error {
 	return nil
 }
 
-func (c *Conn) awaitRoom() {
+func (c *Conn) awaitQueueRoom() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.awaitRoomLocked()
+	c.awaitQueueRoomLocked()
 }
 
-// awaitRoomLocked waits while the connection has too many requests in flight or too many unsent bytes.
-func (c *Conn) awaitRoomLocked() {
+// awaitQueueRoomLocked waits while the connection has too many requests in flight or too many unsent bytes.
+func (c *Conn) awaitQueueRoomLocked() {
 	flushed := false
-	for (c.inFlight >= maxInFlight || c.unsent > maxUnsent || c.held > c.maxHeld()) && !c.closed {
+	for (c.inFlight >= maxInFlight || c.unsent > maxUnsent || c.held > c.maxHeldResponseBytes()) && !c.closed {
 		if !flushed {
 			c.callUnlocked(c.handler.Flush)
 			flushed = true
@@ -60,8 +60,8 @@ func (c *Conn) callUnlocked(f func()) {
 	f()
 }
 
-// maxHeld returns how many bytes of responses the connection may hold in memory.
-func (c *Conn) maxHeld() int {
+// maxHeldResponseBytes returns how many bytes of responses the connection may hold in memory.
+func (c *Conn) maxHeldResponseBytes() int {
 	if c.server.buffers.isExhausted() {
 		return scarceUnsentMemory
 	}
@@ -73,7 +73,7 @@ func (c *Conn) maxHeld() int {
 // starts a goroutine that writes.
 func (c *Conn) markAnswered(r *Request) {
 	if r.intercept != nil {
-		r.intercepted()
+		r.runInterceptor()
 		return
 	}
 	held := r.heldBytes()
@@ -84,7 +84,7 @@ func (c *Conn) markAnswered(r *Request) {
 	r.done = true
 	r.onClose = nil
 	if c.head == r {
-		c.drainLocked()
+		c.moveAnswersToOutputLocked()
 		if c.inline != r {
 			c.startWriterLocked()
 		}
@@ -108,12 +108,12 @@ func (c *Conn) ReplyAll(answered []*Request) {
 		r.onClose = nil
 	}
 	if c.head.done {
-		c.drainLocked()
+		c.moveAnswersToOutputLocked()
 	}
 }
 
-// hangUpAfter closes the connection once the answers before r are sent.
-func (c *Conn) hangUpAfter(r *Request) {
+// closeAfterEarlierAnswers closes the connection once the answers before r are sent.
+func (c *Conn) closeAfterEarlierAnswers(r *Request) {
 	c.ending.Store(true)
 	c.mu.Lock()
 	if c.hangUp == nil {
@@ -123,14 +123,14 @@ func (c *Conn) hangUpAfter(r *Request) {
 	c.markAnswered(r)
 }
 
-// drainLocked moves the responses at the head of the queue to c.out. It stops at the first request without a response.
-func (c *Conn) drainLocked() {
+// moveAnswersToOutputLocked moves the responses at the head of the queue to c.out. It stops at the first request without a response.
+func (c *Conn) moveAnswersToOutputLocked() {
 	now := time.Now()
 	var finished finishedRequests
 	for r := c.head; r != nil && r.done; r = c.head {
 		if c.closed || c.out.hangUp {
 			c.held -= r.heldBytes()
-			c.addConverted(-r.converted)
+			c.addConvertedBytes(-r.converted)
 			r.releaseAttachments()
 		} else {
 			c.unsent += c.out.add(r)
@@ -149,7 +149,7 @@ func (c *Conn) drainLocked() {
 		r.reset()
 		requests.Put(r)
 	}
-	finished.notify(&c.server.Metrics)
+	finished.flushToMetrics(&c.server.Metrics)
 	c.room.Signal()
 }
 
@@ -230,7 +230,7 @@ func (c *Conn) writeLoop() error {
 		size, held := taken.size, len(taken.bytes)
 		err := taken.writeTo(c)
 		hangUp := taken.hangUp
-		c.addConverted(-taken.converted)
+		c.addConvertedBytes(-taken.converted)
 		taken.reset()
 
 		c.mu.Lock()
@@ -242,7 +242,7 @@ func (c *Conn) writeLoop() error {
 		c.markActive()
 		if err == nil && hangUp {
 			if c.lingers.Load() {
-				c.closeAfterResponse()
+				c.lingeringClose()
 				return net.ErrClosed
 			}
 			err = net.ErrClosed

@@ -72,8 +72,8 @@ func newConnectionLimits(window time.Duration, windows int, logger *slog.Logger)
 	return l
 }
 
-// add begins to count the connections of a listener.
-func (l *connectionLimits) add(listener string, interBroker bool) {
+// addListener begins to count the connections of a listener.
+func (l *connectionLimits) addListener(listener string, interBroker bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	own := &listenerLimit{interBroker: interBroker}
@@ -126,12 +126,12 @@ func (l *connectionLimits) configure(ctx context.Context, s *Settings) {
 			}
 		}
 		l.overrides = overrides
-		go l.resolve(ctx, names, l.resolutions)
+		go l.resolveOverrideHosts(ctx, names, l.resolutions)
 	}
 	l.room.Broadcast()
 }
 
-func (l *connectionLimits) resolve(ctx context.Context, names map[string]int, resolution int) {
+func (l *connectionLimits) resolveOverrideHosts(ctx context.Context, names map[string]int, resolution int) {
 	found := map[netip.Addr]int{}
 	for host, n := range names {
 		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
@@ -172,9 +172,9 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 	defer l.mu.Unlock()
 	own := l.listeners[listener]
 	now := l.now()
-	delay := l.record(&own.rate, own.perSecond, now)
+	delay := l.recordAndThrottle(&own.rate, own.perSecond, now)
 	if !l.isExempt(own) {
-		delay = max(delay, l.record(&l.rate, l.settings.MaxConnectionCreationRate, now))
+		delay = max(delay, l.recordAndThrottle(&l.rate, l.settings.MaxConnectionCreationRate, now))
 	}
 	end := now.Add(delay)
 	l.waiting++
@@ -203,7 +203,7 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 	if l.closed {
 		return connectionsClosed, false
 	}
-	if l.perIP[ip] >= l.maxOf(ip) {
+	if l.perIP[ip] >= l.maxForAddress(ip) {
 		return connectionRefused, false
 	}
 	l.perIP[ip]++
@@ -212,22 +212,22 @@ func (l *connectionLimits) admit(listener string, ip netip.Addr) (verdict connec
 	return connectionServed, l.total > l.maxConnections()
 }
 
-// maxOf returns how many connections an address may have.
-func (l *connectionLimits) maxOf(ip netip.Addr) int {
+// maxForAddress returns how many connections an address may have.
+func (l *connectionLimits) maxForAddress(ip netip.Addr) int {
 	if most, ok := l.overrides[ip]; ok {
 		return most
 	}
 	return l.settings.MaxConnectionsPerIP
 }
 
-// represent moves an admitted connection from the address of another broker to that of its client. If it fails, nothing
+// moveToClientAddress moves an admitted connection from the address of another broker to that of its client. If it fails, nothing
 // has changed.
-func (l *connectionLimits) represent(listener string, broker, client netip.Addr) error {
+func (l *connectionLimits) moveToClientAddress(listener string, broker, client netip.Addr) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	own := l.listeners[listener]
 	switch {
-	case client != broker && l.perIP[client] >= l.maxOf(client):
+	case client != broker && l.perIP[client] >= l.maxForAddress(client):
 		return errors.New("the client's address has reached max.connections.per.ip")
 	case own.represented >= min(own.max, l.maxConnections())/2:
 		return errors.New("clients of other brokers have half of max.connections")
@@ -240,8 +240,8 @@ func (l *connectionLimits) represent(listener string, broker, client netip.Addr)
 	return nil
 }
 
-// representedGone is like release, for a connection that the method represent has moved.
-func (l *connectionLimits) representedGone(listener string, client netip.Addr) {
+// releaseRepresented is like release, for a connection that the method represent has moved.
+func (l *connectionLimits) releaseRepresented(listener string, client netip.Addr) {
 	l.mu.Lock()
 	l.listeners[listener].represented--
 	l.mu.Unlock()
@@ -265,8 +265,8 @@ func (l *connectionLimits) release(listener string, ip netip.Addr) {
 	}
 }
 
-// open returns how many connections a listener has.
-func (l *connectionLimits) open(listener string) int {
+// openCount returns how many connections a listener has.
+func (l *connectionLimits) openCount(listener string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.listeners[listener].count
@@ -287,8 +287,8 @@ func (l *connectionLimits) close() {
 	l.mu.Unlock()
 }
 
-// record counts a connection, and returns how long the acceptor must wait so that the rate comes down to the limit.
-func (l *connectionLimits) record(r *connectionRate, perSecond int, now time.Time) time.Duration {
+// recordAndThrottle counts a connection, and returns how long the acceptor must wait so that the rate comes down to the limit.
+func (l *connectionLimits) recordAndThrottle(r *connectionRate, perSecond int, now time.Time) time.Duration {
 	if perSecond >= math.MaxInt32 {
 		return 0
 	}

@@ -26,7 +26,7 @@ func limitsOf(settings Settings, listeners ...testListener) *connectionLimits {
 	settings.Listeners = map[string]ListenerSettings{}
 	for _, one := range listeners {
 		settings.Listeners[one.name] = one.ListenerSettings
-		l.add(one.name, one.interBroker)
+		l.addListener(one.name, one.interBroker)
 	}
 	l.configure(context.Background(), &settings)
 	return l
@@ -109,10 +109,10 @@ func TestTheInterBrokerListenerIsExemptWhereItIsNotTheOnlyOne(t *testing.T) {
 }
 
 func TestConnectionsLeaveFileDescriptorsToOthers(t *testing.T) {
-	if n := connectionFiles(1024, 512+96); n != 416 {
+	if n := connectionFDLimit(1024, 512+96); n != 416 {
 		t.Errorf("%d connections of 1024 files", n)
 	}
-	if n := connectionFiles(128, 64+96); n != 32 {
+	if n := connectionFDLimit(128, 64+96); n != 32 {
 		t.Errorf("%d connections of 128 files", n)
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -258,7 +258,7 @@ func TestRepresentedClientsLeaveConnectionsToBrokers(t *testing.T) {
 		if v, _ := l.admit("A", here); v != connectionServed {
 			t.Fatalf("%d: the broker's address is refused", i)
 		}
-		err := l.represent("A", here, tt.client)
+		err := l.moveToClientAddress("A", here, tt.client)
 		if (err == nil) != tt.want {
 			t.Fatalf("%d: %v", i, err)
 		}
@@ -267,7 +267,7 @@ func TestRepresentedClientsLeaveConnectionsToBrokers(t *testing.T) {
 		}
 	}
 	for _, client := range []netip.Addr{first, first, second} {
-		l.representedGone("A", client)
+		l.releaseRepresented("A", client)
 	}
 	if l.total != 0 || len(l.perIP) != 0 || l.listeners["A"].represented != 0 {
 		t.Errorf("still counted: %d, %v, %+v", l.total, l.perIP, l.listeners["A"])

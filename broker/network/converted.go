@@ -24,7 +24,7 @@ type convertedMemory struct {
 // than half.
 func (r *Request) ReserveConverted(size int64) int64 {
 	c, all := r.Conn, &r.Conn.server.converted
-	client := c.client()
+	client := c.memoryAccount()
 	if client == nil {
 		return 0 // the connection has ended
 	}
@@ -39,12 +39,12 @@ func (r *Request) ReserveConverted(size int64) int64 {
 // HoldConverted sets the request's reservation to the size that its converted records really have, even beyond the limit.
 // A size other than 0 is allowed only after ReserveConverted has granted some memory.
 func (r *Request) HoldConverted(size int64) {
-	r.Conn.addConverted(size - r.converted)
+	r.Conn.addConvertedBytes(size - r.converted)
 	r.converted = size
 }
 
-// addConverted counts size more bytes of converted records, or fewer if it is negative. It takes no lock.
-func (c *Conn) addConverted(size int64) {
+// addConvertedBytes counts size more bytes of converted records, or fewer if it is negative. It takes no lock.
+func (c *Conn) addConvertedBytes(size int64) {
 	if size == 0 {
 		return
 	}

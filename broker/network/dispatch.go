@@ -78,7 +78,7 @@ func (r *Request) decode() (err error) {
 		return fmt.Errorf("the request has too many elements for its size: %d elements in %d bytes", estimate.Elements, len(r.Body))
 	} else if memory > FreeMemory {
 		memory = work
-		r.Conn.awaitRoom() // a client that does not read its answers must not hold memory while it waits
+		r.Conn.awaitQueueRoom() // a client that does not read its answers must not hold memory while it waits
 		r.Conn.acquireMemory(memory)
 		r.admitted = memory
 	}

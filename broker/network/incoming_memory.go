@@ -16,14 +16,14 @@ const largeRequest = 1 << 20
 // retries.
 const maxArrival = 5 * time.Second
 
-// arrivalPool identifies one of the memory pools for requests that are still being received; see [incomingMemory].
-type arrivalPool int
+// incomingPoolID identifies one of the memory pools for requests that are still being received; see [incomingMemory].
+type incomingPoolID int
 
 const (
-	mediumLane    arrivalPool = iota // requests of up to largeRequest bytes, which therefore never wait behind larger ones
-	largeLane                        // larger requests
-	slowLane                         // requests that have taken longer than maxArrival
-	oversizedLane                    // holds one slow request that is too large for its client's half of slowLane
+	mediumLane    incomingPoolID = iota // requests of up to largeRequest bytes, which therefore never wait behind larger ones
+	largeLane                           // larger requests
+	slowLane                            // requests that have taken longer than maxArrival
+	oversizedLane                       // holds one slow request that is too large for its client's half of slowLane
 	lanes
 )
 
@@ -45,7 +45,7 @@ type incomingMemory struct {
 	waiting atomic.Int32 // connections that are reserving memory
 }
 
-func newArrivals(processLimit int64) *incomingMemory {
+func newIncomingMemory(processLimit int64) *incomingMemory {
 	a := &incomingMemory{limited: processLimit < math.MaxInt64}
 	for l, limit := range [lanes]int64{mediumLane: processLimit / 8, largeLane: processLimit / 4, slowLane: processLimit / 4} {
 		a.pools[l] = newMemoryPool(limit, 0)
@@ -61,17 +61,17 @@ func newArrivals(processLimit int64) *incomingMemory {
 type incomingReservation struct {
 	mu    sync.Mutex
 	size  int64 // bytes, 0 if nothing is reserved; only the reading goroutine writes it, and reads it without mu
-	lane  arrivalPool
+	lane  incomingPoolID
 	since int64 // Server.coarseNow when the memory was reserved
 }
 
 // keyEnd is how many bytes of a frame must have arrived before its API key is known.
 const keyEnd = 6
 
-// admitArrival waits until there is memory for the frame of size bytes that begins at c.start. At least keyEnd bytes of it
+// reserveIncomingMemory waits until there is memory for the frame of size bytes that begins at c.start. At least keyEnd bytes of it
 // must have arrived. The wait is reported to the SASL state machine (c.gate), so that the frame is still served if the
 // client's session expires during the wait.
-func (c *Conn) admitArrival(size int) error {
+func (c *Conn) reserveIncomingMemory(size int) error {
 	s, l := c.server, largeLane
 	if size <= largeRequest {
 		l = mediumLane
@@ -83,7 +83,7 @@ func (c *Conn) admitArrival(size int) error {
 	if between := s.options.IsBetweenNodes; between != nil && between(c.session.Load(), key) {
 		return nil
 	}
-	if err := c.waitMuted(); err != nil { // sends the answers that are ready, and waits out throttling, before memory is reserved
+	if err := c.waitWhileMuted(); err != nil { // sends the answers that are ready, and waits out throttling, before memory is reserved
 		return err
 	}
 	memory := int64(size)
@@ -92,7 +92,7 @@ func (c *Conn) admitArrival(size int) error {
 	}
 	began := time.Now()
 	s.arrivals.waiting.Add(1)
-	c.client().arrivals[l].acquire(memory)
+	c.memoryAccount().arrivals[l].acquire(memory)
 	s.arrivals.pools[l].acquire(memory)
 	s.arrivals.waiting.Add(-1)
 	if c.gate != nil {
@@ -104,31 +104,31 @@ func (c *Conn) admitArrival(size int) error {
 	return nil
 }
 
-// releaseArrival releases the memory that admitArrival took.
-func (c *Conn) releaseArrival() {
+// releaseIncomingMemory releases the memory that reserveIncomingMemory took.
+func (c *Conn) releaseIncomingMemory() {
 	if c.arrival.size == 0 {
 		return
 	}
 	c.arrival.mu.Lock()
 	defer c.arrival.mu.Unlock()
-	c.leaveLaneLocked()
+	c.releaseLaneMemoryLocked()
 	c.arrival.size = 0
 }
 
-func (c *Conn) leaveLaneLocked() {
+func (c *Conn) releaseLaneMemoryLocked() {
 	c.server.arrivals.pools[c.arrival.lane].Release(c.arrival.size)
-	c.client().arrivals[c.arrival.lane].Release(c.arrival.size)
+	c.memoryAccount().arrivals[c.arrival.lane].Release(c.arrival.size)
 }
 
-// sweepArrivals makes slow requests give way to those that wait for their memory. It runs every second.
-func (s *Server) sweepArrivals(now int64) {
+// demoteSlowReservations makes slow requests give way to those that wait for their memory. It runs every second.
+func (s *Server) demoteSlowReservations(now int64) {
 	if s.arrivals.waiting.Load() == 0 {
 		return
 	}
 	var inTheWay []*Conn
 	s.mu.Lock()
 	for c := range s.conns {
-		if !c.giveWay(now) {
+		if !c.moveToSlowLane(now) {
 			inTheWay = append(inTheWay, c)
 		}
 	}
@@ -140,16 +140,16 @@ func (s *Server) sweepArrivals(now int64) {
 	}
 }
 
-// giveWay moves the connection's reservation to a lane for slow requests, if it is older than maxArrival and another
+// moveToSlowLane moves the connection's reservation to a lane for slow requests, if it is older than maxArrival and another
 // request waits for it. It returns false if that is necessary but there is no room.
-func (c *Conn) giveWay(now int64) bool {
+func (c *Conn) moveToSlowLane(now int64) bool {
 	a := &c.arrival
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.size == 0 || a.lane >= slowLane || now-a.since <= int64(maxArrival/time.Second) {
 		return true
 	}
-	all, own := &c.server.arrivals.pools, &c.client().arrivals
+	all, own := &c.server.arrivals.pools, &c.memoryAccount().arrivals
 	if all[a.lane].waiting.Load() == 0 && own[a.lane].waiting.Load() == 0 {
 		return true
 	}
@@ -164,7 +164,7 @@ func (c *Conn) giveWay(now int64) bool {
 		own[to].Release(a.size)
 		return false
 	}
-	c.leaveLaneLocked()
+	c.releaseLaneMemoryLocked()
 	a.lane = to
 	return true
 }

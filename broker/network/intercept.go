@@ -12,7 +12,7 @@ func (r *Request) InterceptAnswer(f func()) { r.intercept = f }
 // Intercepted reports whether a function given to InterceptAnswer is still to be called.
 func (r *Request) Intercepted() bool { return r.intercept != nil }
 
-func (r *Request) intercepted() {
+func (r *Request) runInterceptor() {
 	f := r.intercept
 	r.intercept = nil
 	r.Conn.mu.Lock()
@@ -44,7 +44,7 @@ func (r *Request) NeverReply() {
 // the reading goroutine. It reports false if the broker closed the connection during the delay.
 func (r *Request) Delay(d time.Duration) bool {
 	r.Conn.Mute(d)
-	return r.Conn.waitMuted() == nil
+	return r.Conn.waitWhileMuted() == nil
 }
 
 // SendPart sends bytes ahead of the response, which must still be given later. sent is false if the bytes were not queued,

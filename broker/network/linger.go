@@ -32,29 +32,29 @@ func (c *Conn) closeLater(r *Request, answer []byte, delay time.Duration) error 
 			c.close()
 			return
 		}
-		go c.lastAnswer(r, answer) // use a goroutine, because the write may block behind earlier answers
+		go c.answerAndClose(r, answer) // use a goroutine, because the write may block behind earlier answers
 	})
 	return errClosingLater
 }
 
-// lastAnswer sends an answer and closes the connection.
-func (c *Conn) lastAnswer(r *Request, answer []byte) {
+// answerAndClose sends an answer and closes the connection.
+func (c *Conn) answerAndClose(r *Request, answer []byte) {
 	if c.enqueue(r) != nil {
 		return
 	}
 	c.server.Metrics.countStart(r)
 	r.Encoded = append(r.Encoded[:0], answer...)
 	c.lingers.Store(true)
-	c.hangUpAfter(r)
+	c.closeAfterEarlierAnswers(r)
 	c.flush()
 }
 
-// closeAfterResponse closes a connection whose last answer has been sent. It shuts down the sending direction at once, and closes the
+// lingeringClose closes a connection whose last answer has been sent. It shuts down the sending direction at once, and closes the
 // socket when the client has closed its side or after a second. If the socket were closed with unread bytes in it, the
 // operating system would reset the connection, and the client might never see the answer.
 //
 // The caller has set c.writing, and no goroutine writes to the connection any more.
-func (c *Conn) closeAfterResponse() {
+func (c *Conn) lingeringClose() {
 	if t, ok := c.net.(*tls.Conn); ok {
 		t.SetWriteDeadline(time.Now().Add(time.Second))
 		t.CloseWrite()

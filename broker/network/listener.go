@@ -51,7 +51,7 @@ func (l *Listener) Endpoints() string { return cmp.Or(l.endpoints, l.name) }
 func (l *Listener) Addr() *net.TCPAddr { return l.net.Addr().(*net.TCPAddr) }
 
 // Open returns how many connections the listener has.
-func (l *Listener) Open() int { return l.server.connections.open(l.name) }
+func (l *Listener) Open() int { return l.server.connections.openCount(l.name) }
 
 // keepAliveSeconds is how long a connection may be silent before TCP probes it, and also the time between probes. After
 // keepAliveProbes unanswered probes, the client's host is considered gone.
@@ -67,7 +67,7 @@ func (s *Server) Listen(ctx context.Context, o ListenerOptions) (*Listener, erro
 	if err := l.bind(ctx, o.Port); err != nil {
 		return nil, err
 	}
-	s.connections.add(l.name, l.interBroker)
+	s.connections.addListener(l.name, l.interBroker)
 	s.listeners = append(s.listeners, l)
 	return l, nil
 }
@@ -133,7 +133,7 @@ func (l *Listener) accept() {
 			}
 			nc.Close()
 		default:
-			if l.server.tooManyFrom(nc) {
+			if l.server.exceedsConnectionQuota(nc) {
 				l.server.connections.release(l.name, peerAddr(nc))
 				l.server.noteRefused(nc)
 				continue
@@ -204,9 +204,9 @@ func (s *Server) removeConn(c *Conn) {
 	if !known || c.listener.attached {
 		return
 	}
-	s.unauthenticated.leave(c)
+	s.unauthenticated.remove(c)
 	if c.represents.IsValid() { // constant, now that the connection is not in s.conns
-		s.connections.representedGone(c.listener.name, c.represents)
+		s.connections.releaseRepresented(c.listener.name, c.represents)
 		return
 	}
 	s.connections.release(c.listener.name, c.address())
@@ -249,7 +249,7 @@ func (s *Server) sweepLoop(ctx context.Context) {
 		case <-tick.C:
 			s.updateClock()
 		}
-		s.sweepArrivals(s.coarseNow.Load())
+		s.demoteSlowReservations(s.coarseNow.Load())
 		most := s.settings.Load().ConnectionsMaxIdle
 		if most < 0 {
 			most = time.Minute
@@ -264,10 +264,10 @@ func (s *Server) sweepLoop(ctx context.Context) {
 // flood of connections does not use up our file descriptors.
 const maxLingering = 1000
 
-// tooManyFrom applies the connection creation quota of the client's address (KIP-612), and reports whether the connection
+// exceedsConnectionQuota applies the connection creation quota of the client's address (KIP-612), and reports whether the connection
 // exceeds it. As in Apache Kafka, such a connection is not closed at once but after a delay of at most one quota window.
 // This slows down clients that connect again as soon as they are refused.
-func (s *Server) tooManyFrom(nc net.Conn) bool {
+func (s *Server) exceedsConnectionQuota(nc net.Conn) bool {
 	d := s.handler.ConnectionDelay(peerAddr(nc))
 	if d == 0 {
 		return false

@@ -6,7 +6,7 @@ import (
 )
 
 // MemoryPool limits the total memory held by the requests of all connections. For decoded requests the limit is
-// queued.max.request.bytes or, if that is not set, a default (see requestMemory). A connection whose next request does not
+// queued.max.request.bytes or, if that is not set, a default (see requestMemoryLimits). A connection whose next request does not
 // fit stops reading until other requests have been answered. A request is always admitted if the pool is otherwise empty.
 //
 // Waiting requests are admitted in arrival order. Each takes a ticket number, and only the request whose number equals the
@@ -64,9 +64,9 @@ func (p *MemoryPool) take(size int64) bool {
 	}
 }
 
-// add reserves size bytes without waiting, even beyond the limit. It is for a response that grows. Other requests then have
+// forceAcquire reserves size bytes without waiting, even beyond the limit. It is for a response that grows. Other requests then have
 // to wait.
-func (p *MemoryPool) add(size int64) { p.held.Add(size) }
+func (p *MemoryPool) forceAcquire(size int64) { p.held.Add(size) }
 
 // HasRoomToWait reports whether a request may keep its memory during a long wait, such as that of a fetch. It may if no
 // other request is waiting for memory and at least half of the pool is free. Long-waiting requests therefore never hold

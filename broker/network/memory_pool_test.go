@@ -46,7 +46,7 @@ func TestRequestsLeaveHalfOfTheMemoryLimit(t *testing.T) {
 		{0, 200 << 20, 100 << 20, 512 << 20}, // a request that is alone is not refused
 		{300 << 20, 200 << 20, 300 << 20, 300 << 20},
 	} {
-		if all, one := requestMemory(tt.configured, 100<<20, tt.processLimit); all != tt.all || one != tt.one {
+		if all, one := requestMemoryLimits(tt.configured, 100<<20, tt.processLimit); all != tt.all || one != tt.one {
 			t.Errorf("%d bytes configured, a limit of %d: %d for all, %d for one", tt.configured, tt.processLimit, all, one)
 		}
 	}

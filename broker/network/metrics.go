@@ -88,14 +88,14 @@ func (f *finishedRequests) add(m *Metrics, r *Request, now time.Time) {
 		bucket++
 	}
 	if f.count > 0 && (f.key != int(r.Key) || f.bucket != bucket || f.countedIn != r.countedIn) {
-		f.notify(m)
+		f.flushToMetrics(m)
 	}
 	f.key, f.bucket, f.countedIn = int(r.Key), bucket, r.countedIn
 	f.count++
 	f.nanos += int64(took)
 }
 
-func (f *finishedRequests) notify(m *Metrics) {
+func (f *finishedRequests) flushToMetrics(m *Metrics) {
 	if f.count == 0 {
 		return
 	}

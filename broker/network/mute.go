@@ -16,9 +16,9 @@ func (c *Conn) Mute(d time.Duration) {
 	}
 }
 
-// waitMuted sends the answers that are ready, and waits until the connection may be read. The reading goroutine calls it
+// waitWhileMuted sends the answers that are ready, and waits until the connection may be read. The reading goroutine calls it
 // before it begins a request.
-func (c *Conn) waitMuted() error {
+func (c *Conn) waitWhileMuted() error {
 	if err := c.flush(); err != nil {
 		return err
 	}

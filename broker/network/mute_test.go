@@ -12,7 +12,7 @@ func TestThrottledConnectionResumes(t *testing.T) {
 	c := &Conn{server: s, handler: noRequests{}}
 	c.room.L = &c.mu
 	c.Mute(time.Millisecond)
-	if err := c.waitMuted(); err != nil {
+	if err := c.waitWhileMuted(); err != nil {
 		t.Fatal(err)
 	}
 	if until := c.mutedUntil.Load(); until != 0 {

@@ -75,13 +75,13 @@ func (o *outputBuffer) makeRoom(n int, stock *bufferPool) {
 		} else {
 			bigger = append(GetBuffer(need)[:0], o.bytes...)
 		}
-		o.dropBytes()
+		o.recycleBuffer()
 		o.bytes = bigger
 	}
 }
 
-// dropBytes returns the buffer to its pool, or empties it if it is small enough to be kept.
-func (o *outputBuffer) dropBytes() {
+// recycleBuffer returns the buffer to its pool, or empties it if it is small enough to be kept.
+func (o *outputBuffer) recycleBuffer() {
 	switch {
 	case o.buffer != nil:
 		o.buffer.put()
@@ -107,7 +107,7 @@ func (o *outputBuffer) release() {
 func (o *outputBuffer) reset() {
 	clear(o.regions)
 	o.regions = o.regions[:0]
-	o.dropBytes()
+	o.recycleBuffer()
 	if cap(o.regions) > 64 {
 		o.regions = nil
 	}
@@ -155,7 +155,7 @@ type writerState struct {
 
 func (s *writerState) init(c *Conn) {
 	s.conn = c
-	s.bytesFn, s.regionFn = s.tryBytes, s.tryRegion
+	s.bytesFn, s.regionFn = s.trySendBytes, s.trySendRegion
 }
 
 // write sends b. If more is true, other data follows at once, so the kernel should not send a packet for a response
@@ -185,9 +185,9 @@ func (c *Conn) write(b []byte, more bool) error {
 	return s.err
 }
 
-// tryBytes sends as many bytes as the socket accepts. It returns false if Go's network poller must wait until the socket is
+// trySendBytes sends as many bytes as the socket accepts. It returns false if Go's network poller must wait until the socket is
 // writable again.
-func (s *writerState) tryBytes(fd uintptr) bool {
+func (s *writerState) trySendBytes(fd uintptr) bool {
 	for len(s.bytes) > 0 {
 		n, err := sendMore(int(fd), s.bytes)
 		switch err {
@@ -228,8 +228,8 @@ func (c *Conn) writeRegion(region *log.Region) error {
 	return s.err
 }
 
-// tryRegion is like tryBytes, but sends a region of a log file.
-func (s *writerState) tryRegion(fd uintptr) bool {
+// trySendRegion is like trySendBytes, but sends a region of a log file.
+func (s *writerState) trySendRegion(fd uintptr) bool {
 	for s.left > 0 {
 		n, err := sendFile(int(fd), s.src, &s.pos, min(s.left, sendfileSlice))
 		switch {

@@ -117,7 +117,7 @@ func (r *Request) HangUp(reason error) {
 	r.Encoded = r.Encoded[:0]
 	r.Conn.logger().Warn("closing the connection", "api", r.APIName(), "version", r.Version,
 		"correlationId", r.CorrelationID, "clientId", r.ClientID, "reason", reason)
-	r.Conn.hangUpAfter(r)
+	r.Conn.closeAfterEarlierAnswers(r)
 }
 
 // CountIn also counts the request in m, beside the metrics of its API. A handler may call it once, before it answers.
@@ -153,7 +153,7 @@ const maxResponseMemory = 20 << 20
 func (r *Request) Charge(size int) bool {
 	r.Spend(size)
 	if size > 0 {
-		r.Conn.server.Memory.add(int64(size))
+		r.Conn.server.Memory.forceAcquire(int64(size))
 		r.Conn.mu.Lock()
 		r.admitted += int64(size)
 		r.Conn.mu.Unlock()

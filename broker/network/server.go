@@ -85,7 +85,7 @@ type Server struct {
 	unauthenticated *unauthenticatedClients
 	buffers         bufferPool
 	arrivals        *incomingMemory
-	clients         clientTable
+	clients         clientMemoryTable
 	converted       convertedMemory
 	lastRefused     atomic.Pointer[netip.Addr]
 	lingering       atomic.Int32 // refused connections that are still open
@@ -113,8 +113,8 @@ func New(o Options) *Server {
 	processLimit := debug.SetMemoryLimit(-1) // returns the limit and changes nothing
 	s := &Server{
 		options: o, logger: o.Logger, handler: o.Handler, started: time.Now(), conns: map[*Conn]struct{}{},
-		Timers: newTimers(), Memory: newMemoryPool(requestMemory(o.RequestMemoryBytes, o.MaxRequestBytes, processLimit)),
-		arrivals: newArrivals(processLimit), clients: clientTable{of: map[limit.Client]*clientMemory{}},
+		Timers: newTimers(), Memory: newMemoryPool(requestMemoryLimits(o.RequestMemoryBytes, o.MaxRequestBytes, processLimit)),
+		arrivals: newIncomingMemory(processLimit), clients: clientMemoryTable{of: map[limit.Client]*clientMemory{}},
 	}
 	s.converted.limit = s.Memory.limit / 2
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -125,15 +125,15 @@ func New(o Options) *Server {
 	s.buffers.left.Store(maxBuffers)
 	s.connections = newConnectionLimits(o.RateWindow, o.RateWindows, s.logger)
 	if files, _, err := platform.OpenFileLimit(); err == nil {
-		s.connections.maxFiles = connectionFiles(files, o.ReservedFiles)
+		s.connections.maxFiles = connectionFDLimit(files, o.ReservedFiles)
 	}
 	s.connections.configure(s.ctx, &o.Settings)
 	return s
 }
 
-// connectionFiles returns how many file descriptors connections may use, given the limit for the whole process. The result
+// connectionFDLimit returns how many file descriptors connections may use, given the limit for the whole process. The result
 // is at least a quarter of that limit, because every client needs several connections.
-func connectionFiles(limit uint64, reserved int) int {
+func connectionFDLimit(limit uint64, reserved int) int {
 	files := int(min(limit, math.MaxInt32))
 	return max(files-reserved, files/4, 1)
 }
@@ -219,10 +219,10 @@ func (s *Server) CloseConnections(reason string, match func(*Session) bool) {
 	}
 }
 
-// requestMemory returns how much memory all decoded requests may hold together, and how much a single one may. Both are
+// requestMemoryLimits returns how much memory all decoded requests may hold together, and how much a single one may. Both are
 // the operator's setting if there is one. Otherwise there is room for a few of the largest requests, but half of the
 // process's memory limit is left to the rest of the broker.
-func requestMemory(configured int64, maxRequestBytes int, processLimit int64) (all, one int64) {
+func requestMemoryLimits(configured int64, maxRequestBytes int, processLimit int64) (all, one int64) {
 	if configured > 0 {
 		return configured, configured
 	}

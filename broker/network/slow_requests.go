@@ -15,10 +15,10 @@ const minRequestRate = 512
 // maxResponseStall is how long a client may go without reading any bytes of a response before its connection is closed.
 const maxResponseStall = 10 * time.Minute
 
-// slowRequest measures how fast the rest of a partially received request arrives. Only time spent waiting for the client
+// receiveRateMeter measures how fast the rest of a partially received request arrives. Only time spent waiting for the client
 // counts. Time in which the broker does not read, for example because the connection is muted, is excluded. Times are in
 // seconds of Server.coarseNow.
-type slowRequest struct {
+type receiveRateMeter struct {
 	// since is the start of the window while the broker is waiting for the client, and otherwise 0. sweepConnections reads
 	// it.
 	since atomic.Int64
@@ -29,8 +29,8 @@ type slowRequest struct {
 	bytes int   // bytes that have arrived in the window
 }
 
-// wait marks that the broker now waits for the rest of a request.
-func (p *slowRequest) wait(now int64) {
+// markWaiting marks that the broker now waits for the rest of a request.
+func (p *receiveRateMeter) markWaiting(now int64) {
 	if p.start == 0 {
 		p.start, p.bytes = now, 0
 	} else {
@@ -41,7 +41,7 @@ func (p *slowRequest) wait(now int64) {
 
 // countReceived counts n bytes that have arrived. It reports whether the current window now has enough bytes, in which case a new
 // window begins.
-func (p *slowRequest) countReceived(now int64, n, enough int) bool {
+func (p *receiveRateMeter) countReceived(now int64, n, enough int) bool {
 	p.since.Store(0)
 	p.left = now
 	p.bytes += n
@@ -53,10 +53,10 @@ func (p *slowRequest) countReceived(now int64, n, enough int) bool {
 }
 
 // markComplete marks that the request has arrived completely.
-func (p *slowRequest) markComplete() { p.start = 0 }
+func (p *receiveRateMeter) markComplete() { p.start = 0 }
 
 // tooSlow reports whether a window has passed in which too little has arrived.
-func (p *slowRequest) tooSlow(now int64) bool {
+func (p *receiveRateMeter) tooSlow(now int64) bool {
 	since := p.since.Load()
 	return since != 0 && now-since > int64(slowRequestWindow/time.Second)
 }

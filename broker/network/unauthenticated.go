@@ -70,7 +70,7 @@ func (u *unauthenticatedClients) admit(ctx context.Context, l *Listener, ip neti
 		u.mu.Lock()
 		if of := u.addresses[ip]; of != nil && of.Len() >= u.limits.connectionsPerIP {
 			oldest := of.Front().Value.(*Conn)
-			stalled := u.stalledLocked(oldest)
+			stalled := u.timeUntilStalledLocked(oldest)
 			u.mu.Unlock()
 			if stalled > 0 {
 				u.refused.Add(1)
@@ -85,7 +85,7 @@ func (u *unauthenticatedClients) admit(ctx context.Context, l *Listener, ip neti
 			return true
 		}
 		oldest := of.Front().Value.(*Conn)
-		wait := u.stalledLocked(oldest)
+		wait := u.timeUntilStalledLocked(oldest)
 		u.mu.Unlock()
 		if wait <= 0 {
 			u.close(oldest)
@@ -96,15 +96,15 @@ func (u *unauthenticatedClients) admit(ctx context.Context, l *Listener, ip neti
 	return false
 }
 
-// stalledLocked returns the time left until the connection counts as stalled. The result is 0 or less if it is already
+// timeUntilStalledLocked returns the time left until the connection counts as stalled. The result is 0 or less if it is already
 // stalled.
-func (u *unauthenticatedClients) stalledLocked(c *Conn) time.Duration {
+func (u *unauthenticatedClients) timeUntilStalledLocked(c *Conn) time.Duration {
 	return stalledAge - u.now().Sub(c.waiting.since)
 }
 
 func (u *unauthenticatedClients) close(c *Conn) {
 	u.shed.Add(1)
-	u.leave(c)
+	u.remove(c)
 	c.close()
 }
 
@@ -127,8 +127,8 @@ func (u *unauthenticatedClients) add(c *Conn) {
 	c.waiting.address = of.PushBack(c)
 }
 
-// leave removes a connection that has authenticated or is closed. It does nothing if the connection is not there.
-func (u *unauthenticatedClients) leave(c *Conn) {
+// remove removes a connection that has authenticated or is closed. It does nothing if the connection is not there.
+func (u *unauthenticatedClients) remove(c *Conn) {
 	if !c.listener.authenticates {
 		return
 	}
@@ -171,9 +171,9 @@ func (s *Server) Unauthenticated() Unauthenticated {
 	return Unauthenticated{Connections: u.count(), Bytes: u.heldMemory(), Refused: u.refused.Load(), Closed: u.shed.Load()}
 }
 
-// takeMemory reserves n more bytes for the unauthenticated clients of an address, and reports whether that was allowed. One
+// tryReserveMemory reserves n more bytes for the unauthenticated clients of an address, and reports whether that was allowed. One
 // network gets at most half of the limit.
-func (u *unauthenticatedClients) takeMemory(ip netip.Addr, n int) bool {
+func (u *unauthenticatedClients) tryReserveMemory(ip netip.Addr, n int) bool {
 	ip = limit.NetworkOf(ip)
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -185,7 +185,7 @@ func (u *unauthenticatedClients) takeMemory(ip netip.Addr, n int) bool {
 	return true
 }
 
-func (u *unauthenticatedClients) giveMemory(ip netip.Addr, n int) {
+func (u *unauthenticatedClients) releaseMemory(ip netip.Addr, n int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.memory.Add(limit.NetworkOf(ip), -n)

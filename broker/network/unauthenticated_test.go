@@ -51,8 +51,8 @@ func TestAStalledClientGivesItsPlaceAndABurstIsNotTurnedAway(t *testing.T) {
 		if u.admit(ctx, l, there) {
 			t.Fatal("the broker has stopped")
 		}
-		u.leave(last)
-		u.leave(last)
+		u.remove(last)
+		u.remove(last)
 		if u.count() != 3 || !u.admit(t.Context(), l, there) || u.shed.Load() != 1 || u.refused.Load() != 1 {
 			t.Fatal("a place was to be free", u.count(), u.shed.Load(), u.refused.Load())
 		}
@@ -88,7 +88,7 @@ func TestAClosedSocketWithUnreadBytesLosesNoAnswer(t *testing.T) {
 		return n == 10_000
 	})
 	server.Write([]byte("the answer"))
-	c.closeAfterResponse()
+	c.lingeringClose()
 	client.Write(make([]byte, 100))
 	buf := make([]byte, 100)
 	if n, err := client.Read(buf); err != nil || string(buf[:n]) != "the answer" {

@@ -18,9 +18,9 @@ import (
 
 // produce is one Produce request, from decoding to its response.
 //
-// The request either joins the connection's current [run] of requests that are appended together, or [produce.appendAll] appends
-// its records at once. If a partition cannot be acknowledged yet, [produce.wait] parks the request. The response is then
-// sent by the last acknowledgement ([produce.done]) or by the timeout ([produce.onTimeout]), whichever comes first. A produce
+// The request either joins the connection's current [coalescedRequests] of requests that are appended together, or [produce.appendAll] appends
+// its records at once. If a partition cannot be acknowledged yet, [produce.parkUntilAcked] parks the request. The response is then
+// sent by the last acknowledgement ([produce.onAck]) or by the timeout ([produce.onTimeout]), whichever comes first. A produce
 // value goes back to the pool only if its request was never parked.
 type produce struct {
 	h    *Handlers
@@ -35,7 +35,7 @@ type produce struct {
 	// append.
 	verified []verifiedPartition
 	passed   int          // number of entries in the slice above that verificationOf has moved past
-	left     atomic.Int32 // outstanding acknowledgements, plus one until produce.wait has registered them all
+	left     atomic.Int32 // outstanding acknowledgements, plus one until produce.parkUntilAcked has registered them all
 	expired  network.Timer
 	mu       sync.Mutex // guards the fields resp and ended while acknowledgements arrive
 	ended    bool
@@ -98,7 +98,7 @@ func (p *produce) appendAll() {
 	// cannot be verified.
 	requestErr := p.checkBatchHeaders()
 	if requestErr == nil && p.r.Version >= 3 && p.r.Version < 7 {
-		requestErr = p.unknownCodec(image)
+		requestErr = p.checkCodecs(image)
 	}
 	isInTransaction, deniedTxn := false, false
 	if requestErr == nil {
@@ -112,7 +112,7 @@ func (p *produce) appendAll() {
 		if len(asked.Partitions) == 0 {
 			continue // Apache Kafka also omits such a topic from the response
 		}
-		topic, name, id, refusal := p.topic(image, asked)
+		topic, name, id, refusal := p.findAuthorizedTopic(image, asked)
 		p.resp.AddTopic(name, id)
 		if deniedTxn {
 			refusal = protocol.ErrTransactionalIDAuthorizationFailed
@@ -126,26 +126,26 @@ func (p *produce) appendAll() {
 				err = p.append(image, topic, &asked.Partitions[i], out)
 			}
 			if err != nil {
-				p.fail(out, err, len(asked.Partitions[i].Records))
+				p.failPartition(out, err, len(asked.Partitions[i].Records))
 				p.c.target = cachedPartition{} // the partition may no longer be on this broker
 			}
 		}
 	}
 	p.endVerifications()
 	if p.req.Acks == 0 {
-		p.answerNothing()
+		p.finishAcksZero()
 		return
 	}
 	if len(p.waits) == 0 {
 		p.reply()
 		return
 	}
-	p.wait()
+	p.parkUntilAcked()
 }
 
-// topic finds the topic that the request names. refusal is the error code if the topic does not exist or the client may
+// findAuthorizedTopic finds the topic that the request names. refusal is the error code if the topic does not exist or the client may
 // not write to it.
-func (p *produce) topic(image *metadata.Image, asked *protocol.ProduceTopic) (topic *metadata.Topic, name string, id protocol.UUID, refusal protocol.ErrorCode) {
+func (p *produce) findAuthorizedTopic(image *metadata.Image, asked *protocol.ProduceTopic) (topic *metadata.Topic, name string, id protocol.UUID, refusal protocol.ErrorCode) {
 	topic = p.c.target.topicOf(image, p.r.Version, asked)
 	switch {
 	case topic != nil:
@@ -181,9 +181,9 @@ func (p *produce) checkBatchHeaders() error {
 	return nil
 }
 
-// unknownCodec returns the error for the whole request (v3–v6) if an existing partition gets a batch with an unknown
+// checkCodecs returns the error for the whole request (v3–v6) if an existing partition gets a batch with an unknown
 // codec. In later versions the log refuses the batch, and only its partition gets an error.
-func (p *produce) unknownCodec(image *metadata.Image) error {
+func (p *produce) checkCodecs(image *metadata.Image) error {
 	for t := range p.req.Topics {
 		asked := &p.req.Topics[t]
 		for i := range asked.Partitions {
@@ -191,7 +191,7 @@ func (p *produce) unknownCodec(image *metadata.Image) error {
 			if !protocol.HasUnknownCodec(records) {
 				continue
 			}
-			topic, _, _, refusal := p.topic(image, asked)
+			topic, _, _, refusal := p.findAuthorizedTopic(image, asked)
 			if refusal != protocol.None || p.c.target.partitionOf(p.h, image, topic, asked.Partitions[i].Index) == nil {
 				continue
 			}
@@ -254,7 +254,7 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 	if checks := p.c.target.checks; checks != (schemaChecks{}) {
 		if err := p.checkSchemaIDs(checks, partition, topic.Name, asked.Records); err != nil {
 			if errors.Is(err, protocol.ErrNotEnoughReplicas) {
-				keepPlace(partition, asked.Records)
+				preserveProducerOrder(partition, asked.Records)
 			}
 			p.h.Metrics.CountProduces(partition, 1)
 			return p.onAppended(partition, nil, err, out)
@@ -312,8 +312,8 @@ func (p *produce) onAppended(partition *replication.Partition, info *log.AppendI
 	return nil
 }
 
-// fail puts an error into a partition's answer. size is the size of the refused records.
-func (p *produce) fail(out *protocol.ProduceResponsePartition, err error, size int) {
+// failPartition puts an error into a partition's answer. size is the size of the refused records.
+func (p *produce) failPartition(out *protocol.ProduceResponsePartition, err error, size int) {
 	p.failed = true
 	out.ErrorCode = request.CodeOf(err)
 	if out.ErrorCode == protocol.ErrMessageTooLarge {
@@ -366,9 +366,9 @@ func (p *produce) encode() {
 
 var errNoAcks = errors.New("a produce request with acks=0 failed")
 
-// answerNothing ends a request with acks=0, which has no response. After an error it closes the connection, because the
+// finishAcksZero ends a request with acks=0, which has no response. After an error it closes the connection, because the
 // producer could not learn of the error otherwise.
-func (p *produce) answerNothing() {
+func (p *produce) finishAcksZero() {
 	r, failed := p.r, p.failed
 	request.ThrottleMs(r)
 	p.release()
@@ -379,8 +379,8 @@ func (p *produce) answerNothing() {
 	r.ReplyNothing()
 }
 
-// wait parks the request until every partition has its acknowledgement or the timeout has passed.
-func (p *produce) wait() {
+// parkUntilAcked parks the request until every partition has its acknowledgement or the timeout has passed.
+func (p *produce) parkUntilAcked() {
 	timeout := time.Duration(p.req.TimeoutMs) * time.Millisecond
 	p.req.Reset() // its slices point into the connection's buffer, which the next request will use
 	p.left.Store(int32(len(p.waits)) + 1)
@@ -388,14 +388,14 @@ func (p *produce) wait() {
 	for i := range p.waits {
 		w := p.waits[i]
 		w.ack.GaveUp = &p.gaveUp
-		w.partition.When(w.ack, func(err error) { p.done(w.index, err) })
+		w.partition.When(w.ack, func(err error) { p.onAck(w.index, err) })
 	}
-	p.done(-1, nil)
+	p.onAck(-1, nil)
 }
 
-// done is called once for each acknowledgement, and once more by produce.wait after it has registered all callbacks. The
+// onAck is called once for each acknowledgement, and once more by produce.parkUntilAcked after it has registered all callbacks. The
 // last call sends the response, unless produce.onTimeout has already sent it.
-func (p *produce) done(index int, err error) {
+func (p *produce) onAck(index int, err error) {
 	if err != nil {
 		p.mu.Lock()
 		if !p.ended {
@@ -412,7 +412,7 @@ func (p *produce) done(index int, err error) {
 	p.mu.Unlock()
 	if !ended {
 		p.h.Sockets.Timers.Stop(&p.expired)
-		p.sendWaited()
+		p.replyToParked()
 	}
 }
 
@@ -436,12 +436,12 @@ func (p *produce) onTimeout() {
 	for _, w := range p.waits {
 		w.partition.NoteGaveUp()
 	}
-	p.sendWaited()
+	p.replyToParked()
 }
 
-// sendWaited sends the response to a request that was parked. It does not return p to the pool, because an acknowledgement
+// replyToParked sends the response to a request that was parked. It does not return p to the pool, because an acknowledgement
 // that arrives after the timeout still calls p.done.
-func (p *produce) sendWaited() {
+func (p *produce) replyToParked() {
 	r := p.r
 	p.resp.ThrottleMs = request.ThrottleMs(r)
 	r.Encoded = p.resp.AppendFrame(r.Encoded[:0], r.Version, r.CorrelationID)

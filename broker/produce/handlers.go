@@ -40,7 +40,7 @@ func New(c *request.Context, opts Options) *Handlers {
 type Connection struct {
 	h      *Handlers
 	conn   *network.Conn
-	run    *run // requests to append together, or nil
+	run    *coalescedRequests // requests to append together, or nil
 	target cachedPartition
 }
 

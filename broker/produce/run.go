@@ -14,13 +14,13 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// run is a series of Produce requests of one connection that arrived in one socket read and write to the same partition.
+// coalescedRequests is a series of Produce requests of one connection that arrived in one socket read and write to the same partition.
 // Their records are appended together as soon as the read buffer holds no further request for the run. So a client that
 // keeps several small requests in flight costs only one append. The requests are answered in order, like all others.
 //
 // Invariant: the request bodies point into the connection's read buffer, so the run must be flushed before that buffer
 // changes.
-type run struct {
+type coalescedRequests struct {
 	partition *replication.Partition
 	acks      int16
 	produces  []*produce
@@ -31,7 +31,7 @@ type run struct {
 // maxRun bounds the requests of a run, and so the time until the first one gets its answer.
 const maxRun = 64
 
-var runs = sync.Pool{New: func() any { return new(run) }}
+var runs = sync.Pool{New: func() any { return new(coalescedRequests) }}
 
 // cachedPartition caches the partition to which a connection last produced. Most connections use few partitions, and the metadata
 // rarely changes. The cache holds only the version of the metadata image: with a pointer, an idle connection would keep an
@@ -44,20 +44,20 @@ type cachedPartition struct {
 	partition *replication.Partition
 }
 
-// isOf reports whether the cached topic comes from this image.
-func (t *cachedPartition) isOf(image *metadata.Image) bool {
+// isFromImage reports whether the cached topic comes from this image.
+func (t *cachedPartition) isFromImage(image *metadata.Image) bool {
 	return t.topic != nil && t.version == image.Version()
 }
 
 // topicOf returns the topic that the request names by name, or by id from v13 on; nil if it does not exist.
 func (t *cachedPartition) topicOf(image *metadata.Image, version int16, asked *protocol.ProduceTopic) *metadata.Topic {
 	if version >= 13 {
-		if t.isOf(image) && t.topic.ID == asked.ID {
+		if t.isFromImage(image) && t.topic.ID == asked.ID {
 			return t.topic
 		}
 		return image.TopicByID(asked.ID)
 	}
-	if t.isOf(image) && t.topic.Name == string(asked.Name) {
+	if t.isFromImage(image) && t.topic.Name == string(asked.Name) {
 		return t.topic
 	}
 	return image.TopicBytes(asked.Name)
@@ -66,14 +66,14 @@ func (t *cachedPartition) topicOf(image *metadata.Image, version int16, asked *p
 // partitionOf returns a partition of a topic, or nil if this broker does not host it. If it finds the partition, it also
 // updates the cache, so t.checks then holds the topic's settings.
 func (t *cachedPartition) partitionOf(h *Handlers, image *metadata.Image, topic *metadata.Topic, index int32) *replication.Partition {
-	if t.isOf(image) && t.topic == topic && t.index == index {
+	if t.isFromImage(image) && t.topic == topic && t.index == index {
 		return t.partition
 	}
 	partition := h.Replicas.Get(topic.Name, index)
 	if partition == nil {
 		return nil
 	}
-	if !t.isOf(image) || t.topic != topic {
+	if !t.isFromImage(image) || t.topic != topic {
 		*t = cachedPartition{version: image.Version(), topic: topic, checks: h.schemaChecksOf(image, topic.Name)}
 	}
 	t.index, t.partition = index, partition
@@ -120,7 +120,7 @@ func (c *Connection) joinRun(p *produce) bool {
 		}
 	}
 	if c.run == nil {
-		c.run = runs.Get().(*run)
+		c.run = runs.Get().(*coalescedRequests)
 		c.run.partition, c.run.acks = partition, p.req.Acks
 	}
 	p.resp.AddTopic(topic.Name, topic.ID)
@@ -144,7 +144,7 @@ func (c *Connection) Flush() {
 		a := &run.group[i]
 		out := &p.resp.Partitions[0]
 		if err := p.onAppended(run.partition, &a.Info, a.Err, out); err != nil {
-			p.fail(out, err, len(a.Records))
+			p.failPartition(out, err, len(a.Records))
 			c.target = cachedPartition{} // the partition may no longer be on this broker
 		} else if !a.Info.Duplicate {
 			bytes, records = bytes+a.Info.Size, records+a.Info.RecordCount
@@ -154,7 +154,7 @@ func (c *Connection) Flush() {
 	c.h.Metrics.MessagesIn.Add(int64(records))
 	for _, p := range run.produces {
 		if len(p.waits) > 0 {
-			p.wait()
+			p.parkUntilAcked()
 			continue
 		}
 		r := p.r // encode releases p
@@ -165,10 +165,10 @@ func (c *Connection) Flush() {
 	run.release()
 }
 
-func (r *run) release() {
+func (r *coalescedRequests) release() {
 	clear(r.produces)
 	clear(r.group)
 	clear(r.answered)
-	*r = run{produces: r.produces[:0], group: r.group[:0], answered: r.answered[:0]}
+	*r = coalescedRequests{produces: r.produces[:0], group: r.group[:0], answered: r.answered[:0]}
 	runs.Put(r)
 }

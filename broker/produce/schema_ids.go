@@ -43,11 +43,11 @@ func schemaID(data []byte) int32 {
 	return max(0, int32(binary.BigEndian.Uint32(data[1:])))
 }
 
-// checkedPart is the keys or the values of a batch.
-type checkedPart struct {
+// keysOrValues is the keys or the values of a batch.
+type keysOrValues struct {
 	name string // "key" or "value"
 	of   func(*protocol.Record) []byte
-	// unknown starts as the set of all schema ids in this part of the batch. removeKnown then deletes the ids that the
+	// unknown starts as the set of all schema ids in this part of the batch. removeKnownSchemaIDs then deletes the ids that the
 	// registry knows, which leaves the unknown ones.
 	unknown map[int32]bool
 }
@@ -64,14 +64,14 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 		return err
 	}
 	limits := l.Config()
-	var parts []checkedPart
+	var parts []keysOrValues
 	if checks.keys {
-		parts = append(parts, checkedPart{"key", func(r *protocol.Record) []byte { return r.Key }, map[int32]bool{}})
+		parts = append(parts, keysOrValues{"key", func(r *protocol.Record) []byte { return r.Key }, map[int32]bool{}})
 	}
 	if checks.values {
-		parts = append(parts, checkedPart{"value", func(r *protocol.Record) []byte { return r.Value }, map[int32]bool{}})
+		parts = append(parts, keysOrValues{"value", func(r *protocol.Record) []byte { return r.Value }, map[int32]bool{}})
 	}
-	err = walkAll(records, limits, func(r *protocol.Record) error {
+	err = forEachRecord(records, limits, func(r *protocol.Record) error {
 		for _, part := range parts {
 			if data := part.of(r); data != nil {
 				if part.unknown[schemaID(data)] = true; len(part.unknown) > maxSchemaIDs {
@@ -87,7 +87,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	for _, part := range parts {
 		subject := topic + "-" + part.name
 		if len(part.unknown) > 0 && !part.unknown[0] {
-			if err := p.removeKnown(subject, part.unknown); err != nil {
+			if err := p.removeKnownSchemaIDs(subject, part.unknown); err != nil {
 				// Clients retry after this error without refreshing their metadata.
 				return protocol.Errorf(protocol.ErrNotEnoughReplicas, "The schemas of the subject %s cannot be read now: %v", subject, err)
 			}
@@ -99,9 +99,9 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	return nil
 }
 
-// keepPlace preserves a producer's order after a retriable error: the log will reject the producer's later batches until
+// preserveProducerOrder preserves a producer's order after a retriable error: the log will reject the producer's later batches until
 // this one has been resent.
-func keepPlace(partition *replication.Partition, records []byte) {
+func preserveProducerOrder(partition *replication.Partition, records []byte) {
 	h, err := protocol.ParseRecordBatch(records)
 	if err != nil || !h.HasProducerID() {
 		return
@@ -111,7 +111,7 @@ func keepPlace(partition *replication.Partition, records []byte) {
 	}
 }
 
-func (p *produce) removeKnown(subject string, ids map[int32]bool) error {
+func (p *produce) removeKnownSchemaIDs(subject string, ids map[int32]bool) error {
 	if p.schemaDeadline.IsZero() {
 		p.schemaDeadline = time.Now().Add(schemaWait)
 	}
@@ -122,10 +122,10 @@ func (p *produce) removeKnown(subject string, ids map[int32]bool) error {
 
 // unknownSchemaError returns an error that lists the records with unknown schema ids. If any record has no id at all, the registry
 // was not queried and the other ids are unchecked. The error then lists only the records without an id.
-func (part *checkedPart) unknownSchemaError(subject string, records []byte, limits *log.Config) error {
+func (part *keysOrValues) unknownSchemaError(subject string, records []byte, limits *log.Config) error {
 	refused := &protocol.InvalidRecordsError{}
 	index := int32(-1)
-	err := walkAll(records, limits, func(r *protocol.Record) error {
+	err := forEachRecord(records, limits, func(r *protocol.Record) error {
 		index++
 		data := part.of(r)
 		if id := schemaID(data); data != nil && len(refused.Records) < maxNamedRecords {
@@ -146,9 +146,9 @@ func (part *checkedPart) unknownSchemaError(subject string, records []byte, limi
 	return refused
 }
 
-// walkAll calls fn for each record of a batch or message set. It returns an error for data that it cannot parse, so that
+// forEachRecord calls fn for each record of a batch or message set. It returns an error for data that it cannot parse, so that
 // no record reaches the log unchecked. It applies the topic's size limits before it decompresses.
-func walkAll(records []byte, limits *log.Config, fn func(*protocol.Record) error) error {
+func forEachRecord(records []byte, limits *log.Config, fn func(*protocol.Record) error) error {
 	for len(records) > 0 {
 		h, err := protocol.ParseBatch(records)
 		if err != nil || h.Size() > len(records) || h.Magic >= 2 && protocol.CheckBatchCRC(records[:h.Size()]) != nil {

@@ -60,7 +60,7 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 		}
 	}
 	if len(unopened) > 0 {
-		p.askCoordinator(producer, unopened)
+		p.verifyWithCoordinator(producer, unopened)
 	}
 	return nil
 }
@@ -81,9 +81,9 @@ func (v *verifiedPartition) startVerification(hosted *replication.Partition, pro
 	v.verification, v.isOpen, v.err = l.BeginVerification(producer.ID, producer.Epoch, sequence)
 }
 
-// askCoordinator asks the transaction coordinator about the partitions in which the producer has no open transaction yet.
+// verifyWithCoordinator asks the transaction coordinator about the partitions in which the producer has no open transaction yet.
 // It notes an error for each partition that the producer must not write to.
-func (p *produce) askCoordinator(producer txn.Producer, unopened []protocol.TopicPartition) {
+func (p *produce) verifyWithCoordinator(producer txn.Producer, unopened []protocol.TopicPartition) {
 	w := txn.Write{ID: string(p.req.TransactionalID), Producer: producer}
 	if p.r.Version >= firstOfTransactionVersion2 {
 		w.Version = 2

@@ -28,9 +28,9 @@ type cachedSensor struct {
 	known  bool
 }
 
-// find returns the sensor and the limit for the client's quota of the given kind. The sensor is nil if no such quota
+// sensorAndLimit returns the sensor and the limit for the client's quota of the given kind. The sensor is nil if no such quota
 // applies.
-func (c *Client) find(m *Manager, kind Kind, user, clientID string, now time.Time) (*sensor, float64) {
+func (c *Client) sensorAndLimit(m *Manager, kind Kind, user, clientID string, now time.Time) (*sensor, float64) {
 	l := m.limits.Load()
 	if !l.Any(kind) {
 		return nil, 0
@@ -61,7 +61,7 @@ func (c *Client) dropSensor(kind Kind) {
 // lockSensor returns the client's sensor with its lock held, nil if it has no quota.
 func (c *Client) lockSensor(m *Manager, kind Kind, user, clientID string, now time.Time) *sensor {
 	for {
-		s, bound := c.find(m, kind, user, clientID, now)
+		s, bound := c.sensorAndLimit(m, kind, user, clientID, now)
 		if s == nil {
 			return nil
 		}
@@ -85,7 +85,7 @@ func (c *Client) Record(m *Manager, kind Kind, user, clientID string, amount flo
 	}
 	defer s.mu.Unlock()
 	if kind == ControllerMutation {
-		s.spend(m, amount, now)
+		s.spendTokens(m, amount, now)
 		return s.recordThrottle(s.bucket.throttleMs(s.bound))
 	}
 	nowMs := m.elapsedMs(now)
@@ -122,15 +122,15 @@ func (c *Client) Admit(m *Manager, user, clientID string, amount float64, now ti
 		return 0, true
 	}
 	defer s.mu.Unlock()
-	s.spend(m, 0, now)
+	s.spendTokens(m, 0, now)
 	if s.bucket.tokens < 0 {
 		return s.recordThrottle(s.bucket.throttleMs(s.bound)), false
 	}
-	s.spend(m, amount, now)
+	s.spendTokens(m, amount, now)
 	return s.recordThrottle(s.bucket.throttleMs(s.bound)), true
 }
 
-func (s *sensor) spend(m *Manager, amount float64, now time.Time) {
+func (s *sensor) spendTokens(m *Manager, amount float64, now time.Time) {
 	burst := float64(m.opts.ControllerWindows) * m.opts.ControllerWindowSize.Seconds() * s.bound
 	s.bucket.refill(m.elapsedMs(now), s.bound, burst)
 	s.bucket.tokens = min(burst, s.bucket.tokens-amount)
@@ -139,7 +139,7 @@ func (s *sensor) spend(m *Manager, amount float64, now time.Time) {
 // MaxFetchBytes returns how many bytes one fetch response may carry: as much as the quota allows in a whole window. It reports
 // false if there is no quota.
 func (c *Client) MaxFetchBytes(m *Manager, user, clientID string, now time.Time) (int64, bool) {
-	s, bound := c.find(m, Fetch, user, clientID, now)
+	s, bound := c.sensorAndLimit(m, Fetch, user, clientID, now)
 	if s == nil {
 		return 0, false
 	}

@@ -60,7 +60,7 @@ func NewLimits(quotas iter.Seq2[metadata.QuotaEntity, map[string]float64]) *Limi
 // Any reports whether there is any quota of the kind.
 func (l *Limits) Any(kind Kind) bool { return len(l.byKind[kind]) > 0 }
 
-func named(name string) metadata.QuotaName { return metadata.QuotaName{Set: true, Name: name} }
+func namedQuota(name string) metadata.QuotaName { return metadata.QuotaName{Set: true, Name: name} }
 
 var byDefault = metadata.QuotaName{Set: true}
 
@@ -72,7 +72,7 @@ func (l *Limits) Find(kind Kind, user, clientID string) (bound float64, shared m
 	if len(of) == 0 {
 		return 0, shared, false
 	}
-	u, c := named(user), named(clientID)
+	u, c := namedQuota(user), namedQuota(clientID)
 	for _, try := range [...]struct{ entry, shared metadata.QuotaEntity }{
 		{metadata.QuotaEntity{User: u, ClientID: c}, metadata.QuotaEntity{User: u, ClientID: c}},
 		{metadata.QuotaEntity{User: u, ClientID: byDefault}, metadata.QuotaEntity{User: u, ClientID: c}},
@@ -96,7 +96,7 @@ func (l *Limits) Find(kind Kind, user, clientID string) (bound float64, shared m
 // FindIP returns the bound for an address's connections.
 func (l *Limits) FindIP(ip string) (bound float64, ok bool) {
 	of := l.byKind[ConnectionCreation]
-	if bound, ok = of[metadata.QuotaEntity{IP: named(ip)}]; !ok {
+	if bound, ok = of[metadata.QuotaEntity{IP: namedQuota(ip)}]; !ok {
 		bound, ok = of[metadata.QuotaEntity{IP: byDefault}]
 	}
 	return bound, ok

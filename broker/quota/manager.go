@@ -38,7 +38,7 @@ type Manager struct {
 
 	mu      sync.Mutex
 	sensors map[sensorKey]*sensor
-	places  limit.FairShare[limit.Client] // limits the sensors per client, except overflow sensors (see standsForOthers)
+	places  limit.FairShare[limit.Client] // limits the sensors per client, except overflow sensors (see isOverflow)
 	lookMs  int64                         // the earliest time for the next search for idle sensors
 }
 
@@ -102,7 +102,7 @@ func (m *Manager) sensorOf(key sensorKey, by limit.Client, now time.Time) *senso
 		m.lookMs = nowMs + 1000 // otherwise each new client id would trigger a scan of all sensors
 	}
 	if !m.places.Take(by) {
-		key = sensorKey{kind: key.kind, entity: metadata.QuotaEntity{User: named(by.Principal.Name)}, others: by}
+		key = sensorKey{kind: key.kind, entity: metadata.QuotaEntity{User: namedQuota(by.Principal.Name)}, others: by}
 		if m.sensors[key] == nil && len(m.sensors) >= 4*m.opts.MaxSensors {
 			key = sensorKey{kind: key.kind}
 		}
@@ -115,9 +115,9 @@ func (m *Manager) sensorOf(key sensorKey, by limit.Client, now time.Time) *senso
 	return s
 }
 
-// standsForOthers reports whether this is an overflow sensor, which is shared because the table had no room for separate
+// isOverflow reports whether this is an overflow sensor, which is shared because the table had no room for separate
 // ones.
-func (k *sensorKey) standsForOthers() bool {
+func (k *sensorKey) isOverflow() bool {
 	return k.others != limit.Client{} || k.entity == metadata.QuotaEntity{}
 }
 
@@ -140,7 +140,7 @@ func (m *Manager) expireLocked(now time.Time) {
 		if s.lastMs <= limit {
 			s.dead = true
 			delete(m.sensors, key)
-			if !key.standsForOthers() {
+			if !key.isOverflow() {
 				m.places.Add(s.owner, -1)
 			}
 		}
@@ -162,7 +162,7 @@ func (m *Manager) RecordConnection(ip netip.Addr, now time.Time) time.Duration {
 	if !ok {
 		return 0
 	}
-	s := m.sensorOf(sensorKey{kind: ConnectionCreation, entity: metadata.QuotaEntity{IP: named(ip.String())}}, limit.ByNetwork("", ip), now)
+	s := m.sensorOf(sensorKey{kind: ConnectionCreation, entity: metadata.QuotaEntity{IP: namedQuota(ip.String())}}, limit.ByNetwork("", ip), now)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	nowMs := m.elapsedMs(now)
@@ -216,11 +216,11 @@ func (m *Manager) Usages(now time.Time) []Usage {
 		usages[i] = u
 	}
 	slices.SortFunc(usages, func(a, b Usage) int {
-		return cmp.Or(cmp.Compare(b.Waited, a.Waited), cmp.Compare(a.Kind, b.Kind), cmp.Compare(entityText(a.Entity), entityText(b.Entity)))
+		return cmp.Or(cmp.Compare(b.Waited, a.Waited), cmp.Compare(a.Kind, b.Kind), cmp.Compare(entityKeyString(a.Entity), entityKeyString(b.Entity)))
 	})
 	return usages
 }
 
-func entityText(e metadata.QuotaEntity) string {
+func entityKeyString(e metadata.QuotaEntity) string {
 	return e.User.Name + "\x00" + e.ClientID.Name + "\x00" + e.IP.Name
 }

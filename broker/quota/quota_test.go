@@ -21,7 +21,7 @@ func entity(user, client string) metadata.QuotaEntity {
 		case "*":
 			return byDefault
 		default:
-			return named(s)
+			return namedQuota(s)
 		}
 	}
 	return metadata.QuotaEntity{User: part(user), ClientID: part(client)}
@@ -157,7 +157,7 @@ func TestControllerMutationsSaveUpAndGoIntoDebt(t *testing.T) {
 func TestConnectionsOfAnAddressOverItsRateAreNotCounted(t *testing.T) {
 	m := NewManager(Options{})
 	m.SetLimits(NewLimits(maps.All(map[metadata.QuotaEntity]map[string]float64{
-		{IP: byDefault}: {"connection_creation_rate": 1}, {IP: named("10.0.0.1")}: {"connection_creation_rate": 100}})))
+		{IP: byDefault}: {"connection_creation_rate": 1}, {IP: namedQuota("10.0.0.1")}: {"connection_creation_rate": 100}})))
 	for i := range 10 {
 		if d := m.RecordConnection(netip.MustParseAddr("10.0.0.9"), at(0)); d != 0 {
 			t.Fatalf("connection %d waits %v", i, d)
@@ -293,7 +293,7 @@ func BenchmarkRecord(b *testing.B) {
 // Every spelling of an address is that address.
 func TestTheQuotaOfAnAddressIsFoundHoweverItIsSpelt(t *testing.T) {
 	for spelt, ip := range map[string]string{"0:0:0:0:0:0:0:1": "::1", "FD00::0001": "fd00::1", "::ffff:10.0.0.1": "10.0.0.1", "10.0.0.2": "10.0.0.2"} {
-		l := limitsOf("connection_creation_rate", map[metadata.QuotaEntity]float64{{IP: named(spelt)}: 5})
+		l := limitsOf("connection_creation_rate", map[metadata.QuotaEntity]float64{{IP: namedQuota(spelt)}: 5})
 		if bound, ok := l.FindIP(ip); !ok || bound != 5 {
 			t.Errorf("%s: %v %v for %s", spelt, bound, ok, ip)
 		}

@@ -61,7 +61,7 @@ const evenCredit = 20 * time.Millisecond
 func (e *SmoothLimiter) Record(bytes, bytesPerSecond int64, now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.payLocked(float64(bytesPerSecond), now)
+	e.refillLocked(float64(bytesPerSecond), now)
 	e.owed += float64(bytes)
 }
 
@@ -69,11 +69,11 @@ func (e *SmoothLimiter) Record(bytes, bytesPerSecond int64, now time.Time) {
 func (e *SmoothLimiter) Wait(bytesPerSecond int64, now time.Time) time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.payLocked(float64(bytesPerSecond), now)
+	e.refillLocked(float64(bytesPerSecond), now)
 	return time.Duration(min(max(0, e.owed)/float64(bytesPerSecond), time.Hour.Seconds()) * float64(time.Second))
 }
 
-func (e *SmoothLimiter) payLocked(rate float64, now time.Time) {
+func (e *SmoothLimiter) refillLocked(rate float64, now time.Time) {
 	if now.After(e.at) {
 		e.owed, e.at = max(e.owed-rate*now.Sub(e.at).Seconds(), -rate*evenCredit.Seconds()), now
 	}

@@ -25,7 +25,7 @@ type Right struct {
 type Rights [network.MaxAPIKey][]Right
 
 // NodePrincipal is the principal of a node that has proved that it knows the cluster's secret. A client can have the same
-// principal only through a delegation token, which decideByProof checks for.
+// principal only through a delegation token, which decideByClusterSecret checks for.
 var NodePrincipal = auth.Principal{Type: "Node", Name: "cluster"}
 
 // Authorize reports whether the request's principal may do op to resource. A refusal is logged
@@ -36,7 +36,7 @@ func (c *Context) Authorize(r *network.Request, op acl.Operation, resource acl.R
 	if d.Refused() {
 		c.reportRefusal(r, op, resource, d)
 	} else if c.ACLs != nil && c.Logger.Enabled(context.Background(), slog.LevelDebug) {
-		a := action(r, op, resource)
+		a := newACLAction(r, op, resource)
 		c.Logger.Debug(string(a.AppendLog(nil, d)))
 	}
 	return d.Allowed
@@ -64,7 +64,7 @@ func (c *Context) DecideAny(r *network.Request, op acl.Operation, t acl.Resource
 }
 
 func (c *Context) decide(r *network.Request, op acl.Operation, resource acl.Resource) acl.Decision {
-	if d, decided := c.decideByProof(r, op); decided {
+	if d, decided := c.decideByClusterSecret(r, op); decided {
 		return d
 	}
 	if c.ACLs == nil {
@@ -83,16 +83,16 @@ func (c *Context) IsBetweenNodes(s *network.Session, key int16) bool {
 	if key < 0 || key >= network.MaxAPIKey || !slices.Contains(c.Rights[key], Right{acl.ClusterAction, acl.ClusterResource}) {
 		return false
 	}
-	if d, decided := c.decideByProof(&network.Request{Session: s}, acl.ClusterAction); decided {
+	if d, decided := c.decideByClusterSecret(&network.Request{Session: s}, acl.ClusterAction); decided {
 		return d.Allowed
 	}
 	return c.Access.Authorize(s.Principal, s.Host, acl.ClusterAction, acl.Cluster()).Allowed
 }
 
-// decideByProof makes the decisions that depend on the cluster secret (barnabas.cluster.secret), if there is one. A node
+// decideByClusterSecret makes the decisions that depend on the cluster secret (barnabas.cluster.secret), if there is one. A node
 // that has proved that it knows the secret may do everything, as Apache Kafka's brokers may by being super users. All
 // other clients are denied ClusterAction, regardless of ACLs.
-func (c *Context) decideByProof(r *network.Request, op acl.Operation) (d acl.Decision, decided bool) {
+func (c *Context) decideByClusterSecret(r *network.Request, op acl.Operation) (d acl.Decision, decided bool) {
 	if !c.ByProof {
 		return d, false
 	}
@@ -132,7 +132,7 @@ func (c *Context) Operations(r *network.Request, resource acl.Resource) int32 {
 const OperationsNotAsked = -2147483648
 
 func (c *Context) reportRefusal(r *network.Request, op acl.Operation, resource acl.Resource, d acl.Decision) {
-	c.logRefusal(action(r, op, resource), d, func(kind audit.Kind, outcome audit.Outcome) audit.Event { return Event(r, kind, outcome) })
+	c.logRefusal(newACLAction(r, op, resource), d, func(kind audit.Kind, outcome audit.Outcome) audit.Event { return Event(r, kind, outcome) })
 }
 
 // logRefusal logs and audits a refusal, together with the command that would allow the request. If a client repeats the
@@ -147,25 +147,25 @@ func (c *Context) logRefusal(a acl.Action, d acl.Decision, event func(audit.Kind
 		e.Operation = a.Operation.Name()
 		e.Resource = a.Resource.String()
 		e.Rule = d.Rule()
-		e.Grant = grantCommand(&a, d)
+		e.Grant = aclGrantCommand(&a, d)
 		e.DryRun = d.DryRun
 		c.Audit.RecordAsync(e)
 	}
 	if skipped, ok := c.Refusals.Allow(a.Principal.String()+" "+limit.NetworkOf(a.Host).String(), a.Operation.String()+" "+a.API, a.Host.String()+" "+a.Resource.String(), time.Now()); ok {
-		c.Logger.Info(string(a.AppendLog(nil, d)), "grant", grantCommand(&a, d), "dryRun", d.DryRun, "repeated", skipped)
+		c.Logger.Info(string(a.AppendLog(nil, d)), "grant", aclGrantCommand(&a, d), "dryRun", d.DryRun, "repeated", skipped)
 	}
 }
 
-// grantCommand returns the command that would allow a client's request. It returns "" if the principal or resource is
+// aclGrantCommand returns the command that would allow a client's request. It returns "" if the principal or resource is
 // named *. The client chooses these names, and an ACL for * would allow far more than this request.
-func grantCommand(a *acl.Action, d acl.Decision) string {
+func aclGrantCommand(a *acl.Action, d acl.Decision) string {
 	if d.Reason != acl.MatchingACL && (strings.TrimSpace(a.Resource.Name) == acl.Wildcard || strings.TrimSpace(a.Principal.Name) == acl.Wildcard) {
 		return ""
 	}
 	return a.GrantCommand(d)
 }
 
-func action(r *network.Request, op acl.Operation, resource acl.Resource) acl.Action {
+func newACLAction(r *network.Request, op acl.Operation, resource acl.Resource) acl.Action {
 	return acl.Action{Principal: r.Session.Principal, Host: r.Session.Host, Operation: op, Resource: resource, API: r.API.Name, RefCount: 1}
 }
 

@@ -44,7 +44,7 @@ func (c *Caller) May(op acl.Operation, resource acl.Resource) bool {
 	d := c.decide(op, resource)
 	if d.Refused() {
 		a := acl.Action{Principal: c.Principal, Host: c.Host, Operation: op, Resource: resource, API: c.API, RefCount: 1}
-		c.Context.logRefusal(a, d, c.event)
+		c.Context.logRefusal(a, d, c.newAuditEvent)
 	}
 	return d.Allowed
 }
@@ -74,7 +74,7 @@ func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 	dryRun := x.ACLs != nil && x.ACLs.Options().DryRun
 	x.Metrics.RefusedAuthorizations.Add(1)
 	if x.Audit.Enabled() {
-		e := c.event(audit.Authorization, audit.Denied)
+		e := c.newAuditEvent(audit.Authorization, audit.Denied)
 		e.Operation = op.Name()
 		e.Resource = what
 		e.Reason = "only super users may do this"
@@ -97,14 +97,14 @@ func (c *Caller) Administer(resource, what string, change func() error) error {
 	}
 	changes := []audit.Change{{Resource: resource, What: what}}
 	if log.FailClosed() {
-		e := c.event(audit.Administration, audit.Begun)
+		e := c.newAuditEvent(audit.Administration, audit.Begun)
 		e.Changes = changes
 		if err := log.Record(e); err != nil {
 			return err
 		}
 	}
 	err := change()
-	e := c.event(audit.Administration, audit.Succeeded)
+	e := c.newAuditEvent(audit.Administration, audit.Succeeded)
 	e.Changes = changes
 	if err != nil {
 		e.Outcome, e.Reason = audit.Failed, err.Error()
@@ -113,7 +113,7 @@ func (c *Caller) Administer(resource, what string, change func() error) error {
 	return err
 }
 
-func (c *Caller) event(kind audit.Kind, outcome audit.Outcome) audit.Event {
+func (c *Caller) newAuditEvent(kind audit.Kind, outcome audit.Outcome) audit.Event {
 	return audit.Event{Kind: kind, Outcome: outcome, Principal: c.Principal.String(), Peer: acl.HostText(c.Host),
 		Listener: c.Listener, Connection: c.Connection, API: c.API}
 }

@@ -32,7 +32,7 @@ type Context struct {
 	Rights   Rights // the rights that each API's handler may check
 	Access   acl.Authorizer
 	ACLs     *acl.StandardAuthorizer // the same authorizer as Access if that uses ACLs, otherwise nil
-	ByProof  bool                    // the nodes have a cluster secret; see decideByProof
+	ByProof  bool                    // the nodes have a cluster secret; see decideByClusterSecret
 	Audit    *audit.Log              // nil if there is none
 	Refusals audit.LogLimiter        // rate-limits log lines about denials
 	// OnRefusal is called each time the authorizer denies an action, in the goroutine of the request. It may be nil.

@@ -92,9 +92,9 @@ func readAnonymousPrincipals(c *config.Config, l config.Listener) (a anonymousPr
 	return a, nil
 }
 
-// principalChanges returns the check for barnabas.su.enable, which lets a client change its principal by authenticating
+// principalChangeCheck returns the check for barnabas.su.enable, which lets a client change its principal by authenticating
 // again on the same connection. The returned function yields an error if the change is not allowed.
-func principalChanges(superUsers string) (func(from, to *auth.Identity) error, error) {
+func principalChangeCheck(superUsers string) (func(from, to *auth.Identity) error, error) {
 	users, err := acl.ParseSuperUsers(superUsers)
 	if err != nil {
 		return nil, fmt.Errorf("super.users: %w", err)

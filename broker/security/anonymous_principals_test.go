@@ -29,7 +29,7 @@ func TestLongestPrefixDecidesPrincipal(t *testing.T) {
 }
 
 func TestPrincipalChanges(t *testing.T) {
-	may, err := principalChanges("User:root;User:admin")
+	may, err := principalChangeCheck("User:root;User:admin")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,7 @@ func (b *Bearer) Transport() (http.RoundTripper, error) {
 	if err != nil {
 		return nil, err
 	}
-	options, err := login(c, b.listener.config.Name, auth.MechanismOAuthBearer, bearerLoginModule, file)
+	options, err := loginModuleOptions(c, b.listener.config.Name, auth.MechanismOAuthBearer, bearerLoginModule, file)
 	if err != nil {
 		return nil, err
 	}

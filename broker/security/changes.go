@@ -21,7 +21,7 @@ func (l *Listener) configureTLS(next *config.Config) {
 }
 
 // configureSASL applies changed settings of the listener's mechanisms. The set of mechanisms itself does not change while
-// the listener is open, see enabledOn.
+// the listener is open, see enabledMechanismsSetting.
 func (l *Listener) configureSASL(next *config.Config) {
 	if l.gate == nil {
 		return
@@ -38,7 +38,7 @@ func (l *Listener) configureSASL(next *config.Config) {
 		if !ok {
 			continue
 		}
-		settings := settingsOf(next, m.listener, m.name, file)
+		settings := mechanismSettingsDigest(next, m.listener, m.name, file)
 		if settings == m.settings {
 			continue
 		}
@@ -55,10 +55,10 @@ func (l *Listener) configureSASL(next *config.Config) {
 	}
 }
 
-// check validates the settings that differ between the configurations current and next.
-func (l *Listener) check(current, next *config.Config) error {
+// validateChangedSettings validates the settings that differ between the configurations current and next.
+func (l *Listener) validateChangedSettings(current, next *config.Config) error {
 	name := l.config.Name
-	if l.files != nil && tlsSettingsOf(next, name) != tlsSettingsOf(current, name) {
+	if l.files != nil && tlsSettingsDigest(next, name) != tlsSettingsDigest(current, name) {
 		if err := l.files.Check(tlsOptions(next, l.config)); err != nil {
 			return err
 		}
@@ -66,7 +66,7 @@ func (l *Listener) check(current, next *config.Config) error {
 	if l.gate == nil {
 		return nil
 	}
-	if enabledOn(next, name) != enabledOn(current, name) {
+	if enabledMechanismsSetting(next, name) != enabledMechanismsSetting(current, name) {
 		return errors.New("sasl.enabled.mechanisms cannot be updated dynamically: it is read when the listener is opened")
 	}
 	file, err := next.JAASFile(auth.ReadFile)
@@ -74,7 +74,7 @@ func (l *Listener) check(current, next *config.Config) error {
 		return err
 	}
 	for _, m := range l.gate.Mechanisms {
-		if settingsOf(next, name, m.Name(), file) == settingsOf(current, name, m.Name(), file) {
+		if mechanismSettingsDigest(next, name, m.Name(), file) == mechanismSettingsDigest(current, name, m.Name(), file) {
 			continue
 		}
 		if _, err := l.manager.newMechanism(next, name, m.Name(), file); err != nil {
@@ -84,16 +84,16 @@ func (l *Listener) check(current, next *config.Config) error {
 	return nil
 }
 
-// enabledOn returns the listener's own setting of sasl.enabled.mechanisms. As on Apache Kafka, it cannot be altered
+// enabledMechanismsSetting returns the listener's own setting of sasl.enabled.mechanisms. As on Apache Kafka, it cannot be altered
 // while the listener is open. The broker-wide key, without the listener prefix, can be altered, but takes effect only for
 // listeners that are opened later.
-func enabledOn(c *config.Config, listener string) string {
+func enabledMechanismsSetting(c *config.Config, listener string) string {
 	v, _ := c.Value("listener.name." + strings.ToLower(listener) + ".sasl.enabled.mechanisms")
 	return v
 }
 
-// settingsOf returns a digest of all settings that a mechanism depends on.
-func settingsOf(c *config.Config, listener, name string, file config.JAASFile) [sha256.Size]byte {
+// mechanismSettingsDigest returns a digest of all settings that a mechanism depends on.
+func mechanismSettingsDigest(c *config.Config, listener, name string, file config.JAASFile) [sha256.Size]byte {
 	h := sha256.New()
 	entries, err := c.JAASOf(listener, name, file)
 	fmt.Fprintf(h, "%q %v\n", entries, err)
@@ -113,8 +113,8 @@ func settingsOf(c *config.Config, listener, name string, file config.JAASFile) [
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// tlsSettingsOf returns a digest of a listener's ssl.* keys.
-func tlsSettingsOf(c *config.Config, listener string) [sha256.Size]byte {
+// tlsSettingsDigest returns a digest of a listener's ssl.* keys.
+func tlsSettingsDigest(c *config.Config, listener string) [sha256.Size]byte {
 	h := sha256.New()
 	for _, key := range tlsKeys {
 		v, ok := c.ListenerValue(listener, "", key)

@@ -38,7 +38,7 @@ func CheckListener(ctx context.Context, c *config.Config, l config.Listener, off
 	if l.Protocol.TLS() {
 		check.TLS, check.TLSErr = tlsconf.NewServer(tlsOptions(c, l))
 		if check.TLSErr == nil && !l.Protocol.SASL() {
-			_, check.TLSErr = readMapper(c, l)
+			_, check.TLSErr = readSSLPrincipalMapper(c, l)
 		}
 	}
 	if !l.Protocol.SASL() {
@@ -52,7 +52,7 @@ func CheckListener(ctx context.Context, c *config.Config, l config.Listener, off
 	enabled, _ := c.ListenerValue(l.Name, "", "sasl.enabled.mechanisms")
 	for _, name := range config.SplitCSV(enabled) {
 		m := MechanismCheck{Name: name}
-		var made madeMechanism
+		var made preparedMechanism
 		if made, m.Err = manager.newMechanism(c, l.Name, name, file); m.Err == nil && made.check != nil {
 			if m.Skipped = offline; !offline {
 				m.Err = made.check(ctx)

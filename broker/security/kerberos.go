@@ -16,18 +16,18 @@ const kerberosLoginModule = "com.sun.security.auth.module.Krb5LoginModule"
 
 // newKerberos creates the GSSAPI mechanism. The service logs in to its KDC before the listener opens, so that a wrong keytab is
 // noticed at startup. Afterwards the keytab is read again whenever it changes.
-func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAASFile) (madeMechanism, error) {
-	options, err := login(c, listener, auth.MechanismGSSAPI, kerberosLoginModule, file)
+func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAASFile) (preparedMechanism, error) {
+	options, err := loginModuleOptions(c, listener, auth.MechanismGSSAPI, kerberosLoginModule, file)
 	if err != nil {
-		return madeMechanism{}, err
+		return preparedMechanism{}, err
 	}
 	path := strings.TrimPrefix(options["keyTab"], "file:")
 	if path == "" || options["principal"] == "" {
-		return madeMechanism{}, errors.New("the Krb5LoginModule of mechanism GSSAPI needs keyTab and principal")
+		return preparedMechanism{}, errors.New("the Krb5LoginModule of mechanism GSSAPI needs keyTab and principal")
 	}
 	keytab, err := kerberos.ReadKeytab(path)
 	if err != nil {
-		return madeMechanism{}, fmt.Errorf("keyTab: %w", err)
+		return preparedMechanism{}, fmt.Errorf("keyTab: %w", err)
 	}
 	conf := cmp.Or(c.JVMProperty("java.security.krb5.conf"), c.Environment("KRB5_CONFIG"), "/etc/krb5.conf")
 	named := func(err error) error {
@@ -38,7 +38,7 @@ func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAA
 	}
 	realm, err := kerberos.DefaultRealm(conf)
 	if err != nil {
-		return madeMechanism{}, named(err)
+		return preparedMechanism{}, named(err)
 	}
 	principal := options["principal"]
 	if !strings.Contains(principal, "@") {
@@ -47,13 +47,13 @@ func (m *Manager) newKerberos(c *config.Config, listener string, file config.JAA
 	texts, _ := c.ListenerValue(listener, "", "sasl.kerberos.principal.to.local.rules")
 	rules, err := kerberos.ParseRules(realm, config.SplitCSV(texts))
 	if err != nil {
-		return madeMechanism{}, err
+		return preparedMechanism{}, err
 	}
 	mechanism, err := kerberos.New(kerberos.Options{Principal: principal, Keytab: keytab, Rules: rules, Replays: m.kerberosReplays})
 	if err != nil {
-		return madeMechanism{}, err
+		return preparedMechanism{}, err
 	}
-	return madeMechanism{
+	return preparedMechanism{
 		Mechanism: mechanism,
 		check:     func(context.Context) error { return named(mechanism.SelfTest(conf, keytab)) },
 		run: func(ctx context.Context) {

@@ -49,7 +49,7 @@ func (m *Manager) Listen(ctx context.Context, cfg config.Listener) (*Listener, e
 			}
 		}
 		if !cfg.Protocol.SASL() {
-			if l.mapper, err = readMapper(c, cfg); err != nil {
+			if l.mapper, err = readSSLPrincipalMapper(c, cfg); err != nil {
 				return nil, err
 			}
 		}
@@ -126,7 +126,7 @@ func (l *Listener) ReloadTLS() error {
 	return err
 }
 
-func readMapper(c *config.Config, l config.Listener) (*tlsconf.Mapper, error) {
+func readSSLPrincipalMapper(c *config.Config, l config.Listener) (*tlsconf.Mapper, error) {
 	rules, _ := c.ListenerValue(l.Name, "", "ssl.principal.mapping.rules")
 	return tlsconf.ParseMapper(rules)
 }
@@ -179,7 +179,7 @@ func (m *Manager) gateOptions(ctx context.Context, c *config.Config, l config.Li
 	g.MaxReauth = func(mechanism string) time.Duration { return reauth[mechanism] }
 	g.Anonymous = c.ListenerSwitch(l.Name, "barnabas.sasl.anonymous.enable")
 	if c.ListenerSwitch(l.Name, "barnabas.su.enable") {
-		if g.ChangePrincipal, err = principalChanges(c.Broker().Authorization.SuperUsers); err != nil {
+		if g.ChangePrincipal, err = principalChangeCheck(c.Broker().Authorization.SuperUsers); err != nil {
 			return nil, err
 		}
 	}

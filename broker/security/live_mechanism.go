@@ -52,8 +52,8 @@ func (m *liveMechanism) credential(user string) string {
 	return ""
 }
 
-// madeMechanism is a mechanism made from its settings, before it is in use.
-type madeMechanism struct {
+// preparedMechanism is a mechanism made from its settings, before it is in use.
+type preparedMechanism struct {
 	auth.Mechanism
 	// plain has the login options of PLAIN, with its users; nil for other mechanisms.
 	plain map[string]string
@@ -66,7 +66,7 @@ type madeMechanism struct {
 
 // open makes the mechanism for the first time.
 func (m *liveMechanism) open(ctx context.Context, c *config.Config, file config.JAASFile) error {
-	m.settings = settingsOf(c, m.listener, m.name, file)
+	m.settings = mechanismSettingsDigest(c, m.listener, m.name, file)
 	made, err := m.manager.newMechanism(c, m.listener, m.name, file)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (m *liveMechanism) Swap(next auth.Mechanism) (before auth.Mechanism) {
 }
 
 // replace replaces the mechanism in use, and stops the background work of the old one.
-func (m *liveMechanism) replace(made madeMechanism) {
+func (m *liveMechanism) replace(made preparedMechanism) {
 	if m.stop != nil {
 		m.stop()
 	}

@@ -53,7 +53,7 @@ type Manager struct {
 	hashing         *limit.FairSemaphore // limits concurrent password hashing, across all listeners
 
 	config          atomic.Pointer[config.Config] // the current configuration
-	scramIterations scramIterations
+	scramIterations commonScramIterations
 
 	// These fields are filled by Listen, and do not change after Start.
 	listeners []*Listener
@@ -122,7 +122,7 @@ func (m *Manager) Check(next *config.Config) error {
 		return err
 	}
 	for _, l := range m.listeners {
-		if err := l.check(m.config.Load(), next); err != nil {
+		if err := l.validateChangedSettings(m.config.Load(), next); err != nil {
 			return fmt.Errorf("listener %s: %w", l.config.Name, err)
 		}
 	}

@@ -29,25 +29,25 @@ var unsecuredBearerHandlers = map[string]bool{
 }
 
 // newMechanism makes one mechanism of a listener. It does not use the network.
-func (m *Manager) newMechanism(c *config.Config, listener, name string, file config.JAASFile) (madeMechanism, error) {
+func (m *Manager) newMechanism(c *config.Config, listener, name string, file config.JAASFile) (preparedMechanism, error) {
 	class, _ := c.ListenerValue(listener, name, "sasl.server.callback.handler.class")
 	if class != "" && (name != auth.MechanismOAuthBearer || !bearerHandlers[class] && !unsecuredBearerHandlers[class]) {
-		return madeMechanism{}, fmt.Errorf("sasl.server.callback.handler.class=%s of mechanism %s is a Java class, which cannot run here", class, name)
+		return preparedMechanism{}, fmt.Errorf("sasl.server.callback.handler.class=%s of mechanism %s is a Java class, which cannot run here", class, name)
 	}
 	switch name {
 	case auth.MechanismPlain:
-		options, err := login(c, listener, name, plainLoginModule, file)
+		options, err := loginModuleOptions(c, listener, name, plainLoginModule, file)
 		if err != nil {
-			return madeMechanism{}, err
+			return preparedMechanism{}, err
 		}
 		users, err := auth.ParsePlainUsers(options, m.hashing)
 		if err != nil {
-			return madeMechanism{}, err
+			return preparedMechanism{}, err
 		}
-		return madeMechanism{Mechanism: auth.NewPlain(users), plain: options}, nil
+		return preparedMechanism{Mechanism: auth.NewPlain(users), plain: options}, nil
 	case auth.MechanismScramSHA256, auth.MechanismScramSHA512:
-		if _, err := login(c, listener, name, scramLoginModule, file); err != nil {
-			return madeMechanism{}, err
+		if _, err := loginModuleOptions(c, listener, name, scramLoginModule, file); err != nil {
+			return preparedMechanism{}, err
 		}
 		hash, number := auth.ScramSHA256, metadata.ScramSHA256
 		if name == auth.MechanismScramSHA512 {
@@ -61,19 +61,19 @@ func (m *Manager) newMechanism(c *config.Config, listener, name string, file con
 			return auth.ScramCredential{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: c.Iterations}, true
 		}}
 		if m.tokens.Enabled() {
-			o.Token = func(id string) (auth.DelegationTokenLogin, bool) { return m.tokenLogin(id, hash) }
+			o.Token = func(id string) (auth.DelegationTokenLogin, bool) { return m.findTokenForScram(id, hash) }
 		}
-		return madeMechanism{Mechanism: auth.NewScram(o)}, nil
+		return preparedMechanism{Mechanism: auth.NewScram(o)}, nil
 	case auth.MechanismOAuthBearer:
 		return m.newBearer(c, listener, class, file)
 	case auth.MechanismGSSAPI:
 		return m.newKerberos(c, listener, file)
 	}
-	return madeMechanism{}, fmt.Errorf("sasl.enabled.mechanisms: this release has no mechanism %s; it has PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI", name)
+	return preparedMechanism{}, fmt.Errorf("sasl.enabled.mechanisms: this release has no mechanism %s; it has PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI", name)
 }
 
-// login returns the options of a mechanism's login module.
-func login(c *config.Config, listener, mechanism, module string, file config.JAASFile) (map[string]string, error) {
+// loginModuleOptions returns the options of a mechanism's login module.
+func loginModuleOptions(c *config.Config, listener, mechanism, module string, file config.JAASFile) (map[string]string, error) {
 	entries, err := c.JAASOf(listener, mechanism, file)
 	if err != nil {
 		return nil, err

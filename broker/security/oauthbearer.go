@@ -16,14 +16,14 @@ const allowUnsecured = "For tests, barnabas.oauthbearer.unsecured.allowed=true a
 
 // newBearer creates the OAUTHBEARER mechanism. The result's check function loads the issuer's keys before the first client can
 // connect.
-func (m *Manager) newBearer(c *config.Config, listener, class string, file config.JAASFile) (madeMechanism, error) {
-	options, err := login(c, listener, auth.MechanismOAuthBearer, bearerLoginModule, file)
+func (m *Manager) newBearer(c *config.Config, listener, class string, file config.JAASFile) (preparedMechanism, error) {
+	options, err := loginModuleOptions(c, listener, auth.MechanismOAuthBearer, bearerLoginModule, file)
 	if err != nil {
-		return madeMechanism{}, err
+		return preparedMechanism{}, err
 	}
 	transport, err := bearer.Transport(options)
 	if err != nil {
-		return madeMechanism{}, err
+		return preparedMechanism{}, err
 	}
 	text := func(key string) string {
 		v, _ := c.ListenerValue(listener, auth.MechanismOAuthBearer, "sasl.oauthbearer."+key)
@@ -36,26 +36,26 @@ func (m *Manager) newBearer(c *config.Config, listener, class string, file confi
 	url := text("jwks.endpoint.url")
 	allowed := c.ListenerSwitch(listener, "barnabas.oauthbearer.unsecured.allowed")
 	if unsecuredBearerHandlers[class] && !allowed {
-		return madeMechanism{}, fmt.Errorf("sasl.server.callback.handler.class=%s accepts unsigned tokens, with which a client can be any user. "+allowUnsecured, class)
+		return preparedMechanism{}, fmt.Errorf("sasl.server.callback.handler.class=%s accepts unsigned tokens, with which a client can be any user. "+allowUnsecured, class)
 	}
 	if unsecuredBearerHandlers[class] || class == "" && url == "" && allowed {
 		return m.unsecuredBearer(listener, options)
 	}
 	if url == "" {
-		return madeMechanism{}, errors.New("sasl.oauthbearer.jwks.endpoint.url is not set: without it Kafka accepts unsigned tokens, with which a client can be any user. " + allowUnsecured)
+		return preparedMechanism{}, errors.New("sasl.oauthbearer.jwks.endpoint.url is not set: without it Kafka accepts unsigned tokens, with which a client can be any user. " + allowUnsecured)
 	}
 	if property := "org.apache.kafka.sasl.oauthbearer.allowed.urls"; !c.JVMAllows(property, url) {
-		return madeMechanism{}, errors.New("sasl.oauthbearer.jwks.endpoint.url is not among the URLs of the JVM property " + property)
+		return preparedMechanism{}, errors.New("sasl.oauthbearer.jwks.endpoint.url is not among the URLs of the JVM property " + property)
 	}
 	o := bearer.Options{Issuer: text("expected.issuer"), Audience: config.SplitCSV(text("expected.audience")),
 		ScopeClaim: text("scope.claim.name"), SubClaim: text("sub.claim.name"), Now: m.opts.Clock.Now}
 	unverified := func(claim string) bool { return strings.EqualFold(text("allow.unverified."+claim), "true") }
 	o.AnyIssuer, o.AnyAudience = unverified("issuer"), unverified("audience")
 	if len(o.Audience) == 0 && !o.AnyAudience {
-		return madeMechanism{}, notVerified("audience")
+		return preparedMechanism{}, noExpectedClaimError("audience")
 	}
 	if o.Issuer == "" && !o.AnyIssuer {
-		return madeMechanism{}, notVerified("issuer")
+		return preparedMechanism{}, noExpectedClaimError("issuer")
 	}
 	skew := number("clock.skew.seconds", time.Second)
 	o.ClockSkew = &skew
@@ -65,35 +65,35 @@ func (m *Manager) newBearer(c *config.Config, listener, class string, file confi
 		Transport:       transport,
 		Logger:          m.logger.With("listener", listener)})
 	if err != nil {
-		return madeMechanism{}, err
+		return preparedMechanism{}, err
 	}
 	o.Keys = keys
 	v, err := bearer.New(o)
 	if err != nil {
-		return madeMechanism{}, err
+		return preparedMechanism{}, err
 	}
-	return madeMechanism{Mechanism: auth.NewOAuthBearer(v), check: keys.Load, run: keys.Run}, nil
+	return preparedMechanism{Mechanism: auth.NewOAuthBearer(v), check: keys.Load, run: keys.Run}, nil
 }
 
-// notVerified returns the error for a listener that has no expected value for a claim. Kafka 4.4 also refuses to start in
+// noExpectedClaimError returns the error for a listener that has no expected value for a claim. Kafka 4.4 also refuses to start in
 // this case; 4.3 only warned.
-func notVerified(claim string) error {
+func noExpectedClaimError(claim string) error {
 	return fmt.Errorf("sasl.oauthbearer.expected.%[1]s is not set. Set it, or accept tokens with any %[1]s by sasl.oauthbearer.allow.unverified.%[1]s=true", claim)
 }
 
 // unsecuredBearer makes OAUTHBEARER as Kafka does without any configuration: it accepts unsigned tokens. It is for tests
 // and first steps only.
-func (m *Manager) unsecuredBearer(listener string, options map[string]string) (madeMechanism, error) {
+func (m *Manager) unsecuredBearer(listener string, options map[string]string) (preparedMechanism, error) {
 	const prefix = "unsecuredValidator"
 	skewMs := int64(0)
 	if text := options[prefix+"AllowableClockSkewMs"]; text != "" {
 		var err error
 		if skewMs, err = strconv.ParseInt(text, 10, 64); err != nil || skewMs < 0 {
-			return madeMechanism{}, fmt.Errorf("option %sAllowableClockSkewMs of the OAuthBearerLoginModule is not a number of milliseconds", prefix)
+			return preparedMechanism{}, fmt.Errorf("option %sAllowableClockSkewMs of the OAuthBearerLoginModule is not a number of milliseconds", prefix)
 		}
 	}
 	v := bearer.Unsecured{PrincipalClaim: options[prefix+"PrincipalClaimName"], ScopeClaim: options[prefix+"ScopeClaimName"],
 		RequiredScope: strings.Fields(options[prefix+"RequiredScope"]), ClockSkew: time.Duration(skewMs) * time.Millisecond, Now: m.opts.Clock.Now}
 	m.logger.Warn("OAUTHBEARER accepts unsigned tokens, so a client can claim to be any user", "listener", listener, "key", "barnabas.oauthbearer.unsecured.allowed")
-	return madeMechanism{Mechanism: auth.NewOAuthBearer(v)}, nil
+	return preparedMechanism{Mechanism: auth.NewOAuthBearer(v)}, nil
 }

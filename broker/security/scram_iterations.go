@@ -6,10 +6,10 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// scramIterations finds the iteration count that most SCRAM credentials have. The server sends this count to clients that
+// commonScramIterations finds the iteration count that most SCRAM credentials have. The server sends this count to clients that
 // name an unknown user, so that they cannot distinguish unknown users from most existing ones. A user with a different count
 // can still be distinguished from an unknown one.
-type scramIterations struct {
+type commonScramIterations struct {
 	changed atomic.Int64 // version of the last metadata image that changed a credential
 	counted atomic.Pointer[countedIterations]
 }
@@ -21,7 +21,7 @@ type countedIterations struct {
 }
 
 // forMechanism returns the iteration count for a mechanism; 0 if no user has a credential for it.
-func (s *scramIterations) forMechanism(image *metadata.Image, mechanism metadata.ScramMechanism) int32 {
+func (s *commonScramIterations) forMechanism(image *metadata.Image, mechanism metadata.ScramMechanism) int32 {
 	c := s.counted.Load()
 	if c == nil || c.version < s.changed.Load() {
 		c = countIterations(image)

@@ -34,12 +34,12 @@ func (m *Manager) SeedScramUsers(ctx context.Context, store metadata.Store) (*au
 	}
 	ctx, cancel := context.WithTimeout(ctx, scramUsersTimeout)
 	defer cancel()
-	if err := noteUsedSeeds(ctx, store, firstSeedNote(store.Image(), seeds)); err != nil {
+	if err := noteUsedSeeds(ctx, store, initialUsedSeeds(store.Image(), seeds)); err != nil {
 		return nil, err
 	}
 	var changes []audit.Change
 	for _, u := range seeds {
-		created, err := m.useSeed(ctx, store, u)
+		created, err := m.createSeedCredential(ctx, store, u)
 		if err != nil {
 			return nil, fmt.Errorf("make the SCRAM credential of user %q: %w", u.Name, err)
 		}
@@ -94,9 +94,9 @@ func scramUsers(c *config.Config) (wanted []auth.ScramUser, err error) {
 // scramUsersTimeout limits how long a start waits until the store has created the users.
 const scramUsersTimeout = time.Minute
 
-// useSeed creates the credential of a seed, unless the credential exists or the seed has been used. It reports whether it
+// createSeedCredential creates the credential of a seed, unless the credential exists or the seed has been used. It reports whether it
 // has sent the command.
-func (m *Manager) useSeed(ctx context.Context, store metadata.Store, u auth.ScramUser) (created bool, err error) {
+func (m *Manager) createSeedCredential(ctx context.Context, store metadata.Store, u auth.ScramUser) (created bool, err error) {
 	mechanism := metadata.ScramMechanism(u.Hash)
 	err = retryCommand(ctx, func() error {
 		image := store.Image()

@@ -89,15 +89,15 @@ func (t *Tokens) Remove(id string) {
 
 // Find returns the token of an HMAC, nil if there is none.
 func (t *Tokens) Find(image *metadata.Image, mac []byte) *metadata.DelegationToken {
-	id, ok := t.id(mac)
+	id, ok := t.idByHMAC(mac)
 	if !ok || !t.secrets.Matches(id, mac) {
 		return nil
 	}
 	return image.DelegationToken(id)
 }
 
-// id returns the id of the token that has an HMAC.
-func (t *Tokens) id(mac []byte) (string, bool) {
+// idByHMAC returns the id of the token that has an HMAC.
+func (t *Tokens) idByHMAC(mac []byte) (string, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	id, ok := t.byHMAC[string(mac)]
@@ -123,8 +123,8 @@ func (t *Tokens) apply(d *metadata.Delta, image *metadata.Image) (removed map[st
 	return removed
 }
 
-// tokenLogin finds a token for a SCRAM exchange that names it as its user.
-func (m *Manager) tokenLogin(id string, h auth.ScramHash) (auth.DelegationTokenLogin, bool) {
+// findTokenForScram finds a token for a SCRAM exchange that names it as its user.
+func (m *Manager) findTokenForScram(id string, h auth.ScramHash) (auth.DelegationTokenLogin, bool) {
 	t := m.opts.Store.Image().DelegationToken(id)
 	if t == nil {
 		return auth.DelegationTokenLogin{}, false
@@ -154,9 +154,9 @@ func (m *Manager) sweepTokens() {
 	}
 }
 
-// removesTokens reports whether this broker is responsible for removing expired tokens. That is the controller's job or, if
+// isExpiredTokenRemover reports whether this broker is responsible for removing expired tokens. That is the controller's job or, if
 // the controller is not a broker, the job of the first live broker.
-func (m *Manager) removesTokens(image *metadata.Image) bool {
+func (m *Manager) isExpiredTokenRemover(image *metadata.Image) bool {
 	if image.Broker(image.ControllerID()) != nil {
 		return image.ControllerID() == m.opts.NodeID
 	}
@@ -171,7 +171,7 @@ func (m *Manager) removesTokens(image *metadata.Image) bool {
 // RemoveExpiredTokens removes expired tokens from the metadata, if that is this broker's task.
 func (m *Manager) RemoveExpiredTokens(ctx context.Context, now time.Time) {
 	image := m.opts.Store.Image()
-	if !m.removesTokens(image) {
+	if !m.isExpiredTokenRemover(image) {
 		return
 	}
 	for t := range image.DelegationTokens() {

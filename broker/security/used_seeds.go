@@ -43,10 +43,10 @@ func usedSeeds(image *metadata.Image) []string {
 	return config.SplitCSV(image.Config(metadata.BrokerResource, "")[metadata.UsedScramSeedsKey])
 }
 
-// firstSeedNote returns the items with which the list begins, or nil if the cluster has a list. If the cluster has users
+// initialUsedSeeds returns the items with which the list begins, or nil if the cluster has a list. If the cluster has users
 // that are not seeds, an administrator has worked on it before the list existed and may have deleted a seed's user. All
 // seeds then count as used.
-func firstSeedNote(image *metadata.Image, seeds []auth.ScramUser) []string {
+func initialUsedSeeds(image *metadata.Image, seeds []auth.ScramUser) []string {
 	if len(usedSeeds(image)) > 0 {
 		return nil
 	}

@@ -165,7 +165,7 @@ func (w *deadLetterWriter) writeBatch(d *locks.DeadLetters, batch []byte, h *pro
 		return err
 	}
 	for _, letters := range all {
-		err := w.p.h.produceAnywhere(w.ctx, w.to, letters.batch)
+		err := w.p.h.produceWithRetry(w.ctx, w.to, letters.batch)
 		if errors.Is(err, protocol.ErrMessageTooLarge) || errors.Is(err, protocol.ErrRecordListTooLarge) {
 			half, rest := *d, *d
 			half.First, rest.Last = letters.first, letters.last
@@ -242,9 +242,9 @@ func (w *deadLetterWriter) buildDeadLetters(d *locks.DeadLetters, batch []byte, 
 	return all, err
 }
 
-// produceAnywhere appends a batch to a partition, whichever broker leads it, and waits until it is replicated. While
+// produceWithRetry appends a batch to a partition, whichever broker leads it, and waits until it is replicated. While
 // there is no leader it tries again.
-func (h *Handlers) produceAnywhere(ctx context.Context, to protocol.TopicPartition, batch []byte) error {
+func (h *Handlers) produceWithRetry(ctx context.Context, to protocol.TopicPartition, batch []byte) error {
 	for {
 		err := h.produceToLeader(ctx, to, batch)
 		if code := request.CodeOf(err); err == nil || !code.Retriable() && code != protocol.ErrUnknownServerError {

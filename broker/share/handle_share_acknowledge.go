@@ -38,8 +38,8 @@ func (a *shareAcks) add(topic protocol.UUID, partition int32, batches []locks.Ac
 	}
 }
 
-// run applies the acknowledgements and waits until they are stored.
-func (a *shareAcks) run(m shareMember) {
+// applyAndWait applies the acknowledgements and waits until they are stored.
+func (a *shareAcks) applyAndWait(m shareMember) {
 	if len(a.partitions) == 0 {
 		return
 	}
@@ -53,7 +53,7 @@ func (a *shareAcks) run(m shareMember) {
 	for i := range a.partitions {
 		p := &a.partitions[i]
 		done := func(err error) { outcomes <- outcome{i, err} }
-		shared, err := a.find(m, p, settings.ShareRenew)
+		shared, err := a.findAuthorizedPartition(m, p, settings.ShareRenew)
 		if err != nil {
 			done(err)
 			continue
@@ -76,7 +76,7 @@ func (a *shareAcks) run(m shareMember) {
 	}
 }
 
-func (a *shareAcks) find(m shareMember, p *partitionAcks, mayRenew bool) (*sharedPartition, error) {
+func (a *shareAcks) findAuthorizedPartition(m shareMember, p *partitionAcks, mayRenew bool) (*sharedPartition, error) {
 	topic := a.h.Image().TopicByID(p.topic)
 	if topic == nil {
 		return nil, protocol.ErrUnknownTopicID
@@ -95,14 +95,14 @@ func (a *shareAcks) find(m shareMember, p *partitionAcks, mayRenew bool) (*share
 func (h *Handlers) HandleShareAcknowledge(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareAcknowledgeRequest)
 	resp := kmsg.NewPtrShareAcknowledgeResponse()
-	session := sessionRequest{shareMember: shareMember{stringOf(req.GroupID), stringOf(req.MemberID)}, client: shareClientOf(r), connection: r.Conn.ID(),
+	session := sessionRequest{shareMember: shareMember{stringOrEmpty(req.GroupID), stringOrEmpty(req.MemberID)}, client: shareClientOf(r), connection: r.Conn.ID(),
 		epoch: req.ShareSessionEpoch}
 	if !h.Authorize(r, acl.Read, acl.Group(session.group)) {
 		resp.ErrorCode = int16(protocol.ErrGroupAuthorizationFailed)
 		r.Reply(resp)
 		return
 	}
-	if _, code := h.shared.openSession(&session); code != protocol.None {
+	if _, code := h.shared.findOrOpenSession(&session); code != protocol.None {
 		resp.ErrorCode = int16(code)
 		r.Reply(resp)
 		return
@@ -120,9 +120,9 @@ func (h *Handlers) HandleShareAcknowledge(r *network.Request) {
 		}
 	}
 	go func() {
-		acks.run(session.shareMember)
+		acks.applyAndWait(session.shareMember)
 		if session.epoch == shareSessionCloses {
-			h.shared.close(session.shareMember)
+			h.shared.closeMemberSession(session.shareMember)
 		}
 		at := map[protocol.UUID]int{}
 		for i := range acks.partitions {
@@ -136,7 +136,7 @@ func (h *Handlers) HandleShareAcknowledge(r *network.Request) {
 			out := kmsg.NewShareAcknowledgeResponseTopicPartition()
 			out.Partition, out.ErrorCode, out.ErrorMessage = p.partition, request.ErrorCode(p.err), request.MessageOf(p.err)
 			if protocol.ErrorCode(out.ErrorCode) == protocol.ErrNotLeaderOrFollower {
-				leader, endpoint := h.leaderOfShare(r, p.topic, p.partition)
+				leader, endpoint := h.leaderAndEndpoint(r, p.topic, p.partition)
 				out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leader.LeaderID, leader.LeaderEpoch
 				if endpoint != nil && !slices.ContainsFunc(resp.NodeEndpoints, func(e kmsg.ShareAcknowledgeResponseNodeEndpoint) bool { return e.NodeID == endpoint.NodeID }) {
 					e := kmsg.NewShareAcknowledgeResponseNodeEndpoint()

@@ -56,7 +56,7 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 		f.resp.ErrorCode, f.resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 		r.Reply(f.resp)
 	}
-	f.session = sessionRequest{shareMember: shareMember{stringOf(req.GroupID), stringOf(req.MemberID)}, client: shareClientOf(r), connection: r.Conn.ID(),
+	f.session = sessionRequest{shareMember: shareMember{stringOrEmpty(req.GroupID), stringOrEmpty(req.MemberID)}, client: shareClientOf(r), connection: r.Conn.ID(),
 		epoch: req.ShareSessionEpoch, fetches: true}
 	if !h.Authorize(r, acl.Read, acl.Group(f.session.group)) {
 		refuse(protocol.ErrGroupAuthorizationFailed)
@@ -86,7 +86,7 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 		refuse(protocol.Errorf(protocol.ErrInvalidRequest, "Unknown share acquire mode %d.", req.ShareAcquireMode))
 		return
 	}
-	partitions, code := h.shared.openSession(&f.session)
+	partitions, code := h.shared.findOrOpenSession(&f.session)
 	if code != protocol.None {
 		refuse(code)
 		return
@@ -103,9 +103,9 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 	}
 	h.Sockets.Memory.Release(r.DetachMemory())
 	go func() {
-		acks.run(f.session.shareMember)
+		acks.applyAndWait(f.session.shareMember)
 		if f.session.epoch == shareSessionCloses {
-			h.shared.close(f.session.shareMember)
+			h.shared.closeMemberSession(f.session.shareMember)
 		}
 		if f.session.epoch == shareSessionOpens {
 			f.verifyStates()
@@ -113,12 +113,12 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 		if wanted {
 			f.fetch()
 		}
-		f.addAcknowledged(acks)
+		f.addAckResults(acks)
 		r.Reply(f.resp)
 	}()
 }
 
-func stringOf(s *string) string {
+func stringOrEmpty(s *string) string {
 	if s == nil {
 		return ""
 	}
@@ -139,7 +139,7 @@ func (f *shareFetch) verifyStates() {
 	f.h.shared.mu.Unlock()
 	verified := make(chan struct{}, len(busy))
 	for _, p := range busy {
-		p.verifyIfBusy(func() { verified <- struct{}{} })
+		p.verifyEpochIfBusy(func() { verified <- struct{}{} })
 	}
 	late := time.NewTimer(shareStateTimeout / 2)
 	defer late.Stop()
@@ -161,13 +161,13 @@ func (f *shareFetch) fetch() {
 		isNew := make([]bool, len(shared)) // isNew[i] is true if this is the first fetch from partition i since it was loaded
 		var hosted []*replication.Partition
 		for i, key := range f.partitions {
-			p, err := f.find(key)
+			p, err := f.findAuthorizedPartition(key)
 			if err != nil {
 				shared[i] = nil
 				if !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
 					// If the share coordinator is unavailable, the partition just returns no records. Other errors are
 					// reported.
-					f.fail(key, err)
+					f.failPartition(key, err)
 				}
 				continue
 			}
@@ -204,8 +204,8 @@ func (f *shareFetch) fetch() {
 	}
 }
 
-// find authorizes and finds a partition, and waits until it is loaded.
-func (f *shareFetch) find(key sharestate.Key) (*sharedPartition, error) {
+// findAuthorizedPartition authorizes and finds a partition, and waits until it is loaded.
+func (f *shareFetch) findAuthorizedPartition(key sharestate.Key) (*sharedPartition, error) {
 	topic := f.h.Image().TopicByID(key.Topic)
 	if topic == nil {
 		return nil, protocol.ErrUnknownTopicID
@@ -242,7 +242,7 @@ func (f *shareFetch) acquire(shared []*sharedPartition, isNew []bool) {
 			continue
 		}
 		if err != nil {
-			f.fail(f.partitions[at], err)
+			f.failPartition(f.partitions[at], err)
 			continue
 		}
 		if len(got.batches) == 0 {
@@ -281,13 +281,13 @@ func (f *shareFetch) wait() bool {
 	return false
 }
 
-// fail answers a partition with an error.
-func (f *shareFetch) fail(key sharestate.Key, err error) {
+// failPartition answers a partition with an error.
+func (f *shareFetch) failPartition(key sharestate.Key, err error) {
 	f.found = true
 	out := f.responsePartition(key)
 	out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 	if protocol.ErrorCode(out.ErrorCode) == protocol.ErrNotLeaderOrFollower {
-		leader, endpoint := f.h.leaderOfShare(f.r, key.Topic, key.Partition)
+		leader, endpoint := f.h.leaderAndEndpoint(f.r, key.Topic, key.Partition)
 		out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leader.LeaderID, leader.LeaderEpoch
 		if endpoint != nil && !slices.ContainsFunc(f.resp.NodeEndpoints, func(e kmsg.ShareFetchResponseNodeEndpoint) bool { return e.NodeID == endpoint.NodeID }) {
 			out := kmsg.NewShareFetchResponseNodeEndpoint()
@@ -300,9 +300,9 @@ func (f *shareFetch) fail(key sharestate.Key, err error) {
 	}
 }
 
-// leaderOfShare returns the leader of a partition, and the address at which the client can reach it, nil if it
+// leaderAndEndpoint returns the leader of a partition, and the address at which the client can reach it, nil if it
 // cannot.
-func (h *Handlers) leaderOfShare(r *network.Request, topic protocol.UUID, partition int32) (protocol.LeaderIDAndEpoch, *protocol.NodeEndpoint) {
+func (h *Handlers) leaderAndEndpoint(r *network.Request, topic protocol.UUID, partition int32) (protocol.LeaderIDAndEpoch, *protocol.NodeEndpoint) {
 	var leader *protocol.LeaderIDAndEpoch
 	var endpoints []protocol.NodeEndpoint
 	if t := h.Image().TopicByID(topic); t != nil {
@@ -344,8 +344,8 @@ func (f *shareFetch) responsePartition(key sharestate.Key) *kmsg.ShareFetchRespo
 	return &topic.Partitions[i]
 }
 
-// addAcknowledged adds the outcome of the acknowledgements to the response.
-func (f *shareFetch) addAcknowledged(acks *shareAcks) {
+// addAckResults adds the outcome of the acknowledgements to the response.
+func (f *shareFetch) addAckResults(acks *shareAcks) {
 	for i := range acks.partitions {
 		p := &acks.partitions[i]
 		out := f.responsePartition(sharestate.Key{Group: f.session.group, Topic: p.topic, Partition: p.partition})

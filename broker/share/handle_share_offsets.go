@@ -20,7 +20,7 @@ import (
 // group and on each topic. If the request asks for all topics, unauthorized ones are left out.
 func (h *Handlers) HandleDescribeShareGroupOffsets(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.DescribeShareGroupOffsetsRequest), kmsg.NewPtrDescribeShareGroupOffsetsResponse()
-	searches := shareSearches{found: map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{}}
+	searches := shareOffsetLookups{found: map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{}}
 	resp.Groups = make([]kmsg.DescribeShareGroupOffsetsResponseGroup, len(req.Groups))
 	for i, g := range req.Groups {
 		out := &resp.Groups[i]
@@ -55,22 +55,22 @@ func (h *Handlers) HandleDescribeShareGroupOffsets(r *network.Request) {
 	}()
 }
 
-// shareSearches tracks the lookups of one request. A partition that the request repeats is looked up only once, because its
+// shareOffsetLookups tracks the lookups of one request. A partition that the request repeats is looked up only once, because its
 // state may be on another broker, where each lookup costs a remote call.
-type shareSearches struct {
+type shareOffsetLookups struct {
 	sync.WaitGroup
 	// The entries are complete once all lookups are done.
 	found map[sharestate.Key]*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
-	again []repeatedShare
+	again []duplicatePartition
 }
 
-// repeatedShare is a repeated partition in a request. It gets a copy of the result for the first occurrence.
-type repeatedShare struct {
+// duplicatePartition is a repeated partition in a request. It gets a copy of the result for the first occurrence.
+type duplicatePartition struct {
 	key sharestate.Key
 	out *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 }
 
-func (s *shareSearches) wait() {
+func (s *shareOffsetLookups) wait() {
 	s.Wait()
 	for _, a := range s.again {
 		*a.out = *s.found[a.key]
@@ -98,7 +98,7 @@ func (h *Handlers) readableShareTopics(r *network.Request, shared []group.Shared
 }
 
 func (h *Handlers) describeShareTopic(r *network.Request, groupID string, asked *kmsg.DescribeShareGroupOffsetsRequestGroupTopic,
-	out *kmsg.DescribeShareGroupOffsetsResponseGroupTopic, searches *shareSearches) {
+	out *kmsg.DescribeShareGroupOffsetsResponseGroupTopic, searches *shareOffsetLookups) {
 	out.Topic, out.Partitions = asked.Topic, make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, len(asked.Partitions))
 	mayRead := h.Authorize(r, acl.Describe, acl.Topic(asked.Topic))
 	var topic *metadata.Topic
@@ -119,7 +119,7 @@ func (h *Handlers) describeShareTopic(r *network.Request, groupID string, asked 
 		}
 		key := sharestate.Key{Group: groupID, Topic: topic.ID, Partition: n}
 		if searches.found[key] != nil {
-			searches.again = append(searches.again, repeatedShare{key, p})
+			searches.again = append(searches.again, duplicatePartition{key, p})
 			continue
 		}
 		searches.found[key] = p
@@ -132,7 +132,7 @@ func (h *Handlers) describeShareTopic(r *network.Request, groupID string, asked 
 func (h *Handlers) describeSharePartition(key sharestate.Key, topic string, out *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, done func()) {
 	h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: key, once: true, done: func(a shareStateAnswer, err error) {
 		if err != nil || !a.found || a.summary.StartOffset < 0 {
-			if err != nil && !isCoordinatorAway(err) {
+			if err != nil && !isRetriableCoordinatorError(err) {
 				out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 			}
 			done()

@@ -42,8 +42,8 @@ func (s *shareStateRequests) do(call shareStateCall, topic protocol.UUID, partit
 	}
 }
 
-// stateMessage is the message that goes with the outcome of a call.
-func stateMessage(err error) *string {
+// stateErrorMessage is the message that goes with the outcome of a call.
+func stateErrorMessage(err error) *string {
 	if err == nil {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (h *Handlers) HandleInitializeShareGroupState(r *network.Request) {
 			out[j].Partition = p.Partition
 			call := shareStateCall{api: r.Key, epoch: p.StateEpoch, startOffset: p.StartOffset}
 			s.do(call, t.TopicID, p.Partition, func(_ shareStateAnswer, err error) {
-				out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateMessage(err)
+				out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
 			})
 		}
 	}
@@ -90,7 +90,7 @@ func (h *Handlers) HandleReadShareGroupState(r *network.Request) {
 		for j, p := range t.Partitions {
 			out[j].Partition = p.Partition
 			s.do(shareStateCall{api: r.Key, epoch: p.LeaderEpoch}, t.TopicID, p.Partition, func(a shareStateAnswer, err error) {
-				if out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateMessage(err); err != nil {
+				if out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err); err != nil {
 					return
 				}
 				out[j].StateEpoch, out[j].StartOffset = a.state.Epoch, a.state.StartOffset
@@ -124,7 +124,7 @@ func (h *Handlers) HandleWriteShareGroupState(r *network.Request) {
 			}
 			s.do(shareStateCall{api: r.Key, update: u}, t.TopicID, p.Partition,
 				func(_ shareStateAnswer, err error) {
-					out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateMessage(err)
+					out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
 				})
 		}
 	}
@@ -144,7 +144,7 @@ func (h *Handlers) HandleDeleteShareGroupState(r *network.Request) {
 			out[j].Partition = p.Partition
 			s.do(shareStateCall{api: r.Key}, t.TopicID, p.Partition,
 				func(_ shareStateAnswer, err error) {
-					out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateMessage(err)
+					out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
 				})
 		}
 	}
@@ -164,7 +164,7 @@ func (h *Handlers) HandleReadShareGroupStateSummary(r *network.Request) {
 			out[j] = kmsg.NewReadShareGroupStateSummaryResponseTopicPartition()
 			out[j].Partition = p.Partition
 			s.do(shareStateCall{api: r.Key}, t.TopicID, p.Partition, func(a shareStateAnswer, err error) {
-				out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateMessage(err)
+				out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
 				switch {
 				case err != nil:
 				case a.found:

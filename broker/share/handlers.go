@@ -67,7 +67,7 @@ func (h *Handlers) States() group.ShareStates { return shareStates{h} }
 func (h *Handlers) TopicsDeleted(ids []protocol.UUID) { h.states.TopicsDeleted(ids) }
 
 // CloseConnection ends the sessions that a connection has opened.
-func (h *Handlers) CloseConnection(id uint64) { h.shared.closeConnection(id) }
+func (h *Handlers) CloseConnection(id uint64) { h.shared.closeConnectionSessions(id) }
 
 // Partitions returns how many partitions are held in memory for share groups.
 func (h *Handlers) Partitions() int {

@@ -195,10 +195,10 @@ func (p *sharedPartition) invalidateIfIdle() {
 	}
 }
 
-// verifyIfBusy does for a partition that is not idle what refresh does for an idle one. It asks the share coordinator for the
+// verifyEpochIfBusy does for a partition that is not idle what refresh does for an idle one. It asks the share coordinator for the
 // stored state's epoch and, if that is higher, makes the next request load the state again. It calls done in any case. If
 // the coordinator does not answer, the state stays in memory; if it is stale, the coordinator refuses its next write.
-func (p *sharedPartition) verifyIfBusy(done func()) {
+func (p *sharedPartition) verifyEpochIfBusy(done func()) {
 	p.h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: p.key, once: true, done: func(a shareStateAnswer, err error) {
 		defer done()
 		p.mu.Lock()
@@ -237,7 +237,7 @@ func (p *sharedPartition) changeAndStore(f func(core *locks.Partition, limits lo
 		return
 	}
 	w, err := f(p.core, limits)
-	p.armLocked()
+	p.armExpiryTimerLocked()
 	p.wakeLocked(limits)
 	if w == nil || err != nil {
 		p.mu.Unlock()
@@ -251,7 +251,7 @@ func (p *sharedPartition) changeAndStore(f func(core *locks.Partition, limits lo
 	p.storing = true
 	p.mu.Unlock()
 	if isFirst {
-		p.store()
+		p.storePendingChanges()
 	}
 }
 
@@ -261,9 +261,9 @@ type shareWrite struct {
 	done func(error) // or nil
 }
 
-// store merges all changes that have accumulated since the last request, and sends them to the share coordinator. Only one
+// storePendingChanges merges all changes that have accumulated since the last request, and sends them to the share coordinator. Only one
 // request at a time is in flight, so the changes stay in order.
-func (p *sharedPartition) store() {
+func (p *sharedPartition) storePendingChanges() {
 	p.mu.Lock()
 	writes := p.unsaved
 	if p.unsaved = nil; len(writes) == 0 {
@@ -302,7 +302,7 @@ func (p *sharedPartition) storeUpdate(update sharestate.Update, writes []shareWr
 		if err != nil && !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
 			p.err = err // the state was reset, or another broker leads the partition; the next request reloads it
 		}
-		p.armLocked()
+		p.armExpiryTimerLocked()
 		p.wakeLocked(shareLimits(&settings))
 		p.mu.Unlock()
 		for _, w := range writes {
@@ -310,12 +310,12 @@ func (p *sharedPartition) storeUpdate(update sharestate.Update, writes []shareWr
 				w.done(err)
 			}
 		}
-		p.store()
+		p.storePendingChanges()
 	})
 }
 
-// armLocked sets the timer to the time at which the next record lock expires.
-func (p *sharedPartition) armLocked() {
+// armExpiryTimerLocked sets the timer to the time at which the next record lock expires.
+func (p *sharedPartition) armExpiryTimerLocked() {
 	at := p.core.Deadline()
 	if at == 0 || p.timerMs != 0 && p.timerMs <= at {
 		return
@@ -411,7 +411,7 @@ func (p *sharedPartition) acquire(member string, a locks.Acquisition, maxBytes i
 		if err != nil {
 			return acquiredRecords{}, err
 		}
-		found, places, err := foundBatches(records, data.AbortedTransactions, settings.ShareReadCommitted)
+		found, places, err := batchOffsetRanges(records, data.AbortedTransactions, settings.ShareReadCommitted)
 		if err != nil {
 			return acquiredRecords{}, err
 		}
@@ -424,7 +424,7 @@ func (p *sharedPartition) acquire(member string, a locks.Acquisition, maxBytes i
 			return w, nil
 		}, nil)
 		if len(got.batches) > 0 {
-			got.records = cutRecords(records, found, places, got.batches)
+			got.records = trimToAcquired(records, found, places, got.batches)
 			p.hosted.Traffic.BytesOut.Add(int64(len(got.records)))
 			p.h.Metrics.BytesOut.Add(int64(len(got.records)))
 			return got, nil
@@ -444,7 +444,7 @@ func (p *sharedPartition) adaptToLogBounds(l *log.Log) {
 	if p.core.StartOffset() > end {
 		p.resets = true
 		p.mu.Unlock()
-		p.reset(end)
+		p.rewindStoredState(end)
 		return
 	}
 	p.core.LogStartsAt(l.LogStartOffset())
@@ -457,9 +457,9 @@ func (p *sharedPartition) adaptToLogBounds(l *log.Log) {
 	}
 }
 
-// reset moves the stored state back to an offset below its start offset. An ordinary write cannot lower the start offset, so
+// rewindStoredState moves the stored state back to an offset below its start offset. An ordinary write cannot lower the start offset, so
 // reset initializes the state again. The next request then reloads it.
-func (p *sharedPartition) reset(offset int64) {
+func (p *sharedPartition) rewindStoredState(offset int64) {
 	p.h.callShareCoordinator(shareStateCall{api: protocol.KeyInitializeShareGroupState, key: p.key, epoch: p.epoch, startOffset: offset,
 		done: func(shareStateAnswer, error) {
 			p.mu.Lock()
@@ -471,10 +471,10 @@ func (p *sharedPartition) reset(offset int64) {
 		}})
 }
 
-// foundBatches returns the offset ranges of the record batches that were read. places[i] is the byte position in records at
+// batchOffsetRanges returns the offset ranges of the record batches that were read. places[i] is the byte position in records at
 // which batch i starts. Batches that have no records for the group, such as markers and aborted transactions, are marked
 // with Skip.
-func foundBatches(records []byte, aborted []log.AbortedTransaction, readCommitted bool) (found []locks.Range, places []int, err error) {
+func batchOffsetRanges(records []byte, aborted []log.AbortedTransaction, readCommitted bool) (found []locks.Range, places []int, err error) {
 	ongoing := map[int64]bool{} // producers in an aborted transaction
 	// The log lists aborted transactions in the order in which they ended. Sort them by first offset.
 	slices.SortFunc(aborted, func(a, b log.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
@@ -508,9 +508,9 @@ func foundBatches(records []byte, aborted []log.AbortedTransaction, readCommitte
 	return found, append(places, len(records)), nil
 }
 
-// cutRecords returns the record bytes without the batches that precede or follow the acquired ones. The arguments found and
-// places are the results of foundBatches.
-func cutRecords(records []byte, found []locks.Range, places []int, batches []locks.Batch) []byte {
+// trimToAcquired returns the record bytes without the batches that precede or follow the acquired ones. The arguments found and
+// places are the results of batchOffsetRanges.
+func trimToAcquired(records []byte, found []locks.Range, places []int, batches []locks.Batch) []byte {
 	first := slices.IndexFunc(found, func(r locks.Range) bool { return r.Last >= batches[0].First })
 	last := first
 	for last+1 < len(found) && found[last+1].First <= batches[len(batches)-1].Last {

@@ -31,7 +31,7 @@ func TestShareGroupSkipsAbortedTransactionsThatOverlap(t *testing.T) {
 	second := int64(len(records))
 	add(2)
 	aborted := []log.AbortedTransaction{{ProducerID: 2, FirstOffset: second}, {ProducerID: 1, FirstOffset: 0}}
-	found, _, err := foundBatches(records, aborted, true)
+	found, _, err := batchOffsetRanges(records, aborted, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestSharedPartitionStaysUntilItIsStored(t *testing.T) {
 	if h.shared.partitions[key] != p {
 		t.Error("the partition was forgotten while its state was being stored")
 	}
-	if p.store(); len(h.shared.partitions) != 0 { // nothing is left to store
+	if p.storePendingChanges(); len(h.shared.partitions) != 0 { // nothing is left to store
 		t.Error("the partition is kept for ever")
 	}
 }
@@ -83,7 +83,7 @@ func TestShareSessionsHoldABoundedPart(t *testing.T) {
 		{epoch: shareSessionOpens, add: partitions(0, 11), want: protocol.ErrShareSessionLimitReached},
 		{epoch: shareSessionOpens, add: partitions(5, 10)},
 	} {
-		if _, code := s.openSession(&sessionRequest{shareMember: m, epoch: tt.epoch, add: tt.add, forget: tt.forget, fetches: true}); code != tt.want {
+		if _, code := s.findOrOpenSession(&sessionRequest{shareMember: m, epoch: tt.epoch, add: tt.add, forget: tt.forget, fetches: true}); code != tt.want {
 			t.Errorf("request %d: %v, want %v", i, code, tt.want)
 		}
 	}
@@ -102,7 +102,7 @@ func TestShareSessionsOfOneClientLeaveRoomForOthers(t *testing.T) {
 	s := newSharedPartitions(h, 0)
 	open := func(address, member string) protocol.ErrorCode {
 		client := shareClientOf(&network.Request{Session: &network.Session{Principal: auth.Anonymous, Host: netip.MustParseAddr(address)}})
-		_, code := s.openSession(&sessionRequest{shareMember: shareMember{"g", member}, client: client, fetches: true})
+		_, code := s.findOrOpenSession(&sessionRequest{shareMember: shareMember{"g", member}, client: client, fetches: true})
 		return code
 	}
 	for i := range 101 {
@@ -124,11 +124,11 @@ func TestShareSessionsOfOneClientLeaveRoomForOthers(t *testing.T) {
 		t.Errorf("a session beside those of a client with many addresses: %v", code)
 	}
 	for i := range 100 {
-		s.close(shareMember{"g", fmt.Sprint("v6 ", i)})
+		s.closeMemberSession(shareMember{"g", fmt.Sprint("v6 ", i)})
 	}
-	s.close(shareMember{"g", "third"})
-	s.close(shareMember{"g", "0"})
-	s.close(shareMember{"g", "other"})
+	s.closeMemberSession(shareMember{"g", "third"})
+	s.closeMemberSession(shareMember{"g", "0"})
+	s.closeMemberSession(shareMember{"g", "other"})
 	if code := open("10.0.0.1", "100"); code != protocol.None {
 		t.Errorf("a session in the place of one that was closed: %v", code)
 	}
@@ -143,7 +143,7 @@ func TestForgottenPartitionIsNotReadForItsAcknowledgements(t *testing.T) {
 		if epoch == 0 {
 			continue
 		}
-		partitions, code := s.openSession(&sessionRequest{shareMember: m, epoch: int32(epoch), add: []sharestate.Key{key}, forget: forget, fetches: true})
+		partitions, code := s.findOrOpenSession(&sessionRequest{shareMember: m, epoch: int32(epoch), add: []sharestate.Key{key}, forget: forget, fetches: true})
 		if code != protocol.None || len(partitions) != 1-len(forget) {
 			t.Errorf("request %d: error %v, the member reads %v", epoch, code, partitions)
 		}

@@ -47,10 +47,10 @@ type sessionRequest struct {
 	fetches     bool // the request is a ShareFetch; only a ShareFetch can open a session
 }
 
-// openSession finds or opens the session of a request. It returns the partitions that the member reads.
-func (s *sharedPartitions) openSession(r *sessionRequest) ([]sharestate.Key, protocol.ErrorCode) {
+// findOrOpenSession finds or opens the session of a request. It returns the partitions that the member reads.
+func (s *sharedPartitions) findOrOpenSession(r *sessionRequest) ([]sharestate.Key, protocol.ErrorCode) {
 	if r.epoch == shareSessionOpens && r.fetches {
-		return s.open(r)
+		return s.openNewSession(r)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,11 +69,11 @@ func (s *sharedPartitions) openSession(r *sessionRequest) ([]sharestate.Key, pro
 	}
 	session.epoch = request.NextSessionEpoch(session.epoch)
 	session.partitions = slices.Clone(session.partitions)
-	s.joinLocked(session, r.add) // add first: a partition that is only being acknowledged is in both r.add and r.forget
+	s.addToSessionLocked(session, r.add) // add first: a partition that is only being acknowledged is in both r.add and r.forget
 	for _, key := range r.forget {
 		if _, ok := session.has[key]; ok {
 			delete(session.has, key)
-			s.leaveLocked(session, key)
+			s.onRemovedFromSessionLocked(session, key)
 		}
 	}
 	if len(r.forget) > 0 {
@@ -100,8 +100,8 @@ func (s *sharedPartitions) hasRoomLocked(client limit.Client, has map[sharestate
 	return s.held.HasRoom(client, n)
 }
 
-// joinLocked adds keys to a session's partitions.
-func (s *sharedPartitions) joinLocked(session *shareSession, add []sharestate.Key) {
+// addToSessionLocked adds keys to a session's partitions.
+func (s *sharedPartitions) addToSessionLocked(session *shareSession, add []sharestate.Key) {
 	for _, key := range add {
 		key.Group = session.group // share one copy of the string
 		if _, ok := session.has[key]; !ok {
@@ -113,8 +113,8 @@ func (s *sharedPartitions) joinLocked(session *shareSession, add []sharestate.Ke
 	}
 }
 
-// leaveLocked updates the counts after a partition has been removed from a session.
-func (s *sharedPartitions) leaveLocked(session *shareSession, key sharestate.Key) {
+// onRemovedFromSessionLocked updates the counts after a partition has been removed from a session.
+func (s *sharedPartitions) onRemovedFromSessionLocked(session *shareSession, key sharestate.Key) {
 	s.held.Add(session.client, -1)
 	if s.readers[key]--; s.readers[key] <= 0 {
 		delete(s.readers, key)
@@ -130,7 +130,7 @@ func (s *sharedPartitions) dropIdleLocked(key sharestate.Key) {
 	}
 }
 
-func (s *sharedPartitions) open(r *sessionRequest) ([]sharestate.Key, protocol.ErrorCode) {
+func (s *sharedPartitions) openNewSession(r *sessionRequest) ([]sharestate.Key, protocol.ErrorCode) {
 	s.mu.Lock()
 	old := s.sessions[r.shareMember]
 	if old != nil && old.client.Principal != r.client.Principal {
@@ -149,7 +149,7 @@ func (s *sharedPartitions) open(r *sessionRequest) ([]sharestate.Key, protocol.E
 		return nil, protocol.ErrShareSessionLimitReached
 	}
 	next := &shareSession{shareMember: r.shareMember, client: r.client, connection: r.connection, epoch: 1, has: make(map[sharestate.Key]struct{}, len(r.add))}
-	s.joinLocked(next, r.add)
+	s.addToSessionLocked(next, r.add)
 	if old != nil {
 		s.places.Add(old.client, -1)
 	}
@@ -168,8 +168,8 @@ func (s *sharedPartitions) open(r *sessionRequest) ([]sharestate.Key, protocol.E
 	return next.partitions, protocol.None
 }
 
-// close ends the session of a member.
-func (s *sharedPartitions) close(m shareMember) {
+// closeMemberSession ends the session of a member.
+func (s *sharedPartitions) closeMemberSession(m shareMember) {
 	s.mu.Lock()
 	session := s.sessions[m]
 	if session != nil {
@@ -181,8 +181,8 @@ func (s *sharedPartitions) close(m shareMember) {
 	}
 }
 
-// closeConnection ends the sessions that were opened over a connection.
-func (s *sharedPartitions) closeConnection(id uint64) {
+// closeConnectionSessions ends the sessions that were opened over a connection.
+func (s *sharedPartitions) closeConnectionSessions(id uint64) {
 	var ended []*shareSession
 	s.mu.Lock()
 	for _, session := range s.sessions {
@@ -225,6 +225,6 @@ func (s *sharedPartitions) releaseSession(session *shareSession, releases bool) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, key := range session.partitions {
-		s.leaveLocked(session, key)
+		s.onRemovedFromSessionLocked(session, key)
 	}
 }

@@ -42,7 +42,7 @@ func (h *Handlers) callShareCoordinator(call shareStateCall) {
 	done := call.done
 	outcome := call
 	outcome.done = func(answer shareStateAnswer, err error) {
-		if isCoordinatorAway(err) && !call.once && time.Now().Before(call.until) && h.Ctx.Err() == nil {
+		if isRetriableCoordinatorError(err) && !call.once && time.Now().Before(call.until) && h.Ctx.Err() == nil {
 			time.AfterFunc(shareRetryPause, func() { h.callShareCoordinator(call) })
 			return
 		}
@@ -62,7 +62,7 @@ func (h *Handlers) callShareCoordinator(call shareStateCall) {
 	}
 }
 
-func isCoordinatorAway(err error) bool {
+func isRetriableCoordinatorError(err error) bool {
 	for _, code := range []protocol.ErrorCode{protocol.ErrCoordinatorLoadInProgress, protocol.ErrCoordinatorNotAvailable, protocol.ErrNotCoordinator,
 		protocol.ErrNetworkException, protocol.ErrNotLeaderOrFollower} {
 		if errors.Is(err, code) {
@@ -79,7 +79,7 @@ func shareStateError(err error) error {
 		return err
 	case errors.Is(err, protocol.ErrFencedLeaderEpoch), errors.Is(err, protocol.ErrFencedStateEpoch):
 		return protocol.ErrNotLeaderOrFollower
-	case isCoordinatorAway(err):
+	case isRetriableCoordinatorError(err):
 		return protocol.ErrCoordinatorNotAvailable
 	}
 	return protocol.ErrUnknownServerError

@@ -34,14 +34,14 @@ func (client *Client) withTruncatedNames() Client {
 // matches reports whether the client fits every pattern of a subscription.
 func (client *Client) matches(id protocol.UUID, match map[string]*regexp.Regexp) bool {
 	for selector, pattern := range match {
-		if value, ok := client.value(id, selector); !ok || !pattern.MatchString(value) {
+		if value, ok := client.selectorValue(id, selector); !ok || !pattern.MatchString(value) {
 			return false
 		}
 	}
 	return true
 }
 
-func (client *Client) value(id protocol.UUID, selector string) (string, bool) {
+func (client *Client) selectorValue(id protocol.UUID, selector string) (string, bool) {
 	switch selector {
 	case "client_instance_id":
 		return id.String(), true

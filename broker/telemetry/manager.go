@@ -205,7 +205,7 @@ func (m *Manager) Push(p Push, client Client) error {
 	if p.ClientInstanceID.IsZero() || p.ClientInstanceID == (protocol.UUID{15: 1}) {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "%s is not a valid client instance id", p.ClientInstanceID)
 	}
-	if err := m.accept(p, client); err != nil || len(p.Metrics) == 0 {
+	if err := m.admitPush(p, client); err != nil || len(p.Metrics) == 0 {
 		return err
 	}
 	if err := m.receive(p, client); err != nil {
@@ -224,12 +224,12 @@ func (m *Manager) Push(p Push, client Client) error {
 	return nil
 }
 
-// accept checks a push against the state of its client.
-func (m *Manager) accept(p Push, client Client) error {
+// admitPush checks a push against the state of its client.
+func (m *Manager) admitPush(p Push, client Client) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := m.instanceLocked(p.ClientInstanceID, client)
-	err := c.check(p, m.now(), m.maxBytes)
+	err := c.checkPush(p, m.now(), m.maxBytes)
 	if err == nil && !m.connectionLocked(client.Connection).allowPush(m.now(), c.interval) {
 		err = protocol.Errorf(protocol.ErrThrottlingQuotaExceeded, "the connection sent more than %d pushes in one interval", maxConnectionPushes)
 	}
@@ -239,7 +239,7 @@ func (m *Manager) accept(p Push, client Client) error {
 	return err
 }
 
-func (c *clientInstance) check(p Push, now time.Time, maxBytes int) error {
+func (c *clientInstance) checkPush(p Push, now time.Time, maxBytes int) error {
 	if c.terminating {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "client %s marked its previous push as its last", c.id)
 	}

@@ -35,7 +35,7 @@ var errPipeStalled = errors.New("the reader of barnabas.telemetry.receiver does 
 
 func newPipeReceiver(file *os.File) *pipeReceiver {
 	r := &pipeReceiver{file: file, queue: make(chan []byte, pipeQueueLength), stop: make(chan struct{}), ended: make(chan struct{})}
-	go r.writeAll()
+	go r.writeLoop()
 	return r
 }
 
@@ -59,7 +59,7 @@ func (r *pipeReceiver) receive(_ protocol.UUID, _ Client, _ bool, metrics []byte
 	}
 }
 
-func (r *pipeReceiver) writeAll() {
+func (r *pipeReceiver) writeLoop() {
 	defer close(r.ended)
 	for {
 		select {

@@ -26,7 +26,7 @@ func openReceiver(value string, logger *slog.Logger) (receiver, error) {
 	case "log":
 		return logReceiver{logger}, nil
 	}
-	r, err := openFile(value)
+	r, err := openFileReceiver(value)
 	if err != nil {
 		return nil, fmt.Errorf("barnabas.telemetry.receiver: %w", err)
 	}
@@ -48,7 +48,7 @@ type regularFile interface {
 	Truncate(size int64) error
 }
 
-func openFile(path string) (receiver, error) {
+func openFileReceiver(path string) (receiver, error) {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err

@@ -2,9 +2,9 @@ package txn
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// addEvent adds partitions to a transaction, or verifies that they are in it. Adding the first partition starts the
+// addPartitionsEvent adds partitions to a transaction, or verifies that they are in it. Adding the first partition starts the
 // transaction.
-type addEvent struct {
+type addPartitionsEvent struct {
 	id            string
 	producerID    int64
 	producerEpoch int16
@@ -19,18 +19,18 @@ type addEvent struct {
 	reply func(code protocol.ErrorCode, missing []protocol.TopicPartition)
 }
 
-// deferredAdd is an addEvent that waits for a write or for the previous transaction to complete.
+// deferredAdd is an addPartitionsEvent that waits for a write or for the previous transaction to complete.
 type deferredAdd struct {
-	addEvent
+	addPartitionsEvent
 	sinceMs int64
 }
 
-// maxDeferMs bounds how long an addEvent waits. By then its sender has long given up.
+// maxDeferMs bounds how long an addPartitionsEvent waits. By then its sender has long given up.
 const maxDeferMs = 10_000
 
-// endDeferred answers the events that have waited for too long with CONCURRENT_TRANSACTIONS, so that their senders
+// expireDeferred answers the events that have waited for too long with CONCURRENT_TRANSACTIONS, so that their senders
 // try again.
-func (c *core) endDeferred(t *transaction) {
+func (c *core) expireDeferred(t *transaction) {
 	for len(t.deferred) > 0 && c.nowMs-t.deferred[0].sinceMs > maxDeferMs {
 		e := t.deferred[0]
 		t.deferred = t.deferred[1:]
@@ -38,7 +38,7 @@ func (c *core) endDeferred(t *transaction) {
 	}
 }
 
-func (c *core) addPartitions(e addEvent) {
+func (c *core) addPartitions(e addPartitionsEvent) {
 	answer := func(code protocol.ErrorCode) { c.reply(func() { e.reply(code, nil) }) }
 	t := c.get(e.id)
 	switch {
@@ -53,7 +53,7 @@ func (c *core) addPartitions(e addEvent) {
 		// batches.
 		c.verifyPartitions(t, &e)
 		return
-	case t.writing || t.state.isPrepared() && t.isNext(e.producerID, e.producerEpoch):
+	case t.writing || t.state.isPrepared() && t.isNextProducerEpoch(e.producerID, e.producerEpoch):
 		// The producer's id and epoch cannot be checked yet: they may become current only when the pending write or the
 		// previous transaction completes.
 		if e.patient {
@@ -87,16 +87,16 @@ func (c *core) addPartitions(e addEvent) {
 	c.write(t, next, answer)
 }
 
-// isNext reports whether producerID and epoch are the values that the producer will use for its next transaction, which
+// isNextProducerEpoch reports whether producerID and epoch are the values that the producer will use for its next transaction, which
 // begins when the current one is complete.
-func (t *transaction) isNext(producerID int64, epoch int16) bool {
+func (t *transaction) isNextProducerEpoch(producerID int64, epoch int16) bool {
 	if t.nextProducerID != noID {
 		return producerID == t.nextProducerID && epoch == 0
 	}
 	return producerID == t.producerID && epoch == t.epoch
 }
 
-func (c *core) verifyPartitions(t *transaction, e *addEvent) {
+func (c *core) verifyPartitions(t *transaction, e *addPartitionsEvent) {
 	var missing []protocol.TopicPartition
 	for _, p := range e.partitions {
 		if t.state != Ongoing || !t.partitions.has(p) {

@@ -33,10 +33,10 @@ func New(opts Options) *Coordinator {
 	c := &Coordinator{cfg: opts.Config.withDefaults(), markers: opts.Markers, producerID: opts.ProducerID, logger: opts.Logger, clock: opts.Clock}
 	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: StateTopic, Keys: "transactionalIds", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
 		Clock: opts.Clock})
-	c.Every(c.cfg.AbortTimedOutInterval, timeoutsEvent{})
-	c.Every(c.cfg.RemoveExpiredInterval, expireEvent{})
+	c.Every(c.cfg.AbortTimedOutInterval, abortTimedOutEvent{})
+	c.Every(c.cfg.RemoveExpiredInterval, expireIDsEvent{})
 	return c
 }
 
 // TimeOut begins to abort the open transaction of a transactional id, as if its timeout had passed. It is for tests.
-func (c *Coordinator) TimeOut(id string) { c.Do(id, timeOutEvent{id: id}) }
+func (c *Coordinator) TimeOut(id string) { c.Do(id, forceTimeoutEvent{id: id}) }

@@ -85,7 +85,7 @@ type core struct {
 type actions struct {
 	writes  []*write
 	markers []markerRequest
-	retry   bool // send a retryEvent after a pause
+	retry   bool // send a retryMarkersEvent after a pause
 	replies []func()
 }
 
@@ -111,21 +111,21 @@ type (
 		write *write
 		code  protocol.ErrorCode
 	}
-	// markedEvent reports the outcome of writing a marker to one partition.
-	markedEvent struct {
+	// markerWrittenEvent reports the outcome of writing a marker to one partition.
+	markerWrittenEvent struct {
 		id        string
 		decision  int64
 		partition protocol.TopicPartition
 		written   bool
 	}
-	// retryEvent resends the markers that could not be written.
-	retryEvent struct{}
-	// timeoutsEvent aborts the transactions that have exceeded their timeout.
-	timeoutsEvent struct{}
-	// timeOutEvent aborts one transaction as if it had exceeded its timeout.
-	timeOutEvent struct{ id string }
-	// expireEvent removes the transactional ids that have not been used for a long time.
-	expireEvent struct{}
+	// retryMarkersEvent resends the markers that could not be written.
+	retryMarkersEvent struct{}
+	// abortTimedOutEvent aborts the transactions that have exceeded their timeout.
+	abortTimedOutEvent struct{}
+	// forceTimeoutEvent aborts one transaction as if it had exceeded its timeout.
+	forceTimeoutEvent struct{ id string }
+	// expireIDsEvent removes the transactional ids that have not been used for a long time.
+	expireIDsEvent struct{}
 	// loadedEvent completes the transactions that an earlier coordinator had decided but not completed.
 	loadedEvent struct{}
 	// unloadEvent answers all waiting requests, because this broker no longer leads the partition.
@@ -146,25 +146,25 @@ func (c *core) step(nowMs int64, event any) actions {
 
 func (c *core) handle(event any) {
 	switch e := event.(type) {
-	case initEvent:
+	case initProducerIDEvent:
 		c.initProducerID(e)
-	case addEvent:
+	case addPartitionsEvent:
 		c.addPartitions(e)
-	case endEvent:
+	case endTxnEvent:
 		c.endTransaction(e)
 	case writtenEvent:
 		e.write.finish(e.code)
-	case markedEvent:
+	case markerWrittenEvent:
 		c.onMarkersWritten(e)
-	case retryEvent:
+	case retryMarkersEvent:
 		c.retryFailed()
-	case timeoutsEvent:
+	case abortTimedOutEvent:
 		c.abortTimedOut()
-	case timeOutEvent:
+	case forceTimeoutEvent:
 		if t := c.get(e.id); t != nil {
-			c.timeOut(t)
+			c.abortIfOngoing(t)
 		}
-	case expireEvent:
+	case expireIDsEvent:
 		c.expireIDs()
 	case loadedEvent:
 		c.resendMarkers()
@@ -200,7 +200,7 @@ func (c *core) write(t *transaction, next idState, then func(protocol.ErrorCode)
 // resumeDeferred handles the deferred events of t in order. It stops while t has a write in progress or is waiting for its markers.
 func (c *core) resumeDeferred(t *transaction) {
 	for len(t.deferred) > 0 && !t.writing && (!t.state.isPrepared() || c.unloaded) {
-		e := t.deferred[0].addEvent
+		e := t.deferred[0].addPartitionsEvent
 		t.deferred = t.deferred[1:]
 		c.handle(e)
 	}

@@ -42,7 +42,7 @@ func (w *world) step(event any) {
 		for _, p := range m.partitions.all() {
 			w.markers = append(w.markers, fmt.Sprintf("%v pid %d e%d commit %v coordinator %d v%d", p, m.marker.ProducerID,
 				m.marker.ProducerEpoch, m.marker.Commit, m.marker.CoordinatorEpoch, m.marker.TransactionVersion))
-			w.later(w.holdMarkers, markedEvent{id: m.id, decision: m.decision, partition: p, written: true})
+			w.later(w.holdMarkers, markerWrittenEvent{id: m.id, decision: m.decision, partition: p, written: true})
 		}
 	}
 	for _, f := range out.replies {
@@ -92,7 +92,7 @@ func describeRecord(t testing.TB, key, value []byte) string {
 
 func (w *world) init(id string, pid int64, epoch int16) string {
 	answer := "no answer"
-	e := initEvent{id: id, timeoutMs: 60_000, producerID: pid, producerEpoch: epoch, fresh: noID}
+	e := initProducerIDEvent{id: id, timeoutMs: 60_000, producerID: pid, producerEpoch: epoch, fresh: noID}
 	e.reply = func(r producerResult) {
 		if r.needsID {
 			e.fresh = w.nextID
@@ -108,7 +108,7 @@ func (w *world) init(id string, pid int64, epoch int16) string {
 
 func (w *world) end(id string, pid int64, epoch int16, commit bool, version int16) string {
 	answer := "no answer"
-	e := endEvent{id: id, producerID: pid, producerEpoch: epoch, commit: commit, clientVersion: version, fresh: noID}
+	e := endTxnEvent{id: id, producerID: pid, producerEpoch: epoch, commit: commit, clientVersion: version, fresh: noID}
 	e.reply = func(r producerResult) {
 		if r.needsID {
 			e.fresh = w.nextID
@@ -124,14 +124,14 @@ func (w *world) end(id string, pid int64, epoch int16, commit bool, version int1
 
 func (w *world) add(id string, pid int64, epoch, version int16, partitions ...string) string {
 	answer := "no answer"
-	w.step(addEvent{id: id, producerID: pid, producerEpoch: epoch, clientVersion: version, partitions: parsePartitions(partitions),
+	w.step(addPartitionsEvent{id: id, producerID: pid, producerEpoch: epoch, clientVersion: version, partitions: parsePartitions(partitions),
 		reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { answer = fmt.Sprint(int(code)) }})
 	return answer
 }
 
 func (w *world) verify(id string, pid int64, epoch int16, partitions ...string) string {
 	answer := "no answer"
-	w.step(addEvent{id: id, producerID: pid, producerEpoch: epoch, partitions: parsePartitions(partitions), verify: true,
+	w.step(addPartitionsEvent{id: id, producerID: pid, producerEpoch: epoch, partitions: parsePartitions(partitions), verify: true,
 		reply: func(code protocol.ErrorCode, missing []protocol.TopicPartition) {
 			answer = fmt.Sprintf("%d missing %d", code, len(missing))
 		}})
@@ -230,10 +230,10 @@ func TestTransactionTimesOut(t *testing.T) {
 		w.init("slow", -1, -1)
 		w.add("slow", 1, 0, 2, "orders-0")
 		w.nowMs += 60_000
-		w.step(timeoutsEvent{})
+		w.step(abortTimedOutEvent{})
 		w.expectLog("slow 0 e0 null", "slow 1 e0 [orders-0]")
 		w.nowMs++
-		w.step(timeoutsEvent{})
+		w.step(abortTimedOutEvent{})
 		w.expectLog("slow 3 e1 [orders-0]", "slow 5 e1 []")
 		return w
 	}
@@ -308,7 +308,7 @@ func TestEpochsRunOut(t *testing.T) {
 	w = begin(lastEpoch)
 	w.add("tx", 1, lastEpoch, 2, "a-0")
 	w.nowMs += 60_001
-	w.step(timeoutsEvent{})
+	w.step(abortTimedOutEvent{})
 	w.expect("abort after a timeout", w.end("tx", 1, lastEpoch, false, 2), "0 pid 2 e0")
 	w.expect("again", w.end("tx", 1, lastEpoch, false, 2), "0 pid 2 e0")
 }
@@ -320,10 +320,10 @@ func TestTransactionalIDExpires(t *testing.T) {
 	w.add("open", 2, 0, 2, "a-0")
 	w.log = nil
 	w.nowMs += (7 * 24 * time.Hour).Milliseconds()
-	w.step(expireEvent{})
+	w.step(expireIDsEvent{})
 	w.expectLog()
 	w.nowMs++
-	w.step(expireEvent{})
+	w.step(expireIDsEvent{})
 	w.expectLog("used null")
 	w.expect("a producer comes back", w.init("used", 1, 0), "0 pid 3 e0")
 }
@@ -335,7 +335,7 @@ func TestPatientRequestWaitsForTheTransactionBefore(t *testing.T) {
 	w.holdMarkers = true
 	w.end("tx", 1, 0, true, 2)
 	answer := "waits"
-	w.step(addEvent{id: "tx", producerID: 1, producerEpoch: 1, clientVersion: 2, partitions: parsePartitions([]string{"a-0"}), patient: true,
+	w.step(addPartitionsEvent{id: "tx", producerID: 1, producerEpoch: 1, clientVersion: 2, partitions: parsePartitions([]string{"a-0"}), patient: true,
 		reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { answer = fmt.Sprint(int(code)) }})
 	w.expect("while markers are written", answer, "waits")
 	w.release()
@@ -353,10 +353,10 @@ func TestPatientRequestsDoNotPileUp(t *testing.T) {
 	var answers []protocol.ErrorCode
 	for range 100 {
 		w.nowMs += 1000
-		w.step(addEvent{id: "tx", producerID: 1, producerEpoch: 1, clientVersion: 2, partitions: parsePartitions([]string{"a-0"}), patient: true,
+		w.step(addPartitionsEvent{id: "tx", producerID: 1, producerEpoch: 1, clientVersion: 2, partitions: parsePartitions([]string{"a-0"}), patient: true,
 			reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { answers = append(answers, code) }})
 	}
-	w.step(timeoutsEvent{})
+	w.step(abortTimedOutEvent{})
 	if n := len(w.core.transactions["tx"].deferred); n > 11 || len(answers) != 100-n || answers[0] != protocol.ErrConcurrentTransactions {
 		t.Errorf("%d of 100 requests still wait, answered are %v", n, answers)
 	}
@@ -413,7 +413,7 @@ func (w *world) successor() *world {
 	next := newWorld(w.t)
 	l := loader{core: next.core}
 	for _, r := range w.records {
-		l.record(&protocol.Record{Key: r[0], Value: r[1]})
+		l.applyRecord(&protocol.Record{Key: r[0], Value: r[1]})
 	}
 	next.step(loadedEvent{})
 	return next

@@ -2,56 +2,56 @@ package txn
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// endEvent is an EndTxn.
-type endEvent struct {
+// endTxnEvent is an EndTxn.
+type endTxnEvent struct {
 	id            string
 	producerID    int64
 	producerEpoch int16
 	commit        bool
 	clientVersion int16 // transaction version
-	fresh         int64 // an unused producer id, or -1; see initEvent.fresh
+	fresh         int64 // an unused producer id, or -1; see initProducerIDEvent.fresh
 	reply         func(producerResult)
 }
 
-func (c *core) endTransaction(e endEvent) {
+func (c *core) endTransaction(e endTxnEvent) {
 	answer := func(r producerResult) { c.reply(func() { e.reply(r) }) }
 	t := c.get(e.id)
 	switch {
 	case c.unloaded:
-		answer(refused(protocol.ErrNotCoordinator))
+		answer(producerErrorResult(protocol.ErrNotCoordinator))
 	case t == nil:
-		answer(refused(protocol.ErrInvalidProducerIDMapping))
+		answer(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
 	case t.writing:
-		answer(refused(protocol.ErrConcurrentTransactions))
+		answer(producerErrorResult(protocol.ErrConcurrentTransactions))
 	case e.clientVersion < epochBump:
-		c.endOld(t, &e, answer)
+		c.endWithoutEpochBump(t, &e, answer)
 	default:
-		c.endBumping(t, &e, answer)
+		c.endWithEpochBump(t, &e, answer)
 	}
 }
 
-// endOld handles EndTxn from a client whose epoch stays the same across transactions. A retried request and a request for
+// endWithoutEpochBump handles EndTxn from a client whose epoch stays the same across transactions. A retried request and a request for
 // the next transaction carry the same epoch, so only the transaction's state can tell them apart.
-func (c *core) endOld(t *transaction, e *endEvent, answer func(producerResult)) {
+func (c *core) endWithoutEpochBump(t *transaction, e *endTxnEvent, answer func(producerResult)) {
 	switch {
 	case t.producerID != e.producerID:
-		answer(refused(protocol.ErrInvalidProducerIDMapping))
+		answer(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
 	case t.epoch != e.producerEpoch:
-		answer(refused(protocol.ErrProducerFenced))
+		answer(producerErrorResult(protocol.ErrProducerFenced))
 	case t.state == Ongoing:
 		c.prepareEnd(t, e, answer)
-	case t.state == preparedFor(e.commit):
-		answer(refused(protocol.ErrConcurrentTransactions))
-	case t.state == preparedFor(e.commit).completeState():
+	case t.state == prepareStateFor(e.commit):
+		answer(producerErrorResult(protocol.ErrConcurrentTransactions))
+	case t.state == prepareStateFor(e.commit).completeState():
 		answer(producerResult{producerID: t.producerID, producerEpoch: t.epoch})
 	default:
-		answer(refused(protocol.ErrInvalidTxnState))
+		answer(producerErrorResult(protocol.ErrInvalidTxnState))
 	}
 }
 
-// endBumping handles EndTxn from a client that gets a new epoch with every end of a transaction. A retried request can be
+// endWithEpochBump handles EndTxn from a client that gets a new epoch with every end of a transaction. A retried request can be
 // recognized because it still carries the previous epoch.
-func (c *core) endBumping(t *transaction, e *endEvent, answer func(producerResult)) {
+func (c *core) endWithEpochBump(t *transaction, e *endTxnEvent, answer func(producerResult)) {
 	isCurrent := e.producerID == t.producerID && e.producerEpoch == t.epoch
 	isRepeated := e.producerEpoch >= 0 && e.producerEpoch == t.lastEpoch &&
 		(e.producerID == t.producerID || e.producerID == t.previousProducerID && e.producerEpoch == lastEpoch)
@@ -61,34 +61,34 @@ func (c *core) endBumping(t *transaction, e *endEvent, answer func(producerResul
 	switch {
 	// The producer already ends its next transaction, while the markers of this one are outstanding.
 	case t.state.isPrepared() && isNext:
-		answer(refused(protocol.ErrConcurrentTransactions))
+		answer(producerErrorResult(protocol.ErrConcurrentTransactions))
 	case e.producerID != t.producerID && !(isRepeated && t.state.isCompleted()):
-		answer(refused(protocol.ErrInvalidProducerIDMapping))
+		answer(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
 	case t.state == Ongoing && isCurrent:
 		c.prepareEnd(t, e, answer)
 		// The request is a retry. It succeeds only when the markers are written, and only if it asks for the same outcome.
 	case t.state.isPrepared() && isRepeated:
-		answer(refused(protocol.ErrConcurrentTransactions))
+		answer(producerErrorResult(protocol.ErrConcurrentTransactions))
 	case t.state.isCompleted() && isRepeated:
-		if t.state != preparedFor(e.commit).completeState() {
-			answer(refused(protocol.ErrInvalidTxnState))
+		if t.state != prepareStateFor(e.commit).completeState() {
+			answer(producerErrorResult(protocol.ErrInvalidTxnState))
 			return
 		}
-		c.answerEnded(t, e, answer)
+		c.answerAlreadyEnded(t, e, answer)
 	case (t.state.isCompleted() || t.state == Empty) && isCurrent:
 		if e.commit {
-			answer(refused(protocol.ErrInvalidTxnState))
+			answer(producerErrorResult(protocol.ErrInvalidTxnState))
 			return
 		}
 		c.prepareEnd(t, e, answer) // no transaction is open, but the producer still gets a new epoch
 	default:
-		answer(refused(protocol.ErrProducerFenced))
+		answer(producerErrorResult(protocol.ErrProducerFenced))
 	}
 }
 
-// answerEnded answers for a transaction that an earlier request or a timeout has already ended. If ending it used up the
+// answerAlreadyEnded answers for a transaction that an earlier request or a timeout has already ended. If ending it used up the
 // last epoch, the producer gets a new producer id.
-func (c *core) answerEnded(t *transaction, e *endEvent, answer func(producerResult)) {
+func (c *core) answerAlreadyEnded(t *transaction, e *endTxnEvent, answer func(producerResult)) {
 	if t.epoch <= lastEpoch {
 		answer(producerResult{producerID: t.producerID, producerEpoch: t.epoch})
 		return
@@ -98,27 +98,27 @@ func (c *core) answerEnded(t *transaction, e *endEvent, answer func(producerResu
 		return
 	}
 	next := t.idState
-	next.renewProducer(e.fresh)
+	next.rotateProducerID(e.fresh)
 	c.write(t, next, func(code protocol.ErrorCode) {
 		if code != protocol.None {
-			answer(refused(code))
+			answer(producerErrorResult(code))
 			return
 		}
 		answer(producerResult{producerID: next.producerID, producerEpoch: next.epoch})
 	})
 }
 
-// renewProducer gives the producer another id, because its epochs have run out.
-func (m *idState) renewProducer(producerID int64) {
+// rotateProducerID gives the producer another id, because its epochs have run out.
+func (m *idState) rotateProducerID(producerID int64) {
 	m.previousProducerID, m.producerID, m.nextProducerID = m.producerID, producerID, noID
 	m.lastEpoch, m.epoch = lastEpoch, 0
 }
 
 // prepareEnd writes the producer's decision to commit or abort, answers, and then sends the markers. For clients of
 // transaction version 2 it also raises the epoch.
-func (c *core) prepareEnd(t *transaction, e *endEvent, answer func(producerResult)) {
+func (c *core) prepareEnd(t *transaction, e *endTxnEvent, answer func(producerResult)) {
 	next := t.idState
-	next.state, next.clientVersion = preparedFor(e.commit), e.clientVersion
+	next.state, next.clientVersion = prepareStateFor(e.commit), e.clientVersion
 	if t.state != Ongoing {
 		next.partitions, next.startMs = nil, c.nowMs
 	}
@@ -140,7 +140,7 @@ func (c *core) prepareEnd(t *transaction, e *endEvent, answer func(producerResul
 	}
 	c.writeDecision(t, next, func(code protocol.ErrorCode) {
 		if code != protocol.None {
-			result = refused(code)
+			result = producerErrorResult(code)
 		}
 		answer(result)
 	})
@@ -188,10 +188,10 @@ func (c *core) sendMarkers(t *transaction) {
 		c.writeComplete(t)
 		return
 	}
-	c.send(t, t.unmarked)
+	c.queueMarkerRequest(t, t.unmarked)
 }
 
-func (c *core) send(t *transaction, to partitionSet) {
+func (c *core) queueMarkerRequest(t *transaction, to partitionSet) {
 	c.out.markers = append(c.out.markers, markerRequest{id: t.id, decision: t.decision, partitions: to, marker: Marker{
 		ProducerID: t.producerID, ProducerEpoch: t.epoch, Commit: t.state == PrepareCommit,
 		CoordinatorEpoch: c.coordinatorEpoch, TransactionVersion: t.clientVersion,
@@ -200,7 +200,7 @@ func (c *core) send(t *transaction, to partitionSet) {
 
 // onMarkersWritten records the outcome of one marker. It ignores an outcome that belongs to an earlier decision or arrives
 // twice. A failed marker is retried without limit, because the decision is final.
-func (c *core) onMarkersWritten(e markedEvent) {
+func (c *core) onMarkersWritten(e markerWrittenEvent) {
 	t := c.transactions[e.id]
 	if t == nil || t.decision != e.decision || !t.state.isPrepared() || !t.unmarked.has(e.partition) {
 		return
@@ -230,7 +230,7 @@ func (c *core) retryFailed() {
 		}
 		again := t.failed
 		t.failed = nil
-		c.send(t, again)
+		c.queueMarkerRequest(t, again)
 	}
 }
 
@@ -239,7 +239,7 @@ func (c *core) writeComplete(t *transaction) {
 	next := t.idState
 	next.state, next.partitions = t.state.completeState(), nil
 	if t.nextProducerID != noID {
-		next.renewProducer(t.nextProducerID)
+		next.rotateProducerID(t.nextProducerID)
 	}
 	c.write(t, next, func(code protocol.ErrorCode) {
 		if code != protocol.None && !c.unloaded {
@@ -252,15 +252,15 @@ func (c *core) writeComplete(t *transaction) {
 // requests from the producer are rejected.
 func (c *core) abortTimedOut() {
 	for _, t := range c.transactions {
-		c.endDeferred(t)
+		c.expireDeferred(t)
 		if c.nowMs-t.startMs > int64(t.timeoutMs) {
-			c.timeOut(t)
+			c.abortIfOngoing(t)
 		}
 	}
 }
 
-// timeOut aborts a transaction if it is open and nothing else is being decided for it.
-func (c *core) timeOut(t *transaction) {
+// abortIfOngoing aborts a transaction if it is open and nothing else is being decided for it.
+func (c *core) abortIfOngoing(t *transaction) {
 	if t.state == Ongoing && !t.writing {
 		c.fenceProducer(t, true, func(protocol.ErrorCode) {})
 	}

@@ -172,7 +172,7 @@ func (h *Handlers) mayAddPartitions(r *network.Request, transactions []kmsg.AddP
 	if !h.Decide(r, acl.ClusterAction, acl.Cluster()).Refused() {
 		return true
 	}
-	if len(transactions) == 0 || slices.ContainsFunc(transactions, isOfBroker) {
+	if len(transactions) == 0 || slices.ContainsFunc(transactions, isBrokerOnlyEntry) {
 		return h.Authorize(r, acl.ClusterAction, acl.Cluster()) // records the denial; allows the request if ACLs are in dry-run mode
 	}
 	for _, tx := range transactions {
@@ -188,9 +188,9 @@ func (h *Handlers) mayAddPartitions(r *network.Request, transactions []kmsg.AddP
 	return true
 }
 
-// isOfBroker reports whether only a broker has a reason to send this entry: the entry is verify-only, or it adds a partition
+// isBrokerOnlyEntry reports whether only a broker has a reason to send this entry: the entry is verify-only, or it adds a partition
 // of an internal topic.
-func isOfBroker(tx kmsg.AddPartitionsToTxnRequestTransaction) bool {
+func isBrokerOnlyEntry(tx kmsg.AddPartitionsToTxnRequestTransaction) bool {
 	return tx.VerifyOnly || slices.ContainsFunc(tx.Topics, func(t kmsg.AddPartitionsToTxnRequestTransactionTopic) bool { return metadata.IsInternal(t.Topic) })
 }
 
@@ -446,9 +446,9 @@ func (h *Handlers) HandleDescribeTransactions(r *network.Request) {
 // spend on matching transactional ids. A typical pattern takes a few steps for each character.
 const transactionalIDSteps = 100_000_000
 
-// transactionsLike returns the transactions whose ids match a pattern; ok is false if that takes too many steps.
+// transactionsMatching returns the transactions whose ids match a pattern; ok is false if that takes too many steps.
 // Matching can be slow, so it works on a copy of the list and does not hold a lock of the coordinator.
-func transactionsLike(list []Description, ids *pattern.Pattern, steps int) (like []Description, ok bool) {
+func transactionsMatching(list []Description, ids *pattern.Pattern, steps int) (like []Description, ok bool) {
 	m := ids.NewMatcher()
 	for _, d := range list {
 		if m.Match(d.TransactionalID, &steps) {
@@ -499,7 +499,7 @@ func (h *Handlers) HandleListTransactions(r *network.Request) {
 	})
 	if ids != nil {
 		var ok bool
-		if list, ok = transactionsLike(list, ids, transactionalIDSteps); !ok {
+		if list, ok = transactionsMatching(list, ids, transactionalIDSteps); !ok {
 			resp.ErrorCode = int16(protocol.ErrInvalidRegularExpression)
 		}
 	}

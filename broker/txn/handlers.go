@@ -44,7 +44,7 @@ func NewHandlers(c *request.Context, opts HandlerOptions) *Handlers {
 	h := &Handlers{Context: c, opts: opts, ids: newProducerIDs(c, opts.BrokerEpoch)}
 	h.markers = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteMarker]{Request: markersRequest, Answer: answerMarkers})
 	h.verifications = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteVerification]{Request: verificationRequest, Answer: h.answerVerifications,
-		Together: mayAskTogether})
+		Together: canBatchVerification})
 	h.coordinator = New(Options{Config: opts.Config, Storage: storage{internaltopic.Storage{Context: c, Topic: StateTopic}}, Markers: h,
 		ProducerID: h.ids.nextID, Logger: opts.Logger, Clock: c.Clock})
 	return h

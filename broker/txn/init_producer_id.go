@@ -2,8 +2,8 @@ package txn
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// initEvent is an InitProducerId with a transactional id.
-type initEvent struct {
+// initProducerIDEvent is an InitProducerId with a transactional id.
+type initProducerIDEvent struct {
 	id            string
 	timeoutMs     int32
 	producerID    int64 // the producer's current id, or -1
@@ -12,7 +12,7 @@ type initEvent struct {
 	reply         func(producerResult)
 }
 
-// producerResult is the answer to an initEvent or an endEvent.
+// producerResult is the answer to an initProducerIDEvent or an endTxnEvent.
 type producerResult struct {
 	code          protocol.ErrorCode
 	needsID       bool // the event must be sent again with an unused producer id
@@ -20,17 +20,17 @@ type producerResult struct {
 	producerEpoch int16
 }
 
-func refused(code protocol.ErrorCode) producerResult {
+func producerErrorResult(code protocol.ErrorCode) producerResult {
 	return producerResult{code: code, producerID: noID, producerEpoch: noID}
 }
 
 // initProducerID starts a new session of a transactional producer. The previous producer with this transactional id is
 // fenced by a higher epoch. If it has left a transaction open, that transaction is aborted first: the new producer gets
 // CONCURRENT_TRANSACTIONS and retries until the markers are written.
-func (c *core) initProducerID(e initEvent) {
+func (c *core) initProducerID(e initProducerIDEvent) {
 	answer := func(r producerResult) { c.reply(func() { e.reply(r) }) }
 	if c.unloaded {
-		answer(refused(protocol.ErrNotCoordinator))
+		answer(producerErrorResult(protocol.ErrNotCoordinator))
 		return
 	}
 	t := c.transactions[e.id]
@@ -47,23 +47,23 @@ func (c *core) initProducerID(e initEvent) {
 	isOwner := e.producerID != noID
 	switch {
 	case t.writing || t.state.isPrepared():
-		answer(refused(protocol.ErrConcurrentTransactions))
+		answer(producerErrorResult(protocol.ErrConcurrentTransactions))
 	case isOwner && t.epoch != noID && !t.hasProducer(e.producerID, e.producerEpoch):
-		answer(refused(protocol.ErrProducerFenced))
+		answer(producerErrorResult(protocol.ErrProducerFenced))
 	case t.state == Ongoing:
 		if isOwner && e.producerEpoch != t.epoch {
 			// A late request of an earlier session must not abort the transaction of the current one.
-			answer(refused(protocol.ErrProducerFenced))
+			answer(producerErrorResult(protocol.ErrProducerFenced))
 			return
 		}
 		c.fenceProducer(t, isOwner, func(code protocol.ErrorCode) {
 			if code == protocol.None {
 				code = protocol.ErrConcurrentTransactions // until the markers are written
 			}
-			answer(refused(code))
+			answer(producerErrorResult(code))
 		})
 	default:
-		c.startProducer(t, &e, answer)
+		c.assignProducerEpoch(t, &e, answer)
 	}
 }
 
@@ -73,8 +73,8 @@ func (t *transaction) hasProducer(producerID int64, epoch int16) bool {
 	return producerID == t.producerID || producerID == t.previousProducerID && epoch >= lastEpoch && epoch == t.lastEpoch
 }
 
-// startProducer gives the producer its epoch. It must be called only while no transaction is open.
-func (c *core) startProducer(t *transaction, e *initEvent, answer func(producerResult)) {
+// assignProducerEpoch gives the producer its epoch. It must be called only while no transaction is open.
+func (c *core) assignProducerEpoch(t *transaction, e *initProducerIDEvent, answer func(producerResult)) {
 	next := t.idState
 	next.state = Empty
 	next.partitions = nil
@@ -86,7 +86,7 @@ func (c *core) startProducer(t *transaction, e *initEvent, answer func(producerR
 	case e.producerID != noID && e.producerEpoch == t.lastEpoch && t.epoch <= lastEpoch:
 		// The request is a retry, or the producer's transaction timed out. Either way the epoch has already been raised.
 	case e.producerID != noID && e.producerEpoch != t.epoch && e.producerEpoch != t.lastEpoch:
-		answer(refused(protocol.ErrProducerFenced))
+		answer(producerErrorResult(protocol.ErrProducerFenced))
 		return
 	default:
 		next.lastEpoch = noID
@@ -105,7 +105,7 @@ func (c *core) startProducer(t *transaction, e *initEvent, answer func(producerR
 	}
 	c.write(t, next, func(code protocol.ErrorCode) {
 		if code != protocol.None {
-			answer(refused(code))
+			answer(producerErrorResult(code))
 			return
 		}
 		answer(producerResult{producerID: next.producerID, producerEpoch: next.epoch})

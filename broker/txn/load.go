@@ -17,12 +17,12 @@ func (l *loader) Load(batch []byte) error {
 		if h.IsControl() {
 			return nil
 		}
-		return l.record(r)
+		return l.applyRecord(r)
 	})
 	return nil
 }
 
-func (l *loader) record(r *protocol.Record) error {
+func (l *loader) applyRecord(r *protocol.Record) error {
 	id, known, err := parseKey(r.Key)
 	if err == nil && !known {
 		err = errUnknownVersion

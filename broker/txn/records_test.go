@@ -56,7 +56,7 @@ func TestOldCoordinatorsReadTransactionsOfOldClients(t *testing.T) {
 	w.end("tx", 1, 0, true, 0)
 	w.add("tx", 1, 0, 0, "a-0")
 	w.nowMs += 60_001
-	w.step(timeoutsEvent{})
+	w.step(abortTimedOutEvent{})
 	w.core.transactions["tx"].epoch = lastEpoch
 	w.init("tx", -1, -1)
 	for i, r := range w.records {

@@ -80,11 +80,11 @@ type remoteVerification struct {
 // verificationPause is the pause before a coordinator is asked again.
 const verificationPause = 20 * time.Millisecond
 
-// mayAskTogether reports whether the verification next may be sent in the same request as the verifications in taken. A
+// canBatchVerification reports whether the verification next may be sent in the same request as the verifications in taken. A
 // response identifies each entry only by transactional id, and Apache Kafka returns entries in the order in which they
 // finish. So a request must not cover two producers of one id: the fenced producer could get its successor's result, and
 // write to a partition outside of any transaction.
-func mayAskTogether(taken []remoteVerification, next *remoteVerification) bool {
+func canBatchVerification(taken []remoteVerification, next *remoteVerification) bool {
 	for i := range taken {
 		if taken[i].ID == next.ID && taken[i].Write != next.Write {
 			return false

@@ -30,7 +30,7 @@ func (c *Coordinator) InitProducerID(ctx context.Context, id string, timeoutMs i
 		return
 	}
 	c.withProducerID(ctx, id, done, func(fresh int64, reply func(producerResult)) any {
-		return initEvent{id: id, timeoutMs: timeoutMs, producerID: current.ID, producerEpoch: current.Epoch, fresh: fresh, reply: reply}
+		return initProducerIDEvent{id: id, timeoutMs: timeoutMs, producerID: current.ID, producerEpoch: current.Epoch, fresh: fresh, reply: reply}
 	})
 }
 
@@ -42,7 +42,7 @@ func (c *Coordinator) EndTxn(ctx context.Context, id string, p Producer, commit 
 		return
 	}
 	c.withProducerID(ctx, id, done, func(fresh int64, reply func(producerResult)) any {
-		return endEvent{id: id, producerID: p.ID, producerEpoch: p.Epoch, commit: commit, clientVersion: transactionVersion, fresh: fresh, reply: reply}
+		return endTxnEvent{id: id, producerID: p.ID, producerEpoch: p.Epoch, commit: commit, clientVersion: transactionVersion, fresh: fresh, reply: reply}
 	})
 }
 
@@ -63,19 +63,19 @@ func (c *Coordinator) withProducerID(ctx context.Context, id string, done func(P
 			fresh, err := c.producerID(ctx)
 			if err != nil {
 				c.logger.Warn("Cannot get a producer id", "transactionalId", id, "err", err)
-				answer(refused(protocol.ErrCoordinatorNotAvailable))
+				answer(producerErrorResult(protocol.ErrCoordinatorNotAvailable))
 				return
 			}
 			if code := c.Do(id, event(fresh, answer)); code != protocol.None {
-				answer(refused(code))
+				answer(producerErrorResult(code))
 			}
 		})
 		if !running {
-			answer(refused(protocol.ErrNotCoordinator))
+			answer(producerErrorResult(protocol.ErrNotCoordinator))
 		}
 	}))
 	if code != protocol.None {
-		answer(refused(code))
+		answer(producerErrorResult(code))
 	}
 }
 
@@ -99,7 +99,7 @@ func (c *Coordinator) AddPartitions(p Partitions, done func(code protocol.ErrorC
 		done(protocol.ErrInvalidRequest, nil)
 		return
 	}
-	code := c.Do(p.TransactionalID, addEvent{
+	code := c.Do(p.TransactionalID, addPartitionsEvent{
 		id: p.TransactionalID, producerID: p.Producer.ID, producerEpoch: p.Producer.Epoch, partitions: p.Partitions,
 		clientVersion: p.TransactionVersion, verify: p.Verify, patient: p.Wait, reply: done,
 	})

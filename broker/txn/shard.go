@@ -17,7 +17,7 @@ type shard struct {
 	coordinator *Coordinator
 	partition   *coordinator.Partition[*shard, *write]
 	loader
-	retries bool // a retryEvent is already scheduled
+	retries bool // a retryMarkersEvent is already scheduled
 }
 
 type machineActions = coordinator.Actions[*write]
@@ -35,17 +35,17 @@ func (s *shard) Begin() (coordinator.Loaded, machineActions) {
 // Step implements [coordinator.Machine].
 func (s *shard) Step(event any) machineActions {
 	s.core.coordinatorEpoch = s.partition.LeaderEpoch()
-	if _, ok := event.(retryEvent); ok {
+	if _, ok := event.(retryMarkersEvent); ok {
 		s.retries = false
 	}
 	out := s.core.step(s.coordinator.clock.Now().UnixMilli(), event)
 	if out.retry && !s.retries {
 		s.retries = true
-		time.AfterFunc(markerRetryPause, func() { s.partition.Do(retryEvent{}) })
+		time.AfterFunc(markerRetryPause, func() { s.partition.Do(retryMarkersEvent{}) })
 	}
 	a := machineActions{Writes: out.writes, Replies: out.replies}
 	for _, m := range out.markers {
-		a.Effects = append(a.Effects, func() { s.send(m) })
+		a.Effects = append(a.Effects, func() { s.writeMarkers(m) })
 	}
 	return a
 }
@@ -72,16 +72,16 @@ func (w *write) AppendTo(b *protocol.BatchBuilder) error {
 // Transaction implements [coordinator.Write].
 func (w *write) Transaction() *coordinator.Transaction { return nil }
 
-// send sends a marker to each of its partitions and reports every outcome to the core, which retries the markers that
+// writeMarkers sends a marker to each of its partitions and reports every outcome to the core, which retries the markers that
 // failed.
-func (s *shard) send(m markerRequest) {
+func (s *shard) writeMarkers(m markerRequest) {
 	for _, p := range m.partitions.all() {
 		s.coordinator.markers.WriteMarker(p, m.marker, func(err error) {
 			if err != nil && s.coordinator.warnings.Allow() {
 				s.coordinator.logger.Warn("cannot write transaction markers, will try again", "transactionalId", m.id,
 					"topic", p.Topic, "partition", p.Partition, "err", err)
 			}
-			s.partition.Do(markedEvent{id: m.id, decision: m.decision, partition: p, written: err == nil})
+			s.partition.Do(markerWrittenEvent{id: m.id, decision: m.decision, partition: p, written: err == nil})
 		})
 	}
 }

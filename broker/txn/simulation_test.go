@@ -77,7 +77,7 @@ func simulate(t *testing.T, seed uint64) int {
 			s.startProducer() // the one before has crashed, or is believed to have
 		case 1:
 			s.nowMs += 30_000
-			s.step(timeoutsEvent{})
+			s.step(abortTimedOutEvent{})
 		case 2:
 			s.fail()
 		}
@@ -88,7 +88,7 @@ func simulate(t *testing.T, seed uint64) int {
 			s.deliver()
 		}
 		s.nowMs += 100_000
-		s.step(timeoutsEvent{})
+		s.step(abortTimedOutEvent{})
 	}
 	s.check(seed)
 	return s.committed
@@ -140,7 +140,7 @@ func (s *simulation) step(event any) {
 				ok := s.rand.IntN(10) != 0 && s.mark(s.partitions[fmt.Sprint(p.Topic, "-", p.Partition)], m.marker)
 				s.later(func() {
 					if outage == s.outage {
-						s.step(markedEvent{id: m.id, decision: m.decision, partition: p, written: ok})
+						s.step(markerWrittenEvent{id: m.id, decision: m.decision, partition: p, written: ok})
 					}
 				})
 			})
@@ -149,7 +149,7 @@ func (s *simulation) step(event any) {
 	if out.retry {
 		s.later(func() {
 			if outage == s.outage {
-				s.step(retryEvent{})
+				s.step(retryMarkersEvent{})
 			}
 		})
 	}
@@ -165,7 +165,7 @@ func (s *simulation) fail() {
 	s.core = newCore(&cfg, int32(s.outage))
 	l := loader{core: s.core}
 	for _, w := range s.written {
-		l.record(&protocol.Record{Key: w.key, Value: w.value})
+		l.applyRecord(&protocol.Record{Key: w.key, Value: w.value})
 	}
 	s.step(loadedEvent{})
 }
@@ -240,7 +240,7 @@ func (p *simulatedProducer) begin() {
 	s := p.s
 	current := p.id
 	p.ask(func(answer func(producerResult)) {
-		e := initEvent{id: "tx", timeoutMs: 50_000, producerID: current.ID, producerEpoch: current.Epoch, fresh: s.nextID, reply: answer}
+		e := initProducerIDEvent{id: "tx", timeoutMs: 50_000, producerID: current.ID, producerEpoch: current.Epoch, fresh: s.nextID, reply: answer}
 		s.nextID++
 		s.step(e)
 	}, func(r producerResult) {
@@ -271,7 +271,7 @@ func (p *simulatedProducer) write(txn, count int, ok bool) {
 	id, done := p.id, false
 	p.ask(func(answer func(producerResult)) {
 		markers := partition.markers[id.ID]
-		s.step(addEvent{id: "tx", producerID: id.ID, producerEpoch: id.Epoch, clientVersion: 2,
+		s.step(addPartitionsEvent{id: "tx", producerID: id.ID, producerEpoch: id.Epoch, clientVersion: 2,
 			partitions: []protocol.TopicPartition{{Topic: "p", Partition: int32(number)}},
 			reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) {
 				if code == protocol.None && !done { // the sequence finds what comes twice
@@ -292,7 +292,7 @@ func (p *simulatedProducer) write(txn, count int, ok bool) {
 func (p *simulatedProducer) end(txn int, commit bool) {
 	s, id := p.s, p.id
 	p.ask(func(answer func(producerResult)) {
-		e := endEvent{id: "tx", producerID: id.ID, producerEpoch: id.Epoch, commit: commit, clientVersion: 2, fresh: s.nextID, reply: answer}
+		e := endTxnEvent{id: "tx", producerID: id.ID, producerEpoch: id.Epoch, commit: commit, clientVersion: 2, fresh: s.nextID, reply: answer}
 		s.nextID++
 		s.step(e)
 	}, func(r producerResult) {

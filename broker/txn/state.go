@@ -33,8 +33,8 @@ func (s State) String() string {
 func (s State) isPrepared() bool  { return s == PrepareCommit || s == PrepareAbort }
 func (s State) isCompleted() bool { return s == CompleteCommit || s == CompleteAbort }
 
-// preparedFor is the state in which an outcome has been decided and not yet carried out.
-func preparedFor(commit bool) State {
+// prepareStateFor is the state in which an outcome has been decided and not yet carried out.
+func prepareStateFor(commit bool) State {
 	if commit {
 		return PrepareCommit
 	}

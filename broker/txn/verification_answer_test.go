@@ -56,7 +56,7 @@ func TestFencedProducerIsAskedAboutAlone(t *testing.T) {
 		next remoteVerification
 		want bool
 	}{{ask("tx", 1), false}, {ask("tx", 2), true}, {ask("third", 1), true}} {
-		if got := mayAskTogether(taken, &tt.next); got != tt.want {
+		if got := canBatchVerification(taken, &tt.next); got != tt.want {
 			t.Errorf("%+v goes into the request: %v", tt.next.Write, got)
 		}
 	}

@@ -54,9 +54,9 @@ func save(t *testing.T, c *Cluster, topics ...string) *os.Root {
 // readAll returns the records of a topic, ordered by partition and offset.
 func readAll(t *testing.T, c *Cluster, topic string) (all []*kgo.Record) {
 	t.Helper()
-	ranges, err := c.committedRanges(t.Context(), topic, time.Time{})
+	ranges, err := c.stableOffsetRanges(t.Context(), topic, time.Time{})
 	must(t, err)
-	must(t, c.read(t.Context(), ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
+	must(t, c.readRecords(t.Context(), ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
 		all = append(all, r)
 		return nil
 	}))
@@ -121,7 +121,7 @@ func TestCompactionDuringAReadLosesNoKey(t *testing.T) {
 				err := write(2000, keys+1500) // the new keys close the segments
 				for isThere := true; isThere && err == nil; time.Sleep(10 * time.Millisecond) {
 					isThere = false
-					err = writer.read(t.Context(), []records.Range{{Topic: "accounts", Start: 2000, End: 2001}}, records.ReadOptions{FixedEnd: true},
+					err = writer.readRecords(t.Context(), []records.Range{{Topic: "accounts", Start: 2000, End: 2001}}, records.ReadOptions{FixedEnd: true},
 						func(*kgo.Record) error { isThere = true; return nil })
 				}
 				if err != nil {
@@ -156,7 +156,7 @@ func TestInterruptedRestoreLosesAndDoublesNoRecord(t *testing.T) {
 			Headers: []kgo.RecordHeader{{Key: "\xff"}}})
 	}
 	must(t, source.Client.ProduceSync(t.Context(), batch...).FirstErr())
-	_, err := source.commit(t.Context(), "orders", []Offset{{"billing", 1, 50, "note"}})
+	_, err := source.commitOffsets(t.Context(), "orders", []Offset{{"billing", 1, 50, "note"}})
 	must(t, err)
 	dir := save(t, source, "orders")
 
@@ -200,7 +200,7 @@ func TestRestoredGroupSkipsNoRecordsOfOtherProducers(t *testing.T) {
 	create(t, source, "orders", 1, nil)
 	create(t, source, "payments", 1, nil)
 	must(t, source.Client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}, &kgo.Record{Topic: "orders"}).FirstErr())
-	_, err := source.commit(t.Context(), "orders", []Offset{{Group: "billing", Offset: 2}})
+	_, err := source.commitOffsets(t.Context(), "orders", []Offset{{Group: "billing", Offset: 2}})
 	must(t, err)
 	plan, err := PlanRestore(t.Context(), target, save(t, source, "orders"), RestoreOptions{})
 	must(t, err)
@@ -297,7 +297,7 @@ func TestRestoreDoesNotShortenTheRetentionOfOtherRecords(t *testing.T) {
 		must(t, target.Client.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
 	}
 	plan := func(retentionMs string) error {
-		must(t, source.setDefaults(t.Context(), map[string]string{"log.retention.ms": retentionMs}, false))
+		must(t, source.setBrokerDefaults(t.Context(), map[string]string{"log.retention.ms": retentionMs}, false))
 		_, err := PlanRestore(t.Context(), target, save(t, source), RestoreOptions{})
 		return err
 	}

@@ -100,8 +100,8 @@ func chooseTopics(names, patterns []string) ([]string, error) {
 	return slices.Compact(chosen), nil
 }
 
-// ordinaryTopics returns the names of the topics that are not internal, in order. Each cluster manages its own internal ones.
-func ordinaryTopics(all kadm.TopicDetails) []string {
+// nonInternalTopics returns the names of the topics that are not internal, in order. Each cluster manages its own internal ones.
+func nonInternalTopics(all kadm.TopicDetails) []string {
 	return slices.DeleteFunc(all.Names(), func(name string) bool { return all[name].IsInternal })
 }
 
@@ -152,8 +152,8 @@ func portableSettings(configs []kadm.Config, source kmsg.ConfigSource) (settings
 	return settings, warnings
 }
 
-// offsets lists one offset for each partition of a topic, with a method of the admin client. The index is the partition.
-func (c *Cluster) offsets(ctx context.Context, topic string, list func(context.Context, ...string) (kadm.ListedOffsets, error)) ([]int64, error) {
+// listPartitionOffsets lists one offset for each partition of a topic, with a method of the admin client. The index is the partition.
+func (c *Cluster) listPartitionOffsets(ctx context.Context, topic string, list func(context.Context, ...string) (kadm.ListedOffsets, error)) ([]int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	listed, err := list(ctx, topic)
@@ -174,9 +174,9 @@ func (c *Cluster) offsets(ctx context.Context, topic string, list func(context.C
 	return offsets, nil
 }
 
-// committedRanges returns for each partition of a topic the offsets from a time, or from the start if the time is zero, up
+// stableOffsetRanges returns for each partition of a topic the offsets from a time, or from the start if the time is zero, up
 // to the last stable offset. The index is the partition.
-func (c *Cluster) committedRanges(ctx context.Context, topic string, since time.Time) ([]records.Range, error) {
+func (c *Cluster) stableOffsetRanges(ctx context.Context, topic string, since time.Time) ([]records.Range, error) {
 	admin := c.admin()
 	first := admin.ListStartOffsets
 	if !since.IsZero() {
@@ -184,11 +184,11 @@ func (c *Cluster) committedRanges(ctx context.Context, topic string, since time.
 			return admin.ListOffsetsAfterMilli(ctx, since.UnixMilli(), topics...)
 		}
 	}
-	starts, err := c.offsets(ctx, topic, first)
+	starts, err := c.listPartitionOffsets(ctx, topic, first)
 	if err != nil {
 		return nil, err
 	}
-	ends, err := c.offsets(ctx, topic, admin.ListCommittedOffsets)
+	ends, err := c.listPartitionOffsets(ctx, topic, admin.ListCommittedOffsets)
 	if err != nil {
 		return nil, err
 	}
@@ -202,14 +202,14 @@ func (c *Cluster) committedRanges(ctx context.Context, topic string, since time.
 	return ranges, nil
 }
 
-// openTransactions returns a warning for each partition that is read only up to an open transaction. Records of other
+// openTransactionWarnings returns a warning for each partition that is read only up to an open transaction. Records of other
 // producers after that offset have been acknowledged, but cannot be read yet.
-func (c *Cluster) openTransactions(ctx context.Context, topic, result string) (warnings []string, err error) {
-	ends, err := c.offsets(ctx, topic, c.admin().ListEndOffsets)
+func (c *Cluster) openTransactionWarnings(ctx context.Context, topic, result string) (warnings []string, err error) {
+	ends, err := c.listPartitionOffsets(ctx, topic, c.admin().ListEndOffsets)
 	if err != nil {
 		return nil, err
 	}
-	stable, err := c.offsets(ctx, topic, c.admin().ListCommittedOffsets)
+	stable, err := c.listPartitionOffsets(ctx, topic, c.admin().ListCommittedOffsets)
 	for p := range min(len(ends), len(stable)) {
 		if stable[p] < ends[p] {
 			warnings = append(warnings, fmt.Sprintf("%s-%d has an open transaction at offset %d, so the %s may lack the %d records from there on",
@@ -219,8 +219,8 @@ func (c *Cluster) openTransactions(ctx context.Context, topic, result string) (w
 	return warnings, err
 }
 
-// read passes each record of the ranges to a function; see [records.Read].
-func (c *Cluster) read(ctx context.Context, ranges []records.Range, options records.ReadOptions, each func(*kgo.Record) error) error {
+// readRecords passes each record of the ranges to a function; see [records.Read].
+func (c *Cluster) readRecords(ctx context.Context, ranges []records.Range, options records.ReadOptions, each func(*kgo.Record) error) error {
 	options.Timeout = c.Timeout
 	err := records.Read(ctx, c.Client, ranges, options, func(batch []*kgo.Record) error {
 		for _, r := range batch {

@@ -251,8 +251,8 @@ func (c *Cluster) setQuotas(ctx context.Context, quotas []Quota, validateOnly bo
 	return errors.Join(errs...)
 }
 
-// setDefaults changes settings for all brokers, or with validateOnly asks whether the cluster would.
-func (c *Cluster) setDefaults(ctx context.Context, settings map[string]string, validateOnly bool) error {
+// setBrokerDefaults changes settings for all brokers, or with validateOnly asks whether the cluster would.
+func (c *Cluster) setBrokerDefaults(ctx context.Context, settings map[string]string, validateOnly bool) error {
 	if len(settings) == 0 {
 		return nil
 	}
@@ -267,10 +267,10 @@ func (c *Cluster) setDefaults(ctx context.Context, settings map[string]string, v
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	results, err := alter(ctx, changes)
-	return alterError(results, err, "all brokers")
+	return firstAlterConfigsError(results, err, "all brokers")
 }
 
-func alterError(results kadm.AlterConfigsResponses, err error, resource string) error {
+func firstAlterConfigsError(results kadm.AlterConfigsResponses, err error, resource string) error {
 	for _, r := range results {
 		if r.Err != nil {
 			return wrapBrokerError(r.Err, r.ErrMessage, "cannot change the settings of %s", resource)
@@ -282,7 +282,7 @@ func alterError(results kadm.AlterConfigsResponses, err error, resource string) 
 // checkKeepsRecords returns an error if new settings for all brokers would let the cluster delete records that it keeps now.
 func (c *Cluster) checkKeepsRecords(ctx context.Context, defaults map[string]string) error {
 	all, err := c.metadata(ctx)
-	names := ordinaryTopics(all.Topics)
+	names := nonInternalTopics(all.Topics)
 	if err != nil || len(names) == 0 || len(defaults) == 0 {
 		return err
 	}
@@ -299,10 +299,10 @@ func (c *Cluster) checkKeepsRecords(ctx context.Context, defaults map[string]str
 		for _, config := range d.Configs {
 			key := "log." + config.Key
 			value, isSet := defaults[key]
-			if !isSet || config.Source == kmsg.ConfigSourceDynamicTopicConfig || !keepsLess(config.Key, value, config.MaybeValue()) {
+			if !isSet || config.Source == kmsg.ConfigSourceDynamicTopicConfig || !canLoseRecords(config.Key, value, config.MaybeValue()) {
 				continue
 			}
-			ends, err := c.offsets(ctx, d.Name, c.admin().ListEndOffsets)
+			ends, err := c.listPartitionOffsets(ctx, d.Name, c.admin().ListEndOffsets)
 			if err != nil {
 				return err
 			}
@@ -315,8 +315,8 @@ func (c *Cluster) checkKeepsRecords(ctx context.Context, defaults map[string]str
 	return nil
 }
 
-// keepsLess reports whether a topic can lose records when one of its settings changes from present to next.
-func keepsLess(key, next, present string) bool {
+// canLoseRecords reports whether a topic can lose records when one of its settings changes from present to next.
+func canLoseRecords(key, next, present string) bool {
 	switch key {
 	case "cleanup.policy":
 		adds := func(policy string) bool { return strings.Contains(next, policy) && !strings.Contains(present, policy) }

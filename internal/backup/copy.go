@@ -39,7 +39,7 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 	if here.Cluster != "" && here.Cluster == there.Cluster {
 		return nil, &Error{What: "cannot copy", Why: "source and target are the same cluster"}
 	}
-	names, err := chooseTopics(ordinaryTopics(here.Topics), options.Topics)
+	names, err := chooseTopics(nonInternalTopics(here.Topics), options.Topics)
 	if err != nil {
 		return nil, err
 	}
@@ -61,17 +61,17 @@ func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions)
 	}
 	var transfers []*transfer
 	for _, topic := range topics {
-		t, err := p.surveyCopy(ctx, source, topic, options)
+		t, err := p.scanTopicToCopy(ctx, source, topic, options)
 		if err != nil {
 			return nil, err
 		}
 		transfers = append(transfers, t)
 	}
-	return p, p.add(ctx, transfers, !options.NoSchemas)
+	return p, p.checkAndAddTransfers(ctx, transfers, !options.NoSchemas)
 }
 
-// surveyCopy reads a topic of the source with its offsets and schemas.
-func (p *Plan) surveyCopy(ctx context.Context, source *Cluster, topic Topic, options CopyOptions) (t *transfer, err error) {
+// scanTopicToCopy reads a topic of the source with its offsets and schemas.
+func (p *Plan) scanTopicToCopy(ctx context.Context, source *Cluster, topic Topic, options CopyOptions) (t *transfer, err error) {
 	if topic.Name == metadata.SchemasTopic {
 		options = CopyOptions{Max: -1, Replicas: options.Replicas}
 	}
@@ -87,20 +87,20 @@ func (p *Plan) surveyCopy(ctx context.Context, source *Cluster, topic Topic, opt
 			return nil, err
 		}
 	}
-	ranges, err := source.committedRanges(ctx, t.Name, options.Since)
+	ranges, err := source.stableOffsetRanges(ctx, t.Name, options.Since)
 	if err != nil {
 		return nil, err
 	}
-	warnings, err := source.openTransactions(ctx, t.Name, "copy")
+	warnings, err := source.openTransactionWarnings(ctx, t.Name, "copy")
 	if err != nil {
 		return nil, err
 	}
 	t.Partitions = int32(len(ranges))
-	t.source = clusterSource(source, ranges, options.Max, t.masker)
+	t.source = maskedRecordSource(source, ranges, options.Max, t.masker)
 	if err := t.scanSource(ctx); err != nil {
 		return nil, err
 	}
-	if err := t.masker.checkUsed(); err != nil {
+	if err := t.masker.checkAllRulesMatched(); err != nil {
 		return nil, err
 	}
 	p.Warnings = slices.Concat(p.Warnings, warnings, t.masker.warnings())
@@ -110,12 +110,12 @@ func (p *Plan) surveyCopy(ctx context.Context, source *Cluster, topic Topic, opt
 	return t, err
 }
 
-// clusterSource returns the masked records in the ranges of one topic: the newest ones of each, if newest is not negative.
-func clusterSource(source *Cluster, ranges []records.Range, newest int64, m *masker) recordSource {
+// maskedRecordSource returns the masked records in the ranges of one topic: the newest ones of each, if newest is not negative.
+func maskedRecordSource(source *Cluster, ranges []records.Range, newest int64, m *masker) recordSource {
 	options := records.ReadOptions{Committed: true, FixedEnd: newest >= 0}
 	return func(ctx context.Context, each func(*kgo.Record) error) error {
 		// Retention may have deleted the first records since the ranges were listed.
-		starts, err := source.offsets(ctx, ranges[0].Topic, source.admin().ListStartOffsets)
+		starts, err := source.listPartitionOffsets(ctx, ranges[0].Topic, source.admin().ListStartOffsets)
 		if err != nil {
 			return err
 		}
@@ -127,7 +127,7 @@ func clusterSource(source *Cluster, ranges []records.Range, newest int64, m *mas
 			}
 		}
 		m.resetCounts()
-		return source.read(ctx, ranges, options, func(r *kgo.Record) error {
+		return source.readRecords(ctx, ranges, options, func(r *kgo.Record) error {
 			if err := m.apply(ctx, r); err != nil {
 				return err
 			}

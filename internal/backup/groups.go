@@ -46,8 +46,8 @@ func (c *Cluster) committedOffsets(ctx context.Context, topic string) (offsets [
 	return offsets, nil
 }
 
-// checkGroups returns an error if a group whose offsets are to be committed has members.
-func (c *Cluster) checkGroups(ctx context.Context, t *Topic) error {
+// checkGroupsEmpty returns an error if a group whose offsets are to be committed has members.
+func (c *Cluster) checkGroupsEmpty(ctx context.Context, t *Topic) error {
 	if len(t.Offsets) == 0 {
 		return nil
 	}
@@ -62,8 +62,8 @@ func (c *Cluster) checkGroups(ctx context.Context, t *Topic) error {
 	return wrapError(err, "cannot list groups")
 }
 
-// commit commits offsets, and returns for how many groups it has done so.
-func (c *Cluster) commit(ctx context.Context, topic string, offsets []Offset) (groups int, err error) {
+// commitOffsets commits offsets, and returns for how many groups it has done so.
+func (c *Cluster) commitOffsets(ctx context.Context, topic string, offsets []Offset) (groups int, err error) {
 	byGroup := map[string]kadm.Offsets{}
 	for _, o := range offsets {
 		all := byGroup[o.Group]
@@ -92,16 +92,16 @@ func (t *Topic) Groups() int {
 	return len(groups)
 }
 
-// offsetMap translates committed offsets of the source into positions among the records that are transferred: a group
+// offsetTranslator translates committed offsets of the source into positions among the records that are transferred: a group
 // resumes at the first such record at or after its offset.
-type offsetMap struct {
+type offsetTranslator struct {
 	waiting map[int32][]Offset // by partition, in the order of offsets: those above all records so far
 	seen    map[int32]int64    // by partition: the number of records so far
 	passed  []Offset           // Offset is the number of records before the position
 }
 
-func newOffsetMap(offsets []Offset) *offsetMap {
-	m := &offsetMap{waiting: map[int32][]Offset{}, seen: map[int32]int64{}}
+func newOffsetTranslator(offsets []Offset) *offsetTranslator {
+	m := &offsetTranslator{waiting: map[int32][]Offset{}, seen: map[int32]int64{}}
 	for _, o := range slices.SortedFunc(slices.Values(offsets), func(a, b Offset) int { return cmp.Compare(a.Offset, b.Offset) }) {
 		m.waiting[o.Partition] = append(m.waiting[o.Partition], o)
 	}
@@ -109,7 +109,7 @@ func newOffsetMap(offsets []Offset) *offsetMap {
 }
 
 // add takes the source offset of the next record of a partition, and returns the number of records before it.
-func (m *offsetMap) add(partition int32, offset int64) (index int64) {
+func (m *offsetTranslator) add(partition int32, offset int64) (index int64) {
 	index = m.seen[partition]
 	m.seen[partition]++
 	for len(m.waiting[partition]) > 0 && m.waiting[partition][0].Offset <= offset {
@@ -122,7 +122,7 @@ func (m *offsetMap) add(partition int32, offset int64) (index int64) {
 }
 
 // positions returns all offsets as numbers of records. A group that has read everything is behind the last record.
-func (m *offsetMap) positions() []Offset {
+func (m *offsetTranslator) positions() []Offset {
 	all := slices.Clone(m.passed)
 	for partition, waiting := range m.waiting {
 		for _, o := range waiting {

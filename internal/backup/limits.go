@@ -53,7 +53,7 @@ func (t *transfer) raiseLimits(defaults map[string]string) error {
 	t.settings[maxMessageBytes] = cmp.Or(t.settings[maxMessageBytes], strconv.Itoa(records.DefaultBatchBytes))
 	for _, l := range t.summary.neededLimits(time.Now()) {
 		value, err := strconv.ParseInt(t.settings[l.key], 10, 64)
-		if err != nil || l.key != maxMessageBytes && t.keepsNoTimestamps() {
+		if err != nil || l.key != maxMessageBytes && t.targetReplacesTimestamps() {
 			continue // the target has no such limit
 		}
 		if coming, err := strconv.ParseInt(defaults[l.defaultKey], 10, 64); err == nil && t.Settings[l.key] == "" && value != l.raised {
@@ -63,7 +63,7 @@ func (t *transfer) raiseLimits(defaults map[string]string) error {
 		switch {
 		case !t.exists && value < l.needed, t.exists && t.onExisting == resumeExisting && value == l.raised:
 			t.raised[l.key] = strconv.FormatInt(l.raised, 10)
-		case value < l.needed && t.report().Present < t.summary.records:
+		case value < l.needed && t.initialReport().Present < t.summary.records:
 			return &Error{What: "cannot write to " + t.Name, Why: fmt.Sprintf("it has %s=%d in the target, and the records need %d", l.key, value, l.needed),
 				Advice: "Raise the setting for this time, or delete the topic there."}
 		}
@@ -81,7 +81,7 @@ func (t *transfer) retentionWarnings(defaults map[string]string, now time.Time) 
 		return cmp.Or(t.Settings[key], defaults["log."+key], t.settings[key])
 	}
 	retentionMs, err := strconv.ParseInt(setting("retention.ms"), 10, 64)
-	deletesByTimestamp := err == nil && retentionMs >= 0 && strings.Contains(setting("cleanup.policy"), "delete") && !t.keepsNoTimestamps()
+	deletesByTimestamp := err == nil && retentionMs >= 0 && strings.Contains(setting("cleanup.policy"), "delete") && !t.targetReplacesTimestamps()
 	if !deletesByTimestamp || t.summary.oldest <= 0 || now.UnixMilli()-t.summary.oldest <= retentionMs {
 		return nil
 	}
@@ -90,13 +90,13 @@ func (t *transfer) retentionWarnings(defaults map[string]string, now time.Time) 
 		t.Name, retentionMs, time.UnixMilli(now.UnixMilli()-retentionMs).UTC().Format(time.RFC3339))}
 }
 
-// keepsNoTimestamps reports whether the topic in the target replaces the timestamps of records.
-func (t *transfer) keepsNoTimestamps() bool {
+// targetReplacesTimestamps reports whether the topic in the target replaces the timestamps of records.
+func (t *transfer) targetReplacesTimestamps() bool {
 	return t.settings["message.timestamp.type"] == "LogAppendTime"
 }
 
-// batchLimit returns the size of the largest batch that the topic accepts while it is written.
-func (t *transfer) batchLimit() int32 {
+// maxBatchBytes returns the size of the largest batch that the topic accepts while it is written.
+func (t *transfer) maxBatchBytes() int32 {
 	const least = 512 // the client library accepts no less
 	size, err := strconv.Atoi(cmp.Or(t.raised[maxMessageBytes], t.settings[maxMessageBytes]))
 	if err != nil {
@@ -121,5 +121,5 @@ func (t *transfer) resetLimits(ctx context.Context, target *Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, target.Timeout)
 	defer cancel()
 	results, err := target.admin().AlterTopicConfigs(ctx, changes, t.Name)
-	return alterError(results, err, t.Name)
+	return firstAlterConfigsError(results, err, t.Name)
 }

@@ -89,8 +89,8 @@ func (m *Manifest) validate() error {
 // cluster. It can be called several times.
 type recordSource func(ctx context.Context, each func(*kgo.Record) error) error
 
-// fileSource returns the records in the file of a topic. It knows only after the last one whether the file is intact.
-func fileSource(dir *os.Root, t Topic) recordSource {
+// fileRecordSource returns the records in the file of a topic. It knows only after the last one whether the file is intact.
+func fileRecordSource(dir *os.Root, t Topic) recordSource {
 	damaged := func(err error) error {
 		return &Error{What: "the backup of " + t.Name + " is damaged", Why: err.Error(), Advice: "Other topics can be restored by their names."}
 	}

@@ -88,8 +88,8 @@ func (m *masker) counts() (counts []MaskCount) {
 	return counts
 }
 
-// checkUsed returns an error if a rule has found nothing in any record. Its name is probably wrong.
-func (m *masker) checkUsed() error {
+// checkAllRulesMatched returns an error if a rule has found nothing in any record. Its name is probably wrong.
+func (m *masker) checkAllRulesMatched() error {
 	if m == nil {
 		return nil
 	}
@@ -147,8 +147,8 @@ func (m *masker) apply(ctx context.Context, record *kgo.Record) (err error) {
 	return nil
 }
 
-// rulesOf returns the rules about a part that the present record has.
-func (m *masker) rulesOf(part string) (rules []*ruleUse) {
+// rulesForPart returns the rules about a part that the present record has.
+func (m *masker) rulesForPart(part string) (rules []*ruleUse) {
 	for _, r := range m.rules {
 		if r.part == part {
 			r.hadData = true
@@ -161,7 +161,7 @@ func (m *masker) rulesOf(part string) (rules []*ruleUse) {
 // isMasked decides about a value that is not null and has no parts, and notes it in the rules that cover it.
 func (m *masker) isMasked(rules []*ruleUse, field string) bool {
 	var masked, kept bool
-	folded := foldName(field)
+	folded := normalizeFieldName(field)
 	for _, r := range rules {
 		if r.covers(field, folded) {
 			r.isFound = true
@@ -174,7 +174,7 @@ func (m *masker) isMasked(rules []*ruleUse, field string) bool {
 
 func (m *masker) maskHeaders(headers []kgo.RecordHeader) {
 	for i, h := range headers {
-		if h.Value != nil && m.isMasked(m.rulesOf("header"), h.Key) {
+		if h.Value != nil && m.isMasked(m.rulesForPart("header"), h.Key) {
 			headers[i].Value = []byte(m.pseudonyms.replaceWord(h.Value))
 		}
 	}
@@ -185,7 +185,7 @@ func (m *masker) maskPart(ctx context.Context, part string, data []byte) ([]byte
 	if data == nil {
 		return nil, nil
 	}
-	rules := m.rulesOf(part)
+	rules := m.rulesForPart(part)
 	masksWhole := slices.ContainsFunc(rules, func(r *ruleUse) bool { return r.field == "" && !r.keeps })
 	if masksWhole || !slices.ContainsFunc(rules, func(r *ruleUse) bool { return r.field != "" }) {
 		for _, r := range rules {
@@ -276,19 +276,19 @@ func (m *masker) maskValue(rules []*ruleUse, v any, field string) any {
 	if m.isMasked(rules, field) {
 		return m.pseudonyms.replaceScalar(v)
 	}
-	noteNamesakes(rules, v, field)
+	noteUnmaskedSameName(rules, v, field)
 	return v
 }
 
-// noteNamesakes notes a value that stays in clear in each rule that masks a field of the same name.
-func noteNamesakes(rules []*ruleUse, v any, field string) {
+// noteUnmaskedSameName notes a value that stays in clear in each rule that masks a field of the same name.
+func noteUnmaskedSameName(rules []*ruleUse, v any, field string) {
 	text, _ := v.(string)
 	for _, r := range rules {
 		switch {
 		case r.keeps:
-		case strings.Contains("."+foldName(field)+".", "."+r.lastName+"."):
+		case strings.Contains("."+normalizeFieldName(field)+".", "."+r.lastName+"."):
 			r.namesake = r.part + "." + field
-		case strings.Contains(text, `"`) && strings.Contains(foldName(text), `"`+r.lastName):
+		case strings.Contains(text, `"`) && strings.Contains(normalizeFieldName(text), `"`+r.lastName):
 			r.namesake = strings.TrimSuffix(r.part+"."+field, ".") + ", a string with that field inside"
 		}
 	}

@@ -23,7 +23,7 @@ type maskRule struct {
 	topics string // a pattern
 	part   string // key, value or header
 	field  string // the name of the header, or the names that lead to a field, joined by dots; "" for the whole part
-	folded string // see foldName
+	folded string // see normalizeFieldName
 }
 
 // ParseMasks parses the parts to mask and to keep, such as "value", "key.id", "value.customer.email", "header.NAME", or with a
@@ -49,7 +49,7 @@ func ParseMasks(mask, keep []string) (*Masks, error) {
 func (r *maskRule) parsePart(text string) (ok bool) {
 	var hasField bool
 	r.part, r.field, hasField = strings.Cut(text, ".")
-	r.folded = foldName(r.field)
+	r.folded = normalizeFieldName(r.field)
 	if r.part == "header" {
 		return r.field != ""
 	}
@@ -63,8 +63,8 @@ func (r *maskRule) flagText() string {
 	return "--mask " + r.text
 }
 
-// foldName returns the form that giftTo, GiftTo, gift_to and gift-to share.
-func foldName(name string) string {
+// normalizeFieldName returns the form that giftTo, GiftTo, gift_to and gift-to share.
+func normalizeFieldName(name string) string {
 	return strings.Map(func(c rune) rune {
 		if c == '_' || c == '-' {
 			return -1

@@ -41,8 +41,8 @@ type Plan struct {
 	checksSchemasLate bool
 }
 
-// add checks the transfers against the target, and adds them to the plan. With keepSchemas it adds their schemas too.
-func (p *Plan) add(ctx context.Context, transfers []*transfer, keepSchemas bool) error {
+// checkAndAddTransfers checks the transfers against the target, and adds them to the plan. With keepSchemas it adds their schemas too.
+func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, keepSchemas bool) error {
 	there, err := p.target.metadata(ctx)
 	if err != nil {
 		return err
@@ -54,13 +54,13 @@ func (p *Plan) add(ctx context.Context, transfers []*transfer, keepSchemas bool)
 	}
 	p.Topics = []TopicReport{}
 	for _, t := range transfers {
-		if err := t.check(ctx, p.target, there.Topics[t.Name], p.Settings); err != nil {
+		if err := t.checkTargetAccepts(ctx, p.target, there.Topics[t.Name], p.Settings); err != nil {
 			return err
 		}
 		switch {
 		case keepSchemas && !p.checksSchemasLate:
 			err = p.addSchemas(ctx, t)
-		case keepSchemas && transfers[0].report().Present == 0 && p.target.hasRegistryFor(&t.Topic):
+		case keepSchemas && transfers[0].initialReport().Present == 0 && p.target.hasRegistryFor(&t.Topic):
 			// A registry that keeps its schemas elsewhere can have the ids already. One that has a part of _schemas is not
 			// asked, because the rest may replace what it shows.
 			_, err = p.target.missingSchemas(ctx, &t.Topic, t.summary.ids.sorted())
@@ -69,7 +69,7 @@ func (p *Plan) add(ctx context.Context, transfers []*transfer, keepSchemas bool)
 			return err
 		}
 		p.Warnings = append(p.Warnings, t.retentionWarnings(p.Settings, time.Now())...)
-		report := t.report()
+		report := t.initialReport()
 		report.Created = !t.exists
 		report.Records = t.summary.records - report.Present
 		report.Groups = t.Groups()
@@ -90,7 +90,7 @@ func (p *Plan) addSchemas(ctx context.Context, t *transfer) error {
 			p.Schemas = append(p.Schemas, s)
 		}
 	}
-	if lacking := withoutSchema(ids, t.Schemas); len(lacking) > 0 {
+	if lacking := idsWithoutSchema(ids, t.Schemas); len(lacking) > 0 {
 		p.Warnings = append(p.Warnings, lackingSchemaWarning(t.Name, lacking[0]))
 	}
 	return nil
@@ -118,14 +118,14 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 		return done, err
 	}
 	done.Quotas = p.Quotas
-	if err := p.target.setDefaults(ctx, p.Settings, false); err != nil {
+	if err := p.target.setBrokerDefaults(ctx, p.Settings, false); err != nil {
 		return done, err
 	}
 	done.ClusterConfig = p.ClusterConfig
 	var mixed error
 	for _, t := range p.transfers {
 		if p.checksSchemasLate {
-			imported, err := p.target.completeSchemas(ctx, &t.Topic)
+			imported, err := p.target.importMissingSchemas(ctx, &t.Topic)
 			if err != nil {
 				return done, errors.Join(mixed, err)
 			}

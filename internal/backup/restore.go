@@ -48,7 +48,7 @@ func PlanRestore(ctx context.Context, target *Cluster, dir *os.Root, options Res
 		}
 		switch {
 		case saved.File != "":
-			t.source = fileSource(dir, saved)
+			t.source = fileRecordSource(dir, saved)
 			if err := t.scanSource(ctx); err != nil {
 				return nil, err
 			}
@@ -64,7 +64,7 @@ func PlanRestore(ctx context.Context, target *Cluster, dir *os.Root, options Res
 			return nil, err
 		}
 	}
-	return p, p.add(ctx, transfers, !options.NoSchemas)
+	return p, p.checkAndAddTransfers(ctx, transfers, !options.NoSchemas)
 }
 
 func topicsToRestore(m *Manifest, options RestoreOptions) ([]Topic, error) {
@@ -109,5 +109,5 @@ func (p *Plan) addClusterConfig(ctx context.Context, config ClusterConfig, noACL
 	if err := p.target.checkKeepsRecords(ctx, p.Settings); err != nil {
 		return err
 	}
-	return p.target.setDefaults(ctx, p.Settings, true)
+	return p.target.setBrokerDefaults(ctx, p.Settings, true)
 }

@@ -15,21 +15,21 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/records"
 )
 
-// resume sets t.present, if the partitions of the target, which have the given end offsets, begin with the source's records.
+// findResumePoint sets t.present, if the partitions of the target, which have the given end offsets, begin with the source's records.
 // It drops the offsets that groups have committed in the target since.
 //
 // An interrupted restore leaves no note: the topic itself says how far it came. A restore writes the n-th record of a
 // partition at offset n, so the target is compared with the source, record by record.
-func (t *transfer) resume(ctx context.Context, target *Cluster, ends []int64) error {
-	ranges, err := target.committedRanges(ctx, t.Name, time.Time{})
+func (t *transfer) findResumePoint(ctx context.Context, target *Cluster, ends []int64) error {
+	ranges, err := target.stableOffsetRanges(ctx, t.Name, time.Time{})
 	if err != nil {
 		return err
 	}
 	differs := func(p int, how string) error {
-		return t.refusal(fmt.Sprintf("records have been written to it in the target cluster, and partition %d %s", p, how))
+		return t.cannotWriteError(fmt.Sprintf("records have been written to it in the target cluster, and partition %d %s", p, how))
 	}
 	if len(ranges) != int(t.Partitions) || len(ends) != len(ranges) {
-		return t.refusal("its number of partitions has just changed")
+		return t.cannotWriteError("its number of partitions has just changed")
 	}
 	t.present = map[int32]int64{}
 	prefixes := make([]*prefixCheck, len(ranges))
@@ -44,9 +44,9 @@ func (t *transfer) resume(ctx context.Context, target *Cluster, ends []int64) er
 		}
 		r.End = length
 		t.present[r.Partition] = length
-		prefixes[p] = newPrefixCheck(length, !t.keepsNoTimestamps())
+		prefixes[p] = newPrefixCheck(length, !t.targetReplacesTimestamps())
 	}
-	err = target.read(ctx, ranges, records.ReadOptions{Committed: true, FixedEnd: true}, func(r *kgo.Record) error {
+	err = target.readRecords(ctx, ranges, records.ReadOptions{Committed: true, FixedEnd: true}, func(r *kgo.Record) error {
 		prefixes[r.Partition].addTarget(r)
 		return nil
 	})

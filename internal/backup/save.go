@@ -42,7 +42,7 @@ func Save(ctx context.Context, source *Cluster, dir string, options SaveOptions)
 		return nil, nil, &Error{What: "cannot write a backup to " + dir, Why: "it is not empty"}
 	}
 	s := &saver{source: source, dir: dir, options: options}
-	m, chosen, err := s.describe(ctx)
+	m, chosen, err := s.manifestWithoutRecords(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -72,13 +72,13 @@ func Save(ctx context.Context, source *Cluster, dir string, options SaveOptions)
 	return m, s.warnings, errors.Join(platform.SyncDir(dir), platform.SyncDir(filepath.Dir(filepath.Clean(dir))))
 }
 
-// describe returns the manifest without anything about records, and the names of the topics whose records are wanted.
-func (s *saver) describe(ctx context.Context) (m *Manifest, chosen []string, err error) {
+// manifestWithoutRecords returns the manifest without anything about records, and the names of the topics whose records are wanted.
+func (s *saver) manifestWithoutRecords(ctx context.Context) (m *Manifest, chosen []string, err error) {
 	all, err := s.source.metadata(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	names := ordinaryTopics(all.Topics)
+	names := nonInternalTopics(all.Topics)
 	if chosen, err = chooseTopics(names, s.options.Topics); err != nil {
 		return nil, nil, err
 	}
@@ -96,12 +96,12 @@ func (s *saver) saveTopic(ctx context.Context, t *Topic) (err error) {
 	if t.Offsets, err = s.source.committedOffsets(ctx, t.Name); err != nil {
 		return err
 	}
-	ranges, err := s.source.committedRanges(ctx, t.Name, time.Time{})
+	ranges, err := s.source.stableOffsetRanges(ctx, t.Name, time.Time{})
 	if err != nil {
 		return err
 	}
 	t.Partitions = int32(len(ranges))
-	warnings, err := s.source.openTransactions(ctx, t.Name, "backup")
+	warnings, err := s.source.openTransactionWarnings(ctx, t.Name, "backup")
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (s *saver) saveTopic(ctx context.Context, t *Topic) (err error) {
 	err = writeSynced(filepath.Join(s.dir, t.File), func(w io.Writer) error {
 		compressed, _ := gzip.NewWriterLevel(io.MultiWriter(w, sum), gzip.BestSpeed) // cannot fail: the level is valid
 		encoder := json.NewEncoder(compressed)
-		err := s.source.read(ctx, ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
+		err := s.source.readRecords(ctx, ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
 			t.Records++
 			ids.add(r)
 			return encoder.Encode(records.NewJSON(r))
@@ -125,7 +125,7 @@ func (s *saver) saveTopic(ctx context.Context, t *Topic) (err error) {
 	if t.Schemas, err = s.source.exportSchemas(ctx, t.Name, ids.sorted()); err != nil {
 		return err
 	}
-	if lacking := withoutSchema(ids.sorted(), t.Schemas); len(lacking) > 0 {
+	if lacking := idsWithoutSchema(ids.sorted(), t.Schemas); len(lacking) > 0 {
 		s.warnings = append(s.warnings, lackingSchemaWarning(t.Name, lacking[0]))
 	}
 	return nil

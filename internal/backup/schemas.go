@@ -32,16 +32,16 @@ func (s *Schema) subjectVersion() sr.SubjectVersion {
 // references returns the versions that the schema refers to. A subject that names no context is in that of the schema.
 func (s *Schema) references() (all []sr.SubjectVersion) {
 	for _, r := range s.Content.References {
-		if contextOf(r.Subject) == "" {
-			r.Subject = contextOf(s.Subject) + r.Subject
+		if subjectContextPrefix(r.Subject) == "" {
+			r.Subject = subjectContextPrefix(s.Subject) + r.Subject
 		}
 		all = append(all, sr.SubjectVersion{Subject: strings.TrimPrefix(r.Subject, ":.:"), Version: r.Version})
 	}
 	return all
 }
 
-// contextOf returns the prefix of a subject that names its context, such as ":.dev:", or "" if there is none.
-func contextOf(subject string) string {
+// subjectContextPrefix returns the prefix of a subject that names its context, such as ":.dev:", or "" if there is none.
+func subjectContextPrefix(subject string) string {
 	if !strings.HasPrefix(subject, ":.") {
 		return ""
 	}
@@ -75,11 +75,11 @@ func (s *schemaIDs) sorted() []int {
 	return slices.Compact(ids)
 }
 
-// withoutSchema returns the ids that none of the schemas has in the default context.
-func withoutSchema(ids []int, schemas []Schema) []int {
+// idsWithoutSchema returns the ids that none of the schemas has in the default context.
+func idsWithoutSchema(ids []int, schemas []Schema) []int {
 	known := map[int]bool{}
 	for _, s := range schemas {
-		if contextOf(s.Subject) == "" {
+		if subjectContextPrefix(s.Subject) == "" {
 			known[s.ID] = true
 		}
 	}
@@ -135,7 +135,7 @@ func (e *schemaExporter) addTopic(ctx context.Context, topic string, ids []int) 
 			}
 		}
 	}
-	for _, id := range withoutSchema(ids, e.schemas) {
+	for _, id := range idsWithoutSchema(ids, e.schemas) {
 		limited, cancel := context.WithTimeout(ctx, e.source.Timeout)
 		versions, err := e.registry.SchemaVersionsByID(sr.WithParams(limited, sr.ShowDeleted), id)
 		cancel()
@@ -214,7 +214,7 @@ func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []int) (miss
 	case registry == nil:
 		return nil, nil
 	}
-	for _, id := range withoutSchema(ids, t.Schemas) {
+	for _, id := range idsWithoutSchema(ids, t.Schemas) {
 		limited, cancel := context.WithTimeout(ctx, c.Timeout)
 		_, err := registry.SchemaByID(limited, id)
 		cancel()
@@ -228,7 +228,7 @@ func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []int) (miss
 	}
 	for _, s := range t.Schemas {
 		limited, cancel := context.WithTimeout(ctx, c.Timeout)
-		exists, err := checkImport(limited, registry, &s)
+		exists, err := isAlreadyImported(limited, registry, &s)
 		cancel()
 		if err != nil {
 			return nil, &Error{What: what, Err: err, Advice: schemaConflictAdvice}
@@ -258,9 +258,9 @@ func (c *Cluster) hasRegistryFor(t *Topic) bool {
 	return registry != nil || err != nil
 }
 
-// completeSchemas imports the schemas of a topic that the registry lacks although the topic _schemas has been written: the
+// importMissingSchemas imports the schemas of a topic that the registry lacks although the topic _schemas has been written: the
 // registry of the source or of the target keeps its schemas elsewhere. A cluster without a registry is left as it is.
-func (c *Cluster) completeSchemas(ctx context.Context, t *Topic) (imported []Schema, err error) {
+func (c *Cluster) importMissingSchemas(ctx context.Context, t *Topic) (imported []Schema, err error) {
 	if !c.hasRegistryFor(t) {
 		return nil, nil
 	}
@@ -270,9 +270,9 @@ func (c *Cluster) completeSchemas(ctx context.Context, t *Topic) (imported []Sch
 	return imported, c.importSchemas(ctx, imported)
 }
 
-// checkImport reports whether a registry has a version already. It returns an error if the version or its id means something
+// isAlreadyImported reports whether a registry has a version already. It returns an error if the version or its id means something
 // else there. Callers check the versions that s refers to as well, so equal references mean equal schemas.
-func checkImport(ctx context.Context, registry *sr.Client, s *Schema) (exists bool, err error) {
+func isAlreadyImported(ctx context.Context, registry *sr.Client, s *Schema) (exists bool, err error) {
 	withDeleted := sr.WithParams(ctx, sr.ShowDeleted)
 	version, err := registry.SchemaByVersion(withDeleted, s.Subject, s.Version)
 	if exists = err == nil; !exists && !hasStatus(err, http.StatusNotFound) {

@@ -15,11 +15,11 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// onExisting says what a transfer does if the topic in the target has records.
-type onExisting int
+// existingRecordsPolicy says what a transfer does if the topic in the target has records.
+type existingRecordsPolicy int
 
 const (
-	refuseExisting onExisting = iota
+	refuseExisting existingRecordsPolicy = iota
 	appendToExisting
 	resumeExisting // go on if they are the first records of the source, and refuse otherwise
 )
@@ -28,7 +28,7 @@ const (
 type transfer struct {
 	Topic                   // with its name and replicas in the target
 	source     recordSource // nil if only the topic is created
-	onExisting onExisting
+	onExisting existingRecordsPolicy
 	advice     string  // what to do about an existing topic that cannot be used
 	masker     *masker // counts what the source masks; nil without masks
 
@@ -71,13 +71,13 @@ func (t *transfer) scanSource(ctx context.Context) error {
 	})
 }
 
-func (t *transfer) refusal(why string) error {
+func (t *transfer) cannotWriteError(why string) error {
 	return &Error{What: "cannot write to " + t.Name, Why: why, Advice: t.advice}
 }
 
-// check returns an error if the target would not take the topic, its records or its offsets. The argument there is the zero
+// checkTargetAccepts returns an error if the target would not take the topic, its records or its offsets. The argument there is the zero
 // value if the target lacks the topic. The plan is to set the given defaults for all brokers first.
-func (t *transfer) check(ctx context.Context, target *Cluster, there kadm.TopicDetail, defaults map[string]string) (err error) {
+func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, there kadm.TopicDetail, defaults map[string]string) (err error) {
 	t.exists = there.Topic != ""
 	switch {
 	case !t.exists:
@@ -85,7 +85,7 @@ func (t *transfer) check(ctx context.Context, target *Cluster, there kadm.TopicD
 	case t.source == nil:
 		return nil
 	case len(there.Partitions) != int(t.Partitions):
-		return t.refusal(fmt.Sprintf("the number of partitions is %d in the source, and %d in the target", t.Partitions, len(there.Partitions)))
+		return t.cannotWriteError(fmt.Sprintf("the number of partitions is %d in the source, and %d in the target", t.Partitions, len(there.Partitions)))
 	default:
 		t.settings, err = target.topicSettings(ctx, t.Name)
 	}
@@ -104,7 +104,7 @@ func (t *transfer) check(ctx context.Context, target *Cluster, there kadm.TopicD
 	if err := t.raiseLimits(defaults); err != nil {
 		return err
 	}
-	return target.checkGroups(ctx, &t.Topic)
+	return target.checkGroupsEmpty(ctx, &t.Topic)
 }
 
 func (t *transfer) isCompacted() bool {
@@ -112,22 +112,22 @@ func (t *transfer) isCompacted() bool {
 }
 
 func (t *transfer) checkExistingRecords(ctx context.Context, target *Cluster) error {
-	ends, err := target.offsets(ctx, t.Name, target.admin().ListEndOffsets)
+	ends, err := target.listPartitionOffsets(ctx, t.Name, target.admin().ListEndOffsets)
 	switch {
 	case err != nil || slices.Max(ends) == 0:
 		return err
 	case t.onExisting == resumeExisting:
-		return t.resume(ctx, target, ends)
+		return t.findResumePoint(ctx, target, ends)
 	case t.Name == metadata.SchemasTopic:
 		return &Error{What: "cannot write to " + t.Name, Why: "the target's registry has schemas", Advice: "Name the other topics; they bring their own schemas."}
 	case t.onExisting == refuseExisting:
-		return t.refusal("records have been written to it in the target cluster")
+		return t.cannotWriteError("records have been written to it in the target cluster")
 	}
 	return nil
 }
 
-// report returns the report of a transfer that has done nothing yet.
-func (t *transfer) report() TopicReport {
+// initialReport returns the report of a transfer that has done nothing yet.
+func (t *transfer) initialReport() TopicReport {
 	report := TopicReport{Topic: t.Name, Partitions: t.Partitions, WithRecords: t.source != nil, Masks: t.masker.counts()}
 	for _, n := range t.present {
 		report.Present += n
@@ -137,7 +137,7 @@ func (t *transfer) report() TopicReport {
 
 // execute creates the topic and writes its records and offsets. It reports whether other producers wrote between the records.
 func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicReport, isInterleaved bool, err error) {
-	report = t.report()
+	report = t.initialReport()
 	report.Masks = nil
 	if !t.exists {
 		if _, err := target.createTopic(ctx, &t.Topic, t.raised, false); err != nil {
@@ -152,14 +152,14 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 	if err != nil {
 		return report, false, err
 	}
-	w, err := newWriter(target, t.Name, t.batchLimit())
+	w, err := newWriter(target, t.Name, t.maxBatchBytes())
 	if err != nil {
 		return report, false, err
 	}
 	for p, base := range bases {
 		w.contiguousEnd[int32(p)] = base + t.present[int32(p)]
 	}
-	offsets := newOffsetMap(t.Offsets)
+	offsets := newOffsetTranslator(t.Offsets)
 	err = t.write(ctx, w, offsets)
 	w.close()
 	report.Records = w.acknowledged
@@ -178,7 +178,7 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 	for i, o := range positions {
 		positions[i].Offset = min(bases[o.Partition]+o.Offset, w.contiguousEnd[o.Partition])
 	}
-	report.Groups, err = target.commit(ctx, t.Name, positions)
+	report.Groups, err = target.commitOffsets(ctx, t.Name, positions)
 	return report, w.isInterleaved, err
 }
 
@@ -188,7 +188,7 @@ func (t *transfer) baseOffsets(ctx context.Context, target *Cluster) ([]int64, e
 	if !t.exists {
 		return make([]int64, t.Partitions), nil
 	}
-	ends, err := target.offsets(ctx, t.Name, target.admin().ListEndOffsets)
+	ends, err := target.listPartitionOffsets(ctx, t.Name, target.admin().ListEndOffsets)
 	if err != nil || t.onExisting == appendToExisting {
 		return ends, err
 	}
@@ -201,13 +201,13 @@ func (t *transfer) baseOffsets(ctx context.Context, target *Cluster) ([]int64, e
 	return make([]int64, t.Partitions), nil
 }
 
-func (t *transfer) write(ctx context.Context, w *writer, offsets *offsetMap) error {
+func (t *transfer) write(ctx context.Context, w *writer, offsets *offsetTranslator) error {
 	err := t.source(ctx, func(r *kgo.Record) error {
 		if offsets.add(r.Partition, r.Offset) < t.present[r.Partition] {
 			return nil
 		}
 		if t.summary.ids.add(r) {
-			return t.refusal(fmt.Sprintf("the record at offset %d of partition %d has a schema id that was not there at the check", r.Offset, r.Partition))
+			return t.cannotWriteError(fmt.Sprintf("the record at offset %d of partition %d has a schema id that was not there at the check", r.Offset, r.Partition))
 		}
 		return w.write(ctx, r)
 	})

@@ -61,7 +61,7 @@ func newWriter(target *Cluster, topic string, batchLimit int32) (*writer, error)
 func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 	size := records.BatchBytes(r)
 	if size > w.batchLimit { // the library would fail this record alone
-		return w.failure(fmt.Errorf("a record needs %d bytes: %w", size, kerr.MessageTooLarge))
+		return w.wrapWriteError(fmt.Errorf("a record needs %d bytes: %w", size, kerr.MessageTooLarge))
 	}
 	w.unanswered.Add(1)
 	// A record has no context of its own that could end before that of a later record.
@@ -96,15 +96,15 @@ func (w *writer) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	if err := w.client.Flush(ctx); err != nil {
-		return w.failure(err)
+		return w.wrapWriteError(err)
 	}
 	w.unanswered.Wait()
 	w.bufferedBytes = 0
 	w.bufferedRecords = 0
-	return w.failure(w.err)
+	return w.wrapWriteError(w.err)
 }
 
-func (w *writer) failure(err error) error {
+func (w *writer) wrapWriteError(err error) error {
 	return wrapError(err, "cannot write to %s in the target", w.topic)
 }
 

@@ -37,7 +37,7 @@ type Balancer struct {
 	InCharge func() bool
 	Logger   *slog.Logger
 
-	plan      autoPlan
+	plan      autoPlanner
 	lastError string // the last error that was logged
 }
 
@@ -60,7 +60,7 @@ func (b *Balancer) Run(ctx context.Context) {
 func (b *Balancer) Step(ctx context.Context, now time.Time) (busy bool) {
 	c := b.Config()
 	if c.Broker().Replication.Balance != "auto" || !b.InCharge() {
-		b.plan = autoPlan{}
+		b.plan = autoPlanner{}
 		return false
 	}
 	busy, err := b.connectAndStep(ctx, c, now)
@@ -104,7 +104,7 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 	if !s.DrainedKnown {
 		return false, errors.New("it is not known which brokers are drained: the broker's user needs DescribeConfigs on the cluster")
 	}
-	gone := b.plan.noteDown(s, now, replaceAfter)
+	gone := b.plan.trackDownBrokers(s, now, replaceAfter)
 	copying := slices.IndexFunc(s.Partitions, func(p ops.Partition) bool { return isCopying(s, &p) })
 	if len(replacementMoves(s, gone, nil)) == 0 {
 		b.plan.heldSince = time.Time{}
@@ -124,11 +124,11 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 				b.Logger.Info("The load of partitions is not known, so the plan ignores it", "err", err)
 			}
 		}
-		moves, why = b.plan.balance(s, now), "Moving replicas to balance the brokers"
+		moves, why = b.plan.pendingBalanceMoves(s, now), "Moving replicas to balance the brokers"
 	}
 	next := nextMoves(s, moves, room)
 	if len(next) == 0 && copying >= 0 {
-		if p := &s.Partitions[copying]; b.plan.noteHeld(now) {
+		if p := &s.Partitions[copying]; b.plan.noteReplacementWaiting(now) {
 			b.Logger.Warn("Lost brokers are not replaced yet, because other reassignments are still running", "gone", ops.FormatIDs(gone), "waiting", len(moves),
 				"topic", p.Topic, "partition", p.Partition, "do", fmt.Sprintf("`barnabas config set cluster %s=0` lifts a limit on their rate; "+
 					"`barnabas cluster reassign %s:%d --cancel --execute` stops this one", ops.ReassignmentRateKey, p.Topic, p.Partition))
@@ -148,7 +148,7 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 	if err != nil {
 		return false, err
 	}
-	if isOutdated(s, later, next) {
+	if areMovesOutdated(s, later, next) {
 		return true, nil
 	}
 	b.Logger.Info(why, "partitions", len(next), "waiting", len(moves)-len(next), "gone", ops.FormatIDs(gone))

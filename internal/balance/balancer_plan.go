@@ -19,8 +19,8 @@ const (
 	heldInterval = 10 * time.Minute
 )
 
-// autoPlan decides what a [Balancer] moves. It does no I/O.
-type autoPlan struct {
+// autoPlanner decides what a [Balancer] moves. It does no I/O.
+type autoPlanner struct {
 	// downSince records, for each broker that has replicas but is down, when it was first seen down.
 	downSince map[int32]time.Time
 	// heldSince is when the replacement of lost brokers started waiting for other reassignments, or when the last warning
@@ -35,9 +35,9 @@ type autoPlan struct {
 	brokers []int32 // the brokers that could receive replicas when the plan was made
 }
 
-// noteDown records which brokers have replicas but are down. It returns the brokers that have been down for at least
+// trackDownBrokers records which brokers have replicas but are down. It returns the brokers that have been down for at least
 // replaceAfter; these count as gone, and their replicas are re-created elsewhere.
-func (p *autoPlan) noteDown(s *ops.State, now time.Time, replaceAfter time.Duration) (gone []int32) {
+func (p *autoPlanner) trackDownBrokers(s *ops.State, now time.Time, replaceAfter time.Duration) (gone []int32) {
 	down := map[int32]time.Time{}
 	for _, b := range s.Brokers {
 		if b.Live || !slices.ContainsFunc(s.Partitions, func(t ops.Partition) bool { return slices.Contains(t.Replicas, b.ID) }) {
@@ -55,9 +55,9 @@ func (p *autoPlan) noteDown(s *ops.State, now time.Time, replaceAfter time.Durat
 	return gone
 }
 
-// noteHeld records that the replacement of lost brokers is waiting for other reassignments. It reports whether it is time to
+// noteReplacementWaiting records that the replacement of lost brokers is waiting for other reassignments. It reports whether it is time to
 // warn.
-func (p *autoPlan) noteHeld(now time.Time) (warn bool) {
+func (p *autoPlanner) noteReplacementWaiting(now time.Time) (warn bool) {
 	warn = !p.heldSince.IsZero() && now.Sub(p.heldSince) >= heldInterval
 	if warn || p.heldSince.IsZero() {
 		p.heldSince = now
@@ -84,7 +84,7 @@ func eligibleBrokers(s *ops.State) (ids []int32) {
 
 // wantsBalance reports whether it is time to balance. It returns false while a broker is down, a replica is out of sync or a
 // reassignment is running, so that balancing does not take disk and network bandwidth from replicas that are catching up.
-func (p *autoPlan) wantsBalance(s *ops.State, now time.Time) bool {
+func (p *autoPlanner) wantsBalance(s *ops.State, now time.Time) bool {
 	if len(p.downSince) > 0 || slices.ContainsFunc(s.Partitions, func(t ops.Partition) bool { return t.Moving || len(t.ISR) < len(t.Replicas) }) {
 		return false
 	}
@@ -93,12 +93,12 @@ func (p *autoPlan) wantsBalance(s *ops.State, now time.Time) bool {
 
 // needsPlan reports whether a new plan is needed: the last plan has no moves left, or the set of brokers that may receive
 // replicas has changed.
-func (p *autoPlan) needsPlan(s *ops.State) bool {
+func (p *autoPlanner) needsPlan(s *ops.State) bool {
 	return len(p.moves) == 0 || !slices.Equal(p.brokers, eligibleBrokers(s))
 }
 
-// balance returns the moves of the current plan that have not been made yet. It first makes a new plan if necessary.
-func (p *autoPlan) balance(s *ops.State, now time.Time) []ops.Move {
+// pendingBalanceMoves returns the moves of the current plan that have not been made yet. It first makes a new plan if necessary.
+func (p *autoPlanner) pendingBalanceMoves(s *ops.State, now time.Time) []ops.Move {
 	if p.needsPlan(s) {
 		plan := NewPlan(s.Brokers, s.Partitions, s.Excluded()...)
 		plan.BalanceReplicas()
@@ -114,10 +114,10 @@ func (p *autoPlan) balance(s *ops.State, now time.Time) []ops.Move {
 	return p.moves
 }
 
-// isOutdated reports whether the moves, which were planned from the state s, are no longer valid in the newer state later.
+// areMovesOutdated reports whether the moves, which were planned from the state s, are no longer valid in the newer state later.
 // That is the case if a reassignment has started, if a partition in moves has different replicas, or if the set of brokers
 // that may receive replicas has changed.
-func isOutdated(s *ops.State, later *ops.State, moves []ops.Move) bool {
+func areMovesOutdated(s *ops.State, later *ops.State, moves []ops.Move) bool {
 	hasBegun := func(t ops.Partition) bool {
 		before, known := s.Find(t.Topic, t.Partition)
 		return t.Moving && (!known || !before.Moving)

@@ -73,7 +73,7 @@ func TestChangesThatOutdateAPlan(t *testing.T) {
 	} {
 		later := state()
 		tt.change(later)
-		if got := isOutdated(state(), later, []ops.Move{{Topic: "a", From: []int32{1}, To: []int32{2}}}); got != tt.want {
+		if got := areMovesOutdated(state(), later, []ops.Move{{Topic: "a", From: []int32{1}, To: []int32{2}}}); got != tt.want {
 			t.Errorf("%s: outdated is %v", tt.name, got)
 		}
 	}

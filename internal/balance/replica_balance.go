@@ -63,7 +63,7 @@ func newReplicaBalancer(p *Plan) *replicaBalancer {
 func (p *Plan) BalanceReplicas() {
 	b := newReplicaBalancer(p)
 	for i := range p.partitions {
-		for b.spreadOnce(i) {
+		for b.spreadAcrossRacksOnce(i) {
 		}
 	}
 	for topic := range b.topics {
@@ -79,33 +79,33 @@ func (p *Plan) BalanceReplicas() {
 func (b *replicaBalancer) mayMove(i int, from, to int32) bool {
 	t := &b.plan.partitions[i]
 	return !t.Moving && slices.Contains(t.Replicas, from) && !slices.Contains(t.Replicas, to) &&
-		b.plan.sharedRack(t, from, to) <= b.plan.sharedRack(t, from, from)
+		b.plan.countReplicasInRack(t, from, to) <= b.plan.countReplicasInRack(t, from, from)
 }
 
 func (b *replicaBalancer) move(i int, from, to int32) {
 	t := &b.plan.partitions[i]
-	b.plan.replace(t, from, to)
+	b.plan.moveReplica(t, from, to)
 	b.counts[b.topicOf[i]][from]--
 	b.counts[b.topicOf[i]][to]++
 	b.bytes[from] -= t.Size
 	b.bytes[to] += t.Size
 }
 
-// spreadOnce moves one replica of partition i to a rack that has at least two fewer replicas of that partition than the
+// spreadAcrossRacksOnce moves one replica of partition i to a rack that has at least two fewer replicas of that partition than the
 // replica's current rack. It reports whether it found such a move. Replicas end up in the same rack when a lost broker is
-// replaced while no other broker in its rack is available. Among the possible moves, spreadOnce prefers the one that leaves
+// replaced while no other broker in its rack is available. Among the possible moves, spreadAcrossRacksOnce prefers the one that leaves
 // the topic most evenly spread.
-func (b *replicaBalancer) spreadOnce(i int) bool {
+func (b *replicaBalancer) spreadAcrossRacksOnce(i int) bool {
 	t, counts := &b.plan.partitions[i], b.counts[b.topicOf[i]]
 	var best []int // the rank of the best move; higher is better
 	var bestFrom, bestTo int32
 	for _, from := range t.Replicas {
-		shared := b.plan.sharedRack(t, from, from)
-		if shared == 0 || !b.plan.has(from) {
+		shared := b.plan.countReplicasInRack(t, from, from)
+		if shared == 0 || !b.plan.isEligibleBroker(from) {
 			continue
 		}
 		for _, to := range b.brokers {
-			gain := shared - b.plan.sharedRack(t, from, to)
+			gain := shared - b.plan.countReplicasInRack(t, from, to)
 			if gain <= 0 || b.plan.racks[to] == "" || !b.mayMove(i, from, to) {
 				continue
 			}
@@ -183,13 +183,13 @@ func (b *replicaBalancer) evenBytes() {
 	// Each transfer reduces the difference between two brokers, so the loop would end without the limit. The limit only
 	// bounds the running time.
 	for range 20 * len(b.brokers) {
-		if !b.transferOnce() {
+		if !b.transferBytesOnce() {
 			return
 		}
 	}
 }
 
-func (b *replicaBalancer) transferOnce() bool {
+func (b *replicaBalancer) transferBytesOnce() bool {
 	order := slices.SortedFunc(slices.Values(b.brokers), func(x, y int32) int { return cmp.Or(cmp.Compare(b.bytes[x], b.bytes[y]), cmp.Compare(x, y)) })
 	for _, to := range order {
 		for _, from := range slices.Backward(order) {
@@ -204,7 +204,7 @@ func (b *replicaBalancer) transferOnce() bool {
 			if amount < b.slack { // one of the two brokers already has its share: move half of the difference
 				amount = (over + under) / 2
 			}
-			if b.transfer(from, to, amount) {
+			if b.transferBytes(from, to, amount) {
 				return true
 			}
 		}
@@ -212,9 +212,9 @@ func (b *replicaBalancer) transferOnce() bool {
 	return false
 }
 
-// transfer moves about amount bytes from one broker to another. It first tries to move single replicas, where that keeps
+// transferBytes moves about amount bytes from one broker to another. It first tries to move single replicas, where that keeps
 // their topics evenly spread. If there is no such replica, it exchanges large partitions for smaller ones of the same topic.
-func (b *replicaBalancer) transfer(from, to int32, amount int64) (moved bool) {
+func (b *replicaBalancer) transferBytes(from, to int32, amount int64) (moved bool) {
 	var here, there []int
 	for i := range b.plan.partitions {
 		if b.mayMove(i, from, to) {
@@ -316,7 +316,7 @@ func (p *Plan) BalanceLeaders() {
 				continue
 			}
 			inTopic, first := preferred[t.Topic], t.Replicas[0]
-			candidates := slices.DeleteFunc(slices.Clone(t.Replicas), func(id int32) bool { return id != first && !p.has(id) })
+			candidates := slices.DeleteFunc(slices.Clone(t.Replicas), func(id int32) bool { return id != first && !p.isEligibleBroker(id) })
 			least := slices.MinFunc(candidates, func(a, b int32) int {
 				return cmp.Or(cmp.Compare(inTopic[a], inTopic[b]), cmp.Compare(p.preferred[a], p.preferred[b]))
 			})

@@ -61,8 +61,8 @@ func (p *Plan) Moves() []ops.Move {
 	return moves
 }
 
-// replace moves a replica to another broker. The order of the replicas stays the same.
-func (p *Plan) replace(t *ops.Partition, from, to int32) {
+// moveReplica moves a replica to another broker. The order of the replicas stays the same.
+func (p *Plan) moveReplica(t *ops.Partition, from, to int32) {
 	i := slices.Index(t.Replicas, from)
 	t.Replicas[i] = to
 	p.replicas[from]--
@@ -82,9 +82,9 @@ func (p *Plan) setPreferredLeader(t *ops.Partition, id int32) {
 	t.Replicas[0], t.Replicas[i] = t.Replicas[i], t.Replicas[0]
 }
 
-// sharedRack counts the replicas of t that are in the same rack as broker id. The replica on the broker `from` is not
+// countReplicasInRack counts the replicas of t that are in the same rack as broker id. The replica on the broker `from` is not
 // counted.
-func (p *Plan) sharedRack(t *ops.Partition, from, id int32) int {
+func (p *Plan) countReplicasInRack(t *ops.Partition, from, id int32) int {
 	count := 0
 	for _, other := range t.Replicas {
 		if other != from && p.racks[id] != "" && p.racks[other] == p.racks[id] {
@@ -107,7 +107,7 @@ func (p *Plan) Drain(id int32) (left []*ops.Partition) {
 			left = append(left, t)
 			continue
 		}
-		p.replace(t, id, to)
+		p.moveReplica(t, id, to)
 	}
 	return left
 }
@@ -121,7 +121,7 @@ func (p *Plan) bestBrokerFor(t *ops.Partition, from int32) (id int32, ok bool) {
 		return -1, false
 	}
 	return slices.MinFunc(candidates, func(a, b ops.Broker) int {
-		return cmp.Or(cmp.Compare(oneIf(p.fits(t, b.ID)), oneIf(p.fits(t, a.ID))), cmp.Compare(p.sharedRack(t, from, a.ID), p.sharedRack(t, from, b.ID)),
+		return cmp.Or(cmp.Compare(oneIf(p.fits(t, b.ID)), oneIf(p.fits(t, a.ID))), cmp.Compare(p.countReplicasInRack(t, from, a.ID), p.countReplicasInRack(t, from, b.ID)),
 			cmp.Compare(p.replicas[a.ID], p.replicas[b.ID]), cmp.Compare(a.ID, b.ID))
 	}).ID, true
 }
@@ -133,11 +133,11 @@ func (p *Plan) Place(t *ops.Partition, count int) bool {
 		return false
 	}
 	for _, id := range slices.Clone(t.Replicas) {
-		if p.has(id) {
+		if p.isEligibleBroker(id) {
 			continue
 		}
 		if to, ok := p.bestBrokerFor(t, id); ok {
-			p.replace(t, id, to)
+			p.moveReplica(t, id, to)
 		} else {
 			p.remove(t, id)
 		}
@@ -156,13 +156,13 @@ func (p *Plan) Place(t *ops.Partition, count int) bool {
 // sync, is the preferred leader, is alone in its rack, is on a broker with few replicas.
 func (p *Plan) compareUsefulness(t *ops.Partition, a, b int32) int {
 	rank := func(id int32) []int {
-		return []int{oneIf(slices.Contains(t.ISR, id)), oneIf(id == t.Replicas[0]), -p.sharedRack(t, id, id), -p.replicas[id], -int(id)}
+		return []int{oneIf(slices.Contains(t.ISR, id)), oneIf(id == t.Replicas[0]), -p.countReplicasInRack(t, id, id), -p.replicas[id], -int(id)}
 	}
 	return slices.Compare(rank(a), rank(b))
 }
 
-// has reports whether a broker is one that may get replicas.
-func (p *Plan) has(id int32) bool {
+// isEligibleBroker reports whether a broker is one that may get replicas.
+func (p *Plan) isEligibleBroker(id int32) bool {
 	return slices.ContainsFunc(p.brokers, func(b ops.Broker) bool { return b.ID == id })
 }
 
@@ -211,7 +211,7 @@ func (p *Plan) DrainLeaders(id int32) (left []*ops.Partition) {
 // the preferred leader of the fewest partitions.
 func (p *Plan) nextLeader(t *ops.Partition, id int32) (next int32, ok bool) {
 	for _, r := range t.Replicas {
-		if r != id && p.has(r) && slices.Contains(t.ISR, r) && (!ok || p.preferred[r] < p.preferred[next]) {
+		if r != id && p.isEligibleBroker(r) && slices.Contains(t.ISR, r) && (!ok || p.preferred[r] < p.preferred[next]) {
 			next, ok = r, true
 		}
 	}

@@ -112,7 +112,7 @@ func TestBalanceSpreadsOverRacksAgain(t *testing.T) {
 		p := NewPlan(brokers, partitions)
 		p.BalanceReplicas()
 		for _, planned := range p.partitions {
-			if slices.ContainsFunc(planned.Replicas, func(id int32) bool { return p.sharedRack(&planned, id, id) > 0 }) {
+			if slices.ContainsFunc(planned.Replicas, func(id int32) bool { return p.countReplicasInRack(&planned, id, id) > 0 }) {
 				t.Errorf("%d brokers: partition %d is on %v", len(brokers), planned.Partition, planned.Replicas)
 			}
 		}

@@ -59,7 +59,7 @@ func Create(ctx context.Context, o Options, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	missing, err := write(ctx, f, archiveFiles(c, file, o.Program, o.Bootstrap, o.Logs))
+	missing, err := writeArchive(ctx, f, archiveFiles(c, file, o.Program, o.Bootstrap, o.Logs))
 	if err = errors.Join(err, f.Close()); err != nil {
 		os.Remove(output)
 		return err
@@ -74,8 +74,8 @@ func Create(ctx context.Context, o Options, stdout, stderr io.Writer) error {
 // archiveFiles returns the files of the archive. Each part is read independently, so one failure does not affect the other parts.
 func archiveFiles(c *config.Config, file, program, bootstrap string, logs []string) []archiveFile {
 	list := []archiveFile{
-		{"version.txt", run(nil, program, "version")},
-		{"doctor.txt", run(nil, program, slices.DeleteFunc([]string{"doctor", file}, func(s string) bool { return s == "" })...)},
+		{"version.txt", programOutputReader(nil, program, "version")},
+		{"doctor.txt", programOutputReader(nil, program, slices.DeleteFunc([]string{"doctor", file}, func(s string) bool { return s == "" })...)},
 	}
 	var env []string
 	switch {
@@ -85,32 +85,32 @@ func archiveFiles(c *config.Config, file, program, bootstrap string, logs []stri
 		env = []string{"BARNABAS_AS_NODE=" + file}
 	}
 	for _, command := range []string{"cluster status", "cluster info", "cluster brokers", "cluster log-dirs --partitions", "topic list", "group list"} {
-		list = append(list, archiveFile{strings.ReplaceAll(command, " ", "-") + ".txt", run(env, program, strings.Fields(command)...)})
+		list = append(list, archiveFile{strings.ReplaceAll(command, " ", "-") + ".txt", programOutputReader(env, program, strings.Fields(command)...)})
 	}
 	if c != nil {
-		list = append(list, ofNode(c)...)
+		list = append(list, nodeArchiveFiles(c)...)
 	}
 	if runtime.GOOS == "linux" {
 		for _, name := range []string{"meminfo", "loadavg", "mounts", "pressure/io", "pressure/memory", "pressure/cpu"} {
-			list = append(list, archiveFile{"system/" + strings.ReplaceAll(name, "/", "-") + ".txt", readTail("/proc/" + name)})
+			list = append(list, archiveFile{"system/" + strings.ReplaceAll(name, "/", "-") + ".txt", fileTailReader("/proc/" + name)})
 		}
 	}
 	for i, log := range logs {
-		list = append(list, archiveFile{fmt.Sprintf("log-%d.txt", i+1), readTail(log)})
+		list = append(list, archiveFile{fmt.Sprintf("log-%d.txt", i+1), fileTailReader(log)})
 	}
 	if len(logs) == 0 {
-		list = append(list, archiveFile{"log.txt", run(nil, "journalctl", "-u", "barnabas", "-n", journalSize, "--no-pager", "-q")})
+		list = append(list, archiveFile{"log.txt", programOutputReader(nil, "journalctl", "-u", "barnabas", "-n", journalSize, "--no-pager", "-q")})
 	}
 	slices.SortFunc(list, func(a, b archiveFile) int { return strings.Compare(a.name, b.name) })
 	return list
 }
 
-// ofNode returns the parts that need the node's configuration: its settings, its disk usage, and the pages of its
+// nodeArchiveFiles returns the parts that need the node's configuration: its settings, its disk usage, and the pages of its
 // administration port.
-func ofNode(c *config.Config) []archiveFile {
+func nodeArchiveFiles(c *config.Config) []archiveFile {
 	list := []archiveFile{
 		{"configuration.txt", func(context.Context) ([]byte, error) { return []byte(strings.Join(c.Print(false), "\n") + "\n"), nil }},
-		{"system/disks.txt", run(nil, "df", append([]string{"-h"}, c.Broker().LogDirs...)...)},
+		{"system/disks.txt", programOutputReader(nil, "df", append([]string{"-h"}, c.Broker().LogDirs...)...)},
 	}
 	if address := c.Broker().AdminListener; address != "" {
 		for name, path := range map[string]string{"metrics.txt": "/metrics", "readyz.txt": "/readyz", "goroutines.txt": "/debug/pprof/goroutine?debug=1",
@@ -130,9 +130,9 @@ func localAddress(address string) string {
 	return address
 }
 
-// run returns a function that runs a program and returns its output. The exit code is ignored if there is output, because
+// programOutputReader returns a function that runs a program and returns its output. The exit code is ignored if there is output, because
 // doctor and status use the exit code to report that they found a problem.
-func run(env []string, program string, args ...string) func(context.Context) ([]byte, error) {
+func programOutputReader(env []string, program string, args ...string) func(context.Context) ([]byte, error) {
 	return func(ctx context.Context) ([]byte, error) {
 		var out bytes.Buffer
 		cmd := exec.CommandContext(ctx, program, args...)
@@ -162,8 +162,8 @@ func fetchPage(url string) func(context.Context) ([]byte, error) {
 	}
 }
 
-// readTail returns a function that reads the last maxPart bytes of a file.
-func readTail(path string) func(context.Context) ([]byte, error) {
+// fileTailReader returns a function that reads the last maxPart bytes of a file.
+func fileTailReader(path string) func(context.Context) ([]byte, error) {
 	return func(context.Context) ([]byte, error) {
 		f, err := os.Open(path)
 		if err != nil {
@@ -179,8 +179,8 @@ func readTail(path string) func(context.Context) ([]byte, error) {
 	}
 }
 
-// write reads all parts concurrently, writes the archive, and returns a message for each part that could not be read.
-func write(ctx context.Context, w io.Writer, parts []archiveFile) (missing []string, err error) {
+// writeArchive reads all parts concurrently, writes the archive, and returns a message for each part that could not be read.
+func writeArchive(ctx context.Context, w io.Writer, parts []archiveFile) (missing []string, err error) {
 	z := gzip.NewWriter(w)
 	archive := tar.NewWriter(z)
 	limited, cancel := context.WithTimeout(ctx, patience)

@@ -11,7 +11,7 @@ import (
 func TestBundleHasNoPasswordOfURL(t *testing.T) {
 	var packed bytes.Buffer
 	log := func(context.Context) ([]byte, error) { return []byte("url = https://kafka:canary@issuer/keys\n"), nil }
-	if _, err := write(t.Context(), &packed, []archiveFile{{"log.txt", log}}); err != nil {
+	if _, err := writeArchive(t.Context(), &packed, []archiveFile{{"log.txt", log}}); err != nil {
 		t.Fatal(err)
 	}
 	z, err := gzip.NewReader(&packed)

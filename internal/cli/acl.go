@@ -42,7 +42,7 @@ func (e *env) showACLs(list []acl.Binding) error {
 	return e.show(rows, func(w io.Writer) error {
 		t := newTable("RESOURCE", "NAME", "PATTERN", "PRINCIPAL", "PERMISSION", "OPERATION", "HOST")
 		for _, r := range rows {
-			t.row(r.ResourceType, r.ResourceName, r.PatternType, r.Principal, r.Permission, r.Operation, r.Host)
+			t.addRow(r.ResourceType, r.ResourceName, r.PatternType, r.Principal, r.Permission, r.Operation, r.Host)
 		}
 		return t.writeTo(w)
 	})

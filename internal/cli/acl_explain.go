@@ -36,7 +36,7 @@ For example:
 			f.String(&file, "config", 0, "FILE", "the broker's server.properties, for super.users and allow.everyone.if.no.acl.found")
 		},
 		run: func(e *env, args []string) error {
-			q, err := parseQuestion(args, host)
+			q, err := parseExplainAction(args, host)
 			if err != nil {
 				return err
 			}
@@ -45,7 +45,7 @@ For example:
 				if err != nil {
 					return err
 				}
-				authorizer, err := a.authorizer(ctx, settings.options)
+				authorizer, err := a.loadAuthorizer(ctx, settings.options)
 				if err != nil {
 					return err
 				}
@@ -55,8 +55,8 @@ For example:
 	}
 }
 
-// parseQuestion parses the arguments of `acl explain` into the action to be authorized.
-func parseQuestion(args []string, host string) (q acl.Action, err error) {
+// parseExplainAction parses the arguments of `acl explain` into the action to be authorized.
+func parseExplainAction(args []string, host string) (q acl.Action, err error) {
 	kind, name, ok := strings.Cut(args[0], ":")
 	if !ok || kind == "" || name == "" {
 		return q, cmdline.Usagef("%q is not a principal such as User:alice", args[0])
@@ -152,10 +152,10 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 	if s.options.Groups, err = acl.ParseGroups(values["barnabas.acl.principal.groups"]); err != nil {
 		return s, &session.Failure{What: "cannot read barnabas.acl.principal.groups", Cause: err}
 	}
-	if s.options.AllowEveryoneIfNoACLFound, err = isOn(values, "allow.everyone.if.no.acl.found"); err != nil {
+	if s.options.AllowEveryoneIfNoACLFound, err = parseBoolSetting(values, "allow.everyone.if.no.acl.found"); err != nil {
 		return s, err
 	}
-	if s.options.DryRun, err = isOn(values, "barnabas.acl.dry.run"); err != nil {
+	if s.options.DryRun, err = parseBoolSetting(values, "barnabas.acl.dry.run"); err != nil {
 		return s, err
 	}
 	if s.options.DryRun {
@@ -164,8 +164,8 @@ func (a *admin) authorizerSettings(ctx context.Context, file string) (s authoriz
 	return s, nil
 }
 
-// isOn parses a boolean broker setting the way the broker does. A missing setting has its default value.
-func isOn(values map[string]string, name string) (bool, error) {
+// parseBoolSetting parses a boolean broker setting the way the broker does. A missing setting has its default value.
+func parseBoolSetting(values map[string]string, name string) (bool, error) {
 	key := config.LookupBroker(name)
 	value, ok := values[name]
 	if !ok {
@@ -178,8 +178,8 @@ func isOn(values map[string]string, name string) (bool, error) {
 	return on, nil
 }
 
-// authorizer loads all ACLs of the cluster into an authorizer that makes the same decisions as the broker's.
-func (a *admin) authorizer(ctx context.Context, options acl.Options) (*acl.StandardAuthorizer, error) {
+// loadAuthorizer loads all ACLs of the cluster into an authorizer that makes the same decisions as the broker's.
+func (a *admin) loadAuthorizer(ctx context.Context, options acl.Options) (*acl.StandardAuthorizer, error) {
 	everything := acl.Everything
 	list, err := a.DescribeACLs(ctx, &everything)
 	if err != nil {

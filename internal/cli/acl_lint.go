@@ -32,7 +32,7 @@ broker's administration port (barnabas.admin.listener), and run the command on t
 				if err != nil {
 					return err
 				}
-				authorizer, err := a.authorizer(ctx, acl.Options{})
+				authorizer, err := a.loadAuthorizer(ctx, acl.Options{})
 				if err != nil {
 					return err
 				}

@@ -30,7 +30,7 @@ new or empty.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&noRecords, "no-records", 0, "save only the metadata; needed if no TOPIC is named")
 			f.Bool(&o.NoSchemas, "no-schemas", 0, "do not save the schemas of the records")
-			registryFlag(f, &registry)
+			addRegistryFlag(f, &registry)
 		},
 		run: func(e *env, args []string) error {
 			if o.Topics = args[1:]; noRecords != (len(o.Topics) == 0) {
@@ -90,7 +90,7 @@ func writeManifest(w io.Writer, m *backup.Manifest) error {
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS", ">SCHEMAS")
 	for _, topic := range m.Topics {
 		if topic.File != "" {
-			t.row(topic.Name, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups()), formatNumber(len(topic.Schemas)))
+			t.addRow(topic.Name, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups()), formatNumber(len(topic.Schemas)))
 		}
 	}
 	if len(t.rows) > 0 {
@@ -98,7 +98,7 @@ func writeManifest(w io.Writer, m *backup.Manifest) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(w, "%s, %d of them with records; %s\n%s", ops.FormatCount(len(m.Topics), "topic"), len(t.rows), clusterConfigText(&m.ClusterConfig), passwordsLine(m.Users))
+	_, err := fmt.Fprintf(w, "%s, %d of them with records; %s\n%s", ops.FormatCount(len(m.Topics), "topic"), len(t.rows), clusterConfigText(&m.ClusterConfig), passwordUsersLine(m.Users))
 	return err
 }
 
@@ -106,8 +106,8 @@ func clusterConfigText(c *backup.ClusterConfig) string {
 	return fmt.Sprintf("%s, %s, %s for all brokers", ops.FormatCount(len(c.ACLs), "ACL"), ops.FormatCount(len(c.Quotas), "quota"), ops.FormatCount(len(c.Settings), "setting"))
 }
 
-// passwordsLine returns a line that names the users, or "" if there are none.
-func passwordsLine(users []backup.User) string {
+// passwordUsersLine returns a line that names the users, or "" if there are none.
+func passwordUsersLine(users []backup.User) string {
 	var names []string
 	for _, u := range users {
 		names = append(names, u.User)

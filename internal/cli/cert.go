@@ -104,7 +104,7 @@ func (d *certDir) password() (string, error) {
 }
 
 func (e *env) showFiles(d *certDir) error {
-	return e.done(map[string][]string{"files": d.wrote}, "wrote "+strings.Join(d.wrote, "\nwrote "))
+	return e.reportDone(map[string][]string{"files": d.wrote}, "wrote "+strings.Join(d.wrote, "\nwrote "))
 }
 
 func certCACommand() *command {
@@ -203,8 +203,8 @@ func (c *certFlags) issue(file string, want tlsconf.DevCertificate) error {
 	return c.write(file+".p12", store, true)
 }
 
-// fileName returns an error if name is not a plain file name, so that no file is written outside the directory.
-func fileName(name string) error {
+// checkPlainFileName returns an error if name is not a plain file name, so that no file is written outside the directory.
+func checkPlainFileName(name string) error {
 	if name == "" || strings.ContainsAny(name, "/\\\x00\n") || strings.HasPrefix(name, ".") {
 		return cmdline.Usagef("%q cannot be the name of a file", name)
 	}
@@ -226,7 +226,7 @@ func certServerCommand() *command {
 			if name != "" {
 				file = name
 			}
-			if err := fileName(file); err != nil {
+			if err := checkPlainFileName(file); err != nil {
 				return err
 			}
 			// The certificate is also valid for clients, because a broker connects to other brokers.
@@ -253,7 +253,7 @@ func certClientCommand() *command {
 		name: "client", args: "NAME", minArgs: 1, maxArgs: 1, summary: "Make a client's certificate, with configurations for clients of several languages",
 		detail: certDetail + "\nIt writes NAME.pem and NAME.p12, and configurations that connect with it by security.protocol=SSL: NAME.properties for Java and for\n--command-config, NAME-p12.properties for Java before Kafka 3.3, NAME-librdkafka.properties, NAME.go, NAME.py. The broker sees CN=NAME.",
 		run: func(e *env, args []string) error {
-			if err := fileName(args[0]); err != nil {
+			if err := checkPlainFileName(args[0]); err != nil {
 				return err
 			}
 			if err := c.issue(args[0], tlsconf.DevCertificate{CommonName: args[0], Client: true}); err != nil {
@@ -280,8 +280,8 @@ func certClientCommand() *command {
 	}
 }
 
-// certificateShown is one certificate of a store.
-type certificateShown struct {
+// certificateRow is one certificate of a store.
+type certificateRow struct {
 	Alias   string   `json:"alias"`
 	Key     bool     `json:"key"`
 	Subject string   `json:"subject"` // in the form that ssl.principal.mapping.rules are matched against
@@ -316,7 +316,7 @@ func certShowCommand() *command {
 	}
 }
 
-func hostsOf(c *x509.Certificate) []string {
+func certificateHosts(c *x509.Certificate) []string {
 	hosts := append([]string{}, c.DNSNames...)
 	for _, a := range c.IPAddresses {
 		hosts = append(hosts, a.String())

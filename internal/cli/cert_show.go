@@ -13,7 +13,7 @@ import (
 )
 
 // readCertificates reads a store of any format.
-func readCertificates(path, password string) ([]certificateShown, error) {
+func readCertificates(path, password string) ([]certificateRow, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
@@ -22,7 +22,7 @@ func readCertificates(path, password string) ([]certificateShown, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := []certificateShown{}
+	list := []certificateRow{}
 	add := func(alias string, key bool, c *x509.Certificate) error {
 		subject, err := tlsconf.FormatDN(c.RawSubject)
 		if err != nil {
@@ -32,7 +32,7 @@ func readCertificates(path, password string) ([]certificateShown, error) {
 		if err != nil {
 			return err
 		}
-		list = append(list, certificateShown{alias, key, subject, issuer, hostsOf(c), c.NotAfter.UTC().Format(time.RFC3339)})
+		list = append(list, certificateRow{alias, key, subject, issuer, certificateHosts(c), c.NotAfter.UTC().Format(time.RFC3339)})
 		return nil
 	}
 	for _, k := range s.Keys {
@@ -50,7 +50,7 @@ func readCertificates(path, password string) ([]certificateShown, error) {
 	return list, nil
 }
 
-func (e *env) showCertificates(list []certificateShown) error {
+func (e *env) showCertificates(list []certificateRow) error {
 	return e.show(list, func(w io.Writer) error {
 		t := newTable("ALIAS", "KEY", "SUBJECT", "ISSUER", "HOSTS", "EXPIRES")
 		for _, c := range list {
@@ -58,7 +58,7 @@ func (e *env) showCertificates(list []certificateShown) error {
 			if c.Key {
 				key = "yes"
 			}
-			t.row(c.Alias, key, c.Subject, c.Issuer, session.TextOrDash(strings.Join(c.Hosts, ",")), c.Expires)
+			t.addRow(c.Alias, key, c.Subject, c.Issuer, session.TextOrDash(strings.Join(c.Hosts, ",")), c.Expires)
 		}
 		return t.writeTo(w)
 	})

@@ -31,8 +31,8 @@ func (e *env) run(c *command, path string, args []string) error {
 	return Exit(e.ExitCode(err))
 }
 
-// globalFlags adds the flags that every administration command has.
-func (e *env) globalFlags(f *cmdline.FlagSet) {
+// addGlobalFlags adds the flags that every administration command has.
+func (e *env) addGlobalFlags(f *cmdline.FlagSet) {
 	e.Bootstrap, e.output, e.Timeout = e.Getenv("BARNABAS_BOOTSTRAP"), "table", 10*time.Second
 	e.CommandConfig = e.Getenv("BARNABAS_COMMAND_CONFIG")
 	e.AsNode = e.Getenv("BARNABAS_AS_NODE")

@@ -77,7 +77,7 @@ func clusterInfoCommand() *command {
 					}
 					t := newTable("FEATURE", ">LEVEL", ">SUPPORTED")
 					for _, f := range features {
-						t.row(f.Name, formatNumber(f.Level), f.Supported)
+						t.addRow(f.Name, formatNumber(f.Level), f.Supported)
 					}
 					return t.writeTo(w)
 				})
@@ -150,7 +150,7 @@ func clusterBrokersCommand() *command {
 					if r.Controller {
 						controller = "yes"
 					}
-					t.row(formatNumber(r.ID), r.Host, formatNumber(r.Port), session.TextOrDash(r.Rack), session.TextOrDash(controller), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
+					t.addRow(formatNumber(r.ID), r.Host, formatNumber(r.Port), session.TextOrDash(r.Rack), session.TextOrDash(controller), formatNumber(r.Leads), formatNumber(r.Replicas), formatNumber(r.InSync))
 				}
 				return e.show(rows, t.writeTo)
 			})
@@ -225,7 +225,7 @@ func clusterLogDirsCommand() *command {
 					if d.Error != "" {
 						state = d.Error
 					}
-					t.row(formatNumber(d.Broker), d.Dir, formatNumber(len(d.Replicas)), size(d.SizeBytes), size(d.UsableBytes), size(d.TotalBytes), state)
+					t.addRow(formatNumber(d.Broker), d.Dir, formatNumber(len(d.Replicas)), formatSize(d.SizeBytes), formatSize(d.UsableBytes), formatSize(d.TotalBytes), state)
 				}
 				parts := []func(io.Writer) error{t.writeTo}
 				if partitions {
@@ -236,7 +236,7 @@ func clusterLogDirsCommand() *command {
 							if r.Future {
 								future = "moving here"
 							}
-							each.row(formatNumber(d.Broker), d.Dir, r.Topic, formatNumber(r.Partition), size(r.SizeBytes), formatNumber(r.OffsetLag), future)
+							each.addRow(formatNumber(d.Broker), d.Dir, r.Topic, formatNumber(r.Partition), formatSize(r.SizeBytes), formatNumber(r.OffsetLag), future)
 						}
 					}
 					parts = append(parts, each.writeTo)
@@ -278,7 +278,7 @@ func clusterAPIVersionsCommand() *command {
 				for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
 					r := row{k.ApiKey, kmsg.NameForKey(k.ApiKey), k.MinVersion, k.MaxVersion}
 					rows = append(rows, r)
-					t.row(formatNumber(r.Key), r.Name, formatNumber(r.Min), formatNumber(r.Max))
+					t.addRow(formatNumber(r.Key), r.Name, formatNumber(r.Min), formatNumber(r.Max))
 				}
 				return e.show(rows, t.writeTo)
 			})
@@ -322,7 +322,7 @@ func clusterProducersCommand() *command {
 					for _, d := range p.ActiveProducers.Sorted() {
 						r := row{d.Topic, d.Partition, d.ProducerID, d.ProducerEpoch, d.LastSequence, d.LastTimestamp, d.CoordinatorEpoch, d.CurrentTxnStartOffset}
 						rows = append(rows, r)
-						t.row(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch), formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
+						t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.ProducerEpoch), formatNumber(r.LastSequence), formatTimestamp(r.LastTimestamp), session.OrDash(r.TxnStartOffset))
 					}
 				}
 				if len(rows) > 0 || len(errs) == 0 {

@@ -34,10 +34,10 @@ func (a *admin) updateDrainedList(ctx context.Context, op kmsg.IncrementalAlterC
 	return err == nil, err
 }
 
-// updateDrained updates the cluster's list of drained brokers. It adds the brokers that the task drains and removes the
+// updateDrainedForTask updates the cluster's list of drained brokers. It adds the brokers that the task drains and removes the
 // brokers to which the task gives replicas again. It returns true if it added a broker; the caller then has to read the
 // state of the cluster again.
-func (a *admin) updateDrained(ctx context.Context, s *ops.State, task *replicaTask, moves []ops.Move) (changed bool, err error) {
+func (a *admin) updateDrainedForTask(ctx context.Context, s *ops.State, task *replicaTask, moves []ops.Move) (changed bool, err error) {
 	if added := ops.Without(task.drains, s.Drained); len(added) > 0 {
 		known, err := a.updateDrainedList(ctx, kmsg.IncrementalAlterConfigOpAppend, added)
 		if err != nil {

@@ -100,7 +100,7 @@ func writeElections(w io.Writer, elections []election) error {
 	}
 	t := newTable("TOPIC", ">PARTITION", ">LEADER", ">NEW LEADER")
 	for _, c := range elections {
-		t.row(c.Topic, formatNumber(c.Partition), session.OrDash(int64(c.From)), formatNumber(c.To))
+		t.addRow(c.Topic, formatNumber(c.Partition), session.OrDash(int64(c.From)), formatNumber(c.To))
 	}
 	return t.writeTo(w)
 }

@@ -52,7 +52,7 @@ You can downgrade Barnabas to the previous version as long as the feature levels
 						wanted = append(wanted, featureChange{Name: f.Name, To: max(f.max, f.Level)})
 					}
 				}
-				changes := featureChanges(features, wanted)
+				changes := effectiveFeatureChanges(features, wanted)
 				if len(changes) > 0 {
 					if err := a.updateFeatures(ctx, changes, !execute); err != nil {
 						return err
@@ -129,10 +129,10 @@ func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
 	return common, nil
 }
 
-// featureChanges drops the changes to features that already have the wanted level, and marks which changes are irreversible.
+// effectiveFeatureChanges drops the changes to features that already have the wanted level, and marks which changes are irreversible.
 // Controllers refuse to lower kraft.version. They also refuse to lower metadata.version past a level that changed the
 // metadata records, and nearly every level did.
-func featureChanges(features []commonFeature, wanted []featureChange) []featureChange {
+func effectiveFeatureChanges(features []commonFeature, wanted []featureChange) []featureChange {
 	changes := []featureChange{}
 	for _, c := range wanted {
 		if i := slices.IndexFunc(features, func(f commonFeature) bool { return f.Name == c.Name }); i >= 0 {
@@ -185,7 +185,7 @@ func writeFeatureChanges(w io.Writer, changes []featureChange) error {
 		if !c.Reversible {
 			back = "no"
 		}
-		t.row(c.Name, formatNumber(c.From), formatNumber(c.To), back)
+		t.addRow(c.Name, formatNumber(c.From), formatNumber(c.To), back)
 	}
 	return t.writeTo(w)
 }

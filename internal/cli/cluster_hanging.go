@@ -20,21 +20,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// hangingOptions are the flags of `cluster hanging-transactions`.
-type hangingOptions struct {
+// hangingTxnOptions are the flags of `cluster hanging-transactions`.
+type hangingTxnOptions struct {
 	commit, abort, execute bool
 	producer               int64 // -1 for all
 }
 
-// hangingRow is a hanging transaction in the output.
-type hangingRow struct {
+// hangingTxnRow is a hanging transaction in the output.
+type hangingTxnRow struct {
 	hanging.Found
 	Outcome string `json:"outcome,omitempty"` // commit or abort, if one was chosen
 	Ended   bool   `json:"ended"`
 }
 
 func clusterHangingCommand() *command {
-	o := hangingOptions{producer: -1}
+	o := hangingTxnOptions{producer: -1}
 	return &command{
 		name: "hanging-transactions", args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Find transactions that no coordinator will end, and commit or abort them",
 		detail: `
@@ -63,7 +63,7 @@ Describe on __transaction_state and on all transactional ids, and for --execute 
 	}
 }
 
-func (o *hangingOptions) run(ctx context.Context, a *admin, topics []string) error {
+func (o *hangingTxnOptions) run(ctx context.Context, a *admin, topics []string) error {
 	set, err := a.partitionsOrAll(ctx, topics)
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (o *hangingOptions) run(ctx context.Context, a *admin, topics []string) err
 	if o.producer >= 0 {
 		candidates = slices.DeleteFunc(candidates, func(t hanging.Transaction) bool { return t.ProducerID != o.producer })
 	}
-	found, err := a.findHanging(ctx, candidates)
+	found, err := a.findHangingTransactions(ctx, candidates)
 	if err != nil {
 		return err
 	}
@@ -84,17 +84,17 @@ func (o *hangingOptions) run(ctx context.Context, a *admin, topics []string) err
 			return err
 		}
 	}
-	rows := []hangingRow{}
+	rows := []hangingTxnRow{}
 	var errs []error
 	for _, f := range found {
-		row := hangingRow{Found: f}
+		row := hangingTxnRow{Found: f}
 		if o.commit {
 			row.Outcome = "commit"
 		} else if o.abort {
 			row.Outcome = "abort"
 		}
 		if o.execute {
-			err := a.endHanging(ctx, f.Transaction, o.commit)
+			err := a.endHangingTransaction(ctx, f.Transaction, o.commit)
 			row.Ended, errs = err == nil, append(errs, err)
 		}
 		rows = append(rows, row)
@@ -103,7 +103,7 @@ func (o *hangingOptions) run(ctx context.Context, a *admin, topics []string) err
 	return errors.Join(append(errs, shown)...)
 }
 
-func (o *hangingOptions) write(w io.Writer, rows []hangingRow) error {
+func (o *hangingTxnOptions) write(w io.Writer, rows []hangingTxnRow) error {
 	if len(rows) == 0 {
 		_, err := fmt.Fprintln(w, "no transaction hangs")
 		return err
@@ -114,7 +114,7 @@ func (o *hangingOptions) write(w io.Writer, rows []hangingRow) error {
 		if r.Ended {
 			outcome += ": done"
 		}
-		t.row(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.StartOffset), formatTimestamp(r.LastTimestamp), session.TextOrDash(r.TransactionalID), session.TextOrDash(r.State), outcome)
+		t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.ProducerID), formatNumber(r.StartOffset), formatTimestamp(r.LastTimestamp), session.TextOrDash(r.TransactionalID), session.TextOrDash(r.State), outcome)
 	}
 	if err := t.writeTo(w); err != nil || o.execute {
 		return err
@@ -205,8 +205,8 @@ func (a *admin) checkNoHiddenIDs(ctx context.Context) error {
 	return nil
 }
 
-// findHanging asks the coordinators which of the candidates hang.
-func (a *admin) findHanging(ctx context.Context, candidates []hanging.Transaction) ([]hanging.Found, error) {
+// findHangingTransactions asks the coordinators which of the candidates hang.
+func (a *admin) findHangingTransactions(ctx context.Context, candidates []hanging.Transaction) ([]hanging.Found, error) {
 	if len(candidates) == 0 {
 		return nil, nil
 	}
@@ -240,11 +240,11 @@ func (a *admin) findHanging(ctx context.Context, candidates []hanging.Transactio
 	return found, nil
 }
 
-// endHanging writes the marker of a hanging transaction. A marker ends whatever its producer has open in the partition, and
+// endHangingTransaction writes the marker of a hanging transaction. A marker ends whatever its producer has open in the partition, and
 // Kafka has no conditional marker. So the transaction is checked once more just before.
-func (a *admin) endHanging(ctx context.Context, t hanging.Transaction, commit bool) error {
+func (a *admin) endHangingTransaction(ctx context.Context, t hanging.Transaction, commit bool) error {
 	what := fmt.Sprintf("cannot end the transaction of producer %d in %s-%d", t.ProducerID, t.Topic, t.Partition)
-	if still, err := a.findHanging(ctx, []hanging.Transaction{t}); err != nil {
+	if still, err := a.findHangingTransactions(ctx, []hanging.Transaction{t}); err != nil {
 		return err
 	} else if len(still) == 0 {
 		return &session.Failure{What: what, Why: "it has changed since it was found", Advice: "Run the command again."}

@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
-// warnOfSettings prints a warning for each broker whose settings differ from the cluster's.
-func warnOfSettings(w io.Writer, s *ops.State) {
+// warnOfSettingsDrift prints a warning for each broker whose settings differ from the cluster's.
+func warnOfSettingsDrift(w io.Writer, s *ops.State) {
 	for _, i := range s.Incidents {
 		if i.Kind() == incident.KindSettings {
 			fmt.Fprintln(w, "barnabas: warning:", session.EscapeControls(describeIncident(i)))

@@ -17,10 +17,10 @@ var internalFactors = map[string]string{
 	"__share_group_state": "share.coordinator.state.topic.replication.factor",
 }
 
-// findThin returns a message for each internal topic that has fewer replicas than its configured replication factor,
-// although there are enough brokers. Such a topic was created before those brokers joined. findThin returns nothing if the user
+// underReplicatedInternalTopics returns a message for each internal topic that has fewer replicas than its configured replication factor,
+// although there are enough brokers. Such a topic was created before those brokers joined. underReplicatedInternalTopics returns nothing if the user
 // may not read broker settings.
-func (a *admin) findThin(ctx context.Context, s *ops.State) (thin []string) {
+func (a *admin) underReplicatedInternalTopics(ctx context.Context, s *ops.State) (thin []string) {
 	brokers, asked := 0, int32(-1)
 	for _, b := range s.Brokers {
 		if b.Address != "" {

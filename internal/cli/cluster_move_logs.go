@@ -95,7 +95,7 @@ func planLogMoves(dirs kadm.DescribedLogDirs, from, to string, topics []string) 
 		}
 	}
 	if free := dirs[to].UsableBytes; free >= 0 && total > free {
-		return nil, &session.Failure{What: to + " has too little disk space", Why: fmt.Sprintf("it would get %s and has %s free", size(total), size(free))}
+		return nil, &session.Failure{What: to + " has too little disk space", Why: fmt.Sprintf("it would get %s and has %s free", formatSize(total), formatSize(free))}
 	}
 	return moves, nil
 }
@@ -107,13 +107,13 @@ func writeLogMoves(w io.Writer, moves []logMove) error {
 	}
 	t, total := newTable("TOPIC", ">PARTITION", ">SIZE"), int64(0)
 	for _, m := range moves {
-		t.row(m.Topic, formatNumber(m.Partition), size(m.SizeBytes))
+		t.addRow(m.Topic, formatNumber(m.Partition), formatSize(m.SizeBytes))
 		total += m.SizeBytes
 	}
 	if err := t.writeTo(w); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%s, %s to move\n", ops.FormatCount(len(moves), "replica"), size(total))
+	_, err := fmt.Fprintf(w, "%s, %s to move\n", ops.FormatCount(len(moves), "replica"), formatSize(total))
 	return err
 }
 

@@ -17,14 +17,14 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// mover executes reassignment plans. Its fields are the flags that the reassigning commands share.
-type mover struct {
+// reassigner executes reassignment plans. Its fields are the flags that the reassigning commands share.
+type reassigner struct {
 	execute bool
 	wait    time.Duration
 	rate    *int64 // bytes per second; nil leaves the cluster's current limit unchanged
 }
 
-func (m *mover) addFlags(f *cmdline.FlagSet) {
+func (m *reassigner) addFlags(f *cmdline.FlagSet) {
 	f.Bool(&m.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 	f.Duration(&m.wait, "wait", 'w', "DURATION", "with --execute: wait up to this long for the moves to finish; exit code 4 on timeout")
 	f.Add("rate", 0, "SIZE", "with --execute: bytes per second that each broker may copy, such as 50MB; stays in effect; 0 for no limit", func(text string) error {
@@ -58,7 +58,7 @@ type replicaTask struct {
 }
 
 // run shows the moves that a task needs and, with --execute, makes them.
-func (m *mover) run(e *env, task replicaTask) error {
+func (m *reassigner) run(e *env, task replicaTask) error {
 	if m.wait > 0 && !m.execute {
 		return cmdline.Usagef("--wait requires --execute")
 	}
@@ -72,7 +72,7 @@ func (m *mover) run(e *env, task replicaTask) error {
 		if err != nil {
 			return err
 		}
-		warnOfSettings(e.Stderr, s)
+		warnOfSettingsDrift(e.Stderr, s)
 		sizes, room, err := a.Cluster().PartitionSizes(ctx)
 		if err != nil {
 			return err
@@ -92,18 +92,18 @@ func (m *mover) run(e *env, task replicaTask) error {
 		if !s.DrainedKnown {
 			fmt.Fprintln(e.Stderr, "barnabas: warning: cannot tell which brokers are drained: that requires DescribeConfigs on the cluster, and Barnabas brokers")
 		}
-		warnOfLost(s, e.Stderr, moves)
-		refusal := checkRoom(moves, sizes, room)
+		warnOfUncopyablePartitions(s, e.Stderr, moves)
+		refusal := checkDiskSpace(moves, sizes, room)
 		if m.execute && refusal != nil {
 			return refusal
 		}
 		if m.rate != nil {
-			if err := a.limitRate(ctx, *m.rate); err != nil {
+			if err := a.setReassignmentRateLimit(ctx, *m.rate); err != nil {
 				return err
 			}
 		}
 		if m.execute {
-			changed, err := a.updateDrained(ctx, s, &task, moves)
+			changed, err := a.updateDrainedForTask(ctx, s, &task, moves)
 			if err != nil {
 				return err
 			}
@@ -150,9 +150,9 @@ func (m *mover) run(e *env, task replicaTask) error {
 }
 
 // electPreferredLeaders elects the preferred leader of each partition whose move is complete. With --wait it first waits for all moves.
-func (m *mover) electPreferredLeaders(e *env, task replicaTask, waited map[protocol.TopicPartition]bool) error {
+func (m *reassigner) electPreferredLeaders(e *env, task replicaTask, waited map[protocol.TopicPartition]bool) error {
 	left := 0
-	var copies progress
+	var copies progressEstimator
 	err := e.pollWithAdmin(watchInterval, m.wait, func(ctx context.Context, a *admin) (bool, error) {
 		s, err := a.Cluster().State(ctx)
 		if err != nil {
@@ -213,17 +213,17 @@ func writeMoves(w io.Writer, moves []ops.Move, sizes map[protocol.TopicPartition
 		m := &moves[i]
 		copied := int64(len(m.Added())) * sizes[m.Name()]
 		total += copied
-		t.row(m.Topic, formatNumber(m.Partition), formatNumbers(m.From), formatNumbers(m.To), size(copied))
+		t.addRow(m.Topic, formatNumber(m.Partition), formatNumbers(m.From), formatNumbers(m.To), formatSize(copied))
 	}
 	if err := t.writeTo(w); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%s, %s to copy\n", ops.FormatCount(len(moves), "partition"), size(total))
+	_, err := fmt.Fprintf(w, "%s, %s to copy\n", ops.FormatCount(len(moves), "partition"), formatSize(total))
 	return err
 }
 
-// warnOfLost warns about partitions that cannot be copied now, because none of their in-sync replicas is live.
-func warnOfLost(s *ops.State, w io.Writer, moves []ops.Move) {
+// warnOfUncopyablePartitions warns about partitions that cannot be copied now, because none of their in-sync replicas is live.
+func warnOfUncopyablePartitions(s *ops.State, w io.Writer, moves []ops.Move) {
 	var lost ops.PartitionTally
 	for i := range moves {
 		p, _ := s.Find(moves[i].Topic, moves[i].Partition)
@@ -236,8 +236,8 @@ func warnOfLost(s *ops.State, w io.Writer, moves []ops.Move) {
 	}
 }
 
-// checkRoom refuses moves that would fill a broker's disks.
-func checkRoom(moves []ops.Move, sizes map[protocol.TopicPartition]int64, room map[int32]int64) error {
+// checkDiskSpace refuses moves that would fill a broker's disks.
+func checkDiskSpace(moves []ops.Move, sizes map[protocol.TopicPartition]int64, room map[int32]int64) error {
 	incoming := map[int32]int64{}
 	for i := range moves {
 		for _, id := range moves[i].Added() {
@@ -247,7 +247,7 @@ func checkRoom(moves []ops.Move, sizes map[protocol.TopicPartition]int64, room m
 	var errs []error
 	for _, id := range slices.Sorted(maps.Keys(incoming)) {
 		if free, known := room[id]; known && incoming[id] > free {
-			errs = append(errs, &session.Failure{What: fmt.Sprintf("broker %d has too little disk space", id), Why: fmt.Sprintf("it would get %s and has %s free", size(incoming[id]), size(free))})
+			errs = append(errs, &session.Failure{What: fmt.Sprintf("broker %d has too little disk space", id), Why: fmt.Sprintf("it would get %s and has %s free", formatSize(incoming[id]), formatSize(free))})
 		}
 	}
 	return errors.Join(errs...)

@@ -117,7 +117,7 @@ func (w *planWriter) planNewCluster(nodes []plannedNode) error {
 	rand.Read(secret)
 	w.common = "barnabas.cluster.secret=" + hex.EncodeToString(secret) + "\n"
 	if w.secure {
-		if err := w.secureCluster(temporary, nodes); err != nil {
+		if err := w.createCAAndAdminCredentials(temporary, nodes); err != nil {
 			return err
 		}
 	}
@@ -141,8 +141,8 @@ func (w *planWriter) assignNodeID(n *plannedNode, id int32) {
 	}
 }
 
-// secureCluster creates the certificate authority and the administrator's SCRAM credentials.
-func (w *planWriter) secureCluster(dir string, nodes []plannedNode) (err error) {
+// createCAAndAdminCredentials creates the certificate authority and the administrator's SCRAM credentials.
+func (w *planWriter) createCAAndAdminCredentials(dir string, nodes []plannedNode) (err error) {
 	certs := certDir{dir: filepath.Join(dir, defaultCADir)}
 	if w.ca, err = certs.makeAuthority("Barnabas cluster CA"); err != nil {
 		return err
@@ -319,8 +319,8 @@ var plainWord = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[A-Za-z0-9_./:@,=+][A-Za-z0-9_./:@,=+-]*$`)
 })
 
-// shellWord quotes s if it contains characters that are special to a shell.
-func shellWord(s string) string {
+// shellQuote quotes s if it contains characters that are special to a shell.
+func shellQuote(s string) string {
 	if plainWord().MatchString(s) {
 		return s
 	}
@@ -344,11 +344,11 @@ func (w *planWriter) nextSteps() planSteps {
 		if strings.Contains(host, ":") {
 			host = "[" + host + "]"
 		}
-		s.Copy = append(s.Copy, "scp -r "+shellWord(filepath.Join(w.shown, n.Host))+" "+shellWord(host+":barnabas-files"))
+		s.Copy = append(s.Copy, "scp -r "+shellQuote(filepath.Join(w.shown, n.Host))+" "+shellQuote(host+":barnabas-files"))
 	}
-	s.Use = append(s.Use, "export BARNABAS_BOOTSTRAP="+shellWord(addressesOf(w.nodes)))
+	s.Use = append(s.Use, "export BARNABAS_BOOTSTRAP="+shellQuote(addressesOf(w.nodes)))
 	if w.secure {
-		s.Use = append(s.Use, "export BARNABAS_COMMAND_CONFIG="+shellWord(filepath.Join(w.shown, adminFile)))
+		s.Use = append(s.Use, "export BARNABAS_COMMAND_CONFIG="+shellQuote(filepath.Join(w.shown, adminFile)))
 	}
 	s.Use = append(s.Use, fmt.Sprintf("barnabas cluster status --brokers %d --wait 5m", w.size))
 	switch {

@@ -9,13 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// limitRate sets the cluster-wide rate limit for reassignments. The limit is meant to stay in effect after the command ends,
+// setReassignmentRateLimit sets the cluster-wide rate limit for reassignments. The limit is meant to stay in effect after the command ends,
 // so an interrupted command leaves nothing to clean up.
-func (a *admin) limitRate(ctx context.Context, bytesPerSecond int64) error {
+func (a *admin) setReassignmentRateLimit(ctx context.Context, bytesPerSecond int64) error {
 	value := formatNumber(bytesPerSecond)
 	_, err := a.AlterConfigs(ctx, kmsg.ConfigResourceTypeBroker, []string{""}, []ops.ConfigChange{{Op: kmsg.IncrementalAlterConfigOpSet, Key: ops.ReassignmentRateKey, Value: &value}}, false)
 	if err == nil && bytesPerSecond > 0 {
-		fmt.Fprintf(a.env.Stderr, "each broker copies at most %s per second, in this and in later reassignments; --rate 0 removes the limit\n", size(bytesPerSecond))
+		fmt.Fprintf(a.env.Stderr, "each broker copies at most %s per second, in this and in later reassignments; --rate 0 removes the limit\n", formatSize(bytesPerSecond))
 	}
 	return err
 }
@@ -23,26 +23,26 @@ func (a *admin) limitRate(ctx context.Context, bytesPerSecond int64) error {
 // progressInterval is the time between two lines about the progress of copies.
 const progressInterval = 10 * time.Second
 
-// progress estimates when the copying will finish, from the rate at which the remaining bytes decrease.
-type progress struct {
+// progressEstimator estimates when the copying will finish, from the rate at which the remaining bytes decrease.
+type progressEstimator struct {
 	began, last time.Time
 	firstLeft   int64 // bytes remaining at the first call of line
 }
 
 // isDue reports whether it is time to call line.
-func (p *progress) isDue(now time.Time) bool { return now.Sub(p.last) >= progressInterval }
+func (p *progressEstimator) isDue(now time.Time) bool { return now.Sub(p.last) >= progressInterval }
 
 // line returns a progress message. The first call only records the starting point, and returns "".
-func (p *progress) line(now time.Time, partitions int, left int64) string {
+func (p *progressEstimator) line(now time.Time, partitions int, left int64) string {
 	if p.last = now; p.began.IsZero() {
 		p.began, p.firstLeft = now, left
 		return ""
 	}
-	text := fmt.Sprintf("%s and %s left", ops.FormatCount(partitions, "partition"), size(left))
+	text := fmt.Sprintf("%s and %s left", ops.FormatCount(partitions, "partition"), formatSize(left))
 	rate := float64(p.firstLeft-left) / now.Sub(p.began).Seconds()
 	if rate < 1 {
 		return text + "; copying is not catching up with the producers"
 	}
 	seconds := min(float64(left)/rate, (365 * 24 * time.Hour).Seconds())
-	return fmt.Sprintf("%s, %s a second, about %v to go", text, size(int64(rate)), time.Duration(seconds+1)*time.Second)
+	return fmt.Sprintf("%s, %s a second, about %v to go", text, formatSize(int64(rate)), time.Duration(seconds+1)*time.Second)
 }

@@ -6,7 +6,7 @@ import (
 )
 
 func TestProgressTellsTheTimeLeft(t *testing.T) {
-	var p progress
+	var p progressEstimator
 	began := time.Now()
 	p.line(began, 3, 300<<20)
 	if got, want := p.line(began.Add(10*time.Second), 2, 200<<20), "2 partitions and 200.0 MiB left, 10.0 MiB a second, about 21s to go"; got != want {

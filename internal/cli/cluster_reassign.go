@@ -17,7 +17,7 @@ import (
 )
 
 func clusterReassignCommand() *command {
-	var m mover
+	var m reassigner
 	var o reassignOptions
 	return &command{
 		name: "reassign", args: "[TOPIC[:0,3]...]", maxArgs: -1, summary: "Give partitions more, fewer or other replicas",
@@ -207,7 +207,7 @@ func readReassignment(name string, stdin io.Reader) ([]ops.Move, error) {
 }
 
 func clusterDrainCommand() *command {
-	var m mover
+	var m reassigner
 	var leaders bool
 	return &command{
 		name: "drain", args: "BROKER...", minArgs: 1, maxArgs: -1, summary: "Move all replicas of brokers to the others, before they are removed",
@@ -259,7 +259,7 @@ func planDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
 	}
 	p := balance.NewPlan(s.Brokers, s.Partitions, slices.Concat(ids, s.Excluded())...)
 	if p.UsableBrokers() == 0 {
-		return nil, &session.Failure{What: cannotDrain(ids), Why: "no other broker is available", Advice: "Add a broker first."}
+		return nil, &session.Failure{What: cannotDrainMessage(ids), Why: "no other broker is available", Advice: "Add a broker first."}
 	}
 	var left ops.PartitionTally
 	for _, id := range ids {
@@ -268,13 +268,13 @@ func planDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
 		}
 	}
 	if left.Count > 0 {
-		return nil, &session.Failure{What: cannotDrain(ids), Why: left.AppendLine(nil, "no other broker can take a replica")[0],
+		return nil, &session.Failure{What: cannotDrainMessage(ids), Why: left.AppendLine(nil, "no other broker can take a replica")[0],
 			Advice: "Add a broker first, or reduce the number of replicas of these topics with `barnabas cluster reassign --replicas`."}
 	}
 	return p.Moves(), nil
 }
 
-func cannotDrain(ids []int32) string {
+func cannotDrainMessage(ids []int32) string {
 	if len(ids) == 1 {
 		return fmt.Sprintf("broker %d cannot be drained", ids[0])
 	}
@@ -300,7 +300,7 @@ func planLeaderDrain(s *ops.State, ids []int32) ([]ops.Move, error) {
 }
 
 func clusterBalanceCommand() *command {
-	var m mover
+	var m reassigner
 	var leaders, drained bool
 	return &command{
 		name: "balance", summary: "Spread replicas and leaders evenly over all brokers, including new ones",
@@ -326,7 +326,7 @@ func clusterBalanceCommand() *command {
 						p.BalanceReplicas()
 					}
 					p.BalanceLeaders()
-					if line := describeLoad(before, p.LeaderLoad()); line != "" {
+					if line := describeLoadChange(before, p.LeaderLoad()); line != "" {
 						fmt.Fprintln(e.Stderr, line)
 					}
 					return p.Moves(), nil
@@ -339,9 +339,9 @@ func clusterBalanceCommand() *command {
 	}
 }
 
-// describeLoad returns a message that shows how a plan changes the busiest broker's share of the load. Its arguments are the
+// describeLoadChange returns a message that shows how a plan changes the busiest broker's share of the load. Its arguments are the
 // results of Plan.LeaderLoad before and after the plan. It returns "" if there is no load.
-func describeLoad(before, after map[int32]int64) string {
+func describeLoadChange(before, after map[int32]int64) string {
 	var total int64
 	for _, load := range before {
 		total += load
@@ -353,5 +353,5 @@ func describeLoad(before, after map[int32]int64) string {
 		return 100 * float64(slices.Max(slices.Collect(maps.Values(load)))) / float64(total)
 	}
 	return fmt.Sprintf("load: about %s written in the last hour; largest share on one preferred leader: %.0f %% now, %.0f %% with this plan",
-		size(total), percent(before), percent(after))
+		formatSize(total), percent(before), percent(after))
 }

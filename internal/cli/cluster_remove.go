@@ -107,7 +107,7 @@ func (e *env) removeNode(id int32, execute bool, wait time.Duration) error {
 		}
 		plan, err := planRemoval(s, id)
 		if err == nil && execute {
-			err = a.remove(ctx, &plan)
+			err = a.removeVoterAndBroker(ctx, &plan)
 		}
 		if running = nil; errors.Is(err, errRuns) {
 			running = err
@@ -153,9 +153,9 @@ func (a *admin) isResponding(ctx context.Context, address string) bool {
 	return err == nil
 }
 
-// remove removes the node from the metadata quorum first, and then unregisters the broker. In the opposite order, a failure
+// removeVoterAndBroker removes the node from the metadata quorum first, and then unregisters the broker. In the opposite order, a failure
 // in between would leave a voter that is not listed as a broker and is easy to overlook.
-func (a *admin) remove(ctx context.Context, p *removePlan) error {
+func (a *admin) removeVoterAndBroker(ctx context.Context, p *removePlan) error {
 	if p.Registered && a.isResponding(ctx, p.address) {
 		return &session.Failure{What: fmt.Sprintf("broker %d cannot be removed", p.Broker), Why: errRuns.Error(), Advice: "Stop it first.", RequestErr: errRuns}
 	}

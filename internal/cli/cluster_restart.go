@@ -25,7 +25,7 @@ func clusterCanRestartCommand() *command {
 			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a restart to become safe")
 		},
 		run: func(e *env, args []string) error {
-			id, err := e.nodeOr(args)
+			id, err := e.brokerIDOrOwnNode(args)
 			if err != nil {
 				return err
 			}
@@ -63,9 +63,9 @@ func clusterCanRestartCommand() *command {
 	}
 }
 
-// nodeOr returns the broker id given as the first argument or, if there is no argument, the id of the node that --as-node
+// brokerIDOrOwnNode returns the broker id given as the first argument or, if there is no argument, the id of the node that --as-node
 // names.
-func (e *env) nodeOr(args []string) (int32, error) {
+func (e *env) brokerIDOrOwnNode(args []string) (int32, error) {
 	if len(args) > 0 {
 		return cmdline.ParseBrokerID(args[0])
 	}

@@ -42,8 +42,8 @@ type clusterStatus struct {
 	lasting int // number of Problems that waiting will not resolve
 }
 
-// statusOf summarizes the state of the cluster and lists its problems. thin is the result of admin.findThin.
-func statusOf(s *ops.State, thin ...string) clusterStatus {
+// summarizeCluster summarizes the state of the cluster and lists its problems. thin is the result of admin.underReplicatedInternalTopics.
+func summarizeCluster(s *ops.State, thin ...string) clusterStatus {
 	out := clusterStatus{ClusterID: s.ID, Partitions: len(s.Partitions), Problems: []string{}, Brokers: []brokerStatus{}}
 	leads, replicas, inSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
 	for i := range s.Partitions {
@@ -98,12 +98,12 @@ func (s *clusterStatus) isSettled() bool { return len(s.Problems) == s.lasting &
 // expectBrokers adds a problem if the cluster knows fewer brokers than there should be.
 func (s *clusterStatus) expectBrokers(brokers int) {
 	if known := len(s.Brokers); known < brokers {
-		s.addProblem(fmt.Sprintf("%d of %s joined the cluster", known, ops.FormatCount(brokers, "broker")))
+		s.addTransientProblem(fmt.Sprintf("%d of %s joined the cluster", known, ops.FormatCount(brokers, "broker")))
 	}
 }
 
-// addProblem adds a problem that waiting may resolve.
-func (s *clusterStatus) addProblem(text string) {
+// addTransientProblem adds a problem that waiting may resolve.
+func (s *clusterStatus) addTransientProblem(text string) {
 	s.Problems = append(s.Problems, text)
 	s.Healthy = false
 }
@@ -125,9 +125,9 @@ func clusterStatusCommand() *command {
 					return false, err
 				}
 				err = a.Cluster().FindOffline(ctx, s)
-				status = statusOf(s, a.findThin(ctx, s)...)
+				status = summarizeCluster(s, a.underReplicatedInternalTopics(ctx, s)...)
 				if err != nil {
-					status.addProblem("Offline partitions may be missing here: " + err.Error())
+					status.addTransientProblem("Offline partitions may be missing here: " + err.Error())
 				}
 				status.expectBrokers(int(brokers))
 				return status.isSettled(), nil
@@ -159,10 +159,10 @@ func (s *clusterStatus) writeTo(w io.Writer) error {
 		if b.Drained {
 			state += ", drained"
 		}
-		t.row(formatNumber(b.ID), session.TextOrDash(b.Address), session.TextOrDash(b.Rack), state, session.TextOrDash(b.Metadata), formatNumber(b.Leads), formatNumber(b.Replicas), formatNumber(b.InSync))
+		t.addRow(formatNumber(b.ID), session.TextOrDash(b.Address), session.TextOrDash(b.Rack), state, session.TextOrDash(b.Metadata), formatNumber(b.Leads), formatNumber(b.Replicas), formatNumber(b.InSync))
 	}
 	for _, c := range s.Controllers {
-		t.row(formatNumber(c.ID), "-", "-", c.State, c.Metadata, "-", "-", "-")
+		t.addRow(formatNumber(c.ID), "-", "-", c.State, c.Metadata, "-", "-", "-")
 	}
 	return t.writeTo(w)
 }

@@ -27,7 +27,7 @@ type command struct {
 func (c *command) build(s Streams, args []string) *cobra.Command {
 	cmd := &cobra.Command{Use: strings.TrimSpace(c.name + " " + c.args), Short: c.summary, Long: c.detail}
 	if len(c.sub) > 0 {
-		cmd.AddCommand(buildNeeded(c.sub, s, args)...)
+		cmd.AddCommand(buildMatchingOrAll(c.sub, s, args)...)
 		return cmd
 	}
 	e := newEnv(s)
@@ -35,7 +35,7 @@ func (c *command) build(s Streams, args []string) *cobra.Command {
 	if c.flags != nil {
 		c.flags(f)
 	}
-	e.globalFlags(f)
+	e.addGlobalFlags(f)
 	for i := range f.Flags {
 		d := &f.Flags[i]
 		d.AddTo(cmd.Flags())
@@ -51,8 +51,8 @@ func (c *command) build(s Streams, args []string) *cobra.Command {
 	return cmd
 }
 
-// buildNeeded builds the command that args begins with. If there is none, it builds all commands.
-func buildNeeded(commands []*command, s Streams, args []string) (built []*cobra.Command) {
+// buildMatchingOrAll builds the command that args begins with. If there is none, it builds all commands.
+func buildMatchingOrAll(commands []*command, s Streams, args []string) (built []*cobra.Command) {
 	for _, c := range commands {
 		if len(args) > 0 && c.name == args[0] {
 			return []*cobra.Command{c.build(s, args[1:])}

@@ -64,7 +64,7 @@ func (e *env) completer(what string) cobra.CompletionFunc {
 		return cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
 	case "topic", "group":
 		return func(_ *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-			return withPrefix(e.clusterNames(what), prefix), cobra.ShellCompDirectiveNoFileComp
+			return filterByPrefix(e.topicOrGroupNames(what), prefix), cobra.ShellCompDirectiveNoFileComp
 		}
 	}
 	return wordCompleter(what)
@@ -75,19 +75,19 @@ func wordCompleter(list string) cobra.CompletionFunc {
 	return func(_ *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		words := strings.Split(list, "|")
 		if i := slices.Index(words, "FILE"); i >= 0 {
-			return withPrefix(slices.Delete(words, i, i+1), prefix), cobra.ShellCompDirectiveDefault
+			return filterByPrefix(slices.Delete(words, i, i+1), prefix), cobra.ShellCompDirectiveDefault
 		}
-		return withPrefix(words, prefix), cobra.ShellCompDirectiveNoFileComp
+		return filterByPrefix(words, prefix), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
-func withPrefix(words []string, prefix string) []string {
+func filterByPrefix(words []string, prefix string) []string {
 	return slices.DeleteFunc(words, func(word string) bool { return !strings.HasPrefix(word, prefix) })
 }
 
-// clusterNames returns the names of the cluster's topics, if what is "topic", or of its groups. It returns none after an
+// topicOrGroupNames returns the names of the cluster's topics, if what is "topic", or of its groups. It returns none after an
 // error.
-func (e *env) clusterNames(what string) []string {
+func (e *env) topicOrGroupNames(what string) []string {
 	e.Timeout = completionWait
 	var names []string
 	e.withAdmin(func(ctx context.Context, a *admin) (err error) {

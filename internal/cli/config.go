@@ -28,8 +28,8 @@ const configDetail = `
 TYPE is topic, broker, group, client-metrics or broker-logger, followed by a NAME. The TYPE cluster takes no NAME and
 selects the settings that all brokers share.`
 
-// configResource reads TYPE [NAME] from the front of args.
-func configResource(args []string) (kind kmsg.ConfigResourceType, name string, rest []string, err error) {
+// parseConfigResource reads TYPE [NAME] from the front of args.
+func parseConfigResource(args []string) (kind kmsg.ConfigResourceType, name string, rest []string, err error) {
 	if len(args) == 0 {
 		return 0, "", nil, cmdline.Usagef("this command needs TYPE [NAME]")
 	}
@@ -67,7 +67,7 @@ func configDescribeCommand() *command {
 			f.Bool(&docs, "docs", 0, "include type and documentation")
 		},
 		run: func(e *env, args []string) error {
-			kind, name, _, err := configResource(args)
+			kind, name, _, err := parseConfigResource(args)
 			if err != nil {
 				return err
 			}
@@ -84,7 +84,7 @@ func configDescribeCommand() *command {
 				entries := []ops.ConfigEntry{}
 				for i := range resources {
 					for _, c := range resources[i].Configs {
-						if !all && len(keys) == 0 && !isSet(&c) {
+						if !all && len(keys) == 0 && !hasExplicitValue(&c) {
 							continue
 						}
 						entries = append(entries, ops.NewConfigEntry(&c, docs))
@@ -108,15 +108,15 @@ func configDescribeCommand() *command {
 	}
 }
 
-// isSet reports whether the setting has an explicit value, not the default.
-func isSet(c *kmsg.DescribeConfigsResponseResourceConfig) bool {
+// hasExplicitValue reports whether the setting has an explicit value, not the default.
+func hasExplicitValue(c *kmsg.DescribeConfigsResponseResourceConfig) bool {
 	return c.Source != kmsg.ConfigSourceDefaultConfig && c.Source != kmsg.ConfigSourceUnknown || c.Source == kmsg.ConfigSourceUnknown && !c.IsDefault
 }
 
 func writeConfigs(w io.Writer, entries []ops.ConfigEntry, docs bool) error {
 	if docs {
 		for _, c := range entries {
-			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n", c.Name, withReadableUnit(c.Name, ops.FormatConfigEntry(&c)), strings.ToLower(c.Type), sourceText(c.Source), c.Documentation)
+			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n", c.Name, withReadableUnit(c.Name, ops.FormatConfigEntry(&c)), strings.ToLower(c.Type), configSourceText(c.Source), c.Documentation)
 			if err != nil {
 				return err
 			}
@@ -125,16 +125,16 @@ func writeConfigs(w io.Writer, entries []ops.ConfigEntry, docs bool) error {
 	}
 	t := newTable("KEY", "VALUE", "FROM")
 	for _, c := range entries {
-		from := sourceText(c.Source)
+		from := configSourceText(c.Source)
 		if c.ReadOnly {
 			from += ", read-only"
 		}
-		t.row(c.Name, withReadableUnit(c.Name, ops.FormatConfigEntry(&c)), from)
+		t.addRow(c.Name, withReadableUnit(c.Name, ops.FormatConfigEntry(&c)), from)
 	}
 	return t.writeTo(w)
 }
 
-func sourceText(source string) string {
+func configSourceText(source string) string {
 	switch source {
 	case "DYNAMIC_TOPIC_CONFIG":
 		return "topic"
@@ -163,11 +163,11 @@ func configEditCommand(name, summary string, op kmsg.IncrementalAlterConfigOp) *
 			f.Bool(&validateOnly, "validate-only", 0, "check only, change nothing")
 		},
 		run: func(e *env, args []string) error {
-			kind, resource, rest, err := configResource(args)
+			kind, resource, rest, err := parseConfigResource(args)
 			if err != nil {
 				return err
 			}
-			if rest, err = withoutUnits(rest); err != nil {
+			if rest, err = convertSettingUnits(rest); err != nil {
 				return err
 			}
 			changes, err := cmdline.ConfigChanges(rest, nil)
@@ -194,7 +194,7 @@ func configDeleteCommand() *command {
 			f.Bool(&validateOnly, "validate-only", 0, "check only, change nothing")
 		},
 		run: func(e *env, args []string) error {
-			kind, resource, keys, err := configResource(args)
+			kind, resource, keys, err := parseConfigResource(args)
 			if err != nil {
 				return err
 			}
@@ -223,7 +223,7 @@ func (e *env) changeConfigs(kind kmsg.ConfigResourceType, name string, changes [
 		for _, c := range changes {
 			keys = append(keys, c.Key)
 		}
-		return e.done(map[string]any{"changed": keys, "validateOnly": validateOnly},
+		return e.reportDone(map[string]any{"changed": keys, "validateOnly": validateOnly},
 			verb+strings.Join(keys, ", ")+" of "+ops.DescribeResource(kind, name))
 	})
 }
@@ -246,7 +246,7 @@ func configListCommand() *command {
 				for _, r := range listed.Sorted() {
 					kind := strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(r.Type.String(), "_CONFIG"), "_", "-"))
 					rows = append(rows, row{kind, r.Name})
-					t.row(kind, r.Name)
+					t.addRow(kind, r.Name)
 				}
 				return e.show(rows, t.writeTo)
 			})

@@ -22,9 +22,9 @@ var configUnits = []struct {
 	{".hours", "hours", time.Hour}, {".bytes", "bytes", 0},
 }
 
-// configNumber converts a duration such as 1h or a size such as 10MB to a number in the unit of the setting. Any other value
+// convertToSettingUnit converts a duration such as 1h or a size such as 10MB to a number in the unit of the setting. Any other value
 // is returned unchanged, for the broker to validate.
-func configNumber(key, value string) (string, error) {
+func convertToSettingUnit(key, value string) (string, error) {
 	for _, u := range configUnits {
 		if !strings.HasSuffix(key, u.suffix) {
 			continue
@@ -47,13 +47,13 @@ func configNumber(key, value string) (string, error) {
 	return value, nil
 }
 
-// withoutUnits applies configNumber to the value of each KEY=VALUE argument.
-func withoutUnits(args []string) ([]string, error) {
+// convertSettingUnits applies convertToSettingUnit to the value of each KEY=VALUE argument.
+func convertSettingUnits(args []string) ([]string, error) {
 	out := make([]string, len(args))
 	for i, arg := range args {
 		out[i] = arg
 		if key, value, ok := strings.Cut(arg, "="); ok {
-			number, err := configNumber(key, value)
+			number, err := convertToSettingUnit(key, value)
 			if err != nil {
 				return nil, err
 			}
@@ -123,7 +123,7 @@ func withReadableUnit(key, value string) string {
 		case n == math.MaxInt64:
 			return value + " (unlimited)"
 		case u.unit == 0 && n >= 1024:
-			return value + " (" + size(n) + ")"
+			return value + " (" + formatSize(n) + ")"
 		case u.unit == time.Millisecond && n >= 1000 && n < math.MaxInt64/int64(time.Millisecond):
 			return value + " (" + shortDuration(time.Duration(n)*time.Millisecond) + ")"
 		}

@@ -23,12 +23,12 @@ func TestConfigValuesWithUnits(t *testing.T) {
 		{"segment.bytes", "99999999P", "99999999P"},
 		{"compression.type", "1h", "1h"},
 	} {
-		if got, err := configNumber(tt.key, tt.value); err != nil || got != tt.want {
+		if got, err := convertToSettingUnit(tt.key, tt.value); err != nil || got != tt.want {
 			t.Errorf("%s=%s became %s, %v; want %s", tt.key, tt.value, got, err, tt.want)
 		}
 	}
 	for key, value := range map[string]string{"log.retention.hours": "90m", "retention.ms": "1us", "log.retention.minutes": "1s"} {
-		if got, err := configNumber(key, value); err == nil {
+		if got, err := convertToSettingUnit(key, value); err == nil {
 			t.Errorf("%s=%s became %s", key, value, got)
 		}
 	}

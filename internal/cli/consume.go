@@ -41,7 +41,7 @@ The exit code is 3 if --wait ends before --max records were read.`,
 			f.Bool(&keys, "keys", 'k', "print the key and a tab before each value")
 			f.Bool(&o.ReadCommitted, "read-committed", 0, "exclude records of open and aborted transactions")
 			f.Bool(&raw, "raw", 0, "do not decode keys and values with their schemas")
-			registryFlag(f, &registry)
+			addRegistryFlag(f, &registry)
 		},
 		run: func(e *env, args []string) error {
 			o.Topics = args
@@ -61,12 +61,12 @@ The exit code is 3 if --wait ends before --max records were read.`,
 				}
 				format = `%k\t%v\n`
 			}
-			write, err := e.recordWriter(format)
+			write, err := e.recordFormatter(format)
 			if err != nil {
 				return err
 			}
 			if !raw {
-				schemas := &schemaReader{e: e, url: cmp.Or(registry, e.Getenv("BARNABAS_REGISTRY"))}
+				schemas := &schemaDecoder{e: e, url: cmp.Or(registry, e.Getenv("BARNABAS_REGISTRY"))}
 				write = schemas.wrapOutput(write, e.output == "json" || strings.Contains(format, "%k"))
 			}
 			_, err = recordio.Consume(e.Env, o, write)
@@ -75,8 +75,8 @@ The exit code is 3 if --wait ends before --max records were read.`,
 	}
 }
 
-// recordWriter returns a function that formats a record and appends it to a buffer.
-func (e *env) recordWriter(format string) (func([]byte, *kgo.Record) ([]byte, error), error) {
+// recordFormatter returns a function that formats a record and appends it to a buffer.
+func (e *env) recordFormatter(format string) (func([]byte, *kgo.Record) ([]byte, error), error) {
 	switch {
 	case e.output == "json" && format != "":
 		return nil, cmdline.Usagef("--format and -o json exclude each other")

@@ -121,15 +121,15 @@ func (c *copyFlags) run(e *env) error {
 		report, err = plan.Execute(e.Ctx)
 		e.printWarnings(report.Warnings)
 	}
-	return errors.Join(e.show(report.Topics, func(w io.Writer) error { return writeCopy(w, &report) }), backupFailure(err))
+	return errors.Join(e.show(report.Topics, func(w io.Writer) error { return writeCopyReport(w, &report) }), backupFailure(err))
 }
 
-func writeCopy(w io.Writer, r *backup.Report) error {
+func writeCopyReport(w io.Writer, r *backup.Report) error {
 	var b strings.Builder
 	writeSchemas(&b, r.Schemas)
 	t := newTable("TOPIC", ">PARTITIONS", ">RECORDS", ">GROUPS")
 	for _, topic := range r.Topics {
-		t.row(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups))
+		t.addRow(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups))
 	}
 	t.writeTo(&b)
 	for _, topic := range r.Topics {

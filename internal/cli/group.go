@@ -44,7 +44,7 @@ func groupListCommand() *command {
 				}
 				t := newTable("GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR")
 				for _, r := range rows {
-					t.row(r.Group, session.TextOrDash(r.State), session.TextOrDash(r.Type), session.TextOrDash(r.ProtocolType), formatNumber(r.Coordinator))
+					t.addRow(r.Group, session.TextOrDash(r.State), session.TextOrDash(r.Type), session.TextOrDash(r.ProtocolType), formatNumber(r.Coordinator))
 				}
 				if len(rows) > 0 || len(errs) == 0 {
 					errs = append(errs, e.show(rows, t.writeTo))
@@ -76,7 +76,7 @@ func groupDeleteCommand() *command {
 					lines = append(lines, "deleted group "+r.Group)
 				}
 				if len(deleted) > 0 {
-					errs = append(errs, e.done(map[string]any{"deleted": deleted}, lines...))
+					errs = append(errs, e.reportDone(map[string]any{"deleted": deleted}, lines...))
 				}
 				return errors.Join(errs...)
 			})
@@ -122,7 +122,7 @@ func groupDeleteOffsetsCommand() *command {
 					}
 				}
 				if len(rows) > 0 {
-					errs = append(errs, e.done(map[string]any{"deleted": rows}, lines...))
+					errs = append(errs, e.reportDone(map[string]any{"deleted": rows}, lines...))
 				}
 				return errors.Join(errs...)
 			})

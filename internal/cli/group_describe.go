@@ -63,7 +63,7 @@ func groupOffsetsCommand() *command {
 						}
 						found[o.Topic] = true
 						rows = append(rows, row{group, o})
-						t.row(group, o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag))
+						t.addRow(group, o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag))
 					}
 				}
 				missing := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return found[name] })
@@ -123,7 +123,7 @@ func writeGroupDescription(w io.Writer, d *ops.GroupDescription) error {
 			for _, partitions := range m.Assigned {
 				n += len(partitions)
 			}
-			t.row(m.MemberID, session.TextOrDash(m.InstanceID), session.TextOrDash(m.ClientID), session.TextOrDash(m.Host), formatNumber(n))
+			t.addRow(m.MemberID, session.TextOrDash(m.InstanceID), session.TextOrDash(m.ClientID), session.TextOrDash(m.Host), formatNumber(n))
 		}
 		if err := t.writeTo(w); err != nil {
 			return err
@@ -134,7 +134,7 @@ func writeGroupDescription(w io.Writer, d *ops.GroupDescription) error {
 	}
 	t := newTable("TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG", "MEMBER")
 	for _, o := range d.Offsets {
-		t.row(o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag), session.TextOrDash(o.MemberID))
+		t.addRow(o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag), session.TextOrDash(o.MemberID))
 	}
 	return t.writeTo(w)
 }

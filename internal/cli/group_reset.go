@@ -77,7 +77,7 @@ func (e *env) resetOffsets(ctx context.Context, a *admin, group string, topics [
 	}
 	t := newTable("TOPIC", ">PARTITION", ">FROM", ">TO", "")
 	for _, m := range moves {
-		t.row(m.Topic, formatNumber(m.Partition), session.OrDash(m.From), formatNumber(m.Offset), m.Note)
+		t.addRow(m.Topic, formatNumber(m.Partition), session.OrDash(m.From), formatNumber(m.Offset), m.Note)
 	}
 	if !execute {
 		return e.show(moves, func(w io.Writer) error {

@@ -18,7 +18,7 @@ func helpCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return showHelp(cmd.Root(), args) },
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 			parent, _, _ := cmd.Root().Find(args)
-			return withPrefix(subcommandNames(parent), prefix), cobra.ShellCompDirectiveNoFileComp
+			return filterByPrefix(subcommandNames(parent), prefix), cobra.ShellCompDirectiveNoFileComp
 		},
 	}
 }

@@ -117,7 +117,7 @@ func writeMigrationPlan(w io.Writer, p kraft.Plan) error {
 	fmt.Fprintf(w, "Cluster %s: %s, controllers %s.\nFeatures: %s.\n\n", session.EscapeControls(p.ClusterID), ops.FormatCount(p.Partitions, "partition"), formatNumbers(p.Controllers), session.EscapeControls(p.Features))
 	t := newTable(">BROKER", "PROGRAM", ">REPLICAS", ">DATA", ">FREE", "LISTENERS")
 	for _, b := range p.Brokers {
-		t.row(formatNumber(b.ID), b.Program, formatNumber(b.Replicas), size(b.DataBytes), size(b.FreeBytes), session.TextOrDash(b.Listeners))
+		t.addRow(formatNumber(b.ID), b.Program, formatNumber(b.Replicas), formatSize(b.DataBytes), formatSize(b.FreeBytes), session.TextOrDash(b.Listeners))
 	}
 	if err := t.writeTo(w); err != nil {
 		return err

@@ -22,7 +22,7 @@ type table struct {
 
 func newTable(headings ...string) *table { return &table{headings: headings} }
 
-func (t *table) row(cells ...string) { t.rows = append(t.rows, cells) }
+func (t *table) addRow(cells ...string) { t.rows = append(t.rows, cells) }
 
 // writeTo writes the table with its columns aligned. It escapes control characters, because names and values come from
 // untrusted clients.
@@ -75,8 +75,8 @@ func (e *env) show(v any, text func(w io.Writer) error) error {
 	return enc.Encode(v)
 }
 
-// done reports a completed action. It prints the lines, or the results with -o json.
-func (e *env) done(results any, lines ...string) error {
+// reportDone reports a completed action. It prints the lines, or the results with -o json.
+func (e *env) reportDone(results any, lines ...string) error {
 	return e.show(results, func(w io.Writer) error {
 		_, err := io.WriteString(w, strings.Join(lines, "\n")+"\n")
 		return err
@@ -89,7 +89,7 @@ func formatNumber[T ~int | ~int16 | ~int32 | ~int64](n T) string {
 
 func formatNumbers(list []int32) string { return ops.FormatIDs(list) }
 
-func size(n int64) string { return ops.FormatSize(n) }
+func formatSize(n int64) string { return ops.FormatSize(n) }
 
 func formatTimestamp(ms int64) string {
 	if ms < 0 {

@@ -7,8 +7,8 @@ import (
 
 func TestTablesCannotMoveTheCursor(t *testing.T) {
 	table := newTable("NAME", ">N")
-	table.row("a\x1b[2Jb\n", "1")
-	table.row("plain ü", "22")
+	table.addRow("a\x1b[2Jb\n", "1")
+	table.addRow("plain ü", "22")
 	var b strings.Builder
 	if err := table.writeTo(&b); err != nil {
 		t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 )
 
 func produceCommand() *command {
-	schemas := &schemaWriter{}
+	schemas := &schemaEncoder{}
 	o := recordio.ProduceOptions{Partition: -1, TimestampMs: -1, Acks: "all", Schemas: schemas}
 	var headers []string
 	var quiet bool
@@ -54,7 +54,7 @@ With --key-schema or --value-schema, it uses the fields keyJson and valueJson if
 				return cmdline.Usagef("--key-separator cannot be combined with --json or --key")
 			}
 			o.KeySeparator = cmdline.Unescape(o.KeySeparator)
-			if err := schemas.open(e, o.Topic); err != nil {
+			if err := schemas.fetchSchemas(e, o.Topic); err != nil {
 				return err
 			}
 			var in io.Reader = e.Stdin

@@ -35,7 +35,7 @@ keep their ids. If you name topics, ACLs, quotas and broker settings are not res
 			f.Bool(&withACLs, "acls", 0, "create the ACLs of the backup; read them in the dry run first, because a backup is not signed")
 			f.Bool(&o.NoACLs, "no-acls", 0, "leave the ACLs of the backup out")
 			f.Bool(&o.NoSchemas, "no-schemas", 0, "write records without their schemas, whatever their ids mean in this cluster")
-			registryFlag(f, &registry)
+			addRegistryFlag(f, &registry)
 		},
 		run: func(e *env, args []string) error {
 			o.Topics = args[1:]
@@ -74,7 +74,7 @@ func (e *env) restore(plan *backup.Plan, execute, withACLs bool) error {
 			Advice: "A backup is not signed, so read the list. Then add --acls to create them, or --no-acls to leave them out."}
 	}
 	if !execute || unconfirmed != nil {
-		if err := e.show(plan.Report, func(w io.Writer) error { return writeRestore(w, &plan.Report, "would restore") }); err != nil || unconfirmed != nil {
+		if err := e.show(plan.Report, func(w io.Writer) error { return writeRestoreReport(w, &plan.Report, "would restore") }); err != nil || unconfirmed != nil {
 			return errors.Join(err, unconfirmed)
 		}
 		fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
@@ -87,11 +87,11 @@ func (e *env) restore(plan *backup.Plan, execute, withACLs bool) error {
 		verb = "restored only"
 		defer fmt.Fprintln(e.Stderr, "barnabas: the restore is not complete; the same command goes on where it has stopped")
 	}
-	return errors.Join(e.show(done, func(w io.Writer) error { return writeRestore(w, &done, verb) }), backupFailure(err))
+	return errors.Join(e.show(done, func(w io.Writer) error { return writeRestoreReport(w, &done, verb) }), backupFailure(err))
 }
 
-// writeRestore prints each change of a restore, and a summary that begins with the verb.
-func writeRestore(w io.Writer, r *backup.Report, verb string) error {
+// writeRestoreReport prints each change of a restore, and a summary that begins with the verb.
+func writeRestoreReport(w io.Writer, r *backup.Report, verb string) error {
 	var b strings.Builder
 	line := func(format string, args ...any) {
 		fmt.Fprintln(&b, session.EscapeControls(fmt.Sprintf(format, args...)))
@@ -124,7 +124,7 @@ func writeRestore(w io.Writer, r *backup.Report, verb string) error {
 			note = ops.FormatCount(int(topic.Present), "record") + " already there"
 		}
 		if topic.WithRecords {
-			t.row(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups), note)
+			t.addRow(topic.Topic, formatNumber(topic.Partitions), formatNumber(topic.Records), formatNumber(topic.Groups), note)
 		}
 		created += cmdline.CountTrue(topic.Created)
 		records += int(topic.Records)
@@ -133,7 +133,7 @@ func writeRestore(w io.Writer, r *backup.Report, verb string) error {
 		t.writeTo(&b)
 	}
 	line("%s %s; %s, %s, %s", verb, ops.FormatCount(records, "record"), ops.FormatCount(created, "new topic"), ops.FormatCount(len(r.Schemas), "schema"), clusterConfigText(&r.ClusterConfig))
-	_, err := io.WriteString(w, b.String()+passwordsLine(r.Users))
+	_, err := io.WriteString(w, b.String()+passwordUsersLine(r.Users))
 	return err
 }
 

@@ -43,8 +43,8 @@ func newSchemaRow(s sr.SubjectSchema) schemaRow {
 	return schemaRow{s.Subject, s.Version, s.ID, s.Type.String(), s.Schema.Schema}
 }
 
-// registryFlag adds the flag for the address of the schema registry.
-func registryFlag(f *cmdline.FlagSet, url *string) {
+// addRegistryFlag adds the flag for the address of the schema registry.
+func addRegistryFlag(f *cmdline.FlagSet, url *string) {
 	f.String(url, "registry", 'r', "URL", "schema registry URL (default: $BARNABAS_REGISTRY, or the cluster's own registry)")
 }
 
@@ -52,7 +52,7 @@ func schemaListCommand() *command {
 	var url string
 	return &command{
 		name: "list", args: "[SUBJECT]...", maxArgs: -1, summary: "List subjects with their newest schemas, or all versions of the given subjects",
-		flags: func(f *cmdline.FlagSet) { registryFlag(f, &url) },
+		flags: func(f *cmdline.FlagSet) { addRegistryFlag(f, &url) },
 		run: func(e *env, subjects []string) error {
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				rows := []schemaRow{}
@@ -81,7 +81,7 @@ func schemaListCommand() *command {
 				}
 				t := newTable("SUBJECT", ">VERSION", ">ID", "TYPE")
 				for _, r := range rows {
-					t.row(r.Subject, formatNumber(r.Version), formatNumber(r.ID), r.Type)
+					t.addRow(r.Subject, formatNumber(r.Version), formatNumber(r.ID), r.Type)
 				}
 				return e.show(rows, t.writeTo)
 			})
@@ -93,7 +93,7 @@ func schemaShowCommand() *command {
 	var url string
 	return &command{
 		name: "show", args: "SUBJECT[:VERSION]|ID", minArgs: 1, maxArgs: 1, summary: "Print a schema: the newest of a subject, one of its versions, or the one with an id",
-		flags: func(f *cmdline.FlagSet) { registryFlag(f, &url) },
+		flags: func(f *cmdline.FlagSet) { addRegistryFlag(f, &url) },
 		run: func(e *env, args []string) error {
 			return e.withRegistry(url, func(ctx context.Context, registry *sr.Client) error {
 				found, err := findSchema(ctx, registry, args[0])
@@ -130,7 +130,7 @@ func schemaCheckCommand() *command {
 	return &command{
 		name: "check", args: "SUBJECT FILE|-", minArgs: 2, maxArgs: 2, summary: "Check whether a schema is compatible with a subject, without registering it",
 		detail: "\nThe exit code is 4 if the schema is not compatible.",
-		flags:  func(f *cmdline.FlagSet) { registryFlag(f, &url); schemaTypeFlag(f, &kind) },
+		flags:  func(f *cmdline.FlagSet) { addRegistryFlag(f, &url); addSchemaTypeFlag(f, &kind) },
 		run: func(e *env, args []string) error {
 			s, err := e.readSchema(args[1], kind)
 			if err != nil {
@@ -166,7 +166,7 @@ func schemaRegisterCommand() *command {
 	var url, kind string
 	return &command{
 		name: "register", args: "SUBJECT FILE|-", minArgs: 2, maxArgs: 2, summary: "Register a schema as the next version of a subject, if it is compatible",
-		flags: func(f *cmdline.FlagSet) { registryFlag(f, &url); schemaTypeFlag(f, &kind) },
+		flags: func(f *cmdline.FlagSet) { addRegistryFlag(f, &url); addSchemaTypeFlag(f, &kind) },
 		run: func(e *env, args []string) error {
 			s, err := e.readSchema(args[1], kind)
 			if err != nil {
@@ -179,13 +179,13 @@ func schemaRegisterCommand() *command {
 				}
 				row := newSchemaRow(made)
 				row.Schema = ""
-				return e.done(row, fmt.Sprintf("subject %s has the schema as version %d, id %d", row.Subject, row.Version, row.ID))
+				return e.reportDone(row, fmt.Sprintf("subject %s has the schema as version %d, id %d", row.Subject, row.Version, row.ID))
 			})
 		},
 	}
 }
 
-func schemaTypeFlag(f *cmdline.FlagSet, kind *string) {
+func addSchemaTypeFlag(f *cmdline.FlagSet, kind *string) {
 	f.String(kind, "type", 0, "avro|json|protobuf", "schema type (default: protobuf for a .proto file, otherwise avro)")
 }
 
@@ -249,7 +249,7 @@ func (e *env) registryClient(url string) (*sr.Client, error) {
 		opts = append(opts, sr.BasicAuth(c.User, c.Password))
 	}
 	if c.Mechanism != nil && c.Mechanism.Name() == "OAUTHBEARER" {
-		opts = append(opts, sr.PreReq(func(r *http.Request) error { return addToken(r, c.Mechanism) }))
+		opts = append(opts, sr.PreReq(func(r *http.Request) error { return setBearerToken(r, c.Mechanism) }))
 	}
 	registry, err := sr.NewClient(opts...)
 	if err != nil {
@@ -258,8 +258,8 @@ func (e *env) registryClient(url string) (*sr.Client, error) {
 	return registry, nil
 }
 
-// addToken sets the Authorization header of r to the current access token of the OAUTHBEARER mechanism.
-func addToken(r *http.Request, mechanism sasl.Mechanism) error {
+// setBearerToken sets the Authorization header of r to the current access token of the OAUTHBEARER mechanism.
+func setBearerToken(r *http.Request, mechanism sasl.Mechanism) error {
 	_, first, err := mechanism.Authenticate(r.Context(), r.URL.Host)
 	for pair := range strings.SplitSeq(string(first), "\x01") { // RFC 7628
 		if header, ok := strings.CutPrefix(pair, "auth="); ok {

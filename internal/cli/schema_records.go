@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
-// schemaReader converts the keys and values that consume prints to JSON, if they start with a schema id. Other binary data
+// schemaDecoder converts the keys and values that consume prints to JSON, if they start with a schema id. Other binary data
 // can look the same, so anything that cannot be decoded is left unchanged. The registry is located when the first record
 // needs it.
-type schemaReader struct {
+type schemaDecoder struct {
 	e        *env
 	url      string // the registry URL from --registry or BARNABAS_REGISTRY; may be empty
 	schemas  *serde.Schemas
@@ -30,7 +30,7 @@ type schemaReader struct {
 
 // decode returns the JSON form of a key or value and the id of its schema, or nil if the data is to be shown unchanged. It
 // fails only if the user has named a registry and that registry cannot be used.
-func (s *schemaReader) decode(r *kgo.Record, data []byte) (json.RawMessage, int, error) {
+func (s *schemaDecoder) decode(r *kgo.Record, data []byte) (json.RawMessage, int, error) {
 	id, ok := serde.ID(data)
 	if !ok || s.isAbsent {
 		return nil, 0, nil
@@ -65,7 +65,7 @@ func (s *schemaReader) decode(r *kgo.Record, data []byte) (json.RawMessage, int,
 	return nil, 0, nil
 }
 
-func (s *schemaReader) warn(r *kgo.Record, err error) {
+func (s *schemaDecoder) warn(r *kgo.Record, err error) {
 	if !s.warned {
 		fmt.Fprintf(s.e.Stderr, "barnabas: warning: offset %d of %s-%d cannot be read with a schema, so such records are shown as they are: %s\n", r.Offset, r.Topic, r.Partition, session.EscapeControls(err.Error()))
 	}
@@ -74,7 +74,7 @@ func (s *schemaReader) warn(r *kgo.Record, err error) {
 
 // wrapOutput wraps write, so that keys and values that have a schema are shown as JSON. With -o json the decoded form is printed
 // in addition to the raw bytes, so that produce --json can still write the same record.
-func (s *schemaReader) wrapOutput(write func([]byte, *kgo.Record) ([]byte, error), showsKeys bool) func([]byte, *kgo.Record) ([]byte, error) {
+func (s *schemaDecoder) wrapOutput(write func([]byte, *kgo.Record) ([]byte, error), showsKeys bool) func([]byte, *kgo.Record) ([]byte, error) {
 	return func(b []byte, r *kgo.Record) (_ []byte, err error) {
 		var j records.JSON
 		if showsKeys {
@@ -108,9 +108,9 @@ func (s *schemaReader) wrapOutput(write func([]byte, *kgo.Record) ([]byte, error
 	}
 }
 
-// schemaWriter encodes the JSON keys and values that `produce` reads, using their schemas. The zero value leaves records
+// schemaEncoder encodes the JSON keys and values that `produce` reads, using their schemas. The zero value leaves records
 // unchanged.
-type schemaWriter struct {
+type schemaEncoder struct {
 	url                    string
 	keySchema, valueSchema string // the values of --key-schema and --value-schema
 	message                string // name of the Protobuf message type of the values
@@ -118,15 +118,15 @@ type schemaWriter struct {
 	keys, values *serde.Codec // nil without a schema
 }
 
-func (w *schemaWriter) addFlags(f *cmdline.FlagSet) {
+func (w *schemaEncoder) addFlags(f *cmdline.FlagSet) {
 	f.String(&w.valueSchema, "value-schema", 0, "latest|SUBJECT[:VERSION]|ID", "encode JSON values with this schema; latest uses the subject TOPIC-value")
 	f.String(&w.keySchema, "key-schema", 0, "latest|SUBJECT[:VERSION]|ID", "encode JSON keys with this schema; latest uses the subject TOPIC-key")
 	f.String(&w.message, "message", 0, "NAME", "Protobuf message type of the values (default: the first in the schema)")
-	registryFlag(f, &w.url)
+	addRegistryFlag(f, &w.url)
 }
 
-// open fetches the schemas that the flags name from the registry.
-func (w *schemaWriter) open(e *env, topic string) error {
+// fetchSchemas fetches the schemas that the flags name from the registry.
+func (w *schemaEncoder) fetchSchemas(e *env, topic string) error {
 	if w.valueSchema == "" && w.message != "" || w.valueSchema == "" && w.keySchema == "" && w.url != "" {
 		return cmdline.Usagef("--message and --registry need a schema: --value-schema latest, for example")
 	}
@@ -156,7 +156,7 @@ func (w *schemaWriter) open(e *env, topic string) error {
 }
 
 // Encode replaces the JSON key and value of a record with their encodings under the schemas.
-func (w *schemaWriter) Encode(r *kgo.Record) (err error) {
+func (w *schemaEncoder) Encode(r *kgo.Record) (err error) {
 	if w.keys != nil && r.Key != nil {
 		if r.Key, err = w.keys.Encode(r.Key, ""); err != nil {
 			return fmt.Errorf("the key does not fit the schema %d: %w", w.keys.ID, err)
@@ -171,7 +171,7 @@ func (w *schemaWriter) Encode(r *kgo.Record) (err error) {
 }
 
 // TakeJSON copies the keyJson and valueJson fields of an input line into r, for the parts that have a schema.
-func (w *schemaWriter) TakeJSON(r *kgo.Record, j *records.JSON) error {
+func (w *schemaEncoder) TakeJSON(r *kgo.Record, j *records.JSON) error {
 	if w.keys == nil && j.KeyJSON != nil && j.Key == nil || w.values == nil && j.ValueJSON != nil && j.Value == nil {
 		return errors.New("keyJson needs --key-schema, and valueJson needs --value-schema")
 	}

@@ -58,7 +58,7 @@ certificate, and not by another token.`,
 				if err != nil {
 					return err
 				}
-				return e.done(t, "created token "+t.ID+" of "+t.Owner, "hmac: "+t.HMAC, "expires: "+formatTimestamp(t.Expires)+", at the latest "+formatTimestamp(t.Max))
+				return e.reportDone(t, "created token "+t.ID+" of "+t.Owner, "hmac: "+t.HMAC, "expires: "+formatTimestamp(t.Expires)+", at the latest "+formatTimestamp(t.Max))
 			})
 		},
 	}
@@ -99,7 +99,7 @@ func tokenListCommand() *command {
 						if secrets {
 							row = append(row, d.HMAC)
 						}
-						t.row(row...)
+						t.addRow(row...)
 					}
 					return t.writeTo(w)
 				})
@@ -108,15 +108,15 @@ func tokenListCommand() *command {
 	}
 }
 
-// tokenHMAC gets the HMAC that `token renew` and `token expire` need. It asks the broker for the token whose id the user
+// tokenHMACSource gets the HMAC that `token renew` and `token expire` need. It asks the broker for the token whose id the user
 // gave or, with --hmac-stdin, reads the HMAC from standard input.
-type tokenHMAC struct{ stdin bool }
+type tokenHMACSource struct{ stdin bool }
 
-func (h *tokenHMAC) addFlags(f *cmdline.FlagSet) {
+func (h *tokenHMACSource) addFlags(f *cmdline.FlagSet) {
 	f.Bool(&h.stdin, "hmac-stdin", 0, "identify the token by its HMAC, which is read from standard input")
 }
 
-func (h *tokenHMAC) find(ctx context.Context, e *env, a *admin, args []string) ([]byte, error) {
+func (h *tokenHMACSource) find(ctx context.Context, e *env, a *admin, args []string) ([]byte, error) {
 	if h.stdin == (len(args) == 1) {
 		return nil, cmdline.Usagef("give either a token id or --hmac-stdin, but not both")
 	}
@@ -142,35 +142,35 @@ func (h *tokenHMAC) find(ctx context.Context, e *env, a *admin, args []string) (
 }
 
 func tokenRenewCommand() *command {
-	t := tokenTime{flag: "period", usage: "time from now until the token expires (default: the broker's delegation.token.expiry.time.ms)", set: (*admin).RenewToken}
+	t := tokenExpiryOptions{flag: "period", usage: "time from now until the token expires (default: the broker's delegation.token.expiry.time.ms)", set: (*admin).RenewToken}
 	return &command{
 		name: "renew", args: "[TOKEN]", maxArgs: 1, summary: "Renew a delegation token", flags: t.addFlags, run: t.run,
 	}
 }
 
 func tokenExpireCommand() *command {
-	t := tokenTime{flag: "in", usage: "time from now until the token expires (default: immediately)", otherwise: "the token is gone", set: (*admin).ExpireToken}
+	t := tokenExpiryOptions{flag: "in", usage: "time from now until the token expires (default: immediately)", otherwise: "the token is gone", set: (*admin).ExpireToken}
 	return &command{
 		name: "expire", args: "[TOKEN]", maxArgs: 1, summary: "Expire a delegation token, now or after a given duration", flags: t.addFlags, run: t.run,
 	}
 }
 
-// tokenTime implements `token renew` and `token expire`, which both set the expiry time of a token.
-type tokenTime struct {
+// tokenExpiryOptions implements `token renew` and `token expire`, which both set the expiry time of a token.
+type tokenExpiryOptions struct {
 	flag, usage string
 	set         func(a *admin, ctx context.Context, hmac []byte, periodMs int64) (expiresMs int64, err error)
 	otherwise   string // printed instead of the expiry time if no duration is given; may be empty
 
-	hmac   tokenHMAC
+	hmac   tokenHMACSource
 	period time.Duration
 }
 
-func (t *tokenTime) addFlags(f *cmdline.FlagSet) {
+func (t *tokenExpiryOptions) addFlags(f *cmdline.FlagSet) {
 	t.hmac.addFlags(f)
 	f.Duration(&t.period, t.flag, 0, "DURATION", t.usage)
 }
 
-func (t *tokenTime) run(e *env, args []string) error {
+func (t *tokenExpiryOptions) run(e *env, args []string) error {
 	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		hmac, err := t.hmac.find(ctx, e, a, args)
 		if err != nil {
@@ -188,6 +188,6 @@ func (t *tokenTime) run(e *env, args []string) error {
 		if periodMs < 0 && t.otherwise != "" {
 			line = t.otherwise
 		}
-		return e.done(map[string]int64{"expiresMs": at}, line)
+		return e.reportDone(map[string]int64{"expiresMs": at}, line)
 	})
 }

@@ -86,7 +86,7 @@ func (e *env) top(interval time.Duration, times int) error {
 		case before == nil:
 			return err
 		default: // an outage is the time when top is watched most
-			now = before.outdated(err)
+			now = before.withStaleReason(err)
 		}
 		if err := e.showTop(now, times == 1); err != nil || n == times {
 			return err
@@ -99,8 +99,8 @@ func (e *env) top(interval time.Duration, times int) error {
 	}
 }
 
-// outdated returns a copy of the sample that says first why there is no newer one.
-func (s *topSample) outdated(err error) *topSample {
+// withStaleReason returns a copy of the sample that says first why there is no newer one.
+func (s *topSample) withStaleReason(err error) *topSample {
 	old := *s
 	old.Problems = slices.Concat([]string{"All figures are old: " + err.Error()}, s.Problems)
 	return &old
@@ -112,7 +112,7 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 	if err != nil {
 		return nil, err
 	}
-	status := statusOf(state)
+	status := summarizeCluster(state)
 	now := &topSample{Time: time.Now(), ClusterID: state.ID, Problems: status.Problems, Brokers: len(state.Brokers), Partitions: len(state.Partitions), Topics: []topTopic{}, Groups: []topGroup{}}
 	// The requests below also go to dead brokers that the metadata still names. Each waits for them only briefly.
 	hasDeadBroker := slices.ContainsFunc(state.Brokers, func(b ops.Broker) bool { return !b.Live })
@@ -138,7 +138,7 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 		})
 	}
 	now.addTopics(starts, before)
-	read("Groups and their lag", func(ctx context.Context) error { return a.addGroups(ctx, now, before) })
+	read("Groups and their lag", func(ctx context.Context) error { return a.addGroupsToSample(ctx, now, before) })
 	return now, nil
 }
 
@@ -169,7 +169,7 @@ func (s *topSample) addTopics(starts kadm.ListedOffsets, before *topSample) {
 	})
 }
 
-func (a *admin) addGroups(ctx context.Context, s, before *topSample) error {
+func (a *admin) addGroupsToSample(ctx context.Context, s, before *topSample) error {
 	listed, errs := ops.ListGroups(ctx, a.AsClient(), nil, nil)
 	if len(errs) > 0 && len(listed) == 0 {
 		return errs[0]
@@ -220,14 +220,14 @@ func (e *env) showTop(s *topSample, once bool) error {
 	}
 	text := screen.String()
 	if clear {
-		text = "\x1b[H\x1b[J" + cutLines(text, lines-1, columns) // move the cursor to the top left and clear the screen
+		text = "\x1b[H\x1b[J" + truncateToScreen(text, lines-1, columns) // move the cursor to the top left and clear the screen
 	}
 	_, err := io.WriteString(e.Stdout, text)
 	return err
 }
 
-// cutLines truncates text to the given number of lines and columns.
-func cutLines(text string, lines, columns int) string {
+// truncateToScreen truncates text to the given number of lines and columns.
+func truncateToScreen(text string, lines, columns int) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
 		if lines--; lines < 0 {
@@ -257,11 +257,11 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 	rows := max(3, (lines-len(shown)-5)/2)
 	topics := newTable("TOPIC", ">RECORDS", ">NEW/S")
 	for _, t := range s.Topics[:min(len(s.Topics), rows)] {
-		topics.row(t.Topic, formatNumber(t.Records), rateText(t.Rate))
+		topics.addRow(t.Topic, formatNumber(t.Records), rateText(t.Rate))
 	}
 	groups := newTable("GROUP", "STATE", ">LAG", ">CHANGE/S")
 	for _, g := range s.Groups[:min(len(s.Groups), rows)] {
-		groups.row(g.Group, g.State, formatNumber(g.Lag), rateText(g.Rate))
+		groups.addRow(g.Group, g.State, formatNumber(g.Lag), rateText(g.Rate))
 	}
 	fmt.Fprintln(w)
 	if err := topics.writeTo(w); err != nil || len(s.Groups) == 0 {

@@ -49,7 +49,7 @@ func topicListCommand() *command {
 					}
 					r := row{d.Topic, ops.FormatTopicID(d.ID), len(d.Partitions), d.Partitions.NumReplicas(), d.IsInternal}
 					rows = append(rows, r)
-					t.row(r.Name, formatNumber(r.Partitions), formatNumber(r.ReplicationFactor))
+					t.addRow(r.Name, formatNumber(r.Partitions), formatNumber(r.ReplicationFactor))
 				}
 				return e.show(rows, t.writeTo)
 			})
@@ -76,7 +76,7 @@ func topicCreateCommand() *command {
 			f.Bool(&o.validateOnly, "validate-only", 0, "check only, create nothing")
 		},
 		run: func(e *env, names []string) error {
-			withNumbers, err := withoutUnits(o.configs)
+			withNumbers, err := convertSettingUnits(o.configs)
 			if err != nil {
 				return err
 			}
@@ -126,7 +126,7 @@ func topicCreateCommand() *command {
 					lines = append(lines, line)
 				}
 				if len(results) > 0 {
-					errs = append(errs, e.done(results, lines...))
+					errs = append(errs, e.reportDone(results, lines...))
 				}
 				return errors.Join(errs...)
 			})
@@ -156,7 +156,7 @@ func topicAlterCommand() *command {
 			if err != nil {
 				return err
 			}
-			set, err := withoutUnits(o.set)
+			set, err := convertSettingUnits(o.set)
 			if err != nil {
 				return err
 			}
@@ -194,7 +194,7 @@ func topicAlterCommand() *command {
 					if o.validateOnly {
 						done = []string{"all changes are valid; nothing was changed"}
 					}
-					errs = append(errs, e.done(map[string]any{"done": done}, done...))
+					errs = append(errs, e.reportDone(map[string]any{"done": done}, done...))
 				}
 				return errors.Join(errs...)
 			})
@@ -243,7 +243,7 @@ func topicDeleteCommand() *command {
 					lines = append(lines, "deleted topic "+name)
 				}
 				if len(lines) > 0 {
-					errs = append(errs, e.done(map[string]any{"deleted": deleted}, lines...))
+					errs = append(errs, e.reportDone(map[string]any{"deleted": deleted}, lines...))
 				}
 				return errors.Join(errs...)
 			})

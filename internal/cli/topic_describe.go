@@ -28,7 +28,7 @@ func topicDescribeCommand() *command {
 					return err
 				}
 				if underReplicated || unavailable {
-					all = onlyPartitions(all, func(p *ops.PartitionDescription) bool {
+					all = filterPartitions(all, func(p *ops.PartitionDescription) bool {
 						return underReplicated && len(p.ISR) < len(p.Replicas) || unavailable && p.Leader < 0
 					})
 				}
@@ -42,7 +42,7 @@ func topicDescribeCommand() *command {
 	}
 }
 
-func onlyPartitions(all []ops.TopicDescription, keep func(*ops.PartitionDescription) bool) []ops.TopicDescription {
+func filterPartitions(all []ops.TopicDescription, keep func(*ops.PartitionDescription) bool) []ops.TopicDescription {
 	kept := []ops.TopicDescription{}
 	for _, t := range all {
 		var some []ops.PartitionDescription
@@ -66,7 +66,7 @@ func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
 	}
 	line += fmt.Sprintf("  %s  %s", ops.FormatCount(len(t.Partitions), "partition"), ops.FormatCount(t.ReplicationFactor, "replica"))
 	if t.SizeBytes >= 0 {
-		line += "  " + size(t.SizeBytes)
+		line += "  " + formatSize(t.SizeBytes)
 	}
 	if t.Internal {
 		line += "  internal"
@@ -83,7 +83,7 @@ func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
 		if p.Leader < 0 {
 			leader = "none"
 		}
-		rows.row(formatNumber(p.Partition), leader, session.OrDash(int64(p.LeaderEpoch)), formatNumbers(p.Replicas), formatNumbers(p.ISR), formatNumbers(p.Offline), size(p.SizeBytes))
+		rows.addRow(formatNumber(p.Partition), leader, session.OrDash(int64(p.LeaderEpoch)), formatNumbers(p.Replicas), formatNumbers(p.ISR), formatNumbers(p.Offline), formatSize(p.SizeBytes))
 	}
 	return rows.writeTo(w)
 }

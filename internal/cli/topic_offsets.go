@@ -40,15 +40,15 @@ func topicOffsetsCommand() *command {
 					}
 				}
 				if at == "" {
-					return e.offsetRanges(ctx, a, names, wanted)
+					return e.showOffsetRanges(ctx, a, names, wanted)
 				}
-				return e.offsetsAt(ctx, a, names, at, wanted)
+				return e.showOffsetsAt(ctx, a, names, at, wanted)
 			})
 		},
 	}
 }
 
-func (e *env) offsetRanges(ctx context.Context, a *admin, names []string, wanted func(int32) bool) error {
+func (e *env) showOffsetRanges(ctx context.Context, a *admin, names []string, wanted func(int32) bool) error {
 	start, err := a.ListStartOffsets(ctx, names...)
 	if err != nil {
 		return session.WrapFailure(err, "cannot list offsets")
@@ -75,12 +75,12 @@ func (e *env) offsetRanges(ctx context.Context, a *admin, names []string, wanted
 			continue
 		}
 		rows = append(rows, row{first.Topic, first.Partition, first.Offset, last.Offset})
-		t.row(first.Topic, formatNumber(first.Partition), formatNumber(first.Offset), formatNumber(last.Offset), formatNumber(last.Offset-first.Offset))
+		t.addRow(first.Topic, formatNumber(first.Partition), formatNumber(first.Offset), formatNumber(last.Offset), formatNumber(last.Offset-first.Offset))
 	}
 	return errors.Join(append(errs, e.show(rows, t.writeTo))...)
 }
 
-func (e *env) offsetsAt(ctx context.Context, a *admin, names []string, at string, wanted func(int32) bool) error {
+func (e *env) showOffsetsAt(ctx context.Context, a *admin, names []string, at string, wanted func(int32) bool) error {
 	listed, err := recordio.OffsetsAt(ctx, a.Admin, at, names)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (e *env) offsetsAt(ctx context.Context, a *admin, names []string, at string
 			continue
 		}
 		rows = append(rows, row{o.Topic, o.Partition, o.Offset, o.Timestamp, o.LeaderEpoch})
-		t.row(o.Topic, formatNumber(o.Partition), session.OrDash(o.Offset), formatTimestamp(o.Timestamp))
+		t.addRow(o.Topic, formatNumber(o.Partition), session.OrDash(o.Offset), formatTimestamp(o.Timestamp))
 	}
 	return errors.Join(append(errs, e.show(rows, t.writeTo))...)
 }
@@ -202,7 +202,7 @@ func (e *env) deleteRecords(ctx context.Context, a *admin, topic string, only []
 			continue
 		}
 		rows = append(rows, row{r.Topic, r.Partition, r.LowWatermark})
-		t.row(r.Topic, formatNumber(r.Partition), formatNumber(r.LowWatermark))
+		t.addRow(r.Topic, formatNumber(r.Partition), formatNumber(r.LowWatermark))
 	}
 	if len(rows) > 0 {
 		errs = append(errs, e.show(rows, t.writeTo))

@@ -117,7 +117,7 @@ Kafka's commands, through a link or as the first argument, the program is that c
 		tree.AddCommand(cmd)
 	} else {
 		tree.AddCommand(added...)
-		tree.AddCommand(buildNeeded(rootCommand().sub, s, args)...)
+		tree.AddCommand(buildMatchingOrAll(rootCommand().sub, s, args)...)
 		tree.AddCommand(completionCommand(), help)
 	}
 	applyConventions(tree)

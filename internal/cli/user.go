@@ -40,7 +40,7 @@ func userListCommand() *command {
 				return e.show(list, func(w io.Writer) error {
 					t := newTable("USER", "MECHANISM", ">ITERATIONS")
 					for _, c := range list {
-						t.row(c.User, c.Mechanism, formatNumber(c.Iterations))
+						t.addRow(c.User, c.Mechanism, formatNumber(c.Iterations))
 					}
 					return t.writeTo(w)
 				})
@@ -207,7 +207,7 @@ option with Apache Kafka, which would treat the hash itself as the password.`,
 				result.Password = password
 				lines = append(lines, "password: "+password)
 			}
-			return e.done(result, lines...)
+			return e.reportDone(result, lines...)
 		},
 	}
 }
@@ -242,7 +242,7 @@ func (e *env) setPassword(user string, mechanisms []kadm.ScramMechanism, s *scra
 		result.Password = password
 		lines = append(lines, "password: "+password)
 	}
-	return e.done(result, lines...)
+	return e.reportDone(result, lines...)
 }
 
 func userDeleteCommand() *command {
@@ -277,7 +277,7 @@ func userDeleteCommand() *command {
 				if err := a.SetScram(ctx, args[0], nil, remove); err != nil {
 					return err
 				}
-				return e.done(map[string]any{"user": args[0], "mechanisms": gone}, fmt.Sprintf("deleted the password of user %s for %s", args[0], strings.Join(gone, ", ")))
+				return e.reportDone(map[string]any{"user": args[0], "mechanisms": gone}, fmt.Sprintf("deleted the password of user %s for %s", args[0], strings.Join(gone, ", ")))
 			})
 		},
 	}

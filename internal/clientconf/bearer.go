@@ -30,7 +30,7 @@ const (
 // begins with file:); an issuer's token endpoint, using the login module's clientId and clientSecret; or the login module
 // itself, for brokers that accept unsigned tokens.
 func (r *reader) bearerMechanism() (sasl.Mechanism, error) {
-	l, err := r.login(bearerModule)
+	l, err := r.findLoginModule(bearerModule)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (r *reader) bearerMechanism() (sasl.Mechanism, error) {
 		if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
 			return nil, errors.New("sasl.oauthbearer.token.endpoint.url must be an https, http or file URL")
 		}
-		e := &tokenEndpoint{url: endpoint, id: l.text("clientId"), secret: l.text("clientSecret"), scope: l.text("scope"),
+		e := &tokenEndpoint{url: endpoint, id: l.optionValue("clientId"), secret: l.optionValue("clientSecret"), scope: l.optionValue("scope"),
 			encodes: strings.EqualFold(r.values["sasl.oauthbearer.header.urlencode"], "true")}
 		if e.scope == "" {
 			e.scope = r.values["sasl.oauthbearer.scope"]

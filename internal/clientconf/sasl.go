@@ -26,18 +26,18 @@ const (
 // login is one JAAS entry as its mechanism reads it.
 type login struct{ config.JAASEntry }
 
-func (l login) text(name string) string {
+func (l login) optionValue(name string) string {
 	v, _ := l.Option(name)
 	return v
 }
 
-func (l login) is(name string) bool { return strings.EqualFold(l.text(name), "true") }
+func (l login) isOptionTrue(name string) bool { return strings.EqualFold(l.optionValue(name), "true") }
 
 func (r *reader) saslMechanism(c *Client) (sasl.Mechanism, error) {
 	name := r.valueOr("sasl.mechanism", auth.MechanismGSSAPI) // Kafka's default
 	switch name {
 	case auth.MechanismPlain:
-		l, err := r.login(plainModule)
+		l, err := r.findLoginModule(plainModule)
 		if err != nil {
 			return nil, err
 		}
@@ -48,7 +48,7 @@ func (r *reader) saslMechanism(c *Client) (sasl.Mechanism, error) {
 		c.User, c.Password = user, password
 		return plain.Auth{User: user, Pass: password}.AsMechanism(), nil
 	case auth.MechanismScramSHA256, auth.MechanismScramSHA512:
-		l, err := r.login(scramModule)
+		l, err := r.findLoginModule(scramModule)
 		if err != nil {
 			return nil, err
 		}
@@ -56,10 +56,10 @@ func (r *reader) saslMechanism(c *Client) (sasl.Mechanism, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !l.is("tokenauth") {
+		if !l.isOptionTrue("tokenauth") {
 			c.User, c.Password = user, password
 		}
-		return scramclient.New(name, scramclient.Login{User: user, Password: password, Token: l.is("tokenauth")}), nil
+		return scramclient.New(name, scramclient.Login{User: user, Password: password, Token: l.isOptionTrue("tokenauth")}), nil
 	case auth.MechanismGSSAPI:
 		return r.kerberosMechanism()
 	case auth.MechanismOAuthBearer:
@@ -68,9 +68,9 @@ func (r *reader) saslMechanism(c *Client) (sasl.Mechanism, error) {
 	return nil, fmt.Errorf("sasl.mechanism=%s is none of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, GSSAPI, OAUTHBEARER", name)
 }
 
-// login finds the client's login module: in sasl.jaas.config, else in section KafkaClient of
+// findLoginModule finds the client's login module: in sasl.jaas.config, else in section KafkaClient of
 // the file that -Djava.security.auth.login.config in KAFKA_OPTS names.
-func (r *reader) login(module string) (login, error) {
+func (r *reader) findLoginModule(module string) (login, error) {
 	var entries []config.JAASEntry
 	if text := r.values["sasl.jaas.config"]; text != "" {
 		e, err := config.ParseJAASConfig(text)
@@ -115,23 +115,23 @@ func (l login) credentials() (user, password string, err error) {
 
 // kerberosMechanism returns the GSSAPI mechanism.
 func (r *reader) kerberosMechanism() (sasl.Mechanism, error) {
-	l, err := r.login(kerberosModule)
+	l, err := r.findLoginModule(kerberosModule)
 	if err != nil {
 		return nil, err
 	}
-	service := cmp.Or(r.values["sasl.kerberos.service.name"], l.text("serviceName"))
+	service := cmp.Or(r.values["sasl.kerberos.service.name"], l.optionValue("serviceName"))
 	if service == "" {
 		return nil, errors.New("sasl.kerberos.service.name is not set; it is the first part of the broker's principal, most often kafka")
 	}
 	conf := cmp.Or(r.jvmProperties("java.security.krb5.conf"), r.getenv("KRB5_CONFIG"), "/etc/krb5.conf")
-	o := kerberos.ClientOptions{Krb5Conf: conf, ServiceName: service, TicketCache: cmp.Or(l.text("ticketCache"), r.getenv("KRB5CCNAME"))}
+	o := kerberos.ClientOptions{Krb5Conf: conf, ServiceName: service, TicketCache: cmp.Or(l.optionValue("ticketCache"), r.getenv("KRB5CCNAME"))}
 	switch {
-	case l.is("useKeyTab"):
-		o.Keytab, o.Principal = strings.TrimPrefix(l.text("keyTab"), "file:"), l.text("principal")
+	case l.isOptionTrue("useKeyTab"):
+		o.Keytab, o.Principal = strings.TrimPrefix(l.optionValue("keyTab"), "file:"), l.optionValue("principal")
 		if o.Keytab == "" || o.Principal == "" {
 			return nil, errors.New("the Krb5LoginModule with useKeyTab=true needs keyTab and principal")
 		}
-	case l.is("useTicketCache"):
+	case l.isOptionTrue("useTicketCache"):
 	default:
 		return nil, errors.New("the Krb5LoginModule needs useKeyTab=true or useTicketCache=true: no password can be asked for here")
 	}

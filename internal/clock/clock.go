@@ -136,7 +136,7 @@ func (c *Clock) Advance(d time.Duration, settle func()) {
 		k.next = min(k.interval, d)
 	}
 	for {
-		f := c.step(began, d, checks)
+		f := c.advanceToNextEvent(began, d, checks)
 		if f == nil {
 			return
 		}
@@ -145,9 +145,9 @@ func (c *Clock) Advance(d time.Duration, settle func()) {
 	}
 }
 
-// step moves the clock to the next timer or check of an Advance and returns its function. If there is none, it moves the
+// advanceToNextEvent moves the clock to the next timer or check of an Advance and returns its function. If there is none, it moves the
 // clock to the end and returns nil. The argument began is how far the clock was ahead before the Advance.
-func (c *Clock) step(began, d time.Duration, checks []*check) (f func()) {
+func (c *Clock) advanceToNextEvent(began, d time.Duration, checks []*check) (f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	skipped := time.Duration(c.ahead.Load()) - began

@@ -40,7 +40,7 @@ func scopeOf(t metadata.ResourceType) (Scope, bool) {
 	return 0, false
 }
 
-func lookupIn(s Scope, name string) *Key {
+func lookupInScope(s Scope, name string) *Key {
 	if s == ScopeBroker {
 		return LookupBroker(name)
 	}
@@ -53,7 +53,7 @@ func (s *Schema) IsList(t metadata.ResourceType, key string) bool {
 	if !ok {
 		return false
 	}
-	k := lookupIn(scope, key)
+	k := lookupInScope(scope, key)
 	return k != nil && k.Type == kmsg.ConfigTypeList
 }
 
@@ -175,11 +175,11 @@ func (c *Config) ValidateBroker(values map[string]string, perBroker bool) error 
 	}
 	next := *c
 	if perBroker {
-		next.perBroker = trimmed(values)
+		next.perBroker = withTrimmedValues(values)
 	} else {
-		next.clusterDefault = trimmed(values)
+		next.clusterDefault = withTrimmedValues(values)
 	}
-	return c.validateStep(&next)
+	return c.validateTransition(&next)
 }
 
 // validateSecurity checks key stores, JAAS texts and the like before they are stored, if they are for this broker. The
@@ -189,14 +189,14 @@ func (s *Schema) validateSecurity(c *Config, id int32, values map[string]string)
 		return nil
 	}
 	next := *c
-	next.perBroker = trimmed(values)
+	next.perBroker = withTrimmedValues(values)
 	if err := s.Security(&next); err != nil {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Validation of dynamic config update failed: %s", err)
 	}
 	return nil
 }
 
-func trimmed(values map[string]string) map[string]string {
+func withTrimmedValues(values map[string]string) map[string]string {
 	m := make(map[string]string, len(values))
 	for k, v := range values {
 		m[k] = javaTrim(v)
@@ -251,20 +251,20 @@ func (c *Config) ValidateGroup(values map[string]string) error {
 			javaTrim(name), strings.Join(c.list("group.streams.assignors"), ", "))
 	}
 	const tags = "streams.rack.aware.assignment.tags"
-	if reason := refuseAssignmentTags(tags, splitList(javaTrim(values[tags]))); reason != "" {
+	if reason := assignmentTagsProblem(tags, splitList(javaTrim(values[tags]))); reason != "" {
 		return bad("%s", reason)
 	}
 	for _, kind := range []string{"consumer", "share", "streams"} {
 		session, heartbeat := kind+".session.timeout.ms", kind+".heartbeat.interval.ms"
-		if c.groupLong(values, session) <= c.groupLong(values, heartbeat) {
+		if c.groupInt64Value(values, session) <= c.groupInt64Value(values, heartbeat) {
 			return bad("%s must be greater than %s", session, heartbeat)
 		}
 	}
 	return nil
 }
 
-// refuseAssignmentTags returns what is wrong with the names of client tags in a key, or "".
-func refuseAssignmentTags(key string, tags []string) string {
+// assignmentTagsProblem returns what is wrong with the names of client tags in a key, or "".
+func assignmentTagsProblem(key string, tags []string) string {
 	for i, tag := range tags {
 		if tag == "" {
 			return fmt.Sprintf("Configuration '%s' values must not be empty.", key)
@@ -276,8 +276,8 @@ func refuseAssignmentTags(key string, tags []string) string {
 	return ""
 }
 
-// groupLong returns a numeric setting of a group. The map own holds the group's overrides, which must be valid.
-func (c *Config) groupLong(own map[string]string, name string) int64 {
+// groupInt64Value returns a numeric setting of a group. The map own holds the group's overrides, which must be valid.
+func (c *Config) groupInt64Value(own map[string]string, name string) int64 {
 	v, ok := own[name]
 	if !ok {
 		v = c.GroupDefault(name)

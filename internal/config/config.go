@@ -160,7 +160,7 @@ func (c *Config) WithDynamic(perBroker, clusterDefault map[string]string) (*Conf
 	}
 	n.perBroker = keep(perBroker, kmsg.ConfigSourceDynamicBrokerConfig)
 	n.clusterDefault = keep(clusterDefault, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
-	n.broker = n.buildView(c.broker)
+	n.broker = n.buildTypedSettings(c.broker)
 	n.parseDefaults()
 	return &n, notes
 }
@@ -206,9 +206,9 @@ func durationOf(n int64, unit time.Duration) time.Duration {
 	return time.Duration(n) * unit
 }
 
-// firstOf takes several keys for the same setting, such as log.retention.ms, .minutes and .hours. It returns the value of
+// firstSetSynonymValue takes several keys for the same setting, such as log.retention.ms, .minutes and .hours. It returns the value of
 // the first key that is set, converted to the unit of synonyms[0].
-func (c *Config) firstOf(synonyms []synonym) (int64, bool) {
+func (c *Config) firstSetSynonymValue(synonyms []synonym) (int64, bool) {
 	for _, s := range synonyms {
 		if _, ok := c.Value(s.name); ok {
 			return s.convert(c.int64Value(s.name)), true

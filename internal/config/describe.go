@@ -25,7 +25,7 @@ func isRequested(names []string, name string) bool {
 func (c *Config) DescribeBroker(names []string) []Entry {
 	shown := make(map[string]bool)
 	for _, k := range Keys(ScopeBroker) {
-		if k.isListed() {
+		if k.isListedWhenUnset() {
 			shown[k.Name] = true
 		}
 	}
@@ -47,8 +47,8 @@ func (c *Config) DescribeBroker(names []string) []Entry {
 	return entries
 }
 
-// isListed reports whether a key is listed even if it is not set.
-func (k *Key) isListed() bool {
+// isListedWhenUnset reports whether a key is listed even if it is not set.
+func (k *Key) isListedWhenUnset() bool {
 	switch {
 	case k.Internal, k.Release == ReleaseOld, k.dynamicOnly(), k.Section == sectionOutside:
 		return false
@@ -69,8 +69,8 @@ func (k *Key) dynamicOnly() bool {
 	return false
 }
 
-// entry returns an Entry with the facts from the key's definition, but without a value.
-func (k *Key) entry() Entry {
+// entryWithoutValue returns an Entry with the facts from the key's definition, but without a value.
+func (k *Key) entryWithoutValue() Entry {
 	e := Entry{Name: k.Name, IsSensitive: k.Sensitive(), ConfigType: k.Type, Source: kmsg.ConfigSourceDefaultConfig}
 	if k.Doc != "" {
 		e.Documentation = &k.Doc
@@ -96,13 +96,13 @@ func (c *Config) brokerEntry(name string, perBroker bool) Entry {
 	// without the prefix can be altered.
 	e := Entry{Name: name, IsSensitive: true, ReadOnly: true, Source: kmsg.ConfigSourceDefaultConfig}
 	if k != nil && k.Section != sectionOutside && k.Release != ReleaseOld {
-		e = k.entry()
+		e = k.entryWithoutValue()
 		e.Name = name
 		e.ReadOnly = listener != "" || k.Dynamic == ReadOnly || k.dynamicOnly()
 	}
 	e.ConfigSynonyms = c.synonyms(name, brokerSynonyms(name), e.IsSensitive)
 	if !perBroker {
-		e.ConfigSynonyms = onlyFrom(e.ConfigSynonyms, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+		e.ConfigSynonyms = filterBySource(e.ConfigSynonyms, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 	}
 	if len(e.ConfigSynonyms) > 0 {
 		e.Source = e.ConfigSynonyms[0].Source
@@ -129,7 +129,7 @@ func (c *Config) isOverridden(name string) bool {
 		if other == name {
 			continue
 		}
-		if s, ok := c.lookup(other); ok && other != baseName(name) &&
+		if s, ok := c.lookup(other); ok && other != nameWithoutListenerPrefix(name) &&
 			(s.Source == kmsg.ConfigSourceDynamicBrokerConfig || s.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig) {
 			return true
 		}
@@ -137,14 +137,14 @@ func (c *Config) isOverridden(name string) bool {
 	return false
 }
 
-func baseName(name string) string {
+func nameWithoutListenerPrefix(name string) string {
 	if k, listener, _ := lookupPrefixed(name); listener != "" {
 		return k.Name
 	}
 	return ""
 }
 
-func onlyFrom(list []Synonym, source kmsg.ConfigSource) []Synonym {
+func filterBySource(list []Synonym, source kmsg.ConfigSource) []Synonym {
 	var kept []Synonym
 	for _, s := range list {
 		if s.Source == source {
@@ -204,7 +204,7 @@ func (c *Config) DescribeTopic(own map[string]string, names []string) []Entry {
 		if (k.Internal && !set) || !isRequested(names, k.Name) {
 			continue
 		}
-		e := k.entry()
+		e := k.entryWithoutValue()
 		if v, ok := c.topicValue(own, k.Name); ok && !e.IsSensitive {
 			e.Value = ptr(k.canonicalValue(v))
 		}
@@ -231,7 +231,7 @@ func (c *Config) DescribeGroup(own map[string]string, names []string) []Entry {
 		if k.Internal && !set || !isRequested(names, k.Name) {
 			continue
 		}
-		e := k.entry()
+		e := k.entryWithoutValue()
 		if !set {
 			v = c.GroupDefault(k.Name)
 		}
@@ -272,7 +272,7 @@ func DescribeClientMetrics(own map[string]string, names []string) []Entry {
 		if !isRequested(names, k.Name) {
 			continue
 		}
-		e := k.entry()
+		e := k.entryWithoutValue()
 		e.Value = ptr(k.Default)
 		if v, set := own[k.Name]; set {
 			e.Value, e.Source = ptr(v), kmsg.ConfigSourceClientMetricsConfig

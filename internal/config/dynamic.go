@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// storeKey reports whether a key belongs to a key store or a trust store.
-func storeKey(name string) bool {
+// isKeyOrTrustStoreKey reports whether a key belongs to a key store or a trust store.
+func isKeyOrTrustStoreKey(name string) bool {
 	switch name {
 	case "ssl.keystore.type", "ssl.keystore.location", "ssl.keystore.password", "ssl.key.password",
 		"ssl.keystore.key", "ssl.keystore.certificate.chain",
@@ -30,7 +30,7 @@ func checkDynamic(name, value string, perBroker bool) error {
 	switch {
 	case listener == "" && k.Dynamic == ReadOnly:
 		why = "Cannot update these configs dynamically"
-	case storeKey(name):
+	case isKeyOrTrustStoreKey(name):
 		why = "These security configs can be dynamically updated only per-listener using the listener prefix"
 	case perBroker:
 	case listener == "" && k.Dynamic == PerBroker,
@@ -55,8 +55,8 @@ var threadKeys = []string{"background.threads", "log.cleaner.threads", "num.io.t
 // stored.
 var fixedAtStart = []string{"listeners", "listener.security.protocol.map"}
 
-// checkThreads checks a change of one thread pool's size.
-func checkThreads(key string, was, want int64) error {
+// checkThreadPoolResize checks a change of one thread pool's size.
+func checkThreadPoolResize(key string, was, want int64) error {
 	bad := func(format string, args ...any) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest, format, args...)
 	}
@@ -81,13 +81,13 @@ func checkThreads(key string, was, want int64) error {
 	return nil
 }
 
-// validateStep checks the rules that compare the configuration in effect with the next one.
-func (c *Config) validateStep(next *Config) error {
+// validateTransition checks the rules that compare the configuration in effect with the next one.
+func (c *Config) validateTransition(next *Config) error {
 	bad := func(format string, args ...any) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest, format, args...)
 	}
 	for _, key := range threadKeys {
-		if err := checkThreads(key, c.int64Value(key), next.int64Value(key)); err != nil {
+		if err := checkThreadPoolResize(key, c.int64Value(key), next.int64Value(key)); err != nil {
 			return err
 		}
 	}
@@ -97,19 +97,19 @@ func (c *Config) validateStep(next *Config) error {
 				v, _ := c.ListenerValue(listener, "", rest)
 				was, _ := strconv.ParseInt(v, 10, 64)
 				want, _ := strconv.ParseInt(values[name], 10, 64)
-				if err := checkThreads(rest, was, want); err != nil {
+				if err := checkThreadPoolResize(rest, was, want); err != nil {
 					return err
 				}
 			}
 		}
 	}
-	if roll, ok := next.firstOf(topicSynonyms("segment.ms")); ok && roll < 1 {
+	if roll, ok := next.firstSetSynonymValue(topicSynonyms("segment.ms")); ok && roll < 1 {
 		return bad("log.roll.ms must be greater than or equal to 1")
 	}
-	if jitter, ok := next.firstOf(topicSynonyms("segment.jitter.ms")); ok && jitter < 0 {
+	if jitter, ok := next.firstSetSynonymValue(topicSynonyms("segment.jitter.ms")); ok && jitter < 0 {
 		return bad("log.roll.jitter.ms must be greater than or equal to 0")
 	}
-	if retention, ok := next.firstOf(topicSynonyms("retention.ms")); ok && retention == 0 {
+	if retention, ok := next.firstSetSynonymValue(topicSynonyms("retention.ms")); ok && retention == 0 {
 		return bad("log.retention.ms must be unlimited (-1) or, greater than or equal to 1")
 	}
 	if low, high := next.int64Value("log.cleaner.min.compaction.lag.ms"), next.int64Value("log.cleaner.max.compaction.lag.ms"); low > high {

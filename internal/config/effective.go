@@ -45,9 +45,9 @@ func (c *Config) Print(all bool) []string {
 	sort.Strings(names)
 	for i, name := range names {
 		s, ok := c.lookup(name)
-		value := s.shown()
+		value := s.displayValue()
 		switch {
-		case sensitiveName(name) && ok:
+		case isSensitiveKey(name) && ok:
 			value = Redacted
 		case !ok:
 			value = "null"

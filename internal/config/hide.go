@@ -22,9 +22,9 @@ func HideURLSecrets(text string) string {
 	return urlQuery().ReplaceAllString(text, "${1}"+Redacted)
 }
 
-// shown returns the value as logs and messages show it. A value from a config provider may be a secret, whatever its key,
+// displayValue returns the value as logs and messages show it. A value from a config provider may be a secret, whatever its key,
 // so the ${...} variable is shown instead.
-func (s Setting) shown() string {
+func (s Setting) displayValue() string {
 	if s.unresolved != "" {
 		return HideURLSecrets(s.unresolved)
 	}

@@ -78,28 +78,28 @@ func (c *Config) HTTPAnonymous(listener string) bool {
 // HTTPPasswordListener returns the name of the Kafka listener whose PLAIN and SCRAM users may log in at an HTTP listener,
 // or "" if there is none.
 func (c *Config) HTTPPasswordListener(http Listener) string {
-	return c.loginListener(http, c.hasPasswords)
+	return c.loginListener(http, c.servesPasswordMechanism)
 }
 
 // HTTPTokenListener returns the name of the Kafka listener whose mechanism OAUTHBEARER checks access tokens for an HTTP
 // listener, or "" if there is none.
 func (c *Config) HTTPTokenListener(http Listener) string {
-	return c.loginListener(http, c.hasTokens)
+	return c.loginListener(http, c.servesOAuthBearer)
 }
 
 func (c *Config) loginListener(http Listener, hasMechanism func(Listener) bool) string {
 	named := strings.ToUpper(c.text(loginListenerKey))
 	for _, l := range c.broker.Listeners {
-		if hasMechanism(l) && (l.Name == named || named == "" && !c.isNarrowerThan(l, http)) {
+		if hasMechanism(l) && (l.Name == named || named == "" && !c.isStricterThanHTTP(l, http)) {
 			return l.Name
 		}
 	}
 	return ""
 }
 
-// isNarrowerThan reports whether a Kafka listener keeps out clients that an HTTP listener would let in with the same
+// isStricterThanHTTP reports whether a Kafka listener keeps out clients that an HTTP listener would let in with the same
 // credentials. Such credentials open HTTP only if barnabas.http.login.listener names their listener.
-func (c *Config) isNarrowerThan(kafka, http Listener) bool {
+func (c *Config) isStricterThanHTTP(kafka, http Listener) bool {
 	hasOther := slices.ContainsFunc(c.broker.Listeners, func(l Listener) bool { return !l.Controller && !l.InterBroker })
 	isForBrokers := kafka.InterBroker && hasOther
 	// Behind a proxy, the address and the certificate that the HTTP listener asks for restrict only the proxy.
@@ -119,11 +119,11 @@ func (c *Config) RequiresCertificate(l Listener) bool {
 	return strings.EqualFold(value, "required")
 }
 
-func (c *Config) hasPasswords(l Listener) bool {
+func (c *Config) servesPasswordMechanism(l Listener) bool {
 	return c.servesMechanism(l, "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 }
 
-func (c *Config) hasTokens(l Listener) bool { return c.servesMechanism(l, "OAUTHBEARER") }
+func (c *Config) servesOAuthBearer(l Listener) bool { return c.servesMechanism(l, "OAUTHBEARER") }
 
 // servesMechanism reports whether a listener of the broker enables one of the named SASL mechanisms.
 func (c *Config) servesMechanism(l Listener, names ...string) bool {
@@ -139,7 +139,7 @@ func (c *Config) checkLoginListener(fail func(key, format string, args ...any)) 
 	if name == "" || !slices.ContainsFunc(listeners, func(l Listener) bool { return !l.Controller }) {
 		return
 	}
-	if l := listeners.Find(name); l == nil || !c.hasPasswords(*l) && !c.hasTokens(*l) {
+	if l := listeners.Find(name); l == nil || !c.servesPasswordMechanism(*l) && !c.servesOAuthBearer(*l) {
 		fail(loginListenerKey, "%s is not a listener of the broker with the mechanism PLAIN, SCRAM or OAUTHBEARER", name)
 	}
 }

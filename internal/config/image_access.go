@@ -60,7 +60,7 @@ func (l *loader) checkImageVariables() {
 		case name == "KAFKA_SSL_TRUSTSTORE_FILENAME", name == "KAFKA_TLS_TRUSTSTORE_FILE":
 			l.requireTrustStores(s)
 		default:
-			if reason := l.imageRestriction(name, value); reason != "" {
+			if reason := l.imageVariableRefusalReason(name, value); reason != "" {
 				l.refuse(s, reason)
 			}
 		}
@@ -71,8 +71,8 @@ func (l *loader) checkImageVariables() {
 	}
 }
 
-// imageRestriction returns why Barnabas refuses a variable of Bitnami's image, or "".
-func (l *loader) imageRestriction(name, value string) string {
+// imageVariableRefusalReason returns why Barnabas refuses a variable of Bitnami's image, or "".
+func (l *loader) imageVariableRefusalReason(name, value string) string {
 	_, isOfListener := clientAuthListener(name)
 	plain, isFile := strings.CutSuffix(name, "_FILE")
 	switch {

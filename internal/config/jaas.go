@@ -76,18 +76,18 @@ func ParseJAASFile(data []byte, property func(name string) (string, bool)) (JAAS
 			return nil, p.fail("section " + name + " is there twice")
 		}
 		seen[name] = true
-		if p.next(); !p.is('{') {
+		if p.next(); !p.atPunctuation('{') {
 			return nil, p.fail("expected { after section " + name)
 		}
 		p.next()
-		for !p.is('}') {
+		for !p.atPunctuation('}') {
 			e, err := p.entry()
 			if err != nil {
 				return nil, err
 			}
 			file[name] = append(file[name], e)
 		}
-		if p.next(); !p.is(';') {
+		if p.next(); !p.atPunctuation(';') {
 			return nil, p.fail("expected ; after } of section " + name)
 		}
 		p.next()
@@ -107,7 +107,9 @@ type jaasParser struct {
 
 func (p *jaasParser) next() { p.token = p.lex.next() }
 
-func (p *jaasParser) is(c byte) bool { return p.token.kind == jaasPunctuation && p.token.text[0] == c }
+func (p *jaasParser) atPunctuation(c byte) bool {
+	return p.token.kind == jaasPunctuation && p.token.text[0] == c
+}
 
 func (p *jaasParser) fail(what string) error {
 	if p.lex.err != nil {
@@ -134,7 +136,7 @@ func (p *jaasParser) entry() (JAASEntry, error) {
 		return JAASEntry{}, p.fail("expected required, requisite, sufficient or optional after the login module")
 	}
 	p.next()
-	for !p.is(';') {
+	for !p.atPunctuation(';') {
 		o, err := p.parseOption()
 		if err != nil {
 			return JAASEntry{}, err
@@ -150,7 +152,7 @@ func (p *jaasParser) parseOption() (JAASOption, error) {
 		return JAASOption{}, p.fail("expected the name of an option, or ; at the end of the entry")
 	}
 	o := JAASOption{Name: p.token.text}
-	if p.next(); !p.is('=') {
+	if p.next(); !p.atPunctuation('=') {
 		// Do not quote the word: it may be part of a password.
 		return JAASOption{}, p.fail("expected = after the name of an option: put values with spaces in double quotes")
 	}
@@ -237,7 +239,7 @@ func (l *jaasLexer) next() jaasToken {
 		}
 	case c >= '0' && c <= '9', c == '.', c == '-':
 		t.kind, t.text = jaasNumber, l.readWord()
-	case l.wordRune() > 0:
+	case l.wordRuneLen() > 0:
 		t.kind, t.text = jaasWord, l.readWord()
 	default:
 		t.kind, t.text = jaasPunctuation, string(c)
@@ -246,9 +248,9 @@ func (l *jaasLexer) next() jaasToken {
 	return t
 }
 
-// wordRune returns the length of the character at pos if a bare word may contain it, and otherwise 0. Like Java's
+// wordRuneLen returns the length of the character at pos if a bare word may contain it, and otherwise 0. Like Java's
 // StreamTokenizer, it treats U+00A0 and all higher characters as letters.
-func (l *jaasLexer) wordRune() int {
+func (l *jaasLexer) wordRuneLen() int {
 	if l.pos >= len(l.text) {
 		return 0
 	}
@@ -269,7 +271,7 @@ func (l *jaasLexer) wordRune() int {
 
 func (l *jaasLexer) readWord() string {
 	start := l.pos
-	for n := l.wordRune(); n > 0; n = l.wordRune() {
+	for n := l.wordRuneLen(); n > 0; n = l.wordRuneLen() {
 		l.pos += n
 	}
 	return l.text[start:l.pos]

@@ -22,8 +22,8 @@ func jvmProperties(getenv func(string) string) map[string]Setting {
 	return properties
 }
 
-// jvmRestriction returns why Barnabas refuses a JVM property that restricts access, or "" for any other property.
-func jvmRestriction(name, value string) string {
+// jvmPropertyRefusalReason returns why Barnabas refuses a JVM property that restricts access, or "" for any other property.
+func jvmPropertyRefusalReason(name, value string) string {
 	isOn := strings.EqualFold(value, "true")
 	switch name {
 	case "com.sun.net.ssl.checkRevocation", "com.sun.security.enableCRLDP", "ocsp.enable", "zookeeper.ssl.crl", "zookeeper.ssl.ocsp":
@@ -51,11 +51,11 @@ func jvmRestriction(name, value string) string {
 	return ""
 }
 
-// checkJVM refuses the JVM properties that restrict access on Apache Kafka and would have no effect here.
-func (l *loader) checkJVM() {
+// checkJVMProperties refuses the JVM properties that restrict access on Apache Kafka and would have no effect here.
+func (l *loader) checkJVMProperties() {
 	for _, name := range slices.Sorted(maps.Keys(l.c.jvm)) {
 		s := l.c.jvm[name]
-		if reason := jvmRestriction(name, s.Value); reason != "" {
+		if reason := jvmPropertyRefusalReason(name, s.Value); reason != "" {
 			l.refuse(s, reason+". Remove the property to start without this restriction")
 		}
 	}

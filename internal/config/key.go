@@ -133,7 +133,7 @@ func lookupPrefixed(name string) (k *Key, listener, rest string) {
 		if k := Lookup(ScopeBroker, rest); k != nil {
 			return k, after[:i], rest
 		}
-		if _, key, ok := strings.Cut(rest, "."); ok && mechanismKey(key) {
+		if _, key, ok := strings.Cut(rest, "."); ok && isPerMechanismKey(key) {
 			return Lookup(ScopeBroker, key), after[:i], rest
 		}
 	}
@@ -142,8 +142,8 @@ func lookupPrefixed(name string) (k *Key, listener, rest string) {
 
 const listenerPrefix = "listener.name."
 
-// mechanismKey reports whether a key can also be set for one mechanism, under listener.name.<l>.<mechanism>.
-func mechanismKey(name string) bool {
+// isPerMechanismKey reports whether a key can also be set for one mechanism, under listener.name.<l>.<mechanism>.
+func isPerMechanismKey(name string) bool {
 	switch name {
 	case "sasl.jaas.config", "sasl.server.callback.handler.class", "sasl.login.callback.handler.class",
 		"sasl.login.class", "connections.max.reauth.ms":

@@ -144,7 +144,7 @@ func (d *declaration) key() (*Key, error) {
 		k.Default = *d.Default
 	}
 	for _, name := range d.Broker {
-		k.synonyms = append(k.synonyms, synonym{name, int64(unitOf(name) / unitOf(d.Broker[0]))})
+		k.synonyms = append(k.synonyms, synonym{name, int64(timeUnitOfKey(name) / timeUnitOfKey(d.Broker[0]))})
 	}
 	if err == nil {
 		k.Valid, err = parseValid(d.Valid, k.Type)

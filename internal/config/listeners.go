@@ -123,9 +123,9 @@ func parseEndpoints(value string) ([]endpoint, error) {
 	return list, nil
 }
 
-// samePortTwice returns a port other than 0 that several entries bind. Two entries may share a port if one has an IPv4
+// findDuplicatePort returns a port other than 0 that several entries bind. Two entries may share a port if one has an IPv4
 // address and the other an IPv6 address.
-func samePortTwice(list []endpoint) (port int, twice bool) {
+func findDuplicatePort(list []endpoint) (port int, twice bool) {
 	byPort := make(map[int][]endpoint)
 	for _, e := range list {
 		if e.port != 0 {
@@ -137,7 +137,7 @@ func samePortTwice(list []endpoint) (port int, twice bool) {
 		if len(same) < 2 {
 			continue
 		}
-		if len(same) == 2 && oneOfEachFamily(same[0].host, same[1].host) {
+		if len(same) == 2 && areIPv4AndIPv6(same[0].host, same[1].host) {
 			continue
 		}
 		return e.port, true
@@ -145,7 +145,7 @@ func samePortTwice(list []endpoint) (port int, twice bool) {
 	return 0, false
 }
 
-func oneOfEachFamily(a, b string) bool {
+func areIPv4AndIPv6(a, b string) bool {
 	x, errX := netip.ParseAddr(a)
 	y, errY := netip.ParseAddr(b)
 	return errX == nil && errY == nil && x.Is4() != y.Is4()
@@ -194,14 +194,14 @@ func (c *Config) listeners(fail func(key, format string, args ...any)) Listeners
 		fail("listeners", "there is no listener to bind")
 		return nil
 	}
-	quorum, port := c.quorumListener(bound)
+	quorum, port := c.implicitControllerListener(bound)
 	if port != 0 {
 		r.controllers = []string{quorum}
 		if !slices.ContainsFunc(bound, func(e endpoint) bool { return e.name == quorum }) {
 			bound = append(bound, endpoint{name: quorum, host: bound[0].host, port: port})
 		}
 	}
-	if port, twice := samePortTwice(bound); twice {
+	if port, twice := findDuplicatePort(bound); twice {
 		fail("listeners", "each listener must have a different port unless exactly one listener has an IPv4 address and the other IPv6 address, %d appears twice", port)
 	}
 	if !r.readProtocols(bound) {
@@ -212,12 +212,12 @@ func (c *Config) listeners(fail func(key, format string, args ...any)) Listeners
 	}
 	list := r.build(bound)
 	if roles := c.list("process.roles"); len(roles) == 0 || slices.Contains(roles, "broker") {
-		r.advertise(list)
+		r.setAdvertisedAddresses(list)
 		r.pickInterBroker(list)
 	} else {
 		controllers := r
 		controllers.fail = func(string, string, ...any) {} // ignore errors: a pure controller needs no listener for clients
-		controllers.advertise(list)
+		controllers.setAdvertisedAddresses(list)
 	}
 	r.checkNames(list)
 	return list
@@ -326,15 +326,15 @@ func (r *listenerRules) build(bound []endpoint) Listeners {
 		}
 		l := Listener{Name: e.name, Host: e.host, Port: e.port, Protocol: p,
 			Controller: slices.Contains(r.controllers, e.name)}
-		l.MaxConnections = r.limit(e.name, "max.connections")
-		l.MaxCreateRate = r.limit(e.name, "max.connection.creation.rate")
+		l.MaxConnections = r.numericOverride(e.name, "max.connections")
+		l.MaxCreateRate = r.numericOverride(e.name, "max.connection.creation.rate")
 		list = append(list, l)
 	}
 	return list
 }
 
-// limit returns a listener's own value of a numeric key, or -1 if it has none.
-func (r *listenerRules) limit(listener, key string) int {
+// numericOverride returns a listener's own value of a numeric key, or -1 if it has none.
+func (r *listenerRules) numericOverride(listener, key string) int {
 	s, _ := r.c.lookup(listenerPrefix + lower(listener) + "." + key)
 	if n, err := strconv.Atoi(s.Value); err == nil {
 		return n
@@ -342,7 +342,7 @@ func (r *listenerRules) limit(listener, key string) int {
 	return -1
 }
 
-func (r *listenerRules) advertise(list Listeners) {
+func (r *listenerRules) setAdvertisedAddresses(list Listeners) {
 	value := r.c.advertisedValue()
 	explicit := value != ""
 	if !explicit {

@@ -148,7 +148,7 @@ func FuzzParseEndpoints(f *testing.F) {
 				t.Fatalf("%q gave %+v", listeners, e)
 			}
 		}
-		samePortTwice(list)
+		findDuplicatePort(list)
 		_, _ = parseProtocolMap(protocols)
 	})
 }

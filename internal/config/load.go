@@ -109,11 +109,11 @@ func load(o Options) (*loader, error) {
 	if err := l.c.resolveProviders(o); err != nil {
 		l.problems = append(l.problems, err...)
 	}
-	for _, s := range l.c.inFileOrder() {
-		l.check(s)
+	for _, s := range l.c.settingsInFileOrder() {
+		l.checkSetting(s)
 	}
-	l.crossCheckRest()
-	l.checkJVM()
+	l.crossCheckValidSettings()
+	l.checkJVMProperties()
 	l.checkImageVariables()
 	if len(l.problems) > 0 {
 		return l, l.problems
@@ -122,16 +122,16 @@ func load(o Options) (*loader, error) {
 	return l, nil
 }
 
-// crossCheckRest applies the rules that span several keys, ignoring settings that are invalid on their own. It does not
+// crossCheckValidSettings applies the rules that span several keys, ignoring settings that are invalid on their own. It does not
 // report problems that are only a consequence of an invalid setting.
-func (l *loader) crossCheckRest() {
+func (l *loader) crossCheckValidSettings() {
 	wrong := l.problems
 	for _, p := range wrong {
 		delete(l.c.static, p.Name)
 	}
 	l.problems = nil
-	l.c.mirrorID()
-	l.crossCheck(len(wrong) == 0)
+	l.c.mirrorNodeAndBrokerID()
+	l.crossCheckAndBuild(len(wrong) == 0)
 	for _, p := range l.problems {
 		if !slices.ContainsFunc(wrong, func(w *Problem) bool { return w.Name == p.Name || strings.Contains(p.Reason, w.Name) }) {
 			wrong = append(wrong, p)
@@ -194,8 +194,8 @@ func (l *loader) set(s Setting) {
 	l.c.static[s.Name] = s
 }
 
-// mirrorID copies node.id to broker.id, or the other way round, if only one of them is set.
-func (c *Config) mirrorID() {
+// mirrorNodeAndBrokerID copies node.id to broker.id, or the other way round, if only one of them is set.
+func (c *Config) mirrorNodeAndBrokerID() {
 	node, hasNode := c.static["node.id"]
 	broker, hasBroker := c.static["broker.id"]
 	switch {
@@ -208,8 +208,8 @@ func (c *Config) mirrorID() {
 	}
 }
 
-// inFileOrder returns the static settings: first those of the file by line, then the others by name.
-func (c *Config) inFileOrder() []Setting {
+// settingsInFileOrder returns the static settings: first those of the file by line, then the others by name.
+func (c *Config) settingsInFileOrder() []Setting {
 	list := make([]Setting, 0, len(c.static))
 	for _, name := range sortedKeys(c.static) {
 		list = append(list, c.static[name])
@@ -229,7 +229,7 @@ func (l *loader) addNote(kind NoteKind, s Setting, format string, args ...any) {
 
 func (l *loader) fail(s Setting, allowed, format string, args ...any) {
 	l.problems = append(l.problems, &Problem{Setting: s, Reason: fmt.Sprintf(format, args...), Allowed: allowed,
-		secret: sensitiveName(s.Name)})
+		secret: isSensitiveKey(s.Name)})
 }
 
 // failKey reports a problem with the effective value of a key, together with where the key was set.
@@ -238,8 +238,8 @@ func (l *loader) failKey(key, format string, args ...any) {
 	l.fail(s, "", format, args...)
 }
 
-// check checks one setting against its entry in the table of known keys.
-func (l *loader) check(s Setting) {
+// checkSetting checks one setting against its entry in the table of known keys.
+func (l *loader) checkSetting(s Setting) {
 	k, listener, _ := lookupPrefixed(s.Name)
 	if k == nil {
 		l.reportUnknownKey(s)
@@ -319,11 +319,11 @@ const minKeyLineLength = 32
 // reportUnknownKey reports a key that is not in the table, unless it belongs to a plug-in of Apache Kafka or comes from a helper
 // variable of a container image.
 func (l *loader) reportUnknownKey(s Setting) {
-	if reason := l.c.pluginRestriction(s); reason != "" {
+	if reason := l.c.pluginKeyRefusalReason(s); reason != "" {
 		l.refuse(s, reason)
 		return
 	}
-	if pluginKey(s.Name) || s.File == FromEnvironment {
+	if isPluginKey(s.Name) || s.File == FromEnvironment {
 		return
 	}
 	if len(s.Name) >= minKeyLineLength && !strings.Contains(s.Name, ".") {
@@ -343,8 +343,8 @@ func (l *loader) reportUnknownKey(s Setting) {
 	l.notes = append(l.notes, n)
 }
 
-// pluginRestriction returns why Barnabas refuses a key outside the table that restricts access, or "" for any other key.
-func (c *Config) pluginRestriction(s Setting) string {
+// pluginKeyRefusalReason returns why Barnabas refuses a key outside the table that restricts access, or "" for any other key.
+func (c *Config) pluginKeyRefusalReason(s Setting) string {
 	switch {
 	case s.Name == "authorizer.zookeeper.url" && s.Value != c.static["zookeeper.connect"].Value:
 		return "Barnabas reads ACLs from the cluster's own metadata, so the ACLs in this ZooKeeper would not apply"
@@ -354,8 +354,8 @@ func (c *Config) pluginRestriction(s Setting) string {
 	return ""
 }
 
-// pluginKey reports whether a key belongs to a family that plug-ins read. The table does not list these keys.
-func pluginKey(name string) bool {
+// isPluginKey reports whether a key belongs to a family that plug-ins read. The table does not list these keys.
+func isPluginKey(name string) bool {
 	for _, prefix := range []string{"config.providers.", "authorizer.zookeeper.", "metrics.jmx.", "metrics.context.",
 		"kafka.csv.metrics.", "rsm.config.", "rlmm.config.", "cruise.control.metrics.", "prometheus.metrics.reporter.",
 		"client.quota.callback.static.", "strimzi.", "opa.authorizer.", "confluent.", "remote.log.metadata."} {
@@ -366,9 +366,9 @@ func pluginKey(name string) bool {
 	return false
 }
 
-// sensitiveName reports whether the value of a key must not be shown, because it is a password or because the key is
+// isSensitiveKey reports whether the value of a key must not be shown, because it is a password or because the key is
 // unknown. An unknown key may be a misspelt password.
-func sensitiveName(name string) bool {
+func isSensitiveKey(name string) bool {
 	k := LookupBroker(name)
 	return k == nil || k.Sensitive()
 }

@@ -20,7 +20,7 @@ func (p *Problem) Error() string {
 		b.WriteString(at + ": ")
 	}
 	if p.Name != "" {
-		value := p.shown()
+		value := p.displayValue()
 		if p.secret {
 			value = Redacted
 		}

@@ -43,18 +43,18 @@ func (c *Config) Weaknesses() []Weakness {
 		}
 		local := isLoopback(l.Host)
 		allLocal = allLocal && local
-		anyAuthenticates = c.weakListener(l, func(key, format string, args ...any) { add(local, key, format, args...) }) || anyAuthenticates
+		anyAuthenticates = c.reportListenerWeaknesses(l, func(key, format string, args ...any) { add(local, key, format, args...) }) || anyAuthenticates
 	}
 	for i := range c.broker.HTTPListeners {
-		c.weakHTTP(httpListenersKey, &c.broker.HTTPListeners[i], add)
+		c.reportHTTPWeaknesses(httpListenersKey, &c.broker.HTTPListeners[i], add)
 	}
 	if l := c.broker.Console; l != nil {
-		c.weakHTTP(consoleListenerKey, l, add)
+		c.reportHTTPWeaknesses(consoleListenerKey, l, add)
 	}
 	if l := c.broker.Metrics; l != nil {
-		c.weakHTTP(metricsListenerKey, l, add)
+		c.reportHTTPWeaknesses(metricsListenerKey, l, add)
 	}
-	c.weakControllers(add)
+	c.reportControllerWeaknesses(add)
 	a := c.broker.Authorization
 	if a.ClassName == "" {
 		add(allLocal || !anyAuthenticates, "authorizer.class.name", "there is no authorizer: every client may do everything")
@@ -76,23 +76,23 @@ func (c *Config) Weaknesses() []Weakness {
 	return list
 }
 
-// weakHTTP reports the weaknesses of an HTTP listener.
-func (c *Config) weakHTTP(key string, l *Listener, add func(local bool, key, format string, args ...any)) {
+// reportHTTPWeaknesses reports the weaknesses of an HTTP listener.
+func (c *Config) reportHTTPWeaknesses(key string, l *Listener, add func(local bool, key, format string, args ...any)) {
 	local, at := isLoopback(l.Host), net.JoinHostPort(l.Host, strconv.Itoa(l.Port))
 	if l.Protocol == Plaintext {
 		add(local, key, "the HTTP listener (%s) does not encrypt: passwords are sent in clear text", at)
 	} else {
-		c.weakTLS(l, l.Name+" ("+at+")", func(key, format string, args ...any) { add(local, key, format, args...) })
+		c.reportTLSWeaknesses(l, l.Name+" ("+at+")", func(key, format string, args ...any) { add(local, key, format, args...) })
 	}
 	if c.HTTPAnonymous(l.Name) {
 		add(local, key, "the listener %s (%s) serves clients that have not logged in", l.Name, at)
 	}
 }
 
-// weakControllers reports weaknesses of the connections between the cluster's nodes and its controllers. All metadata
+// reportControllerWeaknesses reports weaknesses of the connections between the cluster's nodes and its controllers. All metadata
 // goes over these connections, and a client that can open one can change it. If there is a cluster secret, the
 // listener's own protocol does not matter.
-func (c *Config) weakControllers(add func(local bool, key, format string, args ...any)) {
+func (c *Config) reportControllerWeaknesses(add func(local bool, key, format string, args ...any)) {
 	const key = "barnabas.cluster.secret"
 	m := &c.broker.Metadata
 	i := slices.IndexFunc(c.broker.Listeners, func(l Listener) bool { return l.Controller })
@@ -105,7 +105,7 @@ func (c *Config) weakControllers(add func(local bool, key, format string, args .
 		l = &c.broker.Listeners[i]
 		local = isLoopback(l.Host)
 		if l.Protocol.TLS() {
-			c.weakListener(l, func(key, format string, args ...any) { add(local, key, format, args...) })
+			c.reportListenerWeaknesses(l, func(key, format string, args ...any) { add(local, key, format, args...) })
 		}
 	}
 	switch l.Protocol {
@@ -116,8 +116,8 @@ func (c *Config) weakControllers(add func(local bool, key, format string, args .
 	}
 }
 
-// settingsOf returns functions that give the value of a setting for a listener, and the key under which it is set.
-func (c *Config) settingsOf(l *Listener) (value, key func(name string) string) {
+// listenerSettingLookups returns functions that give the value of a setting for a listener, and the key under which it is set.
+func (c *Config) listenerSettingLookups(l *Listener) (value, key func(name string) string) {
 	prefixed := listenerPrefix + lower(l.Name) + "."
 	value = func(name string) string { v, _ := c.ListenerValue(l.Name, "", name); return v }
 	key = func(name string) string {
@@ -129,10 +129,10 @@ func (c *Config) settingsOf(l *Listener) (value, key func(name string) string) {
 	return value, key
 }
 
-// weakListener reports the weaknesses of one listener, and returns whether the listener authenticates its clients.
-func (c *Config) weakListener(l *Listener, add func(key, format string, args ...any)) (authenticates bool) {
+// reportListenerWeaknesses reports the weaknesses of one listener, and returns whether the listener authenticates its clients.
+func (c *Config) reportListenerWeaknesses(l *Listener, add func(key, format string, args ...any)) (authenticates bool) {
 	at := l.Name + " (" + net.JoinHostPort(l.Host, strconv.Itoa(l.Port)) + ")"
-	value, key := c.settingsOf(l)
+	value, key := c.listenerSettingLookups(l)
 	optional := c.ListenerSwitch(l.Name, "barnabas.tls.optional.enable")
 	switch l.Protocol {
 	case Plaintext:
@@ -159,7 +159,7 @@ func (c *Config) weakListener(l *Listener, add func(key, format string, args ...
 		add(key("barnabas.tls.optional.enable"), "listener %s also serves clients without TLS", at)
 	}
 	if l.Protocol.TLS() {
-		c.weakTLS(l, at, add)
+		c.reportTLSWeaknesses(l, at, add)
 	}
 	if !l.Protocol.SASL() {
 		return authenticates
@@ -169,7 +169,7 @@ func (c *Config) weakListener(l *Listener, add func(key, format string, args ...
 		authenticates = false
 	}
 	if slices.Contains(SplitCSV(value("sasl.enabled.mechanisms")), "OAUTHBEARER") {
-		c.weakBearer(l, at, add)
+		c.reportBearerWeaknesses(l, at, add)
 	}
 	return authenticates
 }
@@ -178,8 +178,8 @@ func (c *Config) weakListener(l *Listener, add func(key, format string, args ...
 // with modes that have known attacks.
 var weakCiphers = []string{"_RC4_", "_3DES_", "_CBC_", "TLS_RSA_", "SSL_RSA_"}
 
-func (c *Config) weakTLS(l *Listener, at string, add func(key, format string, args ...any)) {
-	value, key := c.settingsOf(l)
+func (c *Config) reportTLSWeaknesses(l *Listener, at string, add func(key, format string, args ...any)) {
+	value, key := c.listenerSettingLookups(l)
 	for _, version := range SplitCSV(value("ssl.enabled.protocols")) {
 		if version == "TLSv1" || version == "TLSv1.1" {
 			add(key("ssl.enabled.protocols"), "listener %s allows %s", at, version)
@@ -197,7 +197,7 @@ func (c *Config) weakTLS(l *Listener, at string, add func(key, format string, ar
 
 // trustsSystemCAs reports whether a listener with TLS asks for client certificates and has no trust store.
 func (c *Config) trustsSystemCAs(l *Listener) bool {
-	value, _ := c.settingsOf(l)
+	value, _ := c.listenerSettingLookups(l)
 	auth := value("ssl.client.auth")
 	if l.Protocol.SASL() && !c.IsSet(listenerPrefix+lower(l.Name)+".ssl.client.auth") {
 		auth = "none"
@@ -205,7 +205,7 @@ func (c *Config) trustsSystemCAs(l *Listener) bool {
 	return auth != "" && auth != "none" && value("ssl.truststore.location") == "" && value("ssl.truststore.certificates") == ""
 }
 
-func (c *Config) weakBearer(l *Listener, at string, add func(key, format string, args ...any)) {
+func (c *Config) reportBearerWeaknesses(l *Listener, at string, add func(key, format string, args ...any)) {
 	value := func(name string) string {
 		v, _ := c.ListenerValue(l.Name, "OAUTHBEARER", "sasl.oauthbearer."+name)
 		return v
@@ -241,8 +241,8 @@ func (c *Config) CheckProfile() error {
 	return nil
 }
 
-// checkProfile reports all weaknesses as problems if security.profile is strict.
-func (l *loader) checkProfile() {
+// enforceStrictProfile reports all weaknesses as problems if security.profile is strict.
+func (l *loader) enforceStrictProfile() {
 	if !l.c.IsStrict() {
 		return
 	}

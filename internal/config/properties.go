@@ -160,7 +160,7 @@ func unescape(text []byte, decode func([]byte) ([]uint16, int)) (string, error) 
 		case 'f':
 			units = append(units, '\f')
 		case 'u':
-			u, ok := hex4(text[i+1:])
+			u, ok := parseFourHexDigits(text[i+1:])
 			if !ok {
 				// Do not quote the text: it may be a password.
 				return "", errors.New(`malformed \uxxxx escape: write a backslash as two`)
@@ -178,7 +178,7 @@ func unescape(text []byte, decode func([]byte) ([]uint16, int)) (string, error) 
 	return string(utf16.Decode(units)), nil
 }
 
-func hex4(b []byte) (uint16, bool) {
+func parseFourHexDigits(b []byte) (uint16, bool) {
 	if len(b) < 4 {
 		return 0, false
 	}

@@ -47,7 +47,7 @@ func (c *Config) resolveProviders(o Options) Problems {
 		}
 		value, err := expandVariables(s.Value, providers)
 		if err != nil {
-			problems = append(problems, &Problem{Setting: s, Reason: err.Error(), secret: sensitiveName(name)})
+			problems = append(problems, &Problem{Setting: s, Reason: err.Error(), secret: isSensitiveKey(name)})
 			continue
 		}
 		if value != s.Value {
@@ -97,9 +97,9 @@ func (c *Config) provider(alias string, o Options) (provider, *Problem) {
 	}
 	switch s.Value {
 	case fileProvider:
-		return fileValues(o, paths), nil
+		return newFileProvider(o, paths), nil
 	case directoryProvider:
-		return directoryValues(o, paths), nil
+		return newDirectoryProvider(o, paths), nil
 	case envProvider:
 		pattern := param("allowlist.pattern")
 		if pattern == "" {
@@ -109,7 +109,7 @@ func (c *Config) provider(alias string, o Options) (provider, *Problem) {
 		if err != nil {
 			return nil, &Problem{Setting: c.static["config.providers."+alias+".param.allowlist.pattern"], Reason: err.Error()}
 		}
-		return envValues(o, re), nil
+		return newEnvProvider(o, re), nil
 	}
 	return nil, &Problem{Setting: s, Reason: "Barnabas does not have this config provider",
 		Allowed: strings.Join([]string{fileProvider, directoryProvider, envProvider}, ", ")}
@@ -129,7 +129,7 @@ func isInAllowedDir(path string, allowed []string) bool {
 	return false
 }
 
-func fileValues(o Options, allowed []string) provider {
+func newFileProvider(o Options, allowed []string) provider {
 	files := make(map[string]map[string]string)
 	return func(path, key string) (string, error) {
 		if path == "" || !isInAllowedDir(path, allowed) {
@@ -157,7 +157,7 @@ func fileValues(o Options, allowed []string) provider {
 	}
 }
 
-func directoryValues(o Options, allowed []string) provider {
+func newDirectoryProvider(o Options, allowed []string) provider {
 	return func(path, key string) (string, error) {
 		// The key is a file's name, not a path out of the directory.
 		if path == "" || key == "" || key != filepath.Base(key) || key == ".." || !isInAllowedDir(path, allowed) {
@@ -184,7 +184,7 @@ func directoryValues(o Options, allowed []string) provider {
 	}
 }
 
-func envValues(o Options, allowed *regexp.Regexp) provider {
+func newEnvProvider(o Options, allowed *regexp.Regexp) provider {
 	return func(path, key string) (string, error) {
 		if path != "" {
 			return "", fmt.Errorf("a variable of an environment provider must not have a path, but this one has: %s", path)

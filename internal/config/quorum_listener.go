@@ -5,12 +5,12 @@ import "slices"
 // quorumName is the default name of the controller listener.
 const quorumName = "CONTROLLER"
 
-// quorumListener returns the name and the port of the controller listener if neither process.roles nor
+// implicitControllerListener returns the name and the port of the controller listener if neither process.roles nor
 // controller.listener.names is set. The port is then the one in this node's entry of controller.quorum.voters, where the
 // other nodes connect. port is 0 if there is no such listener. In that case the node is standalone or a non-voting broker
-// (see followsQuorum), or checkQuorum refuses the configuration.
-func (c *Config) quorumListener(bound []endpoint) (name string, port int) {
-	if !c.namesQuorumOnly() || c.text("barnabas.cluster.secret") == "" {
+// (see isImplicitNonVoter), or checkControllersReachable refuses the configuration.
+func (c *Config) implicitControllerListener(bound []endpoint) (name string, port int) {
+	if !c.isClusteredByQuorumOnly() || c.text("barnabas.cluster.secret") == "" {
 		return "", 0
 	}
 	id := c.nodeID()
@@ -25,18 +25,18 @@ func (c *Config) quorumListener(bound []endpoint) (name string, port int) {
 	return "", 0
 }
 
-// namesQuorumOnly reports whether controller.quorum.voters or controller.quorum.bootstrap.servers is the only setting that
+// isClusteredByQuorumOnly reports whether controller.quorum.voters or controller.quorum.bootstrap.servers is the only setting that
 // makes this node part of a cluster.
-func (c *Config) namesQuorumOnly() bool {
+func (c *Config) isClusteredByQuorumOnly() bool {
 	return len(c.list("process.roles")) == 0 && c.text("zookeeper.connect") == "" && c.text("controller.listener.names") == "" &&
 		len(c.list("controller.quorum.voters"))+len(c.list("controller.quorum.bootstrap.servers")) > 0
 }
 
-// followsQuorum reports whether this node is a non-voting broker. That is the case if controller.quorum.voters does not
+// isImplicitNonVoter reports whether this node is a non-voting broker. That is the case if controller.quorum.voters does not
 // list it, and neither process.roles nor controller.listener.names is set. This rule lets all nodes of a cluster use the
 // same list of voters.
-func (c *Config) followsQuorum() bool {
-	if !c.namesQuorumOnly() || c.text("barnabas.cluster.secret") == "" || c.nodeID() < 0 || len(c.list("controller.quorum.voters")) == 0 {
+func (c *Config) isImplicitNonVoter() bool {
+	if !c.isClusteredByQuorumOnly() || c.text("barnabas.cluster.secret") == "" || c.nodeID() < 0 || len(c.list("controller.quorum.voters")) == 0 {
 		return false
 	}
 	return !slices.ContainsFunc(c.list("controller.quorum.voters"), func(entry string) bool {
@@ -45,11 +45,11 @@ func (c *Config) followsQuorum() bool {
 	})
 }
 
-// checkQuorum refuses settings that name other controllers but give this node no way to reach them. Such a node would
+// checkControllersReachable refuses settings that name other controllers but give this node no way to reach them. Such a node would
 // form a cluster of its own, and clients that know several nodes would write to several clusters.
-func (l *loader) checkQuorum() {
+func (l *loader) checkControllersReachable() {
 	c := l.c
-	if !c.namesQuorumOnly() {
+	if !c.isClusteredByQuorumOnly() {
 		return
 	}
 	voters := c.list("controller.quorum.voters")
@@ -70,7 +70,7 @@ func (l *loader) checkQuorum() {
 	case !others:
 	case id < 0:
 		l.failKey("controller.quorum.voters", "names other nodes: node.id must say which of them this one is")
-	case c.followsQuorum():
+	case c.isImplicitNonVoter():
 	case c.text("barnabas.cluster.secret") == "":
 		l.failKey("controller.quorum.voters", "names other nodes, and barnabas.cluster.secret is not set. Give all nodes the same secret (`openssl rand -hex 32` generates one), or name a controller listener in controller.listener.names")
 	default:

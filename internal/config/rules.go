@@ -2,17 +2,17 @@ package config
 
 import "slices"
 
-// crossCheck applies the rules that span several keys, and then builds the [Broker] struct from the settings. It skips that
+// crossCheckAndBuild applies the rules that span several keys, and then builds the [Broker] struct from the settings. It skips that
 // step if there are problems, or if complete is false, which means that invalid settings were dropped earlier.
-func (l *loader) crossCheck(complete bool) {
+func (l *loader) crossCheckAndBuild(complete bool) {
 	c := l.c
 	l.checkIdentity()
 	l.checkLimits()
-	if zeroRetention, ok := c.firstOf(topicSynonyms("retention.ms")); ok && zeroRetention == 0 {
-		l.failKey(c.firstSet(topicSynonyms("retention.ms")), "log retention must be unlimited (negative) or greater than 0")
+	if zeroRetention, ok := c.firstSetSynonymValue(topicSynonyms("retention.ms")); ok && zeroRetention == 0 {
+		l.failKey(c.firstSetSynonymName(topicSynonyms("retention.ms")), "log retention must be unlimited (negative) or greater than 0")
 	}
-	if roll, ok := c.firstOf(topicSynonyms("segment.ms")); ok && roll < 1 {
-		l.failKey(c.firstSet(topicSynonyms("segment.ms")), "must be at least 1 ms")
+	if roll, ok := c.firstSetSynonymValue(topicSynonyms("segment.ms")); ok && roll < 1 {
+		l.failKey(c.firstSetSynonymName(topicSynonyms("segment.ms")), "must be at least 1 ms")
 	}
 	l.checkListeners()
 	c.httpListeners(l.failKey)
@@ -33,13 +33,13 @@ func (l *loader) crossCheck(complete bool) {
 	if len(l.problems) > 0 || !complete {
 		return
 	}
-	c.broker = c.buildView(nil)
+	c.broker = c.buildTypedSettings(nil)
 	c.parseDefaults()
-	l.checkProfile()
+	l.enforceStrictProfile()
 }
 
-// firstSet returns the name of the first synonym that is set. If none is set, it returns the name of the first synonym.
-func (c *Config) firstSet(synonyms []synonym) string {
+// firstSetSynonymName returns the name of the first synonym that is set. If none is set, it returns the name of the first synonym.
+func (c *Config) firstSetSynonymName(synonyms []synonym) string {
 	for _, s := range synonyms {
 		if c.IsSet(s.name) {
 			return s.name
@@ -62,7 +62,7 @@ func (l *loader) checkIdentity() {
 		if v, ok := c.Value("zookeeper.connect"); ok && v != "" {
 			l.checkZooKeeper()
 		}
-		l.checkQuorum()
+		l.checkControllersReachable()
 		return
 	}
 	l.checkKRaft(roles)
@@ -145,7 +145,7 @@ func (l *loader) checkLimits() {
 		}
 	}
 	const tags = "group.streams.rack.aware.assignment.tags"
-	if reason := refuseAssignmentTags(tags, c.list(tags)); reason != "" {
+	if reason := assignmentTagsProblem(tags, c.list(tags)); reason != "" {
 		l.failKey(tags, "%s", reason)
 	}
 	if p := c.list("group.coordinator.rebalance.protocols"); !slices.Contains(p, "classic") {

@@ -26,8 +26,8 @@ func (s synonym) convert(n int64) int64 {
 	return n * s.factor
 }
 
-// unitOf returns the time unit of a key, which it infers from the suffix of the name.
-func unitOf(name string) time.Duration {
+// timeUnitOfKey returns the time unit of a key, which it infers from the suffix of the name.
+func timeUnitOfKey(name string) time.Duration {
 	switch name[strings.LastIndexByte(name, '.')+1:] {
 	case "hours":
 		return time.Hour
@@ -60,12 +60,12 @@ func groupSynonym(name string) string {
 // listener.name.<l>.<key> the key itself and the plain key.
 func brokerSynonyms(name string) []string {
 	for _, topicKey := range []string{"retention.ms", "segment.ms", "segment.jitter.ms"} {
-		if group := names(topicSynonyms(topicKey)); slices.Contains(group, name) {
+		if group := synonymNames(topicSynonyms(topicKey)); slices.Contains(group, name) {
 			return group
 		}
 	}
 	if name == "log.flush.interval.ms" {
-		return names(topicSynonyms("flush.ms"))
+		return synonymNames(topicSynonyms("flush.ms"))
 	}
 	if k, listener, _ := lookupPrefixed(name); k != nil && listener != "" {
 		return []string{name, k.Name}
@@ -73,7 +73,7 @@ func brokerSynonyms(name string) []string {
 	return []string{name}
 }
 
-func names(group []synonym) []string {
+func synonymNames(group []synonym) []string {
 	list := make([]string, len(group))
 	for i, s := range group {
 		list[i] = s.name

@@ -175,7 +175,7 @@ func TestTopicSynonymsAreApaches(t *testing.T) {
 		}
 		for name, want := range all.Synonyms {
 			known[name] = true
-			if got := names(topicSynonyms(name)); strings.Join(got, " ") != strings.Join(want, " ") {
+			if got := synonymNames(topicSynonyms(name)); strings.Join(got, " ") != strings.Join(want, " ") {
 				t.Errorf("%s: %v, want %v", name, got, want)
 			}
 		}

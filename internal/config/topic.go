@@ -48,10 +48,10 @@ func (c *Config) Topic(overrides map[string]string) *log.Config {
 	if len(overrides) == 0 {
 		return c.topicDefault
 	}
-	return c.topic(overrides)
+	return c.topicLogConfig(overrides)
 }
 
-func (c *Config) topic(overrides map[string]string) *log.Config {
+func (c *Config) topicLogConfig(overrides map[string]string) *log.Config {
 	t := topicView{c, overrides}
 	policy := t.list("cleanup.policy")
 	cfg := &log.Config{
@@ -150,7 +150,7 @@ func (c *Config) parseDefaults() {
 		}
 		c.topicParsed[k.Name] = p
 	}
-	c.topicDefault = c.topic(nil)
+	c.topicDefault = c.topicLogConfig(nil)
 }
 
 func (t topicView) int64Value(name string) int64 { n, _ := t.parsedValue(name).(int64); return n }

@@ -36,4 +36,4 @@ type Constraint struct {
 // String returns the rule as Kafka's own documentation writes it, or "" if any value will do.
 func (v Constraint) String() string { return v.Text }
 
-func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
+func formatFloat(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }

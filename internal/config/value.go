@@ -152,20 +152,20 @@ func (v Constraint) checkNumber(f float64, shown func() string) error {
 		return nil
 	}
 	for _, or := range v.Or {
-		if number(f) == or {
+		if formatFloat(f) == or {
 			return nil
 		}
 	}
 	reason := ""
 	switch below, above := f < v.Min, v.Max != noMax && f > v.Max; {
 	case (below || above) && len(v.Or) > 0 && v.Max != noMax:
-		reason = fmt.Sprintf("Value must be between %s and %s or equal to %s", number(v.Min), number(v.Max), v.Or[0])
+		reason = fmt.Sprintf("Value must be between %s and %s or equal to %s", formatFloat(v.Min), formatFloat(v.Max), v.Or[0])
 	case below && len(v.Or) > 0:
 		reason = "Value can be -1 or greater than 0"
 	case below:
-		reason = "Value must be at least " + number(v.Min)
+		reason = "Value must be at least " + formatFloat(v.Min)
 	case above:
-		reason = "Value must be no more than " + number(v.Max)
+		reason = "Value must be no more than " + formatFloat(v.Max)
 	default:
 		return nil
 	}
@@ -181,7 +181,7 @@ func (v Constraint) checkList(list []string, name string) error {
 			}
 		}
 	case ValidThrottledReplicas:
-		if !throttledReplicas(list) {
+		if !isValidThrottledReplicas(list) {
 			return &valueError{"[" + strings.Join(list, ", ") + "]", name +
 				" must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."}
 		}
@@ -209,7 +209,7 @@ func (v Constraint) checkText(value string) error {
 			return &valueError{value, "String must be non-empty"}
 		}
 	case ValidVersion:
-		if !knownVersion(value) {
+		if !isKnownKafkaVersion(value) {
 			return &valueError{value, "Version " + value + " is not a valid version"}
 		}
 	case ValidOffsetReset:
@@ -247,8 +247,8 @@ func ParseISODuration(s string) (d time.Duration, ok bool) {
 	return time.Duration(min(seconds, most) * float64(time.Second)), true
 }
 
-// throttledReplicas reports whether the list is empty, a single *, or consists of partition:broker pairs.
-func throttledReplicas(list []string) bool {
+// isValidThrottledReplicas reports whether the list is empty, a single *, or consists of partition:broker pairs.
+func isValidThrottledReplicas(list []string) bool {
 	if len(list) == 1 && (list[0] == "*" || list[0] == "none") {
 		return list[0] == "*"
 	}
@@ -329,9 +329,9 @@ func splitHostPort(s string) (host string, port int, ok bool) {
 	return host, port, host != ""
 }
 
-// knownVersion reports whether s names a known release of Kafka. It accepts short forms (2.8, 0.10.0), patch releases
+// isKnownKafkaVersion reports whether s names a known release of Kafka. It accepts short forms (2.8, 0.10.0), patch releases
 // (2.8.1) and internal versions (2.8-IV1). It does not check that the release had an internal version with that number.
-func knownVersion(s string) bool {
+func isKnownKafkaVersion(s string) bool {
 	segments := strings.Split(s, ".")
 	want := 2
 	if strings.HasPrefix(s, "0.") {

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// buildView builds the [Broker] struct, which holds the settings as typed fields. If the settings yield no listeners, it keeps
+// buildTypedSettings builds the [Broker] struct, which holds the settings as typed fields. If the settings yield no listeners, it keeps
 // those of the previous struct (the argument before), because listeners do not change while a broker runs.
-func (c *Config) buildView(before *Broker) *Broker {
+func (c *Config) buildTypedSettings(before *Broker) *Broker {
 	b := new(Broker)
 	fillTaggedFields(reflect.ValueOf(b).Elem(), c.parsedValue)
 
@@ -40,7 +40,7 @@ func (c *Config) buildView(before *Broker) *Broker {
 	if roles := c.list("process.roles"); len(roles) > 0 {
 		m.NoBroker, m.NoController = !slices.Contains(roles, "broker"), !slices.Contains(roles, "controller")
 	}
-	m.NoController = m.NoController || c.followsQuorum()
+	m.NoController = m.NoController || c.isImplicitNonVoter()
 	m.ControllerListener, m.ControllerProtocol = c.controllerListener()
 	m.Controllers = c.controllers()
 	b.Group.StreamsDescriptions = c.text("group.streams.topology.description.plugin.class") == "org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin"
@@ -65,7 +65,7 @@ func fillTaggedFields(into reflect.Value, parsed func(key string) any) {
 		case nil:
 		case int64:
 			if field.Type() == reflect.TypeFor[time.Duration]() {
-				v = int64(durationOf(v, unitOf(key)))
+				v = int64(durationOf(v, timeUnitOfKey(key)))
 			}
 			field.SetInt(v)
 		default:

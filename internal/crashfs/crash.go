@@ -46,72 +46,72 @@ func (d *Disk) AfterPowerCut(seed uint64) *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := rand.New(rand.NewPCG(seed, 0))
-	c := powerCut{order: d.order, seed: seed, contents: contents(r.IntN(4))}
+	c := powerCut{order: d.order, seed: seed, contents: unsyncedDataPolicy(r.IntN(4))}
 	for _, committed := range d.committed {
-		c.committed = append(c.committed, committed+firstPart(r, d.seq-committed))
+		c.committed = append(c.committed, committed+chooseKeptCount(r, d.seq-committed))
 	}
-	return c.disk(d)
+	return c.survivingDisk(d)
 }
 
 // Synced returns a copy of the disk with only what has been synced: the worst that a power cut can leave.
 func (d *Disk) Synced() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return (&powerCut{order: PerMount, committed: make([]int, len(d.committed))}).disk(d)
+	return (&powerCut{order: PerMount, committed: make([]int, len(d.committed))}).survivingDisk(d)
 }
 
-// contents says how much of the unsynced bytes of files a power cut keeps.
-type contents int
+// unsyncedDataPolicy says how much of the unsynced bytes of files a power cut keeps.
+type unsyncedDataPolicy int
 
 const (
-	noWrites    contents = iota
-	wholeWrites          // some first writes of each file
-	tornWrites           // and the first sector of the next one
-	someSectors          // in half of the files: any sectors, with holes between them
+	noWrites    unsyncedDataPolicy = iota
+	wholeWrites                    // some first writes of each file
+	tornWrites                     // and the first sector of the next one
+	someSectors                    // in half of the files: any sectors, with holes between them
 )
 
 // powerCut is the choices of one power cut.
 type powerCut struct {
 	order     Order
 	seed      uint64
-	contents  contents
+	contents  unsyncedDataPolicy
 	committed []int // as Disk.committed, at the moment of the cut
 }
 
-// firstPart chooses how many of n changes are kept. None and all are the likeliest.
-func firstPart(r *rand.Rand, n int) int { return []int{0, n, r.IntN(n + 1)}[r.IntN(3)] }
+// chooseKeptCount chooses how many of n changes are kept. None and all are the likeliest.
+func chooseKeptCount(r *rand.Rand, n int) int { return []int{0, n, r.IntN(n + 1)}[r.IntN(3)] }
 
-func (c *powerCut) disk(d *Disk) *Disk {
-	return &Disk{order: d.order, root: c.node("/", d.root), seq: d.seq, committed: slices.Repeat([]int{d.seq}, len(d.committed))}
+func (c *powerCut) survivingDisk(d *Disk) *Disk {
+	return &Disk{order: d.order, root: c.survivingNode("/", d.root), seq: d.seq, committed: slices.Repeat([]int{d.seq}, len(d.committed))}
 }
 
-func (c *powerCut) node(name string, n *node) *node {
+func (c *powerCut) survivingNode(name string, n *node) *node {
 	hash := fnv.New64()
 	io.WriteString(hash, name)
 	r := rand.New(rand.NewPCG(c.seed, hash.Sum64()))
 	next := &node{mount: n.mount, modified: n.modified}
 	if n.names == nil {
-		next.data = slices.Clip(c.data(r, n))
+		next.data = slices.Clip(c.survivingData(r, n))
 		next.syncedData = next.data
 		return next
 	}
 	next.names = maps.Clone(n.syncedNames)
-	kept := firstPart(r, len(n.renames))
+	kept := chooseKeptCount(r, len(n.renames))
 	for i, x := range n.renames {
 		if c.order == PerMount && x.seq <= c.committed[n.mount] || c.order == PerDirectory && i < kept {
 			x.apply(next.names)
 		}
 	}
 	for base, child := range next.names {
-		next.names[base] = c.node(path.Join(name, base), child)
+		next.names[base] = c.survivingNode(path.Join(name, base), child)
 	}
 	next.syncedNames = maps.Clone(next.names)
 	return next
 }
 
-// data returns what is left of a file.
-func (c *powerCut) data(r *rand.Rand, n *node) []byte {
-	data, kept := slices.Clip(n.syncedData), firstPart(r, len(n.writes))
+// survivingData returns what is left of a file.
+func (c *powerCut) survivingData(r *rand.Rand, n *node) []byte {
+	data, kept := slices.Clip(n.syncedData), chooseKeptCount(r, len(n.writes))
 	if c.contents == noWrites {
 		kept = 0
 	}

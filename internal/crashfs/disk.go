@@ -138,8 +138,8 @@ func (d *Disk) find(name string) (dir, n *node) {
 	return dir, n
 }
 
-// with calls do for an existing file or directory, with the lock held.
-func (d *Disk) with(op, name string, do func(dir, n *node) error) error {
+// withLockedNode calls do for an existing file or directory, with the lock held.
+func (d *Disk) withLockedNode(op, name string, do func(dir, n *node) error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	dir, n := d.find(name)
@@ -184,7 +184,7 @@ func (d *Disk) OpenFile(name string, flag int, _ fs.FileMode) (File, error) {
 
 // Rename is like [os.Rename], within one directory.
 func (d *Disk) Rename(from, to string) error {
-	return d.with("rename", from, func(dir, n *node) error {
+	return d.withLockedNode("rename", from, func(dir, n *node) error {
 		if target, old := d.find(to); target != dir {
 			return syscall.EXDEV
 		} else if old != nil && len(old.names) > 0 {
@@ -197,16 +197,16 @@ func (d *Disk) Rename(from, to string) error {
 
 // Remove removes a file, or a directory with everything in it.
 func (d *Disk) Remove(name string) error {
-	return d.with("remove", name, func(dir, _ *node) error {
+	return d.withLockedNode("remove", name, func(dir, _ *node) error {
 		d.rename(dir, path.Base(name), "", nil)
 		return nil
 	})
 }
 
 // RemoveAll is like [os.RemoveAll].
-func (d *Disk) RemoveAll(name string) error { return unless(d.Remove(name), fs.ErrNotExist) }
+func (d *Disk) RemoveAll(name string) error { return ignoreError(d.Remove(name), fs.ErrNotExist) }
 
-func unless(err, harmless error) error {
+func ignoreError(err, harmless error) error {
 	if errors.Is(err, harmless) {
 		return nil
 	}
@@ -215,7 +215,7 @@ func unless(err, harmless error) error {
 
 // Mkdir is like [os.Mkdir].
 func (d *Disk) Mkdir(name string, _ fs.FileMode) error {
-	return d.with("mkdir", path.Dir(name), func(_, dir *node) error {
+	return d.withLockedNode("mkdir", path.Dir(name), func(_, dir *node) error {
 		if _, n := d.find(name); n != nil {
 			return syscall.EEXIST
 		}
@@ -232,12 +232,12 @@ func (d *Disk) MkdirAll(name string, perm fs.FileMode) error {
 	if err := d.MkdirAll(path.Dir(name), perm); err != nil {
 		return err
 	}
-	return unless(d.Mkdir(name, perm), fs.ErrExist)
+	return ignoreError(d.Mkdir(name, perm), fs.ErrExist)
 }
 
 // Stat is like [os.Stat].
 func (d *Disk) Stat(name string) (info fs.FileInfo, err error) {
-	err = d.with("stat", name, func(_, n *node) error {
+	err = d.withLockedNode("stat", name, func(_, n *node) error {
 		info = n.info(name)
 		return nil
 	})
@@ -246,7 +246,7 @@ func (d *Disk) Stat(name string) (info fs.FileInfo, err error) {
 
 // ReadDir is like [os.ReadDir].
 func (d *Disk) ReadDir(name string) (entries []fs.DirEntry, err error) {
-	err = d.with("readdir", name, func(_, n *node) error {
+	err = d.withLockedNode("readdir", name, func(_, n *node) error {
 		for _, name := range slices.Sorted(maps.Keys(n.names)) {
 			entries = append(entries, fs.FileInfoToDirEntry(n.names[name].info(name)))
 		}
@@ -257,7 +257,7 @@ func (d *Disk) ReadDir(name string) (entries []fs.DirEntry, err error) {
 
 // SetModTime sets a file's modification time. The time is durable at once.
 func (d *Disk) SetModTime(name string, modified time.Time) error {
-	return d.with("chtimes", name, func(_, n *node) error {
+	return d.withLockedNode("chtimes", name, func(_, n *node) error {
 		n.modified = modified.UnixNano()
 		return nil
 	})
@@ -265,7 +265,7 @@ func (d *Disk) SetModTime(name string, modified time.Time) error {
 
 // SyncDir makes the creations, renames and removals in a directory durable.
 func (d *Disk) SyncDir(name string) error {
-	return d.with("sync", name, func(_, n *node) error {
+	return d.withLockedNode("sync", name, func(_, n *node) error {
 		d.syncNames(n)
 		return nil
 	})
@@ -280,7 +280,7 @@ func (d *Disk) syncNames(dir *node) {
 
 // SyncAll makes everything in and below a directory durable. For "/" that is what the system's writeback does in time.
 func (d *Disk) SyncAll(name string) error {
-	return d.with("sync", name, func(_, top *node) error {
+	return d.withLockedNode("sync", name, func(_, top *node) error {
 		top.walk(name, func(_ string, n *node) {
 			if n.names != nil {
 				d.syncNames(n)

@@ -63,11 +63,11 @@ func (e midwayError) Unwrap() error { return e.error }
 
 func isMidway(err error) bool { return errors.As(err, new(midwayError)) }
 
-func (f *Faulty) begin(op Op) error { return pathError(string(op.Kind), op.Path, f.before(op)) }
+func (f *Faulty) faultBefore(op Op) error { return pathError(string(op.Kind), op.Path, f.before(op)) }
 
 // run does an operation that has no other result than an error.
 func (f *Faulty) run(op Op, do func() error) error {
-	if err := f.begin(op); err != nil {
+	if err := f.faultBefore(op); err != nil {
 		return err
 	}
 	return do()
@@ -79,7 +79,7 @@ func (f *Faulty) OpenFile(name string, flag int, perm fs.FileMode) (File, error)
 	if flag&os.O_CREATE != 0 && !f.disk.exists(name) {
 		op.Kind, op.Changes, op.Grows = Create, true, true
 	}
-	if err := f.begin(op); err != nil {
+	if err := f.faultBefore(op); err != nil {
 		return nil, err
 	}
 	opened, err := f.disk.OpenFile(name, flag, perm)
@@ -101,7 +101,7 @@ func (f *Faulty) Remove(name string) error {
 }
 
 // RemoveAll is [Disk.RemoveAll].
-func (f *Faulty) RemoveAll(name string) error { return unless(f.Remove(name), fs.ErrNotExist) }
+func (f *Faulty) RemoveAll(name string) error { return ignoreError(f.Remove(name), fs.ErrNotExist) }
 
 // Mkdir is [Disk.Mkdir].
 func (f *Faulty) Mkdir(name string, perm fs.FileMode) error {
@@ -115,7 +115,7 @@ func (f *Faulty) MkdirAll(name string, perm fs.FileMode) error {
 
 // Stat is [Disk.Stat].
 func (f *Faulty) Stat(name string) (fs.FileInfo, error) {
-	if err := f.begin(Op{Kind: Stat, Path: name}); err != nil {
+	if err := f.faultBefore(Op{Kind: Stat, Path: name}); err != nil {
 		return nil, err
 	}
 	return f.disk.Stat(name)
@@ -123,7 +123,7 @@ func (f *Faulty) Stat(name string) (fs.FileInfo, error) {
 
 // ReadDir is [Disk.ReadDir].
 func (f *Faulty) ReadDir(name string) ([]fs.DirEntry, error) {
-	if err := f.begin(Op{Kind: ReadDir, Path: name}); err != nil {
+	if err := f.faultBefore(Op{Kind: ReadDir, Path: name}); err != nil {
 		return nil, err
 	}
 	return f.disk.ReadDir(name)
@@ -153,7 +153,7 @@ type faultyFile struct {
 }
 
 func (f faultyFile) ReadAt(p []byte, pos int64) (int, error) {
-	if err := f.fs.begin(Op{Kind: Read, Path: f.name}); err != nil {
+	if err := f.fs.faultBefore(Op{Kind: Read, Path: f.name}); err != nil {
 		return 0, err
 	}
 	return f.file.ReadAt(p, pos)
@@ -161,7 +161,7 @@ func (f faultyFile) ReadAt(p []byte, pos int64) (int, error) {
 
 func (f faultyFile) WriteAt(p []byte, pos int64) (int, error) {
 	info, _ := f.file.Stat()
-	err := f.fs.begin(Op{Kind: Write, Path: f.name, Changes: true, Grows: pos+int64(len(p)) > info.Size()})
+	err := f.fs.faultBefore(Op{Kind: Write, Path: f.name, Changes: true, Grows: pos+int64(len(p)) > info.Size()})
 	if isMidway(err) {
 		p = p[:len(p)/2]
 	} else if err != nil {
@@ -177,7 +177,7 @@ func (f faultyFile) Truncate(size int64) error {
 
 func (f faultyFile) Sync() error {
 	end := f.beginSync()
-	err := f.fs.begin(Op{Kind: Sync, Path: f.name, Changes: true})
+	err := f.fs.faultBefore(Op{Kind: Sync, Path: f.name, Changes: true})
 	if err == nil || isMidway(err) {
 		end(err != nil)
 	}

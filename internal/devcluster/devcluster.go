@@ -72,7 +72,7 @@ func (c *cluster) run(ctx context.Context) (err error) {
 		if err := os.WriteFile(c.configFile(id), []byte(c.properties(id, secret)), 0o600); err != nil {
 			return err
 		}
-		node, err := c.start(ctx, id)
+		node, err := c.startBroker(ctx, id)
 		if err != nil {
 			return err
 		}
@@ -147,8 +147,8 @@ barnabas.console.listener=HTTP://%[9]s
 		replicas, max(1, replicas-1), secret, c.consoleAddress(id))
 }
 
-// start starts one broker, which gets a SIGTERM when ctx ends.
-func (c *cluster) start(ctx context.Context, id int) (*exec.Cmd, error) {
+// startBroker starts one broker, which gets a SIGTERM when ctx ends.
+func (c *cluster) startBroker(ctx context.Context, id int) (*exec.Cmd, error) {
 	log, err := os.OpenFile(c.logFile(id), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err

@@ -28,10 +28,10 @@ func (x *examination) checkControllers(ctx context.Context) {
 		return // no other node can join this one
 	}
 	for _, v := range b.Metadata.Controllers {
-		x.advertisedController(net.JoinHostPort(v.Host, strconv.Itoa(v.Port)))
+		x.checkNoControllerAdvertised(net.JoinHostPort(v.Host, strconv.Itoa(v.Port)))
 	}
 	if x.start.Store == node.StoreApache || x.start.Undecided != nil {
-		return // checkStart has asked the controllers; the checks below speak the protocol between Barnabas nodes
+		return // reportStartDecisions has asked the controllers; the checks below speak the protocol between Barnabas nodes
 	}
 	secret, err := interbroker.ClusterSecret(x.c.Broker())
 	if err != nil {
@@ -58,28 +58,28 @@ func (x *examination) checkControllers(ctx context.Context) {
 			}
 			continue
 		}
-		x.checkController(ctx, dialer, v.Host, at)
+		x.checkControllerReachable(ctx, dialer, v.Host, at)
 	}
 }
 
 // checkControllerSocket checks whether the controller listener can bind its port. On a node that is only a controller, this
 // port alone shows that the node runs.
 func (x *examination) checkControllerSocket(ctx context.Context, dialer *interbroker.Dialer, l config.Listener) {
-	err := x.s.Listen(ctx, address(l))
+	err := x.s.Listen(ctx, bindAddress(l))
 	if err == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if x.running = x.s.Connect(ctx, dialer, localAddress(l)) == nil; x.running {
-		x.add("controllers", Warning, "Nothing to do if it is this node.", "controller listener %s: a node of this cluster runs on %s already", l.Name, address(l))
+		x.add("controllers", Warning, "Nothing to do if it is this node.", "controller listener %s: a node of this cluster runs on %s already", l.Name, bindAddress(l))
 		return
 	}
-	x.add("controllers", Problem, "Stop the program that uses the port, or choose another port.", "controller listener %s cannot bind %s: %v", l.Name, address(l), err)
+	x.add("controllers", Problem, "Stop the program that uses the port, or choose another port.", "controller listener %s cannot bind %s: %v", l.Name, bindAddress(l), err)
 }
 
-// advertisedController reports a problem for each listener that advertises the address of a controller, which does not serve clients.
-func (x *examination) advertisedController(at string) {
+// checkNoControllerAdvertised reports a problem for each listener that advertises the address of a controller, which does not serve clients.
+func (x *examination) checkNoControllerAdvertised(at string) {
 	for _, l := range x.c.Broker().Listeners {
 		if !l.Advertised {
 			continue
@@ -90,8 +90,8 @@ func (x *examination) advertisedController(at string) {
 	}
 }
 
-// checkController checks that the name of another controller can be resolved, and connects to it.
-func (x *examination) checkController(ctx context.Context, dialer *interbroker.Dialer, host, at string) {
+// checkControllerReachable checks that the name of another controller can be resolved, and connects to it.
+func (x *examination) checkControllerReachable(ctx context.Context, dialer *interbroker.Dialer, host, at string) {
 	if x.o.Offline {
 		x.add("controllers", Skipped, "", "controller %s is on another machine", at)
 		return
@@ -116,9 +116,9 @@ func (x *examination) checkController(ctx context.Context, dialer *interbroker.D
 	}
 }
 
-// connect opens a connection to a controller and closes it. Success proves that the controller accepts this node's
+// probeController opens a connection to a controller and closes it. Success proves that the controller accepts this node's
 // credentials.
-func connect(ctx context.Context, dialer *interbroker.Dialer, address string) error {
+func probeController(ctx context.Context, dialer *interbroker.Dialer, address string) error {
 	conn, err := dialer.Dial(ctx, address)
 	if err != nil {
 		return err

@@ -45,7 +45,7 @@ func Examine(ctx context.Context, o Options) *Report {
 	if x.c == nil {
 		return &x.Report
 	}
-	x.checkStart(ctx)
+	x.reportStartDecisions(ctx)
 	for _, w := range x.c.Weaknesses() {
 		if !w.Local {
 			x.add("security", Warning, "Change "+w.Key+"; security.profile=strict refuses to start with it.", "%s: %s", w.Key, w.Text)
@@ -62,14 +62,14 @@ func Examine(ctx context.Context, o Options) *Report {
 		}
 	}
 	x.checkControllers(ctx)
-	x.settings(ctx)
-	x.httpListeners(ctx)
-	x.adminPort(ctx)
-	x.checkACLs()
+	x.checkSettingsDrift(ctx)
+	x.checkHTTPListeners(ctx)
+	x.checkAdminPort(ctx)
+	x.checkSuperUsers()
 	if err := security.CheckScramUsers(x.c); err != nil {
 		x.add("sasl", Problem, "", "%v", err)
 	}
-	x.checkFiles()
+	x.checkFilesCreatable()
 	x.checkStorage()
 	x.checkDurability()
 	x.checkLimits()
@@ -101,13 +101,13 @@ func (x *examination) checkConfiguration() {
 	}
 	x.c = c
 	if x.o.Load.File != "" {
-		x.fileMode()
+		x.checkConfigFileMode()
 	}
 	x.add("configuration", OK, "", "the configuration is valid")
 }
 
-// checkStart reports the decisions of a start.
-func (x *examination) checkStart(ctx context.Context) {
+// reportStartDecisions reports the decisions of a start.
+func (x *examination) reportStartDecisions(ctx context.Context) {
 	asking := node.AskOnce
 	if x.o.Offline {
 		asking = node.AskNever
@@ -128,22 +128,22 @@ func (x *examination) checkStart(ctx context.Context) {
 	}
 }
 
-// fileMode warns if the configuration file holds secrets and other users can read it.
-func (x *examination) fileMode() {
+// checkConfigFileMode warns if the configuration file holds secrets and other users can read it.
+func (x *examination) checkConfigFileMode() {
 	info, err := x.s.Stat(x.o.Load.File)
 	if err != nil || info.Mode().Perm()&0o077 == 0 {
 		return
 	}
 	for _, k := range config.Keys(config.ScopeBroker) {
-		if key := k.Name; k.Sensitive() && !strings.Contains(key, "certificate") && x.secretInFile(key) { // certificates are public
+		if key := k.Name; k.Sensitive() && !strings.Contains(key, "certificate") && x.configSetsKey(key) { // certificates are public
 			x.add("configuration", Warning, "chmod 600 "+x.o.Load.File, "%s holds secrets (%s) and others may read it: mode %v", x.o.Load.File, key, info.Mode().Perm())
 			return
 		}
 	}
 }
 
-// secretInFile reports whether the configuration sets the key, either directly or with a listener prefix.
-func (x *examination) secretInFile(key string) bool {
+// configSetsKey reports whether the configuration sets the key, either directly or with a listener prefix.
+func (x *examination) configSetsKey(key string) bool {
 	if x.c.IsSet(key) {
 		return true
 	}
@@ -162,9 +162,9 @@ func (x *examination) secretInFile(key string) bool {
 	return false
 }
 
-// adminPort reports a problem if the configured address of the administration port cannot be bound. It does not check the
+// checkAdminPort reports a problem if the configured address of the administration port cannot be bound. It does not check the
 // default address, because a broker that cannot bind the default address starts without the port.
-func (x *examination) adminPort(ctx context.Context) {
+func (x *examination) checkAdminPort(ctx context.Context) {
 	const key = "barnabas.admin.listener"
 	address := x.c.Broker().AdminListener
 	if address == "" || x.running || !x.c.IsSet(key) {
@@ -175,8 +175,8 @@ func (x *examination) adminPort(ctx context.Context) {
 	}
 }
 
-// checkFiles checks whether the broker could create the files that it opens when it starts.
-func (x *examination) checkFiles() {
+// checkFilesCreatable checks whether the broker could create the files that it opens when it starts.
+func (x *examination) checkFilesCreatable() {
 	for _, key := range []string{"barnabas.audit.log.file", "barnabas.telemetry.receiver"} {
 		path, _ := x.c.Value(key)
 		if path == "" || path == "off" || path == "log" {
@@ -188,15 +188,15 @@ func (x *examination) checkFiles() {
 	}
 }
 
-// checkACLs looks for mistakes in the super users that a start accepts. Without a super user, no client could create the first ACL.
-func (x *examination) checkACLs() {
+// checkSuperUsers looks for mistakes in the super users that a start accepts. Without a super user, no client could create the first ACL.
+func (x *examination) checkSuperUsers() {
 	a := x.c.Broker().Authorization
 	if a.ClassName == "" {
 		return // Examine has already reported this as a security weakness
 	}
 	users, err := acl.ParseSuperUsers(a.SuperUsers)
 	if err != nil {
-		return // checkStart has reported it
+		return // reportStartDecisions has reported it
 	}
 	for _, u := range users {
 		if strings.Contains(u.Name, ",User:") {
@@ -290,8 +290,8 @@ func (x *examination) checkLimits() {
 	}
 }
 
-// address is where a listener binds.
-func address(l config.Listener) string { return net.JoinHostPort(l.Host, strconv.Itoa(l.Port)) }
+// bindAddress is where a listener binds.
+func bindAddress(l config.Listener) string { return net.JoinHostPort(l.Host, strconv.Itoa(l.Port)) }
 
 // advertisedAddress returns the address that the listener tells clients.
 func (x *examination) advertisedAddress(l config.Listener) (host, port string) {

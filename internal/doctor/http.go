@@ -7,28 +7,28 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// httpListeners checks the listeners of the schema registry, the console and the metrics.
-func (x *examination) httpListeners(ctx context.Context) {
+// checkHTTPListeners checks the listeners of the schema registry, the console and the metrics.
+func (x *examination) checkHTTPListeners(ctx context.Context) {
 	for _, l := range x.c.Broker().HTTPListeners {
-		x.httpListener(ctx, "barnabas.http.listeners", l)
+		x.checkHTTPListener(ctx, "barnabas.http.listeners", l)
 	}
 	if l := x.c.Broker().Console; l != nil {
-		x.httpListener(ctx, "barnabas.console.listener", *l)
+		x.checkHTTPListener(ctx, "barnabas.console.listener", *l)
 	}
 	if l := x.c.Broker().Metrics; l != nil {
-		x.httpListener(ctx, "barnabas.metrics.listener", *l)
+		x.checkHTTPListener(ctx, "barnabas.metrics.listener", *l)
 	}
 }
 
-func (x *examination) httpListener(ctx context.Context, key string, l config.Listener) {
+func (x *examination) checkHTTPListener(ctx context.Context, key string, l config.Listener) {
 	var err error
 	if !x.running && l.Port != 0 { // a running broker already holds the port
-		err = x.s.Listen(ctx, address(l))
+		err = x.s.Listen(ctx, bindAddress(l))
 	}
 	if err != nil {
-		x.add("listener", Problem, "Choose another port.", "%s: %s cannot be bound: %v", key, address(l), err)
+		x.add("listener", Problem, "Choose another port.", "%s: %s cannot be bound: %v", key, bindAddress(l), err)
 	} else {
-		x.add("listener", OK, "", "%s: %s", key, address(l))
+		x.add("listener", OK, "", "%s: %s", key, bindAddress(l))
 	}
 	check := security.CheckListener(ctx, x.c, l, x.o.Offline)
 	switch {

@@ -17,7 +17,7 @@ import (
 // checkListener checks one listener: its socket, the address that it advertises, its certificate and its
 // mechanisms.
 func (x *examination) checkListener(ctx context.Context, l config.Listener) {
-	running := x.checkSocket(ctx, l)
+	running := x.checkPortBindable(ctx, l)
 	x.running = x.running || running
 	if l.Advertised {
 		x.checkAdvertisedAddress(ctx, l, running)
@@ -41,19 +41,19 @@ func (x *examination) checkListener(ctx context.Context, l config.Listener) {
 			x.add("sasl", Skipped, "", "listener %s: checking %s requires contacting other machines", l.Name, m.Name)
 		case m.Err != nil:
 			x.add("sasl", Problem, "", "listener %s: %s: %v", l.Name, m.Name, m.Err)
-		case m.Name == "PLAIN" && x.noUsers(l):
+		case m.Name == "PLAIN" && x.hasNoPlainUsers(l):
 			x.add("sasl", Warning, `user_NAME="password" in the options of its PlainLoginModule.`, "listener %s: PLAIN has no users: no client can log in with it", l.Name)
 		default:
 			x.add("sasl", OK, "", "listener %s: %s", l.Name, m.Name)
 		}
 	}
 	if l.Advertised {
-		x.client(l)
+		x.reportClientSettings(l)
 	}
 }
 
-// noUsers reports whether the listener's PlainLoginModule is defined in the configuration and has no users.
-func (x *examination) noUsers(l config.Listener) bool {
+// hasNoPlainUsers reports whether the listener's PlainLoginModule is defined in the configuration and has no users.
+func (x *examination) hasNoPlainUsers(l config.Listener) bool {
 	entries, err := x.c.JAASOf(l.Name, "PLAIN", nil)
 	if err != nil {
 		return false // the module is defined in a separate JAAS file
@@ -68,30 +68,30 @@ func (x *examination) noUsers(l config.Listener) bool {
 	return true
 }
 
-// checkSocket checks whether the listener's port can be bound. It returns true if a Kafka broker already listens on the port.
+// checkPortBindable checks whether the listener's port can be bound. It returns true if a Kafka broker already listens on the port.
 // That may be the very broker whose configuration is being checked.
-func (x *examination) checkSocket(ctx context.Context, l config.Listener) (running bool) {
+func (x *examination) checkPortBindable(ctx context.Context, l config.Listener) (running bool) {
 	if l.Port == 0 {
 		x.add("listener", OK, "", "listener %s binds any free port", l.Name)
 		return false
 	}
-	err := x.s.Listen(ctx, address(l))
+	err := x.s.Listen(ctx, bindAddress(l))
 	if err == nil {
-		x.add("listener", OK, "", "listener %s can bind %s", l.Name, address(l))
+		x.add("listener", OK, "", "listener %s can bind %s", l.Name, bindAddress(l))
 		return false
 	}
 	r, probeErr := x.s.Probe(ctx, localAddress(l))
 	switch {
 	case probeErr == nil && r.Kafka:
-		x.add("listener", Warning, "Nothing to do if it is this broker.", "listener %s: a broker runs on %s already; it %s", l.Name, address(l), r.String())
+		x.add("listener", Warning, "Nothing to do if it is this broker.", "listener %s: a broker runs on %s already; it %s", l.Name, bindAddress(l), r.String())
 		return true
 	case probeErr == nil && r.ClientCertIsRequired: // the probe has no certificate, so it cannot learn more
-		x.add("listener", Warning, "Nothing to do if it is this broker.", "listener %s: a server that requires client certificates runs on %s already", l.Name, address(l))
+		x.add("listener", Warning, "Nothing to do if it is this broker.", "listener %s: a server that requires client certificates runs on %s already", l.Name, bindAddress(l))
 		return true
 	case probeErr == nil:
-		x.add("listener", Problem, "Stop it, or choose another port.", "listener %s: %s is used by a program that is not a Kafka broker", l.Name, address(l))
+		x.add("listener", Problem, "Stop it, or choose another port.", "listener %s: %s is used by a program that is not a Kafka broker", l.Name, bindAddress(l))
 	default:
-		x.add("listener", Problem, "", "listener %s cannot bind %s: %v", l.Name, address(l), err)
+		x.add("listener", Problem, "", "listener %s cannot bind %s: %v", l.Name, bindAddress(l), err)
 	}
 	return false
 }
@@ -101,7 +101,7 @@ func localAddress(l config.Listener) string {
 	if a, err := netip.ParseAddr(l.Host); l.Host == "" || err == nil && a.IsUnspecified() {
 		l.Host = "localhost"
 	}
-	return address(l)
+	return bindAddress(l)
 }
 
 // checkAdvertisedAddress checks whether clients can connect to the address that the listener advertises.
@@ -183,10 +183,10 @@ func (x *examination) checkCertificate(l config.Listener, s *tlsconf.Server) {
 			return
 		}
 	}
-	x.add("certificate", OK, "", "listener %s: %s, valid until %s", l.Name, describe(leaf), leaf.NotAfter.Format(time.DateOnly))
+	x.add("certificate", OK, "", "listener %s: %s, valid until %s", l.Name, certificateSubject(leaf), leaf.NotAfter.Format(time.DateOnly))
 }
 
-func describe(c *x509.Certificate) string {
+func certificateSubject(c *x509.Certificate) string {
 	if dn, err := tlsconf.FormatDN(c.RawSubject); err == nil {
 		return dn
 	}
@@ -211,7 +211,7 @@ func (x *examination) checkChain(l config.Listener, raw [][]byte) {
 				"listener %s: the key store holds only the broker's own certificate, without that of %s", l.Name, c.Issuer)
 		case i+1 < len(chain) && c.CheckSignatureFrom(chain[i+1]) != nil:
 			x.add("certificate", Problem, "The chain begins with the broker's certificate, each one signed by the next.", "listener %s: %s is not signed by %s, which comes next in the key store",
-				l.Name, describe(c), describe(chain[i+1]))
+				l.Name, certificateSubject(c), certificateSubject(chain[i+1]))
 			return
 		}
 	}
@@ -226,8 +226,8 @@ func (x *examination) checkChain(l config.Listener, raw [][]byte) {
 	}
 }
 
-// client adds to the report what a client of the listener needs.
-func (x *examination) client(l config.Listener) {
+// reportClientSettings adds to the report what a client of the listener needs.
+func (x *examination) reportClientSettings(l config.Listener) {
 	host, port := x.advertisedAddress(l)
 	c := Client{Listener: l.Name, Address: net.JoinHostPort(host, port), SecurityProtocol: l.Protocol.String()}
 	var p strings.Builder

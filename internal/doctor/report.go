@@ -60,9 +60,9 @@ func (r *Report) Count(s Status) (n int) {
 func (r *Report) WriteTo(out io.Writer) (int64, error) {
 	var b strings.Builder
 	for _, c := range r.Checks {
-		fmt.Fprintf(&b, "%-8s %-13s %s\n", c.Status, c.Area, oneLine(c.Text))
+		fmt.Fprintf(&b, "%-8s %-13s %s\n", c.Status, c.Area, replaceControlChars(c.Text))
 		if c.Do != "" && c.Status != OK {
-			fmt.Fprintf(&b, "%-22s %s\n", "", oneLine(c.Do))
+			fmt.Fprintf(&b, "%-22s %s\n", "", replaceControlChars(c.Do))
 		}
 	}
 	for _, c := range r.Clients {
@@ -83,8 +83,8 @@ func plural(n int, what string) string {
 	return strconv.Itoa(n) + " " + what
 }
 
-// oneLine replaces control characters, so that a text from elsewhere cannot look like a line of the report.
-func oneLine(s string) string {
+// replaceControlChars replaces control characters, so that a text from elsewhere cannot look like a line of the report.
+func replaceControlChars(s string) string {
 	return strings.Map(func(c rune) rune {
 		if c < ' ' || c == 0x7f {
 			return ' '

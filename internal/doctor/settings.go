@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// settings compares the file with the settings of the running brokers, as the broker will after its start. It does not ask
+// checkSettingsDrift compares the file with the settings of the running brokers, as the broker will after its start. It does not ask
 // the broker, because the file may have changed since the broker read it. A difference is only a warning: a rolling change
 // has to begin with one broker.
-func (x *examination) settings(ctx context.Context) {
+func (x *examination) checkSettingsDrift(ctx context.Context) {
 	seeds := x.seedBrokers()
 	if len(seeds) == 0 || x.o.Offline {
 		return
@@ -35,7 +35,7 @@ func (x *examination) settings(ctx context.Context) {
 	var brokers []kmsg.MetadataResponseBroker
 	var cluster map[string]string
 	for _, seed := range seeds {
-		if brokers, cluster, err = x.askCluster(ctx, dialer, seed); err == nil {
+		if brokers, cluster, err = x.fetchBrokersAndDefaults(ctx, dialer, seed); err == nil {
 			break
 		}
 	}
@@ -43,7 +43,7 @@ func (x *examination) settings(ctx context.Context) {
 		x.add("settings", Skipped, "After the start, `barnabas cluster status` names settings that differ.", "no broker answers, so the settings are not compared with those of others: %v", err)
 		return
 	}
-	all := x.askSettings(ctx, dialer, brokers)
+	all := x.fetchPeerSettings(ctx, dialer, brokers)
 	if len(all) == 0 {
 		return
 	}
@@ -87,8 +87,8 @@ func (x *examination) seedBrokers() (seeds []string) {
 	return seeds
 }
 
-// askCluster asks one broker for the running brokers, and for the values that are set for the cluster.
-func (x *examination) askCluster(ctx context.Context, dialer *interbroker.Dialer, address string) ([]kmsg.MetadataResponseBroker, map[string]string, error) {
+// fetchBrokersAndDefaults asks one broker for the running brokers, and for the values that are set for the cluster.
+func (x *examination) fetchBrokersAndDefaults(ctx context.Context, dialer *interbroker.Dialer, address string) ([]kmsg.MetadataResponseBroker, map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conn, err := x.s.ConnectBroker(ctx, dialer, address)
@@ -113,8 +113,8 @@ func (x *examination) askCluster(ctx context.Context, dialer *interbroker.Dialer
 	return resp.Brokers, cluster, err
 }
 
-// askSettings returns the settings of the other brokers, by id. It reports those that do not answer.
-func (x *examination) askSettings(ctx context.Context, dialer *interbroker.Dialer, brokers []kmsg.MetadataResponseBroker) map[int32]drift.Settings {
+// fetchPeerSettings returns the settings of the other brokers, by id. It reports those that do not answer.
+func (x *examination) fetchPeerSettings(ctx context.Context, dialer *interbroker.Dialer, brokers []kmsg.MetadataResponseBroker) map[int32]drift.Settings {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	all := map[int32]drift.Settings{}

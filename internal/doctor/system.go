@@ -50,7 +50,7 @@ func RealSystem() System {
 		Resolve: func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		},
-		Probe: probe.Ask, Connect: connect, Stat: os.Stat, Writable: platform.Writable,
+		Probe: probe.Ask, Connect: probeController, Stat: os.Stat, Writable: platform.Writable,
 		ConnectBroker: func(ctx context.Context, dialer *interbroker.Dialer, address string) (*interbroker.Conn, error) {
 			return dialer.Connect(ctx, address)
 		},

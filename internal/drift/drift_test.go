@@ -93,7 +93,7 @@ func TestApacheBrokerDiffersOnlyInWhatItShows(t *testing.T) {
 		"": "2: log.retention.hours=168, but log.retention.minutes=300 on brokers [1]",
 		"log.retention.hours=5 allow.everyone.if.no.acl.found=true": "2: allow.everyone.if.no.acl.found is not as on brokers [1]",
 	} {
-		if got := describeAll(Compare(map[int32]Settings{1: fromEntries(entries), 2: Of(configOf(t, ours))}, noReplicas)); got != want {
+		if got := describeAll(Compare(map[int32]Settings{1: settingsFromEntries(entries), 2: Of(configOf(t, ours))}, noReplicas)); got != want {
 			t.Errorf("%q:\n got %s\nwant %s", ours, got, want)
 		}
 	}
@@ -239,7 +239,7 @@ func TestRollingChangeEndsWithTheLastBroker(t *testing.T) {
 		before := c.asked
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		if r := c.monitor.Report(); !r.agrees() || c.asked-before > 2*int(time.Hour/idlePause) {
+		if r := c.monitor.Report(); !r.allBrokersAgree() || c.asked-before > 2*int(time.Hour/idlePause) {
 			t.Errorf("%d requests in an hour, and %+v", c.asked-before, r)
 		}
 	})

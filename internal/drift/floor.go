@@ -33,27 +33,27 @@ func KeepAll() Floor {
 	return Floor{Age: log.Forever, Bytes: math.MaxInt64, Tombstones: log.Forever, CompactionLag: log.Forever, Offsets: log.Forever, NoDelete: true, NoCompact: true}
 }
 
-// unknownPeer stands for a broker that has not answered yet. It may keep everything.
-func unknownPeer() Settings {
+// unansweredPeerPlaceholder stands for a broker that has not answered yet. It may keep everything.
+func unansweredPeerPlaceholder() Settings {
 	forever := Value{Text: "-1"}
 	return Settings{keyAge: forever, keyBytes: forever, keyTombstones: forever, keyCompactionLag: forever, keyOffsets: forever, keyPolicy: {}}
 }
 
 // raise lifts the floor to the retention of one broker.
 func (f *Floor) raise(s Settings) {
-	f.Age = max(f.Age, time.Duration(s.limit(keyAge, int64(time.Millisecond))))
-	f.Bytes = max(f.Bytes, s.limit(keyBytes, 1))
-	f.Tombstones = max(f.Tombstones, time.Duration(s.limit(keyTombstones, int64(time.Millisecond))))
-	f.CompactionLag = max(f.CompactionLag, time.Duration(s.limit(keyCompactionLag, int64(time.Millisecond))))
-	f.Offsets = max(f.Offsets, time.Duration(s.limit(keyOffsets, int64(time.Minute))))
+	f.Age = max(f.Age, time.Duration(s.scaledLimit(keyAge, int64(time.Millisecond))))
+	f.Bytes = max(f.Bytes, s.scaledLimit(keyBytes, 1))
+	f.Tombstones = max(f.Tombstones, time.Duration(s.scaledLimit(keyTombstones, int64(time.Millisecond))))
+	f.CompactionLag = max(f.CompactionLag, time.Duration(s.scaledLimit(keyCompactionLag, int64(time.Millisecond))))
+	f.Offsets = max(f.Offsets, time.Duration(s.scaledLimit(keyOffsets, int64(time.Minute))))
 	if policy, ok := s[keyPolicy]; ok {
 		f.NoDelete = f.NoDelete || !strings.Contains(policy.Text, "delete")
 		f.NoCompact = f.NoCompact || !strings.Contains(policy.Text, "compact")
 	}
 }
 
-// limit returns the number of a key times unit: math.MaxInt64 if it is unlimited, and 0 if the broker lacks the key.
-func (s Settings) limit(key string, unit int64) int64 {
+// scaledLimit returns the number of a key times unit: math.MaxInt64 if it is unlimited, and 0 if the broker lacks the key.
+func (s Settings) scaledLimit(key string, unit int64) int64 {
 	n, _ := strconv.ParseInt(s[key].Text, 10, 64)
 	if n < 0 || n > math.MaxInt64/unit {
 		return math.MaxInt64

@@ -111,7 +111,7 @@ func (m *Monitor) Apply(d *metadata.Delta, image *metadata.Image) {
 // Refresh waits until the other brokers have been asked again, or until ctx ends. It returns at once if all agree. A caller
 // that acts on a difference thus does not see one that has just been mended, or miss that of a broker that has just joined.
 func (m *Monitor) Refresh(ctx context.Context) {
-	if m.Report().agrees() {
+	if m.Report().allBrokersAgree() {
 		return
 	}
 	done := make(chan struct{})
@@ -125,7 +125,9 @@ func (m *Monitor) Refresh(ctx context.Context) {
 	}
 }
 
-func (r *Report) agrees() bool { return !r.Waiting && len(r.Differences) == 0 && len(r.Unheard) == 0 }
+func (r *Report) allBrokersAgree() bool {
+	return !r.Waiting && len(r.Differences) == 0 && len(r.Unheard) == 0
+}
 
 // Run asks the other brokers until ctx ends. The broker calls it once it is registered and unfenced.
 func (m *Monitor) Run(ctx context.Context) {
@@ -136,12 +138,12 @@ func (m *Monitor) Run(ctx context.Context) {
 	var waiters []chan struct{}
 	all, backoff := true, minPause
 	for {
-		reconfigured := m.askBrokers(ctx, all)
+		reconfigured := m.fetchPeerSettings(ctx, all)
 		for _, done := range waiters {
 			close(done)
 		}
 		pause := idlePause
-		if !m.Report().agrees() {
+		if !m.Report().allBrokersAgree() {
 			pause, backoff = backoff, min(2*backoff, maxPause)
 		}
 		if reconfigured {
@@ -178,9 +180,9 @@ func (m *Monitor) takeWaiters() (waiters []chan struct{}) {
 	}
 }
 
-// askBrokers asks the running brokers whose settings may have changed, or all of them. It reports whether a dynamic setting had
+// fetchPeerSettings asks the running brokers whose settings may have changed, or all of them. It reports whether a dynamic setting had
 // changed since the round before.
-func (m *Monitor) askBrokers(ctx context.Context, all bool) (reconfigured bool) {
+func (m *Monitor) fetchPeerSettings(ctx context.Context, all bool) (reconfigured bool) {
 	m.mu.Lock()
 	reconfigured, m.reconfigured = m.reconfigured, false
 	known := maps.Clone(m.peers)
@@ -261,7 +263,7 @@ func (m *Monitor) compareLocked(image *metadata.Image) *Report {
 	// A broker that is alone waits again when others join: they may be the cluster whose records it is about to get.
 	m.informed = !r.Waiting && len(brokers) > 1
 	if r.Waiting {
-		r.Floor.raise(withClusterValues(unknownPeer(), own))
+		r.Floor.raise(withClusterValues(unansweredPeerPlaceholder(), own))
 		for _, id := range down {
 			r.Unheard[id] = errDown
 		}

@@ -79,7 +79,9 @@ type Value struct {
 }
 
 // Of returns the settings of a broker with the configuration c.
-func Of(c *config.Config) Settings { return fromEntries(append(c.DescribeBroker(nil), Hidden(c)...)) }
+func Of(c *config.Config) Settings {
+	return settingsFromEntries(append(c.DescribeBroker(nil), Hidden(c)...))
+}
 
 // Ask asks a broker for its settings. The connection needs DescribeConfigs on the cluster.
 func Ask(ctx context.Context, broker kmsg.Requestor, id int32) (Settings, error) {
@@ -91,7 +93,7 @@ func Ask(ctx context.Context, broker kmsg.Requestor, id int32) (Settings, error)
 	if err != nil {
 		return nil, err
 	}
-	return fromEntries(append(entries, hidden...)), nil
+	return settingsFromEntries(append(entries, hidden...)), nil
 }
 
 // Describe sends DescribeConfigs for one broker resource: a broker's id, or "" for the values that are set for the
@@ -115,8 +117,8 @@ func Describe(ctx context.Context, broker kmsg.Requestor, name string, keys ...s
 // describedConfigs holds the entries of a DescribeConfigs response, by name.
 type describedConfigs map[string]config.Entry
 
-// fromEntries picks the compared settings. Of two entries with one name, the later one counts.
-func fromEntries(entries []config.Entry) Settings {
+// settingsFromEntries picks the compared settings. Of two entries with one name, the later one counts.
+func settingsFromEntries(entries []config.Entry) Settings {
 	d := describedConfigs{}
 	for _, key := range hiddenKeys { // not listed means not set
 		d[key] = config.Entry{Name: key, Value: &config.Lookup(config.ScopeBroker, key).Default, Source: kmsg.ConfigSourceDefaultConfig}

@@ -147,7 +147,7 @@ func appendFloat(b []byte, value float64) []byte {
 // appendEscaped writes a help text or a label's value; values come from clients and may
 // hold anything.
 func appendEscaped(b []byte, s string, quotes bool) []byte {
-	if isPlain(s) {
+	if needsNoEscaping(s) {
 		return append(b, s...)
 	}
 	s = strings.ToValidUTF8(s, "\uFFFD")
@@ -166,8 +166,8 @@ func appendEscaped(b []byte, s string, quotes bool) []byte {
 	return b
 }
 
-// isPlain reports whether s can be written without escaping, as nearly all strings can.
-func isPlain(s string) bool {
+// needsNoEscaping reports whether s can be written without escaping, as nearly all strings can.
+func needsNoEscaping(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; c == '\\' || c == '\n' || c == '"' || c >= 0x80 {
 			return false

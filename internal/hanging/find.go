@@ -56,9 +56,9 @@ func Find(ctx context.Context, c Cluster, candidates []Transaction) ([]Found, er
 	for _, t := range candidates {
 		producers[t.ProducerID] = true
 	}
-	known := map[int64]described{}
-	for broker, probes := range probesByBroker(c.Coordinators) {
-		if err := c.ask(ctx, broker, probes, slices.Collect(maps.Keys(producers)), known); err != nil {
+	known := map[int64]describedTransaction{}
+	for broker, probes := range probeIDsByCoordinator(c.Coordinators) {
+		if err := c.collectCoordinatorTransactions(ctx, broker, probes, slices.Collect(maps.Keys(producers)), known); err != nil {
 			return nil, err
 		}
 	}
@@ -72,17 +72,17 @@ func Find(ctx context.Context, c Cluster, candidates []Transaction) ([]Found, er
 	}
 	var found []Found
 	for _, t := range candidates {
-		if d := known[t.ProducerID]; unchanged[t] && !willEnd(d, t) {
+		if d := known[t.ProducerID]; unchanged[t] && !coordinatorWillWriteMarker(d, t) {
 			found = append(found, Found{t, d.TransactionalID, d.State})
 		}
 	}
 	return found, nil
 }
 
-type described = kmsg.DescribeTransactionsResponseTransactionState
+type describedTransaction = kmsg.DescribeTransactionsResponseTransactionState
 
-// willEnd reports whether the coordinator is going to write a marker for the producer into the transaction's partition.
-func willEnd(d described, t Transaction) bool {
+// coordinatorWillWriteMarker reports whether the coordinator is going to write a marker for the producer into the transaction's partition.
+func coordinatorWillWriteMarker(d describedTransaction, t Transaction) bool {
 	switch d.State {
 	case "", "Empty", "CompleteCommit", "CompleteAbort", "Dead":
 		return false
@@ -94,9 +94,9 @@ func willEnd(d described, t Transaction) bool {
 	return true // the markers are being written; when that is done, the next call decides
 }
 
-// probesByBroker makes up one transactional id for each partition of __transaction_state, and returns the ids by the
+// probeIDsByCoordinator makes up one transactional id for each partition of __transaction_state, and returns the ids by the
 // partition's leader.
-func probesByBroker(leaders []int32) map[int32][]string {
+func probeIDsByCoordinator(leaders []int32) map[int32][]string {
 	probes, covered := map[int32][]string{}, map[int32]bool{}
 	for n := 0; len(covered) < len(leaders); n++ {
 		id := "barnabas-probe-" + strconv.Itoa(n)
@@ -108,16 +108,16 @@ func probesByBroker(leaders []int32) map[int32][]string {
 	return probes
 }
 
-// ask adds to known what one broker's coordinator has of the producers.
+// collectCoordinatorTransactions adds to known what one broker's coordinator has of the producers.
 //
 // ListTransactions silently leaves out the ids that the client may not describe, and those of partitions that the broker
 // does not coordinate at that moment. DescribeTransactions has an error for both, so the probes are described before and
 // after the listing.
-func (c Cluster) ask(ctx context.Context, broker int32, probes []string, producers []int64, known map[int64]described) error {
+func (c Cluster) collectCoordinatorTransactions(ctx context.Context, broker int32, probes []string, producers []int64, known map[int64]describedTransaction) error {
 	if broker < 0 {
 		return fmt.Errorf("a partition of __transaction_state has no leader: %w", protocol.ErrCoordinatorNotAvailable)
 	}
-	if _, err := c.describe(ctx, broker, probes); err != nil {
+	if _, err := c.describeTransactions(ctx, broker, probes); err != nil {
 		return err
 	}
 	req := kmsg.NewPtrListTransactionsRequest()
@@ -135,7 +135,7 @@ func (c Cluster) ask(ctx context.Context, broker int32, probes []string, produce
 		ids = append(ids, t.TransactionalID)
 	}
 	slices.Sort(ids)
-	states, err := c.describe(ctx, broker, slices.Compact(ids))
+	states, err := c.describeTransactions(ctx, broker, slices.Compact(ids))
 	if err != nil {
 		return err
 	}
@@ -146,8 +146,8 @@ func (c Cluster) ask(ctx context.Context, broker int32, probes []string, produce
 	return nil
 }
 
-// describe returns the states of those ids that exist.
-func (c Cluster) describe(ctx context.Context, broker int32, ids []string) (map[string]described, error) {
+// describeTransactions returns the states of those ids that exist.
+func (c Cluster) describeTransactions(ctx context.Context, broker int32, ids []string) (map[string]describedTransaction, error) {
 	resp, err := c.Request(ctx, broker, &kmsg.DescribeTransactionsRequest{TransactionalIDs: ids})
 	if err != nil {
 		return nil, fmt.Errorf("describe the transactions of broker %d: %w", broker, err)
@@ -156,7 +156,7 @@ func (c Cluster) describe(ctx context.Context, broker int32, ids []string) (map[
 	if len(answers) != len(ids) {
 		return nil, fmt.Errorf("broker %d has described %d of %d transactional ids", broker, len(answers), len(ids))
 	}
-	states := map[string]described{}
+	states := map[string]describedTransaction{}
 	for _, d := range answers {
 		switch code := protocol.ErrorCode(d.ErrorCode); code {
 		case protocol.None:

@@ -29,9 +29,9 @@ func clusterWith(state string, refusal protocol.ErrorCode, partitions ...int32) 
 			}
 			resp := &kmsg.DescribeTransactionsResponse{}
 			for _, id := range describe.TransactionalIDs {
-				d := described{TransactionalID: id, ErrorCode: int16(protocol.ErrTransactionalIDNotFound)}
+				d := describedTransaction{TransactionalID: id, ErrorCode: int16(protocol.ErrTransactionalIDNotFound)}
 				if id == "billing" {
-					d = described{TransactionalID: id, State: state, Topics: []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: "orders", Partitions: partitions}}}
+					d = describedTransaction{TransactionalID: id, State: state, Topics: []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: "orders", Partitions: partitions}}}
 				} else if refusal != protocol.None && coordinator.PartitionOf(id, 4) == 3 {
 					d.ErrorCode = int16(refusal)
 				}

@@ -15,7 +15,7 @@ const floodRefusals = 10
 // floodState holds the count of refused connections at the last check.
 type floodState struct{ refused int64 }
 
-func (w *Watch) checkFlood() []finding {
+func (w *Watch) checkConnectionFlood() []finding {
 	p := w.Connections()
 	refused := p.Refused - w.flood.refused
 	w.flood.refused = p.Refused
@@ -46,8 +46,8 @@ type Position struct {
 	End          int64 // the high watermark, -1 if it is not known
 }
 
-// readerState holds the positions as of the last check.
-type readerState struct {
+// groupPositions holds the positions as of the last check.
+type groupPositions struct {
 	looked time.Time
 	seed   maphash.Seed
 	// behind holds a hash of each position that had records left to read. Hashes take far less memory than the names.
@@ -55,9 +55,9 @@ type readerState struct {
 	found  []finding
 }
 
-// checkReaders finds partitions in which a group had records to read at the last check, and has not committed any of them
+// checkStalledGroups finds partitions in which a group had records to read at the last check, and has not committed any of them
 // since.
-func (w *Watch) checkReaders(now time.Time) []finding {
+func (w *Watch) checkStalledGroups(now time.Time) []finding {
 	r := &w.readers
 	if r.behind == nil {
 		r.seed = maphash.MakeSeed()
@@ -86,7 +86,7 @@ func (w *Watch) checkReaders(now time.Time) []finding {
 				worst.Group, worst.Committed, worst.Topic, worst.Partition, worst.End-worst.Committed, stuck),
 			// The name of the group is a client's choice, so it stays out of a command that may be pasted into a shell.
 			do: fmt.Sprintf("`barnabas group describe GROUP` names the member; `%s` shows the record that it may fail on",
-				commandFor("consume", worst.Topic, fmt.Sprintf("-p %d --offset %d --max 1", worst.Partition, worst.Committed)))}}
+				commandLineForTopic("consume", worst.Topic, fmt.Sprintf("-p %d --offset %d --max 1", worst.Partition, worst.Committed)))}}
 	}
 	return r.found
 }

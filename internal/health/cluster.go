@@ -29,11 +29,11 @@ type imageFindings struct {
 	found []finding
 }
 
-func (w *Watch) checkImage() []finding {
+func (w *Watch) checkMetadataImage() []finding {
 	image := w.Store.Image()
 	last := w.lastImage.Load()
 	if last == nil || last.image != image {
-		last = &imageFindings{image, findInImage(image)}
+		last = &imageFindings{image, findMetadataProblems(image)}
 		w.lastImage.Store(last)
 	}
 	return last.found
@@ -52,8 +52,8 @@ func (w *Watch) logControllerMove() {
 	w.controller = id
 }
 
-// findInImage finds brokers that host replicas but are down, and partitions that lack a leader or an in-sync replica.
-func findInImage(image *metadata.Image) (found []finding) {
+// findMetadataProblems finds brokers that host replicas but are down, and partitions that lack a leader or an in-sync replica.
+func findMetadataProblems(image *metadata.Image) (found []finding) {
 	missing := map[int32]int{} // the number of replicas on each broker that is down
 	leaderless := 0
 	var topic string // these three variables describe the first partition without a leader
@@ -98,7 +98,7 @@ func findInImage(image *metadata.Image) (found []finding) {
 		found = append(found, finding{key: incident.KindLeaderless, names: []acl.Resource{acl.Topic(topic)}, over: "All partitions have a leader again",
 			cause: fmt.Sprintf("Partitions without a leader, which clients cannot use: %d. %s-%d waits for its in-sync replicas, on brokers %v", leaderless, topic, partition, waitsFor),
 			do: fmt.Sprintf("start one of these brokers, or repair its disk; `barnabas cluster status` lists all such partitions. "+
-				"Only if these replicas are lost for good: `%s`", commandFor("cluster elect --unclean", topic))})
+				"Only if these replicas are lost for good: `%s`", commandLineForTopic("cluster elect --unclean", topic))})
 	}
 	return found
 }
@@ -120,9 +120,9 @@ type clockState struct {
 	found    []finding
 }
 
-// checkClock compares this machine's clock with the controller's. The controller's LastCaughtUp timestamp is its current
+// checkClockSkew compares this machine's clock with the controller's. The controller's LastCaughtUp timestamp is its current
 // time, because the leader is always caught up with the metadata log.
-func (w *Watch) checkClock(now func() time.Time) []finding {
+func (w *Watch) checkClockSkew(now func() time.Time) []finding {
 	store, ok := w.Store.(metadata.QuorumStore)
 	before := now()
 	if !ok || before.Sub(w.clock.compared) < clockInterval {

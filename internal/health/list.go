@@ -16,15 +16,15 @@ func (f *finding) incident(since time.Time) incident.Incident {
 		Cause: fmt.Sprintf("%.*s", maxTextRunes, f.cause), Do: fmt.Sprintf("%.*s", maxTextRunes, f.do)}
 }
 
-// checkPresent returns the findings that follow from the present state alone, and need no answer of another node. Any
+// checkLocalState returns the findings that follow from the present state alone, and need no answer of another node. Any
 // goroutine may call it.
-func (w *Watch) checkPresent(now time.Time) []finding {
-	return slices.Concat(w.checkQuorum(), w.checkImage(), w.checkSettings(),
-		w.ofThisBroker(w.checkDirs(), w.checkOffline(), w.checkCertificates(now)))
+func (w *Watch) checkLocalState(now time.Time) []finding {
+	return slices.Concat(w.checkQuorum(), w.checkMetadataImage(), w.checkSettingsDrift(),
+		w.markAsThisBroker(w.checkDirs(), w.checkOffline(), w.checkCertificates(now)))
 }
 
-// ofThisBroker marks findings as concerning this broker, and not the whole cluster.
-func (w *Watch) ofThisBroker(lists ...[]finding) []finding {
+// markAsThisBroker marks findings as concerning this broker, and not the whole cluster.
+func (w *Watch) markAsThisBroker(lists ...[]finding) []finding {
 	found := slices.Concat(lists...)
 	for i := range found {
 		found[i].broker = &w.NodeID
@@ -34,7 +34,7 @@ func (w *Watch) ofThisBroker(lists ...[]finding) []finding {
 
 // Open returns the open incidents, in the order of [incident.Compare]. Any goroutine may call it.
 //
-// Those of checkPresent are as of now, even if the log still waits to see whether they last: a command that follows a change
+// Those of checkLocalState are as of now, even if the log still waits to see whether they last: a command that follows a change
 // must see its effect. The others take time to observe, and are as of the last check.
 func (w *Watch) Open() (open []incident.Incident) {
 	var checked map[string]openIncident
@@ -42,7 +42,7 @@ func (w *Watch) Open() (open []incident.Incident) {
 		checked = *last
 	}
 	now := time.Now()
-	for _, f := range w.checkPresent(now) {
+	for _, f := range w.checkLocalState(now) {
 		o, known := checked[f.key]
 		if !known {
 			o.since = now

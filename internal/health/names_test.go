@@ -12,8 +12,8 @@ import (
 func stuckAt(t *testing.T, p Position) finding {
 	t.Helper()
 	w, now := New(Sources{Positions: func() []Position { return []Position{p} }}), time.Now()
-	w.checkReaders(now)
-	found := w.checkReaders(now.Add(stuckAfter))
+	w.checkStalledGroups(now)
+	found := w.checkStalledGroups(now.Add(stuckAfter))
 	if len(found) != 1 {
 		t.Fatalf("found %+v", found)
 	}
@@ -29,7 +29,7 @@ func TestNameOfATopicIsNoOptionOfACommand(t *testing.T) {
 		}
 	}
 	image, _ := d.Finish(1)
-	found := findInImage(image)
+	found := findMetadataProblems(image)
 	if do := found[len(found)-1].do; !strings.Contains(do, "`barnabas cluster elect --unclean -- --help`") {
 		t.Error(do)
 	}

@@ -14,8 +14,8 @@ import (
 // answerPatience is how long the settings of another broker may be unknown before that is an incident.
 const answerPatience = 30 * time.Second
 
-// checkSettings finds the brokers whose settings differ from the cluster's, or are not known. It uses no state of the watch.
-func (w *Watch) checkSettings() (found []finding) {
+// checkSettingsDrift finds the brokers whose settings differ from the cluster's, or are not known. It uses no state of the watch.
+func (w *Watch) checkSettingsDrift() (found []finding) {
 	r := w.Settings()
 	byBroker := map[int32][]drift.Difference{}
 	for _, d := range r.Differences {

@@ -22,8 +22,8 @@ type transactionState struct {
 	hanging []hanging.Found
 }
 
-// checkTransactions finds the transactions that are open in a partition that this broker leads, but not at their coordinator.
-func (w *Watch) checkTransactions(now time.Time) []finding {
+// checkHangingTransactions finds the transactions that are open in a partition that this broker leads, but not at their coordinator.
+func (w *Watch) checkHangingTransactions(now time.Time) []finding {
 	s := &w.transactions
 	due := now.Sub(s.looked) >= hangingInterval
 	if !due && len(s.hanging) == 0 {
@@ -54,5 +54,5 @@ func (w *Watch) checkTransactions(now time.Time) []finding {
 	return []finding{{key: fmt.Sprint(incident.KindHanging, " ", w.NodeID), names: []acl.Resource{acl.Topic(first.Topic)}, over: "No transaction hangs any more",
 		cause: fmt.Sprintf("A transaction hangs: producer %d has it open in %s-%d from offset %d, and no coordinator will end it, so readers of committed records stop there; hanging transactions on broker %d: %d",
 			first.ProducerID, first.Topic, first.Partition, first.StartOffset, w.NodeID, len(s.hanging)),
-		do: "`" + commandFor("cluster hanging-transactions", fmt.Sprintf("%s:%d", first.Topic, first.Partition)) + "` shows it, and how to commit or abort it"}}
+		do: "`" + commandLineForTopic("cluster hanging-transactions", fmt.Sprintf("%s:%d", first.Topic, first.Partition)) + "` shows it, and how to commit or abort it"}}
 }

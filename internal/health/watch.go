@@ -61,15 +61,15 @@ type finding struct {
 	patience, linger time.Duration
 	// tentative is true if the finding is normal at first, so that it is not even listed before patience has passed.
 	tentative bool
-	// observed is true if the finding comes from Watch.Check alone, and not from Watch.checkPresent.
+	// observed is true if the finding comes from Watch.Check alone, and not from Watch.checkLocalState.
 	observed bool
 	// daily is true if there is no harm yet, so that one line a day is enough.
 	daily bool
 }
 
-// commandFor returns a command line that takes a topic. Clients choose topic names, so a name that begins with a hyphen must
+// commandLineForTopic returns a command line that takes a topic. Clients choose topic names, so a name that begins with a hyphen must
 // not be parsed as an option.
-func commandFor(command, topic string, options ...string) string {
+func commandLineForTopic(command, topic string, options ...string) string {
 	arguments := slices.Concat([]string{topic}, options)
 	if strings.HasPrefix(topic, "-") {
 		arguments = slices.Concat(options, []string{"--", topic})
@@ -82,7 +82,7 @@ type openIncident struct {
 	finding
 	since, seen time.Time
 	logged      time.Time // zero until it has lasted long enough to be logged
-	line        int64     // the value of Watch.otherLines when the incident was last logged
+	line        int64     // the value of Watch.countOtherLogLines when the incident was last logged
 }
 
 // Watch logs incidents, and keeps the list of those that are open. One goroutine at a time may call Run or Check.
@@ -97,7 +97,7 @@ type Watch struct {
 
 	clock   clockState
 	flood   floodState
-	readers readerState
+	readers groupPositions
 
 	transactions transactionState
 }
@@ -125,11 +125,11 @@ func (w *Watch) Run(ctx context.Context) {
 // machine's clock.
 func (w *Watch) Check(now func() time.Time) {
 	w.logControllerMove()
-	found := slices.Concat(w.ofThisBroker(w.checkClock(now), w.checkFlood(), w.checkReaders(now())), w.checkTransactions(now()))
+	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(), w.checkStalledGroups(now())), w.checkHangingTransactions(now()))
 	for i := range found {
 		found[i].observed = true
 	}
-	found = append(found, w.checkPresent(now())...)
+	found = append(found, w.checkLocalState(now())...)
 	at := now()
 	for _, f := range found {
 		o := w.ongoing[f.key]
@@ -150,9 +150,9 @@ func (w *Watch) Check(now func() time.Time) {
 		}
 	}
 	for _, key := range keys {
-		if o := w.ongoing[key]; o != nil && o.seen.Equal(at) && w.isDue(o, at) {
+		if o := w.ongoing[key]; o != nil && o.seen.Equal(at) && w.isDueForLogging(o, at) {
 			w.log(slog.LevelWarn, o.cause, "since", o.since.UTC().Format(time.RFC3339), "do", o.do)
-			o.logged, o.line = at, w.otherLines()
+			o.logged, o.line = at, w.countOtherLogLines()
 		}
 	}
 	checked := map[string]openIncident{}
@@ -162,19 +162,19 @@ func (w *Watch) Check(now func() time.Time) {
 	w.checked.Store(&checked)
 }
 
-func (w *Watch) isDue(o *openIncident, now time.Time) bool {
+func (w *Watch) isDueForLogging(o *openIncident, now time.Time) bool {
 	switch {
 	case o.logged.IsZero():
 		return now.Sub(o.since) >= o.patience
 	case o.daily:
 		return now.Sub(o.logged) >= 24*time.Hour
 	}
-	return now.Sub(o.logged) >= repeatAfter || w.otherLines()-o.line >= repeatLines
+	return now.Sub(o.logged) >= repeatAfter || w.countOtherLogLines()-o.line >= repeatLines
 }
 
-// otherLines returns the number of lines that other components have logged. If the watch counted its own lines too, many
+// countOtherLogLines returns the number of lines that other components have logged. If the watch counted its own lines too, many
 // simultaneous incidents would trigger each other's repeats forever.
-func (w *Watch) otherLines() int64 { return w.Lines() - w.own }
+func (w *Watch) countOtherLogLines() int64 { return w.Lines() - w.own }
 
 func (w *Watch) log(level slog.Level, message string, args ...any) {
 	if w.Logger.Enabled(context.Background(), level) {

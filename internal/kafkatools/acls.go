@@ -34,7 +34,7 @@ func runKafkaACLs(e *env, args []string) error {
 			}
 		}
 	}
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	if cmdline.CountTrue(add, remove, list) != 1 {
@@ -61,7 +61,7 @@ func runKafkaACLs(e *env, args []string) error {
 	return nil
 }
 
-func entryLines(list []acl.Binding) string {
+func formatACLEntries(list []acl.Binding) string {
 	var lines []string
 	for i := range list {
 		lines = append(lines, "\t"+aclflags.EntryText(&list[i]))
@@ -76,7 +76,7 @@ func (e *env) kafkaAddACLs(o *aclflags.Options) error {
 	}
 	return e.withAdmin(func(ctx context.Context, a *admin) error {
 		for i := range groups {
-			fmt.Fprintf(e.Stdout, "Adding ACLs for resource `%s`: \n %s \n\n", groups[i].Pattern, entryLines(groups[i].Entries))
+			fmt.Fprintf(e.Stdout, "Adding ACLs for resource `%s`: \n %s \n\n", groups[i].Pattern, formatACLEntries(groups[i].Entries))
 			if err := a.CreateACLs(ctx, groups[i].Bindings()); err != nil {
 				return err
 			}
@@ -94,7 +94,7 @@ func (e *env) kafkaRemoveACLs(o *aclflags.Options) error {
 		g := &groups[i]
 		question := fmt.Sprintf("Are you sure you want to delete all ACLs for resource filter `%s`? (y/n)", g.Pattern)
 		if len(g.Entries) > 0 {
-			question = fmt.Sprintf("Are you sure you want to remove ACLs: \n %s \n from resource filter `%s`? (y/n)", entryLines(g.Entries), g.Pattern)
+			question = fmt.Sprintf("Are you sure you want to remove ACLs: \n %s \n from resource filter `%s`? (y/n)", formatACLEntries(g.Entries), g.Pattern)
 		}
 		if !o.Force {
 			fmt.Fprintln(e.Stdout, question)
@@ -153,7 +153,7 @@ func (e *env) printKafkaACLs(list []acl.Binding) {
 			n++
 		}
 		pattern := aclflags.Pattern{Kind: first.ResourceType, Name: &first.ResourceName, Type: first.PatternType}
-		fmt.Fprintf(e.Stdout, "Current ACLs for resource `%s`: \n %s \n\n", pattern, entryLines(list[:n]))
+		fmt.Fprintf(e.Stdout, "Current ACLs for resource `%s`: \n %s \n\n", pattern, formatACLEntries(list[:n]))
 		list = list[n:]
 	}
 }

@@ -62,7 +62,7 @@ func runKafkaConfigs(e *env, args []string) error {
 	defaults("user-defaults", "users")
 	defaults("client-defaults", "clients")
 	defaults("ip-defaults", "ips")
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	if cmdline.CountTrue(alter, describe) != 1 {
@@ -99,19 +99,19 @@ func runKafkaConfigs(e *env, args []string) error {
 		if isQuota {
 			lines := splitBracketed(add)
 			if addFile != "" {
-				more, err := settingLines(addFile)
+				more, err := readKeyValueSettings(addFile)
 				if err != nil {
 					return err
 				}
 				lines = append(lines, more...)
 			}
-			return e.kafkaQuotas(ctx, a, quotas, alter, lines, cmdline.SplitList(del))
+			return e.runQuotaConfigs(ctx, a, quotas, alter, lines, cmdline.SplitList(del))
 		}
 		if describe {
 			return e.kafkaDescribeConfigs(ctx, a, entities[i], name, isDefault, all)
 		}
 		if addFile != "" {
-			lines, err := settingLines(addFile)
+			lines, err := readKeyValueSettings(addFile)
 			if err != nil {
 				return err
 			}
@@ -121,8 +121,8 @@ func runKafkaConfigs(e *env, args []string) error {
 	})
 }
 
-// settingLines are the settings in a properties file, as key=value.
-func settingLines(path string) ([]string, error) {
+// readKeyValueSettings are the settings in a properties file, as key=value.
+func readKeyValueSettings(path string) ([]string, error) {
 	content, err := os.ReadFile(path)
 	var settings []config.Property
 	if err == nil {
@@ -262,16 +262,16 @@ func (e *env) kafkaDescribeEntity(ctx context.Context, a *admin, k kafkaEntity, 
 			}
 			var synonyms []string
 			for _, s := range c.ConfigSynonyms {
-				synonyms = append(synonyms, fmt.Sprintf("%s:%s=%s", s.Source, s.Name, javaString(s.Value)))
+				synonyms = append(synonyms, fmt.Sprintf("%s:%s=%s", s.Source, s.Name, stringOrNull(s.Value)))
 			}
-			fmt.Fprintf(e.Stdout, "  %s=%s sensitive=%t synonyms={%s}\n", c.Name, javaString(c.Value), c.IsSensitive, strings.Join(synonyms, ", "))
+			fmt.Fprintf(e.Stdout, "  %s=%s sensitive=%t synonyms={%s}\n", c.Name, stringOrNull(c.Value), c.IsSensitive, strings.Join(synonyms, ", "))
 		}
 	}
 	return nil
 }
 
-// javaString returns *s, or "null" for nil, as Java prints it.
-func javaString(s *string) string {
+// stringOrNull returns *s, or "null" for nil, as Java prints it.
+func stringOrNull(s *string) string {
 	if s == nil {
 		return "null"
 	}

@@ -18,7 +18,7 @@ func TestAddConfigFileIsPropertiesFile(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	lines, err := settingLines(file)
+	lines, err := readKeyValueSettings(file)
 	if want := []string{"retention.ms=1000", `ssl.key.password=a\b`, "cleanup.policy=compact,delete"}; err != nil || !slices.Equal(lines, want) {
 		t.Errorf("%q, error %v", lines, err)
 	}

@@ -76,7 +76,7 @@ func runKafkaConsoleProducer(e *env, args []string) error {
 			break
 		}
 	}
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	if o.Topic == "" {
@@ -136,7 +136,7 @@ func runKafkaConsoleConsumer(e *env, args []string) error {
 	for _, name := range []string{"formatter", "formatter-config", "key-deserializer", "value-deserializer"} {
 		f.String(&ignored, name, 0, "VALUE", "accepted, has no effect")
 	}
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	if include != "" || topic == "" {

@@ -44,10 +44,10 @@ func runKafkaConsumerPerf(e *env, args []string) error {
 	for _, name := range []string{"socket-buffer-size", "threads", "num-fetch-threads"} {
 		f.String(&ignored, name, 0, "VALUE", "accepted, has no effect")
 	}
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
-	date, err := javaDate(cmp.Or(dateFormat, "yyyy-MM-dd HH:mm:ss:SSS"))
+	date, err := javaDateFormatter(cmp.Or(dateFormat, "yyyy-MM-dd HH:mm:ss:SSS"))
 	switch {
 	case messages < 0:
 		return &cmdline.UsageError{Message: "Missing required argument \"[messages]\""}
@@ -73,9 +73,9 @@ func runKafkaConsumerPerf(e *env, args []string) error {
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(cmp.Or(group, fmt.Sprintf("perf-consumer-%d", rand.IntN(100_000)))), kgo.ConsumeResetOffset(reset),
 		kgo.FetchMaxPartitionBytes(fetchSize), kgo.FetchMaxBytes(max(50<<20, fetchSize)),
-		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(partitionsIn(m)) }),
-		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(-partitionsIn(m)) }),
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(-partitionsIn(m)) }),
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(countPartitions(m)) }),
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(-countPartitions(m)) }),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(-countPartitions(m)) }),
 	}
 	if topic != "" {
 		opts = append(opts, kgo.ConsumeTopics(topic))
@@ -106,7 +106,7 @@ func runKafkaConsumerPerf(e *env, args []string) error {
 	return p.run(cl)
 }
 
-func partitionsIn(m map[string][]int32) (n int) {
+func countPartitions(m map[string][]int32) (n int) {
 	for _, partitions := range m {
 		n += len(partitions)
 	}
@@ -209,9 +209,9 @@ func (p *consumerPerf) run(cl *kgo.Client) error {
 	return session.WrapFailure(cl.CommitUncommittedOffsets(ctx), "cannot commit offsets")
 }
 
-// javaDate returns a function that formats times with a pattern of Java's SimpleDateFormat. Only the numeric pattern letters
+// javaDateFormatter returns a function that formats times with a pattern of Java's SimpleDateFormat. Only the numeric pattern letters
 // y, M, d, H, m, s and S are supported.
-func javaDate(format string) (func(time.Time) string, error) {
+func javaDateFormatter(format string) (func(time.Time) string, error) {
 	if i := strings.IndexFunc(format, func(c rune) bool {
 		return c == '\'' || (c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z') && !strings.ContainsRune("yMdHmsS", c)
 	}); i >= 0 {

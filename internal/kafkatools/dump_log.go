@@ -28,8 +28,8 @@ func runKafkaDumpLog(e *env, args []string) error {
 	f.Bool(&decoders[1], "transaction-log-decoder", 0, "decode the records of __transaction_state")
 	f.Bool(&decoders[2], "cluster-metadata-decoder", 0, "decode the records of __cluster_metadata, the metadata log of Apache Kafka")
 	f.Bool(&decoders[3], "share-group-state-decoder", 0, "decode the records of __share_group_state")
-	e.Bootstrap = "none" // parseTool requires a bootstrap server, but this tool uses none
-	if err := e.parseTool(f, args); err != nil {
+	e.Bootstrap = "none" // parseToolFlags requires a bootstrap server, but this tool uses none
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	if files == "" {

@@ -18,7 +18,7 @@ func (f *toolFlags) names() (names []string) {
 	return names
 }
 
-func (f *toolFlags) long(name string) *cmdline.Flag {
+func (f *toolFlags) findByLongName(name string) *cmdline.Flag {
 	for i := range f.Flags {
 		if f.Flags[i].Name == name {
 			return &f.Flags[i]
@@ -27,7 +27,7 @@ func (f *toolFlags) long(name string) *cmdline.Flag {
 	return nil
 }
 
-func (f *toolFlags) short(c byte) *cmdline.Flag {
+func (f *toolFlags) findByShortName(c byte) *cmdline.Flag {
 	for i := range f.Flags {
 		if f.Flags[i].Short == c && c != 0 {
 			return &f.Flags[i]
@@ -56,9 +56,9 @@ func (f *toolFlags) parse(args []string) (positional []string, err error) {
 		var has bool
 		if name, ok := strings.CutPrefix(arg, "--"); ok {
 			name, value, has = strings.Cut(name, "=")
-			d = f.long(name)
+			d = f.findByLongName(name)
 		} else {
-			d = f.short(arg[1])
+			d = f.findByShortName(arg[1])
 			value = arg[2:]
 			has = value != ""
 			if d != nil && d.Placeholder == "" && has && value[0] != '=' {

@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// kafkaGroups holds the options of kafka-consumer-groups.
-type kafkaGroups struct {
+// consumerGroupsOptions holds the options of kafka-consumer-groups.
+type consumerGroupsOptions struct {
 	list, describe, del, reset, delOffsets bool
 	groups, topics                         []string
 	allGroups, allTopics                   bool
@@ -31,14 +31,14 @@ type kafkaGroups struct {
 	planning.ResetOptions
 }
 
-// groupsError prints an error as kafka-consumer-groups does: on standard output, and without changing the exit code from 0.
-func (e *env) groupsError(format string, args ...any) error {
+// printGroupsError prints an error as kafka-consumer-groups does: on standard output, and without changing the exit code from 0.
+func (e *env) printGroupsError(format string, args ...any) error {
 	_, err := fmt.Fprintf(e.Stdout, "\nError: "+format+"\n", args...)
 	return err
 }
 
 func runKafkaConsumerGroups(e *env, args []string) error {
-	var o kafkaGroups
+	var o consumerGroupsOptions
 	f := e.newToolFlags()
 	timeoutMs := int64(30_000)
 	f.Bool(&o.list, "list", 0, "list groups")
@@ -75,7 +75,7 @@ func runKafkaConsumerGroups(e *env, args []string) error {
 			o.withState = true
 		}
 	}
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	e.Timeout = time.Duration(timeoutMs) * time.Millisecond
@@ -115,7 +115,7 @@ func runKafkaConsumerGroups(e *env, args []string) error {
 	})
 }
 
-func (e *env) kafkaListGroups(listed []ops.Group, o *kafkaGroups) error {
+func (e *env) kafkaListGroups(listed []ops.Group, o *consumerGroupsOptions) error {
 	if !o.withState {
 		for _, g := range listed {
 			fmt.Fprintln(e.Stdout, g.ID)
@@ -132,12 +132,12 @@ func (e *env) kafkaListGroups(listed []ops.Group, o *kafkaGroups) error {
 	return nil
 }
 
-func (e *env) kafkaDescribeGroups(ctx context.Context, a *admin, o *kafkaGroups) error {
+func (e *env) kafkaDescribeGroups(ctx context.Context, a *admin, o *consumerGroupsOptions) error {
 	for _, name := range o.groups {
 		described, err := a.DescribeGroup(ctx, name)
 		// Apache Kafka has other tools for share groups and streams groups.
 		if errors.Is(err, kerr.GroupIDNotFound) || described.GroupType == ops.ShareGroup || described.GroupType == ops.StreamsGroup {
-			if err := e.groupsError("Consumer group '%s' does not exist.", name); err != nil {
+			if err := e.printGroupsError("Consumer group '%s' does not exist.", name); err != nil {
 				return err
 			}
 			continue
@@ -160,9 +160,9 @@ func (e *env) kafkaDescribeGroups(ctx context.Context, a *admin, o *kafkaGroups)
 			fmt.Fprintf(e.Stdout, "\n%-25s %-*s %-20s %-15s %s", "GROUP", width, "COORDINATOR (ID)", "ASSIGNMENT-STRATEGY", "STATE", "#MEMBERS")
 			fmt.Fprintf(e.Stdout, "\n%-25s %-*s %-20s %-15s %d\n", d.Group, width, coordinator, d.Assignor, d.State, len(d.Members))
 		case o.members:
-			e.kafkaMembers(d, o.verbose)
+			e.printGroupMembers(d, o.verbose)
 		default:
-			e.kafkaOffsets(d)
+			e.printGroupOffsets(d)
 		}
 	}
 	return nil
@@ -177,7 +177,7 @@ func columnWidth[T any](rows []T, cell func(T) string) int {
 	return width
 }
 
-func (e *env) kafkaOffsets(d *ops.GroupDescription) {
+func (e *env) printGroupOffsets(d *ops.GroupDescription) {
 	group := max(15, len(d.Group))
 	topic := columnWidth(d.Offsets, func(o ops.GroupOffset) string { return o.Topic })
 	member := columnWidth(d.Offsets, func(o ops.GroupOffset) string { return o.MemberID })
@@ -191,7 +191,7 @@ func (e *env) kafkaOffsets(d *ops.GroupDescription) {
 	fmt.Fprintln(e.Stdout)
 }
 
-func (e *env) kafkaMembers(d *ops.GroupDescription, verbose bool) {
+func (e *env) printGroupMembers(d *ops.GroupDescription, verbose bool) {
 	group := max(15, len(d.Group))
 	member := columnWidth(d.Members, func(m ops.MemberDescription) string { return m.MemberID })
 	instance := columnWidth(d.Members, func(m ops.MemberDescription) string { return m.InstanceID })
@@ -217,13 +217,13 @@ func (e *env) kafkaMembers(d *ops.GroupDescription, verbose bool) {
 		for _, topic := range slices.Sorted(maps.Keys(m.Assigned)) {
 			partitions := slices.Sorted(slices.Values(m.Assigned[topic]))
 			n += len(partitions)
-			assigned = append(assigned, topic+"("+joined(partitions)+")")
+			assigned = append(assigned, topic+"("+joinWithCommas(partitions)+")")
 		}
 		line(m.MemberID, m.InstanceID, m.Host, m.ClientID, fmt.Sprint(n), cmp.Or(strings.Join(assigned, ", "), "-"))
 	}
 }
 
-func (e *env) kafkaDeleteGroups(ctx context.Context, a *admin, o *kafkaGroups) error {
+func (e *env) kafkaDeleteGroups(ctx context.Context, a *admin, o *consumerGroupsOptions) error {
 	resp, err := a.DeleteGroups(ctx, o.groups...)
 	if err != nil && len(resp) == 0 {
 		return session.WrapFailure(err, "cannot delete groups")
@@ -245,7 +245,7 @@ func (e *env) kafkaDeleteGroups(ctx context.Context, a *admin, o *kafkaGroups) e
 		fmt.Fprintf(e.Stdout, "Deletion of requested consumer groups ('%s') was successful.\n", strings.Join(deleted, "', '"))
 		return nil
 	}
-	e.groupsError("Deletion of some consumer groups failed:")
+	e.printGroupsError("Deletion of some consumer groups failed:")
 	fmt.Fprintln(e.Stdout, strings.Join(lines, "\n"))
 	if len(deleted) > 0 {
 		fmt.Fprintf(e.Stdout, "\nThese consumer groups were deleted successfully: '%s'\n", strings.Join(deleted, "', '"))
@@ -253,7 +253,7 @@ func (e *env) kafkaDeleteGroups(ctx context.Context, a *admin, o *kafkaGroups) e
 	return nil
 }
 
-func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *kafkaGroups) error {
+func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *consumerGroupsOptions) error {
 	if len(o.groups) != 1 || len(o.topics) == 0 {
 		return &cmdline.UsageError{Message: "--delete-offsets needs --group and --topic"}
 	}
@@ -263,7 +263,7 @@ func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *kafkaGroups) 
 	}
 	resp, err := a.DeleteOffsets(ctx, o.groups[0], set)
 	if errors.Is(err, kerr.GroupIDNotFound) {
-		return e.groupsError("'%s' does not exist.", o.groups[0])
+		return e.printGroupsError("'%s' does not exist.", o.groups[0])
 	}
 	if err != nil {
 		return session.WrapFailure(err, "cannot delete offsets of group %s", o.groups[0])
@@ -272,7 +272,7 @@ func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *kafkaGroups) 
 		return slices.ContainsFunc(t.Partitions, func(p int32) bool { return resp[t.Topic][p] != nil })
 	})
 	if failedSome {
-		e.groupsError("Encounter some partition level error, see the follow-up details:")
+		e.printGroupsError("Encounter some partition level error, see the follow-up details:")
 	} else {
 		fmt.Fprintf(e.Stdout, "Request succeed for deleting offsets with topic %s group %s\n", strings.Join(set.Topics(), ", "), o.groups[0])
 	}
@@ -291,7 +291,7 @@ func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *kafkaGroups) 
 	return nil
 }
 
-func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *kafkaGroups) error {
+func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *consumerGroupsOptions) error {
 	if o.CountMethods() != 1 {
 		return &cmdline.UsageError{Message: "Option '--reset-offsets' requires one of the following scenarios: --to-offset, --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current"}
 	}
@@ -314,7 +314,7 @@ func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *kafkaGroups) e
 			continue
 		}
 		if len(g.Members) > 0 {
-			if err := e.groupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", group, g.State); err != nil {
+			if err := e.printGroupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", group, g.State); err != nil {
 				return err
 			}
 			continue
@@ -331,7 +331,7 @@ func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *kafkaGroups) e
 		}
 	}
 	if o.export {
-		return exportMoves(e.Stdout, o.groups, byGroup, plan.HasGroups)
+		return writeOffsetsCSV(e.Stdout, o.groups, byGroup, plan.HasGroups)
 	}
 	const format = "\n%-30s %-30s %-10s %-15s"
 	fmt.Fprintf(e.Stdout, format, "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET")
@@ -344,8 +344,8 @@ func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *kafkaGroups) e
 	return nil
 }
 
-// exportMoves writes the new offsets in the CSV format that --from-file accepts.
-func exportMoves(w io.Writer, groups []string, byGroup map[string][]ops.OffsetChange, withGroups bool) error {
+// writeOffsetsCSV writes the new offsets in the CSV format that --from-file accepts.
+func writeOffsetsCSV(w io.Writer, groups []string, byGroup map[string][]ops.OffsetChange, withGroups bool) error {
 	out := csv.NewWriter(w)
 	for _, group := range groups {
 		for _, m := range byGroup[group] {

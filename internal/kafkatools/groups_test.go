@@ -15,7 +15,7 @@ func TestExportedOffsetsBelongToTheirGroups(t *testing.T) {
 	groups := []string{"a", "b, c"}
 	offsets := map[string][]ops.OffsetChange{"a": {{Topic: "t", Offset: 5}}, "b, c": {{Topic: "t", Offset: 7}, {Topic: "t", Partition: 1, Offset: 9}}}
 	var file bytes.Buffer
-	if err := exportMoves(&file, groups, offsets, true); err != nil {
+	if err := writeOffsetsCSV(&file, groups, offsets, true); err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range []map[string]map[int32]int64{{"t": {0: 5}}, {"t": {0: 7, 1: 9}}} {
@@ -28,7 +28,7 @@ func TestExportedOffsetsBelongToTheirGroups(t *testing.T) {
 		t.Error("all groups got the offsets of one")
 	}
 	file.Reset()
-	if err := exportMoves(&file, groups[:1], offsets, false); err != nil || file.String() != "t,0,5\n" {
+	if err := writeOffsetsCSV(&file, groups[:1], offsets, false); err != nil || file.String() != "t,0,5\n" {
 		t.Errorf("%q, %v", file.String(), err)
 	}
 }

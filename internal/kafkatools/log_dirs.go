@@ -44,13 +44,13 @@ func runKafkaLogDirs(e *env, args []string) error {
 	f.Bool(&describe, "describe", 0, "describe the log directories")
 	f.String(&topics, "topic-list", 0, "TOPIC,...", "only these topics")
 	f.String(&list, "broker-list", 0, "1,2", "only these brokers")
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	if !describe {
 		return &cmdline.UsageError{Message: "Missing required argument \"[describe]\""}
 	}
-	brokers, err := brokerList(list)
+	brokers, err := parseBrokerIDs(list)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func runKafkaLogDirs(e *env, args []string) error {
 			}
 		}
 		if len(unknown) > 0 {
-			return &toolError{text: fmt.Sprintf("ERROR: The given brokers do not exist from --broker-list: %s. Current existent brokers: %s", joined(unknown), joined(listed.NodeIDs()))}
+			return &toolError{text: fmt.Sprintf("ERROR: The given brokers do not exist from --broker-list: %s. Current existent brokers: %s", joinWithCommas(unknown), joinWithCommas(listed.NodeIDs()))}
 		}
 		if brokers == nil {
 			brokers = listed.NodeIDs()
@@ -80,7 +80,7 @@ func runKafkaLogDirs(e *env, args []string) error {
 			}
 			doc.Brokers = append(doc.Brokers, kafkaLogDirsBroker{id, kafkaLogDirsOf(dirs, cmdline.SplitList(topics))})
 		}
-		fmt.Fprintln(e.Stdout, "Received log directory information from brokers", joined(brokers))
+		fmt.Fprintln(e.Stdout, "Received log directory information from brokers", joinWithCommas(brokers))
 		return json.NewEncoder(e.Stdout).Encode(doc)
 	})
 }
@@ -108,8 +108,8 @@ func kafkaLogDirsOf(dirs kadm.DescribedLogDirs, topics []string) []kafkaLogDir {
 	return all
 }
 
-// brokerList parses a comma-separated list of broker ids. It returns nil for an empty list.
-func brokerList(list string) ([]int32, error) {
+// parseBrokerIDs parses a comma-separated list of broker ids. It returns nil for an empty list.
+func parseBrokerIDs(list string) ([]int32, error) {
 	var ids []int32
 	for _, item := range cmdline.SplitList(list) {
 		id, err := cmdline.ParseBrokerID(strings.TrimSpace(item))

@@ -63,7 +63,7 @@ func runKafkaProducerPerf(e *env, args []string) error {
 	f.String(&o.transactionalID, "transactional-id", 0, "ID", "write in transactions, with this id")
 	f.Int64(&o.transactionMs, "transaction-duration-ms", 0, "MS", "write in transactions of this duration (default with --transactional-id: 3000)")
 	f.Bool(&metrics, "print-metrics", 0, "accepted, has no effect")
-	if err := e.parseTool(f, severalValues(args, "--producer-props")); err != nil {
+	if err := e.parseToolFlags(f, expandMultiValueFlag(args, "--producer-props")); err != nil {
 		return err
 	}
 	producer, err := e.toolProperties(props)
@@ -97,8 +97,8 @@ func runKafkaProducerPerf(e *env, args []string) error {
 	return o.run(e, cl)
 }
 
-// severalValues rewrites "--flag a b" as "--flag=a --flag=b", for a flag that takes several values.
-func severalValues(args []string, flag string) []string {
+// expandMultiValueFlag rewrites "--flag a b" as "--flag=a --flag=b", for a flag that takes several values.
+func expandMultiValueFlag(args []string, flag string) []string {
 	var out []string
 	within := false
 	for _, arg := range args {
@@ -234,7 +234,7 @@ func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 			transactionBegan = time.Now()
 		}
 		r := free.Get().(*kgo.Record)
-		*r = kgo.Record{Value: o.payload(r.Value[:0], i, random)}
+		*r = kgo.Record{Value: o.appendPayload(r.Value[:0], i, random)}
 		sent, size := time.Now(), len(r.Value)
 		cl.Produce(e.Ctx, r, func(r *kgo.Record, err error) {
 			free.Put(r)
@@ -277,8 +277,8 @@ func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 	return err
 }
 
-// payload appends the value of record i to b.
-func (o *producerPerf) payload(b []byte, i int64, random *rand.Rand) []byte {
+// appendPayload appends the value of record i to b.
+func (o *producerPerf) appendPayload(b []byte, i int64, random *rand.Rand) []byte {
 	if len(o.payloads) > 0 {
 		return append(b, o.payloads[random.IntN(len(o.payloads))]...)
 	}

@@ -43,8 +43,8 @@ func (t *quotaTarget) check() error {
 	return nil
 }
 
-// kafkaQuotas is kafka-configs for users, clients and ips.
-func (e *env) kafkaQuotas(ctx context.Context, a *admin, t quotaTarget, alter bool, add, del []string) error {
+// runQuotaConfigs is kafka-configs for users, clients and ips.
+func (e *env) runQuotaConfigs(ctx context.Context, a *admin, t quotaTarget, alter bool, add, del []string) error {
 	if !alter {
 		return e.kafkaDescribeQuotas(ctx, a, t)
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// kafkaReassign holds the options of kafka-reassign-partitions.
-type kafkaReassign struct {
+// reassignOptions holds the options of kafka-reassign-partitions.
+type reassignOptions struct {
 	generate, execute, verify, cancel, list bool
 	plan, topics, brokers                   string
 	throttle, dirThrottle, timeoutMs        int64
@@ -40,7 +40,7 @@ const (
 )
 
 func runKafkaReassignPartitions(e *env, args []string) error {
-	o := kafkaReassign{throttle: -1, dirThrottle: -1, timeoutMs: 10_000}
+	o := reassignOptions{throttle: -1, dirThrottle: -1, timeoutMs: 10_000}
 	f := e.newToolFlags()
 	f.Bool(&o.generate, "generate", 0, "propose an assignment, without executing it")
 	f.Bool(&o.execute, "execute", 0, "start the reassignment of --reassignment-json-file")
@@ -56,7 +56,7 @@ func runKafkaReassignPartitions(e *env, args []string) error {
 	f.Bool(&o.additional, "additional", 0, "execute in addition to other reassignments, or change the throttle")
 	f.Bool(&o.preserveThrottles, "preserve-throttles", 0, "leave throttles as they are")
 	f.Bool(&o.noRacks, "disable-rack-aware", 0, "accepted, has no effect: racks are always taken into account")
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	if err := o.check(); err != nil {
@@ -71,7 +71,7 @@ func runKafkaReassignPartitions(e *env, args []string) error {
 			return err
 		}
 		if o.generate {
-			return a.kafkaGenerate(ctx, s, &o)
+			return a.generateReassignmentPlan(ctx, s, &o)
 		}
 		plan, err := readKafkaPlan(o.plan)
 		if err != nil {
@@ -79,15 +79,15 @@ func runKafkaReassignPartitions(e *env, args []string) error {
 		}
 		switch {
 		case o.execute:
-			return a.kafkaExecute(ctx, s, plan, &o)
+			return a.executeReassignment(ctx, s, plan, &o)
 		case o.verify:
-			return a.kafkaVerify(ctx, s, plan, &o)
+			return a.verifyReassignment(ctx, s, plan, &o)
 		}
-		return a.kafkaCancel(ctx, s, plan, &o)
+		return a.cancelReassignment(ctx, s, plan, &o)
 	})
 }
 
-func (o *kafkaReassign) check() error {
+func (o *reassignOptions) check() error {
 	needs := func(value, flag string) error {
 		if value == "" {
 			return &cmdline.UsageError{Message: "Missing required argument \"[" + flag + "]\""}
@@ -163,12 +163,12 @@ func (a *admin) kafkaListReassignments(ctx context.Context) error {
 	slices.SortFunc(resp.Topics, func(a, b kmsg.ListPartitionReassignmentsResponseTopic) int { return strings.Compare(a.Topic, b.Topic) })
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			fmt.Fprintf(a.env.Stdout, "%s-%d: replicas: %s.", t.Topic, p.Partition, joined(p.Replicas))
+			fmt.Fprintf(a.env.Stdout, "%s-%d: replicas: %s.", t.Topic, p.Partition, joinWithCommas(p.Replicas))
 			if len(p.AddingReplicas) > 0 {
-				fmt.Fprintf(a.env.Stdout, " adding: %s.", joined(p.AddingReplicas))
+				fmt.Fprintf(a.env.Stdout, " adding: %s.", joinWithCommas(p.AddingReplicas))
 			}
 			if len(p.RemovingReplicas) > 0 {
-				fmt.Fprintf(a.env.Stdout, " removing: %s.", joined(p.RemovingReplicas))
+				fmt.Fprintf(a.env.Stdout, " removing: %s.", joinWithCommas(p.RemovingReplicas))
 			}
 			fmt.Fprintln(a.env.Stdout)
 		}
@@ -176,7 +176,7 @@ func (a *admin) kafkaListReassignments(ctx context.Context) error {
 	return nil
 }
 
-func (a *admin) kafkaGenerate(ctx context.Context, s *ops.State, o *kafkaReassign) error {
+func (a *admin) generateReassignmentPlan(ctx context.Context, s *ops.State, o *reassignOptions) error {
 	content, err := readFileForTool(o.topics)
 	if err != nil {
 		return err
@@ -188,7 +188,7 @@ func (a *admin) kafkaGenerate(ctx context.Context, s *ops.State, o *kafkaReassig
 	if err := json.Unmarshal(content, &file); err != nil {
 		return reassignError("Error: %s: %v", o.topics, err)
 	}
-	brokers, err := brokerList(o.brokers)
+	brokers, err := parseBrokerIDs(o.brokers)
 	if err != nil {
 		return err
 	}
@@ -215,18 +215,18 @@ func (a *admin) kafkaGenerate(ctx context.Context, s *ops.State, o *kafkaReassig
 		if i := slices.IndexFunc(moves, func(m ops.Move) bool { return m.Topic == p.Topic && m.Partition == p.Partition }); i >= 0 {
 			to = moves[i].To
 		}
-		to = spreadLeader(to, leads)
+		to = preferLeastUsedLeader(to, leads)
 		proposed = append(proposed, ops.Move{Topic: p.Topic, Partition: p.Partition, To: to, LogDirs: slices.Repeat([]string{"any"}, len(to))})
 	}
-	if err := a.nameLogDirs(ctx, current); err != nil {
+	if err := a.fillCurrentLogDirs(ctx, current); err != nil {
 		return err
 	}
 	fmt.Fprintf(a.env.Stdout, "Current partition replica assignment\n%s\n\nProposed partition reassignment configuration\n%s\n", planJSON(current), planJSON(proposed))
 	return nil
 }
 
-// spreadLeader moves to the front the replica whose broker leads the fewest partitions so far.
-func spreadLeader(replicas []int32, leads map[int32]int) []int32 {
+// preferLeastUsedLeader moves to the front the replica whose broker leads the fewest partitions so far.
+func preferLeastUsedLeader(replicas []int32, leads map[int32]int) []int32 {
 	first := slices.MinFunc(replicas, func(a, b int32) int { return cmp.Compare(leads[a], leads[b]) })
 	leads[first]++
 	return append([]int32{first}, ops.Without(replicas, []int32{first})...)
@@ -243,9 +243,9 @@ func planJSON(plan []ops.Move) []byte {
 	return bytes.TrimSpace(b.Bytes())
 }
 
-// nameLogDirs sets LogDirs in each move to the directories that currently hold the replicas, or to "any" where that is
+// fillCurrentLogDirs sets LogDirs in each move to the directories that currently hold the replicas, or to "any" where that is
 // unknown.
-func (a *admin) nameLogDirs(ctx context.Context, plan []ops.Move) error {
+func (a *admin) fillCurrentLogDirs(ctx context.Context, plan []ops.Move) error {
 	dirs := map[int32]kadm.DescribedLogDirs{}
 	for i := range plan {
 		m := &plan[i]
@@ -275,7 +275,7 @@ func currentReplica(dirs kadm.DescribedLogDirs, topic string, partition int32) (
 	return found, false
 }
 
-func (a *admin) kafkaExecute(ctx context.Context, s *ops.State, plan []ops.Move, o *kafkaReassign) error {
+func (a *admin) executeReassignment(ctx context.Context, s *ops.State, plan []ops.Move, o *reassignOptions) error {
 	current := slices.Clone(plan)
 	var moves []ops.Move
 	for i := range plan {
@@ -298,14 +298,14 @@ func (a *admin) kafkaExecute(ctx context.Context, s *ops.State, plan []ops.Move,
 		return reassignError("Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment " +
 			"in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.")
 	}
-	if err := a.nameLogDirs(ctx, current); err != nil {
+	if err := a.fillCurrentLogDirs(ctx, current); err != nil {
 		return err
 	}
 	out := a.env.Stdout
 	fmt.Fprintf(out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n", planJSON(current))
 	if o.throttle >= 0 || o.dirThrottle >= 0 {
 		fmt.Fprintln(out, "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
-		if err := a.setThrottles(ctx, withOngoing(s, moves), o); err != nil {
+		if err := a.setThrottles(ctx, withOngoingReassignments(s, moves), o); err != nil {
 			return err
 		}
 	}
@@ -324,9 +324,9 @@ func partitionNames(moves []ops.Move) string {
 	return strings.Join(names, ",")
 }
 
-// withOngoing adds the reassignments that are already in progress to moves. A topic's list of throttled replicas is replaced
+// withOngoingReassignments adds the reassignments that are already in progress to moves. A topic's list of throttled replicas is replaced
 // as a whole, so the new list must include these reassignments too.
-func withOngoing(s *ops.State, moves []ops.Move) []ops.Move {
+func withOngoingReassignments(s *ops.State, moves []ops.Move) []ops.Move {
 	all := slices.Clone(moves)
 	for _, p := range s.Partitions {
 		if p.Moving && !slices.ContainsFunc(moves, func(m ops.Move) bool { return m.Topic == p.Topic && m.Partition == p.Partition }) {
@@ -337,7 +337,7 @@ func withOngoing(s *ops.State, moves []ops.Move) []ops.Move {
 }
 
 // setThrottles sets the replication throttles on the brokers and topics that the moves involve.
-func (a *admin) setThrottles(ctx context.Context, moves []ops.Move, o *kafkaReassign) error {
+func (a *admin) setThrottles(ctx context.Context, moves []ops.Move, o *reassignOptions) error {
 	set := func(key, value string) kadm.AlterConfig {
 		return kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}
 	}
@@ -415,7 +415,7 @@ func (a *admin) clearThrottles(ctx context.Context, s *ops.State, plan []ops.Mov
 		}
 		return configs
 	}
-	fmt.Fprintln(a.env.Stdout, "Clearing broker-level throttles on brokers", joined(brokers))
+	fmt.Fprintln(a.env.Stdout, "Clearing broker-level throttles on brokers", joinWithCommas(brokers))
 	if err := firstAlterError(a.AlterBrokerConfigs(ctx, remove(leaderRate, followerRate, logDirRate), brokers...)); err != nil || len(topics) == 0 {
 		return err
 	}
@@ -475,7 +475,7 @@ func (a *admin) moveToLogDirs(ctx context.Context, plan []ops.Move, patience tim
 	return nil
 }
 
-func (a *admin) kafkaVerify(ctx context.Context, s *ops.State, plan []ops.Move, o *kafkaReassign) error {
+func (a *admin) verifyReassignment(ctx context.Context, s *ops.State, plan []ops.Move, o *reassignOptions) error {
 	out := a.env.Stdout
 	fmt.Fprintln(out, "Status of partition reassignment:")
 	// Any reassignment counts, not only those of the plan, because all of them share the broker-level throttles.
@@ -484,13 +484,13 @@ func (a *admin) kafkaVerify(ctx context.Context, s *ops.State, plan []ops.Move, 
 		p, known := s.Find(m.Topic, m.Partition)
 		switch {
 		case !known:
-			fmt.Fprintf(out, "There is no active reassignment of partition %s-%d, but replica set is  rather than %s.\n", m.Topic, m.Partition, joined(m.To))
+			fmt.Fprintf(out, "There is no active reassignment of partition %s-%d, but replica set is  rather than %s.\n", m.Topic, m.Partition, joinWithCommas(m.To))
 		case p.Moving:
 			fmt.Fprintf(out, "Reassignment of partition %s-%d is still in progress.\n", m.Topic, m.Partition)
 		case slices.Equal(p.Replicas, m.To):
 			fmt.Fprintf(out, "Reassignment of partition %s-%d is completed.\n", m.Topic, m.Partition)
 		default:
-			fmt.Fprintf(out, "There is no active reassignment of partition %s-%d, but replica set is %s rather than %s.\n", m.Topic, m.Partition, joined(p.Replicas), joined(m.To))
+			fmt.Fprintf(out, "There is no active reassignment of partition %s-%d, but replica set is %s rather than %s.\n", m.Topic, m.Partition, joinWithCommas(p.Replicas), joinWithCommas(m.To))
 		}
 	}
 	fmt.Fprintln(out)
@@ -522,7 +522,7 @@ func (a *admin) kafkaVerify(ctx context.Context, s *ops.State, plan []ops.Move, 
 	return a.clearThrottles(ctx, s, plan)
 }
 
-func (a *admin) kafkaCancel(ctx context.Context, s *ops.State, plan []ops.Move, o *kafkaReassign) error {
+func (a *admin) cancelReassignment(ctx context.Context, s *ops.State, plan []ops.Move, o *reassignOptions) error {
 	var chosen []*ops.Partition
 	for _, m := range plan {
 		if p, known := s.Find(m.Topic, m.Partition); known {

@@ -21,7 +21,7 @@ func TestReassignmentsUnderWayStayThrottled(t *testing.T) {
 	}}
 	done := ops.Move{Topic: "t", Partition: 0, To: []int32{1, 2}}
 	ongoing := ops.Move{Topic: "t", Partition: 1, To: []int32{2, 3}, From: []int32{1, 2}}
-	if got := withOngoing(s, []ops.Move{done}); !reflect.DeepEqual(got, []ops.Move{done, ongoing}) {
+	if got := withOngoingReassignments(s, []ops.Move{done}); !reflect.DeepEqual(got, []ops.Move{done, ongoing}) {
 		t.Errorf("throttled with --additional: %+v", got)
 	}
 
@@ -34,7 +34,7 @@ func TestReassignmentsUnderWayStayThrottled(t *testing.T) {
 	cancel() // every request to the cluster fails
 	var out bytes.Buffer
 	a := &admin{Admin: ops.NewAdmin(client, time.Second, nil), env: &env{Env: &session.Env{Stdout: &out}}}
-	if err := a.kafkaVerify(ctx, s, []ops.Move{done}, &kafkaReassign{}); err != nil || !strings.Contains(out.String(), "t-0 is completed") {
+	if err := a.verifyReassignment(ctx, s, []ops.Move{done}, &reassignOptions{}); err != nil || !strings.Contains(out.String(), "t-0 is completed") {
 		t.Errorf("the throttles are taken away: %v\n%s", err, out.String())
 	}
 }

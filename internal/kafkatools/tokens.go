@@ -29,7 +29,7 @@ func runKafkaDelegationTokens(e *env, args []string) error {
 	f.Int64(&expireMs, "expiry-time-period", 0, "MS", "with --expire: time from now until the token expires (default: -1, immediately)")
 	f.String(&hmacText, "hmac", 0, "HMAC", "HMAC of the token to renew or expire")
 	lifetimeMs, renewMs, expireMs = -1, -1, -1
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	if cmdline.CountTrue(create, renew, expire, describe) != 1 {

@@ -140,8 +140,8 @@ func (e *env) newToolFlags() *toolFlags {
 	return f
 }
 
-// parseTool reads a tool's command line, which may have flags only.
-func (e *env) parseTool(f *toolFlags, args []string) error {
+// parseToolFlags reads a tool's command line, which may have flags only.
+func (e *env) parseToolFlags(f *toolFlags, args []string) error {
 	positional, err := f.parse(args)
 	if errors.Is(err, errHelp) {
 		fmt.Fprintln(e.Stdout, "Options:")
@@ -169,16 +169,16 @@ func (e *env) parseTool(f *toolFlags, args []string) error {
 // checkExclusive returns an error, in Kafka's words, if the named option is given together with any of the other listed options.
 func (f *toolFlags) checkExclusive(name string, others ...string) error {
 	for _, other := range others {
-		if f.long(name).Given && f.long(other).Given {
+		if f.findByLongName(name).Given && f.findByLongName(other).Given {
 			return &cmdline.UsageError{Message: fmt.Sprintf(`Option "[%s]" can't be used with option "[%s]"`, other, name)}
 		}
 	}
 	return nil
 }
 
-// nameFilter returns a matcher for topic names in the syntax of Kafka's tools: a regular expression in which commas separate
+// topicNameMatcher returns a matcher for topic names in the syntax of Kafka's tools: a regular expression in which commas separate
 // alternatives.
-func nameFilter(pattern string) (func(string) bool, error) {
+func topicNameMatcher(pattern string) (func(string) bool, error) {
 	if pattern == "" {
 		return func(string) bool { return true }, nil
 	}
@@ -190,8 +190,8 @@ func nameFilter(pattern string) (func(string) bool, error) {
 	return re.MatchString, nil
 }
 
-// brokerMessage returns the broker's message about a refused request.
-func brokerMessage(code int16, message *string) string {
+// brokerErrorMessage returns the broker's message about a refused request.
+func brokerErrorMessage(code int16, message *string) string {
 	if message != nil && *message != "" {
 		return *message
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// kafkaTopics holds the options of kafka-topics.
-type kafkaTopics struct {
+// topicsOptions holds the options of kafka-topics.
+type topicsOptions struct {
 	create, list, describe, alter, del            bool
 	topic, assignment                             string
 	partitions, replicas                          int32
@@ -34,7 +34,7 @@ func topicsError(format string, args ...any) error {
 }
 
 func runKafkaTopics(e *env, args []string) error {
-	o := kafkaTopics{partitions: -1, replicas: -1}
+	o := topicsOptions{partitions: -1, replicas: -1}
 	f := e.newToolFlags()
 	f.Bool(&o.create, "create", 0, "create a topic")
 	f.Bool(&o.list, "list", 0, "list topics")
@@ -54,7 +54,7 @@ func runKafkaTopics(e *env, args []string) error {
 	f.Bool(&o.underMin, "under-min-isr-partitions", 0, "describe only partitions below min.insync.replicas")
 	f.Bool(&o.atMin, "at-min-isr-partitions", 0, "describe only partitions at min.insync.replicas")
 	f.Bool(&o.overrides, "topics-with-overrides", 0, "only topics with settings of their own")
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	if cmdline.CountTrue(o.create, o.list, o.describe, o.alter, o.del) != 1 {
@@ -72,7 +72,7 @@ func runKafkaTopics(e *env, args []string) error {
 		if o.create {
 			return e.kafkaCreateTopic(ctx, a, &o)
 		}
-		matches, err := nameFilter(o.topic)
+		matches, err := topicNameMatcher(o.topic)
 		if err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func runKafkaTopics(e *env, args []string) error {
 	})
 }
 
-func (e *env) kafkaCreateTopic(ctx context.Context, a *admin, o *kafkaTopics) error {
+func (e *env) kafkaCreateTopic(ctx context.Context, a *admin, o *topicsOptions) error {
 	configs, err := cmdline.KeyValues(o.configs)
 	if err != nil {
 		return err
@@ -134,7 +134,7 @@ func (e *env) kafkaCreateTopic(ctx context.Context, a *admin, o *kafkaTopics) er
 		switch {
 		case r.ErrorCode == kerr.TopicAlreadyExists.Code && o.ifNotExists:
 		case r.ErrorCode != 0:
-			return topicsError("%s", brokerMessage(r.ErrorCode, r.ErrorMessage))
+			return topicsError("%s", brokerErrorMessage(r.ErrorCode, r.ErrorMessage))
 		default:
 			fmt.Fprintf(e.Stdout, "Created topic %s.\n", r.Topic)
 		}
@@ -142,7 +142,7 @@ func (e *env) kafkaCreateTopic(ctx context.Context, a *admin, o *kafkaTopics) er
 	return nil
 }
 
-func (e *env) kafkaAlterTopics(ctx context.Context, a *admin, names []string, o *kafkaTopics) error {
+func (e *env) kafkaAlterTopics(ctx context.Context, a *admin, names []string, o *topicsOptions) error {
 	assignment, err := cmdline.ParseAssignments(o.assignment)
 	if err != nil {
 		return err
@@ -153,13 +153,13 @@ func (e *env) kafkaAlterTopics(ctx context.Context, a *admin, names []string, o 
 	}
 	for _, r := range grown {
 		if r.ErrorCode != 0 {
-			return topicsError("%s", brokerMessage(r.ErrorCode, r.ErrorMessage))
+			return topicsError("%s", brokerErrorMessage(r.ErrorCode, r.ErrorMessage))
 		}
 	}
 	return nil
 }
 
-func (e *env) kafkaDescribeTopics(ctx context.Context, a *admin, names []string, o *kafkaTopics) error {
+func (e *env) kafkaDescribeTopics(ctx context.Context, a *admin, names []string, o *topicsOptions) error {
 	if len(names) == 0 {
 		return nil
 	}
@@ -200,13 +200,13 @@ func (e *env) kafkaDescribeTopics(ctx context.Context, a *admin, names []string,
 				leader = fmt.Sprint(p.Leader)
 			}
 			fmt.Fprintf(e.Stdout, "\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s\tElr: \tLastKnownElr: \n",
-				t.Name, p.Partition, leader, joined(p.Replicas), joined(p.ISR))
+				t.Name, p.Partition, leader, joinWithCommas(p.Replicas), joinWithCommas(p.ISR))
 		}
 	}
 	return nil
 }
 
-func joined(list []int32) string {
+func joinWithCommas(list []int32) string {
 	text := make([]string, len(list))
 	for i, n := range list {
 		text[i] = strconv.Itoa(int(n))
@@ -228,7 +228,7 @@ func runKafkaGetOffsets(e *env, args []string) error {
 	f.String(&partitions, "partitions", 0, "0,1", "only these partitions")
 	f.String(&pairs, "topic-partitions", 0, "TOPIC:0,...", "not supported: use --topic and --partitions")
 	f.Bool(&excludeInternal, "exclude-internal-topics", 0, "exclude internal topics")
-	if err := e.parseTool(f, args); err != nil {
+	if err := e.parseToolFlags(f, args); err != nil {
 		return err
 	}
 	switch at {
@@ -243,7 +243,7 @@ func runKafkaGetOffsets(e *env, args []string) error {
 	if err != nil {
 		return err
 	}
-	matches, err := nameFilter(topic)
+	matches, err := topicNameMatcher(topic)
 	if err != nil {
 		return err
 	}
@@ -269,7 +269,7 @@ func runKafkaGetOffsets(e *env, args []string) error {
 			return err
 		}
 		var errs []error
-		listedEach(listed, func(o kadm.ListedOffset) {
+		forEachSortedOffset(listed, func(o kadm.ListedOffset) {
 			switch {
 			case len(only) > 0 && !slices.Contains(only, o.Partition):
 			case o.Err != nil:
@@ -282,7 +282,7 @@ func runKafkaGetOffsets(e *env, args []string) error {
 	})
 }
 
-func listedEach(l kadm.ListedOffsets, fn func(kadm.ListedOffset)) {
+func forEachSortedOffset(l kadm.ListedOffsets, fn func(kadm.ListedOffset)) {
 	for _, o := range ops.SortedOffsets(l) {
 		fn(o)
 	}

@@ -79,7 +79,7 @@ type entry struct {
 // New returns a registry whose root logger has the given level.
 func New(root slog.Level) *Registry {
 	r := &Registry{loggers: map[string]*entry{Root: {own: root, set: true}}}
-	r.settleLocked()
+	r.computeEffectiveLevelsLocked()
 	return r
 }
 
@@ -92,16 +92,16 @@ func (r *Registry) Logger(name string, h slog.Handler) *slog.Logger {
 	if e == nil {
 		e = &entry{}
 		r.loggers[name] = e
-		r.settleLocked()
+		r.computeEffectiveLevelsLocked()
 	}
 	r.mu.Unlock()
-	if inner, ok := h.(*handler); ok {
+	if inner, ok := h.(*levelFilterHandler); ok {
 		h = inner.Handler
 	}
 	if name != Root {
 		h = h.WithAttrs([]slog.Attr{slog.String(NameKey, name)})
 	}
-	return slog.New(&handler{Handler: h, level: &e.effective, lines: &r.lines})
+	return slog.New(&levelFilterHandler{Handler: h, level: &e.effective, lines: &r.lines})
 }
 
 // Lines returns how many lines all loggers have written.
@@ -124,7 +124,7 @@ func (r *Registry) Set(name string, level slog.Level) bool {
 		return false
 	}
 	e.own, e.set = level, true
-	r.settleLocked()
+	r.computeEffectiveLevelsLocked()
 	return true
 }
 
@@ -138,7 +138,7 @@ func (r *Registry) Unset(name string) bool {
 		return false
 	}
 	e.set = false
-	r.settleLocked()
+	r.computeEffectiveLevelsLocked()
 	return true
 }
 
@@ -157,8 +157,8 @@ func (r *Registry) Levels() []Level {
 	return list
 }
 
-// settleLocked computes the effective level of every logger.
-func (r *Registry) settleLocked() {
+// computeEffectiveLevelsLocked computes the effective level of every logger.
+func (r *Registry) computeEffectiveLevelsLocked() {
 	for name, e := range r.loggers {
 		e.effective.Set(r.inheritedLocked(name))
 	}
@@ -177,26 +177,26 @@ func (r *Registry) inheritedLocked(name string) slog.Level {
 	}
 }
 
-// handler drops records below the level of its logger.
-type handler struct {
+// levelFilterHandler drops records below the level of its logger.
+type levelFilterHandler struct {
 	slog.Handler
 	level *slog.LevelVar
 	lines *atomic.Int64 // the registry's count of written lines
 }
 
-func (h *handler) Handle(ctx context.Context, r slog.Record) error {
+func (h *levelFilterHandler) Handle(ctx context.Context, r slog.Record) error {
 	h.lines.Add(1)
 	return h.Handler.Handle(ctx, r)
 }
 
-func (h *handler) Enabled(ctx context.Context, level slog.Level) bool {
+func (h *levelFilterHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	return level >= h.level.Level() && h.Handler.Enabled(ctx, level)
 }
 
-func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &handler{Handler: h.Handler.WithAttrs(attrs), level: h.level, lines: h.lines}
+func (h *levelFilterHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &levelFilterHandler{Handler: h.Handler.WithAttrs(attrs), level: h.level, lines: h.lines}
 }
 
-func (h *handler) WithGroup(name string) slog.Handler {
-	return &handler{Handler: h.Handler.WithGroup(name), level: h.level, lines: h.lines}
+func (h *levelFilterHandler) WithGroup(name string) slog.Handler {
+	return &levelFilterHandler{Handler: h.Handler.WithGroup(name), level: h.level, lines: h.lines}
 }

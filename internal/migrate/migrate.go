@@ -41,14 +41,14 @@ type Options struct {
 // nothing differs.
 func Run(ctx context.Context, step string, o Options, stdout io.Writer) (err error) {
 	c := &command{bootstrap: o.Bootstrap, commandConfig: o.CommandConfig, stdout: stdout}
-	run := map[string]func(context.Context) error{"plan": c.plan, "copy": c.copy, "cancel": c.cancel, "verify": c.verify, "offsets": c.commitOldOffsets}[step]
+	run := map[string]func(context.Context) error{"plan": c.plan, "copy": c.copy, "cancel": c.cancel, "verify": c.verify, "offsets": c.commitZooKeeperOffsets}[step]
 	if run == nil {
 		return fmt.Errorf("there is no step %q", step)
 	}
 	if c.config, err = config.Load(config.Options{File: o.ConfigFile, Environ: os.Environ(), SecureListeners: true}); err != nil {
 		return err
 	}
-	if err := c.becomeBroker(step); err != nil {
+	if err := c.switchToBrokerUser(step); err != nil {
 		return err
 	}
 	return run(ctx)
@@ -64,8 +64,8 @@ func NamesZooKeeper(path string) bool {
 	return slices.ContainsFunc(properties, func(p config.Property) bool { return p.Name == "zookeeper.connect" && p.Value != "" })
 }
 
-// becomeBroker switches to the user that runs the broker, for subcommands that write to the data directories.
-func (c *command) becomeBroker(subcommand string) error {
+// switchToBrokerUser switches to the user that runs the broker, for subcommands that write to the data directories.
+func (c *command) switchToBrokerUser(subcommand string) error {
 	if subcommand != "copy" && subcommand != "cancel" {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (c *command) becomeBroker(subcommand string) error {
 	return err
 }
 
-func (c *command) read(ctx context.Context) (*zkstore.Metadata, error) {
+func (c *command) readZooKeeper(ctx context.Context) (*zkstore.Metadata, error) {
 	if c.config.Broker().ZooKeeper.Connect == "" {
 		return nil, errors.New("server.properties has no zookeeper.connect")
 	}
@@ -84,11 +84,11 @@ func (c *command) read(ctx context.Context) (*zkstore.Metadata, error) {
 }
 
 func (c *command) plan(ctx context.Context) error {
-	m, err := c.read(ctx)
+	m, err := c.readZooKeeper(ctx)
 	if err != nil {
 		return err
 	}
-	text, isReady := planOf(ctx, m, isListening)
+	text, isReady := describeMigrationPlan(ctx, m, isListening)
 	fmt.Fprint(c.stdout, text)
 	if !isReady {
 		return ErrReported
@@ -98,7 +98,7 @@ func (c *command) plan(ctx context.Context) error {
 
 // copy writes a local copy of the metadata, and then reads ZooKeeper again to check that nothing changed during the copy.
 func (c *command) copy(ctx context.Context) error {
-	m, err := c.readStopped(ctx)
+	m, err := c.readStoppedCluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -106,9 +106,9 @@ func (c *command) copy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	again, err := c.readStopped(ctx)
+	again, err := c.readStoppedCluster(ctx)
 	if err == nil {
-		if before, after := describe(m.Image), describe(again.Image); len(difference(before, after))+len(difference(after, before)) > 0 || again.ControllerEpoch != m.ControllerEpoch {
+		if before, after := metadataLines(m.Image), metadataLines(again.Image); len(difference(before, after))+len(difference(after, before)) > 0 || again.ControllerEpoch != m.ControllerEpoch {
 			err = errors.New("the metadata in ZooKeeper has changed during the copy: stop the program that changes it, and try again")
 		}
 	}
@@ -122,9 +122,9 @@ func (c *command) copy(ctx context.Context) error {
 	return nil
 }
 
-// readStopped reads the metadata of a cluster whose brokers have all stopped.
-func (c *command) readStopped(ctx context.Context) (*zkstore.Metadata, error) {
-	m, err := c.read(ctx)
+// readStoppedCluster reads the metadata of a cluster whose brokers have all stopped.
+func (c *command) readStoppedCluster(ctx context.Context) (*zkstore.Metadata, error) {
+	m, err := c.readZooKeeper(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// commitOldOffsets commits the offsets stored under /consumers in ZooKeeper to the cluster. It uses OffsetCommit v0, because the
+// commitZooKeeperOffsets commits the offsets stored under /consumers in ZooKeeper to the cluster. It uses OffsetCommit v0, because the
 // consumers that stored their offsets in ZooKeeper read them with OffsetFetch v0. Offsets that the cluster already has are
 // not changed.
-func (c *command) commitOldOffsets(ctx context.Context) error {
+func (c *command) commitZooKeeperOffsets(ctx context.Context) error {
 	if c.config.Broker().ZooKeeper.Connect == "" {
 		return errors.New("server.properties has no zookeeper.connect")
 	}

@@ -32,8 +32,8 @@ func isListening(ctx context.Context, b *metadata.Broker) bool {
 // partition.
 type replicaCounts struct{ all, inSync, alone int }
 
-// planOf describes the state of the migration and its next step, and reports whether that step can be taken now.
-func planOf(ctx context.Context, m *zkstore.Metadata, isListening func(context.Context, *metadata.Broker) bool) (text string, isReady bool) {
+// describeMigrationPlan describes the state of the migration and its next step, and reports whether that step can be taken now.
+func describeMigrationPlan(ctx context.Context, m *zkstore.Metadata, isListening func(context.Context, *metadata.Broker) bool) (text string, isReady bool) {
 	var out strings.Builder
 	fmt.Fprintf(&out, "%s\n", summaryLine(m))
 	counts := map[int32]*replicaCounts{}
@@ -83,7 +83,7 @@ func planOf(ctx context.Context, m *zkstore.Metadata, isListening func(context.C
 		if counts[b.ID] == nil {
 			counts[b.ID] = &replicaCounts{}
 		}
-		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%d of %d\n", b.ID, program, yes(b.ID == m.Controller), yes(listens), counts[b.ID].inSync, counts[b.ID].all)
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%d of %d\n", b.ID, program, yesOrNo(b.ID == m.Controller), yesOrNo(listens), counts[b.ID].inSync, counts[b.ID].all)
 	}
 	table.Flush()
 	var missing []int32
@@ -121,7 +121,7 @@ func planOf(ctx context.Context, m *zkstore.Metadata, isListening func(context.C
 	return out.String(), false
 }
 
-func yes(is bool) string {
+func yesOrNo(is bool) string {
 	if is {
 		return "yes"
 	}

@@ -22,7 +22,7 @@ import (
 // verify compares the metadata in ZooKeeper with the metadata that the running brokers report. It renders both as lines of
 // text and prints the lines that differ.
 func (c *command) verify(ctx context.Context) error {
-	m, err := c.read(ctx)
+	m, err := c.readZooKeeper(ctx)
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (c *command) verify(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	here := describe(m.Image)
+	here := metadataLines(m.Image)
 	there, err := describeRunningBrokers(ctx, kadm.NewClient(client))
 	if err != nil {
 		return err
@@ -85,8 +85,8 @@ const (
 	quotaLine     = "quota of %s, %s=%g"
 )
 
-// describe renders the metadata that is visible to clients as sorted lines of text. It leaves out passwords.
-func describe(m *metadata.Image) (lines []string) {
+// metadataLines renders the metadata that is visible to clients as sorted lines of text. It leaves out passwords.
+func metadataLines(m *metadata.Image) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	for t := range m.Topics() {
 		for i, p := range t.Partitions {
@@ -138,7 +138,7 @@ func displayValue(key string, value *string) string {
 	return *value
 }
 
-// describeRunningBrokers queries the running brokers and renders their metadata in the same format as the function describe.
+// describeRunningBrokers queries the running brokers and renders their metadata in the same format as the function metadataLines.
 func describeRunningBrokers(ctx context.Context, client *kadm.Client) (lines []string, err error) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	all, err := client.Metadata(ctx)
@@ -191,13 +191,13 @@ func describeRunningBrokers(ctx context.Context, client *kadm.Client) (lines []s
 			}
 		}
 	}
-	security, err := askSecurity(ctx, client)
+	security, err := querySecurityLines(ctx, client)
 	lines = append(lines, security...)
 	slices.Sort(lines)
 	return lines, err
 }
 
-func askSecurity(ctx context.Context, client *kadm.Client) (lines []string, err error) {
+func querySecurityLines(ctx context.Context, client *kadm.Client) (lines []string, err error) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	acls, err := client.DescribeACLs(ctx, kadm.NewACLs().AnyResource().Allow().AllowHosts().Deny().DenyHosts().Operations().ResourcePatternType(kadm.ACLPatternAny))
 	if err != nil {

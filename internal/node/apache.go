@@ -30,20 +30,20 @@ type apacheControllers struct {
 	dialer    *interbroker.Dialer
 	addresses []string
 	nodeID    int32             // of this broker
-	store     *kraftstore.Store // nil until openApache has opened the store
+	store     *kraftstore.Store // nil until openApacheStore has opened the store
 }
 
 // findOutTimeout limits the time for asking one controller whether it is Apache's or ours.
 const findOutTimeout = 5 * time.Second
 
-// findApache finds out whether the configured controllers run Apache Kafka or Barnabas. The same server.properties is valid
+// detectApacheControllers finds out whether the configured controllers run Apache Kafka or Barnabas. The same server.properties is valid
 // for both kinds of cluster, so it has to ask the controllers, for as long as asking says. It returns nil if they
 // are Barnabas nodes. It also returns nil, without asking, if the configuration rules out Apache's controllers.
 //
-// The controllers may be in the middle of their replacement, which can still be undone. So findApache does not count a
+// The controllers may be in the middle of their replacement, which can still be undone. So detectApacheControllers does not count a
 // Barnabas that waits for the others. The result moved is true if this broker last ran under Apache Kafka's controllers, as
 // the metadata directory shows, and Barnabas has replaced them since.
-func findApache(ctx context.Context, c *config.Config, metadataDir string, asking Asking, logger *slog.Logger) (_ *apacheControllers, moved bool, _ error) {
+func detectApacheControllers(ctx context.Context, c *config.Config, metadataDir string, asking Asking, logger *slog.Logger) (_ *apacheControllers, moved bool, _ error) {
 	m := &c.Broker().Metadata
 	if !m.NoController || m.Secret != "" || len(m.Controllers) == 0 { // only Barnabas has a cluster secret
 		return nil, false, nil
@@ -56,7 +56,7 @@ func findApache(ctx context.Context, c *config.Config, metadataDir string, askin
 		return nil, false, fmt.Errorf("%w: none was asked", errNoControllerAnswers)
 	}
 	found := &apacheControllers{dialer: dialer, nodeID: nodeID(c.Broker())}
-	seen, ranUnderApache := readFollowed(metadataDir)
+	seen, ranUnderApache := readFollowedPosition(metadataDir)
 	for _, v := range m.Controllers {
 		found.addresses = append(found.addresses, net.JoinHostPort(v.Host, strconv.Itoa(v.Port)))
 	}
@@ -98,10 +98,10 @@ func findApache(ctx context.Context, c *config.Config, metadataDir string, askin
 	}
 }
 
-// errNoControllerAnswers means that findApache has ended without a result.
+// errNoControllerAnswers means that detectApacheControllers has ended without a result.
 var errNoControllerAnswers = errors.New("no controller answers")
 
-func idOfControllerError(id int32) error {
+func controllerIDConflictError(id int32) error {
 	return fmt.Errorf("node.id=%d is the id of a controller: a broker needs another one", id)
 }
 
@@ -190,12 +190,12 @@ func (a *apacheControllers) clusterID(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("ask the controllers for the id of the cluster: %w", errors.Join(failures...))
 }
 
-// openApache opens the store that follows Apache Kafka's controllers. The argument embedded describes the store that takes over
-// when they are replaced. If that happens before one of them has sent the metadata, openApache returns errMoved.
-func (n *Node) openApache(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
+// openApacheStore opens the store that follows Apache Kafka's controllers. The argument embedded describes the store that takes over
+// when they are replaced. If that happens before one of them has sent the metadata, openApacheStore returns errMoved.
+func (n *Node) openApacheStore(ctx context.Context, c *config.Config, embedded raftstore.Options, logger *slog.Logger) error {
 	// The controller that has answered may be the last one of Apache Kafka, which will never be active again.
 	dir := filepath.Dir(embedded.Dir)
-	seen, _ := readFollowed(dir)
+	seen, _ := readFollowedPosition(dir)
 	seen.clusterID = n.logs.ClusterID()
 	opening, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
@@ -214,7 +214,7 @@ func (n *Node) openApache(ctx context.Context, c *config.Config, embedded raftst
 	case err != nil:
 		return err
 	}
-	moving := &movingStore{controllers: n.apache, apache: opened, dir: dir, config: c, options: embedded, logger: logger}
+	moving := &migratingStore{controllers: n.apache, apache: opened, dir: dir, config: c, options: embedded, logger: logger}
 	moving.start(n)
 	n.apache.store, n.store = opened, moving
 	return nil
@@ -245,7 +245,7 @@ func (n *Node) followApache(ctx context.Context, c *config.Config, schema metada
 	// controller.quorum.bootstrap.servers has no ids, and the controllers do
 	// not check for this conflict themselves.
 	if slices.ContainsFunc(opened.LocalQuorum().Voters, func(v metadata.QuorumReplica) bool { return v.NodeID == n.logs.NodeID() }) {
-		return nil, errors.Join(idOfControllerError(n.logs.NodeID()), opened.Close())
+		return nil, errors.Join(controllerIDConflictError(n.logs.NodeID()), opened.Close())
 	}
 	return opened, nil
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// startBackground starts the checks for incidents (package health) and the balancer (barnabas.balance=auto) of a broker
+// startHealthAndBalancer starts the checks for incidents (package health) and the balancer (barnabas.balance=auto) of a broker
 // that serves. The returned function stops both and waits for them.
-func (n *Node) startBackground() (stop func()) {
+func (n *Node) startHealthAndBalancer() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	if !n.opts.ManualChecks {

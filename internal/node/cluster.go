@@ -31,7 +31,7 @@ type quorumLinks struct {
 
 	// These authenticate and authorize the nodes that connect to the listener. They are nil if the nodes use a cluster secret.
 	security *security.Manager
-	store    *laterStore
+	store    *deferredStore
 	access   *controllerAccess
 }
 
@@ -44,14 +44,14 @@ func (c *quorumLinks) close() error {
 	return c.network.Close()
 }
 
-// laterStore stands in for the metadata store, which opens later than the controller listener that needs it. Until the store
+// deferredStore stands in for the metadata store, which opens later than the controller listener that needs it. Until the store
 // is set, the metadata appears empty, so users whose credentials are in the metadata cannot log in yet.
-type laterStore struct {
+type deferredStore struct {
 	atomic.Pointer[raftstore.Store]
 }
 
 // Image implements security.Store.
-func (s *laterStore) Image() *metadata.Image {
+func (s *deferredStore) Image() *metadata.Image {
 	if store := s.Load(); store != nil {
 		return store.Image()
 	}
@@ -59,13 +59,13 @@ func (s *laterStore) Image() *metadata.Image {
 }
 
 // RemoveDelegationToken implements security.Store. It always refuses, because removing expired tokens is the broker's job.
-func (s *laterStore) RemoveDelegationToken(context.Context, string) error {
+func (s *deferredStore) RemoveDelegationToken(context.Context, string) error {
 	return protocol.ErrNotController
 }
 
-// joinCluster opens the controller listener, if the configuration has one. Even a node that is the only voter opens it,
+// openControllerListener opens the controller listener, if the configuration has one. Even a node that is the only voter opens it,
 // because non-voting brokers may connect to it, and the configuration does not say whether there are such brokers.
-func (n *Node) joinCluster(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*quorumLinks, error) {
+func (n *Node) openControllerListener(ctx context.Context, c *config.Config, authorizer acl.Authorizer) (*quorumLinks, error) {
 	b := c.Broker()
 	own := controllerListener(b)
 	if own == nil {
@@ -97,7 +97,7 @@ func (n *Node) joinCluster(ctx context.Context, c *config.Config, authorizer acl
 	}
 	var authenticator interbroker.Authenticator
 	if secret == nil {
-		out.store, out.access = &laterStore{}, newControllerAccess(authorizer)
+		out.store, out.access = &deferredStore{}, newControllerAccess(authorizer)
 		out.security = security.New(security.Options{NodeID: nodeID(b), Config: c, Store: out.store, Logger: n.logger})
 		l, err := out.security.Listen(ctx, listener)
 		if err != nil {

@@ -84,7 +84,7 @@ func (a *controllerAccess) followACLs(store *raftstore.Store, changed func()) {
 			}
 		}
 		stop := store.Subscribe(func(d *metadata.Delta, _ *metadata.Image) {
-			added, removed := ofCluster(d.ACLsAdded), ofCluster(d.ACLsRemoved)
+			added, removed := clusterResourceACLs(d.ACLsAdded), clusterResourceACLs(d.ACLsRemoved)
 			if len(added)+len(removed) > 0 {
 				broker.ApplyACLs(a.acls, added, removed)
 				changed()
@@ -96,7 +96,7 @@ func (a *controllerAccess) followACLs(store *raftstore.Store, changed func()) {
 	})
 }
 
-func ofCluster(all []*metadata.ACL) (list []*metadata.ACL) {
+func clusterResourceACLs(all []*metadata.ACL) (list []*metadata.ACL) {
 	for _, b := range all {
 		if b.ResourceType == acl.ClusterResource {
 			list = append(list, b)

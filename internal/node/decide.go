@@ -109,7 +109,7 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking
 	b := c.Broker()
 	if b.ZooKeeper.Connect != "" {
 		d.Store = StoreZooKeeper
-		d.refuse("storage", refuseEmbedded(b))
+		d.refuse("storage", checkNoLocalMetadata(b))
 		return
 	}
 	var err error
@@ -117,8 +117,8 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking
 		return
 	}
 	moved := false // the controllers were replaced while this broker was down
-	if !hasStore(d.metadataDir) || isBeforeMove(b, d.metadataDir) {
-		d.apache, moved, err = findApache(ctx, c, d.metadataDir, asking, opts.Logger)
+	if !hasStore(d.metadataDir) || awaitsControllerMigration(b, d.metadataDir) {
+		d.apache, moved, err = detectApacheControllers(ctx, c, d.metadataDir, asking, opts.Logger)
 	}
 	switch {
 	case errors.Is(err, errNoControllerAnswers):
@@ -128,7 +128,7 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking
 	case d.apache != nil:
 		d.Store = StoreApache
 		if slices.ContainsFunc(b.Metadata.Controllers, func(v config.Voter) bool { return v.ID == d.NodeID }) {
-			d.refuse("controllers", idOfControllerError(d.NodeID))
+			d.refuse("controllers", controllerIDConflictError(d.NodeID))
 		}
 	default:
 		d.Store = StoreEmbedded

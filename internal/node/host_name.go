@@ -26,12 +26,12 @@ func HostName(ctx context.Context) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	return fullName(ctx, net.DefaultResolver, name)
+	return canonicalHostName(ctx, net.DefaultResolver, name)
 }
 
-// fullName resolves the name and then does a reverse lookup of its address, as Java's getCanonicalHostName does. It returns
+// canonicalHostName resolves the name and then does a reverse lookup of its address, as Java's getCanonicalHostName does. It returns
 // the name unchanged if the reverse lookup yields no qualified name that resolves to the same address.
-func fullName(ctx context.Context, r resolver, name string) string {
+func canonicalHostName(ctx context.Context, r resolver, name string) string {
 	if strings.Contains(name, ".") {
 		return name
 	}

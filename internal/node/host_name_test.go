@@ -40,7 +40,7 @@ func TestFullName(t *testing.T) {
 		"old":                "old",    // its address has the name of another machine
 		"unknown":            "unknown",
 	} {
-		if got := fullName(t.Context(), r, name); got != want {
+		if got := canonicalHostName(t.Context(), r, name); got != want {
 			t.Errorf("%s is %s, want %s", name, got, want)
 		}
 	}

@@ -59,7 +59,7 @@ func (n *Node) importKRaft(ctx context.Context, c *config.Config, dir string, re
 		if !ok || listener == "" {
 			listener, _ = c.Value("security.inter.broker.protocol")
 		}
-		if err := refuseApacheBrokers(ctx, m.Records, n.logs.NodeID(), listener); err != nil {
+		if err := checkNoApacheBrokerRuns(ctx, m.Records, n.logs.NodeID(), listener); err != nil {
 			return nil, err
 		}
 	}
@@ -95,12 +95,12 @@ func isUnknownFeature(r metadata.Record) bool {
 // never finalized. Apache Kafka's controllers store features that they do not know.
 var followsMove = metadata.FeatureRange{Name: "barnabas.controller.move", Min: 0, Max: 1}
 
-// refuseApacheBrokers returns an error if the records have an unfenced broker that still runs and cannot follow our
+// checkNoApacheBrokerRuns returns an error if the records have an unfenced broker that still runs and cannot follow our
 // controllers. Such a broker would go on leading its partitions after they have got other leaders. The registration alone does
 // not show whether a broker runs: the brokers of a cluster that was killed, or stopped all at once, stay unfenced.
 //
 // self is the id of this node. listener is the name of the inter-broker listener, as far as this node knows it.
-func refuseApacheBrokers(ctx context.Context, records []metadata.Record, self int32, listener string) error {
+func checkNoApacheBrokerRuns(ctx context.Context, records []metadata.Record, self int32, listener string) error {
 	var mu sync.Mutex
 	var running []string
 	var asking sync.WaitGroup
@@ -113,7 +113,7 @@ func refuseApacheBrokers(ctx context.Context, records []metadata.Record, self in
 		at := max(0, slices.IndexFunc(b.Endpoints, func(e metadata.Endpoint) bool { return strings.EqualFold(e.Name, listener) }))
 		address := net.JoinHostPort(b.Endpoints[at].Host, strconv.Itoa(int(b.Endpoints[at].Port)))
 		asking.Go(func() {
-			if holdsConnection(ctx, address) {
+			if keepsIdleConnectionOpen(ctx, address) {
 				mu.Lock()
 				defer mu.Unlock()
 				running = append(running, fmt.Sprintf("%d at %s", b.ID, address))
@@ -128,9 +128,9 @@ func refuseApacheBrokers(ctx context.Context, records []metadata.Record, self in
 		"Start the controllers of Apache Kafka again and replace these brokers first, or stop them", strings.Join(running, ", "))
 }
 
-// holdsConnection reports whether a program listens at an address and keeps a silent connection open for a second, as a broker
+// keepsIdleConnectionOpen reports whether a program listens at an address and keeps a silent connection open for a second, as a broker
 // does with any security protocol. A proxy in front of a stopped broker accepts the connection too, but closes it.
-func holdsConnection(ctx context.Context, address string) bool {
+func keepsIdleConnectionOpen(ctx context.Context, address string) bool {
 	conn, err := (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return false
@@ -144,10 +144,10 @@ func holdsConnection(ctx context.Context, address string) bool {
 // movedStateVersion is a format version of the file quorum-state that no Apache Kafka supports.
 const movedStateVersion = "1000"
 
-// checkNotOvertaken returns an error if Apache Kafka's controllers have held an election since the store took over their log.
+// checkNoNewerApacheElection returns an error if Apache Kafka's controllers have held an election since the store took over their log.
 // That is possible if this node was killed before lockOutApache, and the move was undone. The store then lacks all later
 // changes. read returns the log in dir.
-func checkNotOvertaken(dir string, origin raftstore.Position, read func() (*kraftimport.Metadata, error)) error {
+func checkNoNewerApacheElection(dir string, origin raftstore.Position, read func() (*kraftimport.Metadata, error)) error {
 	if state, err := readQuorumState(dir); err != nil || string(state["data_version"]) == movedStateVersion {
 		return nil // lockOutApache reports the error
 	}

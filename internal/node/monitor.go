@@ -11,21 +11,21 @@ import (
 // adminListenerKey is the setting with the address of the administration port. An empty value turns the port off.
 const adminListenerKey = "barnabas.admin.listener"
 
-// controllerOnly implements monitor.Broker, the source of the administration port's data, for a node that is only a
+// controllerMonitorSource implements monitor.Broker, the source of the administration port's data, for a node that is only a
 // controller.
-type controllerOnly struct{ *broker.ClusterMetrics }
+type controllerMonitorSource struct{ *broker.ClusterMetrics }
 
 // Ready implements monitor.Broker. A controller is ready when it knows the leader of the metadata quorum.
-func (c controllerOnly) Ready() bool { return c.HasLeader() }
+func (c controllerMonitorSource) Ready() bool { return c.HasLeader() }
 
 // ReplicasBehind implements monitor.Broker.
-func (c controllerOnly) ReplicasBehind() int { return 0 }
+func (c controllerMonitorSource) ReplicasBehind() int { return 0 }
 
 // Problems implements monitor.Broker.
-func (c controllerOnly) Problems() []string { return nil }
+func (c controllerMonitorSource) Problems() []string { return nil }
 
 // WriteMetrics implements monitor.Broker.
-func (c controllerOnly) WriteMetrics(w *exposition.Writer, _ bool) { c.Write(w) }
+func (c controllerMonitorSource) WriteMetrics(w *exposition.Writer, _ bool) { c.Write(w) }
 
 // openAdminPort opens the administration port. Call it before anything slow, so that health checks do not mistake a long
 // recovery for a dead process. If no address is configured and the default port is in use, for example by another broker on
@@ -49,8 +49,8 @@ func (n *Node) openAdminPort(ctx context.Context) error {
 	return nil
 }
 
-// noteForming is called every ten seconds once this node has been waiting a while for the other controllers of a new cluster.
-func (n *Node) noteForming() {
+// reportWaitingForQuorum is called every ten seconds once this node has been waiting a while for the other controllers of a new cluster.
+func (n *Node) reportWaitingForQuorum() {
 	if n.adminPort != nil {
 		n.adminPort.SetForming()
 	}
@@ -65,6 +65,6 @@ func (n *Node) reportOnAdminPort() {
 	default:
 		metrics := broker.NewClusterMetrics(n.NodeID(), n.store)
 		n.stopMetrics = metrics.Close
-		n.adminPort.SetBroker(controllerOnly{metrics})
+		n.adminPort.SetBroker(controllerMonitorSource{metrics})
 	}
 }

@@ -36,8 +36,8 @@ type followedPosition struct {
 // serves anything from the embedded store.
 const followedName = "kraft-position"
 
-// readFollowed reads the file in dir. The boolean is false if there is no file that can be read.
-func readFollowed(dir string) (f followedPosition, ok bool) {
+// readFollowedPosition reads the file in dir. The boolean is false if there is no file that can be read.
+func readFollowedPosition(dir string) (f followedPosition, ok bool) {
 	content, err := os.ReadFile(filepath.Join(dir, followedName))
 	if err == nil {
 		_, err = fmt.Sscan(string(content), &f.clusterID, &f.Epoch, &f.End)
@@ -56,13 +56,13 @@ func (f followedPosition) write(dir string) error {
 	return replaceFile(filepath.Join(dir, followedName), fmt.Appendln(nil, f.clusterID, f.Epoch, f.End), true)
 }
 
-// isBeforeMove reports whether this node is a broker that comes from Apache Kafka's controllers, and has not yet accepted the
+// awaitsControllerMigration reports whether this node is a broker that comes from Apache Kafka's controllers, and has not yet accepted the
 // metadata of ours. dir is its metadata directory.
-func isBeforeMove(b *config.Broker, dir string) bool {
+func awaitsControllerMigration(b *config.Broker, dir string) bool {
 	if !b.Metadata.NoController {
 		return false
 	}
-	_, ok := readFollowed(dir)
+	_, ok := readFollowedPosition(dir)
 	return ok
 }
 
@@ -76,7 +76,7 @@ func isBeforeMove(b *config.Broker, dir string) bool {
 // refuses controllers that have begun without the metadata, instead of setting all its partitions aside.
 func (n *Node) prepareMove(b *config.Broker, dir string) error {
 	switch id := n.logs.ClusterID(); {
-	case isBeforeMove(b, dir):
+	case awaitsControllerMigration(b, dir):
 		return os.RemoveAll(filepath.Join(dir, raftstore.DirName))
 	case b.Metadata.NoController && n.apache == nil && id != "" && checkApacheDirs(b, dir) != nil:
 		return followedPosition{clusterID: id}.write(dir)
@@ -108,7 +108,7 @@ func (f followedPosition) check(p raftstore.Peer) error {
 // finishMove checks an embedded store against the file of a broker that has run under Apache Kafka's controllers, and then
 // removes the file. After an error the file stays, so every later start fails in the same way.
 func finishMove(dir string, store *raftstore.Store) error {
-	seen, ok := readFollowed(dir)
+	seen, ok := readFollowedPosition(dir)
 	if !ok {
 		return nil
 	}
@@ -184,9 +184,9 @@ func (a *apacheControllers) awaitMoveAt(ctx context.Context, address string, see
 	}
 }
 
-// movingStore is the store of a broker under Apache Kafka's controllers. It changes to the embedded store when the
+// migratingStore is the store of a broker under Apache Kafka's controllers. It changes to the embedded store when the
 // controllers are replaced.
-type movingStore struct {
+type migratingStore struct {
 	*switchstore.Store
 	controllers *apacheControllers
 	apache      *kraftstore.Store
@@ -205,25 +205,25 @@ type movingStore struct {
 }
 
 // start begins to watch the controllers.
-func (m *movingStore) start(s *Node) {
+func (m *migratingStore) start(s *Node) {
 	m.Store, m.failed = switchstore.New(m.apache), make(chan error, 2)
 	m.savePosition()
 	var ctx context.Context
 	ctx, m.cancel = context.WithCancel(context.Background())
-	m.wg.Go(func() { m.failAt(ctx, m.apache.Failed()) })
+	m.wg.Go(func() { m.forwardFatalError(ctx, m.apache.Failed()) })
 	m.wg.Go(func() {
 		embedded, err := m.switchWhenMoved(ctx, s)
 		switch {
 		case err == nil:
-			m.failAt(ctx, embedded.Failed())
+			m.forwardFatalError(ctx, embedded.Failed())
 		case ctx.Err() == nil:
 			m.failed <- fmt.Errorf("move from the controllers of Apache Kafka: %w", err)
 		}
 	})
 }
 
-// failAt passes on the fatal error of one of the two stores.
-func (m *movingStore) failAt(ctx context.Context, failed <-chan error) {
+// forwardFatalError passes on the fatal error of one of the two stores.
+func (m *migratingStore) forwardFatalError(ctx context.Context, failed <-chan error) {
 	select {
 	case err := <-failed:
 		m.failed <- err
@@ -232,24 +232,24 @@ func (m *movingStore) failAt(ctx context.Context, failed <-chan error) {
 }
 
 // Failed implements store.
-func (m *movingStore) Failed() <-chan error { return m.failed }
+func (m *migratingStore) Failed() <-chan error { return m.failed }
 
 // followedPosition returns how far this broker has followed Apache Kafka's log.
-func (m *movingStore) followedPosition() followedPosition {
+func (m *migratingStore) followedPosition() followedPosition {
 	f := followedPosition{clusterID: m.apache.Image().ClusterID()}
 	f.Epoch, f.End = m.apache.Committed()
 	return f
 }
 
 // savePosition writes the result of seen to the disk. A failure is not fatal: a broker runs on when one of its disks has failed.
-func (m *movingStore) savePosition() {
+func (m *migratingStore) savePosition() {
 	if err := m.followedPosition().write(m.dir); err != nil {
 		m.logger.Warn("Cannot record how far this broker has followed the metadata log", "err", err)
 	}
 }
 
 // switchWhenMoved waits until the controllers are replaced, and changes to the embedded store.
-func (m *movingStore) switchWhenMoved(ctx context.Context, s *Node) (*raftstore.Store, error) {
+func (m *migratingStore) switchWhenMoved(ctx context.Context, s *Node) (*raftstore.Store, error) {
 	peer, err := m.awaitReplacement(ctx)
 	if err != nil {
 		return nil, err
@@ -287,7 +287,7 @@ func (m *movingStore) switchWhenMoved(ctx context.Context, s *Node) (*raftstore.
 }
 
 // awaitReplacement runs awaitMove whenever no controller of Apache Kafka is active. A broker never leaves a working quorum.
-func (m *movingStore) awaitReplacement(ctx context.Context) (raftstore.Peer, error) {
+func (m *migratingStore) awaitReplacement(ctx context.Context) (raftstore.Peer, error) {
 	for ctx.Err() == nil && m.apache.AwaitNoController(ctx) == nil {
 		m.savePosition()
 		absent, cancel := context.WithCancel(ctx)
@@ -305,7 +305,7 @@ func (m *movingStore) awaitReplacement(ctx context.Context) (raftstore.Peer, err
 }
 
 // Close implements metadata.Store.
-func (m *movingStore) Close() error {
+func (m *migratingStore) Close() error {
 	m.cancel()
 	m.wg.Wait()
 	err := m.Store.Close()

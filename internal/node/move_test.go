@@ -72,11 +72,11 @@ func TestOnlyRunningBrokersOfApacheKafkaStopTheMove(t *testing.T) {
 	} {
 		records = append(records, &metadata.BrokerRecord{Broker: b})
 	}
-	if err := refuseApacheBrokers(t.Context(), records, 1, "INTERNAL"); err != nil {
+	if err := checkNoApacheBrokerRuns(t.Context(), records, 1, "INTERNAL"); err != nil {
 		t.Error(err)
 	}
 	records = append(records, &metadata.BrokerRecord{Broker: metadata.Broker{ID: 5, Endpoints: up}})
-	if err := refuseApacheBrokers(t.Context(), records, 1, "INTERNAL"); err == nil || !strings.Contains(err.Error(), ": 5 at "+running.Addr().String()+". ") {
+	if err := checkNoApacheBrokerRuns(t.Context(), records, 1, "INTERNAL"); err == nil || !strings.Contains(err.Error(), ": 5 at "+running.Addr().String()+". ") {
 		t.Errorf("with a running broker: %v", err)
 	}
 }
@@ -138,7 +138,7 @@ func TestBrokerThatWasDownDuringTheMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close(context.Background())
-	if _, left := readFollowed(dir); left || !hasStore(dir) || s.Store().Image().Topic("late") == nil {
+	if _, left := readFollowedPosition(dir); left || !hasStore(dir) || s.Store().Image().Topic("late") == nil {
 		t.Errorf("position left: %v, store: %v, %d topics", left, hasStore(dir), s.Store().Image().TopicCount())
 	}
 	if now, err := loadOrCreatePepper(pepperDir(filepath.Join(dir, raftstore.DirName), dir), false); err != nil || !now.Equal(secret) {

@@ -74,9 +74,9 @@ type Node struct {
 	stopMetrics    func() // of a node that is only a controller
 }
 
-// configure passes the dynamic settings for producer id expiration and compaction on to package log. It is called at startup
+// applyDynamicLogSettings passes the dynamic settings for producer id expiration and compaction on to package log. It is called at startup
 // and after each configuration change.
-func (n *Node) configure(c *config.Config) {
+func (n *Node) applyDynamicLogSettings(c *config.Config) {
 	n.producerState.ExpirationMs.Store(c.Broker().Log.ProducerIDExpiration.Milliseconds())
 	if n.logs == nil || n.logs.Cleaner() == nil {
 		return

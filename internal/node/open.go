@@ -32,7 +32,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 		opts.Loggers = loggers.New(slog.LevelInfo)
 	}
 	n := &Node{opts: opts, logger: opts.Logger, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{})}
-	n.configure(opts.Config)
+	n.applyDynamicLogSettings(opts.Config)
 	defer func() {
 		if err != nil {
 			n.Close(ctx)
@@ -76,7 +76,7 @@ func (n *Node) openLogs(ctx context.Context, id int32) (err error) {
 	c := n.opts.Config
 	b := c.Broker()
 	if id < 0 {
-		if id, err = drawNodeID(ctx, c, n.namedLogger("zkstore")); err != nil {
+		if id, err = allocateZooKeeperBrokerID(ctx, c, n.namedLogger("zkstore")); err != nil {
 			return err
 		}
 	}
@@ -125,7 +125,7 @@ func (n *Node) openStore(ctx context.Context, metadataDir string, authorizer acl
 	case b.ZooKeeper.Connect != "":
 		err = n.openZooKeeper(ctx, c, &n.serving, controlling, n.namedLogger("zkstore"))
 	case n.apache != nil:
-		if err = n.openApache(ctx, c, embedded, n.namedLogger("kraftstore")); !errors.Is(err, errMoved) {
+		if err = n.openApacheStore(ctx, c, embedded, n.namedLogger("kraftstore")); !errors.Is(err, errMoved) {
 			metadataDir = "" // Apache's controllers keep the metadata, so there is no store
 			break
 		}
@@ -200,10 +200,10 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, authorizer ac
 		Version:            n.opts.Version,
 		Logger:             n.logger,
 		Loggers:            n.opts.Loggers,
-		OnConfig:           n.configure,
+		OnConfig:           n.applyDynamicLogSettings,
 		OnServing:          n.serving.Store,
 		ScramPepper:        scramPepper,
-		ReservedFiles:      httpFiles(b),
+		ReservedFiles:      httpFileDescriptors(b),
 		RemoveKnownSchemas: n.http.removeKnownSchemas,
 		OtherListeners:     n.http.states,
 		Intercept:          n.opts.Intercept,
@@ -220,6 +220,6 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, authorizer ac
 		return err
 	}
 	n.http.serve()
-	n.stopBackground = n.startBackground()
+	n.stopBackground = n.startHealthAndBalancer()
 	return nil
 }

@@ -46,7 +46,7 @@ func Run(ctx context.Context, o Options) error {
 		logger.Info(fmt.Sprintf("[BrokerLifecycleManager id=%d] The broker has been unfenced. Transitioning from RECOVERY to RUNNING.", n.NodeID()))
 	}
 	logger.Info(name+" "+started, "took", time.Since(began).Round(time.Microsecond).String())
-	for _, line := range n.locationLines(listeners) {
+	for _, line := range n.pathAndAddressLines(listeners) {
 		logger.Info(line)
 	}
 	if err := notifySystemd("READY=1"); err != nil {
@@ -86,8 +86,8 @@ func LogConfiguration(c *config.Config, logger *slog.Logger) {
 	}
 }
 
-// locationLines returns log lines that say where the data, the listeners, the metrics and the console are.
-func (n *Node) locationLines(listeners []broker.Listener) []string {
+// pathAndAddressLines returns log lines that say where the data, the listeners, the metrics and the console are.
+func (n *Node) pathAndAddressLines(listeners []broker.Listener) []string {
 	c := n.opts.Config
 	lines := []string{"Data is stored in " + strings.Join(c.Broker().LogDirs, ", ")}
 	for _, l := range listeners {

@@ -34,7 +34,7 @@ func (n *Node) embeddedOptions(b *config.Broker, dir string, decisions controlle
 		HeartbeatTimeout:  b.Metadata.QuorumElectionTimeout,
 		RequestTimeout:    b.Metadata.QuorumRequestTimeout,
 		NoSync:            n.opts.NoSync,
-		Forming:           n.noteForming,
+		Forming:           n.reportWaitingForQuorum,
 		Logger:            logger,
 	}
 }
@@ -46,14 +46,14 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	// imported from KRaft, or none. It may be needed even if the store's directory exists, because an earlier start may have
 	// ended before it stored anything.
 	apache := sync.OnceValues(func() (*kraftimport.Metadata, error) { return readKRaft(filepath.Dir(dir)) })
-	copied, err := readCopy(append([]string{filepath.Dir(dir)}, b.LogDirs...))
+	copied, err := readMetadataCopy(append([]string{filepath.Dir(dir)}, b.LogDirs...))
 	if err != nil {
 		return err
 	}
 	clusterID := n.logs.ClusterID()
 	if copied != nil {
 		if !raftstore.Exists(dir) {
-			if err := copied.check(n.logs); err != nil {
+			if err := copied.checkNotStale(n.logs); err != nil {
 				return err
 			}
 		}
@@ -71,7 +71,7 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 		}
 		return records, err
 	})
-	if n.cluster, err = n.joinCluster(ctx, c, authorizer); err != nil {
+	if n.cluster, err = n.openControllerListener(ctx, c, authorizer); err != nil {
 		return err
 	}
 	if (n.cluster == nil || n.cluster.onlyVoter) && !raftstore.Exists(dir) {
@@ -107,7 +107,7 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 		}
 	}
 	if b.Metadata.NoBroker && opened.Origin() != nil {
-		if err := checkNotOvertaken(filepath.Dir(dir), *opened.Origin(), apache); err != nil {
+		if err := checkNoNewerApacheElection(filepath.Dir(dir), *opened.Origin(), apache); err != nil {
 			return err
 		}
 		if err := lockOutApache(filepath.Dir(dir)); err != nil {
@@ -122,11 +122,11 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	return nil
 }
 
-// refuseEmbedded is called when zookeeper.connect is set. It returns an error if this broker's metadata is in an embedded
+// checkNoLocalMetadata is called when zookeeper.connect is set. It returns an error if this broker's metadata is in an embedded
 // store or in Apache Kafka's metadata log, or is about to move to an embedded store. Using ZooKeeper would silently abandon
 // that metadata.
-func refuseEmbedded(b *config.Broker) error {
-	if copied, err := readCopy(append([]string{b.MetadataLogDir}, b.LogDirs...)); err != nil {
+func checkNoLocalMetadata(b *config.Broker) error {
+	if copied, err := readMetadataCopy(append([]string{b.MetadataLogDir}, b.LogDirs...)); err != nil {
 		return err
 	} else if copied != nil {
 		return fmt.Errorf("zookeeper.connect is set, but %s says that the cluster is leaving ZooKeeper: remove zookeeper.connect, "+

@@ -39,8 +39,8 @@ type httpListeners struct {
 	routes  *registry.Handler // the API of the schema registry; nil until a listener needs it
 }
 
-// httpFiles returns how many file descriptors the HTTP listeners need.
-func httpFiles(c *config.Broker) int {
+// httpFileDescriptors returns how many file descriptors the HTTP listeners need.
+func httpFileDescriptors(c *config.Broker) int {
 	n := len(c.HTTPListeners)
 	for _, l := range []*config.Listener{c.Console, c.Metrics} {
 		if l != nil {
@@ -60,7 +60,7 @@ func (w *httpListeners) open(ctx context.Context, b *broker.Broker) error {
 		}
 	}
 	if l := w.opts.Config.Broker().Metrics; l != nil {
-		s, err := w.listen(ctx, *l, forMonitoring(monitor.Monitoring(w.opts.Version, b)), nil)
+		s, err := w.listen(ctx, *l, withMonitoringAccessCheck(monitor.Monitoring(w.opts.Version, b)), nil)
 		if err != nil {
 			return fmt.Errorf("barnabas.metrics.listener: %w", err)
 		}
@@ -70,8 +70,8 @@ func (w *httpListeners) open(ctx context.Context, b *broker.Broker) error {
 	if len(configured) == 0 {
 		return nil
 	}
-	schemas := w.registry()
-	w.records = rest.NewHandler(rest.Options{Dial: w.dialForREST, Address: w.hostOf, Registry: schemas.Client, Logger: b.Logger})
+	schemas := w.schemaRegistryHandler()
+	w.records = rest.NewHandler(rest.Options{Dial: w.dialForREST, Address: w.advertisedHost, Registry: schemas.Client, Logger: b.Logger})
 	apis := http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if rest.Serves(r.URL.Path) {
 			w.records.ServeHTTP(rw, r)
@@ -92,8 +92,8 @@ func (w *httpListeners) open(ctx context.Context, b *broker.Broker) error {
 // listenConsole opens the listener of the console.
 func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener) error {
 	pages := console.NewHandler(console.Options{NodeID: w.broker.NodeID, Version: w.opts.Version, Logger: w.broker.Logger,
-		Connect: w.connectForConsole, Registry: w.registry().Client, IsQuorumLost: w.broker.Incidents().IsQuorumLost})
-	provider, err := w.provider(l)
+		Connect: w.connectForConsole, Registry: w.schemaRegistryHandler().Client, IsQuorumLost: w.broker.Incidents().IsQuorumLost})
+	provider, err := w.oidcProvider(l)
 	if err != nil {
 		return err
 	}
@@ -106,8 +106,8 @@ func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener) er
 	return nil
 }
 
-// provider returns the OpenID Connect provider of the console, or nil if none is set.
-func (w *httpListeners) provider(l config.Listener) (*web.Provider, error) {
+// oidcProvider returns the OpenID Connect provider of the console, or nil if none is set.
+func (w *httpListeners) oidcProvider(l config.Listener) (*web.Provider, error) {
 	settings := w.opts.Config.Broker().ConsoleOpenID
 	if settings.Issuer == "" {
 		return nil, nil
@@ -126,14 +126,14 @@ func (w *httpListeners) provider(l config.Listener) (*web.Provider, error) {
 
 // connectForConsole implements [console.Options].Connect.
 func (w *httpListeners) connectForConsole(ctx context.Context, who *request.Caller, id int32) (console.Conn, error) {
-	client := represent(who, "barnabas-console")
+	client := toRepresentedCaller(who, "barnabas-console")
 	client.MaxResponse = console.MaxResponseBytes
 	return w.broker.ConnectFor(ctx, id, client)
 }
 
 // dialForREST implements [rest.Options].Dial. address is a broker's advertised address, or rest.Self for this broker.
 func (w *httpListeners) dialForREST(ctx context.Context, who *request.Caller, address string) (net.Conn, error) {
-	client := represent(who, "barnabas-rest")
+	client := toRepresentedCaller(who, "barnabas-rest")
 	if address == rest.Self {
 		return w.broker.DialFor(ctx, w.broker.NodeID, client)
 	}
@@ -145,13 +145,13 @@ func (w *httpListeners) dialForREST(ctx context.Context, who *request.Caller, ad
 	return nil, fmt.Errorf("no broker is known at %s", address)
 }
 
-func represent(who *request.Caller, clientID string) interbroker.Represented {
+func toRepresentedCaller(who *request.Caller, clientID string) interbroker.Represented {
 	return interbroker.Represented{Principal: who.Principal, Address: who.Host, Listener: who.Listener, ClientID: clientID}
 }
 
-// hostOf returns the host at which clients reach an HTTP listener. That is the host that the listener is bound to or, if
+// advertisedHost returns the host at which clients reach an HTTP listener. That is the host that the listener is bound to or, if
 // it is bound to all interfaces, the host advertised to Kafka clients.
-func (w *httpListeners) hostOf(listener string) string {
+func (w *httpListeners) advertisedHost(listener string) string {
 	for _, l := range w.opts.Config.Broker().HTTPListeners {
 		if at, err := netip.ParseAddr(l.Host); l.Name == listener && l.Host != "" && (err != nil || !at.IsUnspecified()) {
 			return l.Host
@@ -165,9 +165,9 @@ func (w *httpListeners) hostOf(listener string) string {
 	return ""
 }
 
-// forMonitoring wraps a handler so that it serves only GET and HEAD requests, from callers that have Describe on the
+// withMonitoringAccessCheck wraps a handler so that it serves only GET and HEAD requests, from callers that have Describe on the
 // cluster.
-func forMonitoring(pages http.Handler) http.Handler {
+func withMonitoringAccessCheck(pages http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			w.Header().Set("Allow", "GET, HEAD")
@@ -195,8 +195,8 @@ func (w *httpListeners) listen(ctx context.Context, l config.Listener, h http.Ha
 	return web.Listen(ctx, o)
 }
 
-// registry returns the API of the schema registry. It is called only while the listeners are opened.
-func (w *httpListeners) registry() *registry.Handler {
+// schemaRegistryHandler returns the API of the schema registry. It is called only while the listeners are opened.
+func (w *httpListeners) schemaRegistryHandler() *registry.Handler {
 	if w.routes == nil {
 		w.routes = registry.NewHandler(w.schemas, w.broker.Logger)
 	}

@@ -67,8 +67,8 @@ func passwordEncoder(c *config.Config) zkstore.PasswordEncoder {
 	}
 }
 
-// drawNodeID allocates a broker id in ZooKeeper, for a broker that has none.
-func drawNodeID(ctx context.Context, c *config.Config, logger *slog.Logger) (int32, error) {
+// allocateZooKeeperBrokerID allocates a broker id in ZooKeeper, for a broker that has none.
+func allocateZooKeeperBrokerID(ctx context.Context, c *config.Config, logger *slog.Logger) (int32, error) {
 	options, err := zooKeeperOptions(c, logger)
 	if err != nil {
 		return -1, err
@@ -88,7 +88,7 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	if err != nil {
 		return err
 	}
-	if options.Dial, err = dialBrokers(c, running); err != nil {
+	if options.Dial, err = interBrokerDialer(c, running); err != nil {
 		return err
 	}
 	options.NodeID, options.ClusterID, options.Controller = n.logs.NodeID(), n.logs.ClusterID(), decisions
@@ -118,9 +118,9 @@ func (n *Node) openZooKeeper(ctx context.Context, c *config.Config, running *ato
 	return nil
 }
 
-// dialBrokers returns a function that connects to the inter-broker listener of another broker. The function uses the
+// interBrokerDialer returns a function that connects to the inter-broker listener of another broker. The function uses the
 // settings in server.properties and, once this broker is running, also the dynamic settings.
-func dialBrokers(c *config.Config, running *atomic.Pointer[broker.Broker]) (func(context.Context, *metadata.Broker) (zkstore.Conn, error), error) {
+func interBrokerDialer(c *config.Config, running *atomic.Pointer[broker.Broker]) (func(context.Context, *metadata.Broker) (zkstore.Conn, error), error) {
 	listener := c.Broker().Listeners.InterBroker()
 	if listener == nil {
 		return nil, errors.New("inter.broker.listener.name names no listener")

@@ -62,10 +62,10 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // CopyPath returns the path of the file that holds a broker's Copy.
 func CopyPath(c *config.Config) string { return filepath.Join(c.Broker().MetadataLogDir, copyName) }
 
-// readCopy returns the copy from the first of these directories that has one, or nil if none has. dirs[0] is the metadata
+// readMetadataCopy returns the copy from the first of these directories that has one, or nil if none has. dirs[0] is the metadata
 // directory and must be readable. Read errors in the other directories are ignored, because a failed data directory does not
 // stop the broker.
-func readCopy(dirs []string) (*Copy, error) {
+func readMetadataCopy(dirs []string) (*Copy, error) {
 	for i, dir := range dirs {
 		path := filepath.Join(dir, copyName)
 		data, err := os.ReadFile(path)
@@ -107,9 +107,9 @@ func parseCopy(data []byte) (*Copy, error) {
 	return &Copy{TimeMs: int64(binary.BigEndian.Uint64(body[4:])), ControllerEpoch: int32(binary.BigEndian.Uint64(body[12:])), ClusterID: id.ClusterID, Records: records[1:]}, nil
 }
 
-// check returns an error if the data directories are newer than the copy. That happens if the cluster kept running on
+// checkNotStale returns an error if the data directories are newer than the copy. That happens if the cluster kept running on
 // ZooKeeper after the copy was made, so that the directories now have newer leader epochs or different topics.
-func (c *Copy) check(logs *log.Manager) error {
+func (c *Copy) checkNotStale(logs *log.Manager) error {
 	if id := logs.ClusterID(); id != "" && id != c.ClusterID {
 		return fmt.Errorf("%s has the metadata of cluster %s, and the data directories belong to cluster %s", c.Path, c.ClusterID, id)
 	}
@@ -178,7 +178,7 @@ func WriteCopy(c *config.Config, m *zkstore.Metadata, timeMs int64) (path string
 	if err := writeDurably(path, append(data, body...)); err != nil {
 		return "", err
 	}
-	back, err := readCopy([]string{filepath.Dir(path)})
+	back, err := readMetadataCopy([]string{filepath.Dir(path)})
 	if err == nil && len(back.Records) != len(records)-1 {
 		err = fmt.Errorf("it has %d records instead of %d", len(back.Records), len(records)-1)
 	}
@@ -222,7 +222,7 @@ func RemoveCopy(c *config.Config) (path string, err error) {
 			return "", fmt.Errorf("this broker has been started without ZooKeeper, and has its own metadata in %s since: there is no way back", dir)
 		}
 	}
-	found, err := readCopy(dirs)
+	found, err := readMetadataCopy(dirs)
 	if err != nil || found == nil {
 		return "", err
 	}

@@ -33,7 +33,7 @@ func TestDamagedCopyOfZooKeeperIsRefused(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
 		t.Errorf("others can read the copy: %+v, %v", info, err)
 	}
-	copied, err := readCopy([]string{filepath.Join(dir, "none"), dir})
+	copied, err := readMetadataCopy([]string{filepath.Join(dir, "none"), dir})
 	if err != nil || copied.ClusterID != "cluster" || copied.ControllerEpoch != 3 || copied.TimeMs != 1000 || len(copied.Records) != 2 {
 		t.Fatalf("%+v, %v", copied, err)
 	}

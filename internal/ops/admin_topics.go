@@ -69,7 +69,7 @@ type TopicDescription struct {
 	Partitions        []PartitionDescription `json:"partitions"`
 }
 
-func (t *TopicDescription) fill(configs []kmsg.DescribeConfigsResponseResource, dirs kadm.DescribedAllLogDirs) {
+func (t *TopicDescription) addConfigsAndSizes(configs []kmsg.DescribeConfigsResponseResource, dirs kadm.DescribedAllLogDirs) {
 	for _, r := range configs {
 		if r.ResourceName != t.Name {
 			continue
@@ -149,7 +149,7 @@ func (a *Admin) DescribeTopics(ctx context.Context, names []string) ([]TopicDesc
 	}
 	dirs := <-sizes
 	for i := range all {
-		all[i].fill(described, dirs)
+		all[i].addConfigsAndSizes(described, dirs)
 	}
 	return all, nil
 }

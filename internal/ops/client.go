@@ -114,8 +114,8 @@ func request[T kmsg.Response](ctx context.Context, to kmsg.Requestor, req kmsg.R
 	return resp.(T), nil
 }
 
-// requestOneShard sends a request that concerns one group, and returns the response and the broker that sent it.
-func requestOneShard[T kmsg.Response](ctx context.Context, client Client, req kmsg.Request) (resp T, from kgo.BrokerMetadata, err error) {
+// requestForGroup sends a request that concerns one group, and returns the response and the broker that sent it.
+func requestForGroup[T kmsg.Response](ctx context.Context, client Client, req kmsg.Request) (resp T, from kgo.BrokerMetadata, err error) {
 	shards := client.RequestSharded(ctx, req)
 	if len(shards) == 0 {
 		return resp, from, errNoAnswer
@@ -126,9 +126,9 @@ func requestOneShard[T kmsg.Response](ctx context.Context, client Client, req km
 	return shards[0].Resp.(T), shards[0].Meta, nil
 }
 
-// requestIfServed sends a request to one broker. It returns kerr.UnsupportedVersion if that broker lacks the API. kgo has no
+// requestIfSupported sends a request to one broker. It returns kerr.UnsupportedVersion if that broker lacks the API. kgo has no
 // exported error for this case, so after a failure the broker is asked for its APIs.
-func requestIfServed[T kmsg.Response](ctx context.Context, client Client, broker int32, req kmsg.Request) (none T, err error) {
+func requestIfSupported[T kmsg.Response](ctx context.Context, client Client, broker int32, req kmsg.Request) (none T, err error) {
 	resp, err := client.RequestBroker(ctx, broker, req)
 	if err == nil {
 		return resp.(T), nil

@@ -65,7 +65,7 @@ func ListGroups(ctx context.Context, client Client, states, types []string) (lis
 			err = kerr.ErrorForCode(shard.Resp.(*kmsg.ListGroupsResponse).ErrorCode)
 		}
 		if err != nil {
-			errs = append(errs, wrapError(err, "cannot list groups%s", ofBroker(shard.Meta.NodeID)))
+			errs = append(errs, wrapError(err, "cannot list groups%s", ofBrokerSuffix(shard.Meta.NodeID)))
 			continue
 		}
 		for _, g := range shard.Resp.(*kmsg.ListGroupsResponse).Groups {
@@ -76,7 +76,7 @@ func ListGroups(ctx context.Context, client Client, states, types []string) (lis
 	return listed, errs
 }
 
-func ofBroker(id int32) string {
+func ofBrokerSuffix(id int32) string {
 	if id < 0 {
 		return ""
 	}
@@ -114,7 +114,7 @@ func (g *Group) orError(err error) (*Group, error) {
 func (g *Group) describeClassic(ctx context.Context, client Client) error {
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Groups = []string{g.ID}
-	resp, coordinator, err := requestOneShard[*kmsg.DescribeGroupsResponse](ctx, client, req)
+	resp, coordinator, err := requestForGroup[*kmsg.DescribeGroupsResponse](ctx, client, req)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (g *Group) describeClassic(ctx context.Context, client Client) error {
 func (g *Group) describeConsumer(ctx context.Context, client Client) error {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{g.ID}
-	resp, err := requestIfServed[*kmsg.ConsumerGroupDescribeResponse](ctx, client, g.Coordinator.NodeID, req)
+	resp, err := requestIfSupported[*kmsg.ConsumerGroupDescribeResponse](ctx, client, g.Coordinator.NodeID, req)
 	if err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (g *Group) describeConsumer(ctx context.Context, client Client) error {
 func (g *Group) describeShare(ctx context.Context, client Client) error {
 	req := kmsg.NewPtrShareGroupDescribeRequest()
 	req.GroupIDs = []string{g.ID}
-	resp, err := requestIfServed[*kmsg.ShareGroupDescribeResponse](ctx, client, g.Coordinator.NodeID, req)
+	resp, err := requestIfSupported[*kmsg.ShareGroupDescribeResponse](ctx, client, g.Coordinator.NodeID, req)
 	if err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (g *Group) describeShare(ctx context.Context, client Client) error {
 func (g *Group) describeStreams(ctx context.Context, client Client) error {
 	req := kmsg.NewPtrStreamsGroupDescribeRequest()
 	req.Groups = []string{g.ID}
-	resp, err := requestIfServed[*kmsg.StreamsGroupDescribeResponse](ctx, client, g.Coordinator.NodeID, req)
+	resp, err := requestIfSupported[*kmsg.StreamsGroupDescribeResponse](ctx, client, g.Coordinator.NodeID, req)
 	if err != nil {
 		return err
 	}

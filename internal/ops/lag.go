@@ -60,7 +60,9 @@ type GroupOffsets struct {
 
 // Find returns the group's position in a partition. If the group has none there, its Committed is -1.
 func (g *GroupOffsets) Find(name protocol.TopicPartition) Position {
-	i, found := slices.BinarySearchFunc(g.Positions, name, func(p Position, name protocol.TopicPartition) int { return compareNames(p.TopicPartition, name) })
+	i, found := slices.BinarySearchFunc(g.Positions, name, func(p Position, name protocol.TopicPartition) int {
+		return compareTopicPartitions(p.TopicPartition, name)
+	})
 	if !found {
 		return newPosition(name)
 	}
@@ -77,7 +79,7 @@ func (g *GroupOffsets) Include(partitions []protocol.TopicPartition) {
 }
 
 func (g *GroupOffsets) sort() {
-	slices.SortStableFunc(g.Positions, func(a, b Position) int { return compareNames(a.TopicPartition, b.TopicPartition) })
+	slices.SortStableFunc(g.Positions, func(a, b Position) int { return compareTopicPartitions(a.TopicPartition, b.TopicPartition) })
 }
 
 // TotalLag returns the sum of the lags that are known.
@@ -100,7 +102,7 @@ func FetchOffsets(ctx context.Context, client Client, groups ...Group) []*GroupO
 		}
 		if kind[groups[i].ID] == nil { // two brokers can list a group while its coordinator moves
 			kind[groups[i].ID] = &GroupOffsets{Group: &groups[i]}
-			kind.setErr(groups[i].ID, errNoAnswer)
+			kind.recordOutcome(groups[i].ID, errNoAnswer)
 		}
 		all[i] = kind[groups[i].ID]
 	}
@@ -108,7 +110,7 @@ func FetchOffsets(ctx context.Context, client Client, groups ...Group) []*GroupO
 		committing.fetchCommitted(ctx, client)
 	}
 	if len(sharing) > 0 {
-		sharing.fetchShared(ctx, client)
+		sharing.fetchShareGroupOffsets(ctx, client)
 	}
 	for _, g := range all {
 		g.sort()
@@ -119,8 +121,8 @@ func FetchOffsets(ctx context.Context, client Client, groups ...Group) []*GroupO
 // offsetsByGroup collects the answers of the coordinators, by group id.
 type offsetsByGroup map[string]*GroupOffsets
 
-// setErr records the outcome for a group. It returns the group's entry if the answer has offsets for it, and nil otherwise.
-func (groups offsetsByGroup) setErr(id string, err error) *GroupOffsets {
+// recordOutcome records the outcome for a group. It returns the group's entry if the answer has offsets for it, and nil otherwise.
+func (groups offsetsByGroup) recordOutcome(id string, err error) *GroupOffsets {
 	g := groups[id]
 	if g == nil {
 		return nil
@@ -143,15 +145,15 @@ func (groups offsetsByGroup) fetchCommitted(ctx context.Context, client Client) 
 		if shard.Err != nil {
 			part := shard.Req.(*kmsg.OffsetFetchRequest)
 			if len(part.Groups) == 0 { // before version 8, a request names one group
-				groups.setErr(part.Group, shard.Err)
+				groups.recordOutcome(part.Group, shard.Err)
 			}
 			for _, g := range part.Groups {
-				groups.setErr(g.Group, shard.Err)
+				groups.recordOutcome(g.Group, shard.Err)
 			}
 			continue
 		}
 		for _, answer := range shard.Resp.(*kmsg.OffsetFetchResponse).Groups {
-			g := groups.setErr(answer.Group, kerr.ErrorForCode(answer.ErrorCode))
+			g := groups.recordOutcome(answer.Group, kerr.ErrorForCode(answer.ErrorCode))
 			if g == nil {
 				continue
 			}
@@ -169,8 +171,8 @@ func (groups offsetsByGroup) fetchCommitted(ctx context.Context, client Client) 
 	}
 }
 
-// fetchShared asks for the start offsets of share groups. Since version 1 the answer has their lag too (KIP-1226).
-func (groups offsetsByGroup) fetchShared(ctx context.Context, client Client) {
+// fetchShareGroupOffsets asks for the start offsets of share groups. Since version 1 the answer has their lag too (KIP-1226).
+func (groups offsetsByGroup) fetchShareGroupOffsets(ctx context.Context, client Client) {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for id := range groups {
 		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: id}) // no topics means all topics
@@ -178,13 +180,13 @@ func (groups offsetsByGroup) fetchShared(ctx context.Context, client Client) {
 	for _, shard := range client.RequestSharded(ctx, req) {
 		if shard.Err != nil {
 			for _, g := range shard.Req.(*kmsg.DescribeShareGroupOffsetsRequest).Groups {
-				groups.setErr(g.GroupID, shard.Err)
+				groups.recordOutcome(g.GroupID, shard.Err)
 			}
 			continue
 		}
 		resp := shard.Resp.(*kmsg.DescribeShareGroupOffsetsResponse)
 		for _, answer := range resp.Groups {
-			g := groups.setErr(answer.GroupID, kerr.ErrorForCode(answer.ErrorCode))
+			g := groups.recordOutcome(answer.GroupID, kerr.ErrorForCode(answer.ErrorCode))
 			if g == nil {
 				continue
 			}

@@ -27,17 +27,17 @@ func (c *Cluster) NewestTopics(ctx context.Context) (*kmsg.MetadataResponse, err
 	if err != nil {
 		return nil, wrapError(err, "cannot read the state of the metadata quorum")
 	}
-	_, newest, err := c.brokers(ctx, quorum)
+	_, newest, err := c.listAndProbeBrokers(ctx, quorum)
 	if err != nil {
 		return nil, err
 	}
 	return allTopics(ctx, newest)
 }
 
-// brokers lists the registered brokers and checks that each answers: the controller notices a crashed
+// listAndProbeBrokers lists the registered brokers and checks that each answers: the controller notices a crashed
 // broker only after some seconds. The list comes from the broker with the newest metadata. That broker is
 // returned too, for further requests.
-func (c *Cluster) brokers(ctx context.Context, quorum *Quorum) ([]Broker, kmsg.Requestor, error) {
+func (c *Cluster) listAndProbeBrokers(ctx context.Context, quorum *Quorum) ([]Broker, kmsg.Requestor, error) {
 	versions := map[int32]int64{} // metadata version by broker id; -1 if the broker does not answer
 	var newest kmsg.Requestor = c.client
 	for asked := int32(-1); ; {
@@ -52,8 +52,8 @@ func (c *Cluster) brokers(ctx context.Context, quorum *Quorum) ([]Broker, kmsg.R
 		if err := Refused(list.ErrorCode, list.ErrorMessage, "cannot list brokers"); err != nil {
 			return nil, nil, err
 		}
-		c.askVersions(ctx, list.Brokers, versions)
-		next := newestOf(versions)
+		c.fetchMetadataVersions(ctx, list.Brokers, versions)
+		next := brokerWithNewestMetadata(versions)
 		if quorum == nil { // the versions of different brokers cannot be compared, but the controller has the newest metadata
 			next = list.ControllerID
 		}
@@ -68,8 +68,8 @@ func (c *Cluster) brokers(ctx context.Context, quorum *Quorum) ([]Broker, kmsg.R
 	}
 }
 
-// askVersions asks each unfenced broker for the version of its metadata, unless versions already has an entry for it.
-func (c *Cluster) askVersions(ctx context.Context, brokers []kmsg.DescribeClusterResponseBroker, versions map[int32]int64) {
+// fetchMetadataVersions asks each unfenced broker for the version of its metadata, unless versions already has an entry for it.
+func (c *Cluster) fetchMetadataVersions(ctx context.Context, brokers []kmsg.DescribeClusterResponseBroker, versions map[int32]int64) {
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -97,9 +97,9 @@ func (c *Cluster) askVersions(ctx context.Context, brokers []kmsg.DescribeCluste
 	wg.Wait()
 }
 
-// newestOf returns the broker with the highest version, preferring the lowest id in a tie. It returns -1 if no broker
+// brokerWithNewestMetadata returns the broker with the highest version, preferring the lowest id in a tie. It returns -1 if no broker
 // answered.
-func newestOf(versions map[int32]int64) int32 {
+func brokerWithNewestMetadata(versions map[int32]int64) int32 {
 	newest := int32(-1)
 	for id, version := range versions {
 		if version >= 0 && (newest < 0 || version > versions[newest] || version == versions[newest] && id < newest) {

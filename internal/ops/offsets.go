@@ -38,7 +38,7 @@ func ListOffsets(ctx context.Context, client Client, partitions []protocol.Topic
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
-	for _, name := range slices.SortedFunc(slices.Values(partitions), compareNames) {
+	for _, name := range slices.SortedFunc(slices.Values(partitions), compareTopicPartitions) {
 		listed[name] = ListedOffset{Offset: -1, Err: errNoAnswer}
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name.Topic {
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name.Topic})
@@ -84,8 +84,8 @@ func (l ListedOffsets) unreachableError() (err error) {
 	return err
 }
 
-// compareNames orders partitions by topic and number.
-func compareNames(a, b protocol.TopicPartition) int {
+// compareTopicPartitions orders partitions by topic and number.
+func compareTopicPartitions(a, b protocol.TopicPartition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 

@@ -68,11 +68,11 @@ func (c *Cluster) Reassign(ctx context.Context, moves []Move) error {
 	return errors.Join(errs...)
 }
 
-// ongoingMove holds the original and the target replicas of a partition that is being reassigned.
-type ongoingMove struct{ origin, target []int32 }
+// ongoingReassignment holds the original and the target replicas of a partition that is being reassigned.
+type ongoingReassignment struct{ origin, target []int32 }
 
 // reassignments returns the partitions that are being reassigned.
-func (c *Cluster) reassignments(ctx context.Context, newest kmsg.Requestor) (map[protocol.TopicPartition]ongoingMove, error) {
+func (c *Cluster) reassignments(ctx context.Context, newest kmsg.Requestor) (map[protocol.TopicPartition]ongoingReassignment, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	req.TimeoutMillis = c.timeoutMs
 	answer, err := newest.Request(ctx, req)
@@ -83,10 +83,10 @@ func (c *Cluster) reassignments(ctx context.Context, newest kmsg.Requestor) (map
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return nil, err
 	}
-	targets := map[protocol.TopicPartition]ongoingMove{}
+	targets := map[protocol.TopicPartition]ongoingReassignment{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			targets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ongoingMove{Without(p.Replicas, p.AddingReplicas), Without(p.Replicas, p.RemovingReplicas)}
+			targets[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = ongoingReassignment{Without(p.Replicas, p.AddingReplicas), Without(p.Replicas, p.RemovingReplicas)}
 		}
 	}
 	return targets, nil

@@ -67,7 +67,7 @@ func PlanReset(ctx context.Context, client Client, current *GroupOffsets, r Rese
 		atTime = ListOffsets(ctx, client, r.Partitions, max(r.Time.UnixMilli(), 0)) // negative timestamps have special meanings
 	}
 	var changes []OffsetChange
-	for _, name := range slices.SortedFunc(slices.Values(r.Partitions), compareNames) {
+	for _, name := range slices.SortedFunc(slices.Values(r.Partitions), compareTopicPartitions) {
 		if err := cmp.Or(starts[name].Err, ends[name].Err, atTime[name].Err); err != nil {
 			return nil, &Error{Op: "cannot list offsets of " + name.String(), Err: err, Topic: name.Topic}
 		}
@@ -155,7 +155,7 @@ func CommitOffsets(ctx context.Context, client Client, group string, changes []O
 		req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: name, TopicID: t.TopicID, Partitions: byTopic[name]})
 	}
 	if len(req.Topics) > 0 {
-		resp, _, err := requestOneShard[*kmsg.OffsetCommitResponse](ctx, client, req)
+		resp, _, err := requestForGroup[*kmsg.OffsetCommitResponse](ctx, client, req)
 		if err != nil {
 			return wrapError(err, "cannot commit offsets of group %s", group)
 		}
@@ -167,7 +167,7 @@ func CommitOffsets(ctx context.Context, client Client, group string, changes []O
 	}
 
 	var errs []error
-	for _, name := range slices.SortedFunc(maps.Keys(results), compareNames) {
+	for _, name := range slices.SortedFunc(maps.Keys(results), compareTopicPartitions) {
 		if err := results[name]; err != nil {
 			errs = append(errs, &Error{Op: fmt.Sprintf("cannot commit the offset of group %s in %s", group, name), Err: err, Topic: name.Topic})
 		}

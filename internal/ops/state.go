@@ -75,7 +75,7 @@ const BrokerTimeout = 3 * time.Second
 
 // Index returns the position of a partition in s.Partitions, and whether the partition exists.
 func (s *State) Index(name protocol.TopicPartition) (i int, known bool) {
-	return slices.BinarySearchFunc(s.Partitions, name, func(p Partition, name protocol.TopicPartition) int { return compareNames(p.Name(), name) })
+	return slices.BinarySearchFunc(s.Partitions, name, func(p Partition, name protocol.TopicPartition) int { return compareTopicPartitions(p.Name(), name) })
 }
 
 // Find returns a partition, and whether it exists.
@@ -111,7 +111,7 @@ func (c *Cluster) State(ctx context.Context) (*State, error) {
 		return nil, wrapError(err, "cannot read the state of the metadata quorum")
 	}
 	var newest kmsg.Requestor
-	if s.Brokers, newest, err = c.brokers(ctx, s.Quorum); err != nil {
+	if s.Brokers, newest, err = c.listAndProbeBrokers(ctx, s.Quorum); err != nil {
 		return nil, err
 	}
 	s.Incidents = c.incidents(ctx, s.Brokers)
@@ -252,7 +252,7 @@ func (c *Cluster) partitions(ctx context.Context, newest kmsg.Requestor) (cluste
 			all = append(all, out)
 		}
 	}
-	slices.SortFunc(all, func(a, b Partition) int { return compareNames(a.Name(), b.Name()) })
+	slices.SortFunc(all, func(a, b Partition) int { return compareTopicPartitions(a.Name(), b.Name()) })
 	return clusterID, all, nil
 }
 

@@ -33,7 +33,7 @@ func SwitchToOwner(dir string) error {
 	if err != nil {
 		return err
 	}
-	for _, path := range append(withParents(path), withParents(target)...) {
+	for _, path := range append(pathAndAncestors(path), pathAndAncestors(target)...) {
 		info, err := os.Lstat(path) // for a link, use the owner of the link, not of its target
 		if err == nil && info.Mode()&fs.ModeSymlink != 0 && uidOf(info) == 0 {
 			info, err = os.Stat(path)
@@ -54,8 +54,8 @@ func IsOwn(path string) bool {
 	return err == nil && uidOf(info) == os.Geteuid()
 }
 
-// withParents returns an absolute path and all directories above it, the nearest first.
-func withParents(path string) (all []string) {
+// pathAndAncestors returns an absolute path and all directories above it, the nearest first.
+func pathAndAncestors(path string) (all []string) {
 	for ; ; path = filepath.Dir(path) {
 		all = append(all, path)
 		if path == filepath.Dir(path) {

@@ -25,7 +25,7 @@ func Compile(expression string) (*Pattern, error) {
 	if err != nil {
 		return nil, err
 	}
-	if size(parsed) > maxSize {
+	if estimateInstructions(parsed) > maxSize {
 		return nil, errTooLarge
 	}
 	if parsed, err = syntax.Parse("^(?:"+expression+")$", syntax.Perl); err != nil {
@@ -48,7 +48,7 @@ type Matcher struct {
 // NewMatcher returns a Matcher of the pattern.
 func (p *Pattern) NewMatcher() *Matcher {
 	n := len(p.prog.Inst)
-	return &Matcher{prog: p.prog, now: newStates(n), next: newStates(n)}
+	return &Matcher{prog: p.prog, now: newStateSet(n), next: newStateSet(n)}
 }
 
 // Match reports whether the whole string matches. It subtracts the cost from *steps. If that budget runs out, Match returns
@@ -56,7 +56,7 @@ func (p *Pattern) NewMatcher() *Matcher {
 func (m *Matcher) Match(s string, steps *int) bool {
 	after, size := runeAt(s, 0)
 	m.now.clear()
-	m.addState(&m.now, uint32(m.prog.Start), syntax.EmptyOpContext(-1, after), steps)
+	m.addEpsilonClosure(&m.now, uint32(m.prog.Start), syntax.EmptyOpContext(-1, after), steps)
 	for at := 0; at < len(s) && len(m.now.list) > 0 && *steps >= 0; {
 		r := after
 		at += size
@@ -66,7 +66,7 @@ func (m *Matcher) Match(s string, steps *int) bool {
 		for _, pc := range m.now.list {
 			*steps--
 			if i := &m.prog.Inst[pc]; consumesRune(i, r) {
-				m.addState(&m.next, i.Out, context, steps)
+				m.addEpsilonClosure(&m.next, i.Out, context, steps)
 			}
 		}
 		m.now, m.next = m.next, m.now
@@ -94,8 +94,8 @@ func consumesRune(i *syntax.Inst, r rune) bool {
 	return false
 }
 
-// addState adds a state to the set, together with all states that can be reached from it without consuming a character.
-func (m *Matcher) addState(to *stateSet, pc uint32, context syntax.EmptyOp, steps *int) {
+// addEpsilonClosure adds a state to the set, together with all states that can be reached from it without consuming a character.
+func (m *Matcher) addEpsilonClosure(to *stateSet, pc uint32, context syntax.EmptyOp, steps *int) {
 	m.stack = append(m.stack[:0], pc)
 	for len(m.stack) > 0 && *steps >= 0 {
 		pc := m.stack[len(m.stack)-1]
@@ -127,7 +127,7 @@ type stateSet struct {
 	matched bool
 }
 
-func newStates(instructions int) stateSet { return stateSet{place: make([]uint32, instructions)} }
+func newStateSet(instructions int) stateSet { return stateSet{place: make([]uint32, instructions)} }
 
 func (s *stateSet) clear() { s.list, s.matched = s.list[:0], false }
 
@@ -140,8 +140,8 @@ func (s *stateSet) add(pc uint32) bool {
 	return true
 }
 
-// size is about how many instructions an expression becomes. The parser refuses repetitions that multiply to more than 1000.
-func size(e *syntax.Regexp) int {
+// estimateInstructions is about how many instructions an expression becomes. The parser refuses repetitions that multiply to more than 1000.
+func estimateInstructions(e *syntax.Regexp) int {
 	n := 1
 	switch e.Op {
 	case syntax.OpLiteral:
@@ -150,7 +150,7 @@ func size(e *syntax.Regexp) int {
 		n += len(e.Rune) / 10
 	}
 	for _, sub := range e.Sub {
-		n += size(sub)
+		n += estimateInstructions(sub)
 	}
 	if e.Op == syntax.OpRepeat {
 		n *= max(e.Min, e.Max, 1)

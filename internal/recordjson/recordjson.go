@@ -31,8 +31,8 @@ const (
 	member                     // subscriptions and assignments of the members of a classic group
 )
 
-// id identifies a message definition: the key or the value of one record type.
-type id struct {
+// definitionID identifies a message definition: the key or the value of one record type.
+type definitionID struct {
 	family Family
 	kind   int16
 	key    bool
@@ -43,7 +43,7 @@ var ErrUnknown = errors.New("unknown type of record")
 
 // Append appends the key or the value of a record to dst as JSON. b holds the bytes that follow the type and version.
 func Append(dst []byte, family Family, kind int16, key bool, version int16, b []byte) ([]byte, error) {
-	m, ok := records[id{family, kind, key}]
+	m, ok := records[definitionID{family, kind, key}]
 	if !ok {
 		return dst, ErrUnknown
 	}
@@ -62,7 +62,7 @@ func Append(dst []byte, family Family, kind int16, key bool, version int16, b []
 // MetadataName returns the name of a metadata record type as Apache Kafka prints it, such as TOPIC_RECORD.
 func MetadataName(kind int16) string {
 	var s strings.Builder
-	for i, c := range records[id{Metadata, kind, false}].Name {
+	for i, c := range records[definitionID{Metadata, kind, false}].Name {
 		if i > 0 && unicode.IsUpper(c) {
 			s.WriteByte('_')
 		}

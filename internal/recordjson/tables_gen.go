@@ -4,7 +4,7 @@ package recordjson
 
 import . "github.com/barnabas-broker/barnabas/protocol/schema"
 
-var records = map[id]Message{
+var records = map[definitionID]Message{
 	{member, 1, false}: Message{Name: "ConsumerProtocolAssignment", Flexible: Never, Fields: []Field{
 		{Name: "AssignedPartitions", Kind: Struct, Array: true, Versions: Versions{First: 0, End: 127}, Fields: []Field{
 			{Name: "Topic", Kind: String, Versions: Versions{First: 0, End: 127}},

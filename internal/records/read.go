@@ -143,12 +143,12 @@ func (r *reader) fetchOnce(ctx context.Context) (moved bool, err error) {
 	var wg sync.WaitGroup
 	for i, leader := range leaders {
 		wg.Go(func() {
-			responses[i], errs[i] = r.request(byLeader[leader]).RequestWith(limited, r.client.Broker(int(leader)))
+			responses[i], errs[i] = r.buildFetchRequest(byLeader[leader]).RequestWith(limited, r.client.Broker(int(leader)))
 		})
 	}
 	wg.Wait()
 	for i, leader := range leaders {
-		advanced, err := r.takeResponse(ctx, byLeader[leader], responses[i], errs[i])
+		advanced, err := r.handleFetchResponse(ctx, byLeader[leader], responses[i], errs[i])
 		if err != nil {
 			return false, err
 		}
@@ -184,8 +184,8 @@ func (r *reader) findLeaders(ctx context.Context) error {
 	return nil
 }
 
-// request returns a fetch without a session. The cursors of a topic are adjacent if the ranges were.
-func (r *reader) request(cursors []*cursor) *kmsg.FetchRequest {
+// buildFetchRequest returns a fetch without a session. The cursors of a topic are adjacent if the ranges were.
+func (r *reader) buildFetchRequest(cursors []*cursor) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID = -1
 	req.SessionEpoch = -1
@@ -209,8 +209,8 @@ func (r *reader) request(cursors []*cursor) *kmsg.FetchRequest {
 	return req
 }
 
-// takeResponse advances the cursors of one leader by its response, or by the error of its request.
-func (r *reader) takeResponse(ctx context.Context, cursors []*cursor, resp *kmsg.FetchResponse, err error) (moved bool, _ error) {
+// handleFetchResponse advances the cursors of one leader by its response, or by the error of its request.
+func (r *reader) handleFetchResponse(ctx context.Context, cursors []*cursor, resp *kmsg.FetchResponse, err error) (moved bool, _ error) {
 	type key struct {
 		topic     string
 		topicID   kadm.TopicID // from v13 on, a response has the id instead of the name
@@ -240,9 +240,9 @@ func (r *reader) takeResponse(ctx context.Context, cursors []*cursor, resp *kmsg
 		case p.DivergingEpoch.EndOffset >= 0:
 			fatal = c.failure(errTruncated)
 		case len(p.RecordBatches) > 0:
-			fatal = r.takeBatches(c, p)
+			fatal = r.deliverBatches(c, p)
 		case !mayWithhold && r.readableEnd(p) >= c.End: // the high watermark of a new leader can still be lower
-			fatal = r.takeEmptyAnswer(ctx, c)
+			fatal = r.handleEmptyFetch(ctx, c)
 		}
 		if fatal != nil {
 			return false, fatal
@@ -252,10 +252,10 @@ func (r *reader) takeResponse(ctx context.Context, cursors []*cursor, resp *kmsg
 	return moved, nil
 }
 
-// takeEmptyAnswer ends a range of which the leader has sent nothing, although all of it is readable: compaction has removed
+// handleEmptyFetch ends a range of which the leader has sent nothing, although all of it is readable: compaction has removed
 // the rest. Apache Kafka gives the same answer when a read from remote storage (KIP-405) takes too long. So the range stays
 // if it begins below the first offset on the leader's own disk.
-func (r *reader) takeEmptyAnswer(ctx context.Context, c *cursor) error {
+func (r *reader) handleEmptyFetch(ctx context.Context, c *cursor) error {
 	const (
 		earliestLocal        = -4 // the timestamp that asks for that offset
 		earliestLocalVersion = 8  // brokers without this version of ListOffsets have no remote storage
@@ -290,8 +290,8 @@ func (r *reader) readableEnd(p *kmsg.FetchResponseTopicPartition) int64 {
 	return p.HighWatermark
 }
 
-// takeBatches passes on the records of one partition of a response, and advances its cursor.
-func (r *reader) takeBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
+// deliverBatches passes on the records of one partition of a response, and advances its cursor.
+func (r *reader) deliverBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) error {
 	options := kgo.ProcessFetchPartitionOpts{Topic: c.Topic, Partition: c.Partition, Offset: c.Start}
 	if r.options.Committed {
 		options.IsolationLevel = kgo.ReadCommitted()
@@ -300,7 +300,7 @@ func (r *reader) takeBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) err
 	if read.Err != nil {
 		return c.failure(read.Err)
 	}
-	if !r.options.FixedEnd && int64(len(read.Records)) < next-c.Start && lacksOffsets(p.RecordBatches, c.Start) {
+	if !r.options.FixedEnd && int64(len(read.Records)) < next-c.Start && hasCompactionGaps(p.RecordBatches, c.Start) {
 		c.End = max(c.End, r.readableEnd(p))
 	}
 	c.Start = max(c.Start, next)
@@ -316,9 +316,9 @@ func (r *reader) takeBatches(c *cursor, p *kmsg.FetchResponseTopicPartition) err
 	return r.each(wanted)
 }
 
-// lacksOffsets reports whether compaction has removed records from batches that were fetched from an offset. The headers
+// hasCompactionGaps reports whether compaction has removed records from batches that were fetched from an offset. The headers
 // also count markers and aborted records, which a client does not get. Message sets have no such headers, and give true.
-func lacksOffsets(batches []byte, from int64) bool {
+func hasCompactionGaps(batches []byte, from int64) bool {
 	for {
 		_, magic, size, err := protocol.PeekBatch(batches)
 		if err != nil || size > len(batches) {

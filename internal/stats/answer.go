@@ -82,7 +82,7 @@ func (r *Recorder) Answer(who *request.Caller, question []byte) ([]byte, error) 
 	r.EnableHistory()
 	a := &Answer{Bytes: -1, Interval: r.opts.Interval}
 	if who.MayQuietly(acl.Describe, acl.Cluster()) {
-		r.describe(a, &q, who)
+		r.addClusterDetails(a, &q, who)
 	}
 	if q.Census {
 		a.Census = countTopics(r.opts.Context.Image(), who.MayQuietly)
@@ -94,8 +94,8 @@ func (r *Recorder) Answer(who *request.Caller, question []byte) ([]byte, error) 
 	return json.Marshal(a)
 }
 
-// describe adds the parts that need Describe on the cluster.
-func (r *Recorder) describe(a *Answer, q *Question, who *request.Caller) {
+// addClusterDetails adds the parts that need Describe on the cluster.
+func (r *Recorder) addClusterDetails(a *Answer, q *Question, who *request.Caller) {
 	if q.Broker {
 		a.Version, a.Listeners = r.opts.Version, r.opts.Listeners()
 	}
@@ -128,7 +128,7 @@ func (r *Recorder) describe(a *Answer, q *Question, who *request.Caller) {
 // accessCheck reports whether the requesting user may perform an operation on a resource.
 type accessCheck func(acl.Operation, acl.Resource) bool
 
-func (may accessCheck) show(k key) bool {
+func (may accessCheck) allowsSeries(k seriesKey) bool {
 	if k.topic == "" {
 		return may(acl.Describe, acl.Cluster())
 	}
@@ -144,57 +144,57 @@ func (h *history) addToAnswer(a *Answer, q *Question, may accessCheck) {
 	}
 	a.Rates = map[string]int64{}
 	for _, topic := range q.Rates {
-		k := key{figure: RecordsIn, topic: topic}
-		if s := h.series[k]; s != nil && may.show(k) {
+		k := seriesKey{figure: RecordsIn, topic: topic}
+		if s := h.series[k]; s != nil && may.allowsSeries(k) {
 			a.Rates[topic] = s.values[(h.count-1)%Samples].value()
 		}
 	}
 	var wanted []Metric
-	var matches func(key) bool
+	var matches func(seriesKey) bool
 	switch {
 	case q.Totals:
-		wanted, matches = []Metric{BytesIn, BytesOut, RecordsIn, Lag, UnderReplicated}, func(key) bool { return true }
+		wanted, matches = []Metric{BytesIn, BytesOut, RecordsIn, Lag, UnderReplicated}, func(seriesKey) bool { return true }
 		if may(acl.Describe, acl.Cluster()) {
 			wanted = append(wanted, DiskUsed)
 		}
 	case q.Topic != "":
-		wanted, matches = []Metric{BytesIn, BytesOut, RecordsIn}, func(k key) bool { return k.topic == q.Topic }
+		wanted, matches = []Metric{BytesIn, BytesOut, RecordsIn}, func(k seriesKey) bool { return k.topic == q.Topic }
 	case q.Group != "":
-		wanted, matches = []Metric{Lag}, func(k key) bool { return k.group == q.Group }
-		a.Partitions = h.partitionsLocked(q.Group, may)
+		wanted, matches = []Metric{Lag}, func(k seriesKey) bool { return k.group == q.Group }
+		a.Partitions = h.topLagCurvesLocked(q.Group, may)
 	default:
-		a.Incomplete = h.series[key{figure: RecordsIn}] != nil
+		a.Incomplete = h.series[seriesKey{figure: RecordsIn}] != nil
 		return
 	}
 	a.Curves = map[Metric]Series{}
 	for _, f := range wanted {
-		a.Curves[f] = h.curveLocked()
-		if rest := (key{figure: f}); f != DiskUsed && h.series[rest] != nil && !(q.Totals && may.show(rest)) {
+		a.Curves[f] = h.zeroCurveLocked()
+		if rest := (seriesKey{figure: f}); f != DiskUsed && h.series[rest] != nil && !(q.Totals && may.allowsSeries(rest)) {
 			a.Incomplete = true
 		}
 	}
 	for k, s := range h.series {
-		if c := a.Curves[k.figure]; c != nil && matches(k) && may.show(k) {
-			h.sumLocked(c, s)
+		if c := a.Curves[k.figure]; c != nil && matches(k) && may.allowsSeries(k) {
+			h.addToCurveLocked(c, s)
 		}
 	}
 }
 
-// partitionsLocked returns a group's lag curves for up to MaxPartitions partitions, those with the highest current lag.
-func (h *history) partitionsLocked(group string, may accessCheck) (all []PartitionLag) {
-	var keys []key
+// topLagCurvesLocked returns a group's lag curves for up to MaxPartitions partitions, those with the highest current lag.
+func (h *history) topLagCurvesLocked(group string, may accessCheck) (all []PartitionLag) {
+	var keys []seriesKey
 	for k := range h.series {
-		if k.group == group && may.show(k) {
+		if k.group == group && may.allowsSeries(k) {
 			keys = append(keys, k)
 		}
 	}
-	newest := func(k key) float16 { return h.series[k].values[(h.count-1)%Samples] }
-	slices.SortFunc(keys, func(a, b key) int {
+	newest := func(k seriesKey) float16 { return h.series[k].values[(h.count-1)%Samples] }
+	slices.SortFunc(keys, func(a, b seriesKey) int {
 		return cmp.Or(cmp.Compare(newest(b), newest(a)), strings.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 	})
 	for _, k := range keys[:min(len(keys), MaxPartitions)] {
-		c := h.curveLocked()
-		h.sumLocked(c, h.series[k])
+		c := h.zeroCurveLocked()
+		h.addToCurveLocked(c, h.series[k])
 		all = append(all, PartitionLag{protocol.TopicPartition{Topic: k.topic, Partition: k.partition}, c})
 	}
 	return all

@@ -36,9 +36,9 @@ const (
 	figures
 )
 
-// key identifies a series. A key without a topic refers to the whole broker: either to its disks, or to the sum of all
+// seriesKey identifies a series. A key without a topic refers to the whole broker: either to its disks, or to the sum of all
 // series that the history had no room for.
-type key struct {
+type seriesKey struct {
 	figure       Metric
 	partition    int32 // set only if figure is Lag
 	group, topic string
@@ -46,7 +46,7 @@ type key struct {
 
 // reading is the value of a series in one sample.
 type reading struct {
-	key
+	seriesKey
 	value int64 // negative if unknown; the previous value is then repeated
 }
 
@@ -60,7 +60,7 @@ type seriesBuffer struct {
 // numbers, up to 2^42, are rounded down by at most 0.1 %.
 type float16 uint16
 
-func smallOf(n int64) float16 {
+func toFloat16(n int64) float16 {
 	n = min(n, 1<<42-1)
 	shift := max(0, bits.Len64(uint64(n))-11)
 	return float16(int64(shift)<<11 | n>>shift)
@@ -72,21 +72,21 @@ func (s float16) value() int64 { return int64(s&(1<<11-1)) << (s >> 11) }
 // topics without traffic and groups without lag cost nothing.
 type history struct {
 	mu     sync.RWMutex
-	series map[key]*seriesBuffer
+	series map[seriesKey]*seriesBuffer
 	count  int                     // samples taken so far
 	lags   limit.FairShare[string] // counts and limits the lag series of each group
 	topics limit.FairShare[string] // counts and limits the other series of each topic
 }
 
 func newHistory() *history {
-	h := &history{series: map[key]*seriesBuffer{}}
+	h := &history{series: map[seriesKey]*seriesBuffer{}}
 	h.lags.Max, h.topics.Max = lagSeries, topicSeries
 	return h
 }
 
-// placesOf returns the table that limits the number of series of k's kind, and the owner that the series counts against. k
+// seriesLimitAndOwner returns the table that limits the number of series of k's kind, and the owner that the series counts against. k
 // must have a topic.
-func (h *history) placesOf(k key) (*limit.FairShare[string], string) {
+func (h *history) seriesLimitAndOwner(k seriesKey) (*limit.FairShare[string], string) {
 	if k.figure == Lag {
 		return &h.lags, k.group
 	}
@@ -101,7 +101,7 @@ func (h *history) add(sample []reading) {
 		if s.values[h.count%Samples] = 0; h.count-s.used >= Samples {
 			delete(h.series, k)
 			if k.topic != "" {
-				table, owner := h.placesOf(k)
+				table, owner := h.seriesLimitAndOwner(k)
 				table.Add(owner, -1)
 			}
 		}
@@ -113,14 +113,14 @@ func (h *history) add(sample []reading) {
 		}
 	}
 	for f, sum := range rest {
-		h.putLocked(reading{key{figure: Metric(f)}, sum})
+		h.putLocked(reading{seriesKey{figure: Metric(f)}, sum})
 	}
 	h.count++
 }
 
 // putLocked stores a value of the sample that is being added. It returns false if there is no room for a new series.
 func (h *history) putLocked(r reading) bool {
-	s := h.series[r.key]
+	s := h.series[r.seriesKey]
 	if s != nil && r.value < 0 {
 		r.value = s.values[(h.count-1)%Samples].value()
 	}
@@ -128,24 +128,24 @@ func (h *history) putLocked(r reading) bool {
 		return true
 	}
 	if s == nil {
-		if table, owner := h.placesOf(r.key); r.topic != "" && (len(r.group) > maxNameBytes || !table.Take(owner)) {
+		if table, owner := h.seriesLimitAndOwner(r.seriesKey); r.topic != "" && (len(r.group) > maxNameBytes || !table.Take(owner)) {
 			return false
 		}
 		s = new(seriesBuffer)
-		h.series[r.key] = s
+		h.series[r.seriesKey] = s
 	}
-	s.values[h.count%Samples], s.used = smallOf(r.value), h.count
+	s.values[h.count%Samples], s.used = toFloat16(r.value), h.count
 	return true
 }
 
 // Series holds the most recent samples of one metric, newest first.
 type Series []int64
 
-// curveLocked returns a curve that has one zero for each sample in the history.
-func (h *history) curveLocked() Series { return make(Series, min(h.count, Samples)) }
+// zeroCurveLocked returns a curve that has one zero for each sample in the history.
+func (h *history) zeroCurveLocked() Series { return make(Series, min(h.count, Samples)) }
 
-// sumLocked adds the values of a series to a curve, which may be shorter than the history.
-func (h *history) sumLocked(c Series, s *seriesBuffer) {
+// addToCurveLocked adds the values of a series to a curve, which may be shorter than the history.
+func (h *history) addToCurveLocked(c Series, s *seriesBuffer) {
 	at := h.count % Samples
 	for age := range c {
 		if at--; at < 0 {

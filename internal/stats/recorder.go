@@ -82,7 +82,7 @@ func (r *Recorder) run(ctx context.Context) (err error) {
 		case <-tick.C:
 		}
 		counted, now := r.traffic(), time.Now()
-		r.history.add(r.appendState(rates(before, counted, now.Sub(since))))
+		r.history.add(r.appendGaugeReadings(rates(before, counted, now.Sub(since))))
 		before, since = counted, now
 	}
 }
@@ -111,30 +111,30 @@ func rates(before, now map[string]trafficCounters, passed time.Duration) (sample
 			}
 			if n > 0 {
 				perMinute := float64(n) / max(passed, time.Millisecond).Minutes()
-				sample = append(sample, reading{key{figure: Metric(f), topic: topic}, max(1, int64(perMinute+0.5))})
+				sample = append(sample, reading{seriesKey{figure: Metric(f), topic: topic}, max(1, int64(perMinute+0.5))})
 			}
 		}
 	}
 	return sample
 }
 
-// appendState appends the readings that are not rates: under-replicated partitions, lag and disk usage.
-func (r *Recorder) appendState(sample []reading) []reading {
+// appendGaugeReadings appends the readings that are not rates: under-replicated partitions, lag and disk usage.
+func (r *Recorder) appendGaugeReadings(sample []reading) []reading {
 	image := r.opts.Context.Image()
 	for t := range image.Topics() {
 		behind := int64(0)
 		for _, p := range t.Partitions {
-			if inTrouble(image, p) {
+			if isUnderReplicatedOrLeaderless(image, p) {
 				behind++
 			}
 		}
 		if behind > 0 {
-			sample = append(sample, reading{key{figure: UnderReplicated, topic: t.Name}, behind})
+			sample = append(sample, reading{seriesKey{figure: UnderReplicated, topic: t.Name}, behind})
 		}
 	}
 	r.opts.Lags(func(group string, tp protocol.TopicPartition, lag int64) {
 		if lag != 0 {
-			sample = append(sample, reading{key{Lag, tp.Partition, group, tp.Topic}, lag})
+			sample = append(sample, reading{seriesKey{Lag, tp.Partition, group, tp.Topic}, lag})
 		}
 	})
 	fullest := int64(0)
@@ -143,5 +143,5 @@ func (r *Recorder) appendState(sample []reading) []reading {
 			fullest = max(fullest, (d.Total-d.Usable)*100/d.Total)
 		}
 	}
-	return append(sample, reading{key{figure: DiskUsed}, fullest})
+	return append(sample, reading{seriesKey{figure: DiskUsed}, fullest})
 }

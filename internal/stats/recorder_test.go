@@ -22,16 +22,16 @@ func ask(h *history, q Question, may accessCheck) *Answer {
 }
 
 func lag(group, topic string, partition int, value int64) reading {
-	return reading{key{Lag, int32(partition), group, topic}, value}
+	return reading{seriesKey{Lag, int32(partition), group, topic}, value}
 }
 
 func TestSmallNumbersAreClose(t *testing.T) {
 	for n := int64(0); n < 1<<42; n += 1 + n/97 {
-		if got := smallOf(n).value(); got > n || n-got > n/1000 || n < 2048 && got != n || smallOf(n+1) < smallOf(n) {
+		if got := toFloat16(n).value(); got > n || n-got > n/1000 || n < 2048 && got != n || toFloat16(n+1) < toFloat16(n) {
 			t.Fatalf("%d is kept as %d", n, got)
 		}
 	}
-	if smallOf(1<<62) != 1<<16-1 {
+	if toFloat16(1<<62) != 1<<16-1 {
 		t.Error("a huge number is not the largest")
 	}
 }
@@ -58,7 +58,7 @@ func TestHistoryIsARing(t *testing.T) {
 func TestAnswersLeaveOutWhatIsHidden(t *testing.T) {
 	h := newHistory()
 	h.add([]reading{lag("open", "open", 0, 1), lag("open", "hidden", 0, 10), lag("hidden", "open", 0, 100), lag(strings.Repeat("x", 600), "open", 0, 1000),
-		{key{figure: RecordsIn, topic: "open"}, 2}, {key{figure: RecordsIn, topic: "hidden"}, 20}, {key{figure: DiskUsed}, 50}})
+		{seriesKey{figure: RecordsIn, topic: "open"}, 2}, {seriesKey{figure: RecordsIn, topic: "hidden"}, 20}, {seriesKey{figure: DiskUsed}, 50}})
 	open := func(_ acl.Operation, r acl.Resource) bool { return r.Name == "open" }
 	if c := ask(h, Question{Totals: true}, open).Curves; c[Lag][0] != 1 || c[RecordsIn][0] != 2 || c[DiskUsed] != nil {
 		t.Errorf("the totals are %v", c)
@@ -105,7 +105,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	var sample []reading
 	for n := range 20_000 {
 		name := fmt.Sprint(n)
-		sample = append(sample, lag(name, name, 0, 1), reading{key{figure: BytesIn, topic: name}, 1})
+		sample = append(sample, lag(name, name, 0, 1), reading{seriesKey{figure: BytesIn, topic: name}, 1})
 	}
 	heap := func() int64 {
 		runtime.GC()

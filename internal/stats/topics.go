@@ -36,7 +36,7 @@ type Load struct{ Leads, Replicas, InSync int }
 
 func isLeaderless(image *metadata.Image, p *metadata.Partition) bool { return !image.IsAlive(p.Leader) }
 
-func inTrouble(image *metadata.Image, p *metadata.Partition) bool {
+func isUnderReplicatedOrLeaderless(image *metadata.Image, p *metadata.Partition) bool {
 	return len(p.ISR) < len(p.Replicas) || isLeaderless(image, p)
 }
 
@@ -89,7 +89,7 @@ func (s *Search) find(image *metadata.Image, may accessCheck) (names []string) {
 	for t := range image.TopicsFrom(s.From) {
 		wanted := !s.Trouble && metadata.IsInternal(t.Name) == s.Internal
 		for i := 0; s.Trouble && !wanted && i < len(t.Partitions); i++ {
-			wanted = inTrouble(image, t.Partitions[i])
+			wanted = isUnderReplicatedOrLeaderless(image, t.Partitions[i])
 		}
 		if wanted && strings.Contains(strings.ToLower(t.Name), part) && may(acl.Describe, acl.Topic(t.Name)) {
 			if names = append(names, t.Name); len(names) == MaxFound {

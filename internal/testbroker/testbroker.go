@@ -43,7 +43,7 @@ func CheckOverride(override string) error {
 func Run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writer) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go awaitEnd(ctx, cancel, stdin)
+	go watchStdinAndParent(ctx, cancel, stdin)
 	b, err := brokertest.Open(overrides...)
 	if err != nil {
 		return err
@@ -79,13 +79,13 @@ func Run(ctx context.Context, overrides []string, stdin *os.File, stdout io.Writ
 	}
 }
 
-// parentInterval is how often awaitEnd checks whether the parent process is still running.
+// parentInterval is how often watchStdinAndParent checks whether the parent process is still running.
 const parentInterval = 200 * time.Millisecond
 
-// awaitEnd calls end when standard input is closed or the parent process has ended. It reads standard input only if that is
+// watchStdinAndParent calls end when standard input is closed or the parent process has ended. It reads standard input only if that is
 // a pipe or a socket, for two reasons. Programs often give a child /dev/null, which returns EOF immediately. And a
 // background process that reads from a terminal gets suspended.
-func awaitEnd(ctx context.Context, end func(), stdin *os.File) {
+func watchStdinAndParent(ctx context.Context, end func(), stdin *os.File) {
 	if info, err := stdin.Stat(); err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0 {
 		go func() {
 			io.Copy(io.Discard, stdin)

@@ -21,7 +21,7 @@ type handshakeLimiter struct {
 	name    string // the listener's name
 }
 
-func newHandshakes(config *tls.Config, name string) *handshakeLimiter {
+func newHandshakeLimiter(config *tls.Config, name string) *handshakeLimiter {
 	h := &handshakeLimiter{current: config.GetConfigForClient, turns: limit.NewFairSemaphore(max(1, runtime.GOMAXPROCS(0)/4), math.MaxInt), name: name}
 	h.config = config.Clone()
 	h.config.NextProtos = []string{"http/1.1"}

@@ -96,7 +96,7 @@ func TestHandshakesTakeTurns(t *testing.T) {
 			return &tls.Config{Certificates: []tls.Certificate{certificate}}, nil
 		}},
 	} {
-		h := newHandshakes(config, "HTTPS")
+		h := newHandshakeLimiter(config, "HTTPS")
 		h.turns = limit.NewFairSemaphore(1, 10)
 		h.turns.Acquire(limit.Client{})
 		served := make(chan error, 1)
@@ -167,7 +167,7 @@ func TestKeyExchangeOfTLS12HasATurn(t *testing.T) {
 	var h *handshakeLimiter
 	during := -1
 	suites := []uint16{tls.TLS_RSA_WITH_AES_128_GCM_SHA256}
-	h = newHandshakes(&tls.Config{CipherSuites: suites, Certificates: []tls.Certificate{{Certificate: [][]byte{certificate},
+	h = newHandshakeLimiter(&tls.Config{CipherSuites: suites, Certificates: []tls.Certificate{{Certificate: [][]byte{certificate},
 		PrivateKey: watchedKey{key, func() { during = h.turns.InUse() }}}}}, "HTTPS")
 	sent := make(chan error, 1)
 	go func() {

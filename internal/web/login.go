@@ -22,9 +22,9 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
-// login is the last login of a connection. HTTP clients send the password with every request, and checking it takes
+// cachedLogin is the last login of a connection. HTTP clients send the password with every request, and checking it takes
 // milliseconds. So the connection remembers the result for as long as it is valid.
-type login struct {
+type cachedLogin struct {
 	security.Login
 	credentials [sha256.Size]byte // digest of the Authorization header of that login
 	known       bool              // a login by certificate, or the lack of a login, has been recorded for this connection
@@ -56,43 +56,43 @@ var errUnrecorded = &httpError{http.StatusServiceUnavailable, "the login cannot 
 // authenticate returns the caller of a request. If it returns nil, it has already refused the request.
 func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connection) *request.Caller {
 	if header := r.Header.Get("Authorization"); header != "" {
-		if who, ok := s.byHeader(w, r, c, header); ok {
+		if who, ok := s.authenticateByHeader(w, r, c, header); ok {
 			return s.newCaller(r, c, who)
 		}
 		return nil
 	}
-	who, failure := s.withoutPassword(r, c)
+	who, failure := s.passwordlessCaller(r, c)
 	switch {
 	case failure != nil:
 		failure.write(w)
 		return nil
 	case who == nil:
-		s.authChallenge(w, "log in with "+s.describeLogins())
+		s.authChallenge(w, "log in with "+s.describeLoginMethods())
 	}
 	return who
 }
 
-// withoutPassword returns the caller if the client has a certificate, or need not log in. Both results are nil if the client
+// passwordlessCaller returns the caller if the client has a certificate, or need not log in. Both results are nil if the client
 // has to log in.
-func (s *Server) withoutPassword(r *http.Request, c *connection) (*request.Caller, *httpError) {
+func (s *Server) passwordlessCaller(r *http.Request, c *connection) (*request.Caller, *httpError) {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		who, err := s.opts.Security.CertificatePrincipal(*r.TLS)
 		if err != nil {
-			s.failed(c, "TLS", err)
+			s.recordFailedLogin(c, "TLS", err)
 			return nil, &httpError{http.StatusForbidden, "the certificate does not map to a principal", false}
 		}
-		return s.newCaller(r, c, who), s.record(c, "TLS", who)
+		return s.newCaller(r, c, who), s.auditLogin(c, "TLS", who)
 	}
 	if !s.opts.Anonymous {
 		return nil, nil
 	}
-	if !s.isAddressed(r) && (s.opts.Site == nil || r.TLS == nil) { // with TLS, the browser has already verified the host name
+	if !s.isKnownHostHeader(r) && (s.opts.Site == nil || r.TLS == nil) { // with TLS, the browser has already verified the host name
 		return nil, errOtherHost
 	}
 	who, _ := s.opts.Security.AnonymousPrincipal(c.address)
 	caller := s.newCaller(r, c, who)
 	caller.Anonymous = true
-	return caller, s.record(c, "anonymous", who)
+	return caller, s.auditLogin(c, "anonymous", who)
 }
 
 var errOtherHost = &httpError{http.StatusMisdirectedRequest, "the Host header names another server: use an address of this one, or log in", false}
@@ -107,8 +107,8 @@ func (s *Server) authChallenge(w http.ResponseWriter, message string) {
 	Refuse(w, http.StatusUnauthorized, message)
 }
 
-// describeLogins describes the accepted ways to log in, for error messages.
-func (s *Server) describeLogins() string {
+// describeLoginMethods describes the accepted ways to log in, for error messages.
+func (s *Server) describeLoginMethods() string {
 	const password, token = "the name and password of a user", "a bearer token"
 	switch {
 	case s.opts.Passwords != nil && s.opts.Tokens != nil:
@@ -121,28 +121,28 @@ func (s *Server) describeLogins() string {
 	return "a certificate"
 }
 
-// byHeader authenticates a request by its Authorization header.
-func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection, header string) (auth.Principal, bool) {
+// authenticateByHeader authenticates a request by its Authorization header.
+func (s *Server) authenticateByHeader(w http.ResponseWriter, r *http.Request, c *connection, header string) (auth.Principal, bool) {
 	given := s.digest(header)
 	if c.login.credentials == given && c.login.IsValid() {
 		return c.login.Principal, true
 	}
-	c.login = login{}
+	c.login = cachedLogin{}
 	end, ok := s.beginRequest(&s.logins, c.client())
 	if !ok {
 		errTooMany.write(w)
 		return auth.Principal{}, false
 	}
 	defer end()
-	next := login{credentials: given}
+	next := cachedLogin{credentials: given}
 	var failure *httpError
 	scheme, token, _ := strings.Cut(header, " ")
 	if user, password, ok := r.BasicAuth(); ok && s.opts.Passwords != nil {
 		name := s.digest("user " + user) // hashed, because a name can be empty or as long as a header
-		wait, succeeded := s.guesses.beginOnce(limit.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
+		wait, succeeded := s.guesses.countDistinctAttempt(limit.NetworkOf(c.address), string(name[:]), string(given[:]), time.Now())
 		if wait > 0 {
-			s.failed(c, "Basic", errTooManyGuesses)
-			Refuse(w, http.StatusTooManyRequests, tooManyGuesses(w, wait))
+			s.recordFailedLogin(c, "Basic", errTooManyGuesses)
+			Refuse(w, http.StatusTooManyRequests, reportLoginRateLimit(w, wait))
 			return auth.Principal{}, false
 		}
 		if next.Login, failure = s.checkPassword(r, c, "Basic", user, password); failure == nil {
@@ -151,7 +151,7 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 	} else if strings.EqualFold(scheme, "Bearer") && s.opts.Tokens != nil {
 		next.Login, failure = s.checkToken(r, c, "Bearer", token)
 	} else {
-		s.authChallenge(w, "this server does not accept this kind of Authorization header: log in with "+s.describeLogins())
+		s.authChallenge(w, "this server does not accept this kind of Authorization header: log in with "+s.describeLoginMethods())
 		return auth.Principal{}, false
 	}
 	switch {
@@ -169,8 +169,8 @@ func (s *Server) byHeader(w http.ResponseWriter, r *http.Request, c *connection,
 
 var errTooManyGuesses = errors.New("too many failed logins from this network: the credentials were not checked")
 
-// tooManyGuesses sets the Retry-After header, and returns an error message that gives the same waiting time.
-func tooManyGuesses(w http.ResponseWriter, wait time.Duration) string {
+// reportLoginRateLimit sets the Retry-After header, and returns an error message that gives the same waiting time.
+func reportLoginRateLimit(w http.ResponseWriter, wait time.Duration) string {
 	seconds := int(wait/time.Second) + 1
 	w.Header().Set("Retry-After", fmt.Sprint(seconds))
 	return fmt.Sprintf("too many failed logins: try again in %d seconds", seconds)
@@ -183,46 +183,46 @@ func (s *Server) checkPassword(r *http.Request, c *connection, mechanism, user, 
 	who, temporary, err := s.opts.Passwords.Check(r.Context(), peerOf(s, c, r), user, password)
 	if err != nil {
 		if temporary {
-			s.failed(c, mechanism, err)
+			s.recordFailedLogin(c, mechanism, err)
 			return who, &httpError{http.StatusServiceUnavailable, "the password cannot be checked now", true}
 		}
-		s.failedSlowly(r, c, mechanism, err)
+		s.recordFailureAndDelay(r, c, mechanism, err)
 		return who, &httpError{http.StatusUnauthorized, "the name or the password is wrong", false}
 	}
 	c.login.known = false // make record write a new audit event for this login
-	return who, s.record(c, mechanism, who.Principal)
+	return who, s.auditLogin(c, mechanism, who.Principal)
 }
 
 // checkToken checks an access token, and records the login. It needs Options.Tokens.
 func (s *Server) checkToken(r *http.Request, c *connection, mechanism, token string) (security.Login, *httpError) {
 	who, err := s.opts.Tokens.Check(peerOf(s, c, r), token)
 	if err != nil {
-		s.failedSlowly(r, c, mechanism, err)
+		s.recordFailureAndDelay(r, c, mechanism, err)
 		return who, &httpError{http.StatusUnauthorized, "the token is not valid", false}
 	}
 	c.login.known = false // make record write a new audit event for this login
-	return who, s.record(c, mechanism, who.Principal)
+	return who, s.auditLogin(c, mechanism, who.Principal)
 }
 
-// failedSlowly records a failed login and then delays the response, as the broker does for Kafka clients, to slow down
+// recordFailureAndDelay records a failed login and then delays the response, as the broker does for Kafka clients, to slow down
 // password guessing.
-func (s *Server) failedSlowly(r *http.Request, c *connection, mechanism string, reason error) {
-	s.failed(c, mechanism, reason)
+func (s *Server) recordFailureAndDelay(r *http.Request, c *connection, mechanism string, reason error) {
+	s.recordFailedLogin(c, mechanism, reason)
 	select {
 	case <-time.After(s.opts.Context.Config().Broker().Network.ConnectionFailedAuthDelay):
 	case <-r.Context().Done():
 	}
 }
 
-// record writes a login to the audit log. A client with a certificate, or without a login, is recorded once for each
+// auditLogin writes a login to the audit log. A client with a certificate, or without a login, is recorded once for each
 // connection. If the log fails and is configured to fail closed, record refuses the login.
-func (s *Server) record(c *connection, mechanism string, who auth.Principal) *httpError {
+func (s *Server) auditLogin(c *connection, mechanism string, who auth.Principal) *httpError {
 	if c.login.known {
 		return nil
 	}
 	s.opts.Context.Sockets.Metrics.Authentications.Add(1)
 	if log := s.opts.Context.Audit; log.Enabled() {
-		e := s.event(c, mechanism, audit.Succeeded)
+		e := s.loginAuditEvent(c, mechanism, audit.Succeeded)
 		e.Principal = who.String()
 		if err := log.Record(e); err != nil {
 			return errUnrecorded
@@ -232,11 +232,11 @@ func (s *Server) record(c *connection, mechanism string, who auth.Principal) *ht
 	return nil
 }
 
-func (s *Server) failed(c *connection, mechanism string, reason error) {
+func (s *Server) recordFailedLogin(c *connection, mechanism string, reason error) {
 	x := s.opts.Context
 	x.Sockets.Metrics.FailedAuthentications.Add(1)
 	if x.Audit.Enabled() {
-		e := s.event(c, mechanism, audit.Failed)
+		e := s.loginAuditEvent(c, mechanism, audit.Failed)
 		e.Reason = reason.Error()
 		x.Audit.RecordAsync(e)
 	}
@@ -245,7 +245,7 @@ func (s *Server) failed(c *connection, mechanism string, reason error) {
 	}
 }
 
-func (s *Server) event(c *connection, mechanism string, outcome audit.Outcome) audit.Event {
+func (s *Server) loginAuditEvent(c *connection, mechanism string, outcome audit.Outcome) audit.Event {
 	return audit.Event{Kind: audit.Authentication, Outcome: outcome, Peer: acl.HostText(c.address), Listener: s.Name(), Connection: c.id, Mechanism: mechanism}
 }
 
@@ -264,7 +264,7 @@ func isFromOtherSite(r *http.Request) bool {
 	return err != nil || !strings.EqualFold(u.Host, r.Host)
 }
 
-// isAddressed reports whether the Host header names this server. The check prevents DNS rebinding: another site can make
+// isKnownHostHeader reports whether the Host header names this server. The check prevents DNS rebinding: another site can make
 // its own host name resolve to this machine, and its pages could then use everything that needs no login, without sending
 // an Origin header.
 //
@@ -272,7 +272,7 @@ func isFromOtherSite(r *http.Request) bool {
 // and it gains nothing from rebinding if it can connect to the listener directly. But it could use a browser on this
 // machine to reach a listener that is bound to loopback. So in requests from a loopback address, a name without a dot must
 // be one of this server's known names.
-func (s *Server) isAddressed(r *http.Request) bool {
+func (s *Server) isKnownHostHeader(r *http.Request) bool {
 	host := r.Host
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h

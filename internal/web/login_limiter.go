@@ -34,25 +34,25 @@ type loginLimiter struct {
 func (g *loginLimiter) countAttempt(network netip.Addr, user string, now time.Time) (wait time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if wait = g.wait(network, user, now); wait <= 0 {
+	if wait = g.requiredWait(network, user, now); wait <= 0 {
 		g.count(network, user, now)
 	}
 	return wait
 }
 
-// beginOnce is like countAttempt, but for programs, which send the same credentials on many connections and again after each
+// countDistinctAttempt is like countAttempt, but for programs, which send the same credentials on many connections and again after each
 // refusal. Identical credentials are counted only once per guessInterval, so that neither a burst of logins nor one program
 // with an old password locks the user out. If the login succeeds, the caller must call the returned function. The argument
 // credentials must not equal any user name, because both are used as keys in the same map.
-func (g *loginLimiter) beginOnce(network netip.Addr, user, credentials string, now time.Time) (wait time.Duration, succeeded func(now time.Time)) {
+func (g *loginLimiter) countDistinctAttempt(network netip.Addr, user, credentials string, now time.Time) (wait time.Duration, succeeded func(now time.Time)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	same := loginAttemptKey{network, credentials}
-	if wait = g.wait(network, user, now); wait > 0 || g.debt(same, now) > 0 {
+	if wait = g.requiredWait(network, user, now); wait > 0 || g.debt(same, now) > 0 {
 		return wait, func(time.Time) {}
 	}
 	g.count(network, user, now)
-	g.add(same, guessInterval, now)
+	g.addDebt(same, guessInterval, now)
 	return 0, func(now time.Time) {
 		g.refundAttempt(network, user, now)
 		g.mu.Lock()
@@ -61,7 +61,7 @@ func (g *loginLimiter) beginOnce(network netip.Addr, user, credentials string, n
 	}
 }
 
-func (g *loginLimiter) wait(network netip.Addr, user string, now time.Time) time.Duration {
+func (g *loginLimiter) requiredWait(network netip.Addr, user string, now time.Time) time.Duration {
 	one, all := g.debt(loginAttemptKey{network, user}, now), g.debt(loginAttemptKey{network: network}, now)
 	return max(0, one-(guessBurst-1)*guessInterval, all-(guessBurst*networkFactor-1)*guessInterval/networkFactor)
 }
@@ -70,23 +70,23 @@ func (g *loginLimiter) count(network netip.Addr, user string, now time.Time) {
 	if len(g.until) >= maxGuesses {
 		g.prune(now)
 	}
-	g.add(loginAttemptKey{network, user}, guessInterval, now)
-	g.add(loginAttemptKey{network: network}, guessInterval/networkFactor, now)
+	g.addDebt(loginAttemptKey{network, user}, guessInterval, now)
+	g.addDebt(loginAttemptKey{network: network}, guessInterval/networkFactor, now)
 }
 
 // refundAttempt undoes the count made by begin, for a login that did not fail.
 func (g *loginLimiter) refundAttempt(network netip.Addr, user string, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.add(loginAttemptKey{network, user}, -guessInterval, now)
-	g.add(loginAttemptKey{network: network}, -guessInterval/networkFactor, now)
+	g.addDebt(loginAttemptKey{network, user}, -guessInterval, now)
+	g.addDebt(loginAttemptKey{network: network}, -guessInterval/networkFactor, now)
 }
 
 func (g *loginLimiter) debt(key loginAttemptKey, now time.Time) time.Duration {
 	return max(0, g.until[key].Sub(now))
 }
 
-func (g *loginLimiter) add(key loginAttemptKey, d time.Duration, now time.Time) {
+func (g *loginLimiter) addDebt(key loginAttemptKey, d time.Duration, now time.Time) {
 	if d += g.debt(key, now); d <= 0 {
 		delete(g.until, key)
 		return

@@ -83,11 +83,11 @@ func (p *Provider) endpoints() (*endpoints, error) {
 func (p *Provider) discover() (*endpoints, error) {
 	found, err := oidc.NewProvider(oidc.ClientContext(context.Background(), p.client), p.settings.Issuer)
 	if err != nil {
-		return nil, withoutResponse(err)
+		return nil, redactProviderError(err)
 	}
 	e := new(endpoints)
 	if err := found.Claims(e); err != nil {
-		return nil, withoutResponse(err)
+		return nil, redactProviderError(err)
 	}
 	for _, address := range []string{e.Authorization, e.Token, e.Keys} {
 		if !config.IsProtectedURL(address) {
@@ -115,19 +115,19 @@ func (p *Provider) redeemCode(ctx context.Context, code, redirect, verifier, non
 	}
 	tokens, err := client.Exchange(oidc.ClientContext(ctx, p.client), code, oauth2.VerifierOption(verifier))
 	if err != nil {
-		return "", withoutResponse(err)
+		return "", redactProviderError(err)
 	}
 	idToken, _ := tokens.Extra("id_token").(string)
-	if err := p.checkIdentity(ctx, e, idToken, nonce); err != nil {
+	if err := p.verifyIDToken(ctx, e, idToken, nonce); err != nil {
 		return "", fmt.Errorf("the ID token: %w", err)
 	}
 	return tokens.AccessToken, nil
 }
 
-// checkIdentity checks that an ID token was issued by the provider, to this client, for this login (OpenID Connect Core
+// verifyIDToken checks that an ID token was issued by the provider, to this client, for this login (OpenID Connect Core
 // 1.0, section 3.1.3.7). It fetches the provider's keys on every call. That is acceptable, because only logins that the
 // provider has accepted get this far.
-func (p *Provider) checkIdentity(ctx context.Context, e *endpoints, token, nonce string) error {
+func (p *Provider) verifyIDToken(ctx context.Context, e *endpoints, token, nonce string) error {
 	keys, err := bearer.NewKeySource(bearer.SourceOptions{URL: e.Keys, Transport: p.transport})
 	if err != nil {
 		return err
@@ -190,9 +190,9 @@ func (t boundedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// withoutResponse returns an error of the libraries in a form for the log. Their own text may quote the response, which
+// redactProviderError returns an error of the libraries in a form for the log. Their own text may quote the response, which
 // can hold tokens.
-func withoutResponse(err error) error {
+func redactProviderError(err error) error {
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		return failed
 	}

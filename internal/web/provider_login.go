@@ -44,18 +44,18 @@ type loginAttempt struct {
 	text    string // random value, expiry in Unix seconds and next page, separated by spaces
 }
 
-func (a *loginAttempt) derive(purpose string) string {
+func (a *loginAttempt) deriveSecret(purpose string) string {
 	d := a.server.digest(purpose + " " + string(a.browser[:]) + a.text)
 	return base64.RawURLEncoding.EncodeToString(d[:])
 }
 
 func (a *loginAttempt) state() string {
-	return a.derive("state") + "." + base64.RawURLEncoding.EncodeToString([]byte(a.text))
+	return a.deriveSecret("state") + "." + base64.RawURLEncoding.EncodeToString([]byte(a.text))
 }
 
-// attemptOf decodes a "state" parameter into the attempt and the page to show after the login. It reports false if the
+// decodeLoginState decodes a "state" parameter into the attempt and the page to show after the login. It reports false if the
 // attempt has expired or was not started by this browser.
-func (s *Server) attemptOf(state string, browser sessionKey, now time.Time) (a *loginAttempt, next string, ok bool) {
+func (s *Server) decodeLoginState(state string, browser sessionKey, now time.Time) (a *loginAttempt, next string, ok bool) {
 	_, encoded, _ := strings.Cut(state, ".")
 	text, _ := base64.RawURLEncoding.DecodeString(encoded)
 	a = &loginAttempt{s, browser, string(text)}
@@ -86,8 +86,8 @@ func (p *Provider) redirectURL(r *http.Request) string {
 	return "http://" + r.Host + CallbackPath
 }
 
-// toProvider begins a login: it sends the browser to the provider.
-func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, browser sessionKey) {
+// beginOIDCLogin begins a login: it sends the browser to the provider.
+func (s *Server) beginOIDCLogin(w http.ResponseWriter, r *http.Request, browser sessionKey) {
 	p := s.opts.Site.Provider
 	e, err := p.endpoints()
 	if err != nil {
@@ -99,7 +99,7 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, browser sess
 		return
 	}
 	a := s.newAttempt(browser, r.URL.Query().Get("next"), time.Now())
-	challenge := sha256.Sum256([]byte(a.derive("verifier")))
+	challenge := sha256.Sum256([]byte(a.deriveSecret("verifier")))
 	scopes := p.settings.Scopes
 	if !slices.Contains(scopes, "openid") {
 		scopes = append([]string{"openid"}, scopes...)
@@ -107,7 +107,7 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, browser sess
 	to, _ := url.Parse(e.Authorization) // discover has parsed it
 	q := to.Query()
 	for name, value := range map[string]string{"response_type": "code", "client_id": p.settings.ClientID, "redirect_uri": p.redirectURL(r),
-		"scope": strings.Join(scopes, " "), "state": a.state(), "nonce": a.derive("nonce"),
+		"scope": strings.Join(scopes, " "), "state": a.state(), "nonce": a.deriveSecret("nonce"),
 		"code_challenge": base64.RawURLEncoding.EncodeToString(challenge[:]), "code_challenge_method": "S256"} {
 		q.Set(name, value)
 	}
@@ -115,22 +115,22 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, browser sess
 	http.Redirect(w, r, to.String(), http.StatusSeeOther)
 }
 
-// fromProvider completes a login when the provider redirects the browser back. The user gets the same principal as a Kafka
+// completeOIDCLogin completes a login when the provider redirects the browser back. The user gets the same principal as a Kafka
 // client that presents the access token with OAUTHBEARER. The session ends when that token is no longer valid.
-func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connection, browser sessionKey) {
+func (s *Server) completeOIDCLogin(w http.ResponseWriter, r *http.Request, c *connection, browser sessionKey) {
 	site, q := s.opts.Site, r.URL.Query()
-	a, next, ok := s.attemptOf(q.Get("state"), browser, time.Now())
+	a, next, ok := s.decodeLoginState(q.Get("state"), browser, time.Now())
 	if !ok {
 		site.Public(w, r, http.StatusBadRequest, "this login is too old, or was started in another browser: log in again")
 		return
 	}
-	who, err := s.redeemInTurn(r, c, a, q)
+	who, err := s.redeemCodeWithSlot(r, c, a, q)
 	if err != nil {
 		site.Public(w, r, http.StatusUnauthorized, "the login at the provider has failed; the broker's log says why")
 		return
 	}
 	c.login.known = false // make record write a new audit event for this login
-	f := s.record(c, "OIDC", who.Principal)
+	f := s.auditLogin(c, "OIDC", who.Principal)
 	c.login.known = false // later requests on this connection may belong to another session, or to none
 	if f != nil {
 		site.Public(w, r, f.status, f.message)
@@ -139,14 +139,14 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request, c *connect
 	s.beginSession(w, r, browser, who, next)
 }
 
-// redeemInTurn calls providerIdentity in one of the maxRedeeming slots, and records a failure.
-func (s *Server) redeemInTurn(r *http.Request, c *connection, a *loginAttempt, q url.Values) (security.Login, error) {
+// redeemCodeWithSlot calls providerIdentity in one of the maxRedeeming slots, and records a failure.
+func (s *Server) redeemCodeWithSlot(r *http.Request, c *connection, a *loginAttempt, q url.Values) (security.Login, error) {
 	turns := s.opts.Site.Provider.redeeming
 	turns.Acquire(c.client()) // never refuses: the limit on requests in progress bounds the queue
 	defer turns.Release()
 	who, err := s.providerIdentity(r, c, a, q)
 	if err != nil {
-		s.failed(c, "OIDC", err)
+		s.recordFailedLogin(c, "OIDC", err)
 		time.Sleep(s.opts.Context.Config().Broker().Network.ConnectionFailedAuthDelay) // also if the client has disconnected
 	}
 	return who, err
@@ -160,7 +160,7 @@ func (s *Server) providerIdentity(r *http.Request, c *connection, a *loginAttemp
 	case code == "" || len(code) > maxCodeBytes:
 		return who, fmt.Errorf("the provider sent no code; its error is %.40q", q.Get("error"))
 	}
-	token, err := p.redeemCode(r.Context(), q.Get("code"), p.redirectURL(r), a.derive("verifier"), a.derive("nonce"))
+	token, err := p.redeemCode(r.Context(), q.Get("code"), p.redirectURL(r), a.deriveSecret("verifier"), a.deriveSecret("nonce"))
 	if err != nil {
 		return who, err
 	}

@@ -9,15 +9,15 @@ import (
 
 var errBadForwardedFor = &httpError{http.StatusBadRequest, "the header X-Forwarded-For of the proxy is not a list of IP addresses", false}
 
-// locate sets the address of the client that sends a request on the connection.
-func (s *Server) locate(r *http.Request, c *connection) *httpError {
+// setClientAddress sets the address of the client that sends a request on the connection.
+func (s *Server) setClientAddress(r *http.Request, c *connection) *httpError {
 	address, ok := clientAddress(c.peer, r.Header.Values("X-Forwarded-For"), s.opts.Context.Config().Broker().TrustedProxies)
 	if !ok {
 		return errBadForwardedFor
 	}
 	if address != c.address {
 		// A proxy uses one connection for many clients. The login of each is checked and recorded with its own address.
-		c.address, c.login = address, login{}
+		c.address, c.login = address, cachedLogin{}
 	}
 	return nil
 }

@@ -127,7 +127,7 @@ func (s *Server) Open() int {
 func (s *Server) Serve() {
 	var l net.Listener = limitedListener{s.listener, s}
 	if c := s.opts.Security.TLS(); c != nil {
-		l = newHandshakes(c, s.Name()).listener(l)
+		l = newHandshakeLimiter(c, s.Name()).listener(l)
 	}
 	go func() {
 		if err := s.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -198,7 +198,7 @@ type connection struct {
 	id      uint64
 	peer    netip.Addr // the other end of the socket
 	address netip.Addr // the client of the current request: peer, or the address that a trusted proxy has forwarded
-	login   login
+	login   cachedLogin
 }
 
 // client identifies the client of the current request before its login.
@@ -228,7 +228,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c := r.Context().Value(connectionKey{}).(*connection)
-	if f := s.locate(r, c); f != nil {
+	if f := s.setClientAddress(r, c); f != nil {
 		f.write(w)
 		return
 	}
@@ -242,7 +242,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer end()
-	if err := handle(s.opts.Handler, w, WithCaller(r, who)); err != nil {
+	if err := serveRecoveringPanic(s.opts.Handler, w, WithCaller(r, who)); err != nil {
 		s.opts.Context.Logger.Error("a request over HTTP failed", "method", r.Method, "err", err)
 		Refuse(w, http.StatusInternalServerError, "the request failed; the broker's log says why")
 	}
@@ -273,8 +273,8 @@ func WithCaller(r *http.Request, who *request.Caller) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), callerKey{}, who))
 }
 
-// handle calls the handler and returns a panic as an error, because one request must not end the broker.
-func handle(h http.Handler, w http.ResponseWriter, r *http.Request) (err error) {
+// serveRecoveringPanic calls the handler and returns a panic as an error, because one request must not end the broker.
+func serveRecoveringPanic(h http.Handler, w http.ResponseWriter, r *http.Request) (err error) {
 	defer fault.Recover(&err)
 	h.ServeHTTP(w, r)
 	return nil

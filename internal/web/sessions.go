@@ -31,7 +31,7 @@ type session struct {
 	used time.Time // when its user last opened a page
 }
 
-func (s *session) isOver(now time.Time) bool {
+func (s *session) isExpired(now time.Time) bool {
 	return now.Sub(s.used) > sessionIdle || now.After(s.ends) || !s.IsValid()
 }
 
@@ -53,7 +53,7 @@ func (s *sessionTable) find(key sessionKey, opened bool, now time.Time) (auth.Pr
 		return auth.Principal{}, false
 	}
 	found := e.Value.(*session)
-	if found.isOver(now) {
+	if found.isExpired(now) {
 		s.removeLocked(e)
 		return auth.Principal{}, false
 	}
@@ -72,7 +72,7 @@ func (s *sessionTable) add(key sessionKey, login security.Login, now time.Time) 
 	if s.byKey == nil {
 		s.byKey, s.counts = map[sessionKey]*list.Element{}, map[auth.Principal]int{}
 	}
-	for e := s.byUse.Front(); e != nil && e.Value.(*session).isOver(now); e = s.byUse.Front() {
+	for e := s.byUse.Front(); e != nil && e.Value.(*session).isExpired(now); e = s.byUse.Front() {
 		s.removeLocked(e)
 	}
 	if s.counts[who] >= maxSessionsOf {

@@ -52,21 +52,21 @@ type siteRequest struct {
 	passwords bool
 }
 
-type visitKey struct{}
+type siteRequestKey struct{}
 
-func visitOf(r *http.Request) siteRequest {
-	v, _ := r.Context().Value(visitKey{}).(siteRequest)
+func siteRequestOf(r *http.Request) siteRequest {
+	v, _ := r.Context().Value(siteRequestKey{}).(siteRequest)
 	return v
 }
 
 // FormToken returns the value that every form on a page must carry in its "token" field; see [Site].
-func FormToken(r *http.Request) string { return visitOf(r).token }
+func FormToken(r *http.Request) string { return siteRequestOf(r).token }
 
 // HasSession reports whether the caller has logged in by the form, and so can log out.
-func HasSession(r *http.Request) bool { return visitOf(r).loggedIn }
+func HasSession(r *http.Request) bool { return siteRequestOf(r).loggedIn }
 
 // TakesPasswords reports whether people can log in with a name and a password.
-func TakesPasswords(r *http.Request) bool { return visitOf(r).passwords }
+func TakesPasswords(r *http.Request) bool { return siteRequestOf(r).passwords }
 
 // MayCall returns the caller of a request, or nil if the client has not logged in.
 func MayCall(r *http.Request) *request.Caller {
@@ -98,12 +98,12 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 		}
 		site.Refuse(w, r, f.status, f.message)
 	}
-	if f := cmp.Or(s.checkSource(r), s.locate(r, c)); f != nil {
+	if f := cmp.Or(s.checkOriginAndHost(r), s.setClientAddress(r, c)); f != nil {
 		refuse(f)
 		return
 	}
 	key, token := s.browserSession(w, r)
-	who, hasSession, f := s.visitor(r, c, key)
+	who, hasSession, f := s.siteCaller(r, c, key)
 	if f != nil {
 		refuse(f)
 		return
@@ -118,7 +118,7 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer end()
-	r = r.WithContext(context.WithValue(r.Context(), visitKey{}, siteRequest{token: token, loggedIn: hasSession, passwords: s.opts.Passwords != nil}))
+	r = r.WithContext(context.WithValue(r.Context(), siteRequestKey{}, siteRequest{token: token, loggedIn: hasSession, passwords: s.opts.Passwords != nil}))
 	if f := readForm(w, r, who != nil); f != nil {
 		refuse(f)
 		return
@@ -134,18 +134,18 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 			return
 		case LogoutPath:
 			s.sessions.remove(key)
-			s.newBrowser(w, r)
+			s.issueBrowserCookie(w, r)
 			http.Redirect(w, r, "/", http.StatusSeeOther)
 			return
 		}
 	}
-	if site.Provider != nil && r.Method == http.MethodGet && isOpened(r) {
+	if site.Provider != nil && r.Method == http.MethodGet && isUserNavigation(r) {
 		switch r.URL.Path {
 		case ProviderPath:
-			s.toProvider(w, r, key)
+			s.beginOIDCLogin(w, r, key)
 			return
 		case CallbackPath:
-			s.fromProvider(w, r, c, key)
+			s.completeOIDCLogin(w, r, c, key)
 			return
 		}
 	}
@@ -153,18 +153,18 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 		site.Public(w, r, 0, "")
 		return
 	}
-	if err := handle(s.opts.Handler, w, WithCaller(r, who)); err != nil {
+	if err := serveRecoveringPanic(s.opts.Handler, w, WithCaller(r, who)); err != nil {
 		s.opts.Context.Logger.Error("a page of the console failed", "method", r.Method, "path", r.URL.Path, "err", err)
 		site.Refuse(w, r, http.StatusInternalServerError, "the page failed; the broker's log says why")
 	}
 }
 
-// visitor returns the caller of a request to a Site, or nil if the client has to log in.
-func (s *Server) visitor(r *http.Request, c *connection, key sessionKey) (who *request.Caller, hasSession bool, f *httpError) {
-	if principal, ok := s.sessions.find(key, isOpened(r), time.Now()); ok {
+// siteCaller returns the caller of a request to a Site, or nil if the client has to log in.
+func (s *Server) siteCaller(r *http.Request, c *connection, key sessionKey) (who *request.Caller, hasSession bool, f *httpError) {
+	if principal, ok := s.sessions.find(key, isUserNavigation(r), time.Now()); ok {
 		return s.newCaller(r, c, principal), true, nil
 	}
-	who, f = s.withoutPassword(r, c)
+	who, f = s.passwordlessCaller(r, c)
 	return who, false, f
 }
 
@@ -184,16 +184,16 @@ func readForm(w http.ResponseWriter, r *http.Request, isKnown bool) *httpError {
 	return nil
 }
 
-// checkSource refuses requests that a browser sends on behalf of another site's page, unless the user is following a link.
+// checkOriginAndHost refuses requests that a browser sends on behalf of another site's page, unless the user is following a link.
 // Without TLS it also checks the Host header, because another site may have made its own name resolve to this server. With
 // TLS the browser has already verified the name.
-func (s *Server) checkSource(r *http.Request) *httpError {
+func (s *Server) checkOriginAndHost(r *http.Request) *httpError {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodPost:
 	default:
 		return &httpError{http.StatusMethodNotAllowed, "only GET and POST are served", false}
 	}
-	if r.TLS == nil && !s.isAddressed(r) {
+	if r.TLS == nil && !s.isKnownHostHeader(r) {
 		return &httpError{http.StatusMisdirectedRequest, "the host name in the URL is not this server's: use one of its own addresses, or add the name to barnabas.console.hosts", false}
 	}
 	isLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
@@ -203,8 +203,8 @@ func (s *Server) checkSource(r *http.Request) *httpError {
 	return nil
 }
 
-// isOpened reports whether the request is a navigation by the user, as opposed to a background request by a script.
-func isOpened(r *http.Request) bool {
+// isUserNavigation reports whether the request is a navigation by the user, as opposed to a background request by a script.
+func isUserNavigation(r *http.Request) bool {
 	mode := r.Header.Get("Sec-Fetch-Mode")
 	return mode == "" || mode == "navigate"
 }
@@ -226,14 +226,14 @@ func (s *Server) browserSession(w http.ResponseWriter, r *http.Request) (key ses
 	if c, err := r.Cookie(s.cookieName(r)); err == nil && len(c.Value) == 43 {
 		value = c.Value
 	} else {
-		value = s.newBrowser(w, r)
+		value = s.issueBrowserCookie(w, r)
 	}
 	form := s.digest("form " + value)
 	return s.digest("session " + value), base64.RawURLEncoding.EncodeToString(form[:])
 }
 
-// newBrowser sets the browser's cookie to a new random value and returns that value. No session exists for it yet.
-func (s *Server) newBrowser(w http.ResponseWriter, r *http.Request) string {
+// issueBrowserCookie sets the browser's cookie to a new random value and returns that value. No session exists for it yet.
+func (s *Server) issueBrowserCookie(w http.ResponseWriter, r *http.Request) string {
 	var random [32]byte
 	rand.Read(random[:])
 	value := base64.RawURLEncoding.EncodeToString(random[:])
@@ -260,8 +260,8 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 		return
 	}
 	if wait := s.guesses.countAttempt(limit.NetworkOf(c.address), user, time.Now()); wait > 0 {
-		s.failed(c, "form", errTooManyGuesses)
-		site.Public(w, r, http.StatusTooManyRequests, tooManyGuesses(w, wait))
+		s.recordFailedLogin(c, "form", errTooManyGuesses)
+		site.Public(w, r, http.StatusTooManyRequests, reportLoginRateLimit(w, wait))
 		return
 	}
 	who, f := s.checkPassword(r, c, "form", user, password)
@@ -280,13 +280,13 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 // one (session fixation).
 func (s *Server) beginSession(w http.ResponseWriter, r *http.Request, before sessionKey, who security.Login, next string) {
 	s.sessions.remove(before)
-	s.sessions.add(s.digest("session "+s.newBrowser(w, r)), who, time.Now())
-	http.Redirect(w, r, localPath(next), http.StatusSeeOther)
+	s.sessions.add(s.digest("session "+s.issueBrowserCookie(w, r)), who, time.Now())
+	http.Redirect(w, r, safeRedirectPath(next), http.StatusSeeOther)
 }
 
-// localPath returns next if it is a path on this site, and "/" otherwise. A link to the login form can put any URL in next,
+// safeRedirectPath returns next if it is a path on this site, and "/" otherwise. A link to the login form can put any URL in next,
 // and the redirect after the login must not leave the site.
-func localPath(next string) string {
+func safeRedirectPath(next string) string {
 	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") || strings.ContainsAny(next, "\\\r\n\t") {
 		return "/"
 	}

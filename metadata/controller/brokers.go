@@ -131,7 +131,7 @@ func (c *Controller) leaveISR(m *metadata.Image, t *metadata.Topic, number, brok
 	b := c.newPartitionChange(m, t, number)
 	b.isr = without(b.partition.ISR, []int32{broker})
 	b.acceptable = func(id int32) bool { return id != broker && isActive(m, id) }
-	if c.uncleanElection(m, t.Name) {
+	if c.allowsUncleanElection(m, t.Name) {
 		b.rule = electUnclean
 	}
 	if record := b.build(); record != nil {
@@ -140,8 +140,8 @@ func (c *Controller) leaveISR(m *metadata.Image, t *metadata.Topic, number, brok
 	return nil
 }
 
-// leaveAll takes a broker out of every ISR and leadership.
-func (c *Controller) leaveAll(m *metadata.Image, broker int32) []metadata.Record {
+// leaveAllISRs takes a broker out of every ISR and leadership.
+func (c *Controller) leaveAllISRs(m *metadata.Image, broker int32) []metadata.Record {
 	var records []metadata.Record
 	for t := range m.Topics() {
 		for i, p := range t.Partitions {
@@ -187,7 +187,7 @@ func (c *Controller) TakeOver(m *metadata.Image) []metadata.Record {
 			}
 			b := c.newPartitionChange(m, t, int32(i))
 			b.active = local
-			if c.uncleanElection(m, t.Name) {
+			if c.allowsUncleanElection(m, t.Name) {
 				b.rule = electUnclean
 			}
 			if isr := without(p.ISR, gone); len(isr) > 0 {
@@ -211,7 +211,7 @@ func (c *Controller) electLeaderless(m *metadata.Image, broker *metadata.Broker)
 			}
 			b := c.newPartitionChange(m, t, int32(i))
 			b.active = broker
-			if c.uncleanElection(m, t.Name) {
+			if c.allowsUncleanElection(m, t.Name) {
 				b.rule = electUnclean
 			}
 			if record := b.build(); record != nil {
@@ -252,23 +252,23 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 		result.IsFenced, result.MayStop = b.Fenced, result.WaitReason == ""
 	case b.Fenced && h.WantShutDown:
 		if !b.InControlledShutdown {
-			records = append(records, changeBroker(b, true, true))
+			records = append(records, brokerChangeRecord(b, true, true))
 		}
 		result.IsFenced, result.ShouldShutDown = true, true
 	// A broker in controlled shutdown stays fenced: a heartbeat from it that asks to be unfenced is a delayed one.
 	case b.Fenced && !h.WantFence && result.IsCaughtUp && !b.InControlledShutdown:
 		active := *b
 		active.Fenced = false
-		records = append(records, changeBroker(b, false, false))
+		records = append(records, brokerChangeRecord(b, false, false))
 		records = append(records, c.electLeaderless(m, &active)...)
 	case b.Fenced:
 		result.IsFenced = true
 	case h.WantShutDown && !h.WantFence && leadsAny(m, b.ID):
 		// InControlledShutdown is set already if the broker has asked for the permission to stop.
-		records = append([]metadata.Record{changeBroker(b, false, true)}, c.leaveAll(m, b.ID)...)
+		records = append([]metadata.Record{brokerChangeRecord(b, false, true)}, c.leaveAllISRs(m, b.ID)...)
 		s.shutdownVersion = m.Version() + 1
 	case h.WantFence, h.WantShutDown && c.othersKnowNewLeaders(m, b, s):
-		records = append(c.leaveAll(m, b.ID), changeBroker(b, true, b.InControlledShutdown || h.WantShutDown))
+		records = append(c.leaveAllISRs(m, b.ID), brokerChangeRecord(b, true, b.InControlledShutdown || h.WantShutDown))
 		result.IsFenced, result.ShouldShutDown = true, h.WantShutDown
 	}
 	// Take at most one of these steps per heartbeat, because two of them could change the same partition. Nothing is lost:
@@ -277,7 +277,7 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 		records = c.electLeaderless(m, b)
 	}
 	if len(records) == 0 {
-		records = c.offlineDirectories(m, b, h.OfflineDirs)
+		records = c.removeFailedDirectories(m, b, h.OfflineDirs)
 	}
 	if len(records) == 0 {
 		records = c.LeaveISRs(m, b.ID, h.FailedReplicas)
@@ -295,7 +295,7 @@ func (c *Controller) sessionOf(b *metadata.Broker) *session {
 	return s
 }
 
-func changeBroker(b *metadata.Broker, fenced, shutdown bool) metadata.Record {
+func brokerChangeRecord(b *metadata.Broker, fenced, shutdown bool) metadata.Record {
 	r := &metadata.BrokerChangeRecord{ID: b.ID, Epoch: b.Epoch}
 	if fenced != b.Fenced {
 		r.Fenced = &fenced
@@ -333,9 +333,9 @@ func (c *Controller) othersKnowNewLeaders(m *metadata.Image, b *metadata.Broker,
 	return true
 }
 
-// offlineDirectories removes the broker from the ISRs of partitions in directories that have failed, and the directories
+// removeFailedDirectories removes the broker from the ISRs of partitions in directories that have failed, and the directories
 // from its registration.
-func (c *Controller) offlineDirectories(m *metadata.Image, b *metadata.Broker, offline []protocol.UUID) []metadata.Record {
+func (c *Controller) removeFailedDirectories(m *metadata.Image, b *metadata.Broker, offline []protocol.UUID) []metadata.Record {
 	online := slices.DeleteFunc(slices.Clone(b.LogDirs), func(id protocol.UUID) bool { return slices.Contains(offline, id) })
 	if len(online) == len(b.LogDirs) {
 		return nil
@@ -360,7 +360,7 @@ func (c *Controller) UnregisterBroker(m *metadata.Image, id int32) ([]metadata.R
 		return nil, protocol.Errorf(protocol.ErrBrokerIDNotRegistered, "Broker ID %d is not currently registered", id)
 	}
 	delete(c.sessions, id)
-	return append(c.leaveAll(m, id), &metadata.RemoveBrokerRecord{ID: id, Epoch: b.Epoch}), nil
+	return append(c.leaveAllISRs(m, id), &metadata.RemoveBrokerRecord{ID: id, Epoch: b.Epoch}), nil
 }
 
 // FenceStale fences one broker whose session has expired, if there is any. Fencing one at a time lets the next decision
@@ -372,7 +372,7 @@ func (c *Controller) FenceStale(m *metadata.Image) []metadata.Record {
 			continue
 		}
 		if s := c.sessions[b.ID]; s == nil || now.Sub(s.lastHeard) >= c.opts.SessionTimeout {
-			return append(c.leaveAll(m, b.ID), changeBroker(b, true, b.InControlledShutdown))
+			return append(c.leaveAllISRs(m, b.ID), brokerChangeRecord(b, true, b.InControlledShutdown))
 		}
 	}
 	return nil
@@ -409,7 +409,7 @@ func (c *Controller) ElectUnclean(m *metadata.Image) (records []metadata.Record,
 				continue
 			}
 			if !known {
-				unclean, known = c.uncleanElection(m, t.Name), true
+				unclean, known = c.allowsUncleanElection(m, t.Name), true
 			}
 			if !unclean {
 				break

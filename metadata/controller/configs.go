@@ -55,7 +55,7 @@ func (c *Controller) alterConfig(m *metadata.Image, resource metadata.ConfigReso
 	}
 	var records []metadata.Record
 	for _, change := range changes {
-		next, err := c.changeValue(resource.Type, old, change)
+		next, err := c.alteredConfigValue(resource.Type, old, change)
 		if err != nil {
 			return nil, err
 		}
@@ -112,8 +112,8 @@ func appendConfigRecord(records []metadata.Record, resource metadata.ConfigResou
 	return append(records, &metadata.ConfigRecord{Resource: resource, Name: name, Value: next})
 }
 
-// changeValue returns the new value of a key, nil if the key is to be removed.
-func (c *Controller) changeValue(t metadata.ResourceType, old map[string]string, change metadata.ConfigChange) (*string, error) {
+// alteredConfigValue returns the new value of a key, nil if the key is to be removed.
+func (c *Controller) alteredConfigValue(t metadata.ResourceType, old map[string]string, change metadata.ConfigChange) (*string, error) {
 	switch change.Op {
 	case metadata.ConfigSet:
 		return change.Value, nil
@@ -211,7 +211,7 @@ func (c *Controller) validateConfig(m *metadata.Image, r metadata.ConfigResource
 		return err
 	}
 	if c.opts.Schema != nil {
-		if err := errorOf(c.opts.Schema.Validate(r, values, old), protocol.ErrInvalidConfig); err != nil {
+		if err := toProtocolError(c.opts.Schema.Validate(r, values, old), protocol.ErrInvalidConfig); err != nil {
 			return err
 		}
 	}

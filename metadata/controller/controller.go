@@ -142,9 +142,9 @@ func (c *Controller) NoteServedVersion(broker int32, version int64) {
 	}
 }
 
-// errorOf converts a validation error to a protocol error. An error that has no Kafka error code gets the given code, and
+// toProtocolError converts a validation error to a protocol error. An error that has no Kafka error code gets the given code, and
 // its text becomes the message.
-func errorOf(err error, code protocol.ErrorCode) error {
+func toProtocolError(err error, code protocol.ErrorCode) error {
 	if err == nil {
 		return nil
 	}
@@ -165,8 +165,8 @@ func isActive(m *metadata.Image, id int32) bool {
 	return b != nil && !b.Fenced && !b.InControlledShutdown
 }
 
-// activeOf returns the active brokers among ids, in the same order.
-func activeOf(m *metadata.Image, ids []int32) []int32 {
+// activeBrokersAmong returns the active brokers among ids, in the same order.
+func activeBrokersAmong(m *metadata.Image, ids []int32) []int32 {
 	for i, id := range ids {
 		if !isActive(m, id) {
 			active := append([]int32(nil), ids[:i]...)
@@ -181,8 +181,8 @@ func activeOf(m *metadata.Image, ids []int32) []int32 {
 	return ids
 }
 
-// uncleanElection reports whether a topic may elect a leader that is not in sync.
-func (c *Controller) uncleanElection(m *metadata.Image, topic string) bool {
+// allowsUncleanElection reports whether a topic may elect a leader that is not in sync.
+func (c *Controller) allowsUncleanElection(m *metadata.Image, topic string) bool {
 	return strings.EqualFold(strings.TrimSpace(c.topicConfig(m, topic, "unclean.leader.election.enable")), "true")
 }
 

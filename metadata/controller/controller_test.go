@@ -19,7 +19,7 @@ func TestSwitchesAreReadInAnyCase(t *testing.T) {
 			t.Fatal(err)
 		}
 		image, _ := d.Finish(1)
-		if got := new(Controller).uncleanElection(image, "t"); got != want {
+		if got := new(Controller).allowsUncleanElection(image, "t"); got != want {
 			t.Errorf("%q is %v", value, got)
 		}
 	}

@@ -16,7 +16,7 @@ func (c *Controller) UpdateFeatures(m *metadata.Image, updates []metadata.Featur
 	var refused error // the first error, which names its feature; the valid updates get it too
 	for i, u := range updates {
 		results[i].Name = u.Name
-		if reason := c.refuseFeature(m, u); reason != "" {
+		if reason := c.featureRefusalReason(m, u); reason != "" {
 			results[i].Err = protocol.Errorf(protocol.ErrInvalidUpdateVersion, "%s", reason)
 			refused = cmp.Or(refused, results[i].Err)
 			continue
@@ -37,9 +37,9 @@ func (c *Controller) UpdateFeatures(m *metadata.Image, updates []metadata.Featur
 	return records, results
 }
 
-// refuseFeature returns the reason to refuse an update, or "" if it is allowed.
-func (c *Controller) refuseFeature(m *metadata.Image, u metadata.FeatureUpdate) string {
-	if reason := c.invalidLevel(m, u); reason != "" {
+// featureRefusalReason returns the reason to refuse an update, or "" if it is allowed.
+func (c *Controller) featureRefusalReason(m *metadata.Image, u metadata.FeatureUpdate) string {
+	if reason := c.invalidLevelReason(m, u); reason != "" {
 		return fmt.Sprintf("Invalid update version %d for feature %s. %s", u.Level, u.Name, reason)
 	}
 	current := m.Feature(u.Name)
@@ -63,7 +63,7 @@ const (
 // goes below one of them is refused.
 var levelsWithNewRecords = []int16{7, 8, 11, 13, 14, 15, 17, 23, 30, 32, 33}
 
-func (c *Controller) invalidLevel(m *metadata.Image, u metadata.FeatureUpdate) string {
+func (c *Controller) invalidLevelReason(m *metadata.Image, u metadata.FeatureUpdate) string {
 	current := m.Feature(u.Name)
 	switch {
 	case u.Upgrade < metadata.FeatureUpgradeOnly || u.Upgrade > metadata.FeatureUnsafeDowngrade:
@@ -74,11 +74,11 @@ func (c *Controller) invalidLevel(m *metadata.Image, u metadata.FeatureUpdate) s
 	if u.Level == 0 && current == 0 && !slices.ContainsFunc(c.opts.Features, func(f metadata.FeatureRange) bool { return f.Name == u.Name }) {
 		return fmt.Sprintf("Feature %s not found.", u.Name)
 	}
-	if reason := notSupported("Local controller", fmt.Sprint(c.opts.LocalBroker), c.opts.Features, u); reason != "" {
+	if reason := unsupportedLevelReason("Local controller", fmt.Sprint(c.opts.LocalBroker), c.opts.Features, u); reason != "" {
 		return reason
 	}
 	for _, b := range m.Brokers() {
-		if reason := notSupported("Broker", brokerName(b.ID), b.Features, u); reason != "" {
+		if reason := unsupportedLevelReason("Broker", brokerName(b.ID), b.Features, u); reason != "" {
 			return reason
 		}
 	}
@@ -93,7 +93,7 @@ func (c *Controller) invalidLevel(m *metadata.Image, u metadata.FeatureUpdate) s
 	return ""
 }
 
-func notSupported(kind, id string, ranges []metadata.FeatureRange, u metadata.FeatureUpdate) string {
+func unsupportedLevelReason(kind, id string, ranges []metadata.FeatureRange, u metadata.FeatureUpdate) string {
 	for _, f := range ranges {
 		if f.Name != u.Name {
 			continue

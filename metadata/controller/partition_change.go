@@ -113,14 +113,14 @@ func (b *partitionChange) applyElection(r *metadata.PartitionChangeRecord) {
 }
 
 func (b *partitionChange) electLeader() (leader int32, unclean bool) {
-	if b.rule == electPreferred && b.isGood(b.replicas[0]) {
+	if b.rule == electPreferred && b.canLeadCleanly(b.replicas[0]) {
 		return b.replicas[0], false
 	}
-	if b.isGood(b.partition.Leader) {
+	if b.canLeadCleanly(b.partition.Leader) {
 		return b.partition.Leader, false
 	}
 	for _, id := range b.replicas {
-		if b.isGood(id) {
+		if b.canLeadCleanly(id) {
 			return id, false
 		}
 	}
@@ -134,8 +134,10 @@ func (b *partitionChange) electLeader() (leader int32, unclean bool) {
 	return metadata.NoLeader, false
 }
 
-// isGood reports whether a broker can lead without data loss.
-func (b *partitionChange) isGood(id int32) bool { return slices.Contains(b.isr, id) && b.mayLead(id) }
+// canLeadCleanly reports whether a broker can lead without data loss.
+func (b *partitionChange) canLeadCleanly(id int32) bool {
+	return slices.Contains(b.isr, id) && b.mayLead(id)
+}
 
 func (b *partitionChange) mayLead(id int32) bool {
 	if b.controller.hasFailed(id, protocol.TopicPartition{Topic: b.topic, Partition: b.number}) {
@@ -178,7 +180,7 @@ func (b *partitionChange) setReplicas(r *metadata.PartitionChangeRecord) {
 			}
 		}
 		// The list of directories must stay as long as the list of replicas, even if no entry differs.
-		if !slices.Equal(dirs, old.Directories) && (len(old.Directories) > 0 || !allUnassigned(dirs)) {
+		if !slices.Equal(dirs, old.Directories) && (len(old.Directories) > 0 || !allDirectoriesUnknown(dirs)) {
 			r.Directories = dirs
 		}
 	}
@@ -192,7 +194,7 @@ func (b *partitionChange) setReplicas(r *metadata.PartitionChangeRecord) {
 	}
 }
 
-func allUnassigned(dirs []protocol.UUID) bool {
+func allDirectoriesUnknown(dirs []protocol.UUID) bool {
 	return !slices.ContainsFunc(dirs, metadata.IsDirectoryKnown)
 }
 

@@ -63,7 +63,7 @@ func (c *Controller) alterPartition(m *metadata.Image, leader int32, change *met
 		return nil, nil, err
 	}
 	b := c.newPartitionChange(m, topic, change.Partition)
-	if c.uncleanElection(m, topic.Name) {
+	if c.allowsUncleanElection(m, topic.Name) {
 		b.rule = electUnclean
 	}
 	b.isr, b.recovery = isr, change.Recovery
@@ -241,7 +241,7 @@ func (c *Controller) cancelReassignment(m *metadata.Image, topic string, b *part
 	if !p.IsReassigning() {
 		return protocol.ErrNoReassignmentInProgress
 	}
-	unclean := c.uncleanElection(m, topic)
+	unclean := c.allowsUncleanElection(m, topic)
 	b.replicas, b.isr = without(p.Replicas, p.Adding), without(p.ISR, p.Adding)
 	if len(b.replicas) == 0 {
 		return protocol.Errorf(protocol.ErrInvalidReplicaAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")
@@ -344,7 +344,7 @@ func (c *Controller) AssignReplicasToDirs(m *metadata.Image, cmd metadata.Assign
 			// The replica is in a directory that is offline, so it leaves the ISR.
 			b.isr = without(p.ISR, []int32{cmd.Broker})
 			b.acceptable = func(id int32) bool { return id != cmd.Broker && isActive(m, id) }
-			if c.uncleanElection(m, topic.Name) {
+			if c.allowsUncleanElection(m, topic.Name) {
 				b.rule = electUnclean
 			}
 		}

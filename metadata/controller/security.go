@@ -90,13 +90,13 @@ func upsertScram(u metadata.ScramUpsertion) (metadata.Record, error) {
 		digest = sha512.New
 	}
 	stored := digest()
-	stored.Write(keyedHash(digest, u.SaltedPassword, "Client Key"))
+	stored.Write(hmacSum(digest, u.SaltedPassword, "Client Key"))
 	return &metadata.ScramCredentialRecord{ScramCredential: metadata.ScramCredential{User: u.User, Mechanism: u.Mechanism,
-		Salt: slices.Clone(u.Salt), StoredKey: stored.Sum(nil), ServerKey: keyedHash(digest, u.SaltedPassword, "Server Key"),
+		Salt: slices.Clone(u.Salt), StoredKey: stored.Sum(nil), ServerKey: hmacSum(digest, u.SaltedPassword, "Server Key"),
 		Iterations: u.Iterations}}, nil
 }
 
-func keyedHash(digest func() hash.Hash, key []byte, text string) []byte {
+func hmacSum(digest func() hash.Hash, key []byte, text string) []byte {
 	mac := hmac.New(digest, key)
 	mac.Write([]byte(text))
 	return mac.Sum(nil)

@@ -30,12 +30,12 @@ func (c *Controller) RequestStop(m *metadata.Image, id int32, epoch int64) (reco
 		return nil, "", nil
 	}
 	c.sessionOf(b).wantsToStop = true
-	granted := []metadata.Record{changeBroker(b, b.Fenced, true)}
-	if others, ok := c.othersWantToStop(m, id); ok {
+	granted := []metadata.Record{brokerChangeRecord(b, b.Fenced, true)}
+	if others, ok := c.othersIfAllStopping(m, id); ok {
 		// The whole cluster stops, so waiting cannot help. All get the permission now, because there may be no quorum left
 		// when they ask again.
 		for _, other := range others {
-			granted = append(granted, changeBroker(other, false, true))
+			granted = append(granted, brokerChangeRecord(other, false, true))
 		}
 		return granted, "", nil
 	}
@@ -53,8 +53,8 @@ func (c *Controller) RequestStop(m *metadata.Image, id int32, epoch int64) (reco
 	return granted, "", nil
 }
 
-// othersWantToStop returns the active brokers except the given one, if they all wait for the permission to stop.
-func (c *Controller) othersWantToStop(m *metadata.Image, broker int32) (others []*metadata.Broker, ok bool) {
+// othersIfAllStopping returns the active brokers except the given one, if they all wait for the permission to stop.
+func (c *Controller) othersIfAllStopping(m *metadata.Image, broker int32) (others []*metadata.Broker, ok bool) {
 	for _, other := range m.Brokers() {
 		if other.ID == broker || !isActive(m, other.ID) {
 			continue

@@ -132,7 +132,7 @@ func (k *topicMaker) checkConfigs(t *metadata.NewTopic) (map[string]string, erro
 		return configs, nil
 	}
 	resource := metadata.ConfigResource{Type: metadata.TopicResource, Name: t.Name}
-	return configs, errorOf(k.c.opts.Schema.Validate(resource, configs, nil), protocol.ErrInvalidConfig)
+	return configs, toProtocolError(k.c.opts.Schema.Validate(resource, configs, nil), protocol.ErrInvalidConfig)
 }
 
 // createAssigned creates partitions on the replicas that the client assigned.
@@ -159,7 +159,7 @@ func (k *topicMaker) createAssigned(t *metadata.NewTopic) ([]*metadata.Partition
 			return nil, err
 		}
 		replicationFactor = len(a.Brokers)
-		p, ok := k.partition(a.Brokers)
+		p, ok := k.newPartition(a.Brokers)
 		if !ok {
 			return nil, protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"All brokers specified in the manual partition assignment for partition %d are fenced or in controlled shutdown.", a.Partition)
@@ -197,7 +197,7 @@ func (k *topicMaker) createPlaced(t *metadata.NewTopic) ([]*metadata.Partition, 
 
 func (k *topicMaker) place(count, replicationFactor int) ([]*metadata.Partition, error) {
 	k.placer = newPlacer(k.m, k.c.opts.Rand)
-	if reason := k.placer.check(replicationFactor); reason != "" {
+	if reason := k.placer.refusalReason(replicationFactor); reason != "" {
 		return nil, protocol.Errorf(protocol.ErrInvalidReplicationFactor, "Unable to replicate the partition %d time(s): %s",
 			replicationFactor, reason)
 	}
@@ -206,7 +206,7 @@ func (k *topicMaker) place(count, replicationFactor int) ([]*metadata.Partition,
 	}
 	partitions := make([]*metadata.Partition, count)
 	for i := range partitions {
-		p, ok := k.partition(k.placer.place(replicationFactor))
+		p, ok := k.newPartition(k.placer.place(replicationFactor))
 		if !ok {
 			return nil, protocol.Errorf(protocol.ErrInvalidReplicationFactor,
 				"Unable to replicate the partition %d time(s): All brokers are currently fenced or in controlled shutdown.", replicationFactor)
@@ -216,9 +216,9 @@ func (k *topicMaker) place(count, replicationFactor int) ([]*metadata.Partition,
 	return partitions, nil
 }
 
-// partition returns a new partition on replicas, false if none of them is active.
-func (k *topicMaker) partition(replicas []int32) (*metadata.Partition, bool) {
-	isr := activeOf(k.m, replicas)
+// newPartition returns a new partition on replicas, false if none of them is active.
+func (k *topicMaker) newPartition(replicas []int32) (*metadata.Partition, bool) {
+	isr := activeBrokersAmong(k.m, replicas)
 	if len(isr) == 0 {
 		return nil, false
 	}
@@ -410,7 +410,7 @@ func (k *topicMaker) addPartitions(t *metadata.NewPartitions) (metadata.Record, 
 	record := &metadata.PartitionsRecord{TopicID: topic.ID, First: int32(have)}
 	if t.Assignments == nil {
 		k.placer = newPlacer(k.m, k.c.opts.Rand)
-		if reason := k.placer.check(replicationFactor); reason != "" {
+		if reason := k.placer.refusalReason(replicationFactor); reason != "" {
 			return nil, &protocol.Error{Code: protocol.ErrInvalidReplicationFactor, Message: reason}
 		}
 		partitions, err := k.place(additional, replicationFactor)
@@ -425,7 +425,7 @@ func (k *topicMaker) addPartitions(t *metadata.NewPartitions) (metadata.Record, 
 		if err := checkAssignment(k.m, brokers, replicationFactor); err != nil {
 			return nil, err
 		}
-		p, ok := k.partition(brokers)
+		p, ok := k.newPartition(brokers)
 		if !ok {
 			return nil, protocol.Errorf(protocol.ErrInvalidReplicaAssignment,
 				"All brokers specified in the manual partition assignment for partition %d are fenced or in controlled shutdown.", have+i)

@@ -87,7 +87,7 @@ func (m *clusterModel) apply(record kraftlog.Record) error {
 			delete(m.features, r.Name)
 		}
 	default:
-		return m.changeSecurity(record)
+		return m.applySecurityRecord(record)
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func (m *clusterModel) setQuota(r *metadata.QuotaRecord) {
 	quotas[r.Key] = r.Value
 }
 
-func (m *clusterModel) changeSecurity(record kraftlog.Record) error {
+func (m *clusterModel) applySecurityRecord(record kraftlog.Record) error {
 	switch r := record.(type) {
 	case *metadata.ScramCredentialRecord:
 		m.scram[metadata.ScramDeletion{User: r.User, Mechanism: r.Mechanism}] = r.ScramCredential
@@ -206,7 +206,7 @@ func (m *clusterModel) topicRecords() []metadata.Record {
 				break // Kafka leaves no gaps, and partitions after a gap would be unreachable
 			}
 			if len(p.ISR) == 0 {
-				p.ISR = lastInSync(p)
+				p.ISR = fallbackISR(p)
 			}
 			p.Eligible = nil
 			r.Partitions = append(r.Partitions, p)
@@ -216,13 +216,13 @@ func (m *clusterModel) topicRecords() []metadata.Record {
 	return out
 }
 
-// lastInSync returns the ISR for a partition whose ISR is empty, as Apache Kafka's can be with eligible leader replicas (KIP-966).
+// fallbackISR returns the ISR for a partition whose ISR is empty, as Apache Kafka's can be with eligible leader replicas (KIP-966).
 //
 // The result has at most one member, as when our controller fences the last leader. With two, the first one to return would
 // be elected even if it had lost its records, and the other would truncate its log. The member is the last leader, which has
 // the longest log, unless it has crashed and another replica is still eligible. If no replica is known to have all committed
 // records, the ISR stays empty, and the partition waits for an unclean election as it did before.
-func lastInSync(p *metadata.Partition) []int32 {
+func fallbackISR(p *metadata.Partition) []int32 {
 	e := cmp.Or(p.Eligible, &metadata.EligibleReplicas{})
 	for _, id := range slices.Concat(e.LastKnown, e.Leaders) {
 		if p.HasReplica(id) && (len(e.Leaders) == 0 || slices.Contains(e.Leaders, id)) {

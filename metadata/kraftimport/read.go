@@ -56,7 +56,7 @@ func Read(dir fs.FS) (*Metadata, error) {
 			}
 			segments = append(segments, segment{int64(offset), name})
 		}
-		if offset, e, ok := checkpointEnd(name); ok && offset >= end {
+		if offset, e, ok := parseCheckpointName(name); ok && offset >= end {
 			checkpoint, end, epoch = name, offset, e
 		}
 	}
@@ -91,8 +91,8 @@ type segment struct {
 	name string
 }
 
-// checkpointEnd reads the end offset and its epoch out of a name like 00000000000000000123-0000000004.checkpoint.
-func checkpointEnd(name string) (offset int64, epoch int32, ok bool) {
+// parseCheckpointName reads the end offset and its epoch out of a name like 00000000000000000123-0000000004.checkpoint.
+func parseCheckpointName(name string) (offset int64, epoch int32, ok bool) {
 	base, ok := strings.CutSuffix(name, ".checkpoint")
 	if !ok || len(base) != 31 || base[20] != '-' {
 		return 0, 0, false
@@ -204,7 +204,7 @@ func (r *reader) applyBatch(batch []byte, h *protocol.RecordBatch, from int64) e
 			return nil
 		}
 		if h.IsControl() {
-			return r.applyControl(record)
+			return r.applyVotersRecord(record)
 		}
 		return r.records.Read(record.Value, r.model.apply)
 	})

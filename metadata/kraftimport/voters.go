@@ -37,8 +37,8 @@ func readStaticVoters(dir fs.FS) ([]int32, error) {
 	return voters, nil
 }
 
-// applyControl extracts the voters from a voters control record. Other control records are ignored.
-func (r *reader) applyControl(record *protocol.Record) error {
+// applyVotersRecord extracts the voters from a voters control record. Other control records are ignored.
+func (r *reader) applyVotersRecord(record *protocol.Record) error {
 	kind, err := protocol.ParseControlType(record.Key)
 	if err != nil || kind != protocol.ControlKRaftVoters {
 		return err

@@ -14,9 +14,9 @@ func newDecoder(b []byte) *decoder { return &decoder{Reader: protocol.NewReader(
 
 func (d *decoder) failed() bool { return d.badTag || d.Err() != nil }
 
-// count reads the length of an array, or -1 if the array is null. The argument size is the minimum size of an element in
+// arrayLength reads the length of an array, or -1 if the array is null. The argument size is the minimum size of an element in
 // bytes; it is used to reject a length that the remaining input cannot hold.
-func (d *decoder) count(size int) int { return d.NullableArrayLength(true, size) }
+func (d *decoder) arrayLength(size int) int { return d.NullableArrayLength(true, size) }
 
 // bytes returns a copy of a byte field, nil if it is null.
 func (d *decoder) bytes() []byte {
@@ -41,12 +41,12 @@ func (d *decoder) nullableString() *string {
 func (d *decoder) string() string { return string(d.String(true)) }
 
 // brokerIDs reads a list of broker ids. It returns nil if the list is null.
-func (d *decoder) brokerIDs() []int32 { return list(d, 4, d.Int32) }
+func (d *decoder) brokerIDs() []int32 { return decodeArray(d, 4, d.Int32) }
 
-func (d *decoder) uuids() []protocol.UUID { return list(d, len(protocol.UUID{}), d.UUID) }
+func (d *decoder) uuids() []protocol.UUID { return decodeArray(d, len(protocol.UUID{}), d.UUID) }
 
-func list[T any](d *decoder, size int, read func() T) []T {
-	n := d.count(size)
+func decodeArray[T any](d *decoder, size int, read func() T) []T {
+	n := d.arrayLength(size)
 	if n < 0 || d.failed() {
 		return nil
 	}

@@ -143,27 +143,27 @@ func decode(key, version uint64, in *decoder) (Record, error) {
 func decodeFields(key, version uint64, in *decoder) (Record, error) {
 	switch key {
 	case keyRegisterBroker:
-		return registerBroker(version, in), nil
+		return decodeRegisterBroker(version, in), nil
 	case keyUnregisterBroker:
 		return &metadata.RemoveBrokerRecord{ID: in.Int32(), Epoch: in.Int64()}, nil
 	case keyFenceBroker, keyUnfenceBroker:
 		fenced := key == keyFenceBroker
 		return &metadata.BrokerChangeRecord{ID: in.Int32(), Epoch: in.Int64(), Fenced: &fenced}, nil
 	case keyBrokerRegistrationChange:
-		return changeBroker(in), nil
+		return decodeBrokerChange(in), nil
 	case keyTopic:
 		return &metadata.TopicRecord{Name: in.string(), ID: in.UUID()}, nil
 	case keyRemoveTopic:
 		return &metadata.RemoveTopicRecord{ID: in.UUID()}, nil
 	case keyPartition:
-		return partition(version, in), nil
+		return decodePartition(version, in), nil
 	case keyPartitionChange:
-		return partitionChange(in), nil
+		return decodePartitionChange(in), nil
 	case keyConfig:
 		return &metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.ResourceType(in.Int8()), Name: in.string()},
 			Name: in.string(), Value: in.nullableString()}, nil
 	case keyClientQuota:
-		return clientQuota(in)
+		return decodeClientQuota(in)
 	case keyProducerIDs:
 		return &metadata.ProducerIDsRecord{Broker: in.Int32(), Epoch: in.Int64(), Next: in.Int64()}, nil
 	case keyFeatureLevel:
@@ -171,22 +171,22 @@ func decodeFields(key, version uint64, in *decoder) (Record, error) {
 	case keyClearElr:
 		return &ClearEligible{Topic: in.string()}, nil
 	}
-	return securityRecord(key, in)
+	return decodeSecurityRecord(key, in)
 }
 
-func registerBroker(version uint64, in *decoder) Record {
+func decodeRegisterBroker(version uint64, in *decoder) Record {
 	b := &metadata.BrokerRecord{}
 	b.ID = in.Int32()
 	if version >= 2 {
 		in.Bool() // migrating from ZooKeeper
 	}
 	b.Incarnation, b.Epoch = in.UUID(), in.Int64()
-	for n := in.count(7); n > 0 && !in.failed(); n-- {
+	for n := in.arrayLength(7); n > 0 && !in.failed(); n-- {
 		b.Endpoints = append(b.Endpoints, metadata.Endpoint{Name: in.string(), Host: in.string(), Port: int32(uint16(in.Int16())),
 			SecurityProtocol: metadata.SecurityProtocol(in.Int16())})
 		in.taggedFields(nil)
 	}
-	for n := in.count(6); n > 0 && !in.failed(); n-- {
+	for n := in.arrayLength(6); n > 0 && !in.failed(); n-- {
 		b.Features = append(b.Features, metadata.FeatureRange{Name: in.string(), Min: in.Int16(), Max: in.Int16()})
 		in.taggedFields(nil)
 	}
@@ -205,7 +205,7 @@ func registerBroker(version uint64, in *decoder) Record {
 	return b
 }
 
-func changeBroker(in *decoder) Record {
+func decodeBrokerChange(in *decoder) Record {
 	r := &metadata.BrokerChangeRecord{ID: in.Int32(), Epoch: in.Int64()}
 	// flag reads a field in which 1 sets a flag, -1 removes it, and 0 changes nothing.
 	flag := func(in *decoder) *bool {
@@ -230,7 +230,7 @@ func changeBroker(in *decoder) Record {
 	return r
 }
 
-func partition(version uint64, in *decoder) Record {
+func decodePartition(version uint64, in *decoder) Record {
 	r := &Partition{Number: in.Int32(), TopicID: in.UUID()}
 	p := &r.State
 	p.Replicas = in.brokerIDs()
@@ -263,7 +263,7 @@ func recoveryState(v int8) metadata.LeaderRecoveryState {
 	return metadata.LeaderRecovered
 }
 
-func partitionChange(in *decoder) Record {
+func decodePartitionChange(in *decoder) Record {
 	r := &PartitionChange{}
 	r.Partition, r.TopicID = in.Int32(), in.UUID()
 	list := func(in *decoder) *[]int32 {
@@ -297,9 +297,9 @@ func partitionChange(in *decoder) Record {
 	return r
 }
 
-func clientQuota(in *decoder) (Record, error) {
+func decodeClientQuota(in *decoder) (Record, error) {
 	r := &metadata.QuotaRecord{}
-	for n := in.count(3); n > 0 && !in.failed(); n-- {
+	for n := in.arrayLength(3); n > 0 && !in.failed(); n-- {
 		kind, name := in.string(), in.nullableString()
 		in.taggedFields(nil)
 		part := metadata.QuotaName{Set: true}
@@ -321,7 +321,7 @@ func clientQuota(in *decoder) (Record, error) {
 	return r, nil
 }
 
-func securityRecord(key uint64, in *decoder) (Record, error) {
+func decodeSecurityRecord(key uint64, in *decoder) (Record, error) {
 	switch key {
 	case keyUserScramCredential:
 		return &metadata.ScramCredentialRecord{ScramCredential: metadata.ScramCredential{User: in.string(), Mechanism: metadata.ScramMechanism(in.Int8()),
@@ -335,7 +335,7 @@ func securityRecord(key uint64, in *decoder) (Record, error) {
 		return &metadata.RemoveACLRecord{ID: in.UUID()}, nil
 	case keyDelegationToken:
 		t := metadata.DelegationToken{Owner: in.string(), Requester: in.string()}
-		for n := in.count(1); n > 0 && !in.failed(); n-- {
+		for n := in.arrayLength(1); n > 0 && !in.failed(); n-- {
 			t.Renewers = append(t.Renewers, in.string())
 		}
 		t.IssueTimestampMs = in.Int64()

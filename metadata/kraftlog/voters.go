@@ -19,9 +19,9 @@ func DecodeVoters(value []byte) ([]Voter, error) {
 	in := newDecoder(value)
 	in.Int16() // version
 	voters := []Voter{}
-	for n := in.count(26); n > 0 && !in.failed(); n-- {
+	for n := in.arrayLength(26); n > 0 && !in.failed(); n-- {
 		v := Voter{ID: in.Int32(), Directory: in.UUID()}
-		for n := in.count(5); n > 0 && !in.failed(); n-- {
+		for n := in.arrayLength(5); n > 0 && !in.failed(); n-- {
 			v.Endpoints = append(v.Endpoints, metadata.Endpoint{Name: in.string(), Host: in.string(), Port: int32(uint16(in.Int16()))})
 			in.taggedFields(nil)
 		}

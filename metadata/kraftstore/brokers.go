@@ -51,7 +51,7 @@ func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistrati
 			r.LogDirs = append(r.LogDirs, id)
 		}
 	}
-	answer, _, err := s.ownCommand(ctx, r)
+	answer, _, err := s.runBrokerCommand(ctx, r)
 	if err != nil {
 		return 0, err
 	}
@@ -88,7 +88,7 @@ func checkEndpoints(endpoints []metadata.Endpoint) error {
 func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
 	// Send the heartbeat even if the failed replicas cannot be reported. Without heartbeats the broker would be fenced, and
 	// would also lose the leadership of its healthy partitions.
-	if err := s.reportFailures(ctx, &h); err != nil && time.Since(time.UnixMilli(s.warned.Swap(time.Now().UnixMilli()))) > heartbeatWarnings {
+	if err := s.reportFailedReplicas(ctx, &h); err != nil && time.Since(time.UnixMilli(s.warned.Swap(time.Now().UnixMilli()))) > heartbeatWarnings {
 		s.logger.Warn("cannot report failed replicas to the controller, will try again", "replicas", len(h.FailedReplicas), "err", err)
 	}
 	r := kmsg.NewPtrBrokerHeartbeatRequest()
@@ -114,14 +114,14 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 	return metadata.BrokerHeartbeatResult{IsCaughtUp: beat.IsCaughtUp, IsFenced: beat.IsFenced, ShouldShutDown: beat.ShouldShutdown}, err
 }
 
-// heartbeatWarnings is how long reportFailures must have been free of errors before its next error is logged.
+// heartbeatWarnings is how long reportFailedReplicas must have been free of errors before its next error is logged.
 const heartbeatWarnings = 10 * time.Second
 
-// reportFailures tells the controllers about replicas that have failed individually. The heartbeat can only report the
+// reportFailedReplicas tells the controllers about replicas that have failed individually. The heartbeat can only report the
 // failure of a whole directory. So these replicas are assigned to the special directory id DirectoryLost, which makes the
 // controllers move leadership to other replicas. When a replica is back in service, the broker assigns it to its real
 // directory again.
-func (s *Store) reportFailures(ctx context.Context, h *metadata.BrokerHeartbeat) error {
+func (s *Store) reportFailedReplicas(ctx context.Context, h *metadata.BrokerHeartbeat) error {
 	lost := metadata.AssignReplicasToDirs{Broker: h.ID, Epoch: h.Epoch}
 	image := s.Image()
 	for _, tp := range h.FailedReplicas {
@@ -162,7 +162,7 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int64) (metadata.ProducerIDBlock, error) {
 	r := kmsg.NewPtrAllocateProducerIDsRequest()
 	r.BrokerID, r.BrokerEpoch = broker, epoch
-	answer, _, err := s.ownCommand(ctx, r)
+	answer, _, err := s.runBrokerCommand(ctx, r)
 	if err != nil {
 		return metadata.ProducerIDBlock{}, err
 	}
@@ -183,7 +183,7 @@ const refusedFeature = "The update failed for all features since the following f
 // UpdateFeatures implements metadata.Store.
 func (s *Store) UpdateFeatures(ctx context.Context, updates []metadata.FeatureUpdate, validateOnly bool) ([]metadata.FeatureResult, error) {
 	r := kmsg.NewPtrUpdateFeaturesRequest()
-	r.Version, r.TimeoutMillis, r.ValidateOnly = 1, timeoutOf(ctx), validateOnly // version 2 has no per-feature results
+	r.Version, r.TimeoutMillis, r.ValidateOnly = 1, commandTimeoutMs(ctx), validateOnly // version 2 has no per-feature results
 	for _, u := range updates {
 		update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
 		update.Feature, update.MaxVersionLevel, update.UpgradeType = u.Name, u.Level, int8(u.Upgrade)
@@ -240,7 +240,7 @@ func (s *Store) Quorum() metadata.Quorum {
 func (s *Store) describeQuorum() (*kmsg.DescribeQuorumResponse, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout)
 	defer cancel()
-	ctx, stop := s.quorum.whileActive(ctx)
+	ctx, stop := s.quorum.contextWhileActive(ctx)
 	defer stop()
 	ctx, done, err := s.acquireSlot(ctx, readers)
 	if err != nil {

@@ -59,12 +59,12 @@ func newCommandSlots() *commandSlots {
 
 // acquire waits for a slot, and returns the function that frees it. It returns false if ctx ends first.
 func (t *commandSlots) acquire(ctx context.Context, from limit.Client) (free func(), ok bool) {
-	own := t.count(from, 1)
+	own := t.adjustCommandCount(from, 1)
 	if !acquire(ctx, own) {
-		t.count(from, -1)
+		t.adjustCommandCount(from, -1)
 		return nil, false
 	}
-	freeOwn := func() { <-own; t.count(from, -1) }
+	freeOwn := func() { <-own; t.adjustCommandCount(from, -1) }
 	if from == thisBroker {
 		return freeOwn, true
 	}
@@ -75,8 +75,8 @@ func (t *commandSlots) acquire(ctx context.Context, from limit.Client) (free fun
 	return func() { <-t.all; freeOwn() }, true
 }
 
-// count adds n to the commands of a sender, and returns its semaphore.
-func (t *commandSlots) count(from limit.Client, n int) chan struct{} {
+// adjustCommandCount adds n to the commands of a sender, and returns its semaphore.
+func (t *commandSlots) adjustCommandCount(from limit.Client, n int) chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.shares[from]

@@ -27,8 +27,8 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	results := make([]metadata.ConfigResult, len(in.Alterations))
 	r := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	r.Version, r.ValidateOnly = r.MaxVersion(), in.ValidateOnly
-	if slices.ContainsFunc(in.Alterations, changesOwnList) {
-		if err := s.refresh(ctx); err != nil { // another broker may have just changed the list
+	if slices.ContainsFunc(in.Alterations, editsBarnabasOnlyList) {
+		if err := s.catchUpForClient(ctx); err != nil { // another broker may have just changed the list
 			return nil, err
 		}
 	}
@@ -94,9 +94,9 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	return results, nil
 }
 
-// changesOwnList reports whether an alteration appends to or subtracts from a list-valued setting that only this program
+// editsBarnabasOnlyList reports whether an alteration appends to or subtracts from a list-valued setting that only this program
 // has.
-func changesOwnList(a metadata.ConfigAlteration) bool {
+func editsBarnabasOnlyList(a metadata.ConfigAlteration) bool {
 	return slices.ContainsFunc(a.Changes, func(c metadata.ConfigChange) bool {
 		return strings.HasPrefix(c.Name, ownPrefix) && (c.Op == metadata.ConfigAppend || c.Op == metadata.ConfigSubtract)
 	})

@@ -52,7 +52,7 @@ func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
 	if err := c.LowerVersion(f.Request); err != nil {
 		return nil, err
 	}
-	answer, err := c.Request(ctx, f.envelope())
+	answer, err := c.Request(ctx, f.encodeEnvelope())
 	if err != nil {
 		return nil, err
 	}
@@ -60,14 +60,14 @@ func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
 	if envelope.ErrorCode != 0 {
 		return envelope, nil
 	}
-	if answer, err = f.open(envelope.ResponseData); err != nil {
+	if answer, err = f.decodeResponse(envelope.ResponseData); err != nil {
 		return nil, errors.Join(errAnswer, err)
 	}
 	return answer, nil
 }
 
-// envelope encodes the request and its client.
-func (f forwardedRequest) envelope() *kmsg.EnvelopeRequest {
+// encodeEnvelope encodes the request and its client.
+func (f forwardedRequest) encodeEnvelope() *kmsg.EnvelopeRequest {
 	e := kmsg.NewPtrEnvelopeRequest()
 	e.RequestData = kmsg.NewRequestFormatter(kmsg.FormatterClientID(f.client.ID)).AppendRequest(nil, f.Request, 0)[4:] // without the size
 
@@ -90,8 +90,8 @@ func (f forwardedRequest) envelope() *kmsg.EnvelopeRequest {
 	return e
 }
 
-// open decodes the response in an Envelope.
-func (f forwardedRequest) open(data []byte) (kmsg.Response, error) {
+// decodeResponse decodes the response in an Envelope.
+func (f forwardedRequest) decodeResponse(data []byte) (kmsg.Response, error) {
 	answer := f.ResponseKind()
 	answer.SetVersion(f.GetVersion())
 	header := 4 // the correlation id

@@ -46,8 +46,8 @@ func (f *logFollower) run(ctx context.Context) {
 	f.notePosition()
 	failures, since := 0, time.Now()
 	for ctx.Err() == nil {
-		address := f.quorum.next()
-		served, err := f.followAt(ctx, address)
+		address := f.quorum.nextAddress()
+		served, err := f.followController(ctx, address)
 		f.quorum.markLost(address)
 		var fatal fatalError
 		if errors.As(err, &fatal) {
@@ -68,9 +68,9 @@ func (f *logFollower) run(ctx context.Context) {
 	}
 }
 
-// followAt fetches from one controller until a fetch fails or the controller turns out not to be active. The result served
+// followController fetches from one controller until a fetch fails or the controller turns out not to be active. The result served
 // is true if at least one fetch succeeded.
-func (f *logFollower) followAt(ctx context.Context, address string) (served bool, err error) {
+func (f *logFollower) followController(ctx context.Context, address string) (served bool, err error) {
 	dialing, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	conn, err := f.quorum.dial(dialing, address)
@@ -100,11 +100,11 @@ func (f *logFollower) followAt(ctx context.Context, address string) (served bool
 
 // fetch asks a controller once for records and applies them. The error is nil only if the controller is the active one.
 func (f *logFollower) fetch(ctx context.Context, conn Conn, epoch int32) error {
-	answer, err := request(ctx, conn, f.fetchRequest(f.replica.position(), epoch))
+	answer, err := sendWithTimeout(ctx, conn, f.fetchRequest(f.replica.position(), epoch))
 	if err != nil {
 		return err
 	}
-	p, err := partitionOf(answer)
+	p, err := onlyFetchedPartition(answer)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (f *logFollower) readSnapshot(ctx context.Context, conn Conn, end position,
 		return fatalError{err}
 	}
 	for at, size := int64(0), int64(1); at < size; {
-		answer, err := request(ctx, conn, f.snapshotRequest(end, epoch, at))
+		answer, err := sendWithTimeout(ctx, conn, f.snapshotRequest(end, epoch, at))
 		if err != nil {
 			return err
 		}
@@ -204,8 +204,8 @@ func (f *logFollower) readSnapshot(ctx context.Context, conn Conn, end position,
 
 var errAnswer = errors.New("the controller's response does not match the request")
 
-// request sends one of the follower's requests, with a timeout in case the controller does not answer.
-func request(ctx context.Context, conn Conn, r kmsg.Request) (kmsg.Response, error) {
+// sendWithTimeout sends one of the follower's requests, with a timeout in case the controller does not answer.
+func sendWithTimeout(ctx context.Context, conn Conn, r kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchWait+fetchTimeout)
 	defer cancel()
 	return conn.Request(ctx, r)
@@ -245,8 +245,8 @@ func (s *Store) snapshotRequest(end position, epoch int32, at int64) *kmsg.Fetch
 	return r
 }
 
-// partitionOf returns the only partition of an answer to Fetch.
-func partitionOf(answer kmsg.Response) (*kmsg.FetchResponseTopicPartition, error) {
+// onlyFetchedPartition returns the only partition of an answer to Fetch.
+func onlyFetchedPartition(answer kmsg.Response) (*kmsg.FetchResponseTopicPartition, error) {
 	r := answer.(*kmsg.FetchResponse)
 	if code := protocol.ErrorCode(r.ErrorCode); code != protocol.None {
 		err := fmt.Errorf("fetch the metadata log: %w", code)

@@ -36,9 +36,9 @@ func (q *controllerTracker) awaitController(ctx context.Context, active bool) er
 	}
 }
 
-// whileActive returns a context that also ends when no controller is active. It is for questions that this broker can answer
+// contextWhileActive returns a context that also ends when no controller is active. It is for questions that this broker can answer
 // from its own image, so that operators can look at a cluster whose controllers are down.
-func (q *controllerTracker) whileActive(ctx context.Context) (context.Context, context.CancelFunc) {
+func (q *controllerTracker) contextWhileActive(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		q.awaitController(ctx, false)

@@ -46,8 +46,8 @@ func newQuorum(seeds []string, dial func(ctx context.Context, address string) (C
 	return &controllerTracker{dial: dial, addresses: seeds, seeds: len(seeds), leaderID: -1, changed: make(chan struct{}), busy: map[Conn]struct{}{}}
 }
 
-// next returns the address of the controller to follow, or the next one to try.
-func (q *controllerTracker) next() string {
+// nextAddress returns the address of the controller to follow, or the next one to try.
+func (q *controllerTracker) nextAddress() string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.active != "" {
@@ -159,7 +159,7 @@ func (q *controllerTracker) connect(ctx context.Context) (Conn, error) {
 		}
 		q.mu.Unlock()
 		if address != "" {
-			c, err := q.dialUntil(ctx, changed, address)
+			c, err := q.dialUntilControllerChanges(ctx, changed, address)
 			if err == nil && q.registerConn(c, address) {
 				return c, nil
 			}
@@ -180,9 +180,9 @@ func (q *controllerTracker) connect(ctx context.Context) (Conn, error) {
 	}
 }
 
-// dialUntil connects to a controller. It gives up when the channel is closed, which means that the active controller has
+// dialUntilControllerChanges connects to a controller. It gives up when the channel is closed, which means that the active controller has
 // changed.
-func (q *controllerTracker) dialUntil(ctx context.Context, changed <-chan struct{}, address string) (Conn, error) {
+func (q *controllerTracker) dialUntilControllerChanges(ctx context.Context, changed <-chan struct{}, address string) (Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -259,7 +259,7 @@ func (q *controllerTracker) askController(ctx context.Context, r kmsg.Request) (
 			return nil, mayRepeat, err
 		}
 		q.release(c, err != nil)
-		if err == nil && !isInactive(answer) {
+		if err == nil && !isNotControllerResponse(answer) {
 			return answer, mayRepeat, nil
 		}
 		if err != nil {
@@ -273,9 +273,9 @@ func (q *controllerTracker) askController(ctx context.Context, r kmsg.Request) (
 	}
 }
 
-// isInactive reports whether an answer says that the controller is not the active one. A controller that loses its
+// isNotControllerResponse reports whether an answer says that the controller is not the active one. A controller that loses its
 // leadership returns this error for all requests that it has not finished.
-func isInactive(answer kmsg.Response) bool {
+func isNotControllerResponse(answer kmsg.Response) bool {
 	const code = int16(protocol.ErrNotController)
 	switch r := answer.(type) {
 	case *kmsg.EnvelopeResponse:

@@ -137,7 +137,7 @@ func (r *replica) applyCommitted(highWatermark int64, leaderID int32) (delta *me
 			b = newBuilder(r.image, r.features)
 		}
 		batch := &r.held[count]
-		if err := r.read(batch, r.start.offset, b); err != nil {
+		if err := r.applyBatch(batch, r.start.offset, b); err != nil {
 			return nil, err
 		}
 		r.start = batch.end()
@@ -163,14 +163,14 @@ func (r *replica) applyCommitted(highWatermark int64, leaderID int32) (delta *me
 	return delta, err
 }
 
-// read applies the records of a batch, starting at the given offset.
-func (r *replica) read(batch *heldBatch, from int64, b *imageBuilder) error {
+// applyBatch applies the records of a batch, starting at the given offset.
+func (r *replica) applyBatch(batch *heldBatch, from int64, b *imageBuilder) error {
 	return protocol.WalkRecords(batch.bytes, &batch.header, &r.buf, func(record *protocol.Record) error {
 		if record.Offset < from {
 			return nil
 		}
 		if batch.header.IsControl() {
-			return r.readControl(record)
+			return r.applyVotersRecord(record)
 		}
 		if err := r.reader.Read(record.Value, b.apply); err != nil {
 			return fmt.Errorf("offset %d of the metadata log: %w", record.Offset, err)
@@ -179,8 +179,8 @@ func (r *replica) read(batch *heldBatch, from int64, b *imageBuilder) error {
 	})
 }
 
-// readControl extracts the voters from a voters control record. Other control records are ignored.
-func (r *replica) readControl(record *protocol.Record) error {
+// applyVotersRecord extracts the voters from a voters control record. Other control records are ignored.
+func (r *replica) applyVotersRecord(record *protocol.Record) error {
 	kind, err := protocol.ParseControlType(record.Key)
 	if err == nil && kind == protocol.ControlKRaftVoters {
 		r.voters, err = kraftlog.DecodeVoters(record.Value)
@@ -188,26 +188,26 @@ func (r *replica) readControl(record *protocol.Record) error {
 	return err
 }
 
-// snapshot reads a snapshot, which replaces the whole state of the replica. The snapshot arrives in parts that may end in
+// snapshotLoader reads a snapshot, which replaces the whole state of the replica. The snapshot arrives in parts that may end in
 // the middle of a batch.
-type snapshot struct {
+type snapshotLoader struct {
 	replica *replica // the replica being built
 	builder *imageBuilder
 	rest    []byte // an incomplete batch left over from the last part
 }
 
 // beginSnapshot starts to read the snapshot that ends at the given position. It does not modify r.
-func (r *replica) beginSnapshot(end position) (*snapshot, error) {
+func (r *replica) beginSnapshot(end position) (*snapshotLoader, error) {
 	next, err := newReplica(r.image.ClusterID(), r.features)
 	if err != nil {
 		return nil, err
 	}
 	next.start, next.applied = end, end.offset-1
-	return &snapshot{replica: next, builder: newBuilder(next.image, r.features)}, nil
+	return &snapshotLoader{replica: next, builder: newBuilder(next.image, r.features)}, nil
 }
 
 // add processes the next part of the snapshot.
-func (s *snapshot) add(part []byte) error {
+func (s *snapshotLoader) add(part []byte) error {
 	s.rest = append(s.rest, part...)
 	rest := s.rest
 	for {
@@ -219,7 +219,7 @@ func (s *snapshot) add(part []byte) error {
 			s.rest = append([]byte(nil), rest...)
 			return nil
 		}
-		if err := s.replica.read(&batch, 0, s.builder); err != nil {
+		if err := s.replica.applyBatch(&batch, 0, s.builder); err != nil {
 			return fmt.Errorf("snapshot of the metadata: %w", err)
 		}
 		rest = after
@@ -227,7 +227,7 @@ func (s *snapshot) add(part []byte) error {
 }
 
 // finish returns the replica at the end of the snapshot.
-func (s *snapshot) finish(leaderID int32) (*replica, error) {
+func (s *snapshotLoader) finish(leaderID int32) (*replica, error) {
 	if len(s.rest) > 0 || s.replica.reader.InTransaction() {
 		return nil, fmt.Errorf("%w: a snapshot of the metadata ends within a batch or a transaction", kraftlog.ErrCorrupt)
 	}

@@ -55,7 +55,7 @@ type Store struct {
 	cancel         context.CancelFunc
 	wg             sync.WaitGroup
 
-	warned atomic.Int64 // time of the last error from reportFailures, in Unix milliseconds
+	warned atomic.Int64 // time of the last error from reportFailedReplicas, in Unix milliseconds
 
 	// Written by the goroutine that follows the log.
 	fetchesAt  atomic.Pointer[position]         // position at which the next fetch starts
@@ -165,7 +165,7 @@ func (s *Store) catchUp(ctx context.Context) error {
 		if err != nil {
 			return commandError(err)
 		}
-		p, err := partitionOf(answer)
+		p, err := onlyFetchedPartition(answer)
 		if err != nil {
 			return err
 		}
@@ -192,7 +192,7 @@ func (s *Store) runCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Res
 	if client, ok := metadata.ClientOf(ctx); ok {
 		r = forwardedRequest{r, client}
 	}
-	answer, mayRepeat, err = s.ownCommand(ctx, r)
+	answer, mayRepeat, err = s.runBrokerCommand(ctx, r)
 	if refused, ok := answer.(*kmsg.EnvelopeResponse); ok {
 		return nil, mayRepeat, envelopeError(refused)
 	}
@@ -215,8 +215,8 @@ func (s *Store) acquireSlot(ctx context.Context, from limit.Client) (_ context.C
 	return ctx, func() { free(); cancel() }, nil
 }
 
-// refresh is like catchUp, but for a client command: it first waits for a slot.
-func (s *Store) refresh(ctx context.Context) error {
+// catchUpForClient is like catchUp, but for a client command: it first waits for a slot.
+func (s *Store) catchUpForClient(ctx context.Context) error {
 	ctx, done, err := s.acquireSlot(ctx, senderOf(ctx, readers))
 	if err != nil {
 		return err
@@ -225,8 +225,8 @@ func (s *Store) refresh(ctx context.Context) error {
 	return s.catchUp(ctx)
 }
 
-// ownCommand is like runCommand, but for the broker's own requests. It needs no slot, so clients cannot delay it.
-func (s *Store) ownCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
+// runBrokerCommand is like runCommand, but for the broker's own requests. It needs no slot, so clients cannot delay it.
+func (s *Store) runBrokerCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
 	answer, mayRepeat, err = s.quorum.askController(ctx, r)
 	if err != nil {
 		return nil, mayRepeat, commandError(err)
@@ -234,8 +234,8 @@ func (s *Store) ownCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Res
 	return answer, mayRepeat, s.catchUp(ctx)
 }
 
-// timeoutOf returns how long the controller may work on a command, in milliseconds.
-func timeoutOf(ctx context.Context) int32 {
+// commandTimeoutMs returns how long the controller may work on a command, in milliseconds.
+func commandTimeoutMs(ctx context.Context) int32 {
 	if deadline, ok := ctx.Deadline(); ok {
 		return int32(min(max(time.Until(deadline).Milliseconds(), 1), math.MaxInt32))
 	}

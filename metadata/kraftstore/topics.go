@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// inOrder returns the distinct names of the items in the order that metadata.Store promises for results: first the names
+// namesInResultOrder returns the distinct names of the items in the order that metadata.Store promises for results: first the names
 // that occur once, then the duplicated names.
-func inOrder[T any](items []T, name func(*T) string) []string {
+func namesInResultOrder[T any](items []T, name func(*T) string) []string {
 	count := map[string]int{}
 	for i := range items {
 		count[name(&items[i])]++
@@ -37,7 +37,7 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 	for i := range in.Topics {
 		named[in.Topics[i].Name]++
 	}
-	names := inOrder(in.Topics, func(t *metadata.NewTopic) string { return t.Name })
+	names := namesInResultOrder(in.Topics, func(t *metadata.NewTopic) string { return t.Name })
 	in.Topics = slices.DeleteFunc(slices.Clone(in.Topics), func(t metadata.NewTopic) bool { return named[t.Name] > 1 })
 	results, err := s.createTopics(ctx, in)
 	if err != nil {
@@ -57,7 +57,7 @@ func (s *Store) createTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 		return nil, nil
 	}
 	r := kmsg.NewPtrCreateTopicsRequest()
-	r.Version, r.TimeoutMillis, r.ValidateOnly = r.MaxVersion(), timeoutOf(ctx), in.ValidateOnly
+	r.Version, r.TimeoutMillis, r.ValidateOnly = r.MaxVersion(), commandTimeoutMs(ctx), in.ValidateOnly
 	for _, t := range in.Topics {
 		topic := kmsg.NewCreateTopicsRequestTopic()
 		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = t.Name, t.Partitions, t.ReplicationFactor
@@ -130,7 +130,7 @@ func (s *Store) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) ([]m
 		return nil, nil
 	}
 	r := kmsg.NewPtrDeleteTopicsRequest()
-	r.Version, r.TimeoutMillis = r.MaxVersion(), timeoutOf(ctx)
+	r.Version, r.TimeoutMillis = r.MaxVersion(), commandTimeoutMs(ctx)
 	before := s.Image()
 	for _, ref := range refs {
 		topic := kmsg.NewDeleteTopicsRequestTopic()
@@ -190,7 +190,7 @@ func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitio
 		return nil, nil
 	}
 	r := kmsg.NewPtrCreatePartitionsRequest()
-	r.Version, r.TimeoutMillis, r.ValidateOnly = r.MaxVersion(), timeoutOf(ctx), in.ValidateOnly
+	r.Version, r.TimeoutMillis, r.ValidateOnly = r.MaxVersion(), commandTimeoutMs(ctx), in.ValidateOnly
 	wanted := map[string]int32{}
 	for _, t := range in.Topics {
 		topic := kmsg.NewCreatePartitionsRequestTopic()
@@ -219,7 +219,7 @@ func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitio
 		}
 	}
 	var results []metadata.TopicResult
-	for _, name := range inOrder(in.Topics, func(t *metadata.NewPartitions) string { return t.Topic }) {
+	for _, name := range namesInResultOrder(in.Topics, func(t *metadata.NewPartitions) string { return t.Topic }) {
 		err, answered := errs[name]
 		if !answered {
 			err = protocol.ErrUnknownServerError
@@ -229,8 +229,8 @@ func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitio
 	return results, nil
 }
 
-// byTopic groups partitions by topic. Topics are in order of first appearance.
-func byTopic(partitions []protocol.TopicPartition) (topics []string, numbers map[string][]int32) {
+// groupByTopic groups partitions by topic. Topics are in order of first appearance.
+func groupByTopic(partitions []protocol.TopicPartition) (topics []string, numbers map[string][]int32) {
 	numbers = map[string][]int32{}
 	for _, p := range partitions {
 		if numbers[p.Topic] == nil {
@@ -244,10 +244,10 @@ func byTopic(partitions []protocol.TopicPartition) (topics []string, numbers map
 // ElectLeaders implements metadata.Store.
 func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]metadata.PartitionResult, error) {
 	r := kmsg.NewPtrElectLeadersRequest()
-	r.Version, r.TimeoutMillis, r.ElectionType = r.MaxVersion(), timeoutOf(ctx), int8(in.Type)
+	r.Version, r.TimeoutMillis, r.ElectionType = r.MaxVersion(), commandTimeoutMs(ctx), int8(in.Type)
 	if !in.All {
 		r.Topics = []kmsg.ElectLeadersRequestTopic{}
-		topics, numbers := byTopic(in.Partitions)
+		topics, numbers := groupByTopic(in.Partitions)
 		for _, name := range topics {
 			r.Topics = append(r.Topics, kmsg.ElectLeadersRequestTopic{Topic: name, Partitions: numbers[name]})
 		}
@@ -289,7 +289,7 @@ func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]m
 // AlterPartitionReassignments implements metadata.Store.
 func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.AlterReassignments) ([]metadata.PartitionResult, error) {
 	r := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	r.Version, r.TimeoutMillis, r.AllowReplicationFactorChange = r.MaxVersion(), timeoutOf(ctx), !in.KeepReplicationFactor
+	r.Version, r.TimeoutMillis, r.AllowReplicationFactorChange = r.MaxVersion(), commandTimeoutMs(ctx), !in.KeepReplicationFactor
 	at := map[string]int{}
 	before := s.Image()
 	for _, a := range in.Reassignments {
@@ -334,9 +334,9 @@ func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.Alt
 
 // ListPartitionReassignments implements metadata.Store. Without an active controller, it answers from the last image.
 func (s *Store) ListPartitionReassignments(ctx context.Context, partitions []protocol.TopicPartition) ([]metadata.ReassignmentState, error) {
-	active, cancel := s.quorum.whileActive(ctx)
+	active, cancel := s.quorum.contextWhileActive(ctx)
 	defer cancel()
-	if err := s.refresh(active); err != nil && (ctx.Err() != nil || active.Err() == nil && s.quorum.isActive()) {
+	if err := s.catchUpForClient(active); err != nil && (ctx.Err() != nil || active.Err() == nil && s.quorum.isActive()) {
 		return nil, err
 	}
 	return controller.ListPartitionReassignments(s.Image(), partitions), nil
@@ -367,7 +367,7 @@ func (s *Store) AlterPartition(ctx context.Context, in metadata.AlterPartition) 
 		}
 		r.Topics[i].Partitions = append(r.Topics[i].Partitions, p)
 	}
-	answer, _, err := s.ownCommand(ctx, r)
+	answer, _, err := s.runBrokerCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -434,7 +434,7 @@ func (s *Store) AssignReplicasToDirs(ctx context.Context, in metadata.AssignRepl
 		}
 		dir.Topics[t].Partitions = append(dir.Topics[t].Partitions, kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{Partition: a.Partition})
 	}
-	answer, _, err := s.ownCommand(ctx, r)
+	answer, _, err := s.runBrokerCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}

@@ -33,19 +33,19 @@ type applyTracker struct {
 
 	mu      sync.Mutex
 	newest  committedEntry // the last entry passed to applyTracker.announceCommit
-	members map[raft.ServerID]*member
+	members map[raft.ServerID]*nodeProgress
 	changed chan struct{} // closed and replaced when a member makes progress
 }
 
-type member struct {
+type nodeProgress struct {
 	newest committedEntry // the newest entry that the node must be notified of
 	served uint64
-	busy   bool // a goroutine is running keepTelling for this node
+	busy   bool // a goroutine is running notifyUntilServed for this node
 	slow   bool // responses do not wait for this node
 }
 
 func newApplyTracker(s *Store) *applyTracker {
-	return &applyTracker{store: s, members: map[raft.ServerID]*member{}, changed: make(chan struct{})}
+	return &applyTracker{store: s, members: map[raft.ServerID]*nodeProgress{}, changed: make(chan struct{})}
 }
 
 // otherServers returns all servers except this one.
@@ -69,7 +69,7 @@ func (a *applyTracker) announceCommit(c committedEntry) {
 		a.mu.Lock()
 		m := a.members[server.ID]
 		if m == nil {
-			m = &member{}
+			m = &nodeProgress{}
 			a.members[server.ID] = m
 		}
 		if m.newest.index < c.index {
@@ -79,7 +79,7 @@ func (a *applyTracker) announceCommit(c committedEntry) {
 		m.busy = true
 		a.mu.Unlock()
 		if start {
-			a.store.wg.Go(func() { a.keepTelling(server, m) })
+			a.store.wg.Go(func() { a.notifyUntilServed(server, m) })
 		}
 	}
 }
@@ -95,7 +95,7 @@ func (a *applyTracker) announceToNewNode(id raft.ServerID) {
 	}
 }
 
-func (a *applyTracker) keepTelling(server raft.Server, m *member) {
+func (a *applyTracker) notifyUntilServed(server raft.Server, m *nodeProgress) {
 	for {
 		a.mu.Lock()
 		c := m.newest
@@ -105,7 +105,7 @@ func (a *applyTracker) keepTelling(server raft.Server, m *member) {
 			return
 		}
 		a.mu.Unlock()
-		version, err := a.store.tellOne(server, c)
+		version, err := a.store.notifyCommitAndWait(server, c)
 		a.mu.Lock()
 		if err != nil {
 			m.busy, m.slow = false, true // retried when the next entry is committed
@@ -124,13 +124,13 @@ func (a *applyTracker) reportVersions(c *decider) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id, m := range a.members {
-		node, _ := nodeOf(id)
+		node, _ := parseServerID(id)
 		c.NoteServedVersion(node, int64(m.served))
 	}
 }
 
-// wait returns when every live broker serves the version, or after applyTimeout.
-func (a *applyTracker) wait(version uint64) {
+// waitUntilAllServe returns when every live broker serves the version, or after applyTimeout.
+func (a *applyTracker) waitUntilAllServe(version uint64) {
 	others := a.store.otherServers()
 	if len(others) == 0 {
 		return
@@ -139,10 +139,10 @@ func (a *applyTracker) wait(version uint64) {
 	defer patience.Stop()
 	for {
 		a.mu.Lock()
-		var late []*member
+		var late []*nodeProgress
 		image := a.store.Image()
 		for _, server := range others {
-			node, _ := nodeOf(server.ID)
+			node, _ := parseServerID(server.ID)
 			if m := a.members[server.ID]; m != nil && !m.slow && m.served < version && image.IsAlive(node) {
 				late = append(late, m)
 			}
@@ -167,8 +167,8 @@ func (a *applyTracker) wait(version uint64) {
 	}
 }
 
-// tellOne notifies a node that an entry is committed, and waits until the node has applied it.
-func (s *Store) tellOne(server raft.Server, c committedEntry) (version uint64, err error) {
+// notifyCommitAndWait notifies a node that an entry is committed, and waits until the node has applied it.
+func (s *Store) notifyCommitAndWait(server raft.Server, c committedEntry) (version uint64, err error) {
 	// This is the message that Raft's leader would send anyway. The entry is committed and belongs to a term in which this
 	// node led, so the message stays valid even if the leader changes. A follower that lacks the entry rejects it.
 	self := s.network.EncodePeer(s.serverID(), s.network.LocalAddr())
@@ -191,11 +191,11 @@ func (s *Store) tellOne(server raft.Server, c committedEntry) (version uint64, e
 	return uint64(reply.Version), reply.Err
 }
 
-// serveVersion replies once this node serves the requested image version or a later one.
-func serveVersion(ctx context.Context, s *Store, _ string, body []byte) ([]byte, error) {
+// serveWaitForVersion replies once this node serves the requested image version or a later one.
+func serveWaitForVersion(ctx context.Context, s *Store, _ string, body []byte) ([]byte, error) {
 	var version int64
 	if err := decodeValue(body, &version); err != nil {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "%v", err)
 	}
-	return nil, s.machine.waitFor(ctx, version)
+	return nil, s.machine.waitForVersion(ctx, version)
 }

@@ -270,10 +270,10 @@ func (s *Store) decideBatch(first *request) {
 	var version uint64
 	if b.count > 0 {
 		if version, err = s.proposeEncoded(b.base, b.count, b.encoded); err == nil {
-			s.reportPresence(b.base, s.Image())
+			s.logFencingChanges(b.base, s.Image())
 		}
 	}
-	s.keepScratch(b.encoded)
+	s.recycleEncodeBuffer(b.encoded)
 	// The entry is applied on this node, or has failed. Commands that wait for the other brokers do so in another goroutine,
 	// so that a slow broker does not delay the next batch.
 	var waiting []*request
@@ -289,7 +289,7 @@ func (s *Store) decideBatch(first *request) {
 	}
 	if waiting != nil {
 		s.answering.Go(func() {
-			s.tracker.wait(version)
+			s.tracker.waitUntilAllServe(version)
 			for _, r := range waiting {
 				r.finish(r.err)
 			}
@@ -335,8 +335,8 @@ func (s *Store) decideOne(b *commandBatch, r *request) {
 	b.count += len(records)
 }
 
-// keepScratch keeps a buffer for the next records to be encoded, unless it has become large.
-func (s *Store) keepScratch(buffer []byte) {
+// recycleEncodeBuffer keeps a buffer for the next records to be encoded, unless it has become large.
+func (s *Store) recycleEncodeBuffer(buffer []byte) {
 	if s.scratch = buffer; cap(buffer) > 1<<20 {
 		s.scratch = nil
 	}
@@ -348,7 +348,7 @@ func (s *Store) propose(base *metadata.Image, records []metadata.Record) error {
 	for _, r := range records {
 		encoded = metadata.AppendRecord(encoded, r)
 	}
-	s.keepScratch(encoded)
+	s.recycleEncodeBuffer(encoded)
 	_, err := s.proposeEncoded(base, len(records), encoded)
 	return err
 }
@@ -416,32 +416,32 @@ func (s *Store) tick(balance bool) (more bool) {
 	if !s.leading || s.machine.err() != nil {
 		return false
 	}
-	for s.proposeOwn(s.controller.FenceStale(s.Image())) {
+	for s.proposeWithoutCommand(s.controller.FenceStale(s.Image())) {
 		// Fence one broker at a time, until no expired session is left.
 	}
 	if !balance {
 		return false
 	}
 	records, more := s.controller.ElectUnclean(s.Image())
-	s.proposeOwn(records)
+	s.proposeWithoutCommand(records)
 	if !s.opts.NoRebalance {
 		records, moreToBalance := s.controller.BalanceLeaders(s.Image())
-		s.proposeOwn(records)
+		s.proposeWithoutCommand(records)
 		more = more || moreToBalance
 	}
 	return more
 }
 
-// proposeOwn proposes records that the controller decided by itself, without a command. It reports whether they were
+// proposeWithoutCommand proposes records that the controller decided by itself, without a command. It reports whether they were
 // applied.
-func (s *Store) proposeOwn(records []metadata.Record) bool {
+func (s *Store) proposeWithoutCommand(records []metadata.Record) bool {
 	if len(records) == 0 || !s.leading {
 		return false
 	}
 	began, before := s.now(), s.Image()
 	err := s.propose(before, records)
 	if err == nil {
-		s.reportPresence(before, s.Image())
+		s.logFencingChanges(before, s.Image())
 	}
 	s.renewSessionsAfterPause(s.now().Sub(began))
 	return err == nil

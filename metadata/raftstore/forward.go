@@ -74,7 +74,7 @@ func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (o
 	if err != nil {
 		return out, protocol.ErrRequestTimedOut // the command may have been applied
 	}
-	if err := s.machine.waitFor(ctx, reply.Version); err != nil {
+	if err := s.machine.waitForVersion(ctx, reply.Version); err != nil {
 		return out, err
 	}
 	if reply.Err != nil {
@@ -137,7 +137,7 @@ const (
 type rpcHandler func(ctx context.Context, s *Store, from string, body []byte) ([]byte, error)
 
 var procedures = func() map[procedureNumber]rpcHandler {
-	all := map[procedureNumber]rpcHandler{joinProcedure: serveJoin, serveProcedure: serveVersion, quorumProcedure: serveQuorum, removeProcedure: serveRemove}
+	all := map[procedureNumber]rpcHandler{joinProcedure: serveJoin, serveProcedure: serveWaitForVersion, quorumProcedure: serveQuorum, removeProcedure: serveRemove}
 	for _, c := range []interface {
 		procedure() (procedureNumber, rpcHandler)
 	}{

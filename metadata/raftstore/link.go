@@ -220,14 +220,14 @@ func (l *nodeConnections) serveIncoming(conn net.Conn) {
 		if err := readMessage(in, maxFrameBytes, &c); err != nil {
 			return
 		}
-		if !l.serveOne(conn, h.From, c) {
+		if !l.serveOneCall(conn, h.From, c) {
 			return
 		}
 	}
 }
 
-// serveOne carries out a call and answers it. It returns false if the connection cannot be used for further calls.
-func (l *nodeConnections) serveOne(conn net.Conn, from string, c callFrame) bool {
+// serveOneCall carries out a call and answers it. It returns false if the connection cannot be used for further calls.
+func (l *nodeConnections) serveOneCall(conn net.Conn, from string, c callFrame) bool {
 	l.mu.Lock()
 	if l.ended {
 		l.mu.Unlock()
@@ -251,8 +251,8 @@ func (l *nodeConnections) dial(ctx context.Context, kind uint8, to raft.ServerAd
 	name, hostPort := splitAddress(to)
 	addresses := l.addresses(name, hostPort)
 	for i, address := range addresses {
-		if conn, w, err = l.dialInTime(ctx, len(addresses)-i, kind, name, address); err != nil && w.Err != nil && l.learn(w) {
-			conn, w, err = l.dialInTime(ctx, len(addresses)-i, kind, name, address)
+		if conn, w, err = l.dialWithDeadlineShare(ctx, len(addresses)-i, kind, name, address); err != nil && w.Err != nil && l.learn(w) {
+			conn, w, err = l.dialWithDeadlineShare(ctx, len(addresses)-i, kind, name, address)
 		}
 		if err == nil {
 			l.noteAddress(name, w.Name, address)
@@ -295,9 +295,9 @@ func (l *nodeConnections) noteAddress(asked, name, address string) {
 	}
 }
 
-// dialInTime is like dialOnce, but if several addresses remain to be tried (shares > 1), it uses only an equal share of
+// dialWithDeadlineShare is like dialOnce, but if several addresses remain to be tried (shares > 1), it uses only an equal share of
 // the time until ctx's deadline.
-func (l *nodeConnections) dialInTime(ctx context.Context, shares int, kind uint8, name, hostPort string) (net.Conn, helloResponse, error) {
+func (l *nodeConnections) dialWithDeadlineShare(ctx context.Context, shares int, kind uint8, name, hostPort string) (net.Conn, helloResponse, error) {
 	if deadline, ok := ctx.Deadline(); ok && shares > 1 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(shares))
@@ -339,7 +339,7 @@ func (l *nodeConnections) dialOnce(ctx context.Context, kind uint8, name, hostPo
 		return nil, w, err
 	}
 	conn.SetDeadline(time.Time{})
-	return l.rights.watch(w.Name, conn), w, nil
+	return l.rights.trackOutgoing(w.Name, conn), w, nil
 }
 
 // callFrame asks the other node to carry out a procedure. One call is under way on a
@@ -403,7 +403,7 @@ func (l *nodeConnections) idleOrNewConn(ctx context.Context, to raft.ServerAddre
 		l.idle[string(to)] = conns[:len(conns)-1]
 		l.mu.Unlock()
 		session, ok := c.Conn.(interface{ Expiring() bool })
-		if !(ok && session.Expiring()) && c.isQuiet() {
+		if !(ok && session.Expiring()) && c.isReusable() {
 			return c, nil
 		}
 		c.Close()
@@ -417,8 +417,8 @@ func (l *nodeConnections) idleOrNewConn(ctx context.Context, to raft.ServerAddre
 	return &callConn{conn, bufio.NewReader(conn)}, nil
 }
 
-// isQuiet reports whether an idle connection can be used: the other end has neither closed it nor sent anything.
-func (c *callConn) isQuiet() bool {
+// isReusable reports whether an idle connection can be used: the other end has neither closed it nor sent anything.
+func (c *callConn) isReusable() bool {
 	c.SetReadDeadline(time.Now().Add(50 * time.Microsecond))
 	_, err := c.in.Peek(1)
 	var timeout net.Error
@@ -510,8 +510,8 @@ func (s *Store) checkHello(h hello) error {
 	switch {
 	case h.Version != linkVersion:
 		return protocol.Errorf(protocol.ErrUnsupportedVersion, "Node %s uses version %d of the inter-node protocol, but node %s uses version %d.", h.From, h.Version, us.Name, linkVersion)
-	case h.ClusterID != "" && us.ClusterID != "" && h.ClusterID != us.ClusterID && (us.InCluster || clusterOf(h.ClusterID) != clusterOf(us.ClusterID)):
-		if clusterOf(h.ClusterID) == clusterOf(us.ClusterID) {
+	case h.ClusterID != "" && us.ClusterID != "" && h.ClusterID != us.ClusterID && (us.InCluster || stripRecoverySuffix(h.ClusterID) != stripRecoverySuffix(us.ClusterID)):
+		if stripRecoverySuffix(h.ClusterID) == stripRecoverySuffix(us.ClusterID) {
 			return protocol.Errorf(protocol.ErrInconsistentClusterID, "The metadata was recovered on another node, and node %s or node %s still has its own. "+
 				"Stop that one and run `barnabas cluster recover --rejoin` there.", h.From, us.Name)
 		}

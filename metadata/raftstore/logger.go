@@ -24,7 +24,7 @@ type raftLogger struct {
 
 // ordinary lists Raft warnings that are logged at debug level, because they are normal in every cluster. For example, a node
 // learns of an entry before it has received it, or joins with an empty log. Elections that keep failing are logged by
-// reportWaiting, with the reason.
+// logWhyNotJoined, with the reason.
 var ordinary = map[string]bool{
 	"Election timeout reached, restarting election": true,
 	"failed to get previous log":                    true,

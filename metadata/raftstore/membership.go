@@ -43,7 +43,7 @@ func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
 	}
 	var logged time.Time
 	for {
-		voters, missing, err := s.askVoters(ctx)
+		voters, missing, err := s.probeVotersForCluster(ctx)
 		if err != nil || missing == nil {
 			return voters, err
 		}
@@ -59,9 +59,9 @@ func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
 	}
 }
 
-// askVoters asks every configured voter once whether it already belongs to a cluster. It returns the voters if this node has
+// probeVotersForCluster asks every configured voter once whether it already belongs to a cluster. It returns the voters if this node has
 // to create the cluster. The result missing describes the voters that did not answer.
-func (s *Store) askVoters(ctx context.Context) (voters []raft.Server, missing []string, err error) {
+func (s *Store) probeVotersForCluster(ctx context.Context) (voters []raft.Server, missing []string, err error) {
 	self := raft.Server{Suffrage: raft.Voter, ID: s.serverID(), Address: s.transport.LocalAddr()}
 	voters = []raft.Server{self}
 	named := false // this node is one of the voters
@@ -77,7 +77,7 @@ func (s *Store) askVoters(ctx context.Context) (voters []raft.Server, missing []
 		case errors.As(err, &refused):
 			return nil, nil, refused
 		case err != nil:
-			missing = append(missing, missingVoter(v, err))
+			missing = append(missing, describeMissingVoter(v, err))
 			continue
 		case w.InCluster:
 			return nil, nil, nil
@@ -85,7 +85,7 @@ func (s *Store) askVoters(ctx context.Context) (voters []raft.Server, missing []
 			named = true // this node is listed under another address
 			continue
 		}
-		node, _ := nodeOf(raft.ServerID(w.Name))
+		node, _ := parseServerID(raft.ServerID(w.Name))
 		if v.NodeID >= 0 && node != v.NodeID || node == s.opts.NodeID {
 			return nil, nil, fmt.Errorf("the node at %s has id %d, which is not what the configuration says", v.Address, node)
 		}
@@ -103,7 +103,7 @@ func (s *Store) askVoters(ctx context.Context) (voters []raft.Server, missing []
 
 // configuredAddress returns the address that the configuration has for the node with this name in Raft, empty if none.
 func (s *Store) configuredAddress(name string) string {
-	node, _ := nodeOf(raft.ServerID(name))
+	node, _ := parseServerID(raft.ServerID(name))
 	for _, v := range s.opts.Voters {
 		if v.NodeID == node && node >= 0 {
 			return v.Address
@@ -150,8 +150,8 @@ func (s *Store) selfDescription() helloResponse {
 // in the recovered copy.
 const recoveryMark = "/"
 
-// clusterOf strips the recovery suffix from a cluster id.
-func clusterOf(id string) string {
+// stripRecoverySuffix strips the recovery suffix from a cluster id.
+func stripRecoverySuffix(id string) string {
 	id, _, _ = strings.Cut(id, recoveryMark)
 	return id
 }
@@ -160,7 +160,7 @@ func clusterOf(id string) string {
 // hello that the node sends, in which case a retry may succeed.
 func (s *Store) adoptRecoveryID(other helloResponse) bool {
 	us := s.selfDescription()
-	if us.InCluster || us.ClusterID == other.ClusterID || clusterOf(us.ClusterID) != clusterOf(other.ClusterID) {
+	if us.InCluster || us.ClusterID == other.ClusterID || stripRecoverySuffix(us.ClusterID) != stripRecoverySuffix(other.ClusterID) {
 		return false
 	}
 	s.told.Store(&other.ClusterID)
@@ -302,14 +302,14 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 	s.admitting.Lock()
 	defer s.admitting.Unlock()
 	id := raft.ServerID(r.Name)
-	node, _ := nodeOf(id)
+	node, _ := parseServerID(id)
 	if node < 0 || r.Address == "" && r.Votes {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "%q at %q is not a valid node.", r.Name, r.Address)
 	}
 	address := nodeAddress(id, r.Address)
 	known, voters := raft.Server{}, 0
 	for _, server := range s.servers() {
-		if other, _ := nodeOf(server.ID); other == node && server.ID != id {
+		if other, _ := parseServerID(server.ID); other == node && server.ID != id {
 			if err := s.removeOldIdentity(ctx, server, r); err != nil {
 				return err
 			}
@@ -348,7 +348,7 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 // removeOldIdentity removes a node's old identity, from before its disk was replaced, from Raft's configuration. It returns an error
 // if the old node still answers.
 func (s *Store) removeOldIdentity(ctx context.Context, old raft.Server, r joinRequest) error {
-	node, _ := nodeOf(old.ID)
+	node, _ := parseServerID(old.ID)
 	_, hostPort := splitAddress(old.Address)
 	_, err := s.sendHello(ctx, string(old.Address)) // the address includes the name, so only the old node can accept
 	if old.ID == s.serverID() || err == nil {
@@ -375,7 +375,7 @@ func (s *Store) RemoveVoter(ctx context.Context, node int32, directory protocol.
 // comes back, it joins as a new one.
 func (s *Store) removeNode(ctx context.Context, r removeNodeRequest) error {
 	if s.IsLeader() {
-		return s.remove(ctx, r)
+		return s.removeNodeAsLeader(ctx, r)
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -395,17 +395,17 @@ func serveRemove(ctx context.Context, s *Store, _ string, body []byte) ([]byte, 
 	if !s.IsLeader() {
 		return nil, protocol.ErrNotController
 	}
-	return nil, s.remove(ctx, r)
+	return nil, s.removeNodeAsLeader(ctx, r)
 }
 
-func (s *Store) remove(ctx context.Context, r removeNodeRequest) error {
+func (s *Store) removeNodeAsLeader(ctx context.Context, r removeNodeRequest) error {
 	s.admitting.Lock()
 	defer s.admitting.Unlock()
 	var names []string
 	found := false
 	for _, server := range s.servers() {
-		node, directory := nodeOf(server.ID)
-		names = append(names, replicaKey(node, directory))
+		node, directory := parseServerID(server.ID)
+		names = append(names, formatReplicaKey(node, directory))
 		if node != r.Node || !r.Directory.IsZero() && directory != r.Directory {
 			continue
 		}
@@ -422,13 +422,13 @@ func (s *Store) remove(ctx context.Context, r removeNodeRequest) error {
 		}
 	}
 	if !found {
-		return protocol.Errorf(protocol.ErrVoterNotFound, "Cannot remove voter %s from the set of voters [%s]", replicaKey(r.Node, r.Directory), strings.Join(names, ", "))
+		return protocol.Errorf(protocol.ErrVoterNotFound, "Cannot remove voter %s from the set of voters [%s]", formatReplicaKey(r.Node, r.Directory), strings.Join(names, ", "))
 	}
 	return nil
 }
 
-// replicaKey formats a voter as Apache Kafka does.
-func replicaKey(node int32, directory protocol.UUID) string {
+// formatReplicaKey formats a voter as Apache Kafka does.
+func formatReplicaKey(node int32, directory protocol.UUID) string {
 	return fmt.Sprintf("ReplicaKey(id=%d, directoryId=%s)", node, directory)
 }
 

@@ -35,7 +35,7 @@ type metaStore struct {
 
 	mu         sync.Mutex
 	files      [2]*os.File
-	end        *os.File // see noteEnd
+	end        *os.File // see recordLastIndex
 	generation uint64
 	content    metaContent
 	voteTerm   []byte // set by Raft but not written yet; see voteTermKey
@@ -87,7 +87,7 @@ func (s *metaStore) Load(dir string) (types.PersistentState, error) {
 		return types.PersistentState{}, err
 	}
 	if s.generation > 0 {
-		err := s.mendLocked(dir)
+		err := s.repairAfterCrashLocked(dir)
 		return s.content.State, err
 	}
 	if !fresh {
@@ -102,13 +102,13 @@ func (s *metaStore) Load(dir string) (types.PersistentState, error) {
 	return s.content.State, platform.SyncDir(dir)
 }
 
-// mendLocked repairs the state after a crash so that raft-wal can use the log, see mendTail and indexSegments.
-func (s *metaStore) mendLocked(dir string) error {
+// repairAfterCrashLocked repairs the state after a crash so that raft-wal can use the log, see finishSealingTail and indexSegments.
+func (s *metaStore) repairAfterCrashLocked(dir string) error {
 	state, indexed, err := indexSegments(dir, s.content.State)
 	if err != nil {
 		return err
 	}
-	state, changed, err := mendTail(dir, state, s.notedLocked())
+	state, changed, err := finishSealingTail(dir, state, s.recordedLastIndexLocked())
 	if err != nil || !changed && !indexed {
 		return err
 	}
@@ -126,18 +126,18 @@ func (s *metaStore) mendLocked(dir string) error {
 // The file is valid only for the term in which it was written, because a later term may replace entries.
 const endName = "end"
 
-// noteEnd records, for the next start, that the log has an entry with this index.
-func (s *metaStore) noteEnd(index uint64) {
+// recordLastIndex records, for the next start, that the log has an entry with this index.
+func (s *metaStore) recordLastIndex(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.end != nil {
 		// An error is harmless: it only weakens the check at the next start.
-		_, _ = s.end.WriteAt(s.endLocked(index), 0)
+		_, _ = s.end.WriteAt(s.encodeLastIndexLocked(index), 0)
 	}
 }
 
-// forgetEnd clears the recorded last index. It is called before the log is shortened on purpose.
-func (s *metaStore) forgetEnd() error {
+// clearLastIndex clears the recorded last index. It is called before the log is shortened on purpose.
+func (s *metaStore) clearLastIndex() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.end == nil {
@@ -146,7 +146,7 @@ func (s *metaStore) forgetEnd() error {
 	return errors.Join(s.end.Truncate(0), s.end.Sync())
 }
 
-func (s *metaStore) endLocked(index uint64) []byte {
+func (s *metaStore) encodeLastIndexLocked(index uint64) []byte {
 	b := binary.BigEndian.AppendUint64(nil, index)
 	return binary.BigEndian.AppendUint32(b, crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, s.content.Stable[string(currentTermKey)]))
 }
@@ -155,10 +155,10 @@ func (s *metaStore) endLocked(index uint64) []byte {
 func (s *metaStore) knownIndex() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.notedLocked()
+	return s.recordedLastIndexLocked()
 }
 
-func (s *metaStore) notedLocked() uint64 {
+func (s *metaStore) recordedLastIndexLocked() uint64 {
 	noted := uint64(0)
 	if b := s.content.Stable[string(lastIndexKey)]; len(b) == 8 {
 		noted = binary.BigEndian.Uint64(b)
@@ -167,7 +167,7 @@ func (s *metaStore) notedLocked() uint64 {
 	if _, err := s.end.ReadAt(b, 0); err != nil {
 		return noted
 	}
-	if index := binary.BigEndian.Uint64(b); bytes.Equal(b, s.endLocked(index)) {
+	if index := binary.BigEndian.Uint64(b); bytes.Equal(b, s.encodeLastIndexLocked(index)) {
 		noted = max(noted, index)
 	}
 	return noted

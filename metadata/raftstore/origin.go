@@ -42,7 +42,7 @@ func originOf(requests map[int32]requestID) *Position {
 // bootstrap creates a new cluster of the voters on this node. The other voters get it by replication.
 func (s *Store) bootstrap(config *raft.Config, snapshots raft.SnapshotStore, voters raft.Configuration) error {
 	if s.inherited != nil && s.opts.ContinuesLog {
-		return s.continueLog(snapshots, voters)
+		return s.bootstrapFromInherited(snapshots, voters)
 	}
 	logs, err := s.foundingLog()
 	if err != nil {
@@ -51,9 +51,9 @@ func (s *Store) bootstrap(config *raft.Config, snapshots raft.SnapshotStore, vot
 	return raft.BootstrapCluster(config, logs, s.log, snapshots, s.transport, voters)
 }
 
-// continueLog writes the first snapshot, with the inherited metadata and the voters. The cluster exists once the snapshot is
+// bootstrapFromInherited writes the first snapshot, with the inherited metadata and the voters. The cluster exists once the snapshot is
 // complete; isBootstrapped undoes an attempt that has written only the term.
-func (s *Store) continueLog(snapshots raft.SnapshotStore, voters raft.Configuration) error {
+func (s *Store) bootstrapFromInherited(snapshots raft.SnapshotStore, voters raft.Configuration) error {
 	origin := Position{Epoch: s.inherited.Epoch, End: s.inherited.End}
 	if origin.Epoch < 0 || origin.End < 1 {
 		return fmt.Errorf("the inherited metadata ends at offset %d of epoch %d", origin.End, origin.Epoch)
@@ -102,11 +102,11 @@ func Ask(ctx context.Context, network Network, address string, nodeID int32) (Pe
 	}
 	l := newLinks(network)
 	defer l.cancel()
-	l.greeting = func() helloResponse { return helloResponse{Name: string(nameOf(nodeID, protocol.UUID{}))} }
+	l.greeting = func() helloResponse { return helloResponse{Name: string(raftServerID(nodeID, protocol.UUID{}))} }
 	conn, w, err := l.dialOnce(ctx, callLink, "", address)
 	if err != nil {
 		return Peer{}, err
 	}
 	conn.Close()
-	return Peer{ClusterID: clusterOf(w.ClusterID), InCluster: w.InCluster, Importing: !w.InCluster && w.Inherited != nil, Origin: w.Origin}, nil
+	return Peer{ClusterID: stripRecoverySuffix(w.ClusterID), InCluster: w.InCluster, Importing: !w.InCluster && w.Inherited != nil, Origin: w.Origin}, nil
 }

@@ -9,10 +9,10 @@ import (
 // unreachableInterval is how often a node that cannot be reached is tried again.
 const unreachableInterval = 100 * time.Millisecond
 
-// patientTransport keeps Raft from backing off when a node cannot be reached. With Raft's backoff, a node that was down for
+// retryingTransport keeps Raft from backing off when a node cannot be reached. With Raft's backoff, a node that was down for
 // a few seconds would get no entries for another ten seconds after it returned. So AppendEntries retries here until it
 // reaches the node, as long as this node is the leader and the configuration still lists the follower at this address.
-type patientTransport struct {
+type retryingTransport struct {
 	*raft.NetworkTransport
 	leads func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool
 	// The function heard is called after each response, with the last index of the follower's log.
@@ -21,7 +21,7 @@ type patientTransport struct {
 }
 
 // AppendEntries implements raft.Transport.
-func (t *patientTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *retryingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	for {
 		err := t.NetworkTransport.AppendEntries(id, target, args, resp)
 		if err == nil {

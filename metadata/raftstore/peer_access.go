@@ -66,8 +66,8 @@ func (r *peerAccess) checkAllowed(name string) error {
 	return nil
 }
 
-// watch wraps and registers a connection that this node has opened, so that recheck can close it.
-func (r *peerAccess) watch(name string, conn net.Conn) net.Conn {
+// trackOutgoing wraps and registers a connection that this node has opened, so that recheck can close it.
+func (r *peerAccess) trackOutgoing(name string, conn net.Conn) net.Conn {
 	w := &outgoingConn{Conn: conn, name: name, rights: r}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -92,8 +92,8 @@ func (w *outgoingConn) Expiring() bool {
 	return ok && session.Expiring()
 }
 
-// recheck closes the connections to nodes that may no longer act for the cluster, and returns the names of these nodes.
-func (r *peerAccess) recheck() (refused map[string]error) {
+// closeUnauthorized closes the connections to nodes that may no longer act for the cluster, and returns the names of these nodes.
+func (r *peerAccess) closeUnauthorized() (refused map[string]error) {
 	r.mu.Lock()
 	names := map[string][]*outgoingConn{}
 	for w := range r.opened {
@@ -120,17 +120,17 @@ func (s *Store) Recheck() {
 	if s.links == nil {
 		return
 	}
-	for name, err := range s.links.rights.recheck() {
+	for name, err := range s.links.rights.closeUnauthorized() {
 		s.opts.Logger.Warn("A node no longer receives metadata. If it was a controller, it still counts toward the quorum: remove it from the cluster", "node", name, "err", err)
 	}
 }
 
-// showPause is the minimum time between two connections that showLogin makes to the same node. It is needed because a node
+// showPause is the minimum time between two connections that connectBackWithLogin makes to the same node. It is needed because a node
 // that has just started opens several connections at once.
 const showPause = time.Second
 
-// mayShow reports whether showLogin may connect to the named node now, which is at most once per showPause.
-func (r *peerAccess) mayShow(name string) bool {
+// mayConnectBack reports whether connectBackWithLogin may connect to the named node now, which is at most once per showPause.
+func (r *peerAccess) mayConnectBack(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.shown == nil {
@@ -144,10 +144,10 @@ func (r *peerAccess) mayShow(name string) bool {
 	return true
 }
 
-// showLogin connects back to a node that has opened a Raft connection, so that the other node learns this node's login.
-func (s *Store) showLogin(name string) {
+// connectBackWithLogin connects back to a node that has opened a Raft connection, so that the other node learns this node's login.
+func (s *Store) connectBackWithLogin(name string) {
 	node := s.running.Load()
-	if node == nil || !s.links.rights.mayShow(name) {
+	if node == nil || !s.links.rights.mayConnectBack(name) {
 		return
 	}
 	for _, server := range node.GetConfiguration().Configuration().Servers {

@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// reportPresence logs which other brokers a decision has fenced or unfenced, one line for each. The wording matters:
+// logFencingChanges logs which other brokers a decision has fenced or unfenced, one line for each. The wording matters:
 // alerts written for Apache Kafka's controller match "Fencing broker".
-func (s *Store) reportPresence(before, after *metadata.Image) {
+func (s *Store) logFencingChanges(before, after *metadata.Image) {
 	for _, b := range after.Brokers() {
 		was := before.Broker(b.ID)
 		if was == nil || was.Fenced == b.Fenced || b.ID == s.opts.NodeID {

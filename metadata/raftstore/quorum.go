@@ -44,10 +44,10 @@ func serveQuorum(_ context.Context, s *Store, _ string, _ []byte) ([]byte, error
 func (s *Store) LocalQuorum() metadata.Quorum {
 	q := metadata.Quorum{LeaderID: -1, LeaderEpoch: int32(s.raft.CurrentTerm()), HighWatermark: int64(s.raft.CommitIndex()) + 1}
 	_, leader := s.raft.LeaderWithID()
-	q.LeaderID, _ = nodeOf(leader)
+	q.LeaderID, _ = parseServerID(leader)
 	for _, server := range s.raft.GetConfiguration().Configuration().Servers {
 		replica := metadata.QuorumReplica{LogEndOffset: -1, LastFetch: -1, LastCaughtUp: -1}
-		replica.NodeID, replica.DirectoryID = nodeOf(server.ID)
+		replica.NodeID, replica.DirectoryID = parseServerID(server.ID)
 		if server.ID == s.serverID() {
 			replica.LogEndOffset = int64(s.raft.LastIndex()) + 1
 			if s.IsLeader() {
@@ -85,7 +85,7 @@ func (s *Store) ControllerAddresses() map[int32]string {
 	}
 	addresses := map[int32]string{}
 	for _, server := range s.raft.GetConfiguration().Configuration().Servers {
-		id, _ := nodeOf(server.ID)
+		id, _ := parseServerID(server.ID)
 		_, addresses[id] = splitAddress(server.Address)
 	}
 	return addresses
@@ -137,13 +137,13 @@ func (c *followerContacts) latestResponse(follower raft.ServerID) (contact, bool
 	return known, ok && c.store.IsLeader() && known.term == c.store.raft.CurrentTerm()
 }
 
-// nameOf returns the name of a node in Raft.
-func nameOf(node int32, directory protocol.UUID) raft.ServerID {
+// raftServerID returns the name of a node in Raft.
+func raftServerID(node int32, directory protocol.UUID) raft.ServerID {
 	return raft.ServerID(strconv.Itoa(int(node)) + "-" + directory.String())
 }
 
-// nodeOf splits a name that nameOf made into node id and directory id. It returns -1 for any other name.
-func nodeOf(id raft.ServerID) (int32, protocol.UUID) {
+// parseServerID splits a name that raftServerID made into node id and directory id. It returns -1 for any other name.
+func parseServerID(id raft.ServerID) (int32, protocol.UUID) {
 	node, directory, _ := strings.Cut(string(id), "-")
 	n, err := strconv.ParseInt(node, 10, 32)
 	if err != nil {

@@ -103,7 +103,7 @@ func (s *Stopped) read() error {
 	}
 	s.NodeID = -1
 	for _, server := range servers {
-		node, directory := nodeOf(server.ID)
+		node, directory := parseServerID(server.ID)
 		if len(id) == len(directory) && directory == protocol.UUID(id) {
 			s.NodeID, s.self = node, server
 		}
@@ -128,7 +128,7 @@ func (s *Stopped) Recover() error {
 	_, transport := raft.NewInmemTransport(s.self.Address)
 	voters := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: s.self.ID, Address: s.self.Address}}}
 	// The log is about to be replaced by a snapshot.
-	if err := errors.Join(s.log.Set(lastIndexKey, make([]byte, 8)), s.meta.forgetEnd()); err != nil {
+	if err := errors.Join(s.log.Set(lastIndexKey, make([]byte, 8)), s.meta.clearLastIndex()); err != nil {
 		return err
 	}
 	machine := &recoveredMachine{newMachine(slog.New(slog.DiscardHandler)), s.NodeID}
@@ -203,7 +203,7 @@ func (s *Stopped) Forget() error {
 	s.meta.mu.Lock()
 	err := s.meta.writeLocked(metaContent{Stable: map[string][]byte{string(directoryIDKey): id[:]}})
 	s.meta.mu.Unlock()
-	err = errors.Join(err, s.meta.forgetEnd())
+	err = errors.Join(err, s.meta.clearLastIndex())
 	if err == nil {
 		err = os.RemoveAll(filepath.Join(s.dir, "snapshots"))
 	}

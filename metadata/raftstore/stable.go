@@ -7,16 +7,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// watchedStable is a stable store that reports failed writes. Raft panics when it cannot write the term. To prevent the
+// failureReportingStableStore is a stable store that reports failed writes. Raft panics when it cannot write the term. To prevent the
 // panic, SetUint64 ends the calling goroutine instead of returning, and no further command is decided.
-type watchedStable struct {
+type failureReportingStableStore struct {
 	raft.StableStore
 	failed func(error)
 	err    error // the error from writing the term
 }
 
 // Set implements raft.StableStore.
-func (s *watchedStable) Set(key, value []byte) error {
+func (s *failureReportingStableStore) Set(key, value []byte) error {
 	err := s.StableStore.Set(key, value)
 	if err != nil {
 		s.failed(err)
@@ -25,7 +25,7 @@ func (s *watchedStable) Set(key, value []byte) error {
 }
 
 // SetUint64 implements raft.StableStore.
-func (s *watchedStable) SetUint64(key []byte, value uint64) error {
+func (s *failureReportingStableStore) SetUint64(key []byte, value uint64) error {
 	err := s.StableStore.SetUint64(key, value)
 	if err != nil {
 		s.failed(err)
@@ -41,7 +41,7 @@ func (s *watchedStable) SetUint64(key []byte, value uint64) error {
 var currentTermKey = []byte("CurrentTerm")
 
 // newRaft is raft.NewRaft with a stable store that reports failures.
-func newRaft(config *raft.Config, machine raft.FSM, logs raft.LogStore, stable *watchedStable, snapshots raft.SnapshotStore, transport raft.Transport) (*raft.Raft, error) {
+func newRaft(config *raft.Config, machine raft.FSM, logs raft.LogStore, stable *failureReportingStableStore, snapshots raft.SnapshotStore, transport raft.Transport) (*raft.Raft, error) {
 	var (
 		node *raft.Raft
 		err  error

@@ -35,7 +35,7 @@ func TestFailedWriteOfTermIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		told := make(chan error, 9)
-		stable := &watchedStable{StableStore: &brokenStable{logs, left}, failed: func(err error) { told <- err }}
+		stable := &failureReportingStableStore{StableStore: &brokenStable{logs, left}, failed: func(err error) { told <- err }}
 		node, err := newRaft(config, nil, logs, stable, snapshots, transport)
 		if left == 0 != errors.Is(err, errDisk) {
 			t.Fatalf("after %d writes: %v", left, err)

@@ -112,8 +112,8 @@ func (m *stateMachine) publish(delta *metadata.Delta, image *metadata.Image) {
 	})
 }
 
-// waitFor returns when the published image has the version or a later one.
-func (m *stateMachine) waitFor(ctx context.Context, version int64) error {
+// waitForVersion returns when the published image has the version or a later one.
+func (m *stateMachine) waitForVersion(ctx context.Context, version int64) error {
 	m.mu.Lock()
 	if m.publisher.Image().Version() >= version {
 		m.mu.Unlock()

@@ -120,7 +120,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	s.wg.Go(s.decisionLoop)
 	if s.links != nil {
 		s.wg.Go(s.join)
-		s.wg.Go(s.reportWaiting)
+		s.wg.Go(s.logWhyNotJoined)
 		if opts.Address == "" {
 			s.wg.Go(s.parkAtVoters)
 		}
@@ -141,7 +141,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 }
 
 // serverID is this node's name in Raft.
-func (s *Store) serverID() raft.ServerID { return nameOf(s.opts.NodeID, s.opts.DirectoryID) }
+func (s *Store) serverID() raft.ServerID { return raftServerID(s.opts.NodeID, s.opts.DirectoryID) }
 
 // isAlone reports whether this node is the whole cluster, according to the log.
 func (s *Store) isAlone() bool { return s.alone.Load() }
@@ -191,7 +191,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 		}
 	}
 	s.inCluster.Store(existing)
-	s.connect(logger)
+	s.createTransport(logger)
 	founded := false
 	if !existing {
 		if founded, err = s.foundOrFindCluster(ctx, config, snapshots); err != nil {
@@ -199,7 +199,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 		}
 	}
 	// The node has Raft state, has just founded a cluster, or waits to be added to one.
-	s.raft, err = newRaft(config, s.machine, watchedLog{s.log, s.meta, s.fail}, &watchedStable{StableStore: s.log, failed: s.fail}, snapshots, s.transport)
+	s.raft, err = newRaft(config, s.machine, failureReportingLog{s.log, s.meta, s.fail}, &failureReportingStableStore{StableStore: s.log, failed: s.fail}, snapshots, s.transport)
 	if err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 		return err
 	}
 	if s.isAlone() && existing {
-		if err := s.checkOthers(ctx); err != nil {
+		if err := s.checkNoForeignCluster(ctx); err != nil {
 			return err
 		}
 	}
@@ -282,8 +282,8 @@ func (s *Store) makeDir() error {
 	return nil
 }
 
-// connect creates Raft's transport.
-func (s *Store) connect(logger *raftLogger) {
+// createTransport creates Raft's transport.
+func (s *Store) createTransport(logger *raftLogger) {
 	if s.opts.Network == nil {
 		_, s.transport = raft.NewInmemTransport(raft.ServerAddress("local"))
 		return
@@ -294,12 +294,12 @@ func (s *Store) connect(logger *raftLogger) {
 	s.links.check = s.checkHello
 	s.links.learn = s.adoptRecoveryID
 	s.links.serve = s.serveCall
-	s.links.called = s.showLogin
+	s.links.called = s.connectBackWithLogin
 	stream := &raftStream{links: s.links, address: nodeAddress(s.serverID(), s.opts.Address), closed: make(chan struct{})}
 	s.network = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream, MaxPool: maxIdleLinks, Timeout: s.opts.RequestTimeout, Logger: logger, MsgpackUseNewTimeFormat: true,
 	})
-	s.transport = &patientTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.recordResponse, leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
+	s.transport = &retryingTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.recordResponse, leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
 		node := s.running.Load()
 		return node == nil || node.State() == raft.Leader && node.CurrentTerm() == term &&
 			slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return server.ID == follower && server.Address == at })
@@ -436,15 +436,15 @@ func (s *Store) checkMembership(id raft.ServerID) error {
 	}
 	others := []string{}
 	known := false
-	node, _ := nodeOf(id)
+	node, _ := parseServerID(id)
 	for _, server := range servers {
 		known = known || server.ID == id
-		if other, _ := nodeOf(server.ID); other != node {
+		if other, _ := parseServerID(server.ID); other != node {
 			others = append(others, strconv.Itoa(int(other)))
 		}
 	}
 	// A broker that stopped while it joined may have the snapshot of a single controller, and not yet its own entry.
-	_, directory := nodeOf(servers[0].ID)
+	_, directory := parseServerID(servers[0].ID)
 	joins := s.links != nil && s.opts.Address == "" && directory != s.opts.DirectoryID
 	switch {
 	case !known && len(servers) == 1 && !joins:
@@ -488,24 +488,24 @@ func (s *Store) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel fun
 // Raft returns the Raft node, for inspection.
 func (s *Store) Raft() *raft.Raft { return s.raft }
 
-// watchedLog is a log that reports failed writes, and records its last index after each successful write.
-type watchedLog struct {
+// failureReportingLog is a log that reports failed writes, and records its last index after each successful write.
+type failureReportingLog struct {
 	*wal.WAL
 	meta   *metaStore
 	failed func(error)
 }
 
 // StoreLog implements raft.LogStore.
-func (l watchedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+func (l failureReportingLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
 // StoreLogs implements raft.LogStore.
-func (l watchedLog) StoreLogs(entries []*raft.Log) error {
+func (l failureReportingLog) StoreLogs(entries []*raft.Log) error {
 	err := l.WAL.StoreLogs(entries)
 	if err != nil && !errors.Is(err, wal.ErrClosed) {
 		l.failed(err)
 	}
 	if err == nil && len(entries) > 0 {
-		l.meta.noteEnd(entries[len(entries)-1].Index)
+		l.meta.recordLastIndex(entries[len(entries)-1].Index)
 	}
 	return err
 }

@@ -18,7 +18,7 @@ import (
 // In raft-wal, the append that fills a segment file also seals it: the append writes the segment's index, followed by a
 // commit frame. The metaStore records the segment as sealed only later, after the append has returned. A crash in between
 // leaves a segment that is sealed on disk but not in the metaStore. raft-wal then neither appends to it nor starts a new
-// one. mendTail repairs this.
+// one. finishSealingTail repairs this.
 //
 // A segment is a header and frames, each padded to eight bytes:
 //
@@ -93,11 +93,11 @@ func scanTail(f io.ReaderAt) (sealedTail, error) {
 	return out, nil
 }
 
-// mendTail completes the sealing of the last segment after a crash, and returns the repaired state. If the append that
+// finishSealingTail completes the sealing of the last segment after a crash, and returns the repaired state. If the append that
 // sealed the segment was committed, the segment is marked as sealed and the next one becomes the tail; raft-wal creates that
 // file if it is missing. Otherwise the segment's index is truncated, along with the rest of that append. The argument noted
 // is a Raft index that the log is known to have reached. Nothing is truncated if the log would then end before it.
-func mendTail(dir string, state types.PersistentState, noted uint64) (_ types.PersistentState, changed bool, err error) {
+func finishSealingTail(dir string, state types.PersistentState, noted uint64) (_ types.PersistentState, changed bool, err error) {
 	if len(state.Segments) == 0 {
 		return state, false, nil
 	}

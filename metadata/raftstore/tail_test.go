@@ -154,7 +154,7 @@ func TestADamagedSealIsLeftAsItIs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, changed, err := mendTail(opts.Dir, state, noted); err != nil || changed {
+		if _, changed, err := finishSealingTail(opts.Dir, state, noted); err != nil || changed {
 			t.Error(changed, err)
 		}
 		after, err := f.Stat()

@@ -26,10 +26,10 @@ const (
 	askDoctor = "start the controllers that are down; `barnabas doctor server.properties` checks the names, ports and secrets of all"
 )
 
-// reportWaiting runs until the store closes, and logs why this node is not part of the configured cluster. It warns
+// logWhyNotJoined runs until the store closes, and logs why this node is not part of the configured cluster. It warns
 // repeatedly while there is no leader, and once if this node is a single-node cluster although the configuration lists other
 // controllers.
-func (s *Store) reportWaiting() {
+func (s *Store) logWhyNotJoined() {
 	var since, logged time.Time // when the leader was lost, and when that was last logged
 	saidAlone := ""
 	ticker := time.NewTicker(s.opts.HeartbeatTimeout)
@@ -44,7 +44,7 @@ func (s *Store) reportWaiting() {
 		case s.leaderAddress() != "":
 			if !logged.IsZero() {
 				_, leader := s.raft.LeaderWithID()
-				node, _ := nodeOf(leader)
+				node, _ := parseServerID(leader)
 				s.opts.Logger.Info("The cluster has an active controller", "controller", node)
 			}
 			since, logged = time.Time{}, time.Time{}
@@ -67,10 +67,10 @@ func (s *Store) reportWaiting() {
 	}
 }
 
-// checkOthers refuses to open a single-node cluster if a configured controller belongs to another cluster. This happens when
+// checkNoForeignCluster refuses to open a single-node cluster if a configured controller belongs to another cluster. This happens when
 // both nodes were first started on their own. Clients that know both nodes would write to two different clusters. Only the
 // node with the higher id refuses, so the older node, which usually has the lower id and the data, can always be started.
-func (s *Store) checkOthers(ctx context.Context) error {
+func (s *Store) checkNoForeignCluster(ctx context.Context) error {
 	if s.links == nil {
 		return nil
 	}
@@ -83,9 +83,9 @@ func (s *Store) checkOthers(ctx context.Context) error {
 		asking.Go(func() {
 			w, err := s.sendHello(ctx, v.Address)
 			var refused *protocol.Error
-			if node, _ := nodeOf(raft.ServerID(w.Name)); node >= 0 && node < s.opts.NodeID && errors.As(err, &refused) &&
-				refused.Code == protocol.ErrInconsistentClusterID && clusterOf(w.ClusterID) != clusterOf(s.selfDescription().ClusterID) {
-				errs[i] = errors.New(reasonOf(v.Address, err))
+			if node, _ := parseServerID(raft.ServerID(w.Name)); node >= 0 && node < s.opts.NodeID && errors.As(err, &refused) &&
+				refused.Code == protocol.ErrInconsistentClusterID && stripRecoverySuffix(w.ClusterID) != stripRecoverySuffix(s.selfDescription().ClusterID) {
+				errs[i] = errors.New(describeConnectionFailure(v.Address, err))
 			}
 		})
 	}
@@ -124,7 +124,7 @@ func (s *Store) describeVoters() string {
 			w, err := s.sendHello(s.links.ctx, address)
 			switch {
 			case err != nil:
-				answers[i] = address + ": " + reasonOf(address, err)
+				answers[i] = address + ": " + describeConnectionFailure(address, err)
 			case w.Name == string(s.serverID()): // another address of this node
 			case w.InCluster:
 				answers[i] = address + ": reached, knows no leader either"
@@ -137,8 +137,8 @@ func (s *Store) describeVoters() string {
 	return strings.Join(slices.DeleteFunc(answers, func(a string) bool { return a == "" }), "; ")
 }
 
-// reasonOf describes the root cause of a failed connection in terms that an operator can act on.
-func reasonOf(address string, err error) string {
+// describeConnectionFailure describes the root cause of a failed connection in terms that an operator can act on.
+func describeConnectionFailure(address string, err error) string {
 	var name *net.DNSError
 	var dialed *net.OpError
 	var system syscall.Errno
@@ -159,7 +159,7 @@ func reasonOf(address string, err error) string {
 	return err.Error()
 }
 
-// missingVoter describes a voter that does not answer.
-func missingVoter(v Voter, err error) string {
-	return fmt.Sprintf("%s (%s)", v.Address, reasonOf(v.Address, err))
+// describeMissingVoter describes a voter that does not answer.
+func describeMissingVoter(v Voter, err error) string {
+	return fmt.Sprintf("%s (%s)", v.Address, describeConnectionFailure(v.Address, err))
 }

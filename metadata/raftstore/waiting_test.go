@@ -114,7 +114,7 @@ func TestReasonsOfFailedConnections(t *testing.T) {
 		"the other node has another secret":   errors.New("the other node has another secret"),
 		protocol.ErrNotController.Error():     protocol.ErrNotController,
 	} {
-		if got := reasonOf("kafka-1:9093", err); got != want {
+		if got := describeConnectionFailure("kafka-1:9093", err); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

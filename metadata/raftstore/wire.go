@@ -201,7 +201,7 @@ func (d *decoder) value(v reflect.Value) error {
 	case reflect.Array:
 		return d.array(v)
 	case reflect.Map:
-		return d.entries(v)
+		return d.mapEntries(v)
 	case reflect.Pointer:
 		x, err := d.uvarint()
 		if err != nil || x == 0 {
@@ -301,7 +301,7 @@ func (d *decoder) array(v reflect.Value) error {
 	return nil
 }
 
-func (d *decoder) entries(v reflect.Value) error {
+func (d *decoder) mapEntries(v reflect.Value) error {
 	t := v.Type()
 	n, isNil, err := d.length(t.Key().Size() + t.Elem().Size() + 16)
 	if err != nil || isNil {

@@ -26,154 +26,154 @@ func (s *Store) ListPartitionReassignments(ctx context.Context, partitions []pro
 
 // CreateTopics implements metadata.Store.
 func (s *Store) CreateTopics(ctx context.Context, c metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.CreateTopicResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.CreateTopicResult, error) {
 		return store.CreateTopics(ctx, c)
 	})
 }
 
 // DeleteTopics implements metadata.Store.
 func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([]metadata.DeleteTopicResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.DeleteTopicResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.DeleteTopicResult, error) {
 		return store.DeleteTopics(ctx, topics)
 	})
 }
 
 // CreatePartitions implements metadata.Store.
 func (s *Store) CreatePartitions(ctx context.Context, c metadata.CreatePartitions) ([]metadata.TopicResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.TopicResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.TopicResult, error) {
 		return store.CreatePartitions(ctx, c)
 	})
 }
 
 // AlterPartition implements metadata.Store.
 func (s *Store) AlterPartition(ctx context.Context, c metadata.AlterPartition) ([]metadata.AlterPartitionResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.AlterPartitionResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.AlterPartitionResult, error) {
 		return store.AlterPartition(ctx, c)
 	})
 }
 
 // ElectLeaders implements metadata.Store.
 func (s *Store) ElectLeaders(ctx context.Context, c metadata.ElectLeaders) ([]metadata.PartitionResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.PartitionResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.PartitionResult, error) {
 		return store.ElectLeaders(ctx, c)
 	})
 }
 
 // AlterPartitionReassignments implements metadata.Store.
 func (s *Store) AlterPartitionReassignments(ctx context.Context, c metadata.AlterReassignments) ([]metadata.PartitionResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.PartitionResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.PartitionResult, error) {
 		return store.AlterPartitionReassignments(ctx, c)
 	})
 }
 
 // AssignReplicasToDirs implements metadata.Store.
 func (s *Store) AssignReplicasToDirs(ctx context.Context, c metadata.AssignReplicasToDirs) ([]metadata.AssignDirResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.AssignDirResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.AssignDirResult, error) {
 		return store.AssignReplicasToDirs(ctx, c)
 	})
 }
 
 // IncrementalAlterConfigs implements metadata.Store.
 func (s *Store) IncrementalAlterConfigs(ctx context.Context, c metadata.IncrementalAlterConfigs) ([]metadata.ConfigResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.ConfigResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.ConfigResult, error) {
 		return store.IncrementalAlterConfigs(ctx, c)
 	})
 }
 
 // AlterConfigs implements metadata.Store.
 func (s *Store) AlterConfigs(ctx context.Context, c metadata.AlterConfigs) ([]metadata.ConfigResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.ConfigResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.ConfigResult, error) {
 		return store.AlterConfigs(ctx, c)
 	})
 }
 
 // RegisterBroker implements metadata.Store.
 func (s *Store) RegisterBroker(ctx context.Context, r metadata.BrokerRegistration) (int64, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (int64, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (int64, error) {
 		return store.RegisterBroker(ctx, r)
 	})
 }
 
 // Heartbeat implements metadata.Store.
 func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (metadata.BrokerHeartbeatResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (metadata.BrokerHeartbeatResult, error) {
 		return store.Heartbeat(ctx, h)
 	})
 }
 
 // UnregisterBroker implements metadata.Store.
 func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
-	return s.do(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
+	return s.runWithoutResult(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
 		return store.UnregisterBroker(ctx, id)
 	})
 }
 
 // AllocateProducerIDs implements metadata.Store.
 func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int64) (metadata.ProducerIDBlock, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (metadata.ProducerIDBlock, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (metadata.ProducerIDBlock, error) {
 		return store.AllocateProducerIDs(ctx, broker, epoch)
 	})
 }
 
 // UpdateFeatures implements metadata.Store.
 func (s *Store) UpdateFeatures(ctx context.Context, updates []metadata.FeatureUpdate, validateOnly bool) ([]metadata.FeatureResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.FeatureResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.FeatureResult, error) {
 		return store.UpdateFeatures(ctx, updates, validateOnly)
 	})
 }
 
 // AlterClientQuotas implements metadata.Store.
 func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.QuotaAlteration, validateOnly bool) ([]metadata.QuotaResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.QuotaResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.QuotaResult, error) {
 		return store.AlterClientQuotas(ctx, alterations, validateOnly)
 	})
 }
 
 // AlterUserScramCredentials implements metadata.Store.
 func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.UserResult, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.UserResult, error) {
 		return store.AlterUserScramCredentials(ctx, deletions, upsertions)
 	})
 }
 
 // CreateACLs implements metadata.Store.
 func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]error, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]error, error) {
 		return store.CreateACLs(ctx, acls)
 	})
 }
 
 // DeleteACLs implements metadata.Store.
 func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadata.ACLDeletion, error) {
-	return run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.ACLDeletion, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]metadata.ACLDeletion, error) {
 		return store.DeleteACLs(ctx, filters)
 	})
 }
 
 // CreateDelegationToken implements metadata.Store.
 func (s *Store) CreateDelegationToken(ctx context.Context, t metadata.DelegationToken) error {
-	return s.do(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
+	return s.runWithoutResult(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
 		return store.CreateDelegationToken(ctx, t)
 	})
 }
 
 // SetDelegationTokenExpiry implements metadata.Store.
 func (s *Store) SetDelegationTokenExpiry(ctx context.Context, id string, expiryTimestampMs int64) error {
-	return s.do(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
+	return s.runWithoutResult(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
 		return store.SetDelegationTokenExpiry(ctx, id, expiryTimestampMs)
 	})
 }
 
 // RemoveDelegationToken implements metadata.Store.
 func (s *Store) RemoveDelegationToken(ctx context.Context, id string) error {
-	return s.do(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
+	return s.runWithoutResult(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
 		return store.RemoveDelegationToken(ctx, id)
 	})
 }
 
 // RemoveVoter implements metadata.QuorumStore.
 func (s *Store) RemoveVoter(ctx context.Context, node int32, directory protocol.UUID) error {
-	return s.do(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
+	return s.runWithoutResult(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
 		return store.RemoveVoter(ctx, node, directory)
 	})
 }

@@ -117,15 +117,15 @@ func (s *Store) Close() error {
 // waitLimit limits how long a command waits for a store with a controller, even if the caller sets no deadline.
 const waitLimit = 30 * time.Second
 
-// run carries out a command on one of the two stores, never on both.
-func run[Out any](ctx context.Context, s *Store, command func(context.Context, metadata.QuorumStore) (Out, error)) (nothing Out, err error) {
+// runOnOneStore carries out a command on one of the two stores, never on both.
+func runOnOneStore[Out any](ctx context.Context, s *Store, command func(context.Context, metadata.QuorumStore) (Out, error)) (nothing Out, err error) {
 	if isClosed(s.continued) {
 		return command(ctx, s.second)
 	}
 	waiting, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
-	if s.awaitFirst(waiting) {
-		ctx, cancel := s.untilRetired(ctx)
+	if s.awaitFirstStoreController(waiting) {
+		ctx, cancel := s.contextUntilRetired(ctx)
 		defer cancel()
 		out, err := command(ctx, s.first)
 		switch {
@@ -146,23 +146,23 @@ func run[Out any](ctx context.Context, s *Store, command func(context.Context, m
 	}
 }
 
-// awaitFirst waits until the first store has a controller. It returns false if the store is retired, or if ctx ends.
-func (s *Store) awaitFirst(ctx context.Context) bool {
-	ctx, cancel := s.untilRetired(ctx)
+// awaitFirstStoreController waits until the first store has a controller. It returns false if the store is retired, or if ctx ends.
+func (s *Store) awaitFirstStoreController(ctx context.Context) bool {
+	ctx, cancel := s.contextUntilRetired(ctx)
 	defer cancel()
 	return s.first.AwaitController(ctx) == nil && s.retired.Err() == nil
 }
 
-// untilRetired returns a context that also ends when the first store is retired.
-func (s *Store) untilRetired(ctx context.Context) (context.Context, context.CancelFunc) {
+// contextUntilRetired returns a context that also ends when the first store is retired.
+func (s *Store) contextUntilRetired(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(s.retired, cancel)
 	return ctx, func() { stop(); cancel() }
 }
 
-// do is run for a command that returns only an error.
-func (s *Store) do(ctx context.Context, command func(context.Context, metadata.QuorumStore) error) error {
-	_, err := run(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (struct{}, error) {
+// runWithoutResult is run for a command that returns only an error.
+func (s *Store) runWithoutResult(ctx context.Context, command func(context.Context, metadata.QuorumStore) error) error {
+	_, err := runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (struct{}, error) {
 		return struct{}{}, command(ctx, store)
 	})
 	return err

@@ -56,7 +56,7 @@ func TestDecompressionStopsAtTheLimit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		checkRefusedWithinLimit(t, name(codec), codec, data)
+		checkRefusedWithinLimit(t, codecName(codec), codec, data)
 	}
 }
 

@@ -36,10 +36,10 @@ func corruptError(codec int8, err error) error {
 	if errors.Is(err, ErrTooLarge) {
 		return err
 	}
-	return fmt.Errorf("%w: %s: %w", ErrCorrupt, name(codec), err)
+	return fmt.Errorf("%w: %s: %w", ErrCorrupt, codecName(codec), err)
 }
 
-func name(codec int8) string {
+func codecName(codec int8) string {
 	switch codec {
 	case None:
 		return "none"

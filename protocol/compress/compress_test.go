@@ -50,17 +50,17 @@ func TestCompressedDataReadsBack(t *testing.T) {
 			for _, level := range levels[codec] {
 				compressed, err := AppendCompress([]byte("kept"), codec, level, data)
 				if err != nil {
-					t.Fatalf("%s %s level %d: %v", shape, name(codec), level, err)
+					t.Fatalf("%s %s level %d: %v", shape, codecName(codec), level, err)
 				}
 				if string(compressed[:4]) != "kept" {
-					t.Fatalf("%s %s level %d: what was in dst is gone", shape, name(codec), level)
+					t.Fatalf("%s %s level %d: what was in dst is gone", shape, codecName(codec), level)
 				}
 				got, err := AppendDecompress(nil, codec, compressed[4:], len(data))
 				if codec == Zstd && len(data) == 0 {
 					continue // an empty frame, or none at all
 				}
 				if err != nil || !bytes.Equal(got, data) {
-					t.Errorf("%s %s level %d: %d bytes came back as %d, %v", shape, name(codec), level, len(data), len(got), err)
+					t.Errorf("%s %s level %d: %d bytes came back as %d, %v", shape, codecName(codec), level, len(data), len(got), err)
 				}
 			}
 		}
@@ -83,7 +83,7 @@ func TestOutputIsBounded(t *testing.T) {
 				}
 				got, err := AppendDecompress(nil, codec, compressed, max)
 				if !errors.Is(err, ErrTooLarge) || len(got) > max {
-					t.Errorf("%s %s: %d bytes bounded to %d: got %d, %v", shape, name(codec), len(data), max, len(got), err)
+					t.Errorf("%s %s: %d bytes bounded to %d: got %d, %v", shape, codecName(codec), len(data), max, len(got), err)
 				}
 			}
 		}
@@ -94,7 +94,7 @@ func TestLevelsOutsideKafkasAreRefused(t *testing.T) {
 	for codec, levels := range map[int8][]int{Gzip: {-2, 10}, LZ4: {-1, 18}, Zstd: {23, -131073}} {
 		for _, level := range levels {
 			if _, err := AppendCompress(nil, codec, level, []byte("x")); err == nil {
-				t.Errorf("%s took level %d", name(codec), level)
+				t.Errorf("%s took level %d", codecName(codec), level)
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func TestTruncationIsAnError(t *testing.T) {
 			}
 			got, err := AppendDecompress(nil, codec, compressed[:cut], 1<<20)
 			if err == nil {
-				t.Errorf("%s cut to %d of %d gave %d bytes and no error", name(codec), cut, len(compressed), len(got))
+				t.Errorf("%s cut to %d of %d gave %d bytes and no error", codecName(codec), cut, len(compressed), len(got))
 			}
 		}
 	}
@@ -185,12 +185,12 @@ func TestReaderGivesTheSameInAnyPieces(t *testing.T) {
 					break
 				}
 				if err != nil {
-					t.Fatalf("%s: %v", name(codec), err)
+					t.Fatalf("%s: %v", codecName(codec), err)
 				}
 			}
 			r.Close()
 			if !bytes.Equal(got, data) {
-				t.Errorf("%s in pieces of %d differs", name(codec), size)
+				t.Errorf("%s in pieces of %d differs", codecName(codec), size)
 			}
 		}
 	}
@@ -241,14 +241,14 @@ func TestSteadyStateAllocatesNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 		}); n >= 1 {
-			t.Errorf("decompressing %s allocates %v times", name(codec), n)
+			t.Errorf("decompressing %s allocates %v times", codecName(codec), n)
 		}
 		if n := testing.AllocsPerRun(20, func() {
 			if _, err := AppendCompress(dst, codec, 0, data); err != nil {
 				t.Fatal(err)
 			}
 		}); n >= 1 {
-			t.Errorf("compressing %s allocates %v times", name(codec), n)
+			t.Errorf("compressing %s allocates %v times", codecName(codec), n)
 		}
 	}
 }
@@ -304,7 +304,7 @@ func BenchmarkDecompress(b *testing.B) {
 	for _, codec := range codecs[1:] {
 		compressed, _ := AppendCompress(nil, codec, 0, data)
 		dst := make([]byte, 0, 2*len(data))
-		b.Run("codec="+name(codec), func(b *testing.B) {
+		b.Run("codec="+codecName(codec), func(b *testing.B) {
 			b.SetBytes(int64(len(data)))
 			b.ReportAllocs()
 			for b.Loop() {
@@ -320,7 +320,7 @@ func BenchmarkCompress(b *testing.B) {
 	data := inputs()["text"][:64<<10]
 	for _, codec := range codecs[1:] {
 		dst := make([]byte, 0, 2*len(data))
-		b.Run("codec="+name(codec), func(b *testing.B) {
+		b.Run("codec="+codecName(codec), func(b *testing.B) {
 			b.SetBytes(int64(len(data)))
 			b.ReportAllocs()
 			for b.Loop() {

@@ -82,7 +82,7 @@ func (r *Reader) fillLZ4() error {
 		r.out = block
 		return nil
 	}
-	buf := r.blockOf(min(r.lz4.maxBlock, size*maxLZ4Ratio+16))
+	buf := r.blockBuffer(min(r.lz4.maxBlock, size*maxLZ4Ratio+16))
 	n, err := lz4.UncompressBlock(block, buf)
 	if err != nil {
 		return err

@@ -89,7 +89,7 @@ func (r *Reader) chargeOutput(n int, err error) (int, error) {
 	r.left -= n
 	if err != nil {
 		if err != io.EOF {
-			err = corruptError(r.codec, tooLarge(err))
+			err = corruptError(r.codec, mapZstdSizeError(err))
 		}
 		r.err = err
 	}
@@ -120,8 +120,8 @@ func (r *Reader) nextBlock() error {
 	}
 }
 
-// blockOf returns the Reader's block memory with room for size bytes.
-func (r *Reader) blockOf(size int) []byte {
+// blockBuffer returns the Reader's block memory with room for size bytes.
+func (r *Reader) blockBuffer(size int) []byte {
 	if cap(r.block) < size {
 		r.block = make([]byte, max(size, 64<<10))
 	}

@@ -71,7 +71,7 @@ func (r *Reader) snappyBlock(src []byte) error {
 	if size > len(src)*maxSnappyRatio {
 		return errSnappyLength
 	}
-	r.out, err = s2.Decode(r.blockOf(size), src)
+	r.out, err = s2.Decode(r.blockBuffer(size), src)
 	if err != nil {
 		r.out = nil
 	}

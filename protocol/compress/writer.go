@@ -24,7 +24,7 @@ func AppendCompress(dst []byte, codec int8, level int, src []byte) ([]byte, erro
 }
 
 func levelError(codec int8, level int) error {
-	return fmt.Errorf("%s has no compression level %d", name(codec), level)
+	return fmt.Errorf("%s has no compression level %d", codecName(codec), level)
 }
 
 // grow returns b with room for n more bytes.

@@ -26,7 +26,7 @@ const (
 
 // Pools of *zstd.Decoder.
 var (
-	// zstdWhole holds decoders for DecodeAll. Its output can be limited only through the decoder's memory bound. So there
+	// decompressZstdAtOnce holds decoders for DecodeAll. Its output can be limited only through the decoder's memory bound. So there
 	// is a pool for each bound: 1 MiB, 2 MiB, 4 MiB and so on.
 	zstdWhole   [8]sync.Pool
 	zstdStreams sync.Pool // for Read, windows up to zstdWindow
@@ -75,14 +75,14 @@ func (r *Reader) startZstd() error {
 	case window > zstdMaxWindow:
 		return ErrTooLarge
 	}
-	err := r.zstdWhole(min(r.left, zstdWindow), window)
+	err := r.decompressZstdAtOnce(min(r.left, zstdWindow), window)
 	if !errors.Is(err, ErrTooLarge) || r.left <= zstdWindow {
 		return err
 	}
 	if window > zstdWindow {
 		zstdTurns <- struct{}{} // released by Close
 		r.turn = true
-		return r.zstdWhole(r.left, window)
+		return r.decompressZstdAtOnce(r.left, window)
 	}
 	d, err := zstdDecoder(&zstdStreams, zstdWindow)
 	if err != nil {
@@ -93,11 +93,11 @@ func (r *Reader) startZstd() error {
 	return d.Reset(&r.in)
 }
 
-// zstdWhole decompresses all of src into the block memory. It fails if the output is much larger than limit. A decoder
-// refuses a frame whose window is larger than the decoder's bound. To avoid that, zstdWhole patches the header of such a
+// decompressZstdAtOnce decompresses all of src into the block memory. It fails if the output is much larger than limit. A decoder
+// refuses a frame whose window is larger than the decoder's bound. To avoid that, decompressZstdAtOnce patches the header of such a
 // frame to declare the bound as its window. This is safe, because a back-reference cannot reach further than the output,
 // which the bound limits.
-func (r *Reader) zstdWhole(limit int, window uint64) error {
+func (r *Reader) decompressZstdAtOnce(limit int, window uint64) error {
 	class := 0
 	for class < len(zstdWhole)-1 && limit > 1<<(20+class) {
 		class++
@@ -112,20 +112,20 @@ func (r *Reader) zstdWhole(limit int, window uint64) error {
 		src = bytes.Clone(src)
 		src[5] = byte(10+class) << 3 // the window descriptor, after magic and flags: exponent minus 10
 	}
-	out, err := d.DecodeAll(src, r.blockOf(min(8*len(r.src), maxKeptBlock))[:0])
+	out, err := d.DecodeAll(src, r.blockBuffer(min(8*len(r.src), maxKeptBlock))[:0])
 	pool.Put(d)
 	if cap(out) > cap(r.block) {
 		r.block = out[:cap(out)]
 	}
 	if err != nil {
-		return tooLarge(err)
+		return mapZstdSizeError(err)
 	}
 	r.out = out
 	return nil
 }
 
-// tooLarge maps zstd's size errors to ErrTooLarge.
-func tooLarge(err error) error {
+// mapZstdSizeError maps zstd's size errors to ErrTooLarge.
+func mapZstdSizeError(err error) error {
 	if errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.Is(err, zstd.ErrWindowSizeExceeded) {
 		return ErrTooLarge
 	}

@@ -226,7 +226,7 @@ func (w *walker) walkFields(fields []Field) bool {
 			continue
 		}
 		at := w.pos
-		if !w.value(f) {
+		if !w.walkValue(f) {
 			return false
 		}
 		if f.Kind == String && !f.Array && f.Name != "SubscribedTopicRegex" { // a regex can be long, but is not a name
@@ -271,7 +271,7 @@ func (w *walker) walkTags(fields []Field) bool {
 		// that no count inside can reach beyond.
 		whole, end := w.body, w.pos+int(size)
 		w.body = whole[:end]
-		if !w.value(f) {
+		if !w.walkValue(f) {
 			return false
 		}
 		w.body = whole
@@ -296,8 +296,8 @@ func taggedField(fields []Field, number uint32) *Field {
 	return nil
 }
 
-// value walks a field's value: a plain one, a struct, or an array of either.
-func (w *walker) value(f *Field) bool {
+// walkValue walks a field's value: a plain one, a struct, or an array of either.
+func (w *walker) walkValue(f *Field) bool {
 	if f.Array {
 		return w.walkArray(f)
 	}

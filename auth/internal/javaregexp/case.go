@@ -17,7 +17,7 @@ func ToLower(s string) string {
 		switch {
 		case c == 'İ':
 			b.WriteString("i̇")
-		case c == 'Σ' && isLast(s[:i], s[i+len("Σ"):]):
+		case c == 'Σ' && isLastLetterOfWord(s[:i], s[i+len("Σ"):]):
 			b.WriteRune('ς')
 		default:
 			b.WriteRune(unicode.ToLower(c))
@@ -26,8 +26,8 @@ func ToLower(s string) string {
 	return b.String()
 }
 
-// isLast reports whether the character between the two strings is the last letter of a word.
-func isLast(before, after string) bool {
+// isLastLetterOfWord reports whether the character between the two strings is the last letter of a word.
+func isLastLetterOfWord(before, after string) bool {
 	last, _ := utf8.DecodeLastRuneInString(before)
 	next, _ := utf8.DecodeRuneInString(after)
 	return unicode.IsLetter(last) && !unicode.IsLetter(next)

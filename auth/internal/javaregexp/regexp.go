@@ -71,16 +71,16 @@ func (r *Regexp) ReplaceAll(s string, with Replacement) string {
 	matches := r.find.FindAllStringSubmatchIndex(s, -1)
 	for i, at := range matches {
 		emit(at)
-		if at[0] < at[1] && (i+1 == len(matches) || matches[i+1][0] > at[1]) && r.emptyAt(s, at[1]) {
-			emit(r.emptyMatch(at[1]))
+		if at[0] < at[1] && (i+1 == len(matches) || matches[i+1][0] > at[1]) && r.isEmptyMatchAt(s, at[1]) {
+			emit(r.emptyMatchIndexes(at[1]))
 		}
 	}
 	b.WriteString(s[done:])
 	return b.String()
 }
 
-// emptyAt reports whether the match that begins at pos is an empty one.
-func (r *Regexp) emptyAt(s string, pos int) bool {
+// isEmptyMatchAt reports whether the match that begins at pos is an empty one.
+func (r *Regexp) isEmptyMatchAt(s string, pos int) bool {
 	// Put the text before pos in front of the pattern as a literal. Matching against s[pos:] instead would make anchors and
 	// word boundaries treat pos as the start of the text.
 	at, err := regexp.Compile(`\A` + regexp.QuoteMeta(s[:pos]) + `(?:` + r.pattern + `)`)
@@ -91,9 +91,9 @@ func (r *Regexp) emptyAt(s string, pos int) bool {
 	return found != nil && found[1] == pos
 }
 
-// emptyMatch returns the submatch indexes of an empty match at pos. Each group is either empty or unmatched, and both expand
+// emptyMatchIndexes returns the submatch indexes of an empty match at pos. Each group is either empty or unmatched, and both expand
 // to "".
-func (r *Regexp) emptyMatch(pos int) []int {
+func (r *Regexp) emptyMatchIndexes(pos int) []int {
 	at := make([]int, 2*(1+r.Groups()))
 	for i := range at {
 		at[i] = pos

@@ -33,7 +33,7 @@ func translateToRE2(pattern string) (out string, folds bool, refused string) {
 			case c == 'x' || c == 'p' || c == 'P' || c >= utf8.RuneSelf:
 				foldsOtherwise = true
 			}
-			if class, length := posixClass(rest, inClass); length > 0 {
+			if class, length := translatePOSIXClass(rest, inClass); length > 0 {
 				b.WriteString(class)
 				size = length
 				continue
@@ -69,10 +69,10 @@ func translateToRE2(pattern string) (out string, folds bool, refused string) {
 	return b.String(), folds, ""
 }
 
-// posixClass translates the POSIX class at the start of s, and returns its length in s, or 0 if there is none. Digit, Punct
+// translatePOSIXClass translates the POSIX class at the start of s, and returns its length in s, or 0 if there is none. Digit, Punct
 // and Cntrl cover only ASCII in Java, but are Unicode categories in RE2. RE2 rejects the names of Java's other POSIX
 // classes.
-func posixClass(s string, inClass bool) (class string, length int) {
+func translatePOSIXClass(s string, inClass bool) (class string, length int) {
 	for _, name := range []string{"Digit", "Punct", "Cntrl"} {
 		for escape, open := range map[string]string{`\p{`: "[:", `\P{`: "[:^"} {
 			if written := escape + name + "}"; strings.HasPrefix(s, written) {

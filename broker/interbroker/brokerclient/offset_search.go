@@ -23,7 +23,7 @@ type OffsetSearcher struct {
 // NewOffsetSearcher returns a searcher.
 func NewOffsetSearcher(p *Pool) *OffsetSearcher {
 	s := &OffsetSearcher{p: p}
-	s.remote = NewSender(p, SenderOptions[OffsetSearch]{Request: offsetsRequest, Answer: s.answer,
+	s.remote = NewSender(p, SenderOptions[OffsetSearch]{Request: offsetsRequest, Answer: s.completeSearches,
 		Together: func(taken []OffsetSearch, next *OffsetSearch) bool { return taken[0].Timestamp == next.Timestamp }})
 	return s
 }
@@ -82,7 +82,7 @@ func offsetsRequest(searches []OffsetSearch) kmsg.Request {
 	return req
 }
 
-func (o *OffsetSearcher) answer(searches []OffsetSearch, response kmsg.Response, err error) {
+func (o *OffsetSearcher) completeSearches(searches []OffsetSearch, response kmsg.Response, err error) {
 	type found struct {
 		offset int64
 		code   protocol.ErrorCode

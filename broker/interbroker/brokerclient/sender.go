@@ -72,12 +72,12 @@ func (s *Sender[T]) Add(broker int32, item T) {
 	q.waiting = append(q.waiting, item)
 	if !q.sending {
 		q.sending = true
-		s.p.wg.Go(func() { s.send(broker, q) })
+		s.p.wg.Go(func() { s.drainQueue(broker, q) })
 	}
 }
 
-// send sends requests until the queue is empty.
-func (s *Sender[T]) send(broker int32, q *sendQueue[T]) {
+// drainQueue sends requests until the queue is empty.
+func (s *Sender[T]) drainQueue(broker int32, q *sendQueue[T]) {
 	for {
 		s.mu.Lock()
 		n := min(len(q.waiting), maxItems)

@@ -88,7 +88,7 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 		case Accept:
 			s.next = Acknowledged
 		case Free:
-			s.next = afterRelease(s.deliveries, l)
+			s.next = stateAfterRelease(s.deliveries, l)
 		default:
 			s.next = Archived
 		}
@@ -105,7 +105,7 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 		return nil, nil
 	}
 	p.writes = id
-	w := p.write(changed)
+	w := p.newWrite(changed)
 	w.id, w.Dead = id, dead
 	return w, nil
 }

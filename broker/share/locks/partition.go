@@ -274,7 +274,7 @@ func (p *Partition) Acquire(a Acquisition, found []Range, l Limits) (acquired []
 		return spanChange{s, rest}
 	})
 	if len(skipped) > 0 {
-		w = p.write(skipped)
+		w = p.newWrite(skipped)
 	}
 	p.trimBounds()
 	return acquired, w
@@ -293,8 +293,8 @@ func appendBatch(batches []Batch, s offsetSpan, limit int64) []Batch {
 	return append(batches, Batch{First: s.first, Last: s.last, State: s.state, Deliveries: s.deliveries})
 }
 
-// write returns the Write that stores the changed batches.
-func (p *Partition) write(batches []Batch) *Write {
+// newWrite returns the Write that stores the changed batches.
+func (p *Partition) newWrite(batches []Batch) *Write {
 	finished := int64(0)
 	for i := range p.spans {
 		s := &p.spans[i]
@@ -307,21 +307,21 @@ func (p *Partition) write(batches []Batch) *Write {
 
 // Tick releases the records whose lock has expired. It returns what is to be stored, or nil.
 func (p *Partition) Tick(nowMs int64, l Limits) *Write {
-	return p.takeBack(l, func(s *offsetSpan) bool { return s.lockMs <= nowMs })
+	return p.releaseMatching(l, func(s *offsetSpan) bool { return s.lockMs <= nowMs })
 }
 
 // Release releases all records that a member has acquired. It returns what is to be stored, or nil.
 func (p *Partition) Release(member string, l Limits) *Write {
-	return p.takeBack(l, func(s *offsetSpan) bool { return s.holder == member })
+	return p.releaseMatching(l, func(s *offsetSpan) bool { return s.holder == member })
 }
 
-func (p *Partition) takeBack(l Limits, which func(*offsetSpan) bool) *Write {
+func (p *Partition) releaseMatching(l Limits, which func(*offsetSpan) bool) *Write {
 	var changed []Batch
 	var dead []DeadLetters
 	spans := p.spans[:0]
 	for _, s := range p.spans {
 		if s.state == Acquired && s.write == 0 && which(&s) {
-			s = offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, state: afterRelease(s.deliveries, l)}
+			s = offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, state: stateAfterRelease(s.deliveries, l)}
 			changed = appendBatch(changed, s, 0)
 			if s.state == Archived {
 				dead = append(dead, DeadLetters{First: s.first, Last: s.last, Deliveries: s.deliveries})
@@ -334,14 +334,14 @@ func (p *Partition) takeBack(l Limits, which func(*offsetSpan) bool) *Write {
 	if changed == nil {
 		return nil
 	}
-	w := p.write(changed)
+	w := p.newWrite(changed)
 	w.Dead = dead
 	p.trimBounds()
 	return w
 }
 
-// afterRelease returns the state of a record that is released after the given number of deliveries.
-func afterRelease(deliveries int16, l Limits) DeliveryState {
+// stateAfterRelease returns the state of a record that is released after the given number of deliveries.
+func stateAfterRelease(deliveries int16, l Limits) DeliveryState {
 	if deliveries >= l.Deliveries {
 		return Archived
 	}
@@ -389,7 +389,7 @@ func (p *Partition) LogEndsAt(offset int64) *Write {
 	}
 	p.end = offset
 	p.trimBounds()
-	return p.write(lost)
+	return p.newWrite(lost)
 }
 
 // errNotOwner, errNotAcquired and errPastEnd refuse acknowledgements.

@@ -211,7 +211,7 @@ func (m *lockModel) store(w *Write) {
 func (m *lockModel) takeBack(which func(*record) bool) {
 	for i := range m.log {
 		if x := &m.log[i]; x.state == Acquired && which(x) {
-			x.state = afterRelease(x.deliveries, m.limits)
+			x.state = stateAfterRelease(x.deliveries, m.limits)
 		}
 	}
 }
@@ -298,7 +298,7 @@ func (m *lockModel) acknowledge(member string) {
 			}
 		case Free:
 			if !fails {
-				x.state = afterRelease(x.deliveries, m.limits)
+				x.state = stateAfterRelease(x.deliveries, m.limits)
 			}
 		default:
 			if !fails {

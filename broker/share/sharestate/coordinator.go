@@ -63,9 +63,9 @@ func (c *Coordinator) PartitionFor(k Key) (partition int32, ok bool) {
 	return c.ledPartitions.PartitionFor(k.String())
 }
 
-// do runs f on the states in the partition of __share_group_state that k belongs to. It calls done when the record that f
+// runOnStates runs f on the states in the partition of __share_group_state that k belongs to. It calls done when the record that f
 // returns is replicated.
-func (c *Coordinator) do(k Key, f func(m stateTable, nowMs int64) (*record, error), done func(error)) {
+func (c *Coordinator) runOnStates(k Key, f func(m stateTable, nowMs int64) (*record, error), done func(error)) {
 	if code := c.Do(k.String(), request{f, done}); code != protocol.None {
 		done(code)
 	}
@@ -73,34 +73,34 @@ func (c *Coordinator) do(k Key, f func(m stateTable, nowMs int64) (*record, erro
 
 // Initialize creates or resets a state. The start offset may be [locks.NoOffset].
 func (c *Coordinator) Initialize(k Key, epoch int32, startOffset int64, done func(error)) {
-	c.do(k, func(m stateTable, nowMs int64) (*record, error) { return m.initialize(k, epoch, startOffset, nowMs) }, done)
+	c.runOnStates(k, func(m stateTable, nowMs int64) (*record, error) { return m.initialize(k, epoch, startOffset, nowMs) }, done)
 }
 
 // Read passes the state of k to done. The caller is the leader of the partition that the group consumes, and leaderEpoch is
 // its leader epoch. After that, leaders with an older epoch are rejected.
 func (c *Coordinator) Read(k Key, leaderEpoch int32, done func(locks.State, error)) {
 	var found locks.State
-	c.do(k, func(m stateTable, nowMs int64) (r *record, err error) {
-		found, r, err = m.read(k, leaderEpoch, nowMs)
+	c.runOnStates(k, func(m stateTable, nowMs int64) (r *record, err error) {
+		found, r, err = m.readAndFenceLeaders(k, leaderEpoch, nowMs)
 		return r, err
 	}, func(err error) { done(found, err) })
 }
 
 // Write changes a state.
 func (c *Coordinator) Write(k Key, u Update, done func(error)) {
-	c.do(k, func(m stateTable, nowMs int64) (*record, error) { return m.write(k, &u, nowMs) }, done)
+	c.runOnStates(k, func(m stateTable, nowMs int64) (*record, error) { return m.write(k, &u, nowMs) }, done)
 }
 
 // Delete removes a state, if there is one.
 func (c *Coordinator) Delete(k Key, done func(error)) {
-	c.do(k, func(m stateTable, _ int64) (*record, error) { return m.remove(k), nil }, done)
+	c.runOnStates(k, func(m stateTable, _ int64) (*record, error) { return m.remove(k), nil }, done)
 }
 
 // Summarize returns the state without its batches; ok is false if there is no state.
 func (c *Coordinator) Summarize(k Key, done func(found Summary, ok bool, err error)) {
 	var found Summary
 	ok := false
-	c.do(k, func(m stateTable, _ int64) (*record, error) {
+	c.runOnStates(k, func(m stateTable, _ int64) (*record, error) {
 		if s := m[k]; s != nil {
 			found, ok = Summary{StateEpoch: s.epoch, LeaderEpoch: s.leaderEpoch, StartOffset: s.startOffset, Finished: s.finished}, true
 		}

@@ -32,7 +32,7 @@ func (m snapshotOffsets) oldest(next int64) int64 {
 	return next
 }
 
-// removeOrphans removes the states of topics that were deleted while the partition had no coordinator. Otherwise deleteOld
+// removeOrphans removes the states of topics that were deleted while the partition had no coordinator. Otherwise deleteObsoleteRecords
 // would keep writing new snapshots of these states forever. The metadata may be slightly older than the states, so a topic
 // counts as deleted only when it is missing from the metadata in two consecutive calls.
 func (s *shard) removeOrphans() actions {
@@ -51,17 +51,17 @@ func (s *shard) removeOrphans() actions {
 	return s.removeTopics(gone)
 }
 
-// deleteOld deletes the records before the oldest snapshot that is still needed. A state that has not changed for a long
-// time has an old snapshot, which prevents the deletion of all later records. So deleteOld writes a new snapshot of such a
+// deleteObsoleteRecords deletes the records before the oldest snapshot that is still needed. A state that has not changed for a long
+// time has an old snapshot, which prevents the deletion of all later records. So deleteObsoleteRecords writes a new snapshot of such a
 // state, and the next run can delete more.
-func (s *shard) deleteOld() actions {
+func (s *shard) deleteObsoleteRecords() actions {
 	var renewed []pendingWrite
 	nowMs, old := time.Now().UnixMilli(), s.next-snapshotEvery-2*int64(len(s.states))
 	for k, offset := range s.snapshots {
 		if state := s.states[k]; state != nil && offset < old {
 			state.updates = 0
 			state.snapshotEpoch++
-			renewed = append(renewed, pendingWrite{state.snapshot(k, nowMs), func(error) {}})
+			renewed = append(renewed, pendingWrite{state.snapshotRecord(k, nowMs), func(error) {}})
 		}
 	}
 	a := s.write(renewed...)

@@ -28,7 +28,7 @@ func (k Key) append(version int16) []byte {
 // finishedTag is the tagged field with the number of finished offsets.
 const finishedTag = 0
 
-func (s *state) snapshot(k Key, nowMs int64) record {
+func (s *state) snapshotRecord(k Key, nowMs int64) record {
 	be := binary.BigEndian
 	v := be.AppendUint32(make([]byte, 2, 64+20*len(s.batches)), uint32(s.snapshotEpoch))
 	v = be.AppendUint32(v, uint32(s.epoch))
@@ -39,7 +39,7 @@ func (s *state) snapshot(k Key, nowMs int64) record {
 	return record{k.append(keySnapshot), appendChanges(v, s.batches, s.finished)}
 }
 
-func (s *state) update(k Key, u *Update) record {
+func (s *state) updateRecord(k Key, u *Update) record {
 	be := binary.BigEndian
 	v := be.AppendUint32(make([]byte, 2, 32+20*len(u.Batches)), uint32(s.snapshotEpoch))
 	v = be.AppendUint32(v, uint32(s.leaderEpoch))
@@ -106,7 +106,7 @@ func (m stateTable) apply(keyBytes, value []byte) error {
 	u := Update{LeaderEpoch: r.Int32(), Write: locks.Write{StartOffset: r.Int64()}}
 	u.Batches, u.Finished = readChanges(&r)
 	if r.Err() == nil {
-		s.change(&u)
+		s.applyUpdate(&u)
 		s.updates++
 	}
 	return r.Err()

@@ -91,19 +91,19 @@ func (s *shard) Begin() (coordinator.Loaded, actions) {
 func (s *shard) Step(event any) actions {
 	switch e := event.(type) {
 	case request:
-		return s.request(e)
+		return s.handleRequest(e)
 	case topicsDeleted:
 		return s.removeTopics(e)
 	case pruneEvent:
 		a := s.removeOrphans()
-		old := s.deleteOld()
+		old := s.deleteObsoleteRecords()
 		a.Writes, a.Effects = append(a.Writes, old.Writes...), old.Effects
 		return a
 	}
 	panic("sharestate: unknown event")
 }
 
-func (s *shard) request(e request) actions {
+func (s *shard) handleRequest(e request) actions {
 	r, err := e.f(s.states, time.Now().UnixMilli())
 	if r == nil && (err != nil || s.unwritten == 0) {
 		return actions{Replies: []func(){func() { e.done(err) }}}

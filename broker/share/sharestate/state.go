@@ -79,13 +79,13 @@ func (m stateTable) initialize(k Key, epoch int32, startOffset int64, nowMs int6
 		next.snapshotEpoch, next.leaderEpoch = s.snapshotEpoch+1, s.leaderEpoch
 	}
 	m[k] = next
-	r := next.snapshot(k, nowMs)
+	r := next.snapshotRecord(k, nowMs)
 	return &r, nil
 }
 
-// read returns the state to the leader of a partition. It also stores the leader's epoch, so that earlier leaders can
+// readAndFenceLeaders returns the state to the leader of a partition. It also stores the leader's epoch, so that earlier leaders can
 // no longer write.
-func (m stateTable) read(k Key, leaderEpoch int32, nowMs int64) (locks.State, *record, error) {
+func (m stateTable) readAndFenceLeaders(k Key, leaderEpoch int32, nowMs int64) (locks.State, *record, error) {
 	s := m[k]
 	switch {
 	case leaderEpoch < 0:
@@ -100,7 +100,7 @@ func (m stateTable) read(k Key, leaderEpoch int32, nowMs int64) (locks.State, *r
 		return found, nil, nil
 	}
 	u := Update{LeaderEpoch: leaderEpoch, Write: locks.Write{StartOffset: -1, Finished: -1}}
-	r := m.record(k, &u, nowMs)
+	r := m.applyAndBuildRecord(k, &u, nowMs)
 	return found, &r, nil
 }
 
@@ -118,23 +118,23 @@ func (m stateTable) write(k Key, u *Update, nowMs int64) (*record, error) {
 	case u.StateEpoch < s.epoch:
 		return nil, protocol.ErrFencedStateEpoch
 	}
-	r := m.record(k, u, nowMs)
+	r := m.applyAndBuildRecord(k, u, nowMs)
 	return &r, nil
 }
 
-// record applies an update to a state, and returns the record to write: a snapshot or an update.
-func (m stateTable) record(k Key, u *Update, nowMs int64) record {
+// applyAndBuildRecord applies an update to a state, and returns the record to write: a snapshot or an update.
+func (m stateTable) applyAndBuildRecord(k Key, u *Update, nowMs int64) record {
 	s := m[k]
-	s.change(u)
+	s.applyUpdate(u)
 	if s.updates++; s.updates > snapshotEvery {
 		s.updates = 0
 		s.snapshotEpoch++
-		return s.snapshot(k, nowMs)
+		return s.snapshotRecord(k, nowMs)
 	}
-	return s.update(k, u)
+	return s.updateRecord(k, u)
 }
 
-func (s *state) change(u *Update) {
+func (s *state) applyUpdate(u *Update) {
 	s.leaderEpoch = max(s.leaderEpoch, u.LeaderEpoch)
 	s.startOffset = max(s.startOffset, u.StartOffset)
 	if u.Finished >= 0 {

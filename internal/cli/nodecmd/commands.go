@@ -45,13 +45,13 @@ func Commands(args []string, s cli.Streams, version string) []*cobra.Command {
 		testBrokerCommand(s),
 		debugCommand(s),
 		versionCommand(s, version),
-		kafkaTool("kafka-server-start", func(args []string) int { return serverStart(args, s, version) }),
-		kafkaTool("kafka-storage", func(args []string) int { return storage.Run(args, s.Stdout, s.Stderr) }),
+		kafkaToolCommand("kafka-server-start", func(args []string) int { return runKafkaServerStart(args, s, version) }),
+		kafkaToolCommand("kafka-storage", func(args []string) int { return storage.Run(args, s.Stdout, s.Stderr) }),
 	}
 }
 
-// kafkaTool returns a hidden command for one of Kafka's tools. run parses the arguments itself and returns the exit code.
-func kafkaTool(name string, run func(args []string) int) *cobra.Command {
+// kafkaToolCommand returns a hidden command for one of Kafka's tools. run parses the arguments itself and returns the exit code.
+func kafkaToolCommand(name string, run func(args []string) int) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Aliases: []string{name + ".sh"}, Short: "as " + name + ".sh of Apache Kafka", Hidden: true, DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error { return cli.Exit(run(args)) },
@@ -79,7 +79,7 @@ func devClusterCommand(s cli.Streams) *cobra.Command {
 			if o.Nodes < 1 || o.Nodes > 9 {
 				return cli.UsageError("--nodes must be from 1 to 9")
 			}
-			ctx, stop := untilSignal()
+			ctx, stop := signalContext()
 			defer stop()
 			return devcluster.Run(ctx, o, s.Stdout)
 		},
@@ -103,7 +103,7 @@ The broker listens on free loopback ports and keeps its data in a temporary dire
 data, when its standard input is closed, when its parent process is gone, and on SIGTERM, SIGINT and SIGHUP.`,
 		Args: cli.ArgCount(0, 0),
 		RunE: func(*cobra.Command, []string) error {
-			ctx, stop := untilSignal(syscall.SIGHUP)
+			ctx, stop := signalContext(syscall.SIGHUP)
 			defer stop()
 			return testbroker.Run(ctx, overrides, os.Stdin, s.Stdout)
 		},
@@ -140,7 +140,7 @@ left out; names of topics, groups and users, and addresses are included.`,
 			if o.Program, err = os.Executable(); err != nil {
 				return err
 			}
-			ctx, stop := untilSignal()
+			ctx, stop := signalContext()
 			defer stop()
 			return bundle.Create(ctx, o, s.Stdout, s.Stderr)
 		},
@@ -151,8 +151,8 @@ left out; names of topics, groups and users, and addresses are included.`,
 	return cmd
 }
 
-// untilSignal returns a context that SIGINT, SIGTERM and the signals in more cancel.
-func untilSignal(more ...os.Signal) (context.Context, context.CancelFunc) {
+// signalContext returns a context that SIGINT, SIGTERM and the signals in more cancel.
+func signalContext(more ...os.Signal) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(context.Background(), append(more, os.Interrupt, syscall.SIGTERM)...)
 }
 

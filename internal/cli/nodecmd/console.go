@@ -9,9 +9,9 @@ import (
 // defaultConsole is the address of the console when the broker starts without a configuration.
 const defaultConsole = "localhost:9645"
 
-// consoleDefault enables the web console at the given local address if the broker starts with no configuration file and no
+// enableDefaultConsole enables the web console at the given local address if the broker starts with no configuration file and no
 // overrides. If the port is in use, the broker runs without a console.
-func consoleDefault(o *config.Options, address string) {
+func enableDefaultConsole(o *config.Options, address string) {
 	if o.File != "" || len(o.Overrides) > 0 {
 		return
 	}

@@ -14,10 +14,10 @@ import (
 // mount a server.properties.
 var mountedFiles = []string{"/mnt/shared/config/server.properties", "/bitnami/kafka/config/server.properties", "/etc/barnabas/server.properties"}
 
-// containerDefaults fills in the options of `start --env` as Apache Kafka's container images do. It uses a mounted
+// applyContainerDefaults fills in the options of `start --env` as Apache Kafka's container images do. It uses a mounted
 // server.properties if there is one. If no listeners are configured, the broker advertises localhost, where the container's
 // port is published.
-func containerDefaults(o *config.Options) {
+func applyContainerDefaults(o *config.Options) {
 	if o.File == "" {
 		if i := slices.IndexFunc(mountedFiles, isFile); i >= 0 {
 			o.File = mountedFiles[i]
@@ -25,11 +25,11 @@ func containerDefaults(o *config.Options) {
 	}
 	mounts, _ := os.ReadFile("/proc/self/mountinfo")
 	o.DefaultDataDir = containerDataDir(volumes, mountPoints(string(mounts)))
-	if o.File != "" || slices.ContainsFunc(o.Overrides, namesListeners) {
+	if o.File != "" || slices.ContainsFunc(o.Overrides, isListenersOverride) {
 		return
 	}
 	for _, p := range config.EnvironmentProperties(o.Environ) {
-		if namesListeners(p.Name + "=") {
+		if isListenersOverride(p.Name + "=") {
 			return
 		}
 	}
@@ -72,8 +72,8 @@ func containerDataDir(volumes []volume, mounts []string) string {
 	return ""
 }
 
-// unusedData returns the volume directories that contain a broker's data but are not in logDirs.
-func unusedData(volumes []volume, logDirs []string) (dirs []string) {
+// unusedDataDirs returns the volume directories that contain a broker's data but are not in logDirs.
+func unusedDataDirs(volumes []volume, logDirs []string) (dirs []string) {
 	for _, v := range volumes {
 		if hasData(v.dir) && !slices.ContainsFunc(logDirs, func(dir string) bool { return filepath.Clean(dir) == v.dir }) {
 			dirs = append(dirs, v.dir)
@@ -95,7 +95,7 @@ func mountPoints(mountinfo string) (points []string) {
 	return points
 }
 
-func namesListeners(override string) bool {
+func isListenersOverride(override string) bool {
 	return strings.HasPrefix(override, "listeners=") || strings.HasPrefix(override, "advertised.listeners=")
 }
 

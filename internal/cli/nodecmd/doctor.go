@@ -47,7 +47,7 @@ func runDoctor(options config.Options, imports, offline, asJSON bool, stdout io.
 	options.Environ = os.Environ()
 	options.SecureListeners = true
 	if options.MapEnvironment {
-		containerDefaults(&options)
+		applyContainerDefaults(&options)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

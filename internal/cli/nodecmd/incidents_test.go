@@ -84,7 +84,7 @@ func (n *watched) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	registry := loggers.New(rootLevel("INFO"))
+	registry := loggers.New(rootLogLevel("INFO"))
 	n.server, err = node.Open(ctx, node.Options{Config: c, Loggers: registry, Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), FS: &n.disk, ManualChecks: true})
 	if err == nil {
 		n.watch = n.server.Broker().Incidents()

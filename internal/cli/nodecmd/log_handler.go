@@ -21,21 +21,21 @@ import (
 // The handler accepts every level; filtering is done by [loggers.Registry].
 func newLogHandler(w io.Writer, format string) slog.Handler {
 	if format == "json" {
-		return slog.NewJSONHandler(w, &slog.HandlerOptions{Level: loggers.LevelTrace, ReplaceAttr: kafkaLevel})
+		return slog.NewJSONHandler(w, &slog.HandlerOptions{Level: loggers.LevelTrace, ReplaceAttr: kafkaLogLevelName})
 	}
-	return &kafkaHandler{out: &lockedWriter{w: w}, name: "barnabas"}
+	return &kafkaLogHandler{out: &lockedWriter{w: w}, name: "barnabas"}
 }
 
-// kafkaLevel names levels as Kafka does.
-func kafkaLevel(groups []string, a slog.Attr) slog.Attr {
+// kafkaLogLevelName names levels as Kafka does.
+func kafkaLogLevelName(groups []string, a slog.Attr) slog.Attr {
 	if level, ok := a.Value.Any().(slog.Level); ok && a.Key == slog.LevelKey && len(groups) == 0 {
 		a.Value = slog.StringValue(loggers.LevelName(level))
 	}
 	return a
 }
 
-// rootLevel reads barnabas.log.level.
-func rootLevel(name string) slog.Level {
+// rootLogLevel reads barnabas.log.level.
+func rootLogLevel(name string) slog.Level {
 	level, ok := loggers.ParseLevel(strings.ToUpper(name))
 	if !ok {
 		return slog.LevelInfo
@@ -48,24 +48,24 @@ type lockedWriter struct {
 	w  io.Writer
 }
 
-// kafkaHandler writes one line per record, in one write.
-type kafkaHandler struct {
+// kafkaLogHandler writes one line per record, in one write.
+type kafkaLogHandler struct {
 	out   *lockedWriter
 	name  string // name of the logger
 	attrs string // the attributes from WithAttrs, formatted as " key=value"
 	group string // the key prefix from WithGroup, such as "group."
 }
 
-func (h *kafkaHandler) Enabled(context.Context, slog.Level) bool { return true }
+func (h *kafkaLogHandler) Enabled(context.Context, slog.Level) bool { return true }
 
-func (h *kafkaHandler) Handle(_ context.Context, r slog.Record) error {
+func (h *kafkaLogHandler) Handle(_ context.Context, r slog.Record) error {
 	b := make([]byte, 0, 256)
 	b = append(b, '[')
 	b = r.Time.AppendFormat(b, "2006-01-02 15:04:05,000")
 	b = append(b, "] "...)
 	b = append(b, loggers.LevelName(r.Level)...)
 	b = append(b, ' ')
-	b = appendMessage(b, r.Message)
+	b = appendEscapedMessage(b, r.Message)
 	b = append(b, h.attrs...)
 	r.Attrs(func(a slog.Attr) bool {
 		b = appendAttr(b, h.group, a)
@@ -80,7 +80,7 @@ func (h *kafkaHandler) Handle(_ context.Context, r slog.Record) error {
 	return err
 }
 
-func (h *kafkaHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+func (h *kafkaLogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	next := *h
 	var b []byte
 	for _, a := range attrs {
@@ -94,7 +94,7 @@ func (h *kafkaHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return &next
 }
 
-func (h *kafkaHandler) WithGroup(name string) slog.Handler {
+func (h *kafkaLogHandler) WithGroup(name string) slog.Handler {
 	next := *h
 	next.group += name + "."
 	return &next
@@ -127,11 +127,11 @@ func appendAttr(b []byte, group string, a slog.Attr) []byte {
 	return append(b, s...)
 }
 
-// appendMessage appends a message and escapes the characters that are not printable. Some messages contain names chosen by
+// appendEscapedMessage appends a message and escapes the characters that are not printable. Some messages contain names chosen by
 // clients, and such a name must not be able to start a new log line or move a terminal's cursor. A line break followed by a
 // tab is kept, for multi-line messages such as the list of settings. No log record starts with a tab, so such a line cannot
 // be mistaken for a record.
-func appendMessage(b []byte, s string) []byte {
+func appendEscapedMessage(b []byte, s string) []byte {
 	if isPrintable(s) {
 		return append(b, s...)
 	}

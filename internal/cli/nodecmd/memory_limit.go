@@ -14,10 +14,10 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
-// limitMemory tells Go's runtime the memory limit of the container or the systemd unit. Near the limit the runtime collects
+// setRuntimeMemoryLimit tells Go's runtime the memory limit of the container or the systemd unit. Near the limit the runtime collects
 // garbage more often, so that the kernel does not kill the process. GOMEMLIMIT takes precedence. A tenth of the limit is
 // left for memory that the runtime does not count. The CPU limit needs no such handling, because the runtime detects it.
-func limitMemory(logger *slog.Logger) {
+func setRuntimeMemoryLimit(logger *slog.Logger) {
 	machine, err := platform.Memory()
 	if os.Getenv("GOMEMLIMIT") != "" || err != nil {
 		return
@@ -57,7 +57,7 @@ func cgroupMemoryLimit(root fs.FS) int64 {
 		}
 		// A container may see only its own group. The group's path then lies outside the mounted subtree, so use the root of
 		// the mount.
-		group, inside := strings.CutPrefix(groupOf(string(groups), controller), strings.TrimSuffix(fields[3], "/"))
+		group, inside := strings.CutPrefix(cgroupPath(string(groups), controller), strings.TrimSuffix(fields[3], "/"))
 		if !inside {
 			group = "/"
 		}
@@ -74,9 +74,9 @@ func cgroupMemoryLimit(root fs.FS) int64 {
 	return limit
 }
 
-// groupOf returns the path of the control group that /proc/self/cgroup lists for a controller. In cgroup v2 the controller
+// cgroupPath returns the path of the control group that /proc/self/cgroup lists for a controller. In cgroup v2 the controller
 // name is empty.
-func groupOf(groups, controller string) string {
+func cgroupPath(groups, controller string) string {
 	for line := range strings.Lines(groups) {
 		if part := strings.SplitN(strings.TrimSuffix(line, "\n"), ":", 3); len(part) == 3 && slices.Contains(strings.Split(part[1], ","), controller) {
 			return part[2]

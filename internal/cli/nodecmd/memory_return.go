@@ -21,8 +21,8 @@ type memoryReturner struct {
 	rest int    // checks until memory may be returned again
 }
 
-// returnMemory periodically releases unused memory to the operating system, until ctx ends.
-func returnMemory(ctx context.Context) {
+// releaseMemoryPeriodically periodically releases unused memory to the operating system, until ctx ends.
+func releaseMemoryPeriodically(ctx context.Context) {
 	ticker := time.NewTicker(memoryCheck)
 	defer ticker.Stop()
 	var r memoryReturner

@@ -38,16 +38,16 @@ nothing differs.`,
 		return planForKRaft(plan, args)
 	}
 	cmd.AddCommand(plan, check,
-		zooKeeperCommand(s, "copy", "when all brokers have stopped: copy the metadata from ZooKeeper, for this broker to start without it"),
-		zooKeeperCommand(s, "cancel", "delete the copy; possible until a broker has started without ZooKeeper"),
-		zooKeeperCommand(s, "verify", "compare the metadata in ZooKeeper with that of the running cluster"),
-		zooKeeperCommand(s, "offsets", "commit the offsets that old consumers keep in ZooKeeper (/consumers), unless the cluster has them"),
+		zooKeeperMigrationCommand(s, "copy", "when all brokers have stopped: copy the metadata from ZooKeeper, for this broker to start without it"),
+		zooKeeperMigrationCommand(s, "cancel", "delete the copy; possible until a broker has started without ZooKeeper"),
+		zooKeeperMigrationCommand(s, "verify", "compare the metadata in ZooKeeper with that of the running cluster"),
+		zooKeeperMigrationCommand(s, "offsets", "commit the offsets that old consumers keep in ZooKeeper (/consumers), unless the cluster has them"),
 	)
 	return cmd
 }
 
-// zooKeeperCommand returns the command for one step of a migration from ZooKeeper.
-func zooKeeperCommand(s cli.Streams, step, summary string) *cobra.Command {
+// zooKeeperMigrationCommand returns the command for one step of a migration from ZooKeeper.
+func zooKeeperMigrationCommand(s cli.Streams, step, summary string) *cobra.Command {
 	var o migrate.Options
 	var timeout time.Duration
 	cmd := &cobra.Command{
@@ -85,7 +85,7 @@ func planForZooKeeper(plan *cobra.Command, args []string, stdout io.Writer) erro
 }
 
 func runZooKeeperStep(step string, o migrate.Options, timeout time.Duration, stdout io.Writer) error {
-	ctx, stop := untilSignal()
+	ctx, stop := signalContext()
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -10,10 +10,10 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
-// serverStart is kafka-server-start.sh: [-daemon] server.properties [--override key=value]... With
+// runKafkaServerStart is kafka-server-start.sh: [-daemon] server.properties [--override key=value]... With
 // -daemon the broker runs in the background and its log goes to $LOG_DIR/kafkaServer.out, by default
 // in the directory logs below the working directory.
-func serverStart(args []string, s cli.Streams, version string) int {
+func runKafkaServerStart(args []string, s cli.Streams, version string) int {
 	if len(args) == 0 {
 		fmt.Fprintln(s.Stderr, "USAGE: kafka-server-start.sh [-daemon] server.properties [--override property=value]*")
 		return 1

@@ -30,7 +30,7 @@ Data directories of Apache Kafka in KRaft mode are converted only with --import;
 		Args:        cli.ArgCount(0, 1),
 		Annotations: map[string]string{cli.UsageExitCode: "1"}, // as kafka-server-start.sh
 		RunE: func(_ *cobra.Command, args []string) error {
-			return cli.Exit(start(f.options(args), f.imports, version, s.Stdout, s.Stderr))
+			return cli.Exit(runBroker(f.options(args), f.imports, version, s.Stdout, s.Stderr))
 		},
 	}
 	f.addTo(cmd.Flags())
@@ -55,14 +55,14 @@ func (f *configFlags) options(args []string) config.Options {
 	return config.Options{File: optionalArg(args), Overrides: f.overrides, MapEnvironment: f.env}
 }
 
-// start runs a broker until a signal stops it, and returns the exit code.
-func start(options config.Options, imports bool, version string, stdout, stderr io.Writer) int {
+// runBroker runs a broker until a signal stops it, and returns the exit code.
+func runBroker(options config.Options, imports bool, version string, stdout, stderr io.Writer) int {
 	options.Environ = os.Environ()
 	options.SecureListeners = true
 	if options.MapEnvironment {
-		containerDefaults(&options)
+		applyContainerDefaults(&options)
 	} else {
-		consoleDefault(&options, defaultConsole)
+		enableDefaultConsole(&options, defaultConsole)
 	}
 	c, err := config.Load(options)
 	if err != nil {
@@ -75,10 +75,10 @@ func start(options config.Options, imports bool, version string, stdout, stderr 
 			return 1
 		}
 	}
-	registry := loggers.New(rootLevel(c.Broker().LogLevel))
+	registry := loggers.New(rootLogLevel(c.Broker().LogLevel))
 	logger := registry.Logger(loggers.Root, newLogHandler(stdout, c.Broker().LogFormat))
 	if options.MapEnvironment {
-		for _, dir := range unusedData(volumes, c.Broker().LogDirs) {
+		for _, dir := range unusedDataDirs(volumes, c.Broker().LogDirs) {
 			logger.Warn("This directory contains broker data but is not used. KAFKA_LOG_DIRS selects the data directories", "dir", dir, "log.dirs", strings.Join(c.Broker().LogDirs, ","))
 		}
 	}
@@ -88,8 +88,8 @@ func start(options config.Options, imports bool, version string, stdout, stderr 
 		// The live heap is small, so collecting less often costs little memory.
 		debug.SetGCPercent(200)
 	}
-	limitMemory(logger)
-	go returnMemory(ctx)
+	setRuntimeMemoryLimit(logger)
+	go releaseMemoryPeriodically(ctx)
 	err = node.Run(ctx, node.Options{Config: c, Version: version, Logger: logger, Loggers: registry, Import: imports})
 	if err != nil {
 		logger.Error("Exiting Kafka due to fatal exception", "err", err)

@@ -71,8 +71,8 @@ func (o *Options) PrincipalFlags(f *cmdline.FlagSet) {
 	f.Bool(&o.idempotent, "idempotent", 0, "with --producer: add IdempotentWrite on the cluster, needed before Kafka 2.8")
 }
 
-// check returns an error, in Kafka's words, for flags that cannot be combined.
-func (o *Options) check() error {
+// checkFlagConflicts returns an error, in Kafka's words, for flags that cannot be combined.
+func (o *Options) checkFlagConflicts() error {
 	bad := func(text string) error { return &cmdline.UsageError{Message: text} }
 	if o.Producer && (len(o.operations) > 0 || len(o.DenyPrincipals) > 0 || len(o.DenyHosts) > 0) {
 		return bad(`Option "[producer]" can't be used with option "[operation]", "[deny-principal]" or "[deny-host]"`)
@@ -127,8 +127,8 @@ func (o *Options) patterns(p acl.PatternType) []Pattern {
 	return list
 }
 
-// entries returns an ACL for each combination of the given operations with the principals and hosts in the flags.
-func (o *Options) entries(operations []acl.Operation) ([]acl.Binding, error) {
+// aclCombinations returns an ACL for each combination of the given operations with the principals and hosts in the flags.
+func (o *Options) aclCombinations(operations []acl.Operation) ([]acl.Binding, error) {
 	var list []acl.Binding
 	add := func(permission acl.Permission, principals, hosts []string) error {
 		if len(hosts) == 0 {
@@ -175,7 +175,7 @@ func (o *Options) namedOperations() ([]acl.Operation, error) {
 // GroupedACLs returns the ACLs that the flags describe, grouped by pattern and sorted. If the flags name no principals, the
 // groups have no entries. Such a group selects all ACLs of its pattern.
 func (o *Options) GroupedACLs(create bool) ([]Group, error) {
-	if err := o.check(); err != nil {
+	if err := o.checkFlagConflicts(); err != nil {
 		return nil, err
 	}
 	p, err := o.PatternType(create)
@@ -188,7 +188,7 @@ func (o *Options) GroupedACLs(create bool) ([]Group, error) {
 	}
 	var groups []Group
 	add := func(pattern Pattern, operations ...acl.Operation) error {
-		entries, err := o.entries(operations)
+		entries, err := o.aclCombinations(operations)
 		if err != nil {
 			return err
 		}

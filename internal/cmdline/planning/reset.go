@@ -47,8 +47,8 @@ func (p *ResetOptions) SetTime(now time.Time) (err error) {
 	return err
 }
 
-// reset returns the method that the flags choose. The caller adds the partitions, and the offsets of a file.
-func (p *ResetOptions) reset() ops.Reset {
+// chosenMethod returns the method that the flags choose. The caller adds the partitions, and the offsets of a file.
+func (p *ResetOptions) chosenMethod() ops.Reset {
 	switch {
 	case p.Earliest:
 		return ops.Reset{Method: ops.ToEarliest}
@@ -72,7 +72,7 @@ func PlanReset(ctx context.Context, a *ops.Admin, g *ops.Group, topics []string,
 	if current.Err != nil {
 		return nil, current.Err
 	}
-	reset := plan.reset()
+	reset := plan.chosenMethod()
 	switch {
 	case plan.File != "":
 		fromFile, err := ReadResetFile(&plan, stdin)

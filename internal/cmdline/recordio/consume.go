@@ -91,7 +91,7 @@ func (c *consumer) findStartOffsets() error {
 			}
 			o, ok := from.Lookup(topic, p)
 			if !ok || o.Err != nil {
-				c.unread = append(c.unread, session.WrapFailure(errors.Join(o.Err, orUnknown(ok)), "cannot read %s-%d", topic, p))
+				c.unread = append(c.unread, session.WrapFailure(errors.Join(o.Err, unknownPartitionUnless(ok)), "cannot read %s-%d", topic, p))
 				continue
 			}
 			if c.o.Exit {
@@ -158,8 +158,8 @@ func (c *consumer) startOffsets(ctx context.Context, a *ops.Admin) (kadm.ListedO
 	}), err
 }
 
-// print prints the records that are not control records, until --max is reached.
-func (c *consumer) print(batch []*kgo.Record) (err error) {
+// printRecords prints the records that are not control records, until --max is reached.
+func (c *consumer) printRecords(batch []*kgo.Record) (err error) {
 	var buf []byte
 	for _, r := range batch {
 		if r.Attrs.IsControl() || c.read == c.o.Max {
@@ -176,8 +176,8 @@ func (c *consumer) print(batch []*kgo.Record) (err error) {
 	return c.out.Flush()
 }
 
-// readRanges prints c.ranges. --max, --wait and Ctrl-C end it early without an error.
-func (c *consumer) readRanges() error {
+// printRanges prints c.ranges. --max, --wait and Ctrl-C end it early without an error.
+func (c *consumer) printRanges() error {
 	ctx, stop := context.WithCancel(c.e.Ctx)
 	defer stop()
 	wait := cmp.Or(c.o.Wait, math.MaxInt64)
@@ -188,7 +188,7 @@ func (c *consumer) readRanges() error {
 	err := records.Read(ctx, c.cl, c.ranges, options, func(batch []*kgo.Record) error {
 		idle.Stop()
 		defer idle.Reset(wait)
-		if printErr = c.print(batch); c.read == c.o.Max {
+		if printErr = c.printRecords(batch); c.read == c.o.Max {
 			stop()
 		}
 		return printErr
@@ -225,12 +225,12 @@ func (c *consumer) poll() error {
 			if errors.Is(f.Err, context.DeadlineExceeded) {
 				continue
 			}
-			if c.joinsAgain(f.Err) {
+			if c.rejoinsAfterError(f.Err) {
 				continue
 			}
 			return session.WrapFailure(f.Err, "cannot read %s", FetchPlace(f))
 		}
-		if err := c.print(fetches.Records()); err != nil {
+		if err := c.printRecords(fetches.Records()); err != nil {
 			return err
 		}
 		if o.Group != "" {
@@ -253,9 +253,9 @@ func (c *consumer) poll() error {
 	return nil
 }
 
-// joinsAgain reports whether the client library joins the group again by itself after an error: the coordinator is gone or
+// rejoinsAfterError reports whether the client library joins the group again by itself after an error: the coordinator is gone or
 // has changed, or does not know this member any more.
-func (c *consumer) joinsAgain(err error) bool {
+func (c *consumer) rejoinsAfterError(err error) bool {
 	groupErr := new(kgo.ErrGroupSession)
 	if !errors.As(err, &groupErr) {
 		return false
@@ -311,7 +311,7 @@ func Consume(e *session.Env, o ConsumeOptions, write func([]byte, *kgo.Record) (
 		return 0, err
 	}
 	if o.Exit && o.Group == "" {
-		err = c.readRanges()
+		err = c.printRanges()
 	} else {
 		err = c.poll()
 	}
@@ -323,7 +323,7 @@ func Consume(e *session.Env, o ConsumeOptions, write func([]byte, *kgo.Record) (
 	return c.read, errors.Join(append(c.unread, err, c.out.Flush())...)
 }
 
-func orUnknown(ok bool) error {
+func unknownPartitionUnless(ok bool) error {
 	if ok {
 		return nil
 	}

@@ -74,8 +74,8 @@ func (o *ProduceOptions) ClientOptions(timeout time.Duration) ([]kgo.Opt, error)
 // record's timestamp, so with that timeout set it would drop old records immediately.
 func (o *ProduceOptions) hasTimestamps() bool { return o.JSON || o.TimestampMs >= 0 }
 
-// record converts one input line to a record.
-func (o *ProduceOptions) record(line []byte) (*kgo.Record, error) {
+// lineToRecord converts one input line to a record.
+func (o *ProduceOptions) lineToRecord(line []byte) (*kgo.Record, error) {
 	r := &kgo.Record{}
 	if o.AsJava {
 		line = bytes.TrimSuffix(line, []byte{'\r'})
@@ -99,14 +99,14 @@ func (o *ProduceOptions) record(line []byte) (*kgo.Record, error) {
 	case o.KeySeparator != "":
 		key, value, ok := bytes.Cut(line, []byte(o.KeySeparator))
 		if !ok && o.KeyOptional {
-			r.Value = o.bytes(line)
+			r.Value = o.nilIfNullMarker(line)
 			break
 		} else if !ok {
 			return nil, fmt.Errorf("the line does not contain the key separator %q", o.KeySeparator)
 		}
-		r.Key, r.Value = o.bytes(key), o.bytes(value)
+		r.Key, r.Value = o.nilIfNullMarker(key), o.nilIfNullMarker(value)
 	default:
-		r.Value = o.bytes(line)
+		r.Value = o.nilIfNullMarker(line)
 	}
 	if o.HasKey {
 		r.Key = []byte(o.Key)
@@ -126,7 +126,7 @@ func (o *ProduceOptions) record(line []byte) (*kgo.Record, error) {
 	return r, o.Schemas.Encode(r)
 }
 
-func (o *ProduceOptions) bytes(b []byte) []byte {
+func (o *ProduceOptions) nilIfNullMarker(b []byte) []byte {
 	if o.Null != "" && string(b) == o.Null {
 		return nil
 	}
@@ -182,7 +182,7 @@ func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*
 			}
 			break
 		}
-		r, err := o.record(bytes.TrimSuffix(line, []byte{end}))
+		r, err := o.lineToRecord(bytes.TrimSuffix(line, []byte{end}))
 		if err != nil {
 			readErr = &session.Failure{What: fmt.Sprintf("cannot use line %d", n), Cause: err}
 			break

@@ -24,7 +24,7 @@ func (e *Env) ClientConfig() (*clientconf.Client, error) {
 		return e.Config, nil
 	}
 	if e.AsNode != "" && e.CommandConfig == "" && len(e.Properties) == 0 {
-		return e.nodeClient()
+		return e.interBrokerClientConfig()
 	}
 	var more []config.Property
 	pairs, err := cmdline.KeyValues(e.Properties)
@@ -51,8 +51,8 @@ func (e *Env) ClientConfig() (*clientconf.Client, error) {
 	return c, nil
 }
 
-// nodeClient returns the settings that the broker named by --as-node uses to connect to other brokers.
-func (e *Env) nodeClient() (*clientconf.Client, error) {
+// interBrokerClientConfig returns the settings that the broker named by --as-node uses to connect to other brokers.
+func (e *Env) interBrokerClientConfig() (*clientconf.Client, error) {
 	o := config.Options{File: e.AsNode, Environ: os.Environ(), SecureListeners: true}
 	if e.AsNode == "env" {
 		o.File, o.MapEnvironment = "", true

@@ -51,10 +51,10 @@ func (f *Failure) Unwrap() error {
 	return f.RequestErr
 }
 
-// hasCause reports whether err comes from a [Failure] with a Cause, and so not from a Kafka request.
-func hasCause(err error) bool {
+// isFailureWithCause reports whether err comes from a [Failure] with a Cause, and so not from a Kafka request.
+func isFailureWithCause(err error) bool {
 	f, ok := errors.AsType[*Failure](err)
-	return ok && (f.Cause != nil || hasCause(f.RequestErr))
+	return ok && (f.Cause != nil || isFailureWithCause(f.RequestErr))
 }
 
 // IncompleteError means that --wait expired before all requested records had arrived.
@@ -85,7 +85,7 @@ func (e *Env) ExitCode(err error) int {
 	switch {
 	case err == nil:
 		return ExitOK
-	case hasCause(err): // printed below, whatever the cause is
+	case isFailureWithCause(err): // printed below, whatever the cause is
 	case errors.Is(err, platform.ErrBrokenPipe):
 		return ExitError // the program that read our output closed the pipe: no need for a message
 	case errors.As(err, &usage):
@@ -152,7 +152,7 @@ func (e *Env) ExplainError(err error) *Failure {
 
 // IsUnreachable reports whether err means that a broker could not be reached or did not answer in time.
 func (e *Env) IsUnreachable(err error) bool {
-	if hasCause(err) || errors.As(err, new(*fs.PathError)) {
+	if isFailureWithCause(err) || errors.As(err, new(*fs.PathError)) {
 		return false // the error number of a file would pass for a net.Error
 	}
 	var network net.Error
@@ -171,14 +171,14 @@ func (e *Env) reasonAndAdvice(err error) (why, do string) {
 	var op *net.OpError // crypto/tls reports an alert from the peer with Op "remote error"
 	elsewhere := "Is the broker running there? --bootstrap-server or BARNABAS_BOOTSTRAP names another one."
 	switch {
-	case hasCause(err):
+	case isFailureWithCause(err):
 		return err.Error(), ""
 	case errors.As(err, &code):
 		return describeErrorCode(code) + " (" + code.Message + ")", AdviceForCode(code)
 	case errors.As(err, &dns):
 		return "the host name " + dns.Name + " is not known", "If the broker advertises this name, set its advertised.listeners to an address that this machine can resolve."
 	case errors.Is(err, platform.ErrConnectionRefused):
-		return "nothing is listening on " + addressOf(err, e.Bootstrap), elsewhere
+		return "nothing is listening on " + addressFromError(err, e.Bootstrap), elsewhere
 	case errors.As(err, &authority):
 		return "the broker's certificate is not signed by an authority that this client trusts", "ssl.truststore.location names the authority's certificate (PEM, PKCS12 or JKS) in the client's properties (--command-config)."
 	case errors.As(err, &hostname):
@@ -233,7 +233,7 @@ func describeErrorCode(code *kerr.Error) string {
 	return lowerFirst(strings.TrimSuffix(code.Description, "."))
 }
 
-func addressOf(err error, otherwise string) string {
+func addressFromError(err error, otherwise string) string {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Addr != nil {
 		return op.Addr.String()

@@ -99,16 +99,16 @@ func (o *dumper) dump(file string) error {
 	case ".timeindex":
 		return o.dumpIndex(file, 12)
 	case ".snapshot":
-		return o.dumpProducers(file)
+		return o.dumpProducerSnapshot(file)
 	case ".txnindex":
-		return o.dumpAborted(file)
+		return o.dumpTxnIndex(file)
 	}
 	fmt.Fprintln(o.out, "Ignoring unknown file", file)
 	return nil
 }
 
-// segmentBase returns the base offset of a segment, parsed from the name of one of its files.
-func segmentBase(file string) (int64, error) {
+// parseBaseOffset returns the base offset of a segment, parsed from the name of one of its files.
+func parseBaseOffset(file string) (int64, error) {
 	name, _, _ := strings.Cut(filepath.Base(file), ".")
 	base, err := strconv.ParseInt(name, 10, 64)
 	if err != nil {
@@ -122,7 +122,7 @@ func (o *dumper) dumpSegment(file string) error {
 		end, _ := strconv.ParseInt(m[1], 10, 64)
 		epoch, _ := strconv.Atoi(m[2])
 		fmt.Fprintf(o.out, "Snapshot end offset: %d, epoch: %d\n", end, epoch)
-	} else if base, err := segmentBase(file); err != nil {
+	} else if base, err := parseBaseOffset(file); err != nil {
 		return err
 	} else {
 		fmt.Fprintln(o.out, "Log starting offset:", base)
@@ -269,21 +269,21 @@ func (o *dumper) printRecord(h *protocol.RecordBatch, r *protocol.Record) {
 			key, value = o.decode(r)
 		}
 		if key != nil {
-			o.out.WriteString(" key: " + javaText(key))
+			o.out.WriteString(" key: " + decodeUTF8LikeJava(key))
 		}
 		if value != nil {
-			o.out.WriteString(" payload: " + javaText(value))
+			o.out.WriteString(" payload: " + decodeUTF8LikeJava(value))
 		}
 	}
 	o.out.WriteByte('\n')
 }
 
-// batchPlace holds the position, last offset and maximum timestamp of a batch, to check index entries against.
-type batchPlace struct{ position, last, timestamp int64 }
+// batchSummary holds the position, last offset and maximum timestamp of a batch, to check index entries against.
+type batchSummary struct{ position, last, timestamp int64 }
 
 // dumpIndex prints an offset index (8 bytes per entry) or a time index (12 bytes per entry) and compares it with its log.
 func (o *dumper) dumpIndex(file string, entrySize int) error {
-	base, err := segmentBase(file)
+	base, err := parseBaseOffset(file)
 	if err != nil {
 		return err
 	}
@@ -303,10 +303,10 @@ func (o *dumper) dumpIndex(file string, entrySize int) error {
 		fmt.Fprintln(o.out, file, "passed sanity check.")
 		return nil
 	}
-	var batches []batchPlace
+	var batches []batchSummary
 	log := strings.TrimSuffix(file, filepath.Ext(file)) + ".log"
 	if _, _, err := eachBatch(log, 1<<62, func(position int64, _ []byte, h *protocol.RecordBatch) error {
-		batches = append(batches, batchPlace{position, h.LastOffset(), h.MaxTimestamp})
+		batches = append(batches, batchSummary{position, h.LastOffset(), h.MaxTimestamp})
 		return nil
 	}); err != nil {
 		return err

@@ -91,8 +91,8 @@ var checkpointName = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(\d{20})-(\d{10})\.checkpoint$`)
 })
 
-// dumpProducers prints a producer state snapshot.
-func (o *dumper) dumpProducers(file string) error {
+// dumpProducerSnapshot prints a producer state snapshot.
+func (o *dumper) dumpProducerSnapshot(file string) error {
 	content, err := os.ReadFile(file)
 	if err != nil {
 		return &ReadError{File: file, Reason: err.Error()}
@@ -117,8 +117,8 @@ func (o *dumper) dumpProducers(file string) error {
 	return nil
 }
 
-// dumpAborted prints an index of aborted transactions.
-func (o *dumper) dumpAborted(file string) error {
+// dumpTxnIndex prints an index of aborted transactions.
+func (o *dumper) dumpTxnIndex(file string) error {
 	content, err := os.ReadFile(file)
 	if err != nil {
 		return &ReadError{File: file, Reason: err.Error()}
@@ -133,8 +133,8 @@ func (o *dumper) dumpAborted(file string) error {
 	return nil
 }
 
-// javaText decodes bytes as Java does: each invalid or truncated UTF-8 sequence becomes a single U+FFFD.
-func javaText(b []byte) string {
+// decodeUTF8LikeJava decodes bytes as Java does: each invalid or truncated UTF-8 sequence becomes a single U+FFFD.
+func decodeUTF8LikeJava(b []byte) string {
 	var s strings.Builder
 	for len(b) > 0 {
 		c, size := utf8.DecodeRune(b)

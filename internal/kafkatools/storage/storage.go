@@ -106,7 +106,7 @@ func info(o options, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	dirs := directories(b)
+	dirs := logAndMetadataDirs(b)
 	fmt.Fprintf(stdout, "Found log directories:\n  %s\n\n", strings.Join(dirs, "\n  "))
 	var problems []string
 	for _, dir := range dirs {
@@ -136,7 +136,7 @@ func format(o options, stdout io.Writer) error {
 	if b.ZooKeeper.Connect != "" {
 		return errors.New("with metadata in ZooKeeper there is nothing to format: the cluster id comes from there, and the node id if none is configured")
 	}
-	formatted, unusable, err := Format(directories(b), o.clusterID, b.NodeID, o.ignoreFormatted)
+	formatted, unusable, err := Format(logAndMetadataDirs(b), o.clusterID, b.NodeID, o.ignoreFormatted)
 	if err != nil {
 		return err
 	}
@@ -152,8 +152,8 @@ func format(o options, stdout io.Writer) error {
 	return nil
 }
 
-// directories returns the directories in log.dirs, plus metadata.log.dir if it is not among them.
-func directories(b *config.Broker) []string {
+// logAndMetadataDirs returns the directories in log.dirs, plus metadata.log.dir if it is not among them.
+func logAndMetadataDirs(b *config.Broker) []string {
 	dirs := slices.Clone(b.LogDirs)
 	if !slices.Contains(dirs, b.MetadataLogDir) {
 		dirs = append(dirs, b.MetadataLogDir)

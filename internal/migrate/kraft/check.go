@@ -41,17 +41,17 @@ func (m *Migration) CheckBroker(id int32, o StepOptions) Verdict {
 	case n.IsOurs:
 		v.Step, down = fmt.Sprintf("take broker %d back from Barnabas to Apache Kafka", id), -1
 		v.Notes = append(v.Notes, "this is possible only while the controllers are Apache Kafka's")
-		if own := ownKeys(n.Settings); own != "" {
+		if own := barnabasOnlySettings(n.Settings); own != "" {
 			v.Notes = append(v.Notes, "Apache Kafka ignores "+own)
 		}
 	default:
 		v.Step, down = fmt.Sprintf("replace Apache Kafka by Barnabas on broker %d", id), -1
-		v.Reasons = slices.Concat(v.Reasons, m.featureObstacles(), m.topicObstacles(), n.obstacles())
+		v.Reasons = slices.Concat(v.Reasons, m.featureObstacles(), m.topicObstacles(), n.joinObstacles())
 	}
-	v.Reasons = slices.Concat(v.Reasons, m.quorumTrouble(), m.partitionTrouble(down))
+	v.Reasons = slices.Concat(v.Reasons, m.quorumProblems(), m.partitionProblems(down))
 	if o.EmptyDisk {
-		v.Reasons = m.onlyCopies(id).AppendLine(v.Reasons, "an empty disk would lose the only replica that is in sync")
-		if topic := m.hiddenTopic(n); topic != "" {
+		v.Reasons = m.soleInSyncPartitions(id).AppendLine(v.Reasons, "an empty disk would lose the only replica that is in sync")
+		if topic := m.findUnlistedTopic(n); topic != "" {
 			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d has a log of topic %s, which this user cannot describe: an empty disk could lose its only replica", id, topic))
 		}
 	}
@@ -90,13 +90,13 @@ func (m *Migration) CheckControllers() Verdict {
 			}
 		}
 	}
-	v.Reasons = append(v.Reasons, slices.Concat(m.quorumTrouble(), m.partitionTrouble(-1))...)
+	v.Reasons = append(v.Reasons, slices.Concat(m.quorumProblems(), m.partitionProblems(-1))...)
 	v.Go = len(v.Reasons) == 0
 	return v
 }
 
-// quorumTrouble returns a line for each fault of the metadata quorum. Every voter must have caught up, not only a majority.
-func (m *Migration) quorumTrouble() (lines []string) {
+// quorumProblems returns a line for each fault of the metadata quorum. Every voter must have caught up, not only a majority.
+func (m *Migration) quorumProblems() (lines []string) {
 	if m.Quorum.Leader < 0 || len(m.Quorum.Voters) == 0 {
 		return []string{"the metadata quorum has no leader"}
 	}
@@ -108,9 +108,9 @@ func (m *Migration) quorumTrouble() (lines []string) {
 	return lines
 }
 
-// partitionTrouble returns a line for each kind of unhealthy partition. It ignores the replicas of the broker down, if that
+// partitionProblems returns a line for each kind of unhealthy partition. It ignores the replicas of the broker down, if that
 // is not -1. A broker that has crashed stays in the ISR for some seconds, so a replica counts only if its broker answers.
-func (m *Migration) partitionTrouble(down int32) (lines []string) {
+func (m *Migration) partitionProblems(down int32) (lines []string) {
 	var moving, leaderless, behind ops.PartitionTally
 	for i := range m.Partitions {
 		p := &m.Partitions[i]
@@ -129,8 +129,8 @@ func (m *Migration) partitionTrouble(down int32) (lines []string) {
 	return behind.AppendLine(lines, "not all replicas are in sync")
 }
 
-// onlyCopies returns the partitions that have a replica on a broker, and no other one in sync.
-func (m *Migration) onlyCopies(broker int32) *ops.PartitionTally {
+// soleInSyncPartitions returns the partitions that have a replica on a broker, and no other one in sync.
+func (m *Migration) soleInSyncPartitions(broker int32) *ops.PartitionTally {
 	var only ops.PartitionTally
 	for i := range m.Partitions {
 		p := &m.Partitions[i]
@@ -141,8 +141,8 @@ func (m *Migration) onlyCopies(broker int32) *ops.PartitionTally {
 	return &only
 }
 
-// hiddenTopic returns a topic that has a log on a broker and is missing in m.Partitions, or "" if there is none. n may be nil.
-func (m *Migration) hiddenTopic(n *Node) string {
+// findUnlistedTopic returns a topic that has a log on a broker and is missing in m.Partitions, or "" if there is none. n may be nil.
+func (m *Migration) findUnlistedTopic(n *Node) string {
 	if n == nil {
 		return ""
 	}

@@ -67,7 +67,7 @@ func (m *Migration) Plan(files []SettingsFile) Plan {
 			differences.add(b.ID, "is not running, so it was not checked")
 			continue
 		}
-		differences.add(b.ID, n.diskTrouble()...)
+		differences.add(b.ID, n.diskProblems()...)
 		if n.IsOurs {
 			continue
 		}
@@ -76,8 +76,8 @@ func (m *Migration) Plan(files []SettingsFile) Plan {
 			obstacles.add(b.ID, "is a controller too. "+controllersTogether+
 				". Move its replicas to other brokers and make it a controller only, or stop the whole cluster and start it with --import")
 		}
-		obstacles.add(b.ID, n.obstacles()...)
-		differences.add(b.ID, settingDifferences(n.Settings)...)
+		obstacles.add(b.ID, n.joinObstacles()...)
+		differences.add(b.ID, ignoredSettingLines(n.Settings)...)
 		differences.add(b.ID, ops.PartitionOutage(m.State, b.ID)...) // a voter is not replaced alone, so the quorum is left out
 		if n.MetadataLevel > m.supportedLevels(metadataVersion).Max {
 			differences.add(b.ID, "runs a release of Apache Kafka that is newer than this Barnabas knows")
@@ -93,8 +93,8 @@ func (m *Migration) Plan(files []SettingsFile) Plan {
 			p.Obstacles = append(p.Obstacles, f.Path+": "+line)
 		}
 	}
-	lost := m.lostRules(files)
-	p.Obstacles, p.Differences = append(p.Obstacles, lost...), append(p.Differences, uncheckedRules(files)...)
+	lost := m.stricterControllerSettings(files)
+	p.Obstacles, p.Differences = append(p.Obstacles, lost...), append(p.Differences, uncomparableControllerSettings(files)...)
 	if !sawController {
 		p.Differences = append(p.Differences, "the settings and plugins of the controllers were not checked: add their server.properties to this command")
 	}
@@ -103,12 +103,12 @@ func (m *Migration) Plan(files []SettingsFile) Plan {
 			"key stores, logins and other secrets were not checked: run barnabas doctor server.properties on each machine",
 			"metrics are served for Prometheus, not by JMX: docs/metrics.md has their names")
 	}
-	m.planSteps(&p, apache, lost)
+	m.addRemainingSteps(&p, apache, lost)
 	return p
 }
 
-// planSteps adds the remaining steps to a plan, and checks the first one. lost is the result of lostRules.
-func (m *Migration) planSteps(p *Plan, apache []int32, lost []string) {
+// addRemainingSteps adds the remaining steps to a plan, and checks the first one. lost is the result of stricterControllerSettings.
+func (m *Migration) addRemainingSteps(p *Plan, apache []int32, lost []string) {
 	p.Steps = []string{}
 	if slices.ContainsFunc(p.Controllers, func(id int32) bool { return m.Nodes[id] != nil && m.Nodes[id].IsOurs }) {
 		p.Next = Verdict{Step: "nothing is left to do, the controllers are Barnabas nodes", Go: true, Reasons: []string{}, Notes: []string{}}
@@ -184,7 +184,7 @@ func listenerSecurity(settings map[string]string) string {
 	return strings.Join(listeners, ",")
 }
 
-func (n *Node) diskTrouble() (lines []string) {
+func (n *Node) diskProblems() (lines []string) {
 	for _, d := range n.Dirs {
 		if d.Failed {
 			lines = append(lines, "the data directory "+d.Path+" has failed")
@@ -227,7 +227,7 @@ const tieredKey = "remote.storage.enable"
 
 func (m *Migration) topicObstacles() []string {
 	if topics := m.TopicKeys[tieredKey]; len(topics) > 0 {
-		return []string{"Barnabas has no tiered storage, and could not serve the remote records of " + someTopics(topics)}
+		return []string{"Barnabas has no tiered storage, and could not serve the remote records of " + abbreviateTopicList(topics)}
 	}
 	return nil
 }
@@ -235,21 +235,21 @@ func (m *Migration) topicObstacles() []string {
 func (m *Migration) topicDifferences() (lines []string) {
 	for _, key := range slices.Sorted(maps.Keys(m.TopicKeys)) {
 		if key != tieredKey {
-			lines = append(lines, key+" has no effect in Barnabas: "+someTopics(m.TopicKeys[key]))
+			lines = append(lines, key+" has no effect in Barnabas: "+abbreviateTopicList(m.TopicKeys[key]))
 		}
 	}
 	return lines
 }
 
-func someTopics(names []string) string {
+func abbreviateTopicList(names []string) string {
 	if len(names) == 1 {
 		return "topic " + names[0]
 	}
 	return fmt.Sprintf("topic %s and %d more", names[0], len(names)-1)
 }
 
-// obstacles returns the reasons why a Barnabas with a broker's settings must not join Apache Kafka's controllers.
-func (n *Node) obstacles() []string {
+// joinObstacles returns the reasons why a Barnabas with a broker's settings must not join Apache Kafka's controllers.
+func (n *Node) joinObstacles() []string {
 	lines := settingObstacles(n.Settings)
 	for _, name := range n.NotInFile {
 		lines = append(lines, name+" was changed while the broker ran, and Barnabas would use the old value: write the new one to server.properties, and restart the broker")
@@ -284,8 +284,8 @@ func settingObstacles(settings map[string]string) (lines []string) {
 // apacheBearerPackage has the only classes for checking logins that Barnabas has an equivalent of.
 const apacheBearerPackage = "org.apache.kafka.common.security.oauthbearer."
 
-// settingDifferences returns the settings that Barnabas starts with, but ignores.
-func settingDifferences(settings map[string]string) (lines []string) {
+// ignoredSettingLines returns the settings that Barnabas starts with, but ignores.
+func ignoredSettingLines(settings map[string]string) (lines []string) {
 	var ignored, unknown []string
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		k, value := config.LookupBroker(name), settings[name]
@@ -308,8 +308,8 @@ func settingDifferences(settings map[string]string) (lines []string) {
 	return lines
 }
 
-// ownKeys lists the settings that only Barnabas has.
-func ownKeys(settings map[string]string) string {
+// barnabasOnlySettings lists the settings that only Barnabas has.
+func barnabasOnlySettings(settings map[string]string) string {
 	return strings.Join(slices.DeleteFunc(slices.Sorted(maps.Keys(settings)), func(name string) bool { return !strings.HasPrefix(name, "barnabas.") }), ", ")
 }
 

@@ -23,13 +23,13 @@ var controllerRules = []struct {
 }{
 	{authorizerKey, func(c, b string) bool { return c != "" && b == "" }},
 	{"delete.topic.enable", func(c, b string) bool { return !strings.EqualFold(c, "true") && strings.EqualFold(b, "true") }},
-	{"delegation.token.max.lifetime.ms", isSmaller},
-	{"delegation.token.expiry.time.ms", isSmaller},
+	{"delegation.token.max.lifetime.ms", isSmallerOrIncomparable},
+	{"delegation.token.expiry.time.ms", isSmallerOrIncomparable},
 }
 
-// isSmaller reports whether a is a smaller number than b. It also returns true if they differ and cannot be compared, as
+// isSmallerOrIncomparable reports whether a is a smaller number than b. It also returns true if they differ and cannot be compared, as
 // when a config provider has one of the values.
-func isSmaller(a, b string) bool {
+func isSmallerOrIncomparable(a, b string) bool {
 	x, errA := strconv.ParseInt(a, 10, 64)
 	y, errB := strconv.ParseInt(b, 10, 64)
 	return a != b && (errA != nil || errB != nil || x < y)
@@ -39,8 +39,8 @@ func (f SettingsFile) isOfController() bool {
 	return strings.Contains(f.Settings["process.roles"], "controller")
 }
 
-// lostRules returns a line for each setting in which the file of a controller is stricter than a running broker.
-func (m *Migration) lostRules(files []SettingsFile) []string {
+// stricterControllerSettings returns a line for each setting in which the file of a controller is stricter than a running broker.
+func (m *Migration) stricterControllerSettings(files []SettingsFile) []string {
 	var lost brokerLines
 	for _, rule := range controllerRules {
 		value := func(settings map[string]string) string {
@@ -59,8 +59,8 @@ func (m *Migration) lostRules(files []SettingsFile) []string {
 	return lost.lines()
 }
 
-// uncheckedRules returns a line for the controllers' settings that cannot be compared, because brokers do not tell theirs.
-func uncheckedRules(files []SettingsFile) []string {
+// uncomparableControllerSettings returns a line for the controllers' settings that cannot be compared, because brokers do not tell theirs.
+func uncomparableControllerSettings(files []SettingsFile) []string {
 	if !slices.ContainsFunc(files, func(f SettingsFile) bool { return f.isOfController() && f.Settings[authorizerKey] != "" }) {
 		return nil
 	}

@@ -169,7 +169,7 @@ func TestEqualFieldsAreComparedOnce(t *testing.T) {
 		fmt.Fprintf(&fields, `,{"name":"g%d","type":"E"}`, i)
 	}
 	text := `{"type":"record","name":"R","fields":[{"name":"f","type":{"type":"enum","name":"E","symbols":[` + symbols.String()[1:] + `]}}` + fields.String() + `]}`
-	var r resolution
+	var r compatibilityCheck
 	if !r.canRead(mustParse(t, text).root, mustParse(t, text).root, nil) || r.Steps() > 10_000 {
 		t.Errorf("%d steps for 1000 fields and 1000 symbols", r.Steps())
 	}
@@ -184,7 +184,7 @@ func TestAssumptionEndsWithItsMismatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	reader, writer := mustParse(t, text("int")), mustParse(t, text("string"))
-	var r resolution
+	var r compatibilityCheck
 	a, b := 1, 2
 	if r.canRead(reader.root.branches[a], writer.root.branches[a], nil) || r.canRead(reader.root.branches[b], writer.root.branches[b], nil) {
 		t.Error("a record is compatible though it contains one that is not")

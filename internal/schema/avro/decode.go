@@ -88,11 +88,11 @@ func (d *decoder) value(n *node, depth int) error {
 			d.decodeFloat(math.Float64frombits(binary.LittleEndian.Uint64(b)), 64)
 		}
 	case kindString:
-		return d.text(d.take(d.readLong()), false)
+		return d.decodeStringOrBytes(d.take(d.readLong()), false)
 	case kindBytes:
-		return d.text(d.take(d.readLong()), true)
+		return d.decodeStringOrBytes(d.take(d.readLong()), true)
 	case kindFixed:
-		return d.text(d.take(n.size), true)
+		return d.decodeStringOrBytes(d.take(n.size), true)
 	case kindEnum:
 		i := d.readLong()
 		if i < 0 || i >= int64(len(n.symbols)) {
@@ -125,8 +125,8 @@ func (d *decoder) decodeFloat(f float64, bits int) {
 	}
 }
 
-// text writes a string, or bytes if isBinary is true.
-func (d *decoder) text(b []byte, isBinary bool) error {
+// decodeStringOrBytes writes a string, or bytes if isBinary is true.
+func (d *decoder) decodeStringOrBytes(b []byte, isBinary bool) error {
 	if d.out.Len()+len(b) > d.maxBytes {
 		return document.ErrDataTooLarge
 	}
@@ -208,7 +208,7 @@ func (d *decoder) decodeBlocks(n *node, depth int) error {
 			d.out.WriteString(separator)
 			separator = ","
 			if n.kind == kindMap {
-				if err := d.text(d.take(d.readLong()), false); err != nil {
+				if err := d.decodeStringOrBytes(d.take(d.readLong()), false); err != nil {
 					return err
 				}
 				d.out.WriteByte(':')

@@ -113,7 +113,7 @@ func isFloat(v *document.Value) bool {
 func (e *encoder) encodeUnion(n *node, v *document.Value, depth int) error {
 	if v.Kind == document.Object && len(v.Keys) == 1 && !e.inDefault {
 		e.steps += len(n.branches) * (8 + len(v.Keys[0])/8) / 64
-		name := nameOf(v.Keys[0], "")
+		name := parseQualifiedName(v.Keys[0], "")
 		if i := slices.IndexFunc(n.branches, func(b *node) bool { return b.fullName() == name }); i >= 0 {
 			e.appendLong(int64(i))
 			return e.value(n.branches[i], &v.Items[0], depth+1)

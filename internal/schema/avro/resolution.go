@@ -10,16 +10,16 @@ import (
 // The result is empty if it can. The rules are those of Avro's schema resolution, as Avro's own library checks them: names
 // are compared without their namespaces, and logical types are ignored.
 func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
-	var r resolution
+	var r compatibilityCheck
 	r.canRead(s.root, writer.root, nil)
 	return r.Result()
 }
 
-type resolution struct {
+type compatibilityCheck struct {
 	document.Comparison[node]
 }
 
-func (r *resolution) canRead(reader, writer *node, at *document.Place) bool {
+func (r *compatibilityCheck) canRead(reader, writer *node, at *document.Place) bool {
 	if !r.Step(1) {
 		return false
 	}
@@ -42,13 +42,13 @@ func (r *resolution) canRead(reader, writer *node, at *document.Place) bool {
 	case kindArray, kindMap:
 		return r.canRead(reader.items, writer.items, at)
 	case kindRecord, kindEnum, kindFixed:
-		return r.Once(reader, writer, at, func() bool { return r.readsNamed(reader, writer, at) })
+		return r.Once(reader, writer, at, func() bool { return r.canReadNamed(reader, writer, at) })
 	}
 	return true
 }
 
-// readsNamed compares two named types, and everything in them.
-func (r *resolution) readsNamed(reader, writer *node, at *document.Place) bool {
+// canReadNamed compares two named types, and everything in them.
+func (r *compatibilityCheck) canReadNamed(reader, writer *node, at *document.Place) bool {
 	if reader.local != writer.local {
 		r.Step(len(reader.aliases))
 	}
@@ -70,7 +70,7 @@ func (r *resolution) readsNamed(reader, writer *node, at *document.Place) bool {
 		}
 		return true
 	}
-	return r.readsRecord(reader, writer, at)
+	return r.canReadRecord(reader, writer, at)
 }
 
 // canPromote reports whether a reader of one primitive type can read values of another one.
@@ -90,7 +90,7 @@ func canPromote(from, to kind) bool {
 	return false
 }
 
-func (r *resolution) readsRecord(reader, writer *node, at *document.Place) bool {
+func (r *compatibilityCheck) canReadRecord(reader, writer *node, at *document.Place) bool {
 	all := true
 	for i := range reader.fields {
 		if !all && r.IsTrying() {
@@ -101,7 +101,7 @@ func (r *resolution) readsRecord(reader, writer *node, at *document.Place) bool 
 			return false
 		}
 		here := &document.Place{In: at, Field: f.name}
-		w := writer.fieldFor(f)
+		w := writer.matchingWriterField(f)
 		switch {
 		case w != nil:
 			all = r.canRead(f.of, w.of, here) && all
@@ -112,8 +112,8 @@ func (r *resolution) readsRecord(reader, writer *node, at *document.Place) bool 
 	return all
 }
 
-// fieldFor returns the writer's field from which a field of the reader gets its value; nil if there is none.
-func (n *node) fieldFor(reader *field) *field {
+// matchingWriterField returns the writer's field from which a field of the reader gets its value; nil if there is none.
+func (n *node) matchingWriterField(reader *field) *field {
 	if i, ok := n.byName[reader.name]; ok {
 		return &n.fields[i]
 	}

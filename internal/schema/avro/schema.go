@@ -97,8 +97,8 @@ type name struct {
 	local string
 }
 
-// nameOf splits a name at its last dot. A name without a dot belongs to the enclosing namespace.
-func nameOf(text, space string) name {
+// parseQualifiedName splits a name at its last dot. A name without a dot belongs to the enclosing namespace.
+func parseQualifiedName(text, space string) name {
 	if i := strings.LastIndexByte(text, '.'); i > 0 {
 		return name{text[:i], text[i+1:]}
 	}
@@ -192,11 +192,11 @@ func (p *parser) parse(v *document.Value, space string) (*node, error) {
 }
 
 func (p *parser) resolveReference(text, space string) (*node, error) {
-	full := nameOf(text, space)
+	full := parseQualifiedName(text, space)
 	if n := p.named[full]; n != nil {
 		return n, nil
 	}
-	if n := p.named[nameOf(text, "")]; n != nil { // as in Avro's own parser, a type without a namespace is also found from within one
+	if n := p.named[parseQualifiedName(text, "")]; n != nil { // as in Avro's own parser, a type without a namespace is also found from within one
 		return n, nil
 	}
 	return nil, fmt.Errorf("there is no type %q", full.displayName())
@@ -255,12 +255,12 @@ func (p *parser) parseObject(v *document.Value, space string) (*node, error) {
 
 // Attributes that Avro defines. All others are properties.
 var (
-	typeAttributes  = words("type name namespace doc fields items values symbols size aliases")
-	enumAttributes  = words("type name namespace doc fields items values symbols size aliases default")
-	fieldAttributes = words("name type doc default order aliases")
+	typeAttributes  = wordSet("type name namespace doc fields items values symbols size aliases")
+	enumAttributes  = wordSet("type name namespace doc fields items values symbols size aliases default")
+	fieldAttributes = wordSet("name type doc default order aliases")
 )
 
-func words(text string) map[string]bool {
+func wordSet(text string) map[string]bool {
 	set := map[string]bool{}
 	for _, w := range strings.Fields(text) {
 		set[w] = true
@@ -290,10 +290,10 @@ func (p *parser) parseNamed(v *document.Value, what, space string) (*node, error
 	}
 	p.named[n.name] = n
 	var err error
-	if n.doc, err = textOf(v, "doc"); err != nil {
+	if n.doc, err = stringAttribute(v, "doc"); err != nil {
 		return nil, fmt.Errorf("%s: %w", n.displayName(), err)
 	}
-	aliases, err := namesOf(v, "aliases")
+	aliases, err := nameListAttribute(v, "aliases")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", n.displayName(), err)
 	}
@@ -330,7 +330,7 @@ func (p *parser) addAliases(n *node, aliases []string) error {
 		if len(text) > maxNameBytes {
 			return errLongName
 		}
-		alias := nameOf(text, n.space)
+		alias := parseQualifiedName(text, n.space)
 		if _, ok := primitives[alias.local]; ok {
 			p.aliasBytes += len(alias.space)
 		}
@@ -345,14 +345,14 @@ func (p *parser) addAliases(n *node, aliases []string) error {
 // readName reads the name and the namespace of a type. A name with a dot includes its namespace. Otherwise the "namespace"
 // attribute applies or, if there is none, the enclosing namespace.
 func (n *node) readName(v *document.Value, space string) error {
-	text, err := textOf(v, "name")
+	text, err := stringAttribute(v, "name")
 	if err != nil {
 		return err
 	}
 	if text == nil {
 		return errors.New("a record, enum or fixed has no name")
 	}
-	if own, err := textOf(v, "namespace"); err != nil {
+	if own, err := stringAttribute(v, "namespace"); err != nil {
 		return err
 	} else if own != nil {
 		space = *own
@@ -360,7 +360,7 @@ func (n *node) readName(v *document.Value, space string) error {
 	if local, ok := strings.CutPrefix(*text, "."); ok && !strings.Contains(local, ".") { // the name's namespace is empty
 		n.name = name{"", local}
 	} else {
-		n.name = nameOf(*text, space)
+		n.name = parseQualifiedName(*text, space)
 	}
 	if len(n.space) > maxNameBytes {
 		return errLongName
@@ -397,7 +397,7 @@ func (p *parser) readSymbols(n *node, v *document.Value) (err error) {
 	if p.symbols += len(symbols.Items); p.symbols > maxSymbols {
 		return fmt.Errorf("the enums of the schema have more than %d symbols", maxSymbols)
 	}
-	if n.symbols, err = namesOf(v, "symbols"); err != nil {
+	if n.symbols, err = nameListAttribute(v, "symbols"); err != nil {
 		return err
 	}
 	n.symbolSet = make(map[string]bool, len(n.symbols))
@@ -410,7 +410,7 @@ func (p *parser) readSymbols(n *node, v *document.Value) (err error) {
 		}
 		n.symbolSet[s] = true
 	}
-	if n.defaultSymbol, err = textOf(v, "default"); err == nil && n.defaultSymbol != nil && !n.symbolSet[*n.defaultSymbol] {
+	if n.defaultSymbol, err = stringAttribute(v, "default"); err == nil && n.defaultSymbol != nil && !n.symbolSet[*n.defaultSymbol] {
 		return fmt.Errorf("the default %.200q is not a symbol", *n.defaultSymbol)
 	}
 	return err
@@ -427,7 +427,7 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 		if fv.Kind != document.Object {
 			return errors.New("a field is not an object")
 		}
-		name, err := textOf(fv, "name")
+		name, err := stringAttribute(fv, "name")
 		if err != nil {
 			return err
 		}
@@ -442,16 +442,16 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 		}
 		n.byName[*name] = i
 		f.name, f.owner, f.props = *name, n, propertiesOf(fv, fieldAttributes)
-		if f.doc, err = textOf(fv, "doc"); err != nil {
+		if f.doc, err = stringAttribute(fv, "doc"); err != nil {
 			return err
 		}
-		if f.aliases, err = namesOf(fv, "aliases"); err != nil {
+		if f.aliases, err = nameListAttribute(fv, "aliases"); err != nil {
 			return err
 		}
 		if slices.ContainsFunc(f.aliases, func(a string) bool { return len(a) > maxNameBytes }) {
 			return errLongName
 		}
-		order, err := textOf(fv, "order")
+		order, err := stringAttribute(fv, "order")
 		switch {
 		case err != nil:
 			return err
@@ -475,7 +475,7 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 	return nil
 }
 
-func textOf(v *document.Value, attribute string) (*string, error) {
+func stringAttribute(v *document.Value, attribute string) (*string, error) {
 	a := v.Get(attribute)
 	if a == nil || a.Kind == document.Null {
 		return nil, nil
@@ -486,7 +486,7 @@ func textOf(v *document.Value, attribute string) (*string, error) {
 	return &a.Text, nil
 }
 
-func namesOf(v *document.Value, attribute string) (names []string, err error) {
+func nameListAttribute(v *document.Value, attribute string) (names []string, err error) {
 	a := v.Get(attribute)
 	if a == nil || a.Kind == document.Null {
 		return nil, nil

@@ -62,8 +62,8 @@ func (r *reader) read(data []byte) (Value, error) {
 	return r.value(0)
 }
 
-// next skips white space and separators, and returns the byte after them.
-func (r *reader) next() byte {
+// peekToken skips white space and separators, and returns the byte after them.
+func (r *reader) peekToken() byte {
 	for ; ; r.pos++ {
 		if c := r.text[r.pos]; c > ' ' && c != ',' && c != ':' {
 			return c
@@ -78,7 +78,7 @@ func (r *reader) value(depth int) (v Value, err error) {
 	if depth > MaxDepth {
 		return v, fmt.Errorf("values are nested more than %d levels deep", MaxDepth)
 	}
-	switch r.next() {
+	switch r.peekToken() {
 	case '[':
 		return r.readContainer(Array, ']', depth)
 	case '{':
@@ -120,7 +120,7 @@ func (r *reader) readString() string {
 func (r *reader) readContainer(kind Kind, end byte, depth int) (Value, error) {
 	v := Value{Kind: kind}
 	firstItem, firstKey := len(r.items), len(r.keys)
-	for r.pos++; r.next() != end; {
+	for r.pos++; r.peekToken() != end; {
 		if kind == Object {
 			r.keys = append(r.keys, r.readString())
 		}

@@ -19,10 +19,10 @@ func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
 
 type comparison struct {
 	document.Comparison[node]
-	parts int // calls of throughParts in progress
+	parts int // calls of combinedSchemasGuarantee in progress
 }
 
-// maxParts limits how deep throughParts descends into nested combined schemas (allOf, anyOf, oneOf, $ref). A limit is needed
+// maxParts limits how deep combinedSchemasGuarantee descends into nested combined schemas (allOf, anyOf, oneOf, $ref). A limit is needed
 // because a schema can refer to itself.
 const maxParts = 50
 
@@ -62,7 +62,7 @@ func (c *comparison) compare(reader, writer *node, at *document.Place) bool {
 		all = c.canRead(part, writer, at) && all
 	}
 	for _, choice := range [][]*node{reader.any, reader.one} {
-		if choice != nil && !c.Try(func() bool { return c.hasBranch(choice, writer, at) }) {
+		if choice != nil && !c.Try(func() bool { return c.fitsReaderBranch(choice, writer, at) }) {
 			all = c.Fail(at, "COMBINED_TYPE_CHANGED: the reader's anyOf or oneOf has no schema for all that the writer accepts")
 		}
 	}
@@ -72,17 +72,17 @@ func (c *comparison) compare(reader, writer *node, at *document.Place) bool {
 	return all
 }
 
-// hasBranch reports whether each value that the writer accepts fits a branch of the reader.
-func (c *comparison) hasBranch(branches []*node, writer *node, at *document.Place) bool {
+// fitsReaderBranch reports whether each value that the writer accepts fits a branch of the reader.
+func (c *comparison) fitsReaderBranch(branches []*node, writer *node, at *document.Place) bool {
 	if slices.ContainsFunc(branches, func(b *node) bool { return c.canRead(b, writer, at) }) {
 		return true
 	}
-	return c.throughParts(writer, func(part *node) bool { return part != nil && c.Step(1) && c.hasBranch(branches, part, at) })
+	return c.combinedSchemasGuarantee(writer, func(part *node) bool { return part != nil && c.Step(1) && c.fitsReaderBranch(branches, part, at) })
 }
 
-// throughParts reports whether the writer's combined schemas guarantee a condition. That is so if isMet holds for at least
+// combinedSchemasGuarantee reports whether the writer's combined schemas guarantee a condition. That is so if isMet holds for at least
 // one schema of its allOf (or its $ref), or for every branch of its anyOf or of its oneOf.
-func (c *comparison) throughParts(writer *node, isMet func(part *node) bool) bool {
+func (c *comparison) combinedSchemasGuarantee(writer *node, isMet func(part *node) bool) bool {
 	if c.parts >= maxParts {
 		return false
 	}
@@ -107,22 +107,22 @@ type condition func(c *comparison, reader, writer *node, at *document.Place) boo
 // each kind of condition, either the writer itself or its combined schemas must be at least as strict as the reader.
 func (c *comparison) meetsConditions(reader, writer *node, at *document.Place) bool {
 	all := true
-	for _, is := range [...]condition{(*comparison).meetsTypes, (*comparison).meetsEnum, (*comparison).meetsNumbers, (*comparison).meetsTexts,
-		(*comparison).meetsArray, (*comparison).meetsObject, (*comparison).meetsNot, (*comparison).meetsOthers} {
-		if all = c.meetsOne(is, reader, writer, at) && all; !all && c.IsTrying() {
+	for _, is := range [...]condition{(*comparison).meetsTypes, (*comparison).meetsEnum, (*comparison).meetsNumbers, (*comparison).meetsStringKeywords,
+		(*comparison).meetsArray, (*comparison).meetsObject, (*comparison).meetsNot, (*comparison).meetsOpaqueKeywords} {
+		if all = c.meetsKeywordGroup(is, reader, writer, at) && all; !all && c.IsTrying() {
 			return false
 		}
 	}
 	return all
 }
 
-func (c *comparison) meetsOne(is condition, reader, writer *node, at *document.Place) bool {
+func (c *comparison) meetsKeywordGroup(is condition, reader, writer *node, at *document.Place) bool {
 	if writer.all == nil && writer.any == nil && writer.one == nil {
 		return is(c, reader, writer, at)
 	}
 	if c.Try(func() bool {
-		return is(c, reader, writer, at) || c.throughParts(writer, func(part *node) bool {
-			return part != nil && c.Step(1) && (part.never || c.meetsOne(is, reader, part, at))
+		return is(c, reader, writer, at) || c.combinedSchemasGuarantee(writer, func(part *node) bool {
+			return part != nil && c.Step(1) && (part.never || c.meetsKeywordGroup(is, reader, part, at))
 		})
 	}) {
 		return true
@@ -131,7 +131,7 @@ func (c *comparison) meetsOne(is condition, reader, writer *node, at *document.P
 }
 
 func (c *comparison) meetsTypes(reader, writer *node, at *document.Place) bool {
-	if writer.types&^reader.types == 0 || writer.hasOnly(reader.types) {
+	if writer.types&^reader.types == 0 || writer.enumHasOnlyTypes(reader.types) {
 		return true
 	}
 	return c.Fail(at, "TYPE_NARROWED: the reader does not accept all types that the writer does")
@@ -144,7 +144,7 @@ func (c *comparison) meetsNot(reader, writer *node, at *document.Place) bool {
 	return c.Fail(at, "NOT_TYPE_EXTENDED: the reader's schema in \"not\" excludes more than the writer's")
 }
 
-func (c *comparison) meetsOthers(reader, writer *node, at *document.Place) bool {
+func (c *comparison) meetsOpaqueKeywords(reader, writer *node, at *document.Place) bool {
 	all := true
 	for _, keyword := range slices.Sorted(maps.Keys(reader.others)) {
 		if !c.equal(reader.others[keyword], writer.others[keyword]) {
@@ -154,8 +154,10 @@ func (c *comparison) meetsOthers(reader, writer *node, at *document.Place) bool 
 	return all
 }
 
-// hasOnly reports whether the node has an enum or const, and all its values are of the accepted types.
-func (n *node) hasOnly(accepted typeSet) bool { return n.enum != nil && n.enumTypes&^accepted == 0 }
+// enumHasOnlyTypes reports whether the node has an enum or const, and all its values are of the accepted types.
+func (n *node) enumHasOnlyTypes(accepted typeSet) bool {
+	return n.enum != nil && n.enumTypes&^accepted == 0
+}
 
 func (c *comparison) equal(a, b *document.Value) bool {
 	if b == nil || a.Kind != b.Kind || a.Text != b.Text || len(a.Items) != len(b.Items) || !c.Step(1+len(a.Items)) {
@@ -173,12 +175,12 @@ func (c *comparison) equal(a, b *document.Value) bool {
 	return true
 }
 
-// atMost reports whether the writer's bound keeps all values within the reader's.
-func atMost(reader, writer *float64) bool {
+// withinUpperBound reports whether the writer's bound keeps all values within the reader's.
+func withinUpperBound(reader, writer *float64) bool {
 	return reader == nil || writer != nil && *writer <= *reader
 }
 
-func atLeast(reader, writer *float64) bool {
+func withinLowerBound(reader, writer *float64) bool {
 	return reader == nil || writer != nil && *writer >= *reader
 }
 
@@ -203,12 +205,12 @@ func (c *comparison) meetsNumbers(reader, writer *node, at *document.Place) bool
 		return true
 	}
 	all := true
-	if !atMost(reader.maximum, writer.maximum) && !atMost(reader.maximum, writer.below) ||
-		!atMost(reader.below, writer.below) && (writer.maximum == nil || *writer.maximum >= *reader.below) {
+	if !withinUpperBound(reader.maximum, writer.maximum) && !withinUpperBound(reader.maximum, writer.below) ||
+		!withinUpperBound(reader.below, writer.below) && (writer.maximum == nil || *writer.maximum >= *reader.below) {
 		all = c.Fail(at, "MAXIMUM_DECREASED: the reader's maximum is lower than the writer's")
 	}
-	if !atLeast(reader.minimum, writer.minimum) && !atLeast(reader.minimum, writer.above) ||
-		!atLeast(reader.above, writer.above) && (writer.minimum == nil || *writer.minimum <= *reader.above) {
+	if !withinLowerBound(reader.minimum, writer.minimum) && !withinLowerBound(reader.minimum, writer.above) ||
+		!withinLowerBound(reader.above, writer.above) && (writer.minimum == nil || *writer.minimum <= *reader.above) {
 		all = c.Fail(at, "MINIMUM_INCREASED: the reader's minimum is higher than the writer's")
 	}
 	if reader.multipleOf != nil && (writer.multipleOf == nil || math.Abs(math.Remainder(*writer.multipleOf, *reader.multipleOf)) > 1e-9) {
@@ -217,15 +219,15 @@ func (c *comparison) meetsNumbers(reader, writer *node, at *document.Place) bool
 	return all
 }
 
-func (c *comparison) meetsTexts(reader, writer *node, at *document.Place) bool {
+func (c *comparison) meetsStringKeywords(reader, writer *node, at *document.Place) bool {
 	if writer.types&typeString == 0 {
 		return true
 	}
 	all := true
-	if !atMost(reader.maxLength, writer.maxLength) {
+	if !withinUpperBound(reader.maxLength, writer.maxLength) {
 		all = c.Fail(at, "MAX_LENGTH_DECREASED: the reader's maxLength is lower than the writer's")
 	}
-	if !atLeast(nonZero(reader.minLength), writer.minLength) {
+	if !withinLowerBound(nilIfZero(reader.minLength), writer.minLength) {
 		all = c.Fail(at, "MIN_LENGTH_INCREASED: the reader's minLength is higher than the writer's")
 	}
 	if reader.pattern != nil && (writer.pattern == nil || *reader.pattern != *writer.pattern) {
@@ -234,8 +236,8 @@ func (c *comparison) meetsTexts(reader, writer *node, at *document.Place) bool {
 	return all
 }
 
-// nonZero returns nil for a minimum of 0, which every value meets.
-func nonZero(bound *float64) *float64 {
+// nilIfZero returns nil for a minimum of 0, which every value meets.
+func nilIfZero(bound *float64) *float64 {
 	if bound != nil && *bound <= 0 {
 		return nil
 	}
@@ -247,10 +249,10 @@ func (c *comparison) meetsArray(reader, writer *node, at *document.Place) bool {
 		return true
 	}
 	all := true
-	if !atMost(reader.maxItems, writer.maxItems) {
+	if !withinUpperBound(reader.maxItems, writer.maxItems) {
 		all = c.Fail(at, "MAX_ITEMS_DECREASED: the reader's maxItems is lower than the writer's")
 	}
-	if !atLeast(nonZero(reader.minItems), writer.minItems) {
+	if !withinLowerBound(nilIfZero(reader.minItems), writer.minItems) {
 		all = c.Fail(at, "MIN_ITEMS_INCREASED: the reader's minItems is higher than the writer's")
 	}
 	if reader.uniqueItems && !writer.uniqueItems {
@@ -278,10 +280,10 @@ func (c *comparison) meetsObject(reader, writer *node, at *document.Place) bool 
 		return true
 	}
 	all := true
-	if !atMost(reader.maxProperties, writer.maxProperties) {
+	if !withinUpperBound(reader.maxProperties, writer.maxProperties) {
 		all = c.Fail(at, "MAX_PROPERTIES_DECREASED: the reader's maxProperties is lower than the writer's")
 	}
-	if !atLeast(nonZero(reader.minProperties), writer.minProperties) {
+	if !withinLowerBound(nilIfZero(reader.minProperties), writer.minProperties) {
 		all = c.Fail(at, "MIN_PROPERTIES_INCREASED: the reader's minProperties is higher than the writer's")
 	}
 	c.Step(len(reader.required) + len(writer.required))
@@ -290,7 +292,7 @@ func (c *comparison) meetsObject(reader, writer *node, at *document.Place) bool 
 		required[name] = true
 	}
 	for _, name := range reader.required {
-		if p := reader.properties[name]; !required[name] && (p == nil || !p.defaults()) {
+		if p := reader.properties[name]; !required[name] && (p == nil || !p.hasDefaultValue()) {
 			all = c.Fail(at, "REQUIRED_ATTRIBUTE_ADDED: the reader requires %s, which has no default, and the writer does not", name)
 		}
 	}
@@ -339,7 +341,7 @@ func (n *node) property(name string) *node {
 	return n.additional
 }
 
-// defaults reports whether the schema, or the one that it refers to, has a default.
-func (n *node) defaults() bool {
+// hasDefaultValue reports whether the schema, or the one that it refers to, has a default.
+func (n *node) hasDefaultValue() bool {
 	return n.hasDefault || len(n.all) == 1 && n.all[0] != nil && n.all[0].hasDefault
 }

@@ -84,10 +84,10 @@ func (k *keywordReader) reference(reference string) *node {
 	if l.v == nil {
 		return nil
 	}
-	return k.at(l)
+	return k.parseSchemaAt(l)
 }
 
-func (k *keywordReader) at(l location) *node {
+func (k *keywordReader) parseSchemaAt(l location) *node {
 	if k.err != nil {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (k *keywordReader) at(l location) *node {
 
 func (k *keywordReader) schema(keyword string) *node {
 	if v := k.l.v.Get(keyword); v != nil {
-		return k.at(location{v, k.l.base})
+		return k.parseSchemaAt(location{v, k.l.base})
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (k *keywordReader) schemas(keyword string) (list []*node) {
 		k.fail(keyword, "a non-empty list of schemas")
 	}
 	for i := range v.Items {
-		list = append(list, k.at(location{&v.Items[i], k.l.base}))
+		list = append(list, k.parseSchemaAt(location{&v.Items[i], k.l.base}))
 	}
 	return list
 }
@@ -124,13 +124,13 @@ func (k *keywordReader) schemasByName(keyword string) map[string]*node {
 	}
 	all := make(map[string]*node, len(v.Keys))
 	for i, name := range v.Keys {
-		all[name] = k.at(location{&v.Items[i], k.l.base})
+		all[name] = k.parseSchemaAt(location{&v.Items[i], k.l.base})
 	}
 	return all
 }
 
-// readValues reads the keywords that apply to any value (such as type and enum), to numbers and to strings.
-func (k *keywordReader) readValues(n *node) {
+// readScalarKeywords reads the keywords that apply to any value (such as type and enum), to numbers and to strings.
+func (k *keywordReader) readScalarKeywords(n *node) {
 	if v := k.get("type", "a type or a list of types", document.Text, document.Array); v != nil {
 		names := []string{v.Text}
 		if v.Kind == document.Array {
@@ -147,11 +147,11 @@ func (k *keywordReader) readValues(n *node) {
 	if values := k.get("enum", "a list", document.Array); values != nil {
 		n.enum = make(map[string]bool, len(values.Items))
 		for i := range values.Items {
-			n.enum[k.value(&values.Items[i])] = true
+			n.enum[k.canonicalValue(&values.Items[i])] = true
 		}
 	}
 	if v := k.l.v.Get("const"); v != nil {
-		one := k.value(v)
+		one := k.canonicalValue(v)
 		if n.enum == nil || n.enum[one] {
 			n.enum = map[string]bool{one: true}
 		} else {
@@ -169,8 +169,8 @@ func (k *keywordReader) readValues(n *node) {
 	n.maxLength, n.minLength, n.pattern = k.number("maxLength"), k.number("minLength"), k.text("pattern")
 }
 
-// value returns a value of enum or const as sorted JSON. After an error it returns null.
-func (k *keywordReader) value(v *document.Value) string {
+// canonicalValue returns a value of enum or const as sorted JSON. After an error it returns null.
+func (k *keywordReader) canonicalValue(v *document.Value) string {
 	if k.err == nil && k.p.valueBytes > maxValueBytes {
 		k.err = fmt.Errorf("the values of enum and const have more than %d bytes", maxValueBytes)
 	}

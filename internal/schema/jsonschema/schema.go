@@ -70,7 +70,7 @@ type node struct {
 	others map[string]*document.Value // conditions that are only compared by their text
 	// more holds the keywords of the map above, parsed for a Validator. It is nil if there are none, and always nil in a
 	// Schema.
-	more *conditions
+	more *validationOnlyKeywords
 }
 
 // otherKeywords are the keywords that are stored in node.others.
@@ -301,10 +301,10 @@ func (p *parser) parse(l location) (*node, error) {
 			n.all = append(n.all, k.reference(*reference))
 		}
 	}
-	k.readValues(n)
+	k.readScalarKeywords(n)
 	k.readStructure(n)
 	if p.forData && n.others != nil {
-		n.more = k.readConditions()
+		n.more = k.readValidationOnlyKeywords()
 	}
 	return n, k.err
 }

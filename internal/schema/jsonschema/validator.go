@@ -36,8 +36,8 @@ type Validator struct {
 	fatal    error // ends the validation, even if other alternatives could still match
 }
 
-// conditions holds the keywords that a Validator checks but that schema comparison treats as opaque.
-type conditions struct {
+// validationOnlyKeywords holds the keywords that a Validator checks but that schema comparison treats as opaque.
+type validationOnlyKeywords struct {
 	when, then, otherwise    *node
 	contains                 *node
 	minContains, maxContains *float64
@@ -50,20 +50,20 @@ type dependentSchema struct {
 	schema   *node
 }
 
-func (k *keywordReader) readConditions() *conditions {
+func (k *keywordReader) readValidationOnlyKeywords() *validationOnlyKeywords {
 	for _, keyword := range []string{"unevaluatedItems", "unevaluatedProperties"} {
 		if v := k.l.v.Get(keyword); v != nil && v.Text != "true" && k.err == nil {
 			k.err = fmt.Errorf("data cannot be checked with the keyword %s", keyword)
 		}
 	}
-	c := &conditions{when: k.schema("if"), then: k.schema("then"), otherwise: k.schema("else"),
+	c := &validationOnlyKeywords{when: k.schema("if"), then: k.schema("then"), otherwise: k.schema("else"),
 		contains: k.schema("contains"), minContains: k.number("minContains"), maxContains: k.number("maxContains")}
 	for _, keyword := range []string{"dependencies", "dependentRequired", "dependentSchemas"} {
 		all := k.get(keyword, "an object", document.Object)
 		for i := 0; all != nil && i < len(all.Keys); i++ {
 			schema := &node{types: allTypes}
 			if all.Items[i].Kind != document.Array {
-				schema = k.at(location{&all.Items[i], k.l.base})
+				schema = k.parseSchemaAt(location{&all.Items[i], k.l.base})
 			} else {
 				for _, name := range all.Items[i].Items {
 					schema.required = append(schema.required, name.Text)
@@ -107,7 +107,7 @@ func (c *Validator) spend(steps int) bool {
 	return c.fatal == nil
 }
 
-func violates(keyword string) error {
+func keywordViolation(keyword string) error {
 	return document.Mismatchf("the value does not meet %q", keyword)
 }
 
@@ -125,9 +125,9 @@ func (c *Validator) check(n *node, v *document.Value, depth int) error {
 	case n.never:
 		return document.Mismatchf("the schema allows no value here")
 	case n.types&typeOf(v) == 0:
-		return violates("type")
+		return keywordViolation("type")
 	case n.enum != nil && !c.isAmong(n.enum, v):
-		return violates("enum")
+		return keywordViolation("enum")
 	case v.Kind == document.Number:
 		err = n.checkNumber(v.Text)
 	case v.Kind == document.Text:
@@ -172,11 +172,11 @@ func (c *Validator) checkCombinations(n *node, v *document.Value, depth int) err
 	}
 	switch {
 	case n.any != nil && count(n.any, 1) == 0:
-		return violates("anyOf")
+		return keywordViolation("anyOf")
 	case n.one != nil && count(n.one, 2) != 1:
-		return violates("oneOf")
+		return keywordViolation("oneOf")
 	case n.not != nil && c.isValid(n.not, v, depth):
-		return violates("not")
+		return keywordViolation("not")
 	case n.more == nil || n.more.when == nil:
 		return nil
 	case c.isValid(n.more.when, v, depth):
@@ -185,15 +185,15 @@ func (c *Validator) checkCombinations(n *node, v *document.Value, depth int) err
 	return c.check(n.more.otherwise, v, depth)
 }
 
-// keyOf returns a canonical string for v, which is the same for equal values.
-func (c *Validator) keyOf(v *document.Value) string {
+// canonicalKey returns a canonical string for v, which is the same for equal values.
+func (c *Validator) canonicalKey(v *document.Value) string {
 	key := v.Compact(true)
 	c.spend(valueSteps + len(key)*(1+min(len(v.Items), 3)))
 	return key
 }
 
 func (c *Validator) isAmong(values map[string]bool, v *document.Value) bool {
-	if values[c.keyOf(v)] {
+	if values[c.canonicalKey(v)] {
 		return true
 	}
 	if v.Kind != document.Number {
@@ -209,7 +209,7 @@ func (c *Validator) isAmong(values map[string]bool, v *document.Value) bool {
 	return false
 }
 
-func isOutside(size int, least, most *float64) bool {
+func isOutOfBounds(size int, least, most *float64) bool {
 	return least != nil && float64(size) < *least || most != nil && float64(size) > *most
 }
 
@@ -217,13 +217,13 @@ func (n *node) checkNumber(text string) error {
 	number, _ := strconv.ParseFloat(text, 64) // a number that is out of range becomes an infinity
 	switch {
 	case n.maximum != nil && number > *n.maximum, n.below != nil && number >= *n.below:
-		return violates("maximum")
+		return keywordViolation("maximum")
 	case n.minimum != nil && number < *n.minimum, n.above != nil && number <= *n.above:
-		return violates("minimum")
+		return keywordViolation("minimum")
 	case n.multipleOf != nil:
 		// Allow for rounding: in floating point, 19.99 / 0.01 is not exactly 1999.
 		if times := number / *n.multipleOf; !(math.Abs(times-math.Round(times)) <= 1e-15*math.Abs(times)) {
-			return violates("multipleOf")
+			return keywordViolation("multipleOf")
 		}
 	}
 	return nil
@@ -231,10 +231,10 @@ func (n *node) checkNumber(text string) error {
 
 func (c *Validator) checkText(n *node, text string) error {
 	switch {
-	case (n.minLength != nil || n.maxLength != nil) && isOutside(utf8.RuneCountInString(text), n.minLength, n.maxLength):
-		return violates("minLength or maxLength")
+	case (n.minLength != nil || n.maxLength != nil) && isOutOfBounds(utf8.RuneCountInString(text), n.minLength, n.maxLength):
+		return keywordViolation("minLength or maxLength")
 	case n.pattern != nil && !c.matches(*n.pattern, text):
-		return violates("pattern")
+		return keywordViolation("pattern")
 	}
 	return nil
 }
@@ -258,15 +258,15 @@ func (c *Validator) matches(expression, text string) bool {
 		}
 		m = p.NewMatcher()
 		c.patterns[expression] = m
-		states := statesOf(whole)
+		states := regexpStateCount(whole)
 		c.states += states
 		c.spend(valueSteps * states)
 	}
 	return m.Match(text, &c.steps)
 }
 
-// statesOf returns the size of an expression that pattern.Compile has accepted. Ten characters of a class count as one state.
-func statesOf(expression string) (states int) {
+// regexpStateCount returns the size of an expression that pattern.Compile has accepted. Ten characters of a class count as one state.
+func regexpStateCount(expression string) (states int) {
 	parsed, _ := syntax.Parse(expression, syntax.Perl)
 	prog, _ := syntax.Compile(parsed.Simplify())
 	for i := range prog.Inst {
@@ -276,8 +276,8 @@ func statesOf(expression string) (states int) {
 }
 
 func (c *Validator) checkArray(n *node, v *document.Value, depth int) error {
-	if isOutside(len(v.Items), n.minItems, n.maxItems) {
-		return violates("minItems or maxItems")
+	if isOutOfBounds(len(v.Items), n.minItems, n.maxItems) {
+		return keywordViolation("minItems or maxItems")
 	}
 	seen, contained := map[string]bool{}, 0
 	for i := range v.Items {
@@ -289,23 +289,23 @@ func (c *Validator) checkArray(n *node, v *document.Value, depth int) error {
 			return document.InField(strconv.Itoa(i), err)
 		}
 		if n.uniqueItems {
-			if seen[c.keyOf(item)] = true; len(seen) <= i {
-				return violates("uniqueItems")
+			if seen[c.canonicalKey(item)] = true; len(seen) <= i {
+				return keywordViolation("uniqueItems")
 			}
 		}
 		if n.more != nil && n.more.contains != nil && c.isValid(n.more.contains, item, depth) {
 			contained++
 		}
 	}
-	if m := n.more; m != nil && m.contains != nil && (contained == 0 && m.minContains == nil || isOutside(contained, m.minContains, m.maxContains)) {
-		return violates("contains")
+	if m := n.more; m != nil && m.contains != nil && (contained == 0 && m.minContains == nil || isOutOfBounds(contained, m.minContains, m.maxContains)) {
+		return keywordViolation("contains")
 	}
 	return nil
 }
 
 func (c *Validator) checkObject(n *node, v *document.Value, depth int) error {
-	if isOutside(len(v.Keys), n.minProperties, n.maxProperties) {
-		return violates("minProperties or maxProperties")
+	if isOutOfBounds(len(v.Keys), n.minProperties, n.maxProperties) {
+		return keywordViolation("minProperties or maxProperties")
 	}
 	for _, name := range n.required {
 		if !c.spend(4+len(name)/8) || v.Get(name) == nil {

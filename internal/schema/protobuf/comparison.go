@@ -56,9 +56,9 @@ func byNumber(m *message) map[int32]*field {
 	return fields
 }
 
-// isChoice reports whether a field is in a oneof. The synthetic oneof that descriptors create for a proto3 optional field
+// isInRealOneof reports whether a field is in a oneof. The synthetic oneof that descriptors create for a proto3 optional field
 // does not count.
-func isChoice(f *field) bool { return f != nil && f.OneofIndex != nil && !f.GetProto3Optional() }
+func isInRealOneof(f *field) bool { return f != nil && f.OneofIndex != nil && !f.GetProto3Optional() }
 
 func isRequired(f *field) bool {
 	return f.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REQUIRED
@@ -68,7 +68,7 @@ func (c *comparison) compareFields(reader, writer *message, at *document.Place) 
 	ours, theirs := byNumber(reader), byNumber(writer)
 	kept := map[int32]bool{} // oneofs of the writer with a field that the reader has too
 	for _, f := range writer.Field {
-		if isChoice(f) && ours[f.GetNumber()] != nil {
+		if isInRealOneof(f) && ours[f.GetNumber()] != nil {
 			kept[*f.OneofIndex] = true
 		}
 	}
@@ -79,7 +79,7 @@ func (c *comparison) compareFields(reader, writer *message, at *document.Place) 
 			c.compareField(same, f, reader, writer, here)
 		case isRequired(f):
 			c.Fail(here, "REQUIRED_FIELD_REMOVED: the reader has no field %s", f.GetName())
-		case isChoice(f) && kept[*f.OneofIndex]:
+		case isInRealOneof(f) && kept[*f.OneofIndex]:
 			c.Fail(here, "ONEOF_FIELD_REMOVED: the reader's oneof has no field %s", f.GetName())
 		}
 	}
@@ -97,12 +97,12 @@ func (c *comparison) compareFields(reader, writer *message, at *document.Place) 
 func (c *comparison) compareOneofs(reader *message, theirs map[int32]*field, at *document.Place) {
 	known := make([]int, len(reader.OneofDecl)) // fields of each oneof that the writer has too
 	for _, f := range reader.Field {
-		if isChoice(f) && theirs[f.GetNumber()] != nil {
+		if isInRealOneof(f) && theirs[f.GetNumber()] != nil {
 			known[*f.OneofIndex]++
 		}
 	}
 	for _, f := range reader.Field {
-		if old := theirs[f.GetNumber()]; isChoice(f) && old != nil && !isChoice(old) && known[*f.OneofIndex] > 1 {
+		if old := theirs[f.GetNumber()]; isInRealOneof(f) && old != nil && !isInRealOneof(old) && known[*f.OneofIndex] > 1 {
 			c.Fail(&document.Place{In: at, Field: f.GetName()}, "MULTIPLE_FIELDS_MOVED_TO_ONEOF: %s is in a oneof with others now", f.GetName())
 		}
 	}
@@ -139,7 +139,7 @@ func (c *comparison) compareField(reader, writer *field, inReader, inWriter *mes
 	if is != "message" && is != "group" {
 		return
 	}
-	entry, before := entryOf(reader, inReader), entryOf(writer, inWriter)
+	entry, before := mapEntryMessage(reader, inReader), mapEntryMessage(writer, inWriter)
 	switch {
 	case entry != nil && before != nil: // the name of a map's entry comes from the name of the field
 		c.compareFields(entry, before, at)
@@ -148,8 +148,8 @@ func (c *comparison) compareField(reader, writer *field, inReader, inWriter *mes
 	}
 }
 
-// entryOf returns the message for the entries of a map; nil if the field is not a map.
-func entryOf(f *field, in *message) *message {
+// mapEntryMessage returns the message for the entries of a map; nil if the field is not a map.
+func mapEntryMessage(f *field, in *message) *message {
 	name := f.GetTypeName()[strings.LastIndexByte(f.GetTypeName(), '.')+1:]
 	for _, m := range in.NestedType {
 		if m.GetOptions().GetMapEntry() && m.GetName() == name {

@@ -29,7 +29,7 @@ var errPieces = errors.New("a non-repeated message field appears more than once 
 // message. Fields that the schema does not have are left out. Decode returns [document.ErrDataTooLarge] if the JSON would
 // exceed maxBytes.
 func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
-	md, data := s.messageOf(data)
+	md, data := s.readMessageType(data)
 	if md == nil {
 		return nil, errNoMessage
 	}
@@ -56,8 +56,8 @@ func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
 	return compact.Bytes(), nil
 }
 
-// messageOf returns the type that data names, nil if there is none, and the rest of the data.
-func (s *Schema) messageOf(data []byte) (md protoreflect.MessageDescriptor, rest []byte) {
+// readMessageType returns the type that data names, nil if there is none, and the rest of the data.
+func (s *Schema) readMessageType(data []byte) (md protoreflect.MessageDescriptor, rest []byte) {
 	count, size := binary.Varint(data)
 	in := s.linked.Messages()
 	if size <= 0 || in.Len() == 0 {
@@ -80,7 +80,7 @@ func (s *Schema) messageOf(data []byte) (md protoreflect.MessageDescriptor, rest
 // Encode is the reverse of Decode. message is the name of a message of the file, with or without the package; "" stands for
 // the first one.
 func (s *Schema) Encode(dst, text []byte, message string) ([]byte, error) {
-	md, err := s.named(message)
+	md, err := s.findMessageByName(message)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +88,7 @@ func (s *Schema) Encode(dst, text []byte, message string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if steps := 0; !isSmall(&v, 0, 1, &steps) {
+	if steps := 0; !fitsJSONParseLimit(&v, 0, 1, &steps) {
 		return nil, document.ErrDataTooLarge
 	}
 	m := dynamicpb.NewMessage(md)
@@ -109,7 +109,7 @@ func (s *Schema) Encode(dst, text []byte, message string) ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, m)
 }
 
-func (s *Schema) named(message string) (protoreflect.MessageDescriptor, error) {
+func (s *Schema) findMessageByName(message string) (protoreflect.MessageDescriptor, error) {
 	if message == "" && s.linked.Messages().Len() > 0 {
 		return s.linked.Messages().Get(0), nil
 	}
@@ -125,9 +125,9 @@ func (s *Schema) named(message string) (protoreflect.MessageDescriptor, error) {
 // hundred bytes even for an empty message.
 const messageSteps = 4
 
-// isSmall reports whether a JSON value is small enough to pass to the library. The library parses the content of a
+// fitsJSONParseLimit reports whether a JSON value is small enough to pass to the library. The library parses the content of a
 // google.protobuf.Any once more for each enclosing Any; the parameter times is the resulting multiplier.
-func isSmall(v *document.Value, depth, times int, steps *int) bool {
+func fitsJSONParseLimit(v *document.Value, depth, times int, steps *int) bool {
 	if *steps += times * (1 + len(v.Text)/128); v.Kind == document.Object {
 		*steps += messageSteps
 		if v.Get("@type") != nil {
@@ -135,7 +135,7 @@ func isSmall(v *document.Value, depth, times int, steps *int) bool {
 		}
 	}
 	for i := range v.Items {
-		if !isSmall(&v.Items[i], depth+1, times, steps) {
+		if !fitsJSONParseLimit(&v.Items[i], depth+1, times, steps) {
 			return false
 		}
 	}

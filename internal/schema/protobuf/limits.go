@@ -32,7 +32,7 @@ func (b *tokenBudget) spend(tokens int) error {
 	return nil
 }
 
-func isWord(c byte) bool {
+func isIdentifierByte(c byte) bool {
 	return c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
 }
 
@@ -51,7 +51,7 @@ func (b *tokenBudget) checkText(text string) error {
 				}
 			}
 		case '/':
-			i = afterComment(text, i)
+			i = commentEndIndex(text, i)
 			comments++
 			continue
 		case '{', '[', '(', '<':
@@ -66,7 +66,7 @@ func (b *tokenBudget) checkText(text string) error {
 		case '}', ']', ')', '>':
 			depth--
 		default:
-			for isWord(c) && i+1 < len(text) && isWord(text[i+1]) {
+			for isIdentifierByte(c) && i+1 < len(text) && isIdentifierByte(text[i+1]) {
 				i++
 			}
 		}
@@ -75,8 +75,8 @@ func (b *tokenBudget) checkText(text string) error {
 	return b.spend(tokens + comments/4 + len(text)/128)
 }
 
-// afterComment returns the index of the last byte of the comment that starts at i, or i if no comment starts there.
-func afterComment(text string, i int) int {
+// commentEndIndex returns the index of the last byte of the comment that starts at i, or i if no comment starts there.
+func commentEndIndex(text string, i int) int {
 	if i+1 == len(text) || text[i+1] != '/' && text[i+1] != '*' {
 		return i
 	}

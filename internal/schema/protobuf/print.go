@@ -14,7 +14,7 @@ import (
 // unchanged if it uses features that the printer does not support: custom options, groups or editions. AsText does not
 // validate the result; Parse does.
 func AsText(schema string) string {
-	file, _, err := new(tokenBudget).decode(fileName, schema)
+	file, _, err := new(tokenBudget).decodeBase64Descriptor(fileName, schema)
 	if err != nil || file == nil || checkNames(file) != nil {
 		return schema
 	}
@@ -157,7 +157,7 @@ func (p *printer) printMessage(m *message) {
 				nestedBefore(i)
 				p.printField(f, fmt.Sprintf("map<%s, %s>", p.typeOf(m.NestedType[i].Field[0]), p.typeOf(m.NestedType[i].Field[1])))
 				next, rest = i+1, rest[1:]
-			} else if isChoice(f) {
+			} else if isInRealOneof(f) {
 				rest = p.printOneof(m, rest)
 			} else {
 				p.printField(f, p.labelOf(f)+p.typeOf(f))
@@ -185,7 +185,7 @@ func (p *printer) printOneof(m *message, fields []*field) []*field {
 		return nil
 	}
 	p.printBlock("oneof "+m.OneofDecl[i].GetName(), m.OneofDecl[i].Options, func() {
-		for ; len(fields) > 0 && isChoice(fields[0]) && fields[0].GetOneofIndex() == i; fields = fields[1:] {
+		for ; len(fields) > 0 && isInRealOneof(fields[0]) && fields[0].GetOneofIndex() == i; fields = fields[1:] {
 			p.printField(fields[0], p.typeOf(fields[0]))
 		}
 	})

@@ -39,13 +39,13 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 	files := map[string]protocompile.SearchResult{}
 	var b tokenBudget
 	for _, i := range append(imports, document.Import{Name: fileName, Text: text}) {
-		found, err := b.read(i.Name, i.Text)
+		found, err := b.parseFile(i.Name, i.Text)
 		if err != nil {
 			return nil, err
 		}
 		files[i.Name] = found
 	}
-	form, err := formOf(files[fileName]) // must run before linking, which modifies the descriptor
+	form, err := marshalDescriptor(files[fileName]) // must run before linking, which modifies the descriptor
 	if err != nil {
 		return nil, err
 	}
@@ -68,9 +68,9 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 	return &Schema{strings.TrimSpace(text), result.FileDescriptorProto(), result, form}, nil
 }
 
-// read parses one file, without resolving its imports.
-func (b *tokenBudget) read(name, text string) (found protocompile.SearchResult, err error) {
-	file, serialized, err := b.decode(name, text)
+// parseFile parses one file, without resolving its imports.
+func (b *tokenBudget) parseFile(name, text string) (found protocompile.SearchResult, err error) {
+	file, serialized, err := b.decodeBase64Descriptor(name, text)
 	if err != nil {
 		return found, err
 	}
@@ -97,9 +97,9 @@ func (b *tokenBudget) read(name, text string) (found protocompile.SearchResult, 
 	return found, nil
 }
 
-// decode decodes a base64 FileDescriptorProto. It returns nil for the text of a .proto file, which always contains a
+// decodeBase64Descriptor decodes a base64 FileDescriptorProto. It returns nil for the text of a .proto file, which always contains a
 // character that is not valid in base64.
-func (b *tokenBudget) decode(name, text string) (file *descriptorpb.FileDescriptorProto, serialized bool, err error) {
+func (b *tokenBudget) decodeBase64Descriptor(name, text string) (file *descriptorpb.FileDescriptorProto, serialized bool, err error) {
 	if len(text) > document.MaxTextBytes {
 		return nil, false, fmt.Errorf("the schema has %d bytes, more than %d", len(text), document.MaxTextBytes)
 	}
@@ -159,17 +159,17 @@ func (s *Schema) Serialized() (string, error) {
 // CanonicalForm returns a canonical form of a schema. Schemas that differ only in white space and comments have the same form. It
 // does not need the imports.
 func CanonicalForm(text string) (string, error) {
-	found, err := new(tokenBudget).read(fileName, text)
+	found, err := new(tokenBudget).parseFile(fileName, text)
 	if err != nil {
 		return "", err
 	}
-	return formOf(found)
+	return marshalDescriptor(found)
 }
 
 // CanonicalForm returns what the function CanonicalForm returns for the schema's text.
 func (s *Schema) CanonicalForm() string { return s.form }
 
-func formOf(found protocompile.SearchResult) (string, error) {
+func marshalDescriptor(found protocompile.SearchResult) (string, error) {
 	file := found.Proto
 	if file == nil {
 		file = found.ParseResult.FileDescriptorProto()

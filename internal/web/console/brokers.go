@@ -25,7 +25,7 @@ type brokersPage struct {
 	Certificates []certificate // sorted by expiry, earliest first
 	More         int           // certificates that are not shown
 	Quorum       *quorum
-	Hidden       []failure
+	Hidden       []displayedError
 }
 
 type brokerRow struct {
@@ -53,7 +53,7 @@ func (v *pageRequest) brokersPage() error {
 	if err != nil {
 		return err
 	}
-	own, err := v.askOwn(stats.Question{Census: true})
+	own, err := v.queryLocalStats(stats.Question{Census: true})
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (v *pageRequest) brokersPage() error {
 		p.Rows = append(p.Rows, row)
 	}
 	if p.Disks, err = v.disks(info); err != nil {
-		p.Hidden = append(p.Hidden, *v.problemOf(err))
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
 	p.Certificates = answers.certificates(time.Now())
 	p.More = max(0, len(p.Certificates)-certificatesOnPage)

@@ -17,12 +17,12 @@ type changeForm struct {
 	Command        string
 	Button         string
 	Destroys       bool // the change cannot be undone
-	Failure        *failure
+	Failure        *displayedError
 
 	ShowsSettings bool // show the list of settings below the form
 	Settings      []settingRow
 	All           bool // also show settings that have their default value
-	Hidden        []failure
+	Hidden        []displayedError
 
 	run  func() error
 	done string // the page to redirect to on success; empty means Back
@@ -40,7 +40,7 @@ type formField struct {
 // change.
 func (v *pageRequest) serveChange(c *changeForm) error {
 	if v.r.Method == http.MethodPost {
-		if v.asksForCommand(c.Command) {
+		if v.serveCommandIfRequested(c.Command) {
 			return nil
 		}
 		err := c.run()
@@ -50,20 +50,20 @@ func (v *pageRequest) serveChange(c *changeForm) error {
 		if err == nil {
 			return v.seeOther(c.Back)
 		}
-		c.Failure = v.problemOf(err)
+		c.Failure = v.toDisplayedError(err)
 	}
 	return v.showPage("change", c.Title, c.Section, c)
 }
 
-// commandFor returns the command line for a command with one argument; see commandWith.
-func commandFor(command, name string, options ...string) string {
-	return commandWith(command, []string{name}, options...)
+// commandLineWithArg returns the command line for a command with one argument; see commandLineWithArgs.
+func commandLineWithArg(command, name string, options ...string) string {
+	return commandLineWithArgs(command, []string{name}, options...)
 }
 
-// commandWith returns the command line for a command with arguments and options. If an argument begins with a hyphen, the
+// commandLineWithArgs returns the command line for a command with arguments and options. If an argument begins with a hyphen, the
 // arguments are placed after "--" so that none is read as an option. This matters because arguments are untrusted: clients
 // choose resource names, and a link can fill in a form.
-func commandWith(command string, arguments []string, options ...string) string {
+func commandLineWithArgs(command string, arguments []string, options ...string) string {
 	if slices.ContainsFunc(arguments, func(a string) bool { return strings.HasPrefix(a, "-") }) {
 		return commandLine(slices.Concat(strings.Fields(command), options, []string{"--"}, arguments)...)
 	}

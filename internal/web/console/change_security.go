@@ -14,8 +14,8 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// deleteLink returns the address of the form that deletes an ACL.
-func deleteLink(b *acl.Binding) string {
+// deleteACLLink returns the address of the form that deletes an ACL.
+func deleteACLLink(b *acl.Binding) string {
 	return "/security/delete-acl?" + queryOf("principal", b.Principal, "host", b.Host, "operation", b.Operation.Name(), "permission", b.Permission.Name(),
 		"type", b.ResourceType.Name(), "name", b.ResourceName, "pattern", b.PatternType.String())
 }
@@ -33,7 +33,7 @@ func (v *pageRequest) deleteACL() error {
 		verb = "may"
 	}
 	return v.serveChange(&changeForm{Title: "Delete the ACL", Button: "Delete the ACL", Section: "security", Back: "/security", BackText: "Security",
-		Action: deleteLink(&b), Destroys: true, Command: b.DeleteCommand(),
+		Action: deleteACLLink(&b), Destroys: true, Command: b.DeleteCommand(),
 		Text: fmt.Sprintf("It says: %s %s %s on %s, from host %s.", b.Principal, verb, b.Operation.Name(), (&aclRow{b}).Resource(), b.Host),
 		run: func() error {
 			req := withLatestVersion(kmsg.NewPtrDeleteACLsRequest())
@@ -64,7 +64,7 @@ var scramMechanisms = []string{1: auth.MechanismScramSHA256, 2: auth.MechanismSc
 // scramIterations is the SCRAM iteration count for new passwords. The command "barnabas user create" uses the same number.
 const scramIterations = 8192
 
-func userChange(title, action string) *changeForm {
+func userChangeForm(title, action string) *changeForm {
 	return &changeForm{Title: title, Button: title, Section: "security", Back: "/security", BackText: "Security", Action: action}
 }
 
@@ -72,10 +72,10 @@ func userChange(title, action string) *changeForm {
 var passwordField = formField{Name: "password", Label: "Password", Kind: "password", Required: true, Help: "The equivalent command prompts for the password."}
 
 func (v *pageRequest) newUser() error {
-	c, name, mechanism := userChange("Create a user", "/security/new-user"), v.value("name"), cmp.Or(v.value("mechanism"), auth.MechanismScramSHA512)
+	c, name, mechanism := userChangeForm("Create a user", "/security/new-user"), v.trimmedFormValue("name"), cmp.Or(v.trimmedFormValue("mechanism"), auth.MechanismScramSHA512)
 	c.Fields = []formField{{Name: "name", Label: "Name", Value: name, Kind: "text", Required: true}, passwordField,
 		{Name: "mechanism", Label: "Mechanism", Value: mechanism, Options: scramMechanisms[1:], Help: "It must be in sasl.enabled.mechanisms of a listener."}}
-	c.Command = commandFor("user create", cmp.Or(name, "USER"), "-m", mechanism)
+	c.Command = commandLineWithArg("user create", cmp.Or(name, "USER"), "-m", mechanism)
 	c.run = func() error {
 		switch have, err := v.mechanismsOf(name); {
 		case err != nil:
@@ -90,11 +90,11 @@ func (v *pageRequest) newUser() error {
 
 func (v *pageRequest) changePassword() error {
 	name := v.r.URL.Query().Get("name")
-	c := userChange("Change the password", "/security/password?"+queryOf("name", name))
+	c := userChangeForm("Change the password", "/security/password?"+queryOf("name", name))
 	c.Text = fmt.Sprintf("Existing connections of %s stay open; new connections need the new password. The user's console sessions end.", name)
-	c.Fields, c.Command = []formField{passwordField}, commandFor("user password", name)
+	c.Fields, c.Command = []formField{passwordField}, commandLineWithArg("user password", name)
 	c.run = func() error {
-		have, err := v.existingUser(name)
+		have, err := v.existingUserMechanisms(name)
 		if err != nil {
 			return err
 		}
@@ -105,11 +105,11 @@ func (v *pageRequest) changePassword() error {
 
 func (v *pageRequest) deleteUser() error {
 	name := v.r.URL.Query().Get("name")
-	c := userChange("Delete the user", "/security/delete-user?"+queryOf("name", name))
+	c := userChangeForm("Delete the user", "/security/delete-user?"+queryOf("name", name))
 	c.Text, c.Destroys = fmt.Sprintf("The passwords of %s are deleted. Its ACLs and quotas stay.", name), true
-	c.Command = commandFor("user delete", name)
+	c.Command = commandLineWithArg("user delete", name)
 	c.run = func() error {
-		have, err := v.existingUser(name)
+		have, err := v.existingUserMechanisms(name)
 		for i := 0; err == nil && i < len(have); i++ {
 			req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 			req.Deletions = []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: name, Mechanism: int8(slices.Index(scramMechanisms, have[i]))}}
@@ -129,8 +129,8 @@ func (v *pageRequest) mechanismsOf(name string) ([]string, error) {
 	return nil, err
 }
 
-// existingUser is like mechanismsOf, but returns an error if the user has no password.
-func (v *pageRequest) existingUser(name string) ([]string, error) {
+// existingUserMechanisms is like mechanismsOf, but returns an error if the user has no password.
+func (v *pageRequest) existingUserMechanisms(name string) ([]string, error) {
 	have, err := v.mechanismsOf(name)
 	if err == nil && len(have) == 0 {
 		err = inputError(fmt.Sprintf("there is no user %s", name))

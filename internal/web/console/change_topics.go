@@ -14,8 +14,8 @@ import (
 // changeTimeoutMs is how long the controller may take for a change.
 const changeTimeoutMs = int32(pageTimeout / 2 / 1e6)
 
-// topicChange returns a form for the topic named in the URL. The user must be allowed to describe the topic.
-func (v *pageRequest) topicChange(title, path string) (*changeForm, *topicParts, error) {
+// topicChangeForm returns a form for the topic named in the URL. The user must be allowed to describe the topic.
+func (v *pageRequest) topicChangeForm(title, path string) (*changeForm, *topicMetadata, error) {
 	t, err := v.cluster.topic(v.r.PathValue("topic"))
 	if err != nil {
 		return nil, nil, err
@@ -25,14 +25,14 @@ func (v *pageRequest) topicChange(title, path string) (*changeForm, *topicParts,
 }
 
 func (v *pageRequest) addPartitions() error {
-	c, t, err := v.topicChange("Add partitions", "/partitions")
+	c, t, err := v.topicChangeForm("Add partitions", "/partitions")
 	if err != nil {
 		return err
 	}
-	count := v.value("partitions")
+	count := v.trimmedFormValue("partitions")
 	c.Text = fmt.Sprintf("The topic has %s. After you add partitions, new records may go to a different partition than older records with the same key. Partitions cannot be removed.", plural(len(t.partitions), "partition"))
 	c.Fields = []formField{{Name: "partitions", Label: "New total number of partitions", Value: count, Kind: "text", Required: true}}
-	c.Command = commandFor("topic alter", t.name, "-p", cmp.Or(count, "N"))
+	c.Command = commandLineWithArg("topic alter", t.name, "-p", cmp.Or(count, "N"))
 	c.run = func() error {
 		n, err := strconv.ParseInt(count, 10, 32)
 		if err != nil {
@@ -52,15 +52,15 @@ func (v *pageRequest) addPartitions() error {
 }
 
 func (v *pageRequest) deleteTopic() error {
-	c, t, err := v.topicChange("Delete the topic", "/delete")
+	c, t, err := v.topicChangeForm("Delete the topic", "/delete")
 	if err != nil {
 		return err
 	}
 	c.Text, c.Destroys, c.done = fmt.Sprintf("All records of %s are deleted. This cannot be undone.", t.name), true, "/topics"
 	c.Fields = []formField{{Name: "confirm", Label: "Name of the topic", Help: "Type it to confirm.", Kind: "text", Required: true}}
-	c.Command = commandFor("topic delete", t.name)
+	c.Command = commandLineWithArg("topic delete", t.name)
 	c.run = func() error {
-		if v.value("confirm") != t.name {
+		if v.trimmedFormValue("confirm") != t.name {
 			return inputError("this is not the name of the topic")
 		}
 		req := kmsg.NewPtrDeleteTopicsRequest()
@@ -84,7 +84,7 @@ func (v *pageRequest) deleteGroup() error {
 	}
 	query := "?" + queryOf("id", id)
 	return v.serveChange(&changeForm{Title: "Delete the group", Button: "Delete the group", Section: "groups", Back: "/group" + query, BackText: id,
-		Action: "/group/delete" + query, Destroys: true, done: "/groups", Command: commandFor("group delete", id),
+		Action: "/group/delete" + query, Destroys: true, done: "/groups", Command: commandLineWithArg("group delete", id),
 		Text: fmt.Sprintf("The committed offsets of %s are deleted. Its consumers then begin where their auto.offset.reset says. This cannot be undone.", id),
 		run: func() error {
 			req := withLatestVersion(kmsg.NewPtrDeleteGroupsRequest())

@@ -141,9 +141,9 @@ func isDenied(err error) bool {
 	return errors.As(err, &e)
 }
 
-// askEach sends each broker its request concurrently and returns the joined errors. It calls take for each response; the
+// requestBrokersConcurrently sends each broker its request concurrently and returns the joined errors. It calls take for each response; the
 // calls never overlap.
-func askEach[R kmsg.Response, Q kmsg.Request](c *cluster, requests map[int32]Q, take func(broker int32, resp R) error) error {
+func requestBrokersConcurrently[R kmsg.Response, Q kmsg.Request](c *cluster, requests map[int32]Q, take func(broker int32, resp R) error) error {
 	ids := slices.Sorted(maps.Keys(requests))
 	errs := make([]error, len(ids))
 	var wg sync.WaitGroup
@@ -180,9 +180,9 @@ type clusterInfo struct {
 	Brokers    []brokerInfo // sorted by id
 }
 
-// toLive returns a separate copy of a request for each unfenced broker. Copies are needed because sending a request may
+// requestPerLiveBroker returns a separate copy of a request for each unfenced broker. Copies are needed because sending a request may
 // lower its version.
-func toLive[T any](c *clusterInfo, req *T) map[int32]*T {
+func requestPerLiveBroker[T any](c *clusterInfo, req *T) map[int32]*T {
 	requests := map[int32]*T{}
 	for _, b := range c.Brokers {
 		if !b.Away {
@@ -249,8 +249,8 @@ func (c *cluster) walkTopics(names []string, f func(*kmsg.DescribeTopicPartition
 	}
 }
 
-// topicParts holds the metadata of a topic. Its partitions are sorted by partition number.
-type topicParts struct {
+// topicMetadata holds the metadata of a topic. Its partitions are sorted by partition number.
+type topicMetadata struct {
 	name       string
 	internal   bool
 	partitions []kmsg.MetadataResponseTopicPartition
@@ -258,7 +258,7 @@ type topicParts struct {
 }
 
 // topics looks up topics by name.
-func (c *cluster) topics(names []string) (map[string]*topicParts, error) {
+func (c *cluster) topics(names []string) (map[string]*topicMetadata, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Version, req.AllowAutoTopicCreation, req.Topics = 9, false, []kmsg.MetadataRequestTopic{}
 	for _, name := range names {
@@ -266,7 +266,7 @@ func (c *cluster) topics(names []string) (map[string]*topicParts, error) {
 		t.Topic = &name
 		req.Topics = append(req.Topics, t)
 	}
-	found := map[string]*topicParts{}
+	found := map[string]*topicMetadata{}
 	if len(names) == 0 {
 		return found, nil
 	}
@@ -277,12 +277,12 @@ func (c *cluster) topics(names []string) (map[string]*topicParts, error) {
 	for _, t := range resp.Topics {
 		name := text(t.Topic)
 		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return int(a.Partition) - int(b.Partition) })
-		found[name] = &topicParts{name, t.IsInternal, t.Partitions, responseError(t.ErrorCode, nil, acl.Describe, acl.Topic(name))}
+		found[name] = &topicMetadata{name, t.IsInternal, t.Partitions, responseError(t.ErrorCode, nil, acl.Describe, acl.Topic(name))}
 	}
 	return found, nil
 }
 
-func (c *cluster) topic(name string) (*topicParts, error) {
+func (c *cluster) topic(name string) (*topicMetadata, error) {
 	all, err := c.topics([]string{name})
 	if err != nil {
 		return nil, err
@@ -302,7 +302,7 @@ const (
 // offsets asks the leaders of the wanted partitions for their offsets at the timestamp at, which may also be atStart or
 // atEnd. A partition is missing from the result if it has no such offset or no leader, or if the request for it failed.
 // Only the last case yields an error.
-func (c *cluster) offsets(topics map[string]*topicParts, wanted func(topic string, partition int32) bool, at int64) (map[protocol.TopicPartition]int64, error) {
+func (c *cluster) offsets(topics map[string]*topicMetadata, wanted func(topic string, partition int32) bool, at int64) (map[protocol.TopicPartition]int64, error) {
 	var names []protocol.TopicPartition
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		for _, p := range topics[name].partitions {

@@ -24,11 +24,11 @@ type displayedData struct {
 	Undecoded string // why decoding failed, if the data looks as if it has a schema
 }
 
-// contentOf presents bytes as JSON if they are valid JSON, as text if they are printable, and otherwise as a hex dump.
-func contentOf(b []byte, most int, pretty bool) displayedData {
+// formatForDisplay presents bytes as JSON if they are valid JSON, as text if they are printable, and otherwise as a hex dump.
+func formatForDisplay(b []byte, most int, pretty bool) displayedData {
 	c := displayedData{Null: b == nil, Size: len(b), Cut: len(b) > most, Form: "text"}
 	if c.Cut {
-		b = wholeCharacters(b[:most])
+		b = trimPartialRune(b[:most])
 	}
 	trimmed := bytes.TrimSpace(b)
 	if !isText(b) {
@@ -44,7 +44,7 @@ func contentOf(b []byte, most int, pretty bool) displayedData {
 			b = out.Bytes()
 		}
 	}
-	c.Text = escapeHidden(string(b))
+	c.Text = escapeInvisible(string(b))
 	short := c.Text
 	if len(short) > 300 {
 		short = strings.ToValidUTF8(short[:300], "") + "…"
@@ -53,8 +53,8 @@ func contentOf(b []byte, most int, pretty bool) displayedData {
 	return c
 }
 
-// wholeCharacters removes an incomplete UTF-8 sequence from the end of b.
-func wholeCharacters(b []byte) []byte {
+// trimPartialRune removes an incomplete UTF-8 sequence from the end of b.
+func trimPartialRune(b []byte) []byte {
 	for i := len(b) - 1; i >= max(0, len(b)-utf8.UTFMax); i-- {
 		if utf8.RuneStart(b[i]) {
 			if !utf8.FullRune(b[i:]) {
@@ -71,10 +71,10 @@ func isText(b []byte) bool {
 	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' })
 }
 
-// escapeHidden replaces invisible characters with \u escapes, which are also valid in JSON. Some such characters would
+// escapeInvisible replaces invisible characters with \u escapes, which are also valid in JSON. Some such characters would
 // reverse the direction of the text after them. Whitespace and the zero-width joiner and non-joiner, which scripts and emoji
 // need, are kept.
-func escapeHidden(s string) string {
+func escapeInvisible(s string) string {
 	hidden := func(r rune) bool {
 		return !unicode.IsPrint(r) && !unicode.IsSpace(r) && r != '\u200c' && r != '\u200d'
 	}

@@ -21,7 +21,7 @@ var functions = template.FuncMap{
 	"ids":     idsText,
 	"visible": escapeUnprintable,
 
-	"commandFor": commandFor,
+	"commandFor": commandLineWithArg,
 	"topicPath": func(topic string, more ...any) string {
 		path := "/topics/" + url.PathEscape(topic)
 		for _, m := range more {

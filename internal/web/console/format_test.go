@@ -21,7 +21,7 @@ func TestContentIsShownAsWhatItIs(t *testing.T) {
 		{"text that runs backwards", "a\u202eb", "text", `a\u202eb`, "", false},
 		{"an emoji of several", "👩\u200d🚀", "text", "👩\u200d🚀", "", false},
 	} {
-		c := contentOf([]byte(tt.content), 63, true)
+		c := formatForDisplay([]byte(tt.content), 63, true)
 		if c.Form != tt.form || c.Text != tt.text || c.Cut != tt.cut || tt.short != "" && c.Short != tt.short {
 			t.Errorf("%s: %+v", tt.name, c)
 		}
@@ -49,7 +49,7 @@ func TestPartitionIsThatOfOtherClients(t *testing.T) {
 		if n == 0 {
 			key = "k"
 		}
-		if got, want := partitionOf([]byte(key), 7), topic.Partition(&kgo.Record{Key: []byte(key)}, 7); int(got) != want {
+		if got, want := partitionForKey([]byte(key), 7), topic.Partition(&kgo.Record{Key: []byte(key)}, 7); int(got) != want {
 			t.Errorf("%q: partition %d, want %d", key, got, want)
 		}
 	}

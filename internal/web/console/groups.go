@@ -39,7 +39,7 @@ type groupsPage struct {
 
 // listGroups returns the groups that the person may see, sorted by id.
 func (c *cluster) listGroups(info *clusterInfo) (all []groupRow, err error) {
-	err = askEach(c, toLive(info, withLatestVersion(kmsg.NewPtrListGroupsRequest())), func(_ int32, resp *kmsg.ListGroupsResponse) error {
+	err = requestBrokersConcurrently(c, requestPerLiveBroker(info, withLatestVersion(kmsg.NewPtrListGroupsRequest())), func(_ int32, resp *kmsg.ListGroupsResponse) error {
 		if err := responseError(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (v *pageRequest) groupsPage() error {
 	if err != nil && len(all) == 0 {
 		return err
 	}
-	p := &groupsPage{Find: v.value("find"), From: v.r.FormValue("from")}
+	p := &groupsPage{Find: v.trimmedFormValue("find"), From: v.r.FormValue("from")}
 	find := strings.ToLower(p.Find)
 	all = slices.DeleteFunc(all, func(g groupRow) bool { return !strings.Contains(strings.ToLower(g.ID), find) })
 	p.Total = len(all)
@@ -75,7 +75,7 @@ func (v *pageRequest) groupsPage() error {
 	for i, g := range p.Rows {
 		groups[i] = ops.Group{ID: g.ID, Type: g.Type}
 	}
-	client := v.client()
+	client := v.newOpsClient()
 	offsets := ops.FetchOffsets(v.cluster.ctx, client, groups...)
 	if err := ops.ReadLag(v.cluster.ctx, client, offsets...); err == nil {
 		for i, g := range offsets {
@@ -87,8 +87,8 @@ func (v *pageRequest) groupsPage() error {
 	return v.showPage("groups", "Groups", "groups", p)
 }
 
-// position is a row in the table of a group's committed offsets. The console shows Unread as the lag.
-type position struct {
+// committedOffsetRow is a row in the table of a group's committed offsets. The console shows Unread as the lag.
+type committedOffsetRow struct {
 	ops.Position
 	Member string
 	Chart  *chart // chart of the lag over time; nil if none has been recorded
@@ -117,7 +117,7 @@ type groupPage struct {
 	Assignor    string
 	Coordinator int32
 	Members     []memberRow
-	Positions   []position
+	Positions   []committedOffsetRow
 	More        int // number of positions that are not shown
 	Lag         int64
 	Charts      []chart
@@ -125,10 +125,10 @@ type groupPage struct {
 	Live        bool     // the browser reloads the page periodically
 	Topics      []string // the topics whose committed offsets can be reset
 	Reset       resetForm
-	Plan        []move // what a reset would change
-	Planned     bool   // a preview of a reset was requested
-	Moved       int    // number of offsets that a reset has just changed
-	Failure     *failure
+	Plan        []plannedOffsetChange // what a reset would change
+	Planned     bool                  // a preview of a reset was requested
+	Moved       int                   // number of offsets that a reset has just changed
+	Failure     *displayedError
 
 	offsets *ops.GroupOffsets // all committed offsets, for the plan of a reset
 }
@@ -138,7 +138,7 @@ type memberRow struct {
 	Partitions                 int
 }
 
-func (v *pageRequest) group() error {
+func (v *pageRequest) serveGroup() error {
 	p, err := v.groupPage(v.r.FormValue("id"))
 	if err != nil {
 		return err
@@ -148,7 +148,7 @@ func (v *pageRequest) group() error {
 
 func (v *pageRequest) showGroup(p *groupPage) error {
 	if p.More = len(p.Positions) - positionsShown; p.More > 0 {
-		slices.SortStableFunc(p.Positions, func(a, b position) int { return cmp.Compare(b.Unread, a.Unread) })
+		slices.SortStableFunc(p.Positions, func(a, b committedOffsetRow) int { return cmp.Compare(b.Unread, a.Unread) })
 		p.Positions = p.Positions[:positionsShown]
 	}
 	p.Members = p.Members[:min(len(p.Members), positionsShown)]
@@ -158,7 +158,7 @@ func (v *pageRequest) showGroup(p *groupPage) error {
 	}
 	answers := v.queryStats(info, stats.Question{Group: p.ID})
 	p.Charts, p.Incomplete, p.Live = answers.charts(), answers.incomplete(), v.r.Method == http.MethodGet
-	lags := answers.lags()
+	lags := answers.lagCurves()
 	for i := range p.Positions {
 		o := &p.Positions[i]
 		if curve := lags[o.TopicPartition]; len(curve) > 0 {
@@ -172,7 +172,7 @@ func (v *pageRequest) groupPage(id string) (*groupPage, error) {
 	if id == "" {
 		return nil, inputError("the URL does not specify a group")
 	}
-	client := v.client()
+	client := v.newOpsClient()
 	g, err := ops.DescribeGroup(v.cluster.ctx, client, id)
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, inputError(fmt.Sprintf("there is no group %s", escapeUnprintable(id)))
@@ -188,7 +188,7 @@ func (v *pageRequest) groupPage(id string) (*groupPage, error) {
 	_ = ops.ReadLag(v.cluster.ctx, client, offsets) // the page shows which offsets are not known
 
 	p := &groupPage{ID: id, State: g.State, Type: g.Type, Assignor: g.Assignor, Coordinator: g.Coordinator.NodeID, Lag: lagOf(offsets), offsets: offsets,
-		Reset: resetForm{Topic: v.value("topic"), To: cmp.Or(v.value("to"), "earliest"), At: v.value("at")}}
+		Reset: resetForm{Topic: v.trimmedFormValue("topic"), To: cmp.Or(v.trimmedFormValue("to"), "earliest"), At: v.trimmedFormValue("at")}}
 	for _, m := range g.Members {
 		row := memberRow{ID: m.ID, Instance: m.InstanceID, Client: m.ClientID, Host: m.Host}
 		for _, partitions := range m.Assigned {
@@ -198,7 +198,7 @@ func (v *pageRequest) groupPage(id string) (*groupPage, error) {
 	}
 	owners := g.Owners()
 	for _, o := range offsets.Positions {
-		row := position{Position: o}
+		row := committedOffsetRow{Position: o}
 		if m := owners[o.TopicPartition]; m != nil {
 			row.Member = m.ID
 		}
@@ -208,6 +208,6 @@ func (v *pageRequest) groupPage(id string) (*groupPage, error) {
 		}
 	}
 	p.Reset.Command = p.Reset.commandLine(id, false)
-	p.Moved, _ = strconv.Atoi(v.value("moved"))
+	p.Moved, _ = strconv.Atoi(v.trimmedFormValue("moved"))
 	return p, nil
 }

@@ -34,7 +34,7 @@ func TestNoPlanWithoutALeader(t *testing.T) {
 			Connect: func(context.Context, *request.Caller, int32) (Conn, error) { return leaderless{}, nil }}}}
 		p := &groupPage{ID: "g", Reset: resetForm{To: to, At: "2026-01-31"}, offsets: &ops.GroupOffsets{Group: &ops.Group{ID: "g"},
 			Positions: []ops.Position{{TopicPartition: protocol.TopicPartition{Topic: "t"}, Committed: 3, Start: 0, End: 9}}}}
-		if plan, err := v.plan(p); err == nil {
+		if plan, err := v.planOffsetReset(p); err == nil {
 			t.Errorf("to %s: the plan is %v", to, plan)
 		}
 	}

@@ -73,23 +73,23 @@ func NewHandler(o Options) *Handler {
 	for pattern, serve := range map[string]func(*pageRequest) error{
 		"GET /{$}":                    (*pageRequest).overviewPage,
 		"GET /topics":                 (*pageRequest).topicsPage,
-		"GET /topics/{topic}":         (*pageRequest).topic,
+		"GET /topics/{topic}":         (*pageRequest).serveTopic,
 		"GET /topics/{topic}/records": (*pageRequest).showRecords,
-		"GET /topics/{topic}/records/{partition}/{offset}":       (*pageRequest).record,
-		"GET /topics/{topic}/records/{partition}/{offset}/value": (*pageRequest).download,
-		"GET /topics/{topic}/write":                              (*pageRequest).writeForm,
-		"POST /topics/{topic}/write":                             (*pageRequest).write,
-		"GET /new-topic":                                         (*pageRequest).createForm,
-		"POST /new-topic":                                        (*pageRequest).create,
+		"GET /topics/{topic}/records/{partition}/{offset}":       (*pageRequest).serveRecord,
+		"GET /topics/{topic}/records/{partition}/{offset}/value": (*pageRequest).downloadRecordValue,
+		"GET /topics/{topic}/write":                              (*pageRequest).showProduceForm,
+		"POST /topics/{topic}/write":                             (*pageRequest).submitProduceForm,
+		"GET /new-topic":                                         (*pageRequest).showNewTopicForm,
+		"POST /new-topic":                                        (*pageRequest).submitNewTopicForm,
 		"GET /groups":                                            (*pageRequest).groupsPage,
-		"GET /group":                                             (*pageRequest).group,
-		"POST /group/reset":                                      (*pageRequest).reset,
+		"GET /group":                                             (*pageRequest).serveGroup,
+		"POST /group/reset":                                      (*pageRequest).serveOffsetReset,
 		"GET /brokers":                                           (*pageRequest).brokersPage,
 		"GET /security":                                          (*pageRequest).securityPage,
-		"GET /security/allow":                                    (*pageRequest).allowForm,
-		"POST /security/allow":                                   (*pageRequest).allow,
+		"GET /security/allow":                                    (*pageRequest).showAddACLForm,
+		"POST /security/allow":                                   (*pageRequest).submitAddACLForm,
 		"GET /security/refusals":                                 (*pageRequest).refusalsPage,
-		"GET /security/explain":                                  (*pageRequest).explainRight,
+		"GET /security/explain":                                  (*pageRequest).serveExplainAccess,
 		// These routes serve forms of type changeForm, and accept both GET and POST.
 		"/topics/{topic}/settings":   (*pageRequest).topicSettings,
 		"/topics/{topic}/partitions": (*pageRequest).addPartitions,
@@ -140,7 +140,7 @@ func (h *Handler) servePublic(w http.ResponseWriter, r *http.Request, status int
 
 // Refuse answers with an error page.
 func (h *Handler) Refuse(w http.ResponseWriter, r *http.Request, status int, problem string) {
-	h.render(w, r, status, "error", titleOf(status), "", failure{Text: toSentence(problem)})
+	h.render(w, r, status, "error", titleOf(status), "", displayedError{Text: toSentence(problem)})
 }
 
 func (h *Handler) serveAsset(w http.ResponseWriter, r *http.Request, name string) {
@@ -246,8 +246,8 @@ func queryOf(pairs ...string) string {
 	return q.Encode()
 }
 
-// failure is an error as a person sees it.
-type failure struct {
+// displayedError is an error as a person sees it.
+type displayedError struct {
 	Text    string
 	Command string // a command with which an administrator can fix the problem
 	Link    string // URL of a form that does the same as Command
@@ -260,11 +260,11 @@ type inputError string
 func (e inputError) Error() string { return string(e) }
 
 // explainError returns the status and the text for an error.
-func (v *pageRequest) explainError(err error) (int, failure) {
+func (v *pageRequest) explainError(err error) (int, displayedError) {
 	var refused *deniedError
 	var input inputError
 	var code protocol.ErrorCode
-	f := failure{Text: toSentence(err.Error())}
+	f := displayedError{Text: toSentence(err.Error())}
 	switch {
 	case errors.As(err, &refused):
 		f = v.describeMissingRight(refused)
@@ -285,14 +285,14 @@ func (v *pageRequest) explainError(err error) (int, failure) {
 }
 
 // describeMissingRight says which right is missing, and how an administrator grants it.
-func (v *pageRequest) describeMissingRight(e *deniedError) failure {
+func (v *pageRequest) describeMissingRight(e *deniedError) displayedError {
 	r := remedyFor(acl.Action{Principal: v.who.Principal, Operation: e.operation, Resource: e.resource}, nil)
-	return failure{Text: toSentence(e.Error()), Command: r.Command, Link: r.Link}
+	return displayedError{Text: toSentence(e.Error()), Command: r.Command, Link: r.Link}
 }
 
-// problemOf converts an error that affects only a part of a page into a failure to show there. It returns nil if err is
+// toDisplayedError converts an error that affects only a part of a page into a failure to show there. It returns nil if err is
 // nil.
-func (v *pageRequest) problemOf(err error) *failure {
+func (v *pageRequest) toDisplayedError(err error) *displayedError {
 	if err == nil {
 		return nil
 	}
@@ -300,12 +300,14 @@ func (v *pageRequest) problemOf(err error) *failure {
 	return &f
 }
 
-// value returns a form field or query parameter, with surrounding spaces removed.
-func (v *pageRequest) value(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
+// trimmedFormValue returns a form field or query parameter, with surrounding spaces removed.
+func (v *pageRequest) trimmedFormValue(name string) string {
+	return strings.TrimSpace(v.r.FormValue(name))
+}
 
-// asksForCommand reports whether the request only asks for the command line that is equivalent to a form, and if so writes
+// serveCommandIfRequested reports whether the request only asks for the command line that is equivalent to a form, and if so writes
 // that command line as the response. The page sends such requests while the user fills in the form.
-func (v *pageRequest) asksForCommand(command string) bool {
+func (v *pageRequest) serveCommandIfRequested(command string) bool {
 	if v.r.PostFormValue("do") != "command" {
 		return false
 	}

@@ -23,8 +23,8 @@ type brokerStats map[int32]*stats.Answer
 // of the result, because a page is still useful without them.
 func (c *cluster) queryStats(info *clusterInfo, q stats.Question) brokerStats {
 	all := brokerStats{}
-	askEach(c, toLive(info, envelopeOf(q)), func(id int32, resp *kmsg.EnvelopeResponse) error {
-		if a, err := answerOf(resp); err == nil && a.Interval > 0 {
+	requestBrokersConcurrently(c, requestPerLiveBroker(info, encodeStatsQuestion(q)), func(id int32, resp *kmsg.EnvelopeResponse) error {
+		if a, err := decodeStatsAnswer(resp); err == nil && a.Interval > 0 {
 			all[id] = a
 		}
 		return nil
@@ -32,22 +32,22 @@ func (c *cluster) queryStats(info *clusterInfo, q stats.Question) brokerStats {
 	return all
 }
 
-// askOwn asks the recorder of the broker that serves the page.
-func (c *cluster) askOwn(q stats.Question) (*stats.Answer, error) {
-	resp, err := sendRequest[*kmsg.EnvelopeResponse](c, anyBroker, envelopeOf(q))
+// queryLocalStats asks the recorder of the broker that serves the page.
+func (c *cluster) queryLocalStats(q stats.Question) (*stats.Answer, error) {
+	resp, err := sendRequest[*kmsg.EnvelopeResponse](c, anyBroker, encodeStatsQuestion(q))
 	if err != nil {
 		return nil, err
 	}
-	return answerOf(resp)
+	return decodeStatsAnswer(resp)
 }
 
-func envelopeOf(q stats.Question) *kmsg.EnvelopeRequest {
+func encodeStatsQuestion(q stats.Question) *kmsg.EnvelopeRequest {
 	req := kmsg.NewPtrEnvelopeRequest()
 	req.RequestData, _ = json.Marshal(q) // a Question has only plain fields
 	return req
 }
 
-func answerOf(resp *kmsg.EnvelopeResponse) (*stats.Answer, error) {
+func decodeStatsAnswer(resp *kmsg.EnvelopeResponse) (*stats.Answer, error) {
 	if resp.ErrorCode != 0 {
 		return nil, protocol.ErrorCode(resp.ErrorCode)
 	}
@@ -136,9 +136,9 @@ func (all brokerStats) charts() (charts []chart) {
 	return charts
 }
 
-// lags returns the lag curves of a group by partition. If the group's coordinator has changed, several brokers each hold a
+// lagCurves returns the lag curves of a group by partition. If the group's coordinator has changed, several brokers each hold a
 // part of the history.
-func (all brokerStats) lags() map[protocol.TopicPartition]stats.Series {
+func (all brokerStats) lagCurves() map[protocol.TopicPartition]stats.Series {
 	found, step := map[protocol.TopicPartition]stats.Series{}, all.interval()
 	for _, a := range all {
 		for _, p := range a.Partitions {

@@ -23,13 +23,13 @@ import (
 // deadline, one request at a time to each broker, and no retries. The contexts that its methods get are not used.
 type opsClient struct {
 	cluster *cluster
-	topics  map[string]*topicParts // the topics whose leaders have been looked up
+	topics  map[string]*topicMetadata // the topics whose leaders have been looked up
 }
 
-// client returns a client for one operation of package ops. It looks up the leaders of each topic once, and is not safe
+// newOpsClient returns a client for one operation of package ops. It looks up the leaders of each topic once, and is not safe
 // for concurrent use.
-func (c *cluster) client() *opsClient {
-	return &opsClient{cluster: c, topics: map[string]*topicParts{}}
+func (c *cluster) newOpsClient() *opsClient {
+	return &opsClient{cluster: c, topics: map[string]*topicMetadata{}}
 }
 
 // Request implements ops.Client.
@@ -166,7 +166,7 @@ func (c *opsClient) splitByLeader(req *kmsg.ListOffsetsRequest) ([]kgo.ResponseS
 var errNoLeader = fmt.Errorf("there is no leader: %w", kerr.LeaderNotAvailable)
 
 // leader returns the leader of a partition. t may be nil.
-func (t *topicParts) leader(partition int32) (int32, error) {
+func (t *topicMetadata) leader(partition int32) (int32, error) {
 	if t == nil {
 		return -1, kerr.UnknownTopicOrPartition
 	}

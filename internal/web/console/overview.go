@@ -35,9 +35,9 @@ type overviewPage struct {
 	Partitions int
 	Groups     int // -1: not known
 	Disks      []disk
-	Charts     []chart   // empty until the brokers have taken their first sample of the metrics
-	Incomplete bool      // some data is missing from the charts because a broker's metric history was full
-	Hidden     []failure // one error for each part of the page that the user may not see
+	Charts     []chart          // empty until the brokers have taken their first sample of the metrics
+	Incomplete bool             // some data is missing from the charts because a broker's metric history was full
+	Hidden     []displayedError // one error for each part of the page that the user may not see
 }
 
 // disk is a data directory of a broker.
@@ -67,11 +67,11 @@ func (v *pageRequest) overviewPage() error {
 	}
 	disks, err := v.disks(info)
 	if o.Disks = disks; isDenied(err) {
-		o.Hidden = append(o.Hidden, *v.problemOf(err))
+		o.Hidden = append(o.Hidden, *v.toDisplayedError(err))
 	} else if err != nil {
 		o.Troubles = append(o.Troubles, clusterProblem{false, "The disks of some brokers are not known.", toSentence(err.Error()), "barnabas cluster status", "/brokers"})
 	}
-	o.Troubles = append(o.Troubles, diskTroubles(disks)...)
+	o.Troubles = append(o.Troubles, lowDiskWarnings(disks)...)
 	if groups, err := v.listGroups(info); err == nil {
 		o.Groups = len(groups)
 	}
@@ -92,14 +92,14 @@ func (v *pageRequest) overviewPage() error {
 // findProblems adds the open incidents to o, and counts the brokers, topics and partitions. A user who may not see an incident
 // still gets its symptoms in the topics that the user may see.
 func (v *pageRequest) findProblems(o *overviewPage) error {
-	a, err := v.askOwn(stats.Question{Census: true})
+	a, err := v.queryLocalStats(stats.Question{Census: true})
 	if err != nil {
 		return err
 	}
 	o.Topics, o.Partitions = a.Census.Topics, a.Census.Partitions
 	reported, refused := v.askIncidents(o.Cluster)
 	if refused {
-		o.Hidden = append(o.Hidden, *v.problemOf(&deniedError{acl.DescribeConfigs, acl.Cluster()}))
+		o.Hidden = append(o.Hidden, *v.toDisplayedError(&deniedError{acl.DescribeConfigs, acl.Cluster()}))
 	}
 	tallyOf := func(c stats.ProblemCount) ops.PartitionTally {
 		return ops.TallyOf(c.Count, c.First.Topic, c.First.Partition)
@@ -118,8 +118,8 @@ func (v *pageRequest) findProblems(o *overviewPage) error {
 	return nil
 }
 
-// diskTroubles warns of disks that are nearly full. That is not an incident yet.
-func diskTroubles(disks []disk) (found []clusterProblem) {
+// lowDiskWarnings warns of disks that are nearly full. That is not an incident yet.
+func lowDiskWarnings(disks []disk) (found []clusterProblem) {
 	for i := range disks {
 		if d := &disks[i]; d.Err == "" && d.Used() >= diskNearlyFull {
 			found = append(found, clusterProblem{d.Used() >= 97, fmt.Sprintf("The disk with %s of broker %d is %d%% full: %s are free.", d.Dir, d.Broker, d.Used(), sizeText(d.Free)),
@@ -149,7 +149,7 @@ func (c *cluster) disks(info *clusterInfo) (all []disk, err error) {
 func (c *cluster) logDirs(info *clusterInfo, topics []kmsg.DescribeLogDirsRequestTopic, take func(broker int32, dir *kmsg.DescribeLogDirsResponseDir)) error {
 	req := withLatestVersion(kmsg.NewPtrDescribeLogDirsRequest())
 	req.Topics = topics
-	err := askEach(c, toLive(info, req), func(id int32, resp *kmsg.DescribeLogDirsResponse) error {
+	err := requestBrokersConcurrently(c, requestPerLiveBroker(info, req), func(id int32, resp *kmsg.DescribeLogDirsResponse) error {
 		if err := responseError(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
 			return err
 		}

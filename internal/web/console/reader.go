@@ -78,7 +78,7 @@ func (r *reader) fetch(from int64) ([]byte, error) {
 	resp, err := sendRequest[*kmsg.FetchResponse](r.cluster, r.slice.leader, req)
 	if interbroker.IsTooLarge(err) {
 		return nil, fmt.Errorf("the record batch at offset %d is larger than %s, which is too much for this page; %s prints it",
-			from, sizeText(MaxResponseBytes), commandFor("consume", r.topic, "-p", fmt.Sprint(r.slice.partition), "--offset", fmt.Sprint(from), "--exit"))
+			from, sizeText(MaxResponseBytes), commandLineWithArg("consume", r.topic, "-p", fmt.Sprint(r.slice.partition), "--offset", fmt.Sprint(from), "--exit"))
 	}
 	if err != nil {
 		return nil, err
@@ -145,9 +145,9 @@ func (r *reader) examineRecord(record *protocol.Record, from, to int64) error {
 	return nil
 }
 
-// headersOf returns the headers of a record, or nil if they exceed headerBytes. A decoded header takes far more memory than
+// headersUnlessLarge returns the headers of a record, or nil if they exceed headerBytes. A decoded header takes far more memory than
 // its encoded form.
-func headersOf(r *protocol.Record) []protocol.Header {
+func headersUnlessLarge(r *protocol.Record) []protocol.Header {
 	if hasLargeHeaders(r) {
 		return nil
 	}
@@ -166,7 +166,7 @@ func (r *reader) matches(record *protocol.Record) bool {
 	if len(r.find) == 0 || r.decoder.matchesRawOrDecoded(record.Key, has) || r.decoder.matchesRawOrDecoded(record.Value, has) {
 		return true
 	}
-	for _, h := range headersOf(record) {
+	for _, h := range headersUnlessLarge(record) {
 		if has(h.Key) || has(h.Value) {
 			return true
 		}
@@ -180,17 +180,17 @@ const headersShown = 100
 // rowOf returns a record in the form for a list, without its headers.
 func (d *decoder) rowOf(partition int32, record *protocol.Record) recordRow {
 	return recordRow{Partition: partition, Offset: record.Offset, Time: time.UnixMilli(record.Timestamp), Size: int(record.SizeBytes),
-		Key: d.content(record.Key, shownInList, false), Value: d.content(record.Value, shownInList, false)}
+		Key: d.decodeForDisplay(record.Key, shownInList, false), Value: d.decodeForDisplay(record.Value, shownInList, false)}
 }
 
-// wholeRecord returns a record in the form for its detail page.
-func (d *decoder) wholeRecord(partition int32, record *protocol.Record) recordRow {
+// detailRow returns a record in the form for its detail page.
+func (d *decoder) detailRow(partition int32, record *protocol.Record) recordRow {
 	row := d.rowOf(partition, record)
-	row.Key, row.Value = d.content(record.Key, shownOfKey, true), d.content(record.Value, shownOfValue, true)
-	headers := headersOf(record)
+	row.Key, row.Value = d.decodeForDisplay(record.Key, shownOfKey, true), d.decodeForDisplay(record.Value, shownOfValue, true)
+	headers := headersUnlessLarge(record)
 	row.HeadersLeftOut, row.HeadersTooLarge = max(0, len(headers)-headersShown), hasLargeHeaders(record)
 	for _, h := range headers[:min(len(headers), headersShown)] {
-		row.Headers = append(row.Headers, headerRow{escapeUnprintable(string(wholeCharacters(h.Key[:min(len(h.Key), shownOfEach)]))), contentOf(h.Value, shownOfEach, false)})
+		row.Headers = append(row.Headers, headerRow{escapeUnprintable(string(trimPartialRune(h.Key[:min(len(h.Key), shownOfEach)]))), formatForDisplay(h.Value, shownOfEach, false)})
 	}
 	return row
 }

@@ -132,12 +132,12 @@ type offsetRange struct {
 }
 
 func (v *pageRequest) showRecords() error {
-	p := &recordsPage{Topic: v.r.PathValue("topic"), Partition: v.value("partition"), From: cmp.Or(v.value("from"), "newest"), At: v.value("at"), Find: v.r.FormValue("find"),
+	p := &recordsPage{Topic: v.r.PathValue("topic"), Partition: v.trimmedFormValue("partition"), From: cmp.Or(v.trimmedFormValue("from"), "newest"), At: v.trimmedFormValue("at"), Find: v.r.FormValue("find"),
 		Key: v.r.FormValue("key"), Limit: defaultRecords}
 	if p.Live = p.From == "live"; p.Live {
 		p.From = "newest"
 	}
-	if n, err := strconv.Atoi(v.value("limit")); err == nil {
+	if n, err := strconv.Atoi(v.trimmedFormValue("limit")); err == nil {
 		p.Limit = min(max(n, 1), maxRecords)
 	}
 	end, err := v.h.reads.begin(v.who.Principal)
@@ -149,18 +149,18 @@ func (v *pageRequest) showRecords() error {
 	if err != nil {
 		return err
 	}
-	if p.Ends = endsOf(parts); p.Live && v.value("shown") == p.Ends && len(p.Notes) == 0 {
+	if p.Ends = offsetRangesDigest(parts); p.Live && v.trimmedFormValue("shown") == p.Ends && len(p.Notes) == 0 {
 		v.w.WriteHeader(http.StatusNoContent) // the browser already shows the newest records, so skip the read
 		return nil
 	}
-	if err := v.readPage(p, parts); err != nil {
+	if err := v.readPageRecords(p, parts); err != nil {
 		return err
 	}
 	p.Command = p.commandLine()
 	return v.showPage("records", p.Topic+": records", "topics", p)
 }
 
-func endsOf(all []offsetRange) string {
+func offsetRangesDigest(all []offsetRange) string {
 	digest := fnv.New64a()
 	for _, s := range all {
 		fmt.Fprintln(digest, s.partition, s.start, s.end)
@@ -202,7 +202,7 @@ func (p *recordsPage) commandLine() string {
 	if !p.Live {
 		words = append(words, "--exit")
 	}
-	return commandFor("consume", p.Topic, words...)
+	return commandLineWithArg("consume", p.Topic, words...)
 }
 
 // offsetRanges returns the offset range to read in each of the partitions that the page covers.
@@ -219,7 +219,7 @@ func (v *pageRequest) offsetRanges(p *recordsPage) (all []offsetRange, err error
 		}
 	}
 	wanted := func(_ string, partition int32) bool { return only < 0 || int64(partition) == only }
-	asked := map[string]*topicParts{p.Topic: t}
+	asked := map[string]*topicMetadata{p.Topic: t}
 	starts, err1 := v.offsets(asked, wanted, atStart)
 	ends, err2 := v.offsets(asked, wanted, atEnd)
 	if err := errors.Join(err1, err2); err != nil {
@@ -277,7 +277,7 @@ func (v *pageRequest) offsetRanges(p *recordsPage) (all []offsetRange, err error
 	}
 	// Read the key's default partition first. The others are read too, because a producer may choose any partition.
 	if p.Key != "" {
-		p.KeyIn = partitionOf([]byte(p.Key), p.Partitions)
+		p.KeyIn = partitionForKey([]byte(p.Key), p.Partitions)
 		if i := slices.IndexFunc(all, func(s offsetRange) bool { return s.partition == p.KeyIn }); i > 0 {
 			all[0], all[i] = all[i], all[0]
 		}
@@ -315,10 +315,10 @@ func timeArgument(s string) string {
 	return s
 }
 
-// readPage reads the records for a page. To show the newest records, it starts a little before the end of each partition
+// readPageRecords reads the records for a page. To show the newest records, it starts a little before the end of each partition
 // and moves further back until it has found enough. One step may not be enough, because offsets can have gaps and a search
 // skips records that do not match.
-func (v *pageRequest) readPage(p *recordsPage, all []offsetRange) error {
+func (v *pageRequest) readPageRecords(p *recordsPage, all []offsetRange) error {
 	backward := p.From == "newest" || p.From == "before"
 	order := func(a, b recordRow) int {
 		c := cmp.Or(a.Time.Compare(b.Time), int(a.Partition)-int(b.Partition), cmp.Compare(a.Offset, b.Offset))
@@ -433,20 +433,20 @@ type recordPage struct {
 // NextOffset returns the offset after that of the record.
 func (p *recordPage) NextOffset() int64 { return p.Offset + 1 }
 
-func (v *pageRequest) record() error {
+func (v *pageRequest) serveRecord() error {
 	p := &recordPage{Topic: v.r.PathValue("topic")}
 	err := v.readRecord(func(partition int32, r *protocol.Record) {
-		p.recordRow = (&decoder{visit: v}).wholeRecord(partition, r)
+		p.recordRow = (&decoder{visit: v}).detailRow(partition, r)
 	})
 	if err != nil {
 		return err
 	}
-	p.Command = commandFor("consume", p.Topic, "-p", fmt.Sprint(p.Partition), "--offset", fmt.Sprint(p.Offset), "-n", "1")
+	p.Command = commandLineWithArg("consume", p.Topic, "-p", fmt.Sprint(p.Partition), "--offset", fmt.Sprint(p.Offset), "-n", "1")
 	return v.showPage("record", fmt.Sprintf("%s-%d @ %d", p.Topic, p.Partition, p.Offset), "topics", p)
 }
 
-// download sends the value of a record as it is.
-func (v *pageRequest) download() error {
+// downloadRecordValue sends the value of a record as it is.
+func (v *pageRequest) downloadRecordValue() error {
 	var value []byte
 	name := ""
 	err := v.readRecord(func(partition int32, r *protocol.Record) {

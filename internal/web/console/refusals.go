@@ -27,8 +27,8 @@ type refusalRow struct {
 	Broker int32
 }
 
-// remedy tells an administrator how to allow an action that was denied.
-type remedy struct {
+// denialRemedy tells an administrator how to allow an action that was denied.
+type denialRemedy struct {
 	Text    string
 	Command string // may be empty
 	Link    string // URL of the form that does the same as Command; may be empty
@@ -36,16 +36,16 @@ type remedy struct {
 
 // remedyFor returns the remedy for a denied action: to delete the Deny ACL (the argument denial) if there is one, and
 // otherwise to add an Allow ACL.
-func remedyFor(a acl.Action, denial *acl.Binding) *remedy {
+func remedyFor(a acl.Action, denial *acl.Binding) *denialRemedy {
 	if denial != nil {
-		return &remedy{"Delete the denial", denial.DeleteCommand(), deleteLink(denial)}
+		return &denialRemedy{"Delete the denial", denial.DeleteCommand(), deleteACLLink(denial)}
 	}
 	// A client chooses these names. It must not be able to trick an administrator into allowing every resource or every
 	// user.
 	if strings.TrimSpace(a.Resource.Name) == acl.Wildcard || strings.TrimSpace(a.Principal.Name) == acl.Wildcard {
-		return &remedy{Text: "No ACL can allow just this request: in an ACL, * matches every name."}
+		return &denialRemedy{Text: "No ACL can allow just this request: in an ACL, * matches every name."}
 	}
-	r, who := &remedy{Text: "Allow it", Command: a.GrantCommand(acl.Decision{})}, a.Principal.String()
+	r, who := &denialRemedy{Text: "Allow it", Command: a.GrantCommand(acl.Decision{})}, a.Principal.String()
 	if plain := func(s string) bool { return s == strings.TrimSpace(escapeUnprintable(s)) }; plain(who) && plain(a.Resource.Name) && slices.Contains(formTypes, a.Resource.Type) {
 		r.Link = "/security/allow?" + queryOf("principal", who, "operation", a.Operation.Name(), "type", a.Resource.Type.Name(), "name", a.Resource.Name)
 	}
@@ -53,12 +53,12 @@ func remedyFor(a acl.Action, denial *acl.Binding) *remedy {
 }
 
 // Remedy returns what would allow the refused action, or nil if the action is allowed now.
-func (r *refusalRow) Remedy() *remedy {
+func (r *refusalRow) Remedy() *denialRemedy {
 	switch {
 	case r.Allowed:
 		return nil
 	case r.NoACL:
-		return &remedy{Text: "Only nodes with the cluster's secret may do this."}
+		return &denialRemedy{Text: "Only nodes with the cluster's secret may do this."}
 	}
 	return remedyFor(acl.Action{Principal: r.Principal, Operation: r.Operation, Resource: r.Resource}, r.Denial)
 }
@@ -74,7 +74,7 @@ func (v *pageRequest) refusalsPage() error {
 	if err != nil {
 		return err
 	}
-	p := &refusalsPage{Find: v.value("find")}
+	p := &refusalsPage{Find: v.trimmedFormValue("find")}
 	find, answers := strings.ToLower(p.Find), v.queryStats(info, stats.Question{Refusals: true})
 	for _, b := range info.Brokers {
 		if answers[b.ID] == nil {
@@ -92,39 +92,39 @@ func (v *pageRequest) refusalsPage() error {
 	return v.showPage("refusals", "Refusals", "security", p)
 }
 
-// explainPage says whether a principal may do something, and why.
-type explainPage struct {
+// explainAccessPage says whether a principal may do something, and why.
+type explainAccessPage struct {
 	Principal, Operation, Type, Name, Host string
 	Operations, Types                      []string
 
 	Verdict string // empty until the form has been submitted
 	Allowed bool
-	ACLs    []consideredRow // the ACLs that cover the resource
-	More    int             // number of further ACLs that are not shown
-	Remedy  *remedy
+	ACLs    []evaluatedACLRow // the ACLs that cover the resource
+	More    int               // number of further ACLs that are not shown
+	Remedy  *denialRemedy
 	Note    string
 	Command string
-	Failure *failure
+	Failure *displayedError
 }
 
-type consideredRow struct {
+type evaluatedACLRow struct {
 	aclRow
 	Decides bool
 	Why     string // why the ACL does not apply; empty if it does
 }
 
-func (v *pageRequest) explainRight() error {
-	p := &explainPage{Principal: v.value("principal"), Operation: cmp.Or(v.value("operation"), "Read"), Type: cmp.Or(v.value("type"), "Topic"),
-		Name: v.value("name"), Host: v.value("host")}
-	p.Operations, p.Types = formChoices(acl.Read)
+func (v *pageRequest) serveExplainAccess() error {
+	p := &explainAccessPage{Principal: v.trimmedFormValue("principal"), Operation: cmp.Or(v.trimmedFormValue("operation"), "Read"), Type: cmp.Or(v.trimmedFormValue("type"), "Topic"),
+		Name: v.trimmedFormValue("name"), Host: v.trimmedFormValue("host")}
+	p.Operations, p.Types = aclFormChoices(acl.Read)
 	if p.Principal != "" {
-		p.Failure = v.problemOf(v.explainAccess(p))
+		p.Failure = v.toDisplayedError(v.explainAccess(p))
 	}
 	return v.showPage("explain", "Why is it refused?", "security", p)
 }
 
 // action parses the form's fields into the action to be authorized.
-func (p *explainPage) action() (a acl.Action, err error) {
+func (p *explainAccessPage) action() (a acl.Action, err error) {
 	kind, name, _ := strings.Cut(p.Principal, ":")
 	a = acl.Action{Principal: auth.Principal{Type: kind, Name: name}, Operation: acl.ParseOperation(p.Operation), Resource: acl.Resource{Type: acl.ParseResourceType(p.Type), Name: p.Name}}
 	if a.Resource.Type == acl.ClusterResource {
@@ -149,7 +149,7 @@ func (p *explainPage) action() (a acl.Action, err error) {
 // explainAccess answers the form's question from the ACLs, as barnabas acl explain does. No Kafka request reveals super.users, the
 // groups of principals or allow.everyone.if.no.acl.found. To keep them confidential, decide uses these settings only for a
 // user who may change all ACLs anyway.
-func (v *pageRequest) explainAccess(p *explainPage) error {
+func (v *pageRequest) explainAccess(p *explainAccessPage) error {
 	a, err := p.action()
 	if err != nil {
 		return err
@@ -178,9 +178,9 @@ func (v *pageRequest) explainAccess(p *explainPage) error {
 	}
 	p.Verdict = fmt.Sprintf("%s %s %s on %s: %s.", a.Principal, verb, a.Operation.Name(), resourceText(a.Resource), x.Decision.Why())
 	for _, c := range x.ACLs {
-		p.ACLs = append(p.ACLs, consideredRow{aclRow{*c.Binding}, c.Binding == x.Decision.Binding, c.Why})
+		p.ACLs = append(p.ACLs, evaluatedACLRow{aclRow{*c.Binding}, c.Binding == x.Decision.Binding, c.Why})
 	}
-	slices.SortStableFunc(p.ACLs, func(a, b consideredRow) int { return cmp.Compare(min(len(a.Why), 1), min(len(b.Why), 1)) })
+	slices.SortStableFunc(p.ACLs, func(a, b evaluatedACLRow) int { return cmp.Compare(min(len(a.Why), 1), min(len(b.Why), 1)) })
 	p.More = max(0, len(p.ACLs)-aclsOnPage)
 	p.ACLs = p.ACLs[:len(p.ACLs)-p.More]
 	resource := strings.ReplaceAll(resourceWord(a.Resource.Type), " ", "-") + ":" + a.Resource.Name
@@ -191,6 +191,6 @@ func (v *pageRequest) explainAccess(p *explainPage) error {
 	if p.Host != "" {
 		words = append(words, "--host", p.Host)
 	}
-	p.Command = commandWith("acl explain", []string{a.Principal.String(), a.Operation.Name(), resource}, words...)
+	p.Command = commandLineWithArgs("acl explain", []string{a.Principal.String(), a.Operation.Name(), resource}, words...)
 	return nil
 }

@@ -22,8 +22,8 @@ type resetForm struct {
 	partitions []string
 }
 
-// move is a planned change of one committed offset.
-type move struct {
+// plannedOffsetChange is a planned change of one committed offset.
+type plannedOffsetChange struct {
 	Topic     string
 	Partition int32
 	From, To  int64
@@ -50,24 +50,24 @@ func (f *resetForm) commandLine(group string, execute bool) string {
 	if execute {
 		words = append(words, "--execute")
 	}
-	return commandFor("group reset-offsets", group, words...)
+	return commandLineWithArg("group reset-offsets", group, words...)
 }
 
-// reset handles the form that moves offsets. The first submission only returns a plan. Offsets change when the user submits
+// serveOffsetReset handles the form that moves offsets. The first submission only returns a plan. Offsets change when the user submits
 // that plan, so the change is exactly what the user has seen.
-func (v *pageRequest) reset() error {
+func (v *pageRequest) serveOffsetReset() error {
 	id := v.r.FormValue("id")
-	f := resetForm{Topic: v.value("topic"), To: v.value("to"), At: v.value("at")}
-	if v.asksForCommand(f.commandLine(id, false)) {
+	f := resetForm{Topic: v.trimmedFormValue("topic"), To: v.trimmedFormValue("to"), At: v.trimmedFormValue("at")}
+	if v.serveCommandIfRequested(f.commandLine(id, false)) {
 		return nil
 	}
 	p, err := v.groupPage(id)
 	if err != nil {
 		return err
 	}
-	if v.value("do") == "execute" {
-		if p.Plan, err = readPlan(v.r.PostForm["move"]); err == nil {
-			err = v.commit(p)
+	if v.trimmedFormValue("do") == "execute" {
+		if p.Plan, err = readResetPlan(v.r.PostForm["move"]); err == nil {
+			err = v.commitResetPlan(p)
 		}
 		if err == nil {
 			return v.seeOther("/group", "id", id, "moved", strconv.Itoa(len(p.Plan)))
@@ -78,11 +78,11 @@ func (v *pageRequest) reset() error {
 			p.Reset.Command = ""
 		}
 	} else {
-		p.Plan, err = v.plan(p)
+		p.Plan, err = v.planOffsetReset(p)
 		p.Planned = err == nil
 		p.Reset.Command = p.Reset.commandLine(id, len(p.Plan) > 0)
 	}
-	p.Failure = v.problemOf(err)
+	p.Failure = v.toDisplayedError(err)
 	return v.showGroup(p)
 }
 
@@ -106,8 +106,8 @@ func (f *resetForm) target() (ops.Reset, error) {
 	return ops.Reset{}, inputError("the target must be the earliest offset, the latest offset, a given offset or a time")
 }
 
-// plan returns what a reset changes.
-func (v *pageRequest) plan(p *groupPage) ([]move, error) {
+// planOffsetReset returns what a reset changes.
+func (v *pageRequest) planOffsetReset(p *groupPage) ([]plannedOffsetChange, error) {
 	reset, err := p.Reset.target()
 	if err != nil {
 		return nil, err
@@ -123,27 +123,29 @@ func (v *pageRequest) plan(p *groupPage) ([]move, error) {
 	if len(reset.Partitions) > maxMoves {
 		return nil, inputError(fmt.Sprintf("%d partitions are selected, but the console can change at most %d: use the command line", len(reset.Partitions), maxMoves))
 	}
-	client := v.client()
+	client := v.newOpsClient()
 	changes, err := ops.PlanReset(v.cluster.ctx, client, p.offsets, reset)
 	if err != nil {
 		return nil, groupError(err, acl.Describe, p.ID)
 	}
-	plan := []move{}
+	plan := []plannedOffsetChange{}
 	for _, c := range changes {
 		if t := client.topics[p.Reset.Topic]; t != nil && len(changes) < len(t.partitions) {
 			p.Reset.partitions = append(p.Reset.partitions, strconv.Itoa(int(c.Partition)))
 		}
 		if c.Offset != c.From {
-			plan = append(plan, move{c.Topic, c.Partition, c.From, c.Offset})
+			plan = append(plan, plannedOffsetChange{c.Topic, c.Partition, c.From, c.Offset})
 		}
 	}
 	return plan, nil
 }
 
-// String encodes a move for the form that carries the plan. readPlan decodes it.
-func (m move) String() string { return fmt.Sprintf("%s/%d/%d", m.Topic, m.Partition, m.To) }
+// String encodes a move for the form that carries the plan. readResetPlan decodes it.
+func (m plannedOffsetChange) String() string {
+	return fmt.Sprintf("%s/%d/%d", m.Topic, m.Partition, m.To)
+}
 
-func readPlan(fields []string) (plan []move, err error) {
+func readResetPlan(fields []string) (plan []plannedOffsetChange, err error) {
 	for _, f := range fields {
 		words := strings.Split(f, "/")
 		if len(words) != 3 {
@@ -154,7 +156,7 @@ func readPlan(fields []string) (plan []move, err error) {
 		if err1 != nil || err2 != nil || partition < 0 || to < 0 {
 			return nil, inputError("the plan is damaged: create it again")
 		}
-		plan = append(plan, move{words[0], int32(partition), -1, to})
+		plan = append(plan, plannedOffsetChange{words[0], int32(partition), -1, to})
 	}
 	if len(plan) == 0 {
 		return nil, inputError("the plan is empty")
@@ -162,13 +164,13 @@ func readPlan(fields []string) (plan []move, err error) {
 	return plan, nil
 }
 
-// commit commits the offsets of a plan.
-func (v *pageRequest) commit(p *groupPage) error {
+// commitResetPlan commits the offsets of a plan.
+func (v *pageRequest) commitResetPlan(p *groupPage) error {
 	changes := make([]ops.OffsetChange, len(p.Plan))
 	for i, m := range p.Plan {
 		changes[i] = ops.OffsetChange{Topic: m.Topic, Partition: m.Partition, Offset: m.To}
 	}
-	err := ops.CommitOffsets(v.cluster.ctx, v.client(), p.ID, changes)
+	err := ops.CommitOffsets(v.cluster.ctx, v.newOpsClient(), p.ID, changes)
 	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.StaleMemberEpoch) {
 		return inputError("the group has members: stop its consumers, then move the offsets")
 	}

@@ -54,16 +54,16 @@ func (d *decoder) decode(data []byte, maxBytes int) ([]byte, *serde.Codec, error
 	return d.schemas.Decode(ctx, data, maxBytes)
 }
 
-// content is like contentOf, but for data that may have a schema. If the schema cannot be read or the data does not match
+// decodeForDisplay is like formatForDisplay, but for data that may have a schema. If the schema cannot be read or the data does not match
 // it, content shows the raw bytes.
-func (d *decoder) content(data []byte, most int, pretty bool) displayedData {
+func (d *decoder) decodeForDisplay(data []byte, most int, pretty bool) displayedData {
 	text, codec, err := d.decode(data, max(most, decodedInList))
 	if err == nil {
-		c := contentOf(text, most, pretty)
+		c := formatForDisplay(text, most, pretty)
 		c.Size, c.Form, c.Schema = len(data), schemaNames[codec.Type], codec.ID
 		return c
 	}
-	c := contentOf(data, most, pretty)
+	c := formatForDisplay(data, most, pretty)
 	if err != serde.ErrNoSchema {
 		c.Undecoded = err.Error()
 	}

@@ -20,7 +20,7 @@ type securityPage struct {
 	MoreUsers int // number of matching users that are not shown
 	ACLs      []aclRow
 	Total     int // number of ACLs that match Find
-	Hidden    []failure
+	Hidden    []displayedError
 }
 
 type userRow struct {
@@ -31,7 +31,7 @@ type userRow struct {
 type aclRow struct{ acl.Binding }
 
 // DeleteLink returns the address of the form that deletes the ACL.
-func (a *aclRow) DeleteLink() string { return deleteLink(&a.Binding) }
+func (a *aclRow) DeleteLink() string { return deleteACLLink(&a.Binding) }
 
 // Allows reports whether the ACL allows something; if not, it denies it.
 func (a *aclRow) Allows() bool { return a.Permission == acl.Allow }
@@ -50,14 +50,14 @@ func (a *aclRow) Resource() string {
 }
 
 func (v *pageRequest) securityPage() error {
-	p := &securityPage{Find: v.value("find")}
+	p := &securityPage{Find: v.trimmedFormValue("find")}
 	var err error
 	if p.Users, err = v.users(); err != nil {
-		p.Hidden = append(p.Hidden, *v.problemOf(err))
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
 	// Users and ACLs need the same right, so report a denial only once.
 	if p.ACLs, err = v.acls(acl.Everything); err != nil && (len(p.Hidden) == 0 || !isDenied(err)) {
-		p.Hidden = append(p.Hidden, *v.problemOf(err))
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
 	find := strings.ToLower(p.Find)
 	p.ACLs = slices.DeleteFunc(p.ACLs, func(a aclRow) bool {
@@ -121,9 +121,9 @@ func (v *pageRequest) acls(f acl.Filter) (all []aclRow, err error) {
 // formTypes are the types of resources that forms offer.
 var formTypes = []acl.ResourceType{acl.TopicResource, acl.GroupResource, acl.ClusterResource, acl.TransactionalIDResource}
 
-// formChoices returns the options for an ACL form: the names of the operations, starting with the operation first, and the
+// aclFormChoices returns the options for an ACL form: the names of the operations, starting with the operation first, and the
 // names of the resource types in formTypes.
-func formChoices(first acl.Operation) (operations, types []string) {
+func aclFormChoices(first acl.Operation) (operations, types []string) {
 	for op := first; op <= acl.IdempotentWrite; op++ {
 		operations = append(operations, op.Name())
 	}
@@ -133,20 +133,20 @@ func formChoices(first acl.Operation) (operations, types []string) {
 	return operations, types
 }
 
-// allowPage is the form that adds an ACL.
-type allowPage struct {
+// addACLPage is the form that adds an ACL.
+type addACLPage struct {
 	Principal, Operation, Type, Name, Host string
 	Prefixed                               bool
 	Command                                string
 	Operations                             []string
 	Types                                  []string
-	Failure                                *failure
+	Failure                                *displayedError
 }
 
-func (v *pageRequest) allowPage() (*allowPage, acl.Binding) {
-	p := &allowPage{Principal: v.value("principal"), Operation: cmp.Or(v.value("operation"), "Read"), Type: cmp.Or(v.value("type"), "Topic"),
-		Name: v.value("name"), Host: cmp.Or(v.value("host"), acl.Wildcard), Prefixed: v.value("prefixed") != ""}
-	p.Operations, p.Types = formChoices(acl.All)
+func (v *pageRequest) readAddACLForm() (*addACLPage, acl.Binding) {
+	p := &addACLPage{Principal: v.trimmedFormValue("principal"), Operation: cmp.Or(v.trimmedFormValue("operation"), "Read"), Type: cmp.Or(v.trimmedFormValue("type"), "Topic"),
+		Name: v.trimmedFormValue("name"), Host: cmp.Or(v.trimmedFormValue("host"), acl.Wildcard), Prefixed: v.trimmedFormValue("prefixed") != ""}
+	p.Operations, p.Types = aclFormChoices(acl.All)
 	b := acl.Binding{ResourceType: acl.ParseResourceType(p.Type), ResourceName: p.Name, PatternType: acl.Literal, Principal: p.Principal,
 		Host: p.Host, Operation: acl.ParseOperation(p.Operation), Permission: acl.Allow}
 	if b.ResourceType == acl.ClusterResource {
@@ -158,18 +158,18 @@ func (v *pageRequest) allowPage() (*allowPage, acl.Binding) {
 	return p, b
 }
 
-func (v *pageRequest) allowForm() error {
-	p, _ := v.allowPage()
+func (v *pageRequest) showAddACLForm() error {
+	p, _ := v.readAddACLForm()
 	return v.showPage("allow", "Allow", "security", p)
 }
 
-func (v *pageRequest) allow() error {
-	p, b := v.allowPage()
-	if v.asksForCommand(p.Command) {
+func (v *pageRequest) submitAddACLForm() error {
+	p, b := v.readAddACLForm()
+	if v.serveCommandIfRequested(p.Command) {
 		return nil
 	}
 	if err := v.createACL(b); err != nil {
-		p.Failure = v.problemOf(err)
+		p.Failure = v.toDisplayedError(err)
 		return v.showPage("allow", "Allow", "security", p)
 	}
 	return v.seeOther("/security", "find", b.Principal)

@@ -20,7 +20,7 @@ type configResource struct {
 	guard  acl.Resource
 }
 
-func configuredTopic(name string) configResource {
+func topicConfigResource(name string) configResource {
 	return configResource{kmsg.ConfigResourceTypeTopic, name, anyBroker, kmsg.ConfigSourceDynamicTopicConfig, acl.Topic(name)}
 }
 
@@ -96,11 +96,11 @@ func settingLines(text string) []string {
 }
 
 func (v *pageRequest) topicSettings() error {
-	c, t, err := v.topicChange("Change settings", "/settings")
+	c, t, err := v.topicChangeForm("Change settings", "/settings")
 	if err != nil {
 		return err
 	}
-	return v.serveSettings(c, configuredTopic(t.name), "retention.ms=604800000", func(set, reset []string) string {
+	return v.serveSettings(c, topicConfigResource(t.name), "retention.ms=604800000", func(set, reset []string) string {
 		var options []string
 		for _, line := range set {
 			options = append(options, "-c", line)
@@ -108,7 +108,7 @@ func (v *pageRequest) topicSettings() error {
 		for _, name := range reset {
 			options = append(options, "-d", name)
 		}
-		return commandFor("topic alter", t.name, options...)
+		return commandLineWithArg("topic alter", t.name, options...)
 	})
 }
 
@@ -134,10 +134,10 @@ func (v *pageRequest) brokerSettings() error {
 	return v.serveSettings(c, of, "log.retention.ms=604800000", func(set, reset []string) string {
 		var commands []string
 		if len(set) > 0 {
-			commands = append(commands, commandWith("config set", slices.Concat(words, set)))
+			commands = append(commands, commandLineWithArgs("config set", slices.Concat(words, set)))
 		}
 		if len(reset) > 0 {
-			commands = append(commands, commandWith("config delete", slices.Concat(words, reset)))
+			commands = append(commands, commandLineWithArgs("config delete", slices.Concat(words, reset)))
 		}
 		return strings.Join(commands, " && ")
 	})
@@ -153,14 +153,14 @@ func (v *pageRequest) serveSettings(c *changeForm, of configResource, example st
 	if c.Command = command(set, reset); len(set)+len(reset) == 0 {
 		c.Command = command([]string{"KEY=VALUE"}, nil)
 	}
-	if v.asksForCommand(c.Command) {
+	if v.serveCommandIfRequested(c.Command) {
 		return nil
 	}
 	c.run = func() error { return v.alterSettings(of, set, reset) }
-	c.ShowsSettings, c.All = true, v.value("settings") == "all"
+	c.ShowsSettings, c.All = true, v.trimmedFormValue("settings") == "all"
 	var err error
 	if c.Settings, err = v.settings(of, c.All); err != nil {
-		c.Hidden = append(c.Hidden, *v.problemOf(err))
+		c.Hidden = append(c.Hidden, *v.toDisplayedError(err))
 	}
 	return v.serveChange(c)
 }

@@ -43,8 +43,8 @@ type topicsPage struct {
 }
 
 func (v *pageRequest) topicsPage() error {
-	p := &topicsPage{Find: v.value("find"), Only: v.value("only"), From: v.value("from"), Rows: []topicRow{}}
-	own, err := v.askOwn(stats.Question{Search: &stats.Search{From: p.From, Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}})
+	p := &topicsPage{Find: v.trimmedFormValue("find"), Only: v.trimmedFormValue("only"), From: v.trimmedFormValue("from"), Rows: []topicRow{}}
+	own, err := v.queryLocalStats(stats.Question{Search: &stats.Search{From: p.From, Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}})
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ type topicPage struct {
 	Incomplete bool // see overviewPage.Incomplete
 	Settings   []settingRow
 	All        bool // settings with their default value are shown too
-	Hidden     []failure
+	Hidden     []displayedError
 }
 
 type partitionRow struct {
@@ -157,13 +157,13 @@ func (p *partitionRow) Missing() []int32 {
 	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.ISR, id) })
 }
 
-func (v *pageRequest) topic() error {
+func (v *pageRequest) serveTopic() error {
 	t, err := v.cluster.topic(v.r.PathValue("topic"))
 	if err != nil {
 		return err
 	}
-	p := &topicPage{Name: t.name, Internal: t.internal, Count: len(t.partitions), Bytes: -1, All: v.value("settings") == "all"}
-	from, _ := strconv.Atoi(v.value("from"))
+	p := &topicPage{Name: t.name, Internal: t.internal, Count: len(t.partitions), Bytes: -1, All: v.trimmedFormValue("settings") == "all"}
+	from, _ := strconv.Atoi(v.trimmedFormValue("from"))
 	from = min(max(from, 0), len(t.partitions))
 	to := min(from+partitionsOnPage, len(t.partitions))
 	if from > 0 {
@@ -178,7 +178,7 @@ func (v *pageRequest) topic() error {
 		p.Partitions = append(p.Partitions, partitionRow{part.Partition, part.Leader, part.Replicas, part.ISR, -1, -1, -1})
 	}
 	if err := v.addOffsets(p, t); err != nil {
-		p.Hidden = append(p.Hidden, *v.problemOf(err))
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
 	info, err := v.describe()
 	if err != nil {
@@ -187,16 +187,16 @@ func (v *pageRequest) topic() error {
 	answers := v.queryStats(info, stats.Question{Topic: t.name})
 	p.Charts, p.Incomplete = answers.charts(), answers.incomplete()
 	if err := v.addSizes(info, p); err != nil {
-		p.Hidden = append(p.Hidden, *v.problemOf(err))
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
-	if p.Settings, err = v.settings(configuredTopic(t.name), p.All); err != nil {
-		p.Hidden = append(p.Hidden, *v.problemOf(err))
+	if p.Settings, err = v.settings(topicConfigResource(t.name), p.All); err != nil {
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
 	return v.showPage("topic", t.name, "topics", p)
 }
 
-func (v *pageRequest) addOffsets(p *topicPage, t *topicParts) error {
-	asked := map[string]*topicParts{t.name: t}
+func (v *pageRequest) addOffsets(p *topicPage, t *topicMetadata) error {
+	asked := map[string]*topicMetadata{t.name: t}
 	start, err := v.offsets(asked, allPartitions, atStart)
 	if err != nil {
 		return err
@@ -240,23 +240,23 @@ func (v *pageRequest) addSizes(info *clusterInfo, p *topicPage) error {
 	return err
 }
 
-// newTopic is the form that creates a topic.
-type newTopic struct {
+// newTopicForm is the form that creates a topic.
+type newTopicForm struct {
 	Name       string
 	Partitions string
 	Replicas   string
 	Settings   string // key=value, one a line
 	Command    string
-	Failure    *failure
+	Failure    *displayedError
 }
 
-func (v *pageRequest) createForm() error {
-	f := v.newTopic()
+func (v *pageRequest) showNewTopicForm() error {
+	f := v.readNewTopicForm()
 	return v.showPage("new-topic", "New topic", "topics", f)
 }
 
-func (v *pageRequest) newTopic() *newTopic {
-	f := &newTopic{Name: v.value("name"), Partitions: v.value("partitions"), Replicas: v.value("replicas"), Settings: normalizeLineEnds(v.r.FormValue("settings"))}
+func (v *pageRequest) readNewTopicForm() *newTopicForm {
+	f := &newTopicForm{Name: v.trimmedFormValue("name"), Partitions: v.trimmedFormValue("partitions"), Replicas: v.trimmedFormValue("replicas"), Settings: normalizeLineEnds(v.r.FormValue("settings"))}
 	var words []string
 	if f.Partitions != "" {
 		words = append(words, "-p", f.Partitions)
@@ -267,26 +267,26 @@ func (v *pageRequest) newTopic() *newTopic {
 	for _, line := range settingLines(f.Settings) {
 		words = append(words, "-c", line)
 	}
-	f.Command = commandFor("topic create", cmp.Or(f.Name, "NAME"), words...)
+	f.Command = commandLineWithArg("topic create", cmp.Or(f.Name, "NAME"), words...)
 	return f
 }
 
 // normalizeLineEnds converts the CR LF line ends that browsers send in form fields to LF.
 func normalizeLineEnds(s string) string { return strings.ReplaceAll(s, "\r\n", "\n") }
 
-func (v *pageRequest) create() error {
-	f := v.newTopic()
-	if v.asksForCommand(f.Command) {
+func (v *pageRequest) submitNewTopicForm() error {
+	f := v.readNewTopicForm()
+	if v.serveCommandIfRequested(f.Command) {
 		return nil
 	}
 	if err := v.createTopic(f); err != nil {
-		f.Failure = v.problemOf(err)
+		f.Failure = v.toDisplayedError(err)
 		return v.showPage("new-topic", "New topic", "topics", f)
 	}
 	return v.seeOther("/topics/" + f.Name)
 }
 
-func (v *pageRequest) createTopic(f *newTopic) error {
+func (v *pageRequest) createTopic(f *newTopicForm) error {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = f.Name, -1, -1
 	if f.Name == "" {

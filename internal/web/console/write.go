@@ -14,8 +14,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// writePage is the form that writes a record.
-type writePage struct {
+// producePage is the form that writes a record.
+type producePage struct {
 	Topic      string
 	Partitions int
 	Partition  string // if empty, chosen by the key's hash, or at random if there is no key
@@ -26,19 +26,19 @@ type writePage struct {
 	Command    string
 	Written    string // partition and offset of the record just written
 	WrittenAt  string
-	Failure    *failure
+	Failure    *displayedError
 }
 
 // LastPartition returns the number of the topic's last partition.
-func (p *writePage) LastPartition() int { return p.Partitions - 1 }
+func (p *producePage) LastPartition() int { return p.Partitions - 1 }
 
-func (v *pageRequest) writePage() (*writePage, *topicParts, error) {
+func (v *pageRequest) readProduceForm() (*producePage, *topicMetadata, error) {
 	t, err := v.cluster.topic(v.r.PathValue("topic"))
 	if err != nil {
 		return nil, nil, err
 	}
-	p := &writePage{Topic: t.name, Partitions: len(t.partitions), Partition: v.value("partition"), Key: v.r.FormValue("key"),
-		Value: normalizeLineEnds(v.r.FormValue("value")), Headers: normalizeLineEnds(v.r.FormValue("headers")), Delete: v.value("delete") != ""}
+	p := &producePage{Topic: t.name, Partitions: len(t.partitions), Partition: v.trimmedFormValue("partition"), Key: v.r.FormValue("key"),
+		Value: normalizeLineEnds(v.r.FormValue("value")), Headers: normalizeLineEnds(v.r.FormValue("headers")), Delete: v.trimmedFormValue("delete") != ""}
 	arguments := []string{t.name, p.Value}
 	var words []string
 	if p.Delete {
@@ -55,35 +55,35 @@ func (v *pageRequest) writePage() (*writePage, *topicParts, error) {
 	if p.Partition != "" {
 		words = append(words, "-p", p.Partition)
 	}
-	p.Command = commandWith("produce", arguments, words...)
+	p.Command = commandLineWithArgs("produce", arguments, words...)
 	return p, t, nil
 }
 
-func (v *pageRequest) writeForm() error {
-	p, _, err := v.writePage()
+func (v *pageRequest) showProduceForm() error {
+	p, _, err := v.readProduceForm()
 	if err != nil {
 		return err
 	}
 	return v.showPage("write", p.Topic+": write a record", "topics", p)
 }
 
-func (v *pageRequest) write() error {
-	p, t, err := v.writePage()
+func (v *pageRequest) submitProduceForm() error {
+	p, t, err := v.readProduceForm()
 	if err != nil {
 		return err
 	}
-	if v.asksForCommand(p.Command) {
+	if v.serveCommandIfRequested(p.Command) {
 		return nil
 	}
 	if partition, offset, err := v.produce(p, t); err != nil {
-		p.Failure = v.problemOf(err)
+		p.Failure = v.toDisplayedError(err)
 	} else {
 		p.Written, p.WrittenAt = fmt.Sprintf("partition %d, offset %d", partition, offset), fmt.Sprintf("%d/%d", partition, offset)
 	}
 	return v.showPage("write", p.Topic+": write a record", "topics", p)
 }
 
-func (v *pageRequest) produce(p *writePage, t *topicParts) (partition int32, offset int64, err error) {
+func (v *pageRequest) produce(p *producePage, t *topicMetadata) (partition int32, offset int64, err error) {
 	if partition, err = choosePartition(p, t); err != nil {
 		return 0, 0, err
 	}
@@ -129,7 +129,7 @@ func (v *pageRequest) produce(p *writePage, t *topicParts) (partition int32, off
 
 // choosePartition returns the partition for a new record. It uses the partition given in the form, or else the one that
 // Kafka's clients choose for the key, or else any partition that has a leader.
-func choosePartition(p *writePage, t *topicParts) (int32, error) {
+func choosePartition(p *producePage, t *topicMetadata) (int32, error) {
 	if p.Partition != "" {
 		n, err := strconv.ParseInt(p.Partition, 10, 32)
 		if err != nil || n < 0 || n >= int64(len(t.partitions)) {
@@ -138,7 +138,7 @@ func choosePartition(p *writePage, t *topicParts) (int32, error) {
 		return int32(n), nil
 	}
 	if p.Key != "" {
-		return partitionOf([]byte(p.Key), len(t.partitions)), nil
+		return partitionForKey([]byte(p.Key), len(t.partitions)), nil
 	}
 	var led []int32
 	for _, part := range t.partitions {
@@ -152,8 +152,8 @@ func choosePartition(p *writePage, t *topicParts) (int32, error) {
 	return led[rand.IntN(len(led))], nil
 }
 
-// partitionOf returns the partition that Kafka's clients choose for a key. It hashes the key with murmur2 and Kafka's seed.
-func partitionOf(key []byte, partitions int) int32 {
+// partitionForKey returns the partition that Kafka's clients choose for a key. It hashes the key with murmur2 and Kafka's seed.
+func partitionForKey(key []byte, partitions int) int32 {
 	const m = 0x5bd1e995
 	h := uint32(0x9747b28c) ^ uint32(len(key))
 	for ; len(key) >= 4; key = key[4:] {

@@ -50,7 +50,7 @@ func (l *evictingListener) Accept() (net.Conn, error) {
 	l.open[c] = struct{}{}
 	var surplus *connection
 	if len(l.open) > maxConnections {
-		surplus = l.surplusLocked()
+		surplus = l.connectionToEvictLocked()
 	}
 	l.mu.Unlock()
 	if surplus != nil {
@@ -59,9 +59,9 @@ func (l *evictingListener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// surplusLocked returns the connection to close; nil if all have a request in progress. That is rare: at most maxRequests
+// connectionToEvictLocked returns the connection to close; nil if all have a request in progress. That is rare: at most maxRequests
 // requests run at a time, not counting health probes, and that limit is lower than maxConnections.
-func (l *evictingListener) surplusLocked() (surplus *connection) {
+func (l *evictingListener) connectionToEvictLocked() (surplus *connection) {
 	of := map[netip.Addr]int{}
 	for c := range l.open {
 		of[c.client]++

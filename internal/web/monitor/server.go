@@ -155,15 +155,15 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			http.Error(w, "only GET and HEAD", http.StatusMethodNotAllowed)
 			return
 		}
-		if !s.isAddressed(r) {
+		if !s.isKnownHostHeader(r) {
 			http.Error(w, "the Host header names another server: use an address of this one", http.StatusMisdirectedRequest)
 			return
 		}
-		if !isPublic(r.URL.Path) && s.noDebug {
+		if !isRemotelyAccessiblePath(r.URL.Path) && s.noDebug {
 			http.Error(w, "this path is turned off by barnabas.admin.debug.enable=false", http.StatusForbidden)
 			return
 		}
-		if (!isPublic(r.URL.Path) || s.probesOnly && !isProbe(r.URL.Path)) && !isLocal(r) {
+		if (!isRemotelyAccessiblePath(r.URL.Path) || s.probesOnly && !isProbe(r.URL.Path)) && !isLocal(r) {
 			http.Error(w, "this path is served only to the local machine: connect to localhost there, for example through ssh or kubectl port-forward", http.StatusForbidden)
 			return
 		}
@@ -188,23 +188,23 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// isPublic reports whether other machines may request a path, if they reach the port. Profiles and ACLs reveal more than
+// isRemotelyAccessiblePath reports whether other machines may request a path, if they reach the port. Profiles and ACLs reveal more than
 // monitoring needs, and a profile slows the broker.
-func isPublic(path string) bool {
+func isRemotelyAccessiblePath(path string) bool {
 	return path == "/" || path == "/metrics" || path == "/livez" || path == "/readyz"
 }
 
 func isProbe(path string) bool { return path == "/livez" || path == "/readyz" }
 
-// isAddressed reports whether the request was meant for this server. It accepts only known names in the Host header, because
+// isKnownHostHeader reports whether the request was meant for this server. It accepts only known names in the Host header, because
 // a hostile web page can make its own host name resolve to this machine (DNS rebinding). There is one exception. A port that
 // other machines can reach may have names that the server does not know, such as that of a Kubernetes service. On such a
 // port, metrics and probes are served under any name.
-func (s *Server) isAddressed(r *http.Request) bool {
+func (s *Server) isKnownHostHeader(r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 		return false
 	}
-	if !s.loopback && r.URL.Path != "/" && isPublic(r.URL.Path) {
+	if !s.loopback && r.URL.Path != "/" && isRemotelyAccessiblePath(r.URL.Path) {
 		return true
 	}
 	host := r.Host

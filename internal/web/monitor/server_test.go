@@ -269,7 +269,7 @@ func TestIdleConnectionOfTheBusiestAddressIsClosed(t *testing.T) {
 	add("10.0.0.2", time.Minute, 1)
 	add("10.0.0.2", time.Second, 0)
 	want := add("10.0.0.2", 2*time.Second, 0)
-	if got := l.surplusLocked(); got != want {
+	if got := l.connectionToEvictLocked(); got != want {
 		t.Errorf("%+v is closed", got)
 	}
 }

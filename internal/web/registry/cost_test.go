@@ -122,7 +122,7 @@ func TestCostOfHostileSchemas(t *testing.T) {
 			if len(text) > document.MaxTextBytes {
 				break
 			}
-			next := candidate{kind: kind}
+			next := submittedSchema{kind: kind}
 			measure(0, func() { accepted = next.read(text, nil, true) == nil })
 			if accepted {
 				largest = n

@@ -67,19 +67,19 @@ func parse(kind, text string, imports []document.Import) (c parsedSchema, err er
 	return nil, errorf(codeInvalidSchema, "This registry cannot read schemas of the type %.100s", kind)
 }
 
-// formOf returns a schema's form: a digest that is the same for equal schemas. It returns "" if this registry cannot parse
+// canonicalDigest returns a schema's form: a digest that is the same for equal schemas. It returns "" if this registry cannot parse
 // the schema. Schemas are equal only if their references are equal too. The referenced schemas are not read, because they
 // may come later in the topic.
-func formOf(kind, text string, references []Reference) (form string) {
-	form, err := plainFormOf(kind, text, len(references) > 0)
+func canonicalDigest(kind, text string, references []Reference) (form string) {
+	form, err := canonicalForm(kind, text, len(references) > 0)
 	if err != nil {
 		return ""
 	}
-	return digestOf(kind, form, references)
+	return digestCanonicalForm(kind, form, references)
 }
 
-// digestOf computes the result of formOf from the result of plainFormOf.
-func digestOf(kind, form string, references []Reference) string {
+// digestCanonicalForm computes the result of canonicalDigest from the result of canonicalForm.
+func digestCanonicalForm(kind, form string, references []Reference) string {
 	head, err := json.Marshal(struct {
 		Type       string
 		References []Reference
@@ -91,7 +91,7 @@ func digestOf(kind, form string, references []Reference) string {
 	return string(digest[:])
 }
 
-func plainFormOf(kind, text string, refers bool) (form string, err error) {
+func canonicalForm(kind, text string, refers bool) (form string, err error) {
 	defer fault.Recover(&err)
 	switch {
 	case kind == typeProtobuf:

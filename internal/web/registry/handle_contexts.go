@@ -23,9 +23,9 @@ type contextPrefix struct {
 
 type prefixKey struct{}
 
-// cutPrefix returns the prefix of an escaped path, and the rest with one slash at its beginning. Of several prefixes the
+// cutContextPrefix returns the prefix of an escaped path, and the rest with one slash at its beginning. Of several prefixes the
 // last one applies, because a client may add a prefix to a URL that already has one.
-func cutPrefix(path string) (p contextPrefix, rest string, err error) {
+func cutContextPrefix(path string) (p contextPrefix, rest string, err error) {
 	for {
 		path = strings.TrimLeft(path, "/")
 		after, ok := strings.CutPrefix(path, "contexts/")
@@ -45,7 +45,7 @@ func cutPrefix(path string) (p contextPrefix, rest string, err error) {
 }
 
 func parseContext(label string) (context string, err error) {
-	context, ok := contextNamed(label)
+	context, ok := contextFromLabel(label)
 	if !ok || !isPrintable(context, maxContextBytes) {
 		return "", invalidContext(label)
 	}
@@ -99,7 +99,7 @@ func (c *apiRequest) subjectFilter(otherwise string) func(subject string) bool {
 // cluster gets all contexts.
 func (c *apiRequest) listContexts() (any, error) {
 	shown, seesAll := map[string]bool{"": true}, c.who.MayQuietly(acl.Describe, acl.Cluster())
-	err := c.view(func(s *State) error {
+	err := c.withFreshState(func(s *State) error {
 		for context := range s.contexts {
 			shown[context] = shown[context] || seesAll && s.hasContext(context)
 		}
@@ -112,8 +112,8 @@ func (c *apiRequest) listContexts() (any, error) {
 	var labels []string
 	beginning := "." + strings.TrimPrefix(c.query.Get("contextPrefix"), ".")
 	for context, is := range shown {
-		if is && strings.HasPrefix(labelOf(context), beginning) {
-			labels = append(labels, labelOf(context))
+		if is && strings.HasPrefix(contextLabel(context), beginning) {
+			labels = append(labels, contextLabel(context))
 		}
 	}
 	slices.Sort(labels)
@@ -121,13 +121,13 @@ func (c *apiRequest) listContexts() (any, error) {
 }
 
 func (c *apiRequest) deleteContext() (_ any, err error) {
-	if err := checkCluster(c.who); err != nil {
+	if err := authorizeGlobalChange(c.who); err != nil {
 		return nil, err
 	}
 	if c.subject, err = parseContext(c.PathValue("context")); err != nil {
 		return nil, err
 	}
 	return noContent{}, c.who.Administer(c.auditResource(), "delete the context", func() error {
-		return c.change(func(s *State) ([]record, error) { return s.deleteContext(c.subject) })
+		return c.change(func(s *State) ([]record, error) { return s.planDeleteContext(c.subject) })
 	})
 }

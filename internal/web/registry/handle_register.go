@@ -12,22 +12,22 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/protobuf"
 )
 
-// candidate is a schema that a client has sent, to register it or to compare it.
-type candidate struct {
+// submittedSchema is a schema that a client has sent, to register it or to compare it.
+type submittedSchema struct {
 	context    string // the context of the subject
 	kind       string // the schema type: AVRO, JSON or PROTOBUF
 	text       string // the text that would be written to the topic
 	references []Reference
-	form       string                    // a digest that is the same for equal schemas; see formOf
-	lacksTopic bool                      // the subject may not use the reserved memory; see apiRequest.hasTopic
+	form       string                    // a digest that is the same for equal schemas; see canonicalDigest
+	lacksTopic bool                      // the subject may not use the reserved memory; see apiRequest.mayUseReservedMemory
 	hides      func(subject string) bool // reports whether the caller may not read a subject; nil if it may read all
 	parsed     parsedSchema
 	id, number int // the schema id and version number that the client chose for an import; 0 for none
 }
 
-// readCandidate reads the schema in the body. It refuses fields for features that this registry does not have: a client that
+// readSubmittedSchema reads the schema in the body. It refuses fields for features that this registry does not have: a client that
 // registers a rule, for example, relies on the rule being enforced.
-func (c *apiRequest) readCandidate() (s candidate, err error) {
+func (c *apiRequest) readSubmittedSchema() (s submittedSchema, err error) {
 	fields, err := c.readBody()
 	if err != nil {
 		return s, err
@@ -67,7 +67,7 @@ func (c *apiRequest) readCandidate() (s candidate, err error) {
 	if err != nil {
 		return s, err
 	}
-	busy := c.work().do(func() { err = s.read(text, imports, c.boolParameter("normalize")) })
+	busy := c.newWorkLimiter().do(func() { err = s.read(text, imports, c.boolParameter("normalize")) })
 	if busy != nil {
 		return s, busy
 	}
@@ -85,7 +85,7 @@ func (c *apiRequest) readCandidate() (s candidate, err error) {
 }
 
 // read parses text and fills in the rest of the candidate. The caller has already set s.kind and s.references.
-func (s *candidate) read(text string, imports []document.Import, normalize bool) (err error) {
+func (s *submittedSchema) read(text string, imports []document.Import, normalize bool) (err error) {
 	if s.kind == typeProtobuf {
 		text = protobuf.AsText(text)
 	}
@@ -94,15 +94,15 @@ func (s *candidate) read(text string, imports []document.Import, normalize bool)
 	}
 	s.text = s.parsed.Text(normalize)
 	if p, ok := s.parsed.(protobufContent); ok { // reuse the parsed schema; parsing it again would add about half to the time
-		s.form = digestOf(s.kind, p.CanonicalForm(), qualifyReferences(s.context, s.references))
+		s.form = digestCanonicalForm(s.kind, p.CanonicalForm(), qualifyReferences(s.context, s.references))
 	} else {
-		s.form = formOf(s.kind, s.text, qualifyReferences(s.context, s.references))
+		s.form = canonicalDigest(s.kind, s.text, qualifyReferences(s.context, s.references))
 	}
 	return nil
 }
 
 // readReferences reads the references of a schema, and returns the schemas that they refer to.
-func (c *apiRequest) readReferences(s *candidate, field json.RawMessage) (imports []document.Import, err error) {
+func (c *apiRequest) readReferences(s *submittedSchema, field json.RawMessage) (imports []document.Import, err error) {
 	if isEmpty(field) {
 		return nil, nil
 	}
@@ -114,7 +114,7 @@ func (c *apiRequest) readReferences(s *candidate, field json.RawMessage) (import
 			return nil, err
 		}
 	}
-	err = c.view(func(state *State) error {
+	err = c.withFreshState(func(state *State) error {
 		imports, err = state.imports(s.context, s.references)
 		return err
 	})
@@ -128,22 +128,22 @@ func (c *apiRequest) readReferences(s *candidate, field json.RawMessage) (import
 	return imports, err
 }
 
-// lookUp answers with the version of a subject that has the schema in the body.
-func (c *apiRequest) lookUp() (any, error) {
-	if err := check(c.who, acl.Describe, c.subject); err != nil {
+// lookUpVersionBySchema answers with the version of a subject that has the schema in the body.
+func (c *apiRequest) lookUpVersionBySchema() (any, error) {
+	if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
 		return nil, err
 	}
-	given, err := c.readCandidate()
+	given, err := c.readSubmittedSchema()
 	if err != nil {
 		return nil, err
 	}
 	deleted, _ := c.wantsDeleted()
 	var found *Version
-	err = c.view(func(s *State) error {
+	err = c.withFreshState(func(s *State) error {
 		if len(s.Versions(c.subject, deleted)) == 0 {
 			return subjectNotFound(c.subject)
 		}
-		if found = s.find(c.subject, given.form, deleted); found == nil {
+		if found = s.findVersionByDigest(c.subject, given.form, deleted); found == nil {
 			return schemaNotFound()
 		}
 		return nil
@@ -151,7 +151,7 @@ func (c *apiRequest) lookUp() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return answerOf(found), nil
+	return toVersionAnswer(found), nil
 }
 
 type idAnswer struct {
@@ -162,20 +162,20 @@ const registerPattern = "POST /subjects/{subject}/versions"
 
 // register makes a schema the newest version of a subject, unless the subject has it already.
 func (c *apiRequest) register() (any, error) {
-	if err := check(c.who, acl.Write, c.subject); err != nil {
+	if err := authorizeSubject(c.who, acl.Write, c.subject); err != nil {
 		return nil, err
 	}
-	given, err := c.readCandidate()
+	given, err := c.readSubmittedSchema()
 	if err != nil {
 		return nil, err
 	}
-	given.lacksTopic = !c.hasTopic()
+	given.lacksTopic = !c.mayUseReservedMemory()
 	given.hides = func(subject string) bool { return !mayReadSubject(c.who, subject) }
 	if given.id != 0 || given.number != 0 {
 		return idAnswer{given.id}, c.importVersion(given)
 	}
 	var known *Version
-	if err := c.view(func(s *State) error { known = s.find(c.subject, given.form, false); return nil }); err != nil {
+	if err := c.withFreshState(func(s *State) error { known = s.findVersionByDigest(c.subject, given.form, false); return nil }); err != nil {
 		return nil, err
 	}
 	if known != nil {
@@ -184,40 +184,40 @@ func (c *apiRequest) register() (any, error) {
 	if err := c.checkAddition(); err != nil {
 		return nil, err
 	}
-	if err := c.checkBesideImport(); err != nil {
+	if err := c.checkNoImportConflict(); err != nil {
 		return nil, err
 	}
 	var id int
 	err = c.who.Administer(c.auditResource(), "register a schema", func() (err error) {
 		defer c.meter.set(c.meter.set(false)) // pause the quota meter; workLimiter.do runs it during the comparisons
-		id, err = c.h.store.register(c.Context(), c.work(), c.subject, given)
+		id, err = c.h.store.register(c.Context(), c.newWorkLimiter(), c.subject, given)
 		return err
 	})
 	return idAnswer{id}, err
 }
 
-// importVersion adds a version with the id that the caller has chosen. That needs the right to alter the cluster, because
+// planImportVersion adds a version with the id that the caller has chosen. That needs the right to alter the cluster, because
 // all subjects of a context share its ids: a caller could otherwise claim ids that appear in the records of other topics,
 // or the highest possible id.
-func (c *apiRequest) importVersion(given candidate) error {
-	if err := c.view(func(s *State) error { return s.checkMode(c.subject, modeImport) }); err != nil {
+func (c *apiRequest) importVersion(given submittedSchema) error {
+	if err := c.withFreshState(func(s *State) error { return s.checkMode(c.subject, modeImport) }); err != nil {
 		return err
 	}
 	if given.id == 0 {
 		return errorf(codeNotPermitted, "Subject %s is in IMPORT mode, in which a schema needs an id", c.subject)
 	}
-	if err := checkCluster(c.who); err != nil {
+	if err := authorizeGlobalChange(c.who); err != nil {
 		return err
 	}
 	return c.who.Administer(c.auditResource(), fmt.Sprint("import a schema with the id ", given.id), func() error {
-		return c.change(func(s *State) ([]record, error) { return s.importVersion(c.subject, given) })
+		return c.change(func(s *State) ([]record, error) { return s.planImportVersion(c.subject, given) })
 	})
 }
 
 // checkCompatibility answers whether a schema is compatible with one version, or with all versions that the subject's
 // compatibility level covers.
 func (c *apiRequest) checkCompatibility() (any, error) {
-	if err := check(c.who, acl.Describe, c.subject); err != nil {
+	if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
 		return nil, err
 	}
 	number := 0
@@ -227,13 +227,13 @@ func (c *apiRequest) checkCompatibility() (any, error) {
 			return nil, err
 		}
 	}
-	given, err := c.readCandidate()
+	given, err := c.readSubmittedSchema()
 	if err != nil {
 		return nil, err
 	}
 	var with []*Version
 	var level Level
-	err = c.view(func(s *State) error {
+	err = c.withFreshState(func(s *State) error {
 		level, _ = s.Level(c.subject)
 		if number == 0 {
 			with = s.versionsToCompare(c.subject)
@@ -250,7 +250,7 @@ func (c *apiRequest) checkCompatibility() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	problems, err := c.h.store.checkCompatibility(c.Context(), c.work(), given, level, with)
+	problems, err := c.h.store.checkCompatibility(c.Context(), c.newWorkLimiter(), given, level, with)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/schema/protobuf"
 )
 
-// checkReadable returns an error unless the caller may read the given version of the subject. [apiRequest.find] explains the rule.
+// checkReadable returns an error unless the caller may read the given version of the subject. [apiRequest.findRequestedVersion] explains the rule.
 func (c *apiRequest) checkReadable(subject string, number int) error {
 	if mayReadSubject(c.who, subject) {
 		return nil
@@ -30,7 +30,7 @@ func (c *apiRequest) checkReadable(subject string, number int) error {
 	if readable {
 		return nil
 	}
-	return check(c.who, acl.Describe, subject)
+	return authorizeSubject(c.who, acl.Describe, subject)
 }
 
 // versionAnswer is a version in a response.
@@ -51,13 +51,13 @@ type schemaAnswer struct {
 	Subjects   []string        `json:"subjects,omitzero"`
 }
 
-func answerOf(v *Version) versionAnswer {
+func toVersionAnswer(v *Version) versionAnswer {
 	return versionAnswer{v.Subject, v.Number, v.Schema.ID, v.Schema.toResponse()}
 }
 
-// answerWith returns the response with a schema in the format that the request asks for. Python's clients ask for the
+// schemaInRequestedFormat returns the response with a schema in the format that the request asks for. Python's clients ask for the
 // serialized format of Protobuf schemas, which is a descriptor in base64.
-func (c *apiRequest) answerWith(s *Schema) (a schemaAnswer, err error) {
+func (c *apiRequest) schemaInRequestedFormat(s *Schema) (a schemaAnswer, err error) {
 	a = s.toResponse()
 	switch format := c.query.Get("format"); {
 	case format == "" || format == "ignore_extensions" || format == "resolved" && len(s.References) == 0:
@@ -66,10 +66,10 @@ func (c *apiRequest) answerWith(s *Schema) (a schemaAnswer, err error) {
 		return a, errorf(codeUnprocessable, "This registry does not support the format %.100s of %.100s", format, s.Type)
 	}
 	var imports []document.Import
-	if err := c.view(func(state *State) error { imports, err = state.imports(s.Context, s.References); return err }); err != nil {
+	if err := c.withFreshState(func(state *State) error { imports, err = state.imports(s.Context, s.References); return err }); err != nil {
 		return a, err
 	}
-	busy := c.work().do(func() {
+	busy := c.newWorkLimiter().do(func() {
 		var parsed *protobuf.Schema
 		if parsed, err = protobuf.Parse(s.Text, imports...); err == nil {
 			a.Text, err = parsed.Serialized()
@@ -99,7 +99,7 @@ func (c *apiRequest) listSubjects() (any, error) {
 	selects := c.subjectFilter(anyContext)
 	deleted, only := c.wantsDeleted()
 	var names []string
-	err := c.view(func(s *State) error {
+	err := c.withFreshState(func(s *State) error {
 		names = slices.DeleteFunc(s.Subjects(deleted), func(name string) bool {
 			return !selects(name) || only && len(s.Versions(name, false)) > 0 || !mayReadSubject(c.who, name)
 		})
@@ -109,12 +109,12 @@ func (c *apiRequest) listSubjects() (any, error) {
 }
 
 func (c *apiRequest) listVersions() (any, error) {
-	if err := check(c.who, acl.Describe, c.subject); err != nil {
+	if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
 		return nil, err
 	}
 	deleted, only := c.wantsDeleted()
 	var numbers []int
-	err := c.view(func(s *State) error {
+	err := c.withFreshState(func(s *State) error {
 		for _, v := range s.Versions(c.subject, deleted) {
 			if !only || v.Deleted {
 				numbers = append(numbers, v.Number)
@@ -128,22 +128,22 @@ func (c *apiRequest) listVersions() (any, error) {
 	return paginate(c, numbers), err
 }
 
-// find returns the version with the number in the path. The caller may read it if it may describe the subject, or another
+// findRequestedVersion returns the version with the number in the path. The caller may read it if it may describe the subject, or another
 // subject whose schema refers to this version, because that schema is unusable without the version.
-func (c *apiRequest) find() (v *Version, err error) {
+func (c *apiRequest) findRequestedVersion() (v *Version, err error) {
 	number, err := c.versionInPath()
 	if err != nil {
 		return nil, err
 	}
 	deleted, _ := c.wantsDeleted()
 	readable := mayReadSubject(c.who, c.subject)
-	err = c.view(func(s *State) error {
+	err = c.withFreshState(func(s *State) error {
 		v, err = s.Version(c.subject, number, deleted)
 		readable = readable || err == nil && s.isUsedBy(v, func(subject string) bool { return mayReadSubject(c.who, subject) })
 		return err
 	})
 	if !readable { // deny in the same way whether or not the version exists
-		if err := check(c.who, acl.Describe, c.subject); err != nil {
+		if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
 			return nil, err
 		}
 	}
@@ -151,18 +151,18 @@ func (c *apiRequest) find() (v *Version, err error) {
 }
 
 func (c *apiRequest) getVersion() (any, error) {
-	v, err := c.find()
+	v, err := c.findRequestedVersion()
 	if err != nil {
 		return nil, err
 	}
-	a := answerOf(v)
-	a.schemaAnswer, err = c.answerWith(v.Schema)
+	a := toVersionAnswer(v)
+	a.schemaAnswer, err = c.schemaInRequestedFormat(v.Schema)
 	return a, err
 }
 
 // getVersionText answers with the schema alone. A schema is JSON, so the response is the schema's text itself.
 func (c *apiRequest) getVersionText() (any, error) {
-	v, err := c.find()
+	v, err := c.findRequestedVersion()
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +177,7 @@ func (s *Schema) raw() any {
 }
 
 func (c *apiRequest) getReferencedBy() (any, error) {
-	v, err := c.find()
+	v, err := c.findRequestedVersion()
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +196,7 @@ func (c *apiRequest) listSchemas() (any, error) {
 	selects := c.subjectFilter("")
 	deleted, _ := c.wantsDeleted()
 	var list versionList
-	err := c.view(func(s *State) error {
+	err := c.withFreshState(func(s *State) error {
 		for _, name := range s.Subjects(deleted) {
 			if !selects(name) || !mayReadSubject(c.who, name) {
 				continue
@@ -238,17 +238,17 @@ func (c *apiRequest) schemaInPath() (*Schema, error) {
 	}
 	switch c.h.store.View(look); len(found) {
 	case 0:
-		return c.hiddenSchema(id, subject)
+		return c.denyHiddenSchema(id, subject)
 	case 1:
 		return found[0], nil
 	}
 	return nil, errorf(codeInvalidSubject, "The id %d has different schemas in the contexts %s and %s: name the context in the subject or in the address of the registry",
-		id, labelOf(found[0].Context), labelOf(found[1].Context))
+		id, contextLabel(found[0].Context), contextLabel(found[1].Context))
 }
 
-// hiddenSchema handles a request for an id that belongs to no subject that the caller may see. It returns an error, unless
+// denyHiddenSchema handles a request for an id that belongs to no subject that the caller may see. It returns an error, unless
 // the ACLs are in dry-run mode.
-func (c *apiRequest) hiddenSchema(id int, subject string) (found *Schema, err error) {
+func (c *apiRequest) denyHiddenSchema(id int, subject string) (found *Schema, err error) {
 	c.h.store.View(func(s *State) {
 		if found = s.idSpaceOf(contextOf(subject)).schemas[id]; found != nil && !found.subjects[subject] {
 			subject = slices.Min(slices.Collect(maps.Keys(found.subjects)))
@@ -257,7 +257,7 @@ func (c *apiRequest) hiddenSchema(id int, subject string) (found *Schema, err er
 	if found == nil {
 		return nil, schemaNotFound()
 	}
-	if err := check(c.who, acl.Describe, subject); err != nil { // logs which ACL would allow it
+	if err := authorizeSubject(c.who, acl.Describe, subject); err != nil { // logs which ACL would allow it
 		// do not reveal the subjects' names
 		return nil, errorf(codeForbidden, "User is denied operation %s on all subjects with the schema %d", acl.Describe.Name(), id)
 	}
@@ -269,7 +269,7 @@ func (c *apiRequest) getSchema() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, err := c.answerWith(s)
+	a, err := c.schemaInRequestedFormat(s)
 	if err != nil {
 		return nil, err
 	}
@@ -280,7 +280,7 @@ func (c *apiRequest) getSchema() (any, error) {
 		c.h.store.View(func(state *State) { a.MaxID = state.idSpaceOf(s.Context).maxID })
 	}
 	if c.boolParameter("includeSubjects") { // Karapace's REST proxy sets this parameter, and fails without the list
-		a.Subjects, err = c.subjectsOf()
+		a.Subjects, err = c.subjectsWithSchemaID()
 	}
 	return a, err
 }
@@ -293,15 +293,15 @@ func (c *apiRequest) getSchemaText() (any, error) {
 	return s.raw(), nil
 }
 
-// versionsOf returns the versions whose schema has the id given in the request path. It omits subjects that the caller may
+// versionsWithSchemaID returns the versions whose schema has the id given in the request path. It omits subjects that the caller may
 // not see.
-func (c *apiRequest) versionsOf() (list []*Version, err error) {
+func (c *apiRequest) versionsWithSchemaID() (list []*Version, err error) {
 	found, err := c.schemaInPath()
 	if err != nil {
 		return nil, err
 	}
 	deleted, _ := c.wantsDeleted()
-	err = c.view(func(s *State) error {
+	err = c.withFreshState(func(s *State) error {
 		for _, name := range slices.Sorted(maps.Keys(found.subjects)) {
 			if !mayReadSubject(c.who, name) {
 				continue
@@ -317,9 +317,9 @@ func (c *apiRequest) versionsOf() (list []*Version, err error) {
 	return list, err
 }
 
-// subjectsOf returns the subjects of the versions that versionsOf returns.
-func (c *apiRequest) subjectsOf() ([]string, error) {
-	versions, err := c.versionsOf()
+// subjectsWithSchemaID returns the subjects of the versions that versionsWithSchemaID returns.
+func (c *apiRequest) subjectsWithSchemaID() ([]string, error) {
+	versions, err := c.versionsWithSchemaID()
 	names := []string{}
 	for _, v := range versions {
 		names = append(names, v.Subject)
@@ -328,7 +328,7 @@ func (c *apiRequest) subjectsOf() ([]string, error) {
 }
 
 func (c *apiRequest) getSchemaSubjects() (any, error) {
-	names, err := c.subjectsOf()
+	names, err := c.subjectsWithSchemaID()
 	return paginate(c, names), err
 }
 
@@ -337,7 +337,7 @@ func (c *apiRequest) getSchemaVersions() (any, error) {
 		Subject string `json:"subject"`
 		Version int    `json:"version"`
 	}
-	versions, err := c.versionsOf()
+	versions, err := c.versionsWithSchemaID()
 	var list []answer
 	for _, v := range versions {
 		list = append(list, answer{v.Subject, v.Number})
@@ -346,23 +346,23 @@ func (c *apiRequest) getSchemaVersions() (any, error) {
 }
 
 func (c *apiRequest) deleteSubject() (any, error) {
-	if err := check(c.who, acl.Delete, c.subject); err != nil {
+	if err := authorizeSubject(c.who, acl.Delete, c.subject); err != nil {
 		return nil, err
 	}
 	var numbers []int
 	forGood := c.boolParameter("permanent")
-	err := c.who.Administer(c.auditResource(), deletion(forGood), func() error {
+	err := c.who.Administer(c.auditResource(), deleteActionName(forGood), func() error {
 		return c.change(func(s *State) (records []record, err error) {
-			numbers, records, err = s.deleteSubject(c.subject, forGood)
+			numbers, records, err = s.planDeleteSubject(c.subject, forGood)
 			return records, err
 		})
 	})
-	return numbers, c.explainReferences(err)
+	return numbers, c.explainHiddenReferences(err)
 }
 
-// explainReferences adds to the error of a deletion that subjects which the caller may not read refer to the schema, if that
+// explainHiddenReferences adds to the error of a deletion that subjects which the caller may not read refer to the schema, if that
 // is so. The caller cannot find these subjects, so the log names them for an administrator.
-func (c *apiRequest) explainReferences(err error) error {
+func (c *apiRequest) explainHiddenReferences(err error) error {
 	const maxLogged = 10
 	refused, ok := errors.AsType[*referencedError](err)
 	if !ok {
@@ -384,7 +384,7 @@ func (c *apiRequest) explainReferences(err error) error {
 	return errorf(codeReferenced, "%s Subjects that you may not read refer to it. The broker's log names them, and an administrator can delete them.", refused.answer.Message)
 }
 
-func deletion(forGood bool) string {
+func deleteActionName(forGood bool) string {
 	if forGood {
 		return "delete permanently"
 	}
@@ -392,7 +392,7 @@ func deletion(forGood bool) string {
 }
 
 func (c *apiRequest) deleteVersion() (any, error) {
-	if err := check(c.who, acl.Delete, c.subject); err != nil {
+	if err := authorizeSubject(c.who, acl.Delete, c.subject); err != nil {
 		return nil, err
 	}
 	number, err := c.versionInPath()
@@ -401,11 +401,11 @@ func (c *apiRequest) deleteVersion() (any, error) {
 	}
 	forGood := c.boolParameter("permanent")
 	deleted := 0
-	err = c.who.Administer(c.auditResource(), deletion(forGood)+" version "+c.PathValue("version"), func() error {
+	err = c.who.Administer(c.auditResource(), deleteActionName(forGood)+" version "+c.PathValue("version"), func() error {
 		return c.change(func(s *State) (records []record, err error) {
-			deleted, records, err = s.deleteVersion(c.subject, number, forGood)
+			deleted, records, err = s.planDeleteVersion(c.subject, number, forGood)
 			return records, err
 		})
 	})
-	return deleted, c.explainReferences(err)
+	return deleted, c.explainHiddenReferences(err)
 }

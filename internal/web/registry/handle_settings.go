@@ -14,16 +14,16 @@ type levelAnswer struct {
 
 func (c *apiRequest) getLevel() (any, error) {
 	if !isContext(c.subject) {
-		if err := check(c.who, acl.Describe, c.subject); err != nil {
+		if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
 			return nil, err
 		}
 	}
 	var level Level
-	err := c.view(func(s *State) error {
+	err := c.withFreshState(func(s *State) error {
 		own := false
 		level, own = s.Level(c.subject)
 		if c.subject != "" && !own && !c.boolParameter("defaultToGlobal") {
-			return noSubjectLevel(c.subject)
+			return noSubjectLevelError(c.subject)
 		}
 		return nil
 	})
@@ -52,7 +52,7 @@ func (c *apiRequest) putLevel() (any, error) {
 		return nil, errorf(codeInvalidLevel, "Invalid compatibility level. Valid values are none, backward, forward, full, backward_transitive, forward_transitive, and full_transitive")
 	}
 	for {
-		mayAlter, err := c.mayPutLevel(level)
+		mayAlter, err := c.checkMaySetLevel(level)
 		if err == nil {
 			err = c.checkAddition()
 		}
@@ -67,7 +67,7 @@ func (c *apiRequest) putLevel() (any, error) {
 				if err := s.checkWritable(c.subject); err != nil {
 					return nil, err
 				}
-				return s.setLevel(c.subject, level, c.hasTopic())
+				return s.planSetLevel(c.subject, level, c.mayUseReservedMemory())
 			})
 		})
 		if !errors.Is(err, errMoved) {
@@ -78,32 +78,32 @@ func (c *apiRequest) putLevel() (any, error) {
 	}
 }
 
-// mayPutLevel returns an error unless the caller may set a level. If the result mayAlter is false, the caller may only set
+// checkMaySetLevel returns an error unless the caller may set a level. If the result checkMayAlterSettings is false, the caller may only set
 // the level that is already in effect.
-func (c *apiRequest) mayPutLevel(level Level) (mayAlter bool, err error) {
+func (c *apiRequest) checkMaySetLevel(level Level) (mayAlter bool, err error) {
 	if isContext(c.subject) {
-		return true, checkCluster(c.who)
+		return true, authorizeGlobalChange(c.who)
 	}
 	same := false
-	if err := c.view(func(s *State) error { now, _ := s.Level(c.subject); same = now == level; return nil }); err != nil {
+	if err := c.withFreshState(func(s *State) error { now, _ := s.Level(c.subject); same = now == level; return nil }); err != nil {
 		return false, err
 	}
 	if same && mayWrite(c.who, c.subject) {
 		return false, nil
 	}
-	return true, check(c.who, acl.Alter, c.subject)
+	return true, authorizeSubject(c.who, acl.Alter, c.subject)
 }
 
-// mayAlter returns an error unless the caller may alter the settings of the subject, or of the whole context.
-func (c *apiRequest) mayAlter() error {
+// checkMayAlterSettings returns an error unless the caller may alter the settings of the subject, or of the whole context.
+func (c *apiRequest) checkMayAlterSettings() error {
 	if isContext(c.subject) {
-		return checkCluster(c.who)
+		return authorizeGlobalChange(c.who)
 	}
-	return check(c.who, acl.Alter, c.subject)
+	return authorizeSubject(c.who, acl.Alter, c.subject)
 }
 
 func (c *apiRequest) deleteLevel() (any, error) {
-	if err := c.mayAlter(); err != nil {
+	if err := c.checkMayAlterSettings(); err != nil {
 		return nil, err
 	}
 	var before Level
@@ -112,7 +112,7 @@ func (c *apiRequest) deleteLevel() (any, error) {
 			if err := s.checkWritable(c.subject); err != nil {
 				return nil, err
 			}
-			before, records, err = s.removeLevel(c.subject)
+			before, records, err = s.planRemoveLevel(c.subject)
 			return records, err
 		})
 	})
@@ -125,16 +125,16 @@ type modeAnswer struct {
 
 func (c *apiRequest) getMode() (any, error) {
 	if !isContext(c.subject) {
-		if err := check(c.who, acl.Describe, c.subject); err != nil {
+		if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
 			return nil, err
 		}
 	}
 	var mode string
-	err := c.view(func(s *State) error {
+	err := c.withFreshState(func(s *State) error {
 		own := false
 		mode, own = s.Mode(c.subject)
 		if c.subject != "" && !own && !c.boolParameter("defaultToGlobal") {
-			return noSubjectMode(c.subject)
+			return noSubjectModeError(c.subject)
 		}
 		return nil
 	})
@@ -143,7 +143,7 @@ func (c *apiRequest) getMode() (any, error) {
 
 // putMode sets the mode of a subject or of a context.
 func (c *apiRequest) putMode() (any, error) {
-	if err := c.mayAlter(); err != nil {
+	if err := c.checkMayAlterSettings(); err != nil {
 		return nil, err
 	}
 	fields, err := c.readBody()
@@ -166,11 +166,11 @@ func (c *apiRequest) putMode() (any, error) {
 
 // deleteMode removes the mode of a subject or of a context, and answers with it.
 func (c *apiRequest) deleteMode() (any, error) {
-	if err := c.mayAlter(); err != nil {
+	if err := c.checkMayAlterSettings(); err != nil {
 		return nil, err
 	}
 	var before string
-	if err := c.view(func(s *State) error { before, _ = s.Mode(c.subject); return nil }); err != nil {
+	if err := c.withFreshState(func(s *State) error { before, _ = s.Mode(c.subject); return nil }); err != nil {
 		return nil, err
 	}
 	return modeAnswer{before}, c.changeMode("")
@@ -184,7 +184,7 @@ func (c *apiRequest) changeMode(name string) error {
 					return nil, err
 				}
 			}
-			return s.setMode(c.subject, name, c.hasTopic())
+			return s.planSetMode(c.subject, name, c.mayUseReservedMemory())
 		})
 	})
 }

@@ -63,7 +63,7 @@ func NewHandler(store *Store, logger *slog.Logger) *Handler {
 		"DELETE /contexts/{context}": (*apiRequest).deleteContext,
 
 		"GET /subjects":              (*apiRequest).listSubjects,
-		"POST /subjects/{subject}":   (*apiRequest).lookUp,
+		"POST /subjects/{subject}":   (*apiRequest).lookUpVersionBySchema,
 		"DELETE /subjects/{subject}": (*apiRequest).deleteSubject,
 
 		"GET /subjects/{subject}/versions":                        (*apiRequest).listVersions,
@@ -112,7 +112,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// Some clients send an extra slash at the end of the path, or at its start if their base URL ends with one. Remove it
 	// here. Otherwise the mux would redirect them, and they would resend a POST request as GET.
 	sent := r.URL.EscapedPath()
-	within, path, err := cutPrefix(sent)
+	within, path, err := cutContextPrefix(sent)
 	if err != nil {
 		respond(w, nil, h.clientError(err))
 		return
@@ -216,12 +216,12 @@ func (l versionList) writeTo(w io.Writer) {
 			return
 		}
 		next = ","
-		w.Write(mustEncode(answerOf(v)))
+		w.Write(mustEncode(toVersionAnswer(v)))
 	}
 	io.WriteString(w, strings.TrimSuffix(next, ",")+"]\n")
 }
 
-func (c *apiRequest) work() workLimiter {
+func (c *apiRequest) newWorkLimiter() workLimiter {
 	return workLimiter{c.h.turns, c.who.Client(), c.meter}
 }
 
@@ -251,10 +251,10 @@ func (c *apiRequest) refresh() error {
 	return c.h.store.Refresh(ctx)
 }
 
-// view calls fn with a State that contains everything written before the request. If the topic cannot be read now, it uses
+// withFreshState calls fn with a State that contains everything written before the request. If the topic cannot be read now, it uses
 // the last known State, because most requests are for old schemas, and producers and consumers cannot start without them.
 // An error from fn may then be due to the stale State, so view returns the read error instead.
-func (c *apiRequest) view(fn func(*State) error) (err error) {
+func (c *apiRequest) withFreshState(fn func(*State) error) (err error) {
 	outdated := c.refresh()
 	if outdated != nil && !c.h.store.IsLoaded() {
 		return outdated

@@ -14,16 +14,16 @@ import (
 // Client returns a client of this registry whose requests stay in the process. The requests are authorized, logged and
 // audited as if the given caller had sent them. The client is cheap to make and need not be closed.
 func (h *Handler) Client(who *request.Caller) (*sr.Client, error) {
-	return sr.NewClient(sr.URLs("http://registry"), sr.HTTPClient(&http.Client{Transport: inProcess{h, *who}}))
+	return sr.NewClient(sr.URLs("http://registry"), sr.HTTPClient(&http.Client{Transport: inProcessTransport{h, *who}}))
 }
 
-type inProcess struct {
+type inProcessTransport struct {
 	h   *Handler
 	who request.Caller
 }
 
 // RoundTrip implements [http.RoundTripper].
-func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t inProcessTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = web.WithCaller(r, &t.who) // a copy for this request
 	if r.Body == nil {
 		r.Body = http.NoBody

@@ -28,22 +28,22 @@ func (s *Store) RemoveKnown(ctx context.Context, subject string, ids map[int32]b
 		s.readToEnd(brief) // on failure, use the last known State
 		cancel()
 	}
-	if s.removeKnown(subject, ids); len(ids) == 0 {
+	if s.removeKnownSchemaIDs(subject, ids); len(ids) == 0 {
 		return nil
 	}
 	for {
 		if err := s.Refresh(ctx); err != nil {
 			return err
 		}
-		if isEmpty := s.removeKnown(subject, ids); !isEmpty || time.Since(began) > firstSchemaWait || pause(ctx) != nil {
+		if isEmpty := s.removeKnownSchemaIDs(subject, ids); !isEmpty || time.Since(began) > firstSchemaWait || sleepBeforeRetry(ctx) != nil {
 			return nil
 		}
 	}
 }
 
-// removeKnown removes the ids that the current State knows for the subject. It reports whether the default context has
+// removeKnownSchemaIDs removes the ids that the current State knows for the subject. It reports whether the default context has
 // never had a schema.
-func (s *Store) removeKnown(subject string, ids map[int32]bool) (isEmpty bool) {
+func (s *Store) removeKnownSchemaIDs(subject string, ids map[int32]bool) (isEmpty bool) {
 	s.mu.RLock()
 	versions, isEmpty := s.state.subjects[subject], s.state.idSpaceOf("").maxID == 0
 	s.mu.RUnlock()

@@ -198,7 +198,7 @@ type historyClient struct {
 func (c *historyClient) step() {
 	remove := func(forGood, want bool) {
 		err := c.store.change(c.t.Context(), func(s *State) (records []record, err error) {
-			_, records, err = s.deleteSubject(c.own, forGood)
+			_, records, err = s.planDeleteSubject(c.own, forGood)
 			return records, err
 		})
 		if (err == nil) != want {

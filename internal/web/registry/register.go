@@ -16,7 +16,7 @@ var errMoved = errors.New("the subject has changed")
 // register makes a schema the newest version of a subject and returns its id. For some schemas the compatibility check
 // takes long, so it runs before Store.change, where it does not block other writes. If the subject has changed since the
 // check began, the check is repeated.
-func (s *Store) register(ctx context.Context, w workLimiter, subject string, given candidate) (id int, err error) {
+func (s *Store) register(ctx context.Context, w workLimiter, subject string, given submittedSchema) (id int, err error) {
 	for {
 		var level Level
 		var with []*Version
@@ -32,7 +32,7 @@ func (s *Store) register(ctx context.Context, w workLimiter, subject string, giv
 			if err := s.checkMode(subject, modeReadWrite); err != nil {
 				return nil, err
 			}
-			if known := s.find(subject, given.form, false); known != nil {
+			if known := s.findVersionByDigest(subject, given.form, false); known != nil {
 				id = known.Schema.ID
 				return nil, nil
 			}
@@ -42,7 +42,7 @@ func (s *Store) register(ctx context.Context, w workLimiter, subject string, giv
 			if len(problems) > 0 {
 				return nil, errorf(codeIncompatible, "Schema being registered is incompatible with an earlier schema for subject \"%s\", details: [%s]", subject, strings.Join(problems, ", "))
 			}
-			id, records, err = s.register(subject, given)
+			id, records, err = s.planRegistration(subject, given)
 			return records, err
 		})
 		if !errors.Is(err, errMoved) {
@@ -53,7 +53,7 @@ func (s *Store) register(ctx context.Context, w workLimiter, subject string, giv
 
 // checkCompatibility returns the reasons why the schema next is incompatible with the given versions at a compatibility level.
 // The result is empty if it is compatible.
-func (s *Store) checkCompatibility(ctx context.Context, w workLimiter, next candidate, level Level, versions []*Version) (problems []string, err error) {
+func (s *Store) checkCompatibility(ctx context.Context, w workLimiter, next submittedSchema, level Level, versions []*Version) (problems []string, err error) {
 	if level == None {
 		return nil, nil
 	}
@@ -77,7 +77,7 @@ func (s *Store) checkCompatibility(ctx context.Context, w workLimiter, next cand
 }
 
 // compare returns the reasons why the schema next is incompatible with version v at this level.
-func (l Level) compare(next candidate, v *Version, imports []document.Import) (problems []string, err error) {
+func (l Level) compare(next submittedSchema, v *Version, imports []document.Import) (problems []string, err error) {
 	if v.Schema.Type != next.kind {
 		return []string{fmt.Sprintf("version %d has the type %.100s", v.Number, v.Schema.Type)}, nil
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // Schema is the text of a schema together with its id. Within a context, versions with the same text share one id, even
-// across subjects. A text has several ids if an import or another registry assigned them, or by [candidate.mayShare].
+// across subjects. A text has several ids if an import or another registry assigned them, or by [submittedSchema.mayReuseSchema].
 type Schema struct {
 	Context    string // a prefix such as ":.dev:", or "" for the default context
 	ID         int
@@ -18,7 +18,7 @@ type Schema struct {
 	Metadata   json.RawMessage // a field of Confluent's registry; nil if absent
 	RuleSet    json.RawMessage // a field of Confluent's registry; nil if absent
 
-	form     string          // a digest that is the same for equal schemas; see formOf
+	form     string          // a digest that is the same for equal schemas; see canonicalDigest
 	versions int             // number of versions that use it, including soft-deleted ones; 0 once all are permanently deleted
 	subjects map[string]bool // subjects that use or have used it; rights to any one of them allow reading it by id
 	size     int             // approximate memory use in bytes
@@ -73,7 +73,7 @@ const nameBytes = 64
 func (s *State) putVersion(v *Version) {
 	s.countVersion(v)
 	versions := s.subjects[v.Subject]
-	i, found := find(versions, v.Number)
+	i, found := versionIndex(versions, v.Number)
 	switch {
 	case found:
 		next := slices.Clone(versions)
@@ -87,8 +87,8 @@ func (s *State) putVersion(v *Version) {
 	}
 }
 
-// find returns the index of a version among those of its subject.
-func find(versions []*Version, number int) (i int, found bool) {
+// versionIndex returns the index of a version among those of its subject.
+func versionIndex(versions []*Version, number int) (i int, found bool) {
 	return slices.BinarySearchFunc(versions, number, func(v *Version, n int) int { return cmp.Compare(v.Number, n) })
 }
 
@@ -123,7 +123,7 @@ func (s *State) countVersion(v *Version) {
 		s.size += schema.size
 	}
 	schema.versions++
-	s.ownSpace(schema.Context).versions++
+	s.ensureIDSpace(schema.Context).versions++
 	s.size += v.size
 	for _, r := range qualifyReferences(schema.Context, schema.References) {
 		to := versionKey{r.Subject, r.Version}
@@ -146,7 +146,7 @@ const maxGoneBytes = 16 << 20
 func (s *State) uncountVersion(v *Version) {
 	schema := v.Schema
 	schema.versions--
-	s.ownSpace(schema.Context).versions--
+	s.ensureIDSpace(schema.Context).versions--
 	s.size -= v.size
 	for _, r := range qualifyReferences(schema.Context, schema.References) {
 		to, by := versionKey{r.Subject, r.Version}, versionKey{v.Subject, v.Number}
@@ -160,7 +160,7 @@ func (s *State) uncountVersion(v *Version) {
 	if schema.versions > 0 {
 		return
 	}
-	s.ownSpace(schema.Context).retireUpTo(schema.ID)
+	s.ensureIDSpace(schema.Context).retireUpTo(schema.ID)
 	s.size -= schema.size
 	s.markGone(schema)
 	for s.goneSize > s.maxGone {
@@ -200,7 +200,7 @@ func (s *State) unmarkGone(schema *Schema) {
 
 // removeSchema removes a schema from the tables of ids.
 func (s *State) removeSchema(schema *Schema) {
-	sp := s.ownSpace(schema.Context)
+	sp := s.ensureIDSpace(schema.Context)
 	if sp.schemas[schema.ID] != schema {
 		return // it is forgotten already, or another registry has reassigned the id
 	}
@@ -243,7 +243,7 @@ const latest = -1
 // Version returns a version of a subject.
 func (s *State) Version(subject string, number int, deleted bool) (*Version, error) {
 	all := s.subjects[subject]
-	if i, found := find(all, number); found && (deleted || !all[i].Deleted) {
+	if i, found := versionIndex(all, number); found && (deleted || !all[i].Deleted) {
 		return all[i], nil
 	}
 	versions := s.Versions(subject, deleted)

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// find returns the newest version of a subject whose schema has the given digest (see formOf), or nil.
-func (s *State) find(subject, form string, deleted bool) *Version {
+// findVersionByDigest returns the newest version of a subject whose schema has the given digest (see canonicalDigest), or nil.
+func (s *State) findVersionByDigest(subject, form string, deleted bool) *Version {
 	versions := s.Versions(subject, deleted)
 	for _, v := range slices.Backward(versions) {
 		if v.Schema.form == form {
@@ -36,14 +36,14 @@ const (
 	maxTotalBytes    = 256 << 20
 	reservedFrom     = maxTotalBytes / 2
 	maxReservedBytes = 1 << 20          // limit per subject once the total exceeds reservedFrom
-	maxShareBytes    = reservedFrom / 2 // see checkShare
+	maxShareBytes    = reservedFrom / 2 // see checkTopicMemoryShare
 )
 
-// checkShare returns an error if the subjects that are governed by one topic's ACLs have reached maxShareBytes together. A
+// checkTopicMemoryShare returns an error if the subjects that are governed by one topic's ACLs have reached maxShareBytes together. A
 // topic can govern any number of subjects, through contexts or through a subject prefix that is mapped to it. Without this
 // limit, a client with access to a single topic could fill all unreserved memory. Concurrent requests can overshoot the
 // limit by the size of their schemas.
-func (s *State) checkShare(isOfTopic func(subject string) bool) error {
+func (s *State) checkTopicMemoryShare(isOfTopic func(subject string) bool) error {
 	if s.size < maxShareBytes {
 		return nil
 	}
@@ -75,9 +75,9 @@ func (s *State) checkShare(isOfTopic func(subject string) bool) error {
 	return nil
 }
 
-// checkRoom returns an error if adding size bytes would exceed the memory limits. If hasTopic is true, the reserved memory
-// may be used; see apiRequest.hasTopic.
-func (s *State) checkRoom(size int, hasTopic bool) error {
+// checkMemoryLimits returns an error if adding size bytes would exceed the memory limits. If mayUseReservedMemory is true, the reserved memory
+// may be used; see apiRequest.mayUseReservedMemory.
+func (s *State) checkMemoryLimits(size int, hasTopic bool) error {
 	switch {
 	case s.size+size > maxTotalBytes:
 		return errorf(codeSchemaTooLarge, "All schemas together would have more than %d bytes; delete versions permanently to free space", maxTotalBytes)
@@ -87,26 +87,26 @@ func (s *State) checkRoom(size int, hasTopic bool) error {
 	return nil
 }
 
-// register returns the schema id for a new version of a subject, and the records to write. If the context already contains
+// planRegistration returns the schema id for a new version of a subject, and the records to write. If the context already contains
 // an equal schema that the subject may share, the new version reuses that schema's id and text.
-func (s *State) register(subject string, given candidate) (id int, records []record, err error) {
+func (s *State) planRegistration(subject string, given submittedSchema) (id int, records []record, err error) {
 	sp := s.idSpaceOf(contextOf(subject))
 	ids := sp.ids[given.form]
-	if i := slices.IndexFunc(ids, func(id int) bool { return given.mayShare(sp.schemas[id], subject) }); i >= 0 {
+	if i := slices.IndexFunc(ids, func(id int) bool { return given.mayReuseSchema(sp.schemas[id], subject) }); i >= 0 {
 		id = ids[i]
 	} else if id = sp.maxID + 1; id > math.MaxInt32 {
 		return 0, nil, errorf(codeStoreFailed, "All ids are taken")
 	}
-	if records, err = s.addVersion(subject, s.nextNumber(subject), id, given); err != nil {
+	if records, err = s.planAddVersion(subject, s.nextVersionNumber(subject), id, given); err != nil {
 		return 0, nil, err
 	}
 	return id, records, nil
 }
 
-// mayShare reports whether a new version of a subject may take the id and text of an equal schema. Nothing may cross between
+// mayReuseSchema reports whether a new version of a subject may take the id and text of an equal schema. Nothing may cross between
 // subjects with different rights. So the caller must be able to read that schema already, because an old id would confirm a
 // guess. And a Protobuf schema must have the same text, because equal ones can differ in their comments.
-func (c *candidate) mayShare(known *Schema, subject string) bool {
+func (c *submittedSchema) mayReuseSchema(known *Schema, subject string) bool {
 	if known.subjects[subject] {
 		return true
 	}
@@ -121,10 +121,10 @@ func (c *candidate) mayShare(known *Schema, subject string) bool {
 	return false
 }
 
-// importVersion returns the records that add a version with the schema id that the client has chosen. It uses the client's
+// planImportVersion returns the records that add a version with the schema id that the client has chosen. It uses the client's
 // version number too, unless that is 0. It returns no records if the subject has the version already. Compatibility is not
 // checked. It refuses to change the schema of an existing id or version.
-func (s *State) importVersion(subject string, given candidate) ([]record, error) {
+func (s *State) planImportVersion(subject string, given submittedSchema) ([]record, error) {
 	if err := s.checkMode(subject, modeImport); err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (s *State) importVersion(subject string, given candidate) ([]record, error)
 		if slices.ContainsFunc(s.Versions(subject, false), func(v *Version) bool { return v.Schema.ID == given.id }) {
 			return nil, nil
 		}
-		return s.addVersion(subject, s.nextNumber(subject), given.id, given)
+		return s.planAddVersion(subject, s.nextVersionNumber(subject), given.id, given)
 	}
 	switch v, err := s.Version(subject, given.number, true); {
 	case err == nil && v.Schema.ID != given.id:
@@ -147,19 +147,19 @@ func (s *State) importVersion(subject string, given candidate) ([]record, error)
 	case err == nil && !v.Deleted:
 		return nil, nil
 	}
-	return s.addVersion(subject, given.number, given.id, given)
+	return s.planAddVersion(subject, given.number, given.id, given)
 }
 
-// nextNumber returns the number after that of the last version of a subject.
-func (s *State) nextNumber(subject string) int {
+// nextVersionNumber returns the number after that of the last version of a subject.
+func (s *State) nextVersionNumber(subject string) int {
 	if versions := s.subjects[subject]; len(versions) > 0 {
 		return versions[len(versions)-1].Number + 1
 	}
 	return 1
 }
 
-// addVersion returns the records that add a version. The id must be unused, or belong to a schema equal to the given one.
-func (s *State) addVersion(subject string, number, id int, given candidate) ([]record, error) {
+// planAddVersion returns the records that add a version. The id must be unused, or belong to a schema equal to the given one.
+func (s *State) planAddVersion(subject string, number, id int, given submittedSchema) ([]record, error) {
 	if number > math.MaxInt32 {
 		return nil, errorf(codeInvalidVersion, "Subject '%s' has reached the highest possible version", subject)
 	}
@@ -193,7 +193,7 @@ func (s *State) addVersion(subject string, number, id int, given candidate) ([]r
 	} else {
 		size += own + len(given.text)
 	}
-	if err := s.checkRoom(size, !given.lacksTopic); err != nil {
+	if err := s.checkMemoryLimits(size, !given.lacksTopic); err != nil {
 		return nil, err
 	}
 	if given.kind == typeAvro {
@@ -202,8 +202,8 @@ func (s *State) addVersion(subject string, number, id int, given candidate) ([]r
 	return append(s.contextRecord(subject), record{key, mustEncode(value)}), nil
 }
 
-// deleteSubject returns the numbers of the versions to delete, and the records that delete them.
-func (s *State) deleteSubject(subject string, forGood bool) (numbers []int, records []record, err error) {
+// planDeleteSubject returns the numbers of the versions to delete, and the records that delete them.
+func (s *State) planDeleteSubject(subject string, forGood bool) (numbers []int, records []record, err error) {
 	all, alive := s.subjects[subject], s.Versions(subject, false)
 	if err := s.checkWritable(subject); err != nil {
 		return nil, nil, err
@@ -219,7 +219,7 @@ func (s *State) deleteSubject(subject string, forGood bool) (numbers []int, reco
 	if forGood {
 		alive = all
 	}
-	if err := s.checkUnused(alive, forGood); err != nil {
+	if err := s.checkUnreferenced(alive, forGood); err != nil {
 		return nil, nil, err
 	}
 	for _, v := range alive {
@@ -255,8 +255,8 @@ func (s *State) deletionRecords(versions []*Version) (records []record) {
 	return append(records, record{mustEncode(subjectKey{"DELETE_SUBJECT", &name, 0}), mustEncode(deleteValue{name, max(retired, s.idSpaceOf(context).maxRetired)})})
 }
 
-// deleteVersion returns the number of the version to delete, and the records that delete it.
-func (s *State) deleteVersion(subject string, number int, forGood bool) (int, []record, error) {
+// planDeleteVersion returns the number of the version to delete, and the records that delete it.
+func (s *State) planDeleteVersion(subject string, number int, forGood bool) (int, []record, error) {
 	if err := s.checkWritable(subject); err != nil {
 		return 0, nil, err
 	}
@@ -270,7 +270,7 @@ func (s *State) deleteVersion(subject string, number int, forGood bool) (int, []
 	case forGood && !v.Deleted:
 		return 0, nil, errorf(codeVersionNotDeleted, "Subject '%s' Version %d was not deleted first before being permanently deleted", subject, v.Number)
 	}
-	if err := s.checkUnused([]*Version{v}, forGood); err != nil {
+	if err := s.checkUnreferenced([]*Version{v}, forGood); err != nil {
 		return 0, nil, err
 	}
 	if forGood {

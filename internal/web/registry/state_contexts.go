@@ -54,11 +54,11 @@ func qualifySubject(context, subject string) string {
 	return context + subject
 }
 
-// labelOf returns the name of a context as clients write it: .dev, or a dot for the default one.
-func labelOf(context string) string { return cmp.Or(strings.Trim(context, ":"), ".") }
+// contextLabel returns the name of a context as clients write it: .dev, or a dot for the default one.
+func contextLabel(context string) string { return cmp.Or(strings.Trim(context, ":"), ".") }
 
-// contextNamed is the reverse of labelOf. It also accepts a name without the leading dot, or enclosed in colons.
-func contextNamed(label string) (context string, ok bool) {
+// contextFromLabel is the reverse of contextLabel. It also accepts a name without the leading dot, or enclosed in colons.
+func contextFromLabel(label string) (context string, ok bool) {
 	label = strings.TrimPrefix(strings.TrimSuffix(strings.TrimPrefix(label, ":"), ":"), ".")
 	return contextOf(contextMark + label + ":"), !strings.Contains(label, ":")
 }
@@ -90,8 +90,8 @@ func (s *State) idSpaceOf(context string) *idSpace {
 	return new(idSpace)
 }
 
-// ownSpace returns the idSpace of a context for modification, and creates it if there is none.
-func (s *State) ownSpace(context string) *idSpace {
+// ensureIDSpace returns the idSpace of a context for modification, and creates it if there is none.
+func (s *State) ensureIDSpace(context string) *idSpace {
 	if s.contexts[context] == nil {
 		s.contexts[context] = &idSpace{schemas: map[int]*Schema{}, ids: map[string][]int{}}
 	}
@@ -102,7 +102,7 @@ func (s *State) ownSpace(context string) *idSpace {
 // the topic has lost records, so any schema of the earlier State may be missing.
 func (s *State) inheritIDs(earlier *State, isLost bool) {
 	for context, old := range earlier.contexts {
-		sp := s.ownSpace(context)
+		sp := s.ensureIDSpace(context)
 		sp.maxID = max(sp.maxID, old.maxID)
 		if sp.retireUpTo(old.maxRetired); isLost {
 			sp.retireUpTo(old.maxID)
@@ -135,24 +135,24 @@ func (s *State) contextRecord(subject string) []record {
 	if context == "" || context == globalContext || s.idSpaceOf(context).key != nil {
 		return nil
 	}
-	value := contextValue{"default", labelOf(context)}
+	value := contextValue{"default", contextLabel(context)}
 	return []record{{mustEncode(contextKey{"CONTEXT", value, 0}), mustEncode(value)}}
 }
 
 func (s *State) applyContext(label string, key, value []byte) error {
-	context, ok := contextNamed(label)
+	context, ok := contextFromLabel(label)
 	if !ok {
 		return fmt.Errorf("%.100q is not the name of a context", label)
 	}
 	if value == nil {
 		key = nil
 	}
-	s.ownSpace(context).key = key
+	s.ensureIDSpace(context).key = key
 	return nil
 }
 
-// deleteContext returns the record that deletes a context without subjects.
-func (s *State) deleteContext(context string) ([]record, error) {
+// planDeleteContext returns the record that deletes a context without subjects.
+func (s *State) planDeleteContext(context string) ([]record, error) {
 	if err := s.checkWritable(context); err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ func (s *State) deleteContext(context string) ([]record, error) {
 	case context == "":
 		return nil, errorf(codeNotPermitted, "The default context cannot be deleted")
 	case sp.versions > 0:
-		return nil, errorf(codeContextNotEmpty, "The context '%s' is not empty: its subjects must be deleted permanently", labelOf(context))
+		return nil, errorf(codeContextNotEmpty, "The context '%s' is not empty: its subjects must be deleted permanently", contextLabel(context))
 	case sp.key == nil:
 		return nil, nil
 	default:
@@ -174,7 +174,7 @@ func (s *State) deleteContext(context string) ([]record, error) {
 // name in other contexts are searched too.
 func (s *State) readableSchemas(id int, subject string, searches bool, sees func(subject string) bool) (found []*Schema) {
 	own := s.idSpaceOf(contextOf(subject)).schemas[id]
-	if own != nil && own.isSeen(subject, sees) {
+	if own != nil && own.isVisibleToCaller(subject, sees) {
 		found = append(found, own)
 	}
 	if !searches || own != nil && own.subjects[subject] {
@@ -189,9 +189,9 @@ func (s *State) readableSchemas(id int, subject string, searches bool, sees func
 	return slices.CompactFunc(found, func(a, b *Schema) bool { return a.form != "" && a.form == b.form })
 }
 
-// isSeen reports whether the caller may see any subject that uses or has used the schema. It tries the subject given as the
+// isVisibleToCaller reports whether the caller may see any subject that uses or has used the schema. It tries the subject given as the
 // first argument before the others, because thousands of subjects can share a schema.
-func (s *Schema) isSeen(likely string, sees func(subject string) bool) bool {
+func (s *Schema) isVisibleToCaller(likely string, sees func(subject string) bool) bool {
 	if s.subjects[likely] && sees(likely) {
 		return true
 	}

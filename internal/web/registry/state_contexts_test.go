@@ -8,7 +8,7 @@ import (
 )
 
 func TestContextsHaveConfluentsRecords(t *testing.T) {
-	_, records, err := newState().register(":.dev:t-value", parsed(t, `"int"`))
+	_, records, err := newState().planRegistration(":.dev:t-value", parsed(t, `"int"`))
 	want := `[{{"keytype":"CONTEXT","tenant":"default","context":".dev","magic":0} {"tenant":"default","context":".dev"}} ` +
 		`{{"keytype":"SCHEMA","subject":":.dev:t-value","version":1,"magic":1} {"subject":":.dev:t-value","version":1,"id":1,"schema":"\"int\"","deleted":false}}]`
 	if got := fmt.Sprintf("%s", records); got != want || err != nil {
@@ -40,22 +40,22 @@ func TestIDNeverMeansTwoSchemas(t *testing.T) {
 			id := 0
 			switch random.IntN(5) {
 			case 0:
-				n, records, err := s.register(subject, given)
+				n, records, err := s.planRegistration(subject, given)
 				write(records, err)
 				id = n
 			case 1, 2:
 				given.id, given.number = 1+random.IntN(12), random.IntN(4)
-				if write(s.setMode(subject, modeImport, true)); write(s.importVersion(subject, given)) {
+				if write(s.planSetMode(subject, modeImport, true)); write(s.planImportVersion(subject, given)) {
 					id = given.id
 					imported++
 				}
 			case 3:
 				number := 1 + random.IntN(3)
 				for _, forGood := range []bool{false, true} {
-					_, records, err := s.deleteVersion(subject, number, forGood)
+					_, records, err := s.planDeleteVersion(subject, number, forGood)
 					write(records, err)
 				}
-				write(s.deleteContext(context))
+				write(s.planDeleteContext(context))
 			case 4:
 				s = newState()
 				do(t, s, topic, nil)
@@ -79,11 +79,11 @@ func TestLostIDsAreNotImported(t *testing.T) {
 	earlier, s := newState(), newState()
 	registerIn(t, earlier, ":.dev:t-value", `"int"`)
 	s.inheritIDs(earlier, true)
-	records, err := s.setMode(":.dev:", modeImport, true)
+	records, err := s.planSetMode(":.dev:", modeImport, true)
 	do(t, s, records, err)
 	given := parsed(t, `"long"`)
 	given.id = 1
-	if _, err := s.importVersion(":.dev:t-value", given); err == nil {
+	if _, err := s.planImportVersion(":.dev:t-value", given); err == nil {
 		t.Error("the id of a lost schema is imported with another one")
 	}
 	if id := registerIn(t, s, ":.dev:t-value", `"long"`); id != 2 {

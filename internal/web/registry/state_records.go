@@ -95,7 +95,7 @@ func (s *State) apply(key, value []byte) error {
 			return err
 		}
 		if context, name := splitContext(subject); name == highestID {
-			s.ownSpace(context).retireUpTo(v.Version)
+			s.ensureIDSpace(context).retireUpTo(v.Version)
 			return nil
 		}
 		s.deleteUpTo(subject, v.Version)
@@ -122,7 +122,7 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 		return errors.New("an id has more than 31 bits")
 	}
 	context := contextOf(subject)
-	sp := s.ownSpace(context)
+	sp := s.ensureIDSpace(context)
 	schema := sp.schemas[v.ID]
 	if schema == nil || schema.Text != v.Schema || schema.Type != cmp.Or(v.SchemaType, typeAvro) ||
 		!slices.Equal(qualifyReferences(context, schema.References), qualifyReferences(context, v.References)) {
@@ -132,7 +132,7 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 		schema = &Schema{Context: context, ID: v.ID, Type: cmp.Or(v.SchemaType, typeAvro), Text: v.Schema, References: v.References,
 			Metadata: nilIfNull(raw["metadata"]), RuleSet: nilIfNull(raw["ruleSet"]), subjects: map[string]bool{}}
 		if schema.Metadata == nil && schema.RuleSet == nil {
-			schema.form = formOf(schema.Type, schema.Text, qualifyReferences(context, schema.References))
+			schema.form = canonicalDigest(schema.Type, schema.Text, qualifyReferences(context, schema.References))
 		}
 		schema.size = entryBytes + len(v.Schema) + len(raw["references"]) + len(schema.Metadata) + len(schema.RuleSet)
 		sp.schemas[v.ID] = schema

@@ -106,9 +106,9 @@ type referencedError struct {
 func (e *referencedError) Error() string { return e.answer.Message }
 func (e *referencedError) Unwrap() error { return e.answer }
 
-// checkUnused returns an error if another schema refers to one of the versions that are to be deleted. For a permanent
+// checkUnreferenced returns an error if another schema refers to one of the versions that are to be deleted. For a permanent
 // deletion, references from soft-deleted schemas count too, because those schemas can still be read.
-func (s *State) checkUnused(versions []*Version, forGood bool) error {
+func (s *State) checkUnreferenced(versions []*Version, forGood bool) error {
 	for _, v := range versions {
 		if by := s.referencedBy(v, forGood); len(by) > 0 {
 			return &referencedError{errorf(codeReferenced, "One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=%s,version=%d}.", v.Subject, v.Number), by}

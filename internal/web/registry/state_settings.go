@@ -137,21 +137,21 @@ func (s *State) checkImportable(subject string) error {
 	return nil
 }
 
-// setMode returns the records that set the mode of a subject or of a context. An empty name removes the mode. If hasTopic is
-// true, the reserved memory may be used; see checkRoom.
-func (s *State) setMode(subject, name string, hasTopic bool) ([]record, error) {
+// planSetMode returns the records that set the mode of a subject or of a context. An empty name removes the mode. If mayUseReservedMemory is
+// true, the reserved memory may be used; see checkMemoryLimits.
+func (s *State) planSetMode(subject, name string, hasTopic bool) ([]record, error) {
 	m, ok := s.modes[subject]
 	if !ok {
 		switch {
 		case name == "" && subject == "":
 			return nil, nil
 		case name == "":
-			return nil, noSubjectMode(subject)
+			return nil, noSubjectModeError(subject)
 		}
-		if err := s.checkRoom(entryBytes, hasTopic); err != nil {
+		if err := s.checkMemoryLimits(entryBytes, hasTopic); err != nil {
 			return nil, err
 		}
-		m.key = mustEncode(keyOf("MODE", subject))
+		m.key = mustEncode(settingRecordKey("MODE", subject))
 	}
 	if name == "" {
 		return []record{{key: m.key}}, nil
@@ -161,38 +161,38 @@ func (s *State) setMode(subject, name string, hasTopic bool) ([]record, error) {
 	}{name})}), nil
 }
 
-func noSubjectMode(subject string) *Error {
+func noSubjectModeError(subject string) *Error {
 	return errorf(codeNoSubjectMode, "Subject '%s' does not have subject-level mode configured", subject)
 }
 
-// setLevel returns the records that set the compatibility level of a subject or of a context. If hasTopic is true, the
-// reserved memory may be used; see checkRoom.
-func (s *State) setLevel(subject string, level Level, hasTopic bool) ([]record, error) {
+// planSetLevel returns the records that set the compatibility level of a subject or of a context. If mayUseReservedMemory is true, the
+// reserved memory may be used; see checkMemoryLimits.
+func (s *State) planSetLevel(subject string, level Level, hasTopic bool) ([]record, error) {
 	c, ok := s.configs[subject]
 	if ok && c.level == level {
 		return nil, nil
 	}
 	key, value := c.key, maps.Clone(c.value)
 	if !ok {
-		if err := s.checkRoom(entryBytes, hasTopic); err != nil {
+		if err := s.checkMemoryLimits(entryBytes, hasTopic); err != nil {
 			return nil, err
 		}
-		key, value = mustEncode(keyOf("CONFIG", subject)), map[string]json.RawMessage{}
+		key, value = mustEncode(settingRecordKey("CONFIG", subject)), map[string]json.RawMessage{}
 	}
 	value["compatibilityLevel"] = mustEncode(level)
 	return append(s.contextRecord(subject), record{key, mustEncode(value)}), nil
 }
 
-// keyOf returns the key of a setting of a subject, or of the global one if subject is "".
-func keyOf(keyType, subject string) subjectKey {
+// settingRecordKey returns the key of a setting of a subject, or of the global one if subject is "".
+func settingRecordKey(keyType, subject string) subjectKey {
 	if subject == "" {
 		return subjectKey{keyType, nil, 0}
 	}
 	return subjectKey{keyType, &subject, 0}
 }
 
-// removeLevel returns the current compatibility level of a subject or a context, and the record that removes it.
-func (s *State) removeLevel(subject string) (Level, []record, error) {
+// planRemoveLevel returns the current compatibility level of a subject or a context, and the record that removes it.
+func (s *State) planRemoveLevel(subject string) (Level, []record, error) {
 	if err := s.checkWritable(subject); err != nil {
 		return "", nil, err
 	}
@@ -203,9 +203,9 @@ func (s *State) removeLevel(subject string) (Level, []record, error) {
 	case subject == "":
 		return level, nil, nil
 	}
-	return "", nil, noSubjectLevel(subject)
+	return "", nil, noSubjectLevelError(subject)
 }
 
-func noSubjectLevel(subject string) *Error {
+func noSubjectLevelError(subject string) *Error {
 	return errorf(codeNoSubjectLevel, "Subject '%s' does not have subject-level compatibility configured", subject)
 }

@@ -25,7 +25,7 @@ func do(t testing.TB, s *State, records []record, err error) {
 // registerIn registers a schema, and returns its id.
 func registerIn(t testing.TB, s *State, subject, text string) int {
 	t.Helper()
-	id, records, err := s.register(subject, parsed(t, text))
+	id, records, err := s.planRegistration(subject, parsed(t, text))
 	do(t, s, records, err)
 	return id
 }
@@ -33,7 +33,7 @@ func registerIn(t testing.TB, s *State, subject, text string) int {
 func deleteForGood(t testing.TB, s *State, subject string) {
 	t.Helper()
 	for _, forGood := range []bool{false, true} {
-		_, records, err := s.deleteSubject(subject, forGood)
+		_, records, err := s.planDeleteSubject(subject, forGood)
 		do(t, s, records, err)
 	}
 }
@@ -77,21 +77,21 @@ func TestVersionsCount(t *testing.T) {
 	registerIn(t, s, "t-value", `"int"`)
 	one := s.size
 	registerIn(t, s, "u-value", `"int"`)
-	level, err := s.setLevel("x-value", Full, true)
+	level, err := s.planSetLevel("x-value", Full, true)
 	do(t, s, level, err)
-	mode, err := s.setMode("x-value", modeReadOnly, true)
+	mode, err := s.planSetMode("x-value", modeReadOnly, true)
 	do(t, s, mode, err)
 	if s.size < one+3*entryBytes {
 		t.Errorf("one subject takes %d bytes, two with a level and a mode %d", one, s.size)
 	}
 	s.size = maxTotalBytes
-	if _, _, err := s.register("v-value", parsed(t, `"int"`)); err == nil {
+	if _, _, err := s.planRegistration("v-value", parsed(t, `"int"`)); err == nil {
 		t.Error("a version is no longer counted")
 	}
-	if _, err := s.setLevel("v-value", Full, true); err == nil {
+	if _, err := s.planSetLevel("v-value", Full, true); err == nil {
 		t.Error("a level is not counted")
 	}
-	if records, err := s.setLevel("x-value", None, true); err != nil || len(records) != 1 {
+	if records, err := s.planSetLevel("x-value", None, true); err != nil || len(records) != 1 {
 		t.Errorf("a level that takes no more than the one before: %v", err)
 	}
 }
@@ -107,7 +107,7 @@ func TestReferencesCount(t *testing.T) {
 	stored, most := 0, maxSubjectBytes+maxSubjectBytes/8
 	for n := 0; stored <= most; n++ {
 		text := fmt.Sprintf(`{"maxLength":%d}`, n)
-		_, records, err := s.register("t-value", candidate{kind: typeJSON, text: text, form: formOf(typeJSON, text, references), references: references})
+		_, records, err := s.planRegistration("t-value", submittedSchema{kind: typeJSON, text: text, form: canonicalDigest(typeJSON, text, references), references: references})
 		if err != nil {
 			break
 		}
@@ -131,19 +131,19 @@ func TestMadeUpTopicsLeaveRoomForOthers(t *testing.T) {
 	s := newState()
 	s.size = reservedFrom
 	small := parsed(t, `"int"`)
-	if _, _, err := s.register("t-value", small); err != nil {
+	if _, _, err := s.planRegistration("t-value", small); err != nil {
 		t.Errorf("a topic that exists: %v", err)
 	}
 	small.lacksTopic = true
-	_, _, version := s.register("made-up-value", small)
-	_, level := s.setLevel("made-up-value", Full, false)
-	_, mode := s.setMode("made-up-value", modeReadOnly, false)
+	_, _, version := s.planRegistration("made-up-value", small)
+	_, level := s.planSetLevel("made-up-value", Full, false)
+	_, mode := s.planSetMode("made-up-value", modeReadOnly, false)
 	if version == nil || level == nil || mode == nil {
 		t.Errorf("a topic that does not exist takes the place of others: %v, %v, %v", version, level, mode)
 	}
 	for n := range 3 { // of 400 KiB
 		text := fmt.Sprintf(`{"type":"int","x":"%d%s"}`, n, strings.Repeat("a", 400<<10))
-		_, records, err := s.register("t-value", parsed(t, text))
+		_, records, err := s.planRegistration("t-value", parsed(t, text))
 		if (err == nil) != (n < 2) {
 			t.Errorf("version %d of one subject: %v", n+1, err)
 		}
@@ -163,17 +163,17 @@ func TestSubjectsOfOneTopicLeaveRoomForOthers(t *testing.T) {
 	large, more := s.subjects["com.A"][0].Schema, maxShareBytes-20*entryBytes
 	large.size, s.size = large.size+more, s.size+more
 	added := 0
-	for ; s.checkShare(of("com.")) == nil && added < 20; added++ {
-		records, err := s.setLevel(fmt.Sprint("com.", added), Full, false)
+	for ; s.checkTopicMemoryShare(of("com.")) == nil && added < 20; added++ {
+		records, err := s.planSetLevel(fmt.Sprint("com.", added), Full, false)
 		if added%2 == 1 {
-			records, err = s.setMode(fmt.Sprint("com.", added), modeReadOnly, false)
+			records, err = s.planSetMode(fmt.Sprint("com.", added), modeReadOnly, false)
 		}
 		do(t, s, records, err)
 	}
 	if added < 16 || added > 17 {
 		t.Errorf("%d levels and modes fit beside one schema with two versions", added)
 	}
-	if err := s.checkShare(of("org.")); err != nil {
+	if err := s.checkTopicMemoryShare(of("org.")); err != nil {
 		t.Errorf("another topic: %v", err)
 	}
 }
@@ -182,7 +182,7 @@ func TestModes(t *testing.T) {
 	s := newState()
 	set := func(subject, name string) {
 		t.Helper()
-		records, err := s.setMode(subject, name, true)
+		records, err := s.planSetMode(subject, name, true)
 		do(t, s, records, err)
 	}
 	check := func(want string, writable bool) {
@@ -205,7 +205,7 @@ func TestModes(t *testing.T) {
 	set("t-value", modeReadWrite)
 	check(modeReadWrite, true)
 	set("t-value", "")
-	if _, err := s.setMode("t-value", "", true); err == nil {
+	if _, err := s.planSetMode("t-value", "", true); err == nil {
 		t.Error("a mode that is not there can be removed")
 	}
 }
@@ -215,14 +215,14 @@ func TestSchemasInUseAreNotDeleted(t *testing.T) {
 	registerIn(t, s, "used-value", `"int"`)
 	do(t, s, []record{{mustEncode(schemaKey{"SCHEMA", "t-value", 1, 1}),
 		[]byte(`{"subject":"t-value","version":1,"id":2,"schemaType":"JSON","schema":"{}","references":[{"name":"x","subject":"used-value","version":1}],"deleted":false}`)}}, nil)
-	if _, _, err := s.deleteSubject("used-value", false); err == nil {
+	if _, _, err := s.planDeleteSubject("used-value", false); err == nil {
 		t.Error("a subject is deleted though another one refers to it")
 	}
-	_, records, err := s.deleteSubject("t-value", false)
+	_, records, err := s.planDeleteSubject("t-value", false)
 	do(t, s, records, err)
-	_, records, err = s.deleteSubject("used-value", false)
+	_, records, err = s.planDeleteSubject("used-value", false)
 	do(t, s, records, err)
-	if _, _, err := s.deleteVersion("used-value", 1, true); err == nil {
+	if _, _, err := s.planDeleteVersion("used-value", 1, true); err == nil {
 		t.Error("a version is deleted permanently though a schema that can still be read refers to it")
 	}
 }
@@ -264,7 +264,7 @@ func TestVersionsThatWereReadDoNotChange(t *testing.T) {
 		kept := slices.Clone(before)
 		registerIn(t, s, "t-value", fmt.Sprintf(`{"type":"int","x":"%d"}`, i))
 		if i%3 == 0 {
-			_, records, err := s.deleteVersion("t-value", latest, false)
+			_, records, err := s.planDeleteVersion("t-value", latest, false)
 			do(t, s, records, err)
 		}
 		if !slices.Equal(before, kept) {

@@ -77,16 +77,16 @@ type Store struct {
 	behind   time.Time
 	damaged  time.Time // when a batch was found that cannot be read
 	producer protocol.Producer
-	written  []*write // the batches sent by the current change, which applyBatch watches for; entries may be nil
+	written  []*pendingWrite // the batches sent by the current change, which applyBatch watches for; entries may be nil
 	buffer   protocol.RecordsBuffer
 	skipped  int // number of invalid records skipped
 }
 
-// write is a batch that was sent to the leader. Whether it was appended is known when the topic has been read further.
-type write struct {
+// pendingWrite is a batch that was sent to the leader. Whether it was appended is known when the topic has been read further.
+type pendingWrite struct {
 	producer protocol.Producer
 	batch    []byte
-	content  []byte // the keys and values of the records; see appendContent
+	content  []byte // the keys and values of the records; see appendCanonicalRecord
 	isIn     bool   // the topic contains this batch, or another broker's with the same content and sequence number
 }
 
@@ -102,7 +102,7 @@ func (s *Store) View(fn func(*State)) {
 	fn(s.state)
 }
 
-func take(ctx context.Context, lock chan struct{}) error {
+func acquireLock(ctx context.Context, lock chan struct{}) error {
 	select {
 	case lock <- struct{}{}:
 		return nil
@@ -116,10 +116,10 @@ func take(ctx context.Context, lock chan struct{}) error {
 func (s *Store) Refresh(ctx context.Context) error {
 	for {
 		err := s.readToEnd(ctx)
-		if err == nil || isFinal(err) {
+		if err == nil || isNonRetriable(err) {
 			return err
 		}
-		if ended := pause(ctx); ended != nil {
+		if ended := sleepBeforeRetry(ctx); ended != nil {
 			return errors.Join(err, ended)
 		}
 	}
@@ -129,7 +129,7 @@ func (s *Store) Refresh(ctx context.Context) error {
 // lock, readToEnd returns that result instead of reading again.
 func (s *Store) readToEnd(ctx context.Context) error {
 	before := s.begun.Load()
-	if err := take(ctx, s.turn); err != nil {
+	if err := acquireLock(ctx, s.turn); err != nil {
 		return err
 	}
 	defer func() { <-s.turn }()
@@ -148,13 +148,13 @@ func (s *Store) IsLoaded() bool {
 
 // Close ends the use of the topic. No other method may be called afterwards.
 func (s *Store) Close(ctx context.Context) {
-	if take(ctx, s.writing) == nil && take(ctx, s.turn) == nil {
+	if acquireLock(ctx, s.writing) == nil && acquireLock(ctx, s.turn) == nil {
 		s.log.Close()
 	}
 }
 
-// isFinal reports whether another attempt would fail too.
-func isFinal(err error) bool {
+// isNonRetriable reports whether another attempt would fail too.
+func isNonRetriable(err error) bool {
 	var e *Error
 	return errors.As(err, &e)
 }
@@ -233,7 +233,7 @@ var errIncomplete = errors.New("the fetch from the schemas topic returned no com
 
 var errDamaged = errorf(codeStoreFailed, "The topic %s is damaged; the broker's log says more", TopicName)
 
-func pause(ctx context.Context) error {
+func sleepBeforeRetry(ctx context.Context) error {
 	select {
 	case <-time.After(retryPause):
 		return nil
@@ -296,7 +296,7 @@ func (s *Store) applyBatch(b []byte) error {
 	if !h.IsControl() && h.RecordCount > 0 {
 		err = protocol.WalkRecords(b, &h, &s.buffer, func(r *protocol.Record) error {
 			if s.written != nil && h.ProducerID == producerID {
-				content = appendContent(content, r.Key, r.Value)
+				content = appendCanonicalRecord(content, r.Key, r.Value)
 			}
 			if r.Offset >= s.next {
 				records = append(records, protocol.Record{Offset: r.Offset, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)})
@@ -337,8 +337,8 @@ func (s *Store) applyRecords(records []protocol.Record) {
 	}
 }
 
-// appendContent appends a record in an unambiguous form, so that different records have different contents.
-func appendContent(dst, key, value []byte) []byte {
+// appendCanonicalRecord appends a record in an unambiguous form, so that different records have different contents.
+func appendCanonicalRecord(dst, key, value []byte) []byte {
 	dst = append(binary.AppendUvarint(dst, uint64(len(key))), key...)
 	if value == nil {
 		return append(dst, 0)
@@ -355,7 +355,7 @@ func appendContent(dst, key, value []byte) []byte {
 // is told that its batch is a duplicate or out of order. It continues reading, finds the other batch in the place of its
 // own, and decides again.
 func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error)) error {
-	if err := take(ctx, s.writing); err != nil {
+	if err := acquireLock(ctx, s.writing); err != nil {
 		return err
 	}
 	defer func() { <-s.writing }()
@@ -363,13 +363,13 @@ func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error
 	var failed error
 	for {
 		w, over, err := s.prepareBatch(ctx, decide, &sent)
-		if over || isFinal(err) {
+		if over || isNonRetriable(err) {
 			return err
 		}
 		if err == nil {
 			failed = s.log.Append(ctx, w.batch)
 			switch {
-			case isFinal(failed):
+			case isNonRetriable(failed):
 				return failed
 			case failed == nil: // the batch was appended, or the leader treated it as a duplicate of another batch
 				sent.refused++
@@ -378,7 +378,7 @@ func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error
 				sent.refused++
 			}
 		}
-		if ended := pause(ctx); ended != nil {
+		if ended := sleepBeforeRetry(ctx); ended != nil {
 			return errors.Join(failed, err, ended)
 		}
 	}
@@ -386,9 +386,9 @@ func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error
 
 // sentBatches tracks the batches that one call of Store.change has sent to the leader.
 type sentBatches struct {
-	change, fence *write // the most recent batch of each kind; nil if none
-	refused       int    // how many batches in a row were not appended, with nothing new in the topic
-	read          int64  // offset up to which the topic was read
+	change, fence *pendingWrite // the most recent batch of each kind; nil if none
+	refused       int           // how many batches in a row were not appended, with nothing new in the topic
+	read          int64         // offset up to which the topic was read
 }
 
 // mostRefused is how many batches in a row may be refused before Store.fencingBatch starts a new producer epoch.
@@ -396,15 +396,15 @@ const mostRefused = 3
 
 // prepareBatch reads the topic, calls decide with the newest State, and returns the batch to write. The result over is true if no
 // further attempt is needed: decide returned an error or no records, or a batch sent earlier has appeared in the topic.
-func (s *Store) prepareBatch(ctx context.Context, decide func(*State) ([]record, error), sent *sentBatches) (w *write, over bool, err error) {
-	if err := take(ctx, s.turn); err != nil {
+func (s *Store) prepareBatch(ctx context.Context, decide func(*State) ([]record, error), sent *sentBatches) (w *pendingWrite, over bool, err error) {
+	if err := acquireLock(ctx, s.turn); err != nil {
 		return nil, false, err
 	}
 	defer func() { <-s.turn }()
 	defer func() {
 		// Register the batches now, because another request may read them from the topic before the next call of begin.
 		if s.written = nil; !over {
-			s.written = []*write{sent.change, sent.fence}
+			s.written = []*pendingWrite{sent.change, sent.fence}
 		}
 	}()
 	err = s.catchUp(ctx)
@@ -426,7 +426,7 @@ func (s *Store) prepareBatch(ctx context.Context, decide func(*State) ([]record,
 	if err != nil || len(records) == 0 {
 		return nil, true, err
 	}
-	w, err = newWrite(s.producer, records...)
+	w, err = newPendingWrite(s.producer, records...)
 	sent.change = w
 	return w, err != nil, err
 }
@@ -442,19 +442,19 @@ func (s *Store) decide(decide func(*State) ([]record, error)) ([]record, error) 
 // that is not replicated yet, or remembers a batch that is no longer in the topic. A batch with a new epoch is appended
 // regardless of what precedes it. It must therefore not carry the change itself, which might conflict with an earlier batch
 // that this broker has not read.
-func (s *Store) fencingBatch(attempt int) (*write, error) {
+func (s *Store) fencingBatch(attempt int) (*pendingWrite, error) {
 	epoch := int(s.producer.Epoch) + 1<<min(attempt-1, 15) // the leader may remember a later epoch
-	return newWrite(protocol.Producer{Epoch: int16(min(epoch, math.MaxInt16))}, record{key: mustEncode(subjectKey{"NOOP", nil, 0})})
+	return newPendingWrite(protocol.Producer{Epoch: int16(min(epoch, math.MaxInt16))}, record{key: mustEncode(subjectKey{"NOOP", nil, 0})})
 }
 
-func newWrite(producer protocol.Producer, records ...record) (w *write, err error) {
-	w = &write{producer: producer}
+func newPendingWrite(producer protocol.Producer, records ...record) (w *pendingWrite, err error) {
+	w = &pendingWrite{producer: producer}
 	w.producer.ID = producerID
 	now := time.Now().UnixMilli()
 	list := make([]protocol.Record, len(records))
 	for i, r := range records {
 		list[i] = protocol.Record{Offset: int64(i), Timestamp: now, Key: r.key, Value: r.value}
-		w.content = appendContent(w.content, r.key, r.value)
+		w.content = appendCanonicalRecord(w.content, r.key, r.value)
 	}
 	w.batch, err = protocol.AppendBatch(nil, protocol.BatchOptions{Producer: &w.producer}, list...)
 	return w, err

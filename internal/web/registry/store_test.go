@@ -117,13 +117,13 @@ var discarded = slog.New(slog.DiscardHandler)
 
 func newTestStore(t *fakeTopic) *Store { return NewStore(t, discarded) }
 
-func parsed(t testing.TB, text string) candidate {
+func parsed(t testing.TB, text string) submittedSchema {
 	t.Helper()
 	s, err := parse(typeAvro, text, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return candidate{kind: typeAvro, text: s.Text(false), form: formOf(typeAvro, s.Text(false), nil), parsed: s}
+	return submittedSchema{kind: typeAvro, text: s.Text(false), form: canonicalDigest(typeAvro, s.Text(false), nil), parsed: s}
 }
 
 func recordWith(field string) string {
@@ -165,7 +165,7 @@ func TestBrokersNeverGiveOneIDTwice(t *testing.T) {
 	}
 	s.View(func(s *State) {
 		for n := range schemas {
-			if found := s.find(fmt.Sprintf("t%d-value", n%7), parsed(t, recordWith(fmt.Sprintf("f%d", n))).form, false); found == nil || found.Schema.ID != ids[0][n] {
+			if found := s.findVersionByDigest(fmt.Sprintf("t%d-value", n%7), parsed(t, recordWith(fmt.Sprintf("f%d", n))).form, false); found == nil || found.Schema.ID != ids[0][n] {
 				t.Errorf("seed %d: schema %d is %+v after a restart, not %d", seed, n, found, ids[0][n])
 			}
 		}
@@ -191,7 +191,7 @@ func TestWritesGoOnWhereTheLeaderRemembersAnotherSequence(t *testing.T) {
 				t.Errorf("%s: id %d, %v", name, id, err)
 			}
 			if err := s.change(t.Context(), func(*State) ([]record, error) {
-				return []record{{key: mustEncode(keyOf("CONFIG", "t-value")), value: []byte(`{"compatibilityLevel":"NONE"}`)}}, nil
+				return []record{{key: mustEncode(settingRecordKey("CONFIG", "t-value")), value: []byte(`{"compatibilityLevel":"NONE"}`)}}, nil
 			}); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
@@ -228,8 +228,8 @@ func TestUnreplicatedChangeIsNotOverlooked(t *testing.T) {
 	topic := &fakeTopic{}
 	mustRegister(t, newTestStore(topic), "a-value", `"int"`, 1)
 	records := []record{{mustEncode(schemaKey{"SCHEMA", "b-value", 1, 1}), mustEncode(schemaValue{Subject: "b-value", Version: 1, ID: 2, Schema: `"long"`})},
-		{mustEncode(keyOf("CONFIG", "b-value")), []byte(`{"compatibilityLevel":"NONE"}`)}}
-	w, err := newWrite(protocol.Producer{BaseSequence: 1}, records...)
+		{mustEncode(settingRecordKey("CONFIG", "b-value")), []byte(`{"compatibilityLevel":"NONE"}`)}}
+	w, err := newPendingWrite(protocol.Producer{BaseSequence: 1}, records...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -247,7 +247,7 @@ func TestLateDeletionIsNoError(t *testing.T) {
 	mustRegister(t, s, "a-value", `"int"`, 1)
 	topic.lose = func() bool { topic.shown, topic.hidden, topic.lose = topic.next-1, 3, nil; return true }
 	if err := s.change(t.Context(), func(s *State) (records []record, err error) {
-		_, records, err = s.deleteSubject("a-value", false)
+		_, records, err = s.planDeleteSubject("a-value", false)
 		return records, err
 	}); err != nil {
 		t.Error(err)
@@ -266,7 +266,7 @@ func TestChangeThatAnotherRequestReadsFirstSucceeds(t *testing.T) {
 	}
 	for _, forGood := range []bool{false, true} {
 		if err := s.change(t.Context(), func(s *State) (records []record, err error) {
-			_, records, err = s.deleteSubject("a-value", forGood)
+			_, records, err = s.planDeleteSubject("a-value", forGood)
 			return records, err
 		}); err != nil {
 			t.Errorf("permanently: %v: %v", forGood, err)
@@ -311,7 +311,7 @@ func TestDeletionIsSeenAfterALongPause(t *testing.T) {
 		}
 		for _, forGood := range []bool{false, true} {
 			if err := one.change(t.Context(), func(s *State) (records []record, err error) {
-				_, records, err = s.deleteVersion("a-value", 1, forGood)
+				_, records, err = s.planDeleteVersion("a-value", 1, forGood)
 				return records, err
 			}); err != nil {
 				t.Fatal(err)
@@ -354,7 +354,7 @@ func TestDamagedTopicIsNotReadByEachRequest(t *testing.T) {
 	topic.reads = 0
 	s := newTestStore(topic)
 	for range 3 {
-		if err := s.Refresh(t.Context()); !isFinal(err) {
+		if err := s.Refresh(t.Context()); !isNonRetriable(err) {
 			t.Errorf("%v", err)
 		}
 	}
@@ -394,12 +394,12 @@ func TestKnownSchemasAreServedWithoutTheTopic(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			c := &apiRequest{Request: httptest.NewRequestWithContext(ctx, "GET", "/", nil), h: &Handler{store: s}}
-			return c.view(func(s *State) error {
+			return c.withFreshState(func(s *State) error {
 				_, err := s.Version(subject, latest, false)
 				return err
 			})
 		}
-		if err := view("a-value"); err == nil || isFinal(err) {
+		if err := view("a-value"); err == nil || isNonRetriable(err) {
 			t.Errorf("before the topic was read: %v", err)
 		}
 		topic.late, topic.next = 0, 0
@@ -408,7 +408,7 @@ func TestKnownSchemasAreServedWithoutTheTopic(t *testing.T) {
 		if err := view("a-value"); err != nil {
 			t.Errorf("a known subject: %v", err)
 		}
-		if err := view("b-value"); err == nil || isFinal(err) {
+		if err := view("b-value"); err == nil || isNonRetriable(err) {
 			t.Errorf("an unknown subject: %v", err)
 		}
 	})
@@ -424,7 +424,7 @@ func TestIDsOfDeletedSchemasStayTaken(t *testing.T) {
 	}
 	for _, forGood := range []bool{false, true} {
 		err := s.change(t.Context(), func(s *State) (records []record, err error) {
-			_, records, err = s.deleteSubject("t1-value", forGood)
+			_, records, err = s.planDeleteSubject("t1-value", forGood)
 			return records, err
 		})
 		if err != nil {
@@ -452,7 +452,7 @@ func TestIDsOfDeletedSchemasStayTaken(t *testing.T) {
 			}
 		}
 	}
-	id, _, err := compacted.register("t2-value", parsed(t, `"string"`))
+	id, _, err := compacted.planRegistration("t2-value", parsed(t, `"string"`))
 	if id != 3 || err != nil {
 		t.Errorf("the next schema gets the id %d, %v: records written with an id of before would be read with it", id, err)
 	}
@@ -484,17 +484,17 @@ func TestTopicOfAnotherRegistryIsRead(t *testing.T) {
 	if names := s.Subjects(false); !slices.Equal(names, []string{":.dev:c-value", "a-value", "b-value"}) {
 		t.Errorf("subjects: %v", names)
 	}
-	if id, _, _ := s.register("e-value", parsed(t, `{"type":"record","name":"R","fields":[]}`)); id != 7 {
+	if id, _, _ := s.planRegistration("e-value", parsed(t, `{"type":"record","name":"R","fields":[]}`)); id != 7 {
 		t.Errorf("an equal schema gets the id %d, not 7", id)
 	}
-	if id, _, _ := s.register("e-value", parsed(t, `"int"`)); id != 10 {
+	if id, _, _ := s.planRegistration("e-value", parsed(t, `"int"`)); id != 10 {
 		t.Errorf("a schema without rules gets the id %d of one with rules", id)
 	}
 	if level, _ := s.Level(""); level != Full {
 		t.Errorf("level %s", level)
 	}
 	// A record that is replaced keeps the bytes of its key, and what this registry does not know.
-	_, records, err := s.deleteVersion("a-value", 1, false)
+	_, records, err := s.planDeleteVersion("a-value", 1, false)
 	if err != nil || string(records[0].key) != `{"magic":1,"version":1,"subject":"a-value","keytype":"SCHEMA"}` {
 		t.Errorf("%v, %s", err, records)
 	}

@@ -71,7 +71,7 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 		return id, 0, protocol.ErrUnknownServerError
 	}
 	answer := topics[0].Partitions[0]
-	return topic.ID, answer.Offset, errorOf(answer.ErrorCode)
+	return topic.ID, answer.Offset, errorForCode(answer.ErrorCode)
 }
 
 // DeleteRetention implements Log.
@@ -81,8 +81,8 @@ func (t *Topic) settings() *log.Config {
 	return t.Config().Topic(t.Image().Config(metadata.TopicResource, TopicName))
 }
 
-// errorOf returns the error of a code, nil for the code 0.
-func errorOf(code int16) error {
+// errorForCode returns the error of a code, nil for the code 0.
+func errorForCode(code int16) error {
 	if code == 0 {
 		return nil
 	}
@@ -189,7 +189,7 @@ func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64
 	if answer.ErrorCode == int16(protocol.ErrOffsetOutOfRange) && answer.LogStartOffset > from {
 		return t.Read(ctx, answer.LogStartOffset)
 	}
-	return answer.RecordBatches, answer.HighWatermark, errorOf(answer.ErrorCode)
+	return answer.RecordBatches, answer.HighWatermark, errorForCode(answer.ErrorCode)
 }
 
 // Append implements Log.
@@ -243,7 +243,7 @@ func (t *Topic) append(ctx context.Context, batch []byte) error {
 	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
 		return protocol.ErrUnknownServerError
 	}
-	return errorOf(topics[0].Partitions[0].ErrorCode)
+	return errorForCode(topics[0].Partitions[0].ErrorCode)
 }
 
 // awaitLeader returns when this broker knows the leader of the partition.

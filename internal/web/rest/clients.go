@@ -42,13 +42,13 @@ func identityOf(who *request.Caller) callerIdentity {
 // clientCache holds one Kafka client for each recent caller.
 type clientCache struct {
 	mu     sync.Mutex
-	of     map[callerIdentity]*client
+	of     map[callerIdentity]*callerClient
 	places limit.FairShare[limit.Client] // counts the clients by request.Caller.Client
 	closed bool
 }
 
-// client is the Kafka client of a caller.
-type client struct {
+// callerClient is the Kafka client of a caller.
+type callerClient struct {
 	*kgo.Client
 	owner limit.Client
 	users int       // the number of requests that are using the client
@@ -56,16 +56,16 @@ type client struct {
 }
 
 func (c *clientCache) init() {
-	c.of, c.places.Max = map[callerIdentity]*client{}, maxClients
+	c.of, c.places.Max = map[callerIdentity]*callerClient{}, maxClients
 }
 
-// options returns the options that all Kafka clients of a caller share, followed by the extra ones given.
-func (h *Handler) options(who *request.Caller, more ...kgo.Opt) []kgo.Opt {
+// clientOptions returns the options that all Kafka clients of a caller share, followed by the extra ones given.
+func (h *Handler) clientOptions(who *request.Caller, more ...kgo.Opt) []kgo.Opt {
 	caller := *who // copied, because the client outlives the HTTP request
 	return append([]kgo.Opt{
 		kgo.SeedBrokers(Self), kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
-			release, err := h.dialing.take(ctx, address)
+			release, err := h.dialing.acquire(ctx, address)
 			if err != nil {
 				return nil, err
 			}
@@ -75,8 +75,8 @@ func (h *Handler) options(who *request.Caller, more ...kgo.Opt) []kgo.Opt {
 	}, more...)
 }
 
-// client returns the caller's Kafka client, and a function to call when the request has finished using it.
-func (c *apiRequest) client() (cl *kgo.Client, done func(), err error) {
+// acquireKafkaClient returns the caller's Kafka client, and a function to call when the request has finished using it.
+func (c *apiRequest) acquireKafkaClient() (cl *kgo.Client, done func(), err error) {
 	all, id := &c.h.clients, identityOf(c.who)
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -89,13 +89,13 @@ func (c *apiRequest) client() (cl *kgo.Client, done func(), err error) {
 		}
 		// No delivery timeout is set; the request's context limits how long a record may take. A delivery timeout would be
 		// measured from the record's timestamp, and so would reject records with old timestamps.
-		created, err := kgo.NewClient(c.h.options(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond),
-			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.NoCompression()), batchLimit(c.who.Context))...)
+		created, err := kgo.NewClient(c.h.clientOptions(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond),
+			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.NoCompression()), maxBatchBytesOption(c.who.Context))...)
 		if err != nil {
 			all.places.Add(owner, -1)
 			return nil, nil, err
 		}
-		found = &client{Client: created, owner: owner}
+		found = &callerClient{Client: created, owner: owner}
 		all.of[id] = found
 	}
 	found.users++

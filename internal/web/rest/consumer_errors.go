@@ -9,21 +9,21 @@ import (
 // maxQueuedErrors limits the errors that a Kafka client keeps for the next poll. They take about 1 MiB.
 const maxQueuedErrors = 4096
 
-// queuedErrors counts the errors that the Kafka client of an instance has queued since its last poll. A client that is
+// queuedErrorCounter counts the errors that the Kafka client of an instance has queued since its last poll. A client that is
 // refused its group or its topics tries again for ever, and queues an error for each topic at each try, without a limit.
 //
-// The library has no hook for this queue, but logs each addition. So queuedErrors is the client's [kgo.Logger].
+// The library has no hook for this queue, but logs each addition. So queuedErrorCounter is the client's [kgo.Logger].
 // TestRefusedConsumerEndsIfItIsNotPolled fails if the message changes.
-type queuedErrors struct {
+type queuedErrorCounter struct {
 	count atomic.Int64
 	end   func() // ends the instance; it is called in a goroutine of its own
 }
 
 // Level implements [kgo.Logger].
-func (*queuedErrors) Level() kgo.LogLevel { return kgo.LogLevelInfo }
+func (*queuedErrorCounter) Level() kgo.LogLevel { return kgo.LogLevelInfo }
 
 // Log implements [kgo.Logger].
-func (q *queuedErrors) Log(_ kgo.LogLevel, message string, _ ...any) {
+func (q *queuedErrorCounter) Log(_ kgo.LogLevel, message string, _ ...any) {
 	if message == "injecting fake fetch with an error" && q.count.Add(1) == maxQueuedErrors {
 		go q.end()
 	}

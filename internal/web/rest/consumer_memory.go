@@ -59,7 +59,7 @@ func (a *memoryAccount) tryCharge(n int) bool {
 		return false
 	}
 	a.fetched += n
-	a.settleLocked()
+	a.updateChargeLocked()
 	return true
 }
 
@@ -74,14 +74,14 @@ func (a *memoryAccount) chargeFetch(n int) {
 	}
 	a.fetched += n
 	a.peak = max(a.peak, a.fetched)
-	a.settleLocked()
+	a.updateChargeLocked()
 }
 
 func (a *memoryAccount) hasRoomLocked(n int) bool {
 	return a.all.shared.HasRoom(a.owner, a.fetched+a.polled+n-ownMemory-a.charged)
 }
 
-func (a *memoryAccount) settleLocked() {
+func (a *memoryAccount) updateChargeLocked() {
 	due := max(0, a.fetched+a.polled-ownMemory)
 	if a.closed {
 		due = 0
@@ -96,15 +96,15 @@ func (a *memoryAccount) chargePolled() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	a.polled, a.peak = a.peak, a.fetched
-	a.settleLocked()
+	a.updateChargeLocked()
 }
 
-// release notes that the instance has no records left.
-func (a *memoryAccount) release() {
+// releaseRecords notes that the instance has no records left.
+func (a *memoryAccount) releaseRecords() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	a.polled = 0
-	a.settleLocked()
+	a.updateChargeLocked()
 }
 
 // close releases all of the account's memory. It is called after the client has been closed.
@@ -112,7 +112,7 @@ func (a *memoryAccount) close() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	a.closed = true
-	a.settleLocked()
+	a.updateChargeLocked()
 }
 
 // OnBrokerRead implements [kgo.HookBrokerRead]. It restarts the byte count for each new fetch, because the client no longer

@@ -45,7 +45,7 @@ func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
 	if p := fetchInto(t, newAccount(), protocol.CodecLZ4, small); len(p.Records) != 1 || p.Records[0].Headers != nil {
 		t.Errorf("a small batch beside them: %+v", p)
 	}
-	accounts[0].release()
+	accounts[0].releaseRecords()
 	if p := fetchInto(t, accounts[3], protocol.CodecLZ4, large); p.Err != nil {
 		t.Errorf("after another instance has sent its records: %v", p.Err)
 	}

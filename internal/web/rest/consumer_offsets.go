@@ -23,7 +23,7 @@ func (c *apiRequest) seek() (any, error) {
 	var req struct {
 		Offsets []offsetV2 `json:"offsets"`
 	}
-	if err := c.decode(&req); err != nil {
+	if err := c.decodeJSONBody(&req); err != nil {
 		return nil, err
 	}
 	return c.seekPartitions(func(*consumerInstance) (kadm.Offsets, error) {
@@ -36,16 +36,18 @@ func (c *apiRequest) seek() (any, error) {
 }
 
 func (c *apiRequest) seekToBeginning() (any, error) {
-	return c.seekTo((*kadm.Client).ListStartOffsets)
+	return c.seekToListedOffsets((*kadm.Client).ListStartOffsets)
 }
 
-func (c *apiRequest) seekToEnd() (any, error) { return c.seekTo((*kadm.Client).ListEndOffsets) }
+func (c *apiRequest) seekToEnd() (any, error) {
+	return c.seekToListedOffsets((*kadm.Client).ListEndOffsets)
+}
 
-func (c *apiRequest) seekTo(list func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)) (any, error) {
+func (c *apiRequest) seekToListedOffsets(list func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)) (any, error) {
 	var req struct {
 		Partitions []topicPartition `json:"partitions"`
 	}
-	if err := c.decode(&req); err != nil {
+	if err := c.decodeJSONBody(&req); err != nil {
 		return nil, err
 	}
 	return c.seekPartitions(func(i *consumerInstance) (kadm.Offsets, error) {
@@ -100,7 +102,7 @@ func (i *consumerInstance) setOffsets(to kadm.Offsets) error {
 		}
 	}
 	if len(i.assigned) == 0 {
-		i.client.SetOffsets(epochOffsets(to))
+		i.client.SetOffsets(toEpochOffsets(to))
 		return nil
 	}
 	partitions := map[string][]int32{}
@@ -110,13 +112,13 @@ func (i *consumerInstance) setOffsets(to kadm.Offsets) error {
 	return nil
 }
 
-// commit commits the offsets listed in the request, each of which names the last record processed. If the request lists
+// commitOffsets commits the offsets listed in the request, each of which names the last record processed. If the request lists
 // none, it commits everything that the instance has returned.
-func (c *apiRequest) commit() (any, error) {
+func (c *apiRequest) commitOffsets() (any, error) {
 	var req struct {
 		Offsets []offsetV2 `json:"offsets"`
 	}
-	if err := c.decode(&req); err != nil {
+	if err := c.decodeJSONBody(&req); err != nil {
 		return nil, err
 	}
 	return withInstance(c, func(i *consumerInstance) (any, error) {
@@ -135,7 +137,7 @@ func (c *apiRequest) commit() (any, error) {
 		}
 		if len(i.assigned) == 0 {
 			var failed error
-			i.client.CommitOffsetsSync(c.Context(), epochOffsets(offsets), func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
+			i.client.CommitOffsetsSync(c.Context(), toEpochOffsets(offsets), func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
 				failed = err
 				if err != nil {
 					return
@@ -156,7 +158,7 @@ func (c *apiRequest) commit() (any, error) {
 	})
 }
 
-func epochOffsets(offsets kadm.Offsets) map[string]map[int32]kgo.EpochOffset {
+func toEpochOffsets(offsets kadm.Offsets) map[string]map[int32]kgo.EpochOffset {
 	out := map[string]map[int32]kgo.EpochOffset{}
 	offsets.Each(func(o kadm.Offset) {
 		if out[o.Topic] == nil {
@@ -171,7 +173,7 @@ func (c *apiRequest) committedOffsets() (any, error) {
 	var req struct {
 		Partitions []topicPartition `json:"partitions"`
 	}
-	if err := c.decode(&req); err != nil {
+	if err := c.decodeJSONBody(&req); err != nil {
 		return nil, err
 	}
 	return withInstance(c, func(i *consumerInstance) (any, error) {

@@ -22,7 +22,7 @@ type subscription struct {
 
 func (c *apiRequest) subscribe() (any, error) {
 	var req subscription
-	if err := c.decode(&req); err != nil {
+	if err := c.decodeJSONBody(&req); err != nil {
 		return nil, err
 	}
 	if (len(req.Topics) == 0) == (req.Pattern == "") {
@@ -41,7 +41,7 @@ func (c *apiRequest) subscribe() (any, error) {
 		if !c.who.May(acl.Read, acl.Group(i.group)) {
 			return nil, errorf(codeForbidden, "Not authorized to read in the group %.300s", i.group)
 		}
-		if err := c.checkRead(req.Topics...); err != nil {
+		if err := c.authorizeTopicReads(req.Topics...); err != nil {
 			return nil, err
 		}
 		opts := []kgo.Opt{kgo.ConsumerGroup(i.group), kgo.ConsumeTopics(req.Topics...)}
@@ -53,7 +53,7 @@ func (c *apiRequest) subscribe() (any, error) {
 			commit = kgo.AutoCommitMarks()
 		}
 		opts = append(opts, commit)
-		if err := i.start(c, opts...); err != nil {
+		if err := i.startClient(c, opts...); err != nil {
 			return nil, errorf(codeUnprocessable, "%v", err)
 		}
 		i.topics, i.pattern = req.Topics, req.Pattern
@@ -69,18 +69,18 @@ func (c *apiRequest) subscription() (any, error) {
 
 func (c *apiRequest) unsubscribe() (any, error) {
 	return withInstance(c, func(i *consumerInstance) (any, error) {
-		i.stop()
+		i.closeClient()
 		return noContent{}, nil
 	})
 }
 
-// assign assigns partitions to the instance manually, without a group rebalance. Reading starts at the group's committed
+// assignPartitions assigns partitions to the instance manually, without a group rebalance. Reading starts at the group's committed
 // offsets, where there are any.
-func (c *apiRequest) assign() (any, error) {
+func (c *apiRequest) assignPartitions() (any, error) {
 	var req struct {
 		Partitions []topicPartition `json:"partitions"`
 	}
-	if err := c.decode(&req); err != nil {
+	if err := c.decodeJSONBody(&req); err != nil {
 		return nil, err
 	}
 	topics := map[string]bool{}
@@ -94,7 +94,7 @@ func (c *apiRequest) assign() (any, error) {
 		if len(i.topics) > 0 || i.pattern != "" {
 			return nil, errorf(http.StatusConflict, "Subscription to topics, partitions and pattern are mutually exclusive.")
 		}
-		if err := c.checkRead(slices.Sorted(maps.Keys(topics))...); err != nil {
+		if err := c.authorizeTopicReads(slices.Sorted(maps.Keys(topics))...); err != nil {
 			return nil, err
 		}
 		committed, err := withAdminClient(c, func(ctx context.Context, a *kadm.Client) (kadm.OffsetResponses, error) {
@@ -113,7 +113,7 @@ func (c *apiRequest) assign() (any, error) {
 				starts[p.Topic][p.Partition] = kgo.NewOffset().At(o.At)
 			}
 		}
-		if err := i.start(c, kgo.ConsumePartitions(starts)); err != nil {
+		if err := i.startClient(c, kgo.ConsumePartitions(starts)); err != nil {
 			return nil, err
 		}
 		i.assigned = req.Partitions

@@ -23,15 +23,15 @@ type recordV2 struct {
 	Offset    int64           `json:"offset"`
 }
 
-// records returns the records that have arrived, or an empty list if none arrive before the timeout. With
+// pollRecords returns the records that have arrived, or an empty list if none arrive before the timeout. With
 // auto.commit.enable, offsets are committed only after the records have been sent to the HTTP client. If a response cannot
 // be sent completely, the next request returns its records again.
-func (c *apiRequest) records() (any, error) {
+func (c *apiRequest) pollRecords() (any, error) {
 	if c.Method == http.MethodHead { // the server would drop the body, and the records would count as sent
 		c.w.Header().Set("Allow", http.MethodGet)
 		return nil, errorf(http.StatusMethodNotAllowed, "Records are read with GET")
 	}
-	wanted, err := formatOf(c.acceptedFormat())
+	wanted, err := formatFromContentType(c.acceptedContentType())
 	if err != nil {
 		return nil, errorf(http.StatusNotAcceptable, "HTTP 406 Not Acceptable: want application/vnd.kafka.FORMAT.v2+json with the format "+formatNames)
 	}
@@ -67,8 +67,8 @@ func (c *apiRequest) records() (any, error) {
 	})
 }
 
-// acceptedFormat returns the content type that the client wants.
-func (c *apiRequest) acceptedFormat() string {
+// acceptedContentType returns the content type that the client wants.
+func (c *apiRequest) acceptedContentType() string {
 	for accepted := range strings.SplitSeq(strings.Join(c.Header.Values("Accept"), ","), ",") {
 		if accepted = strings.TrimSpace(accepted); strings.HasPrefix(accepted, "application/vnd.kafka.") {
 			return accepted
@@ -90,7 +90,7 @@ func (i *consumerInstance) poll(ctx context.Context, wait time.Duration) error {
 	if i.pending = fetches.Records(); len(i.pending) > 0 {
 		i.account.chargePolled()
 	} else {
-		i.account.release()
+		i.account.releaseRecords()
 	}
 	for _, f := range fetches.Errors() {
 		switch {
@@ -107,7 +107,7 @@ func (i *consumerInstance) poll(ctx context.Context, wait time.Duration) error {
 }
 
 func (i *consumerInstance) recordsResponse(c *apiRequest, most int) (any, error) {
-	schemas, err := c.schemas()
+	schemas, err := c.newSchemaAccess()
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (i *consumerInstance) recordsResponse(c *apiRequest, most int) (any, error)
 		}
 		// The records may have been fetched minutes ago, or for another address. The caller's present rights decide.
 		if n == 0 || r.Topic != i.pending[n-1].Topic {
-			if err := c.checkRead(r.Topic); err != nil {
+			if err := c.authorizeTopicReads(r.Topic); err != nil {
 				return nil, err
 			}
 		}
@@ -150,7 +150,7 @@ func (i *consumerInstance) recordsResponse(c *apiRequest, most int) (any, error)
 	sent := i.pending[:len(out)]
 	if i.pending = i.pending[len(out):]; len(i.pending) == 0 {
 		i.pending = nil
-		i.account.release()
+		i.account.releaseRecords()
 	}
 	for _, r := range sent {
 		i.consumed.AddOffset(r.Topic, r.Partition, r.Offset+1, r.LeaderEpoch)

@@ -59,19 +59,19 @@ type instanceKey struct {
 type consumerInstance struct {
 	instanceKey
 	owner      limit.Client
-	format     format
+	format     embeddedFormat
 	autoCommit bool
 	reset      kgo.Offset
 	pollTime   time.Duration
 	expiry     *time.Timer
 
-	mu       sync.Mutex     // held during a request
-	client   *kgo.Client    // nil without a subscription or an assignment
-	account  *memoryAccount // tracks the Kafka client's memory
-	errors   *queuedErrors  // counts the errors that wait for a poll
-	host     netip.Addr     // the address whose ACLs apply to the Kafka client
-	topics   []string       // the subscribed topics
-	pattern  string         // the subscribed topic pattern
+	mu       sync.Mutex          // held during a request
+	client   *kgo.Client         // nil without a subscription or an assignment
+	account  *memoryAccount      // tracks the Kafka client's memory
+	errors   *queuedErrorCounter // counts the errors that wait for a poll
+	host     netip.Addr          // the address whose ACLs apply to the Kafka client
+	topics   []string            // the subscribed topics
+	pattern  string              // the subscribed topic pattern
 	assigned []topicPartition
 	pending  []*kgo.Record // fetched, and not returned yet
 	consumed kadm.Offsets  // for each partition, the offset after the last record returned
@@ -101,7 +101,7 @@ func (c *apiRequest) createConsumer() (any, error) {
 		PollTime   lenientString `json:"consumer.request.timeout.ms"`
 		MinBytes   lenientString `json:"fetch.min.bytes"` // accepted but ignored; the value is always 1
 	}
-	if err := c.decode(&req); err != nil {
+	if err := c.decodeJSONBody(&req); err != nil {
 		return nil, err
 	}
 	if len(req.Name) > maxNameBytes {
@@ -112,7 +112,7 @@ func (c *apiRequest) createConsumer() (any, error) {
 		i.name = "rest-consumer-" + strings.ToLower(rand.Text())
 	}
 	if req.Format != "" {
-		if i.format = format(strings.ToLower(req.Format)); !i.format.isKnown() {
+		if i.format = embeddedFormat(strings.ToLower(req.Format)); !i.format.isKnown() {
 			return nil, errorf(codeUnprocessable, "The format must be "+formatNames)
 		}
 	}
@@ -140,12 +140,12 @@ func (c *apiRequest) createConsumer() (any, error) {
 	if err := c.h.consumers.add(i); err != nil {
 		return nil, err
 	}
-	return map[string]string{"instance_id": i.name, "base_uri": c.ownURL("/consumers/" + i.group + "/instances/" + i.name)}, nil
+	return map[string]string{"instance_id": i.name, "base_uri": c.thisBrokerURL("/consumers/" + i.group + "/instances/" + i.name)}, nil
 }
 
-// ownURL returns a URL that points to this broker. It avoids the Host header, which may name a load balancer that would send
+// thisBrokerURL returns a URL that points to this broker. It avoids the Host header, which may name a load balancer that would send
 // the next request to another broker.
-func (c *apiRequest) ownURL(path string) string {
+func (c *apiRequest) thisBrokerURL(path string) string {
 	scheme := "http://"
 	if c.TLS != nil {
 		scheme = "https://"
@@ -190,7 +190,7 @@ func (c *consumerTable) remove(i *consumerInstance) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.ended = true
-	i.stop()
+	i.closeClient()
 }
 
 func (c *consumerTable) closeAll() {
@@ -208,8 +208,8 @@ func (c *consumerTable) closeAll() {
 	closing.Wait()
 }
 
-// stop closes the instance's client, which leaves the group. The caller holds i.mu.
-func (i *consumerInstance) stop() {
+// closeClient closes the instance's client, which leaves the group. The caller holds i.mu.
+func (i *consumerInstance) closeClient() {
 	if i.client == nil {
 		return
 	}
@@ -251,8 +251,8 @@ func withInstance[T any](c *apiRequest, f func(i *consumerInstance) (T, error)) 
 	return f(i)
 }
 
-// checkRead returns an error unless the caller may read all the topics now.
-func (c *apiRequest) checkRead(topics ...string) error {
+// authorizeTopicReads returns an error unless the caller may read all the topics now.
+func (c *apiRequest) authorizeTopicReads(topics ...string) error {
 	for _, topic := range topics {
 		if !c.who.May(acl.Read, acl.Topic(topic)) {
 			return errorf(codeForbidden, "Not authorized to read the topic %.300s", topic)
@@ -269,9 +269,9 @@ func (c *apiRequest) deleteConsumer() (any, error) {
 	return noContent{}, err
 }
 
-// start gives the instance a new client. The caller holds i.mu.
-func (i *consumerInstance) start(c *apiRequest, opts ...kgo.Opt) error {
-	i.stop()
+// startClient gives the instance a new client. The caller holds i.mu.
+func (i *consumerInstance) startClient(c *apiRequest, opts ...kgo.Opt) error {
+	i.closeClient()
 	h, host := c.h, c.who.Host
 	end := func(reason string) func() {
 		return func() {
@@ -280,11 +280,11 @@ func (i *consumerInstance) start(c *apiRequest, opts ...kgo.Opt) error {
 		}
 	}
 	a := &memoryAccount{all: &h.consumers.memory, owner: i.owner, end: end("the consumers of its user buffer too many records")}
-	queued := &queuedErrors{end: end("the brokers refuse it, and it is not asked for records")}
+	queued := &queuedErrorCounter{end: end("the brokers refuse it, and it is not asked for records")}
 	opts = append(opts, kgo.WithDecompressor(a), kgo.WithHooks(a), kgo.WithPools(a), kgo.WithLogger(queued))
 	opts = append(opts, kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxPartitionBytes(fetchBytes), kgo.MaxConcurrentFetches(1), kgo.FetchMaxWait(500*time.Millisecond))
 	opts = append(opts, kgo.ConsumeResetOffset(i.reset), kgo.MetadataMinAge(metadataPause))
-	client, err := kgo.NewClient(h.options(c.who, opts...)...)
+	client, err := kgo.NewClient(h.clientOptions(c.who, opts...)...)
 	if err != nil {
 		return err
 	}

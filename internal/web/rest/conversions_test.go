@@ -23,9 +23,9 @@ func converter(t *testing.T, quotas map[metadata.QuotaEntity]map[string]float64)
 	x.Quotas.SetLimits(quota.NewLimits(maps.All(quotas)))
 	return func(user string, takes time.Duration) {
 		c := &apiRequest{Request: httptest.NewRequest("POST", "/", nil), h: h, who: &request.Caller{Context: x, Principal: auth.User(user)}}
-		s, err := c.schemas()
+		s, err := c.newSchemaAccess()
 		if err == nil {
-			_, err = s.convert(func() ([]byte, error) {
+			_, err = s.withConversionSlot(func() ([]byte, error) {
 				time.Sleep(takes)
 				return nil, nil
 			})

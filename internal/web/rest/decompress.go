@@ -40,7 +40,7 @@ func (a *memoryAccount) Decompress(src []byte, codec kgo.CompressionCodecType) (
 	}
 	records, err := compress.AppendDecompress(nil, int8(codec), src, most)
 	a.tryCharge(-most)
-	memory, isCut := memoryOf(records), errors.Is(err, compress.ErrTooLarge)
+	memory, isCut := decompressedBatchMemory(records), errors.Is(err, compress.ErrTooLarge)
 	switch a.decompressed.Add(memory); {
 	case memory > batchMemory || isCut && most == batchMemory:
 		return nil, errLargeBatch
@@ -54,8 +54,8 @@ func (a *memoryAccount) Decompress(src []byte, codec kgo.CompressionCodecType) (
 	return records, nil
 }
 
-// memoryOf returns how many bytes the decompressed records of a batch take in the Kafka client.
-func memoryOf(records []byte) int64 {
+// decompressedBatchMemory returns how many bytes the decompressed records of a batch take in the Kafka client.
+func decompressedBatchMemory(records []byte) int64 {
 	memory := int64(len(records))
 	for all := (kbin.Reader{Src: records}); ; {
 		r := kbin.Reader{Src: all.VarintBytes()}

@@ -12,32 +12,32 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// format is how keys and values are written in JSON.
-type format string
+// embeddedFormat is how keys and values are written in JSON.
+type embeddedFormat string
 
 const (
-	formatBinary     format = "binary" // base 64
-	formatJSON       format = "json"
-	formatAvro       format = "avro"
-	formatJSONSchema format = "jsonschema"
-	formatProtobuf   format = "protobuf"
+	formatBinary     embeddedFormat = "binary" // base 64
+	formatJSON       embeddedFormat = "json"
+	formatAvro       embeddedFormat = "avro"
+	formatJSONSchema embeddedFormat = "jsonschema"
+	formatProtobuf   embeddedFormat = "protobuf"
 )
 
 const formatNames = "binary, json, avro, jsonschema or protobuf"
 
-func (f format) hasSchemas() bool { _, ok := schemaTypes[f]; return ok }
+func (f embeddedFormat) hasSchemas() bool { _, ok := schemaTypes[f]; return ok }
 
-func (f format) isKnown() bool { return f == formatBinary || f == formatJSON || f.hasSchemas() }
+func (f embeddedFormat) isKnown() bool { return f == formatBinary || f == formatJSON || f.hasSchemas() }
 
-// formatOf reads the format of a content type such as application/vnd.kafka.json.v2+json.
-func formatOf(contentType string) (format, error) {
+// formatFromContentType reads the format of a content type such as application/vnd.kafka.json.v2+json.
+func formatFromContentType(contentType string) (embeddedFormat, error) {
 	name, _, err := mime.ParseMediaType(contentType)
 	rest, isKafkas := strings.CutPrefix(name, "application/vnd.kafka.")
 	kind, _, _ := strings.Cut(rest, ".")
 	switch {
 	case err != nil:
-	case isKafkas && format(kind).isKnown():
-		return format(kind), nil
+	case isKafkas && embeddedFormat(kind).isKnown():
+		return embeddedFormat(kind), nil
 	case isKafkas && (kind == "v2+json" || kind == "v2"), name == "application/json", name == "application/octet-stream":
 		return formatBinary, nil
 	}
@@ -48,7 +48,7 @@ func isNull(text json.RawMessage) bool { return len(text) == 0 || string(text) =
 
 // decode returns the bytes of a key or value, in a format without schemas. text is valid JSON, which decode may change.
 // JSON null yields nil.
-func (f format) decode(text json.RawMessage) ([]byte, error) {
+func (f embeddedFormat) decode(text json.RawMessage) ([]byte, error) {
 	has := func(c byte) bool { return bytes.IndexByte(text, c) >= 0 }
 	switch {
 	case isNull(text):
@@ -74,7 +74,7 @@ func (f format) decode(text json.RawMessage) ([]byte, error) {
 }
 
 // encode returns a key or a value in JSON. s is needed only for a format with schemas.
-func (f format) encode(b []byte, s *schemaAccess) (json.RawMessage, error) {
+func (f embeddedFormat) encode(b []byte, s *schemaAccess) (json.RawMessage, error) {
 	switch {
 	case b == nil:
 		return json.RawMessage("null"), nil

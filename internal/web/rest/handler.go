@@ -55,8 +55,8 @@ type Handler struct {
 	clients      clientCache
 	consumers    consumerTable
 	converting   *limit.FairSemaphore // limits concurrent conversions with schemas; see maxConverting
-	convertingOf slots                // by caller; see maxConvertingOf
-	dialing      slots                // by address of a broker; see maxDialing
+	convertingOf keyedSemaphore       // by caller; see maxConvertingOf
+	dialing      keyedSemaphore       // by address of a broker; see maxDialing
 }
 
 // apiRequest is one request.
@@ -77,7 +77,7 @@ func NewHandler(opts Options) *Handler {
 		"GET /brokers": (*apiRequest).brokers,
 		"GET /topics":  (*apiRequest).topics,
 
-		"GET /topics/{topic}":                                (*apiRequest).topic,
+		"GET /topics/{topic}":                                (*apiRequest).topicWithConfigs,
 		"POST /topics/{topic}":                               (*apiRequest).produce,
 		"GET /topics/{topic}/partitions":                     (*apiRequest).partitions,
 		"GET /topics/{topic}/partitions/{partition}":         (*apiRequest).partition,
@@ -90,13 +90,13 @@ func NewHandler(opts Options) *Handler {
 		"POST /consumers/{group}/instances/{instance}/subscription":        (*apiRequest).subscribe,
 		"DELETE /consumers/{group}/instances/{instance}/subscription":      (*apiRequest).unsubscribe,
 		"GET /consumers/{group}/instances/{instance}/assignments":          (*apiRequest).assignments,
-		"POST /consumers/{group}/instances/{instance}/assignments":         (*apiRequest).assign,
+		"POST /consumers/{group}/instances/{instance}/assignments":         (*apiRequest).assignPartitions,
 		"POST /consumers/{group}/instances/{instance}/positions":           (*apiRequest).seek,
 		"POST /consumers/{group}/instances/{instance}/positions/beginning": (*apiRequest).seekToBeginning,
 		"POST /consumers/{group}/instances/{instance}/positions/end":       (*apiRequest).seekToEnd,
-		"GET /consumers/{group}/instances/{instance}/records":              (*apiRequest).records,
+		"GET /consumers/{group}/instances/{instance}/records":              (*apiRequest).pollRecords,
 		"GET /consumers/{group}/instances/{instance}/offsets":              (*apiRequest).committedOffsets,
-		"POST /consumers/{group}/instances/{instance}/offsets":             (*apiRequest).commit,
+		"POST /consumers/{group}/instances/{instance}/offsets":             (*apiRequest).commitOffsets,
 
 		"GET /v3/clusters":                                     (*apiRequest).clustersV3,
 		"GET /v3/clusters/{cluster}":                           (*apiRequest).clusterV3,
@@ -248,8 +248,8 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 // createdResponse is an answer with status 201.
 type createdResponse struct{ body any }
 
-// decode reads the body as JSON.
-func (c *apiRequest) decode(into any) error {
+// decodeJSONBody reads the body as JSON.
+func (c *apiRequest) decodeJSONBody(into any) error {
 	d := json.NewDecoder(http.MaxBytesReader(c.w, c.Body, maxListBytes))
 	d.UseNumber()
 	if err := d.Decode(into); !errors.Is(err, io.EOF) {

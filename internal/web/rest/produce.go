@@ -29,7 +29,7 @@ type produceResult struct {
 
 // produce writes records to a topic, or to one partition of it. If some of them fail, the others are written all the same.
 func (c *apiRequest) produce() (any, error) {
-	format, err := formatOf(c.Header.Get("Content-Type"))
+	format, err := formatFromContentType(c.Header.Get("Content-Type"))
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (c *apiRequest) produce() (any, error) {
 	if len(req.records) == 0 {
 		return nil, errorf(codeUnprocessable, "There are no records")
 	}
-	keys, values, err := c.partsOf(&req, format)
+	keys, values, err := c.keyAndValueConverters(&req, format)
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +56,8 @@ func (c *apiRequest) produce() (any, error) {
 	for i, r := range req.records {
 		out := &records[i]
 		out.Topic, out.Partition = c.PathValue("topic"), all
-		if out.Key, err = keys.bytesOf(r.key); err == nil {
-			out.Value, err = values.bytesOf(r.value)
+		if out.Key, err = keys.toBytes(r.key); err == nil {
+			out.Value, err = values.toBytes(r.value)
 		}
 		if err != nil {
 			e := clientError(err)
@@ -73,7 +73,7 @@ func (c *apiRequest) produce() (any, error) {
 			out.Timestamp = time.UnixMilli(*r.timestamp)
 		}
 	}
-	client, done, err := c.client()
+	client, done, err := c.acquireKafkaClient()
 	if err != nil {
 		return nil, err
 	}
@@ -137,23 +137,23 @@ func (c *apiRequest) awaitTopic() bool {
 	return true
 }
 
-// partConverter converts either the keys or the values of a v2 request from JSON to bytes.
-type partConverter struct {
-	format  format
+// keyOrValueConverter converts either the keys or the values of a v2 request from JSON to bytes.
+type keyOrValueConverter struct {
+	format  embeddedFormat
 	schemas *schemaAccess // nil for a format without schemas
 	codec   *serde.Codec  // nil if the request names no schema
 	missing error         // the error for a non-null key or value if the request names no schema
 }
 
-// partsOf returns the converters for the keys and the values of a request. If the request contains the text of a schema,
-// partsOf registers that schema.
-func (c *apiRequest) partsOf(req *produceRequest, f format) (keys, values partConverter, err error) {
+// keyAndValueConverters returns the converters for the keys and the values of a request. If the request contains the text of a schema,
+// keyAndValueConverters registers that schema.
+func (c *apiRequest) keyAndValueConverters(req *produceRequest, f embeddedFormat) (keys, values keyOrValueConverter, err error) {
 	if !f.hasSchemas() {
-		return partConverter{format: f}, partConverter{format: f}, nil
+		return keyOrValueConverter{format: f}, keyOrValueConverter{format: f}, nil
 	}
-	s, err := c.schemas()
-	of := func(name string, choice schemaChoice, code int) partConverter {
-		p := partConverter{format: f, schemas: s, missing: errorf(code, "The request has neither %[1]s_schema nor %[1]s_schema_id", name)}
+	s, err := c.newSchemaAccess()
+	of := func(name string, choice schemaChoice, code int) keyOrValueConverter {
+		p := keyOrValueConverter{format: f, schemas: s, missing: errorf(code, "The request has neither %[1]s_schema nor %[1]s_schema_id", name)}
 		if err == nil && choice != (schemaChoice{}) {
 			choice.Subject, choice.format = c.PathValue("topic")+"-"+name, f
 			p.codec, err = s.codec(choice)
@@ -165,7 +165,7 @@ func (c *apiRequest) partsOf(req *produceRequest, f format) (keys, values partCo
 	return keys, values, err
 }
 
-func (p *partConverter) bytesOf(text json.RawMessage) ([]byte, error) {
+func (p *keyOrValueConverter) toBytes(text json.RawMessage) ([]byte, error) {
 	switch {
 	case isNull(text):
 		return nil, nil
@@ -181,7 +181,7 @@ func (p *partConverter) bytesOf(text json.RawMessage) ([]byte, error) {
 	return b, nil
 }
 
-func (p *partConverter) schemaID() *int {
+func (p *keyOrValueConverter) schemaID() *int {
 	if p.codec == nil {
 		return nil
 	}
@@ -198,11 +198,11 @@ func parsePartition(text string) (int32, error) {
 
 // recordV3 is one record of a v3 produce request. The body of such a request is a stream of these JSON objects.
 type recordV3 struct {
-	Partition *int32     `json:"partition_id"`
-	Headers   headersV3  `json:"headers"`
-	Key       *dataV3    `json:"key"`
-	Value     *dataV3    `json:"value"`
-	Timestamp *time.Time `json:"timestamp"`
+	Partition *int32        `json:"partition_id"`
+	Headers   headersV3     `json:"headers"`
+	Key       *keyOrValueV3 `json:"key"`
+	Value     *keyOrValueV3 `json:"value"`
+	Timestamp *time.Time    `json:"timestamp"`
 }
 
 // maxHeaders bounds the headers of a record. An empty header is three bytes in the request, but about eighty in memory.
@@ -226,8 +226,8 @@ type headerV3 struct {
 	Value []byte `json:"value"` // in base 64
 }
 
-// dataV3 is a key or a value.
-type dataV3 struct {
+// keyOrValueV3 is a key or a value.
+type keyOrValueV3 struct {
 	Type     string          `json:"type"`
 	Data     json.RawMessage `json:"data"`
 	Strategy string          `json:"subject_name_strategy"`
@@ -236,16 +236,16 @@ type dataV3 struct {
 
 // decode returns the bytes of a key or a value, and its description for the response. The argument subject is the topic's
 // default subject.
-func (d *dataV3) decode(s *schemaAccess, subject string) (b []byte, _ *sizeV3, err error) {
+func (d *keyOrValueV3) decode(s *schemaAccess, subject string) (b []byte, _ *keyOrValueInfoV3, err error) {
 	if d == nil {
 		return nil, nil, nil
 	}
-	f := format(strings.ToLower(d.Type))
+	f := embeddedFormat(strings.ToLower(d.Type))
 	namesSchema := d.schemaChoice != (schemaChoice{}) || d.Strategy != ""
 	switch {
 	case isNull(d.Data):
 	case f == "" || f.hasSchemas():
-		return d.withSchema(s, subject, namesSchema)
+		return d.decodeWithSchema(s, subject, namesSchema)
 	case namesSchema:
 		err = errors.New("only the types AVRO, JSONSCHEMA and PROTOBUF have schemas")
 	case f.isKnown():
@@ -262,27 +262,27 @@ func (d *dataV3) decode(s *schemaAccess, subject string) (b []byte, _ *sizeV3, e
 	if err != nil {
 		return nil, nil, errorf(http.StatusBadRequest, "%v", err)
 	}
-	return b, &sizeV3{Type: d.Type, Size: len(b)}, nil
+	return b, &keyOrValueInfoV3{Type: d.Type, Size: len(b)}, nil
 }
 
-// withSchema implements decode for data that may have a schema. If the record names neither a type nor a schema, the
+// decodeWithSchema implements decode for data that may have a schema. If the record names neither a type nor a schema, the
 // subject's latest schema is used, or plain JSON if the subject does not exist.
-func (d *dataV3) withSchema(s *schemaAccess, subject string, namesSchema bool) ([]byte, *sizeV3, error) {
+func (d *keyOrValueV3) decodeWithSchema(s *schemaAccess, subject string, namesSchema bool) ([]byte, *keyOrValueInfoV3, error) {
 	if d.Strategy != "" && d.Strategy != "TOPIC_NAME" {
 		return nil, nil, errorf(http.StatusBadRequest, "subject_name_strategy must be TOPIC_NAME; name other subjects with the field subject")
 	}
 	choice := d.schemaChoice
-	choice.Subject, choice.format = cmp.Or(choice.Subject, subject), format(strings.ToLower(d.Type))
+	choice.Subject, choice.format = cmp.Or(choice.Subject, subject), embeddedFormat(strings.ToLower(d.Type))
 	codec, err := s.codec(choice)
 	if err != nil && clientError(err).Code == codeSchemaNotFound && d.Type == "" && !namesSchema {
 		b, err := formatJSON.decode(d.Data)
-		return b, &sizeV3{Type: "JSON", Size: len(b)}, err
+		return b, &keyOrValueInfoV3{Type: "JSON", Size: len(b)}, err
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 	b, err := s.encode(codec, d.Data)
-	size := &sizeV3{Size: len(b), SchemaID: codec.ID}
+	size := &keyOrValueInfoV3{Size: len(b), SchemaID: codec.ID}
 	for f, kind := range schemaTypes {
 		if kind == codec.Type {
 			size.Type = strings.ToUpper(string(f))
@@ -291,21 +291,21 @@ func (d *dataV3) withSchema(s *schemaAccess, subject string, namesSchema bool) (
 	return b, size, err
 }
 
-type sizeV3 struct {
+type keyOrValueInfoV3 struct {
 	Type     string `json:"type"`
 	Size     int    `json:"size"`
 	SchemaID int    `json:"schema_id,omitempty"`
 }
 
-type writtenV3 struct {
-	Code      int       `json:"error_code"`
-	Cluster   string    `json:"cluster_id"`
-	Topic     string    `json:"topic_name"`
-	Partition int32     `json:"partition_id"`
-	Offset    int64     `json:"offset"`
-	Timestamp time.Time `json:"timestamp"`
-	Key       *sizeV3   `json:"key,omitempty"`
-	Value     *sizeV3   `json:"value,omitempty"`
+type produceResultV3 struct {
+	Code      int               `json:"error_code"`
+	Cluster   string            `json:"cluster_id"`
+	Topic     string            `json:"topic_name"`
+	Partition int32             `json:"partition_id"`
+	Offset    int64             `json:"offset"`
+	Timestamp time.Time         `json:"timestamp"`
+	Key       *keyOrValueInfoV3 `json:"key,omitempty"`
+	Value     *keyOrValueInfoV3 `json:"value,omitempty"`
 }
 
 // maxPendingV3 is how many records of a stream may be on their way to the brokers.
@@ -313,11 +313,11 @@ const maxPendingV3 = 1000
 
 // produceV3 writes the records of a stream of JSON objects, and answers with a stream of results in the same order. Each record fails on its own.
 func (c *apiRequest) produceV3() (any, error) {
-	cluster, err := c.checkCluster()
+	cluster, err := c.checkPathClusterID()
 	if err != nil {
 		return nil, err
 	}
-	client, done, err := c.client()
+	client, done, err := c.acquireKafkaClient()
 	if err != nil {
 		return nil, err
 	}
@@ -326,7 +326,7 @@ func (c *apiRequest) produceV3() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	schemas, err := c.schemas()
+	schemas, err := c.newSchemaAccess()
 	if err != nil {
 		return nil, err
 	}
@@ -358,8 +358,8 @@ func (c *apiRequest) produceV3() (any, error) {
 			result <- errorf(http.StatusBadRequest, "Record %d: %v", n, err)
 			break
 		}
-		out := writtenV3{Code: http.StatusOK, Cluster: cluster, Topic: topic.Topic}
-		r, err := in.record(schemas, len(topic.Partitions), &out)
+		out := produceResultV3{Code: http.StatusOK, Cluster: cluster, Topic: topic.Topic}
+		r, err := in.toKafkaRecord(schemas, len(topic.Partitions), &out)
 		if err != nil {
 			result <- clientError(err)
 			continue
@@ -378,8 +378,8 @@ func (c *apiRequest) produceV3() (any, error) {
 	return answered, nil
 }
 
-// record builds the Kafka record for out.Topic, and stores the descriptions of its key and value in out.
-func (in *recordV3) record(s *schemaAccess, partitions int, out *writtenV3) (*kgo.Record, error) {
+// toKafkaRecord builds the Kafka record for out.Topic, and stores the descriptions of its key and value in out.
+func (in *recordV3) toKafkaRecord(s *schemaAccess, partitions int, out *produceResultV3) (*kgo.Record, error) {
 	r := &kgo.Record{Topic: out.Topic, Partition: -1}
 	var err error
 	if r.Key, out.Key, err = in.Key.decode(s, r.Topic+"-key"); err == nil {

@@ -18,12 +18,12 @@ const maxRecords = 50_000
 
 // produceRequest is a request of v2.
 type produceRequest struct {
-	records                []recordToWrite
+	records                []produceRecordV2
 	keySchema, valueSchema schemaChoice
 }
 
-// recordToWrite is a record of such a request. Key and value are valid JSON, or nil.
-type recordToWrite struct {
+// produceRecordV2 is a record of such a request. Key and value are valid JSON, or nil.
+type produceRecordV2 struct {
 	key, value json.RawMessage
 	partition  *int32
 	timestamp  *int64
@@ -103,8 +103,8 @@ func (r requestReader) readObject(member func(name string) error) error {
 	return r.expect('}')
 }
 
-// value returns the next JSON value as a subslice of r.body, without copying it.
-func (r requestReader) value() (json.RawMessage, error) {
+// readRawValue returns the next JSON value as a subslice of r.body, without copying it.
+func (r requestReader) readRawValue() (json.RawMessage, error) {
 	v, err := r.ReadValue()
 	if err != nil {
 		return nil, err
@@ -114,14 +114,14 @@ func (r requestReader) value() (json.RawMessage, error) {
 }
 
 func (r requestReader) decodeInto(target any) error {
-	v, err := r.value()
+	v, err := r.readRawValue()
 	if err != nil {
 		return err
 	}
 	return json.Unmarshal(v, target)
 }
 
-func (r requestReader) readRecords(list *[]recordToWrite) error {
+func (r requestReader) readRecords(list *[]produceRecordV2) error {
 	if r.PeekKind() == 'n' {
 		return r.SkipValue()
 	}
@@ -132,14 +132,14 @@ func (r requestReader) readRecords(list *[]recordToWrite) error {
 		if len(*list) == maxRecords {
 			return errorf(http.StatusRequestEntityTooLarge, "The request has more than %d records", maxRecords)
 		}
-		*list = append(*list, recordToWrite{})
+		*list = append(*list, produceRecordV2{})
 		record := &(*list)[len(*list)-1]
 		err := r.readObject(func(name string) (err error) {
 			switch name {
 			case "key":
-				record.key, err = r.value()
+				record.key, err = r.readRawValue()
 			case "value":
-				record.value, err = r.value()
+				record.value, err = r.readRawValue()
 			case "partition":
 				err = r.decodeInto(&record.partition)
 			case "timestamp":

@@ -28,7 +28,7 @@ const (
 )
 
 // schemaTypes has the formats with schemas.
-var schemaTypes = map[format]sr.SchemaType{formatAvro: sr.TypeAvro, formatJSONSchema: sr.TypeJSON, formatProtobuf: sr.TypeProtobuf}
+var schemaTypes = map[embeddedFormat]sr.SchemaType{formatAvro: sr.TypeAvro, formatJSONSchema: sr.TypeJSON, formatProtobuf: sr.TypeProtobuf}
 
 // schemaChoice is how a request names the schema of keys or of values: by its text, which is then registered, by its id, or
 // as a version of the subject.
@@ -38,7 +38,7 @@ type schemaChoice struct {
 	ID      int    `json:"schema_id"`
 	Version int    `json:"schema_version"` // 0 is the latest
 
-	format format // "" for any
+	format embeddedFormat // "" for any
 }
 
 // schemaAccess gives one request access to the schema registry, with the rights of its caller, and caches the results.
@@ -56,7 +56,7 @@ type chosenSchema struct {
 	err   error
 }
 
-func (c *apiRequest) schemas() (*schemaAccess, error) {
+func (c *apiRequest) newSchemaAccess() (*schemaAccess, error) {
 	registry, err := c.h.opts.Registry(c.who)
 	if err != nil {
 		return nil, err
@@ -71,14 +71,14 @@ func (s *schemaAccess) codec(choice schemaChoice) (*serde.Codec, error) {
 		if len(s.chosen) == maxChoices {
 			clear(s.chosen)
 		}
-		found.codec, found.err = s.choose(choice)
+		found.codec, found.err = s.resolveCodec(choice)
 		found.err = s.clientError(found.err)
 		s.chosen[choice] = found
 	}
 	return found.codec, found.err
 }
 
-func (s *schemaAccess) choose(choice schemaChoice) (codec *serde.Codec, err error) {
+func (s *schemaAccess) resolveCodec(choice schemaChoice) (codec *serde.Codec, err error) {
 	ctx, id := s.c.Context(), choice.ID
 	kind, hasType := schemaTypes[choice.format]
 	switch {
@@ -124,16 +124,16 @@ func (s *schemaAccess) clientError(err error) error {
 	return errorf(codeInvalidSchema, "%s", refusal.Message)
 }
 
-// convert waits for a conversion slot (see maxConverting) and then calls f. The time of f counts for the caller's
+// withConversionSlot waits for a conversion slot (see maxConverting) and then calls f. The time of f counts for the caller's
 // request_percentage quota. A caller that is over it waits first, without a slot.
-func (s *schemaAccess) convert(f func() ([]byte, error)) ([]byte, error) {
+func (s *schemaAccess) withConversionSlot(f func() ([]byte, error)) ([]byte, error) {
 	if s.throttle > 0 {
 		select {
 		case <-time.After(s.throttle):
 		case <-s.c.Context().Done():
 		}
 	}
-	release, err := s.c.h.convertingOf.take(s.c.Context(), s.c.who.Client())
+	release, err := s.c.h.convertingOf.acquire(s.c.Context(), s.c.who.Client())
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ func (s *schemaAccess) encode(codec *serde.Codec, text json.RawMessage) ([]byte,
 	if s.converted > maxConvertedBytes {
 		return nil, errorf(http.StatusRequestEntityTooLarge, "The records of the request have more than %d bytes when encoded with their schemas", maxConvertedBytes)
 	}
-	data, err := s.convert(func() ([]byte, error) { return codec.Encode(text, "") })
+	data, err := s.withConversionSlot(func() ([]byte, error) { return codec.Encode(text, "") })
 	s.converted += len(data)
 	return data, err
 }
@@ -176,5 +176,5 @@ func (s *schemaAccess) decode(data []byte) (json.RawMessage, error) {
 	if err != nil {
 		return nil, s.clientError(err)
 	}
-	return s.convert(func() ([]byte, error) { return codec.Decode(data, serde.MaxBytes) })
+	return s.withConversionSlot(func() ([]byte, error) { return codec.Decode(data, serde.MaxBytes) })
 }

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// slots is a semaphore for each key. Any number of goroutines may use it.
-type slots struct {
+// keyedSemaphore is a semaphore for each key. Any number of goroutines may use it.
+type keyedSemaphore struct {
 	size int // slots of each key; constant
 
 	mu sync.Mutex         // a leaf
@@ -15,11 +15,11 @@ type slots struct {
 
 type semaphore struct {
 	taken chan struct{}
-	users int // goroutines that hold a slot or wait for one; guarded by slots.mu
+	users int // goroutines that hold a slot or wait for one; guarded by keyedSemaphore.mu
 }
 
-// take waits for a slot of a comparable key, and returns the function that releases it. It fails if ctx ends first.
-func (s *slots) take(ctx context.Context, key any) (release func(), err error) {
+// acquire waits for a slot of a comparable key, and returns the function that releases it. It fails if ctx ends first.
+func (s *keyedSemaphore) acquire(ctx context.Context, key any) (release func(), err error) {
 	own := s.addUsers(key, 1)
 	select {
 	case own.taken <- struct{}{}:
@@ -33,7 +33,7 @@ func (s *slots) take(ctx context.Context, key any) (release func(), err error) {
 	}
 }
 
-func (s *slots) addUsers(key any, n int) *semaphore {
+func (s *keyedSemaphore) addUsers(key any, n int) *semaphore {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.of == nil {

@@ -14,7 +14,7 @@ import (
 // withAdminClient calls f with an admin client that has the caller's rights. The context bypasses the client's metadata cache, which
 // may predate the creation of a topic, and which would add an earlier refusal of one topic to the list of all.
 func withAdminClient[T any](c *apiRequest, f func(context.Context, *kadm.Client) (T, error)) (answer T, err error) {
-	client, done, err := c.client()
+	client, done, err := c.acquireKafkaClient()
 	if err != nil {
 		return answer, err
 	}
@@ -62,7 +62,7 @@ type partitionV2 struct {
 	Replicas  []replicaV2 `json:"replicas"`
 }
 
-func partitionsOf(t kadm.TopicDetail) []partitionV2 {
+func toPartitionsV2(t kadm.TopicDetail) []partitionV2 {
 	list := []partitionV2{}
 	for _, p := range t.Partitions.Sorted() {
 		out := partitionV2{Partition: p.Partition, Leader: p.Leader, Replicas: []replicaV2{}}
@@ -76,7 +76,7 @@ func partitionsOf(t kadm.TopicDetail) []partitionV2 {
 
 func (c *apiRequest) describeTopic() (kadm.TopicDetail, error) {
 	return withAdminClient(c, func(_ context.Context, a *kadm.Client) (kadm.TopicDetail, error) {
-		client, done, err := c.client()
+		client, done, err := c.acquireKafkaClient()
 		if err != nil {
 			return kadm.TopicDetail{}, err
 		}
@@ -85,8 +85,8 @@ func (c *apiRequest) describeTopic() (kadm.TopicDetail, error) {
 	})
 }
 
-// topic returns a topic with its settings. A caller that may not see the settings gets the topic without them.
-func (c *apiRequest) topic() (any, error) {
+// topicWithConfigs returns a topic with its settings. A caller that may not see the settings gets the topic without them.
+func (c *apiRequest) topicWithConfigs() (any, error) {
 	t, err := c.describeTopic()
 	if err != nil {
 		return nil, err
@@ -111,12 +111,12 @@ func (c *apiRequest) topic() (any, error) {
 		Name       string            `json:"name"`
 		Configs    map[string]string `json:"configs"`
 		Partitions []partitionV2     `json:"partitions"`
-	}{t.Topic, settings, partitionsOf(t)}, err
+	}{t.Topic, settings, toPartitionsV2(t)}, err
 }
 
 func (c *apiRequest) partitions() (any, error) {
 	t, err := c.describeTopic()
-	return partitionsOf(t), err
+	return toPartitionsV2(t), err
 }
 
 func (c *apiRequest) partition() (any, error) {
@@ -128,7 +128,7 @@ func (c *apiRequest) partition() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range partitionsOf(t) {
+	for _, p := range toPartitionsV2(t) {
 		if p.Partition == n {
 			return p, nil
 		}
@@ -183,7 +183,7 @@ type relatedLink struct {
 	Related string `json:"related"`
 }
 
-func (c *apiRequest) url(path string) string {
+func (c *apiRequest) absoluteURL(path string) string {
 	scheme := "http://"
 	if c.TLS != nil {
 		scheme = "https://"
@@ -200,23 +200,23 @@ type clusterV3 struct {
 	Topics     relatedLink `json:"topics"`
 }
 
-func (c *apiRequest) thisCluster() clusterV3 {
+func (c *apiRequest) clusterResource() clusterV3 {
 	id := c.who.Context.Image().ClusterID()
-	self := c.url("/v3/clusters/" + id)
+	self := c.absoluteURL("/v3/clusters/" + id)
 	return clusterV3{"KafkaCluster", metadataV3{Self: self, Name: "crn:///kafka=" + id}, id, relatedLink{self + "/brokers/"}, relatedLink{self + "/brokers"}, relatedLink{self + "/topics"}}
 }
 
 func (c *apiRequest) clustersV3() (any, error) {
-	return listV3{"KafkaClusterList", metadataV3{Self: c.url("/v3/clusters")}, []clusterV3{c.thisCluster()}}, nil
+	return listV3{"KafkaClusterList", metadataV3{Self: c.absoluteURL("/v3/clusters")}, []clusterV3{c.clusterResource()}}, nil
 }
 
 func (c *apiRequest) clusterV3() (any, error) {
-	_, err := c.checkCluster()
-	return c.thisCluster(), err
+	_, err := c.checkPathClusterID()
+	return c.clusterResource(), err
 }
 
-// checkCluster returns the id of the cluster, which the path has to name.
-func (c *apiRequest) checkCluster() (string, error) {
+// checkPathClusterID returns the id of the cluster, which the path has to name.
+func (c *apiRequest) checkPathClusterID() (string, error) {
 	id := c.who.Context.Image().ClusterID()
 	if c.PathValue("cluster") != id {
 		return "", errorf(http.StatusNotFound, "Cluster %.100s cannot be found.", c.PathValue("cluster"))
@@ -236,13 +236,13 @@ type topicV3 struct {
 }
 
 func (c *apiRequest) topicResource(cluster string, t kadm.TopicDetail) topicV3 {
-	self := c.url("/v3/clusters/" + cluster + "/topics/" + t.Topic)
+	self := c.absoluteURL("/v3/clusters/" + cluster + "/topics/" + t.Topic)
 	return topicV3{"KafkaTopic", metadataV3{Self: self, Name: "crn:///kafka=" + cluster + "/topic=" + t.Topic}, cluster, t.Topic, t.IsInternal,
 		t.Partitions.NumReplicas(), len(t.Partitions), relatedLink{self + "/partitions"}}
 }
 
 func (c *apiRequest) topicsV3() (any, error) {
-	cluster, err := c.checkCluster()
+	cluster, err := c.checkPathClusterID()
 	if err != nil {
 		return nil, err
 	}
@@ -252,12 +252,12 @@ func (c *apiRequest) topicsV3() (any, error) {
 		for _, t := range all.Sorted() {
 			data = append(data, c.topicResource(cluster, t))
 		}
-		return listV3{"KafkaTopicList", metadataV3{Self: c.url("/v3/clusters/" + cluster + "/topics")}, data}, err
+		return listV3{"KafkaTopicList", metadataV3{Self: c.absoluteURL("/v3/clusters/" + cluster + "/topics")}, data}, err
 	})
 }
 
 func (c *apiRequest) topicV3() (any, error) {
-	cluster, err := c.checkCluster()
+	cluster, err := c.checkPathClusterID()
 	if err != nil {
 		return nil, err
 	}
@@ -266,7 +266,7 @@ func (c *apiRequest) topicV3() (any, error) {
 }
 
 func (c *apiRequest) partitionsV3() (any, error) {
-	cluster, err := c.checkCluster()
+	cluster, err := c.checkPathClusterID()
 	if err != nil {
 		return nil, err
 	}
@@ -282,7 +282,7 @@ func (c *apiRequest) partitionsV3() (any, error) {
 		ID       int32      `json:"partition_id"`
 		Leader   int32      `json:"leader_id"`
 	}
-	self := c.url("/v3/clusters/" + cluster + "/topics/" + t.Topic + "/partitions")
+	self := c.absoluteURL("/v3/clusters/" + cluster + "/topics/" + t.Topic + "/partitions")
 	data := []partition{}
 	for _, p := range t.Partitions.Sorted() {
 		data = append(data, partition{"KafkaPartition", metadataV3{Self: self}, cluster, t.Topic, p.Partition, p.Leader})
@@ -291,7 +291,7 @@ func (c *apiRequest) partitionsV3() (any, error) {
 }
 
 func (c *apiRequest) createTopicV3() (any, error) {
-	cluster, err := c.checkCluster()
+	cluster, err := c.checkPathClusterID()
 	if err != nil {
 		return nil, err
 	}
@@ -305,7 +305,7 @@ func (c *apiRequest) createTopicV3() (any, error) {
 		} `json:"configs"`
 		ValidateOnly bool `json:"validate_only"`
 	}{Partitions: -1, Replication: -1}
-	if err := c.decode(&req); err != nil {
+	if err := c.decodeJSONBody(&req); err != nil {
 		return nil, err
 	}
 	return withAdminClient(c, func(ctx context.Context, a *kadm.Client) (any, error) {
@@ -335,7 +335,7 @@ func (c *apiRequest) createTopicV3() (any, error) {
 }
 
 func (c *apiRequest) deleteTopicV3() (any, error) {
-	if _, err := c.checkCluster(); err != nil {
+	if _, err := c.checkPathClusterID(); err != nil {
 		return nil, err
 	}
 	return withAdminClient(c, func(ctx context.Context, a *kadm.Client) (any, error) {

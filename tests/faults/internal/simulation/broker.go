@@ -190,7 +190,7 @@ func (b *broker) newHeartbeat() metadata.BrokerHeartbeat {
 	return h
 }
 
-// heartbeat is Broker.unfence and Broker.keepAlive.
+// heartbeat is lifecycle.Node.Unfence and KeepAlive.
 func (b *broker) heartbeat() {
 	h := b.newHeartbeat()
 	command(b, time.Second, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
@@ -256,7 +256,7 @@ func (b *broker) whenLearned(version int, run func()) {
 	b.waiting = append(b.waiting, versionWaiter{version, run})
 }
 
-// apply is Broker.commandReplicas.
+// apply is Broker.applyDeltaToLocalReplicas.
 func (b *broker) apply(d *metadata.Delta) {
 	commands := replication.CommandsFor(d.ReplicaCommands(b.id), b.id)
 	slices.SortStableFunc(commands, func(x, y replication.Command) int { return compareIDs(x.TopicID, y.TopicID) })

@@ -44,8 +44,8 @@ var plantedBugs = []plantedBug{
 	{"remembers producers' batches that were cut off", "log/truncate.go", "if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {",
 		"if BUG {\n			t.producers.SetEndOffset(t.offset)\n		} else if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {"},
 	{"keeps the leader epochs of what was cut off", "log/truncate.go", "	l.epochs.Load().TruncateFromEnd(t.offset)\n", "	if !BUG {\n		l.epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
-	{"forgets leader epochs when it is killed", "log/load_segments.go", "		r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n",
-		"		if !BUG {\n			r.epochs.replace(r.note.epochs, r.note.logEndOffset)\n		}\n"},
+	{"forgets leader epochs when it is killed", "log/load_segments.go", "		r.epochs.replaceRange(r.note.epochs, r.note.logEndOffset)\n",
+		"		if !BUG {\n			r.epochs.replaceRange(r.note.epochs, r.note.logEndOffset)\n		}\n"},
 	{"cuts too little where logs part", "log/log.go", "		return min(own, endOffset, end)\n", "		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
 	{"trusts the page cache after a power cut", "log/progress.go", "	b, err := readFile(p.fs, p.path, progressMaxSize)\n",
 		"	b, err := readFile(p.fs, p.path, progressMaxSize)\n	if i := bytes.IndexByte(b, '\\n'); BUG && i > 0 && bytes.HasPrefix(b, []byte(progressMagic)) {\n		b = append(p.header(), b[i+1:]...)\n	}\n"},
@@ -60,8 +60,8 @@ var plantedBugs = []plantedBug{
 	{"fences no broker", "metadata/controller/brokers.go", "now.Sub(s.lastHeard) >= c.opts.SessionTimeout {", "!BUG && now.Sub(s.lastHeard) >= c.opts.SessionTimeout {"},
 
 	// Several data directories.
-	{"keeps leaders on a broken disk", "metadata/controller/brokers.go", "		records = c.offlineDirectories(m, b, h.OfflineDirs)\n",
-		"		if !BUG {\n			records = c.offlineDirectories(m, b, h.OfflineDirs)\n		}\n"},
+	{"keeps leaders on a broken disk", "metadata/controller/brokers.go", "		records = c.removeFailedDirectories(m, b, h.OfflineDirs)\n",
+		"		if !BUG {\n			records = c.removeFailedDirectories(m, b, h.OfflineDirs)\n		}\n"},
 	{"knows one disk after a start", "log/manager.go", "func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {\n",
 		"func OpenManager(ctx context.Context, opts ManagerOptions) (*Manager, error) {\n	if BUG && opts.BootID != \"0\" {\n		opts.Dirs = opts.Dirs[:1]\n	}\n"},
 
@@ -69,12 +69,12 @@ var plantedBugs = []plantedBug{
 	{"leaves a failed log in sync", "metadata/controller/brokers.go", "		records = c.LeaveISRs(m, b.ID, h.FailedReplicas)\n",
 		"		if !BUG {\n			records = c.LeaveISRs(m, b.ID, h.FailedReplicas)\n		}\n"},
 	{"acknowledges what a failed log has not written", "log/append.go", "	if _, err := o.file.f.WriteAt(batches, pos); err != nil {\n",
-		"	if _, err := o.file.f.WriteAt(batches, pos); err != nil && !(BUG && isOfOneFile(err)) {\n"},
+		"	if _, err := o.file.f.WriteAt(batches, pos); err != nil && !(BUG && isSingleFileError(err)) {\n"},
 
 	// A lack of descriptors.
-	{"takes a lack of descriptors for a failed log", "log/errors.go", "	return isOneOf(err, syscall.EMFILE,", "	return !BUG && isOneOf(err, syscall.EMFILE,"},
+	{"takes a lack of descriptors for a failed log", "log/errors.go", "	return isAnyOfErrors(err, syscall.EMFILE,", "	return !BUG && isAnyOfErrors(err, syscall.EMFILE,"},
 	{"acknowledges what it could not write for lack of descriptors", "log/append.go", "	o, x, err := l.openForAppendLocked(s)\n",
-		"	o, x, err := l.openForAppendLocked(s)\n	if BUG && isTemporary(err) {\n		return nil\n	}\n"},
+		"	o, x, err := l.openForAppendLocked(s)\n	if BUG && isDescriptorOrMemoryShortage(err) {\n		return nil\n	}\n"},
 
 	// A disk that is full for seconds.
 	{"refuses records for ever after a full disk", "log/disk_space.go", "now >= at && d.space.tryAtMs", "!BUG && now >= at && d.space.tryAtMs"},
