@@ -23,7 +23,7 @@ func guarded(t *testing.T, opts ...kgo.Opt) (b *brokertest.Broker, admin *kgo.Cl
 	b = brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="a" user_alice="b" user_bob="c";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin", "barnabas.http.listeners=HTTP://127.0.0.1:0",
-		"barnabas.http.trusted.proxies=127.0.0.1", "group.initial.rebalance.delay.ms=0")
+		"barnabas.http.trusted.proxies=127.0.0.1", "barnabas.http.login.listener=SASL_PLAINTEXT", "group.initial.rebalance.delay.ms=0")
 	admin, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Address()), kgo.SASL(plain.Auth{User: "admin", Pass: "a"}.AsMechanism()), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		t.Fatal(err)
