@@ -138,7 +138,7 @@ export BARNABAS_BOOTSTRAP=127.0.0.1:%d
 %s /packages/old
 stat -c '%%U %%a' /var/lib/barnabas
 stat -c '%%U %%G %%a' /etc/barnabas/server.properties
-bash -c '. /usr/share/bash-completion/completions/barnabas; COMP_WORDS=(barnabas top) COMP_CWORD=1; _barnabas; echo "completed: $COMPREPLY"'
+bash -c '. /usr/share/bash-completion/completions/barnabas; COMP_WORDS=(barnabas topi) COMP_CWORD=1; __start_barnabas; echo "completed: $COMPREPLY"'
 sed -i 's|^listeners=.*|listeners=PLAINTEXT://127.0.0.1:%d|' /etc/barnabas/server.properties
 serve barnabas produce -q events kept
 %s /packages/new
