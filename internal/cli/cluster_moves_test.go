@@ -40,8 +40,11 @@ func TestRepeatedMovesWaitForWhatIsUnderWay(t *testing.T) {
 	o.expect("1 partition being copied already", o.run(0, "cluster", "drain", "3"))
 
 	o.run(0, "config", "delete", "broker", "3", "leader.replication.throttled.rate")
-	o.expect("done", o.run(0, "cluster", "drain", "3", "--execute", "--wait", "1m"))
-	o.expect("nothing to change", o.run(0, "cluster", "drain", "3", "--execute", "--wait", "1m"))
+	// Without the throttle the copy can end before the command looks. Either way, nothing is under way when it returns.
+	o.run(0, "cluster", "drain", "3", "--execute", "--wait", "1m")
+	if out := o.run(0, "cluster", "drain", "3"); !strings.Contains(out, "nothing to change") || strings.Contains(out, "being copied") {
+		t.Errorf("the command has not waited:\n%s", out)
+	}
 }
 
 // Two brokers are drained, one after the other. The first is empty by then, and must not get the replicas of the second or any
