@@ -153,7 +153,7 @@ func (b *Broker) start() error {
 	if s.Broker() == nil {
 		return errors.Join(errors.New("start the broker: process.roles has no broker"), s.Close(context.Background()))
 	}
-	inspect.SetNode(b, s)
+	inspect.SetNode(&b.nodeHandle, s)
 	b.stopped.Store(false)
 	return nil
 }
