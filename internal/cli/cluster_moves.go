@@ -126,7 +126,7 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 				return err
 			}
 		}
-		return errors.Join(e.show(planning.Reassignment{1, moves}, func(w io.Writer) error { return writeMoves(w, moves, sizes) }), refusal)
+		return errors.Join(e.show(planning.Reassignment{Version: 1, Partitions: moves}, func(w io.Writer) error { return writeMoves(w, moves, sizes) }), refusal)
 	})
 	if err != nil {
 		return err

@@ -237,7 +237,7 @@ func planJSON(plan []ops.Move) []byte {
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(planning.Reassignment{1, plan}); err != nil {
+	if err := encoder.Encode(planning.Reassignment{Version: 1, Partitions: plan}); err != nil {
 		panic(err) // a plan contains nothing that can fail to encode
 	}
 	return bytes.TrimSpace(b.Bytes())
