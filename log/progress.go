@@ -234,10 +234,11 @@ func (p *progressFile) restart(logs []*Log) error {
 	p.mu.Lock()
 	p.failed = false
 	p.mu.Unlock()
-	if err := p.rewrite(logs); err != nil {
-		return p.close(true)
+	if p.rewrite(logs) == nil {
+		return nil
 	}
-	return nil
+	info, err := p.fs.Stat(p.path)
+	return p.close(err != nil || !info.IsDir()) // a directory holds no notes
 }
 
 // keepNote stores a note that is then written at the beginning of each new progress file. It is called during startup for a log
