@@ -70,7 +70,7 @@ image: ## the container image for amd64 and arm64 in dist/, without a container 
 release: packages image ## all that a release page needs in dist/; RELEASE_KEY=FILE, an OpenPGP key, signs the checksums
 	cd deploy && $(GO) run ./release -version '$(VERSION)' -out ../dist -key '$(abspath $(RELEASE_KEY))'
 
-# The test broker for other languages (docs/testing.md). They are for this machine, unless the command line has PLATFORMS=linux/amd64,darwin/arm64
+# The test broker for other languages (docs/guides/testing.md). They are for this machine, unless the command line has PLATFORMS=linux/amd64,darwin/arm64
 # or the like. PROGRAM=FILE packs a program that is built already.
 DIST := dist
 PLATFORMS :=

@@ -39,7 +39,7 @@ type handlers struct {
 	apiVersions atomic.Pointer[protocol.APIVersionsResponse] // see apiVersionsResponse; never nil
 }
 
-// api is one row of the table of APIs. ApiVersions, dispatch, authorization, metrics, docs/protocol-support.md and the tests
+// api is one row of the table of APIs. ApiVersions, dispatch, authorization, metrics, docs/reference/protocol-support.md and the tests
 // that cover every API all read the table.
 type api struct {
 	network.API

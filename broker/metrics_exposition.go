@@ -21,7 +21,7 @@ const (
 )
 
 // WriteMetrics writes the broker's metrics. A metric that also exists in Kafka gets the name that Prometheus' JMX exporter
-// gives it, and lag metrics get the names of kafka_exporter. The other metrics have names of our own. docs/metrics.md lists
+// gives it, and lag metrics get the names of kafka_exporter. The other metrics have names of our own. docs/reference/metrics.md lists
 // them all. If the argument partitions is true, per-topic and per-partition metrics are included.
 func (b *Broker) WriteMetrics(w *exposition.Writer, partitions bool) {
 	b.writeTrafficMetrics(w, partitions)

@@ -136,7 +136,7 @@ func TestBytesForFollowersAreCountedApart(t *testing.T) {
 	}
 }
 
-const metricsDocument = "../docs/metrics.md"
+const metricsDocument = "../docs/reference/metrics.md"
 
 func TestDocumentMetricsListsThemAll(t *testing.T) {
 	var process exposition.Writer
@@ -152,7 +152,7 @@ func TestDocumentMetricsListsThemAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(have, want) {
-		t.Error("docs/metrics.md is stale: go test ./broker -run Document -update")
+		t.Error("docs/reference/metrics.md is stale: go test ./broker -run Document -update")
 	}
 }
 

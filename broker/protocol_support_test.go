@@ -15,7 +15,7 @@ import (
 // update makes the tests of generated documents write them: go test ./broker -run Document -update
 var update = flag.Bool("update", false, "write documents that are generated")
 
-const protocolSupport = "../docs/protocol-support.md"
+const protocolSupport = "../docs/reference/protocol-support.md"
 
 func TestDocumentProtocolSupportMatchesTable(t *testing.T) {
 	want := protocolSupportDocument()
@@ -29,11 +29,11 @@ func TestDocumentProtocolSupportMatchesTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(have, want) {
-		t.Error("docs/protocol-support.md is stale: go test ./broker -run Document -update")
+		t.Error("docs/reference/protocol-support.md is stale: go test ./broker -run Document -update")
 	}
 }
 
-// protocolSupportDocument returns the content of docs/protocol-support.md.
+// protocolSupportDocument returns the content of docs/reference/protocol-support.md.
 func protocolSupportDocument() []byte {
 	var b bytes.Buffer
 	b.WriteString(`# APIs and versions

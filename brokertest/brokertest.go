@@ -15,7 +15,7 @@
 // [Broker.Cause] triggers events such as a leader change or a full disk, [Broker.Advance] moves the clock, and
 // [Broker.Reset] gives an empty broker on the same port.
 //
-// The program's command test-broker does the same for tests in other languages, see docs/testing.md.
+// The program's command test-broker does the same for tests in other languages, see docs/guides/testing.md.
 package brokertest
 
 import (

@@ -24,7 +24,7 @@ var openAPI []byte
 // maxControlBytes bounds the body of a request to the control API.
 const maxControlBytes = 64 << 20
 
-// Control returns the HTTP API of a broker, for tests that run in another process. It is described in docs/testing.md and at
+// Control returns the HTTP API of a broker, for tests that run in another process. It is described in docs/guides/testing.md and at
 // GET /openapi.json. Calling Control turns on the recording of requests. The API is meant for loopback listeners, and
 // refuses a request whose Host header names any other host.
 func (b *Broker) Control() http.Handler {

@@ -43,7 +43,7 @@ type recordJSON struct {
 	TimestampMs *int64            `json:"timestampMs"`
 }
 
-// UnmarshalJSON implements [json.Unmarshaler]. docs/testing.md describes the form.
+// UnmarshalJSON implements [json.Unmarshaler]. docs/guides/testing.md describes the form.
 func (r *Record) UnmarshalJSON(b []byte) error {
 	var read recordJSON
 	if err := decodeStrictly(b, &read); err != nil {

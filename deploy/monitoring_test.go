@@ -30,7 +30,7 @@ func TestDashboardUsesMetricsThatExist(t *testing.T) {
 	}
 	run(t, "promtool", "check", "rules", file)
 
-	documented, err := os.ReadFile("../docs/metrics.md")
+	documented, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestDashboardUsesMetricsThatExist(t *testing.T) {
 	}
 	for _, name := range regexp.MustCompile(`\b(kafka|barnabas|process)_[a-z_0-9]+`).FindAllString(rules+string(alerts), -1) {
 		if name = strings.TrimSuffix(name, "_bucket"); !strings.Contains(string(documented), "`"+name+"`") {
-			t.Errorf("metric %s is not in docs/metrics.md", name)
+			t.Errorf("metric %s is not in docs/reference/metrics.md", name)
 		}
 	}
 }

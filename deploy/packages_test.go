@@ -102,13 +102,13 @@ mount --bind /dev root/dev`
 // nor a broker that starts, and leaves a data directory of another owner to systemd.
 func TestPackagesAreInstalledUpgradedAndRemoved(t *testing.T) {
 	needOverlay(t)
-	page, err := os.ReadFile("../docs/install.md")
+	page, err := os.ReadFile("../docs/guides/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	apt := regexp.MustCompile(`sudo (apt install \S+)`).FindSubmatch(page)
 	if apt == nil {
-		t.Fatal("docs/install.md does not say how the package is installed")
+		t.Fatal("docs/guides/install.md does not say how the package is installed")
 	}
 	for _, tt := range []struct{ format, program, install, upgrade, remove string }{
 		{"deb", "dpkg-deb", string(apt[1]) + " #", "dpkg -i", "dpkg -r barnabas"},

@@ -56,9 +56,9 @@ func TestTestcontainersModulesStartTheImage(t *testing.T) {
 	})
 }
 
-// runDocumented runs the docker commands of docs/install.md as they stand there, but for the file, the tag and the port of the host.
+// runDocumented runs the docker commands of docs/guides/install.md as they stand there, but for the file, the tag and the port of the host.
 func (p *podman) runDocumented(t *testing.T, archive string) {
-	text, err := os.ReadFile("../docs/install.md")
+	text, err := os.ReadFile("../docs/guides/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func (p *podman) runDocumented(t *testing.T, archive string) {
 		}
 	}
 	if container == "" {
-		t.Fatal("docs/install.md runs no container")
+		t.Fatal("docs/guides/install.md runs no container")
 	}
 	defer p.command("rm", "-f", "-t", "0", container).Run()
 	address, err := p.command("port", container, "9092").Output()

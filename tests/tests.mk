@@ -13,8 +13,8 @@ INTEROP_FLAGS ?=
 BENCH_FLAGS ?=
 CRASH_FLAGS ?=
 
-conformance: ## every answer beside Apache Kafka's, field by field; writes docs/conformance.md
-	go run ./tests/compat/conformance -generate 250 -docs docs/conformance.md $(CONFORMANCE_FLAGS)
+conformance: ## every answer beside Apache Kafka's, field by field; writes docs/reference/conformance.md
+	go run ./tests/compat/conformance -generate 250 -docs docs/reference/conformance.md $(CONFORMANCE_FLAGS)
 
 
 conformance-secured: ## every API as principals with and without ACLs, beside Apache Kafka's
@@ -98,7 +98,7 @@ kraft-store: ## the suite of metadata stores under a controller of Apache Kafka;
 console-large: ## time, memory and processor share of the console with 5,000 topics, 50,000 partitions and 1,000 groups
 	go test ./internal/web/console -run TestLargeCluster -count=1 -timeout 30m -v -args -large 5000
 
-console-pictures: ## the pictures in docs/console.md, by a headless Chromium
+console-pictures: ## the pictures in docs/guides/console.md, by a headless Chromium
 	mkdir -p bin/console docs/images/console
 	go test ./internal/web/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
 	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png) docs/images/console/
@@ -142,7 +142,7 @@ security-cost: ## what ten thousand ACLs and TLS cost the broker's processor; th
 
 .PHONY: security-walk
 
-security-walk: ## the walk of docs/security.md with Apache's own tools, as written
+security-walk: ## the walk of docs/guides/security.md with Apache's own tools, as written
 	go run ./tests/security/walk
 
 .PHONY: flood unauthenticated
@@ -288,10 +288,10 @@ memory: ## what each API takes of the heap for requests of up to a megabyte: 64 
 
 .PHONY: machines kubernetes
 
-machines: ## docs/cluster.md as written, on machines in network namespaces, while a producer goes on; needs root
+machines: ## docs/guides/cluster.md as written, on machines in network namespaces, while a producer goes on; needs root
 	go run ./tests/docs/machines -upgrade-from $(UPGRADE_FROM) $(MACHINES_FLAGS)
 
-kubernetes: ## docs/kubernetes.md as written, on a real Kubernetes node, while a producer goes on; needs root and micromamba
+kubernetes: ## docs/guides/kubernetes.md as written, on a real Kubernetes node, while a producer goes on; needs root and micromamba
 	go run ./tests/docs/kubernetes -upgrade-from $(UPGRADE_FROM) $(KUBERNETES_FLAGS)
 
 .PHONY: schemas schemas-karapace schemas-bench schemas-lookups schemas-cost

@@ -157,7 +157,7 @@ func TestRefusalOfAnUnreadableClientCertificateIsExplained(t *testing.T) {
 	go tls.Client(client, &tls.Config{RootCAs: pool(ca.Certificate()), ServerName: "localhost", MaxVersion: tls.VersionTLS12,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &odd, nil }}).Handshake()
 	err := ExplainHandshake(tls.Server(server, s.Config()).Handshake())
-	if err == nil || !strings.Contains(err.Error(), "docs/security.md") || !strings.Contains(err.Error(), "PrintableString") {
+	if err == nil || !strings.Contains(err.Error(), "docs/guides/security.md") || !strings.Contains(err.Error(), "PrintableString") {
 		t.Error(err)
 	}
 }

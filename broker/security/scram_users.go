@@ -104,7 +104,7 @@ func (m *Manager) createSeedCredential(ctx context.Context, store metadata.Store
 			return nil
 		}
 		if slices.Contains(usedSeeds(image), seedID(u)) {
-			m.logger.Warn("a user of barnabas.scram.users is not created, because the entry counts as used; remove the entry, or see 'Locked out' in docs/security.md",
+			m.logger.Warn("a user of barnabas.scram.users is not created, because the entry counts as used; remove the entry, or see 'Locked out' in docs/guides/security.md",
 				"user", u.Name, "mechanism", u.Hash.Mechanism())
 			return nil
 		}

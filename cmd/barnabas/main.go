@@ -1,5 +1,5 @@
 // Command barnabas is a Kafka-wire-compatible broker and the tool to administer it.
-// docs/cli.md lists its commands; packages cli, nodecmd and kafkatools implement them.
+// docs/reference/cli.md lists its commands; packages cli, nodecmd and kafkatools implement them.
 package main
 
 import (

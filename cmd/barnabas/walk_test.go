@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestTheWalkOfTheSecurityPageRunsAsWritten(t *testing.T) {
-	document, err := os.ReadFile("../../docs/security.md")
+	document, err := os.ReadFile("../../docs/guides/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ func TestDocumentedCommandsForKubernetes(t *testing.T) {
 	install := regexp.MustCompile(`(?m)^helm install barnabas (\S+) --set (\S+)`)
 	apply := regexp.MustCompile(`(?m)^kubectl apply -f (\S+)`)
 	installs, applies := 0, 0
-	for _, file := range []string{"README.md", "docs/install.md"} {
+	for _, file := range []string{"README.md", "docs/guides/install.md"} {
 		text, err := os.ReadFile("../../" + file)
 		if err != nil {
 			t.Fatal(err)

@@ -61,7 +61,7 @@ func TestMetricsAreClosedByDefault(t *testing.T) {
 
 // The values are those of the secure cluster in the documentation, with all HTTP listeners.
 func TestChartRunsWithStrictProfile(t *testing.T) {
-	page, err := os.ReadFile("../../docs/kubernetes.md")
+	page, err := os.ReadFile("../../docs/guides/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

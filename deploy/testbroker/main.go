@@ -1,5 +1,5 @@
 // Command testbroker writes the packages of `barnabas test-broker` for Python, Node.js and Java. Each has the program inside, and
-// the sources in the folder python, node or java, which start the program and call its control API. docs/testing.md describes their use.
+// the sources in the folder python, node or java, which start the program and call its control API. docs/guides/testing.md describes their use.
 package main
 
 import (

@@ -225,7 +225,7 @@ func (w *planWriter) addNodes(nodes []plannedNode) error {
 	}
 	if len(before) < 3 {
 		return &session.Failure{What: "the cluster in " + w.shown + " was planned for " + ops.FormatCount(len(before), "node") + ", and its settings depend on that number",
-			Advice: "Make a new plan for all nodes in another directory (--out), and list the existing hosts first; docs/cluster.md has the steps."}
+			Advice: "Make a new plan for all nodes in another directory (--out), and list the existing hosts first; docs/guides/cluster.md has the steps."}
 	}
 	if w.secure {
 		if w.ca, err = (&certDir{dir: filepath.Join(w.dir, defaultCADir)}).load(); err != nil {

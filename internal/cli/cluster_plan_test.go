@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-const clusterPage = "../../docs/cluster.md"
+const clusterPage = "../../docs/guides/cluster.md"
 
 // plan runs `barnabas cluster plan` and returns what it printed.
 func plan(t *testing.T, code int, args ...string) string {
@@ -42,7 +42,7 @@ func TestPlannedFilesAreThoseOfThePage(t *testing.T) {
 	update := flag.Lookup("update").Value.String() == "true"
 	parts := strings.Split(string(page), "```properties\n")
 	if len(parts) != 3 {
-		t.Fatalf("%d files are in docs/cluster.md, not 2", len(parts)-1)
+		t.Fatalf("%d files are in docs/guides/cluster.md, not 2", len(parts)-1)
 	}
 	secrets := regexp.MustCompile(`(cluster\.secret=)\w+|((?:salt|saltedpassword)=")[^"]+`)
 	for i, args := range [][]string{nil, {"--secure"}} {
@@ -55,7 +55,7 @@ func TestPlannedFilesAreThoseOfThePage(t *testing.T) {
 		want := secrets.ReplaceAllString(string(file), "${1}${2}MAKE-YOUR-OWN")
 		shown, rest, _ := strings.Cut(parts[i+1], "```")
 		if shown != want && !update {
-			t.Errorf("docs/cluster.md shows\n%s\nand the command writes\n%s", shown, want)
+			t.Errorf("docs/guides/cluster.md shows\n%s\nand the command writes\n%s", shown, want)
 		}
 		parts[i+1] = want + "```" + rest
 	}
@@ -159,7 +159,7 @@ func TestRenewedCertificateHasTheNamesOfThePlan(t *testing.T) {
 	}
 	renew := regexp.MustCompile("`barnabas (cert server [^`]*)`").FindSubmatch(page)
 	if renew == nil {
-		t.Fatal("docs/cluster.md does not say how to renew a certificate")
+		t.Fatal("docs/guides/cluster.md does not say how to renew a certificate")
 	}
 	runOffline(t, 0, strings.Fields(strings.ReplaceAll(string(renew[1]), "cluster/", dir+"/"))...)
 	expiry := regexp.MustCompile(`"expires": .*`)

@@ -1,7 +1,7 @@
 // Package cli implements the administration commands of the barnabas program: topic, group, config, produce, consume,
 // cluster and others. It hands Apache Kafka's own tools to package kafkatools; what both need is in and below package cmdline.
 //
-// [Run] runs the program's one command tree, on cobra; help, completion, docs/cli.md and dispatch all read it. Package
+// [Run] runs the program's one command tree, on cobra; help, completion, docs/reference/cli.md and dispatch all read it. Package
 // nodecmd has the tree's commands that run or inspect a node. A [command] declares an administration command, and becomes a
 // cobra command only when it is needed. A call has one [env], opens at most one client, and
 // returns an exit code. Results are plain structs, shown as a table or as JSON; what went

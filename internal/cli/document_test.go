@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// update writes docs/cli.md: go test ./internal/cli -run Document -update
-var update = flag.Bool("update", false, "write docs/cli.md")
+// update writes docs/reference/cli.md: go test ./internal/cli -run Document -update
+var update = flag.Bool("update", false, "write docs/reference/cli.md")
 
-const document = "../../docs/cli.md"
+const document = "../../docs/reference/cli.md"
 
 func TestDocumentListsEveryCommand(t *testing.T) {
 	have, err := os.ReadFile(document)
@@ -27,7 +27,7 @@ func TestDocumentListsEveryCommand(t *testing.T) {
 	}
 	prose, _, ok := bytes.Cut(have, []byte(referenceMark))
 	if !ok {
-		t.Fatalf("docs/cli.md has lost the line %q", referenceMark)
+		t.Fatalf("docs/reference/cli.md has lost the line %q", referenceMark)
 	}
 	want := append(append(bytes.Clone(prose), referenceMark...), reference()...)
 	if *update {
@@ -37,7 +37,7 @@ func TestDocumentListsEveryCommand(t *testing.T) {
 		return
 	}
 	if !bytes.Equal(have, want) {
-		t.Error("docs/cli.md is stale: go test ./internal/cli -run Document -update")
+		t.Error("docs/reference/cli.md is stale: go test ./internal/cli -run Document -update")
 	}
 }
 

@@ -109,10 +109,10 @@ func TestStatusNamesInternalTopicsWithTooFewReplicas(t *testing.T) {
 	o.expect("healthy", o.run(0, "cluster", "status", "--wait", "1m"))
 }
 
-// The section "From one node to three" of docs/cluster.md, with the file that it gives. Each node has an address of its
+// The section "From one node to three" of docs/guides/cluster.md, with the file that it gives. Each node has an address of its
 // own on this machine.
 func TestFromOneNodeToThree(t *testing.T) {
-	document, err := os.ReadFile("../../docs/cluster.md")
+	document, err := os.ReadFile("../../docs/guides/cluster.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,7 @@ type Key struct {
 	// RefuseSet refuses any value that is neither empty nor in Known; RefuseTrue refuses true.
 	RefuseSet, RefuseTrue bool
 
-	Section string // heading in docs/config.md
+	Section string // heading in docs/reference/config.md
 	Doc     string // our own description of the key, in one or two sentences
 	Note    string // how Barnabas differs from Apache Kafka for this key, if at all
 

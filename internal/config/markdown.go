@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Markdown returns the text of docs/config.md, made from the table of keys.
+// Markdown returns the text of docs/reference/config.md, made from the table of keys.
 func Markdown() []byte {
 	var b strings.Builder
 	b.WriteString(markdownHead)

@@ -8,12 +8,12 @@ import (
 )
 
 func TestDocsAreMadeFromTheTable(t *testing.T) {
-	have, err := os.ReadFile("../../docs/config.md")
+	have, err := os.ReadFile("../../docs/reference/config.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(have, Markdown()) {
-		t.Error("docs/config.md is stale: go run ./internal/config/gendoc")
+		t.Error("docs/reference/config.md is stale: go run ./internal/config/gendoc")
 	}
 }
 

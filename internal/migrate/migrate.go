@@ -117,7 +117,7 @@ func (c *command) copy(ctx context.Context) error {
 		return errors.Join(err, removing)
 	}
 	fmt.Fprintf(c.stdout, "%s\nCopied to %s.\n\nNext, when this is done on all brokers: in every server.properties remove zookeeper.connect, and in a cluster\n"+
-		"set controller.quorum.voters and the controller listener, as docs/cluster.md says. Then start all brokers.\n"+
+		"set controller.quorum.voters and the controller listener, as docs/guides/cluster.md says. Then start all brokers.\n"+
 		"To go back instead: barnabas migrate cancel. That is possible until the first broker has started without ZooKeeper.\n", summaryLine(m), path)
 	return nil
 }

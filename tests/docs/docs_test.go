@@ -20,7 +20,7 @@ import (
 
 func TestTroubleshootingRunsAsWritten(t *testing.T) {
 	tools.Need(t, "curl")
-	document, err := os.ReadFile("../../docs/troubleshooting.md")
+	document, err := os.ReadFile("../../docs/guides/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,20 +122,20 @@ func runOnMachines(t *testing.T, w walk.Walk) {
 
 func parse(t *testing.T, page, name string) walk.Walk {
 	t.Helper()
-	document, err := os.ReadFile("../../docs/" + page)
+	document, err := os.ReadFile("../../docs/guides/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return walk.Parse(document, name)
 }
 
-// A cluster of three machines is started as docs/cluster.md says. One more joins it and one leaves. Then the commands of
-// docs/operations.md run on it.
+// A cluster of three machines is started as docs/guides/cluster.md says. One more joins it and one leaves. Then the commands of
+// docs/guides/operations.md run on it.
 func TestClusterPagesRunAsWritten(t *testing.T) {
 	w := parse(t, "cluster.md", "")
 	start, change, ok := strings.Cut(w.Script, "\n")
 	if !ok || !strings.HasPrefix(start, "barnabas cluster plan") {
-		t.Fatalf("docs/cluster.md begins with %q", start)
+		t.Fatalf("docs/guides/cluster.md begins with %q", start)
 	}
 	w.Script = start + "\nbarnabas topic create orders --partitions 2 --replicas 2\nbarnabas produce orders one two three\n" + change + parse(t, "operations.md", "").Script
 	runOnMachines(t, w)
@@ -146,7 +146,7 @@ func TestSecureClusterRunsAsWritten(t *testing.T) { runOnMachines(t, parse(t, "c
 // The transcripts of the page on the command line: what stands behind a dollar sign is run, and prints the lines
 // that follow, in any order. The broker of one of them asks for a password, and is not here.
 func TestCommandLineTranscriptsAreTrue(t *testing.T) {
-	document, err := os.ReadFile("../../docs/cli.md")
+	document, err := os.ReadFile("../../docs/reference/cli.md")
 	if err != nil {
 		t.Fatal(err)
 	}

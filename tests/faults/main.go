@@ -162,7 +162,7 @@ func (s *settings) run() error {
 	}
 	s.Planned = s.replace && s.Controllers > 0 || s.maxWait > 0
 	if s.Planned && s.apache != "" && !s.move {
-		s.Config = map[string]string{"replica.fetch.backoff.ms": "100"} // as docs/migrate-from-kraft.md advises
+		s.Config = map[string]string{"replica.fetch.backoff.ms": "100"} // as docs/guides/migrate-from-kraft.md advises
 	}
 	s.ControllerKind = peers.Kind(cmp.Or(s.apache, string(peers.Barnabas)))
 	for kind := range strings.SplitSeq(s.brokers, ",") {

@@ -25,7 +25,7 @@ func (s *settings) prepareMove() {
 	s.Config = map[string]string{"auto.leader.rebalance.enable": "false"} // any election during the move is a failure
 }
 
-// moveSteps are the last step of docs/migrate-from-kraft.md: once undone, once done, and faults of the new cluster.
+// moveSteps are the last step of docs/guides/migrate-from-kraft.md: once undone, once done, and faults of the new cluster.
 func moveSteps() []fault {
 	steps := []fault{{name: "move undone", start: undoMove}, {name: "controllers moved", start: moveControllers}}
 	for _, f := range faults {

@@ -46,7 +46,7 @@ func (r *run) reassign(size int) error {
 }
 
 // replacements lead three brokers of Apache Kafka to Barnabas and back, one after the other: once on the data directories that are there, as
-// docs/migrate-from-kraft.md has it, and once on empty disks, to which all records are copied.
+// docs/guides/migrate-from-kraft.md has it, and once on empty disks, to which all records are copied.
 func replacements(apache peers.Kind) []fault {
 	return []fault{replaceBy(peers.Barnabas, false), replaceBy(apache, false), replaceBy(peers.Barnabas, true), replaceBy(apache, true)}
 }

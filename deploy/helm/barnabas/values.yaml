@@ -1,5 +1,5 @@
 # Brokers in the cluster: 1, or 3 and more. The first three keep the metadata. Topics get three replicas in a cluster. The
-# number can be changed with helm upgrade: docs/kubernetes.md.
+# number can be changed with helm upgrade: docs/guides/kubernetes.md.
 replicas: 1
 
 # true: a single broker that no other can join, without a secret. For manifests without Helm.
@@ -63,7 +63,7 @@ metrics:
   # true: port 9644 serves the metrics without a login. security.profile=strict refuses that.
   anonymous: false
 
-# A larger size later needs more than helm upgrade: see "A disk is full" in docs/operations.md.
+# A larger size later needs more than helm upgrade: see "A disk is full" in docs/guides/operations.md.
 persistence:
   size: 10Gi
   storageClassName: ""

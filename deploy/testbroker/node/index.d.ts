@@ -1,4 +1,4 @@
-// A real Kafka-compatible broker for tests. docs/testing.md of Barnabas describes rules, events and conditions.
+// A real Kafka-compatible broker for tests. docs/guides/testing.md of Barnabas describes rules, events and conditions.
 
 /** Starts a broker. It ends with `stop()`, and with this process. */
 export function start(options?: Options): Promise<Broker>

@@ -97,7 +97,7 @@ func testBrokerCommand(s cli.Streams) *cobra.Command {
 		Long: `
 Run it as a child of the test process. When it is ready, it prints one line of JSON:
 the bootstrap address, the listeners' addresses, and the address of the control API, which makes requests fail, causes
-events, moves the clock and empties the broker. docs/testing.md has examples in four languages.
+events, moves the clock and empties the broker. docs/guides/testing.md has examples in four languages.
 
 The broker listens on free loopback ports and keeps its data in a temporary directory. It ends, and removes the
 data, when its standard input is closed, when its parent process is gone, and on SIGTERM, SIGINT and SIGHUP.`,

@@ -27,7 +27,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// These tests make each incident of docs/troubleshooting.md happen to real nodes. The last 20 lines of a log then have
+// These tests make each incident of docs/guides/troubleshooting.md happen to real nodes. The last 20 lines of a log then have
 // to name the cause and the next command.
 
 // watched is a node with the log that `barnabas start` writes.

@@ -1,4 +1,4 @@
-// Gendoc writes docs/config.md from the table of configuration keys. Run it in the
+// Gendoc writes docs/reference/config.md from the table of configuration keys. Run it in the
 // repository's root: go run ./internal/config/gendoc
 package main
 
@@ -10,7 +10,7 @@ import (
 )
 
 func main() {
-	if err := os.WriteFile("docs/config.md", config.Markdown(), 0o644); err != nil {
+	if err := os.WriteFile("docs/reference/config.md", config.Markdown(), 0o644); err != nil {
 		fmt.Fprintln(os.Stderr, "gendoc:", err)
 		os.Exit(1)
 	}

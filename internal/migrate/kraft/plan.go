@@ -101,7 +101,7 @@ func (m *Migration) Plan(files []SettingsFile) Plan {
 	if len(apache) > 0 {
 		p.Differences = append(p.Differences,
 			"key stores, logins and other secrets were not checked: run barnabas doctor server.properties on each machine",
-			"metrics are served for Prometheus, not by JMX: docs/metrics.md has their names")
+			"metrics are served for Prometheus, not by JMX: docs/reference/metrics.md has their names")
 	}
 	m.addRemainingSteps(&p, apache, lost)
 	return p

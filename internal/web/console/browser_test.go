@@ -15,7 +15,7 @@ import (
 )
 
 // Two people use the console in a real browser. The browser reports scripts that fail and content that the policy
-// refuses, which fails the test. With -pictures it saves what docs/console.md shows.
+// refuses, which fails the test. With -pictures it saves what docs/guides/console.md shows.
 func TestBrowser(t *testing.T) {
 	browser := startBrowser(t)
 	issuer := startProvider(t, httptest.NewServer)

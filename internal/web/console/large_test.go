@@ -24,7 +24,7 @@ var large = flag.Int("large", 0, "topics of the test of a large cluster; 0 leave
 const overviewRefresh = 15 * time.Second
 
 // TestLargeCluster measures what the console costs in a cluster with many topics and a fifth as many groups, and fails above
-// the limits of docs/console.md. Processor time is that of the whole process: the broker, its garbage collector and the client.
+// the limits of docs/guides/console.md. Processor time is that of the whole process: the broker, its garbage collector and the client.
 func TestLargeCluster(t *testing.T) {
 	if *large == 0 {
 		t.Skip("make console-large runs it")

@@ -47,7 +47,7 @@ func main() {
 	flag.IntVar(&opts.workers, "workers", 6, "scripts that run at the same time")
 	flag.Uint64Var(&opts.seed, "seed", 1, "seed of the generated requests")
 	flag.IntVar(&opts.count, "generate", 0, "generated exchanges for each API and version")
-	flag.StringVar(&opts.docs, "docs", "", "file to write the results to, as docs/conformance.md")
+	flag.StringVar(&opts.docs, "docs", "", "file to write the results to, as docs/reference/conformance.md")
 	flag.BoolVar(&opts.secured, "secured", false, "play the scripts about principals and ACLs, against brokers with an authorizer")
 	flag.BoolVar(&opts.short, "short", false, "play the scripts made by hand in the oldest and the newest version of their API only")
 	flag.IntVar(&opts.shrink, "shrink", 10, "differences of generated requests to make small, each of its sort once")

@@ -321,7 +321,7 @@ func TestGeneratedAvroPairs(t *testing.T) {
 		seed, len(pairs), compatible, differ, moved, renamed, unread)
 }
 
-// The smallest pairs of each kind that docs/schemas.md names: Avro's check accepts them, and its Java reader refuses the data.
+// The smallest pairs of each kind that docs/guides/schemas.md names: Avro's check accepts them, and its Java reader refuses the data.
 func TestCompatiblePairsThatJavaDoesNotRead(t *testing.T) {
 	if !*withPeers {
 		t.Skip("it installs Confluent's Java client: make schemas")

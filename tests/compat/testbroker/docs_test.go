@@ -25,13 +25,13 @@ var failure = regexp.MustCompile("`([^`]+)` fails: `([^`]+)`")
 // that install our package.
 func exampleOf(t *testing.T, title string) example {
 	t.Helper()
-	document, err := os.ReadFile("../../../docs/testing.md")
+	document, err := os.ReadFile("../../../docs/guides/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, ok := strings.Cut(string(document), "\n## "+title+"\n")
 	if !ok {
-		t.Fatalf("docs/testing.md has no section %s", title)
+		t.Fatalf("docs/guides/testing.md has no section %s", title)
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	e := example{files: map[string]string{}, changes: map[string]string{}}
@@ -138,7 +138,7 @@ func TestJavaExampleOfTestingRuns(t *testing.T) {
 
 // The last column of the comparison with other test brokers names tests that exist.
 func TestComparisonNamesTests(t *testing.T) {
-	document, err := os.ReadFile("../../../docs/testing.md")
+	document, err := os.ReadFile("../../../docs/guides/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func TestComparisonNamesTests(t *testing.T) {
 	table, _, _ = strings.Cut(table, "\n\n")
 	rows := strings.Split(table, "\n")[1:]
 	if len(rows) == 0 {
-		t.Fatal("docs/testing.md has no comparison")
+		t.Fatal("docs/guides/testing.md has no comparison")
 	}
 	for _, row := range rows {
 		cells := strings.Split(strings.Trim(row, "| "), " | ")

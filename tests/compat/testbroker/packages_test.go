@@ -1,4 +1,4 @@
-// Package testbroker_test builds the packages of the test broker for Python, Node.js and Java, installs them as docs/testing.md says,
+// Package testbroker_test builds the packages of the test broker for Python, Node.js and Java, installs them as docs/guides/testing.md says,
 // and runs with them the examples of that page and the tests in the folders python, node and java.
 package testbroker_test
 
@@ -49,7 +49,7 @@ type installation struct {
 
 var wheel, npmPackage, jar installation
 
-// install runs the commands of a section of docs/testing.md in dir. There, $BARNABAS has a Makefile that calls the real one
+// install runs the commands of a section of docs/guides/testing.md in dir. There, $BARNABAS has a Makefile that calls the real one
 // with a program that is built already, and gets dist/.
 func (i *installation) install(t *testing.T, section, dir string, env []string) {
 	t.Helper()

@@ -58,13 +58,13 @@ func TestFindingsAreScriptsInFolders(t *testing.T) {
 	}
 }
 
-// TestTroubleshootingNamesFindings holds the links of docs/troubleshooting.md to the scripts and their versions.
+// TestTroubleshootingNamesFindings holds the links of docs/guides/troubleshooting.md to the scripts and their versions.
 func TestTroubleshootingNamesFindings(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/troubleshooting.md")
+	page, err := os.ReadFile("../../../docs/guides/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	links := regexp.MustCompile(`\[([^\]]+)\]\(\.\./findings/([^)]+\.sh)\)`).FindAllSubmatch(page, -1)
+	links := regexp.MustCompile(`\[([^\]]+)\]\(\.\./\.\./findings/([^)]+\.sh)\)`).FindAllSubmatch(page, -1)
 	if len(links) == 0 {
 		t.Error("the page has no link to a script")
 	}

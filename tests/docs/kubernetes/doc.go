@@ -1,4 +1,4 @@
-// Command kubernetes runs the commands of docs/kubernetes.md, in their order, on a real Kubernetes with one node, while a
+// Command kubernetes runs the commands of docs/guides/kubernetes.md, in their order, on a real Kubernetes with one node, while a
 // producer with acks=all goes on. The plain cluster begins with the program of an earlier revision. It fails if a command
 // does, or if the producer notices a step (tests/docs/load).
 //

@@ -58,7 +58,7 @@ func run(node, only, from string) (err error) {
 	if err := t.install(cache, from); err != nil {
 		return err
 	}
-	page, err := os.ReadFile("docs/kubernetes.md")
+	page, err := os.ReadFile("docs/guides/kubernetes.md")
 	if err != nil {
 		return err
 	}

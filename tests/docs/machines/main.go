@@ -1,4 +1,4 @@
-// Command machines runs the commands of docs/cluster.md on five machines while a producer with acks=all goes on: it
+// Command machines runs the commands of docs/guides/cluster.md on five machines while a producer with acks=all goes on: it
 // installs an earlier revision on three of them, upgrades it, changes a setting, corrects a wrong one, changes the secret
 // and the certificates, grows to five brokers and shrinks to three. It fails if a command does, or if the producer notices
 // a step (tests/docs/load).
@@ -68,7 +68,7 @@ func run(from string, secure bool) (err error) {
 	if err != nil {
 		return err
 	}
-	page, err := os.ReadFile(filepath.Join(cache.Root, "docs", "cluster.md"))
+	page, err := os.ReadFile(filepath.Join(cache.Root, "docs", "guides", "cluster.md"))
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func run(from string, secure bool) (err error) {
 	for _, name := range steps {
 		w := walk.Parse(page, name)
 		if w.Script == "" {
-			return fmt.Errorf("docs/cluster.md has no commands for %s", name)
+			return fmt.Errorf("docs/guides/cluster.md has no commands for %s", name)
 		}
 		scripts[name], all.Want = []byte(w.Script), append(all.Want, w.Want...)
 	}

@@ -1,6 +1,6 @@
 {{- /*
 Fewer brokers: a job empties those that go before Kubernetes stops them, and another one has the cluster forget them afterwards.
-Without access to the cluster (helm template, Argo CD) there are no jobs: docs/kubernetes.md has the commands.
+Without access to the cluster (helm template, Argo CD) there are no jobs: docs/guides/kubernetes.md has the commands.
 */ -}}
 {{- $running := int (include "barnabas.running" .) }}
 {{- $replicas := int .Values.replicas }}

@@ -4,7 +4,7 @@
         broker.add_rule(api="Produce", error="NOT_LEADER_OR_FOLLOWER", count=3)
         send(broker.bootstrap, "one")
 
-docs/testing.md of Barnabas describes rules, events and conditions.
+docs/guides/testing.md of Barnabas describes rules, events and conditions.
 """
 
 from .broker import Broker, BrokerError, Record, Request, Rule

@@ -64,7 +64,7 @@ func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
 		exporter.await(t, func() error {
 			log, err := os.ReadFile(exporter.LogPath)
 			if err == nil && !bytes.Contains(log, []byte("value with unsupported version 4")) {
-				return errors.New("the exporter does not refuse version 4, which docs/works-with.md says")
+				return errors.New("the exporter does not refuse version 4, which docs/reference/works-with.md says")
 			}
 			return err
 		})

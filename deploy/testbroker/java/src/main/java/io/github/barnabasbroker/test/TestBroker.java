@@ -16,7 +16,7 @@ import org.junit.jupiter.api.extension.ExtensionContext;
 import org.opentest4j.TestAbortedException;
 
 /**
- * A real Kafka-compatible broker for tests, or a cluster. It starts when it is first used. docs/testing.md of Barnabas describes rules, events
+ * A real Kafka-compatible broker for tests, or a cluster. It starts when it is first used. docs/guides/testing.md of Barnabas describes rules, events
  * and conditions.
  *
  * <pre>&#64;RegisterExtension
