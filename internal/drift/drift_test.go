@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -142,7 +143,7 @@ type cluster struct {
 	mu       sync.Mutex
 	own      *config.Config
 	settings map[int32]Settings // a broker without an entry does not answer
-	asked    int
+	asked    atomic.Int64
 }
 
 // newCluster starts the monitor in a cluster whose brokers are registered. Only broker 1 runs.
@@ -157,7 +158,7 @@ func newCluster(t *testing.T, own string, brokers int32) *cluster {
 		Ask: func(_ context.Context, id int32) (Settings, error) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if c.asked++; c.settings[id] == nil {
+			if c.asked.Add(1); c.settings[id] == nil {
 				return nil, errors.New("refused")
 			}
 			return c.settings[id], nil
@@ -236,11 +237,11 @@ func TestRollingChangeEndsWithTheLastBroker(t *testing.T) {
 		c.start(3, "log.retention.hours=48 offsets.retention.minutes=60")
 		c.keeps("all are changed", 2*day)
 
-		before := c.asked
+		before := c.asked.Load()
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		if r := c.monitor.Report(); !r.allBrokersAgree() || c.asked-before > 2*int(time.Hour/idlePause) {
-			t.Errorf("%d requests in an hour, and %+v", c.asked-before, r)
+		if r := c.monitor.Report(); !r.allBrokersAgree() || c.asked.Load()-before > 2*int64(time.Hour/idlePause) {
+			t.Errorf("%d requests in an hour, and %+v", c.asked.Load()-before, r)
 		}
 	})
 }
