@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"encoding/json"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 
 // An interrupted command is called again, and waits for what the first call began. A script that stops the
@@ -108,8 +110,12 @@ func TestDrainedBrokersGetNothingNew(t *testing.T) {
 	drained("23")
 	hasReplicas("2", false)
 	hasReplicas("3", false)
+	dir := inspect.Broker(brokers[2]).Config().Broker().LogDirs[0]
 	brokers[2].Stop()
 	o.run(0, "cluster", "remove", "3", "-x")
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
 	brokers[2].Restart() // a new broker with the id of an old one
 	drained("2")
 }

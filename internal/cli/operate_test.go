@@ -51,6 +51,21 @@ func (o *operator) run(code int, args ...string) string {
 	return out.String()
 }
 
+// await repeats a command until its output matches a regular expression.
+func (o *operator) await(pattern string, args ...string) {
+	o.t.Helper()
+	wanted := regexp.MustCompile(pattern)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		out := o.run(0, args...)
+		if wanted.MatchString(out) {
+			return
+		}
+		if time.Now().After(deadline) {
+			o.t.Fatalf("after a minute, there is no %q in\n%s", pattern, out)
+		}
+	}
+}
+
 func (o *operator) expect(text, in string) {
 	o.t.Helper()
 	if !strings.Contains(in, text) {
@@ -242,8 +257,15 @@ func TestRemoveBroker(t *testing.T) {
 	o.expect("there is no broker 3", o.run(1, "cluster", "remove", "3"))
 	o.expect("healthy", o.run(0, "cluster", "status", "--wait", "1m"))
 
-	brokers[2].Restart() // and joins anew
-	o.run(0, "cluster", "balance", "-x", "-w", "1m")
+	// The machine reboots, twice. The node gets no replicas and no vote until the operator wants that.
+	for range 2 {
+		brokers[2].Restart()
+		if out := o.run(0, "cluster", "status", "--brokers", "3", "--wait", "1m"); !regexp.MustCompile(`(?m)^ +3 .* serving, drained +- `).MatchString(out) {
+			t.Fatalf("the removed node votes, or is not drained:\n%s", out)
+		}
+	}
+	o.run(0, "cluster", "balance", "--drained", "-x", "-w", "1m")
+	o.await(`(?m)^ +3 .* serving +(voter|leader) `, "cluster", "status")
 	o.expect("healthy", o.run(0, "cluster", "status", "--wait", "1m"))
 	if out := o.run(0, "cluster", "brokers"); !regexp.MustCompile(`(?m)^ 3 .* 1 +2 +2$`).MatchString(out) {
 		t.Errorf("broker 3 has nothing:\n%s", out)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -172,10 +173,15 @@ type joinRequest struct {
 	Name    string
 	Address string // host and port
 	Votes   bool
+	// HasMetadata is true if the sender started with Raft state on its disk, so it is or was a member.
+	HasMetadata bool
 }
 
-// joinReply contains the leader's address if the request went to a node that is not the leader.
-type joinReply struct{ Leader string }
+// joinReply answers a joinRequest.
+type joinReply struct {
+	Leader       string // the leader's address, if the request went to a node that is not the leader
+	VoteWithheld bool   // see errVoteWithheld; the sender goes on asking
+}
 
 // join asks the leader to add this node to the cluster, and repeats the request until Raft's configuration lists the node
 // with its current address and, if it is to vote, as a voter. It asks at least once, which also tells the leader that the
@@ -234,7 +240,7 @@ func (s *Store) isMember() bool {
 }
 
 func (s *Store) askToJoin() error {
-	request := joinRequest{Name: string(s.serverID()), Address: s.opts.Address, Votes: s.opts.Votes}
+	request := joinRequest{Name: string(s.serverID()), Address: s.opts.Address, Votes: s.opts.Votes, HasMetadata: s.hadState}
 	ctx, cancel := context.WithTimeout(s.links.ctx, joinTimeout)
 	defer cancel()
 	if s.IsLeader() {
@@ -266,6 +272,8 @@ func (s *Store) askToJoin() error {
 			}
 		} else if err := decodeValue(reply.Body, &out); err != nil {
 			last = err
+		} else if out.VoteWithheld {
+			return errVoteWithheld
 		} else if out.Leader == "" {
 			return nil
 		} else {
@@ -287,9 +295,12 @@ func serveJoin(ctx context.Context, s *Store, _ string, body []byte) ([]byte, er
 		if out.Leader == "" {
 			return nil, protocol.ErrNotController
 		}
-	} else if err := s.addNode(ctx, request); err != nil {
-		return nil, err
 	} else {
+		err := s.addNode(ctx, request)
+		out.VoteWithheld = errors.Is(err, errVoteWithheld)
+		if err != nil && !out.VoteWithheld {
+			return nil, err
+		}
 		s.tracker.announceToNewNode(raft.ServerID(request.Name))
 	}
 	return appendValue(nil, reflect.ValueOf(&out).Elem()), nil
@@ -297,7 +308,7 @@ func serveJoin(ctx context.Context, s *Store, _ string, body []byte) ([]byte, er
 
 // addNode adds a node to the cluster. The node starts as a non-voter and becomes a voter once it has the whole log, so that
 // commits never wait for it. A node that comes back with a new disk replaces the old member with the same node id, unless
-// that member still answers.
+// that member still answers. returning.go describes what happens to a node that was removed.
 func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 	s.admitting.Lock()
 	defer s.admitting.Unlock()
@@ -305,6 +316,9 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 	node, _ := parseServerID(id)
 	if node < 0 || r.Address == "" && r.Votes {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "%q at %q is not a valid node.", r.Name, r.Address)
+	}
+	if err := s.drainIfRemoved(ctx, node, r); err != nil {
+		return err
 	}
 	address := nodeAddress(id, r.Address)
 	known, voters := raft.Server{}, 0
@@ -336,6 +350,9 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 	}
 	if isVoter || !r.Votes || voters >= maxVoters {
 		return nil
+	}
+	if r.HasMetadata && slices.Contains(s.Image().DrainedBrokers(), node) {
+		return errVoteWithheld
 	}
 	wanted := s.Image().Version()
 	reply, err := s.links.call(ctx, address, serveProcedure, appendValue(nil, reflect.ValueOf(&wanted).Elem()))
@@ -372,7 +389,7 @@ func (s *Store) RemoveVoter(ctx context.Context, node int32, directory protocol.
 }
 
 // removeNode removes a node that is gone for good from the cluster, so that it no longer counts for majorities. If it
-// comes back, it joins as a new one.
+// comes back, it is drained and has no vote; see returning.go.
 func (s *Store) removeNode(ctx context.Context, r removeNodeRequest) error {
 	if s.IsLeader() {
 		return s.removeNodeAsLeader(ctx, r)

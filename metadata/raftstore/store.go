@@ -49,6 +49,7 @@ type Store struct {
 	tracker   *applyTracker
 	contacts  *followerContacts
 	inherited *Inherited    // result of Options.Inherited; set before nodeConnections.start
+	hadState  bool          // the directory had Raft state when the store was opened
 	opened    chan struct{} // closed when the Raft node has been created, or its creation has failed
 	ready     chan struct{} // closed when the image can be served, or startErr says why it cannot
 	closing   chan struct{}
@@ -190,6 +191,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	s.hadState = existing
 	s.inCluster.Store(existing)
 	s.createTransport(logger)
 	founded := false

@@ -1,0 +1,65 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// A node that was removed from the cluster can start again, for example when its machine reboots. It must not get a vote or
+// replicas by that accident, because the operator may switch the machine off at any time. It is not refused either: Apache
+// Kafka lets an unregistered broker return, and so does a StatefulSet that shrinks and grows. So the leader marks it as
+// drained, and it gets no vote while it is drained. A node with an empty disk is a new node, whatever its id.
+
+// errVoteWithheld means that a node is a member of the cluster, but gets no vote while it is drained.
+var errVoteWithheld = errors.New("a drained node gets no vote")
+
+// drainIfRemoved marks a joining node as drained if it was removed from the cluster. The leader calls it before it adds the
+// node: only a member learns who the leader is, so the node's broker cannot register before the mark is committed.
+func (s *Store) drainIfRemoved(ctx context.Context, node int32, r joinRequest) error {
+	isMember := slices.ContainsFunc(s.servers(), func(server raft.Server) bool {
+		id, _ := parseServerID(server.ID)
+		return id == node
+	})
+	if isMember || !r.HasMetadata {
+		return nil
+	}
+	if s.CatchUp(ctx) != nil { // a new leader may not have applied the removal yet
+		return protocol.ErrRequestTimedOut // the joining node will retry
+	}
+	if isInUse(s.Image(), node) {
+		return nil
+	}
+	value := strconv.Itoa(int(node))
+	results, err := s.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
+		Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
+		Changes:  []metadata.ConfigChange{{Name: metadata.DrainedBrokersKey, Op: metadata.ConfigAppend, Value: &value}},
+	}}})
+	if err != nil {
+		return protocol.ErrRequestTimedOut
+	}
+	if results[0].Err != nil {
+		return results[0].Err
+	}
+	s.opts.Logger.Warn("A node that was removed has started again. It is drained and has no vote", "node", node,
+		"do", "stop it and run `barnabas cluster remove "+value+" --execute` again, or use it with `"+metadata.UndrainCommand+"`")
+	return nil
+}
+
+// isInUse reports whether a node is registered as a broker, or has replicas assigned.
+func isInUse(m *metadata.Image, node int32) bool {
+	for t := range m.Topics() {
+		for _, p := range t.Partitions {
+			if p.HasReplica(node) {
+				return true
+			}
+		}
+	}
+	return m.Broker(node) != nil
+}
