@@ -1,11 +1,14 @@
-# Everything that can be done with this repository. `make help` lists it.
+# Everything that can be done with this repository. `make help` lists the main targets, `make help-tests` the others.
+# Both print the text after ## of a target; ##@ begins a group.
 
 GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 BIN     ?= bin/barnabas
 
-.PHONY: build run cluster tools test check fmt vet vet-others portable lint unit race allocations fuzz clean help
+.NOTPARALLEL: # tests measure, and tools come before what uses them
+
+.PHONY: build run cluster test check clean help help-tests
 
 build: ## the one static binary, bin/barnabas
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/barnabas
@@ -13,22 +16,35 @@ build: ## the one static binary, bin/barnabas
 run: build ## a broker on port 9092 with data in the default directory
 	./$(BIN)
 
-.NOTPARALLEL: # tests measure, and tools come before what uses them
+cluster: build ## three brokers on this machine, until interrupted; it says how to use them
+	./$(BIN) dev-cluster
+
+test: tools check deploy-test interop-short security-short conformance-short diskdiff suites-short faults-short torture-short robustness-short ## all that CI runs; Go, make and git are all it needs
+
+check: fmt vet vet-others lint race allocations ## format, vet, lint, tests with the race detector
+
+clean: ## removes bin/ and dist/
+	rm -rf bin dist
+
+MAIN := run build cluster test check unit bench release clean help-tests
+HELP := awk -F ':.*\#\# ' -v main='$(MAIN)'
+
+help:
+	@$(HELP) 'NF == 2 { text[$$1] = $$2 } END { n = split(main, names, " "); for (i = 1; i <= n; i++) printf "make %-11s %s\n", names[i], text[names[i]] }' $(MAKEFILE_LIST)
+
+help-tests: ## all other targets, by group
+	@$(HELP) '/^##@/ { print gap substr($$0, 5); gap = "\n" } /^[a-z]/ && NF == 2 && !index(" " main " ", " " $$1 " ") { printf "  %-20s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+##@ Go code
+.PHONY: tools fmt vet vet-others portable lint unit race allocations fuzz
 
 tools: ## installs every program, header and module that tests use (internal/testkit/tools): from Debian's or Ubuntu's packages, as root or by sudo
 	@$(GO) run ./tests/tools/install
 
-cluster: build ## three brokers on this machine, until interrupted; it says how to use them
-	./$(BIN) dev-cluster
-
-test: tools check deploy-test interop-short security-short conformance-short diskdiff suites-short cluster-short kraft-short upgrade-test crash-short torture-short robustness-short ## all that CI runs; Go, make and git are all it needs
-
-check: fmt vet vet-others lint race allocations ## format, vet, lint, tests with the race detector
-
 fmt: ## fails if a file is not gofmt-clean
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "not gofmt-clean:"; echo "$$out"; exit 1; fi
 
-vet:
+vet: ## go vet
 	$(GO) vet ./...
 
 vet-others: ## checks that the program and brokertest compile for macOS and Windows too
@@ -59,6 +75,7 @@ allocations: ## what must allocate nothing, without the race detector, under whi
 fuzz: ## each family of decoders for FUZZTIME minutes (default 10); FUZZFLAGS names families
 	./tests/fuzz.sh $(or $(FUZZTIME),10) $(FUZZFLAGS)
 
+##@ Parts of a release
 .PHONY: packages image release wheel npm jar manifests deploy-test
 
 packages: ## .deb and .rpm packages for amd64 and arm64 in dist/
@@ -92,11 +109,5 @@ manifests: ## deploy/kubernetes, rendered from the Helm chart
 deploy-test: ## what these write, run on this machine or decoded by Kubernetes' types
 	cd deploy && $(GO) vet ./... && $(GO) test -count=1 ./...
 	cd deploy/helm && $(GO) test -count=1 ./...
-
-clean:
-	rm -rf bin dist
-
-help:
-	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | sort
 
 include tests/tests.mk

@@ -1,21 +1,17 @@
 # Tests of the whole program beside real clients and Apache Kafka; included by the Makefile.
 # They install what they need into $BARNABAS_CACHE (default ~/.cache/barnabas-tests).
+# Variables such as TORTURE_FLAGS and SOAK_FLAGS are passed to the program that a target runs.
 
 # Everything is compiled as the release is, and so only once. The race detector needs C.
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(GOFLAGS))
 race: export CGO_ENABLED := 1
 
-.PHONY: conformance conformance-secured conformance-cluster conformance-kraft conformance-short robustness robustness-short interop interop-short interop-apache bench bench-image bench-cluster bench-grow bench-refill bench-zookeeper bench-short bench-test-broker crash crash-short kafkadisk
-
-CONFORMANCE_FLAGS ?=
-INTEROP_FLAGS ?=
-BENCH_FLAGS ?=
-CRASH_FLAGS ?=
+##@ Answers and files, beside Apache Kafka's
+.PHONY: conformance conformance-secured conformance-cluster conformance-kraft conformance-short diskdiff kafkadisk kraft-store zookeeper-upgrade
 
 conformance: ## every answer beside Apache Kafka's, field by field; writes docs/reference/conformance.md
 	go run ./tests/compat/conformance -generate 250 -docs docs/reference/conformance.md $(CONFORMANCE_FLAGS)
-
 
 conformance-secured: ## every API as principals with and without ACLs, beside Apache Kafka's
 	go run ./tests/compat/conformance -secured $(CONFORMANCE_FLAGS)
@@ -29,6 +25,21 @@ conformance-kraft: ## the same with each broker under a controller of Apache Kaf
 conformance-short: ## a sample of it, beside Apache Kafka 3.9.2 alone
 	go run ./tests/compat/conformance -peers apache-3.9.2 -short -generate 8 $(CONFORMANCE_FLAGS)
 
+diskdiff: ## the same requests to Apache Kafka and to us, and what they leave on disk compared
+	go run ./tests/compat/diskdiff $(DISKDIFF_FLAGS)
+
+kafkadisk: ## Apache Kafka's tools and broker over our data directories, and ours over Apache's
+	go run ./tests/compat/kafkadisk $(KAFKADISK_FLAGS)
+
+kraft-store: ## the suite of metadata stores under a controller of Apache Kafka; it prints each exception
+	go test ./tests/compat/kraft -run TestStoreKeepsItsContractUnderApache -count=1 -v -args -contract
+
+zookeeper-upgrade: ## a Barnabas among brokers of Apache Kafka that keep an old inter.broker.protocol.version, until it is raised
+	go test -count=1 -v ./tests/compat/zookeeper -run TopicsWithoutIDs -long
+
+##@ Real clients and tools
+.PHONY: interop interop-short interop-apache suites suites-short kraft-suites newclient works-with test-broker-clients
+
 interop: ## every peer, every codec, against Barnabas
 	go run ./tests/compat/interop $(INTEROP_FLAGS)
 
@@ -37,6 +48,144 @@ interop-short: ## the peers of the CI sample
 
 interop-apache: ## the same suite against Apache Kafka, to prove the suite
 	go run ./tests/compat/interop -broker apache-3.9.2 $(INTEROP_FLAGS)
+
+suites: ## the test suites of other clients, and Apache Kafka's integration tests, against Barnabas; see tests/compat/suites
+	go run ./tests/compat/suites $(SUITES_FLAGS)
+
+suites-short: ## franz-go's, and some classes of Apache Kafka's
+	go run ./tests/compat/suites -suites kgo,apache-kafka -short $(SUITES_FLAGS)
+
+kraft-suites: ## franz-go's and librdkafka's under a controller of Apache Kafka: on three of its brokers, only to compare, then on two of them and a Barnabas
+	-go run ./tests/compat/suites -suites kgo,librdkafka -broker apache-4.4.0,apache-4.4.0,apache-4.4.0 $(SUITES_FLAGS)
+	go run ./tests/compat/suites -suites kgo,librdkafka -broker barnabas,apache-4.4.0,apache-4.4.0 $(SUITES_FLAGS)
+
+newclient: ## the Java clients of Apache Kafka 4.4.0: their warnings, a change of the cluster behind them, and what their connections cost
+	go run ./tests/compat/newclient
+
+works-with: ## Kafka Connect, MirrorMaker 2, an exporter and a terminal interface; WORKS_WITH_FLAGS="-broker apache-4.4.0" tests the tests
+	go test -count=1 -v -timeout 30m ./tests/compat/interop/workswith -peers $(WORKS_WITH_FLAGS)
+
+test-broker-clients: ## librdkafka and Apache Kafka's client meet each rule and event of the test broker; go test runs a sample
+	go test -count=1 -v ./tests/compat/testbroker -run PackageWith -timeout 30m -all
+
+##@ Faults
+.PHONY: faults scenarios faults-short soak simulation planted-bugs explore torture torture-short torture-apache robustness robustness-short
+
+# One program has a cluster of any kind fail in every way that is known. Its scenarios are in tests/faults/scenarios.go.
+FAULTS := go run ./tests/faults
+
+faults: ## three brokers under load and ten faults: nothing acknowledged is lost; SCENARIO=NAME runs a scenario, FAULTS_FLAGS overrides its flags
+	$(FAULTS) $(SCENARIO) $(FAULTS_FLAGS)
+
+scenarios: ## lists the scenarios: crashes, upgrades, transactions, clusters with brokers of Apache Kafka
+	@$(FAULTS) -scenarios
+
+faults-short: ## the scenarios that CI runs
+	$(FAULTS) cluster-short $(FAULTS_FLAGS)
+	$(FAULTS) kraft-short $(FAULTS_FLAGS)
+	$(FAULTS) upgrade $(FAULTS_FLAGS)
+	$(FAULTS) crash-short $(FAULTS_FLAGS)
+
+soak: ## the scenario soak: faults of all kinds for two hours, or with SOAK_FLAGS="-d 20m" for less; needs root
+	$(FAULTS) soak $(SOAK_FLAGS)
+
+simulation: ## a few hundred simulated histories of a cluster with faults; SIMULATION_FLAGS="-seeds 10000" runs more
+	go test -count=1 -timeout 10h ./tests/faults/internal/simulation $(SIMULATION_FLAGS)
+
+planted-bugs: ## bugs planted in a copy of the code, and whether the simulation catches them
+	go test -count=1 -v -timeout 10h -run PlantedBugs ./tests/faults/internal/simulation -planted .
+
+explore: ## 100,000 random histories of package log, a fifth of them with its goroutines; EXPLORE_FLAGS="-explore.seed 7 -explore.count 1 -explore.trace" repeats one
+	go test -count=1 -timeout 10h -v ./log -run TestRandomHistoriesKeepAllPromises -explore.count 80000 $(EXPLORE_FLAGS)
+	./tests/explore.sh -explore.count 20000 $(EXPLORE_FLAGS)
+
+torture: ## 1,000 damaged data directories, and what becomes of them
+	go run ./tests/faults/torture $(TORTURE_FLAGS)
+
+torture-short: ## a sample of it
+	go run ./tests/faults/torture -n 150 $(TORTURE_FLAGS)
+
+torture-apache: ## damaged directories of Apache Kafka opened by it and by us
+	go run ./tests/faults/torture -apache 60 $(TORTURE_FLAGS)
+
+robustness: ## clients that stall, flood and vanish by the thousand: memory, and a bystander's latencies
+	go run ./tests/faults/robustness $(ROBUSTNESS_FLAGS)
+
+robustness-short: ## a tenth of them
+	go run ./tests/faults/robustness -short $(ROBUSTNESS_FLAGS)
+
+##@ Security
+.PHONY: security security-short security-rotation security-cost flood unauthenticated memory
+
+UNAUTHENTICATED ?= 20000
+
+security: ## every mechanism, plaintext and TLS, by real clients; what must not get in; ready configurations, tools, and tests beside Apache Kafka
+	go run ./tests/security $(SECURITY_FLAGS)
+
+security-short: ## a sample of it, for CI
+	go run ./tests/security -short $(SECURITY_FLAGS)
+
+security-rotation: ## certificates, passwords and ACLs changed under load
+	go run ./tests/security -rotate $(SECURITY_FLAGS)
+
+security-cost: ## what ten thousand ACLs and TLS cost the broker's processor; the authorizer's own benchmarks
+	go test -run '^$$' -bench Decision ./acl
+	go run ./tests/security -cost $(SECURITY_FLAGS)
+
+flood: ## thousands of unauthenticated connections: throughput of authenticated clients, memory
+	go run ./tests/security/flood $(FLOOD_FLAGS)
+
+unauthenticated: ## "no request before authentication" over UNAUTHENTICATED generated byte streams per listener, from a new seed
+	go test ./broker -run TestNoRequestIsServedBeforeAuthentication -timeout 60m -unauthenticated.count $(UNAUTHENTICATED) -unauthenticated.seed $$(date +%s)
+
+memory: ## what each API takes of the heap for requests of up to a megabyte: 64 MB at most
+	go test ./broker -count=1 -v -run TestAllRequestsTakeBoundedMemory -memory.all
+
+##@ Schema registry
+.PHONY: schemas schemas-karapace schemas-bench schemas-lookups schemas-cost
+
+SCHEMAS := go test -count=1 -v -timeout 30m
+# A Python that can import Karapace; tests/compat/schemas/install-karapace.sh makes one.
+KARAPACE ?= $(error KARAPACE is not set; see tests/compat/schemas/install-karapace.sh)
+
+schemas: ## five serializers with three formats; 136 known pairs of schemas, and 10,000 generated ones beside Confluent's check of Avro
+	$(SCHEMAS) ./internal/schema/avro ./internal/schema/jsonschema ./internal/schema/protobuf -run TestCompatibilityIs
+	$(SCHEMAS) ./tests/compat/schemas -run 'TestSerializers|TestGeneratedAvroPairs|TestCompatiblePairs' -peers
+
+schemas-karapace: ## Karapace serves our topic _schemas, and we serve its; needs KARAPACE
+	$(SCHEMAS) ./tests/compat/schemas -run Karapace -karapace "$(KARAPACE)"
+
+schemas-bench: ## the REST API beside Karapace's, and look-ups among 10,000 subjects; needs KARAPACE
+	$(SCHEMAS) ./tests/compat/schemas -run TestSpeed -measure 4s -karapace "$(KARAPACE)"
+
+schemas-lookups: ## only the look-ups among 10,000 subjects; needs no Karapace
+	$(SCHEMAS) ./tests/compat/schemas -run TestSpeedOfLookUps -measure 1s
+
+schemas-cost: ## processor time and memory for hostile schemas: 50 ms and 64 MB at most
+	$(SCHEMAS) ./internal/web/registry -run TestCostOfHostileSchemas -timed
+
+##@ Pages of the documentation, run as written
+.PHONY: security-walk cluster-walk machines kubernetes console-pictures
+
+security-walk: ## the walk of docs/guides/security.md with Apache's own tools, as written
+	go run ./tests/security/walk
+
+cluster-walk: ## what make cluster starts, used by kcat and a Java consumer group while each broker is killed and started again
+	go test ./tests/faults -run DevCluster -dev-cluster -v
+
+machines: ## docs/guides/cluster.md as written, on machines in network namespaces, while a producer goes on; needs root
+	go run ./tests/docs/machines $(MACHINES_FLAGS)
+
+kubernetes: ## docs/guides/kubernetes.md as written, on a real Kubernetes node, while a producer goes on; needs root and micromamba
+	go run ./tests/docs/kubernetes $(KUBERNETES_FLAGS)
+
+console-pictures: ## the pictures in docs/guides/console.md, by a headless Chromium
+	mkdir -p bin/console docs/images/console
+	go test ./internal/web/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
+	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png) docs/images/console/
+
+##@ Speed
+.PHONY: bench bench-image bench-cluster bench-grow bench-refill bench-zookeeper bench-short bench-test-broker console-large
 
 bench: ## Barnabas beside Apache Kafka and the floor, in one run
 	go run ./tests/bench -rounds 3 -fill 10 -apache-partitions 5000 $(BENCH_FLAGS)
@@ -63,260 +212,5 @@ bench-short: ## the same, a few minutes long
 bench-test-broker: ## package brokertest beside franz-go's kfake: start, heap, first produce, 100,000 records, reset
 	go test -run '^$$' -bench SideBySide -benchtime 1x ./tests/bench/testbroker
 
-CRASH := go run ./tests/faults -brokers 1 -disks 2 -only kill,tear -rate 1000 -calm 1500ms
-
-crash: ## one broker, 50 times kill -9 under load
-	$(CRASH) -n 50 $(CRASH_FLAGS)
-
-crash-short: ## a sample of it
-	$(CRASH) -n 4 $(CRASH_FLAGS)
-
-kafkadisk: ## Apache Kafka's tools and broker over our data directories, and ours over Apache's
-	go run ./tests/compat/kafkadisk $(KAFKADISK_FLAGS)
-
-.PHONY: diskdiff torture torture-short torture-apache
-
-diskdiff: ## the same requests to Apache Kafka and to us, and what they leave on disk compared
-	go run ./tests/compat/diskdiff $(DISKDIFF_FLAGS)
-
-torture-apache: ## damaged directories of Apache Kafka opened by it and by us
-	go run ./tests/faults/torture -apache 60 $(TORTURE_FLAGS)
-
-torture: ## 1,000 damaged data directories, and what becomes of them
-	go run ./tests/faults/torture $(TORTURE_FLAGS)
-
-torture-short: ## a sample of it
-	go run ./tests/faults/torture -n 150 $(TORTURE_FLAGS)
-
-.PHONY: kraft-store
-
-kraft-store: ## the suite of metadata stores under a controller of Apache Kafka; it prints each exception
-	go test ./tests/compat/kraft -run TestStoreKeepsItsContractUnderApache -count=1 -v -args -contract
-
-.PHONY: console-pictures console-large
-
 console-large: ## time, memory and processor share of the console with 5,000 topics, 50,000 partitions and 1,000 groups
 	go test ./internal/web/console -run TestLargeCluster -count=1 -timeout 30m -v -args -large 5000
-
-console-pictures: ## the pictures in docs/guides/console.md, by a headless Chromium
-	mkdir -p bin/console docs/images/console
-	go test ./internal/web/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
-	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png) docs/images/console/
-
-.PHONY: suites suites-short kraft-suites
-
-suites: ## the test suites of other clients, and Apache Kafka's integration tests, against Barnabas; see tests/compat/suites
-	go run ./tests/compat/suites $(SUITES_FLAGS)
-
-suites-short: ## franz-go's, and some classes of Apache Kafka's
-	go run ./tests/compat/suites -suites kgo,apache-kafka -short $(SUITES_FLAGS)
-
-kraft-suites: ## franz-go's and librdkafka's under a controller of Apache Kafka: on three of its brokers, only to compare, then on two of them and a Barnabas
-	-go run ./tests/compat/suites -suites kgo,librdkafka -broker apache-4.4.0,apache-4.4.0,apache-4.4.0 $(SUITES_FLAGS)
-	go run ./tests/compat/suites -suites kgo,librdkafka -broker barnabas,apache-4.4.0,apache-4.4.0 $(SUITES_FLAGS)
-
-ROBUSTNESS_FLAGS ?=
-
-robustness: ## clients that stall, flood and vanish by the thousand: memory, and a bystander's latencies
-	go run ./tests/faults/robustness $(ROBUSTNESS_FLAGS)
-
-robustness-short: ## a tenth of them
-	go run ./tests/faults/robustness -short $(ROBUSTNESS_FLAGS)
-
-.PHONY: security security-short security-rotation security-cost
-
-SECURITY_FLAGS ?=
-
-security: ## every mechanism, plaintext and TLS, by real clients; what must not get in; ready configurations, tools, and tests beside Apache Kafka
-	go run ./tests/security $(SECURITY_FLAGS)
-
-security-short: ## a sample of it, for CI
-	go run ./tests/security -short $(SECURITY_FLAGS)
-
-security-rotation: ## certificates, passwords and ACLs changed under load
-	go run ./tests/security -rotate $(SECURITY_FLAGS)
-
-security-cost: ## what ten thousand ACLs and TLS cost the broker's processor; the authorizer's own benchmarks
-	go test -run '^$$' -bench Decision ./acl
-	go run ./tests/security -cost $(SECURITY_FLAGS)
-
-.PHONY: security-walk
-
-security-walk: ## the walk of docs/guides/security.md with Apache's own tools, as written
-	go run ./tests/security/walk
-
-.PHONY: flood unauthenticated
-
-FLOOD_FLAGS ?=
-UNAUTHENTICATED ?= 20000
-
-flood: ## thousands of unauthenticated connections: throughput of authenticated clients, memory
-	go run ./tests/security/flood $(FLOOD_FLAGS)
-
-unauthenticated: ## "no request before authentication" over UNAUTHENTICATED generated byte streams per listener, from a new seed
-	go test ./broker -run TestNoRequestIsServedBeforeAuthentication -timeout 60m -unauthenticated.count $(UNAUTHENTICATED) -unauthenticated.seed $$(date +%s)
-
-# One program has a cluster of any kind fail in every way that is known: see tests/faults/main.go, and -help and -list of it.
-.PHONY: faults soak cluster-test cluster-short cluster-walk controllers
-
-FAULTS := go run ./tests/faults
-FAULTS_FLAGS ?=
-CLUSTER_FLAGS ?=
-SOAK_FLAGS ?= -d 2h
-
-faults: ## three brokers under load and ten faults: nothing acknowledged is lost, replicas are equal; FAULTS_FLAGS chooses all else
-	$(FAULTS) $(FAULTS_FLAGS)
-
-soak: ## faults of all kinds on three brokers with networks and disks of their own, for two hours; needs root
-	$(FAULTS) -machines -disks 2 $(SOAK_FLAGS)
-
-cluster-test: ## three brokers that are killed and frozen
-	$(FAULTS) -only kill,killTwo,freeze $(CLUSTER_FLAGS)
-
-cluster-short: ## a sample of it, and clean stops under producers with acks=1
-	$(FAULTS) -only kill,killTwo,freeze -n 2 $(CLUSTER_FLAGS)
-	$(FAULTS) -only stop -n 2 -acks1 -ledgers records,probes $(CLUSTER_FLAGS)
-
-cluster-walk: ## what make cluster starts, used by kcat and a Java consumer group while each broker is killed and started again
-	go test ./tests/faults -run DevCluster -dev-cluster -v
-
-controllers: ## three controllers that are no brokers, of which the leader is killed: for how long producers and consumers wait
-	$(FAULTS) -controllers 3 -only killController -n 5 $(CLUSTER_FLAGS)
-
-.PHONY: upgrade-test
-
-# The revision whose brokers are upgraded: the one before the changes that are tested. After a release it is the release's tag.
-UPGRADE_FROM ?= d7e76b5d774d5ed4baeb513935f8eda633794d58
-
-upgrade-test: ## three brokers of an earlier revision are upgraded under load, downgraded, and upgraded again
-	$(FAULTS) -upgrade-from $(UPGRADE_FROM) $(CLUSTER_FLAGS)
-
-.PHONY: zookeeper-faults zookeeper-soak zookeeper-replace zookeeper-upgrade kraft-faults kraft-soak kraft-replace
-
-# Faults of the clusters on ZooKeeper.
-ZOOKEEPER := $(FAULTS) -zookeeper -victim turn -only kill,killTwo,freeze,stop,pause,deposeController,cutOff,loseZooKeeper
-
-zookeeper-faults: ## three brokers of ours on ZooKeeper, killed, frozen, cut off from it, and without it for a minute; with acks=1 too
-	$(ZOOKEEPER) -n 20 $(CLUSTER_FLAGS)
-	$(FAULTS) -zookeeper -victim turn -only cutOff -n 9 -acks1 -ledgers records,probes $(CLUSTER_FLAGS)
-
-zookeeper-soak: ## a Barnabas and two brokers of Apache Kafka on one ZooKeeper, for an hour of faults: nothing acknowledged is lost, replicas are equal
-	$(ZOOKEEPER) -broker barnabas,apache-3.9.2-zk,apache-3.9.2-zk -d 1h $(CLUSTER_FLAGS)
-
-kraft-faults: ## a Barnabas and two brokers of Apache Kafka under three controllers of Apache Kafka: brokers and controllers are killed and frozen
-	$(FAULTS) -controllers 3 -apache apache-4.4.0 -broker barnabas,apache-4.4.0,apache-4.4.0 -only kill,killTwo,freeze,stop,killController -n 20 $(CLUSTER_FLAGS)
-
-KRAFT_SOAK_FLAGS ?= -d 1h
-
-kraft-soak: ## the same cluster with networks and disks of its own, for an hour: also partitions, full disks and failovers of the controller; needs root
-	$(FAULTS) -machines -controllers 3 -apache apache-4.4.0 -broker barnabas,apache-4.4.0,apache-4.4.0 -rate 10 -producers 2 -patience 10m \
-		-only kill,killTwo,freeze,stop,killController,freezeController,isolateController,partControllers,isolate,partPair,fullDisk $(KRAFT_SOAK_FLAGS)
-
-.PHONY: kraft-short
-
-# The load on Apache Kafka 3.9, which has none of the newer kinds of groups, and on 4. It is light, because six nodes and two
-# instances of Kafka Streams share one machine: where its processors are used up, producers wait for those.
-KRAFT_LOAD_3 := -rate 3 -calm 10s -ledgers input,records,copy,counts
-KRAFT_LOAD_4 := $(KRAFT_LOAD_3),members,shares -protocol streams
-
-kraft-replace: ## three brokers under three controllers of Apache Kafka 4.4.0, and of 3.9.2, replaced by ours under load, and back; no producer may wait more than a second
-	$(FAULTS) -controllers 3 -replace -max-wait 1s $(KRAFT_LOAD_4) $(CLUSTER_FLAGS); first=$$?; \
-	$(FAULTS) -controllers 3 -replace -max-wait 1s -apache apache-3.9.2 $(KRAFT_LOAD_3) $(CLUSTER_FLAGS) && exit $$first
-
-# The sample has no transactions, because its partitions have no leader while the one broker stops. Apache Kafka 4.4.0 then
-# ends a transaction without writing its markers; see findings/kafka/kafka-abort-without-leader.sh.
-kraft-short: ## a sample of it: one broker is replaced and replaced back, without transactions and without a limit on waits
-	$(FAULTS) -controllers 1 -brokers 1 -replace -once -rate 20 -ledgers input,records,members,shares $(CLUSTER_FLAGS)
-
-zookeeper-replace: ## three brokers of Apache Kafka replaced by ours under load, one after the other, and back
-	$(FAULTS) -replace $(CLUSTER_FLAGS)
-
-.PHONY: kraft-controllers
-
-kraft-controllers: ## three controllers of Apache Kafka 4.4.0, and of 3.9.2, replaced by ours while our brokers run under load; static and dynamic quorums
-	$(FAULTS) -move-controllers $(CLUSTER_FLAGS)
-	$(FAULTS) -move-controllers -dynamic-quorum $(CLUSTER_FLAGS)
-	$(FAULTS) -move-controllers -apache apache-3.9.2 $(CLUSTER_FLAGS)
-	$(FAULTS) -move-controllers -apache apache-3.9.2 -dynamic-quorum $(CLUSTER_FLAGS)
-
-zookeeper-upgrade: ## a Barnabas among brokers of Apache Kafka that keep an old inter.broker.protocol.version, until it is raised
-	go test -count=1 -v ./tests/compat/zookeeper -run TopicsWithoutIDs -long
-
-.PHONY: transactions exactly-once
-
-EXACTLY_ONCE := $(FAULTS) -only kill,killTwo,freeze -calm 20s
-EXACTLY_ONCE_FLAGS ?=
-
-transactions: ## 200,000 transactions, a fifth of them aborted, while brokers are killed and producers crash
-	$(EXACTLY_ONCE) -ledgers transactions -producers 24 -transactions 200000 $(EXACTLY_ONCE_FLAGS)
-
-exactly-once: ## Kafka Streams with exactly_once_v2 and groups that copy in transactions, killed at random for half an hour
-	$(EXACTLY_ONCE) -ledgers input,copies,counts -d 30m $(EXACTLY_ONCE_FLAGS)
-
-.PHONY: explore
-
-EXPLORE_FLAGS ?=
-
-explore: ## 100,000 random histories of package log, a fifth of them with its goroutines; EXPLORE_FLAGS="-explore.seed 7 -explore.count 1 -explore.trace" repeats one
-	go test -count=1 -timeout 10h -v ./log -run TestRandomHistoriesKeepAllPromises -explore.count 80000 $(EXPLORE_FLAGS)
-	./tests/explore.sh -explore.count 20000 $(EXPLORE_FLAGS)
-
-.PHONY: simulation
-
-SIMULATION_FLAGS ?=
-
-simulation: ## a few hundred simulated histories of a cluster with faults; SIMULATION_FLAGS="-seeds 10000" runs more
-	go test -count=1 -timeout 10h ./tests/faults/internal/simulation $(SIMULATION_FLAGS)
-
-.PHONY: planted-bugs newclient
-
-planted-bugs: ## bugs planted in a copy of the code, and whether the simulation catches them
-	go test -count=1 -v -timeout 10h -run PlantedBugs ./tests/faults/internal/simulation -planted .
-
-newclient: ## the Java clients of Apache Kafka 4.4.0: their warnings, a change of the cluster behind them, and what their connections cost
-	go run ./tests/compat/newclient
-
-.PHONY: test-broker-clients
-
-test-broker-clients: ## librdkafka and Apache Kafka's client meet each rule and event of the test broker; go test runs a sample
-	go test -count=1 -v ./tests/compat/testbroker -run PackageWith -timeout 30m -all
-
-.PHONY: memory
-
-memory: ## what each API takes of the heap for requests of up to a megabyte: 64 MB at most
-	go test ./broker -count=1 -v -run TestAllRequestsTakeBoundedMemory -memory.all
-
-.PHONY: machines kubernetes
-
-machines: ## docs/guides/cluster.md as written, on machines in network namespaces, while a producer goes on; needs root
-	go run ./tests/docs/machines -upgrade-from $(UPGRADE_FROM) $(MACHINES_FLAGS)
-
-kubernetes: ## docs/guides/kubernetes.md as written, on a real Kubernetes node, while a producer goes on; needs root and micromamba
-	go run ./tests/docs/kubernetes -upgrade-from $(UPGRADE_FROM) $(KUBERNETES_FLAGS)
-
-.PHONY: schemas schemas-karapace schemas-bench schemas-lookups schemas-cost
-
-SCHEMAS := go test -count=1 -v -timeout 30m
-# A Python that can import Karapace; tests/compat/schemas/install-karapace.sh makes one.
-KARAPACE ?= $(error KARAPACE is not set; see tests/compat/schemas/install-karapace.sh)
-
-schemas: ## five serializers with three formats; 136 known pairs of schemas, and 10,000 generated ones beside Confluent's check of Avro
-	$(SCHEMAS) ./internal/schema/avro ./internal/schema/jsonschema ./internal/schema/protobuf -run TestCompatibilityIs
-	$(SCHEMAS) ./tests/compat/schemas -run 'TestSerializers|TestGeneratedAvroPairs|TestCompatiblePairs' -peers
-
-schemas-karapace: ## Karapace serves our topic _schemas, and we serve its; needs KARAPACE
-	$(SCHEMAS) ./tests/compat/schemas -run Karapace -karapace "$(KARAPACE)"
-
-schemas-bench: ## the REST API beside Karapace's, and look-ups among 10,000 subjects; needs KARAPACE
-	$(SCHEMAS) ./tests/compat/schemas -run TestSpeed -measure 4s -karapace "$(KARAPACE)"
-
-schemas-lookups: ## only the look-ups among 10,000 subjects; needs no Karapace
-	$(SCHEMAS) ./tests/compat/schemas -run TestSpeedOfLookUps -measure 1s
-
-schemas-cost: ## processor time and memory for hostile schemas: 50 ms and 64 MB at most
-	$(SCHEMAS) ./internal/web/registry -run TestCostOfHostileSchemas -timed
-
-.PHONY: works-with
-
-works-with: ## Kafka Connect, MirrorMaker 2, an exporter and a terminal interface; WORKS_WITH_FLAGS="-broker apache-4.4.0" tests the tests
-	go test -count=1 -v -timeout 30m ./tests/compat/interop/workswith -peers $(WORKS_WITH_FLAGS)

@@ -2,6 +2,8 @@
 // were promised.
 //
 //	go run ./tests/faults                          three brokers, 10 faults
+//	go run ./tests/faults crash                    a scenario, which is a name for flags; -scenarios lists them
+//	go run ./tests/faults crash -n 5               later flags override the scenario's
 //	go run ./tests/faults -only kill,freeze -n 2   some kinds of faults; -list names them and what they need
 //	go run ./tests/faults -seed 7                  the same choices again; what falls together differs all the same
 //	sudo go run ./tests/faults -machines -disks 2  each broker has a network and file systems of its own, and faults of these
@@ -65,43 +67,73 @@ type settings struct {
 	move         bool
 	keep         bool
 	hold         time.Duration
+
+	listFaults, listScenarios bool
+}
+
+// parseFlags reads a command line that has no scenario. A flag that does not exist ends the program.
+func parseFlags(args []string) (*settings, *flag.FlagSet, error) {
+	s := new(settings)
+	flags := flag.NewFlagSet("faults [SCENARIO]", flag.ExitOnError)
+	flags.StringVar(&s.brokers, "broker", string(peers.Barnabas), "barnabas, apache-4.4.0 or others; or one for each broker, with commas between")
+	flags.IntVar(&s.Brokers, "brokers", 3, "how many brokers")
+	flags.IntVar(&s.Controllers, "controllers", 0, "how many controllers that are no brokers; 0: the brokers are controllers too")
+	flags.IntVar(&s.Disks, "disks", 1, "data directories of each broker")
+	flags.BoolVar(&s.Machines, "machines", false, "give each broker a network and file systems of its own; needs root")
+	flags.BoolVar(&s.ZooKeeper, "zookeeper", false, "keep the metadata in ZooKeeper")
+	flags.Int64Var(&s.seed, "seed", time.Now().UnixNano()%1_000_000, "of the random choices")
+	flags.IntVar(&s.count, "n", 10, "how many faults")
+	flags.DurationVar(&s.duration, "d", 0, "for how long there are faults, instead of -n")
+	flags.IntVar(&s.transactions, "transactions", 0, "there are faults until so many transactions have ended, instead of -n")
+	flags.DurationVar(&s.calm, "calm", 2*time.Second, "the longest time between two faults; between planned steps, the exact time")
+	flags.StringVar(&s.only, "only", "", "kinds of faults, with commas between; by default all that the cluster can have")
+	flags.BoolVar(&s.each, "each", false, "have each kind of fault happen once, in the order of -list or -only, instead of -n")
+	flags.StringVar(&s.victim, "victim", "random", "the broker that faults happen to: random, turn for one after the other, or controller")
+	flags.StringVar(&s.ledgers, "ledgers", "records,compacted,offsets,created,probes,transactions", "the loads that run during the faults and are checked; also input and, after it, what reads it: "+
+		"copy (a classic group copies it in transactions), copies (a group of each protocol does), counts (Kafka Streams), members (a group of KIP-848), shares (a share group)")
+	flags.IntVar(&s.rate, "rate", 100, "records per second and partition")
+	flags.IntVar(&s.producers, "producers", 3, "of transactions")
+	flags.StringVar(&s.protocol, "protocol", "classic", "group protocol of Kafka Streams: classic or streams")
+	flags.BoolVar(&s.leaderAcks, "acks1", false, "write all records with acks=1, which is safe only where no leader loses its log or is replaced by force")
+	flags.BoolVar(&s.replace, "replace", false, "replace three brokers of Apache Kafka by ours, one after the other, and back, twice: on ZooKeeper, or with -controllers under controllers of Apache Kafka")
+	flags.BoolVar(&s.once, "once", false, "with -replace, only there and back on the brokers' own disks")
+	flags.DurationVar(&s.maxWait, "max-wait", 0, "fail in the end if a producer has waited longer at a step, and explain such waits; 0 is no limit")
+	flags.StringVar(&s.apache, "apache", "", "with -controllers, the version of Apache Kafka that the controllers are of, and with -replace the brokers; apache-4.4.0 with -replace, else the controllers are ours")
+	flags.StringVar(&s.upgradeFrom, "upgrade-from", "", "upgrade brokers of this git revision or program to the program of this tree, one after the other, and back")
+	flags.DurationVar(&cluster.Patience, "patience", cluster.Patience, "how long a wait for the cluster may take")
+	flags.BoolVar(&s.move, "move-controllers", false, "replace the controllers of Apache Kafka by ours while our brokers run under load")
+	flags.BoolVar(&s.DynamicQuorum, "dynamic-quorum", false, "give the controllers of Apache Kafka a dynamic quorum (KIP-853)")
+	flags.BoolVar(&s.keep, "keep", false, "keep the directory also when all is well")
+	flags.DurationVar(&s.hold, "hold", 0, "after a failure keep the brokers for so long, to look at them")
+	flags.BoolVar(&s.listFaults, "list", false, "print the kinds of faults")
+	flags.BoolVar(&s.listScenarios, "scenarios", false, "print the scenarios")
+	if err := flags.Parse(args); err != nil {
+		return nil, nil, err
+	}
+	if flags.NArg() > 0 {
+		return nil, nil, fmt.Errorf("%q is no flag; one scenario can be named, before the flags", flags.Arg(0))
+	}
+	return s, flags, nil
 }
 
 func main() {
-	var s settings
-	flag.StringVar(&s.brokers, "broker", string(peers.Barnabas), "barnabas, apache-4.4.0 or others; or one for each broker, with commas between")
-	flag.IntVar(&s.Brokers, "brokers", 3, "how many brokers")
-	flag.IntVar(&s.Controllers, "controllers", 0, "how many controllers that are no brokers; 0: the brokers are controllers too")
-	flag.IntVar(&s.Disks, "disks", 1, "data directories of each broker")
-	flag.BoolVar(&s.Machines, "machines", false, "give each broker a network and file systems of its own; needs root")
-	flag.BoolVar(&s.ZooKeeper, "zookeeper", false, "keep the metadata in ZooKeeper")
-	flag.Int64Var(&s.seed, "seed", time.Now().UnixNano()%1_000_000, "of the random choices")
-	flag.IntVar(&s.count, "n", 10, "how many faults")
-	flag.DurationVar(&s.duration, "d", 0, "for how long there are faults, instead of -n")
-	flag.IntVar(&s.transactions, "transactions", 0, "there are faults until so many transactions have ended, instead of -n")
-	flag.DurationVar(&s.calm, "calm", 2*time.Second, "the longest time between two faults; between planned steps, the exact time")
-	flag.StringVar(&s.only, "only", "", "kinds of faults, with commas between; by default all that the cluster can have")
-	flag.BoolVar(&s.each, "each", false, "have each kind of fault happen once, in the order of -list or -only, instead of -n")
-	flag.StringVar(&s.victim, "victim", "random", "the broker that faults happen to: random, turn for one after the other, or controller")
-	flag.StringVar(&s.ledgers, "ledgers", "records,compacted,offsets,created,probes,transactions", "the loads that run during the faults and are checked; also input and, after it, what reads it: "+
-		"copy (a classic group copies it in transactions), copies (a group of each protocol does), counts (Kafka Streams), members (a group of KIP-848), shares (a share group)")
-	flag.IntVar(&s.rate, "rate", 100, "records per second and partition")
-	flag.IntVar(&s.producers, "producers", 3, "of transactions")
-	flag.StringVar(&s.protocol, "protocol", "classic", "group protocol of Kafka Streams: classic or streams")
-	flag.BoolVar(&s.leaderAcks, "acks1", false, "write all records with acks=1, which is safe only where no leader loses its log or is replaced by force")
-	flag.BoolVar(&s.replace, "replace", false, "replace three brokers of Apache Kafka by ours, one after the other, and back, twice: on ZooKeeper, or with -controllers under controllers of Apache Kafka")
-	flag.BoolVar(&s.once, "once", false, "with -replace, only there and back on the brokers' own disks")
-	flag.DurationVar(&s.maxWait, "max-wait", 0, "fail in the end if a producer has waited longer at a step, and explain such waits; 0 is no limit")
-	flag.StringVar(&s.apache, "apache", "", "with -controllers, the version of Apache Kafka that the controllers are of, and with -replace the brokers; apache-4.4.0 with -replace, else the controllers are ours")
-	flag.StringVar(&s.upgradeFrom, "upgrade-from", "", "upgrade brokers of this git revision or program to the program of this tree, one after the other, and back")
-	flag.DurationVar(&cluster.Patience, "patience", cluster.Patience, "how long a wait for the cluster may take")
-	flag.BoolVar(&s.move, "move-controllers", false, "replace the controllers of Apache Kafka by ours while our brokers run under load")
-	flag.BoolVar(&s.DynamicQuorum, "dynamic-quorum", false, "give the controllers of Apache Kafka a dynamic quorum (KIP-853)")
-	flag.BoolVar(&s.keep, "keep", false, "keep the directory also when all is well")
-	flag.DurationVar(&s.hold, "hold", 0, "after a failure keep the brokers for so long, to look at them")
-	list := flag.Bool("list", false, "print the kinds of faults")
-	flag.Parse()
-	if *list {
+	args := os.Args[1:]
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		runs, err := expandScenario(args[0], args[1:])
+		if err != nil {
+			exit(err)
+		}
+		os.Exit(runScenario(runs))
+	}
+	s, _, err := parseFlags(args)
+	if err != nil {
+		exit(err)
+	}
+	if s.listScenarios {
+		listScenarios(os.Stdout)
+		return
+	}
+	if s.listFaults {
 		for _, f := range faults {
 			fmt.Printf("%-17s %s", f.name, f.what)
 			if f.needs != 0 {

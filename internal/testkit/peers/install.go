@@ -310,6 +310,9 @@ func (c *Cache) BarnabasOf(revision string) (string, error) {
 	return filepath.Join(dir, "barnabas"), err
 }
 
+// EarlierRevision is what the tests of upgrades install first. After a release it is the release's tag.
+const EarlierRevision = "d7e76b5d774d5ed4baeb513935f8eda633794d58"
+
 // ErrNoRevision says that a revision is not in this clone: it may be a shallow one.
 var ErrNoRevision = errors.New("this clone does not have the revision")
 

@@ -19,7 +19,7 @@ import (
 func main() {
 	node := flag.String("node", "", "directory of a node that up.sh has started; by default one is started for the test")
 	only := flag.String("only", "", "plain or secure: the commands for that kind of cluster alone")
-	from := flag.String("upgrade-from", "HEAD", "revision, or program, that the plain cluster is installed with")
+	from := flag.String("upgrade-from", peers.EarlierRevision, "revision, or program, that the plain cluster is installed with")
 	flag.Parse()
 	if missing := exec.Command("micromamba", "--version").Run(); os.Geteuid() != 0 || missing != nil && *node == "" {
 		fmt.Println("skipped: a Kubernetes node needs root and micromamba")

@@ -33,7 +33,7 @@ var machines []byte
 var changes = []string{"upgrade", "setting", "wrong-setting", "secret", "certificates", "grow", "shrink"}
 
 func main() {
-	from := flag.String("upgrade-from", "HEAD", "revision, or program, that is installed first")
+	from := flag.String("upgrade-from", peers.EarlierRevision, "revision, or program, that is installed first")
 	only := flag.String("only", "", "plain or secure: that kind of cluster alone")
 	flag.Parse()
 	if os.Geteuid() != 0 || !tools.Have("ip", "openssl", "curl") {
