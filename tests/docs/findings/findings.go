@@ -11,12 +11,15 @@ import (
 	"unicode/utf8"
 )
 
-// folders are the parts of findings/ in the order of the page, with what each is about.
-var folders = []struct{ name, about string }{
-	{"kafka", "Clients, Kafka Connect and connectors, Kafka Streams, schema registries, stream processors, and tools for Kafka"},
-	{"formats", "Avro, Protobuf, Parquet, JSON, JSON Schema, XML, CBOR, Smile, configuration files, and what converts between them"},
-	{"data", "Values of banks, hospitals, vehicles, buildings, meters and networks; calendars, units, and copies of objects"},
+// folders are the parts of findings/, with what each is about. The first is what users of Kafka meet.
+var folders = []struct{ name, title, about string }{
+	{"kafka", "What users of Kafka meet", "Clients, Kafka Connect and connectors, Kafka Streams, schema registries, stream processors, and tools for Kafka"},
+	{"formats", "Formats", "Avro, Protobuf, Parquet, JSON, JSON Schema, XML, CBOR, Smile, configuration files, and what converts between them"},
+	{"data", "Data of special fields", "Values of banks, hospitals, vehicles, buildings, meters and networks; calendars and units"},
 }
+
+// listName is the name of each page with a list.
+const listName = "README.md"
 
 const intro = `# Findings
 
@@ -91,31 +94,55 @@ func sentence(line, start string) (string, bool) {
 	return text, ok && len(text) > 1 && strings.HasSuffix(text, ".")
 }
 
-// readme returns findings/README.md, made from the scripts in dir. It fails if one has no proper head.
-func readme(dir string) ([]byte, error) {
-	var page bytes.Buffer
-	page.WriteString(intro)
-	for _, folder := range folders {
-		fmt.Fprintf(&page, "\n## %s\n\n%s.\n\n| script | product | surprise |\n|---|---|---|\n", folder.name, folder.about)
-		files, err := os.ReadDir(filepath.Join(dir, folder.name))
-		if err != nil {
+// pages returns the lists by their paths below dir: README.md has the first folder, and each other folder has a README.md of its
+// own. It fails if a script has no proper head.
+func pages(dir string) (map[string][]byte, error) {
+	first, others := folders[0], folders[1:]
+	front := bytes.NewBufferString(intro)
+	fmt.Fprintf(front, "\n## %s\n\n%s.\n", first.title, first.about)
+	if err := writeTable(front, filepath.Join(dir, first.name), first.name+"/"); err != nil {
+		return nil, err
+	}
+	front.WriteString("\n## Other lists\n\n")
+	all := map[string][]byte{}
+	for _, folder := range others {
+		path := folder.name + "/" + listName
+		fmt.Fprintf(front, "- [%s](%s): %s.\n", folder.title, path, folder.about)
+		page := new(bytes.Buffer)
+		fmt.Fprintf(page, "# %s\n\n%s.\n[Findings](../%s) says what these scripts are, and how to run one.\n", folder.title, folder.about, listName)
+		if err := writeTable(page, filepath.Join(dir, folder.name), ""); err != nil {
 			return nil, err
 		}
-		for _, file := range files {
-			path := filepath.Join(dir, folder.name, file.Name())
-			script, err := os.ReadFile(path)
-			if err != nil {
-				return nil, err
-			}
-			f, err := parse(file.Name(), script)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", path, err)
-			}
-			fmt.Fprintf(&page, "| [%s](%s/%s) | %s | %s |\n",
-				strings.TrimSuffix(f.file, ".sh"), folder.name, f.file, cell(f.product), cell(f.surprise))
-		}
+		all[path] = page.Bytes()
 	}
-	return page.Bytes(), nil
+	all[listName] = front.Bytes()
+	return all, nil
+}
+
+// writeTable writes a row for each script in dir. Its link begins with linkPrefix.
+func writeTable(page *bytes.Buffer, dir, linkPrefix string) error {
+	page.WriteString("\n| script | product | surprise |\n|---|---|---|\n")
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		if file.Name() == listName {
+			continue
+		}
+		path := filepath.Join(dir, file.Name())
+		script, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		f, err := parse(file.Name(), script)
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		fmt.Fprintf(page, "| [%s](%s%s) | %s | %s |\n",
+			strings.TrimSuffix(f.file, ".sh"), linkPrefix, f.file, cell(f.product), cell(f.surprise))
+	}
+	return nil
 }
 
 // cell escapes what Markdown would take for more than text in a table.

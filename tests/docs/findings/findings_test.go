@@ -12,18 +12,16 @@ import (
 
 const dir = "../../../findings"
 
-// TestReadmeListsFindings also holds the heads of all scripts to their form, which readme checks.
-func TestReadmeListsFindings(t *testing.T) {
-	want, err := readme(dir)
+// TestPagesListFindings also holds the heads of all scripts to their form, which pages checks.
+func TestPagesListFindings(t *testing.T) {
+	all, err := pages(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := os.ReadFile(filepath.Join(dir, "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(got, want) {
-		t.Error("findings/README.md is not current: go run ./tests/docs/findings writes it")
+	for path, want := range all {
+		if got, err := os.ReadFile(filepath.Join(dir, path)); !bytes.Equal(got, want) {
+			t.Errorf("findings/%s is not current (%v): go run ./tests/docs/findings writes it", path, err)
+		}
 	}
 }
 
@@ -38,7 +36,7 @@ func TestFindingsAreScriptsInFolders(t *testing.T) {
 			return err
 		}
 		name, _ := filepath.Rel(dir, path)
-		if name == "README.md" {
+		if entry.Name() == listName {
 			return nil
 		}
 		if !known[filepath.Dir(name)] || !strings.HasSuffix(name, ".sh") {
