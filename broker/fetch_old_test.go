@@ -2,6 +2,8 @@ package broker_test
 
 import (
 	"encoding/binary"
+	"fmt"
+	"hash/crc32"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
@@ -17,8 +19,7 @@ func TestOldFetchesGetPastWhatConversionLeavesNothingOf(t *testing.T) {
 	w := dial(t, b)
 	makeTopic(w, "old")
 	for offset := range int64(3) {
-		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{BaseOffset: offset, Control: true}, protocol.Record{
-			Offset: offset, Key: []byte{0, 0, 0, 2}, Value: make([]byte, 6)})
+		batch, err := markerAt(offset)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,4 +50,61 @@ func TestOldFetchesGetPastWhatConversionLeavesNothingOf(t *testing.T) {
 			}
 		}
 	}
+}
+
+// An idle partition of a transactional producer ends with a marker, and a compacted one can end with an empty batch. A client
+// of Fetch v0–v3 cannot move past either, so it would repeat a fetch that does not wait as fast as it can.
+func TestOldFetchWaitsBehindBatchesWithoutRecords(t *testing.T) {
+	b := brokertest.Start(t)
+	w := dial(t, b)
+	reads := &inspect.Broker(b).Metrics.Fetches
+	for version := range int16(4) {
+		for name, appendBatch := range map[string]func(offset int64) ([]byte, error){"marker": markerAt, "empty": emptyBatchAt} {
+			idle, busy := fmt.Sprint("idle-", name, version), fmt.Sprint("busy-", name, version)
+			for _, topic := range []string{idle, busy} {
+				makeTopic(w, topic)
+				for offset := range int64(2) {
+					batch, err := appendBatch(offset)
+					if err == nil {
+						err = inspect.Broker(b).AppendAsIs(topic, 0, batch)
+					}
+					if err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			req := fetchRequest(idle, 0)
+			req.Topics = append(req.Topics, fetchRequest(busy, 0).Topics...)
+			req.SetVersion(version)
+			req.ReplicaID, req.MinBytes, req.MaxBytes, req.MaxWaitMillis = -1, 1, 1<<20, 1<<30
+			consumer, before := dial(t, b), reads.Load()
+			consumer.send(req)
+			eventually(t, func() bool { return reads.Load() >= before+2 })
+			w.produceTo(busy, 1)
+
+			_, body, err := consumer.receive()
+			resp := kmsg.FetchResponse{Version: version}
+			if err != nil || resp.ReadFrom(body) != nil {
+				t.Fatalf("v%d, %s: %v, %x", version, name, err, body)
+			}
+			if records := resp.Topics[0].Partitions[0].RecordBatches; len(records) != 0 {
+				t.Errorf("v%d, %s: the idle partition has %x", version, name, records)
+			}
+			if records := resp.Topics[1].Partitions[0].RecordBatches; len(records) < 8 || binary.BigEndian.Uint64(records) != 2 {
+				t.Errorf("v%d, %s: the fetch did not wait for the record at offset 2, and has %x", version, name, records)
+			}
+		}
+	}
+}
+
+func markerAt(offset int64) ([]byte, error) {
+	return protocol.AppendBatch(nil, protocol.BatchOptions{BaseOffset: offset, Control: true}, protocol.Record{
+		Offset: offset, Key: []byte{0, 0, 0, 2}, Value: make([]byte, 6)})
+}
+
+// emptyBatchAt returns a batch as compaction leaves it when it has removed its only record.
+func emptyBatchAt(offset int64) ([]byte, error) {
+	header := kmsg.RecordBatch{FirstOffset: offset, Length: 49, Magic: 2, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1}
+	header.CRC = int32(crc32.Checksum(header.AppendTo(nil)[21:], crc32.MakeTable(crc32.Castagnoli)))
+	return header.AppendTo(nil), nil
 }

@@ -65,7 +65,7 @@ type fetch struct {
 type fetchPartition struct {
 	key                fetchKey
 	name               string // the topic's name; also set if the key identifies the topic by id
-	fetchOffset        int64
+	fetchOffset        int64  // the client's offset, until fetch.readDownConverted moves it past batches without records
 	logStartOffset     int64
 	partitionMaxBytes  int32
 	currentLeaderEpoch int32

@@ -226,11 +226,13 @@ var overflow = [...]byte{255, 255, 255, 255, 255, 255, 255, 255, 127, 255, 255, 
 // readDownConverted down-converts the records for a client of Fetch v0–v3. Control records do not exist in the old formats and are
 // dropped. If no records are left, readDownConverted continues with the following batches, because an empty response would not let
 // the client advance its offset.
+//
+// It moves p.fetchOffset past the batches that left no records. A fetch that then waits does not count their bytes as
+// available, and does not convert them again. These versions have no sessions, so the offset lasts for one request.
 func (f *fetch) readDownConverted(l *log.Log, p *fetchPartition, res *fetchResult, next int64, most int, minOneBatch bool) error {
 	if !f.h.Config().TopicDownConversion(f.h.Image().Config(metadata.TopicResource, p.name)) {
 		return protocol.ErrUnsupportedVersion
 	}
-	offset := p.fetchOffset
 	for range maxEmptyReads {
 		size := res.region.Size()
 		if granted := f.r.ReserveConverted(size); granted < size {
@@ -242,7 +244,7 @@ func (f *fetch) readDownConverted(l *log.Log, p *fetchPartition, res *fetchResul
 			if granted == 0 {
 				return nil
 			}
-			data, err := l.Read(offset, int(granted), f.upTo, true)
+			data, err := l.Read(p.fetchOffset, int(granted), f.upTo, true)
 			if err != nil {
 				f.r.HoldConverted(int64(len(f.r.Scratch)))
 				return err
@@ -253,7 +255,8 @@ func (f *fetch) readDownConverted(l *log.Log, p *fetchPartition, res *fetchResul
 		if err := f.downConvert(p, res, most); err != nil || res.to > res.from {
 			return err
 		}
-		data, err := l.Read(next, most, f.upTo, minOneBatch || f.hardLimit)
+		p.fetchOffset = next
+		data, err := l.Read(p.fetchOffset, most, f.upTo, minOneBatch || f.hardLimit)
 		if err != nil {
 			return nil // the next fetch gets the error if it persists
 		}
@@ -261,8 +264,9 @@ func (f *fetch) readDownConverted(l *log.Log, p *fetchPartition, res *fetchResul
 			data.Region.Release()
 			return nil
 		}
-		res.region, offset, next = data.Region, next, data.NextOffset
+		res.region, next = data.Region, data.NextOffset
 	}
+	res.region.Release() // it was not converted, and must not be sent
 	f.r.Scratch = append(f.r.Scratch, overflow[:min(len(overflow), most)]...)
 	res.to = len(f.r.Scratch)
 	res.out.RecordsSize = res.to - res.from
