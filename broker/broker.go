@@ -131,6 +131,7 @@ func (b *Broker) groupConfig() group.Config {
 		OffsetsTopicCodec:             protocol.Codec(c.Group.OffsetsTopicCompressionCodec),
 		Topics:                        func() group.Topics { return group.AllTopics(b.Context) },
 		TopicIDs:                      b.directed == nil,
+		TopicIDsInMemoryOnly:          c.Group.OffsetsMaxRecordVersion < 4,
 		Settings: func(id string) group.GroupSettings {
 			s := b.GroupSettings(id)
 			return group.GroupSettings{ConsumerSessionTimeout: s.ConsumerSessionTimeout, ConsumerHeartbeatInterval: s.ConsumerHeartbeatInterval,

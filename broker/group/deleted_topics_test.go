@@ -206,7 +206,34 @@ func TestOffsetsOfTopicThatIsDeletedWithoutCoordinator(t *testing.T) {
 	}
 }
 
-// The same for a share group.
+// Records of version 3 have no topic id. The coordinator that took the commit still knows it. The next coordinator knows
+// only the name, and removes the offset if no topic has that name.
+func TestOffsetsOfDeletedTopicWithoutStoredTopicID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		storage := newMemoryStorage(1)
+		topics := fixedTopics{1, map[string]int32{"orders": 10}}
+		cfg := Config{TopicIDs: true, TopicIDsInMemoryOnly: true, Topics: func() Topics { return topics }}
+		c := testCoordinator(t, storage, cfg)
+		commit(t, c, 5, "g", "", -1, "orders", 1000).get()
+		commit(t, c, 0, "g", "", -1, "orders", 1000).get()
+		if o := fetchAs(t, c, remade); o != -1 {
+			t.Errorf("the group begins at offset %d of the new topic", o)
+		}
+		c.Close()
+
+		cfg.Topics = func() Topics { return fixedTopics{} }
+		c = testCoordinator(t, storage, cfg)
+		if o := fetchAs(t, c, remade); o != 1000 {
+			t.Errorf("the offset is %d after a load, although its record has no topic id", o)
+		}
+		time.Sleep(time.Hour)
+		if o := fetchAs(t, c, anyTopic); o != -1 {
+			t.Errorf("the offset %d is still there an hour after the topic was deleted", o)
+		}
+	})
+}
+
+// A topic is deleted while a share group has no coordinator.
 func TestShareGroupForgetsTopicThatIsDeletedWithoutCoordinator(t *testing.T) {
 	s := newSharers(t, map[string]int32{"jobs": 2, "kept": 1})
 	s.core.cfg.TopicIDs = true

@@ -190,10 +190,14 @@ func (c *core) offsetWrite(groupID string, keyVersion int16, offsets []partition
 		if c.cfg.TopicIDs {
 			o.offset.topicID = o.topicID
 		}
+		stored := o.offset
+		if c.cfg.TopicIDsInMemoryOnly {
+			stored.topicID = protocol.UUID{}
+		}
 		at := len(buf)
 		buf = appendOffsetKey(buf, keyVersion, groupID, o.partition)
 		mid := len(buf)
-		buf = appendOffsetValue(buf, &o.offset)
+		buf = appendOffsetValue(buf, &stored)
 		w.records = append(w.records, record{key: buf[at:mid:mid], value: buf[mid:len(buf):len(buf)]})
 	}
 	return w

@@ -43,6 +43,9 @@ type Config struct {
 	// with the same name. It is optional because old Apache Kafka brokers, which may be part of a cluster on ZooKeeper,
 	// cannot read such offsets. It requires the field Topics.
 	TopicIDs bool
+	// TopicIDsInMemoryOnly leaves the topic id out of the records, which then have version 3. Older lag monitors read no
+	// higher version. An offset has no topic id after its partition is loaded, until it is committed again.
+	TopicIDsInMemoryOnly bool
 
 	// Settings returns the effective settings of one group, including per-group overrides. It may be nil, and must not
 	// block.

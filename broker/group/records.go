@@ -26,7 +26,7 @@ const (
 
 // Versions of the record values that this broker writes. Like Apache Kafka up to 4.2, it writes the highest versions that
 // every release since 2.1 can read. Version 4 of both offsets and groups is flexible. Offsets use version 4 if their topic
-// id is stored, see [Config.TopicIDs].
+// id is stored, see [Config.TopicIDs] and [Config.TopicIDsInMemoryOnly].
 const (
 	offsetValueWithExpiry int16 = 1 // the one version with an expiry time
 	offsetValue           int16 = 3

@@ -237,6 +237,7 @@ type Group struct {
 	ConsumerMigrationPolicy       string        `key:"group.consumer.migration.policy"` // lower case
 	OffsetMetadataMaxBytes        int           `key:"offset.metadata.max.bytes"`
 	OffsetsCommitTimeout          time.Duration `key:"offsets.commit.timeout.ms"`
+	OffsetsMaxRecordVersion       int           `key:"barnabas.offsets.max.record.version"`
 	OffsetsRetention              time.Duration `key:"offsets.retention.minutes"`
 	OffsetsRetentionCheckInterval time.Duration `key:"offsets.retention.check.interval.ms"`
 	OffsetsTopicPartitions        int32         `key:"offsets.topic.num.partitions"`

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-// The exporter decodes the records of __consumer_offsets itself, up to version 3. Barnabas writes that version on ZooKeeper.
-// Otherwise it writes version 4, as Apache Kafka 4.3 does, and the exporter has only the offsets of partitions.
+// The exporter decodes the records of __consumer_offsets itself, up to version 3. Barnabas writes that version on ZooKeeper,
+// or by a setting. Otherwise it writes version 4, as Apache Kafka 4.3 does, and the exporter has only the offsets of partitions.
 func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
 	cache := openCache(t)
 	if *kind != string(peers.Barnabas) {
@@ -58,6 +58,9 @@ func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
 		check(t, err)
 		t.Cleanup(zookeeper.Close)
 		export(t, map[string]string{"zookeeper.connect": zookeeper.Addr, "zookeeper.connection.timeout.ms": "60000", "broker.id": "1"}, append(ofGroup, ofPartitions...))
+	})
+	t.Run("RaftWithVersion3", func(t *testing.T) {
+		export(t, map[string]string{"barnabas.offsets.max.record.version": "3"}, append(ofGroup, ofPartitions...))
 	})
 	t.Run("Raft", func(t *testing.T) {
 		exporter := export(t, nil, ofPartitions)
