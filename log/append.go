@@ -256,9 +256,6 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedBatc
 }
 
 func (l *Log) appendAsFollowerLocked(set replicatedBatchesSummary, records []byte, leaderEpoch int32) (AppendInfo, error) {
-	if err := l.Err(); err != nil {
-		return l.emptyAppendInfo(), err
-	}
 	if err := l.checkRoleLocked(false, leaderEpoch); err != nil {
 		return l.emptyAppendInfo(), err
 	}

@@ -116,9 +116,6 @@ type groupWriter struct {
 // append adds a batch to the pending write, or writes it immediately if it must be written alone or is the only one left.
 func (w *groupWriter) append(a *GroupAppend) error {
 	l, r := w.log, &a.result
-	if err := l.Err(); err != nil {
-		return err
-	}
 	if err := l.checkRoleLocked(true, a.Options.LeaderEpoch); err != nil {
 		return err
 	}

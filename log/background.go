@@ -271,20 +271,9 @@ func (l *Log) takeProducerSnapshotLocked(p *ProducerStateManager) error {
 
 // pruneMidSegmentSnapshots removes the snapshots that are not at the base offset of a segment, except for the two newest of them.
 func pruneMidSegmentSnapshots(p *ProducerStateManager, segments segmentList) error {
-	kept := 0
-	offsets := p.Snapshots()
-	for i := len(offsets) - 1; i >= 0; i-- {
-		if at := segments.floor(offsets[i]); at >= 0 && segments[at].baseOffset == offsets[i] {
-			continue
-		}
-		if kept++; kept <= 2 {
-			continue
-		}
-		if err := p.RemoveSnapshot(offsets[i]); err != nil {
-			return err
-		}
-	}
-	return nil
+	mid := slices.DeleteFunc(p.Snapshots(), segments.hasBase)
+	old := mid[:max(0, len(mid)-2)]
+	return p.removeSnapshots(func(offset int64) bool { return slices.Contains(old, offset) })
 }
 
 // RunDeletions removes the files whose file.delete.delay.ms has passed. The removals are not synced: if a power cut brings

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -114,13 +113,12 @@ type cleanerDir struct {
 	offsets map[protocol.TopicPartition]int64 // first offset of each partition that has not been compacted yet
 	writing sync.Mutex                        // locked before Cleaner.mu, so older contents never overwrite newer ones
 
-	unwritten atomic.Bool // the last write of the file has failed
+	unwritten bool // the last write of the file has failed; guarded by writing
 }
 
 // CleanerStatus describes the cleaner's recent activity, for metrics.
 type CleanerStatus struct {
-	LastRun            time.Time // when the cleaner last checked which logs need compaction
-	MaxDirtyRatio      float64   // highest dirty ratio of any log at that check
+	MaxDirtyRatio      float64 // highest dirty ratio of any log when the cleaner last checked
 	MaxOverdue         time.Duration
 	UncleanableCount   int
 	LastPass           CleanStats
@@ -256,7 +254,7 @@ func (c *Cleaner) CleanOnce(ctx context.Context) (cleaned bool, err error) {
 // or by age, it claims and returns the one with the highest dirty ratio.
 func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 	nowMs := c.opts.Now().UnixMilli()
-	status := CleanerStatus{LastRun: c.opts.Now()}
+	var status CleanerStatus
 	var filthiest *logToClean
 	var errs []error
 	present := make(map[protocol.TopicPartition]struct{})

@@ -16,7 +16,7 @@ func (c *Cleaner) updateCheckpoints(dir string, change func(offsets map[protocol
 	d.writing.Lock()
 	defer d.writing.Unlock()
 	c.mu.Lock()
-	changed := change(d.offsets) || d.unwritten.Load()
+	changed := change(d.offsets) || d.unwritten
 	var entries []PartitionOffset
 	if changed {
 		entries = make([]PartitionOffset, 0, len(d.offsets))
@@ -29,19 +29,13 @@ func (c *Cleaner) updateCheckpoints(dir string, change func(offsets map[protocol
 		return nil
 	}
 	err := d.file.Write(entries)
-	d.unwritten.Store(err != nil)
+	d.unwritten = err != nil
 	return err
 }
 
 // retryCheckpoint writes the checkpoint of a data directory if the last write has failed. This is urgent because the
 // outdated file may have an offset that is too high, which would mark records as compacted that are not.
 func (c *Cleaner) retryCheckpoint(dir string) error {
-	c.mu.Lock()
-	d := c.dirs[dir]
-	c.mu.Unlock()
-	if d == nil || !d.unwritten.Load() {
-		return nil
-	}
 	return c.updateCheckpoints(dir, func(map[protocol.TopicPartition]int64) bool { return false })
 }
 

@@ -30,7 +30,6 @@ type batchFilter struct {
 type keptBatch struct {
 	lastOffset   int64
 	maxTimestamp int64
-	recordCount  int
 }
 
 // filter appends the surviving part of batch to dst, and reports whether there was any. h is the batch's header.
@@ -127,7 +126,6 @@ func (f *batchFilter) isKept(h *protocol.RecordBatch, r *protocol.Record) bool {
 		return true // the offset map does not cover this record
 	}
 	if r.Key == nil {
-		f.stats.InvalidRecords++
 		return false
 	}
 	if r.Offset < f.offsets.get(r.Key) {
@@ -150,7 +148,7 @@ func (f *batchFilter) appendKeptBatch(dst []byte, h *protocol.RecordBatch, batch
 	horizonMs, horizonSet := h.DeleteHorizon()
 	setHorizon := h.Magic >= 2 && (c.tombstones || endsNothing) && !horizonSet
 	if c.count == c.total && !setHorizon && !c.oddMagic {
-		return append(dst, batch...), keptBatch{h.LastOffset(), h.MaxTimestamp, c.count}, true, nil
+		return append(dst, batch...), keptBatch{h.LastOffset(), h.MaxTimestamp}, true, nil
 	}
 	// The batch will get a new checksum, which would hide existing corruption. Verify the old checksum first.
 	if err := protocol.CheckCRC(batch); err != nil {
@@ -158,7 +156,7 @@ func (f *batchFilter) appendKeptBatch(dst []byte, h *protocol.RecordBatch, batch
 	}
 	if h.Magic < 2 {
 		dst, err := f.writeLegacy(dst, h, batch)
-		return dst, keptBatch{c.maxOffset, c.maxTimestamp, c.count}, true, err
+		return dst, keptBatch{c.maxOffset, c.maxTimestamp}, true, err
 	}
 	if setHorizon {
 		horizonMs = saturatingAdd(f.nowMs, f.deleteRetentionMs)
@@ -170,7 +168,7 @@ func (f *batchFilter) appendKeptBatch(dst []byte, h *protocol.RecordBatch, batch
 	if h.TimestampType() == protocol.LogAppendTime {
 		maxTimestamp = h.MaxTimestamp
 	}
-	return dst, keptBatch{h.LastOffset(), maxTimestamp, c.count}, true, err
+	return dst, keptBatch{h.LastOffset(), maxTimestamp}, true, err
 }
 
 // rebuild writes a batch with the chosen records. No matter which records are left, it preserves the base offset and last

@@ -11,15 +11,12 @@ import (
 
 // CleanStats counts what one compaction of a log did.
 type CleanStats struct {
-	MapBytesRead   int64 // bytes read while building the offset map
-	MapRecordsRead int64
-	BytesRead      int64 // bytes read while rewriting the segments
-	BytesWritten   int64
-	RecordsRead    int64
-	RecordsKept    int64
-	InvalidRecords int64 // records without a key, which are dropped
-	Keys           int   // number of keys in the offset map
-	MapFull        bool  // the dirty part did not fit into the map; the next pass handles the rest
+	MapBytesRead int64 // bytes read while building the offset map
+	BytesRead    int64 // bytes read while rewriting the segments
+	BytesWritten int64
+	RecordsRead  int64
+	RecordsKept  int64
+	Keys         int // number of keys in the offset map
 }
 
 // cleanerPass is one compaction of one log. Its memory, mostly the offset map, is allocated for the pass and freed
@@ -93,13 +90,12 @@ func (p *cleanerPass) buildOffsetMap() error {
 		if i+1 < len(dirty) {
 			next = dirty[i+1].BaseOffset()
 		}
-		full, err := p.mapSegment(segment, txns)
+		err := p.mapSegment(segment, txns)
+		if errors.Is(err, errMapFull) {
+			return nil // the next pass handles the rest
+		}
 		if err != nil {
 			return fmt.Errorf("segment %d: %w", segment.BaseOffset(), err)
-		}
-		if full {
-			p.stats.MapFull = true
-			return nil
 		}
 		p.offsets.noteLatest(next - 1) // the segment's last record may be below this offset
 	}
@@ -108,20 +104,19 @@ func (p *cleanerPass) buildOffsetMap() error {
 
 var errMapFull = errors.New("offset map is full")
 
-func (p *cleanerPass) mapSegment(segment CleanableSegment, txns *cleanedTransactions) (full bool, err error) {
+func (p *cleanerPass) mapSegment(segment CleanableSegment, txns *cleanedTransactions) error {
 	position, err := segment.PositionBefore(p.firstDirtyOffset)
 	if err != nil {
-		return false, err
+		return err
 	}
 	var records protocol.RecordsBuffer
-	err = p.readBatches(segment, position, &p.stats.MapBytesRead, func(h *protocol.RecordBatch, batch []byte) error {
+	return p.readBatches(segment, position, &p.stats.MapBytesRead, func(h *protocol.RecordBatch, batch []byte) error {
 		aborted, err := txns.observeBatchCanDrop(h, batch)
 		if err != nil {
 			return err
 		}
 		if !h.IsControl() && !aborted && (h.Magic < 2 || h.RecordCount > 0 && h.LastOffset() >= p.firstDirtyOffset) {
 			err := protocol.WalkRecords(batch, h, &records, func(r *protocol.Record) error {
-				p.stats.MapRecordsRead++
 				if r.Key != nil && r.Offset >= p.firstDirtyOffset && !p.offsets.put(r.Key, r.Offset) {
 					return errMapFull
 				}
@@ -136,10 +131,6 @@ func (p *cleanerPass) mapSegment(segment CleanableSegment, txns *cleanedTransact
 		}
 		return nil
 	}, nil)
-	if errors.Is(err, errMapFull) {
-		return true, nil
-	}
-	return false, err
 }
 
 // readBatches calls fn for each batch of the segment, starting at position. If flush is not nil, it is called after each

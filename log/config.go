@@ -18,7 +18,6 @@ type Config struct {
 	SegmentJitter time.Duration // segment.jitter.ms
 	MaxIndexSize  int64         // segment.index.bytes
 	IndexInterval int64         // index.interval.bytes: bytes between two index entries
-	Preallocate   bool          // preallocate
 
 	FlushMessages   int64         // flush.messages: records between two forced flushes
 	FlushInterval   time.Duration // flush.ms

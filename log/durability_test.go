@@ -42,6 +42,9 @@ func noError(t testing.TB, errs ...error) {
 	}
 }
 
+// RecoveryPoint returns the offset below which a start does not check the log.
+func (l *Log) RecoveryPoint() int64 { return l.recoveryPoint.Load() }
+
 func errorOf[T any](_ T, err error) error { return err }
 
 func twoDisks() *crashfs.Disk { return crashfs.New(crashfs.PerDirectory, "/a", "/b") }

@@ -110,7 +110,7 @@ func (r *logLoad) loadProducers(end int64) error {
 	}
 	drop := pruneMidSegmentSnapshots
 	if r.clean {
-		drop = l.removeStraySnapshots
+		drop = removeStraySnapshots
 	}
 	if err := drop(p, r.segments); err != nil {
 		return err

@@ -333,9 +333,6 @@ func (l *Log) LastStableOffset() int64 {
 // LogEndOffset is the offset that the next record will get.
 func (l *Log) LogEndOffset() int64 { return l.logEndOffset.Load() }
 
-// RecoveryPoint is the offset below which everything has been synced to the disk.
-func (l *Log) RecoveryPoint() int64 { return l.recoveryPoint.Load() }
-
 // DurableOffset is the offset below which the batches are known to be on the disk. It can be higher than the recovery
 // point, which advances only once the indexes are synced too.
 func (l *Log) DurableOffset() int64 { return l.durableOffset.Load() }

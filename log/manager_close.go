@@ -200,15 +200,5 @@ func (l *Log) prepareCleanShutdownLocked() error {
 	if err := l.producers.TakeSnapshot(); err != nil {
 		return err
 	}
-	return l.removeStraySnapshots(l.producers, *l.segments.Load())
-}
-
-// removeStraySnapshots removes the snapshots that are not at a segment's base offset. It keeps the newest of them if that
-// one lies in the last segment.
-func (l *Log) removeStraySnapshots(p *ProducerStateManager, segments segmentList) error {
-	bases := make([]int64, len(segments))
-	for i, s := range segments {
-		bases[i] = s.baseOffset
-	}
-	return p.RemoveStraySnapshots(bases)
+	return removeStraySnapshots(l.producers, *l.segments.Load())
 }

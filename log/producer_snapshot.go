@@ -211,21 +211,12 @@ func (m *ProducerStateManager) LatestSnapshot() (int64, bool) {
 	return 0, false
 }
 
-// RemoveStraySnapshots deletes the snapshots that are not at a segment's base offset. It keeps the newest of them if it
+// removeStraySnapshots deletes the snapshots that are not at a segment's base offset. It keeps the newest of them if it
 // lies in the last segment, because a clean shutdown writes its snapshot there.
-func (m *ProducerStateManager) RemoveStraySnapshots(segmentBaseOffsets []int64) error {
-	last := int64(-1)
-	for _, base := range segmentBaseOffsets {
-		last = max(last, base)
-	}
-	var newestStray int64 = -1
-	for _, offset := range m.snapshots {
-		if !slices.Contains(segmentBaseOffsets, offset) {
-			newestStray = offset
-		}
-	}
+func removeStraySnapshots(m *ProducerStateManager, segments segmentList) error {
+	newest, _ := m.LatestSnapshot()
 	return m.removeSnapshots(func(offset int64) bool {
-		return !slices.Contains(segmentBaseOffsets, offset) && !(offset == newestStray && offset >= last)
+		return !segments.hasBase(offset) && (offset != newest || offset < segments.active().baseOffset)
 	})
 }
 

@@ -246,7 +246,7 @@ func TestStraySnapshotsGoButTheOneOfACleanShutdown(t *testing.T) {
 		{[]int64{0, 3, 5, 8, 9}, []int64{0, 5}, []int64{0, 5, 9}},
 		{[]int64{0, 3, 5}, []int64{0, 5}, []int64{0, 5}},
 		{[]int64{1, 3}, []int64{5}, nil},
-		{[]int64{1, 7}, nil, []int64{7}},
+		{[]int64{1, 7}, []int64{0}, []int64{7}},
 	} {
 		dir := t.TempDir()
 		for _, offset := range tt.snapshots {
@@ -258,7 +258,11 @@ func TestStraySnapshotsGoButTheOneOfACleanShutdown(t *testing.T) {
 		if err := m.ListSnapshots(); err != nil {
 			t.Fatal(err)
 		}
-		if err := m.RemoveStraySnapshots(tt.bases); err != nil {
+		var segments segmentList
+		for _, base := range tt.bases {
+			segments = append(segments, newSegment(base, 0))
+		}
+		if err := removeStraySnapshots(m, segments); err != nil {
 			t.Fatal(err)
 		}
 		if !slices.Equal(m.Snapshots(), tt.left) {

@@ -140,16 +140,6 @@ func (l *Log) deleteOldestLocked(segments segmentList, n int, producers *Produce
 	return n, nil
 }
 
-// deleteSegmentsLocked calls deleteSegmentLocked for each of the segments.
-func (l *Log) deleteSegmentsLocked(segments segmentList, producers *ProducerStateManager, reason string) error {
-	for _, s := range segments {
-		if err := l.deleteSegmentLocked(s, producers, reason); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // deleteSegmentLocked renames the files of a segment that no longer belongs to the log, and the producer snapshot at its
 // base offset, to end in .deleted. They are removed after file.delete.delay.ms. Readers that have the files open can
 // continue to read. After an error deleteSegmentLocked can be called again.

@@ -58,9 +58,12 @@ func (l *Log) BecomeFollower(leaderEpoch int32) error {
 // epoch cache, see [Log.LatestEpoch].
 func (l *Log) LeaderEpoch() int32 { return l.leaderEpoch.Load() }
 
-// checkRoleLocked refuses a call that does not fit the log's current role and epoch, and every call while another log
-// is replacing this one.
+// checkRoleLocked refuses a call that does not fit the log's current role and epoch, and every call while the log is out
+// of service or another log is replacing it.
 func (l *Log) checkRoleLocked(leading bool, leaderEpoch int32) error {
+	if err := l.Err(); err != nil {
+		return err
+	}
 	if l.successor != nil || l.leading.Load() != leading || l.leaderEpoch.Load() != leaderEpoch {
 		return ErrStaleLeaderEpoch
 	}

@@ -106,6 +106,12 @@ type segmentList []*segment
 
 func (l segmentList) active() *segment { return l[len(l)-1] }
 
+// hasBase reports whether a segment begins at offset.
+func (l segmentList) hasBase(offset int64) bool {
+	i := l.floor(offset)
+	return i >= 0 && l[i].baseOffset == offset
+}
+
 // floor returns the index of the segment that would hold offset, or -1 if all segments begin after offset.
 func (l segmentList) floor(offset int64) int {
 	low, high := 0, len(l)

@@ -24,9 +24,6 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 	defer func() { failTruncatedWaiters(cut) }()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.Err(); err != nil {
-		return false, err
-	}
 	if err := l.checkRoleLocked(false, leaderEpoch); err != nil {
 		return false, err
 	}
@@ -330,9 +327,6 @@ func (l *Log) TruncateFullyAndStartAt(offset int64, leaderEpoch int32) error {
 	defer func() { failTruncatedWaiters(cut) }()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.Err(); err != nil {
-		return err
-	}
 	if err := l.checkRoleLocked(false, leaderEpoch); err != nil {
 		return err
 	}
@@ -369,8 +363,10 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		if err := l.lowerStartLocked(offset); err != nil {
 			return err
 		}
-		if err := l.deleteSegmentsLocked(segments, producers, "log truncation"); err != nil {
-			return err
+		for _, s := range segments {
+			if err := l.deleteSegmentLocked(s, producers, "log truncation"); err != nil {
+				return err
+			}
 		}
 		s, err := l.newSegmentLocked(l.config.Load(), offset, l.manager.nowMs())
 		if err != nil {

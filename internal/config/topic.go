@@ -60,7 +60,6 @@ func (c *Config) topicLogConfig(overrides map[string]string) *log.Config {
 		SegmentJitter:             t.durationValue("segment.jitter.ms"),
 		MaxIndexSize:              t.int64Value("segment.index.bytes"),
 		IndexInterval:             t.int64Value("index.interval.bytes"),
-		Preallocate:               t.boolValue("preallocate"),
 		FlushMessages:             t.int64Value("flush.messages"),
 		FlushInterval:             t.durationValue("flush.ms"),
 		Durable:                   c.TopicDurability(overrides),
