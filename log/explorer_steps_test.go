@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -60,6 +61,9 @@ func (p *process) resume(part *partitionModel) *violation {
 // create makes a new log for a partition that has none.
 func (p *process) create(part *partitionModel) *violation {
 	*part = partitionModel{tp: part.tp, id: part.id, config: part.config, epoch: part.epoch + 1, deleting: true, truncations: part.truncations&^1 + 2, unclean: part.unclean&^1 + 2}
+	if p.has["enospc"] || p.has["emfile"] || p.has["eio"] {
+		part.rememberedFrom = math.MaxInt64 // retention does not wait for a snapshot that cannot be written
+	}
 	var l *Log
 	since := p.disk.Seq()
 	if !p.retry(part, "create", func() (err error) {
@@ -280,6 +284,7 @@ func (p *process) truncate(part *partitionModel, l *Log) {
 		}()
 	}
 	if fully || last < part.committed {
+		part.rememberedFrom = max(part.rememberedFrom, end)
 		part.unclean++
 		defer func() { part.unclean++ }()
 	}
@@ -404,6 +409,7 @@ func (p *process) move(i int) {
 	if err == nil && !more {
 		p.gates[i].Lock()
 		p.aimFaults(12)
+		part.rememberedFrom = max(part.rememberedFrom, current.LogEndOffset()) // the copy lacks the deleted batches
 		for n := 0; n < 4 && err == nil && (n == 0 || more); n++ {
 			more, err = copyToFuture(current, future)
 		}

@@ -35,7 +35,7 @@ func (l *Log) Flush() error {
 	return nil
 }
 
-// requestFlush is like Flush, but only for the records below offset.
+// flushTo is like Flush, but only for the records below offset.
 func (l *Log) flushTo(offset int64) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -54,9 +54,9 @@ func (l *Log) flushTo(offset int64) error {
 	return l.endFlushLocked(&f)
 }
 
-// flushLocked flushes the log from an offset to its end, for an operation that must keep appends out until then.
-func (l *Log) flushLocked(from int64) error {
-	f := l.beginFlushLocked(from, l.logEndOffset.Load())
+// flushLocked flushes the log in the offsets [from, to), for an operation that must keep appends out until then.
+func (l *Log) flushLocked(from, to int64) error {
+	f := l.beginFlushLocked(from, to)
 	if err := l.syncFiles(&f); err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func (r *logLoad) removeDamageMarks() error {
 	if len(r.damagedTxnIndexes) == 0 {
 		return nil
 	}
-	if err := r.log.flushLocked(min(slices.Min(r.damagedTxnIndexes), r.recoveryPoint)); err != nil {
+	if err := r.log.flushLocked(min(slices.Min(r.damagedTxnIndexes), r.recoveryPoint), r.log.logEndOffset.Load()); err != nil {
 		return r.log.deferFlushIfDiskFull(err)
 	}
 	for _, base := range r.damagedTxnIndexes {

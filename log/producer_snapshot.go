@@ -143,15 +143,19 @@ func (m *ProducerStateManager) TakeSnapshot() error {
 	if m.endOffset <= m.lastSnapshotOffset {
 		return nil
 	}
-	// List the snapshot before writing it, because a failed write may leave a partial file.
-	if i, found := slices.BinarySearch(m.snapshots, m.endOffset); !found {
-		m.snapshots = slices.Insert(m.snapshots, i, m.endOffset)
-	}
+	m.addSnapshot(m.endOffset)
 	if err := writeWholeFile(m.fs, m.snapshotPath(m.endOffset), AppendProducerSnapshot(nil, m.snapshotEntries()), false); err != nil {
 		return fmt.Errorf("write producer snapshot: %w", err)
 	}
 	m.lastSnapshotOffset = m.endOffset
 	return nil
+}
+
+// addSnapshot lists a snapshot. This comes before the write, because a failed write may leave a partial file.
+func (m *ProducerStateManager) addSnapshot(offset int64) {
+	if i, found := slices.BinarySearch(m.snapshots, offset); !found {
+		m.snapshots = slices.Insert(m.snapshots, i, offset)
+	}
 }
 
 func (m *ProducerStateManager) snapshotEntries() []ProducerSnapshotEntry {
@@ -223,8 +227,10 @@ func removeStraySnapshots(m *ProducerStateManager, segments segmentList) error {
 // truncateAndReload resets the state for a log that spans logStartOffset to logEndOffset. It deletes the snapshots outside
 // that range. Then, unless the state already ends at logEndOffset, it loads the newest snapshot that can be read and whose
 // offset is less than below. The caller must replay the log from EndOffset.
+//
+// Unlike Apache Kafka, it keeps a snapshot at logStartOffset. No other file may know the producers of deleted segments.
 func (m *ProducerStateManager) truncateAndReload(logStartOffset, logEndOffset, below, nowMs int64) error {
-	err := m.removeSnapshots(func(offset int64) bool { return offset > logEndOffset || offset <= logStartOffset })
+	err := m.removeSnapshots(func(offset int64) bool { return offset > logEndOffset || offset < logStartOffset })
 	if err != nil {
 		return err
 	}
@@ -258,7 +264,7 @@ func (m *ProducerStateManager) loadNewestSnapshot(logStartOffset, below, nowMs i
 			return err
 		}
 		m.logger.Warn("Producer snapshot cannot be read, the one before it will be used", "partition", m.partition, "offset", offset, "err", err)
-		if err := m.removeSnapshots(func(o int64) bool { return o == offset }); err != nil {
+		if err := m.RemoveSnapshot(offset); err != nil {
 			return err
 		}
 	}

@@ -536,10 +536,8 @@ func (m *ProducerStateManager) OnHighWatermark(highWatermark int64) {
 func (m *ProducerStateManager) OnLogStart(logStartOffset int64) {
 	m.OnHighWatermark(logStartOffset)
 	m.endOffset = max(m.endOffset, logStartOffset)
-	m.lastSnapshotOffset = logStartOffset
-	if n := len(m.snapshots); n > 0 {
-		m.lastSnapshotOffset = m.snapshots[n-1]
-	}
+	newest, _ := m.LatestSnapshot()
+	m.lastSnapshotOffset = cmp.Or(newest, logStartOffset)
 }
 
 // RemoveExpired forgets the producers that have not written for producer.id.expiration.ms

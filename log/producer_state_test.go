@@ -218,7 +218,7 @@ func TestUnreadableSnapshotsGiveWayToOlderOnes(t *testing.T) {
 	good := AppendProducerSnapshot(nil, []ProducerSnapshotEntry{{ProducerID: 7, LastSequence: 3, LastOffset: 9, Timestamp: 1, CoordinatorEpoch: -1, TxnFirstOffset: -1}})
 	bad := slices.Clone(good)
 	bad[20] ^= 1
-	for offset, b := range map[int64][]byte{5: good, 10: good, 20: bad, 30: good[:8], 99: good} {
+	for offset, b := range map[int64][]byte{4: good, 10: good, 20: bad, 30: good[:8], 99: good} {
 		if err := os.WriteFile(filepath.Join(dir, ProducerSnapshotName(offset)), b, 0o644); err != nil {
 			t.Fatal(err)
 		}

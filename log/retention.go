@@ -1,7 +1,9 @@
 package log
 
 import (
+	"cmp"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -105,11 +107,48 @@ func (l *Log) deleteWhileLocked(reason string, old func(s *segment, next int64, 
 		}
 		segments = *l.segments.Load()
 	}
+	if err := l.syncSnapshotsLocked(producers, segments[1:n+1]); err != nil {
+		return 0, err
+	}
 	// Raise the log start offset first, so that a reader either finds its segment or sees that its offset is out of range.
 	if err := l.raiseLogStartLocked(segments[n].baseOffset, "segment deletion"); err != nil {
 		return 0, err
 	}
 	return l.deleteOldestLocked(segments, n, producers, reason)
+}
+
+// syncSnapshotsLocked makes the producer snapshots at the base offsets of segments durable, before the segments below them
+// are deleted. Afterwards only these snapshots know the producers of the deleted batches. A snapshot that a crash or a full
+// disk has taken is rebuilt. If that is impossible the deletion goes ahead, because it is what makes room.
+func (l *Log) syncSnapshotsLocked(producers *ProducerStateManager, segments segmentList) error {
+	if producers.IsEmpty() {
+		return nil
+	}
+	for _, s := range segments {
+		if _, err := readProducerSnapshot(l.fs(), producers.snapshotPath(s.baseOffset)); err == nil {
+			continue
+		}
+		if err := l.rebuildSnapshotLocked(producers, s.baseOffset); isDiskError(err) {
+			return err
+		}
+	}
+	from, to := l.recoveryPoint.Load(), segments.active().baseOffset
+	if from > to {
+		return nil
+	}
+	return l.deferFlushIfDiskFull(l.flushLocked(from, to))
+}
+
+// rebuildSnapshotLocked writes the producer snapshot at offset, from an earlier one and the batches between the two. The
+// write is atomic, because offset may lie below the recovery point, where no flush and no start would complete it.
+func (l *Log) rebuildSnapshotLocked(producers *ProducerStateManager, offset int64) error {
+	past := NewProducerStateManager(l.partition, l.Dir(), l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
+	past.SetSnapshots(slices.DeleteFunc(producers.Snapshots(), func(at int64) bool { return at >= offset }))
+	if err := cmp.Or(l.reloadProducersLocked(past, offset), l.flushPendingTxnsLocked()); err != nil {
+		return err
+	}
+	producers.addSnapshot(offset)
+	return writeFileAtomically(l.fs(), past.snapshotPath(offset), AppendProducerSnapshot(nil, past.snapshotEntries()))
 }
 
 // deleteOldestLocked removes the first n segments of a log whose start offset is already above them. It returns how

@@ -103,6 +103,9 @@ func (r *segmentsReplay) do(what string, args []string) string {
 		r.behind = false
 	case "truncate":
 		r.setRole(false, r.log.LeaderEpoch())
+		if r.number(args[0]) < r.log.LogEndOffset() {
+			r.forgetDeletedProducers()
+		}
 		ok, err := r.log.TruncateTo(r.number(args[0]), r.log.LeaderEpoch())
 		r.must(err)
 		r.behind = r.behind || ok
@@ -245,7 +248,16 @@ func (r *segmentsReplay) close(name string, start, end int64) {
 	if r.t.Failed() {
 		r.t.FailNow()
 	}
+	r.forgetDeletedProducers()
 	r.open()
+}
+
+// forgetDeletedProducers removes the snapshot of the first segment, as Apache does at a start and at a truncation. Apache
+// then accepts any sequence from the producers of deleted segments, and the traces have such batches.
+func (r *segmentsReplay) forgetDeletedProducers() {
+	if p := r.log.producers; p != nil {
+		r.must(p.RemoveSnapshot((*r.log.segments.Load())[0].baseOffset))
+	}
 }
 
 // straySnapshot reports whether a snapshot is neither at a segment's base nor at the log's end. Such ones are left by

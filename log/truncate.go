@@ -183,7 +183,7 @@ func (t *truncation) finish() error {
 // must not mix with new batches: a batch with an old first sector and a new second one can look valid, because the checksum
 // does not cover the base offset. committed says that the truncation has lowered the high watermark.
 func (l *Log) commitTruncationLocked(committed bool) error {
-	err := l.deferFlushIfDiskFull(l.flushLocked(l.recoveryPoint.Load()))
+	err := l.deferFlushIfDiskFull(l.flushLocked(l.recoveryPoint.Load(), l.logEndOffset.Load()))
 	if err == nil && committed {
 		err = l.deferFlushIfDiskFull(l.location.Load().dir.highWatermarks.write())
 	}
@@ -368,11 +368,12 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 				return err
 			}
 		}
-		s, err := l.newSegmentLocked(l.config.Load(), offset, l.manager.nowMs())
-		if err != nil {
+		// The snapshots go before the new segment comes, or a start could apply one at offset to that segment.
+		if err := producers.TruncateFullyAndStartAt(offset); err != nil {
 			return err
 		}
-		if err := producers.TruncateFullyAndStartAt(offset); err != nil {
+		s, err := l.newSegmentLocked(l.config.Load(), offset, l.manager.nowMs())
+		if err != nil {
 			return err
 		}
 		l.endVersion.Add(1)
