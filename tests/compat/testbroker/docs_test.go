@@ -19,7 +19,7 @@ type example struct {
 	fails   string            // what the failing test prints
 }
 
-var failure = regexp.MustCompile("`([^`]+)` fails: `([^`]+)`")
+var failure = regexp.MustCompile("`([^`]+)`\\sfails:\\s`([^`]+)`")
 
 // exampleOf reads the section of a language. The word behind the language of a block is the file's name; "sh setup" marks the commands
 // that install our package.
