@@ -2,6 +2,9 @@ module github.com/barnabas-broker/barnabas
 
 go 1.26.0
 
+// Earlier releases of Go have vulnerabilities in net/http, html/template and crypto that the program can reach.
+toolchain go1.26.10
+
 // Java accepts certificates with negative serial numbers, as some authorities made them.
 godebug x509negativeserial=1
 
