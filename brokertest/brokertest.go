@@ -119,8 +119,14 @@ func withDefaults(dir string, options []string) []string {
 	}, options...)
 }
 
+// environment returns the variables that name the files of Kerberos and JAAS. The broker gets no others: JAVA_TOOL_OPTIONS,
+// for example, is meant for the application that is tested, and could stop the broker's start.
+func environment() []string {
+	return []string{"KRB5_CONFIG=" + os.Getenv("KRB5_CONFIG"), "KAFKA_OPTS=" + os.Getenv("KAFKA_OPTS")}
+}
+
 func (b *Broker) loadConfig() error {
-	c, err := config.Load(config.Options{Overrides: b.options, SecureListeners: true})
+	c, err := config.Load(config.Options{Overrides: b.options, Environ: environment(), SecureListeners: true})
 	if err != nil {
 		return fmt.Errorf("configuration of the broker: %w", err)
 	}

@@ -2,9 +2,11 @@ package brokertest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
@@ -56,6 +58,28 @@ func TestAddressNamesAListener(t *testing.T) {
 		if b.Address(name) != address {
 			t.Errorf("the address of %s is %s, not %s", name, b.Address(name), address)
 		}
+	}
+}
+
+func TestEnvironmentNamesKerberosConfiguration(t *testing.T) {
+	dir := t.TempDir()
+	conf, keytab := filepath.Join(dir, "krb5.conf"), filepath.Join(dir, "keytab")
+	if err := errors.Join(os.WriteFile(conf, []byte("[libdefaults]\n"), 0o600), os.WriteFile(keytab, []byte{5, 2}, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for variable, value := range map[string]string{"KRB5_CONFIG": conf, "KAFKA_OPTS": "-Djava.security.krb5.conf=" + conf} {
+		t.Run(variable, func(t *testing.T) {
+			t.Setenv(variable, value)
+			t.Setenv("JAVA_TOOL_OPTIONS", "-Djdk.tls.client.protocols=TLSv1.3") // is for the application, and is not refused
+			b, err := brokertest.Open("listeners=SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=GSSAPI", "sasl.kerberos.service.name=kafka",
+				`listener.name.sasl_plaintext.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab="`+keytab+`" principal="kafka/localhost";`)
+			if err == nil {
+				b.Close()
+			}
+			if err == nil || !strings.Contains(err.Error(), "is read from "+conf) {
+				t.Errorf("the file has no default realm, and the error is: %v", err)
+			}
+		})
 	}
 }
 

@@ -55,14 +55,17 @@ func StartCluster(t testing.TB, count int, options ...string) []*Broker {
 // Brokers returns all brokers of the cluster in the order of their ids, also those that are stopped.
 func (b *Broker) Brokers() []*Broker { return slices.Clone(b.brokers) }
 
-// Bootstrap returns the addresses of all brokers, separated by commas.
-func (b *Broker) Bootstrap() string {
+// Addresses returns host:port of each broker, for clients that take a list, such as kgo.SeedBrokers(b.Addresses()...).
+func (b *Broker) Addresses() []string {
 	var addresses []string
 	for _, each := range b.brokers {
 		addresses = append(addresses, each.Address())
 	}
-	return strings.Join(addresses, ",")
+	return addresses
 }
+
+// Bootstrap returns the addresses of all brokers as one string with commas, for the setting bootstrap.servers.
+func (b *Broker) Bootstrap() string { return strings.Join(b.Addresses(), ",") }
 
 // open starts count brokers with their data below dir. If count is 0, the options decide how many brokers there are.
 func (c *cluster) open(dir string, count int, options []string) (err error) {

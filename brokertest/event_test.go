@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -32,7 +31,7 @@ func orders(values ...string) brokertest.Topic {
 // patient returns a client that retries soon, and waits for answers as long as franz-go does by default.
 func patient(t testing.TB, b *brokertest.Broker, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	return client(t, b, append([]kgo.Opt{kgo.SeedBrokers(strings.Split(b.Bootstrap(), ",")...), kgo.ProduceRequestTimeout(10 * time.Second),
+	return client(t, b, append([]kgo.Opt{kgo.SeedBrokers(b.Addresses()...), kgo.ProduceRequestTimeout(10 * time.Second),
 		kgo.RequestTimeoutOverhead(10 * time.Second), kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond })}, options...)...)
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,13 +21,14 @@ import (
 
 // Rule makes requests fail. It applies to each request that matches all of its conditions, until Count is reached. If
 // several rules match a request, the one that was added first applies. Rules do not apply to requests between the brokers of
-// a cluster.
+// a cluster. A rule is invalid if it has a Topic, Partition or Group that its API has no field for.
 //
 //	b.AddRule(brokertest.Rule{API: "Produce", Topic: "orders", Count: 1, Cut: true, After: true})
 type Rule struct {
 	API         string  `json:"api,omitempty"`         // only this API, such as "Produce"; default: all
 	Topic       string  `json:"topic,omitempty"`       // only requests that name this topic; default: all
 	Partition   *int32  `json:"partition,omitempty"`   // only this partition of Topic, such as new(int32(2)); default: all
+	Group       string  `json:"group,omitempty"`       // only requests that name this group; default: all
 	ClientID    string  `json:"clientId,omitempty"`    // only requests with this client id; default: all
 	Principal   string  `json:"principal,omitempty"`   // such as "User:alice" or "User:ANONYMOUS"; default: all
 	Broker      int32   `json:"broker,omitempty"`      // id of the broker that gets the request; default: all
@@ -148,6 +148,9 @@ func newRule(r Rule) (*activeRule, error) {
 			return nil, fmt.Errorf("there is no API %q; names are written as Produce, ListOffsets, JoinGroup", r.API)
 		}
 		a.key = schema.All()[i].Key
+		if err := checkNames(r, a.key); err != nil {
+			return nil, err
+		}
 	}
 	if r.Error != "" {
 		for a.code = -1; a.code.Error() != strings.ToUpper(r.Error); a.code++ {
@@ -335,8 +338,7 @@ func (a *activeRule) failRequest(r *network.Request, message kmsg.Request) {
 func (rs *rules) match(r *network.Request, message kmsg.Request) (rule *activeRule, sessionEnds bool) {
 	fetch, isFetch := message.(*kmsg.FetchRequest)
 	inSession := isFetch && fetch.SessionEpoch > 0
-	var named []protocol.TopicPartition
-	found := false
+	named := sync.OnceValue(func() *requestNames { return namesOf(r, message) })
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for _, a := range rs.list {
@@ -347,18 +349,18 @@ func (rs *rules) match(r *network.Request, message kmsg.Request) (rule *activeRu
 		if a.Rule.Broker != 0 && a.Rule.Broker != receivingBrokerID(r) || a.Rule.Principal != "" && a.Rule.Principal != r.Session.Principal.String() {
 			continue
 		}
+		if a.Rule.Group != "" && !slices.Contains(named().groups, a.Rule.Group) {
+			continue
+		}
 		if inSession && (a.Rule.Topic != "" || a.Rule.Error != "" && !isFetchSessionError(a.code)) {
 			return nil, true
 		}
 		if a.Rule.Topic != "" {
-			if !found {
-				named, found = partitionsOf(r, message), true
-			}
 			wanted := protocol.TopicPartition{Topic: a.Rule.Topic, Partition: wholeTopic}
 			if a.Rule.Partition != nil {
 				wanted.Partition = *a.Rule.Partition
 			}
-			if !slices.Contains(named, wanted) {
+			if !slices.Contains(named().partitions, wanted) {
 				continue
 			}
 		}
@@ -388,59 +390,4 @@ func decode(r *network.Request) kmsg.Request {
 		return nil
 	}
 	return message
-}
-
-// wholeTopic is the partition number that partitionsOf uses to represent a topic as a whole.
-const wholeTopic = -1
-
-// partitionsOf returns the topics and the partitions that a request names.
-func partitionsOf(r *network.Request, message kmsg.Request) (named []protocol.TopicPartition) {
-	add := func(topic string, partitions ...int32) {
-		for _, p := range partitions {
-			named = append(named, protocol.TopicPartition{Topic: topic, Partition: p})
-		}
-	}
-	// In all messages the name or id of a topic comes before its partitions.
-	var collect func(v reflect.Value, topic string)
-	collect = func(v reflect.Value, topic string) {
-		if v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct {
-			for i := range v.Len() {
-				collect(v.Index(i), topic)
-			}
-		}
-		if v.Kind() != reflect.Struct {
-			return
-		}
-		for field, of := range v.Fields() {
-			switch value := of.Interface().(type) {
-			case string, *string:
-				if name := reflect.Indirect(of); field.Name == "Topic" && name.IsValid() && name.Len() > 0 {
-					topic = name.String()
-					add(topic, wholeTopic)
-				}
-			case [16]byte:
-				if t := request.ClientOf(r).Context.Image().TopicByID(value); field.Name == "TopicID" && t != nil {
-					topic = t.Name
-					add(topic, wholeTopic)
-				}
-			case []string:
-				for i := 0; field.Name == "TopicNames" && i < len(value); i++ {
-					add(value[i], wholeTopic)
-				}
-			case int32:
-				if field.Name == "Partition" {
-					add(topic, value)
-				}
-			case []int32:
-				if field.Name == "Partitions" {
-					add(topic, value...)
-				}
-			case kmsg.Tags:
-			default:
-				collect(of, topic)
-			}
-		}
-	}
-	collect(reflect.ValueOf(message).Elem(), "")
-	return named
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // client returns a client that waits 200 ms for the answer to a produce request.
@@ -158,6 +159,35 @@ func TestRuleAppliesToItsClientOnly(t *testing.T) {
 	}
 }
 
+func TestRuleAppliesToItsGroupOnly(t *testing.T) {
+	b := brokertest.Start(t, "offsets.topic.num.partitions=1")
+	broker := patient(t, b).Broker(1)
+	b.AddRule(brokertest.Rule{Group: "billing", Delay: time.Microsecond})
+	for group, applies := range map[string]int{"billing": 1, "other": 0} {
+		for _, tt := range []struct {
+			req  kmsg.Request
+			want int
+		}{
+			{&kmsg.HeartbeatRequest{Group: group}, applies},
+			{&kmsg.DescribeGroupsRequest{Groups: []string{"first", group}}, applies},
+			{&kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: group}}}, applies},
+			{&kmsg.ShareGroupHeartbeatRequest{GroupID: group}, applies},
+			{&kmsg.ShareAcknowledgeRequest{GroupID: &group}, applies},
+			{&kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{group}}, applies},
+			{&kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{group}, CoordinatorType: 1}, 0},
+			{&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &group}}}, 0},
+		} {
+			before := b.Rules()[0].Applied
+			if _, err := broker.Request(t.Context(), tt.req); err != nil {
+				t.Fatalf("%T: %v", tt.req, err)
+			}
+			if got := b.Rules()[0].Applied - before; got != tt.want {
+				t.Errorf("%+v: the rule applied %d times, want %d", tt.req, got, tt.want)
+			}
+		}
+	}
+}
+
 func TestSeedChoosesTheSameRequests(t *testing.T) {
 	failures := func(seed uint64) (failed []int) {
 		b := brokertest.Start(t)
@@ -211,6 +241,9 @@ func TestControlAPI(t *testing.T) {
 		{"POST", "/rules", `{"error":"NONE"}`, "", 400},
 		{"POST", "/rules", `{"api":"WriteTxnMarkers","error":"NOT_COORDINATOR"}`, "", 400},
 		{"POST", "/rules", `{"cut":true,"topics":"orders"}`, "", 400},
+		{"POST", "/rules", `{"api":"JoinGroup","topic":"orders","cut":true}`, "", 400},
+		{"POST", "/rules", `{"api":"Metadata","topic":"orders","partition":0,"cut":true}`, "", 400},
+		{"POST", "/rules", `{"api":"Produce","group":"billing","cut":true}`, "", 400},
 		{"POST", "/rules", `{"cut":true,"count":0}`, "", 400},
 		{"POST", "/rules", `{"cut":true,"probability":0}`, "", 400},
 		{"POST", "/rules", `{"delayMs":9300000000000}`, "", 400},

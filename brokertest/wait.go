@@ -10,18 +10,20 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // Condition is what a test waits for, instead of sleeping. At least one of its parts is set; all that are set must hold.
 type Condition struct {
-	Topic   string `json:"topic,omitempty"`
-	Records int64  `json:"records,omitempty"` // the topic has at least this many records, including aborted ones
+	Topic string `json:"topic,omitempty"`
+	// Records requires that the topic has at least this many records, as a consumer with isolation.level=read_committed gets
+	// them now.
+	Records int64 `json:"records,omitempty"`
 
-	Group   string `json:"group,omitempty"`
+	Group   string `json:"group,omitempty"`   // a classic, consumer, share or streams group
 	Members int    `json:"members,omitempty"` // the group is stable and has exactly this many members
-	// Lag requires that the group has committed offsets and that its lag is at most this, in Topic or else in all topics.
+	// Lag, such as new(int64(0)), requires that the group has committed offsets and that at most this many records follow
+	// them, in Topic or else in all its topics. Markers and aborted records do not count; those of open transactions do.
 	Lag *int64 `json:"lag,omitempty"`
 
 	Timeout time.Duration `json:"-"` // a minute if it is 0; "timeoutMs" in JSON
@@ -30,6 +32,8 @@ type Condition struct {
 const (
 	conditionInterval = 10 * time.Millisecond
 	conditionTimeout  = time.Minute
+	// A check reads records, so it can be slow. The pause after it is as long as the check took, up to maxConditionInterval.
+	maxConditionInterval = 250 * time.Millisecond
 )
 
 // UnmarshalJSON implements json.Unmarshaler. Fields that a condition does not have are errors.
@@ -113,6 +117,7 @@ func (b *Broker) await(ctx context.Context, c Condition) error {
 	defer cancel()
 	missing := ""
 	for {
+		began := time.Now()
 		now, err := c.describeUnmet(ctx, client)
 		if err == nil && now == "" {
 			return nil
@@ -126,7 +131,7 @@ func (b *Broker) await(ctx context.Context, c Condition) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%w after %v: %s", errNotReached, c.Timeout, missing)
-		case <-time.After(conditionInterval):
+		case <-time.After(min(max(time.Since(began), conditionInterval), maxConditionInterval)):
 		}
 	}
 }
@@ -134,23 +139,8 @@ func (b *Broker) await(ctx context.Context, c Condition) error {
 // describeUnmet describes the part of the condition that does not hold yet. It returns "" if the condition holds.
 func (c Condition) describeUnmet(ctx context.Context, client *kgo.Client) (string, error) {
 	if c.Records > 0 {
-		admin := kadm.NewClient(client)
-		starts, err := admin.ListStartOffsets(ctx, c.Topic)
-		if err != nil {
-			return "", err
-		}
-		ends, err := admin.ListEndOffsets(ctx, c.Topic)
-		if err != nil {
-			return "", err
-		}
-		var records int64
-		for _, end := range ends[c.Topic] {
-			if start, ok := starts.Lookup(c.Topic, end.Partition); ok && start.Err == nil && end.Err == nil {
-				records += end.Offset - start.Offset
-			}
-		}
-		if records < c.Records {
-			return fmt.Sprintf("topic %s has %d records", c.Topic, records), nil
+		if unmet, err := c.describeUnmetRecords(ctx, client); unmet != "" || err != nil {
+			return unmet, err
 		}
 	}
 	if c.Group == "" {
@@ -166,13 +156,31 @@ func (c Condition) describeUnmet(ctx context.Context, client *kgo.Client) (strin
 	if c.Lag == nil {
 		return "", nil
 	}
-	return c.describeUnmetLag(ctx, ops.NewClient(client), group)
+	return c.describeUnmetLag(ctx, client, group)
 }
 
-// describeUnmetLag is the part of missing for c.Lag. It counts all partitions of the topics that the group reads, because a
+// describeUnmetRecords is the part of describeUnmet for c.Records. The records of a topic are those that a group without
+// offsets has not read. A partition without a leader counts as empty.
+func (c Condition) describeUnmetRecords(ctx context.Context, client *kgo.Client) (string, error) {
+	offsets := &ops.GroupOffsets{}
+	if err := readLagOfTopics(ctx, ops.NewClient(client), offsets, []string{c.Topic}); err != nil {
+		return "", err
+	}
+	readable := slices.DeleteFunc(offsets.Positions, func(p ops.Position) bool { return p.Unread < 0 })
+	count, err := ops.CountUnread(ctx, client, readable)
+	switch {
+	case err != nil || count.Stable >= c.Records:
+		return "", err
+	case count.Unstable > 0:
+		return fmt.Sprintf("topic %s has %d records, and %d in or behind an open transaction", c.Topic, count.Stable, count.Unstable), nil
+	}
+	return fmt.Sprintf("topic %s has %d records", c.Topic, count.Stable), nil
+}
+
+// describeUnmetLag is the part of describeUnmet for c.Lag. It counts all partitions of the topics that the group reads, because a
 // partition without a committed offset has not been processed at all.
-func (c Condition) describeUnmetLag(ctx context.Context, client ops.Client, group *ops.Group) (string, error) {
-	offsets := ops.FetchOffsets(ctx, client, *group)[0]
+func (c Condition) describeUnmetLag(ctx context.Context, client *kgo.Client, group *ops.Group) (string, error) {
+	offsets := ops.FetchOffsets(ctx, ops.NewClient(client), *group)[0]
 	if offsets.Err != nil {
 		return "", offsets.Err
 	}
@@ -185,33 +193,31 @@ func (c Condition) describeUnmetLag(ctx context.Context, client ops.Client, grou
 			topics[topic] = true
 		}
 	}
-	partitions, err := ops.PartitionsOf(ctx, client, slices.Collect(maps.Keys(topics)))
+	if err := readLagOfTopics(ctx, ops.NewClient(client), offsets, slices.Collect(maps.Keys(topics))); err != nil {
+		return "", err
+	}
+	positions := slices.DeleteFunc(offsets.Positions, func(p ops.Position) bool { return c.Topic != "" && p.Topic != c.Topic })
+	if !slices.ContainsFunc(positions, func(p ops.Position) bool { return p.Committed >= 0 || p.Err != nil }) {
+		return fmt.Sprintf("group %s has committed no offsets", c.Group), nil
+	}
+	count, err := ops.CountUnread(ctx, client, positions)
 	if err != nil {
 		return "", err
 	}
-	offsets.Include(partitions)
-	if err := ops.ReadLag(ctx, client, offsets); err != nil {
-		return "", err
-	}
-	committed, left := false, int64(0)
-	for _, p := range offsets.Positions {
-		if c.Topic != "" && p.Topic != c.Topic {
-			continue
-		}
-		if p.Err != nil {
-			return "", p.Err
-		}
-		if p.Unread < 0 {
-			return fmt.Sprintf("the start of %s is not known", p.TopicPartition), nil
-		}
-		committed = committed || p.Committed >= 0
-		left += p.Unread
-	}
-	switch {
-	case !committed:
-		return fmt.Sprintf("group %s has committed no offsets", c.Group), nil
-	case left > *c.Lag:
+	// A producer's commit returns before its markers are written. So unstable records count, or the condition could hold
+	// right after that commit, before the group has seen them.
+	if left := count.Stable + count.Unstable; left > *c.Lag {
 		return fmt.Sprintf("the lag is %d records for group %s", left, c.Group), nil
 	}
 	return "", nil
+}
+
+// readLagOfTopics adds all partitions of the topics to offsets, and computes the lag of each position.
+func readLagOfTopics(ctx context.Context, client ops.Client, offsets *ops.GroupOffsets, topics []string) error {
+	partitions, err := ops.PartitionsOf(ctx, client, topics)
+	if err != nil {
+		return err
+	}
+	offsets.Include(partitions)
+	return ops.ReadLag(ctx, client, offsets)
 }

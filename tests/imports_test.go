@@ -95,7 +95,7 @@ var allowed = map[string]string{
 
 	// Tools.
 	"internal/clientconf": "auth broker/interbroker internal/config",
-	"internal/ops":        "acl auth metadata protocol internal/incident",
+	"internal/ops":        "acl auth metadata protocol internal/incident internal/records",
 	"internal/backup":     "acl metadata internal/platform internal/records internal/schema",
 	"internal/bundle":     "internal/config",
 	"internal/devcluster": "internal/owner internal/probe",

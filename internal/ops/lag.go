@@ -21,7 +21,8 @@ type Position struct {
 	// Lag is End minus Committed, as Apache Kafka's tools and the broker's metrics count it. It includes records that
 	// retention has deleted. In a share group it does not include finished records above Committed.
 	Lag int64
-	// Unread is the part of Lag that is still in the log. Without a committed offset, it is the whole log.
+	// Unread is the part of Lag that is still in the log. Without a committed offset, it is the whole log. Both count
+	// offsets; [CountUnread] counts records.
 	Unread int64
 	Err    error // why Committed or End is not known
 }
@@ -29,6 +30,9 @@ type Position struct {
 func newPosition(name protocol.TopicPartition) Position {
 	return Position{TopicPartition: name, Committed: -1, Start: -1, End: -1, Lag: -1, Unread: -1}
 }
+
+// firstUnread returns the offset at which the group goes on reading, or -1 if it is not known.
+func (p *Position) firstUnread() int64 { return max(p.Committed, p.Start) }
 
 // setLag records the offsets of the log, and computes the lag from them.
 func (p *Position) setLag(start, end ListedOffset) {
@@ -43,7 +47,7 @@ func (p *Position) setLag(start, end ListedOffset) {
 	if p.Lag < 0 && p.Committed >= 0 { // the coordinator of a share group has reported the lag already
 		p.Lag = max(0, p.End-p.Committed)
 	}
-	if first := max(p.Committed, p.Start); first >= 0 {
+	if first := p.firstUnread(); first >= 0 {
 		p.Unread = max(0, p.End-first)
 	}
 	if p.Lag >= 0 {

@@ -32,12 +32,23 @@ type ListedOffsets map[protocol.TopicPartition]ListedOffset
 // ListOffsets asks the leader of each partition for the offset of the first record at or after a timestamp. The timestamp
 // is in milliseconds since 1970, or it is EarliestOffset or LatestOffset. No partition may be named twice.
 func ListOffsets(ctx context.Context, client Client, partitions []protocol.TopicPartition, timestamp int64) ListedOffsets {
+	return listOffsets(ctx, client, partitions, timestamp, readUncommitted)
+}
+
+// The isolation levels of a request. With readCommitted, LatestOffset is the last stable offset.
+const (
+	readUncommitted int8 = 0
+	readCommitted   int8 = 1
+)
+
+func listOffsets(ctx context.Context, client Client, partitions []protocol.TopicPartition, timestamp int64, isolation int8) ListedOffsets {
 	listed := make(ListedOffsets, len(partitions))
 	if len(partitions) == 0 {
 		return listed
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
+	req.IsolationLevel = isolation
 	for _, name := range slices.SortedFunc(slices.Values(partitions), compareTopicPartitions) {
 		listed[name] = ListedOffset{Offset: -1, Err: errNoAnswer}
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != name.Topic {

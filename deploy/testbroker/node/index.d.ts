@@ -61,6 +61,7 @@ export interface Rule {
   topic?: string
   /** Needs `topic`. */
   partition?: number
+  group?: string
   clientId?: string
   /** Such as `'User:alice'`. */
   principal?: string
@@ -123,7 +124,7 @@ export interface TopicRecord {
 
 export interface Condition {
   topic?: string
-  /** The topic has so many records. */
+  /** The topic has at least so many records, without markers, aborted records and those of open transactions. */
   records?: number
   group?: string
   /** The group is stable and has so many members. */

@@ -121,7 +121,7 @@ class Broker:
 
     def add_rule(
         self, *,
-        api: str | None = None, topic: str | None = None, partition: int | None = None,
+        api: str | None = None, topic: str | None = None, partition: int | None = None, group: str | None = None,
         client_id: str | None = None, principal: str | None = None, broker: int | None = None,
         count: int | None = None, probability: float | None = None, seed: int | None = None,
         error: str | None = None, cut: bool | None = None, no_answer: bool | None = None, half_answer: bool | None = None,
@@ -129,7 +129,7 @@ class Broker:
     ) -> Rule:
         """Makes the requests fail that all conditions match. With after, they have their effect first."""
         rule = _fields(
-            api=api, topic=topic, partition=partition, clientId=client_id, principal=principal, broker=broker,
+            api=api, topic=topic, partition=partition, group=group, clientId=client_id, principal=principal, broker=broker,
             count=count, probability=probability, seed=seed,
             error=error, cut=cut, noAnswer=no_answer, halfAnswer=half_answer, slowMs=slow_ms, delayMs=delay_ms, after=after,
         )

@@ -1,5 +1,8 @@
 """What the wheel does beside rules and events."""
 
+import json
+import urllib.request
+
 import pytest
 
 from barnabas_test_broker import Broker, BrokerError
@@ -28,3 +31,16 @@ def test_broker_ends_with_its_block():
         assert broker.listeners == {"PLAINTEXT": broker.bootstrap}
     with pytest.raises(ConnectionError):
         broker.requests()
+
+
+@pytest.mark.kafka_broker({"barnabas.http.listeners": "HTTP://127.0.0.1:0"})
+def test_listeners_have_the_schema_registry(kafka_broker):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open("http://" + kafka_broker.listeners["HTTP"] + "/subjects") as answer:
+        assert json.load(answer) == []
+
+
+def test_rule_names_only_what_its_request_has(kafka_broker):
+    assert kafka_broker.add_rule(api="JoinGroup", group="billing", cut=True).applied() == 0
+    with pytest.raises(BrokerError, match="JoinGroup has no field for a topic"):
+        kafka_broker.add_rule(api="JoinGroup", topic="orders", cut=True)

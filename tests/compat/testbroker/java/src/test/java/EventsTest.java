@@ -3,11 +3,11 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
-import io.github.barnabasbroker.test.Condition;
 import io.github.barnabasbroker.test.Event;
 import io.github.barnabasbroker.test.TestBroker;
 import io.github.barnabasbroker.test.Topic;
 import io.github.barnabasbroker.test.TopicRecord;
+import io.github.barnabasbroker.test.WaitCondition;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
@@ -69,7 +69,7 @@ class EventsTest extends App {
         broker.cause(Event.sessionExpires("billing", "app"));
         assertThrows(CommitFailedException.class, consumer::commitSync);
         assertEquals("one", receive(consumer).value());
-        broker.await(new Condition().group("billing").members(1));
+        broker.await(new WaitCondition().group("billing").members(1));
     }
 
     @Test

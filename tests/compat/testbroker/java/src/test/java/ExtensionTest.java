@@ -2,9 +2,9 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.barnabasbroker.test.Condition;
 import io.github.barnabasbroker.test.Rule;
 import io.github.barnabasbroker.test.TestBroker;
+import io.github.barnabasbroker.test.WaitCondition;
 import java.time.Duration;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -25,7 +25,7 @@ class ExtensionTest extends App {
         var consumer = member();
         assertEquals("one", receive(consumer).value());
         consumer.commitSync();
-        broker.await(new Condition().topic("orders").records(1).group("billing").lag(0));
+        broker.await(new WaitCondition().topic("orders").records(1).group("billing").lag(0));
         assertEquals(9, requests("Produce").get(0).version());
         assertEquals(broker.bootstrap(), broker.listener("PLAINTEXT"));
     }
@@ -33,7 +33,7 @@ class ExtensionTest extends App {
     @Test
     void refusalHasTheMessageOfTheBroker() {
         assertMessage("NO_SUCH_ERROR", assertThrows(IllegalArgumentException.class, () -> broker.addRule(new Rule().api("Produce").error("NO_SUCH_ERROR"))));
-        assertMessage("does not hold", assertThrows(AssertionError.class, () -> broker.await(new Condition().topic("orders").records(1).timeout(Duration.ofMillis(1)))));
+        assertMessage("does not hold", assertThrows(AssertionError.class, () -> broker.await(new WaitCondition().topic("orders").records(1).timeout(Duration.ofMillis(1)))));
         assertMessage("no.such.key", assertThrows(IllegalStateException.class, new TestBroker().setting("no.such.key", 1)::bootstrap));
     }
 

@@ -30,6 +30,12 @@ public final class Rule {
         return this;
     }
 
+    /** Matches requests that name the group. */
+    public Rule group(String group) {
+        json.addProperty("group", group);
+        return this;
+    }
+
     /** Matches requests of clients with this client.id. */
     public Rule clientId(String clientId) {
         json.addProperty("clientId", clientId);

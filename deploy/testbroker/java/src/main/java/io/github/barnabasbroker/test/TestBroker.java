@@ -97,7 +97,7 @@ public final class TestBroker implements BeforeAllCallback, AfterEachCallback, A
     }
 
     /** Returns when the condition holds. After its timeout it throws an AssertionError that says what is missing. */
-    public void await(Condition condition) {
+    public void await(WaitCondition condition) {
         running().call("POST", "/wait", condition.json);
     }
 
