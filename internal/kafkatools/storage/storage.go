@@ -161,14 +161,16 @@ func logAndMetadataDirs(b *config.Broker) []string {
 	return dirs
 }
 
+const maxClusterIDLength = 255
+
 // Format writes meta.properties into the directories that have none, and returns those directories. A directory that is
 // already formatted is an error, unless ignoreFormatted is set; in that case it is left unchanged, and the new directories
 // get its cluster id and node id. nodeID is negative if the configuration has none. Like the broker, Format skips a
 // directory whose disk has failed; it returns an error if all have failed.
 func Format(dirs []string, clusterID string, nodeID int32, ignoreFormatted bool) (formatted []string, unusable []error, err error) {
-	id, err := protocol.ParseUUID(clusterID)
-	if err != nil || id.IsZero() {
-		return nil, nil, fmt.Errorf("cluster id %q is not the base64 form of a UUID", clusterID)
+	// Apache Kafka takes any text. The id is a word in some of our files, so it has no spaces.
+	if clusterID == "" || len(clusterID) > maxClusterIDLength || strings.ContainsFunc(clusterID, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return nil, nil, fmt.Errorf("cluster id %q must be 1 to %d printable ASCII characters without spaces", clusterID, maxClusterIDLength)
 	}
 	if nodeID < 0 {
 		nodeID = node.DefaultNodeID

@@ -45,7 +45,7 @@ func TestFormatWritesTheClusterIDOnce(t *testing.T) {
 		t.Errorf("info: exit code %d, %s", code, out)
 	}
 	if code, _ := run("format", "-t", "no uuid", "-c", file, "-g"); code != 1 {
-		t.Error("a cluster id that is no UUID was accepted")
+		t.Error("a cluster id with a space was accepted")
 	}
 	if err := os.WriteFile(file, []byte("zookeeper.connect=zk:2181\nlog.dirs="+dir+"/c\n"), 0o644); err != nil {
 		t.Fatal(err)
