@@ -11,7 +11,7 @@ import (
 
 // KafkaTools are the scripts of Apache Kafka that the binary answers for when it is called by
 // their names.
-var KafkaTools = []string{"kafka-acls.sh", "kafka-configs.sh", "kafka-console-consumer.sh", "kafka-console-producer.sh",
+var KafkaTools = []string{"kafka-acls.sh", "kafka-broker-api-versions.sh", "kafka-configs.sh", "kafka-console-consumer.sh", "kafka-console-producer.sh",
 	"kafka-consumer-perf-test.sh", "kafka-producer-perf-test.sh",
 	"kafka-consumer-groups.sh", "kafka-delegation-tokens.sh", "kafka-dump-log.sh", "kafka-get-offsets.sh", "kafka-log-dirs.sh", "kafka-reassign-partitions.sh", "kafka-server-start.sh", "kafka-storage.sh", "kafka-topics.sh"}
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/deploy/build"
@@ -108,15 +109,16 @@ func newImage(binary []byte, arch, version string) (v1.Image, error) {
 // rootFS is the layer that all images have.
 func rootFS(binary []byte) ([]byte, error) {
 	l := newLayer()
-	for _, d := range []string{"etc", "etc/barnabas", "etc/ssl", "etc/ssl/certs", "opt", "opt/kafka", "opt/kafka/bin", "usr", "usr/bin", "var", "var/lib"} {
+	for _, d := range []string{"etc", "etc/barnabas", "etc/ssl", "etc/ssl/certs", "opt", "opt/kafka", "opt/kafka/bin",
+		"opt/bitnami", "opt/bitnami/kafka", "opt/bitnami/kafka/bin", "usr", "usr/bin", "var", "var/lib"} {
 		l.dir(d, 0o755, 0)
 	}
 	l.dir("tmp", 0o1777, 0)
 	// Group 0 may write, whatever the user id is.
 	l.dir("var/lib/barnabas", 0o775, userID)
-	// Where compose files for the images of Apache Kafka, Confluent and Bitnami mount volumes. A new volume
+	// Where compose files for the images of Apache Kafka, Confluent, Bitnami and wurstmeister mount volumes. A new volume
 	// gets the owner of the directory that it covers.
-	for _, d := range []string{"var/lib/kafka", "var/lib/kafka/data", "bitnami", "bitnami/kafka", "bitnami/kafka/data", "tmp/kraft-combined-logs"} {
+	for _, d := range []string{"var/lib/kafka", "var/lib/kafka/data", "bitnami", "bitnami/kafka", "bitnami/kafka/data", "tmp/kraft-combined-logs", "tmp/kafka-logs", "kafka"} {
 		l.dir(d, 0o775, userID)
 	}
 	l.add(tar.Header{Name: "etc/passwd", Mode: 0o644}, fmt.Appendf(nil, "root:x:0:0:root:/:/sbin/nologin\nbarnabas:x:%d:%d:Barnabas:/var/lib/barnabas:/sbin/nologin\n", userID, groupID))
@@ -124,7 +126,10 @@ func rootFS(binary []byte) ([]byte, error) {
 	l.add(tar.Header{Name: "etc/ssl/certs/ca-certificates.crt", Mode: 0o644}, certificates())
 	l.add(tar.Header{Name: "usr/bin/barnabas", Mode: 0o755}, binary)
 	for _, tool := range build.KafkaTools {
+		// Health checks call the tools by the paths of Apache's, Bitnami's and Confluent's images.
 		l.link("opt/kafka/bin/"+tool, "/usr/bin/barnabas")
+		l.link("opt/bitnami/kafka/bin/"+tool, "/usr/bin/barnabas")
+		l.link("usr/bin/"+strings.TrimSuffix(tool, ".sh"), "barnabas")
 	}
 	return l.bytes()
 }

@@ -150,11 +150,8 @@ func shellFiles(shell []byte) ([]byte, error) {
 		b.dir(d, 0o755, userID)
 	}
 	b.add(tar.Header{Name: "bin/bash", Mode: 0o755}, shell)
-	for _, command := range []string{"sh", "cat", "chmod", "cp", "cut", "find", "hostname", "ls", "mkdir", "mv", "rm", "sed", "sleep", "tar", "touch"} {
+	for _, command := range []string{"sh", "cat", "chmod", "cp", "cut", "find", "hostname", "ls", "mkdir", "mv", "nc", "rm", "sed", "sleep", "tar", "touch"} {
 		b.link("bin/"+command, "bash")
-	}
-	for _, tool := range build.KafkaTools { // Confluent's images have them by these names
-		b.link("usr/bin/"+strings.TrimSuffix(tool, ".sh"), "barnabas")
 	}
 	file := func(path, source string) {
 		content, err := testcontainers.ReadFile("testcontainers/" + source)

@@ -26,6 +26,8 @@ func commands(next interp.ExecHandlerFunc) interp.ExecHandlerFunc {
 			err = sleep(ctx, args[1:])
 		case "hostname":
 			err = hostname(c.Stdout, args[1:])
+		case "nc":
+			err = probePort(ctx, args[1:])
 		case "cut":
 			err = filter(c, args[1:], cut)
 		case "sed":
@@ -72,6 +74,31 @@ func hostname(w io.Writer, args []string) error {
 	}
 	_, err = fmt.Fprintln(w, strings.Join(addresses, " "))
 	return err
+}
+
+// probePort is `nc -z HOST PORT`, which health checks use. It also takes -v and -w SECONDS, and ignores them.
+func probePort(ctx context.Context, args []string) error {
+	var address []string
+	onlyProbe := false
+	for i := 0; i < len(args); i++ {
+		if !strings.HasPrefix(args[i], "-") {
+			address = append(address, args[i])
+			continue
+		}
+		onlyProbe = onlyProbe || strings.Contains(args[i], "z")
+		if strings.HasSuffix(args[i], "w") {
+			i++
+		}
+	}
+	if !onlyProbe || len(address) != 2 {
+		return errors.New("usage: nc -z HOST PORT")
+	}
+	dialer := net.Dialer{Timeout: 10 * time.Second}
+	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(address[0], address[1]))
+	if err != nil {
+		return err
+	}
+	return conn.Close()
 }
 
 // filter runs a command that reads files, or the standard input if it is given none.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -44,5 +45,24 @@ exit $n
 	}
 	if err := run(context.Background(), "mkdir", []string{"by name"}); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestHealthCheckProbesAPort(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	_, port, _ := net.SplitHostPort(listener.Addr().String())
+	for script, succeeds := range map[string]bool{
+		"nc -z 127.0.0.1 " + port + " || exit 1": true,
+		"nc -vz -w 2 127.0.0.1 " + port:          true,
+		"nc -z 127.0.0.1 0":                      false,
+		"nc 127.0.0.1 " + port:                   false,
+	} {
+		if err := run(context.Background(), "sh", []string{"-c", script}); succeeds != (err == nil) {
+			t.Errorf("%s: %v", script, err)
+		}
 	}
 }

@@ -48,6 +48,7 @@ func ToolName(program string) string {
 func kafkaTools() map[string]kafkaTool {
 	return map[string]kafkaTool{
 		"kafka-acls":                runKafkaACLs,
+		"kafka-broker-api-versions": runKafkaBrokerAPIVersions,
 		"kafka-delegation-tokens":   runKafkaDelegationTokens,
 		"kafka-topics":              runKafkaTopics,
 		"kafka-configs":             runKafkaConfigs,
@@ -65,16 +66,15 @@ func kafkaTools() map[string]kafkaTool {
 
 // insteadOfTools maps the Kafka tools that this program does not implement to the commands to use instead.
 var insteadOfTools = map[string]string{
-	"kafka-broker-api-versions": "barnabas cluster api-versions",
-	"kafka-client-metrics":      "barnabas config",
-	"kafka-cluster":             "barnabas cluster info",
-	"kafka-delete-records":      "barnabas topic delete-records",
-	"kafka-features":            "barnabas cluster features",
-	"kafka-groups":              "barnabas group list",
-	"kafka-leader-election":     "barnabas cluster elect",
-	"kafka-metadata-quorum":     "barnabas cluster status",
-	"kafka-server-stop":         "systemctl stop barnabas, or kill PID", // SIGTERM is a clean stop
-	"kafka-transactions":        "barnabas cluster producers",
+	"kafka-client-metrics":  "barnabas config",
+	"kafka-cluster":         "barnabas cluster info",
+	"kafka-delete-records":  "barnabas topic delete-records",
+	"kafka-features":        "barnabas cluster features",
+	"kafka-groups":          "barnabas group list",
+	"kafka-leader-election": "barnabas cluster elect",
+	"kafka-metadata-quorum": "barnabas cluster status",
+	"kafka-server-stop":     "systemctl stop barnabas, or kill PID", // SIGTERM is a clean stop
+	"kafka-transactions":    "barnabas cluster producers",
 }
 
 // toolError is an error that is printed verbatim, in the Kafka tool's wording and on the stream that the tool uses for it.
