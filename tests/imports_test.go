@@ -63,10 +63,11 @@ var allowed = map[string]string{
 
 	// Helpers, which know no broker.
 	"internal/clock":      "",
-	"internal/config":     "log metadata protocol",
+	"internal/config":     "log metadata protocol internal/imageenv",
 	"internal/drift":      "log metadata protocol internal/config",
 	"internal/exposition": "internal/platform",
 	"internal/hanging":    "protocol broker/coordinator",
+	"internal/imageenv":   "",
 	"internal/incident":   "acl",
 	"internal/limit":      "",
 	"internal/loggers":    "",

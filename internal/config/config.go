@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -36,6 +37,10 @@ type Config struct {
 	topicDefault   *log.Config    // the settings of a topic that has no overrides
 	groupDefault   GroupSettings  // the settings of a group that has no overrides
 	notes          []Note
+
+	file             string // the path of server.properties, or ""
+	initialClusterID string
+	initialTopics    []metadata.NewTopic
 }
 
 // Broker returns the effective values as a struct with typed fields. The caller must not modify it.
@@ -43,6 +48,9 @@ func (c *Config) Broker() *Broker { return c.broker }
 
 // Notes returns warnings and remarks about the configuration for the operator, in the order of the settings in the file.
 func (c *Config) Notes() []Note { return c.notes }
+
+// File returns the path of the server.properties that was read, or "" if there is none.
+func (c *Config) File() string { return c.file }
 
 // JVMProperty returns a -D property of KAFKA_OPTS or a similar variable, such as java.security.auth.login.config.
 func (c *Config) JVMProperty(name string) string { return c.jvm[name].Value }

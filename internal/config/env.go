@@ -1,40 +1,97 @@
 package config
 
 import (
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/barnabas-broker/barnabas/internal/imageenv"
 )
 
-// notMapped are variables that container images read themselves and do not turn into keys.
-var notMapped = []string{"KAFKA_VERSION", "KAFKA_HEAP_OPTS", "KAFKA_LOG4J_OPTS", "KAFKA_OPTS", "KAFKA_JMX_OPTS",
-	"KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_GC_LOG_OPTS", "KAFKA_LOG4J_ROOT_LOGLEVEL", "KAFKA_LOG4J_LOGGERS",
-	"KAFKA_TOOLS_LOG4J_LOGLEVEL", "KAFKA_JMX_HOSTNAME", "KAFKA_JMX_PORT", "KAFKA_KRAFT_CLUSTER_ID"}
+// keyVariable is a variable that sets a key.
+type keyVariable struct{ name, key, value string }
 
-// EnvironmentProperties turns the variables of container images into keys, sorted by name. KAFKA_CFG_* follows Bitnami's
-// rule. Other KAFKA_* variables follow the rule of the apache/kafka image: _ is a dot, __ an underscore, ___ a dash. If
-// variables of both kinds set the same key, the one with KAFKA_CFG_* is ignored.
-func EnvironmentProperties(environ []string) []Property {
-	values := make(map[string]string)
-	sorted := slices.Clone(environ)
-	slices.Sort(sorted) // for a deterministic result; the loop below gives KAFKA_* precedence over KAFKA_CFG_*
-	for _, bitnami := range []bool{true, false} {
-		for _, e := range sorted {
-			name, value, _ := strings.Cut(e, "=")
-			if strings.HasPrefix(name, "KAFKA_CFG_") != bitnami {
-				continue
-			}
-			if key := environmentKey(name); key != "" && !isServiceVariable(name, value) {
-				values[key] = value
-			}
+// keyVariables returns the variables that set keys, in the order in which they apply. KAFKA_CFG_* follows Bitnami's rule.
+// Other KAFKA_* variables follow the rule of the apache/kafka image: _ is a dot, __ an underscore, ___ a dash. They come
+// last, so they take precedence, as they do in Bitnami's image.
+func keyVariables(environ []string) []keyVariable {
+	var bitnami, others []keyVariable
+	for _, e := range slices.Sorted(slices.Values(environ)) {
+		name, value, _ := strings.Cut(e, "=")
+		switch v := (keyVariable{name, environmentKey(name), value}); {
+		case v.key == "" || isServiceVariable(name, value):
+		case v.isBitnami():
+			bitnami = append(bitnami, v)
+		default:
+			others = append(others, v)
 		}
 	}
-	props := make([]Property, 0, len(values))
-	for _, key := range sortedKeys(values) {
-		props = append(props, Property{Name: key, Value: values[key]})
+	return append(bitnami, others...)
+}
+
+func (v keyVariable) isBitnami() bool { return strings.HasPrefix(v.name, "KAFKA_CFG_") }
+
+// isMostlyBitnami reports whether at least half of the variables for keys of Apache Kafka have Bitnami's prefix.
+func isMostlyBitnami(variables []keyVariable) bool {
+	bitnami, others := 0, 0
+	for _, v := range variables {
+		if v.isBitnami() {
+			bitnami++
+		} else if !strings.HasPrefix(v.key, "barnabas.") {
+			others++
+		}
 	}
-	return props
+	return bitnami > 0 && bitnami >= others
+}
+
+// isOfOtherImage reports whether v has another prefix than most variables, and none of these says the same. Bitnami's image
+// ignores most variables without its prefix, and the other images ignore all that have it.
+func (v keyVariable) isOfOtherImage(variables []keyVariable) bool {
+	return v.isBitnami() != isMostlyBitnami(variables) &&
+		!slices.ContainsFunc(variables, func(o keyVariable) bool { return o.key == v.key && o.value == v.value && o.name != v.name })
+}
+
+// grantsAccess reports whether v may let in a client that would be refused without it.
+func (v keyVariable) grantsAccess() bool {
+	key := v.key
+	if _, rest, ok := cutListenerPrefix(key); ok {
+		key = rest
+	}
+	switch key {
+	case "allow.everyone.if.no.acl.found":
+		return !strings.EqualFold(v.value, "false")
+	case "ssl.client.auth":
+		return v.value != "required"
+	case "listeners":
+		return v.isBitnami() // all images read KAFKA_LISTENERS
+	case "authorizer.class.name":
+		return javaTrim(v.value) == ""
+	case "super.users", "sasl.enabled.mechanisms", "ssl.principal.mapping.rules", "sasl.kerberos.principal.to.local.rules",
+		"ssl.truststore.location", "ssl.truststore.certificates":
+		return true
+	}
+	return strings.HasSuffix(key, ".sasl.jaas.config")
+}
+
+// propertyValue returns the value that Apache Kafka reads after another image has written v to a properties file: a
+// backslash begins an escape or continues a line. The error has no part of the value.
+func (v keyVariable) propertyValue() (string, error) {
+	props, err := parsePropertiesUTF8([]byte("key=" + v.value))
+	if err != nil {
+		return "", err
+	}
+	if len(props) == 1 {
+		return props[0].Value, nil
+	}
+	// The other images make further keys of the further lines. That cannot be meant for PEM and JAAS.
+	for _, suffix := range []string{"sasl.jaas.config", "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.truststore.certificates"} {
+		if strings.HasSuffix(v.key, suffix) {
+			return v.value, nil
+		}
+	}
+	return props[0].Value, errors.New("the value has several lines. End each line but the last with a backslash, or use one variable for each key")
 }
 
 // serviceVariable matches the variables that Kubernetes sets in every container for each service of the namespace. It
@@ -51,8 +108,8 @@ func isServiceVariable(name, value string) bool {
 
 // environmentKey returns the key that a variable sets, or "".
 func environmentKey(name string) string {
-	switch {
-	case slices.Contains(notMapped, name):
+	switch _, isOfScript := imageenv.Lookup(name); {
+	case isOfScript:
 		return ""
 	case name == "KAFKA_ZOOKEEPER_CLIENT_CNXN_SOCKET", name == "KAFKA_CFG_ZOOKEEPER_CLIENTCNXNSOCKET":
 		return "zookeeper.clientCnxnSocket"

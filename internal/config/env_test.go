@@ -9,8 +9,16 @@ import (
 	"testing"
 )
 
+func variablesAsMap(environ []string) map[string]string {
+	values := map[string]string{}
+	for _, v := range keyVariables(environ) {
+		values[v.key] = v.value
+	}
+	return values
+}
+
 func TestContainerVariablesBecomeKeys(t *testing.T) {
-	got := asMap(EnvironmentProperties([]string{
+	got := variablesAsMap([]string{
 		"KAFKA_LOG_RETENTION_HOURS=5",
 		"KAFKA_LISTENER_NAME_TLS___9093_SSL_KEYSTORE_LOCATION=/x",
 		"KAFKA_MY__KEY=v",
@@ -22,7 +30,7 @@ func TestContainerVariablesBecomeKeys(t *testing.T) {
 		"KAFKA_OPTS=-Da=b",
 		"KAFKA_=x",
 		"PATH=/bin",
-	}))
+	})
 	want := map[string]string{
 		"log.retention.hours":                          "5",
 		"listener.name.tls-9093.ssl.keystore.location": "/x",
@@ -38,7 +46,7 @@ func TestContainerVariablesBecomeKeys(t *testing.T) {
 
 // Kubernetes makes these for services named kafka and kafka-ui.
 func TestKubernetesServiceVariablesAreIgnored(t *testing.T) {
-	got := EnvironmentProperties([]string{
+	got := variablesAsMap([]string{
 		"KAFKA_SERVICE_HOST=10.0.0.1", "KAFKA_SERVICE_PORT=9092", "KAFKA_SERVICE_PORT_PLAINTEXT=9092", "KAFKA_PORT=tcp://10.0.0.1:9092",
 		"KAFKA_PORT_9092_TCP=tcp://10.0.0.1:9092", "KAFKA_PORT_9092_TCP_PROTO=tcp", "KAFKA_PORT_9092_TCP_PORT=9092", "KAFKA_PORT_9092_TCP_ADDR=10.0.0.1",
 		"KAFKA_UI_SERVICE_HOST=10.0.0.2", "KAFKA_UI_PORT=tcp://10.0.0.2:80", "KAFKA_UI_PORT_80_TCP=tcp://10.0.0.2:80", "KAFKA_UI_PORT_80_TCP_ADDR=10.0.0.2",
@@ -47,7 +55,7 @@ func TestKubernetesServiceVariablesAreIgnored(t *testing.T) {
 	if len(got) > 0 {
 		t.Errorf("they set %v", got)
 	}
-	if got := EnvironmentProperties([]string{"KAFKA_PORT=9093"}); len(got) != 1 || got[0] != (Property{Name: "port", Value: "9093"}) {
+	if got := variablesAsMap([]string{"KAFKA_PORT=9093"}); len(got) != 1 || got["port"] != "9093" {
 		t.Errorf("a port that is none of Kubernetes' became %v", got)
 	}
 }
@@ -55,8 +63,8 @@ func TestKubernetesServiceVariablesAreIgnored(t *testing.T) {
 func TestEnvironmentBeatsFileAndOverrideBeatsBoth(t *testing.T) {
 	load := func(overrides ...string) *Config {
 		c, err := Load(Options{File: "f", Overrides: overrides, MapEnvironment: true,
-			Environ:  []string{"KAFKA_NUM_PARTITIONS=2", "KAFKA_SSL_KEYSTORE_FILENAME=k"},
-			ReadFile: func(string) ([]byte, error) { return []byte("num.partitions=1"), nil }})
+			Environ:  []string{"KAFKA_NUM_PARTITIONS=2", "KAFKA_OPTS=-Xmx1g"},
+			ReadFile: containerFiles{"f": "num.partitions=1"}.ReadFile})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ func (e *JAASError) Error() string {
 
 // JAASFile reads the file that -Djava.security.auth.login.config in KAFKA_OPTS names. It is nil if there is none.
 func (c *Config) JAASFile(read func(path string, maxBytes int64) ([]byte, error)) (JAASFile, error) {
-	path := c.JVMProperty("java.security.auth.login.config")
+	path := c.JVMProperty(jaasFileProperty)
 	if path == "" {
 		return nil, nil
 	}

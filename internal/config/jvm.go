@@ -60,7 +60,10 @@ func (l *loader) checkJVMProperties() {
 		}
 	}
 	if s, ok := l.c.jvm["javax.net.ssl.trustStore"]; ok {
-		l.requireTrustStores(s)
+		if name := l.listenerWithoutTrustStore(); name != "" {
+			l.refuse(s, "Barnabas does not read this trust store, so listener "+name+
+				" would accept client certificates from every CA that this machine trusts. Set ssl.truststore.location")
+		}
 	}
 }
 
@@ -69,16 +72,15 @@ func (l *loader) refuse(s Setting, reason string) {
 	l.problems = append(l.problems, &Problem{Setting: s, Reason: reason})
 }
 
-// requireTrustStores refuses s, which names a trust store that Barnabas does not read, if a listener checks client
-// certificates and has no trust store. That listener would accept the certificates of all public authorities.
-func (l *loader) requireTrustStores(s Setting) {
+// listenerWithoutTrustStore returns the name of a listener that checks client certificates and has no trust store, or "".
+// That listener would accept the certificates of all public authorities.
+func (l *loader) listenerWithoutTrustStore() string {
 	for _, listener := range l.c.listeners(func(string, string, ...any) {}) {
 		if listener.Protocol.TLS() && l.c.trustsSystemCAs(&listener) {
-			l.refuse(s, "Barnabas does not read the trust store that this implies, so listener "+listener.Name+
-				" would accept client certificates from every CA that this machine trusts. Set ssl.truststore.location")
-			return
+			return listener.Name
 		}
 	}
+	return ""
 }
 
 // JVMAllows reports whether a JVM property that is a list of allowed values has a value, or is not set.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/imageenv"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -16,7 +17,7 @@ type Options struct {
 	File           string   // path of server.properties; empty: none
 	Overrides      []string // key=value, from --override; the last one wins, and all override the file
 	Environ        []string // name=value of the process; nil: none
-	MapEnvironment bool     // take keys from KAFKA_* variables too, as container images do; they override the file
+	MapEnvironment bool     // do what container images do: keys from KAFKA_* variables override the file; see package imageenv
 
 	// DefaultDataDir is used if no key names a data directory. If empty, it depends on the user and on Environ.
 	DefaultDataDir string
@@ -97,8 +98,14 @@ func Check(o Options) (*Config, []Note, error) {
 
 func load(o Options) (*loader, error) {
 	o = o.withDefaults()
-	l := &loader{o: o, c: &Config{
+	var container *imageenv.Container
+	if o.MapEnvironment {
+		container = imageenv.Open(o.Environ, o.File, imageenv.Files{ReadFile: o.ReadFile, ReadDir: o.ReadDir})
+		o.Environ, o.File = container.Environ(), container.ServerProperties
+	}
+	l := &loader{o: o, container: container, c: &Config{
 		static:        make(map[string]Setting),
+		file:          o.File,
 		defaultLogDir: o.DefaultDataDir,
 		jvm:           jvmProperties(o.getenv),
 		environ:       o.Environ,
@@ -109,12 +116,17 @@ func load(o Options) (*loader, error) {
 	if err := l.c.resolveProviders(o); err != nil {
 		l.problems = append(l.problems, err...)
 	}
+	if o.MapEnvironment {
+		l.applyStartScripts()
+	}
 	for _, s := range l.c.settingsInFileOrder() {
 		l.checkSetting(s)
 	}
 	l.crossCheckValidSettings()
 	l.checkJVMProperties()
-	l.checkImageVariables()
+	if o.MapEnvironment {
+		l.checkContainerTrustStores()
+	}
 	if len(l.problems) > 0 {
 		return l, l.problems
 	}
@@ -142,10 +154,11 @@ func (l *loader) crossCheckValidSettings() {
 
 // loader collects what Load finds.
 type loader struct {
-	o        Options
-	c        *Config
-	problems Problems
-	notes    []Note
+	o         Options
+	c         *Config
+	container *imageenv.Container // nil without Options.MapEnvironment
+	problems  Problems
+	notes     []Note
 }
 
 // Names of the sources of settings other than files.
@@ -169,9 +182,7 @@ func (l *loader) collect() error {
 		}
 	}
 	if l.o.MapEnvironment {
-		for _, p := range EnvironmentProperties(l.o.Environ) {
-			l.set(Setting{Name: p.Name, Value: p.Value, File: FromEnvironment})
-		}
+		l.setFromVariables()
 	}
 	for _, over := range l.o.Overrides {
 		name, value, ok := strings.Cut(over, "=")
@@ -179,9 +190,6 @@ func (l *loader) collect() error {
 			return fmt.Errorf("--override %s: want key=value", over)
 		}
 		l.set(Setting{Name: javaTrim(name), Value: value, File: FromCommandLine})
-	}
-	if l.o.MapEnvironment {
-		l.mapClientAuth()
 	}
 	return nil
 }
@@ -316,8 +324,8 @@ func (l *loader) noteIfIneffective(k *Key, s Setting) {
 // lines is parsed as a configuration key. So an unknown key that has no dot and is at least this long is never printed.
 const minKeyLineLength = 32
 
-// reportUnknownKey reports a key that is not in the table, unless it belongs to a plug-in of Apache Kafka or comes from a helper
-// variable of a container image.
+// reportUnknownKey reports a key that is not in the table, unless it belongs to a plug-in of Apache Kafka or comes from a
+// variable, which setFromVariables has reported.
 func (l *loader) reportUnknownKey(s Setting) {
 	if reason := l.c.pluginKeyRefusalReason(s); reason != "" {
 		l.refuse(s, reason)

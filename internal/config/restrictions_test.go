@@ -7,7 +7,7 @@ import (
 )
 
 func loadEnvironment(environ ...string) (*Config, error) {
-	return Load(Options{Environ: environ, MapEnvironment: true, SecureListeners: true, DefaultDataDir: "/data"})
+	return containerFiles{}.load(environ...)
 }
 
 // bitnamiTLS and apacheTLS are the variables of a listener with TLS, for two images.
@@ -35,14 +35,12 @@ func TestUnimplementedRestrictionStopsTheStart(t *testing.T) {
 		{variable: "KAFKA_AUTHORIZER_ZOOKEEPER_URL=other:2181", named: "authorizer.zookeeper.url"},
 		{variable: "KAFKA_ENABLE_FIPS=true", named: "enable.fips"},
 		{variable: "KAFKA_SSL_TRUSTSTORE_FILENAME=ca.jks", named: "KAFKA_SSL_TRUSTSTORE_FILENAME", with: asksForCertificates},
-		{variable: "KAFKA_TLS_TRUSTSTORE_FILE=/ca.jks", named: "KAFKA_TLS_TRUSTSTORE_FILE", with: bitnamiTLS},
 		{variable: "KAFKA_TLS_TYPE=JKS", named: "ssl.truststore.location", with: bitnamiTLS},
 		{variable: "KAFKA_TLS_CLIENT_AUTH=always", named: "ssl.client.auth=always"},
 		{variable: "KAFKA_TLS_CLIENT_AUTH_FILE=/run/secrets/auth", named: "KAFKA_TLS_CLIENT_AUTH_FILE"},
 		{variable: "KAFKA_TLS_INTER_BROKER_AUTH=required", named: "KAFKA_TLS_INTER_BROKER_AUTH"},
 		{variable: "KAFKA_OPTS_FILE=/run/secrets/opts", named: "KAFKA_OPTS_FILE"},
 		{variable: "KAFKA_ZOOKEEPER_PROTOCOL=SASL_SSL", named: "KAFKA_ZOOKEEPER_PROTOCOL", with: []string{"KAFKA_CFG_ZOOKEEPER_CONNECT=zk:2181"}},
-		{variable: "KAFKA_MOUNTED_CONF_DIR=/config", named: "KAFKA_MOUNTED_CONF_DIR"},
 		{variable: "ALLOW_PLAINTEXT_LISTENER=no", named: "ALLOW_PLAINTEXT_LISTENER"},
 	} {
 		if _, err := loadEnvironment(append(slices.Clone(tt.with), tt.variable)...); err == nil || !strings.Contains(err.Error(), tt.named) {
@@ -71,7 +69,11 @@ func TestBitnamiClientAuthIsMapped(t *testing.T) {
 		{bitnamiTLS, []string{"KAFKA_TLS_CLIENT_AUTH=none", "KAFKA_TLS_CLIENT_CLIENT_AUTH=required"}, "required"},
 		{bitnamiTLS, []string{"KAFKA_TLS_CLIENT_AUTH=required", "KAFKA_CFG_SSL_CLIENT_AUTH=none"}, "none"},
 	} {
-		c, err := loadEnvironment(slices.Concat(tt.image, tt.more, []string{"KAFKA_SSL_TRUSTSTORE_LOCATION=/ca.jks"})...)
+		trustStore := "KAFKA_SSL_TRUSTSTORE_LOCATION=/ca.jks"
+		if strings.HasPrefix(tt.image[0], "KAFKA_CFG_") {
+			trustStore = "KAFKA_CFG_SSL_TRUSTSTORE_LOCATION=/ca.jks"
+		}
+		c, err := loadEnvironment(slices.Concat(tt.image, tt.more, []string{trustStore})...)
 		if err != nil {
 			t.Fatal(err)
 		}

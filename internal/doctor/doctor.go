@@ -100,7 +100,7 @@ func (x *examination) checkConfiguration() {
 		return
 	}
 	x.c = c
-	if x.o.Load.File != "" {
+	if x.c.File() != "" {
 		x.checkConfigFileMode()
 	}
 	x.add("configuration", OK, "", "the configuration is valid")
@@ -130,13 +130,13 @@ func (x *examination) reportStartDecisions(ctx context.Context) {
 
 // checkConfigFileMode warns if the configuration file holds secrets and other users can read it.
 func (x *examination) checkConfigFileMode() {
-	info, err := x.s.Stat(x.o.Load.File)
+	info, err := x.s.Stat(x.c.File())
 	if err != nil || info.Mode().Perm()&0o077 == 0 {
 		return
 	}
 	for _, k := range config.Keys(config.ScopeBroker) {
 		if key := k.Name; k.Sensitive() && !strings.Contains(key, "certificate") && x.configSetsKey(key) { // certificates are public
-			x.add("configuration", Warning, "chmod 600 "+x.o.Load.File, "%s holds secrets (%s) and others may read it: mode %v", x.o.Load.File, key, info.Mode().Perm())
+			x.add("configuration", Warning, "chmod 600 "+x.c.File(), "%s holds secrets (%s) and others may read it: mode %v", x.c.File(), key, info.Mode().Perm())
 			return
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // startHealthAndBalancer starts the checks for incidents (package health) and the balancer (barnabas.balance=auto) of a broker
-// that serves. The returned function stops both and waits for them.
+// that serves, and the creation of its initial topics. The returned function stops them and waits for them.
 func (n *Node) startHealthAndBalancer() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -24,6 +24,7 @@ func (n *Node) startHealthAndBalancer() (stop func()) {
 		}
 	}
 	running.Go(func() { balancer.Run(ctx) })
+	running.Go(func() { n.createInitialTopics(ctx) })
 	return func() {
 		cancel()
 		running.Wait()

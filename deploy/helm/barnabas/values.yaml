@@ -41,6 +41,7 @@ config: {}
 
 # Settings whose values are in a Secret, and so not in the StatefulSet. They take precedence over config. For example
 # barnabas.scram.users: {name: barnabas-admin, key: users}.
+# Except for keys that begin with barnabas., a value is read as a line of a properties file: write a backslash as two.
 secretConfig: {}
 
 # Directories with files that settings name, such as a keytab. Each has a mountPath and the source of a volume, for example

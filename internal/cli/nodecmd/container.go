@@ -10,30 +10,10 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/kafkatools/storage"
 )
 
-// mountedFiles are where users of the apache/kafka image, of the Bitnami image and of ours
-// mount a server.properties.
-var mountedFiles = []string{"/mnt/shared/config/server.properties", "/bitnami/kafka/config/server.properties", "/etc/barnabas/server.properties"}
-
-// applyContainerDefaults fills in the options of `start --env` as Apache Kafka's container images do. It uses a mounted
-// server.properties if there is one. If no listeners are configured, the broker advertises localhost, where the container's
-// port is published.
+// applyContainerDefaults chooses the default data directory of `start --env`.
 func applyContainerDefaults(o *config.Options) {
-	if o.File == "" {
-		if i := slices.IndexFunc(mountedFiles, isFile); i >= 0 {
-			o.File = mountedFiles[i]
-		}
-	}
 	mounts, _ := os.ReadFile("/proc/self/mountinfo")
 	o.DefaultDataDir = containerDataDir(volumes, mountPoints(string(mounts)))
-	if o.File != "" || slices.ContainsFunc(o.Overrides, isListenersOverride) {
-		return
-	}
-	for _, p := range config.EnvironmentProperties(o.Environ) {
-		if isListenersOverride(p.Name + "=") {
-			return
-		}
-	}
-	o.Overrides = append(o.Overrides, "advertised.listeners=PLAINTEXT://localhost:9092")
 }
 
 // volume describes where a container image keeps its data by default.
@@ -49,6 +29,8 @@ var volumes = []volume{
 	{"/var/lib/kafka/data", []string{"/var/lib/kafka/data", "/var/lib/kafka"}},             // Confluent
 	{"/bitnami/kafka/data", []string{"/bitnami/kafka/data", "/bitnami/kafka", "/bitnami"}}, // Bitnami
 	{"/tmp/kraft-combined-logs", []string{"/tmp/kraft-combined-logs"}},                     // Apache Kafka
+	{"/tmp/kafka-logs", []string{"/tmp/kafka-logs"}},                                       // Apache Kafka, if a variable sets any key
+	{"/kafka/kafka-logs-" + os.Getenv("HOSTNAME"), []string{"/kafka"}},                     // wurstmeister
 }
 
 // containerDataDir chooses the data directory of a container whose configuration names none. It picks the first volume that
@@ -95,27 +77,19 @@ func mountPoints(mountinfo string) (points []string) {
 	return points
 }
 
-func isListenersOverride(override string) bool {
-	return strings.HasPrefix(override, "listeners=") || strings.HasPrefix(override, "advertised.listeners=")
-}
-
 func isFile(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular()
 }
 
-// formatForContainer gives new data directories the cluster id from the environment: CLUSTER_ID for the apache/kafka image,
-// KAFKA_KRAFT_CLUSTER_ID for the Bitnami image. Directories that already have a cluster id keep it. If the metadata is in
-// ZooKeeper, it does nothing: ZooKeeper has the cluster id, and the node id may have to be allocated there first.
-func formatForContainer(c *config.Broker, getenv func(string) string) error {
-	if c.ZooKeeper.Connect != "" {
+// formatForContainer gives new data directories the cluster id from the environment. Directories that already have a cluster
+// id keep it. If the metadata is in ZooKeeper, it does nothing: ZooKeeper has the cluster id, and the node id may have to be
+// allocated there first.
+func formatForContainer(c *config.Config) error {
+	b := c.Broker()
+	if b.ZooKeeper.Connect != "" || c.InitialClusterID() == "" {
 		return nil
 	}
-	for _, name := range []string{"CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"} {
-		if id := getenv(name); id != "" {
-			_, _, err := storage.Format(c.LogDirs, id, c.NodeID, true)
-			return err
-		}
-	}
-	return nil
+	_, _, err := storage.Format(b.LogDirs, c.InitialClusterID(), b.NodeID, true)
+	return err
 }

@@ -1,6 +1,7 @@
 package nodecmd
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -8,6 +9,12 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 // A container whose configuration names no directory uses the data that it finds in the volume of another image. If there is no data,
@@ -54,15 +61,62 @@ func TestContainerFindsTheVolumeOfOtherImages(t *testing.T) {
 func TestContainersDoNotFormatForZooKeeper(t *testing.T) {
 	for connect, want := range map[string]bool{"": true, "zk:2181": false} {
 		dir := t.TempDir()
-		c, err := config.Load(config.Options{MapEnvironment: true, Environ: []string{"KAFKA_LOG_DIRS=" + dir, "KAFKA_ZOOKEEPER_CONNECT=" + connect}})
+		c, err := config.Load(config.Options{MapEnvironment: true, Environ: []string{"CLUSTER_ID=shop-dev-cluster", "KAFKA_LOG_DIRS=" + dir, "KAFKA_ZOOKEEPER_CONNECT=" + connect}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := formatForContainer(c.Broker(), func(string) string { return "5L6g3nShT-eMCtK--X86sw" }); err != nil {
+		if err := formatForContainer(c); err != nil {
 			t.Fatal(err)
 		}
 		if got := isFile(filepath.Join(dir, "meta.properties")); got != want {
 			t.Errorf("zookeeper.connect=%s: formatted is %v", connect, got)
 		}
+	}
+}
+
+// A node with the variables of other images has their cluster id, users and topics.
+func TestContainerServesUsersAndTopicsOfVariables(t *testing.T) {
+	c, err := config.Load(config.Options{MapEnvironment: true, SecureListeners: true, Environ: []string{
+		"CLUSTER_ID=shop-dev-cluster", "KAFKA_CFG_LOG_DIRS=" + t.TempDir(),
+		"KAFKA_CFG_LISTENERS=CLIENT://127.0.0.1:0", "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CLIENT:SASL_PLAINTEXT",
+		"KAFKA_CFG_INTER_BROKER_LISTENER_NAME=CLIENT", "KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL=PLAIN",
+		"KAFKA_CFG_AUTHORIZER_CLASS_NAME=kafka.security.auth.SimpleAclAuthorizer", "KAFKA_CFG_SUPER_USERS=User:user;User:billing@shop",
+		"KAFKA_INTER_BROKER_PASSWORD=zero", "KAFKA_CLIENT_USERS=shop,billing@shop", "KAFKA_CLIENT_PASSWORDS=one,two",
+		"KAFKA_CREATE_TOPICS=no/name:1:1,large:1:3,orders:2:1:compact",
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := formatForContainer(c); err != nil {
+		t.Fatal(err)
+	}
+	n, err := node.Open(t.Context(), node.Options{Config: c, NoSync: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close(context.Background())
+	await(t, "the topic exists", func() bool { return n.Store().Image().TopicCount() > 0 })
+	metadataFor := func(login sasl.Mechanism) (kadm.Metadata, error) {
+		client, err := kgo.NewClient(kgo.SeedBrokers(n.Broker().Listeners()[0].Address), kgo.SASL(login), kgo.RequestRetries(0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		return kadm.NewClient(client).Metadata(t.Context())
+	}
+	for _, login := range []sasl.Mechanism{
+		plain.Auth{User: "billing@shop", Pass: "two"}.AsMechanism(),
+		plain.Auth{User: "user", Pass: "zero"}.AsMechanism(),
+		scram.Auth{User: "billing@shop", Pass: "two"}.AsSha512Mechanism(),
+	} {
+		if m, err := metadataFor(login); err != nil || m.Cluster != "shop-dev-cluster" || len(m.Topics["orders"].Partitions) != 2 {
+			t.Errorf("%s: %+v, %v", login.Name(), m, err)
+		}
+	}
+	if m, err := metadataFor(plain.Auth{User: "shop", Pass: "one"}.AsMechanism()); err != nil || len(m.Topics) > 0 {
+		t.Errorf("a user without ACLs sees %v, %v", m.Topics, err)
+	}
+	if _, err := metadataFor(plain.Auth{User: "user", Pass: "bitnami"}.AsMechanism()); err == nil {
+		t.Error("the default password of Bitnami's image is accepted")
 	}
 }

@@ -70,7 +70,7 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 		return 1
 	}
 	if options.MapEnvironment {
-		if err := formatForContainer(c.Broker(), os.Getenv); err != nil {
+		if err := formatForContainer(c); err != nil {
 			fmt.Fprintln(stderr, "barnabas:", err)
 			return 1
 		}

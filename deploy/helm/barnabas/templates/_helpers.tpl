@@ -174,8 +174,12 @@ The HTTP listeners that are on, as a map from the name of the port to its number
     secretKeyRef: {{- toYaml $reference | nindent 6 }}
 {{- end }}
 {{- range $key, $value := $settings }}
+{{- $text := include "barnabas.value" $value }}
+{{- if not (hasPrefix "barnabas." $key) }}{{- /* The broker reads these variables as lines of a properties file. */}}
+{{- $text = $text | replace "\\" "\\\\" | replace "\n" "\\n" }}
+{{- end }}
 - name: {{ include "barnabas.variable" $key }}
-  value: {{ include "barnabas.value" $value | replace "$$" "$$$$" | quote }} {{- /* Kubernetes halves them */}}
+  value: {{ $text | replace "$$" "$$$$" | quote }} {{- /* Kubernetes halves them */}}
 {{- end }}
 {{- with .Values.env }}
 {{ toYaml . }}

@@ -1,0 +1,155 @@
+package config
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/imageenv"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// This file has the part of Load for Options.MapEnvironment. Package imageenv handles the variables that are no keys.
+
+const jaasFileProperty = "java.security.auth.login.config"
+
+// InitialClusterID returns the cluster id that a container's variables give to new data directories, or "".
+func (c *Config) InitialClusterID() string { return c.initialClusterID }
+
+// InitialTopics returns the topics that a container's variables ask for. The caller must not modify them.
+func (c *Config) InitialTopics() []metadata.NewTopic { return c.initialTopics }
+
+// setFromVariables sets the keys of the KAFKA_* variables.
+func (l *loader) setFromVariables() {
+	variables := keyVariables(l.o.Environ)
+	for _, v := range variables {
+		subject := Setting{Name: v.name, File: FromEnvironment}
+		isOwn := strings.HasPrefix(v.key, "barnabas.")
+		if l.container.FileOnly && !isOwn {
+			l.addNote(NoteOther, subject, "has no effect: as in Bitnami's image, %s has all settings", l.o.File)
+			continue
+		}
+		if k, _, _ := lookupPrefixed(v.key); k == nil && !strings.HasPrefix(v.key, "config.providers.") {
+			l.noteUnknownVariable(subject, v.key)
+		}
+		value := v.value
+		if !isOwn {
+			var err error
+			if value, err = v.propertyValue(); err != nil {
+				l.refuseVariable(v.name, err.Error())
+			}
+		}
+		if v.grantsAccess() && v.isOfOtherImage(variables) {
+			l.refuseVariable(v.name, "most variables have the other prefix, so the image that they were written for ignores this one, which decides who has access. "+
+				"Write all with KAFKA_CFG_, or all without")
+		}
+		l.set(Setting{Name: v.key, Value: value, File: FromEnvironment})
+	}
+}
+
+func (l *loader) noteUnknownVariable(subject Setting, key string) {
+	message := "unknown variable; it has no effect"
+	if nearest := similarKey(key); nearest != "" {
+		message += ". Did you mean the key " + nearest + "?"
+	}
+	l.addNote(NoteUnknownKey, subject, "%s", message)
+}
+
+// refuseVariable reports a problem with a variable, without its value.
+func (l *loader) refuseVariable(name, reason string) {
+	l.refuse(Setting{File: FromEnvironment}, name+": "+reason)
+}
+
+// applyStartScripts adds what the start scripts of other images derive. It runs after the config providers, so that it sees
+// the real listeners, and before any value is checked.
+func (l *loader) applyStartScripts() {
+	l.setContainerListeners()
+	in := imageenv.Input{Settings: map[string]string{}, Listeners: l.containerListeners(), JAASFile: l.c.JVMProperty(jaasFileProperty)}
+	in.MostlyBitnami = isMostlyBitnami(keyVariables(l.o.Environ))
+	for name, s := range l.c.static {
+		in.Settings[name] = s.Value
+	}
+	out := l.container.Translate(in)
+	for name, value := range out.Settings {
+		if l.c.static[name].File != FromCommandLine || name == "barnabas.scram.users" { // entries are added to that key
+			l.set(Setting{Name: name, Value: value, File: FromEnvironment})
+		}
+	}
+	l.c.jvm[jaasFileProperty] = Setting{Name: jaasFileProperty, Value: out.JAASFile}
+	l.c.initialClusterID = l.container.ClusterID()
+	for _, t := range out.Topics {
+		topic := metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor}
+		if t.CleanupPolicy != "" {
+			topic.Configs = []metadata.ConfigEntry{{Name: "cleanup.policy", Value: &t.CleanupPolicy}}
+		}
+		l.c.initialTopics = append(l.c.initialTopics, topic)
+	}
+	for _, f := range l.container.Refusals {
+		l.refuseVariable(f.Subject, f.Text)
+	}
+	for _, f := range l.container.Warnings {
+		l.addNote(NoteOther, Setting{Name: f.Subject, File: FromEnvironment}, "%s", f.Text)
+	}
+	for _, name := range l.container.Unused {
+		l.addNote(NoteNoEffect, Setting{Name: name, File: FromEnvironment}, "no effect here")
+	}
+}
+
+// setContainerListeners completes the listeners of a container that sets none.
+func (l *loader) setContainerListeners() {
+	if slices.ContainsFunc([]string{"listeners", "host.name", "port", "advertised.host.name", "advertised.port"}, l.c.IsSet) {
+		return
+	}
+	advertised, isAdvertised := l.c.static["advertised.listeners"]
+	switch {
+	case l.o.File != "" && advertised.File != FromEnvironment || isMostlyBitnami(keyVariables(l.o.Environ)):
+		// The broker's defaults apply.
+	case isAdvertised:
+		// The images of Apache and Confluent listen on the advertised names and ports.
+		endpoints, err := parseEndpoints(advertised.Value)
+		if err != nil || len(endpoints) == 0 {
+			return // the checks report it
+		}
+		var bound []string
+		for _, e := range endpoints {
+			bound = append(bound, e.name+"://0.0.0.0:"+strconv.Itoa(e.port))
+		}
+		l.set(Setting{Name: "listeners", Value: strings.Join(bound, ","), File: FromEnvironment})
+	case l.c.static["zookeeper.connect"].Value == "":
+		// Apache's image advertises localhost, where the container's port is published.
+		l.set(Setting{Name: "advertised.listeners", Value: "PLAINTEXT://localhost:9092", File: FromEnvironment})
+	}
+}
+
+// containerListeners returns the node's listeners and the one of its controllers. It leaves errors to the checks.
+func (l *loader) containerListeners() (list []imageenv.Listener) {
+	value := func(key string) string {
+		v, _ := l.c.staticValue(key)
+		return v
+	}
+	endpoints, _ := parseEndpoints(value("listeners"))
+	protocols, _ := parseProtocolMap(value("listener.security.protocol.map"))
+	controllers := SplitCSV(value("controller.listener.names"))
+	for _, name := range controllers {
+		if !slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.name == name }) {
+			endpoints = append(endpoints, endpoint{name: name})
+		}
+	}
+	interBroker := strings.ToUpper(cmp.Or(value("inter.broker.listener.name"), value("security.inter.broker.protocol")))
+	for _, e := range endpoints {
+		p := protocols[e.name]
+		list = append(list, imageenv.Listener{Name: e.name, Port: e.port, TLS: p.TLS(), SASL: p.SASL(),
+			InterBroker: e.name == interBroker, Controller: slices.Contains(controllers, e.name)})
+	}
+	return list
+}
+
+// checkContainerTrustStores refuses a listener that asks for client certificates and has no trust store. The other images
+// look for one at a path of their own, and do not start without it.
+func (l *loader) checkContainerTrustStores() {
+	if name := l.listenerWithoutTrustStore(); name != "" {
+		l.refuse(Setting{File: FromEnvironment}, "listener "+name+" asks for client certificates (ssl.client.auth) and has no trust store, so it would accept those of every CA that "+
+			"this machine trusts. Set ssl.truststore.location, KAFKA_SSL_TRUSTSTORE_FILENAME or KAFKA_TLS_TRUSTSTORE_FILE")
+	}
+}
