@@ -28,10 +28,10 @@ func TestTroubleshootingRunsAsWritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
+	dir, bin := t.TempDir(), programs(t) // the time limit does not include the build
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	if out, err := w.Run(ctx, dir, programs(t)); err != nil {
+	if out, err := w.Run(ctx, dir, bin); err != nil {
 		log, _ := os.ReadFile(filepath.Join(dir, "broker.log"))
 		t.Fatalf("%v\n%s\nbroker.log:\n%s", err, out, log)
 	}
