@@ -56,6 +56,7 @@ type followedPartition struct {
 	logStart      int64 // the log start offset last sent to the leader
 	inRangeErrors int   // consecutive OFFSET_OUT_OF_RANGE errors for an offset that is inside the leader's log
 	noEpochs      bool  // the leader has no leader epochs for this partition
+	accepted      bool  // the leader has accepted a fetch offset of this log in leaderEpoch
 	// compared is the offset up to which the log is known to match the leader's, or -1 if no comparison is in progress.
 	// See compare.go.
 	compared  int64
@@ -447,7 +448,7 @@ func (f *fetcher) raiseLogStarts(response *kmsg.FetchResponse) {
 			answer := &topic.Partitions[j]
 			key.partition = answer.Partition
 			p := f.byKey[key]
-			if p == nil || p.compared >= 0 || answer.ErrorCode != 0 || answer.DivergingEpoch.EndOffset >= 0 {
+			if p == nil || p.compared >= 0 || answer.ErrorCode != 0 || answer.DivergingEpoch.EndOffset >= 0 || p.cannotBeCompared(answer) {
 				continue
 			}
 			l, err := p.Log()
@@ -478,8 +479,10 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, ans
 		err = code
 	case answer.DivergingEpoch.EndOffset >= 0:
 		err = p.truncateDiverging(p.leaderEpoch, answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset)
+	case p.cannotBeCompared(answer):
+		err = p.withFollowerLog(func(l *log.Log) error { return l.TruncateFullyAndStartAt(answer.LogStartOffset, p.leaderEpoch) })
 	default:
-		p.inRangeErrors = 0
+		p.inRangeErrors, p.accepted = 0, true
 		lag, highWatermark := p.Lag(), p.leaderHighWatermark.Load()
 		var connErr error
 		if err, connErr = f.compareAndAppend(ctx, p, answer); connErr != nil {
@@ -514,6 +517,18 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, ans
 		}
 	}
 	return nil
+}
+
+// cannotBeCompared reports whether the log ends exactly where the log of a new leader starts. The leader accepts that offset,
+// but it has deleted the epochs that would show whether the records below it are its own. If they are not, their producers
+// would stay in this replica, and their open transactions would hold back its last stable offset for ever. So the follower
+// begins again at that offset. It loses only records that the leader has deleted.
+func (p *followedPartition) cannotBeCompared(answer *kmsg.FetchResponseTopicPartition) bool {
+	if p.accepted || p.compared >= 0 {
+		return false
+	}
+	l, err := p.Log()
+	return err == nil && l.LogEndOffset() == answer.LogStartOffset && l.LogStartOffset() < answer.LogStartOffset && l.LatestEpoch() != p.leaderEpoch
 }
 
 // handleOffsetOutOfRange handles OFFSET_OUT_OF_RANGE. If the follower has more records than the leader, as after an unclean election,

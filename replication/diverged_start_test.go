@@ -1,0 +1,68 @@
+package replication
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// getsAnswer sends a fetch, and answers it with the given partition.
+func (f steppedFollower) getsAnswer(answer kmsg.FetchResponseTopicPartition) {
+	f.t.Helper()
+	if _, _, err := f.NextFetch(mainSource); err != nil {
+		f.t.Fatal(err)
+	}
+	response, topic := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic()
+	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, answer)
+	response.Topics = append(response.Topics, topic)
+	f.FetchAnswered(mainSource, response, nil)
+}
+
+// A follower has an open transaction from epoch 0, and the leader of epoch 1 has deleted everything below offset 2. If the
+// leader never had the transaction, no marker will come for it.
+func TestFollowerDropsProducersThatItCannotCompareWithItsLeader(t *testing.T) {
+	for _, tt := range []struct {
+		end, highWatermark int64
+		compared           bool // the new leader has answered before it deleted the records
+	}{
+		{end: 2}, {end: 3}, {end: 2, highWatermark: 2}, {end: 3, highWatermark: 3}, {end: 2, compared: true},
+	} {
+		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
+			f := newSteppedFollower(t)
+			answer := func(start, highWatermark int64) kmsg.FetchResponseTopicPartition {
+				a := kmsg.NewFetchResponseTopicPartition()
+				a.LogStartOffset, a.HighWatermark = start, highWatermark
+				return a
+			}
+			old := answer(0, tt.highWatermark)
+			for offset := range tt.end {
+				opts := protocol.BatchOptions{BaseOffset: offset, Transactional: true, Producer: &protocol.Producer{ID: 7, BaseSequence: int32(offset)}}
+				var err error
+				if old.RecordBatches, err = protocol.AppendBatch(old.RecordBatches, opts, protocol.Record{Timestamp: time.Now().UnixMilli()}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			f.getsAnswer(old)
+
+			l, err := mustApply(t, f.Manager, command(1, 2, 1, 1, 1)).Log()
+			if err != nil || l.LogEndOffset() != tt.end {
+				t.Fatal(l.LogEndOffset(), err)
+			}
+			if tt.compared {
+				f.getsAnswer(answer(0, 0))
+			}
+			if tt.end > 2 {
+				diverging := answer(2, 2)
+				diverging.DivergingEpoch.Epoch, diverging.DivergingEpoch.EndOffset = 0, 2
+				f.getsAnswer(diverging)
+			}
+			f.getsAnswer(answer(2, 2))
+			if known := l.ActiveProducers(); (len(known) > 0) != tt.compared || l.LogStartOffset() != 2 || l.LogEndOffset() != 2 {
+				t.Errorf("the log is %d..%d and knows %+v", l.LogStartOffset(), l.LogEndOffset(), known)
+			}
+		})
+	}
+}
