@@ -70,7 +70,7 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 		}
 		// The znode names this broker. If it belongs to the current session, the response to the election was lost. If it
 		// belongs to the previous session, it is stale. In both cases, delete it and run the election again.
-		if stat.EphemeralOwner == s.session.conn.SessionID() || s.ownedByPreviousSession(stat) {
+		if s.ownsController(stat) {
 			if err := s.resign(); err != nil {
 				return err
 			}
@@ -120,14 +120,34 @@ func (s *Store) controllerEpoch() (epoch, version int32, err error) {
 	return int32(n), stat.Version, nil
 }
 
-// resign gives up the role of the controller, so that another broker can take it.
+// resign gives up the role of the controller, so that another broker can take it. It deletes the znode /controller only if
+// this broker owns it. Every election changes the version of the controller epoch, so the check of that version fails if
+// another broker has created the znode after it was read. Store.epochVersion would not do: it is not set if the response to
+// an election was lost.
 func (s *Store) resign() error {
 	s.leads.Store(false)
-	_, err := s.session.multi(&zk.DeleteRequest{Path: controllerPath, Version: -1})
-	if errors.Is(err, zk.ErrNoNode) || errors.Is(err, errUnknown) {
+	_, version, err := s.controllerEpoch()
+	if err != nil {
+		return err
+	}
+	_, stat, err := s.session.get(controllerPath)
+	if err != nil || !s.ownsController(stat) {
+		return err
+	}
+	operations := []any{&zk.DeleteRequest{Path: controllerPath, Version: -1}}
+	if version >= 0 { // an operator may have deleted the epoch
+		operations = append(operations, &zk.CheckVersionRequest{Path: controllerEpochPath, Version: version})
+	}
+	_, err = s.session.multi(operations...)
+	if errors.Is(err, zk.ErrNoNode) || errors.Is(err, zk.ErrBadVersion) || errors.Is(err, errUnknown) {
 		return nil
 	}
 	return err
+}
+
+// ownsController reports whether the znode /controller, with the given stat, belongs to this session or the previous one.
+func (s *Store) ownsController(stat *zk.Stat) bool {
+	return stat != nil && stat.EphemeralOwner == s.session.conn.SessionID() || s.ownedByPreviousSession(stat)
 }
 
 // startAsController makes this broker act as the controller. It reloads the image from ZooKeeper and completes what the previous

@@ -20,3 +20,6 @@ func (s *Store) EndSessionAnd(f func()) {
 	s.session.close()
 	f()
 }
+
+// Resign is resign, for a test that has called HoldChanges.
+func (s *Store) Resign() error { return s.resign() }

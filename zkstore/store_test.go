@@ -225,3 +225,43 @@ func TestACLsWithASlashAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// An operator deletes /controller, and another broker wins the election before the old controller has noticed.
+func TestReplacedControllerDoesNotDeleteItsSuccessor(t *testing.T) {
+	connect := newConnect(t)
+	s := open(t, zkstore.Options{Connect: connect, NodeID: 1})
+	register(t, s)
+	servers, chroot, _ := strings.Cut(connect, "/")
+	other, _, err := zk.Connect([]string{servers}, 10*time.Second, zk.WithLogInfo(false))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	defer s.HoldChanges()()
+	path := "/" + chroot + "/controller"
+	_, err = other.Multi(&zk.DeleteRequest{Path: path, Version: -1},
+		&zk.CreateRequest{Path: path, Data: []byte(`{"version":1,"brokerid":2,"timestamp":"1"}`), Acl: zk.WorldACL(zk.PermAll), Flags: zk.FlagEphemeral},
+		&zk.SetDataRequest{Path: path + "_epoch", Data: []byte("9"), Version: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Resign(); err != nil {
+		t.Fatal(err)
+	}
+	if there, _, err := other.Exists(path); !there || err != nil {
+		t.Errorf("the znode of the new controller is gone: %v", err)
+	}
+}
+
+func TestControllerThatResignsIsElectedAgain(t *testing.T) {
+	s := open(t, zkstore.Options{Connect: newConnect(t), NodeID: 1})
+	register(t, s)
+	epoch := s.Image().ControllerEpoch()
+	resume := s.HoldChanges()
+	err := s.Resign()
+	resume()
+	if err != nil {
+		t.Fatal(err)
+	}
+	waitFor(t, s, "a new controller epoch", func(m *metadata.Image) bool { return m.ControllerEpoch() > epoch })
+}
