@@ -18,15 +18,26 @@ func (a *StandardAuthorizer) Protects(topic string) bool {
 
 // lacksProtectedTopicACL reports whether an action that the ordinary rules allow must be refused, because it changes a protected
 // topic and no ACL with the topic's name allows it. A principal with ClusterAction needs no such ACL for Write: it is a
-// broker, and brokers write these topics through each other. With Options.BrokersProveSecret no ACL makes a broker.
+// broker, and brokers write these topics through each other. Options.AllowEveryoneIfNoACLFound makes no principal a broker,
+// and with Options.BrokersProveSecret no ACL does.
 func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool {
 	if q.Resource.Type != TopicResource || changesTopic&(1<<q.Operation) == 0 || !a.Protects(q.Resource.Name) {
 		return false
 	}
-	if q.Operation == Write && !a.opts.BrokersProveSecret && !a.decide(s, q.Principal, q.Host, ClusterAction, Cluster()).Refused() {
-		return false
+	if q.Operation == Write && !a.opts.BrokersProveSecret {
+		if d := a.decide(s, q.Principal, q.Host, ClusterAction, Cluster()); !d.Refused() && d.Reason != DefaultAllow {
+			return false
+		}
 	}
 	return !slices.ContainsFunc(s.Covering(q.Resource), func(b *Binding) bool {
 		return b.Permission == Allow && b.PatternType == Literal && b.ResourceName == q.Resource.Name && a.mismatchReason(b, &q) == ""
 	})
+}
+
+// CannotTellBrokersFromClients reports whether brokers would be refused when they write the protected topics through each
+// other, because they have ClusterAction only as every client has it: by Options.AllowEveryoneIfNoACLFound.
+func (a *StandardAuthorizer) CannotTellBrokersFromClients() bool {
+	o := &a.opts
+	return len(o.ProtectedTopics) > 0 && o.AllowEveryoneIfNoACLFound && !o.BrokersProveSecret && !o.DryRun &&
+		len(o.SuperUsers) == 0 && len(a.Snapshot().Covering(Cluster())) == 0
 }

@@ -30,6 +30,7 @@ func TestProtectedTopicNeedsACLWithItsName(t *testing.T) {
 		{name: "name for another user", acls: []acl.Binding{all, ofOther}},
 		{name: "no ACL found", options: acl.Options{AllowEveryoneIfNoACLFound: true}, acls: []acl.Binding{rule(acl.Allow, acl.All, acl.Literal, "other"),
 			{ResourceType: acl.ClusterResource, ResourceName: acl.Cluster().Name, PatternType: acl.Literal, Principal: "User:other", Host: "*", Operation: acl.All, Permission: acl.Allow}}},
+		{name: "no ACL at all", options: acl.Options{AllowEveryoneIfNoACLFound: true}},
 		{name: "name", acls: []acl.Binding{all, rule(acl.Allow, acl.Delete, acl.Literal, "audit")}, allowed: []acl.Operation{acl.Delete}},
 		{name: "name and denial", acls: []acl.Binding{rule(acl.Allow, acl.All, acl.Literal, "audit"), rule(acl.Deny, acl.Write, acl.Literal, "*")}, allowed: changes[1:]},
 		{name: "broker", acls: []acl.Binding{all, broker}, allowed: []acl.Operation{acl.Write}},

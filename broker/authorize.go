@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/quota"
@@ -24,6 +25,22 @@ func NewAuthorizer(c config.Authorization) (acl.Authorizer, error) {
 	}
 	return acl.NewStandardAuthorizer(acl.Options{SuperUsers: users, AllowEveryoneIfNoACLFound: c.AllowEveryoneIfNoACLFound,
 		DryRun: c.DryRun, Groups: groups, ProtectedTopics: c.ProtectedTopics, BrokersProveSecret: c.BrokersProveSecret}), nil
+}
+
+// checkBrokersAreKnown returns an error if there are other brokers, and this one would refuse their writes to the protected
+// topics. A broker that is alone writes these topics without a request.
+func (b *Broker) checkBrokersAreKnown() error {
+	if !b.opts.Clustered || b.ACLs == nil || !b.ACLs.CannotTellBrokersFromClients() {
+		return nil
+	}
+	for _, other := range b.Image().Brokers() {
+		if other.ID != b.NodeID {
+			return fmt.Errorf("only brokers may write %s, but with allow.everyone.if.no.acl.found=true and no ACL on the cluster "+
+				"nothing tells a broker from a client: add the brokers' user to super.users, or set barnabas.cluster.secret if the "+
+				"inter-broker listener is PLAINTEXT", strings.Join(b.ACLs.Options().ProtectedTopics, " and "))
+		}
+	}
+	return nil
 }
 
 // applySecurityChanges applies changes of ACLs, quotas and delegation tokens.

@@ -160,3 +160,6 @@ func Start(ctx context.Context, opts Options) (*Broker, error) {
 	}
 	return b, nil
 }
+
+// CheckBrokersAreKnown is checkBrokersAreKnown, which a start calls.
+func (b *Broker) CheckBrokersAreKnown() error { return b.checkBrokersAreKnown() }

@@ -9,6 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -49,6 +51,32 @@ func TestWildcardACLsCannotChangeAuditTopic(t *testing.T) {
 	allowAnonymous(t, inspect.Store(b), acl.TopicResource, "audit", acl.Delete)
 	if _, err = admin.DeleteTopic(ctx, "audit"); err != nil {
 		t.Errorf("DeleteTopics with an ACL for the name: %v", err)
+	}
+}
+
+// Without an ACL on the cluster, allow.everyone.if.no.acl.found gives ClusterAction to every client.
+func TestOpenClusterTakesNoClientForABroker(t *testing.T) {
+	b := brokertest.StartCluster(t, 1, authorizerOption, "allow.everyone.if.no.acl.found=true", "barnabas.audit.topic=audit", "barnabas.cluster.secret=")[0]
+	err := newClient(t, b).ProduceSync(t.Context(), &kgo.Record{Topic: "audit", Value: []byte("{}")}).FirstErr()
+	if !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("Produce: %v", err)
+	}
+
+	// A second broker would be refused like that client, so it is told at its start.
+	_, err = inspect.Store(b).RegisterBroker(t.Context(), metadata.BrokerRegistration{ID: 2, Incarnation: protocol.NewUUID(), Fenced: true,
+		PreviousEpoch: -1, Features: inspect.Broker(b).Image().Broker(1).Features, LogDirs: []protocol.UUID{protocol.NewUUID()},
+		Endpoints: []metadata.Endpoint{{Name: "PLAINTEXT", Host: "127.0.0.1", Port: 1}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	brokertest.AwaitMetadata(t, b)
+	if err := inspect.Broker(b).CheckBrokersAreKnown(); err == nil || !strings.Contains(err.Error(), "super.users") {
+		t.Errorf("a start beside another broker: %v", err)
+	}
+	allowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.ClusterAction)
+	brokertest.AwaitMetadata(t, b)
+	if err := inspect.Broker(b).CheckBrokersAreKnown(); err != nil {
+		t.Errorf("with an ACL for the brokers: %v", err)
 	}
 }
 

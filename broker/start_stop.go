@@ -16,6 +16,9 @@ func (b *Broker) Start(ctx context.Context) error {
 	if err := b.applyAndSubscribeMetadata(ctx); err != nil {
 		return err
 	}
+	if err := b.checkBrokersAreKnown(); err != nil {
+		return err
+	}
 	seeded, err := b.security.SeedScramUsers(ctx, b.Metadata)
 	if err != nil {
 		return err

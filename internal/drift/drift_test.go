@@ -42,6 +42,7 @@ func noReplicas() map[int32]int { return nil }
 
 func TestDifferencesAreThoseOfEffect(t *testing.T) {
 	const sasl = "listeners=SASL_PLAINTEXT://:9092,PLAINTEXT://:9094 sasl.enabled.mechanisms="
+	const acls, registry = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer ", "barnabas.http.listeners=HTTP://127.0.0.1:808"
 	for _, tt := range []struct{ first, second, want string }{
 		{"log.retention.hours=720", "", "2: log.retention.hours=168, but log.retention.hours=720 on brokers [1]"},
 		{"log.retention.hours=1", "log.retention.ms=3600000 log.retention.hours=5", ""},
@@ -53,6 +54,9 @@ func TestDifferencesAreThoseOfEffect(t *testing.T) {
 		{"", "allow.everyone.if.no.acl.found=true", "2: allow.everyone.if.no.acl.found is not as on brokers [1]"},
 		{"authorizer.class.name=kafka.security.authorizer.AclAuthorizer", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", ""},
 		{"authorizer.class.name=kafka.security.authorizer.AclAuthorizer", "", "2: authorizer.class.name not set, but authorizer.class.name set on brokers [1]"},
+		{acls + registry + "1", acls, "2: barnabas.http.listeners not set, but barnabas.http.listeners set on brokers [1]"},
+		{acls + registry + "1", acls + registry + "2", ""},
+		{registry + "1", "", ""}, // without an authorizer no broker protects _schemas
 		{"delegation.token.secret.key=one", "delegation.token.secret.key=two", ""},
 		{"delegation.token.secret.key=one", "", "2: delegation.token.secret.key not set, but delegation.token.secret.key set on brokers [1]"},
 		{"sasl.enabled.mechanisms=PLAIN num.io.threads=3", "", ""}, // no listener has SASL

@@ -21,6 +21,8 @@ const (
 	keyTombstones    = "log.cleaner.delete.retention.ms"
 	keyCompactionLag = "log.cleaner.min.compaction.lag.ms"
 	keyOffsets       = "offsets.retention.minutes"
+	keyAuthorizer    = "authorizer.class.name"
+	keyRegistry      = "barnabas.http.listeners"
 )
 
 // brokerKeys are compared as they are. So are the keys of hiddenKeys, and those of listenerKeys for each listener.
@@ -34,9 +36,9 @@ var brokerKeys = []string{
 	"barnabas.audit.topic", "barnabas.audit.fail.closed", "barnabas.delegation.token.hide.hmac",
 }
 
-// switchKeys are compared only by whether they are set: a secret, a path on the broker's machine, and a class that has
-// another name with ZooKeeper than with KRaft.
-var switchKeys = []string{"delegation.token.secret.key", "barnabas.audit.log.file", "authorizer.class.name"}
+// switchKeys are compared only by whether they are set: a secret, a path on the broker's machine, a class that has
+// another name with ZooKeeper than with KRaft, and the addresses without which a broker does not protect _schemas.
+var switchKeys = []string{"delegation.token.secret.key", "barnabas.audit.log.file", keyAuthorizer, keyRegistry}
 
 // hiddenKeys are no secrets, but DescribeConfigs lists them only if they are set, and without a value, as Apache Kafka
 // does. Barnabas gives their values to other brokers; see [HiddenName].
@@ -140,6 +142,9 @@ func settingsFromEntries(entries []config.Entry) Settings {
 			}
 			s[key] = Value{Text: text, Written: key + " " + text, Source: e.Source}
 		}
+	}
+	if d.text(keyAuthorizer) == "" {
+		delete(s, keyRegistry) // it decides nothing about access then
 	}
 	if v, ok := d.retentionMs(); ok {
 		s[keyAge] = v
