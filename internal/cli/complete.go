@@ -89,6 +89,7 @@ func filterByPrefix(words []string, prefix string) []string {
 // error.
 func (e *env) topicOrGroupNames(what string) []string {
 	e.Timeout = completionWait
+	e.FailFast = true
 	var names []string
 	e.withAdmin(func(ctx context.Context, a *admin) (err error) {
 		if what == "topic" {

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
-	"net/netip"
 	"os"
 	"slices"
 	"time"
@@ -74,7 +72,7 @@ func (e *Env) Connect(opts ...kgo.Opt) (*kgo.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	cl, err := kgo.NewClient(slices.Concat(ops.ClientOptions(e.Timeout), []kgo.Opt{kgo.SeedBrokers(cmdline.SplitList(e.Bootstrap)...)}, c.Kgo(), opts)...)
+	cl, err := kgo.NewClient(slices.Concat(ops.ClientOptions(e.Timeout), []kgo.Opt{kgo.SeedBrokers(cmdline.SplitList(e.Bootstrap)...)}, c.Kgo(), e.startupOptions(c), opts)...)
 	if err != nil {
 		return nil, &Failure{What: "cannot use these settings", Cause: err}
 	}
@@ -117,9 +115,7 @@ func (e *Env) WarnOfEavesdroppers() {
 		return
 	}
 	for _, server := range cmdline.SplitList(e.Bootstrap) {
-		host, _, err := net.SplitHostPort(server)
-		address, err2 := netip.ParseAddr(host)
-		if err == nil && (host == "localhost" || err2 == nil && address.IsLoopback()) {
+		if isLoopback(server) {
 			continue
 		}
 		fmt.Fprintln(e.Stderr, "barnabas: warning: the connection is not encrypted; an eavesdropper could log in as the user")

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -41,6 +42,10 @@ type Env struct {
 	AsNode        string        // --as-node: the server.properties (or "env") of a broker whose credentials to use
 	NodeID        int32         // id of the node that AsNode names; set together with Config
 	Timeout       time.Duration // limit of one exchange with the cluster
+	FailFast      bool          // do not wait for a broker on this machine that may be starting
+
+	firstConnect   sync.Once
+	firstConnectAt time.Time // when the wait for such a broker began
 
 	Config *clientconf.Client // the connection settings; nil until ClientConfig has loaded them
 	lines  *bufio.Reader      // reads the answers to prompts from stdin
