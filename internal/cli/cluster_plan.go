@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/hex"
@@ -34,25 +35,28 @@ const (
 	nodeKeyFile    = "broker.pem"
 )
 
+const defaultLogDirs = "/var/lib/barnabas"
+
 // plannedValidity is how long the certificates of brokers are valid.
 const plannedValidity = 2 * 365 * 24 * time.Hour
 
 func clusterPlanCommand() *command {
-	var hosts, racks string
+	var hosts, racks, givenLogDirs string
 	var secure bool
-	out, logDirs := defaultPlanDir, "/var/lib/barnabas"
+	out := defaultPlanDir
 	return &command{
 		name: "plan", summary: "Write the configuration of every machine of a new cluster, and show the commands that start it",
 		detail: `
 The command only writes files; it contacts no broker. Clients connect to PORT (default: 9092), controllers to PORT+1,
 and with --secure brokers connect to each other at PORT+2. Keep the output directory: it holds the cluster's secrets
 and, with --secure, a certificate authority and the administrator's password. If you run the command again with more
-hosts, it adds their files and leaves the existing ones unchanged.`,
+hosts, it adds their files and leaves the existing ones unchanged. To correct a plan, delete its directory first.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.String(&hosts, "hosts", 0, "HOST[:PORT],...", "names or addresses at which clients and other nodes reach the machines")
 			f.String(&racks, "racks", 0, "RACK,...", "the rack or zone of each host")
 			f.Bool(&secure, "secure", 0, "enable TLS, password authentication and ACLs")
-			f.String(&logDirs, "log-dirs", 0, "DIR,...", "data directories on each machine (default: "+logDirs+")")
+			f.String(&givenLogDirs, "log-dirs", 0, "DIR,...", "data directories on each machine (default: "+defaultLogDirs+")")
+			f.NotEmpty()
 			f.String(&out, "out", 0, "DIR", "directory to write to (default: "+defaultPlanDir+")")
 		},
 		run: func(e *env, _ []string) error {
@@ -60,6 +64,7 @@ hosts, it adds their files and leaves the existing ones unchanged.`,
 			if err != nil {
 				return err
 			}
+			logDirs := cmp.Or(givenLogDirs, defaultLogDirs)
 			if dirs := cmdline.SplitList(logDirs); len(dirs) == 0 || slices.ContainsFunc(dirs, func(d string) bool { return !filepath.IsAbs(d) || strings.ContainsAny(d, "\\\n\r") }) {
 				return cmdline.Usagef("--log-dirs must list absolute paths")
 			}
@@ -72,7 +77,7 @@ hosts, it adds their files and leaves the existing ones unchanged.`,
 			if errors.Is(err, fs.ErrNotExist) {
 				err = w.planNewCluster(nodes)
 			} else if err == nil {
-				err = w.addNodes(nodes)
+				err = w.addNodes(nodes, givenLogDirs)
 			}
 			if err != nil {
 				var told *session.Failure
@@ -187,8 +192,8 @@ func (w *planWriter) writeNode(dir string, n *plannedNode) error {
 	return os.WriteFile(filepath.Join(dir, nodeFile), []byte(w.properties(n)), 0o600)
 }
 
-// addNodes adds nodes to a cluster that was planned before.
-func (w *planWriter) addNodes(nodes []plannedNode) error {
+// addNodes adds nodes to a cluster that was planned before. givenLogDirs is empty without --log-dirs.
+func (w *planWriter) addNodes(nodes []plannedNode, givenLogDirs string) error {
 	common, err := os.ReadFile(filepath.Join(w.dir, commonFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return &session.Failure{What: w.shown + " already exists and does not contain a plan", Advice: "Use --out to name a new directory."}
@@ -220,8 +225,8 @@ func (w *planWriter) addNodes(nodes []plannedNode) error {
 	}
 	w.nodes = append(before, w.added...)
 	w.size = len(w.nodes)
-	if len(w.added) == 0 {
-		return nil
+	if err := w.checkNoCorrection(nodes, before, givenLogDirs); err != nil || len(w.added) == 0 {
+		return err
 	}
 	if len(before) < 3 {
 		return &session.Failure{What: "the cluster in " + w.shown + " was planned for " + ops.FormatCount(len(before), "node") + ", and its settings depend on that number",
@@ -245,6 +250,34 @@ func (w *planWriter) addNodes(nodes []plannedNode) error {
 		if err := os.Rename(filepath.Join(temporary, n.Host), filepath.Join(w.dir, n.Host)); err != nil {
 			return err // Rename does not replace a directory that contains files
 		}
+	}
+	return nil
+}
+
+// checkNoCorrection refuses a command line that seems to correct the existing plan. The files of a planned node never
+// change, because the node may be running, so the mistake would stay in the plan.
+func (w *planWriter) checkNoCorrection(listed, before []plannedNode, givenLogDirs string) error {
+	refuse := func(why, otherwise string) error {
+		return &session.Failure{What: "the plan in " + w.shown + " cannot be corrected", Why: why,
+			Advice: "If no node has started yet, delete " + w.shown + " and plan again. " + otherwise}
+	}
+	const edit = "Otherwise edit the node's " + nodeFile + "."
+	var leftOut []string
+	for _, old := range before {
+		i := slices.IndexFunc(listed, func(n plannedNode) bool { return n.Host == old.Host })
+		switch {
+		case i < 0:
+			leftOut = append(leftOut, old.Host)
+		case listed[i].hasPort && listed[i].Port != old.Port:
+			return refuse(fmt.Sprintf("%s has port %d there", old.Host, old.Port), edit)
+		case listed[i].Rack != "" && listed[i].Rack != old.Rack:
+			return refuse(fmt.Sprintf("%s has rack %q there", old.Host, old.Rack), edit)
+		case givenLogDirs != "" && givenLogDirs != old.logDirs:
+			return refuse(fmt.Sprintf("%s has log.dirs=%s there", old.Host, old.logDirs), edit)
+		}
+	}
+	if len(leftOut) > 0 && len(w.kept) > 0 && len(w.added) > 0 {
+		return refuse("it has "+strings.Join(leftOut, ",")+", which --hosts leaves out", "To add nodes, list only the new hosts, or all hosts.")
 	}
 	return nil
 }
@@ -273,6 +306,8 @@ func (w *planWriter) readNodes() ([]plannedNode, error) {
 			case "node.id":
 				id, _ := strconv.ParseInt(p.Value, 10, 32)
 				n.ID = int32(id)
+			case "log.dirs":
+				n.logDirs = p.Value
 			case "broker.rack":
 				n.Rack = p.Value
 			case "advertised.listeners": // the listener for clients comes first

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"flag"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -117,7 +118,7 @@ func TestPlanGrowsWithoutChangingFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cluster")
 	plan(t, 0, "--hosts", "a:9192,b,c", "--secure", "--out", dir)
 	before := contents(t, dir)
-	out := plan(t, 0, "--hosts", "a,d", "--out", dir)
+	out := plan(t, 0, "--hosts", "a,b,c,d", "--out", dir)
 	for _, want := range []string{"kept " + dir + "/a", "wrote " + dir + "/d/server.properties", "--brokers 4", "cluster balance"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("there is no %q in\n%s", want, out)
@@ -219,5 +220,24 @@ func TestPlanWarnsOfANodeWithoutARack(t *testing.T) {
 	}
 	if out := plan(t, 0, "--out", dir, "--hosts", "d"); !strings.Contains(out, "warning: some nodes have a rack, but not d:9092,") {
 		t.Error(out)
+	}
+}
+
+func TestPlanRefusesACorrection(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "cluster")
+	plan(t, 0, "--out", dir, "--hosts", "a,b,typo", "--racks", "x,y,z")
+	before := contents(t, dir)
+	for args, want := range map[string]string{
+		"--hosts a,b,c":                     "it has typo, which --hosts leaves out",
+		"--hosts a:9192,b,typo":             "a has port 9092",
+		"--hosts a,b,typo --racks x,y,w":    `typo has rack "z"`,
+		"--hosts a,b,typo --log-dirs /data": "a has log.dirs=/var/lib/barnabas",
+	} {
+		if out := plan(t, 1, append(strings.Fields(args), "--out", dir)...); !strings.Contains(out, want) {
+			t.Errorf("%s: %s", args, out)
+		}
+	}
+	if !maps.Equal(before, contents(t, dir)) {
+		t.Error("a refused command has changed files")
 	}
 }

@@ -21,6 +21,9 @@ type plannedNode struct {
 	Port  int    `json:"port"`
 	Rack  string `json:"rack,omitempty"`
 	Votes bool   `json:"votes"` // the node is also a controller, and votes in the metadata quorum
+
+	hasPort bool   // --hosts names the port
+	logDirs string // log.dirs in the file of a node that was planned before
 }
 
 // nodePlan holds the inputs from which the configurations of all nodes are generated. It does no I/O.
@@ -64,6 +67,7 @@ func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 		n := plannedNode{Host: strings.Trim(text, "[]"), Port: plannedPort}
 		if host, port, err := net.SplitHostPort(text); err == nil {
 			n.Host = host
+			n.hasPort = true
 			if n.Port, err = strconv.Atoi(port); err != nil || n.Port < 1 || n.Port > 65533 {
 				return nil, cmdline.Usagef("%s: the port must be from 1 to 65533, since nodes also use the two ports after it", text)
 			}
