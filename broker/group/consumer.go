@@ -160,7 +160,7 @@ func (m *consumerMember) refreshPatternMatches(topics Topics, patterns *patternT
 			known[name] = struct{}{}
 		}
 	}
-	m.matched = sortedKeys(known)
+	m.matched = slices.Sorted(maps.Keys(known))
 }
 
 // patternTopics holds the topics that each pattern matches. Matching can be slow, so the shell (the code around the pure
@@ -218,7 +218,7 @@ func (cg *consumerGroup) refreshSubscribedTopics(topics Topics) (changed bool) {
 // computeTargets computes the target of every member.
 func (cg *consumerGroup) computeTargets() {
 	subscriptions := make([]consumerSubscription, 0, len(cg.members))
-	for _, id := range sortedKeys(cg.members) {
+	for _, id := range slices.Sorted(maps.Keys(cg.members)) {
 		m := cg.members[id]
 		s := consumerSubscription{member: m.common()}
 		for _, name := range m.subscribedTopics() {

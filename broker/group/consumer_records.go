@@ -2,6 +2,7 @@ package group
 
 import (
 	"encoding/binary"
+	"maps"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/pattern"
@@ -166,7 +167,7 @@ func (g *group) tombstones() []record {
 		list = append(list, g.streamsTombstones()...)
 	}
 	if g.consumer != nil {
-		for _, id := range sortedKeys(g.consumer.members) {
+		for _, id := range slices.Sorted(maps.Keys(g.consumer.members)) {
 			list = append(list, g.memberTombstones(id)...)
 		}
 		for _, key := range g.consumer.unused {
@@ -294,7 +295,7 @@ func (cg *consumerGroup) activateAfterLoad(c *core, g *group) {
 }
 
 func (cg *consumerGroup) allRecords(g *group) (records []record) {
-	for _, id := range sortedKeys(cg.members) {
+	for _, id := range slices.Sorted(maps.Keys(cg.members)) {
 		m := cg.members[id]
 		records = append(records, g.memberRecord(m), g.targetAssignmentRecord(m), g.currentAssignmentRecord(m))
 	}

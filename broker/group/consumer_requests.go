@@ -1,8 +1,10 @@
 package group
 
 import (
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -45,7 +47,7 @@ func (c *Coordinator) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeReque
 		out.AssignmentEpoch = cg.epoch
 		out.AssignorName = cg.chooseAssignor()
 		members := make([]consumerMember, 0, len(cg.members))
-		for _, memberID := range sortedKeys(cg.members) {
+		for _, memberID := range slices.Sorted(maps.Keys(cg.members)) {
 			members = append(members, *cg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified
 		}
 		return func() (size int) {

@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -16,7 +17,7 @@ func sortPartitions(list []partitionKey) {
 // expireOffsets removes offsets that are past their retention, and empty groups that have no offsets.
 func (c *core) expireOffsets() {
 	c.removeDeletedTopicLeftovers()
-	for _, id := range sortedKeys(c.groups) {
+	for _, id := range slices.Sorted(maps.Keys(c.groups)) {
 		g := c.groups[id]
 		expired := c.expiredOffsets(g)
 		if len(expired) == 0 {
@@ -88,13 +89,4 @@ func (c *core) expiredOffsets(g *group) []partitionKey {
 func contains(set map[string]struct{}, s string) bool {
 	_, ok := set[s]
 	return ok
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }

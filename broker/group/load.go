@@ -2,6 +2,8 @@ package group
 
 import (
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -192,13 +194,13 @@ func (g *group) restore(rec *groupRecord) {
 func (l *loader) activateGroups(now eventTime) actions {
 	c := l.core
 	c.now, c.out = now, actions{}
-	for _, id := range sortedKeys(c.groups) {
+	for _, id := range slices.Sorted(maps.Keys(c.groups)) {
 		g := c.groups[id]
 		for _, m := range g.members {
 			c.extendSession(m)
 		}
 		if g.consumer != nil {
-			g.consumer.unused = sortedKeys(l.unused[id])
+			g.consumer.unused = slices.Sorted(maps.Keys(l.unused[id]))
 		}
 		if n := g.modernState(); n != nil {
 			n.activateAfterLoad(c, g)
@@ -210,7 +212,7 @@ func (l *loader) activateGroups(now eventTime) actions {
 		c.finishChange(g)
 	}
 	l.unused = nil
-	for _, id := range sortedKeys(c.shares) {
+	for _, id := range slices.Sorted(maps.Keys(c.shares)) {
 		c.activateShareGroup(c.shares[id])
 	}
 	return c.out

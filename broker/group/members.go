@@ -261,7 +261,7 @@ func (r *memberTable[U, S, M]) release(m M, units S) {
 // rebuildIndexes rebuilds the indexes of members and owners after a load.
 func (r *memberTable[U, S, M]) rebuildIndexes() {
 	r.staleTargets = r.loadedTargetEpoch != 0 && r.loadedTargetEpoch < r.epoch
-	for _, id := range sortedKeys(r.members) {
+	for _, id := range slices.Sorted(maps.Keys(r.members)) {
 		m := r.members[id]
 		a := m.common()
 		r.add(m)
@@ -391,7 +391,7 @@ func (r *memberTable[U, S, M]) updateTargets(assign func()) (changed []M) {
 	}
 	assign()
 	r.staleTargets = false
-	for _, id := range sortedKeys(r.members) {
+	for _, id := range slices.Sorted(maps.Keys(r.members)) {
 		if m := r.members[id]; !before[id].isKnown() || !before[id].equal(m.common().target) {
 			changed = append(changed, m)
 		}
@@ -401,7 +401,7 @@ func (r *memberTable[U, S, M]) updateTargets(assign func()) (changed []M) {
 
 // overdueMembers returns the members whose session is over, and those that did not give up units in time.
 func (r *memberTable[U, S, M]) overdueMembers(nowMs int64) (list []M) {
-	for _, id := range sortedKeys(r.members) {
+	for _, id := range slices.Sorted(maps.Keys(r.members)) {
 		if m := r.members[id]; m.common().deadline() <= nowMs {
 			list = append(list, m)
 		}

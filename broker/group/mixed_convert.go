@@ -1,6 +1,7 @@
 package group
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -68,7 +69,7 @@ func (c *core) upgradeToConsumerGroup(g *group) ([]record, error) {
 	records := g.tombstones()
 	g.clearClassicState()
 	g.consumer, g.streams, g.protocolType = cg, nil, consumerProtocolType
-	for _, id := range sortedKeys(cg.members) {
+	for _, id := range slices.Sorted(maps.Keys(cg.members)) {
 		m := cg.members[id]
 		c.extendConsumerSession(g, m)
 		records = append(records, g.memberRecord(m), g.targetAssignmentRecord(m), g.currentAssignmentRecord(m))
@@ -181,7 +182,7 @@ func (c *core) downgradeToClassicGroup(g *group) []record {
 	cg := g.consumer
 	records := g.tombstones()
 	g.consumer, g.state, g.generation = nil, stateStable, cg.epoch
-	for _, id := range sortedKeys(cg.members) {
+	for _, id := range slices.Sorted(maps.Keys(cg.members)) {
 		m := cg.members[id]
 		n := &member{
 			id: m.id, instanceID: m.instanceID, isStatic: m.isStatic, clientID: m.clientID, clientHost: m.clientHost,

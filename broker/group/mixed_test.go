@@ -1,6 +1,7 @@
 package group
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -34,7 +35,7 @@ func (m *classicClient) metadata() []byte {
 	for p := range m.owned {
 		byTopic[p.topic] = append(byTopic[p.topic], p.partition)
 	}
-	for _, name := range sortedKeys(byTopic) {
+	for _, name := range slices.Sorted(maps.Keys(byTopic)) {
 		s.OwnedPartitions = append(s.OwnedPartitions, kmsg.ConsumerMemberMetadataOwnedPartition{Topic: name, Partitions: byTopic[name]})
 	}
 	return s.AppendTo(nil)
@@ -109,7 +110,7 @@ func (s *consumers) assignClassic(roster []kmsg.JoinGroupResponseMember) []kmsg.
 			owners[p] = i
 		}
 	}
-	for _, topic := range sortedKeys(s.topics.counts) {
+	for _, topic := range slices.Sorted(maps.Keys(s.topics.counts)) {
 		for n := range s.topics.counts[topic] {
 			for range roster {
 				next++

@@ -1,6 +1,9 @@
 package group
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -63,13 +66,13 @@ func (c *core) onTopicsDeleted(e topicsDeletedEvent) {
 			affected[id] = remove
 		}
 	}
-	for _, id := range sortedKeys(affected) {
+	for _, id := range slices.Sorted(maps.Keys(affected)) {
 		c.removeDeletedTopicOffsets(c.groups[id], affected[id])
 	}
-	for _, id := range sortedKeys(c.shares) {
+	for _, id := range slices.Sorted(maps.Keys(c.shares)) {
 		c.forgetDeletedShareTopics(c.shares[id], e.ids)
 	}
-	for _, id := range sortedKeys(c.zooKeeper) {
+	for _, id := range slices.Sorted(maps.Keys(c.zooKeeper)) {
 		var remove []partitionKey
 		for p, o := range c.zooKeeper[id] {
 			if e.coversOffset(p, &o) {
@@ -129,7 +132,7 @@ func (c *core) removeDeletedTopicLeftovers() {
 		missing[key] = struct{}{}
 		return contains(c.missing, key)
 	}
-	for _, id := range sortedKeys(c.groups) {
+	for _, id := range slices.Sorted(maps.Keys(c.groups)) {
 		g := c.groups[id]
 		var gone []partitionKey
 		for p, o := range g.offsets {
@@ -142,7 +145,7 @@ func (c *core) removeDeletedTopicLeftovers() {
 			c.removeDeletedTopicOffsets(g, gone)
 		}
 	}
-	for _, id := range sortedKeys(c.zooKeeper) {
+	for _, id := range slices.Sorted(maps.Keys(c.zooKeeper)) {
 		var gone []partitionKey
 		for p, o := range c.zooKeeper[id] {
 			if isGone(p, &o) {
@@ -151,7 +154,7 @@ func (c *core) removeDeletedTopicLeftovers() {
 		}
 		c.removeZooKeeperOffsets(id, gone)
 	}
-	for _, id := range sortedKeys(c.shares) {
+	for _, id := range slices.Sorted(maps.Keys(c.shares)) {
 		gone := map[protocol.UUID]struct{}{}
 		for topicID, name := range c.shares[id].topicNames {
 			if isGone(partitionKey{topic: name}, &offsetAndMetadata{topicID: topicID}) {

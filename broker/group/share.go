@@ -184,7 +184,7 @@ func (sg *shareGroup) uninitializedPartitions() (missing []SharedPartition) {
 	for p := range sg.initialized {
 		begun[p.topic] = true
 	}
-	for _, name := range sortedKeys(sg.topics) {
+	for _, name := range slices.Sorted(maps.Keys(sg.topics)) {
 		t := sg.topics[name]
 		for n := range t.partitions {
 			p := SharedPartition{Topic: name, TopicID: t.id, Partition: n}
@@ -204,7 +204,7 @@ func (sg *shareGroup) uninitializedPartitions() (missing []SharedPartition) {
 // partition. It moves as few partitions as it can.
 func (sg *shareGroup) computeTargets() {
 	subscriptions := make([]consumerSubscription, 0, len(sg.members))
-	ids := sortedKeys(sg.members)
+	ids := slices.Sorted(maps.Keys(sg.members))
 	for _, id := range ids {
 		m := sg.members[id]
 		s := consumerSubscription{member: &memberBase[topicPartition, partitionSet]{target: m.target}}

@@ -67,7 +67,7 @@ func (sg *shareGroup) initializedRecord() record {
 
 func (sg *shareGroup) allRecords() []record {
 	var records []record
-	for _, id := range sortedKeys(sg.members) {
+	for _, id := range slices.Sorted(maps.Keys(sg.members)) {
 		m := sg.members[id]
 		records = append(records, sg.memberRecord(m), sg.targetAssignmentRecord(m), sg.currentAssignmentRecord(m))
 	}

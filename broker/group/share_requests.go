@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -44,7 +45,7 @@ func (c *Coordinator) ShareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, gr
 		out.AssignmentEpoch = sg.epoch
 		out.Assignor = "simple"
 		members := make([]shareMember, 0, len(sg.members))
-		for _, memberID := range sortedKeys(sg.members) {
+		for _, memberID := range slices.Sorted(maps.Keys(sg.members)) {
 			members = append(members, *sg.members[memberID]) // a shallow copy is safe: sets are replaced, never modified
 		}
 		return func() (size int) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -158,7 +159,7 @@ func (s *simulation) member(g string) (id string, generation int32) {
 	if s.rng.IntN(20) == 0 {
 		return "stranger", 1
 	}
-	ids := sortedKeys(s.members[g])
+	ids := slices.Sorted(maps.Keys(s.members[g]))
 	if len(ids) == 0 {
 		return "", -1
 	}

@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -42,7 +43,7 @@ func newTaskAssignment(sg *streamsGroup) *taskAssignment {
 		next:    make(map[*streamsMember]*streamsTasks, count),
 	}
 	positions := make([]int, count)
-	for i, id := range sortedKeys(sg.members) {
+	for i, id := range slices.Sorted(maps.Keys(sg.members)) {
 		m := sg.members[id]
 		tasks := newTasks()
 		a.members[i] = m
@@ -163,7 +164,7 @@ func (a *taskAssignment) commit() {
 // allTasks lists the tasks of the topology in order.
 func (sg *streamsGroup) allTasks() []taskID {
 	var tasks []taskID
-	for _, s := range sortedKeys(sg.plan.tasks) {
+	for _, s := range slices.Sorted(maps.Keys(sg.plan.tasks)) {
 		for n := range sg.plan.tasks[s] {
 			tasks = append(tasks, taskID{s, n})
 		}

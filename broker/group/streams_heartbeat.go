@@ -381,7 +381,7 @@ func taskIDs(set taskSet) []kmsg.TaskIDs {
 // endpoints returns the address of each member that answers queries, with the partitions whose state it has.
 func (sg *streamsGroup) endpoints(topics Topics) []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint {
 	list := []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint{}
-	for _, id := range sortedKeys(sg.members) {
+	for _, id := range slices.Sorted(maps.Keys(sg.members)) {
 		m := sg.members[id]
 		if m.endpoint == nil {
 			continue
@@ -389,11 +389,11 @@ func (sg *streamsGroup) endpoints(topics Topics) []kmsg.StreamsGroupHeartbeatRes
 		out := kmsg.NewStreamsGroupHeartbeatResponsePartitionsByUserEndpoint()
 		out.UserEndpoint.Host, out.UserEndpoint.Port = m.endpoint.host, m.endpoint.port
 		active := sg.topology.inputPartitions(m.assigned.active, topics)
-		for _, name := range sortedKeys(active) {
+		for _, name := range slices.Sorted(maps.Keys(active)) {
 			out.ActivePartitions = append(out.ActivePartitions, kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition{Topic: name, Partitions: active[name]})
 		}
 		standby := sg.topology.inputPartitions(m.assigned.standby, topics)
-		for _, name := range sortedKeys(standby) {
+		for _, name := range slices.Sorted(maps.Keys(standby)) {
 			out.StandbyPartitions = append(out.StandbyPartitions, kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition{Topic: name, Partitions: standby[name]})
 		}
 		list = append(list, out)

@@ -2,6 +2,7 @@ package group
 
 import (
 	"encoding/binary"
+	"maps"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -250,7 +251,7 @@ func (g *group) streamsMemberTombstones(id string) []record {
 // streamsTombstones returns the tombstones for a streams group, but not for its offsets.
 func (g *group) streamsTombstones() []record {
 	var list []record
-	for _, id := range sortedKeys(g.streams.members) {
+	for _, id := range slices.Sorted(maps.Keys(g.streams.members)) {
 		list = append(list, g.streamsMemberTombstones(id)...)
 	}
 	return append(list, memberKeyTombstones(g.id, "", keyStreamsTargetEpoch, keyStreamsTopology, keyStreamsGroup)...)
@@ -346,7 +347,7 @@ func (sg *streamsGroup) activateAfterLoad(c *core, g *group) {
 
 func (sg *streamsGroup) allRecords(g *group) []record {
 	records := slices.Concat(g.topologyRecords(), g.streamsGroupRecords())
-	for _, id := range sortedKeys(sg.members) {
+	for _, id := range slices.Sorted(maps.Keys(sg.members)) {
 		m := sg.members[id]
 		records = append(records, g.streamsMemberRecord(m), g.streamsTargetAssignmentRecord(m), g.streamsCurrentAssignmentRecord(m))
 	}

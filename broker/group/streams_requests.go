@@ -1,6 +1,9 @@
 package group
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -64,7 +67,7 @@ func (sg *streamsGroup) describe(out *kmsg.StreamsGroupDescribeResponseGroup) (s
 			size += 256 * (1 + len(s.SourceTopics) + len(s.RepartitionSinkTopics) + len(s.StateChangelogTopics) + len(s.RepartitionSourceTopics))
 		}
 	}
-	for _, id := range sortedKeys(sg.members) {
+	for _, id := range slices.Sorted(maps.Keys(sg.members)) {
 		m := sg.members[id]
 		d := kmsg.NewStreamsGroupDescribeResponseGroupMember()
 		d.MemberID = m.id

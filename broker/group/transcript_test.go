@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -200,7 +201,7 @@ func (s *script) run(t *testing.T, line string) string {
 // arrivals names the waiting requests that have been answered by now.
 func (s *script) arrivals() string {
 	var out string
-	for _, name := range sortedKeys(s.waiting) {
+	for _, name := range slices.Sorted(maps.Keys(s.waiting)) {
 		p := s.waiting[name]
 		s.world.finishChange(p.answer, false)
 		if p.answer.ready() {
@@ -243,7 +244,7 @@ var memberIDs = regexp.MustCompile(`[\w.]*-[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[
 // mask puts names in the place of member ids, which differ from play to play.
 func (s *script) mask(out string) string {
 	return memberIDs.ReplaceAllStringFunc(out, func(id string) string {
-		for _, name := range sortedKeys(s.names) {
+		for _, name := range slices.Sorted(maps.Keys(s.names)) {
 			if s.names[name] == id {
 				return "<" + name + ">"
 			}

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -130,12 +131,12 @@ func invalidValueError(name, value string, err error) string {
 
 // ValidateTopic checks all settings that are set on a topic. Its errors are INVALID_CONFIG.
 func (c *Config) ValidateTopic(values map[string]string) error {
-	for _, name := range sortedKeys(values) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if Lookup(ScopeTopic, name) == nil {
 			return protocol.Errorf(protocol.ErrInvalidConfig, "Unknown topic config name: %s", name)
 		}
 	}
-	for _, name := range sortedKeys(values) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
 		k := Lookup(ScopeTopic, name)
 		if err := k.Check(values[name]); err != nil {
 			return protocol.Errorf(protocol.ErrInvalidConfig, "%s", invalidValueError(name, values[name], err))
@@ -160,7 +161,7 @@ func (c *Config) ValidateBroker(values map[string]string, perBroker bool) error 
 	bad := func(format string, args ...any) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest, format, args...)
 	}
-	names := sortedKeys(values)
+	names := slices.Sorted(maps.Keys(values))
 	for _, name := range names {
 		if err := checkDynamic(name, values[name], perBroker); err != nil {
 			return bad("%s", err)
@@ -218,7 +219,7 @@ func (c *Config) ValidateGroup(values map[string]string) error {
 	bad := func(format string, args ...any) error {
 		return protocol.Errorf(protocol.ErrInvalidConfig, format, args...)
 	}
-	for _, name := range sortedKeys(values) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
 		k := Lookup(ScopeGroup, name)
 		if k == nil {
 			return bad("Unknown group config name: %s", name)
@@ -227,7 +228,7 @@ func (c *Config) ValidateGroup(values map[string]string) error {
 			return bad("%s", invalidValueError(name, values[name], err))
 		}
 	}
-	for _, name := range sortedKeys(values) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
 		kind, what, _ := strings.Cut(name, ".")
 		what = strings.TrimPrefix(what, "num.")
 		low, high := "group."+kind+".min."+what, "group."+kind+".max."+what
@@ -291,7 +292,7 @@ func ValidateClientMetrics(name string, values map[string]string) error {
 	if name == "" {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "Subscription name can't be empty")
 	}
-	for _, key := range sortedKeys(values) {
+	for _, key := range slices.Sorted(maps.Keys(values)) {
 		k := Lookup(ScopeClientMetrics, key)
 		if k == nil {
 			return protocol.Errorf(protocol.ErrInvalidRequest, "Unknown client metrics configuration: %s", key)

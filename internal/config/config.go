@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -144,7 +145,7 @@ func (c *Config) WithDynamic(perBroker, clusterDefault map[string]string) (*Conf
 	n.unopened = nil
 	keep := func(values map[string]string, source kmsg.ConfigSource) map[string]string {
 		kept := make(map[string]string, len(values))
-		for _, name := range sortedKeys(values) {
+		for _, name := range slices.Sorted(maps.Keys(values)) {
 			if err := checkDynamic(name, values[name], source == kmsg.ConfigSourceDynamicBrokerConfig); err != nil {
 				notes = append(notes, Note{Kind: NoteIgnored,
 					Setting: Setting{Name: name, Source: source},

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,7 +40,7 @@ func (c *Config) DescribeBroker(names []string) []Entry {
 		shown[name] = true
 	}
 	entries := make([]Entry, 0, len(shown))
-	for _, name := range sortedKeys(shown) {
+	for _, name := range slices.Sorted(maps.Keys(shown)) {
 		if isRequested(names, name) {
 			entries = append(entries, c.brokerEntry(name, true))
 		}
@@ -81,7 +82,7 @@ func (k *Key) entryWithoutValue() Entry {
 // DescribeBrokerDefault returns the entries of the cluster-wide default. These are only the stored values.
 func (c *Config) DescribeBrokerDefault(names []string) []Entry {
 	var entries []Entry
-	for _, name := range sortedKeys(c.clusterDefault) {
+	for _, name := range slices.Sorted(maps.Keys(c.clusterDefault)) {
 		if isRequested(names, name) {
 			entries = append(entries, c.brokerEntry(name, false))
 		}

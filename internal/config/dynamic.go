@@ -3,6 +3,8 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -92,7 +94,7 @@ func (c *Config) validateTransition(next *Config) error {
 		}
 	}
 	for _, values := range []map[string]string{next.perBroker, next.clusterDefault} {
-		for _, name := range sortedKeys(values) {
+		for _, name := range slices.Sorted(maps.Keys(values)) {
 			if k, listener, rest := lookupPrefixed(name); k != nil && listener != "" && rest == "num.network.threads" {
 				v, _ := c.ListenerValue(listener, "", rest)
 				was, _ := strconv.ParseInt(v, 10, 64)

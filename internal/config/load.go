@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -219,7 +220,7 @@ func (c *Config) mirrorNodeAndBrokerID() {
 // settingsInFileOrder returns the static settings: first those of the file by line, then the others by name.
 func (c *Config) settingsInFileOrder() []Setting {
 	list := make([]Setting, 0, len(c.static))
-	for _, name := range sortedKeys(c.static) {
+	for _, name := range slices.Sorted(maps.Keys(c.static)) {
 		list = append(list, c.static[name])
 	}
 	slices.SortStableFunc(list, func(a, b Setting) int {

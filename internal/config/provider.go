@@ -2,8 +2,10 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -40,7 +42,7 @@ func (c *Config) resolveProviders(o Options) Problems {
 		providers[alias] = p
 	}
 	var problems Problems
-	for _, name := range sortedKeys(c.static) {
+	for _, name := range slices.Sorted(maps.Keys(c.static)) {
 		s := c.static[name]
 		if strings.HasPrefix(name, "config.providers") {
 			continue
