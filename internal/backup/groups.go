@@ -62,6 +62,37 @@ func (c *Cluster) checkGroupsEmpty(ctx context.Context, t *Topic) error {
 	return wrapError(err, "cannot list groups")
 }
 
+// holdAtUnreadRecords changes the positions that would move a group past records that it has not read in this cluster. These
+// are the records below bases, the end offsets by partition before the transfer. Such a group keeps its committed offset, or
+// begins at the log start offset if it has none. The result has the sorted names of these groups.
+func (c *Cluster) holdAtUnreadRecords(ctx context.Context, topic string, bases []int64, positions []Offset) (groups []string, err error) {
+	starts, err := c.listPartitionOffsets(ctx, topic, c.admin().ListStartOffsets)
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := c.committedOffsets(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	type key struct {
+		group     string
+		partition int32
+	}
+	committed := map[key]Offset{}
+	for _, o := range offsets {
+		committed[key{o.Group, o.Partition}] = o
+	}
+	for i, o := range positions {
+		own := committed[key{o.Group, o.Partition}]
+		if firstUnread := max(own.Offset, starts[o.Partition]); firstUnread < bases[o.Partition] {
+			positions[i] = Offset{o.Group, o.Partition, firstUnread, own.Metadata}
+			groups = append(groups, o.Group)
+		}
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups), nil
+}
+
 // commitOffsets commits offsets, and returns for how many groups it has done so.
 func (c *Cluster) commitOffsets(ctx context.Context, topic string, offsets []Offset) (groups int, err error) {
 	byGroup := map[string]kadm.Offsets{}

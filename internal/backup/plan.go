@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -29,6 +30,8 @@ type TopicReport struct {
 	Present     int64       `json:"present,omitempty"` // records that an earlier restore has written; not in Records
 	Groups      int         `json:"groups"`            // groups whose offsets are set
 	Masks       []MaskCount `json:"masks,omitempty"`
+
+	heldGroups []string // see holdAtUnreadRecords
 }
 
 // Plan is a restore or a copy that has passed its checks. Its Report says what [Plan.Execute] is to do.
@@ -133,6 +136,10 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 		}
 		report, isInterleaved, err := t.execute(ctx, p.target)
 		done.Topics = append(done.Topics, report)
+		if len(report.heldGroups) > 0 {
+			done.Warnings = append(done.Warnings, fmt.Sprintf("%s had records that these groups have not read: %s; they resume there, and will also read copied records that they had read in the source",
+				t.Name, strings.Join(report.heldGroups, ", ")))
+		}
 		switch {
 		case isInterleaved && t.onExisting == appendToExisting:
 			done.Warnings = append(done.Warnings, fmt.Sprintf("other producers, or another run of this command, have written to %s at the same time; "+

@@ -178,6 +178,11 @@ func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicRe
 	for i, o := range positions {
 		positions[i].Offset = min(bases[o.Partition]+o.Offset, w.contiguousEnd[o.Partition])
 	}
+	if len(positions) > 0 && slices.Max(bases) > 0 {
+		if report.heldGroups, err = target.holdAtUnreadRecords(ctx, t.Name, bases, positions); err != nil {
+			return report, w.isInterleaved, err
+		}
+	}
 	report.Groups, err = target.commitOffsets(ctx, t.Name, positions)
 	return report, w.isInterleaved, err
 }
