@@ -5,6 +5,7 @@ package bundle
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -84,7 +85,7 @@ func archiveFiles(c *config.Config, file, program, bootstrap string, logs []stri
 	case file != "":
 		env = []string{"BARNABAS_AS_NODE=" + file}
 	}
-	for _, command := range []string{"cluster status", "cluster info", "cluster brokers", "cluster log-dirs --partitions", "topic list", "group list"} {
+	for _, command := range []string{"cluster status", "cluster info", "cluster brokers", "cluster log-dirs --partitions", "topic list", "topic describe", "group list"} {
 		list = append(list, archiveFile{strings.ReplaceAll(command, " ", "-") + ".txt", programOutputReader(env, program, strings.Fields(command)...)})
 	}
 	if c != nil {
@@ -99,7 +100,7 @@ func archiveFiles(c *config.Config, file, program, bootstrap string, logs []stri
 		list = append(list, archiveFile{fmt.Sprintf("log-%d.txt", i+1), fileTailReader(log)})
 	}
 	if len(logs) == 0 {
-		list = append(list, archiveFile{"log.txt", programOutputReader(nil, "journalctl", "-u", "barnabas", "-n", journalSize, "--no-pager", "-q")})
+		list = append(list, archiveFile{"log.txt", requireLogLines(programOutputReader(nil, "journalctl", "-u", "barnabas", "-n", journalSize, "--no-pager", "-q"))})
 	}
 	slices.SortFunc(list, func(a, b archiveFile) int { return strings.Compare(a.name, b.name) })
 	return list
@@ -144,6 +145,18 @@ func programOutputReader(env []string, program string, args ...string) func(cont
 			err = nil
 		}
 		return out.Bytes(), err
+	}
+}
+
+// requireLogLines makes an empty journal an error. journalctl succeeds without output if there is no journal, if the broker is
+// not a service, and if the user may not read its lines.
+func requireLogLines(read func(context.Context) ([]byte, error)) func(context.Context) ([]byte, error) {
+	return func(ctx context.Context) ([]byte, error) {
+		data, err := read(ctx)
+		if len(data) == 0 {
+			err = fmt.Errorf("%w; --log names a log file", cmp.Or(err, errors.New("the journal shows this user no lines of barnabas.service")))
+		}
+		return data, err
 	}
 }
 

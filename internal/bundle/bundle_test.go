@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"context"
 	"io"
+	"strings"
 	"testing"
 )
 
@@ -21,5 +22,13 @@ func TestBundleHasNoPasswordOfURL(t *testing.T) {
 	archive, err := io.ReadAll(z)
 	if err != nil || bytes.Contains(archive, []byte("canary")) || !bytes.Contains(archive, []byte("@issuer/keys")) {
 		t.Errorf("%v: %s", err, bytes.Trim(archive, "\x00"))
+	}
+}
+
+func TestEmptyJournalIsReported(t *testing.T) {
+	empty := func(context.Context) ([]byte, error) { return nil, nil }
+	missing, err := writeArchive(t.Context(), io.Discard, []archiveFile{{"log.txt", requireLogLines(empty)}})
+	if err != nil || len(missing) != 1 || !strings.Contains(missing[0], "--log names a log file") {
+		t.Errorf("%q, %v", missing, err)
 	}
 }
