@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -37,6 +38,7 @@ func (n *Node) Register(ctx context.Context) error {
 	}
 	isNewCluster := len(n.Image().Brokers()) == 0 && len(n.Image().Features()) == 0
 	var failing request.RetryLog
+	began := time.Now()
 	for {
 		epoch, err := n.Metadata.RegisterBroker(ctx, r)
 		if err == nil {
@@ -50,7 +52,7 @@ func (n *Node) Register(ctx context.Context) error {
 			return fmt.Errorf("register broker %d: %w", n.NodeID, err)
 		}
 		if failing.IsDue() {
-			n.Logger.Warn("this broker cannot register with the cluster yet", "err", err)
+			logRegistrationWait(n.Logger, err, time.Since(began))
 		}
 		select {
 		case <-ctx.Done():
@@ -58,6 +60,19 @@ func (n *Node) Register(ctx context.Context) error {
 		case <-time.After(time.Second):
 		}
 	}
+}
+
+// previousSessionPatience is how long the session of this broker's previous process normally lasts at most. The default
+// timeouts are 9 s with controllers and 18 s with ZooKeeper.
+const previousSessionPatience = 30 * time.Second
+
+// logRegistrationWait logs why the broker is not registered yet. The wait for the previous session is normal at first.
+func logRegistrationWait(logger *slog.Logger, err error, waited time.Duration) {
+	if errors.Is(err, protocol.ErrDuplicateBrokerRegistration) && waited < previousSessionPatience {
+		logger.Info("Waiting for the session of the previous broker with this id to expire")
+		return
+	}
+	logger.Warn("this broker cannot register with the cluster yet", "err", err)
 }
 
 // registration returns the data with which this broker registers.
