@@ -140,7 +140,17 @@ func (a *Action) GrantCommand(d Decision) string {
 	}
 	b := Binding{ResourceType: a.Resource.Type, ResourceName: a.Resource.Name, PatternType: Literal,
 		Principal: a.Principal.String(), Host: Wildcard, Operation: a.Operation, Permission: Allow}
+	if a.IsProducerIDRequest() {
+		b.ResourceType, b.ResourceName, b.Operation = TopicResource, "TOPIC", Write
+	}
 	return b.commandLine("create", "")
+}
+
+// IsProducerIDRequest reports whether the action is the first request of an idempotent producer. It is refused as
+// IdempotentWrite on the cluster, but Write on any topic allows it too (KIP-679), and the producer needs that right anyway.
+// The request does not name the topic.
+func (a *Action) IsProducerIDRequest() bool {
+	return a.Operation == IdempotentWrite && a.API == "InitProducerId"
 }
 
 // CreateCommand is the command that makes the ACL.

@@ -116,7 +116,7 @@ func (r *Recorder) addClusterDetails(a *Answer, q *Question, who *request.Caller
 		switch d := x.Access.Authorize(f.Principal, f.Host, f.Operation, f.Resource); {
 		case x.ByProof && f.Operation == acl.ClusterAction:
 			f.NoACL = true
-		case !d.Refused():
+		case !d.Refused(), f.Operation == acl.IdempotentWrite && !x.Access.AuthorizeAny(f.Principal, f.Host, acl.Write, acl.TopicResource).Refused():
 			f.Allowed = true
 		case d.Reason == acl.MatchingACL:
 			f.Denial = d.Binding

@@ -46,6 +46,10 @@ func remedyFor(a acl.Action, denial *acl.Binding) *denialRemedy {
 		return &denialRemedy{Text: "No ACL can allow just this request: in an ACL, * matches every name."}
 	}
 	r, who := &denialRemedy{Text: "Allow it", Command: a.GrantCommand(acl.Decision{})}, a.Principal.String()
+	if a.IsProducerIDRequest() {
+		r.Text = "Allow it to write to its topic"
+		a.Operation, a.Resource = acl.Write, acl.Resource{Type: acl.TopicResource} // the form asks for the name
+	}
 	if plain := func(s string) bool { return s == strings.TrimSpace(escapeUnprintable(s)) }; plain(who) && plain(a.Resource.Name) && slices.Contains(formTypes, a.Resource.Type) {
 		r.Link = "/security/allow?" + queryOf("principal", who, "operation", a.Operation.Name(), "type", a.Resource.Type.Name(), "name", a.Resource.Name)
 	}
@@ -60,7 +64,7 @@ func (r *refusalRow) Remedy() *denialRemedy {
 	case r.NoACL:
 		return &denialRemedy{Text: "Only nodes with the cluster's secret may do this."}
 	}
-	return remedyFor(acl.Action{Principal: r.Principal, Operation: r.Operation, Resource: r.Resource}, r.Denial)
+	return remedyFor(acl.Action{Principal: r.Principal, Operation: r.Operation, Resource: r.Resource, API: r.API}, r.Denial)
 }
 
 // What returns the resource in words.
