@@ -46,7 +46,7 @@ func (b *Broker) pseudoConfigEntries(r *network.Request, names []string) (entrie
 	defer cancel()
 	b.drift.Refresh(ctx)
 	isHidden := func(name acl.Resource) bool { return !b.Decide(r, acl.DescribeConfigs, name).Allowed }
-	for _, i := range b.incidents.Open() {
+	for _, i := range append(b.incidents.Open(), b.incidents.Notices()...) {
 		if !slices.ContainsFunc(i.Names, isHidden) {
 			entries = append(entries, incidentConfigEntry(i))
 		}

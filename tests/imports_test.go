@@ -100,7 +100,7 @@ var allowed = map[string]string{
 	"internal/backup":     "acl metadata internal/platform internal/records internal/schema",
 	"internal/bundle":     "internal/config",
 	"internal/devcluster": "internal/owner internal/probe",
-	"internal/doctor":     "acl auth broker/interbroker broker/security internal/config internal/drift internal/node internal/platform internal/probe",
+	"internal/doctor":     "acl auth broker/interbroker broker/security internal/config internal/drift internal/node internal/ops internal/platform internal/probe",
 	"internal/kafkatools": "acl log protocol internal/clientconf internal/cmdline internal/config internal/node internal/ops internal/recordjson",
 	"internal/cmdline":    "acl metadata protocol internal/balance internal/clientconf internal/config internal/ops internal/platform internal/probe internal/records",
 	"internal/migrate":    "metadata protocol zkstore internal/clientconf internal/config internal/node internal/ops internal/owner",

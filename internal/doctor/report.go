@@ -3,8 +3,9 @@ package doctor
 import (
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // Status is the outcome of a check.
@@ -71,16 +72,9 @@ func (r *Report) WriteTo(out io.Writer) (int64, error) {
 			fmt.Fprintln(&b, "    "+line)
 		}
 	}
-	fmt.Fprintf(&b, "\n%s, %s\n", plural(r.Count(Problem), "problem"), plural(r.Count(Warning), "warning"))
+	fmt.Fprintf(&b, "\n%s, %s\n", ops.FormatCount(r.Count(Problem), "problem"), ops.FormatCount(r.Count(Warning), "warning"))
 	n, err := io.WriteString(out, b.String())
 	return int64(n), err
-}
-
-func plural(n int, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return strconv.Itoa(n) + " " + what
 }
 
 // replaceControlChars replaces control characters, so that a text from elsewhere cannot look like a line of the report.

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/drift"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -59,7 +60,7 @@ func (x *examination) checkSettingsDrift(ctx context.Context) {
 		x.add("settings", Warning, "Unless this is a step of a rolling change, "+drift.Advice([]drift.Difference{d})+".", "broker %d: %s", d.Broker, d)
 	}
 	if len(differences) == 0 {
-		x.add("settings", OK, "", "retention and access settings agree with those of %s", plural(len(others), "other broker"))
+		x.add("settings", OK, "", "retention and access settings agree with those of %s", ops.FormatCount(len(others), "other broker"))
 	}
 }
 

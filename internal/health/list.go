@@ -60,5 +60,14 @@ func (w *Watch) Open() (open []incident.Incident) {
 	return open
 }
 
+// Notices returns the incidents that do no harm yet; see [incident.Incident.IsNotice]. Tools get them with the open incidents.
+// The log and /readyz do not have them, and Since is the time of the call. Any goroutine may call it.
+func (w *Watch) Notices() (notices []incident.Incident) {
+	for _, f := range w.markAsThisBroker(w.checkDiskSpace()) {
+		notices = append(notices, f.incident(time.Now()))
+	}
+	return notices
+}
+
 // IsQuorumLost reports whether an incident of [incident.KindQuorum] is open. Any goroutine may call it.
 func (w *Watch) IsQuorumLost() bool { return len(w.checkQuorum()) > 0 }

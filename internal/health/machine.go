@@ -23,6 +23,23 @@ func (w *Watch) checkDirs() (found []finding) {
 	return found
 }
 
+// nearlyFullPercent is the usage from which a disk gets a notice.
+const nearlyFullPercent = 85
+
+func (w *Watch) checkDiskSpace() (found []finding) {
+	for _, d := range w.Dirs() {
+		if d.Err != nil || d.Full != nil || d.Total <= 0 {
+			continue
+		}
+		if used := (d.Total - d.Usable) * 100 / d.Total; used >= nearlyFullPercent {
+			found = append(found, finding{key: incident.KindSpace + " " + d.Path,
+				cause: fmt.Sprintf("The disk of %s is %d %% full, with %d MiB free", d.Path, used, d.Usable>>20),
+				do:    "`barnabas cluster log-dirs --partitions` shows the sizes; `barnabas config set topic TOPIC retention.ms=1d` keeps records for a shorter time"})
+		}
+	}
+	return found
+}
+
 func (w *Watch) checkOffline() []finding {
 	offline := w.OfflineReplicas()
 	if offline == 0 {

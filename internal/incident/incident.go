@@ -35,6 +35,7 @@ const (
 	KindOffline    = "offline"    // the logs of partitions cannot be read or written
 	KindFailed     = "failed"     // a data directory has failed
 	KindFull       = "full"       // the disk of a data directory is full
+	KindSpace      = "space"      // the disk of a data directory is nearly full; see Incident.IsNotice
 	KindExpired    = "expired"    // a certificate has expired
 	KindSettings   = "settings"   // the settings of Incident.Broker differ from the cluster's
 	KindUncompared = "uncompared" // the settings of other brokers are not known
@@ -63,6 +64,9 @@ func (i Incident) Kind() string {
 	kind, _, _ := strings.Cut(i.Key, " ")
 	return kind
 }
+
+// IsNotice reports whether the incident does no harm yet. Tools show it, but call the cluster healthy.
+func (i Incident) IsNotice() bool { return i.Kind() == KindSpace }
 
 // Headline returns the part of Cause that may be shown to a reader whose rights are not known.
 func (i Incident) Headline() string {

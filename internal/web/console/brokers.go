@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/stats"
 )
 
@@ -99,7 +100,7 @@ func (c certificate) When() string {
 	case c.Left < 24*time.Hour:
 		return "expires within a day"
 	}
-	return "expires in " + plural(int(c.Left/(24*time.Hour)), "day")
+	return "expires in " + ops.FormatCount(int(c.Left/(24*time.Hour)), "day")
 }
 
 // certificates returns the certificates of all brokers, sorted by expiry, earliest first.

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -30,7 +31,7 @@ func (v *pageRequest) addPartitions() error {
 		return err
 	}
 	count := v.trimmedFormValue("partitions")
-	c.Text = fmt.Sprintf("The topic has %s. After you add partitions, new records may go to a different partition than older records with the same key. Partitions cannot be removed.", plural(len(t.partitions), "partition"))
+	c.Text = fmt.Sprintf("The topic has %s. After you add partitions, new records may go to a different partition than older records with the same key. Partitions cannot be removed.", ops.FormatCount(len(t.partitions), "partition"))
 	c.Fields = []formField{{Name: "partitions", Label: "New total number of partitions", Value: count, Kind: "text", Required: true}}
 	c.Command = commandLineWithArg("topic alter", t.name, "-p", cmp.Or(count, "N"))
 	c.run = func() error {

@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // functions are the functions that the page templates can call.
@@ -17,7 +19,7 @@ var functions = template.FuncMap{
 	"number":  numberText,
 	"rate":    rateText,
 	"join":    strings.Join,
-	"plural":  plural,
+	"plural":  func(n int, noun string) string { return numberText(n) + " " + ops.Plural(n, noun) },
 	"ids":     idsText,
 	"visible": escapeUnprintable,
 
@@ -84,14 +86,6 @@ func numberText(n any) string {
 		b.WriteRune(c)
 	}
 	return b.String()
-}
-
-// plural returns a number with its noun.
-func plural(n any, noun string) string {
-	if fmt.Sprint(n) == "1" {
-		return "1 " + noun
-	}
-	return numberText(n) + " " + noun + "s"
 }
 
 func idsText(ids []int32) string {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/stats"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -185,7 +186,7 @@ func spanText(d time.Duration) string {
 	case d < 90*time.Second:
 		return "last minute"
 	case d < 2*time.Hour:
-		return "last " + plural(int(d.Minutes()+0.5), "minute")
+		return "last " + ops.FormatCount(int(d.Minutes()+0.5), "minute")
 	}
-	return "last " + plural(int(d.Hours()+0.5), "hour")
+	return "last " + ops.FormatCount(int(d.Hours()+0.5), "hour")
 }

@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -13,9 +12,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/stats"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
-
-// diskNearlyFull is the disk usage, in percent, at which the overview starts to warn.
-const diskNearlyFull = 85
 
 // clusterProblem is a current problem of the cluster, with advice on how to fix it.
 type clusterProblem struct {
@@ -71,7 +67,6 @@ func (v *pageRequest) overviewPage() error {
 	} else if err != nil {
 		o.Troubles = append(o.Troubles, clusterProblem{false, "The disks of some brokers are not known.", toSentence(err.Error()), "barnabas cluster status", "/brokers"})
 	}
-	o.Troubles = append(o.Troubles, lowDiskWarnings(disks)...)
 	if groups, err := v.listGroups(info); err == nil {
 		o.Groups = len(groups)
 	}
@@ -116,17 +111,6 @@ func (v *pageRequest) findProblems(o *overviewPage) error {
 		o.Troubles = append(o.Troubles, problemOfIncident(problem))
 	}
 	return nil
-}
-
-// lowDiskWarnings warns of disks that are nearly full. That is not an incident yet.
-func lowDiskWarnings(disks []disk) (found []clusterProblem) {
-	for i := range disks {
-		if d := &disks[i]; d.Err == "" && d.Used() >= diskNearlyFull {
-			found = append(found, clusterProblem{d.Used() >= 97, fmt.Sprintf("The disk with %s of broker %d is %d%% full: %s are free.", d.Dir, d.Broker, d.Used(), sizeText(d.Free)),
-				"Keep the records of large topics for a shorter time.", "barnabas config set topic TOPIC retention.ms=1d", "/brokers"})
-		}
-	}
-	return found
 }
 
 // disks asks all brokers for their data directories.

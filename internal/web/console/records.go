@@ -113,7 +113,7 @@ type recordsPage struct {
 	Ends       string // digest of the partitions' start and end offsets, to detect changes
 	Limit      int
 	Rows       []recordRow
-	Searched   int64
+	Searched   int
 	Older      string // offset for the page with older records of the partition; empty: there is none
 	Newer      string
 	Notes      []string
@@ -363,7 +363,7 @@ func (v *pageRequest) readPageRecords(p *recordsPage, all []offsetRange) error {
 			if budget <= 0 && read.next < to {
 				s.unread = read.next
 			}
-			p.Searched += read.seen
+			p.Searched += int(read.seen)
 			rows = append(rows, read.rows...)
 			if backward {
 				s.last = from // the next round reads the range that ends here
