@@ -115,7 +115,8 @@ func (o *brokerIdentity) checkDirOwnership(dir string, p MetaProperties) error {
 		return fmt.Errorf("data directory %s belongs to cluster %s according to its meta.properties, not to %s", dir, p.ClusterID, o.clusterID)
 	}
 	if p.NodeID >= 0 && p.NodeID != o.nodeID {
-		return fmt.Errorf("data directory %s belongs to broker %d according to its meta.properties, not to %d", dir, p.NodeID, o.nodeID)
+		return fmt.Errorf("data directory %s belongs to broker %d according to its meta.properties, not to %d. Check node.id and log.dirs. "+
+			"If this node was first started alone and its records are not needed, empty the directory", dir, p.NodeID, o.nodeID)
 	}
 	if other, ok := o.directories[p.DirectoryID]; ok && !p.DirectoryID.IsZero() {
 		return fmt.Errorf("data directories %s and %s have the same directory.id: one is a copy of the other", other, dir)

@@ -253,7 +253,7 @@ var ailments = []ailment{
 		s.Free = func(string) (uint64, uint64, error) { return 100 << 20, 1 << 40, nil }
 	}},
 	{name: "few files", status: Warning, text: "at most 1024", system: func(s *System) { s.MaxFiles = func() (uint64, error) { return 1024, nil } }},
-	{name: "another node's directory", status: Problem, text: "belongs to broker 7", more: []string{"node.id=1"}, do: func(t *testing.T, p *patient) {
+	{name: "another node's directory", status: Problem, text: "broker 7 according to its meta.properties, not to 1. Check node.id and log.dirs. If this node was first started alone", more: []string{"node.id=1"}, do: func(t *testing.T, p *patient) {
 		if err := os.Mkdir(filepath.Join(p.dir, "data"), 0o700); err != nil {
 			t.Fatal(err)
 		}
