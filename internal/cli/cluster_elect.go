@@ -57,11 +57,7 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 					if unclean {
 						kind = electUnclean
 					}
-					var names []protocol.TopicPartition
-					for _, c := range elections {
-						names = append(names, protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition})
-					}
-					if err := a.Cluster().Elect(ctx, kind, names); err != nil {
+					if err := a.Cluster().Elect(ctx, kind, electedPartitions(elections)); err != nil {
 						return err
 					}
 				}
@@ -91,6 +87,13 @@ func planElections(s *ops.State, chosen []*ops.Partition, unclean bool) []electi
 		}
 	}
 	return found
+}
+
+func electedPartitions(elections []election) (names []protocol.TopicPartition) {
+	for _, c := range elections {
+		names = append(names, protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition})
+	}
+	return names
 }
 
 func writeElections(w io.Writer, elections []election) error {

@@ -151,6 +151,7 @@ func (e *env) watchLogMoves(broker int32, to string, moves []logMove, wait time.
 	})
 	switch {
 	case err != nil:
+		e.explainInterruption("`barnabas cluster log-dirs --partitions` shows when they are done")
 		return err
 	case left == 0:
 		fmt.Fprintln(e.Stderr, "done")

@@ -49,6 +49,8 @@ type replicaTask struct {
 	// move. Without this check, a repeated command would print "done" while the moves of the first run are still in
 	// progress.
 	pending func(*ops.Partition) bool
+	// elects reports whether a partition that needs no move is to get its preferred leader back. It may be nil.
+	elects func(*ops.Partition) bool
 	// drains lists the brokers that get no new replicas from now on.
 	drains []int32
 	// The returns field is true if all drained brokers are to get replicas again.
@@ -66,6 +68,7 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 		return cmdline.Usagef("--rate requires --execute")
 	}
 	var moves []ops.Move
+	var elections []election
 	waited := map[protocol.TopicPartition]bool{}
 	err := e.withAdmin(func(ctx context.Context, a *admin) error {
 		s, err := a.Cluster().State(ctx)
@@ -93,7 +96,7 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 			fmt.Fprintln(e.Stderr, "barnabas: warning: cannot tell which brokers are drained: that requires DescribeConfigs on the cluster, and Barnabas brokers")
 		}
 		warnOfUncopyablePartitions(s, e.Stderr, moves)
-		refusal := checkDiskSpace(moves, sizes, room)
+		refusal := checkDiskSpace(s, moves, room)
 		if m.execute && refusal != nil {
 			return refusal
 		}
@@ -121,21 +124,19 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 				waited[p.Name()] = true
 			}
 		}
+		elections = task.elections(s, moves)
 		if m.execute {
-			if err := a.Cluster().Reassign(ctx, moves); err != nil {
+			if err := errors.Join(a.Cluster().Reassign(ctx, moves), a.Cluster().Elect(ctx, electPreferred, electedPartitions(elections))); err != nil {
 				return err
 			}
 		}
-		return errors.Join(e.show(planning.Reassignment{Version: 1, Partitions: moves}, func(w io.Writer) error { return writeMoves(w, moves, sizes) }), refusal)
+		return errors.Join(e.showPlan(s, moves, elections, len(waited)), refusal)
 	})
 	if err != nil {
 		return err
 	}
 	if !m.execute {
-		if len(waited) > 0 {
-			fmt.Fprintf(e.Stderr, "%s being copied already\n", ops.FormatCount(len(waited), "partition"))
-		}
-		if len(moves) > 0 {
+		if len(moves)+len(elections) > 0 {
 			fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 		}
 		return nil
@@ -147,6 +148,47 @@ func (m *reassigner) run(e *env, task replicaTask) error {
 		return nil
 	}
 	return m.electPreferredLeaders(e, task, waited)
+}
+
+// elections returns the leader changes that the task needs besides its moves. A plan only chooses the preferred leaders, and
+// after a restart these are not the leaders.
+func (t *replicaTask) elections(s *ops.State, moves []ops.Move) []election {
+	moved := map[protocol.TopicPartition]bool{}
+	for i := range moves {
+		moved[moves[i].Name()] = true
+	}
+	var chosen []*ops.Partition
+	for i := range s.Partitions {
+		if p := &s.Partitions[i]; t.elects != nil && t.elects(p) && !p.Moving && !moved[p.Name()] {
+			chosen = append(chosen, p)
+		}
+	}
+	return planElections(s, chosen, false)
+}
+
+// showPlan prints moves and elections, and the number of partitions whose moves began earlier. With -o json the standard output
+// has only the moves, as a plan for --from-file.
+func (e *env) showPlan(s *ops.State, moves []ops.Move, elections []election, underWay int) error {
+	err := e.show(planning.Reassignment{Version: 1, Partitions: moves}, func(w io.Writer) error {
+		if len(moves) == 0 && len(elections)+underWay > 0 {
+			return nil
+		}
+		return writeMoves(w, s, moves)
+	})
+	if len(elections) > 0 {
+		fmt.Fprintf(e.Stderr, "%s to go back to the preferred leader\n", ops.FormatCount(len(elections), "partition"))
+	}
+	if underWay > 0 {
+		fmt.Fprintf(e.Stderr, "%s being copied already\n", ops.FormatCount(underWay, "partition"))
+	}
+	return err
+}
+
+// explainInterruption says that the cluster goes on with the moves, if the user has interrupted the wait for them.
+func (e *env) explainInterruption(advice string) {
+	if e.Ctx.Err() != nil {
+		fmt.Fprintln(e.Stderr, "the moves go on in the cluster;", advice)
+	}
 }
 
 // electPreferredLeaders elects the preferred leader of each partition whose move is complete. With --wait it first waits for all moves.
@@ -190,6 +232,7 @@ func (m *reassigner) electPreferredLeaders(e *env, task replicaTask, waited map[
 	})
 	switch {
 	case err != nil:
+		e.explainInterruption("the same command waits for them again, and `barnabas cluster reassign --cancel --execute` cancels them")
 		return err
 	case left == 0:
 		fmt.Fprintln(e.Stderr, "done")
@@ -202,7 +245,14 @@ func (m *reassigner) electPreferredLeaders(e *env, task replicaTask, waited map[
 	return nil
 }
 
-func writeMoves(w io.Writer, moves []ops.Move, sizes map[protocol.TopicPartition]int64) error {
+// copyTargets returns the brokers that have to copy the partition for a move, and its size. The original replicas of a
+// partition that is being reassigned still have their data, so a cancellation copies nothing.
+func copyTargets(s *ops.State, m *ops.Move) (brokers []int32, size int64) {
+	p, _ := s.Find(m.Topic, m.Partition)
+	return ops.Without(m.Added(), p.Origin), p.Size
+}
+
+func writeMoves(w io.Writer, s *ops.State, moves []ops.Move) error {
 	if len(moves) == 0 {
 		_, err := fmt.Fprintln(w, "nothing to change")
 		return err
@@ -211,7 +261,8 @@ func writeMoves(w io.Writer, moves []ops.Move, sizes map[protocol.TopicPartition
 	total := int64(0)
 	for i := range moves {
 		m := &moves[i]
-		copied := int64(len(m.Added())) * sizes[m.Name()]
+		targets, size := copyTargets(s, m)
+		copied := int64(len(targets)) * size
 		total += copied
 		t.addRow(m.Topic, formatNumber(m.Partition), formatNumbers(m.From), formatNumbers(m.To), formatSize(copied))
 	}
@@ -227,7 +278,7 @@ func warnOfUncopyablePartitions(s *ops.State, w io.Writer, moves []ops.Move) {
 	var lost ops.PartitionTally
 	for i := range moves {
 		p, _ := s.Find(moves[i].Topic, moves[i].Partition)
-		if len(moves[i].Added()) > 0 && !slices.ContainsFunc(p.ISR, s.IsLive) {
+		if targets, _ := copyTargets(s, &moves[i]); len(targets) > 0 && !slices.ContainsFunc(p.ISR, s.IsLive) {
 			lost.Add(p)
 		}
 	}
@@ -237,11 +288,12 @@ func warnOfUncopyablePartitions(s *ops.State, w io.Writer, moves []ops.Move) {
 }
 
 // checkDiskSpace refuses moves that would fill a broker's disks.
-func checkDiskSpace(moves []ops.Move, sizes map[protocol.TopicPartition]int64, room map[int32]int64) error {
+func checkDiskSpace(s *ops.State, moves []ops.Move, room map[int32]int64) error {
 	incoming := map[int32]int64{}
 	for i := range moves {
-		for _, id := range moves[i].Added() {
-			incoming[id] += sizes[moves[i].Name()]
+		targets, size := copyTargets(s, &moves[i])
+		for _, id := range targets {
+			incoming[id] += size
 		}
 	}
 	var errs []error

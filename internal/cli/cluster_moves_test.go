@@ -40,6 +40,13 @@ func TestRepeatedMovesWaitForWhatIsUnderWay(t *testing.T) {
 	o.expect("1 partition of 1 still being copied", o.run(4, "cluster", "balance", "--execute", "--wait", "1ms"))
 	o.expect("1 partition of 1 still being copied", o.run(4, "cluster", "reassign", "single", "--brokers", "1,2", "--execute", "--wait", "1ms"))
 	o.expect("1 partition being copied already", o.run(0, "cluster", "drain", "3"))
+	if out := o.run(4, "cluster", "drain", "3", "--execute", "--wait", "1ms", "--rate", "50MB"); strings.Contains(out, "nothing to change") {
+		t.Errorf("the command waits for a move, and says:\n%s", out)
+	}
+	o.expect("1 being reassigned", o.run(0, "top", "--times", "1"))
+	o.expect("1 partition, 0 B to copy", o.run(0, "cluster", "reassign", "--cancel"))
+	o.expect("copies at most 50.0 MiB per second", o.run(0, "cluster", "status"))
+	o.await(`(?m)^ +3 .* 1 +1 +1$`, "cluster", "status") // the leaving replica counts
 
 	o.run(0, "config", "delete", "broker", "3", "leader.replication.throttled.rate")
 	// Without the throttle the copy can end before the command looks. Either way, nothing is under way when it returns.
@@ -118,4 +125,25 @@ func TestDrainedBrokersGetNothingNew(t *testing.T) {
 	}
 	brokers[2].Restart() // a new broker with the id of an old one
 	drained("2")
+}
+
+// After a restart the preferred leaders are balanced, but the leaders are not.
+func TestLeaderCommandsActOnPresentLeaders(t *testing.T) {
+	brokers := brokertest.StartCluster(t, 3)
+	o := newOperator(t, brokers)
+	o.run(0, "topic", "create", "orders", "--assignment", "1:2:3,2:3:1,3:1:2")
+	restart := func() {
+		o.run(0, "cluster", "status", "--wait", "1m")
+		brokers[2].Restart()
+		o.run(0, "cluster", "status", "--wait", "1m")
+		o.await(`(?m)^ 3 .* 0 +3 +3$`, "cluster", "brokers")
+	}
+	restart()
+	o.expect("1 partition to go back to the preferred leader\nnothing was changed", o.run(0, "cluster", "balance", "--leaders"))
+	o.run(0, "cluster", "balance", "--leaders", "--execute")
+	o.await(`(?m)^ 3 .* 1 +3 +3$`, "cluster", "brokers")
+
+	restart()
+	o.run(0, "cluster", "drain", "1", "--leaders", "--execute", "--wait", "1m")
+	o.await(`(?m)^ 1 .* 0 +3 +3$`, "cluster", "brokers")
 }

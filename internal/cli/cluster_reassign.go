@@ -234,6 +234,7 @@ copied from the in-sync replicas. A drained broker gets no new replicas until a 
 				return m.run(e, replicaTask{
 					plan:    func(s *ops.State) ([]ops.Move, error) { return planLeaderDrain(s, ids) },
 					pending: func(*ops.Partition) bool { return false },
+					elects:  func(p *ops.Partition) bool { return slices.Contains(ids, p.Leader) },
 				})
 			}
 			return m.run(e, replicaTask{
@@ -332,6 +333,7 @@ func clusterBalanceCommand() *command {
 					return p.Moves(), nil
 				},
 				pending: func(p *ops.Partition) bool { return !leaders && p.Moving },
+				elects:  func(*ops.Partition) bool { return true },
 				returns: drained,
 				byLoad:  true,
 			})

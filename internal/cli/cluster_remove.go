@@ -32,15 +32,16 @@ type removePlan struct {
 	drained   bool     // the broker is on the cluster's list of drained brokers
 }
 
-// planRemoval plans the removal of a node, which must have been drained and stopped.
-func planRemoval(s *ops.State, id int32) (removePlan, error) {
+// planRemoval plans the removal of a node, which must have been drained and stopped. The same command removes the nodes
+// in earlier first; in a dry run they are still in the state.
+func planRemoval(s *ops.State, id int32, earlier []int32) (removePlan, error) {
 	plan := removePlan{Broker: id}
 	what := fmt.Sprintf("broker %d cannot be removed", id)
 	if s.Quorum != nil {
 		for _, v := range s.Quorum.Voters {
 			if v.ID == id {
 				plan.Votes, plan.directory = true, v.DirectoryID
-			} else {
+			} else if !slices.Contains(earlier, v.ID) {
 				plan.VotersLeft++
 			}
 		}
@@ -79,13 +80,17 @@ func clusterRemoveCommand() *command {
 			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for the nodes to stop")
 		},
 		run: func(e *env, args []string) error {
+			var planned []int32 // nodes that a dry run has shown
 			for _, arg := range args {
 				id, err := cmdline.ParseBrokerID(arg)
 				if err != nil {
 					return err
 				}
-				if err := e.removeNode(id, execute, wait); err != nil {
+				if err := e.removeNode(id, planned, execute, wait); err != nil {
 					return err
+				}
+				if !execute {
+					planned = append(planned, id)
 				}
 			}
 			if !execute {
@@ -98,14 +103,14 @@ func clusterRemoveCommand() *command {
 
 // removeNode shows what has to be done to remove a node, and does it if execute is set. If the node is still running,
 // removeNode waits a limited time for it to stop.
-func (e *env) removeNode(id int32, execute bool, wait time.Duration) error {
+func (e *env) removeNode(id int32, earlier []int32, execute bool, wait time.Duration) error {
 	var running error // set if the last attempt failed because the node was still running
 	err := e.pollWithAdmin(watchInterval, wait, func(ctx context.Context, a *admin) (bool, error) {
 		s, err := a.Cluster().State(ctx)
 		if err != nil {
 			return false, err
 		}
-		plan, err := planRemoval(s, id)
+		plan, err := planRemoval(s, id, earlier)
 		if err == nil && execute {
 			err = a.removeVoterAndBroker(ctx, &plan)
 		}

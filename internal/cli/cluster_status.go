@@ -30,6 +30,7 @@ type clusterStatus struct {
 	ClusterID       string         `json:"clusterId"`
 	Healthy         bool           `json:"healthy"`
 	Problems        []string       `json:"problems"`
+	Notices         []string       `json:"notices,omitempty"` // worth knowing, but the cluster is healthy with them
 	Partitions      int            `json:"partitions"`
 	Leaderless      int            `json:"leaderless"`
 	UnderMinISR     int            `json:"underMinIsr"`
@@ -49,7 +50,7 @@ func summarizeCluster(s *ops.State, thin ...string) clusterStatus {
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
 		leads[p.Leader]++
-		for _, id := range p.Replicas {
+		for _, id := range slices.Concat(p.Replicas, ops.Without(p.Origin, p.Replicas)) { // a replica that is to leave counts until it has left
 			replicas[id]++
 		}
 		for _, id := range p.ISR {
@@ -81,10 +82,18 @@ func summarizeCluster(s *ops.State, thin ...string) clusterStatus {
 		}
 	}
 	for _, problem := range ops.Problems(s.Incidents, seen) {
+		if problem.IsNotice() {
+			out.Notices = append(out.Notices, describeIncident(problem))
+			continue
+		}
 		out.Problems = append(out.Problems, describeIncident(problem))
 		if !ops.IsAboutAvailability(problem) {
 			out.lasting++
 		}
+	}
+	if s.ReassignmentRate > 0 {
+		out.Notices = append(out.Notices, fmt.Sprintf("In reassignments each broker copies at most %s per second. `barnabas config delete cluster %s` removes the limit",
+			formatSize(s.ReassignmentRate), ops.ReassignmentRateKey))
 	}
 	out.Problems = append(out.Problems, thin...)
 	out.lasting += len(thin)
@@ -149,7 +158,7 @@ func (s *clusterStatus) writeTo(w io.Writer) error {
 		verdict = ops.FormatCount(len(s.Problems), "problem")
 	}
 	fmt.Fprintf(w, "cluster %s  %s  %s, %d being reassigned\n", session.EscapeControls(s.ClusterID), verdict, ops.FormatCount(s.Partitions, "partition"), s.Moving)
-	for _, p := range s.Problems {
+	for _, p := range slices.Concat(s.Problems, s.Notices) {
 		fmt.Fprintln(w, "  "+session.EscapeControls(p))
 	}
 	fmt.Fprintln(w)

@@ -29,8 +29,10 @@ type topSample struct {
 	Time       time.Time  `json:"time"`
 	ClusterID  string     `json:"clusterId"`
 	Problems   []string   `json:"problems"`
+	Notices    []string   `json:"notices,omitempty"`
 	Brokers    int        `json:"brokers"`
 	Partitions int        `json:"partitions"`
+	Moving     int        `json:"moving"` // partitions that are being reassigned
 	Topics     []topTopic `json:"topics"` // sorted by rate of new records, highest first
 	Groups     []topGroup `json:"groups"` // sorted by lag, highest first
 
@@ -114,6 +116,8 @@ func (a *admin) topSample(ctx context.Context, before *topSample) (*topSample, e
 	}
 	status := summarizeCluster(state)
 	now := &topSample{Time: time.Now(), ClusterID: state.ID, Problems: status.Problems, Brokers: len(state.Brokers), Partitions: len(state.Partitions), Topics: []topTopic{}, Groups: []topGroup{}}
+	now.Notices = status.Notices
+	now.Moving = status.Moving
 	// The requests below also go to dead brokers that the metadata still names. Each waits for them only briefly.
 	hasDeadBroker := slices.ContainsFunc(state.Brokers, func(b ops.Broker) bool { return !b.Live })
 	read := func(what string, request func(context.Context) error) {
@@ -249,8 +253,13 @@ func (s *topSample) writeTo(w io.Writer, lines int) error {
 	if len(s.Problems) > 0 {
 		verdict = ops.FormatCount(len(s.Problems), "problem")
 	}
-	fmt.Fprintf(w, "%s  cluster %s  %s  %s  %s\n", s.Time.UTC().Format("15:04:05"), session.EscapeControls(s.ClusterID), verdict, ops.FormatCount(s.Brokers, "broker"), ops.FormatCount(s.Partitions, "partition"))
-	shown := s.Problems[:min(len(s.Problems), 5)]
+	partitions := ops.FormatCount(s.Partitions, "partition")
+	if s.Moving > 0 {
+		partitions += fmt.Sprintf(", %d being reassigned", s.Moving)
+	}
+	fmt.Fprintf(w, "%s  cluster %s  %s  %s  %s\n", s.Time.UTC().Format("15:04:05"), session.EscapeControls(s.ClusterID), verdict, ops.FormatCount(s.Brokers, "broker"), partitions)
+	shown := slices.Concat(s.Problems, s.Notices)
+	shown = shown[:min(len(shown), 5)]
 	for _, p := range shown {
 		fmt.Fprintln(w, "  "+session.EscapeControls(p))
 	}

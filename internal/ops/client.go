@@ -133,12 +133,20 @@ func requestIfSupported[T kmsg.Response](ctx context.Context, client Client, bro
 	if err == nil {
 		return resp.(T), nil
 	}
-	if versions, versionsErr := client.RequestBroker(ctx, broker, APIVersionsRequest()); versionsErr == nil {
-		if versions := versions.(*kmsg.ApiVersionsResponse); versions.ErrorCode == 0 && !hasAPI(versions, req.Key()) {
-			return none, kerr.UnsupportedVersion
-		}
+	if lacksAPI(ctx, client, broker, req.Key()) {
+		return none, kerr.UnsupportedVersion
 	}
 	return none, err
+}
+
+// lacksAPI reports whether a broker answers that it does not have the API with the given key.
+func lacksAPI(ctx context.Context, client Client, broker int32, key int16) bool {
+	resp, err := client.RequestBroker(ctx, broker, APIVersionsRequest())
+	if err != nil {
+		return false
+	}
+	versions := resp.(*kmsg.ApiVersionsResponse)
+	return versions.ErrorCode == 0 && !hasAPI(versions, key)
 }
 
 func hasAPI(versions *kmsg.ApiVersionsResponse, key int16) bool {

@@ -37,33 +37,36 @@ func MinISRs(ctx context.Context, from kmsg.Requestor, names []string) (map[stri
 	return out, nil
 }
 
-// drainedBrokers returns the ids of the drained brokers. The result known is false if the list cannot be read, because the user is
+// readMoveSettings sets Drained, DrainedKnown and ReassignmentRate. They stay zero if they cannot be read, because the user is
 // not authorized or the broker is Apache Kafka.
-func (c *Cluster) drainedBrokers(ctx context.Context, newest kmsg.Requestor) (ids []int32, known bool, err error) {
+func (s *State) readMoveSettings(ctx context.Context, newest kmsg.Requestor) error {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ConfigNames = kmsg.ConfigResourceTypeBroker, []string{metadata.DrainedBrokersKey}
+	r.ResourceType, r.ConfigNames = kmsg.ConfigResourceTypeBroker, []string{metadata.DrainedBrokersKey, ReassignmentRateKey}
 	req.Resources = append(req.Resources, r)
 	answer, err := newest.Request(ctx, req)
 	if err != nil {
-		return nil, false, wrapError(err, "cannot read which brokers are drained")
+		return wrapError(err, "cannot read which brokers are drained")
 	}
 	resources := answer.(*kmsg.DescribeConfigsResponse).Resources
+	s.DrainedKnown = true
 	for _, r := range resources {
 		if r.ErrorCode == kerr.ClusterAuthorizationFailed.Code {
-			return nil, false, nil
+			s.DrainedKnown = false
+			return nil
 		}
 		for _, entry := range r.Configs {
-			if entry.Name != metadata.DrainedBrokersKey {
-				continue
+			switch {
+			case entry.Name == metadata.DrainedBrokersKey && entry.Value == nil: // Apache's brokers hide the values of keys that they do not know
+				s.DrainedKnown = false
+			case entry.Name == metadata.DrainedBrokersKey:
+				s.Drained = metadata.ParseDrainedBrokers(*entry.Value)
+			case entry.Name == ReassignmentRateKey && entry.Value != nil:
+				s.ReassignmentRate, _ = strconv.ParseInt(*entry.Value, 10, 64)
 			}
-			if entry.Value == nil { // Apache's brokers do not show values of keys that they do not know
-				return nil, false, nil
-			}
-			ids = metadata.ParseDrainedBrokers(*entry.Value)
 		}
 	}
-	return ids, true, ConfigsError(resources)
+	return ConfigsError(resources)
 }
 
 // ConfigsError returns the first error in a DescribeConfigs response.

@@ -22,8 +22,9 @@ type State struct {
 	Drained    []int32     // brokers emptied by `cluster drain`; they get replicas only if a command names them
 	// DrainedKnown is false if the list of drained brokers could not be read, for example because this user is not
 	// authorized.
-	DrainedKnown bool
-	Incidents    []incident.Incident // what the brokers report; see Problems
+	DrainedKnown     bool
+	ReassignmentRate int64               // bytes per second that each broker may copy; 0 if there is no limit, or it is not known
+	Incidents        []incident.Incident // what the brokers report; see Problems
 }
 
 // Broker is a broker as an operator sees it.
@@ -118,7 +119,7 @@ func (c *Cluster) State(ctx context.Context) (*State, error) {
 	if s.ID, s.Partitions, err = c.partitions(ctx, newest); err != nil {
 		return nil, err
 	}
-	if s.Drained, s.DrainedKnown, err = c.drainedBrokers(ctx, newest); err != nil {
+	if err := s.readMoveSettings(ctx, newest); err != nil {
 		return nil, err
 	}
 	for i := range s.Partitions {
@@ -165,9 +166,17 @@ func (c *Cluster) quorum(ctx context.Context) (*Quorum, error) {
 	topic.Topic = "__cluster_metadata"
 	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	req.Topics = append(req.Topics, topic)
-	resp, err := request[*kmsg.DescribeQuorumResponse](ctx, c.client, req)
+	shards := c.client.RequestSharded(ctx, req)
+	if len(shards) == 0 {
+		return nil, errNoAnswer
+	}
+	resp, _ := shards[0].Resp.(*kmsg.DescribeQuorumResponse)
+	err := shards[0].Err
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
+	} else if lacksAPI(ctx, c.client, shards[0].Meta.NodeID, req.Key()) {
+		// On ZooKeeper our brokers list the API and Apache Kafka's do not, and the two requests may reach one of each.
+		err = kerr.UnsupportedVersion
 	}
 	if errors.Is(err, kerr.UnsupportedVersion) {
 		return nil, nil

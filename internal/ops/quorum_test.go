@@ -1,0 +1,48 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// mixedCluster is a cluster on ZooKeeper. Any request for versions reaches a broker that lists DescribeQuorum, but that
+// request itself goes to the controller, broker 2.
+type mixedCluster struct{ controllerHasAPI bool }
+
+var errRequestNotSent = errors.New("the request was not sent")
+
+func versionsWithQuorum(has bool) *kmsg.ApiVersionsResponse {
+	resp := kmsg.NewPtrApiVersionsResponse()
+	if has {
+		resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: kmsg.DescribeQuorum.Int16()}}
+	}
+	return resp
+}
+
+func (mixedCluster) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if req.Key() == kmsg.ApiVersions.Int16() {
+		return versionsWithQuorum(true), nil
+	}
+	return nil, errRequestNotSent
+}
+
+func (mixedCluster) RequestSharded(context.Context, kmsg.Request) []kgo.ResponseShard {
+	return []kgo.ResponseShard{{Meta: kgo.BrokerMetadata{NodeID: 2}, Err: errRequestNotSent}}
+}
+
+func (c mixedCluster) RequestBroker(_ context.Context, id int32, _ kmsg.Request) (kmsg.Response, error) {
+	return versionsWithQuorum(id != 2 || c.controllerHasAPI), nil
+}
+
+func TestMixedClusterOnZooKeeperHasNoQuorum(t *testing.T) {
+	if q, err := NewCluster(mixedCluster{}, 0, nil).quorum(t.Context()); q != nil || err != nil {
+		t.Errorf("the controller lacks the API: %v, %v", q, err)
+	}
+	if _, err := NewCluster(mixedCluster{controllerHasAPI: true}, 0, nil).quorum(t.Context()); !errors.Is(err, errRequestNotSent) {
+		t.Errorf("the request fails for another reason: %v", err)
+	}
+}
