@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -147,23 +146,11 @@ func (a *admin) kafkaAlterQuotas(ctx context.Context, t quotaTarget, add [][2]st
 		op.Key, op.Remove = key, true
 		entry.Ops = append(entry.Ops, op)
 	}
-	req := kmsg.NewPtrAlterClientQuotasRequest()
-	req.Entries = append(req.Entries, entry)
-	resp, err := ops.Request[*kmsg.AlterClientQuotasResponse](ctx, a.Admin, req)
-	if err != nil {
-		return session.WrapFailure(err, "cannot change quotas")
-	}
-	for _, r := range resp.Entries {
-		if err := ops.Refused(r.ErrorCode, r.ErrorMessage, "cannot change quotas"); err != nil {
-			return err
-		}
-	}
-	return nil
+	return a.AlterQuotas(ctx, entry)
 }
 
 func (e *env) kafkaDescribeQuotas(ctx context.Context, a *admin, t quotaTarget) error {
-	req := kmsg.NewPtrDescribeClientQuotasRequest()
-	req.Strict = true
+	var components []kmsg.DescribeClientQuotasRequestComponent
 	for i, kind := range t.types {
 		c := kmsg.NewDescribeClientQuotasRequestComponent()
 		c.EntityType, c.MatchType = quotaEntities[kind].wire, kmsg.QuotasMatchTypeAny
@@ -173,16 +160,13 @@ func (e *env) kafkaDescribeQuotas(ctx context.Context, a *admin, t quotaTarget) 
 				c.MatchType, c.Match = kmsg.QuotasMatchTypeExact, &t.names[i]
 			}
 		}
-		req.Components = append(req.Components, c)
+		components = append(components, c)
 	}
-	resp, err := ops.Request[*kmsg.DescribeClientQuotasResponse](ctx, a.Admin, req)
+	entries, err := a.Quotas(ctx, components, true)
 	if err != nil {
-		return session.WrapFailure(err, "cannot read quotas")
-	}
-	if err := ops.Refused(resp.ErrorCode, resp.ErrorMessage, "cannot read quotas"); err != nil {
 		return err
 	}
-	for _, entry := range resp.Entries {
+	for _, entry := range entries {
 		fmt.Fprintln(e.Stdout, quotaLine(&entry))
 	}
 	if slices.Contains(t.types, "clients") || slices.Contains(t.types, "ips") || slices.Contains(t.names, "") {
