@@ -187,8 +187,8 @@ console-pictures: ## the pictures in docs/guides/console.md, by a headless Chrom
 ##@ Speed
 .PHONY: bench bench-image bench-cluster bench-grow bench-refill bench-zookeeper bench-short bench-test-broker console-large
 
-bench: ## Barnabas beside Apache Kafka and the floor, in one run
-	go run ./tests/bench -rounds 3 -fill 10 -apache-partitions 5000 $(BENCH_FLAGS)
+bench: ## Barnabas beside Apache Kafka in one run; writes docs/reference/performance.md and the table of README.md
+	go run ./tests/bench -publish -rounds 2 -warm 25s -measure 3s -fill 10 $(BENCH_FLAGS)
 
 bench-image: image ## the container image's size, and its start beside Apache Kafka's
 	go run ./tests/bench -only start -brokers apache-3.9.2,barnabas -rounds 5 -image dist/barnabas-image-$(shell go env GOARCH).tar
@@ -206,7 +206,7 @@ bench-refill: ## one of three brokers with 3 GB is emptied under load: the time 
 bench-zookeeper: ## the controller of three brokers on ZooKeeper with 5,000 partitions, ours beside Apache Kafka's
 	go run ./tests/bench -cluster -zookeeper -brokers apache-3.9.2-zk,barnabas -partitions 5000 -rounds 3 $(BENCH_FLAGS)
 
-bench-short: ## the same, a few minutes long
+bench-short: ## all scenarios for one broker, shortened, beside Apache Kafka and the floor; writes no page
 	go run ./tests/bench -warm 10s -measure 3s -partitions 1000 -fill 0.5 $(BENCH_FLAGS)
 
 bench-test-broker: ## package brokertest beside franz-go's kfake: start, heap, first produce, 100,000 records, reset

@@ -16,9 +16,9 @@ import (
 
 const root = "../.."
 
-func readme(t *testing.T) []byte {
+func readPage(t *testing.T, name string) []byte {
 	t.Helper()
-	document, err := os.ReadFile(filepath.Join(root, "README.md"))
+	document, err := os.ReadFile(filepath.Join(root, name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func readme(t *testing.T) []byte {
 }
 
 func TestReadmeRunsAsWritten(t *testing.T) {
-	w, err := walk.Parse(readme(t), "").WithFreePorts()
+	w, err := walk.Parse(readPage(t, "README.md"), "").WithFreePorts()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,11 @@ func TestReadmeRunsAsWritten(t *testing.T) {
 	dir, bin := t.TempDir(), t.TempDir()
 	// The defaults are the machine's: port 9092 and the user's data directory.
 	start := fmt.Sprintf("barnabas start --override listeners=PLAINTEXT://%s --override log.dirs=%s/default --override barnabas.admin.listener=127.0.0.1:0 --override barnabas.console.listener=HTTP://127.0.0.1:0", address, dir)
-	w.Script = strings.Replace(w.Script, "barnabas start > broker.log &\n", start+" > broker.log &\nuntil grep -q 'The console is at' broker.log; do sleep 0.05; done\n", 1)
+	rest, ok := strings.CutPrefix(w.Script, "make build\nexport PATH=\"$PWD/bin:$PATH\"\nbarnabas start") // the test binary is the program
+	if !ok {
+		t.Fatalf("README.md does not begin by building and starting the program:\n%s", w.Script)
+	}
+	w.Script = start + strings.Replace(rest, "&\n", "&\nuntil grep -q 'The console is at' broker.log; do sleep 0.05; done\n", 1) + "kill $!\nwait $!\n"
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -53,16 +57,16 @@ func TestReadmeRunsAsWritten(t *testing.T) {
 	}
 }
 
-// The module that the README describes imports brokertest, from outside this one.
-func TestReadmeModuleUsesBrokertest(t *testing.T) {
+// The module that the guide on testing describes imports brokertest, from outside this one.
+func TestDocumentedModuleUsesBrokertest(t *testing.T) {
 	if testing.Short() {
 		t.Skip("compiles the broker for another module")
 	}
-	document := string(readme(t))
+	document := string(readPage(t, "docs/guides/testing.md"))
 	_, rest, _ := strings.Cut(document, "```go\n")
 	source, _, ok := strings.Cut(rest, "```")
 	if !ok {
-		t.Fatal("README.md has no example in Go")
+		t.Fatal("docs/guides/testing.md has no example in Go")
 	}
 	repository, err := filepath.Abs(root)
 	if err != nil {
@@ -77,7 +81,7 @@ func TestReadmeModuleUsesBrokertest(t *testing.T) {
 		t.Fatal(err)
 	}
 	version := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindSubmatch(mod)[1]
-	if !strings.Contains(document, "Go "+string(version)+" or newer") {
+	if !strings.Contains(string(readPage(t, "README.md")), "Go "+string(version)+" or newer") {
 		t.Errorf("README.md does not say that Go %s is needed", version)
 	}
 	dir := t.TempDir()

@@ -1,7 +1,9 @@
 // Command bench measures Barnabas and Apache Kafka beside each other in one run and prints
 // one table of their figures and ratios.
 //
-//	go run ./tests/bench                        Apache 3.9.2, Barnabas, and the floor
+//	go run ./tests/bench -publish ...           what make bench runs: it also writes the pages, see pages.go
+//	go run ./tests/bench -render                writes the pages again from the saved figures, and measures nothing
+//	go run ./tests/bench                        Apache 4.4.0, Barnabas, and the floor
 //	go run ./tests/bench -brokers barnabas      Barnabas alone
 //	go run ./tests/bench -rounds 3 -fill 10     three rounds each, 10 GB for the kill -9 restart
 //	go run ./tests/bench -only idle,produce-16k some scenarios
@@ -11,8 +13,8 @@
 //
 // The machine's own noise is large: only figures of one run can be compared. With more
 // rounds the order of the brokers is turned around in every second one, and the table gives
-// the median and the range. What takes minutes and scatters little (many partitions, and
-// kill -9) is measured in the first round alone. Nothing here passes or fails.
+// the median and the range. What takes minutes (groups, many partitions, and kill -9) is measured
+// in the first round only. No figure fails the command, but a scenario that ends with an error does.
 package main
 
 import (
@@ -37,43 +39,88 @@ func main() {
 	}
 }
 
-func run() error {
-	var (
-		brokers    = flag.String("brokers", "apache-3.9.2,barnabas,floor", "what to measure, parted by commas: barnabas, apache-3.9.2, apache-4.3.1, floor, floor-warm")
-		rounds     = flag.Int("rounds", 1, "how often to go through all brokers")
-		warm       = flag.Duration("warm", 25*time.Second, "load before the first measurement of Apache's brokers, whose compiler needs it; the others get a fifth")
-		measure    = flag.Duration("measure", 5*time.Second, "how long each load is measured")
-		equalRate  = flag.Int("equal-rate", 3000, "requests a second of the scenario equal-rate")
-		partitions = flag.Int("partitions", 10_000, "partitions of the scenario with many")
-		apacheMany = flag.Int("apache-partitions", 0, "the same for Apache's brokers, if it is less: they refuse 10,000 in one request")
-		fill       = flag.Float64("fill", 1, "GB on disk when the broker is killed; with -cluster: on each broker in the scenarios grow and refill")
-		rate       = flag.String("rate", "", "in the scenario grow: --rate of barnabas cluster balance, such as 50MB; Apache's brokers have no such limit")
-		other      = flag.String("other", "", "program of another Barnabas, which -brokers calls barnabas-other")
-		image      = flag.String("image", "", "archive that make image has written: the scenario start runs Barnabas in a container of it, as root")
-		only       = flag.String("only", "", "scenarios to run, parted by commas; all by default")
-		dir        = flag.String("dir", "", "where the brokers keep their data; a new folder in the system's place for temporary files by default")
-		out        = flag.String("json", "", "also write all figures to this file")
-		cluster    = flag.Bool("cluster", false, "measure clusters of three brokers")
-		zookeeper  = flag.Bool("zookeeper", false, "with -cluster: keep the metadata in ZooKeeper, and measure the controller with -partitions")
-		list       = flag.Bool("list", false, "list the scenarios and end")
-	)
-	settings := map[string]string{}
+// options are the flags of the command.
+type options struct {
+	brokers, only          string
+	rounds                 int
+	warm, measure          time.Duration
+	equalRate              int
+	partitions, apacheMany int
+	fill                   float64
+	rate                   string
+	other, image           string
+	dir, out               string
+	cluster, zookeeper     bool
+	list, publish, render  bool
+	settings               map[string]string
+}
+
+func parseFlags() (options, error) {
+	o := options{settings: map[string]string{}}
+	flag.StringVar(&o.brokers, "brokers", "apache-4.4.0,barnabas,floor", "what to measure, parted by commas: barnabas, apache-3.9.2, apache-4.3.1, apache-4.4.0, floor, floor-warm")
+	flag.IntVar(&o.rounds, "rounds", 1, "how often to go through all brokers")
+	flag.DurationVar(&o.warm, "warm", 25*time.Second, "load before the first measurement of Apache's brokers, whose compiler needs it; the others get a fifth")
+	flag.DurationVar(&o.measure, "measure", 5*time.Second, "how long each load is measured")
+	flag.IntVar(&o.equalRate, "equal-rate", 3000, "requests a second of the scenario equal-rate")
+	flag.IntVar(&o.partitions, "partitions", 10_000, "partitions of the scenario with many")
+	flag.IntVar(&o.apacheMany, "apache-partitions", 5000, "the same for Apache's brokers, if it is less: they refuse 10,000 in one request")
+	flag.Float64Var(&o.fill, "fill", 1, "GB on disk when the broker is killed; with -cluster: on each broker in the scenarios grow and refill")
+	flag.StringVar(&o.rate, "rate", "", "in the scenario grow: --rate of barnabas cluster balance, such as 50MB; Apache's brokers have no such limit")
+	flag.StringVar(&o.other, "other", "", "program of another Barnabas, which -brokers calls barnabas-other")
+	flag.StringVar(&o.image, "image", "", "archive that make image has written: the scenario start runs Barnabas in a container of it, as root")
+	flag.StringVar(&o.only, "only", "", "scenarios to run, parted by commas; all by default")
+	flag.StringVar(&o.dir, "dir", "", "where the brokers keep their data; a new folder in the system's place for temporary files by default")
+	flag.StringVar(&o.out, "json", "", "also write all figures to this file")
+	flag.BoolVar(&o.cluster, "cluster", false, "measure clusters of three brokers")
+	flag.BoolVar(&o.zookeeper, "zookeeper", false, "with -cluster: keep the metadata in ZooKeeper, and measure the controller with -partitions")
+	flag.BoolVar(&o.list, "list", false, "list the scenarios and end")
+	flag.BoolVar(&o.publish, "publish", false, "measure the brokers and scenarios of "+performancePage+", and write that page, its charts and the table of README.md")
+	flag.BoolVar(&o.render, "render", false, "write the same from "+resultsFile+" and end")
 	flag.Func("set", "with -cluster: KEY=VALUE for all brokers; may be repeated", func(text string) error {
 		key, value, ok := strings.Cut(text, "=")
 		if !ok {
 			return errors.New("it is not KEY=VALUE")
 		}
-		settings[key] = value
+		o.settings[key] = value
 		return nil
 	})
 	flag.Parse()
-	if *other == "" && strings.Contains(*brokers, string(otherBarnabas)) {
-		return fmt.Errorf("%s needs -other", otherBarnabas)
+	if o.other == "" && strings.Contains(o.brokers, string(otherBarnabas)) {
+		return o, fmt.Errorf("%s needs -other", otherBarnabas)
 	}
-	if *fill < 0.001 {
-		return errors.New("-fill is 0.001 at least")
+	if o.fill < 0.001 {
+		return o, errors.New("-fill is 0.001 at least")
 	}
-	if *list {
+	if !o.publish {
+		return o, nil
+	}
+	var err error
+	flag.Visit(func(f *flag.Flag) {
+		if slices.Contains([]string{"brokers", "only", "cluster", "image"}, f.Name) {
+			err = fmt.Errorf("-publish chooses what is measured and cannot be used with -%s; use go run ./tests/bench without -publish", f.Name)
+		}
+	})
+	o.brokers = string(publishedApache + "," + peers.Barnabas)
+	o.only = publishedScenarios
+	return o, err
+}
+
+// wanted returns the names of the scenarios to run, or nil for all.
+func (o options) wanted() []string {
+	if o.only == "" {
+		return nil
+	}
+	return strings.Split(o.only, ",")
+}
+
+func (o options) fillBytes() int64 { return int64(o.fill * 1e9) }
+
+func run() error {
+	o, err := parseFlags()
+	if err != nil {
+		return err
+	}
+	if o.list {
 		listScenarios()
 		return nil
 	}
@@ -81,59 +128,87 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	if *dir == "" {
-		if *dir, err = os.MkdirTemp("", "barnabas-bench-"); err != nil {
+	if o.render {
+		r, err := readResults(cache.Root)
+		if err != nil {
 			return err
 		}
-		defer os.RemoveAll(*dir)
+		return publish(cache.Root, r)
 	}
-	var wanted []string
-	if *only != "" {
-		wanted = strings.Split(*only, ",")
+	if o.dir == "" {
+		if o.dir, err = os.MkdirTemp("", "barnabas-bench-"); err != nil {
+			return err
+		}
+		defer os.RemoveAll(o.dir)
+	}
+	var r results
+	if o.publish {
+		if r, err = describeRun(cache, o); err != nil {
+			return err
+		}
 	}
 	var t table
-	if *cluster {
-		kinds := strings.Split(*brokers, ",")
-		if *zookeeper {
+	if o.cluster {
+		kinds := strings.Split(o.brokers, ",")
+		if o.zookeeper {
 			kinds = slices.DeleteFunc(kinds, func(kind string) bool { return isFloor(peers.Kind(kind)) })
 		}
-		runClusters(cache, clusterOptions{*dir, kinds, wanted, *rounds, *warm, *measure, *partitions, *zookeeper, int64(*fill * 1e9), *rate, settings}, &t)
-		t.print(os.Stdout)
+		runClusters(cache, clusterOptions{o.dir, kinds, o.wanted(), o.rounds, o.warm, o.measure, o.partitions, o.zookeeper, o.fillBytes(), o.rate, o.settings}, &t)
+	} else {
+		runBrokers(cache, o, &t)
+	}
+	t.print(os.Stdout)
+	if err := t.failures(); err != nil {
+		return err
+	}
+	if o.out != "" {
+		if err := writeFigures(o.out, &t); err != nil {
+			return err
+		}
+	}
+	if !o.publish {
 		return nil
 	}
-	for round := range *rounds {
-		order := strings.Split(*brokers, ",")
+	r.Figures = t.figures
+	return publish(cache.Root, r)
+}
+
+// runBrokers measures single brokers of each kind, one after the other. With -publish it stops at the first scenario
+// that fails, because nothing is written then.
+func runBrokers(cache *peers.Cache, o options, t *table) {
+	wanted := o.wanted()
+	for round := range o.rounds {
+		order := strings.Split(o.brokers, ",")
 		if round%2 == 1 {
 			slices.Reverse(order)
 		}
 		for _, name := range order {
-			b := &bench{cache: cache, kind: peers.Kind(name), dir: filepath.Join(*dir, fmt.Sprintf("%s-%d", name, round)),
-				other: *other, image: *image, warm: *warm, measure: *measure, rate: *equalRate, partitions: *partitions, fillBytes: int64(*fill * 1e9), table: &t}
+			b := &bench{cache: cache, kind: peers.Kind(name), dir: filepath.Join(o.dir, fmt.Sprintf("%s-%d", name, round)),
+				other: o.other, image: o.image, warm: o.warm, measure: o.measure, rate: o.equalRate, partitions: o.partitions, fillBytes: o.fillBytes(), table: t}
 			if !b.kind.IsApache() {
 				b.warm /= 5
-			} else if *apacheMany > 0 {
-				b.partitions = min(b.partitions, *apacheMany)
+			} else if o.apacheMany > 0 {
+				b.partitions = min(b.partitions, o.apacheMany)
 			}
 			fmt.Fprintf(os.Stderr, "round %d: %s\n", round+1, name)
 			b.prepare()
 			for _, s := range scenarios {
-				if wanted != nil && !slices.Contains(wanted, s.name) || isFloor(b.kind) && !s.floor || s.once && round > 0 && b.kind.IsApache() {
+				if wanted != nil && !slices.Contains(wanted, s.name) || isFloor(b.kind) && !s.floor || s.once && round > 0 {
 					continue
 				}
 				start := time.Now()
 				if err := s.run(context.Background(), b); err != nil {
 					t.fail(string(b.kind), s.name, err)
+					if o.publish {
+						b.close()
+						return
+					}
 				}
 				fmt.Fprintf(os.Stderr, "  %-16s %5.1f s\n", s.name, time.Since(start).Seconds())
 			}
 			b.close()
 		}
 	}
-	t.print(os.Stdout)
-	if *out == "" {
-		return nil
-	}
-	return writeFigures(*out, &t)
 }
 
 func listScenarios() {

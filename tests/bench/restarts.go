@@ -175,7 +175,7 @@ func (b *bench) kill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	name := fmt.Sprintf("kill -9 with %s GB", number(float64(b.fillBytes)/1e9))
+	name := killFigure(b.fillBytes)
 	b.add(name+": first ack", "s", at.Sub(broker.Started).Seconds())
 	if c, err = replay.Dial(broker.Addr, patience); err != nil {
 		return err
@@ -204,4 +204,8 @@ func (b *bench) kill(ctx context.Context) error {
 	}
 	b.add(name+": acknowledged records missing", "records", float64(max(0, acked*records-kept)))
 	return nil
+}
+
+func killFigure(fillBytes int64) string {
+	return fmt.Sprintf("kill -9 with %s GB", number(float64(fillBytes)/1e9))
 }

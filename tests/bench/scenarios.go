@@ -55,7 +55,7 @@ type scenario struct {
 	name  string
 	about string
 	floor bool // the floor can do it too
-	once  bool // takes minutes with Apache Kafka, which therefore runs it only in the first round
+	once  bool // takes minutes, and therefore runs only in the first round
 	run   func(ctx context.Context, b *bench) error
 }
 
@@ -66,7 +66,7 @@ var scenarios = []scenario{
 		run: func(ctx context.Context, b *bench) error { return b.produce16K(ctx) }},
 	{name: "produce-1m", about: "1000 records of 1 KB per request, 2 connections, 3 in flight", floor: true,
 		run: func(ctx context.Context, b *bench) error {
-			return b.perByte(ctx, "produce 1 MB, 2×3", replay.Load{Partitions: 2, Connections: 2, InFlight: 3, Records: 1000, RecordSize: 1024})
+			return b.perByte(ctx, produce1MFigure, replay.Load{Partitions: 2, Connections: 2, InFlight: 3, Records: 1000, RecordSize: 1024})
 		}},
 	{name: "produce-one", about: "one record of 100 B per request: 16 × 5, 1 × 5, 256 × 1", floor: true, run: func(ctx context.Context, b *bench) error { return b.produceOne(ctx) }},
 	{name: "durable", about: "every answer waits for the disk: 64 producers of one record on 1 and on 64 partitions; 16 KB per request", run: func(ctx context.Context, b *bench) error { return b.durable(ctx) }},
@@ -351,6 +351,9 @@ func (b *bench) warmUp(ctx context.Context) error {
 	return nil
 }
 
+// fetchWarmUp is how long a load with fetches runs before it is measured. [bench.warmUp] only produces.
+func (b *bench) fetchWarmUp() time.Duration { return max(b.measure/2, b.warm/5) }
+
 // usage is what the broker's processor time in a load was spent on. What the kernel takes
 // to write into memory that it has not had before is large on a virtual machine, and as
 // random as the machine; user time is the broker's own.
@@ -374,7 +377,7 @@ func (b *bench) used(load func() (replay.Stats, error)) (replay.Stats, usage, er
 }
 
 func (b *bench) produce16K(ctx context.Context) error {
-	return b.perByte(ctx, "produce 16 KB, 4×5", replay.Load{Partitions: 4, Connections: 4, InFlight: 5, Records: 16, RecordSize: 1024})
+	return b.perByte(ctx, produce16KFigure, replay.Load{Partitions: 4, Connections: 4, InFlight: 5, Records: 16, RecordSize: 1024})
 }
 
 func (b *bench) perByte(ctx context.Context, name string, load replay.Load) error {
@@ -400,7 +403,7 @@ func (b *bench) produceOne(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		name := fmt.Sprintf("produce one 100 B record, %d×%d", load.Connections, load.InFlight)
+		name := produceOneFigure + fmt.Sprintf("%d×%d", load.Connections, load.InFlight)
 		b.add(name, "cpu µs/req", cpu.total.Seconds()*1e6/float64(stats.Requests))
 		b.add(name+": user time alone", "cpu µs/req", cpu.user.Seconds()*1e6/float64(stats.Requests))
 		b.add(name+": rate", "req/s", stats.PerSecond())
@@ -477,7 +480,7 @@ func (b *bench) fetch(ctx context.Context) error {
 	}
 	end := min(ends[0], ends[1], ends[2], ends[3])
 	for _, f := range []replay.FetchLoad{{MaxBytes: 1 << 20, Step: 992}, {MaxBytes: 16 << 10, Step: 16}} {
-		f.Addr, f.Topic, f.Partitions, f.Connections, f.End, f.Duration = b.addr, "fetch", 4, 4, end, b.measure/2
+		f.Addr, f.Topic, f.Partitions, f.Connections, f.End, f.Duration = b.addr, "fetch", 4, 4, end, b.fetchWarmUp()
 		if _, err := replay.Fetch(ctx, f); err != nil { // warm
 			return err
 		}
@@ -503,16 +506,16 @@ func (b *bench) endToEnd(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	if _, err := replay.EndToEnd(ctx, b.addr, "e2e", 1000, 100, b.measure/2); err != nil { // warm
+	if _, err := replay.EndToEnd(ctx, b.addr, "e2e", 1000, 100, b.fetchWarmUp()); err != nil { // warm
 		return err
 	}
 	stats, err := replay.EndToEnd(ctx, b.addr, "e2e", 1000, 100, 2*b.measure)
 	if err != nil {
 		return err
 	}
-	b.add("end to end at 1,000/s: p50", "ms", ms(stats.Latency.Quantile(.5)))
-	b.add("end to end at 1,000/s: p99", "ms", ms(stats.Latency.Quantile(.99)))
-	b.add("end to end at 1,000/s: p99.9", "ms", ms(stats.Latency.Quantile(.999)))
+	b.add(endToEndFigure+": p50", "ms", ms(stats.Latency.Quantile(.5)))
+	b.add(endToEndFigure+": p99", "ms", ms(stats.Latency.Quantile(.99)))
+	b.add(endToEndFigure+": p99.9", "ms", ms(stats.Latency.Quantile(.999)))
 	return nil
 }
 
@@ -526,7 +529,7 @@ func (b *bench) fanOut(ctx context.Context) error {
 	}
 	defer done()
 	const consumers, rate = 50, 200
-	if _, err := replay.FanOut(ctx, b.addr, "fan-out", consumers, rate, 100, b.measure/2); err != nil { // warm
+	if _, err := replay.FanOut(ctx, b.addr, "fan-out", consumers, rate, 100, b.fetchWarmUp()); err != nil { // warm
 		return err
 	}
 	stats, cpu, err := b.used(func() (replay.Stats, error) {
@@ -535,9 +538,9 @@ func (b *bench) fanOut(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.add("50 consumers, 200/s", "cpu µs/rec", cpu.total.Seconds()*1e6/float64(stats.Requests))
-	b.add("50 consumers, 200/s: p50", "ms", ms(stats.Latency.Quantile(.5)))
-	b.add("50 consumers, 200/s: p99", "ms", ms(stats.Latency.Quantile(.99)))
+	b.add(fanOutFigure, "cpu µs/rec", cpu.total.Seconds()*1e6/float64(stats.Requests))
+	b.add(fanOutFigure+": p50", "ms", ms(stats.Latency.Quantile(.5)))
+	b.add(fanOutFigure+": p99", "ms", ms(stats.Latency.Quantile(.99)))
 	return nil
 }
 
@@ -559,10 +562,12 @@ func (b *bench) equalRate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.add(fmt.Sprintf("16 KB at %d/s: p50", b.rate), "ms", ms(stats.Latency.Quantile(.5)))
-	b.add(fmt.Sprintf("16 KB at %d/s: p99", b.rate), "ms", ms(stats.Latency.Quantile(.99)))
+	b.add(equalRateFigure(b.rate)+": p50", "ms", ms(stats.Latency.Quantile(.5)))
+	b.add(equalRateFigure(b.rate)+": p99", "ms", ms(stats.Latency.Quantile(.99)))
 	return nil
 }
+
+func equalRateFigure(rate int) string { return fmt.Sprintf("16 KB at %d/s", rate) }
 
 // compaction fills a topic, which is compacted only then, and measures until the old records are gone.
 func (b *bench) compaction(ctx context.Context) error {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -36,6 +37,17 @@ func (t *table) add(broker, name, unit string, value float64) {
 func (t *table) fail(broker, name string, err error) {
 	fmt.Fprintf(os.Stderr, "    %s: %v\n", name, err)
 	t.figures = append(t.figures, &figure{Broker: broker, Name: name, Error: err.Error()})
+}
+
+// failures returns an error that names each scenario that has failed, or nil.
+func (t *table) failures() error {
+	var errs []error
+	for _, f := range t.figures {
+		if f.Error != "" {
+			errs = append(errs, fmt.Errorf("scenario %s failed on %s: %s", f.Name, f.Broker, f.Error))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // print writes one line per figure: each broker's median, with the range when there are
@@ -83,11 +95,6 @@ func (t *table) print(w io.Writer) {
 			fmt.Fprintf(w, " %22s", ratio)
 		}
 		fmt.Fprintln(w)
-	}
-	for _, f := range t.figures {
-		if f.Error != "" {
-			fmt.Fprintf(w, "%s %s: %s\n", f.Broker, f.Name, f.Error)
-		}
 	}
 	fmt.Fprint(w, "\n", note)
 }

@@ -1,0 +1,142 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// The files that -publish writes, from the root of the repository. Of the two pages it writes only what stands between
+// the markers. All files are a function of resultsFile, and a test checks that.
+const (
+	resultsFile     = "docs/reference/performance.json"
+	performancePage = "docs/reference/performance.md"
+	readmePage      = "README.md"
+	chartsDir       = "docs/images/performance/"
+
+	beginMarker = "<!-- Written by make bench. Do not edit. -->\n"
+	endMarker   = "<!-- End of what make bench writes. -->\n"
+)
+
+// publish writes the results and all that is made from them. It writes nothing unless all of it can be rendered.
+func publish(root string, r results) error {
+	files, err := render(root, r)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Join(root, chartsDir), 0o755); err != nil {
+		return err
+	}
+	for name, content := range files {
+		if err := os.WriteFile(filepath.Join(root, name), content, 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// render returns the content of each file by its path. It reads the two pages for their text outside the markers.
+func render(root string, r results) (map[string][]byte, error) {
+	if err := (&table{r.Figures}).failures(); err != nil {
+		return nil, err
+	}
+	saved, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{resultsFile: append(saved, '\n')}
+	for _, c := range r.charts() {
+		if files[chartsDir+c.file], err = c.svg(r); err != nil {
+			return nil, fmt.Errorf("%s: %w", c.file, err)
+		}
+	}
+	for name, section := range map[string]func() (string, error){performancePage: r.pageSection, readmePage: r.readmeSection} {
+		text, err := section()
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+		page, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
+			return nil, err
+		}
+		before, rest, _ := strings.Cut(string(page), beginMarker)
+		_, after, ok := strings.Cut(rest, endMarker)
+		if !ok {
+			return nil, fmt.Errorf("%s lacks the lines %q and %q", name, beginMarker, endMarker)
+		}
+		files[name] = []byte(before + beginMarker + "\n" + r.warning() + text + "\n" + endMarker + after)
+	}
+	return files, nil
+}
+
+// warning returns a paragraph for a run that only tries the command, and "" for any other.
+func (r results) warning() string {
+	if r.MeasureSeconds >= 1 {
+		return ""
+	}
+	return "**These figures are placeholders: the run was too short to measure anything.**\n\n"
+}
+
+func (r results) pageSection() (string, error) {
+	var b strings.Builder
+	fmt.Fprintf(&b, "- Date: %s\n", r.Date)
+	fmt.Fprintf(&b, "- Barnabas: commit %s, built with Go %s\n", r.Commit, r.Go)
+	fmt.Fprintf(&b, "- Apache Kafka: %s, on %s\n", r.Apache, r.Java)
+	fmt.Fprintf(&b, "- Machine: %d cores of %s, %.0f GiB of memory, %s\n", r.Cores, r.Processor, r.MemoryGiB, r.System)
+	fmt.Fprintf(&b, "- Rounds: %d, with %g s of warm-up for Apache Kafka and %g s for each load\n\n", r.Rounds, r.WarmSeconds, r.MeasureSeconds)
+	for _, c := range r.charts() {
+		fmt.Fprintf(&b, "![%s](../%s%s)\n\n", c.title, strings.TrimPrefix(chartsDir, "docs/"), c.file)
+	}
+	fmt.Fprintf(&b, "| | unit | Barnabas | Apache Kafka %s | ratio | better |\n|---|---|--:|--:|--:|---|\n", r.Apache)
+	for _, row := range r.pageRows() {
+		if row.figure == "" {
+			fmt.Fprintf(&b, "| **%s** | | | | | |\n", row.label)
+			continue
+		}
+		c, err := r.compare(row.figure)
+		if err != nil {
+			return "", err
+		}
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", row.label, row.unit, c.ours.cell(), c.apache.cell(), c.ratio(row.better), c.winner(row.better))
+	}
+	return b.String(), nil
+}
+
+func (r results) readmeSection() (string, error) {
+	var b strings.Builder
+	fmt.Fprintf(&b, "| one broker, %d cores shared with the clients | Barnabas | Apache Kafka %s |\n|---|--:|--:|\n", r.Cores, r.Apache)
+	for _, row := range r.readmeRows() {
+		c, err := r.compare(row.figure)
+		if err != nil {
+			return "", err
+		}
+		fmt.Fprintf(&b, "| %s | %s %s | %s %[3]s |\n", row.label, number(c.ours.median()), row.unit, number(c.apache.median()))
+	}
+	return b.String(), nil
+}
+
+// ratio returns our median divided by Apache Kafka's.
+func (c comparison) ratio(better direction) string {
+	if better == notComparable || c.apache.median() == 0 {
+		return "–"
+	}
+	return number(c.ours.median() / c.apache.median())
+}
+
+// winner names the broker whose values are all better than all values of the other.
+func (c comparison) winner(better direction) string {
+	below := slices.Max(c.ours.Values) < slices.Min(c.apache.Values)
+	above := slices.Min(c.ours.Values) > slices.Max(c.apache.Values)
+	switch {
+	case better == notComparable:
+		return "–"
+	case !below && !above:
+		return "neither"
+	case below == (better == lower):
+		return "Barnabas"
+	}
+	return "Apache Kafka"
+}

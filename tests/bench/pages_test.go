@@ -1,0 +1,93 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+const repository = "../.."
+
+func savedResults(t *testing.T) results {
+	t.Helper()
+	r, err := readResults(repository)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func TestPagesAndChartsMatchSavedResults(t *testing.T) {
+	files, err := render(repository, savedResults(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range files {
+		got, err := os.ReadFile(filepath.Join(repository, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !bytes.Equal(got, want) {
+			t.Errorf("%s does not match %s: go run ./tests/bench -render writes it", name, resultsFile)
+		}
+	}
+}
+
+func TestIncompleteRunWritesNothing(t *testing.T) {
+	complete := savedResults(t).Figures
+	for _, tt := range []struct {
+		name    string
+		figures []*figure
+		written bool
+	}{
+		{"complete", complete, true},
+		{"a failed scenario", append(slices.Clone(complete), &figure{Broker: "barnabas", Name: "kill", Error: "the broker ended"}), false},
+		{"a missing figure", slices.DeleteFunc(slices.Clone(complete), func(f *figure) bool { return f.Name == "stop, idle" }), false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			root := t.TempDir()
+			if err := os.MkdirAll(filepath.Join(root, filepath.Dir(performancePage)), 0o755); err != nil {
+				t.Fatal(err)
+			}
+			for _, page := range []string{readmePage, performancePage} {
+				if err := os.WriteFile(filepath.Join(root, page), []byte(beginMarker+endMarker), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r := savedResults(t)
+			r.Figures = tt.figures
+			if err := publish(root, r); (err == nil) != tt.written {
+				t.Errorf("publish returned %v", err)
+			}
+			for _, name := range []string{readmePage, performancePage, resultsFile, chartsDir + "memory.svg"} {
+				content, _ := os.ReadFile(filepath.Join(root, name))
+				if written := len(content) > len(beginMarker+endMarker); written != tt.written {
+					t.Errorf("%s: written is %t", name, written)
+				}
+			}
+		})
+	}
+}
+
+func TestWinnerNeedsRangesThatDoNotOverlap(t *testing.T) {
+	for _, tt := range []struct {
+		ours, apache []float64
+		better       direction
+		want         string
+	}{
+		{[]float64{1, 2}, []float64{3, 4}, lower, "Barnabas"},
+		{[]float64{1, 2}, []float64{3, 4}, higher, "Apache Kafka"},
+		{[]float64{5, 6}, []float64{3, 4}, lower, "Apache Kafka"},
+		{[]float64{5, 6}, []float64{3, 4}, higher, "Barnabas"},
+		{[]float64{1, 3.5}, []float64{3, 4}, lower, "neither"},
+		{[]float64{0}, []float64{0}, lower, "neither"},
+		{[]float64{1}, []float64{3}, notComparable, "–"},
+	} {
+		c := comparison{ours: &figure{Values: tt.ours}, apache: &figure{Values: tt.apache}}
+		if got := c.winner(tt.better); got != tt.want {
+			t.Errorf("%+v: the winner is %s", tt, got)
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+)
+
+// What -publish measures.
+const (
+	publishedApache    = peers.Apache44
+	publishedScenarios = "start,idle,produce-16k,produce-1m,produce-one,fetch,e2e,fan-out,equal-rate,loaded,partitions,kill"
+)
+
+// row is a line of a published table, or a pair of bars in a chart. The rows do not depend on the outcome of a run.
+type row struct {
+	label  string
+	figure string // the name under which a scenario adds it; "" for a heading
+	unit   string
+	better direction
+}
+
+// direction says which of two values is the better one.
+type direction int
+
+const (
+	notComparable direction = iota // the brokers have different loads
+	lower
+	higher
+)
+
+// Names of figures, or their beginnings.
+const (
+	produce16KFigure = "produce 16 KB, 4×5"
+	produce1MFigure  = "produce 1 MB, 2×3"
+	produceOneFigure = "produce one 100 B record, "
+	fetch1MFigure    = "fetch 1024 KB, 4 connections"
+	fetch16KFigure   = "fetch 16 KB, 4 connections"
+	endToEndFigure   = "end to end at 1,000/s"
+	fanOutFigure     = "50 consumers, 200/s"
+)
+
+// pageRows are the rows of performancePage.
+func (r results) pageRows() []row {
+	paced := fmt.Sprintf("produce, %d requests of 16 KB a second", r.EqualRate)
+	return []row{
+		{label: "Processor time"},
+		{"idle", "idle processor", "% of a core", lower},
+		{"produce, 16 KB requests", produce16KFigure, "s per GB", lower},
+		{"produce, 1 MB requests", produce1MFigure, "s per GB", lower},
+		{"produce one record, 1 connection", produceOneFigure + "1×5", "µs", lower},
+		{"produce one record, 16 connections", produceOneFigure + "16×5", "µs", lower},
+		{"produce one record, 256 connections", produceOneFigure + "256×1", "µs", lower},
+		{"fetch, 16 KB requests", fetch16KFigure, "s per GB", lower},
+		{"fetch, 1 MB requests", fetch1MFigure, "s per GB", lower},
+		{"deliver a record to one of 50 consumers", fanOutFigure, "µs", lower},
+
+		{label: "Highest rate"},
+		{"produce, 16 KB requests", produce16KFigure + ": rate", "MB/s", higher},
+		{"produce, 1 MB requests", produce1MFigure + ": rate", "MB/s", higher},
+		{"produce one record, 1 connection", produceOneFigure + "1×5: rate", "requests/s", higher},
+		{"produce one record, 16 connections", produceOneFigure + "16×5: rate", "requests/s", higher},
+		{"produce one record, 256 connections", produceOneFigure + "256×1: rate", "requests/s", higher},
+		{"fetch, 16 KB requests", fetch16KFigure + ": rate", "MB/s", higher},
+		{"fetch, 1 MB requests", fetch1MFigure + ": rate", "MB/s", higher},
+
+		{label: "Latency at the same rate"},
+		{"producer to consumer, 1000 records a second: p50", endToEndFigure + ": p50", "ms", lower},
+		{"producer to consumer, 1000 records a second: p99", endToEndFigure + ": p99", "ms", lower},
+		{"producer to consumer, 1000 records a second: p99.9", endToEndFigure + ": p99.9", "ms", lower},
+		{"producer to 50 consumers, 200 records a second: p50", fanOutFigure + ": p50", "ms", lower},
+		{"producer to 50 consumers, 200 records a second: p99", fanOutFigure + ": p99", "ms", lower},
+		{paced + ": p50", equalRateFigure(r.EqualRate) + ": p50", "ms", lower},
+		{paced + ": p99", equalRateFigure(r.EqualRate) + ": p99", "ms", lower},
+
+		{label: "Latency at each broker's highest rate"},
+		{"produce, 16 KB requests: p99", produce16KFigure + ": p99", "ms", lower},
+		{"produce, 1 MB requests: p99", produce1MFigure + ": p99", "ms", lower},
+		{"produce one record, 1 connection: p99", produceOneFigure + "1×5: p99", "ms", lower},
+		{"produce one record, 16 connections: p99", produceOneFigure + "16×5: p99", "ms", lower},
+		{"produce one record, 256 connections: p99", produceOneFigure + "256×1: p99", "ms", lower},
+
+		{label: "Memory"},
+		{"idle, resident", "idle RSS", "MB", lower},
+		{"idle, anonymous", "idle anonymous memory", "MB", lower},
+		{"highest under load, resident", "peak RSS", "MB", lower},
+		{"after the loads, anonymous", "anonymous memory after load", "MB", lower},
+
+		{label: "Start and stop"},
+		{"start to the first acknowledged record", startFigure, "ms", lower},
+		{"stop when idle", "stop, idle", "ms", lower},
+		{r.killLabel(), killFigure(r.FillBytes) + ": all partitions", "s", lower},
+		{"acknowledged records that are missing after it", killFigure(r.FillBytes) + ": acknowledged records missing", "records", lower},
+
+		{label: "Many partitions"},
+		{"size of the topic", "many partitions", "partitions", notComparable},
+		{"create", "many partitions: create", "s", notComparable},
+		{"stop", "many partitions: stop", "s", notComparable},
+		{"start", "many partitions: restart", "s", notComparable},
+		{"start after `kill -9`", "many partitions: restart after kill -9", "s", notComparable},
+		{"open files", "many partitions: open files", "files", notComparable},
+		{"anonymous memory for each partition", "many partitions: anonymous memory each", "KB", notComparable},
+	}
+}
+
+// readmeRows are the rows of the table in README.md.
+func (r results) readmeRows() []row {
+	return []row{
+		{label: "start to the first acknowledged record", figure: startFigure, unit: "ms"},
+		{label: "memory when idle", figure: "idle RSS", unit: "MB"},
+		{label: "highest memory under load", figure: "peak RSS", unit: "MB"},
+		{label: "processor time to write 1 GB in requests of 16 KB", figure: produce16KFigure, unit: "s"},
+		{label: "processor time to read 1 GB in requests of 1 MB", figure: fetch1MFigure, unit: "s"},
+		{label: "producer to consumer at 1000 records a second, p99", figure: endToEndFigure + ": p99", unit: "ms"},
+		{label: r.killLabel(), figure: killFigure(r.FillBytes) + ": all partitions", unit: "s"},
+	}
+}
+
+func (r results) killLabel() string {
+	return fmt.Sprintf("start after `kill -9` with %g GB on disk", float64(r.FillBytes)/1e9)
+}
+
+// charts returns the charts of performancePage. All rows of a chart have the unit that its title names.
+func (r results) charts() []chart {
+	paced := fmt.Sprintf("produce 16 KB, %d/s", r.EqualRate)
+	return []chart{
+		{"processor-time.svg", "Processor time, seconds per GB", []row{
+			{label: "produce, 16 KB requests", figure: produce16KFigure},
+			{label: "produce, 1 MB requests", figure: produce1MFigure},
+			{label: "fetch, 16 KB requests", figure: fetch16KFigure},
+			{label: "fetch, 1 MB requests", figure: fetch1MFigure},
+		}},
+		{"latency.svg", "Latency at the same rate, milliseconds", []row{
+			{label: "to 1 consumer, 1000/s: p50", figure: endToEndFigure + ": p50"},
+			{label: "to 1 consumer, 1000/s: p99", figure: endToEndFigure + ": p99"},
+			{label: "to 50 consumers, 200/s: p50", figure: fanOutFigure + ": p50"},
+			{label: "to 50 consumers, 200/s: p99", figure: fanOutFigure + ": p99"},
+			{label: paced + ": p50", figure: equalRateFigure(r.EqualRate) + ": p50"},
+			{label: paced + ": p99", figure: equalRateFigure(r.EqualRate) + ": p99"},
+		}},
+		{"memory.svg", "Resident memory, MB", []row{
+			{label: "idle", figure: "idle RSS"},
+			{label: "highest under load", figure: "peak RSS"},
+		}},
+	}
+}
