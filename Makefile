@@ -36,7 +36,7 @@ help-tests: ## all other targets, by group
 	@$(HELP) '/^##@/ { print gap substr($$0, 5); gap = "\n" } /^[a-z]/ && NF == 2 && !index(" " main " ", " " $$1 " ") { printf "  %-20s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 ##@ Go code
-.PHONY: tools fmt vet vet-others portable lint unit race allocations fuzz
+.PHONY: tools fmt vet vet-others portable lint vulnerabilities unit race allocations fuzz
 
 tools: ## installs every program, header and module that tests use (internal/testkit/tools): from Debian's or Ubuntu's packages, as root or by sudo
 	@$(GO) run ./tests/tools/install
@@ -55,6 +55,13 @@ portable: ## brokertest with what is written for other systems than Linux, on Li
 
 lint: ## staticcheck, at the version that go.mod's tool line names
 	$(GO) tool staticcheck ./...
+
+# Not a tool of go.mod: the scanner is no part of make test, and needs its database. VULNERABILITIES_FLAGS="-db file:///DIR" names a copy.
+GOVULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(VULNERABILITIES_FLAGS)
+
+vulnerabilities: ## govulncheck: known vulnerabilities that the code can reach, also in the shell of the image
+	$(GOVULNCHECK) ./...
+	cd deploy && $(GOVULNCHECK) ./shell
 
 unit: ## tests without the race detector, and the invariants on
 	$(GO) test -tags invariants ./...
@@ -76,7 +83,7 @@ fuzz: ## each family of decoders for FUZZTIME minutes (default 10); FUZZFLAGS na
 	./tests/fuzz.sh $(or $(FUZZTIME),10) $(FUZZFLAGS)
 
 ##@ Parts of a release
-.PHONY: packages image release wheel npm jar manifests deploy-test
+.PHONY: packages image release release-test wheel npm jar manifests deploy-test
 
 packages: ## .deb and .rpm packages for amd64 and arm64 in dist/
 	cd deploy && $(GO) run ./packages -version '$(VERSION)' -out ../dist
@@ -84,24 +91,33 @@ packages: ## .deb and .rpm packages for amd64 and arm64 in dist/
 image: ## the container image for amd64 and arm64 in dist/, without a container daemon
 	cd deploy && $(GO) run ./image -version '$(VERSION)' -out ../dist
 
-release: packages image ## all that a release page needs in dist/; RELEASE_KEY=FILE, an OpenPGP key, signs the checksums
-	cd deploy && $(GO) run ./release -version '$(VERSION)' -out ../dist -key '$(abspath $(RELEASE_KEY))'
+# RELEASE_KEY=FILE, an OpenPGP key, signs the checksums. IMAGE=REGISTRY/barnabas is the image that the chart installs.
+IMAGE :=
+
+release: ## empties dist/, and writes programs, packages, images, chart and test brokers there; needs Maven and a JDK
+	rm -rf dist
+	$(MAKE) packages image
+	cd deploy && $(GO) run ./testbroker -version '$(VERSION)' -out ../dist -platforms all python npm maven
+	cd deploy && $(GO) run ./release -version '$(VERSION)' -out ../dist -key '$(abspath $(RELEASE_KEY))' -image '$(IMAGE)'
+
+release-test: ## installs and starts what make release has written, with the same VERSION and IMAGE; needs root and micromamba
+	cd deploy && $(GO) test -count=1 -v -timeout 30m -run '^TestRelease$$' . -release '$(VERSION)' -release.image '$(IMAGE)'
 
 # The test broker for other languages (docs/guides/testing.md). They are for this machine, unless the command line has PLATFORMS=linux/amd64,darwin/arm64
 # or the like. PROGRAM=FILE packs a program that is built already.
 DIST := dist
 PLATFORMS :=
 PROGRAM :=
-TEST_BROKER = cd deploy && $(GO) run ./testbroker -version '$(VERSION)' -out '$(abspath $(DIST))' -platforms '$(PLATFORMS)' -program '$(abspath $(PROGRAM))'
+TEST_BROKER = cd deploy && $(GO) run ./testbroker -version '$(VERSION)' -platforms '$(PLATFORMS)' -program '$(abspath $(PROGRAM))'
 
 wheel: ## the test broker as a Python wheel with a pytest fixture, in dist/python/
-	$(TEST_BROKER) python
+	$(TEST_BROKER) -out '$(abspath $(DIST))/python' python
 
 npm: ## the test broker as an npm package, in dist/npm/
-	$(TEST_BROKER) npm
+	$(TEST_BROKER) -out '$(abspath $(DIST))/npm' npm
 
 jar: ## the test broker as a JUnit 5 extension, in dist/maven/; needs Maven and a JDK
-	$(TEST_BROKER) maven
+	$(TEST_BROKER) -out '$(abspath $(DIST))/maven' maven
 
 manifests: ## deploy/kubernetes, rendered from the Helm chart
 	cd deploy/helm && $(GO) run .

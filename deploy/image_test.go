@@ -28,8 +28,12 @@ func TestImageServesAndKeepsItsData(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("runc needs root")
 	}
+	checkImageServes(t, imageFrom(t, archiveOfImage(t)))
+}
+
+// checkImageServes runs the image twice with runc on one volume, and writes and reads records.
+func checkImageServes(t *testing.T, image v1.Image) {
 	dir := t.TempDir()
-	image := imageFrom(t, archiveOfImage(t))
 	unpack(t, image, filepath.Join(dir, "rootfs"))
 	data := filepath.Join(dir, "data")
 	if err := errors.Join(os.Mkdir(data, 0o755), os.Chown(data, 1000, 0), os.Chmod(dir, 0o755)); err != nil {
@@ -111,7 +115,12 @@ func TestVolumesOfOtherImagesCanBeWritten(t *testing.T) {
 // imageFrom is the image without a shell in an archive.
 func imageFrom(t *testing.T, archive string) v1.Image {
 	t.Helper()
-	tag, err := name.NewTag("barnabas:test")
+	return imageWithTag(t, archive, "test")
+}
+
+func imageWithTag(t *testing.T, archive, version string) v1.Image {
+	t.Helper()
+	tag, err := name.NewTag("barnabas:" + version)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +145,7 @@ func containerSpec(t *testing.T, image v1.Image, data string, env []string) []by
 	spec := map[string]any{
 		"ociVersion": "1.0.2",
 		"process": map[string]any{
-			"user": map[string]any{"uid": 1000, "gid": 0}, "args": file.Config.Entrypoint, "env": append(file.Config.Env, env...),
+			"user": map[string]any{"uid": 1000, "gid": 0}, "args": append(file.Config.Entrypoint, file.Config.Cmd...), "env": append(file.Config.Env, env...),
 			"cwd": file.Config.WorkingDir, "noNewPrivileges": true,
 		},
 		"root": map[string]any{"path": "rootfs", "readonly": true},
@@ -170,6 +179,9 @@ func unpack(t *testing.T, image v1.Image, dir string) {
 			t.Fatal(err)
 		}
 		path := filepath.Join(dir, h.Name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil { // the upper layer comes first
+			t.Fatal(err)
+		}
 		switch h.Typeflag {
 		case tar.TypeDir:
 			err = os.MkdirAll(path, 0o755)

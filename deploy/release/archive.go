@@ -36,11 +36,13 @@ func writeArchive(o options, program, name, system string) error {
 var (
 	chartVersion = regexp.MustCompile(`(?m)^version:.*$`)
 	appVersion   = regexp.MustCompile(`(?m)^appVersion:.*$`)
+	repository   = regexp.MustCompile(`(?m)^  repository:.*$`)
 	semver       = regexp.MustCompile(`^\d+\.\d+\.\d+(-[0-9A-Za-z.-]+)?$`)
 )
 
 // writeChart packs the Helm chart as `helm package` does. It has the version of the release, and so installs its image.
-func writeChart(dir, out, version string) error {
+// image is the repository of that image, or empty for the one in values.yaml.
+func writeChart(dir, out, version, image string) error {
 	number := strings.TrimPrefix(version, "v")
 	if !semver.MatchString(number) { // a commit without a tag
 		number = "0.0.0-commit." + strings.Trim(regexp.MustCompile(`[^0-9A-Za-z-]+`).ReplaceAllString("g"+number, "-"), "-")
@@ -53,6 +55,9 @@ func writeChart(dir, out, version string) error {
 		if e.Name == "barnabas/Chart.yaml" {
 			content := chartVersion.ReplaceAll(e.Content, []byte("version: "+number))
 			entries[i].Content = appVersion.ReplaceAll(content, fmt.Appendf(nil, "appVersion: %q", build.ImageTag(version)))
+		}
+		if e.Name == "barnabas/values.yaml" && image != "" {
+			entries[i].Content = repository.ReplaceAllLiteral(e.Content, fmt.Appendf(nil, "  repository: %q", image))
 		}
 	}
 	return archive.Tar(filepath.Join(out, "barnabas-"+number+".tgz"), entries)

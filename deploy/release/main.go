@@ -30,7 +30,8 @@ var released = []struct {
 	ours    bool
 }{
 	{"barnabas_*.deb", false}, {"barnabas-*.rpm", false}, {"barnabas-image-*.tar", false},
-	{"barnabas-*.tar.gz", true}, {"barnabas-*.zip", true}, {"barnabas-*.tgz", true}, {"barnabas-*.cdx.json", true},
+	{"barnabas_test_broker-*.whl", false}, {"barnabas-test-broker-*", false},
+	{"barnabas-*.tar.gz", true}, {"barnabas-*.zip", true}, {"barnabas-[0-9]*.tgz", true}, {"barnabas-*.cdx.json", true},
 }
 
 func main() {
@@ -39,6 +40,7 @@ func main() {
 	flag.StringVar(&o.out, "out", "../dist", "directory to write to")
 	flag.StringVar(&o.version, "version", "devel", "version of the release")
 	platforms := flag.String("platforms", "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64", "operating systems and processor architectures, separated by commas")
+	flag.StringVar(&o.image, "image", "", "repository that the images are pushed to, which the chart then installs; by default the chart's own")
 	flag.StringVar(&o.key, "key", "", "file with an OpenPGP private key that signs the checksums; $RELEASE_KEY_PASSPHRASE unlocks it")
 	flag.Parse()
 	o.platforms = strings.Split(*platforms, ",")
@@ -50,6 +52,7 @@ func main() {
 
 type options struct {
 	source, out, version string
+	image                string // repository, or empty
 	platforms            []string
 	key, passphrase      string
 }
@@ -78,7 +81,8 @@ func run(o options) error {
 	}
 	defer os.RemoveAll(scratch)
 	version := strings.TrimPrefix(o.version, "v")
-	for i, platform := range o.platforms {
+	var programs []string
+	for _, platform := range o.platforms {
 		system, arch, ok := strings.Cut(platform, "/")
 		if !ok {
 			return fmt.Errorf("%q is no platform such as linux/amd64", platform)
@@ -90,13 +94,12 @@ func run(o options) error {
 		if err := writeArchive(o, program, fmt.Sprintf("barnabas-%s-%s-%s", version, system, arch), system); err != nil {
 			return err
 		}
-		if i == 0 { // the modules are the same for all
-			if err := writeSBOM(program, o.version, filepath.Join(o.out, "barnabas-"+version+".cdx.json")); err != nil {
-				return err
-			}
-		}
+		programs = append(programs, program)
 	}
-	if err := writeChart(filepath.Join(o.source, "deploy/helm/barnabas"), o.out, o.version); err != nil {
+	if err := writeSBOM(programs, o.version, filepath.Join(o.out, "barnabas-"+version+".cdx.json")); err != nil {
+		return err
+	}
+	if err := writeChart(filepath.Join(o.source, "deploy/helm/barnabas"), o.out, o.version, o.image); err != nil {
 		return err
 	}
 	return writeChecksums(o)

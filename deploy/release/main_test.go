@@ -88,7 +88,7 @@ func TestReleaseInstalls(t *testing.T) {
 		t.Errorf("%v in the list of modules:\n%s", err, list)
 	}
 	again := filepath.Join(bin, "again.json")
-	if err := writeSBOM(program, "v1.2.3", again); err != nil {
+	if err := writeSBOM([]string{program}, "v1.2.3", again); err != nil {
 		t.Fatal(err)
 	}
 	if b, _ := os.ReadFile(again); !bytes.Equal(b, list) {
@@ -178,12 +178,23 @@ func TestWindowsArchiveIsAZip(t *testing.T) {
 	}
 }
 
+func TestChartInstallsPublishedImage(t *testing.T) {
+	out := t.TempDir()
+	if err := writeChart("../helm/barnabas", out, "1.2.3", "registry.example/team/barnabas"); err != nil {
+		t.Fatal(err)
+	}
+	values := command(t, out, "tar", "--extract", "--to-stdout", "--file", "barnabas-1.2.3.tgz", "barnabas/values.yaml")
+	if !strings.Contains(values, "\nimage:\n  repository: \"registry.example/team/barnabas\"\n") {
+		t.Errorf("the chart has another image:\n%s", values)
+	}
+}
+
 func TestChartVersionIsSemantic(t *testing.T) {
 	for version, want := range map[string]string{
 		"v1.2.3": "1.2.3", "v1.2.3-4-gabc": "1.2.3-4-gabc", "0123abc-dirty": "0.0.0-commit.g0123abc-dirty", "devel": "0.0.0-commit.gdevel",
 	} {
 		out := t.TempDir()
-		if err := writeChart("../helm/barnabas", out, version); err != nil {
+		if err := writeChart("../helm/barnabas", out, version, ""); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(filepath.Join(out, "barnabas-"+want+".tgz")); err != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/deploy/archive"
@@ -19,25 +20,33 @@ type component struct {
 	URL     string `json:"purl"` // https://github.com/package-url/purl-spec
 }
 
-// writeSBOM writes the list of the modules that a program holds, as its linker noted them, in the JSON form of CycloneDX 1.5.
-func writeSBOM(program, version, path string) error {
-	info, err := buildinfo.ReadFile(program)
-	if err != nil {
-		return err
-	}
-	module := func(name, version string) component {
-		url := "pkg:golang/" + name + "@" + strings.ReplaceAll(version, "+", "%2B")
-		return component{Type: "library", Ref: url, Name: name, Version: version, URL: url}
-	}
-	main := module(info.Main.Path, version)
-	main.Type = "application"
-	components := []component{module("std", strings.TrimPrefix(info.GoVersion, "go"))}
-	for _, m := range info.Deps {
-		if m.Replace != nil {
-			m = m.Replace
+func module(name, version string) component {
+	url := "pkg:golang/" + name + "@" + strings.ReplaceAll(version, "+", "%2B")
+	return component{Type: "library", Ref: url, Name: name, Version: version, URL: url}
+}
+
+// writeSBOM writes the list of the modules that any of the programs holds, as their linker noted them, in the JSON form of
+// CycloneDX 1.5. The programs for some operating systems have modules that the others lack.
+func writeSBOM(programs []string, version, path string) error {
+	var main component
+	var components []component
+	for _, program := range programs {
+		info, err := buildinfo.ReadFile(program)
+		if err != nil {
+			return err
 		}
-		components = append(components, module(m.Path, m.Version))
+		main = module(info.Main.Path, version)
+		components = append(components, module("std", strings.TrimPrefix(info.GoVersion, "go")))
+		for _, m := range info.Deps {
+			if m.Replace != nil {
+				m = m.Replace
+			}
+			components = append(components, module(m.Path, m.Version))
+		}
 	}
+	main.Type = "application"
+	slices.SortFunc(components, func(a, b component) int { return strings.Compare(a.Ref, b.Ref) })
+	components = slices.Compact(components)
 	var uses []string
 	for _, c := range components {
 		uses = append(uses, c.Ref)

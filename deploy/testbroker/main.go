@@ -57,8 +57,17 @@ type contents struct {
 	programs []program
 }
 
-// writers write the packages of an ecosystem into a directory. The directory has the ecosystem's name.
-var writers = map[string]func(c contents, dir string) error{"python": writeWheels, "npm": writeNPMPackages, "maven": writeJar}
+// ecosystem is a language's form of packages.
+type ecosystem struct {
+	write    func(c contents, dir string) error
+	suffixes []string // of the files that it writes
+}
+
+var ecosystems = map[string]ecosystem{
+	"python": {writeWheels, []string{".whl"}},
+	"npm":    {writeNPMPackages, []string{".tgz"}},
+	"maven":  {writeJar, []string{".jar", ".pom"}},
+}
 
 type options struct {
 	source, out, version string
@@ -70,19 +79,19 @@ func main() {
 	flag.StringVar(&o.source, "source", "..", "root of the Barnabas repository")
 	flag.StringVar(&o.out, "out", "../dist", "directory to write to")
 	flag.StringVar(&o.version, "version", "devel", "version of the release")
-	flag.StringVar(&o.platforms, "platforms", "", "such as linux/amd64,darwin/arm64; this machine's if empty")
+	flag.StringVar(&o.platforms, "platforms", "", "such as linux/amd64,darwin/arm64, or all; this machine's if empty")
 	flag.StringVar(&o.program, "program", "", "the program for one platform, if it is built already")
 	flag.Parse()
-	if err := run(o, flag.Arg(0)); err != nil {
+	if err := run(o, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "testbroker:", err)
 		os.Exit(1)
 	}
 }
 
-func run(o options, ecosystem string) error {
-	write := writers[ecosystem]
-	if write == nil {
-		return errors.New("the argument is python, npm or maven")
+// run writes the packages of the ecosystems with these names, and removes those of other versions and platforms.
+func run(o options, names []string) error {
+	if len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return ecosystems[name].write == nil }) {
+		return errors.New("the arguments are one or more of python, npm and maven")
 	}
 	license, err := os.ReadFile(filepath.Join(o.source, "LICENSE"))
 	if err != nil {
@@ -92,22 +101,35 @@ func run(o options, ecosystem string) error {
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(o.out, ecosystem)
-	old, _ := filepath.Glob(filepath.Join(dir, "barnabas?test?broker-*")) // of other versions and platforms
-	for _, path := range old {
-		if err := os.Remove(path); err != nil {
+	if err := os.MkdirAll(o.out, 0o755); err != nil {
+		return err
+	}
+	c := contents{sources: filepath.Join(o.source, "deploy/testbroker"), version: o.version, license: license, programs: programs}
+	for _, name := range names {
+		for _, suffix := range ecosystems[name].suffixes {
+			old, _ := filepath.Glob(filepath.Join(o.out, "barnabas?test?broker-*"+suffix))
+			for _, path := range old {
+				if err := os.Remove(path); err != nil {
+					return err
+				}
+			}
+		}
+		if err := ecosystems[name].write(c, o.out); err != nil {
 			return err
 		}
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	return write(contents{sources: filepath.Join(o.source, "deploy/testbroker"), version: o.version, license: license, programs: programs}, dir)
+	return nil
 }
 
 // compile returns the program for each platform that the options name.
 func compile(o options) ([]program, error) {
 	names := strings.Split(cmp.Or(o.platforms, runtime.GOOS+"/"+runtime.GOARCH), ",")
+	if o.platforms == "all" {
+		names = nil
+		for _, p := range platforms {
+			names = append(names, p.system+"/"+p.arch)
+		}
+	}
 	if o.program != "" && len(names) > 1 {
 		return nil, errors.New("a program that is built already is for one platform")
 	}

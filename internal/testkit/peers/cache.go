@@ -31,15 +31,8 @@ func OpenCache(log io.Writer) (*Cache, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir := os.Getenv("BARNABAS_CACHE")
-	if dir == "" {
-		home, err := os.UserHomeDir()
-		if err != nil {
-			return nil, fmt.Errorf("find the home directory for the cache (or set BARNABAS_CACHE): %w", err)
-		}
-		dir = filepath.Join(home, ".cache", "barnabas-tests")
-	}
-	if dir, err = filepath.Abs(dir); err != nil {
+	dir, err := tools.CacheDir()
+	if err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {

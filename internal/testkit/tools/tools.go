@@ -24,7 +24,7 @@ type tool struct {
 	installed     func() bool // nil: whether the program is found
 }
 
-// list is every tool of every test. A program that is not here is not used in tests.
+// list is every tool of every test but those of onRequest. A program that is in neither is not used in tests.
 var list = []tool{
 	{"ca-certificates", "ca-certificates", file("/etc/ssl/certs/ca-certificates.crt")},
 
@@ -70,6 +70,11 @@ var list = []tool{
 	{"LZ4 headers", "liblz4-dev", file("/usr/include/lz4.h")},
 	{"SASL headers", "libsasl2-dev", file("/usr/include/sasl/sasl.h")},
 	{"RapidJSON headers", "rapidjson-dev", file("/usr/include/rapidjson/document.h")},
+}
+
+// onRequest are tools that `make test` does not use. [Install] installs them only by their names.
+var onRequest = []tool{
+	{"qemu-aarch64", "qemu-user", nil}, // starts the programs for arm64 of a release
 }
 
 // Names of tools that are not programs, for [Need].
@@ -151,12 +156,16 @@ func isUbuntu(release string) bool { return slices.Contains(strings.Split(releas
 
 // find returns the tools of these names, or of all names, that are not installed.
 func find(names []string) (missing []tool) {
+	known := list
+	if len(names) > 0 {
+		known = slices.Concat(list, onRequest)
+	}
 	for _, name := range names {
-		if !slices.ContainsFunc(list, func(t tool) bool { return t.name == name }) {
+		if !slices.ContainsFunc(known, func(t tool) bool { return t.name == name }) {
 			panic("internal/testkit/tools: " + name + " is not in the list")
 		}
 	}
-	for _, t := range list {
+	for _, t := range known {
 		if len(names) > 0 && !slices.Contains(names, t.name) {
 			continue
 		}
