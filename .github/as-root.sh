@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# Runs a command of the tests on one of GitHub's machines: as root, without which the tests with namespaces, containers and
+# packages are skipped, and with micromamba, which installs actionlint, Helm and Kubernetes.
+set -euo pipefail
+"$CONDA/bin/conda" create --quiet --yes --prefix "$RUNNER_TEMP/micromamba" --override-channels --channel conda-forge micromamba
+mkdir -p "$RUNNER_TEMP/bin"
+ln -sf "$RUNNER_TEMP/micromamba/bin/micromamba" "$RUNNER_TEMP/bin/"
+exec sudo --set-home env "PATH=$PATH:$RUNNER_TEMP/bin" "$@"
