@@ -81,7 +81,8 @@ func TestDocumentedModuleUsesBrokertest(t *testing.T) {
 		t.Fatal(err)
 	}
 	version := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindSubmatch(mod)[1]
-	if !strings.Contains(string(readPage(t, "README.md")), "Go "+string(version)+" or newer") {
+	prose := strings.ReplaceAll(string(readPage(t, "README.md")), "\n", " ")
+	if !strings.Contains(prose, "Go "+string(version)+" or newer") {
 		t.Errorf("README.md does not say that Go %s is needed", version)
 	}
 	dir := t.TempDir()
