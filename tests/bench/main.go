@@ -41,18 +41,18 @@ func main() {
 
 // options are the flags of the command.
 type options struct {
-	brokers, only          string
-	rounds                 int
-	warm, measure          time.Duration
-	equalRate              int
-	partitions, apacheMany int
-	fill                   float64
-	rate                   string
-	other, image           string
-	dir, out               string
-	cluster, zookeeper     bool
-	list, publish, render  bool
-	settings               map[string]string
+	brokers, only         string
+	rounds                int
+	warm, measure         time.Duration
+	equalRate             int
+	partitions            int
+	fill                  float64
+	rate                  string
+	other, image          string
+	dir, out              string
+	cluster, zookeeper    bool
+	list, publish, render bool
+	settings              map[string]string
 }
 
 func parseFlags() (options, error) {
@@ -63,7 +63,6 @@ func parseFlags() (options, error) {
 	flag.DurationVar(&o.measure, "measure", 5*time.Second, "how long each load is measured")
 	flag.IntVar(&o.equalRate, "equal-rate", 3000, "requests a second of the scenario equal-rate")
 	flag.IntVar(&o.partitions, "partitions", 10_000, "partitions of the scenario with many")
-	flag.IntVar(&o.apacheMany, "apache-partitions", 5000, "the same for Apache's brokers, if it is less: they refuse 10,000 in one request")
 	flag.Float64Var(&o.fill, "fill", 1, "GB on disk when the broker is killed; with -cluster: on each broker in the scenarios grow and refill")
 	flag.StringVar(&o.rate, "rate", "", "in the scenario grow: --rate of barnabas cluster balance, such as 50MB; Apache's brokers have no such limit")
 	flag.StringVar(&o.other, "other", "", "program of another Barnabas, which -brokers calls barnabas-other")
@@ -187,8 +186,6 @@ func runBrokers(cache *peers.Cache, o options, t *table) {
 				other: o.other, image: o.image, warm: o.warm, measure: o.measure, rate: o.equalRate, partitions: o.partitions, fillBytes: o.fillBytes(), table: t}
 			if !b.kind.IsApache() {
 				b.warm /= 5
-			} else if o.apacheMany > 0 {
-				b.partitions = min(b.partitions, o.apacheMany)
 			}
 			fmt.Fprintf(os.Stderr, "round %d: %s\n", round+1, name)
 			b.prepare()

@@ -59,7 +59,7 @@ func (b *bench) manyPartitions(ctx context.Context) error {
 	const name = "many partitions"
 	b.add(name, "partitions", float64(b.partitions))
 	begun := time.Now()
-	err = errors.Join(c.CreateTopic("many", int32(b.partitions), nil, patience), c.WaitLed("many", b.partitions, patience))
+	err = createInSteps(c, "many", b.partitions)
 	c.Close()
 	if err != nil {
 		return err
@@ -92,6 +92,23 @@ func (b *bench) manyPartitions(ctx context.Context) error {
 	}
 	broker.Kill()
 	return b.restart(broker, name+": restart after kill -9")
+}
+
+// partitionsPerRequest keeps a request below the 10,000 metadata records that Apache Kafka's controller writes at once.
+const partitionsPerRequest = 5000
+
+// createInSteps creates a topic and grows it to its size. It returns when all partitions have a leader.
+func createInSteps(c *replay.Conn, topic string, partitions int) error {
+	size := min(partitions, partitionsPerRequest)
+	err := c.CreateTopic(topic, int32(size), nil, patience)
+	for err == nil && size < partitions {
+		size = min(partitions, size+partitionsPerRequest)
+		err = c.GrowTopic(topic, int32(size), patience)
+	}
+	if err != nil {
+		return err
+	}
+	return c.WaitLed(topic, partitions, patience)
 }
 
 // heapOf is what a broker of ours has in use on its heap, after a collection. Without an

@@ -24,7 +24,7 @@ type row struct {
 type direction int
 
 const (
-	notComparable direction = iota // the brokers have different loads
+	notComparable direction = iota // the row describes the load
 	lower
 	higher
 )
@@ -94,12 +94,12 @@ func (r results) pageRows() []row {
 
 		{label: "Many partitions"},
 		{"size of the topic", "many partitions", "partitions", notComparable},
-		{"create", "many partitions: create", "s", notComparable},
-		{"stop", "many partitions: stop", "s", notComparable},
-		{"start", "many partitions: restart", "s", notComparable},
-		{"start after `kill -9`", "many partitions: restart after kill -9", "s", notComparable},
-		{"open files", "many partitions: open files", "files", notComparable},
-		{"anonymous memory for each partition", "many partitions: anonymous memory each", "KB", notComparable},
+		{"create", "many partitions: create", "s", lower},
+		{"stop", "many partitions: stop", "s", lower},
+		{"start", "many partitions: restart", "s", lower},
+		{"start after `kill -9`", "many partitions: restart after kill -9", "s", lower},
+		{"open files", "many partitions: open files", "files", lower},
+		{"anonymous memory for each partition", "many partitions: anonymous memory each", "KB", lower},
 	}
 }
 

@@ -111,6 +111,24 @@ func (c *Conn) CreateTopic(name string, partitions int32, configs map[string]str
 	return nil
 }
 
+// GrowTopic raises the number of partitions of a topic, and returns when it was answered.
+func (c *Conn) GrowTopic(name string, partitions int32, patience time.Duration) error {
+	r := kmsg.NewPtrCreatePartitionsRequest()
+	r.Version = 2
+	r.TimeoutMillis = int32(patience.Milliseconds())
+	r.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: partitions}}
+	answer, err := c.Ask(r, patience)
+	if err != nil {
+		return err
+	}
+	for _, t := range answer.(*kmsg.CreatePartitionsResponse).Topics {
+		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
+			return fmt.Errorf("grow topic %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
 // SetTopic changes one setting of a topic.
 func (c *Conn) SetTopic(name, key, value string, patience time.Duration) error {
 	r := kmsg.NewPtrIncrementalAlterConfigsRequest()
