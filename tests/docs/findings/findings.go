@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/barnabas-broker/barnabas/tests/internal/markdown"
 )
 
 // folders are the parts of findings/, with what each is about. The first is what users of Kafka meet.
@@ -113,9 +115,9 @@ func pages(dir string) (map[string][]byte, error) {
 		if err := writeTable(page, filepath.Join(dir, folder.name), ""); err != nil {
 			return nil, err
 		}
-		all[path] = page.Bytes()
+		all[path] = []byte(markdown.Wrap(page.String()))
 	}
-	all[listName] = front.Bytes()
+	all[listName] = []byte(markdown.Wrap(front.String()))
 	return all, nil
 }
 

@@ -24,7 +24,7 @@ func TestPagesNameOnlyWhatExists(t *testing.T) {
 	tr := theTree(t)
 	used := set{}
 	for _, page := range slices.Sorted(maps.Keys(tr.text)) {
-		if path.Ext(page) != ".md" || page == "CHANGELOG.md" {
+		if path.Ext(page) != ".md" {
 			continue
 		}
 		for _, m := range tr.missingIn(page, tr.text[page]) {
