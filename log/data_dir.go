@@ -53,6 +53,8 @@ type dataDir struct {
 	failure  atomic.Pointer[StorageError] // why the directory is offline, or nil
 	claimed  atomic.Bool                  // see [dataDir.replaceCheckpoints]
 	logCount atomic.Int64
+	// hasAbandonedLog says that a log was closed without a flush and could not be renamed. The next start loads it again.
+	hasAbandonedLog atomic.Bool
 
 	// Partitions deleted from this directory that may still have entries in its checkpoints. Guarded by Manager.changing.
 	deleted map[protocol.TopicPartition]bool

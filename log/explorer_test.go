@@ -61,6 +61,22 @@ func TestRandomHistoriesKeepAllPromises(t *testing.T) {
 	t.Logf("%d histories, %d starts", histories, starts)
 }
 
+// TestHistoriesThatOnceFailed repeats the histories with which long runs have found faults. A change of the explorer gives a
+// seed another history.
+func TestHistoriesThatOnceFailed(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for seed, fault := range map[uint64]string{
+		12912: "a power cut in a start left the time index behind the offset index",
+		15592: "a shutdown was marked clean beside an unflushed log that a full disk had kept from being deleted",
+	} {
+		h := newHistory(seed)
+		h.runInBubble(t)
+		if v := h.violation; v != nil {
+			t.Errorf("seed %d (%s): %s: %s", seed, fault, v.kind, v.text)
+		}
+	}
+}
+
 func TestHistoryRepeatsWithItsSeed(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for seed := range uint64(20) {

@@ -67,7 +67,7 @@ func (m *Manager) closeDir(ctx context.Context, d *dataDir, everyLog []*Log) err
 	// The marker of a clean shutdown comes last, and only if the next start can trust every log without a check.
 	count := len(logs)
 	logs = slices.DeleteFunc(logs, func(l *Log) bool { return l.failure.Load() != nil })
-	whole := len(logs) == count && !m.hasBrokenLog(d)
+	whole := len(logs) == count && !m.hasBrokenLog(d) && !d.hasAbandonedLog.Load()
 	used := slices.DeleteFunc(slices.Clone(logs), (*Log).needsNoShutdownWrite)
 	err := m.inParallel(ctx, used, (*Log).prepareCleanShutdown)
 	if err == nil {

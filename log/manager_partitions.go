@@ -317,6 +317,8 @@ func (m *Manager) closeAndRenameLogs(suffix string, logs ...*Log) (first error) 
 		d.flusher.notifyWaiters(l, ErrClosed)
 		if first = cmp.Or(first, err); err == nil {
 			renamed[d] = append(renamed[d], l)
+		} else {
+			d.hasAbandonedLog.Store(true)
 		}
 	}
 	for _, d := range m.dirs {

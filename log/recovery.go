@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,10 @@ import (
 
 // segmentRecovery checks the batches of a segment that a crash may have damaged. It cuts off everything from the first
 // incomplete or damaged batch on, and completes the indexes.
+//
+// The scan begins at the last offset index entry below the recovery point, and takes the largest timestamp before it from
+// the time index. So on the disk, too, the time index must cover every such entry: it is synced before the offset index gets
+// one, and emptied only after the offset index.
 type segmentRecovery struct {
 	log     *Log
 	segment *segment
@@ -30,7 +35,8 @@ type segmentRecovery struct {
 	limit      int64
 	overlapped bool // the segment had batches at or above limit
 
-	markers bool // the scanned batches include transaction markers
+	markers        bool // the scanned batches include transaction markers
+	indexedTrusted bool // the scan has added an offset index entry below trustedOffset
 
 	// A sync has failed, so the content of the page cache may not be on the disk, and the kernel may never write it. If
 	// rewrite is set, valid batches are therefore written again.
@@ -64,18 +70,16 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 			return 0, 0, err
 		}
 		if !confirmed {
-			if err := errors.Join(x.offsets.truncate(0), x.times.truncate(0)); err != nil {
+			if err := r.discardIndexes(x); err != nil {
 				return 0, 0, err
 			}
-			r.resetMaxTimestamp(x)
 			from = 0
 		}
 	}
 	end, nextOffset, err := r.scan(o, x, epochs, from, size)
 	if err != nil && from > 0 && errors.Is(err, errUnsoundIndex) {
 		// The index and the batch that it points to disagree. Discard the indexes and scan the whole segment.
-		if err = errors.Join(x.offsets.truncate(0), x.times.truncate(0)); err == nil {
-			r.resetMaxTimestamp(x)
+		if err = r.discardIndexes(x); err == nil {
 			end, nextOffset, err = r.scan(o, x, epochs, 0, size)
 		}
 	}
@@ -94,7 +98,13 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 	// Add a time index entry for the largest timestamp, as when a segment is closed.
 	x.maybeAppendTimeEntry(s)
 	o.indexes.Store(x)
-	if err := o.writeIndexes(); err != nil && (!isDiskFull(err) || isDiskError(err)) {
+	if r.indexedTrusted {
+		err = cmp.Or(x.times.write(), syncIfExists(l.fs(), s.path(r.dir, timeIndexSuffix)))
+	}
+	if err == nil {
+		err = o.writeIndexes()
+	}
+	if err != nil && (!isDiskFull(err) || isDiskError(err)) {
 		return 0, 0, err // a full disk is tolerated: lookups work with an incomplete index
 	}
 	o.indexes.Store(nil)
@@ -135,6 +145,15 @@ func (r *segmentRecovery) keepValidIndexEntries() (*activeIndexes, error) {
 		s.maxTimestampOffset = s.baseOffset + int64(e.value)
 	}
 	return x, nil
+}
+
+// discardIndexes empties both indexes, the offset index first.
+func (r *segmentRecovery) discardIndexes(x *activeIndexes) error {
+	if err := cmp.Or(x.offsets.truncate(0), syncIfExists(r.log.fs(), r.segment.path(r.dir, indexSuffix))); err != nil {
+		return err
+	}
+	r.resetMaxTimestamp(x)
+	return x.times.truncate(0)
 }
 
 // resetMaxTimestamp resets the segment's largest timestamp, so that the next scan recomputes it.
@@ -209,6 +228,7 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 			x.offsets.append(indexEntry{h.lastOffset - s.baseOffset, uint32(h.pos)})
 			x.maybeAppendTimeEntry(s)
 			lastIndexed = h.pos
+			r.indexedTrusted = r.indexedTrusted || h.lastOffset < r.trustedOffset
 		}
 		r.markers = r.markers || h.magic >= 2 && scan.batch.IsControl()
 		epochs.noteRecovered(r.epochOf(&h), h.baseOffset)
