@@ -165,16 +165,17 @@ func (l *leader) isSettled() bool {
 	return true
 }
 
-// followersReadyToJoin returns the followers that need only one more fetch to join the ISR. The caller must make their fetch sessions
+// followersReadyToJoin returns the followers that may need only one more fetch to join the ISR. The caller must make their fetch sessions
 // read the partition again, because a follower that has caught up no longer lists the partition in its fetches. Such a
 // follower can be outside the ISR because, at its last fetch, it was not eligible or another ISR change was in flight.
+// Eligibility does not count here: it depends on the broker epoch, and the only fetch with a new one may have been ignored.
 func (l *leader) followersReadyToJoin(now time.Time) (brokers []int32) {
 	if l.proposed != nil || now.Before(l.proposeFrom) {
 		return nil
 	}
 	for i := range l.followers {
 		f := &l.followers[i]
-		if (f.provenOffset < 0 || f.provenOffset == l.logEnd) && !slices.Contains(l.isr, f.broker) && l.eligible(f.broker, f.epoch) {
+		if (f.provenOffset < 0 || f.provenOffset == l.logEnd) && !slices.Contains(l.isr, f.broker) {
 			brokers = append(brokers, f.broker)
 		}
 	}

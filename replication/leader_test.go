@@ -231,6 +231,30 @@ func TestRestartedFollowerJoinsAfterItsFirstFetch(t *testing.T) {
 	}
 }
 
+// A restarted follower may send its first fetch before the leader has learned that the controller has removed it. The leader
+// ignores that fetch, and so knows only the broker epoch from before the restart.
+func TestRestartedFollowerIsAskedAgainIfItsFirstFetchWasIgnored(t *testing.T) {
+	registered := int64(5)
+	eligible := func(_ int32, epoch int64) bool { return epoch == registered }
+	decision := func(second int, epoch int32, isr ...int32) event {
+		return event{kind: controllerDecided, now: at(second), partitionEpoch: epoch, isr: isr, replicas: []int32{1, 2}, minInSync: 1, logEnd: 100}
+	}
+	fetch := func(asked, now int) event {
+		return event{kind: fetched, now: at(now), asked: at(asked), broker: 2, brokerEpoch: registered, offset: 100, logEnd: 100}
+	}
+	l := newLeader(1, decision(0, 0, 1, 2), 100, 100, 30*time.Second, eligible)
+	l.step(fetch(1, 1))
+	registered = 6
+	l.step(decision(3, 1, 1))
+	l.step(fetch(2, 4))
+	if !slices.Equal(l.followersReadyToJoin(at(5)), []int32{2}) {
+		t.Fatal("the follower is not asked to fetch, and stays outside the ISR until the partition gets a record")
+	}
+	if _, isrChange := l.step(fetch(6, 6)); isrChange == nil {
+		t.Error("the follower has fetched and is not proposed for the ISR")
+	}
+}
+
 // replicaWorld is one leader, its followers' logs and a controller, which requests reach late,
 // as answers reach the leader.
 type replicaWorld struct {
