@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -44,6 +45,9 @@ func (a *Admin) Close() {
 // topic does not exist.
 func (a *Admin) TopicMetadata(ctx context.Context, names ...string) (kadm.Metadata, error) {
 	m, err := a.Metadata(ctx, names...)
+	if err != nil && len(names) == 1 && errors.As(err, new(*kadm.AuthError)) {
+		return m, wrapError(err, "cannot read topic %s", names[0])
+	}
 	if err != nil {
 		return m, wrapError(err, "cannot list topics")
 	}
