@@ -14,7 +14,8 @@ import (
 type duplicateLogs struct{ first, second *Log }
 
 // resolveDuplicates keeps one log of each pair in m.duplicates and retires the other. It runs at the end of startup,
-// before the logs are used.
+// before the logs are used. It also deletes a future log that lies in the directory of its current log: that one could not be
+// deleted when its move was cancelled, and a later move has completed.
 func (m *Manager) resolveDuplicates() {
 	for _, d := range m.duplicates {
 		kept, other, suffix := d.resolve()
@@ -29,6 +30,11 @@ func (m *Manager) resolveDuplicates() {
 		}
 	}
 	m.duplicates = nil
+	for future := range m.Futures() {
+		if l := m.Get(future.partition); l != nil && l.location.Load().dir == future.location.Load().dir {
+			m.closeAndRenameLogs(deleteSuffix, m.unregisterLog(m.futures, l.partition)) // after an error the next start tries again
+		}
+	}
 }
 
 // resolve returns the log to keep, the other one, and the suffix that the other's directory gets.

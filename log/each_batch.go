@@ -2,7 +2,6 @@ package log
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 
@@ -72,9 +71,8 @@ func (w *damageTolerantScan) run(fn func(batch []byte) error, damaged func(from,
 	var failure error // why the previous batch could not be read, or nil
 	for w.pos < w.size {
 		batch, last, err := w.verifiedBatchAt(w.pos)
-		var corrupt *CorruptBatchError
 		switch {
-		case errors.As(err, &corrupt):
+		case isCorruptBatch(err):
 			if failure == nil {
 				failure = err
 			}

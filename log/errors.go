@@ -84,6 +84,9 @@ func isDescriptorOrMemoryShortage(err error) bool {
 	return isAnyOfErrors(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EINTR, syscall.EAGAIN) || isAnyOfErrors(err, temporaryErrors...)
 }
 
+// isCorruptBatch reports whether an error is or wraps a [CorruptBatchError].
+func isCorruptBatch(err error) bool { return errors.As(err, new(*CorruptBatchError)) }
+
 // isSingleFileError reports whether an error concerns a single file, for example one that is immutable or in use by another
 // program.
 func isSingleFileError(err error) bool {

@@ -68,6 +68,9 @@ func TestHistoriesThatOnceFailed(t *testing.T) {
 	for seed, fault := range map[uint64]string{
 		12912: "a power cut in a start left the time index behind the offset index",
 		15592: "a shutdown was marked clean beside an unflushed log that a full disk had kept from being deleted",
+		18364: "a truncation on a full disk left a producer snapshot above the end of the log",
+		21882: "a future log that could not be deleted took the recovery point of the current log",
+		51179: "a snapshot that a truncation had left ended an open transaction",
 	} {
 		h := newHistory(seed)
 		h.runInBubble(t)

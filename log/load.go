@@ -212,7 +212,7 @@ func (r *logLoad) endOfSwap(name string, base int64) (int64, error) {
 	defer r.log.manager.scanners.Put(scan)
 	scan.reset(f, path, 0, info.Size())
 	_, err = scan.advanceToOffset(math.MaxInt64) // leaves the header of the last valid batch
-	if errors.As(err, new(*CorruptBatchError)) {
+	if isCorruptBatch(err) {
 		err = nil
 	}
 	if scan.header.size == 0 {

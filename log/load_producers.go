@@ -144,7 +144,7 @@ func (r *logLoad) reloadProducers(p *ProducerStateManager, end int64) error {
 		recall = recallSize
 	}
 	err := l.reloadProducersBelowLocked(p, end, r.txnsFrom+1, recall)
-	if errors.As(err, new(*CorruptBatchError)) && r.txnsFrom != noTxnsDoubted {
+	if isCorruptBatch(err) && r.txnsFrom != noTxnsDoubted {
 		l.manager.opts.Logger.Warn("Cannot scan for aborted transactions past a corrupt batch", "partition", l.partition, "err", err)
 		err = l.reloadProducersBelowLocked(p, end, math.MaxInt64, recall)
 	}

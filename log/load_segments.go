@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"fmt"
 )
 
@@ -86,7 +85,7 @@ func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err erro
 	case err == nil:
 		// A recovery point that another program has written, or that is missing, may be below the end.
 		return end, s.size.Load() == 0 || end > r.recoveryPoint && r.gapsBelow < 0 && s.canHoldOffset(end-1), nil
-	case !errors.As(err, new(*CorruptBatchError)):
+	case !isCorruptBatch(err):
 		return 0, false, err
 	}
 	r.log.manager.opts.Logger.Warn("Found a corrupt segment although the shutdown was clean, checking it", "partition", r.log.partition, "baseOffset", s.baseOffset, "err", err)

@@ -251,7 +251,9 @@ func (r *dirLoad) loadOne(name string) {
 			journal: r.journal, lostMemory: !r.clean && r.notes == nil, gapsBelow: r.gapsBelowOf(tp, -1),
 		}
 		_, load.compacted = r.compacted[tp]
-		if n, ok := r.notes[tp]; ok && suffix == "" {
+		if suffix != "" && !r.clean {
+			load.recoveryPoint = 0 // it may be that of a later copy, if this one could not be deleted
+		} else if n, ok := r.notes[tp]; ok && suffix == "" {
 			load.note = &n
 			load.lostMemory, load.failed = n.base == baseLostMemory, r.failed || n.base == baseFailed
 		}

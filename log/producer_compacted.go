@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"slices"
 )
 
@@ -31,7 +30,7 @@ func (l *Log) closeVanishedTxns(p *ProducerStateManager) error {
 			}
 			return nil
 		})
-		if err == errFound || errors.As(err, new(*CorruptBatchError)) { // a damaged batch may belong to the transaction
+		if err == errFound || isCorruptBatch(err) { // a damaged batch may belong to the transaction
 			continue
 		}
 		if err != nil {

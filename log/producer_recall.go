@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -25,8 +24,7 @@ func (l *Log) reloadRecentProducerBatches(p *ProducerStateManager, segments segm
 		return nil
 	}
 	err := l.scanTail(segments, below, size, r.addBatch)
-	var corrupt *CorruptBatchError
-	if errors.As(err, &corrupt) {
+	if isCorruptBatch(err) {
 		return nil // not fatal here: a read of that batch will report the corruption
 	}
 	if err == nil {

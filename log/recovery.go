@@ -65,8 +65,7 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 	if e, ok := x.times.last(); ok {
 		confirmed, err := o.confirmsTimeIndexEntry(e)
 		o.cache.reset() // the index file is not complete yet
-		var corrupt *CorruptBatchError
-		if err != nil && !errors.As(err, &corrupt) {
+		if err != nil && !isCorruptBatch(err) {
 			return 0, 0, err
 		}
 		if !confirmed {
@@ -339,7 +338,7 @@ func (l *Log) rebuildEpochsFromBatches(segments segmentList) (*LeaderEpochCache,
 			epochs.noteRecovered(scan.header.epoch, scan.header.baseOffset)
 			return nil
 		})
-		if errors.As(err, new(*CorruptBatchError)) {
+		if isCorruptBatch(err) {
 			l.manager.opts.Logger.Warn("Found a corrupt segment, leader epochs that start after the corruption are unknown", "partition", l.partition, "baseOffset", s.baseOffset, "err", err)
 		} else if err != nil {
 			return nil, err

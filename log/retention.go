@@ -200,7 +200,9 @@ func (l *Log) deleteSegmentLocked(s *segment, producers *ProducerStateManager, r
 	}
 	if path, ok := producers.ForgetSnapshot(s.baseOffset); ok {
 		if err := l.deleteLater(path, delay); isDiskError(err) {
-			return err // other errors are ignored: the next start removes the file
+			return err
+		} else if err != nil {
+			producers.addSnapshot(s.baseOffset) // a truncation must remove it, or a start would apply it to other batches
 		}
 	}
 	l.manager.opts.Logger.Info("Deleted log segment", "partition", l.partition, "baseOffset", s.baseOffset, "size", s.size.Load(), "reason", reason)

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -74,8 +73,7 @@ func (l *Log) firstTimestampLocked(s *segment) (int64, error) {
 	scan.reset(o.file.f, o.path, 0, s.size.Load())
 	ok, err := scan.scan()
 	if err != nil {
-		var corrupt *CorruptBatchError
-		if !errors.As(err, &corrupt) {
+		if !isCorruptBatch(err) {
 			return 0, err
 		}
 		ok = false // fall back to the segment's creation time; reads of the batch report the error

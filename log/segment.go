@@ -225,8 +225,7 @@ func (o *openSegment) seekScannerToOffset(scan *batchScanner, offset, end int64)
 		scan.next = scan.header.pos
 		return nil
 	}
-	var corrupt *CorruptBatchError
-	if err != nil && !errors.As(err, &corrupt) {
+	if err != nil && !isCorruptBatch(err) {
 		return err
 	}
 	if !o.doubted.Swap(true) {

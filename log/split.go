@@ -71,7 +71,7 @@ func (r *logLoad) findSplit(s, next *segment) (pos, base int64, err error) {
 		ok, err := scan.scan()
 		h := &scan.header
 		switch {
-		case errors.As(err, new(*CorruptBatchError)), ok && h.baseOffset < end:
+		case isCorruptBatch(err), ok && h.baseOffset < end:
 			return -1, 0, nil
 		case !ok:
 			return pos, base, err

@@ -148,8 +148,7 @@ func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 				largest, _, err = o.largestTimestampFrom(int64(last.value))
 			}
 		}
-		var corrupt *CorruptBatchError
-		if err != nil && !errors.As(err, &corrupt) {
+		if err != nil && !isCorruptBatch(err) {
 			return 0, 0, err
 		}
 		if err == nil && confirmed && largest <= e.key {
@@ -158,8 +157,7 @@ func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 		l.manager.opts.Logger.Warn("Time index is invalid, reading the timestamps from the segment", "partition", l.partition, "baseOffset", s.baseOffset)
 	}
 	largest, offset, err = o.largestTimestampFrom(0)
-	var corrupt *CorruptBatchError
-	if errors.As(err, &corrupt) {
+	if isCorruptBatch(err) {
 		// The batches after the corrupt one cannot be read. They were written no later than the file was modified, so use
 		// the modification time in place of their timestamps.
 		if modified, err := l.lastModified(s); err == nil && modified > largest {
@@ -242,8 +240,7 @@ func (l *Log) searchSegment(s *segment, timestamp, from int64) (TimestampOffset,
 	offset := max(from, s.baseOffset)
 	if slot >= 0 {
 		confirmed, err := o.confirmsTimeIndexEntry(t)
-		var corrupt *CorruptBatchError
-		if err != nil && !errors.As(err, &corrupt) {
+		if err != nil && !isCorruptBatch(err) {
 			return noTimestampOffset, err
 		}
 		if confirmed {

@@ -158,7 +158,7 @@ func (t *truncation) finish() error {
 	}
 	end, err := l.endOfSegment(t.kept)
 	l.missing = t.offset - end
-	if errors.As(err, new(*CorruptBatchError)) {
+	if isCorruptBatch(err) {
 		l.missing, err = -1, nil
 	}
 	if err != nil {
