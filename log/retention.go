@@ -110,11 +110,21 @@ func (l *Log) deleteWhileLocked(reason string, old func(s *segment, next int64, 
 	if err := l.syncSnapshotsLocked(producers, segments[1:n+1]); err != nil {
 		return 0, err
 	}
+	_, isCheckpointed := logStartOf(l)
 	// Raise the log start offset first, so that a reader either finds its segment or sees that its offset is out of range.
 	if err := l.raiseLogStartLocked(segments[n].baseOffset, "segment deletion"); err != nil {
 		return 0, err
 	}
-	return l.deleteOldestLocked(segments, n, producers, reason)
+	n, err = l.deleteOldestLocked(segments[:n], producers, reason)
+	if err == nil && isCheckpointed {
+		// Without these segments the log start offset needs no checkpoint entry, and any goroutine may write a checkpoint
+		// without it. A power cut must then not bring the segments back, with records that a client has deleted.
+		err = retryOnShortage(l.syncLogDir)
+	}
+	if n > 0 {
+		l.setSegmentsLocked(segments[n:])
+	}
+	return n, err
 }
 
 // syncSnapshotsLocked makes the producer snapshots at the base offsets of segments durable, before the segments below them
@@ -151,18 +161,17 @@ func (l *Log) rebuildSnapshotLocked(producers *ProducerStateManager, offset int6
 	return writeFileAtomically(l.fs(), past.snapshotPath(offset), AppendProducerSnapshot(nil, past.snapshotEntries()))
 }
 
-// deleteOldestLocked removes the first n segments of a log whose start offset is already above them. It returns how
-// many it has removed. If the files of a segment cannot be renamed, because they are immutable, in use, or the disk
+// deleteOldestLocked deletes the files of the first segments of a log whose start offset is already above them. It returns
+// how many segments are gone. If the files of a segment cannot be renamed, because they are immutable, in use, or the disk
 // has no room for new names, this segment and those after it stay until a later try.
-func (l *Log) deleteOldestLocked(segments segmentList, n int, producers *ProducerStateManager, reason string) (int, error) {
-	for i := range n {
+func (l *Log) deleteOldestLocked(segments segmentList, producers *ProducerStateManager, reason string) (int, error) {
+	for i := range segments {
 		err := retryOnShortage(func() error { return l.deleteSegmentLocked(segments[i], producers, reason) })
 		if err == nil {
 			continue
 		}
 		_, statErr := l.fs().Stat(segments[i].path(l.Dir(), logSuffix))
 		if isDiskError(err) || statErr != nil && !isNotExist(statErr) {
-			l.setSegmentsLocked(segments[i:])
 			return i, err
 		}
 		l.location.Load().dir.warnRateLimited("delete a segment of "+l.partition.String(), err)
@@ -170,13 +179,9 @@ func (l *Log) deleteOldestLocked(segments segmentList, n int, producers *Produce
 			continue // the next start removes its indexes
 		}
 		segments[i].gone.Store(false)
-		n = i
-		break
+		return i, nil
 	}
-	if n > 0 {
-		l.setSegmentsLocked(segments[n:])
-	}
-	return n, nil
+	return len(segments), nil
 }
 
 // deleteSegmentLocked renames the files of a segment that no longer belongs to the log, and the producer snapshot at its

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -368,8 +369,9 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 				return err
 			}
 		}
-		// The snapshots go before the new segment comes, or a start could apply one at offset to that segment.
-		if err := producers.TruncateFullyAndStartAt(offset); err != nil {
+		// The old files are gone for good before the new segment comes. Otherwise a start could apply a snapshot at offset to
+		// that segment, or find the old segments and a checkpoint that no longer has their log start offset.
+		if err := cmp.Or(producers.TruncateFullyAndStartAt(offset), l.syncLogDir()); err != nil {
 			return err
 		}
 		s, err := l.newSegmentLocked(l.config.Load(), offset, l.manager.nowMs())

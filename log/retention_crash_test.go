@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/crashfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -49,5 +50,33 @@ func TestProducerOutlivesItsSegmentsAndAPowerCut(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Any goroutine may write the checkpoint of log start offsets at any time. It must keep the entry of a log until no power cut
+// can bring back the segments with deleted records.
+func TestLogStartIsCheckpointedUntilItsSegmentsAreGoneForGood(t *testing.T) {
+	fsys := faultyOn(twoDisks())
+	var l *Log
+	var isDeleting, isSynced bool
+	fsys.Faulty = crashfs.WithFaults(fsys.disk, func(op crashfs.Op) error {
+		if isDeleting && !isSynced && op.Kind == crashfs.SyncDir && op.Path == l.Dir() {
+			isSynced = true
+			if _, needed := logStartOf(l); !needed {
+				t.Error("the checkpoint drops the entry before the deletion of the segment is synced")
+			}
+		}
+		return nil
+	})
+	m, l := startOn(t, fsys, "boot-1")
+	defer kill(m)
+	for l.SegmentCount() < 2 {
+		appendNumbersUpTo(t, l, l.LogEndOffset()+1)
+	}
+	noError(t, l.Flush())
+	noError(t, errorOf(l.DeleteRecordsTo((*l.segments.Load())[1].baseOffset)))
+	isDeleting = true
+	if n, err := l.DeleteOldSegments(); n != 1 || err != nil || !isSynced {
+		t.Errorf("%d segments are deleted, synced: %v, error: %v", n, isSynced, err)
 	}
 }
