@@ -119,7 +119,7 @@ func (l *Log) deleteWhileLocked(reason string, old func(s *segment, next int64, 
 	if err == nil && isCheckpointed {
 		// Without these segments the log start offset needs no checkpoint entry, and any goroutine may write a checkpoint
 		// without it. A power cut must then not bring the segments back, with records that a client has deleted.
-		err = retryOnShortage(l.syncLogDir)
+		err = l.syncLogDir()
 	}
 	if n > 0 {
 		l.setSegmentsLocked(segments[n:])
