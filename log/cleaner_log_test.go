@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -25,6 +26,8 @@ type memoryLog struct {
 	deleted      int
 	replaceError error
 	onRead       func()
+
+	replacing sync.Mutex // one thread of the cleaner lists the segments while another replaces them
 
 	// Apache's cleaner asks for the aborted transactions from an offset on and gets those
 	// that ended in the same segment before it too. A producer that aborted, and then
@@ -54,6 +57,8 @@ func (l *memoryLog) SyncForCompaction(int64) error                { return nil }
 func (l *memoryLog) DeleteOldSegments() (int, error)              { l.deleted++; return 0, nil }
 
 func (l *memoryLog) CleanableSegments() []CleanableSegment {
+	l.replacing.Lock()
+	defer l.replacing.Unlock()
 	segments := make([]CleanableSegment, len(l.segments))
 	for i, s := range l.segments {
 		segments[i] = s
@@ -87,6 +92,8 @@ func (l *memoryLog) ReplaceSegments(cleaned CleanedSegment, old []CleanableSegme
 	if l.replaceError != nil {
 		return l.replaceError
 	}
+	l.replacing.Lock()
+	defer l.replacing.Unlock()
 	c := cleaned.(*memorySegment)
 	if !c.sealed {
 		return fmt.Errorf("segment %d was not sealed", c.base)

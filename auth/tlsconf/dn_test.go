@@ -106,6 +106,9 @@ func TestFormatDN(t *testing.T) {
 	}
 }
 
+// newerJava has the names that OpenJDK 17.0.19 decodes by their string type. OpenJDK 17.0.15 reads their bytes as UTF-8.
+var newerJava = map[string]string{"16 bits a character": "CN=ab", "two bytes that are no UTF-8": "CN=aüüb"}
+
 // Where there is a JDK, it is asked for the same names.
 func TestFormatDNIsJavas(t *testing.T) {
 	tools.Need(t, "java")
@@ -123,7 +126,9 @@ func TestFormatDNIsJavas(t *testing.T) {
 	lines := strings.Split(strings.TrimSuffix(string(out), "\n"), "\n")
 	for i, tt := range cases {
 		java := strings.NewReplacer("<LF>", "\n", "<CR>", "\r").Replace(lines[i])
-		if got, err := FormatDN(tt.der); err != nil || got != java {
+		if java == newerJava[tt.name] && java != "" {
+			t.Logf("%s: this JDK says %q, and Barnabas follows the earlier ones", tt.name, java)
+		} else if got, err := FormatDN(tt.der); err != nil || got != java {
 			t.Errorf("%s: %q, %v; Java says %q", tt.name, got, err, java)
 		}
 	}
