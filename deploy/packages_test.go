@@ -93,6 +93,7 @@ cd %s
 mount -t tmpfs tmpfs .
 mkdir upper work root
 mount -t overlay overlay -o lowerdir=/,upperdir=upper,workdir=work root
+rm -rf root/var/lib/barnabas # the copy must not have the data of this machine's own broker
 mount -t proc proc root/proc
 mount --bind /dev root/dev`
 
@@ -129,7 +130,7 @@ set -e
 cd /packages
 serve() { # starts the broker as the unit does, runs a command and stops the broker
 	setpriv --reuid barnabas --regid barnabas --clear-groups /usr/bin/barnabas start /etc/barnabas/server.properties --override barnabas.admin.listener= > /packages/log &
-	until /usr/bin/barnabas topic list > /dev/null 2>&1; do sleep 0.1; done
+	until /usr/bin/barnabas topic list > /dev/null 2>&1; do kill -0 $!; sleep 0.1; done
 	"$@"
 	kill $!
 	wait $!
