@@ -162,7 +162,7 @@ type Log struct {
 	// finishing is set while the function in the field rest runs. It allows that function to open segments although the log
 	// is offline.
 	finishing      atomic.Bool
-	hasPendingTxns bool // a transaction index lacks entries, see unfinished.go; guarded by mu
+	hasPendingTxns atomic.Bool // a transaction index lacks entries, see unfinished.go; changed under mu
 
 	openMu  sync.Mutex // held while a segment's file is opened
 	flushMu sync.Mutex // held while the log is flushed: one flush at a time

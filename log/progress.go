@@ -390,6 +390,9 @@ func (l *Log) progressNote() progressNote {
 		partition: l.partition, topicID: l.TopicID(), logEndOffset: end,
 		base: segments.active().baseOffset, size: size, noProducers: !l.producersSeen.Load(),
 	}
+	if l.hasPendingTxns.Load() {
+		n.base = -1 // a start that believed the note would not rebuild the transaction index
+	}
 	if c := l.epochs.Load(); c != nil {
 		entries := c.Entries()
 		n.epochs = entries[max(0, len(entries)-progressEpochs):]

@@ -69,7 +69,7 @@ func (l *Log) retryUnfinished() {
 	if l.rest != nil {
 		l.retryRemainingStepsLocked(dir)
 	}
-	if l.hasPendingTxns || l.rest != nil {
+	if l.hasPendingTxns.Load() || l.rest != nil {
 		dir.unfinished.add(l)
 	}
 }
@@ -109,15 +109,15 @@ func (l *Log) notePendingTxnsLocked(err error) {
 	if isDiskFull(err) {
 		dir.noteFull(err) // refuses appends, so that few entries accumulate in memory
 	}
-	if !l.hasPendingTxns {
-		l.hasPendingTxns = true
+	if !l.hasPendingTxns.Load() {
+		l.hasPendingTxns.Store(true)
 		dir.unfinished.add(l)
 	}
 }
 
 // flushPendingTxnsLocked writes the transaction index entries that are so far only in memory.
 func (l *Log) flushPendingTxnsLocked() error {
-	if !l.hasPendingTxns {
+	if !l.hasPendingTxns.Load() {
 		return nil
 	}
 	for _, s := range *l.segments.Load() {
@@ -127,7 +127,7 @@ func (l *Log) flushPendingTxnsLocked() error {
 			}
 		}
 	}
-	l.hasPendingTxns = false
+	l.hasPendingTxns.Store(false)
 	l.nameChanges.Add(1)
 	l.location.Load().dir.recheckSpaceIfFull()
 	return nil
