@@ -312,13 +312,6 @@ func TestTheDirtiestLogIsCompactedFirst(t *testing.T) {
 }
 
 func TestWhatMayBeCompacted(t *testing.T) {
-	config := compactConfig()
-	l := newMemoryLog("d", "t", config)
-	for range 4 { // segments at 0, 2, 4, 6, timestamps 1000 + offset of the batch
-		l.write(t, protocol.BatchOptions{}, "a=1", "b=1")
-		l.roll()
-	}
-	l.write(t, protocol.BatchOptions{}, "a=1")
 	for _, tt := range []struct {
 		name           string
 		change         func(c *Config, l *memoryLog)
@@ -338,12 +331,16 @@ func TestWhatMayBeCompacted(t *testing.T) {
 		{"not dirty but overdue", func(c *Config, l *memoryLog) { c.MinDirtyRatio, c.MaxCompactLag = 0.9, time.Second }, 6, 2007, 6, 8, false, true},
 		{"not yet overdue", func(c *Config, l *memoryLog) { c.MinDirtyRatio, c.MaxCompactLag = 0.9, time.Second }, 6, 2006, 6, 8, false, false},
 	} {
-		c, log := *config, *l
-		log.config = &c
-		if tt.change != nil {
-			tt.change(&c, &log)
+		l := newMemoryLog("d", "t", compactConfig())
+		for range 4 { // segments at 0, 2, 4, 6, timestamps 1000 + offset of the batch
+			l.write(t, protocol.BatchOptions{}, "a=1", "b=1")
+			l.roll()
 		}
-		got, err := findCleanable(&log, tt.checkpoint, tt.checkpoint >= 0, tt.nowMs)
+		l.write(t, protocol.BatchOptions{}, "a=1")
+		if tt.change != nil {
+			tt.change(l.config, l)
+		}
+		got, err := findCleanable(l, tt.checkpoint, tt.checkpoint >= 0, tt.nowMs)
 		if err != nil {
 			t.Fatal(err)
 		}
