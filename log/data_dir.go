@@ -98,15 +98,16 @@ func (d *dataDir) fail(op string, err error) error {
 		}
 		return failure
 	}
+	// The mark comes first, because a supervisor may kill the process as soon as the failure can be seen.
+	if d.lock != nil {
+		d.progress.markFailed()
+	}
 	if !d.failure.CompareAndSwap(nil, failure) {
 		return failure
 	}
 	d.manager.failures.Add(1)
 	d.manager.opts.Logger.Error("Data directory is offline, its partitions are not served until it is repaired and the broker restarted",
 		"dir", d.path, "operation", op, "err", err)
-	if d.lock != nil {
-		d.progress.markFailed()
-	}
 	if d.manager.cleaner != nil {
 		d.manager.cleaner.DropDir(d.path)
 	}

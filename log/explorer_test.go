@@ -397,6 +397,7 @@ func (p *process) options() ManagerOptions {
 		ConfigOf: func(topic string) *Config { return p.parts[topic[1]-'0'].config },
 	}
 	opts.ProducerState.ExpirationMs.Store(producerExpiration.Milliseconds())
+	opts.sharedSyncFrom = math.MaxInt // a system that cannot sync a file system
 	if p.has["syncall"] {
 		opts.sharedSyncFrom = 1
 	}
@@ -487,6 +488,11 @@ func (p *process) stop() {
 			}
 			p.checkSynced("a shutdown", 0, "/")
 		}
+	}
+	if p.next == nil && p.diskFailed && !p.has["syncall"] {
+		// Only the mark in the progress file tells the next start of a failed sync, see inject.
+		p.m.cancel()
+		p.m.wg.Wait()
 	}
 	beforeLock = nil
 	p.die("has stopped")

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/crashfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -147,5 +148,64 @@ func TestStartAfterAFailedSyncWritesTheLogAgain(t *testing.T) {
 	path := "/data/t-0/" + segmentName(0, logSuffix)
 	if synced, all := contentOf(t, fsys.disk.Synced(), path), contentOf(t, fsys, path); string(synced) != string(all) {
 		t.Errorf("%d of %d bytes were synced", len(synced), len(all))
+	}
+}
+
+// A broker whose disk hangs is often killed while a sync waits. That sync takes the error, and the process cannot note it.
+func TestStartFindsASyncThatFailedWhenTheProcessWasKilled(t *testing.T) {
+	disk := crashfs.New(crashfs.PerDirectory)
+	var failing, dead atomic.Bool
+	open := func(fsys FS) *Manager {
+		return testManager(t, "", func(o *ManagerOptions) { o.Dirs, o.FS = []string{"/data"}, fsys })
+	}
+	m := open(crashfs.WithFaults(disk, func(op crashfs.Op) error {
+		if dead.Load() {
+			return errNoPower
+		}
+		if failing.Load() && op.Kind == crashfs.Sync && strings.HasSuffix(op.Path, logSuffix) {
+			dead.Store(true)
+			return crashfs.Midway(syscall.EIO)
+		}
+		return nil
+	}))
+	l := testLog(t, m, nil)
+	for range 20 {
+		mustAppend(t, l, testBatch(t, 1, 100, 1))
+	}
+	m.RunProgress()
+	failing.Store(true)
+	if l.Flush() == nil {
+		t.Fatal("the flush has succeeded")
+	}
+	kill(m)
+
+	fsys := faultyOn(disk.AfterKill())
+	if l = open(fsys).Get(testPartition); l.RecoveryPoint() != 20 {
+		t.Fatalf("the recovery point is %d", l.RecoveryPoint())
+	}
+	path := "/data/t-0/" + segmentName(0, logSuffix)
+	if synced, all := contentOf(t, fsys.disk.Synced(), path), contentOf(t, fsys, path); string(synced) != string(all) {
+		t.Errorf("%d of %d bytes are on the disk", len(synced), len(all))
+	}
+}
+
+// A supervisor may kill the broker as soon as it sees the failure of a directory.
+func TestFailureIsMarkedBeforeItCanBeSeen(t *testing.T) {
+	var manager atomic.Pointer[Manager]
+	var seenBefore atomic.Bool
+	fsys := crashfs.WithFaults(crashfs.New(crashfs.PerDirectory), func(op crashfs.Op) error {
+		if m := manager.Load(); m != nil && strings.Contains(op.Path, progressName) && m.Failures() > 0 {
+			seenBefore.Store(true)
+		}
+		return nil
+	})
+	m := testManager(t, "", func(o *ManagerOptions) { o.Dirs, o.FS = []string{"/data"}, fsys })
+	manager.Store(m)
+	m.FailDir("/data", syscall.EIO)
+	if manager.Store(nil); seenBefore.Load() {
+		t.Error("the failure was counted before the progress file had its mark")
+	}
+	if mark := contentOf(t, fsys, "/data/"+progressName); !strings.HasPrefix(string(mark), progressFailed) {
+		t.Errorf("the progress file has %q", mark)
 	}
 }

@@ -77,3 +77,42 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 		})
 	}
 }
+
+// A start on a full disk cuts the transaction index and cannot write it again. Its progress note must not tell the next
+// start that the index is complete.
+func TestAbortsSurviveAKillAfterAStartOnAFullDisk(t *testing.T) {
+	dir, fsys := t.TempDir(), &errorFS{}
+	open := func(boot string) (*Manager, *Log) {
+		m := testManager(t, dir, func(o *ManagerOptions) { o.FS, o.BootID = fsys, boot })
+		return m, testLog(t, m, nil)
+	}
+	m, l := open("first")
+	mustAppend(t, l, transactionalBatch(t, 0, 1, 0))
+	marker := protocol.AppendEndTxnBatch(nil, 1, 0, 1, protocol.EndTxnMarker{})
+	if _, err := appendAsLeader(l, marker, AppendOptions{RequestVersion: 11, Origin: OriginCoordinator}); err != nil {
+		t.Fatal(err)
+	}
+	l.takeProducerSnapshot()
+	kill(m)
+
+	fsys.set(func(op, name string) error {
+		if op == "write" && strings.HasSuffix(name, TxnIndexSuffix) {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	m, _ = open("second")
+	kill(m)
+
+	fsys.set(nil)
+	_, l = open("second")
+	l.setHighWatermark(l.LogEndOffset())
+	data, err := l.Read(0, 1<<20, UpToLastStable, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	data.Region.Release()
+	if got := data.AbortedTransactions; len(got) != 1 {
+		t.Errorf("readers are told of %v", got)
+	}
+}

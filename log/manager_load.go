@@ -178,6 +178,7 @@ func (r *dirLoad) readDirStateFiles() error {
 		} else if err != nil {
 			r.manager.opts.Logger.Warn("Progress file cannot be read and is ignored", "dir", d.path, "err", err)
 		}
+		d.progress.failed = r.failed // the mark stays as it is until all logs have been written again
 	}
 	if others {
 		clear(r.notes) // empty but not nil, because nil means that the page cache was lost
@@ -187,9 +188,10 @@ func (r *dirLoad) readDirStateFiles() error {
 	r.highWatermarks = r.readCheckpoint(d.highWatermarks.CheckpointFile)
 	if !clean {
 		r.compacted = r.readCheckpoint(NewCheckpointFile(fsys, filepath.Join(d.path, CleanerOffsetCheckpointName)))
-		// A sync of the file system reports the write errors of all files once, also old ones. If the sync after recovery
-		// were the first, such an error would take the directory offline.
-		if syncAll := d.fileSystemSyncFunc(len(r.names), sharedSyncFrom); syncAll != nil && syncAll() != nil {
+		// A sync of the file system reports the write errors of all files once, also those that the sync of a file has
+		// reported. So it finds an error that the last process got, but was killed before it could mark. And if the sync
+		// after recovery were the first, an old error would take the directory offline.
+		if syncAll := d.fileSystemSyncFunc(len(r.names), 1); syncAll != nil && syncAll() != nil {
 			r.failed = true
 			clear(r.notes)
 			d.progress.markFailed()

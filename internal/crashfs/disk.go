@@ -49,6 +49,7 @@ type node struct {
 	data, syncedData []byte
 	writes           []write // lead from syncedData to data, unless pages were dropped
 	dropped          bool    // a failed sync has dropped pages: they are readable, but will never be written
+	unreported       bool    // no SyncAll has reported that failure yet
 }
 
 // rename is a change of names: a creation if from is empty, a removal if to is empty.
@@ -279,16 +280,21 @@ func (d *Disk) syncNames(dir *node) {
 }
 
 // SyncAll makes everything in and below a directory durable. For "/" that is what the system's writeback does in time.
+// Like syncfs on Linux, it fails once after a file has lost pages, although the sync of that file has reported the error too.
 func (d *Disk) SyncAll(name string) error {
-	return d.withLockedNode("sync", name, func(_, top *node) error {
+	return d.withLockedNode("sync", name, func(_, top *node) (err error) {
 		top.walk(name, func(_ string, n *node) {
+			if n.unreported {
+				n.unreported = false
+				err = syscall.EIO
+			}
 			if n.names != nil {
 				d.syncNames(n)
 			} else {
 				d.syncData(n, d.seq, n.metadata)
 			}
 		})
-		return nil
+		return err
 	})
 }
 

@@ -77,6 +77,7 @@ func (f *file) beginSync() (end func(drop bool)) {
 			return
 		}
 		n.dropped = true
+		n.unreported = true
 		n.writes = slices.DeleteFunc(slices.Clone(n.writes), func(w write) bool { return w.seq <= seq && w.data != nil })
 	}
 }
