@@ -209,3 +209,22 @@ func TestFailureIsMarkedBeforeItCanBeSeen(t *testing.T) {
 		t.Errorf("the progress file has %q", mark)
 	}
 }
+
+// The sync of a file system reports an old error once. A start takes it, also in a directory that has no log left.
+func TestOldWriteErrorDoesNotFailTheNextCreation(t *testing.T) {
+	disk := crashfs.New(crashfs.PerDirectory)
+	open := func() *Manager {
+		return testManager(t, "", func(o *ManagerOptions) { o.Dirs, o.FS, o.sharedSyncFrom = []string{"/data"}, faultyOn(disk), 1 })
+	}
+	m := open()
+	broken := crashfs.WithFaults(disk, func(op crashfs.Op) error {
+		if op.Kind == crashfs.Sync {
+			return crashfs.Midway(syscall.EIO)
+		}
+		return nil
+	})
+	m.FailDir("/data", writeFileAtomically(broken, "/data/"+RecoveryPointCheckpointName, []byte("0\n0\n")))
+	kill(m)
+	disk = disk.AfterKill()
+	testLog(t, open(), nil)
+}

@@ -189,9 +189,9 @@ func (r *dirLoad) readDirStateFiles() error {
 	if !clean {
 		r.compacted = r.readCheckpoint(NewCheckpointFile(fsys, filepath.Join(d.path, CleanerOffsetCheckpointName)))
 		// A sync of the file system reports the write errors of all files once, also those that the sync of a file has
-		// reported. So it finds an error that the last process got, but was killed before it could mark. And if the sync
-		// after recovery were the first, an old error would take the directory offline.
-		if syncAll := d.fileSystemSyncFunc(len(r.names), 1); syncAll != nil && syncAll() != nil {
+		// reported. So it finds an error that the last process got, but was killed before it could mark. And if a later
+		// sync were the first, an old error would take the directory offline.
+		if syncAll := d.fileSystemSyncFunc(1, 1); (len(r.names) > 0 || r.failed) && syncAll != nil && syncAll() != nil {
 			r.failed = true
 			clear(r.notes)
 			d.progress.markFailed()
