@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // Disk is one of a node's data directories. On a machine of its own it has a file system of its own.
@@ -149,12 +151,28 @@ func (n *Node) FailLog(pattern string, random *rand.Rand) (repair func() error, 
 		if err != nil {
 			return nil, err
 		}
-		if len(paths) > 0 {
-			newest := paths[len(paths)-1]
-			return func() error { return run("chattr", "-i", newest) }, run("chattr", "+i", newest)
+		if len(paths) == 0 {
+			continue
+		}
+		// The file stays open, because a move between data directories changes its path.
+		if f, err := os.Open(paths[len(paths)-1]); err == nil {
+			return func() error { return errors.Join(setImmutable(f, false), f.Close()) }, setImmutable(f, true)
 		}
 	}
 	return nil, fmt.Errorf("broker %d has no segments", n.ID)
+}
+
+// setImmutable does what chattr +i or chattr -i does.
+func setImmutable(f *os.File, on bool) error {
+	const immutable = 0x10 // FS_IMMUTABLE_FL
+	flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS)
+	if err != nil {
+		return err
+	}
+	if flags &^= immutable; on {
+		flags |= immutable
+	}
+	return unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags))
 }
 
 // CutTails takes up to 4 KiB off the newest segments of about half of the replicas that match a pattern. The node does not run.
