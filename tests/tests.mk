@@ -142,7 +142,7 @@ memory: ## what each API takes of the heap for requests of up to a megabyte: 64 
 	go test ./broker -count=1 -v -run TestAllRequestsTakeBoundedMemory -memory.all
 
 ##@ Schema registry
-.PHONY: schemas schemas-karapace schemas-bench schemas-lookups schemas-cost
+.PHONY: schemas schemas-outside schemas-karapace schemas-bench schemas-lookups schemas-cost
 
 SCHEMAS := go test -count=1 -v -timeout 30m
 # A Python that can import Karapace; tests/compat/schemas/install-karapace.sh makes one.
@@ -151,6 +151,9 @@ KARAPACE ?= $(error KARAPACE is not set; see tests/compat/schemas/install-karapa
 schemas: ## five serializers with three formats; 136 known pairs of schemas, and 10,000 generated ones beside Confluent's check of Avro
 	$(SCHEMAS) ./internal/schema/avro ./internal/schema/jsonschema ./internal/schema/protobuf -run TestCompatibilityIs
 	$(SCHEMAS) ./tests/compat/schemas -run 'TestSerializers|TestGeneratedAvroPairs|TestCompatiblePairs' -peers
+
+schemas-outside: ## other projects' test suites and real schemas, fetched by package name, against our registry
+	$(SCHEMAS) ./tests/compat/schemas -run '^TestOutside' -outside
 
 schemas-karapace: ## Karapace serves our topic _schemas, and we serve its; needs KARAPACE
 	$(SCHEMAS) ./tests/compat/schemas -run Karapace -karapace "$(KARAPACE)"
@@ -161,7 +164,7 @@ schemas-bench: ## the REST API beside Karapace's, and look-ups among 10,000 subj
 schemas-lookups: ## only the look-ups among 10,000 subjects; needs no Karapace
 	$(SCHEMAS) ./tests/compat/schemas -run TestSpeedOfLookUps -measure 1s
 
-schemas-cost: ## processor time and memory for hostile schemas: 50 ms and 64 MB at most
+schemas-cost: ## processor time and memory for hostile schemas: one second and 64 MB at most
 	$(SCHEMAS) ./internal/web/registry -run TestCostOfHostileSchemas -timed
 
 ##@ Pages of the documentation, run as written

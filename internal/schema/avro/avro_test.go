@@ -55,6 +55,8 @@ func TestTextIsOneForAllSpellings(t *testing.T) {
 	for _, tt := range []struct{ text, want string }{
 		{` "int" `, `"int"`},
 		{`{"type":"int"}`, `"int"`},
+		{`{"type":"long","a":1,"type":"int","b":2,"a":3}`, `{"type":"int","a":3,"b":2}`},
+		{"/* a \" */ {\"type\": // b\n\"int\",\"a\":\"/* \\\" // */\"} // c", `{"type":"int","a":"/* \" // */"}`},
 		{`{"type":{"type":"string"}}`, `"string"`},
 		{`{"logicalType":"date","type":"int"}`, `{"type":"int","logicalType":"date"}`},
 		{`{"fields":[{"type":"int","name":"a","default":1}],"name":"x.y.N","doc":"d","type":"record"}`,
@@ -85,7 +87,7 @@ func TestInvalidSchemasAreRefused(t *testing.T) {
 		`{"type":"enum","name":"E","symbols":["A"],"default":"B"}`, `{"type":"fixed","name":"F","size":-1}`, `["int","int"]`, `["int",["string"]]`,
 		record(`{"name":"a"}`), record(`{"type":"int"}`), record(`{"name":"a","type":"int"},{"name":"a","type":"int"}`),
 		record(`{"name":"a","type":"int","default":"1"}`), record(`{"name":"a","type":"int","default":3000000000}`),
-		record(`{"name":"a","type":{"type":"record","name":"N","fields":[]}}`), `{"type":"int","type":"int"}`,
+		record(`{"name":"a","type":{"type":"record","name":"N","fields":[]}}`), `"int" /*`,
 	} {
 		if s, err := Parse(text); err == nil {
 			t.Errorf("%s is taken for %s", text, s.Text(false))
@@ -100,9 +102,9 @@ func TestWorkIsBounded(t *testing.T) {
 	}
 	deep := strings.Repeat(`{"type":"array","items":`, document.MaxDepth+1) + `"int"` + strings.Repeat("}", document.MaxDepth+1)
 	for name, text := range map[string]string{
-		"aliases":  `{"type":"record","name":"R","namespace":"` + strings.Repeat("a", maxNameBytes) + `","aliases":["int"` + strings.Repeat(`,"int"`, document.MaxTextBytes/maxNameBytes) + `],"fields":[]}`,
-		"defaults": `{"type":"record","name":"R","fields":[{"name":"a","type":{"type":"array","items":{"type":"record","name":"S","fields":[` + fields.String()[1:] + `]}},"default":[{}` + strings.Repeat(`,{}`, 1500) + `]}]}`,
-		"depth":    deep, "size": `"` + strings.Repeat("a", document.MaxTextBytes) + `"`, "values": `{"type":"int","a":[` + strings.Repeat("0,", document.MaxValues) + `0]}`,
+		"aliases":  `{"type":"record","name":"R","namespace":"` + strings.Repeat("a", maxNameBytes) + `","aliases":["int"` + strings.Repeat(`,"int"`, document.DefaultMaxBytes/maxNameBytes) + `],"fields":[]}`,
+		"defaults": `{"type":"record","name":"R","fields":[{"name":"a","type":{"type":"array","items":{"type":"record","name":"S","fields":[` + fields.String()[1:] + `]}},"default":[{}` + strings.Repeat(`,{}`, 6000) + `]}]}`,
+		"depth":    deep, "size": `"` + strings.Repeat("a", document.DefaultMaxBytes) + `"`, "values": `{"type":"fixed","name":"F","size":1,"aliases":[` + strings.Repeat(`"",`, 345_000) + `""]}`,
 	} {
 		if _, err := Parse(text); err == nil {
 			t.Errorf("%s: there is no bound", name)
@@ -111,13 +113,13 @@ func TestWorkIsBounded(t *testing.T) {
 	// Each of the reader's branches is compared with each of the writer's.
 	union := func(prefix string) *Schema {
 		var b strings.Builder
-		for i := range 1000 {
+		for i := range 3000 {
 			fmt.Fprintf(&b, `,{"type":"fixed","name":"%s%d","size":1}`, prefix, i)
 		}
 		return mustParse(t, "["+b.String()[1:]+"]")
 	}
 	if _, err := union("a").Reads(union("b")); err != document.ErrTooComplex {
-		t.Errorf("a million comparisons: %v", err)
+		t.Errorf("nine million comparisons: %v", err)
 	}
 }
 

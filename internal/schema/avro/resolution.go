@@ -11,6 +11,7 @@ import (
 // are compared without their namespaces, and logical types are ignored.
 func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
 	var r compatibilityCheck
+	r.MaxBytes = min(s.maxBytes, writer.maxBytes)
 	r.canRead(s.root, writer.root, nil)
 	return r.Result()
 }
@@ -26,8 +27,10 @@ func (r *compatibilityCheck) canRead(reader, writer *node, at *document.Place) b
 	switch {
 	case writer.kind == kindUnion: // the reader has to read every branch
 		all := true
-		for _, b := range writer.branches {
-			all = r.canRead(reader, b, at) && all
+		for i, b := range writer.branches {
+			// Most branches keep their position. Trying that first spares a large union the comparison of all pairs.
+			isKept := i < len(reader.branches) && r.Try(func() bool { return r.canRead(reader.branches[i], b, at) })
+			all = (isKept || r.canRead(reader, b, at)) && all
 		}
 		return all
 	case reader.kind == kindUnion:

@@ -14,7 +14,8 @@ import (
 
 // Schema is a parsed Avro schema.
 type Schema struct {
-	root *node
+	root     *node
+	maxBytes int // of its options
 }
 
 type kind uint8
@@ -125,14 +126,21 @@ func (n name) displayName() string {
 	return name{document.Truncate(n.space), document.Truncate(n.local)}.String()
 }
 
-// maxDefaultChecks limits the work to check defaults. A default of a union is tried with each branch, whose records can
-// contain unions again, so the work can grow exponentially.
-const maxDefaultChecks = 200_000
+// The memory of a node, a field, a property, and a name in a list or a map, in bytes.
+const nodeBytes, fieldBytes, propertyBytes, nameBytes = 256, 200, 96, 64
 
-// Parse parses a schema. The schema can use the named types of the imports, and each import can use those of the imports
-// before it.
+// Parse is ParseWith for a new schema under the default limit.
 func Parse(text string, imports ...document.Import) (*Schema, error) {
-	p := parser{named: map[name]*node{}}
+	return ParseWith(document.Options{}, text, imports...)
+}
+
+// ParseWith parses a schema. The schema can use the named types of the imports, and each import can use those of the imports
+// before it.
+func ParseWith(options document.Options, text string, imports ...document.Import) (*Schema, error) {
+	if err := options.CheckSize(text, imports); err != nil {
+		return nil, err
+	}
+	p := parser{options: options, budget: options.NewBudget(), named: map[name]*node{}}
 	for _, i := range imports {
 		if _, err := p.read(i.Text); err != nil {
 			return nil, fmt.Errorf("%.200s: %w", i.Name, err)
@@ -155,11 +163,11 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 			return nil, fmt.Errorf("the default of field %s is not a valid %s", f.owner.displayName()+"."+document.Truncate(f.name), f.of.fullName().displayName())
 		}
 	}
-	return &Schema{root}, nil
+	return &Schema{root, options.Limit()}, nil
 }
 
 func (p *parser) read(text string) (*node, error) {
-	v, err := p.documents.Parse(text)
+	v, err := document.Parse(document.WithoutComments(text), p.budget)
 	if err != nil {
 		return nil, err
 	}
@@ -167,16 +175,19 @@ func (p *parser) read(text string) (*node, error) {
 }
 
 type parser struct {
-	documents     document.Parser
+	options       document.Options
+	budget        *document.Budget
 	named         map[name]*node
 	defaults      []*field
 	defaultChecks int
-	symbols       int
 	aliasBytes    int // see addAliases
 }
 
 // parse parses a type. space is the enclosing namespace.
 func (p *parser) parse(v *document.Value, space string) (*node, error) {
+	if err := p.budget.Spend(nodeBytes + propertyBytes*max(0, len(v.Keys)-4)); err != nil {
+		return nil, err
+	}
 	switch v.Kind {
 	case document.Text:
 		if k, ok := primitives[v.Text]; ok {
@@ -269,6 +280,7 @@ func wordSet(text string) map[string]bool {
 }
 
 func propertiesOf(v *document.Value, defined map[string]bool) (props []property) {
+	props = slices.Grow(props, max(0, len(v.Keys)-len(defined)))
 	for i, k := range v.Keys {
 		if !defined[k] {
 			props = append(props, property{k, v.Items[i]})
@@ -326,6 +338,10 @@ func (p *parser) parseNamed(v *document.Value, what, space string) (*node, error
 // written with its full namespace in the schema's text, so even a short list of such aliases could produce hundreds of
 // megabytes.
 func (p *parser) addAliases(n *node, aliases []string) error {
+	if err := p.budget.Spend(nameBytes * len(aliases)); err != nil {
+		return err
+	}
+	n.aliases = slices.Grow(n.aliases, len(aliases))
 	for _, text := range aliases {
 		if len(text) > maxNameBytes {
 			return errLongName
@@ -334,8 +350,8 @@ func (p *parser) addAliases(n *node, aliases []string) error {
 		if _, ok := primitives[alias.local]; ok {
 			p.aliasBytes += len(alias.space)
 		}
-		if p.aliasBytes > document.MaxTextBytes {
-			return fmt.Errorf("the aliases of the schema have more than %d bytes with their namespaces", document.MaxTextBytes)
+		if p.aliasBytes > p.options.Limit() {
+			return fmt.Errorf("the aliases of the schema have more than %d bytes with their namespaces", p.options.Limit())
 		}
 		n.aliases = append(n.aliases, alias)
 	}
@@ -385,17 +401,13 @@ func checkName(name string) error {
 	return nil
 }
 
-// maxSymbols limits the symbols of all enums in a schema and its imports. A symbol costs more than another JSON value, because
-// it is checked and put into a map.
-const maxSymbols = 10_000
-
 func (p *parser) readSymbols(n *node, v *document.Value) (err error) {
 	symbols := v.Get("symbols")
 	if symbols == nil || symbols.Kind != document.Array {
 		return errors.New("it has no symbols")
 	}
-	if p.symbols += len(symbols.Items); p.symbols > maxSymbols {
-		return fmt.Errorf("the enums of the schema have more than %d symbols", maxSymbols)
+	if err := p.budget.Spend(nameBytes * len(symbols.Items)); err != nil {
+		return err
 	}
 	if n.symbols, err = nameListAttribute(v, "symbols"); err != nil {
 		return err
@@ -420,6 +432,9 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 	fields := v.Get("fields")
 	if fields == nil || fields.Kind != document.Array {
 		return errors.New("it has no fields")
+	}
+	if err := p.budget.Spend(fieldBytes * len(fields.Items)); err != nil {
+		return err
 	}
 	n.fields, n.byName = make([]field, len(fields.Items)), make(map[string]int, len(fields.Items))
 	for i := range fields.Items {
@@ -505,8 +520,11 @@ func nameListAttribute(v *document.Value, attribute string) (names []string, err
 }
 
 // isValidDefault reports whether a default is valid for a type. For a union it must be valid for one of the branches.
+//
+// The work is limited to one check for each byte of the limit. A default of a union is tried with each branch, whose records
+// can contain unions again, so the work could grow exponentially.
 func (p *parser) isValidDefault(n *node, v *document.Value) (bool, error) {
-	if p.defaultChecks++; p.defaultChecks > maxDefaultChecks {
+	if p.defaultChecks++; p.defaultChecks > p.options.Limit() {
 		return false, errors.New("the defaults of the schema are too complex")
 	}
 	switch n.kind {

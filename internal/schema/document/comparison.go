@@ -7,8 +7,13 @@ import (
 	"strings"
 )
 
-// maxSteps limits the work of one comparison: how many pairs of types, and of their names and values, are compared.
-const maxSteps = 200_000
+// The budget of one comparison.
+const (
+	stepsPerByte = 4 // of Options.MaxBytes; a step compares one pair of types, names or values
+	bytesPerPair = 4 // of Options.MaxBytes, for each pair of nodes whose result is remembered
+	// maxPairDepth limits the stack. Through references, a type can be nested far deeper than its text.
+	maxPairDepth = 4000
+)
 
 // maxProblems limits how many problems a comparison returns.
 const maxProblems = 20
@@ -19,12 +24,16 @@ var ErrTooComplex = errors.New("the schemas are too complex to be compared")
 // Comparison is the state of one comparison of a reader's schema with a writer's, both made of nodes of the type T. The
 // zero value is ready for use.
 type Comparison[T any] struct {
+	// MaxBytes is that of the Options of the new schema, which is the lower of the two. The budget grows with it.
+	MaxBytes int
+
 	// known caches the results for pairs of nodes, reader first. While a pair is being compared, it is assumed to be
 	// compatible. This ends the recursion for a type that contains itself: such a type is compatible unless some other part
 	// of it is not.
 	known    map[[2]*T]bool
 	assumed  [][2]*T // the pairs that the map above marks compatible, in the order in which their comparison began
 	steps    int
+	depth    int // how many calls of Once are in progress
 	trying   int // how many calls of Try are in progress
 	problems []string
 }
@@ -59,8 +68,12 @@ func Truncate(text string) string {
 // Step counts n steps of work. It reports false if there are too many.
 func (c *Comparison[T]) Step(n int) bool {
 	c.steps += n
-	return c.steps <= maxSteps
+	return c.steps <= c.maxSteps()
 }
+
+func (c *Comparison[T]) limit() int { return Options{MaxBytes: c.MaxBytes}.Limit() }
+
+func (c *Comparison[T]) maxSteps() int { return stepsPerByte * c.limit() }
 
 // Steps returns how many steps were counted.
 func (c *Comparison[T]) Steps() int { return c.steps }
@@ -71,6 +84,11 @@ func (c *Comparison[T]) Once(reader, writer *T, at *Place, compare func() bool) 
 	if result, ok := c.known[pair]; ok {
 		return result || c.Fail(at, "TYPE_MISMATCH: the reader's type cannot read the writer's, as already found elsewhere in the schema")
 	}
+	if c.depth == maxPairDepth || len(c.known) > c.limit()/bytesPerPair {
+		return c.Step(c.maxSteps() + 1)
+	}
+	c.depth++
+	defer func() { c.depth-- }()
 	if c.known == nil {
 		c.known = map[[2]*T]bool{}
 	}
@@ -117,7 +135,7 @@ func (c *Comparison[T]) Fail(at *Place, format string, args ...any) bool {
 
 // Result returns the recorded problems, or ErrTooComplex if the comparison took too many steps.
 func (c *Comparison[T]) Result() ([]string, error) {
-	if c.steps > maxSteps {
+	if c.steps > c.maxSteps() {
 		return nil, ErrTooComplex
 	}
 	return c.problems, nil

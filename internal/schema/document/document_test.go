@@ -21,7 +21,7 @@ func FuzzParse(f *testing.F) {
 		if e.Encode(text); ours.String()+"\n" != theirs.String() {
 			t.Errorf("written as %s, want %s", &ours, &theirs)
 		}
-		v, err := Parse(text)
+		v, err := Parse(text, Options{}.NewBudget())
 		if err != nil {
 			return
 		}

@@ -7,12 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of a document. The largest schemas that code generators make have a few thousand values.
-const (
-	MaxTextBytes = 512 << 10 // so that it fits into a record of the default max.message.bytes
-	MaxDepth     = 200       // nesting depth of JSON values
-	MaxValues    = 20_000    // JSON values in a schema and all schemas that it refers to
-)
+// MaxDepth limits the nesting depth of JSON values.
+const MaxDepth = 200
 
 // Kind is the type of a Value.
 type Kind uint8

@@ -12,45 +12,36 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Parse reads a schema.
-func Parse(text string) (Value, error) { return new(Parser).Parse(text) }
-
-// Parser parses a schema and the schemas that it refers to. MaxValues applies to all of them together. The zero value is
-// ready to use.
-type Parser struct{ values int }
-
-// Parse reads one of the schemas.
-func (p *Parser) Parse(text string) (Value, error) {
-	if len(text) > MaxTextBytes {
-		return Value{}, fmt.Errorf("the schema has %d bytes, more than %d", len(text), MaxTextBytes)
-	}
-	r := reader{text: text, values: p.values, maxValues: MaxValues}
+// Parse reads the JSON of a schema, and charges its memory to the budget. If an object has a key twice, the last value counts
+// at the position of the first, as in the parsers of Java and Python.
+func Parse(text string, budget *Budget) (Value, error) {
+	r := reader{text: text, budget: budget}
 	v, err := r.read([]byte(text))
-	p.values = r.values
-	if err != nil {
+	if err != nil && err != ErrTooDense {
 		return v, fmt.Errorf("the schema is not valid JSON: %w", err)
 	}
-	return v, nil
+	return v, err
 }
 
-// ParseData reads the JSON of a key or a value of a record.
+// ParseData reads the JSON of a key or a value of a record. It refuses an object that has a key twice, because the reader of
+// the record might use the value that was not checked.
 func ParseData(data []byte) (Value, error) {
 	if len(data) > MaxDataBytes {
 		return Value{}, ErrDataTooLarge
 	}
-	r := reader{text: string(data), maxValues: MaxDataValues}
+	r := reader{text: string(data)}
 	return r.read(data)
 }
 
+// The memory of a Value, of a key, and of an entry in Value.places, in bytes.
+const valueBytes, keyBytes, placeBytes = 84, 16, 56
+
 // reader parses a text that is already known to be valid JSON.
 type reader struct {
-	text              string
-	pos               int
-	values, maxValues int
-	// items is a stack of the items of all open arrays and objects. When one closes, its items are copied to a slice of the
-	// right size.
-	items []Value
-	keys  []string // the same kind of stack, for the keys of open objects
+	text   string
+	pos    int
+	budget *Budget // nil for data, which is limited by MaxDataValues
+	sizes  []int32 // the number of items of each array and object that was not read yet, in the order of the text
 }
 
 // read validates and parses r.text. data must hold the same bytes.
@@ -59,7 +50,60 @@ func (r *reader) read(data []byte) (Value, error) {
 		// Unmarshal provides a descriptive error
 		return Value{}, cmp.Or(json.Unmarshal(data, new(json.RawMessage)), io.ErrUnexpectedEOF)
 	}
-	return r.value(0)
+	if err := r.countItems(); err != nil {
+		return Value{}, err
+	}
+	return r.value()
+}
+
+// countItems fills r.sizes, so that each slice is allocated once, and only after the limits were checked.
+func (r *reader) countItems() error {
+	var stack [16]int
+	open, values := stack[:0], 1 // open has indexes into r.sizes
+	for i := 0; i < len(r.text); i++ {
+		c := r.text[i]
+		switch {
+		case c <= ' ':
+			continue
+		case c == ']' || c == '}':
+			open = open[:len(open)-1]
+			continue
+		case len(open) > MaxDepth:
+			return fmt.Errorf("values are nested more than %d levels deep", MaxDepth)
+		case len(open) > 0 && (c == ',' || r.sizes[open[len(open)-1]] == 0):
+			r.sizes[open[len(open)-1]]++
+			if values++; r.budget == nil && values > MaxDataValues {
+				return fmt.Errorf("more than %d values", MaxDataValues)
+			}
+		}
+		switch c {
+		case '"':
+			i = endOfString(r.text, i) - 1
+		case '[', '{':
+			open, r.sizes = append(open, len(r.sizes)), append(r.sizes, 0)
+		}
+	}
+	return r.spend(values * valueBytes)
+}
+
+func (r *reader) spend(bytes int) error {
+	if r.budget == nil {
+		return nil
+	}
+	return r.budget.Spend(bytes)
+}
+
+// endOfString returns the position after the JSON string that begins at start, or the end of the text if it has no end.
+func endOfString(text string, start int) int {
+	for i := start + 1; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case '"':
+			return i + 1
+		}
+	}
+	return len(text)
 }
 
 // peekToken skips white space and separators, and returns the byte after them.
@@ -71,18 +115,12 @@ func (r *reader) peekToken() byte {
 	}
 }
 
-func (r *reader) value(depth int) (v Value, err error) {
-	if r.values++; r.values > r.maxValues {
-		return v, fmt.Errorf("more than %d values", r.maxValues)
-	}
-	if depth > MaxDepth {
-		return v, fmt.Errorf("values are nested more than %d levels deep", MaxDepth)
-	}
+func (r *reader) value() (v Value, err error) {
 	switch r.peekToken() {
 	case '[':
-		return r.readContainer(Array, ']', depth)
+		return r.readContainer(Array)
 	case '{':
-		return r.readContainer(Object, '}', depth)
+		return r.readContainer(Object)
 	case '"':
 		return Value{Kind: Text, Text: r.readString()}, nil
 	case 'n':
@@ -103,54 +141,100 @@ func (r *reader) value(depth int) (v Value, err error) {
 // readString reads a JSON string. Invalid characters become U+FFFD.
 func (r *reader) readString() string {
 	start := r.pos
-	r.pos += 2 + strings.IndexByte(r.text[start+1:], '"')
+	r.pos = endOfString(r.text, start)
 	if text := r.text[start+1 : r.pos-1]; !strings.Contains(text, `\`) && utf8.ValidString(text) {
 		return text
 	}
-	for r.pos = start + 1; r.text[r.pos] != '"'; r.pos++ {
-		if r.text[r.pos] == '\\' {
-			r.pos++
-		}
-	}
-	r.pos++
 	text, _ := jsontext.AppendUnquote(nil, r.text[start:r.pos]) // the only possible error is about invalid characters
 	return string(text)
 }
 
-func (r *reader) readContainer(kind Kind, end byte, depth int) (Value, error) {
-	v := Value{Kind: kind}
-	firstItem, firstKey := len(r.items), len(r.keys)
-	for r.pos++; r.peekToken() != end; {
-		if kind == Object {
-			r.keys = append(r.keys, r.readString())
+func (r *reader) readContainer(kind Kind) (Value, error) {
+	size := int(r.sizes[0])
+	r.sizes = r.sizes[1:]
+	v := Value{Kind: kind, Items: slices.Grow([]Value(nil), size)}
+	if kind == Object {
+		if err := r.makeKeys(&v, size); err != nil {
+			return v, err
 		}
-		item, err := r.value(depth + 1)
+	}
+	r.pos++
+	for range size {
+		var key string
+		if r.peekToken(); kind == Object {
+			key = r.readString()
+		}
+		item, err := r.value()
 		if err != nil {
 			return v, err
 		}
-		if len(r.items) == cap(r.items) {
-			r.items = slices.Grow(r.items, len(r.items)) // double the capacity; append grows long slices more slowly
+		if kind == Array {
+			v.Items = append(v.Items, item)
+		} else if isNew := v.set(key, item); !isNew && r.budget == nil {
+			return v, fmt.Errorf("%.100q appears twice", key)
 		}
-		r.items = append(r.items, item)
 	}
+	r.peekToken()
 	r.pos++
-	v.Items, v.Keys = append(v.Items, r.items[firstItem:]...), append(v.Keys, r.keys[firstKey:]...)
-	r.items, r.keys = r.items[:firstItem], r.keys[:firstKey]
-	return v, v.indexKeys()
+	return v, nil
 }
 
-// indexKeys builds the key index of a large object. For an object of any size, it fails if a key appears twice.
-func (v *Value) indexKeys() error {
-	if len(v.Keys) >= largeObject {
-		v.places = make(map[string]int, len(v.Keys))
-	}
-	for i, key := range v.Keys {
-		if v.places != nil {
-			v.places[key] = i
+// makeKeys allocates the keys of an object with size members, and their index if the object is large.
+func (r *reader) makeKeys(v *Value, size int) error {
+	if size >= largeObject {
+		if err := r.spend(size * placeBytes); err != nil {
+			return err
 		}
-		if v.places != nil && len(v.places) <= i || v.places == nil && slices.Contains(v.Keys[:i], key) {
-			return fmt.Errorf("%.100q appears twice", key)
-		}
+		v.places = make(map[string]int, size)
 	}
-	return nil
+	v.Keys = slices.Grow(v.Keys, size)
+	return r.spend(size * keyBytes)
+}
+
+// set adds a member to an object, or replaces its value.
+func (v *Value) set(key string, item Value) (isNew bool) {
+	if earlier := v.Get(key); earlier != nil {
+		*earlier = item
+		return false
+	}
+	if v.places != nil {
+		v.places[key] = len(v.Keys)
+	}
+	v.Keys, v.Items = append(v.Keys, key), append(v.Items, item)
+	return true
+}
+
+// WithoutComments returns the text with a space in place of each comment in Java's syntax. A comment without an end stays, so
+// that the text is not valid JSON.
+func WithoutComments(text string) string {
+	var b strings.Builder
+	copied := 0
+	for i := 0; i < len(text); {
+		end := i + 1
+		switch rest := text[i:]; {
+		case rest[0] == '"':
+			i = endOfString(text, i)
+			continue
+		case strings.HasPrefix(rest, "//"):
+			if end = i + strings.IndexAny(rest, "\r\n"); end < i {
+				end = len(text)
+			}
+		case strings.HasPrefix(rest, "/*"):
+			length := strings.Index(rest[2:], "*/")
+			if length < 0 {
+				return text
+			}
+			end = i + length + 4
+		default:
+			i++
+			continue
+		}
+		b.WriteString(text[copied:i])
+		b.WriteByte(' ')
+		i, copied = end, end
+	}
+	if copied == 0 {
+		return text
+	}
+	return b.String() + text[copied:]
 }

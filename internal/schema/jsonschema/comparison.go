@@ -13,6 +13,7 @@ import (
 // two ways: a required property that has a default may be missing, and the branches of a oneOf are assumed not to overlap.
 func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
 	var c comparison
+	c.MaxBytes = min(s.maxBytes, writer.maxBytes)
 	c.canRead(s.root, writer.root, nil)
 	return c.Result()
 }
@@ -30,8 +31,8 @@ const maxParts = 50
 // many conditions.
 const stepsPerPair = 8
 
-// anything is a schema that accepts every value. It replaces nil where a non-nil node is needed.
-var anything = &node{types: allTypes}
+// The schemas true and false, which all documents share. anything also replaces nil where a non-nil node is needed.
+var anything, nothing = &node{types: allTypes}, &node{types: allTypes, never: true}
 
 // canRead reports whether the reader accepts all that the writer accepts. A nil node accepts everything.
 func (c *comparison) canRead(reader, writer *node, at *document.Place) bool {

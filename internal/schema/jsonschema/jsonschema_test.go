@@ -168,14 +168,14 @@ func TestBranchIsLeftAtFirstMismatch(t *testing.T) {
 
 // Each of the writer's branches is the last that the reader has.
 func TestWorkIsBounded(t *testing.T) {
-	branches := make([]string, 1000)
+	branches := make([]string, 3000)
 	for i := range branches {
 		branches[i] = fmt.Sprintf(`{"const":%d}`, i)
 	}
 	reader := mustParse(t, `{"anyOf":[`+strings.Join(branches, ",")+`]}`)
 	slices.Reverse(branches)
 	if _, err := reader.Reads(mustParse(t, `{"anyOf":[`+strings.Join(branches, ",")+`]}`)); err != document.ErrTooComplex {
-		t.Errorf("half a million comparisons: %v", err)
+		t.Errorf("four million comparisons: %v", err)
 	}
 	// Each part of the value of const is a schema with a const of its own.
 	nested, path, references := `"`+strings.Repeat("a", 100_000)+`"`, "#", ""

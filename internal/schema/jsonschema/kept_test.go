@@ -7,7 +7,7 @@ import (
 )
 
 func TestValidatorKeepsOnlySmallPatterns(t *testing.T) {
-	v, err := document.Parse(`"a"`)
+	v, err := document.ParseData([]byte(`"a"`))
 	if err != nil {
 		t.Fatal(err)
 	}

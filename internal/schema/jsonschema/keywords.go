@@ -24,6 +24,20 @@ func (k *keywordReader) fail(keyword, want string) {
 	}
 }
 
+// spend charges bytes to the budget. It reports false after any error.
+func (k *keywordReader) spend(bytes int) bool {
+	if k.err == nil {
+		k.err = k.p.budget.Spend(bytes)
+	}
+	return k.err == nil
+}
+
+func sortedKeys(m map[string]*node) []string {
+	keys := slices.AppendSeq(make([]string, 0, len(m)), maps.Keys(m))
+	slices.Sort(keys)
+	return keys
+}
+
 // get returns the value of a keyword, or nil if the schema does not have the keyword. If the value is not of one of the
 // given kinds, get records an error and returns nil.
 func (k *keywordReader) get(keyword, want string, kinds ...document.Kind) *document.Value {
@@ -60,6 +74,7 @@ func (k *keywordReader) strings(keyword string) (list []string) {
 	if v == nil {
 		return nil
 	}
+	list = slices.Grow(list, len(v.Items))
 	for _, item := range v.Items {
 		if item.Kind != document.Text {
 			k.fail(keyword, "a list of strings")
@@ -91,7 +106,7 @@ func (k *keywordReader) parseSchemaAt(l location) *node {
 	if k.err != nil {
 		return nil
 	}
-	n, err := k.p.parse(l)
+	n, err := k.p.nodeAt(l)
 	k.err = err
 	return n
 }
@@ -111,6 +126,7 @@ func (k *keywordReader) schemas(keyword string) (list []*node) {
 	if len(v.Items) == 0 && keyword != "items" {
 		k.fail(keyword, "a non-empty list of schemas")
 	}
+	list = slices.Grow(list, len(v.Items))
 	for i := range v.Items {
 		list = append(list, k.parseSchemaAt(location{&v.Items[i], k.l.base}))
 	}
@@ -120,6 +136,9 @@ func (k *keywordReader) schemas(keyword string) (list []*node) {
 func (k *keywordReader) schemasByName(keyword string) map[string]*node {
 	v := k.get(keyword, "an object", document.Object)
 	if v == nil {
+		return nil
+	}
+	if !k.spend(entryBytes * len(v.Keys)) {
 		return nil
 	}
 	all := make(map[string]*node, len(v.Keys))
@@ -144,7 +163,7 @@ func (k *keywordReader) readScalarKeywords(n *node) {
 			n.types |= typesByName[name]
 		}
 	}
-	if values := k.get("enum", "a list", document.Array); values != nil {
+	if values := k.get("enum", "a list", document.Array); values != nil && k.spend(entryBytes*len(values.Items)) {
 		n.enum = make(map[string]bool, len(values.Items))
 		for i := range values.Items {
 			n.enum[k.canonicalValue(&values.Items[i])] = true
@@ -154,6 +173,7 @@ func (k *keywordReader) readScalarKeywords(n *node) {
 		one := k.canonicalValue(v)
 		if n.enum == nil || n.enum[one] {
 			n.enum = map[string]bool{one: true}
+			k.spend(4 * entryBytes)
 		} else {
 			n.enum = map[string]bool{}
 		}
@@ -169,16 +189,17 @@ func (k *keywordReader) readScalarKeywords(n *node) {
 	n.maxLength, n.minLength, n.pattern = k.number("maxLength"), k.number("minLength"), k.text("pattern")
 }
 
-// canonicalValue returns a value of enum or const as sorted JSON. After an error it returns null.
+// canonicalValue returns a value of enum or const as sorted JSON. After an error it returns null. A $ref can point into such a
+// value and turn a part of it into a schema with its own enum, so all of them can be many times as long as the schema.
 func (k *keywordReader) canonicalValue(v *document.Value) string {
-	if k.err == nil && k.p.valueBytes > maxValueBytes {
-		k.err = fmt.Errorf("the values of enum and const have more than %d bytes", maxValueBytes)
-	}
 	if k.err != nil {
 		return "null"
 	}
+	if v.Kind == document.Number {
+		return v.Text
+	}
 	text := v.Compact(true)
-	k.p.valueBytes += len(text)
+	k.spend(16 * len(text)) // the buffer grows in steps, and the time to write counts too
 	return text
 }
 
@@ -238,7 +259,7 @@ func (k *keywordReader) readStructure(n *node) {
 	}
 	n.properties, n.patterns = k.schemasByName("properties"), k.schemasByName("patternProperties")
 	if n.properties != nil || n.patterns != nil {
-		n.propertyNames, n.patternNames = slices.Sorted(maps.Keys(n.properties)), slices.Sorted(maps.Keys(n.patterns))
+		n.propertyNames, n.patternNames = sortedKeys(n.properties), sortedKeys(n.patterns)
 	}
 	n.additional, n.names = k.schema("additionalProperties"), k.schema("propertyNames")
 

@@ -13,6 +13,7 @@ import (
 type Schema struct {
 	document document.Value
 	root     *node
+	maxBytes int // of its options
 }
 
 // Text returns the schema without white space. If normalize is true, the members of objects are in the order of their
@@ -77,16 +78,12 @@ type node struct {
 var otherKeywords = []string{"if", "then", "else", "contains", "minContains", "maxContains", "dependencies", "dependentRequired", "dependentSchemas",
 	"unevaluatedItems", "unevaluatedProperties"}
 
-// maxNodes limits the number of subschemas in a schema and in the schemas that it refers to.
-const maxNodes = 6000
+// The memory of a node, of a name or value in a map, and of a resolved URI without its text, in bytes.
+const nodeBytes, entryBytes, uriBytes = 480, 64, 500
 
 // maxURIBytes limits the length of a URI in a schema. A URI is resolved against the enclosing ones, so even a short schema
 // could produce many long URIs.
 const maxURIBytes = 1000
-
-// maxValueBytes limits the total length of all enum and const values. A $ref can point into such a value and turn a part of
-// it into a schema with its own enum, so the total can be many times the length of the schema's text.
-const maxValueBytes = 4 * document.MaxTextBytes
 
 // parser reads one schema with its imports.
 type parser struct {
@@ -98,7 +95,8 @@ type parser struct {
 	idKeyword string
 	forData   bool // the schema is read for a Validator
 
-	valueBytes int // total size of all enum and const values; see maxValueBytes
+	budget *document.Budget
+	unread []location // schemas whose nodes are still empty; a list, because references can nest deeper than a stack should
 }
 
 // location is a part of a document, together with the base URI against which its references are resolved.
@@ -122,18 +120,26 @@ type anchor struct {
 	name    string
 }
 
-// Parse reads a schema. It can refer to the imports by their names, and these to each other.
+// Parse is ParseWith for a new schema under the default limit.
 func Parse(text string, imports ...document.Import) (*Schema, error) {
-	return parse(text, imports, false)
+	return ParseWith(document.Options{}, text, imports...)
 }
 
-func parse(text string, imports []document.Import, forData bool) (*Schema, error) {
-	var documents document.Parser
-	v, err := documents.Parse(text)
+// ParseWith reads a schema. It can refer to the imports by their names, and these to each other.
+func ParseWith(options document.Options, text string, imports ...document.Import) (*Schema, error) {
+	return parse(options, text, imports, false)
+}
+
+func parse(options document.Options, text string, imports []document.Import, forData bool) (*Schema, error) {
+	if err := options.CheckSize(text, imports); err != nil {
+		return nil, err
+	}
+	budget := options.NewBudget()
+	v, err := document.Parse(text, budget)
 	if err != nil {
 		return nil, err
 	}
-	p := parser{nodes: map[*document.Value]*node{}, byID: map[string]location{}, anchors: map[anchor]location{}, imports: map[string]location{}, idKeyword: "$id", forData: forData}
+	p := parser{budget: budget, nodes: map[*document.Value]*node{}, byID: map[string]location{}, anchors: map[anchor]location{}, imports: map[string]location{}, idKeyword: "$id", forData: forData}
 	if dialect := v.Get("$schema"); dialect != nil && dialect.Kind == document.Text {
 		p.siblings = !strings.Contains(dialect.Text, "/draft-0")
 		if strings.Contains(dialect.Text, "/draft-04") {
@@ -141,11 +147,11 @@ func parse(text string, imports []document.Import, forData bool) (*Schema, error
 		}
 	}
 	for _, i := range imports {
-		imported, err := documents.Parse(i.Text)
+		imported, err := document.Parse(i.Text, budget)
 		if err != nil {
 			return nil, fmt.Errorf("%.200s: %w", i.Name, err)
 		}
-		u, err := resolve(&url.URL{}, i.Name)
+		u, err := p.resolve(&url.URL{}, i.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -160,11 +166,16 @@ func parse(text string, imports []document.Import, forData bool) (*Schema, error
 	if err := p.indexIdentifiers(root); err != nil {
 		return nil, err
 	}
-	n, err := p.parse(root)
+	n, err := p.nodeAt(root)
+	for err == nil && len(p.unread) > 0 {
+		next := p.unread[len(p.unread)-1]
+		p.unread = p.unread[:len(p.unread)-1]
+		err = p.read(next)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return &Schema{v, n}, nil
+	return &Schema{v, n, options.Limit()}, nil
 }
 
 // subschemaLocation returns the location of a subschema. If the subschema has an $id, that becomes its base URI.
@@ -173,14 +184,17 @@ func (p *parser) subschemaLocation(v *document.Value, around *base) (location, e
 	if id == nil || id.Kind != document.Text || strings.HasPrefix(id.Text, "#") {
 		return location{v, around}, nil
 	}
-	own, err := resolve(around.url, id.Text)
+	own, err := p.resolve(around.url, id.Text)
 	if err != nil {
 		return location{}, err
 	}
 	return location{v, baseOf(own)}, nil
 }
 
-func resolve(base *url.URL, reference string) (*url.URL, error) {
+func (p *parser) resolve(base *url.URL, reference string) (*url.URL, error) {
+	if err := p.budget.Spend(uriBytes + 4*(len(reference)+len(base.Path)+len(base.Host)+len(base.Opaque)+len(base.RawQuery))); err != nil {
+		return nil, err
+	}
 	if len(reference) <= maxURIBytes {
 		if u, err := url.Parse(reference); err == nil {
 			if u = base.ResolveReference(u); len(u.Path)+len(u.Host)+len(u.Opaque) <= maxURIBytes {
@@ -229,8 +243,11 @@ func (p *parser) indexIdentifiers(l location) error {
 func (p *parser) find(from *base, reference string) (l location, known bool, err error) {
 	name, fragment, _ := strings.Cut(reference, "#")
 	l, known = p.imports[name]
-	if !known || name == "" {
-		u, err := resolve(from.url, reference)
+	if name == "" {
+		l, known = p.byID[from.address]
+	}
+	if !known {
+		u, err := p.resolve(from.url, reference)
 		if err != nil {
 			return l, false, err
 		}
@@ -267,33 +284,37 @@ func (p *parser) find(from *base, reference string) (l location, known bool, err
 	return l, true, nil
 }
 
-// parse reads a schema that is at a location.
-func (p *parser) parse(l location) (*node, error) {
-	if n := p.nodes[l.v]; n != nil {
-		return n, nil
-	}
-	if len(p.nodes) == maxNodes {
-		return nil, fmt.Errorf("the schema has more than %d subschemas", maxNodes)
-	}
-	n := &node{types: allTypes}
-	p.nodes[l.v] = n
-	switch l.v.Kind {
-	case document.Boolean:
-		n.never = l.v.Text == "false"
-		return n, nil
-	case document.Object:
-	default:
+// nodeAt returns the node of the schema at a location. A new node is filled later; see parser.unread.
+func (p *parser) nodeAt(l location) (*node, error) {
+	switch {
+	case l.v.Kind == document.Boolean && l.v.Text == "false":
+		return nothing, nil
+	case l.v.Kind == document.Boolean, l.v.Kind == document.Object && len(l.v.Keys) == 0:
+		return anything, nil
+	case l.v.Kind != document.Object:
 		return nil, fmt.Errorf("a schema must be an object or a boolean, not %.100s", l.v.Text)
 	}
+	n := p.nodes[l.v]
+	if n != nil {
+		return n, nil
+	}
+	n = &node{types: allTypes}
+	p.nodes[l.v], p.unread = n, append(p.unread, l)
+	return n, p.budget.Spend(nodeBytes)
+}
+
+// read fills the node of the schema at a location.
+func (p *parser) read(l location) error {
+	n := p.nodes[l.v]
 	l, err := p.subschemaLocation(l.v, l.base)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	k := keywordReader{p: p, l: l}
 	if reference := k.text("$ref"); reference != nil {
 		n.all = append(n.all, k.reference(*reference))
 		if !p.siblings {
-			return n, k.err
+			return k.err
 		}
 	}
 	for _, keyword := range []string{"$recursiveRef", "$dynamicRef"} {
@@ -306,5 +327,5 @@ func (p *parser) parse(l location) (*node, error) {
 	if p.forData && n.others != nil {
 		n.more = k.readValidationOnlyKeywords()
 	}
-	return n, k.err
+	return k.err
 }

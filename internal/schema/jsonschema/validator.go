@@ -75,9 +75,9 @@ func (k *keywordReader) readValidationOnlyKeywords() *validationOnlyKeywords {
 	return c
 }
 
-// NewValidator reads a schema as Parse does. It refuses the keywords unevaluatedItems and unevaluatedProperties.
+// NewValidator reads a stored schema. It refuses the keywords unevaluatedItems and unevaluatedProperties.
 func NewValidator(text string, imports ...document.Import) (*Validator, error) {
-	s, err := parse(text, imports, true)
+	s, err := parse(document.Stored(), text, imports, true)
 	if err != nil {
 		return nil, err
 	}

@@ -33,9 +33,17 @@ const fileName = "(schema)"
 // compileTime is the time limit for linking a schema. The other limits keep the actual time far shorter.
 const compileTime = 5 * time.Second
 
-// Parse reads a schema. The name of each import is the path that import statements use for it. The standard files
-// (google/protobuf/…) can always be imported.
+// Parse is ParseWith for a new schema under the default limit.
 func Parse(text string, imports ...document.Import) (*Schema, error) {
+	return ParseWith(document.Options{}, text, imports...)
+}
+
+// ParseWith reads a schema. The name of each import is the path that import statements use for it. The standard files
+// (google/protobuf/…) can always be imported.
+func ParseWith(options document.Options, text string, imports ...document.Import) (*Schema, error) {
+	if err := options.CheckSize(text, imports); err != nil {
+		return nil, err
+	}
 	files := map[string]protocompile.SearchResult{}
 	var b tokenBudget
 	for _, i := range append(imports, document.Import{Name: fileName, Text: text}) {
@@ -100,8 +108,8 @@ func (b *tokenBudget) parseFile(name, text string) (found protocompile.SearchRes
 // decodeBase64Descriptor decodes a base64 FileDescriptorProto. It returns nil for the text of a .proto file, which always contains a
 // character that is not valid in base64.
 func (b *tokenBudget) decodeBase64Descriptor(name, text string) (file *descriptorpb.FileDescriptorProto, serialized bool, err error) {
-	if len(text) > document.MaxTextBytes {
-		return nil, false, fmt.Errorf("the schema has %d bytes, more than %d", len(text), document.MaxTextBytes)
+	if len(text) > document.HighestMaxBytes {
+		return nil, false, fmt.Errorf("the schema has %d bytes, more than %d", len(text), document.HighestMaxBytes)
 	}
 	data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(data) == 0 {

@@ -52,9 +52,9 @@ func newCodec(id int, s sr.Schema, imports []document.Import) (c *Codec, err err
 	c = &Codec{ID: id, Type: s.Type, text: s.Schema, imports: imports}
 	switch s.Type {
 	case sr.TypeAvro:
-		c.avro, err = avro.Parse(s.Schema, imports...)
+		c.avro, err = avro.ParseWith(document.Stored(), s.Schema, imports...)
 	case sr.TypeProtobuf:
-		c.protobuf, err = protobuf.Parse(s.Schema, imports...)
+		c.protobuf, err = protobuf.ParseWith(document.Stored(), s.Schema, imports...)
 	}
 	return c, err
 }

@@ -17,7 +17,6 @@ const (
 	// maxKeptBytes limits the total text of the schemas that a Schemas caches. Parsed schemas can take fifty times as much.
 	maxKeptBytes = 1 << 20
 	entryBytes   = 1 << 10 // overhead counted for each cached schema
-	maxImports   = 200
 )
 
 // ErrNoSchema means that a key or a value does not begin with the id of a schema.
@@ -125,7 +124,7 @@ func (l *importLoader) add(ctx context.Context, references []sr.SchemaReference)
 		if err != nil {
 			return err
 		}
-		if l.size += len(found.Schema.Schema); l.size > document.MaxTextBytes || len(l.seen) > maxImports {
+		if l.size += len(found.Schema.Schema); l.size > document.HighestMaxBytes || len(l.seen) > document.MaxImports {
 			return errors.New("the schemas that it refers to are too many or too large")
 		}
 		if err := l.add(InContextOf(ctx, r.Subject), found.References); err != nil {

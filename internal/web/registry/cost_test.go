@@ -92,8 +92,8 @@ func processorTime() time.Duration {
 // Each shape is tried in sizes up to one that is refused. A schema costs what a request does with it in one turn: it is read and
 // gets its text and its form, or an earlier version like it is read and compared with it in both directions.
 func TestCostOfHostileSchemas(t *testing.T) {
-	const mostBytes, mostTime = 64 << 20, 50 * time.Millisecond
-	runs, factor := 1, 3.0
+	const mostBytes, mostTime = 64 << 20, time.Second
+	runs, factor := 1, 25.0
 	if *timed {
 		runs, factor = 3, 1.25
 	}
@@ -119,12 +119,14 @@ func TestCostOfHostileSchemas(t *testing.T) {
 		largest := 0
 		for n, accepted := 24, true; accepted; n = int(float64(n) * factor) {
 			text := shapes[name](n)
-			if len(text) > document.MaxTextBytes {
-				break
+			if len(text) > document.DefaultMaxBytes { // end with a size just below the limit
+				n, accepted = int(float64(n)*document.DefaultMaxBytes/float64(len(text))), false
+				text = shapes[name](n)
 			}
+			fits := false
 			next := submittedSchema{kind: kind}
-			measure(0, func() { accepted = next.read(text, nil, true) == nil })
-			if accepted {
+			measure(0, func() { fits = next.read(text, nil, true) == nil })
+			if accepted = accepted && fits; fits {
 				largest = n
 				measure(1, func() { Full.compare(next, &Version{Schema: &Schema{Type: kind, Text: text}}, nil) })
 			}

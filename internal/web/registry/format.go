@@ -50,18 +50,18 @@ func (c protobufContent) incompatibilities(writer parsedSchema) ([]string, error
 }
 
 // parse parses a schema of the given type. It converts a panic into an error, so that a client's schema cannot crash the
-// broker.
-func parse(kind, text string, imports []document.Import) (c parsedSchema, err error) {
+// broker. The options are document.Stored() for a schema from the topic, and apiRequest.parseOptions for one from a client.
+func parse(options document.Options, kind, text string, imports []document.Import) (c parsedSchema, err error) {
 	defer fault.Recover(&err)
 	switch kind {
 	case typeAvro:
-		s, err := avro.Parse(text, imports...)
+		s, err := avro.ParseWith(options, text, imports...)
 		return avroContent{s}, err
 	case typeJSON:
-		s, err := jsonschema.Parse(text, imports...)
+		s, err := jsonschema.ParseWith(options, text, imports...)
 		return jsonContent{s}, err
 	case typeProtobuf:
-		s, err := protobuf.Parse(text, imports...)
+		s, err := protobuf.ParseWith(options, text, imports...)
 		return protobufContent{s}, err
 	}
 	return nil, errorf(codeInvalidSchema, "This registry cannot read schemas of the type %.100s", kind)
@@ -97,13 +97,13 @@ func canonicalForm(kind, text string, refers bool) (form string, err error) {
 	case kind == typeProtobuf:
 		return protobuf.CanonicalForm(text)
 	case kind == typeAvro && !refers:
-		parsed, err := avro.Parse(text)
+		parsed, err := avro.ParseWith(document.Stored(), text)
 		if err != nil {
 			return "", err
 		}
 		return parsed.Text(true), nil
 	case kind == typeAvro, kind == typeJSON:
-		v, err := document.Parse(text)
+		v, err := document.Parse(text, document.Stored().NewBudget())
 		return v.Compact(true), err
 	}
 	return "", errors.New("unknown type")

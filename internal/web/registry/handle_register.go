@@ -21,6 +21,7 @@ type submittedSchema struct {
 	form       string                    // a digest that is the same for equal schemas; see canonicalDigest
 	lacksTopic bool                      // the subject may not use the reserved memory; see apiRequest.mayUseReservedMemory
 	hides      func(subject string) bool // reports whether the caller may not read a subject; nil if it may read all
+	options    document.Options
 	parsed     parsedSchema
 	id, number int // the schema id and version number that the client chose for an import; 0 for none
 }
@@ -60,12 +61,13 @@ func (c *apiRequest) readSubmittedSchema() (s submittedSchema, err error) {
 			return s, errorf(codeInvalidSchema, "Invalid schema type %.100s: this registry supports %s", kind, strings.Join(schemaTypes, ", "))
 		}
 	}
-	if len(text) > document.MaxTextBytes {
-		return s, errorf(codeSchemaTooLarge, "The schema has %d bytes, more than %d", len(text), document.MaxTextBytes)
-	}
 	imports, err := c.readReferences(&s, fields["references"])
 	if err != nil {
 		return s, err
+	}
+	s.options = c.parseOptions()
+	if err := s.options.CheckSize(text, imports); err != nil {
+		return s, errorf(codeSchemaTooLarge, "Schema is too large: %s (barnabas.schemas.max.bytes)", err)
 	}
 	busy := c.newWorkLimiter().do(func() { err = s.read(text, imports, c.boolParameter("normalize")) })
 	if busy != nil {
@@ -75,8 +77,8 @@ func (c *apiRequest) readSubmittedSchema() (s submittedSchema, err error) {
 		return s, errorf(codeInvalidSchema, "Invalid schema of type %s, details: %.1000s", s.kind, err)
 	}
 	// The stored text can be longer than the one that was sent, because it may need more escapes.
-	if len(s.text) > document.MaxTextBytes {
-		return s, errorf(codeSchemaTooLarge, "The schema would be stored with %d bytes, more than %d", len(s.text), document.MaxTextBytes)
+	if len(s.text) > s.options.Limit() {
+		return s, errorf(codeSchemaTooLarge, "The schema would be stored with %d bytes, more than %d", len(s.text), s.options.Limit())
 	}
 	if s.form == "" { // all unparsable schemas have the empty digest, so this one would equal them
 		return s, errorf(codeInvalidSchema, "Invalid schema: its canonical form, which is needed to compare it with other schemas, could not be computed")
@@ -84,17 +86,24 @@ func (c *apiRequest) readSubmittedSchema() (s submittedSchema, err error) {
 	return s, nil
 }
 
+// parseOptions returns the options for a schema that a client sends.
+func (c *apiRequest) parseOptions() document.Options {
+	return document.Options{MaxBytes: int(c.who.Context.Config().Broker().SchemaMaxBytes)}
+}
+
 // read parses text and fills in the rest of the candidate. The caller has already set s.kind and s.references.
 func (s *submittedSchema) read(text string, imports []document.Import, normalize bool) (err error) {
 	if s.kind == typeProtobuf {
 		text = protobuf.AsText(text)
 	}
-	if s.parsed, err = parse(s.kind, text, imports); err != nil {
+	if s.parsed, err = parse(s.options, s.kind, text, imports); err != nil {
 		return err
 	}
 	s.text = s.parsed.Text(normalize)
 	if p, ok := s.parsed.(protobufContent); ok { // reuse the parsed schema; parsing it again would add about half to the time
 		s.form = digestCanonicalForm(s.kind, p.CanonicalForm(), qualifyReferences(s.context, s.references))
+	} else if s.kind == typeJSON || len(s.references) == 0 {
+		s.form = digestCanonicalForm(s.kind, s.parsed.Text(true), qualifyReferences(s.context, s.references))
 	} else {
 		s.form = canonicalDigest(s.kind, s.text, qualifyReferences(s.context, s.references))
 	}

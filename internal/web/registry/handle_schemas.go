@@ -71,7 +71,7 @@ func (c *apiRequest) schemaInRequestedFormat(s *Schema) (a schemaAnswer, err err
 	}
 	busy := c.newWorkLimiter().do(func() {
 		var parsed *protobuf.Schema
-		if parsed, err = protobuf.Parse(s.Text, imports...); err == nil {
+		if parsed, err = protobuf.ParseWith(document.Stored(), s.Text, imports...); err == nil {
 			a.Text, err = parsed.Serialized()
 		}
 	})

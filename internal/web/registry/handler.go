@@ -17,16 +17,15 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/limit"
-	"github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/internal/web"
 )
 
 // contentType is the content type of the responses of Confluent's registry.
 const contentType = "application/vnd.schemaregistry.v1+json"
 
-// maxBodyBytes limits a request body. It is larger than the longest schema, because the schema is sent as a JSON string with
-// escapes.
-const maxBodyBytes = 3 * document.MaxTextBytes
+// bodyBytesPerSchemaByte gives the limit of a request body. A schema is sent as a JSON string, whose escapes can triple its
+// length, and its references need room too.
+const bodyBytesPerSchemaByte = 4
 
 // Handler is the HTTP API. Its requests come from a [web.Server].
 type Handler struct {
@@ -307,6 +306,7 @@ func (c *apiRequest) readBody() (map[string]json.RawMessage, error) {
 			return nil, errorf(codeUnsupportedContent, "HTTP 415 Unsupported Media Type: %.100s", t)
 		}
 	}
+	maxBodyBytes := int64(bodyBytesPerSchemaByte * c.parseOptions().Limit())
 	c.meter.set(false)
 	data, err := io.ReadAll(http.MaxBytesReader(nil, c.Body, maxBodyBytes))
 	c.meter.set(true)

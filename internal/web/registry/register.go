@@ -81,7 +81,7 @@ func (l Level) compare(next submittedSchema, v *Version, imports []document.Impo
 	if v.Schema.Type != next.kind {
 		return []string{fmt.Sprintf("version %d has the type %.100s", v.Number, v.Schema.Type)}, nil
 	}
-	earlier, err := parse(next.kind, v.Schema.Text, imports)
+	earlier, err := parse(document.Stored(), next.kind, v.Schema.Text, imports)
 	if err != nil {
 		return nil, errorf(codeInvalidSchema, "Version %d, with which the schema has to be compatible, cannot be read: %s", v.Number, err)
 	}

@@ -48,8 +48,8 @@ func (s *State) imports(context string, references []Reference) (list []document
 			if err != nil || r.Version < 1 {
 				return errorf(codeInvalidSchema, "No schema reference found for subject \"%.200s\" and version %d", r.Subject, r.Version)
 			}
-			if size += len(v.Schema.Text); size > document.MaxTextBytes || len(seen) > maxImports {
-				return errorf(codeSchemaTooLarge, "The referenced schemas exceed the limit of %d bytes or %d schemas", document.MaxTextBytes, maxImports)
+			if size += len(v.Schema.Text); size > document.HighestMaxBytes || len(seen) > maxImports {
+				return errorf(codeSchemaTooLarge, "The referenced schemas exceed the limit of %d bytes or %d schemas", document.HighestMaxBytes, maxImports)
 			}
 			if err := add(qualifyReferences(v.Schema.Context, v.Schema.References)); err != nil {
 				return err
@@ -62,7 +62,7 @@ func (s *State) imports(context string, references []Reference) (list []document
 }
 
 // maxImports limits how many other schemas one schema may depend on.
-const maxImports = 200
+const maxImports = document.MaxImports
 
 // referencedBy returns the versions whose schemas refer to a version, including deleted ones if deleted is true.
 func (s *State) referencedBy(v *Version, deleted bool) (by []*Version) {

@@ -447,6 +447,10 @@ func (s *Store) fencingBatch(attempt int) (*pendingWrite, error) {
 	return newPendingWrite(protocol.Producer{Epoch: int16(min(epoch, math.MaxInt16))}, record{key: mustEncode(subjectKey{"NOOP", nil, 0})})
 }
 
+// maxUncompressedBytes is the size above which a batch is compressed. With its escapes, a schema of 1 MiB is longer than the
+// default max.message.bytes, which applies to the compressed batch. Every client can read gzip.
+const maxUncompressedBytes = 512 << 10
+
 func newPendingWrite(producer protocol.Producer, records ...record) (w *pendingWrite, err error) {
 	w = &pendingWrite{producer: producer}
 	w.producer.ID = producerID
@@ -456,6 +460,10 @@ func newPendingWrite(producer protocol.Producer, records ...record) (w *pendingW
 		list[i] = protocol.Record{Offset: int64(i), Timestamp: now, Key: r.key, Value: r.value}
 		w.content = appendCanonicalRecord(w.content, r.key, r.value)
 	}
-	w.batch, err = protocol.AppendBatch(nil, protocol.BatchOptions{Producer: &w.producer}, list...)
+	options := protocol.BatchOptions{Producer: &w.producer}
+	if len(w.content) > maxUncompressedBytes {
+		options.Codec = protocol.CodecGzip
+	}
+	w.batch, err = protocol.AppendBatch(nil, options, list...)
 	return w, err
 }

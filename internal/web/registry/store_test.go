@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/schema/document"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -119,7 +120,7 @@ func newTestStore(t *fakeTopic) *Store { return NewStore(t, discarded) }
 
 func parsed(t testing.TB, text string) submittedSchema {
 	t.Helper()
-	s, err := parse(typeAvro, text, nil)
+	s, err := parse(document.Options{}, typeAvro, text, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

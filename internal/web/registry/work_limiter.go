@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
-// Parsing and comparing hostile schemas can take tens of megabytes and milliseconds. So only a few requests do it at a
+// Parsing and comparing hostile schemas can take tens of megabytes and about a second. So only a few requests do it at a
 // time, and callers are served in rotation.
 const (
 	maxWorking = 2

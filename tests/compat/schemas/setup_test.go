@@ -19,8 +19,16 @@ import (
 
 var (
 	withPeers = flag.Bool("peers", false, "run the tests that install clients")
+	outside   = flag.Bool("outside", false, "run the tests named TestOutside…, which fetch other projects' suites and schemas")
 	karapace  = flag.String("karapace", "", "a Python that can import Karapace; see install-karapace.sh")
 )
+
+// needsOutside skips a test without the flag -outside.
+func needsOutside(t *testing.T) {
+	if !*outside {
+		t.Skip("needs -outside; see make schemas-outside")
+	}
+}
 
 func check(t testing.TB, err error) {
 	t.Helper()
