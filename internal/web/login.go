@@ -55,7 +55,7 @@ var errUnrecorded = &httpError{http.StatusServiceUnavailable, "the login cannot 
 
 // authenticate returns the caller of a request. If it returns nil, it has already refused the request.
 func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connection) *request.Caller {
-	if header := r.Header.Get("Authorization"); header != "" {
+	if header := r.Header.Get("Authorization"); s.isLogin(header) {
 		if who, ok := s.authenticateByHeader(w, r, c, header); ok {
 			return s.newCaller(r, c, who)
 		}
@@ -70,6 +70,14 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connect
 		s.authChallenge(w, "log in with "+s.describeLoginMethods())
 	}
 	return who
+}
+
+// isLogin reports whether an Authorization header has to be checked. Some clients send an empty name and password if they have
+// none. And a listener that needs no login and has no users serves a client with credentials like any other.
+func (s *Server) isLogin(header string) bool {
+	const emptyBasic = "Basic Og==" // a colon in base64
+	hasUsers := s.opts.Passwords != nil || s.opts.Tokens != nil
+	return header != "" && header != emptyBasic && (hasUsers || !s.opts.Anonymous)
 }
 
 // passwordlessCaller returns the caller if the client has a certificate, or need not log in. Both results are nil if the client

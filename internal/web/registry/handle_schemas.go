@@ -42,13 +42,13 @@ type versionAnswer struct {
 }
 
 type schemaAnswer struct {
-	Type       string          `json:"schemaType,omitempty"` // omitted for Avro
-	References []Reference     `json:"references,omitempty"`
-	Metadata   json.RawMessage `json:"metadata,omitempty"`
-	RuleSet    json.RawMessage `json:"ruleSet,omitempty"`
-	Text       string          `json:"schema"`
-	MaxID      int             `json:"maxId,omitempty"`
-	Subjects   []string        `json:"subjects,omitzero"`
+	Type       string      `json:"schemaType,omitempty"` // omitted for Avro
+	References []Reference `json:"references,omitempty"`
+	Contract
+	Text     string   `json:"schema"`
+	GUID     string   `json:"guid"`
+	MaxID    int      `json:"maxId,omitempty"`
+	Subjects []string `json:"subjects,omitzero"`
 }
 
 func toVersionAnswer(v *Version) versionAnswer {
@@ -82,7 +82,7 @@ func (c *apiRequest) schemaInRequestedFormat(s *Schema) (a schemaAnswer, err err
 }
 
 func (s *Schema) toResponse() schemaAnswer {
-	a := schemaAnswer{Type: s.Type, References: s.References, Metadata: s.Metadata, RuleSet: s.RuleSet, Text: s.Text}
+	a := schemaAnswer{Type: s.Type, References: s.References, Contract: s.Contract, Text: s.Text, GUID: formatGUID(s.GUID)}
 	if a.Type == typeAvro {
 		a.Type = ""
 	}

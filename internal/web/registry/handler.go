@@ -77,6 +77,8 @@ func NewHandler(store *Store, logger *slog.Logger) *Handler {
 		"GET /schemas/ids/{id}/schema":   (*apiRequest).getSchemaText,
 		"GET /schemas/ids/{id}/subjects": (*apiRequest).getSchemaSubjects,
 		"GET /schemas/ids/{id}/versions": (*apiRequest).getSchemaVersions,
+		"GET /schemas/guids/{guid}":      (*apiRequest).getSchemaByGUID,
+		"GET /schemas/guids/{guid}/ids":  (*apiRequest).getIDsByGUID,
 
 		"POST /compatibility/subjects/{subject}/versions":           (*apiRequest).checkCompatibility,
 		"POST /compatibility/subjects/{subject}/versions/{version}": (*apiRequest).checkCompatibility,

@@ -22,20 +22,29 @@ const (
 // error if it cannot. If all ids are already known, it succeeds even while the topic has no leader. It is safe for
 // concurrent use.
 func (s *Store) RemoveKnown(ctx context.Context, subject string, ids map[int32]bool) error {
+	return removeKnown(ctx, s, subject, ids, func(schema *Schema) int32 { return int32(schema.ID) })
+}
+
+// RemoveKnownGUIDs is like [Store.RemoveKnown], for the GUIDs that records have in their headers.
+func (s *Store) RemoveKnownGUIDs(ctx context.Context, subject string, guids map[GUID]bool) error {
+	return removeKnown(ctx, s, subject, guids, func(schema *Schema) GUID { return schema.GUID })
+}
+
+func removeKnown[ID comparable](ctx context.Context, s *Store, subject string, ids map[ID]bool, idOf func(*Schema) ID) error {
 	began := time.Now()
 	if last := s.glanced.Load(); (last == nil || began.Sub(*last) > trustedFor) && s.glanced.CompareAndSwap(last, new(began)) {
 		brief, cancel := context.WithTimeout(ctx, glance)
 		s.readToEnd(brief) // on failure, use the last known State
 		cancel()
 	}
-	if s.removeKnownSchemaIDs(subject, ids); len(ids) == 0 {
+	if removeKnownSchemaIDs(s, subject, ids, idOf); len(ids) == 0 {
 		return nil
 	}
 	for {
 		if err := s.Refresh(ctx); err != nil {
 			return err
 		}
-		if isEmpty := s.removeKnownSchemaIDs(subject, ids); !isEmpty || time.Since(began) > firstSchemaWait || sleepBeforeRetry(ctx) != nil {
+		if isEmpty := removeKnownSchemaIDs(s, subject, ids, idOf); !isEmpty || time.Since(began) > firstSchemaWait || sleepBeforeRetry(ctx) != nil {
 			return nil
 		}
 	}
@@ -43,12 +52,12 @@ func (s *Store) RemoveKnown(ctx context.Context, subject string, ids map[int32]b
 
 // removeKnownSchemaIDs removes the ids that the current State knows for the subject. It reports whether the default context has
 // never had a schema.
-func (s *Store) removeKnownSchemaIDs(subject string, ids map[int32]bool) (isEmpty bool) {
+func removeKnownSchemaIDs[ID comparable](s *Store, subject string, ids map[ID]bool, idOf func(*Schema) ID) (isEmpty bool) {
 	s.mu.RLock()
 	versions, isEmpty := s.state.subjects[subject], s.state.idSpaceOf("").maxID == 0
 	s.mu.RUnlock()
 	for _, v := range slices.Backward(versions) {
-		if delete(ids, int32(v.Schema.ID)); len(ids) == 0 {
+		if delete(ids, idOf(v.Schema)); len(ids) == 0 {
 			break
 		}
 	}

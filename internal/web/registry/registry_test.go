@@ -566,7 +566,7 @@ func TestPathsAndModes(t *testing.T) {
 		{"DELETE", "/mode/t-value", "", 200, `{"mode":"READONLY"}`},
 		{"POST", "/subjects/t-value/versions", `{"schema":"\"long\""}`, 200, `{"id":2}`},
 	} {
-		if status, answer := send(t, b, tt.method, tt.path, tt.body); status != tt.status || !strings.HasPrefix(answer, tt.answer) {
+		if status, answer := send(t, b, tt.method, tt.path, tt.body); !matches(fmt.Sprint(status, " ", answer), fmt.Sprint(tt.status, " ", tt.answer)) {
 			t.Errorf("%s %s %.100s: %d %.300s, want %d %s", tt.method, tt.path, tt.body, status, answer, tt.status, tt.answer)
 		}
 	}

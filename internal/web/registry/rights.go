@@ -51,6 +51,8 @@ func mayReadSubject(c *request.Caller, subject string) bool {
 	return c.IsSuper()
 }
 
+func (c *apiRequest) mayRead(subject string) bool { return mayReadSubject(c.who, subject) }
+
 // authorizeSubject returns an error unless the caller may perform op on the subject. The caller needs the permission for op on the
 // subject's topic. Subjects without a topic are for super users only.
 func authorizeSubject(c *request.Caller, op acl.Operation, subject string) error {

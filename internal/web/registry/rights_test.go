@@ -1,6 +1,8 @@
 package registry_test
 
 import (
+	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,17 +21,42 @@ func guarded(t *testing.T, settings ...string) *brokertest.Broker {
 }
 
 // play sends requests. Each line has a user, a method, a path, a body without spaces if there is one, an arrow, and the
-// beginning of the answer: its status and its body, or the status and the code of an error.
+// beginning of the answer: its status and its body, or the status and the code of an error. An answer may have more fields
+// than a body that is complete JSON; a field that is null there must be absent.
 func play(t *testing.T, b *brokertest.Broker, script string) {
 	t.Helper()
 	for line := range strings.Lines(strings.TrimSpace(script)) {
 		request, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
 		f := append(strings.Fields(request), "")
 		got := (&hiddenCall{f[0], f[1], f[2], f[3]}).answer(t, b)
-		if got = strings.Replace(got, `{"error_code":`, "", 1); !strings.HasPrefix(got, want) {
+		if got = strings.Replace(got, `{"error_code":`, "", 1); !matches(got, want) {
 			t.Errorf("%s: got %s, want %s", request, got, want)
 		}
 	}
+}
+
+// matches reports whether an answer begins with want, or has its status and all fields of its body.
+func matches(answer, want string) bool {
+	var got, wanted any
+	status, body, _ := strings.Cut(want, " ")
+	rest, ok := strings.CutPrefix(answer, status+" ")
+	return strings.HasPrefix(answer, want) ||
+		ok && json.Unmarshal([]byte(rest), &got) == nil && json.Unmarshal([]byte(body), &wanted) == nil && hasFields(got, wanted)
+}
+
+func hasFields(got, want any) bool {
+	switch want := want.(type) {
+	case map[string]any:
+		object, ok := got.(map[string]any)
+		for name, value := range want {
+			ok = ok && hasFields(object[name], value)
+		}
+		return ok
+	case []any:
+		list, ok := got.([]any)
+		return ok && slices.EqualFunc(list, want, hasFields)
+	}
+	return got == want
 }
 
 func TestSettingMapsSubjectsToTopics(t *testing.T) {

@@ -15,8 +15,8 @@ type Schema struct {
 	Type       string // AVRO, JSON or PROTOBUF
 	Text       string
 	References []Reference
-	Metadata   json.RawMessage // a field of Confluent's registry; nil if absent
-	RuleSet    json.RawMessage // a field of Confluent's registry; nil if absent
+	GUID       GUID
+	Contract
 
 	form     string          // a digest that is the same for equal schemas; see canonicalDigest
 	versions int             // number of versions that use it, including soft-deleted ones; 0 once all are permanently deleted
@@ -44,6 +44,7 @@ type Version struct {
 type State struct {
 	subjects map[string][]*Version
 	contexts map[string]*idSpace
+	guids    map[GUID][]*Schema                // all schemas that have an id
 	users    map[versionKey]map[versionKey]int // for each version, the versions that refer to it, with reference counts
 	configs  map[string]config                 // by subject, or by context
 	modes    map[string]mode                   // by subject, or by context
@@ -60,7 +61,8 @@ type State struct {
 }
 
 func newState() *State {
-	return &State{subjects: map[string][]*Version{}, contexts: map[string]*idSpace{}, users: map[versionKey]map[versionKey]int{}, configs: map[string]config{}, modes: map[string]mode{}, maxGone: maxGoneBytes,
+	return &State{subjects: map[string][]*Version{}, contexts: map[string]*idSpace{}, guids: map[GUID][]*Schema{},
+		users: map[versionKey]map[versionKey]int{}, configs: map[string]config{}, modes: map[string]mode{}, maxGone: maxGoneBytes,
 		goneUsers: map[versionKey]map[*Schema]bool{}}
 }
 
@@ -205,6 +207,10 @@ func (s *State) removeSchema(schema *Schema) {
 		return // it is forgotten already, or another registry has reassigned the id
 	}
 	delete(sp.schemas, schema.ID)
+	s.guids[schema.GUID] = slices.DeleteFunc(s.guids[schema.GUID], func(other *Schema) bool { return other == schema })
+	if len(s.guids[schema.GUID]) == 0 {
+		delete(s.guids, schema.GUID)
+	}
 	ids := slices.DeleteFunc(sp.ids[schema.form], func(id int) bool { return id == schema.ID })
 	if len(ids) == 0 {
 		delete(sp.ids, schema.form)

@@ -35,6 +35,9 @@ type (
 
 		References []Reference `json:"references,omitempty"`
 		SchemaType string      `json:"schemaType,omitempty"` // omitted for Avro
+		Contract
+		// MD5 is the GUID. Confluent's registry stores it if it has encrypted sensitive properties.
+		MD5 []byte `json:"md5,omitempty"`
 	}
 	deleteValue struct {
 		Subject string `json:"subject"`
@@ -130,11 +133,15 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 			s.removeSchema(schema)
 		}
 		schema = &Schema{Context: context, ID: v.ID, Type: cmp.Or(v.SchemaType, typeAvro), Text: v.Schema, References: v.References,
-			Metadata: nilIfNull(raw["metadata"]), RuleSet: nilIfNull(raw["ruleSet"]), subjects: map[string]bool{}}
+			Contract: v.Contract, GUID: computeGUID(v.Schema, v.References, v.Contract), subjects: map[string]bool{}}
+		if len(v.MD5) == len(schema.GUID) {
+			schema.GUID = GUID(v.MD5)
+		}
+		s.guids[schema.GUID] = append(s.guids[schema.GUID], schema)
 		if schema.Metadata == nil && schema.RuleSet == nil {
 			schema.form = canonicalDigest(schema.Type, schema.Text, qualifyReferences(context, schema.References))
 		}
-		schema.size = entryBytes + len(v.Schema) + len(raw["references"]) + len(schema.Metadata) + len(schema.RuleSet)
+		schema.size = entryBytes + len(v.Schema) + len(raw["references"]) + len(raw["metadata"]) + len(raw["ruleSet"])
 		sp.schemas[v.ID] = schema
 		if schema.form != "" {
 			i, _ := slices.BinarySearch(sp.ids[schema.form], v.ID)
@@ -149,12 +156,4 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 	}
 	s.putVersion(&Version{Subject: subject, Number: number, Deleted: v.Deleted, Schema: schema, key: key, value: raw, size: size})
 	return nil
-}
-
-// nilIfNull returns value, or nil if value is JSON null.
-func nilIfNull(value json.RawMessage) json.RawMessage {
-	if string(value) == "null" {
-		return nil
-	}
-	return value
 }

@@ -1,0 +1,44 @@
+package registry_test
+
+import (
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+)
+
+const (
+	intGUID  = "ef524ea1-b91e-7317-3d93-8ade36c1db32"
+	longGUID = "e1dd9a1e-f98b-451b-5369-0370b393966b"
+)
+
+func TestGUIDShowsOnlyWhatTheCallerMayRead(t *testing.T) {
+	play(t, guarded(t), `
+		bob   GET  /schemas/guids/`+intGUID+` -> 404 40403
+		alice POST /subjects/staff-value/versions {"schema":"\"int\""} -> 200 {"id":1}
+		alice GET  /subjects/staff-value/versions/1 -> 200 {"guid":"`+intGUID+`"}
+		alice GET  /schemas/guids/`+intGUID+` -> 200 {"schema":"\"int\"","guid":"`+intGUID+`","subject":null}
+		bob   GET  /schemas/guids/`+intGUID+` -> 404 40403
+		bob   GET  /schemas/guids/`+intGUID+`/ids -> 200 []
+		alice POST /subjects/:.dev:orders-value/versions {"schema":"\"int\""} -> 200 {"id":1}
+		bob   GET  /schemas/guids/`+intGUID+` -> 200 {"schema":"\"int\""}
+		bob   GET  /schemas/guids/`+intGUID+`/ids -> 200 [{"context":".dev","id":1}]
+		alice GET  /schemas/guids/`+intGUID+`/ids -> 200 [{"context":".","id":1},{"context":".dev","id":1}]
+		alice GET  /schemas/guids/`+longGUID+` -> 404 40403
+		alice GET  /schemas/guids/nothing -> 404 40403`)
+}
+
+func TestListenerWithoutUsersIgnoresCredentials(t *testing.T) {
+	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
+	for _, user := range []string{":", "app:production"} {
+		_, err := client(t, b, user).Subjects(t.Context())
+		wantCode(t, "login as "+user, err, 0)
+	}
+}
+
+func TestEmptyLoginIsNoLogin(t *testing.T) {
+	b := guarded(t, "listener.name.http.barnabas.sasl.anonymous.enable=true")
+	_, err := client(t, b, ":").SchemaByVersion(t.Context(), "orders-value", 1)
+	wantCode(t, "an empty login, which is anonymous", err, 40301)
+	_, err = client(t, b, "bob:").Subjects(t.Context())
+	wantCode(t, "an empty password", err, 401)
+}

@@ -1,0 +1,65 @@
+package registry
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/acl"
+)
+
+// schemasWithGUIDInPath returns the schemas with the GUID in the path that the caller may read. A schema that it may not read
+// is not found, rather than forbidden: a GUID is a digest of the text, so a refusal would confirm a guess.
+func (c *apiRequest) schemasWithGUIDInPath() (found []*Schema, err error) {
+	guid, ok := parseGUID(c.PathValue("guid"))
+	if !ok {
+		return nil, schemaNotFound()
+	}
+	var hidden *Schema
+	var hiddenSubject string
+	err = c.withFreshState(func(s *State) error {
+		for _, schema := range s.schemasWithGUID(guid, c.within.context) {
+			if schema.isVisibleToCaller("", c.mayRead) {
+				found = append(found, schema)
+			} else if hidden == nil {
+				hidden, hiddenSubject = schema, slices.Min(slices.Collect(maps.Keys(schema.subjects)))
+			}
+		}
+		if found == nil {
+			return schemaNotFound() // withFreshState replaces it if the State may be outdated
+		}
+		return nil
+	})
+	// This check logs which ACL would allow the request. It passes only if the ACLs are in dry-run mode.
+	if found == nil && hidden != nil && authorizeSubject(c.who, acl.Describe, hiddenSubject) == nil {
+		return []*Schema{hidden}, nil
+	}
+	return found, err
+}
+
+func (c *apiRequest) getSchemaByGUID() (any, error) {
+	found, err := c.schemasWithGUIDInPath()
+	if err != nil {
+		return nil, err
+	}
+	a, err := c.schemaInRequestedFormat(found[0])
+	if found[0].Context != c.within.context {
+		a.References = qualifyReferences(found[0].Context, found[0].References) // or the client would look in its own context
+	}
+	return a, err
+}
+
+func (c *apiRequest) getIDsByGUID() (any, error) {
+	type answer struct {
+		Context string `json:"context"`
+		ID      int    `json:"id"`
+	}
+	found, err := c.schemasWithGUIDInPath()
+	if err != nil && !hasCode(err, codeSchemaNotFound) {
+		return nil, err
+	}
+	list := []answer{}
+	for _, s := range found {
+		list = append(list, answer{contextLabel(s.Context), s.ID})
+	}
+	return list, nil
+}
