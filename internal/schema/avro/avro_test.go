@@ -74,8 +74,55 @@ func TestTextIsOneForAllSpellings(t *testing.T) {
 			t.Errorf("%s becomes %s", got, again)
 		}
 	}
-	if got := mustParse(t, `{"type":"int","z":1,"a":2}`).Text(true); got != `{"type":"int","a":2,"z":1}` {
-		t.Errorf("normalized: %s", got)
+	for text, want := range map[string]string{
+		`{"type":"int","z":1,"a":{"c":2,"b":3}}`: `{"type":"int","a":{"b":3,"c":2},"z":1}`,
+		`{"type":"record","name":"R","doc":"","aliases":["T","S","T"],"fields":[{"name":"f","type":"double","default":1,"aliases":["h","g"]}]}`: `{"type":"record","name":"R","fields":[{"name":"f","type":"double","default":1.0,"aliases":["g","h"]}],"aliases":["S","T"]}`,
+	} {
+		if got := mustParse(t, text).Text(true); got != want {
+			t.Errorf("normalized: %s, want %s", got, want)
+		}
+	}
+}
+
+func TestFloatDefaultMayBeInQuotes(t *testing.T) {
+	for given, want := range map[string]string{`"NaN"`: `"NaN"`, `"-Infinity"`: `"-Infinity"`, `"2"`: `2.0`, `"many"`: ""} {
+		s, err := Parse(`{"type":"record","name":"R","fields":[{"name":"f","type":"double","default":` + given + `}]}`)
+		if (err != nil) != (want == "") || err == nil && !strings.HasSuffix(s.Text(false), `"default":`+want+`}]}`) {
+			t.Errorf("%s: %v", given, err)
+		}
+	}
+}
+
+// Confluent's registry has accepted these. Each has the data 02, and can be imported by a new schema.
+func TestStoredSchemasAreReadLeniently(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":null}]}`:       `{"a":1}`,
+		`{"type":"record","name":"R","namespace":"db-1.x","fields":[{"name":"a","type":"int"}]}`: `{"a":1}`,
+		`{"type":"record","name":"R","fields":[{"name":"a \"b","type":"int"}]}`:                  `{"a \"b":1}`,
+		`{"type":"enum","name":"E","symbols":["1","a-\\b"]}`:                                     `"a-\\b"`,
+		`{"type":"enum","name":"E","symbols":["A","B"],"default":"C"}`:                           `"B"`,
+	} {
+		stored, err := ParseWith(document.Stored(), text)
+		if _, refusal := Parse(text); refusal == nil || err != nil {
+			t.Errorf("%s: new: %v; stored: %v", text, refusal, err)
+			continue
+		}
+		if got, err := stored.Decode([]byte{2}, 100); string(got) != want || stored.Text(false) != text {
+			t.Errorf("%s has the text %s and the data %s, %v", text, stored.Text(false), got, err)
+		}
+		if _, err := Parse(`"int"`, document.Import{Name: "old", Text: text}); err != nil {
+			t.Errorf("%s as an import: %v", text, err)
+		}
+	}
+}
+
+func TestImportedTypeMayBeDefinedAgain(t *testing.T) {
+	money := document.Import{Name: "Money", Text: `{"type":"record","name":"Money","fields":[{"name":"a","type":["null","int"]}]}`}
+	if _, err := Parse(`["null",`+money.Text+`]`, money, money); err != nil {
+		t.Error(err)
+	}
+	if _, err := Parse(strings.Replace(money.Text, "int", "long", 1), money); err == nil {
+		t.Error("another definition is accepted")
 	}
 }
 

@@ -135,23 +135,28 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 }
 
 // ParseWith parses a schema. The schema can use the named types of the imports, and each import can use those of the imports
-// before it.
+// before it. Lenient reading checks neither names nor defaults, on which the binary encoding does not depend.
 func ParseWith(options document.Options, text string, imports ...document.Import) (*Schema, error) {
 	if err := options.CheckSize(text, imports); err != nil {
 		return nil, err
 	}
-	p := parser{options: options, budget: options.NewBudget(), named: map[name]*node{}}
+	p := parser{options: options, isLenient: true, budget: options.NewBudget(), named: map[name]*node{}}
 	for _, i := range imports {
 		if _, err := p.read(i.Text); err != nil {
 			return nil, fmt.Errorf("%.200s: %w", i.Name, err)
 		}
+		for _, n := range p.defined {
+			n.imported = true
+		}
+		p.defined, p.defaults = nil, nil
 	}
-	for _, n := range p.named {
-		n.imported = true
-	}
+	p.isLenient = options.Lenient
 	root, err := p.read(text)
 	if err != nil {
 		return nil, err
+	}
+	if options.Lenient {
+		return &Schema{root, options.Limit()}, nil
 	}
 	// Defaults are checked last, because the types that they refer to are complete only now.
 	for _, f := range p.defaults {
@@ -178,6 +183,8 @@ type parser struct {
 	options       document.Options
 	budget        *document.Budget
 	named         map[name]*node
+	defined       []*node // the named types of the text that is being read
+	isLenient     bool    // always true for imports, which are stored schemas
 	defaults      []*field
 	defaultChecks int
 	aliasBytes    int // see addAliases
@@ -291,20 +298,18 @@ func propertiesOf(v *document.Value, defined map[string]bool) (props []property)
 
 func (p *parser) parseNamed(v *document.Value, what, space string) (*node, error) {
 	n := &node{isError: what == "error"}
-	if err := n.readName(v, space); err != nil {
+	if err := p.readName(n, v, space); err != nil {
 		return nil, err
 	}
 	if _, ok := primitives[n.local]; ok && n.space == "" {
 		return nil, fmt.Errorf("a type cannot have the name %s", n.local)
 	}
-	if p.named[n.name] != nil {
+	earlier := p.named[n.name]
+	if earlier != nil && !earlier.imported {
 		return nil, fmt.Errorf("the type %s is defined twice", n.displayName())
 	}
-	p.named[n.name] = n
-	var err error
-	if n.doc, err = stringAttribute(v, "doc"); err != nil {
-		return nil, fmt.Errorf("%s: %w", n.displayName(), err)
-	}
+	p.named[n.name], p.defined = n, append(p.defined, n)
+	n.doc = docOf(v)
 	aliases, err := nameListAttribute(v, "aliases")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", n.displayName(), err)
@@ -331,7 +336,31 @@ func (p *parser) parseNamed(v *document.Value, what, space string) (*node, error
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", n.displayName(), err)
 	}
+	if earlier != nil && !p.isLenient {
+		return n, checkSameDefinition(earlier, n)
+	}
 	return n, nil
+}
+
+// checkSameDefinition checks a type that an import defines too. Avro's library accepts that if both are equal.
+func checkSameDefinition(imported, n *node) error {
+	if imported.kind != n.kind || imported.size != n.size || !slices.Equal(imported.symbols, n.symbols) ||
+		!slices.EqualFunc(imported.fields, n.fields, func(a, b field) bool { return a.name == b.name && isSameType(a.of, b.of) }) {
+		return fmt.Errorf("the type %s differs from the one in the references", n.displayName())
+	}
+	return nil
+}
+
+// isSameType compares named types by their names only.
+func isSameType(a, b *node) bool {
+	return a.fullName() == b.fullName() && slices.EqualFunc(a.branches, b.branches, isSameType) &&
+		(a.items == nil) == (b.items == nil) && (a.items == nil || isSameType(a.items, b.items))
+}
+
+// docOf returns the attribute "doc". Like Avro's library, it ignores one that is not a string.
+func docOf(v *document.Value) *string {
+	doc, _ := stringAttribute(v, "doc")
+	return doc
 }
 
 // addAliases adds the aliases of a type, and limits their total size. An alias that has the name of a primitive type is
@@ -360,7 +389,7 @@ func (p *parser) addAliases(n *node, aliases []string) error {
 
 // readName reads the name and the namespace of a type. A name with a dot includes its namespace. Otherwise the "namespace"
 // attribute applies or, if there is none, the enclosing namespace.
-func (n *node) readName(v *document.Value, space string) error {
+func (p *parser) readName(n *node, v *document.Value, space string) error {
 	text, err := stringAttribute(v, "name")
 	if err != nil {
 		return err
@@ -368,9 +397,12 @@ func (n *node) readName(v *document.Value, space string) error {
 	if text == nil {
 		return errors.New("a record, enum or fixed has no name")
 	}
-	if own, err := stringAttribute(v, "namespace"); err != nil {
+	own, err := stringAttribute(v, "namespace")
+	if err != nil {
 		return err
-	} else if own != nil {
+	}
+	hasOwn := own != nil
+	if hasOwn {
 		space = *own
 	}
 	if local, ok := strings.CutPrefix(*text, "."); ok && !strings.Contains(local, ".") { // the name's namespace is empty
@@ -381,12 +413,22 @@ func (n *node) readName(v *document.Value, space string) error {
 	if len(n.space) > maxNameBytes {
 		return errLongName
 	}
-	return checkName(n.local)
+	if n.space != space || hasOwn { // an inherited namespace has been checked
+		for part := range strings.SplitSeq(n.space, ".") {
+			if n.space != "" && p.checkName(part) != nil {
+				return fmt.Errorf("%.200q is not a valid namespace", n.space)
+			}
+		}
+	}
+	return p.checkName(n.local)
 }
 
 var errLongName = fmt.Errorf("a name has more than %d bytes", maxNameBytes)
 
-func checkName(name string) error {
+func (p *parser) checkName(name string) error {
+	if p.isLenient && len(name) <= maxNameBytes {
+		return nil
+	}
 	for i, r := range name {
 		if !unicode.IsLetter(r) && r != '_' && (i == 0 || !unicode.IsDigit(r)) {
 			return fmt.Errorf("%.200q is not a valid name", name)
@@ -414,7 +456,7 @@ func (p *parser) readSymbols(n *node, v *document.Value) (err error) {
 	}
 	n.symbolSet = make(map[string]bool, len(n.symbols))
 	for _, s := range n.symbols {
-		if err := checkName(s); err != nil {
+		if err := p.checkName(s); err != nil {
 			return err
 		}
 		if n.symbolSet[s] {
@@ -423,7 +465,11 @@ func (p *parser) readSymbols(n *node, v *document.Value) (err error) {
 		n.symbolSet[s] = true
 	}
 	if n.defaultSymbol, err = stringAttribute(v, "default"); err == nil && n.defaultSymbol != nil && !n.symbolSet[*n.defaultSymbol] {
-		return fmt.Errorf("the default %.200q is not a symbol", *n.defaultSymbol)
+		err = fmt.Errorf("the default %.200q is not a symbol", *n.defaultSymbol)
+	}
+	if err != nil && p.isLenient { // before Avro 1.9 it was a property like any other
+		n.defaultSymbol, n.props = nil, propertiesOf(v, typeAttributes)
+		return nil
 	}
 	return err
 }
@@ -449,7 +495,7 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 		if name == nil {
 			return errors.New("a field has no name")
 		}
-		if err := checkName(*name); err != nil {
+		if err := p.checkName(*name); err != nil {
 			return err
 		}
 		if _, twice := n.byName[*name]; twice {
@@ -457,9 +503,7 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 		}
 		n.byName[*name] = i
 		f.name, f.owner, f.props = *name, n, propertiesOf(fv, fieldAttributes)
-		if f.doc, err = stringAttribute(fv, "doc"); err != nil {
-			return err
-		}
+		f.doc = docOf(fv)
 		if f.aliases, err = nameListAttribute(fv, "aliases"); err != nil {
 			return err
 		}
@@ -483,11 +527,36 @@ func (p *parser) readFields(n *node, v *document.Value) error {
 		if f.of, err = p.parse(t, n.space); err != nil {
 			return err
 		}
-		if f.initial = fv.Get("default"); f.initial != nil {
+		if f.initial = fv.Get("default"); f.initial != nil && !f.readFloatText() {
 			p.defaults = append(p.defaults, f)
 		}
 	}
 	return nil
+}
+
+// readFloatText reports whether the field is a float or a double whose default is a number in quotes, which Avro's library
+// accepts. "NaN" and the infinities stay strings, and other defaults become numbers.
+func (f *field) readFloatText() bool {
+	if f.initial.Kind != document.Text || f.of.kind != kindFloat && f.of.kind != kindDouble {
+		return false
+	}
+	if isFloat(f.initial) {
+		return true
+	}
+	number, err := strconv.ParseFloat(f.initial.Text, 64)
+	if err != nil || math.IsNaN(number) || math.IsInf(number, 0) {
+		return false
+	}
+	*f.initial = document.Value{Kind: document.Number, Text: withFraction(strconv.FormatFloat(number, 'g', -1, 64))}
+	return true
+}
+
+// withFraction writes an integer as Java writes a double.
+func withFraction(number string) string {
+	if strings.ContainsAny(number, ".eE") {
+		return number
+	}
+	return number + ".0"
 }
 
 func stringAttribute(v *document.Value, attribute string) (*string, error) {

@@ -10,8 +10,8 @@ import (
 )
 
 // Text returns the schema in a canonical form: without white space, and with its attributes in the order in which Avro's
-// own library writes them. Registries compare schemas by this text. If normalize is true, the properties that Avro does
-// not define are sorted too.
+// own library writes them. Registries compare schemas by this text. If normalize is true, aliases, the members of
+// defaults and the properties that Avro does not define are sorted too, as Confluent's registry does.
 func (s *Schema) Text(normalize bool) string {
 	w := textWriter{normalize: normalize, written: map[*node]bool{}}
 	w.write(s.root, "")
@@ -73,7 +73,7 @@ func (w *textWriter) writeNamed(n *node, space string) {
 	if n.space != space {
 		w.writeAttribute("namespace", n.space)
 	}
-	if n.doc != nil {
+	if n.doc != nil && (*n.doc != "" || !w.normalize) {
 		w.writeAttribute("doc", *n.doc)
 	}
 	switch n.kind {
@@ -98,7 +98,7 @@ func (w *textWriter) writeNamed(n *node, space string) {
 		for i, a := range n.aliases {
 			aliases[i] = a.relativeTo(n.space)
 		}
-		w.writeNames("aliases", aliases)
+		w.writeAliases(aliases)
 	}
 	w.b.WriteByte('}')
 }
@@ -121,13 +121,17 @@ func (w *textWriter) writeField(f *field, space string) {
 	}
 	if f.initial != nil {
 		w.b.WriteString(`,"default":`)
-		w.value(f.initial)
+		if w.normalize && f.initial.Kind == document.Number && (f.of.kind == kindFloat || f.of.kind == kindDouble) {
+			w.b.WriteString(withFraction(f.initial.Text))
+		} else {
+			w.value(f.initial)
+		}
 	}
 	if f.order != "" {
 		w.writeAttribute("order", f.order)
 	}
 	if len(f.aliases) > 0 {
-		w.writeNames("aliases", f.aliases)
+		w.writeAliases(f.aliases)
 	}
 	w.writeProperties(f.props)
 	w.b.WriteByte('}')
@@ -151,6 +155,15 @@ func (w *textWriter) writeAttribute(name, text string) {
 	w.text(text)
 }
 
+func (w *textWriter) writeAliases(aliases []string) {
+	if w.normalize {
+		aliases = slices.Clone(aliases)
+		slices.Sort(aliases)
+		aliases = slices.Compact(aliases)
+	}
+	w.writeNames("aliases", aliases)
+}
+
 func (w *textWriter) writeNames(attribute string, names []string) {
 	w.b.WriteString(`,"` + attribute + `":[`)
 	for i, name := range names {
@@ -168,4 +181,4 @@ func (w *textWriter) writeComma(i int) {
 
 func (w *textWriter) text(s string) { document.AppendText(&w.b, s) }
 
-func (w *textWriter) value(v *document.Value) { v.AppendTo(&w.b, false) }
+func (w *textWriter) value(v *document.Value) { v.AppendTo(&w.b, w.normalize) }

@@ -1,8 +1,7 @@
 package jsonschema
 
 import (
-	"maps"
-	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
@@ -21,11 +20,15 @@ func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
 type comparison struct {
 	document.Comparison[node]
 	parts int // calls of combinedSchemasGuarantee in progress
+
+	byType   map[*node][]*node // results of splitByType
+	matcher  Validator         // matches the names of properties with patterns
+	unusable map[string]bool   // the patterns that it cannot match
 }
 
 // maxParts limits how deep combinedSchemasGuarantee descends into nested combined schemas (allOf, anyOf, oneOf, $ref). A limit is needed
 // because a schema can refer to itself.
-const maxParts = 50
+const maxParts = 200
 
 // stepsPerPair is the cost of comparing two schemas. It is higher than that of comparing two names, because a schema has
 // many conditions.
@@ -45,8 +48,9 @@ func (c *comparison) canRead(reader, writer *node, at *document.Place) bool {
 	if writer == nil {
 		writer = anything
 	}
+	reader, writer = reader.referred(), writer.referred()
 	switch {
-	case writer.never:
+	case writer.never, reader == anything:
 		return true
 	case reader.never:
 		return c.Fail(at, "NOT_ACCEPTED: the reader accepts no value here")
@@ -54,31 +58,160 @@ func (c *comparison) canRead(reader, writer *node, at *document.Place) bool {
 	return c.Once(reader, writer, at, func() bool { return c.compare(reader, writer, at) })
 }
 
+// referred returns the schema that a mere reference stands for, or else n.
+func (n *node) referred() *node {
+	for hops := 0; n.isOnlyReference && hops < maxTypeDepth; hops++ {
+		n = n.all[0]
+	}
+	return n
+}
+
 func (c *comparison) compare(reader, writer *node, at *document.Place) bool {
 	all := c.meetsConditions(reader, writer, at)
 	if !all && c.IsTrying() {
 		return false
 	}
-	for _, part := range reader.all {
-		all = c.canRead(part, writer, at) && all
+	for i, part := range reader.all {
+		isKept := i < len(writer.all) && c.Try(func() bool { return c.canRead(part, writer.all[i], at) })
+		all = (isKept || c.canRead(part, writer, at)) && all
 	}
 	for _, choice := range [][]*node{reader.any, reader.one} {
-		if choice != nil && !c.Try(func() bool { return c.fitsReaderBranch(choice, writer, at) }) {
-			all = c.Fail(at, "COMBINED_TYPE_CHANGED: the reader's anyOf or oneOf has no schema for all that the writer accepts")
+		if choice != nil && !c.Try(func() bool { return c.fitsReaderBranch(&branchSearch{branches: choice}, writer, at) }) {
+			return c.Fail(at, "COMBINED_TYPE_CHANGED: the reader's anyOf or oneOf has no schema for all that the writer accepts")
 		}
 	}
-	if len(reader.one) > 1 && len(writer.any) > 1 && writer.one == nil {
-		all = c.Fail(at, "COMBINED_TYPE_CHANGED: the writer's anyOf accepts values that fit several schemas, the reader's oneOf does not")
+	if len(reader.one) > 1 && !c.Try(func() bool { return c.keepsBranchesApart(reader.one, writer, at) }) {
+		all = c.Fail(at, "COMBINED_TYPE_CHANGED: the writer accepts values that may fit several schemas of the reader's oneOf")
 	}
 	return all
 }
 
+// branchSearch is the reader's anyOf or oneOf. Most branches keep their order, so a search begins after the last one found.
+type branchSearch struct {
+	branches []*node
+	next     int
+}
+
 // fitsReaderBranch reports whether each value that the writer accepts fits a branch of the reader.
-func (c *comparison) fitsReaderBranch(branches []*node, writer *node, at *document.Place) bool {
-	if slices.ContainsFunc(branches, func(b *node) bool { return c.canRead(b, writer, at) }) {
+func (c *comparison) fitsReaderBranch(s *branchSearch, writer *node, at *document.Place) bool {
+	for tried := range s.branches {
+		i := (s.next + tried) % len(s.branches)
+		if c.canRead(s.branches[i], writer, at) {
+			s.next = i + 1
+			return true
+		}
+		if !c.Step(0) {
+			return false
+		}
+	}
+	fits := func(part *node) bool { return c.Step(1) && c.fitsReaderBranch(s, part, at) }
+	if c.combinedSchemasGuarantee(writer, fits) {
 		return true
 	}
-	return c.combinedSchemasGuarantee(writer, func(part *node) bool { return part != nil && c.Step(1) && c.fitsReaderBranch(branches, part, at) })
+	byType := c.splitByType(writer)
+	return byType != nil && !slices.ContainsFunc(byType, func(part *node) bool { return !fits(part) })
+}
+
+// splitByType returns a schema for each type of a schema that lists several, or else nil.
+func (c *comparison) splitByType(n *node) []*node {
+	if !n.listsSeveralTypes() {
+		return nil
+	}
+	if c.byType == nil {
+		c.byType = map[*node][]*node{}
+	}
+	if c.byType[n] == nil {
+		for _, types := range []typeSet{typeNull, typeBoolean, typeInteger | typeNumber, typeString, typeArray, typeObject} {
+			if n.types&types != 0 && c.Step(nodeBytes/4) {
+				part := *n
+				part.types &= types
+				c.byType[n] = append(c.byType[n], &part)
+			}
+		}
+	}
+	return c.byType[n]
+}
+
+func (n *node) listsSeveralTypes() bool {
+	return n.types != allTypes && bits.OnesCount8(uint8(n.types&^typeNumber)) > 1
+}
+
+// keepsBranchesApart reports whether the writer's values are taken to fit only one branch of the reader's oneOf. That is
+// certain if the branches have different types. Otherwise it is assumed only where Confluent's check assumes it: if the writer
+// has no alternatives, or if each branch of its own oneOf has a counterpart of its own.
+func (c *comparison) keepsBranchesApart(branches []*node, writer *node, at *document.Place) bool {
+	hasAlternatives := false
+	for _, part := range writer.conjuncts() {
+		if part.one != nil && c.haveCounterparts(branches, part.one, at) {
+			return true
+		}
+		hasAlternatives = hasAlternatives || len(part.one) > 1 || len(part.any) > 1 || part.listsSeveralTypes()
+	}
+	if !hasAlternatives || len(writer.any) > 1 && writer.one == nil { // Confluent's check never lets anyOf become oneOf
+		return !hasAlternatives
+	}
+	var seen, twice typeSet
+	for _, b := range branches {
+		types := c.possibleTypes(b, 0)
+		seen, twice = seen|types, twice|seen&types
+	}
+	return twice&c.possibleTypes(writer, 0) == 0
+}
+
+// possibleTypes returns at least the types of all values that a schema accepts.
+func (c *comparison) possibleTypes(n *node, depth int) typeSet {
+	types := n.types
+	if n.enum != nil {
+		types &= n.enumTypes
+	}
+	if depth == maxTypeDepth || !c.Step(1+len(n.all)+len(n.any)+len(n.one)) {
+		return types
+	}
+	for _, part := range n.all {
+		types &= c.possibleTypes(part, depth+1)
+	}
+	for _, choice := range [][]*node{n.any, n.one} {
+		var some typeSet
+		for _, b := range choice {
+			some |= c.possibleTypes(b, depth+1)
+		}
+		if choice != nil {
+			types &= some
+		}
+	}
+	return types
+}
+
+// maxTypeDepth limits how deep possibleTypes looks into combined schemas.
+const maxTypeDepth = 3
+
+// haveCounterparts reports whether each of the writer's branches can be given another branch of the reader that reads it. It
+// finds a bipartite matching by augmenting paths.
+func (c *comparison) haveCounterparts(readers, writers []*node, at *document.Place) bool {
+	if len(writers) > len(readers) || !c.Step(len(readers)) {
+		return false
+	}
+	owner, visited := make([]int, len(readers)), make([]int, len(readers)) // the index of a writer's branch plus 1
+	var assign func(w, round, depth int) bool
+	assign = func(w, round, depth int) bool {
+		for tried := 0; tried < len(readers) && depth < maxParts && c.Step(1); tried++ {
+			r := (w + tried) % len(readers)
+			if visited[r] == round || !c.canRead(readers[r], writers[w], at) {
+				continue
+			}
+			if visited[r] = round; owner[r] == 0 || assign(owner[r]-1, round, depth+1) {
+				owner[r] = w + 1
+				return true
+			}
+		}
+		return false
+	}
+	for w := range writers {
+		if !assign(w, w+1, 0) {
+			return false
+		}
+	}
+	return true
 }
 
 // combinedSchemasGuarantee reports whether the writer's combined schemas guarantee a condition. That is so if isMet holds for at least
@@ -109,7 +242,8 @@ type condition func(c *comparison, reader, writer *node, at *document.Place) boo
 func (c *comparison) meetsConditions(reader, writer *node, at *document.Place) bool {
 	all := true
 	for _, is := range [...]condition{(*comparison).meetsTypes, (*comparison).meetsEnum, (*comparison).meetsNumbers, (*comparison).meetsStringKeywords,
-		(*comparison).meetsArray, (*comparison).meetsObject, (*comparison).meetsNot, (*comparison).meetsOpaqueKeywords} {
+		(*comparison).meetsArray, (*comparison).meetsObject, (*comparison).meetsNot,
+		(*comparison).meetsContains, (*comparison).meetsDependents, (*comparison).meetsConditional, (*comparison).meetsUnevaluated, (*comparison).meetsAddress} {
 		if all = c.meetsKeywordGroup(is, reader, writer, at) && all; !all && c.IsTrying() {
 			return false
 		}
@@ -123,7 +257,7 @@ func (c *comparison) meetsKeywordGroup(is condition, reader, writer *node, at *d
 	}
 	if c.Try(func() bool {
 		return is(c, reader, writer, at) || c.combinedSchemasGuarantee(writer, func(part *node) bool {
-			return part != nil && c.Step(1) && (part.never || c.meetsKeywordGroup(is, reader, part, at))
+			return c.Step(1) && (part.never || c.meetsKeywordGroup(is, reader, part, at))
 		})
 	}) {
 		return true
@@ -145,35 +279,30 @@ func (c *comparison) meetsNot(reader, writer *node, at *document.Place) bool {
 	return c.Fail(at, "NOT_TYPE_EXTENDED: the reader's schema in \"not\" excludes more than the writer's")
 }
 
-func (c *comparison) meetsOpaqueKeywords(reader, writer *node, at *document.Place) bool {
-	all := true
-	for _, keyword := range slices.Sorted(maps.Keys(reader.others)) {
-		if !c.equal(reader.others[keyword], writer.others[keyword]) {
-			all = c.Fail(at, "CONDITION_CHANGED: %s is not the same", keyword)
-		}
+// meetsConditional compares if, then and else.
+func (c *comparison) meetsConditional(reader, writer *node, at *document.Place) bool {
+	r, w := reader.rare(), writer.rare()
+	if r.when == nil || r.then == nil && r.otherwise == nil {
+		return true
 	}
-	return all
+	return w.when != nil && c.Try(func() bool {
+		return c.areEquivalent(r.when, w.when, at) && c.canRead(r.then, w.then, at) && c.canRead(r.otherwise, w.otherwise, at)
+	}) || c.Fail(at, "CONDITION_CHANGED: the reader has another \"if\", or its \"then\" or \"else\" accepts less")
+}
+
+func (c *comparison) areEquivalent(a, b *node, at *document.Place) bool {
+	return c.canRead(a, b, at) && c.canRead(b, a, at)
+}
+
+// meetsAddress compares references to schemas that are not loaded. Only the same address is known to accept the same values.
+func (c *comparison) meetsAddress(reader, writer *node, at *document.Place) bool {
+	address := reader.rare().address
+	return address == "" || address == writer.rare().address || c.Fail(at, "REFERENCE_CHANGED: only the reader refers to %s", address)
 }
 
 // enumHasOnlyTypes reports whether the node has an enum or const, and all its values are of the accepted types.
 func (n *node) enumHasOnlyTypes(accepted typeSet) bool {
 	return n.enum != nil && n.enumTypes&^accepted == 0
-}
-
-func (c *comparison) equal(a, b *document.Value) bool {
-	if b == nil || a.Kind != b.Kind || a.Text != b.Text || len(a.Items) != len(b.Items) || !c.Step(1+len(a.Items)) {
-		return false
-	}
-	for i := range a.Items {
-		other := &b.Items[i]
-		if a.Kind == document.Object {
-			other = b.Get(a.Keys[i])
-		}
-		if !c.equal(&a.Items[i], other) {
-			return false
-		}
-	}
-	return true
 }
 
 // withinUpperBound reports whether the writer's bound keeps all values within the reader's.
@@ -214,7 +343,7 @@ func (c *comparison) meetsNumbers(reader, writer *node, at *document.Place) bool
 		!withinLowerBound(reader.above, writer.above) && (writer.minimum == nil || *writer.minimum <= *reader.above) {
 		all = c.Fail(at, "MINIMUM_INCREASED: the reader's minimum is higher than the writer's")
 	}
-	if reader.multipleOf != nil && (writer.multipleOf == nil || math.Abs(math.Remainder(*writer.multipleOf, *reader.multipleOf)) > 1e-9) {
+	if reader.multipleOf != nil && (writer.multipleOf == nil || !isMultiple(*writer.multipleOf, *reader.multipleOf)) {
 		all = c.Fail(at, "MULTIPLE_OF_EXPANDED: the reader accepts fewer numbers")
 	}
 	return all
@@ -259,6 +388,9 @@ func (c *comparison) meetsArray(reader, writer *node, at *document.Place) bool {
 	if reader.uniqueItems && !writer.uniqueItems {
 		all = c.Fail(at, "UNIQUE_ITEMS_ADDED: the reader does not accept duplicate items")
 	}
+	if reader.tuple == nil && reader.items == nil {
+		return all
+	}
 	inside := &document.Place{In: at, Field: "items"}
 	for i := range max(len(reader.tuple), len(writer.tuple)) {
 		if !c.Step(1) {
@@ -276,73 +408,23 @@ func (n *node) item(i int) *node {
 	return n.items
 }
 
-func (c *comparison) meetsObject(reader, writer *node, at *document.Place) bool {
-	if writer.types&typeObject == 0 {
+// meetsContains compares contains, with minContains and maxContains.
+func (c *comparison) meetsContains(reader, writer *node, at *document.Place) bool {
+	r, w := reader.rare(), writer.rare()
+	if r.contains == nil || writer.types&typeArray == 0 {
 		return true
 	}
-	all := true
-	if !withinUpperBound(reader.maxProperties, writer.maxProperties) {
-		all = c.Fail(at, "MAX_PROPERTIES_DECREASED: the reader's maxProperties is lower than the writer's")
-	}
-	if !withinLowerBound(nilIfZero(reader.minProperties), writer.minProperties) {
-		all = c.Fail(at, "MIN_PROPERTIES_INCREASED: the reader's minProperties is higher than the writer's")
-	}
-	c.Step(len(reader.required) + len(writer.required))
-	required := make(map[string]bool, len(writer.required))
-	for _, name := range writer.required {
-		required[name] = true
-	}
-	for _, name := range reader.required {
-		if p := reader.properties[name]; !required[name] && (p == nil || !p.hasDefaultValue()) {
-			all = c.Fail(at, "REQUIRED_ATTRIBUTE_ADDED: the reader requires %s, which has no default, and the writer does not", name)
-		}
-	}
-	// A property that only one schema declares falls under additionalProperties in the other schema. So the reader can add a
-	// property that the writer excluded, and can remove a property if the reader accepts additional ones.
-	for _, name := range reader.propertyNames {
-		if !c.Step(1) || !all && c.IsTrying() {
-			return false
-		}
-		all = c.canRead(reader.properties[name], writer.property(name), &document.Place{In: at, Field: name}) && all
-	}
-	for _, name := range writer.propertyNames {
-		if !c.Step(1) || !all && c.IsTrying() {
-			return false
-		}
-		if _, both := reader.properties[name]; !both {
-			all = c.canRead(reader.additional, writer.properties[name], &document.Place{In: at, Field: name}) && all
-		}
-	}
-	for _, pattern := range reader.patternNames {
-		if !c.Step(1) || !all && c.IsTrying() {
-			return false
-		}
-		of, ok := writer.patterns[pattern]
-		if !ok {
-			of = writer.additional
-		}
-		all = c.canRead(reader.patterns[pattern], of, &document.Place{In: at, Field: pattern}) && all
-	}
-	for _, pattern := range writer.patternNames {
-		if !c.Step(1) || !all && c.IsTrying() {
-			return false
-		}
-		if _, both := reader.patterns[pattern]; !both {
-			all = c.canRead(reader.additional, writer.patterns[pattern], &document.Place{In: at, Field: pattern}) && all
-		}
-	}
-	others := &document.Place{In: at, Field: "additionalProperties"}
-	return c.canRead(reader.additional, writer.additional, others) && c.canRead(reader.names, writer.names, others) && all
+	// For a minimum the reader must count each item that the writer counts, and for a maximum no other.
+	hasEnough := r.leastContained() <= 0 || w.contains != nil && w.leastContained() >= r.leastContained() &&
+		c.Try(func() bool { return c.canRead(r.contains, w.contains, at) })
+	hasFewEnough := r.maxContains == nil || w.contains != nil && withinUpperBound(r.maxContains, w.maxContains) &&
+		c.Try(func() bool { return c.canRead(w.contains, r.contains, at) })
+	return hasEnough && hasFewEnough || c.Fail(at, "CONTAINS_NARROWED: the reader's contains, minContains or maxContains accepts fewer arrays")
 }
 
-func (n *node) property(name string) *node {
-	if p, ok := n.properties[name]; ok {
-		return p
+func (m *rareKeywords) leastContained() float64 {
+	if m.minContains == nil {
+		return 1
 	}
-	return n.additional
-}
-
-// hasDefaultValue reports whether the schema, or the one that it refers to, has a default.
-func (n *node) hasDefaultValue() bool {
-	return n.hasDefault || len(n.all) == 1 && n.all[0] != nil && n.all[0].hasDefault
+	return *m.minContains
 }

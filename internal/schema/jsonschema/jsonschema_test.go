@@ -77,8 +77,26 @@ func TestCompatibilityOfOtherKeywords(t *testing.T) {
 		{"closed tuples", draftOf(`"items":[{}],"additionalItems":false`), `{` + draft2020 + `"prefixItems":[{},{"type":"string"}],"items":false}`, true, false},
 		{"properties by pattern", `{"patternProperties":{"^a":{"type":"integer"}}}`, `{"patternProperties":{"^a":{"type":"number"}}}`, true, false},
 		{"not", `{"not":{"type":"string"}}`, `{"not":{"type":"string","maxLength":3}}`, true, false},
-		{"a condition that is only compared", `{"if":{"type":"string"},"then":{"maxLength":3}}`, `{"then":{"maxLength":3},"if":{"type":"string"},"title":"x"}`, true, true},
-		{"a condition that changes", `{"if":{"type":"string"},"then":{"maxLength":3}}`, `{"if":{"type":"string"},"then":{"maxLength":4}}`, false, false},
+		{"a condition that stays", `{"if":{"type":"string"},"then":{"maxLength":3}}`, `{"then":{"maxLength":3},"if":{"type":"string"},"title":"x"}`, true, true},
+		{"a condition that changes", `{"if":{"type":"string"},"then":{"maxLength":3}}`, `{"if":{"type":"string"},"then":{"maxLength":4}}`, true, false},
+		{"a condition changes behind a reference", `{"if":{"type":"string"},"then":{"$ref":"#/$defs/a"},"$defs":{"a":{"maxLength":4}}}`, `{"if":{"type":"string"},"then":{"$ref":"#/$defs/a"},"$defs":{"a":{"maxLength":3}}}`, false, true},
+		{"a tiny multiple", `{"multipleOf":1e-10}`, `{"multipleOf":1}`, false, true},
+		{"a list of types becomes anyOf", `{"type":["string","null"]}`, `{"anyOf":[{"type":"null"},{"type":"string"}]}`, true, true},
+		{"two branches of oneOf become one that overlaps with a third", `{"oneOf":[{"const":1},{"const":2},{"const":3}]}`, `{"oneOf":[{"type":"integer"},{"const":3}]}`, false, false},
+		{"a pattern takes a property over", `{"properties":{"n_1":{"type":"integer"}},"additionalProperties":false}`, `{"patternProperties":{"^n_":{"type":"number"}},"additionalProperties":false}`, true, false},
+		{"a new pattern limits a property", `{"properties":{"n":{}},"additionalProperties":false}`, `{"properties":{"n":{}},"patternProperties":{"^n":{"type":"number"}},"additionalProperties":false}`, false, false},
+		{"a new property was under a pattern", `{"patternProperties":{"^n":{}},"additionalProperties":false}`, `{"properties":{"n":{"type":"null"}},"patternProperties":{"^n":{}},"additionalProperties":false}`, false, true},
+		{"a new pattern apart from the old", `{"patternProperties":{"^a":{}},"additionalProperties":false}`, `{"patternProperties":{"^a":{},"^b":{"type":"null"}},"additionalProperties":false}`, true, false},
+		{"a new pattern that overlaps", `{"patternProperties":{"^a":{}},"additionalProperties":false}`, `{"patternProperties":{"^a":{},"^b?":{"type":"null"}},"additionalProperties":false}`, false, false},
+		{"a pattern that is not RE2", `{"properties":{"a":{}},"patternProperties":{"^(?!a)":{"type":"integer"}}}`, `{"properties":{"a":{}},"patternProperties":{"^(?!a)":{"type":"number"}}}`, true, false},
+		{"a dependency is removed", `{"dependencies":{"a":{"required":["b"]},"c":["d"]}}`, `{"dependencies":{"a":["b"]}}`, true, false},
+		{"a lower minContains", `{"contains":{"type":"string"},"minContains":3}`, `{"contains":{"type":"string"},"minContains":2}`, true, false},
+		{"minContains 0 is removed", `{"contains":{"type":"string"},"minContains":0}`, `{"contains":{"type":"string"}}`, false, true},
+		{"more items count for maxContains", `{"contains":{"type":"integer"},"maxContains":1}`, `{"contains":{"type":"number"},"maxContains":1}`, false, false},
+		{"unevaluatedProperties closes an object", `{` + draft2020 + `"allOf":[{"properties":{"a":{"type":"null"}}}],"unevaluatedProperties":false}`,
+			`{` + draft2020 + `"allOf":[{"properties":{"a":{"type":"null"},"b":{"type":"null"}}}],"unevaluatedProperties":false}`, true, false},
+		{"it closes branches", `{` + draft2020 + `"anyOf":[{"properties":{"a":{}}}],"unevaluatedProperties":false}`, `{` + draft2020 + `"anyOf":[{"properties":{"a":{},"b":{}}}],"unevaluatedProperties":false}`, true, false},
+		{"unevaluatedItems closes a tuple", `{` + draft2020 + `"prefixItems":[{}],"unevaluatedItems":false}`, `{` + draft2020 + `"prefixItems":[{},{"type":"null"}],"unevaluatedItems":false}`, true, false},
 		{"keywords beside a reference count since draft 2019-09", `{` + draft2020 + `"$ref":"#/$defs/a","maxLength":3,"$defs":{"a":{"type":"string"}}}`, `{"type":"string","maxLength":3}`, true, true},
 		{"before, they do not", `{"$ref":"#/$defs/a","maxLength":3,"$defs":{"a":{"type":"string"}}}`, `{"type":"string","maxLength":3}`, false, true},
 	} {
@@ -138,6 +156,29 @@ func TestInvalidSchemasAreRefused(t *testing.T) {
 	}
 }
 
+// Other registries have accepted these, some by loading an address.
+func TestStoredSchemasAreReadLeniently(t *testing.T) {
+	for _, keywords := range []string{
+		`"anyOf":[]`, `"type":"any"`, `"type":[{"type":"object"}]`, `"maximum":"Infinity"`, `"definitions":{"a":{"type":"text"},"b":1}`, `"examples":[{"$id":"%zz"}]`, `"required":"a"`,
+		`"properties":{"a":{"$ref":"https://example.com/a.json"}}`,
+	} {
+		text := `{"minProperties":1,` + keywords + `}`
+		stored, err := ParseWith(document.Stored(), text)
+		if _, refusal := Parse(text); refusal == nil || err != nil {
+			t.Errorf("%s: new: %v; stored: %v", text, refusal, err)
+			continue
+		}
+		for reader, want := range map[*Schema]bool{stored: true, mustParse(t, `{"minProperties":1}`): true, mustParse(t, `{"minProperties":2}`): false} {
+			if problems, err := reader.Reads(stored); err != nil || (len(problems) == 0) != want {
+				t.Errorf("%s after %s: %v, %v", reader.Text(false), text, problems, err)
+			}
+		}
+		if _, err := NewValidator(text); (err != nil) != strings.Contains(text, "$ref") {
+			t.Errorf("%s: a validator: %v", text, err)
+		}
+	}
+}
+
 func TestTextKeepsTheOrderOfKeys(t *testing.T) {
 	s := mustParse(t, ` { "type" : "object" , "properties": {"b": {"enum": ["<", 1.0]}, "a": true} } `)
 	if got := s.Text(false); got != `{"type":"object","properties":{"b":{"enum":["<",1.0]},"a":true}}` {
@@ -166,7 +207,7 @@ func TestBranchIsLeftAtFirstMismatch(t *testing.T) {
 	}
 }
 
-// Each of the writer's branches is the last that the reader has.
+// Each of the writer's branches is the last that the reader tries.
 func TestWorkIsBounded(t *testing.T) {
 	branches := make([]string, 3000)
 	for i := range branches {

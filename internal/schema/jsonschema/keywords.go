@@ -1,12 +1,14 @@
 package jsonschema
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
@@ -19,7 +21,7 @@ type keywordReader struct {
 }
 
 func (k *keywordReader) fail(keyword, want string) {
-	if k.err == nil {
+	if k.err == nil && !k.p.isLenient {
 		k.err = fmt.Errorf("%q is not %s", keyword, want)
 	}
 }
@@ -86,20 +88,23 @@ func (k *keywordReader) strings(keyword string) (list []string) {
 }
 
 func (k *keywordReader) reference(reference string) *node {
+	if k.err != nil {
+		return nil
+	}
 	l, known, err := k.p.find(k.l.base, reference)
-	if k.err != nil || err != nil || !known {
-		if k.err == nil {
-			k.err = err
-		}
-		if k.err == nil {
-			k.err = fmt.Errorf("the schema refers to %.200q, which is neither in it nor in its references", reference)
-		}
-		return nil
+	if err == nil && !known {
+		err = fmt.Errorf("the schema refers to %.200q, which is neither in it nor in its references", reference)
 	}
-	if l.v == nil {
-		return nil
+	switch {
+	case err == nil && l.v != nil:
+		return k.parseSchemaAt(l)
+	case err != nil && !k.p.forgives(err):
+		k.err = err
+	case err != nil:
+		k.p.uncheckable = err
 	}
-	return k.parseSchemaAt(l)
+	k.spend(2 * nodeBytes)
+	return &node{types: allTypes, more: &rareKeywords{address: strings.TrimSuffix(reference, "#")}}
 }
 
 func (k *keywordReader) parseSchemaAt(l location) *node {
@@ -160,7 +165,10 @@ func (k *keywordReader) readScalarKeywords(n *node) {
 			if typesByName[name] == 0 {
 				k.fail("type", fmt.Sprintf("a type: %.100q", name))
 			}
-			n.types |= typesByName[name]
+			n.types |= cmp.Or(typesByName[name], allTypes)
+		}
+		if names == nil && len(v.Items) > 0 { // a list with more than names, read leniently
+			n.types = allTypes
 		}
 	}
 	if values := k.get("enum", "a list", document.Array); values != nil && k.spend(entryBytes*len(values.Items)) {
@@ -263,15 +271,41 @@ func (k *keywordReader) readStructure(n *node) {
 	}
 	n.additional, n.names = k.schema("additionalProperties"), k.schema("propertyNames")
 
-	for _, keyword := range otherKeywords {
-		if v := k.l.v.Get(keyword); v != nil {
-			if n.others == nil {
-				n.others = map[string]*document.Value{}
-			}
-			n.others[keyword] = v
-		}
-	}
 	for _, keyword := range []string{"definitions", "$defs"} { // they must be valid, even if nothing refers to them
 		k.schemasByName(keyword)
 	}
+}
+
+// readRareKeywords reads the keywords of node.more.
+func (k *keywordReader) readRareKeywords(n *node) {
+	m := rareKeywords{when: k.schema("if"), then: k.schema("then"), otherwise: k.schema("else"),
+		contains: k.schema("contains"), minContains: k.number("minContains"), maxContains: k.number("maxContains")}
+	for kind, keyword := range unevaluatedKeywords {
+		m.unevaluated[kind] = k.schema(keyword)
+	}
+	for _, keyword := range []string{"dependencies", "dependentRequired", "dependentSchemas"} {
+		all := k.get(keyword, "an object", document.Object)
+		for i := 0; all != nil && i < len(all.Keys) && k.spend(2*entryBytes); i++ {
+			m.dependents = append(m.dependents, dependentSchema{all.Keys[i], k.dependentSchema(&all.Items[i])})
+		}
+	}
+	hasUnevaluated := m.unevaluated != [2]*node{}
+	if hasUnevaluated {
+		k.p.unevaluated = append(k.p.unevaluated, n)
+	}
+	if (hasUnevaluated || m.when != nil || m.contains != nil || m.dependents != nil) && k.spend(2*entryBytes) {
+		n.more = new(m)
+	}
+}
+
+// dependentSchema reads a schema, or a list of required properties as a schema.
+func (k *keywordReader) dependentSchema(v *document.Value) *node {
+	if v.Kind != document.Array || !k.spend(nodeBytes) {
+		return k.parseSchemaAt(location{v, k.l.base})
+	}
+	n := &node{types: allTypes, required: make([]string, len(v.Items))}
+	for i := range v.Items {
+		n.required[i] = v.Items[i].Text
+	}
+	return n
 }

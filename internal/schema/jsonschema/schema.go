@@ -1,6 +1,8 @@
 package jsonschema
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -11,9 +13,10 @@ import (
 
 // Schema is a parsed JSON Schema.
 type Schema struct {
-	document document.Value
-	root     *node
-	maxBytes int // of its options
+	document    document.Value
+	root        *node
+	maxBytes    int   // of its options
+	uncheckable error // why a Validator cannot be made of it; nil if one can
 }
 
 // Text returns the schema without white space. If normalize is true, the members of objects are in the order of their
@@ -40,8 +43,9 @@ var typesByName = map[string]typeSet{"null": typeNull, "boolean": typeBoolean, "
 // node is one schema: a set of conditions that a value has to meet. A missing condition is nil, and a nil *node accepts
 // every value.
 type node struct {
-	never      bool // the schema is the literal false, which accepts no value
-	hasDefault bool
+	never           bool // the schema is the literal false, which accepts no value
+	hasDefault      bool
+	isOnlyReference bool // the one schema in the field all is its only condition
 
 	types     typeSet         // never empty
 	enum      map[string]bool // the values that enum or const allows, as JSON with sorted keys
@@ -68,15 +72,29 @@ type node struct {
 	additional                   *node            // additionalProperties
 	names                        *node
 
-	others map[string]*document.Value // conditions that are only compared by their text
-	// more holds the keywords of the map above, parsed for a Validator. It is nil if there are none, and always nil in a
-	// Schema.
-	more *validationOnlyKeywords
+	more *rareKeywords // nil if there are none
 }
 
-// otherKeywords are the keywords that are stored in node.others.
-var otherKeywords = []string{"if", "then", "else", "contains", "minContains", "maxContains", "dependencies", "dependentRequired", "dependentSchemas",
-	"unevaluatedItems", "unevaluatedProperties"}
+// rareKeywords holds the conditions that few schemas have.
+type rareKeywords struct {
+	when, then, otherwise    *node
+	contains                 *node
+	minContains, maxContains *float64
+	dependents               []dependentSchema
+	unevaluated              [2]*node // by memberKind; see rewriteUnevaluated
+	address                  string   // the node stands for the schema at this address, which is not loaded
+}
+
+// dependentSchema is a schema that an object must match if it has a certain property.
+type dependentSchema struct {
+	property string
+	schema   *node
+}
+
+var noRareKeywords rareKeywords
+
+// rare returns n.more, or empty keywords that must not be changed.
+func (n *node) rare() *rareKeywords { return cmp.Or(n.more, &noRareKeywords) }
 
 // The memory of a node, of a name or value in a map, and of a resolved URI without its text, in bytes.
 const nodeBytes, entryBytes, uriBytes = 480, 64, 500
@@ -93,7 +111,10 @@ type parser struct {
 	imports   map[string]location // by name
 	siblings  bool                // keywords next to $ref apply too, as they do since draft 2019-09
 	idKeyword string
-	forData   bool // the schema is read for a Validator
+	isLenient bool // see document.Options
+
+	uncheckable error   // see Schema
+	unevaluated []*node // the schemas that have unevaluatedItems or unevaluatedProperties
 
 	budget *document.Budget
 	unread []location // schemas whose nodes are still empty; a list, because references can nest deeper than a stack should
@@ -125,12 +146,9 @@ func Parse(text string, imports ...document.Import) (*Schema, error) {
 	return ParseWith(document.Options{}, text, imports...)
 }
 
-// ParseWith reads a schema. It can refer to the imports by their names, and these to each other.
+// ParseWith reads a schema. It can refer to the imports by their names, and these to each other. Lenient reading
+// ignores keywords whose values make no sense, and keeps references that lead nowhere as addresses.
 func ParseWith(options document.Options, text string, imports ...document.Import) (*Schema, error) {
-	return parse(options, text, imports, false)
-}
-
-func parse(options document.Options, text string, imports []document.Import, forData bool) (*Schema, error) {
 	if err := options.CheckSize(text, imports); err != nil {
 		return nil, err
 	}
@@ -139,7 +157,7 @@ func parse(options document.Options, text string, imports []document.Import, for
 	if err != nil {
 		return nil, err
 	}
-	p := parser{budget: budget, nodes: map[*document.Value]*node{}, byID: map[string]location{}, anchors: map[anchor]location{}, imports: map[string]location{}, idKeyword: "$id", forData: forData}
+	p := parser{budget: budget, nodes: map[*document.Value]*node{}, byID: map[string]location{}, anchors: map[anchor]location{}, imports: map[string]location{}, idKeyword: "$id", isLenient: options.Lenient}
 	if dialect := v.Get("$schema"); dialect != nil && dialect.Kind == document.Text {
 		p.siblings = !strings.Contains(dialect.Text, "/draft-0")
 		if strings.Contains(dialect.Text, "/draft-04") {
@@ -152,7 +170,9 @@ func parse(options document.Options, text string, imports []document.Import, for
 			return nil, fmt.Errorf("%.200s: %w", i.Name, err)
 		}
 		u, err := p.resolve(&url.URL{}, i.Name)
-		if err != nil {
+		if err != nil && p.forgives(err) {
+			u = &url.URL{Opaque: i.Name}
+		} else if err != nil {
 			return nil, err
 		}
 		l := location{&imported, baseOf(u)}
@@ -172,10 +192,36 @@ func parse(options document.Options, text string, imports []document.Import, for
 		p.unread = p.unread[:len(p.unread)-1]
 		err = p.read(next)
 	}
+	if err == nil {
+		err = p.finishUnevaluated()
+	}
 	if err != nil {
 		return nil, err
 	}
-	return &Schema{v, n, options.Limit()}, nil
+	return &Schema{v, n, options.Limit(), p.uncheckable}, nil
+}
+
+// finishUnevaluated runs when all nodes are filled. Before draft 2019-09 the keywords have no defined meaning, and validators
+// differ. They are not rewritten then, so that no comparison relies on them.
+func (p *parser) finishUnevaluated() error {
+	for _, n := range p.unevaluated {
+		for kind, keyword := range unevaluatedKeywords {
+			if p.siblings {
+				if err := p.rewriteUnevaluated(n, memberKind(kind)); err != nil {
+					return err
+				}
+			}
+			if rest := n.more.unevaluated[kind]; rest != nil && rest != anything {
+				p.uncheckable = errors.New("the schema has " + keyword + " beside alternatives, or in a draft that lacks this keyword")
+			}
+		}
+	}
+	return nil
+}
+
+// forgives reports whether lenient reading goes on after an error.
+func (p *parser) forgives(err error) bool {
+	return p.isLenient && !errors.Is(err, document.ErrTooDense)
 }
 
 // subschemaLocation returns the location of a subschema. If the subschema has an $id, that becomes its base URI.
@@ -185,6 +231,9 @@ func (p *parser) subschemaLocation(v *document.Value, around *base) (location, e
 		return location{v, around}, nil
 	}
 	own, err := p.resolve(around.url, id.Text)
+	if err != nil && p.forgives(err) {
+		return location{v, around}, nil
+	}
 	if err != nil {
 		return location{}, err
 	}
@@ -238,8 +287,7 @@ func (p *parser) indexIdentifiers(l location) error {
 	return nil
 }
 
-// find returns the target of a reference. A reference to a meta-schema at json-schema.org is treated as a schema that
-// accepts everything.
+// find returns the target of a reference. A meta-schema at json-schema.org is known, but has no location.
 func (p *parser) find(from *base, reference string) (l location, known bool, err error) {
 	name, fragment, _ := strings.Cut(reference, "#")
 	l, known = p.imports[name]
@@ -291,6 +339,8 @@ func (p *parser) nodeAt(l location) (*node, error) {
 		return nothing, nil
 	case l.v.Kind == document.Boolean, l.v.Kind == document.Object && len(l.v.Keys) == 0:
 		return anything, nil
+	case l.v.Kind != document.Object && p.isLenient:
+		return anything, nil
 	case l.v.Kind != document.Object:
 		return nil, fmt.Errorf("a schema must be an object or a boolean, not %.100s", l.v.Text)
 	}
@@ -313,7 +363,7 @@ func (p *parser) read(l location) error {
 	k := keywordReader{p: p, l: l}
 	if reference := k.text("$ref"); reference != nil {
 		n.all = append(n.all, k.reference(*reference))
-		if !p.siblings {
+		if n.isOnlyReference = !p.siblings || len(l.v.Keys) == 1; n.isOnlyReference {
 			return k.err
 		}
 	}
@@ -324,8 +374,6 @@ func (p *parser) read(l location) error {
 	}
 	k.readScalarKeywords(n)
 	k.readStructure(n)
-	if p.forData && n.others != nil {
-		n.more = k.readValidationOnlyKeywords()
-	}
+	k.readRareKeywords(n)
 	return k.err
 }

@@ -36,50 +36,15 @@ type Validator struct {
 	fatal    error // ends the validation, even if other alternatives could still match
 }
 
-// validationOnlyKeywords holds the keywords that a Validator checks but that schema comparison treats as opaque.
-type validationOnlyKeywords struct {
-	when, then, otherwise    *node
-	contains                 *node
-	minContains, maxContains *float64
-	dependents               []dependentSchema
-}
-
-// dependentSchema is a schema that an object must match if it has a certain property.
-type dependentSchema struct {
-	property string
-	schema   *node
-}
-
-func (k *keywordReader) readValidationOnlyKeywords() *validationOnlyKeywords {
-	for _, keyword := range []string{"unevaluatedItems", "unevaluatedProperties"} {
-		if v := k.l.v.Get(keyword); v != nil && v.Text != "true" && k.err == nil {
-			k.err = fmt.Errorf("data cannot be checked with the keyword %s", keyword)
-		}
-	}
-	c := &validationOnlyKeywords{when: k.schema("if"), then: k.schema("then"), otherwise: k.schema("else"),
-		contains: k.schema("contains"), minContains: k.number("minContains"), maxContains: k.number("maxContains")}
-	for _, keyword := range []string{"dependencies", "dependentRequired", "dependentSchemas"} {
-		all := k.get(keyword, "an object", document.Object)
-		for i := 0; all != nil && i < len(all.Keys); i++ {
-			schema := &node{types: allTypes}
-			if all.Items[i].Kind != document.Array {
-				schema = k.parseSchemaAt(location{&all.Items[i], k.l.base})
-			} else {
-				for _, name := range all.Items[i].Items {
-					schema.required = append(schema.required, name.Text)
-				}
-			}
-			c.dependents = append(c.dependents, dependentSchema{all.Keys[i], schema})
-		}
-	}
-	return c
-}
-
-// NewValidator reads a stored schema. It refuses the keywords unevaluatedItems and unevaluatedProperties.
+// NewValidator reads a stored schema. It refuses unevaluatedItems and unevaluatedProperties if the members to which they apply
+// depend on the value.
 func NewValidator(text string, imports ...document.Import) (*Validator, error) {
-	s, err := parse(document.Stored(), text, imports, true)
+	s, err := ParseWith(document.Stored(), text, imports...)
 	if err != nil {
 		return nil, err
+	}
+	if s.uncheckable != nil {
+		return nil, fmt.Errorf("data cannot be checked: %w", s.uncheckable)
 	}
 	return &Validator{root: s.root, patterns: map[string]*pattern.Matcher{}}, nil
 }
@@ -220,13 +185,16 @@ func (n *node) checkNumber(text string) error {
 		return keywordViolation("maximum")
 	case n.minimum != nil && number < *n.minimum, n.above != nil && number <= *n.above:
 		return keywordViolation("minimum")
-	case n.multipleOf != nil:
-		// Allow for rounding: in floating point, 19.99 / 0.01 is not exactly 1999.
-		if times := number / *n.multipleOf; !(math.Abs(times-math.Round(times)) <= 1e-15*math.Abs(times)) {
-			return keywordViolation("multipleOf")
-		}
+	case n.multipleOf != nil && !isMultiple(number, *n.multipleOf):
+		return keywordViolation("multipleOf")
 	}
 	return nil
+}
+
+// isMultiple allows for rounding: in floating point, 19.99 / 0.01 is not exactly 1999.
+func isMultiple(number, of float64) bool {
+	times := number / of
+	return number == of || math.Abs(times-math.Round(times)) <= 1e-15*math.Abs(times)
 }
 
 func (c *Validator) checkText(n *node, text string) error {

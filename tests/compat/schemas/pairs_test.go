@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	pairCount = flag.Int("pairs", 10_000, "how many pairs of Avro schemas are generated")
+	pairCount = flag.Int("pairs", 10_000, "how many pairs of schemas of each type are generated")
 	pairSeed  = flag.Uint64("seed", 0, "of the pairs; 0 takes a new one")
 )
 
