@@ -3,158 +3,213 @@ package protobuf
 import (
 	"strings"
 
-	"google.golang.org/protobuf/types/descriptorpb"
-
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
 // Reads returns the reasons why this schema is not compatible with data of the writer's schema. The result is empty if it is
 // compatible. The rules are those of Confluent's registry: fields are matched by their numbers, and messages by their names.
+// Imported messages are compared too, as far as fields use them.
 func (s *Schema) Reads(writer *Schema) (problems []string, err error) {
-	var c comparison
-	if s.file.GetPackage() != writer.file.GetPackage() {
-		c.Fail(nil, "PACKAGE_CHANGED: the package is %s, not %s", s.file.GetPackage(), writer.file.GetPackage())
+	c := comparison{reader: s.symbols, seen: map[pair]bool{}}
+	c.MaxBytes = min(s.maxBytes, writer.maxBytes)
+	if s.file.pkg != writer.file.pkg {
+		c.fail(writer.file.body, "", "PACKAGE_CHANGED: the package is %s, not %s", s.file.pkg, writer.file.pkg)
 	}
-	c.compareMessages(s.file.MessageType, writer.file.MessageType, nil)
+	c.compareMessages(s.file.body, writer.file.body)
+	for len(c.pending) > 0 {
+		next := c.pending[len(c.pending)-1]
+		c.pending = c.pending[:len(c.pending)-1]
+		c.compareMessages(next.reader, next.writer)
+	}
 	return c.Result()
 }
 
-type message = descriptorpb.DescriptorProto
-
-type field = descriptorpb.FieldDescriptorProto
+type pair struct{ reader, writer *definition }
 
 type comparison struct {
-	document.Comparison[message]
+	document.Comparison[definition]
+	reader *symbols
+	// The pairs of imported messages that fields use. They wait in a list, because a chain of them can be too long for the stack.
+	seen     map[pair]bool
+	pending  []pair
+	failures int
 }
 
-// compareMessages compares the messages of a file, or the messages nested in a message. The reader may add messages, but must not
-// remove any.
-func (c *comparison) compareMessages(reader, writer []*message, at *document.Place) {
-	byName := map[string]*message{}
-	for _, m := range reader {
-		byName[m.GetName()] = m
+const (
+	maxFailures = 100 // more than a document.Comparison reports
+	pairSteps   = 32  // what remembering a pair counts, so that the limit of steps also limits memory
+)
+
+// fail records a problem with a message of the writer, or with one of its fields.
+func (c *comparison) fail(in *definition, fieldName, format string, names ...string) {
+	if c.failures++; c.failures > maxFailures {
+		return
 	}
-	for _, m := range writer {
-		here := &document.Place{In: at, Field: m.GetName()}
-		if !c.Step(1 + len(m.Field)) {
-			return
-		}
-		if same := byName[m.GetName()]; same != nil {
-			c.compareFields(same, m, here)
-			c.compareMessages(same.NestedType, m.NestedType, here)
-		} else if !m.GetOptions().GetMapEntry() { // a map's entry type is checked through the map field instead
-			c.Fail(here, "MESSAGE_REMOVED: there is no message %s", m.GetName())
-		}
+	at := placeOf(in)
+	if fieldName != "" {
+		at = &document.Place{In: at, Field: fieldName}
 	}
+	var args []any
+	for _, name := range names {
+		args = append(args, name)
+	}
+	c.Fail(at, format, args...)
 }
 
-func byNumber(m *message) map[int32]*field {
-	fields := make(map[int32]*field, len(m.Field))
-	for _, f := range m.Field {
-		fields[f.GetNumber()] = f
+func placeOf(d *definition) *document.Place {
+	switch {
+	case d.kind != kindFile:
+		return &document.Place{In: placeOf(d.parent), Field: d.name}
+	case d.file.name != fileName:
+		return &document.Place{Field: d.file.name}
 	}
-	return fields
+	return nil
 }
 
-// isInRealOneof reports whether a field is in a oneof. The synthetic oneof that descriptors create for a proto3 optional field
-// does not count.
-func isInRealOneof(f *field) bool { return f != nil && f.OneofIndex != nil && !f.GetProto3Optional() }
-
-func isRequired(f *field) bool {
-	return f.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REQUIRED
-}
-
-func (c *comparison) compareFields(reader, writer *message, at *document.Place) {
-	ours, theirs := byNumber(reader), byNumber(writer)
-	kept := map[int32]bool{} // oneofs of the writer with a field that the reader has too
-	for _, f := range writer.Field {
-		if isInRealOneof(f) && ours[f.GetNumber()] != nil {
-			kept[*f.OneofIndex] = true
-		}
+// compareMessages compares two messages or files, and the messages in them. The reader may add messages, but must not remove any.
+func (c *comparison) compareMessages(reader, writer *definition) {
+	if !c.Step(1 + len(reader.fields) + len(writer.fields) + len(writer.types)) {
+		return
 	}
-	for _, f := range writer.Field {
-		here := &document.Place{In: at, Field: f.GetName()}
-		switch same := ours[f.GetNumber()]; {
-		case same != nil:
-			c.compareField(same, f, reader, writer, here)
-		case isRequired(f):
-			c.Fail(here, "REQUIRED_FIELD_REMOVED: the reader has no field %s", f.GetName())
-		case isInRealOneof(f) && kept[*f.OneofIndex]:
-			c.Fail(here, "ONEOF_FIELD_REMOVED: the reader's oneof has no field %s", f.GetName())
+	c.compareFields(reader, writer)
+	for _, m := range writer.types {
+		if m.kind != kindMessage || m.isMapEntry { // a map is compared as a field
+			continue
 		}
-	}
-	for _, f := range reader.Field {
-		if isRequired(f) && theirs[f.GetNumber()] == nil {
-			c.Fail(&document.Place{In: at, Field: f.GetName()}, "REQUIRED_FIELD_ADDED: the writer has no field %s", f.GetName())
-		}
-	}
-	c.compareOneofs(reader, theirs, at)
-}
-
-// compareOneofs checks the fields that are in a oneof in the reader's schema but not in the writer's. The writer may set several of
-// them at once, and the reader would keep only one. So moving a field into a oneof is safe only if all other fields of that
-// oneof are new.
-func (c *comparison) compareOneofs(reader *message, theirs map[int32]*field, at *document.Place) {
-	known := make([]int, len(reader.OneofDecl)) // fields of each oneof that the writer has too
-	for _, f := range reader.Field {
-		if isInRealOneof(f) && theirs[f.GetNumber()] != nil {
-			known[*f.OneofIndex]++
-		}
-	}
-	for _, f := range reader.Field {
-		if old := theirs[f.GetNumber()]; isInRealOneof(f) && old != nil && !isInRealOneof(old) && known[*f.OneofIndex] > 1 {
-			c.Fail(&document.Place{In: at, Field: f.GetName()}, "MULTIPLE_FIELDS_MOVED_TO_ONEOF: %s is in a oneof with others now", f.GetName())
+		same := c.reader.types[member{c.reader.scopeOf(reader), m.name}]
+		if same != nil && same.kind == kindMessage && same.parent == reader {
+			c.compareMessages(same, m)
+		} else {
+			c.fail(m, "", "MESSAGE_REMOVED: there is no message %s", m.name)
 		}
 	}
 }
 
-// encodings groups the field types by their wire encoding.
-var encodings = map[descriptorpb.FieldDescriptorProto_Type]string{
-	descriptorpb.FieldDescriptorProto_TYPE_INT32: "varint", descriptorpb.FieldDescriptorProto_TYPE_INT64: "varint",
-	descriptorpb.FieldDescriptorProto_TYPE_UINT32: "varint", descriptorpb.FieldDescriptorProto_TYPE_UINT64: "varint",
-	descriptorpb.FieldDescriptorProto_TYPE_BOOL: "varint", descriptorpb.FieldDescriptorProto_TYPE_ENUM: "varint",
-	descriptorpb.FieldDescriptorProto_TYPE_SINT32: "zigzag", descriptorpb.FieldDescriptorProto_TYPE_SINT64: "zigzag",
-	descriptorpb.FieldDescriptorProto_TYPE_FIXED32: "32 bits", descriptorpb.FieldDescriptorProto_TYPE_SFIXED32: "32 bits",
-	descriptorpb.FieldDescriptorProto_TYPE_FIXED64: "64 bits", descriptorpb.FieldDescriptorProto_TYPE_SFIXED64: "64 bits",
-	descriptorpb.FieldDescriptorProto_TYPE_FLOAT: "float", descriptorpb.FieldDescriptorProto_TYPE_DOUBLE: "double",
-	descriptorpb.FieldDescriptorProto_TYPE_STRING: "bytes", descriptorpb.FieldDescriptorProto_TYPE_BYTES: "bytes",
-	descriptorpb.FieldDescriptorProto_TYPE_MESSAGE: "message", descriptorpb.FieldDescriptorProto_TYPE_GROUP: "group",
+func (c *comparison) isRequired(f *field) bool {
+	c.Step(len(f.options))
+	return f.label == required || feature(f.options, "field_presence") == "LEGACY_REQUIRED"
 }
 
-func kindOf(f *field) string {
-	return strings.ToLower(strings.TrimPrefix(f.GetType().String(), "TYPE_"))
+func (c *comparison) compareFields(reader, writer *definition) {
+	for _, f := range writer.fields {
+		if same := reader.fieldWithNumber(f.number); same != nil {
+			c.compareField(same, f, reader, writer)
+		} else if c.isRequired(f) {
+			c.fail(writer, f.name, "REQUIRED_FIELD_REMOVED: the reader has no field %s", f.name)
+		}
+	}
+	for _, f := range reader.fields {
+		if old := writer.fieldWithNumber(f.number); c.isRequired(f) && (old == nil || old.oneof != nil) {
+			c.fail(writer, f.name, "REQUIRED_FIELD_ADDED: the writer need not have the field %s", f.name)
+		}
+	}
+	c.checkJoinedFields(reader, writer)
+	c.checkRemovedChoices(reader, writer)
+}
+
+// checkJoinedFields refuses a oneof of the reader with two fields that the writer can set together. The reader would keep
+// only one of them.
+func (c *comparison) checkJoinedFields(reader, writer *definition) {
+	first := map[*oneof]*field{} // for a oneof of the reader, the first of its fields that the writer has
+	for _, f := range reader.fields {
+		old := writer.fieldWithNumber(f.number)
+		switch other := first[f.oneof]; {
+		case f.oneof == nil || old == nil:
+		case other == nil:
+			first[f.oneof] = old
+		case old.oneof == nil && other.oneof == nil:
+			c.fail(writer, f.name, "MULTIPLE_FIELDS_MOVED_TO_ONEOF: %s is in a oneof with %s now", f.name, other.name)
+		case old.oneof != other.oneof:
+			c.fail(writer, f.name, "FIELD_MOVED_TO_EXISTING_ONEOF: %s is in a oneof with %s now", f.name, other.name)
+		}
+	}
+}
+
+// checkRemovedChoices refuses the removal of a field from a oneof that stays. The reader would take the oneof for not set.
+func (c *comparison) checkRemovedChoices(reader, writer *definition) {
+	stays := map[string]bool{} // by name, or under another name with one of its fields
+	for _, f := range reader.fields {
+		if f.oneof == nil {
+			continue
+		}
+		stays[f.oneof.name] = true
+		if old := writer.fieldWithNumber(f.number); old != nil && old.oneof != nil {
+			stays[old.oneof.name] = true
+		}
+	}
+	for _, f := range writer.fields {
+		if f.oneof != nil && stays[f.oneof.name] && reader.fieldWithNumber(f.number) == nil {
+			c.fail(writer, f.name, "ONEOF_FIELD_REMOVED: the reader's oneof has no field %s", f.name)
+		}
+	}
+}
+
+// encodingOf returns how the values of a field of the message in are written.
+func encodingOf(f *field, in *definition) string {
+	encoding := f.typ.describe().encoding
+	if encoding != "message" || f.isMap() {
+		return encoding
+	}
+	if own := feature(f.options, "message_encoding"); f.isGroup || own == "DELIMITED" || own == "" && in.file.isDelimited {
+		return "group"
+	}
+	return encoding
 }
 
 // compareField compares two fields with the same number.
-func (c *comparison) compareField(reader, writer *field, inReader, inWriter *message, at *document.Place) {
-	is, was := encodings[reader.GetType()], encodings[writer.GetType()]
-	if is != was {
-		c.Fail(at, "FIELD_SCALAR_KIND_CHANGED: the reader expects %s, the writer has %s", kindOf(reader), kindOf(writer))
-		return
-	}
-	repeated := reader.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REPEATED
-	if repeated != (writer.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REPEATED) && is != "bytes" && is != "message" {
-		c.Fail(at, "FIELD_NUMERIC_LABEL_CHANGED: only string, bytes and message fields can change to or from repeated")
-	}
-	if is != "message" && is != "group" {
-		return
-	}
-	entry, before := mapEntryMessage(reader, inReader), mapEntryMessage(writer, inWriter)
+func (c *comparison) compareField(reader, writer *field, inReader, inWriter *definition) {
+	is, was := encodingOf(reader, inReader), encodingOf(writer, inWriter)
+	isNamed := is == "message" || is == "group"
 	switch {
-	case entry != nil && before != nil: // the name of a map's entry comes from the name of the field
-		c.compareFields(entry, before, at)
-	case reader.GetTypeName() != writer.GetTypeName():
-		c.Fail(at, "FIELD_NAMED_TYPE_CHANGED: the reader expects %s, the writer has %s", reader.GetTypeName(), writer.GetTypeName())
+	case reader.isMap() != writer.isMap():
+		c.fail(inWriter, writer.name, "FIELD_KIND_CHANGED: only one of the two fields is a map")
+	case scalarOf(reader.keyType).encoding != scalarOf(writer.keyType).encoding:
+		c.fail(inWriter, writer.name, "FIELD_SCALAR_KIND_CHANGED: the reader expects keys of the type %s, the writer has %s", reader.keyType, writer.keyType)
+	case is != was && (isNamed || was == "message" || was == "group"):
+		c.fail(inWriter, writer.name, "FIELD_KIND_CHANGED: the reader expects %s, the writer has %s", reader.typ.name, writer.typ.name)
+	case is != was:
+		c.fail(inWriter, writer.name, "FIELD_SCALAR_KIND_CHANGED: the reader expects %s, the writer has %s", reader.typ.name, writer.typ.name)
+	case isNamed && !haveSameName(reader.typ, writer.typ):
+		c.fail(inWriter, writer.name, "FIELD_NAMED_TYPE_CHANGED: the reader expects %s, the writer has %s", reader.typ.name, writer.typ.name)
+	case isNamed:
+		c.compareLater(pair{reader.typ.target, writer.typ.target})
+	case is != "bytes" && !c.readsLabel(reader, writer):
+		c.fail(inWriter, writer.name, "FIELD_NUMERIC_LABEL_CHANGED: only string, bytes and message fields can change their label")
 	}
 }
 
-// mapEntryMessage returns the message for the entries of a map; nil if the field is not a map.
-func mapEntryMessage(f *field, in *message) *message {
-	name := f.GetTypeName()[strings.LastIndexByte(f.GetTypeName(), '.')+1:]
-	for _, m := range in.NestedType {
-		if m.GetOptions().GetMapEntry() && m.GetName() == name {
-			return m
-		}
+// readsLabel reports whether a number field may have the reader's label in place of the writer's. As in Confluent's
+// registry, a field may get a label or lose it. Two of these changes are refused here, because they break the reader: it
+// skips a packed list, and it fails without a required field.
+func (c *comparison) readsLabel(reader, writer *field) bool {
+	if writer.isRepeated() && !reader.isRepeated() || c.isRequired(reader) && !c.isRequired(writer) {
+		return false
 	}
-	return nil
+	return reader.label == writer.label || reader.label == noLabel || writer.label == noLabel
+}
+
+// haveSameName reports whether two types have the same name within their packages. If a stored schema uses a type that is
+// not found, only the last parts of the names can be compared.
+func haveSameName(a, b typeName) bool {
+	x, y := a.target, b.target
+	if x == nil || y == nil {
+		return a.name[strings.LastIndexByte(a.name, '.')+1:] == b.name[strings.LastIndexByte(b.name, '.')+1:]
+	}
+	for x.kind != kindFile && y.kind != kindFile && x.name == y.name {
+		x, y = x.parent, y.parent
+	}
+	return x.kind == kindFile && y.kind == kindFile
+}
+
+func (c *comparison) compareLater(p pair) {
+	if p.reader == nil || p.writer == nil || p.reader == p.writer || c.seen[p] {
+		return
+	}
+	if p.reader.file.name == fileName && p.writer.file.name == fileName {
+		return // all messages of the two files are compared anyway
+	}
+	if c.Step(pairSteps) {
+		c.seen[p] = true
+		c.pending = append(c.pending, p)
+	}
 }

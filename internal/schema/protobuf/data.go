@@ -8,15 +8,18 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/bufbuild/protocompile/linker"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
+
+// maxDepth limits the nesting of messages in data.
+const maxDepth = 64
 
 var errNoMessage = errors.New("the data names a message that the schema does not have")
 
@@ -29,11 +32,15 @@ var errPieces = errors.New("a non-repeated message field appears more than once 
 // message. Fields that the schema does not have are left out. Decode returns [document.ErrDataTooLarge] if the JSON would
 // exceed maxBytes.
 func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
-	md, data := s.readMessageType(data)
-	if md == nil {
+	d, err := s.dataTypes()
+	if err != nil {
+		return nil, err
+	}
+	md, data := d.readMessageType(data)
+	if md == nil || !isRecordType(md) {
 		return nil, errNoMessage
 	}
-	types := linker.ResolverFromFile(s.linked)
+	types := d.types
 	w := costEstimator{types: types, maxBytes: maxBytes}
 	if err := w.measureMessage(md, data, 0); err != nil {
 		return nil, err
@@ -57,9 +64,9 @@ func (s *Schema) Decode(data []byte, maxBytes int) ([]byte, error) {
 }
 
 // readMessageType returns the type that data names, nil if there is none, and the rest of the data.
-func (s *Schema) readMessageType(data []byte) (md protoreflect.MessageDescriptor, rest []byte) {
+func (d *dataTypes) readMessageType(data []byte) (md protoreflect.MessageDescriptor, rest []byte) {
 	count, size := binary.Varint(data)
-	in := s.linked.Messages()
+	in := d.file.Messages()
 	if size <= 0 || in.Len() == 0 {
 		return nil, nil
 	}
@@ -80,7 +87,11 @@ func (s *Schema) readMessageType(data []byte) (md protoreflect.MessageDescriptor
 // Encode is the reverse of Decode. message is the name of a message of the file, with or without the package; "" stands for
 // the first one.
 func (s *Schema) Encode(dst, text []byte, message string) ([]byte, error) {
-	md, err := s.findMessageByName(message)
+	types, err := s.dataTypes()
+	if err != nil {
+		return nil, err
+	}
+	md, err := types.findMessageByName(message)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +103,7 @@ func (s *Schema) Encode(dst, text []byte, message string) ([]byte, error) {
 		return nil, document.ErrDataTooLarge
 	}
 	m := dynamicpb.NewMessage(md)
-	if err := (protojson.UnmarshalOptions{Resolver: linker.ResolverFromFile(s.linked)}).Unmarshal(text, m); err != nil {
+	if err := (protojson.UnmarshalOptions{Resolver: types.types}).Unmarshal(text, m); err != nil {
 		return nil, err
 	}
 	var indexes []int
@@ -109,13 +120,13 @@ func (s *Schema) Encode(dst, text []byte, message string) ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, m)
 }
 
-func (s *Schema) findMessageByName(message string) (protoreflect.MessageDescriptor, error) {
-	if message == "" && s.linked.Messages().Len() > 0 {
-		return s.linked.Messages().Get(0), nil
+func (d *dataTypes) findMessageByName(message string) (protoreflect.MessageDescriptor, error) {
+	if message == "" && d.file.Messages().Len() > 0 && isRecordType(d.file.Messages().Get(0)) {
+		return d.file.Messages().Get(0), nil
 	}
-	for _, name := range []string{message, string(s.linked.Package()) + "." + message} {
-		if md, ok := s.linked.FindDescriptorByName(protoreflect.FullName(name)).(protoreflect.MessageDescriptor); ok {
-			return md, nil
+	for _, name := range []string{message, string(d.file.Package()) + "." + message} {
+		if m, err := d.types.FindMessageByName(protoreflect.FullName(name)); err == nil && m.Descriptor().ParentFile() == d.file {
+			return m.Descriptor(), nil
 		}
 	}
 	return nil, fmt.Errorf("the schema has no message %.200q", message)
@@ -145,7 +156,7 @@ func fitsJSONParseLimit(v *document.Value, depth, times int, steps *int) bool {
 // costEstimator estimates the cost of decoding a message before the library decodes it. The size of the data is no guide: two bytes
 // can be a whole message, whose JSON has the names of all its fields.
 type costEstimator struct {
-	types           linker.Resolver
+	types           *protoregistry.Types
 	steps           int
 	bytes, maxBytes int // the size of the names and strings in the JSON so far, and its limit
 }
@@ -217,7 +228,7 @@ func (w *costEstimator) measureMessage(md protoreflect.MessageDescriptor, data [
 
 // measureAny measures what a google.protobuf.Any contains.
 func (w *costEstimator) measureAny(typeURL, packed []byte, depth int) error {
-	w.steps += 20 // the lookup searches all files
+	w.steps += 20 // the library decodes the content separately
 	inner, err := w.types.FindMessageByURL(string(typeURL))
 	if err != nil {
 		return fmt.Errorf("the schema does not have the type %.200q", typeURL)
@@ -230,7 +241,6 @@ func (w *costEstimator) fieldOf(md protoreflect.MessageDescriptor, number protow
 	if fd := md.Fields().ByNumber(number); fd != nil || md.ExtensionRanges().Len() == 0 {
 		return fd
 	}
-	w.steps += 100 // the lookup searches all files
 	extension, err := w.types.FindExtensionByNumber(md.FullName(), number)
 	if err != nil {
 		return nil

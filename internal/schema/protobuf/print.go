@@ -1,257 +1,451 @@
 package protobuf
 
 import (
-	"fmt"
+	"cmp"
+	"io"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
-
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/descriptorpb"
+	"unicode/utf8"
 )
 
-// AsText returns a schema as the text of a .proto file, which all clients can read. A base64 FileDescriptorProto is returned
-// unchanged if it uses features that the printer does not support: custom options, groups or editions. AsText does not
-// validate the result; Parse does.
-func AsText(schema string) string {
-	file, _, err := new(tokenBudget).decodeBase64Descriptor(fileName, schema)
-	if err != nil || file == nil || checkNames(file) != nil {
-		return schema
-	}
-	var p printer
-	if p.printFile(file); p.failed {
-		return schema
-	}
-	return p.String()
-}
-
-// printer writes a descriptor as a text that is parsed to the same descriptor.
+// printer writes a file as text, in the layout of Confluent's registry and without comments.
+//
+// Invariant: a printed text is printed as itself if it is parsed and printed again without normalize. Schema.CanonicalForm
+// relies on that.
 type printer struct {
-	strings.Builder
-	depth    int
-	isProto3 bool
-	failed   bool
+	out     io.Writer // never fails
+	symbols *symbols
+	// normalize writes the full names of types and sorts what has no order. Messages keep their order, because records name
+	// their message by its index.
+	normalize        bool
+	ignoreExtensions bool // leaves out extensions, and custom options other than Confluent's
+
+	file  *file
+	line  []byte
+	depth int
 }
 
-func (p *printer) printLine(format string, args ...any) {
-	p.WriteString(strings.Repeat("  ", p.depth))
-	fmt.Fprintf(p, format+"\n", args...)
-}
+// maxIndent limits the levels of indentation, and with that the size of the text.
+const maxIndent = 8
 
-func (p *printer) printBlock(head string, options proto.Message, body func()) {
-	p.printLine("%s {", head)
-	p.depth++
-	p.optionLines(options)
-	body()
-	p.depth--
-	p.printLine("}")
-}
-
-func quoted(text string) string {
-	var b strings.Builder
-	for _, c := range []byte(text) {
-		if c < ' ' || c > '~' || c == '"' || c == '\\' {
-			fmt.Fprintf(&b, `\%03o`, c)
-		} else {
-			b.WriteByte(c)
-		}
+func (p *printer) write(parts ...string) {
+	if len(p.line) == 0 {
+		p.line = append(p.line, "                "[:2*min(p.depth, maxIndent)]...)
 	}
-	return `"` + b.String() + `"`
-}
-
-// options returns each option as "name = value", sorted. options may be a nil pointer.
-func (p *printer) options(options proto.Message) (list []string) {
-	if options == nil {
-		return nil
-	}
-	m := options.ProtoReflect()
-	p.failed = p.failed || len(m.GetUnknown()) > 0
-	m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		switch {
-		case fd.IsList() || fd.IsExtension() || fd.Message() != nil:
-			p.failed = true
-		case fd.Kind() == protoreflect.StringKind:
-			list = append(list, fmt.Sprint(fd.Name(), " = ", quoted(v.String())))
-		case fd.Enum() != nil && fd.Enum().Values().ByNumber(v.Enum()) != nil:
-			list = append(list, fmt.Sprint(fd.Name(), " = ", fd.Enum().Values().ByNumber(v.Enum()).Name()))
-		default:
-			list = append(list, fmt.Sprint(fd.Name(), " = ", v.Interface()))
-		}
-		return true
-	})
-	slices.Sort(list)
-	return list
-}
-
-func (p *printer) optionLines(options proto.Message) {
-	for _, option := range p.options(options) {
-		p.printLine("option %s;", option)
+	for _, part := range parts {
+		p.line = append(p.line, part...)
 	}
 }
 
-func bracketed(options []string) string {
-	if len(options) == 0 {
-		return ""
+func (p *printer) endLine(parts ...string) {
+	if len(parts) > 0 {
+		p.write(parts...)
 	}
-	return " [" + strings.Join(options, ", ") + "]"
+	p.line = append(p.line, '\n')
+	p.out.Write(p.line)
+	p.line = p.line[:0]
 }
 
-func (p *printer) printFile(f *descriptorpb.FileDescriptorProto) {
-	p.isProto3 = f.GetSyntax() == "proto3"
-	if p.failed = !p.isProto3 && f.GetSyntax() != "" && f.GetSyntax() != "proto2" || len(f.WeakDependency) > 0 || len(f.PublicDependency) > 100; p.failed {
+func (p *printer) writeNumber(n int32) { p.line = strconv.AppendInt(p.line, int64(n), 10) }
+
+func (p *printer) writeString(text string) {
+	p.write(`"`)
+	p.line = append(appendEscaped(p.line, text, utf8.ValidString(text)), '"')
+}
+
+func (p *printer) writeType(t typeName) {
+	if !p.normalize || t.target == nil {
+		p.write(t.name)
 		return
 	}
-	if p.isProto3 {
-		p.printLine(`syntax = "proto3";`)
+	p.write()
+	p.line = t.target.appendFullName(p.line)
+}
+
+// section begins a group of declarations, if it has any. The first one in a block ends the line with the opening brace.
+func (p *printer) section(count int) {
+	if count > 0 {
+		p.endLine()
+	}
+}
+
+func (p *printer) openBlock(head ...string) {
+	p.write(head...)
+	p.write(" {")
+	p.depth++
+}
+
+func (p *printer) closeBlock() {
+	p.depth--
+	p.endLine("}")
+}
+
+// ordered returns a list as it is, or sorted for the normal form.
+func ordered[T any](p *printer, list []T, compare func(a, b T) int) []T {
+	if !p.normalize {
+		return list
+	}
+	return sorted(list, compare)
+}
+
+func (p *printer) printFile(f *file) {
+	if p.file = f; f.syntax == editions {
+		p.endLine(`edition = "2023";`)
 	} else {
-		p.printLine(`syntax = "proto2";`)
+		p.endLine(`syntax = "`, cmp.Or(f.syntax, proto2), `";`)
 	}
-	if f.GetPackage() != "" {
-		p.printLine("package %s;", f.GetPackage())
+	if f.pkg != "" {
+		p.endLine("package ", f.pkg, ";")
 	}
-	for i, path := range f.Dependency {
-		if slices.Contains(f.PublicDependency, int32(i)) {
-			p.printLine("import public %s;", quoted(path))
-		} else {
-			p.printLine("import %s;", quoted(path))
+	imports := sorted(f.imports, func(a, b fileImport) int {
+		if a.modifier != b.modifier || !p.normalize {
+			return strings.Compare(a.modifier, b.modifier)
 		}
-	}
-	p.optionLines(f.Options)
-	for _, m := range f.MessageType {
-		p.printMessage(m)
-	}
-	p.printEnums(f.EnumType)
-	p.printExtensions(f.Extension)
-	for _, s := range f.Service {
-		p.printBlock("service "+s.GetName(), s.Options, func() {
-			stream := map[bool]string{true: "stream "}
-			for _, m := range s.Method {
-				p.printBlock(fmt.Sprintf("rpc %s(%s%s) returns (%s%s)", m.GetName(), stream[m.GetClientStreaming()], m.GetInputType(),
-					stream[m.GetServerStreaming()], m.GetOutputType()), m.Options, func() {})
-			}
-		})
-	}
-}
-
-// printMessage writes a message. Nested messages must keep their order, because serialized data refers to them by index. A map
-// field implicitly defines a nested message too.
-func (p *printer) printMessage(m *message) {
-	entries := map[string]int{}
-	for i, inner := range m.NestedType {
-		if inner.GetOptions().GetMapEntry() && len(inner.Field) == 2 {
-			entries[inner.GetName()] = i
-		}
-	}
-	p.printBlock("message "+m.GetName(), m.Options, func() {
-		next := 0 // index of the first nested message that has not been written yet
-		nestedBefore := func(end int) {
-			for ; next < end; next++ {
-				p.failed = p.failed || m.NestedType[next].GetOptions().GetMapEntry()
-				p.printMessage(m.NestedType[next])
-			}
-		}
-		for rest := m.Field; len(rest) > 0; {
-			f, typeName := rest[0], rest[0].GetTypeName()
-			outer, local := typeName[:max(0, strings.LastIndexByte(typeName, '.'))], typeName[strings.LastIndexByte(typeName, '.')+1:]
-			if i, isMap := entries[local]; isMap && i >= next && strings.HasSuffix(outer, "."+m.GetName()) {
-				nestedBefore(i)
-				p.printField(f, fmt.Sprintf("map<%s, %s>", p.typeOf(m.NestedType[i].Field[0]), p.typeOf(m.NestedType[i].Field[1])))
-				next, rest = i+1, rest[1:]
-			} else if isInRealOneof(f) {
-				rest = p.printOneof(m, rest)
-			} else {
-				p.printField(f, p.labelOf(f)+p.typeOf(f))
-				rest = rest[1:]
-			}
-		}
-		nestedBefore(len(m.NestedType))
-		p.printEnums(m.EnumType)
-		p.printExtensions(m.Extension)
-		for _, r := range m.ExtensionRange {
-			p.printLine("extensions %d to %d%s;", r.GetStart(), r.GetEnd()-1, bracketed(p.options(r.Options)))
-		}
-		for _, r := range m.ReservedRange {
-			p.printLine("reserved %d to %d;", r.GetStart(), r.GetEnd()-1)
-		}
-		p.reservedNames(m.ReservedName)
+		return strings.Compare(a.path, b.path)
 	})
-}
-
-// printOneof writes the oneof that fields[0] belongs to, and returns the remaining fields.
-func (p *printer) printOneof(m *message, fields []*field) []*field {
-	i := fields[0].GetOneofIndex()
-	if i < 0 || int(i) >= len(m.OneofDecl) {
-		p.failed = true
-		return nil
-	}
-	p.printBlock("oneof "+m.OneofDecl[i].GetName(), m.OneofDecl[i].Options, func() {
-		for ; len(fields) > 0 && isInRealOneof(fields[0]) && fields[0].GetOneofIndex() == i; fields = fields[1:] {
-			p.printField(fields[0], p.typeOf(fields[0]))
+	p.section(len(imports))
+	for i, imported := range imports {
+		if i > 0 && imported == imports[i-1] {
+			continue
 		}
-	})
-	// If the fields of a oneof are not adjacent, its name is repeated for each run of them, so the output needs a limit.
-	if p.Len() > maxFullNames {
-		p.failed = true
-		return nil
-	}
-	return fields
-}
-
-func (p *printer) labelOf(f *field) string {
-	if p.isProto3 && f.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL && !f.GetProto3Optional() {
-		return ""
-	}
-	return strings.ToLower(strings.TrimPrefix(f.GetLabel().String(), "LABEL_")) + " "
-}
-
-func (p *printer) typeOf(f *field) string {
-	p.failed = p.failed || f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP
-	if f.GetTypeName() != "" {
-		return f.GetTypeName()
-	}
-	return strings.ToLower(strings.TrimPrefix(f.GetType().String(), "TYPE_"))
-}
-
-func (p *printer) printField(f *field, kind string) {
-	options := p.options(f.Options)
-	if f.JsonName != nil && f.GetJsonName() != jsonName(f.GetName()) {
-		options = append(options, "json_name = "+quoted(f.GetJsonName()))
-	}
-	if f.DefaultValue != nil {
-		value := f.GetDefaultValue()
-		switch f.GetType() {
-		case descriptorpb.FieldDescriptorProto_TYPE_STRING:
-			value = quoted(value)
-		case descriptorpb.FieldDescriptorProto_TYPE_BYTES: // already escaped in the descriptor
-			value = `"` + value + `"`
+		if p.write("import "); imported.modifier != "" {
+			p.write(imported.modifier, " ")
 		}
-		options = append(options, "default = "+value)
+		p.writeString(imported.path)
+		p.endLine(";")
 	}
-	p.printLine("%s %s = %d%s;", kind, f.GetName(), f.GetNumber(), bracketed(options))
+	p.printOptions(f.body.options, f.body)
+	p.printTypes(f.body, nil)
+	p.printExtends(f.body)
+	p.section(len(f.services))
+	for _, s := range f.services {
+		p.printService(s)
+	}
 }
 
-func (p *printer) printExtensions(fields []*field) {
+// explicitEntries returns the map fields of m that must be written as repeated fields, with their entries. These are the
+// entries that come before another message, whose index would change without them. The normal form has none, and
+// Confluent's serializer for Java counts without them when it normalizes.
+func (p *printer) explicitEntries(m *definition) (explicit map[*field]*definition) {
+	follows := false
+	for _, d := range slices.Backward(m.types) {
+		if d.entryOf == nil {
+			follows = follows || d.kind == kindMessage && !d.isGroup
+		} else if follows && !p.normalize {
+			if explicit == nil {
+				explicit = map[*field]*definition{}
+			}
+			explicit[d.entryOf] = d
+		}
+	}
+	return explicit
+}
+
+func (p *printer) printTypes(in *definition, explicit map[*field]*definition) {
+	isPrinted := func(d *definition) bool { return !d.isGroup && (d.entryOf == nil || explicit[d.entryOf] != nil) }
+	if slices.ContainsFunc(in.types, isPrinted) {
+		p.endLine()
+	}
+	for _, d := range in.types {
+		if d.kind == kindMessage && isPrinted(d) {
+			p.openBlock("message ", d.name)
+			p.printMessageBody(d)
+		}
+	}
+	for _, d := range in.types {
+		if d.kind == kindEnum {
+			p.printEnum(d)
+		}
+	}
+}
+
+func (p *printer) printMessageBody(m *definition) {
+	p.printReserved(m, maxFieldNumber)
+	p.printOptions(m.options, m)
+	if m.isMapEntry {
+		p.endLine()
+		p.endLine("option map_entry = true;")
+	}
+	fields, explicit := m.fields, p.explicitEntries(m)
+	if p.normalize {
+		fields = m.byNumber
+	}
+	if slices.ContainsFunc(fields, func(f *field) bool { return f.oneof == nil }) {
+		p.endLine()
+	}
+	var oneofs []*oneof
+	choices := map[*oneof][]*field{}
 	for _, f := range fields {
-		p.printBlock("extend "+f.GetExtendee(), nil, func() { p.printField(f, p.labelOf(f)+p.typeOf(f)) })
+		if f.oneof == nil {
+			p.printField(f, m, explicit[f])
+			continue
+		}
+		if choices[f.oneof] == nil {
+			oneofs = append(oneofs, f.oneof)
+		}
+		choices[f.oneof] = append(choices[f.oneof], f)
+	}
+	p.section(len(oneofs))
+	for _, o := range oneofs {
+		p.openBlock("oneof ", o.name)
+		p.printOptions(o.options, m)
+		p.endLine()
+		for _, f := range choices[o] {
+			p.printField(f, m, nil)
+		}
+		p.closeBlock()
+	}
+	p.printExtensionRanges(m)
+	p.printExtends(m)
+	p.printTypes(m, explicit)
+	p.closeBlock()
+}
+
+// printField writes a map as a repeated field of the type entry, unless that is nil.
+func (p *printer) printField(f *field, in, entry *definition) {
+	if f.label != noLabel {
+		p.write(labelNames[f.label], " ")
+	}
+	switch {
+	case f.isGroup:
+		p.write("group ", f.typ.name)
+	case entry != nil:
+		p.write("repeated ", entry.name, " ", f.name)
+	case f.isMap():
+		p.write("map<", f.keyType, ", ")
+		p.writeType(f.typ)
+		p.write("> ", f.name)
+	default:
+		p.writeType(f.typ)
+		p.write(" ", f.name)
+	}
+	p.write(" = ")
+	p.writeNumber(f.number)
+	if p.writeOptionList(f.options, in, f.name); f.isGroup {
+		p.openBlock()
+		p.printMessageBody(f.typ.target)
+	} else {
+		p.endLine(";")
 	}
 }
 
-func (p *printer) printEnums(enums []*descriptorpb.EnumDescriptorProto) {
-	for _, e := range enums {
-		p.printBlock("enum "+e.GetName(), e.Options, func() {
-			for _, v := range e.Value {
-				p.printLine("%s = %d%s;", v.GetName(), v.GetNumber(), bracketed(p.options(v.Options)))
-			}
-			for _, r := range e.ReservedRange {
-				p.printLine("reserved %d to %d;", r.GetStart(), r.GetEnd())
-			}
-			p.reservedNames(e.ReservedName)
+func compareRanges(a, b numberRange) int {
+	return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.last, b.last))
+}
+
+func (p *printer) writeRange(r numberRange, highest int32) {
+	switch p.writeNumber(r.first); r.last {
+	case r.first:
+	case highest:
+		p.write(" to max")
+	default:
+		p.write(" to ")
+		p.writeNumber(r.last)
+	}
+}
+
+func (p *printer) printReserved(d *definition, highest int32) {
+	p.section(len(d.reserved) + len(d.reservedNames))
+	for _, r := range ordered(p, d.reserved, compareRanges) {
+		p.write("reserved ")
+		p.writeRange(r, highest)
+		p.endLine(";")
+	}
+	for _, name := range ordered(p, d.reservedNames, strings.Compare) {
+		if p.write("reserved "); p.file.syntax == editions && isIdentifier(name) {
+			p.write(name)
+		} else {
+			p.writeString(name)
+		}
+		p.endLine(";")
+	}
+}
+
+func (p *printer) printExtensionRanges(m *definition) {
+	if p.ignoreExtensions {
+		return
+	}
+	p.section(len(m.extensionRanges))
+	for _, r := range ordered(p, m.extensionRanges, compareRanges) {
+		p.write("extensions ")
+		p.writeRange(r, maxFieldNumber)
+		p.writeOptionList(r.options, m, "")
+		p.endLine(";")
+	}
+}
+
+// printExtends writes one block for each message that is extended.
+func (p *printer) printExtends(in *definition) {
+	if p.ignoreExtensions || len(in.extends) == 0 {
+		return
+	}
+	var extendees []typeName
+	fields := map[typeName][]*field{}
+	for _, e := range in.extends {
+		key := typeName{name: e.extendee.name}
+		if p.normalize && e.extendee.target != nil {
+			key = typeName{target: e.extendee.target}
+		}
+		if fields[key] == nil && len(e.fields) > 0 {
+			extendees = append(extendees, key)
+		}
+		fields[key] = append(fields[key], e.fields...)
+	}
+	p.section(len(extendees))
+	for _, extendee := range extendees {
+		p.write("extend ")
+		p.writeType(extendee)
+		p.openBlock()
+		p.endLine()
+		for _, f := range ordered(p, fields[extendee], compareNumbers) {
+			p.printField(f, in, nil)
+		}
+		p.closeBlock()
+	}
+}
+
+func (p *printer) printEnum(e *definition) {
+	p.openBlock("enum ", e.name)
+	if len(e.reserved)+len(e.reservedNames) == 0 {
+		p.endLine()
+	}
+	p.printReserved(e, math.MaxInt32)
+	p.printOptionLines(p.selectOptions(e.options, e))
+	for _, v := range ordered(p, e.fields, compareNumbers) {
+		p.write(v.name, " = ")
+		p.writeNumber(v.number)
+		p.writeOptionList(v.options, e, "")
+		p.endLine(";")
+	}
+	p.closeBlock()
+}
+
+func (p *printer) printService(s *service) {
+	p.openBlock("service ", s.name)
+	p.printOptions(s.options, p.file.body)
+	p.section(len(s.methods))
+	for _, m := range s.methods {
+		p.write("rpc ", m.name)
+		p.writeMethodType(m.input, m.streamsInput)
+		p.write(" returns")
+		p.writeMethodType(m.output, m.streamsOutput)
+		if options := p.selectOptions(m.options, p.file.body); len(options) > 0 {
+			p.openBlock()
+			p.endLine()
+			p.printOptionLines(options)
+			p.depth--
+			p.write("}")
+		}
+		p.endLine(";")
+	}
+	p.closeBlock()
+}
+
+func (p *printer) writeMethodType(t typeName, streams bool) {
+	if p.write(" ("); streams {
+		p.write("stream ")
+	}
+	p.writeType(t)
+	p.write(")")
+}
+
+// selectOptions returns the options that are printed, in their order.
+func (p *printer) selectOptions(options []*option, scope *definition) []*option {
+	if p.ignoreExtensions {
+		options = slices.DeleteFunc(slices.Clone(options), func(o *option) bool {
+			return o.isExtension && !strings.HasPrefix(strings.TrimPrefix(o.name, "."), "confluent.")
 		})
 	}
+	if p.normalize {
+		return p.symbols.normalizeOptions(options, scope)
+	}
+	return options
 }
 
-func (p *printer) reservedNames(names []string) {
-	for _, name := range names {
-		p.printLine("reserved %s;", quoted(name))
+func (p *printer) printOptions(options []*option, scope *definition) {
+	options = p.selectOptions(options, scope)
+	p.section(len(options))
+	p.printOptionLines(options)
+}
+
+func (p *printer) printOptionLines(options []*option) {
+	for _, o := range options {
+		p.write("option ")
+		p.writeOption(o)
+		p.endLine(";")
 	}
+}
+
+// writeOptionList writes options in square brackets. It leaves out a json_name that is the default for fieldName, because
+// only some generators write it.
+func (p *printer) writeOptionList(options []*option, scope *definition, fieldName string) {
+	rank := func(o *option) int { return slices.IndexFunc([]string{"default", "json_name"}, o.is) }
+	options = sorted(p.selectOptions(options, scope), func(a, b *option) int { return rank(a) - rank(b) })
+	if len(options) > 0 && fieldName != "" {
+		name := jsonName(fieldName)
+		for len(options) > 0 && options[len(options)-1].is("json_name") && options[len(options)-1].text == name {
+			options = options[:len(options)-1]
+		}
+	}
+	switch len(options) {
+	case 0:
+	case 1:
+		p.write(" [")
+		p.writeOption(options[0])
+		p.write("]")
+	default:
+		p.writeItems(" [", options, p.writeOption, "]")
+	}
+}
+
+func (p *printer) writeItems(opening string, items []*option, writeItem func(*option), closing string) {
+	p.endLine(opening)
+	p.depth++
+	for i, item := range items {
+		if writeItem(item); i < len(items)-1 {
+			p.write(",")
+		}
+		p.endLine()
+	}
+	p.depth--
+	p.write(closing)
+}
+
+func (p *printer) writeOption(o *option) {
+	if o.isExtension {
+		p.write("(", o.name, ")")
+	} else {
+		p.write(o.name)
+	}
+	if o.isPath {
+		p.write(".")
+		p.writeOption(o.items[0])
+		return
+	}
+	p.write(" = ")
+	p.writeValue(o)
+}
+
+func (p *printer) writeValue(o *option) {
+	switch o.kind {
+	case valueWord:
+		p.write(o.text)
+	case valueString:
+		p.writeString(o.text)
+	case valueList:
+		p.writeItems("[", o.items, p.writeValue, "]")
+	case valueMessage:
+		p.writeItems("{", o.items, p.writeValueField, "}")
+	}
+}
+
+func (p *printer) writeValueField(o *option) {
+	if o.isExtension {
+		p.write("[", strings.TrimPrefix(o.name, "."), "]: ")
+	} else {
+		p.write(o.name, ": ")
+	}
+	p.writeValue(o)
 }

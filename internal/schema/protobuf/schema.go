@@ -1,187 +1,171 @@
 package protobuf
 
 import (
-	"context"
+	"bytes"
+	"crypto/sha256"
 	"encoding/base64"
-	"errors"
-	"fmt"
 	"strings"
-	"time"
-
-	"github.com/bufbuild/protocompile"
-	"github.com/bufbuild/protocompile/linker"
-	"github.com/bufbuild/protocompile/parser"
-	"github.com/bufbuild/protocompile/reporter"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/descriptorpb"
+	"sync"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 
 // Schema is a parsed .proto file.
 type Schema struct {
-	text string
-	file *descriptorpb.FileDescriptorProto // with the full names of all types
+	text     string
+	file     *file
+	files    []*file // the references, then file
+	symbols  *symbols
+	size     int // of the texts of all files, in bytes
+	maxBytes int // the limit under which it was read
 
-	linked linker.File
-	form   string
+	dataTypes func() (*dataTypes, error) // builds them once
 }
 
-// fileName is the file name given to the schema itself, which appears in error messages. No import has this name.
+// fileName is the name of the schema itself in error messages.
 const fileName = "(schema)"
-
-// compileTime is the time limit for linking a schema. The other limits keep the actual time far shorter.
-const compileTime = 5 * time.Second
 
 // Parse is ParseWith for a new schema under the default limit.
 func Parse(text string, imports ...document.Import) (*Schema, error) {
 	return ParseWith(document.Options{}, text, imports...)
 }
 
-// ParseWith reads a schema. The name of each import is the path that import statements use for it. The standard files
-// (google/protobuf/…) can always be imported.
+// ParseWith reads a schema. Each import comes after those that it refers to. The files google/protobuf/…, google/type/… and
+// confluent/… need no import here. With options.Lenient only the grammar is checked, and types may be missing.
 func ParseWith(options document.Options, text string, imports ...document.Import) (*Schema, error) {
 	if err := options.CheckSize(text, imports); err != nil {
 		return nil, err
 	}
-	files := map[string]protocompile.SearchResult{}
-	var b tokenBudget
-	for _, i := range append(imports, document.Import{Name: fileName, Text: text}) {
-		found, err := b.parseFile(i.Name, i.Text)
+	s := &Schema{text: text, size: len(text), maxBytes: options.Limit()}
+	budget := options.NewBudget()
+	for _, i := range imports {
+		name := i.Name
+		if name == fileName { // the comparison knows the schema itself by that name
+			name += " "
+		}
+		f, err := parseFile(name, i.Text, budget)
 		if err != nil {
 			return nil, err
 		}
-		files[i.Name] = found
+		s.files, s.size = append(s.files, f), s.size+len(i.Text)
 	}
-	form, err := marshalDescriptor(files[fileName]) // must run before linking, which modifies the descriptor
-	if err != nil {
+	var err error
+	if s.file, err = parseFile(fileName, text, budget); err != nil {
 		return nil, err
 	}
-	c := protocompile.Compiler{MaxParallelism: 1, Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
-		if found, ok := files[path]; ok {
-			return found, nil
-		}
-		return protocompile.SearchResult{}, fmt.Errorf("%.200q is not in the references", path)
-	}))}
-	ctx, cancel := context.WithTimeout(context.Background(), compileTime)
-	defer cancel()
-	linked, err := c.Compile(ctx, fileName)
-	if err != nil {
+	s.files = append(s.files, s.file)
+	if s.symbols, err = link(builtInFiles(), s.files, budget); err != nil {
 		return nil, err
 	}
-	result, ok := linked[0].(linker.Result)
-	if !ok {
-		return nil, errors.New("the schema is not linked")
+	if err := decodeOptions(s.files, s.symbols, budget); err != nil {
+		return nil, err
 	}
-	return &Schema{strings.TrimSpace(text), result.FileDescriptorProto(), result, form}, nil
+	if err := budget.Spend(nameFactor * s.symbols.fullNamesSize(s.file)); err != nil {
+		return nil, err
+	}
+	if !options.Lenient {
+		if err := checkFile(s.file, s.symbols); err != nil {
+			return nil, err
+		}
+	}
+	s.dataTypes = sync.OnceValues(s.buildDataTypes)
+	return s, nil
 }
 
-// parseFile parses one file, without resolving its imports.
-func (b *tokenBudget) parseFile(name, text string) (found protocompile.SearchResult, err error) {
-	file, serialized, err := b.decodeBase64Descriptor(name, text)
-	if err != nil {
-		return found, err
-	}
-	if file == nil {
-		if err := b.checkText(text); err != nil {
-			return found, fmt.Errorf("%.200s: %w", name, err)
-		}
-		handler := reporter.NewHandler(nil)
-		tree, err := parser.Parse(name, strings.NewReader(text), handler)
-		if err != nil {
-			return found, err
-		}
-		if found.ParseResult, err = parser.ResultFromAST(tree, true, handler); err != nil {
-			return found, err
-		}
-		file = found.ParseResult.FileDescriptorProto()
-	}
-	if err := checkNames(file); err != nil {
-		return found, fmt.Errorf("%.200s: %w", name, err)
-	}
-	if serialized {
-		found.Proto = file
-	}
-	return found, nil
-}
-
-// decodeBase64Descriptor decodes a base64 FileDescriptorProto. It returns nil for the text of a .proto file, which always contains a
-// character that is not valid in base64.
-func (b *tokenBudget) decodeBase64Descriptor(name, text string) (file *descriptorpb.FileDescriptorProto, serialized bool, err error) {
-	if len(text) > document.HighestMaxBytes {
-		return nil, false, fmt.Errorf("the schema has %d bytes, more than %d", len(text), document.HighestMaxBytes)
+// decodeBase64 returns nil for the text of a .proto file, which always contains a character that is not valid in base64.
+func decodeBase64(text string) []byte {
+	if strings.ContainsAny(text, ";{") {
+		return nil
 	}
 	data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(data) == 0 {
-		return nil, false, nil
+		return nil
 	}
-	if err := b.spend(len(data) / descriptorBytes); err != nil {
-		return nil, true, err
-	}
-	file = new(descriptorpb.FileDescriptorProto)
-	if err := (proto.UnmarshalOptions{RecursionLimit: maxDepth}).Unmarshal(data, file); err != nil {
-		return nil, true, errors.New("the schema is neither the text of a .proto file nor a FileDescriptorProto in base64")
-	}
-	file.Name, file.SourceCodeInfo = &name, nil
-	addJSONNames(file.MessageType)
-	return file, true, nil
+	return data
 }
 
-// addJSONNames gives the fields the names that they have in JSON. The compiler adds them when it parses a text, and needs
-// them, but clients leave them out.
-func addJSONNames(messages []*descriptorpb.DescriptorProto) {
-	for _, m := range messages {
-		for _, f := range m.Field {
-			if f.GetJsonName() == "" {
-				f.JsonName = proto.String(jsonName(f.GetName()))
-			}
-		}
-		addJSONNames(m.NestedType)
+// parseFile reads one file, without resolving names.
+func parseFile(name, text string, budget *document.Budget) (*file, error) {
+	if data := decodeBase64(text); data != nil {
+		return readDescriptor(name, data, budget)
 	}
+	return parseText(name, text, budget)
 }
 
-// jsonName returns the default name of a field in JSON: without underscores, and with a capital after each.
-func jsonName(name string) string {
-	var b strings.Builder
-	for i := range len(name) {
-		switch c := name[i]; {
-		case c == '_':
-		case i > 0 && name[i-1] == '_' && 'a' <= c && c <= 'z':
-			b.WriteByte(c - 'a' + 'A')
-		default:
-			b.WriteByte(c)
-		}
+// Text returns the text to store. That is the text as it was given, with its comments, or with normalize the normal form,
+// which is the same for a .proto file and for what serializers generate from it.
+//
+// A descriptor becomes a text, which all clients can read. It stays a descriptor if it has groups, an edition, or options
+// that are not declared.
+func (s *Schema) Text(normalize bool) string {
+	if s.file.hasNoText || !normalize && !s.file.isDescriptor {
+		return s.text
 	}
-	return b.String()
+	return s.print(printer{normalize: normalize})
 }
 
-// Text returns the text as it was given, without white space around it. Comments are part of it.
-func (s *Schema) Text(bool) string { return s.text }
+// TextWithoutExtensions returns the text without extensions and custom options, except Confluent's own options. The API
+// calls this format ignore_extensions.
+func (s *Schema) TextWithoutExtensions() string {
+	if s.file.hasNoText {
+		return s.text
+	}
+	return s.print(printer{ignoreExtensions: true})
+}
 
-// Serialized returns the schema as a FileDescriptorProto in base64.
+func (s *Schema) print(p printer) string {
+	var text bytes.Buffer
+	p.out, p.symbols = &text, s.symbols
+	p.printFile(s.file)
+	return text.String()
+}
+
+// Serialized returns the schema as a FileDescriptorProto in base64. Options that are not declared and imports that are not
+// found are left out. It fails for a stored schema whose types are not all found, because no client could load the result.
 func (s *Schema) Serialized() (string, error) {
-	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(s.file)
-	return base64.StdEncoding.EncodeToString(data), err
+	if s.file.hasNoText {
+		return s.text, nil
+	}
+	var c checker
+	if c.checkTypeNames(s.file); c.err != nil {
+		return "", c.err
+	}
+	w := newDescriptorWriter(s.file, s.symbols)
+	w.writeString(tagName, "default") // as Confluent's registry names it
+	w.writeFile()
+	w.writeImports()
+	return base64.StdEncoding.EncodeToString(w.data), nil
 }
 
-// CanonicalForm returns a canonical form of a schema. Schemas that differ only in white space and comments have the same form. It
-// does not need the imports.
+// CanonicalForm returns a digest of a stored text. Texts have the same one if they differ only in white space, comments
+// and the order of different kinds of declarations. It does not need the imports.
 func CanonicalForm(text string) (string, error) {
-	found, err := new(tokenBudget).parseFile(fileName, text)
+	if decodeBase64(text) != nil {
+		return digestOf(text), nil
+	}
+	f, err := parseText(fileName, text, document.Stored().NewBudget())
 	if err != nil {
 		return "", err
 	}
-	return marshalDescriptor(found)
+	return digestOfPrinted(printer{}, f), nil
 }
 
-// CanonicalForm returns what the function CanonicalForm returns for the schema's text.
-func (s *Schema) CanonicalForm() string { return s.form }
-
-func marshalDescriptor(found protocompile.SearchResult) (string, error) {
-	file := found.Proto
-	if file == nil {
-		file = found.ParseResult.FileDescriptorProto()
+// CanonicalForm returns what the function CanonicalForm returns for s.Text(normalize).
+func (s *Schema) CanonicalForm(normalize bool) string {
+	if s.file.hasNoText {
+		return digestOf(s.text)
 	}
-	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(file)
-	return string(data), err
+	return digestOfPrinted(printer{symbols: s.symbols, normalize: normalize}, s.file)
+}
+
+func digestOf(text string) string {
+	digest := sha256.Sum256([]byte(text))
+	return string(digest[:])
+}
+
+func digestOfPrinted(p printer, f *file) string {
+	digest := sha256.New()
+	p.out = digest
+	p.printFile(f)
+	return string(digest.Sum(nil))
 }

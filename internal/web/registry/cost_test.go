@@ -75,6 +75,20 @@ var shapes = map[string]func(n int) string{
 	"PROTOBUF options": func(n int) string {
 		return proto3 + "message M{" + repeated("bool f$N=2000$N[deprecated=true];", "", n) + "}"
 	},
+	"PROTOBUF dense fields": func(n int) string {
+		return proto3 + "message M{}" + repeated("message M$N{M a=1;M b=2;M c=3;M d=4;M e=5;M f=6;M g=7;M h=9;M i=8;}", "", n)
+	},
+	"PROTOBUF messages": func(n int) string { return proto3 + repeated("message M$N{}", "", n) },
+	"PROTOBUF oneofs":   func(n int) string { return proto3 + "message M{" + repeated("oneof o$N{M f$N=$N;}", "", n) + "}" },
+	"PROTOBUF ranges":   func(n int) string { return proto3 + "message M{reserved " + repeated("2,1", ",", n) + ";}" },
+	"PROTOBUF extends":  func(n int) string { return "message M{}" + repeated("extend M{M f$N=$N;}", "", n) },
+	"PROTOBUF values":   func(n int) string { return "option(a)={" + repeated("b:1 a:2", " ", n) + "};" },
+	"PROTOBUF pieces": func(n int) string {
+		return "extend M{M a=1;}message M{M f=1[" + repeated("(a).b.c=1", ",", n) + "];}"
+	},
+	"PROTOBUF long names": func(n int) string {
+		return "package " + strings.Repeat("a", 200) + ";message M{" + repeated("M f$N=$N;", "", n) + "}"
+	},
 	"PROTOBUF comments": func(n int) string { return proto3 + repeated("/**/", "", n) + "message M{}" },
 	"PROTOBUF texts":    func(n int) string { return proto3 + "option go_package=" + repeated(`""`, "", n) + ";" },
 	"PROTOBUF self-referring": func(n int) string {

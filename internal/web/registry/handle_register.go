@@ -9,7 +9,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
-	"github.com/barnabas-broker/barnabas/internal/schema/protobuf"
 )
 
 // submittedSchema is a schema that a client has sent, to register it or to compare it.
@@ -93,15 +92,12 @@ func (c *apiRequest) parseOptions() document.Options {
 
 // read parses text and fills in the rest of the candidate. The caller has already set s.kind and s.references.
 func (s *submittedSchema) read(text string, imports []document.Import, normalize bool) (err error) {
-	if s.kind == typeProtobuf {
-		text = protobuf.AsText(text)
-	}
 	if s.parsed, err = parse(s.options, s.kind, text, imports); err != nil {
 		return err
 	}
 	s.text = s.parsed.Text(normalize)
 	if p, ok := s.parsed.(protobufContent); ok { // reuse the parsed schema; parsing it again would add about half to the time
-		s.form = digestCanonicalForm(s.kind, p.CanonicalForm(), qualifyReferences(s.context, s.references))
+		s.form = digestCanonicalForm(s.kind, p.CanonicalForm(normalize), qualifyReferences(s.context, s.references))
 	} else if s.kind == typeJSON || len(s.references) == 0 {
 		s.form = digestCanonicalForm(s.kind, s.parsed.Text(true), qualifyReferences(s.context, s.references))
 	} else {

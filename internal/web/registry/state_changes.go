@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 )
 
 // findVersionByDigest returns the newest version of a subject whose schema has the given digest (see canonicalDigest), or nil.
@@ -110,7 +111,7 @@ func (c *submittedSchema) mayReuseSchema(known *Schema, subject string) bool {
 	if known.subjects[subject] {
 		return true
 	}
-	if c.kind == typeProtobuf && c.text != known.Text {
+	if c.kind == typeProtobuf && strings.TrimSpace(c.text) != strings.TrimSpace(known.Text) {
 		return false
 	}
 	for other := range known.subjects {
