@@ -88,7 +88,7 @@ var allowed = map[string]string{
 	"internal/web/rest":     "acl auth metadata protocol broker/request internal/limit internal/pattern internal/schema internal/web",
 	"internal/balance":      "internal/clientconf internal/config internal/ops",
 	"internal/node": core + "metadata/raftstore metadata/kraftstore metadata/switchstore zkstore " +
-		"broker broker/audit broker/interbroker broker/network broker/request broker/security " +
+		"broker broker/audit broker/interbroker broker/network broker/produce broker/request broker/security " +
 		"internal/balance internal/clock internal/config internal/drift internal/exposition internal/loggers internal/platform " +
 		"internal/web internal/web/console internal/web/monitor internal/web/registry internal/web/rest",
 	"brokertest": core + "broker broker/coordinator broker/network broker/request broker/txn " +

@@ -19,7 +19,7 @@ type Options struct {
 	MayBeReplaced func() bool
 	// RemoveKnownSchemas deletes from the map ids every schema id that is registered under the subject in the schema
 	// registry. It may block until ctx ends.
-	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[int32]bool) error
+	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[SchemaID]bool) error
 }
 
 // Handlers serves Produce.
@@ -28,7 +28,7 @@ type Handlers struct {
 	verify        func(txn.Write, []protocol.TopicPartition, func(protocol.ErrorCode, []protocol.TopicPartition))
 	mayBeReplaced func() bool
 
-	removeKnownSchemas func(context.Context, string, map[int32]bool) error
+	removeKnownSchemas func(context.Context, string, map[SchemaID]bool) error
 }
 
 // New returns handlers.

@@ -66,7 +66,7 @@ func TestBatchThatWaitsForSchemasIsNotOvertaken(t *testing.T) {
 	var registryErr error
 	h := New(&request.Context{Replicas: replicas}, Options{
 		MayBeReplaced:      func() bool { return false },
-		RemoveKnownSchemas: func(_ context.Context, _ string, ids map[int32]bool) error { clear(ids); return registryErr },
+		RemoveKnownSchemas: func(_ context.Context, _ string, ids map[SchemaID]bool) error { clear(ids); return registryErr },
 	})
 	image, topic, conn := metadata.EmptyImage(), &metadata.Topic{Name: "t"}, idleConn(t)
 	c := &Connection{h: h, target: cachedPartition{version: image.Version(), topic: topic, checks: schemaChecks{values: true}, partition: replicas.Get("t", 0)}}

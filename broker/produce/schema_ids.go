@@ -34,22 +34,58 @@ func (h *Handlers) schemaChecksOf(image *metadata.Image, topic string) (c schema
 	return c
 }
 
-// schemaID returns the schema id at the start of a key or value, in the format of Confluent's serializers: a zero byte
-// followed by a four-byte id. For any other data it returns 0, which is not a valid id.
-func schemaID(data []byte) int32 {
-	if len(data) < 5 || data[0] != 0 {
-		return 0
-	}
-	return max(0, int32(binary.BigEndian.Uint32(data[1:])))
+// SchemaID names a schema in a record, by its id or by its GUID. The zero value names none.
+type SchemaID struct {
+	ID   int32
+	GUID [16]byte
 }
+
+func (id SchemaID) String() string {
+	if g := id.GUID; id.ID == 0 {
+		return fmt.Sprintf("GUID %x-%x-%x-%x-%x", g[:4], g[4:6], g[6:8], g[8:10], g[10:])
+	}
+	return fmt.Sprint("id ", id.ID)
+}
+
+// maxHeaderBytes is the size of a record's headers up to which they are searched for a schema. Decoded, a header can take 24
+// times its size.
+const maxHeaderBytes = 256 << 10
 
 // keysOrValues is the keys or the values of a batch.
 type keysOrValues struct {
-	name string // "key" or "value"
-	of   func(*protocol.Record) []byte
+	name   string // "key" or "value"
+	header string // the header that can name the schema
+	of     func(*protocol.Record) []byte
 	// unknown starts as the set of all schema ids in this part of the batch. removeKnownSchemaIDs then deletes the ids that the
 	// registry knows, which leaves the unknown ones.
-	unknown map[int32]bool
+	unknown map[SchemaID]bool
+	headers []protocol.Header // reused for each record
+}
+
+// schemaID returns the schema of a key or value, in the format of Confluent's serializers: a zero byte followed by a four-byte
+// id, or, only in a header, a byte 1 followed by a GUID. As for their deserializers, the last such header counts, and the start
+// of the data only if there is none.
+func (part *keysOrValues) schemaID(r *protocol.Record) (id SchemaID) {
+	var header []byte
+	if int(r.SizeBytes)-len(r.Key)-len(r.Value) <= maxHeaderBytes {
+		part.headers = r.AppendHeaders(part.headers[:0])
+		for _, h := range part.headers {
+			if string(h.Key) == part.header {
+				header = h.Value
+			}
+		}
+	}
+	data := header
+	if header == nil {
+		data = part.of(r)
+	}
+	switch {
+	case len(header) > len(id.GUID) && header[0] == 1:
+		id.GUID = [16]byte(header[1:])
+	case len(data) >= 5 && data[0] == 0:
+		id.ID = max(0, int32(binary.BigEndian.Uint32(data[1:])))
+	}
+	return id
 }
 
 // checkSchemaIDs returns an error unless every checked key or value is null or has the id of a schema in the topic's
@@ -64,17 +100,17 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 		return err
 	}
 	limits := l.Config()
-	var parts []keysOrValues
+	var parts []*keysOrValues
 	if checks.keys {
-		parts = append(parts, keysOrValues{"key", func(r *protocol.Record) []byte { return r.Key }, map[int32]bool{}})
+		parts = append(parts, &keysOrValues{"key", "__key_schema_id", func(r *protocol.Record) []byte { return r.Key }, map[SchemaID]bool{}, nil})
 	}
 	if checks.values {
-		parts = append(parts, keysOrValues{"value", func(r *protocol.Record) []byte { return r.Value }, map[int32]bool{}})
+		parts = append(parts, &keysOrValues{"value", "__value_schema_id", func(r *protocol.Record) []byte { return r.Value }, map[SchemaID]bool{}, nil})
 	}
 	err = forEachRecord(records, limits, func(r *protocol.Record) error {
 		for _, part := range parts {
-			if data := part.of(r); data != nil {
-				if part.unknown[schemaID(data)] = true; len(part.unknown) > maxSchemaIDs {
+			if part.of(r) != nil {
+				if part.unknown[part.schemaID(r)] = true; len(part.unknown) > maxSchemaIDs {
 					return fmt.Errorf("they refer to more than %d schemas", maxSchemaIDs)
 				}
 			}
@@ -86,7 +122,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	}
 	for _, part := range parts {
 		subject := topic + "-" + part.name
-		if len(part.unknown) > 0 && !part.unknown[0] {
+		if len(part.unknown) > 0 && !part.unknown[SchemaID{}] {
 			if err := p.removeKnownSchemaIDs(subject, part.unknown); err != nil {
 				// Clients retry after this error without refreshing their metadata.
 				return protocol.Errorf(protocol.ErrNotEnoughReplicas, "The schemas of the subject %s cannot be read now: %v", subject, err)
@@ -111,7 +147,7 @@ func preserveProducerOrder(partition *replication.Partition, records []byte) {
 	}
 }
 
-func (p *produce) removeKnownSchemaIDs(subject string, ids map[int32]bool) error {
+func (p *produce) removeKnownSchemaIDs(subject string, ids map[SchemaID]bool) error {
 	if p.schemaDeadline.IsZero() {
 		p.schemaDeadline = time.Now().Add(schemaWait)
 	}
@@ -128,13 +164,13 @@ func (part *keysOrValues) unknownSchemaError(subject string, records []byte, lim
 	err := forEachRecord(records, limits, func(r *protocol.Record) error {
 		index++
 		data := part.of(r)
-		if id := schemaID(data); data != nil && len(refused.Records) < maxNamedRecords {
-			if id == 0 {
+		if id := part.schemaID(r); data != nil && len(refused.Records) < maxNamedRecords {
+			if id == (SchemaID{}) {
 				refused.Records = append(refused.Records, protocol.RecordError{BatchIndex: index,
-					Message: fmt.Sprintf("The %s does not begin with the id of a schema", part.name)})
-			} else if part.unknown[id] && !part.unknown[0] {
+					Message: fmt.Sprintf("The %s does not begin with the id of a schema, and no header names one", part.name)})
+			} else if part.unknown[id] && !part.unknown[SchemaID{}] {
 				refused.Records = append(refused.Records, protocol.RecordError{BatchIndex: index,
-					Message: fmt.Sprintf("The subject %s has no schema with the id %d", subject, id)})
+					Message: fmt.Sprintf("The subject %s has no schema with the %s", subject, id)})
 			}
 		}
 		return nil

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
@@ -127,11 +126,12 @@ func (m *masker) apply(ctx context.Context, record *kgo.Record) (err error) {
 		return &Error{What: fmt.Sprintf("cannot mask offset %d of %s-%d", record.Offset, m.topic, record.Partition), Why: err.Error(), Advice: advice}
 	}
 	m.records++
+	key, value := serde.KeyOf(record), serde.ValueOf(record) // before their headers can be masked
 	m.maskHeaders(record.Headers)
-	if record.Key, err = m.maskPart(ctx, "key", record.Key); err != nil {
+	if record.Key, err = m.maskPart(ctx, "key", key); err != nil {
 		return failure(err, "--mask key masks all of it.")
 	}
-	if record.Value, err = m.maskPart(ctx, "value", record.Value); err != nil {
+	if record.Value, err = m.maskPart(ctx, "value", value); err != nil {
 		return failure(err, "--mask value masks all of it.")
 	}
 	for _, r := range m.rules {
@@ -174,14 +174,31 @@ func (m *masker) isMasked(rules []*ruleUse, field string) bool {
 
 func (m *masker) maskHeaders(headers []kgo.RecordHeader) {
 	for i, h := range headers {
-		if h.Value != nil && m.isMasked(m.rulesForPart("header"), h.Key) {
+		if h.Value == nil {
+			continue
+		}
+		rules := m.rulesForPart("header")
+		isNamed := func(r *ruleUse) bool { return r.field != "" && r.covers(h.Key, normalizeFieldName(h.Key)) }
+		if m.isMasked(rules, h.Key) && (!namesSchema(h) || slices.ContainsFunc(rules, isNamed)) {
 			headers[i].Value = []byte(m.pseudonyms.replaceWord(h.Value))
 		}
 	}
 }
 
+// namesSchema reports whether a header is the id or GUID of a schema, with at most a short path to a Protobuf message. The data
+// cannot be read without it, so only a rule with its name masks it.
+func namesSchema(h kgo.RecordHeader) bool {
+	if h.Key != serde.KeyHeader && h.Key != serde.ValueHeader {
+		return false
+	}
+	const maxPathBytes = 8
+	name, path := serde.ParseHeader(h.Value)
+	return name != serde.Name{} && len(path) <= maxPathBytes
+}
+
 // maskPart returns a key or a value with its replacements. Null stays null, so a tombstone remains one.
-func (m *masker) maskPart(ctx context.Context, part string, data []byte) ([]byte, error) {
+func (m *masker) maskPart(ctx context.Context, part string, content serde.Part) ([]byte, error) {
+	data := content.Data
 	if data == nil {
 		return nil, nil
 	}
@@ -196,7 +213,7 @@ func (m *masker) maskPart(ctx context.Context, part string, data []byte) ([]byte
 		}
 		return data, nil
 	}
-	text, codec, err := m.toJSON(ctx, data)
+	text, codec, err := m.toJSON(ctx, content)
 	if err != nil {
 		return nil, fmt.Errorf("the %s cannot be read with its schema: %w", part, err)
 	}
@@ -214,16 +231,16 @@ func (m *masker) maskPart(ctx context.Context, part string, data []byte) ([]byte
 	if codec == nil {
 		return text, nil
 	}
-	if data, err = codec.Encode(text, ""); err != nil {
+	if data, err = codec.Replace(content, text); err != nil {
 		return nil, fmt.Errorf("the masked %s does not fit its schema: %w", part, err)
 	}
 	return data, nil
 }
 
-// toJSON decodes data that begins with a schema id, and returns the codec for the way back. It returns other data unchanged.
-func (m *masker) toJSON(ctx context.Context, data []byte) ([]byte, *serde.Codec, error) {
-	if _, ok := serde.ID(data); !ok {
-		return data, nil, nil
+// toJSON decodes data that has a schema, and returns the codec for the way back. It returns other data unchanged.
+func (m *masker) toJSON(ctx context.Context, part serde.Part) ([]byte, *serde.Codec, error) {
+	if !part.HasSchema() {
+		return part.Data, nil, nil
 	}
 	if m.schemas == nil {
 		registry, err := m.source.Registry()
@@ -234,12 +251,7 @@ func (m *masker) toJSON(ctx context.Context, data []byte) ([]byte, *serde.Codec,
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.source.Timeout)
 	defer cancel()
-	text, codec, err := m.schemas.Decode(ctx, data, serde.MaxBytes)
-	const messageIndex = 5 // the place of the byte that is 0 for the first message of a Protobuf schema
-	if err == nil && codec.Type == sr.TypeProtobuf && !bytes.HasPrefix(data[messageIndex:], []byte{0}) {
-		err = errors.New("only the first message of a Protobuf schema can be masked")
-	}
-	return text, codec, err
+	return m.schemas.Decode(ctx, part, serde.MaxBytes)
 }
 
 func decodeDocument(b []byte) (document any, err error) {

@@ -89,8 +89,11 @@ func (p *Plan) addSchemas(ctx context.Context, t *transfer) error {
 		return err
 	}
 	for _, s := range missing {
-		if !slices.ContainsFunc(p.Schemas, func(other Schema) bool { return other.subjectVersion() == s.subjectVersion() }) {
+		i := slices.IndexFunc(p.Schemas, func(other Schema) bool { return other.subjectVersion() == s.subjectVersion() })
+		if i < 0 {
 			p.Schemas = append(p.Schemas, s)
+		} else if s.GUID != "" {
+			p.Schemas[i].GUID = s.GUID
 		}
 	}
 	if lacking := idsWithoutSchema(ids, t.Schemas); len(lacking) > 0 {

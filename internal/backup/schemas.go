@@ -22,6 +22,7 @@ type Schema struct {
 	Version int       `json:"version"`
 	ID      int       `json:"id"`
 	Deleted bool      `json:"deleted,omitempty"` // soft-deleted: records can still have its id
+	GUID    string    `json:"guid,omitempty"`    // set only if records name the schema by it
 	Content sr.Schema `json:"content"`
 }
 
@@ -52,42 +53,45 @@ func subjectContextPrefix(subject string) string {
 // looks like an id, such as a number in eight bytes, can have any number of them.
 const maxSchemaIDs = 1000
 
-// schemaIDs is the schema ids with which keys (index 0) and values (index 1) begin.
-type schemaIDs [2]map[int]bool
+// schemaIDs is the schema ids and GUIDs of keys (index 0) and of values (index 1).
+type schemaIDs [2]map[serde.Name]bool
 
 // add notes the ids of a record, and reports whether one of them is new.
 func (s *schemaIDs) add(r *kgo.Record) (isNew bool) {
-	for i, data := range [2][]byte{r.Key, r.Value} {
-		if id, ok := serde.ID(data); ok && !s[i][id] && len(s[i]) < maxSchemaIDs {
+	for i, part := range [2]serde.Part{serde.KeyOf(r), serde.ValueOf(r)} {
+		if part.HasSchema() && !s[i][part.Schema] && len(s[i]) < maxSchemaIDs {
 			if s[i] == nil {
-				s[i] = map[int]bool{}
+				s[i] = map[serde.Name]bool{}
 			}
-			s[i][id] = true
+			s[i][part.Schema] = true
 			isNew = true
 		}
 	}
 	return isNew
 }
 
-func (s *schemaIDs) sorted() []int {
+func (s *schemaIDs) sorted() []serde.Name {
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(s[0])), maps.Keys(s[1]))
-	slices.Sort(ids)
+	slices.SortFunc(ids, func(a, b serde.Name) int { return cmp.Or(strings.Compare(a.GUID, b.GUID), cmp.Compare(a.ID, b.ID)) })
 	return slices.Compact(ids)
 }
 
-// idsWithoutSchema returns the ids that none of the schemas has in the default context.
-func idsWithoutSchema(ids []int, schemas []Schema) []int {
-	known := map[int]bool{}
+// idsWithoutSchema returns the ids that none of the schemas has in the default context, and the GUIDs that none has.
+func idsWithoutSchema(ids []serde.Name, schemas []Schema) []serde.Name {
+	known := map[serde.Name]bool{}
 	for _, s := range schemas {
-		if subjectContextPrefix(s.Subject) == "" {
-			known[s.ID] = true
+		if known[serde.Name{GUID: s.GUID}] = true; subjectContextPrefix(s.Subject) == "" {
+			known[serde.Name{ID: s.ID}] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(ids), func(id int) bool { return known[id] })
+	return slices.DeleteFunc(slices.Clone(ids), func(id serde.Name) bool { return known[id] })
 }
 
-func lackingSchemaWarning(topic string, id int) string {
-	return fmt.Sprintf("records of %s seem to have the schema id %d, but its schema was not found in the source's registry; "+
+func lackingSchemaWarning(topic string, id serde.Name) string {
+	if id.GUID != "" {
+		return fmt.Sprintf("records of %s have the schema GUID %s, but its schema was not found in the source's registry", topic, id)
+	}
+	return fmt.Sprintf("records of %s seem to have the schema id %s, but its schema was not found in the source's registry; "+
 		"in another cluster the id can come to mean another schema (name the registry, or add --no-schemas if the data has none)", topic, id)
 }
 
@@ -98,7 +102,7 @@ func hasStatus(err error, statuses ...int) bool {
 
 // exportSchemas returns the schemas of a topic whose records have the given ids: all versions of its two subjects, a version
 // for each other id, and all that these refer to. Ids that the registry does not know or show are left out.
-func (c *Cluster) exportSchemas(ctx context.Context, topic string, ids []int) ([]Schema, error) {
+func (c *Cluster) exportSchemas(ctx context.Context, topic string, ids []serde.Name) ([]Schema, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
@@ -121,7 +125,7 @@ type schemaExporter struct {
 	schemas  []Schema
 }
 
-func (e *schemaExporter) addTopic(ctx context.Context, topic string, ids []int) error {
+func (e *schemaExporter) addTopic(ctx context.Context, topic string, ids []serde.Name) error {
 	for _, subject := range []string{topic + "-key", topic + "-value"} {
 		limited, cancel := context.WithTimeout(ctx, e.source.Timeout)
 		versions, err := e.registry.SubjectVersions(sr.WithParams(limited, sr.ShowDeleted), subject)
@@ -136,17 +140,54 @@ func (e *schemaExporter) addTopic(ctx context.Context, topic string, ids []int) 
 		}
 	}
 	for _, id := range idsWithoutSchema(ids, e.schemas) {
-		limited, cancel := context.WithTimeout(ctx, e.source.Timeout)
-		versions, err := e.registry.SchemaVersionsByID(sr.WithParams(limited, sr.ShowDeleted), id)
-		cancel()
-		if err == nil && len(versions) > 0 {
-			err = e.add(ctx, versions[0])
+		versions, err := e.versionsOf(ctx, id)
+		if len(versions) == 0 {
+			if err != nil && !hasStatus(err, http.StatusNotFound, http.StatusForbidden) {
+				return err
+			}
+			continue
 		}
-		if err != nil && !(len(versions) == 0 && hasStatus(err, http.StatusNotFound, http.StatusForbidden)) {
+		// A version that has been added already is preferred.
+		version := versions[max(0, slices.IndexFunc(versions, func(v sr.SubjectVersion) bool { return e.seen[v] }))]
+		if err := e.add(ctx, version); err != nil {
 			return err
+		}
+		if id.GUID != "" {
+			e.schemas[slices.IndexFunc(e.schemas, func(s Schema) bool { return s.subjectVersion() == version })].GUID = id.GUID
 		}
 	}
 	return nil
+}
+
+// versionsOf returns the versions that have a schema. A GUID can have several ids, also in other contexts.
+func (e *schemaExporter) versionsOf(ctx context.Context, id serde.Name) (versions []sr.SubjectVersion, err error) {
+	ctx, cancel := context.WithTimeout(sr.WithParams(ctx, sr.ShowDeleted), e.source.Timeout)
+	defer cancel()
+	if id.GUID == "" {
+		return e.registry.SchemaVersionsByID(ctx, id.ID)
+	}
+	ids, err := e.registry.SchemaIDsByGUID(ctx, id.GUID)
+	for _, found := range ids {
+		more, err := e.registry.SchemaVersionsByID(serde.InContextOf(ctx, ":."+strings.TrimPrefix(found.Context, ".")+":"), found.ID)
+		if err != nil && !hasStatus(err, http.StatusNotFound, http.StatusForbidden) {
+			return nil, err
+		}
+		versions = append(versions, more...)
+	}
+	return versions, err
+}
+
+// checkGUID returns an error if records name a schema by a GUID that the registry does not know. A GUID is a digest of the stored
+// text, so it changes if a registry stores the schema with another text.
+func checkGUID(ctx context.Context, registry *sr.Client, s *Schema) error {
+	if s.GUID == "" {
+		return nil
+	}
+	_, err := registry.SchemaByGUID(ctx, s.GUID)
+	if hasStatus(err, http.StatusNotFound) {
+		return fmt.Errorf("the target's registry has version %d of %s, but not under the GUID %s that records name", s.Version, s.Subject, s.GUID)
+	}
+	return err
 }
 
 func (e *schemaExporter) add(ctx context.Context, v sr.SubjectVersion) error {
@@ -199,7 +240,7 @@ const schemaConflictAdvice = "Use a cluster whose registry is empty or has the s
 
 // missingSchemas returns the schemas of a topic that the cluster's registry lacks. It returns an error if one of them cannot
 // keep its id there, or if the registry knows an id in the records for which the topic brings no schema.
-func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []int) (missing []Schema, err error) {
+func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []serde.Name) (missing []Schema, err error) {
 	if len(ids) == 0 && len(t.Schemas) == 0 {
 		return nil, nil
 	}
@@ -215,11 +256,14 @@ func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []int) (miss
 		return nil, nil
 	}
 	for _, id := range idsWithoutSchema(ids, t.Schemas) {
+		if id.GUID != "" { // it cannot mean another schema
+			continue
+		}
 		limited, cancel := context.WithTimeout(ctx, c.Timeout)
-		_, err := registry.SchemaByID(limited, id)
+		_, err := registry.SchemaByID(limited, id.ID)
 		cancel()
 		if err == nil {
-			why := fmt.Sprintf("its records seem to have the id %d, whose schema is not known, and the target's registry has a schema with that id", id)
+			why := fmt.Sprintf("its records seem to have the id %s, whose schema is not known, and the target's registry has a schema with that id", id)
 			return nil, &Error{What: what, Why: why, Advice: "If it is the right schema, or the data has none, add --no-schemas."}
 		}
 		if !hasStatus(err, http.StatusNotFound) {
@@ -241,7 +285,7 @@ func (c *Cluster) missingSchemas(ctx context.Context, t *Topic, ids []int) (miss
 }
 
 // schemasToImport is like missingSchemas, but also returns an error if the client may not import them.
-func (c *Cluster) schemasToImport(ctx context.Context, t *Topic, ids []int) ([]Schema, error) {
+func (c *Cluster) schemasToImport(ctx context.Context, t *Topic, ids []serde.Name) ([]Schema, error) {
 	missing, err := c.missingSchemas(ctx, t, ids)
 	if len(missing) == 0 {
 		return nil, err
@@ -292,7 +336,7 @@ func isAlreadyImported(ctx context.Context, registry *sr.Client, s *Schema) (exi
 		}
 	}
 	if exists {
-		return true, nil
+		return true, checkGUID(ctx, registry, s)
 	}
 	mode := registry.Mode(sr.WithParams(ctx, sr.DefaultToGlobal), s.Subject)[0]
 	if mode.Err == nil && mode.Mode != sr.ModeReadWrite && mode.Mode != sr.ModeImport {
@@ -348,6 +392,9 @@ func (c *Cluster) importSchema(ctx context.Context, registry *sr.Client, s *Sche
 	id, err := registry.RegisterSchema(ctx, s.Subject, s.Content, s.ID, s.Version)
 	if err == nil && id != s.ID {
 		err = fmt.Errorf("the registry has given it the id %d", id)
+	}
+	if err == nil {
+		err = checkGUID(ctx, registry, s)
 	}
 	if before.Err != nil { // the subject had no mode of its own
 		return cmp.Or(err, registry.ResetMode(ctx, s.Subject)[0].Err)

@@ -1,6 +1,9 @@
 package cli_test
 
 import (
+	"crypto/md5"
+	"encoding/base64"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -145,4 +148,38 @@ func TestSchemasTopicDoesNotReplaceTheCheckOfAnotherRegistry(t *testing.T) {
 	to.expect("belongs to another schema", to.run(1, "restore", dir, "--execute", "--registry", registry))
 	to.run(1, "topic", "describe", "_schemas")
 	to.run(1, "topic", "describe", "payments")
+}
+
+// withGUIDHeader returns a record for produce --json. Its header names a stored text by its GUID, which is the text's MD5 digest.
+func withGUIDHeader(schema, data string) string {
+	guid := md5.Sum([]byte(schema))
+	encode := base64.StdEncoding.EncodeToString
+	return fmt.Sprintf(`{"value":%q,"valueEncoding":"base64","headers":[{"key":"__value_schema_id","value":%q,"encoding":"base64"}]}`,
+		encode([]byte(data)), encode(append([]byte{1}, guid[:]...)))
+}
+
+func TestRecordsWithGUIDsAreCheckedShownAndTransferred(t *testing.T) {
+	const data = "\x0e\x9e\x1f"
+	from := withRegistry(t)
+	from.register("payments-value", paymentSchema)
+	from.register("Login", loginSchema)
+	from.run(0, "topic", "create", "payments", "-c", "confluent.value.schema.validation=true")
+	from.run(0, "produce", "payments", "--json", withGUIDHeader(paymentSchema, data))
+	from.run(1, "produce", "payments", "--json", withGUIDHeader(loginSchema, data))
+	from.run(1, "produce", "payments", "--json", withGUIDHeader(loginSchema, "\x00\x00\x00\x00\x01"+data)) // the header counts
+	from.run(0, "produce", "logins", "--json", withGUIDHeader(loginSchema, data))
+	from.expect(payment, from.values("payments"))
+	from.expect(`"valueSchemaGuid":"`, from.run(0, "consume", "payments", "--from-beginning", "--exit", "-o", "json"))
+
+	restored, copied, masked := withRegistry(t), withRegistry(t), withRegistry(t)
+	restored.run(0, "restore", from.backup("payments", "logins"), "--execute")
+	from.run(0, "copy", "payments", "logins", "--to", copied.bootstrap)
+	for _, to := range []*operator{restored, copied} {
+		to.expect(payment, to.values("payments"))
+		to.expect(`{"user":7,"attempts":1999}`, to.values("logins"))
+	}
+	from.run(0, "copy", "payments", "--to", masked.bootstrap, "--keep", "value.order")
+	if got := masked.values("payments"); !strings.Contains(got, `{"order":7,"cents":`) || strings.Contains(got, "1999") {
+		t.Errorf("the masked record is %s", got)
+	}
 }

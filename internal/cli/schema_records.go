@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
-// schemaDecoder converts the keys and values that consume prints to JSON, if they start with a schema id. Other binary data
+// schemaDecoder converts the keys and values that consume prints to JSON, if they have a schema. Other binary data
 // can look the same, so anything that cannot be decoded is left unchanged. The registry is located when the first record
 // needs it.
 type schemaDecoder struct {
@@ -28,41 +28,40 @@ type schemaDecoder struct {
 	warned   bool
 }
 
-// decode returns the JSON form of a key or value and the id of its schema, or nil if the data is to be shown unchanged. It
+// decode returns the JSON form of a key or value and the name of its schema, or nil if the data is to be shown unchanged. It
 // fails only if the user has named a registry and that registry cannot be used.
-func (s *schemaDecoder) decode(r *kgo.Record, data []byte) (json.RawMessage, int, error) {
-	id, ok := serde.ID(data)
-	if !ok || s.isAbsent {
-		return nil, 0, nil
+func (s *schemaDecoder) decode(r *kgo.Record, part serde.Part) (text json.RawMessage, name serde.Name, err error) {
+	if !part.HasSchema() || s.isAbsent {
+		return nil, name, nil
 	}
 	if s.schemas == nil {
 		registry, err := s.e.registryClient(s.url)
 		if err != nil && s.url != "" {
-			return nil, 0, err
+			return nil, name, err
 		}
 		if s.isAbsent = err != nil; s.isAbsent {
 			if !errors.Is(err, errNoRegistry) {
 				s.warn(r, errors.New("the cluster's registry cannot be found; --registry names it"))
 			}
-			return nil, 0, nil
+			return nil, name, nil
 		}
 		s.schemas = serde.NewSchemas(registry)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.e.Ctx), s.e.Timeout)
 	defer cancel()
-	text, _, err := s.schemas.Decode(ctx, data, serde.MaxBytes)
+	text, _, err = s.schemas.Decode(ctx, part, serde.MaxBytes)
 	if err == nil {
-		return text, id, nil
+		return text, part.Schema, nil
 	}
 	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
 	if _, unreachable := errors.AsType[*url.Error](err); unreachable || isRefusal && (refusal.StatusCode == http.StatusUnauthorized || refusal.StatusCode >= 500) {
 		if s.url != "" {
-			return nil, 0, session.WrapFailure(err, "cannot read schema %d", id)
+			return nil, name, session.WrapFailure(err, "cannot read schema %s", part.Schema)
 		}
 		s.isAbsent = true
 	}
 	s.warn(r, err)
-	return nil, 0, nil
+	return nil, name, nil
 }
 
 func (s *schemaDecoder) warn(r *kgo.Record, err error) {
@@ -77,11 +76,12 @@ func (s *schemaDecoder) warn(r *kgo.Record, err error) {
 func (s *schemaDecoder) wrapOutput(write func([]byte, *kgo.Record) ([]byte, error), showsKeys bool) func([]byte, *kgo.Record) ([]byte, error) {
 	return func(b []byte, r *kgo.Record) (_ []byte, err error) {
 		var j records.JSON
+		var key, value serde.Name
 		if showsKeys {
-			j.KeyJSON, j.KeySchema, err = s.decode(r, r.Key)
+			j.KeyJSON, key, err = s.decode(r, serde.KeyOf(r))
 		}
 		if err == nil {
-			j.ValueJSON, j.ValueSchema, err = s.decode(r, r.Value)
+			j.ValueJSON, value, err = s.decode(r, serde.ValueOf(r))
 		}
 		switch {
 		case err != nil:
@@ -91,9 +91,9 @@ func (s *schemaDecoder) wrapOutput(write func([]byte, *kgo.Record) ([]byte, erro
 		case s.e.output == "json":
 			all := records.NewJSON(r)
 			all.KeyJSON = j.KeyJSON
-			all.KeySchema = j.KeySchema
+			all.KeySchema, all.KeySchemaGUID = key.ID, key.GUID
 			all.ValueJSON = j.ValueJSON
-			all.ValueSchema = j.ValueSchema
+			all.ValueSchema, all.ValueSchemaGUID = value.ID, value.GUID
 			line, err := json.Marshal(all)
 			return append(append(b, line...), '\n'), err
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -15,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/broker/produce"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/web"
@@ -224,8 +226,23 @@ func (w *httpListeners) close() {
 }
 
 // removeKnownSchemas implements [broker.Options].RemoveKnownSchemas.
-func (w *httpListeners) removeKnownSchemas(ctx context.Context, subject string, ids map[int32]bool) error {
-	return w.schemas.RemoveKnown(ctx, subject, ids)
+func (w *httpListeners) removeKnownSchemas(ctx context.Context, subject string, unknown map[produce.SchemaID]bool) (err error) {
+	ids, guids := map[int32]bool{}, map[registry.GUID]bool{}
+	for id := range unknown {
+		if id.ID != 0 {
+			ids[id.ID] = true
+		} else {
+			guids[id.GUID] = true
+		}
+	}
+	if len(ids) > 0 {
+		err = w.schemas.RemoveKnown(ctx, subject, ids)
+	}
+	if len(guids) > 0 && err == nil {
+		err = w.schemas.RemoveKnownGUIDs(ctx, subject, guids)
+	}
+	maps.DeleteFunc(unknown, func(id produce.SchemaID, _ bool) bool { return !ids[id.ID] && !guids[id.GUID] })
+	return err
 }
 
 // states implements [broker.Options].OtherListeners.

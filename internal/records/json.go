@@ -26,10 +26,12 @@ type JSON struct {
 	Headers       []HeaderJSON `json:"headers,omitempty"`
 
 	// These fields are set for a key or value that was decoded with a schema.
-	KeySchema   int             `json:"keySchemaId,omitempty"`
-	KeyJSON     json.RawMessage `json:"keyJson,omitempty"`
-	ValueSchema int             `json:"valueSchemaId,omitempty"`
-	ValueJSON   json.RawMessage `json:"valueJson,omitempty"`
+	KeySchema       int             `json:"keySchemaId,omitempty"`
+	KeySchemaGUID   string          `json:"keySchemaGuid,omitempty"`
+	KeyJSON         json.RawMessage `json:"keyJson,omitempty"`
+	ValueSchema     int             `json:"valueSchemaId,omitempty"`
+	ValueSchemaGUID string          `json:"valueSchemaGuid,omitempty"`
+	ValueJSON       json.RawMessage `json:"valueJson,omitempty"`
 }
 
 // HeaderJSON is a header of a [JSON] record.

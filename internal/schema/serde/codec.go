@@ -2,9 +2,11 @@ package serde
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
-	"fmt"
+	"errors"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -22,58 +24,78 @@ const MaxBytes = document.MaxDataBytes
 // valid.
 var ErrTooLarge = document.ErrDataTooLarge
 
-// headerBytes is the size of the header: the magic byte 0 and the four-byte schema id.
-const headerBytes = 5
-
-// ID returns the schema id at the start of a key or a value. It returns false if the data does not start with such a header.
-// Other binary data can look like a header by chance.
-func ID(data []byte) (id int, ok bool) {
-	if len(data) < headerBytes || data[0] != 0 {
-		return 0, false
-	}
-	id = int(int32(binary.BigEndian.Uint32(data[1:])))
-	return id, id > 0
-}
+// maxHeldBytes is the size of the largest schema, with its imports, whose parsed form a Codec holds on to.
+const maxHeldBytes = 128 << 10
 
 // Codec converts the data of one schema.
 type Codec struct {
-	ID   int
+	ID   int // 0 if the schema was found by its GUID
 	Type sr.SchemaType
 
+	text    string
+	imports []document.Import
+	size    int // of text and imports
+
+	// A large schema takes tens of megabytes when it is parsed, and a server has codecs for many requests. So it is parsed only
+	// during a conversion, of which few run at a time, and the garbage collector may drop it between two conversions.
+	held   *parsedSchema // nil for a large schema
+	cached weak.Pointer[parsedSchema]
+	err    error // why the schema cannot be parsed
+}
+
+// parsedSchema has the field for the type of its schema.
+type parsedSchema struct {
 	avro      *avro.Schema
 	protobuf  *protobuf.Schema
 	validator *jsonschema.Validator // made by the first Encode
-	text      string
-	imports   []document.Import
 }
 
 func newCodec(id int, s sr.Schema, imports []document.Import) (c *Codec, err error) {
 	defer fault.Recover(&err)
-	c = &Codec{ID: id, Type: s.Type, text: s.Schema, imports: imports}
-	switch s.Type {
-	case sr.TypeAvro:
-		c.avro, err = avro.ParseWith(document.Stored(), s.Schema, imports...)
-	case sr.TypeProtobuf:
-		c.protobuf, err = protobuf.ParseWith(document.Stored(), s.Schema, imports...)
+	c = &Codec{ID: id, Type: s.Type, text: s.Schema, imports: imports, size: len(s.Schema)}
+	for _, i := range imports {
+		c.size += len(i.Text)
+	}
+	if c.size <= maxHeldBytes {
+		c.held, err = c.parsed()
 	}
 	return c, err
 }
 
+func (c *Codec) parsed() (*parsedSchema, error) {
+	if p := cmp.Or(c.held, c.cached.Value()); p != nil || c.err != nil {
+		return p, c.err
+	}
+	p := new(parsedSchema)
+	switch c.Type {
+	case sr.TypeAvro:
+		p.avro, c.err = avro.ParseWith(document.Stored(), c.text, c.imports...)
+	case sr.TypeProtobuf:
+		p.protobuf, c.err = protobuf.ParseWith(document.Stored(), c.text, c.imports...)
+	}
+	c.cached = weak.Make(p)
+	return p, c.err
+}
+
 // Decode returns a key or a value as JSON on one line. It uses the standard JSON encoding of Avro or of Protocol Buffers. It
 // returns ErrTooLarge if the JSON would be longer than maxBytes or MaxBytes.
-func (c *Codec) Decode(data []byte, maxBytes int) (text json.RawMessage, err error) {
+func (c *Codec) Decode(part Part, maxBytes int) (text json.RawMessage, err error) {
 	defer fault.Recover(&err)
-	if id, _ := ID(data); id != c.ID {
-		return nil, fmt.Errorf("the data does not begin with the schema id %d", c.ID)
-	}
-	data, maxBytes = data[headerBytes:], min(maxBytes, MaxBytes)
 	switch {
-	case len(data) > MaxBytes:
+	case !part.HasSchema() || part.Schema.ID != c.ID:
+		return nil, errors.New("the record does not name this schema")
+	case len(part.Data) > MaxBytes+idBytes:
 		return nil, ErrTooLarge
-	case c.avro != nil:
-		return c.avro.Decode(data, maxBytes)
-	case c.protobuf != nil:
-		return c.protobuf.Decode(data, maxBytes)
+	}
+	p, err := c.parsed()
+	data, maxBytes := part.body(c.Type == sr.TypeProtobuf), min(maxBytes, MaxBytes)
+	switch {
+	case err != nil:
+		return nil, err
+	case p.avro != nil:
+		return p.avro.Decode(data, maxBytes)
+	case p.protobuf != nil:
+		return p.protobuf.Decode(data, maxBytes)
 	case len(data) > maxBytes:
 		return nil, ErrTooLarge
 	}
@@ -84,30 +106,49 @@ func (c *Codec) Decode(data []byte, maxBytes int) (text json.RawMessage, err err
 	return compact.Bytes(), nil
 }
 
-// Encode is the reverse of Decode. It fails if the JSON does not fit the schema. For Protobuf, message names the type; ""
-// stands for the first message of the schema.
+// Encode is the reverse of Decode, for data that begins with the id of its schema. It fails if the JSON does not fit the schema.
+// For Protobuf, message names the type; "" stands for the first message of the schema.
 func (c *Codec) Encode(text []byte, message string) (data []byte, err error) {
 	defer fault.Recover(&err)
-	data = binary.BigEndian.AppendUint32(make([]byte, 1, headerBytes+len(text)), uint32(c.ID))
-	if c.protobuf != nil {
-		return c.protobuf.Encode(data, text, message)
+	p, err := c.parsed()
+	if err != nil {
+		return nil, err
+	}
+	data = binary.BigEndian.AppendUint32(make([]byte, 1, idBytes+len(text)), uint32(c.ID))
+	if p.protobuf != nil {
+		return p.protobuf.Encode(data, text, message)
 	}
 	v, err := document.ParseData(text)
 	if err != nil {
 		return nil, err
 	}
-	if c.avro != nil {
-		return c.avro.Encode(data, &v)
+	if p.avro != nil {
+		return p.avro.Encode(data, &v)
 	}
-	if c.validator == nil {
-		if c.validator, err = jsonschema.NewValidator(c.text, c.imports...); err != nil {
+	if p.validator == nil {
+		if p.validator, err = jsonschema.NewValidator(c.text, c.imports...); err != nil {
 			return nil, err
 		}
 	}
-	if err := c.validator.Validate(&v); err != nil {
+	if err := p.validator.Validate(&v); err != nil {
 		return nil, err
 	}
 	compact := bytes.NewBuffer(data)
 	err = json.Compact(compact, text)
 	return compact.Bytes(), err
+}
+
+// Replace encodes JSON that is to take the place of a decoded part, in a record that keeps its headers.
+func (c *Codec) Replace(part Part, text []byte) ([]byte, error) {
+	inHeader := idBytes
+	if c.Type == sr.TypeProtobuf {
+		if inHeader++; !bytes.HasPrefix(part.body(true), []byte{0}) {
+			return nil, errors.New("only the first message of a Protobuf schema can be replaced")
+		}
+	}
+	data, err := c.Encode(text, "")
+	if err != nil || !part.isInHeader {
+		return data, err
+	}
+	return data[inHeader:], nil
 }

@@ -6,9 +6,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
@@ -61,13 +63,13 @@ func TestDataAndJSON(t *testing.T) {
 		if tt.back == "" {
 			tt.back = tt.text
 		}
-		if text, err := c.Decode(data, MaxBytes); err != nil || string(text) != tt.back {
+		if text, err := c.Decode(Prefixed(data), MaxBytes); err != nil || string(text) != tt.back {
 			t.Errorf("%s comes back as %s, %v", tt.text, text, err)
 		}
-		if _, err := c.Decode(data, len(tt.back)-1); !errors.Is(err, ErrTooLarge) {
+		if _, err := c.Decode(Prefixed(data), len(tt.back)-1); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("%s with one byte less: %v", tt.text, err)
 		}
-		if text, err := c.Decode(data[:len(data)-1], MaxBytes); err == nil {
+		if text, err := c.Decode(Prefixed(data[:len(data)-1]), MaxBytes); err == nil {
 			t.Errorf("%s without its last byte is %s", tt.text, text)
 		}
 	}
@@ -105,7 +107,7 @@ func TestWorkForOneRecordIsBounded(t *testing.T) {
 		"empty messages":       {sr.TypeProtobuf, order, "\x00" + strings.Repeat("\x12\x00", 50_000)},
 		"packed values":        {sr.TypeProtobuf, order, "\x00\x22" + string(binary.AppendUvarint(nil, 200_000)) + strings.Repeat("\x01", 200_000)},
 	} {
-		if _, err := codecOf(t, tt.kind, tt.schema).Decode([]byte(header+tt.data), 1<<20); !errors.Is(err, ErrTooLarge) {
+		if _, err := codecOf(t, tt.kind, tt.schema).Decode(Prefixed([]byte(header+tt.data)), 1<<20); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -127,6 +129,52 @@ func TestWorkForOneRecordIsBounded(t *testing.T) {
 	}
 }
 
+func TestHeaderNamesTheSchema(t *testing.T) {
+	const guid, written = "\x010123456789abcdef", "30313233-3435-3637-3839-616263646566"
+	for _, tt := range []struct {
+		headers [][]byte
+		want    Name
+	}{
+		{nil, Name{ID: 7}},
+		{[][]byte{nil}, Name{ID: 7}},
+		{[][]byte{[]byte(guid)}, Name{GUID: written}},
+		{[][]byte{[]byte(guid), {0, 0, 0, 0, 9}}, Name{ID: 9}},
+		{[][]byte{[]byte(guid[:16])}, Name{}},
+	} {
+		r := &kgo.Record{Key: []byte(header), Value: []byte(header)}
+		for _, value := range tt.headers {
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: ValueHeader, Value: value})
+		}
+		if key, value := KeyOf(r).Schema, ValueOf(r).Schema; key.ID != 7 || value != tt.want {
+			t.Errorf("%q: the key has %v and the value %v, want %v", tt.headers, key, value, tt.want)
+		}
+	}
+
+	// For Protobuf, the header also names the message.
+	c := codecOf(t, sr.TypeProtobuf, order)
+	part := func(index, data string) Part {
+		return ValueOf(&kgo.Record{Value: []byte(data), Headers: []kgo.RecordHeader{{Key: ValueHeader, Value: []byte(header + index)}}})
+	}
+	if text, err := c.Decode(part("\x04\x02\x00", "\x0a\x01a"), MaxBytes); string(text) != `{"s":"a"}` {
+		t.Errorf("%s, %v", text, err)
+	}
+	if data, err := c.Replace(part("\x00", ""), []byte(`{"id":1}`)); string(data) != "\x08\x01" {
+		t.Errorf("%x, %v", data, err)
+	}
+}
+
+func TestLargeSchemaIsNotHeldBetweenConversions(t *testing.T) {
+	c := codecOf(t, sr.TypeAvro, `{"type":"int","a":"`+strings.Repeat("a", maxHeldBytes)+`"}`)
+	for range 2 {
+		if text, err := c.Decode(Prefixed([]byte(header+"\x02")), MaxBytes); string(text) != "1" {
+			t.Errorf("%s, %v", text, err)
+		}
+		if runtime.GC(); c.held != nil || c.cached.Value() != nil {
+			t.Error("the parsed schema is still in memory")
+		}
+	}
+}
+
 // Data may be refused. If it is not, its JSON stands for data with the same JSON.
 func FuzzDecode(f *testing.F) {
 	codecs := []*Codec{codecOf(f, sr.TypeAvro, list), codecOf(f, sr.TypeProtobuf, order)}
@@ -134,7 +182,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte("\x00\x08\x96\x01\x12\x00"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, c := range codecs {
-			text, err := c.Decode(append([]byte(header), data...), MaxBytes)
+			text, err := c.Decode(Prefixed(append([]byte(header), data...)), MaxBytes)
 			if err != nil || c.Type == sr.TypeProtobuf && data[0] != 0 {
 				continue
 			}
@@ -142,7 +190,7 @@ func FuzzDecode(f *testing.F) {
 			if errors.Is(err, ErrTooLarge) {
 				continue
 			}
-			if again, _ := c.Decode(written, MaxBytes); !bytes.Equal(again, text) {
+			if again, _ := c.Decode(Prefixed(written), MaxBytes); !bytes.Equal(again, text) {
 				t.Fatalf("%s comes back as %s, %v", text, again, err)
 			}
 		}

@@ -19,14 +19,14 @@ const (
 	entryBytes   = 1 << 10 // overhead counted for each cached schema
 )
 
-// ErrNoSchema means that a key or a value does not begin with the id of a schema.
+// ErrNoSchema means that a key or a value has no schema: it does not begin with an id, and no header names one.
 var ErrNoSchema = errors.New("the data does not begin with the id of a schema")
 
 // Schemas gets schemas from a registry and caches some of them. It also caches that an id is unknown or forbidden, so in a
 // server it should live for only one request.
 type Schemas struct {
 	registry *sr.Client
-	known    map[int]cacheEntry
+	known    map[Name]cacheEntry
 	size     int
 }
 
@@ -37,54 +37,74 @@ type cacheEntry struct {
 
 // NewSchemas returns a Schemas that reads through the given registry client, and so has that client's rights.
 func NewSchemas(registry *sr.Client) *Schemas {
-	return &Schemas{registry: registry, known: map[int]cacheEntry{}}
+	return &Schemas{registry: registry, known: map[Name]cacheEntry{}}
 }
 
 // Decode returns a key or a value as JSON, and the codec of its schema; see [Codec.Decode] and [Schemas.Codec]. It returns
 // ErrNoSchema for data without an id.
-func (s *Schemas) Decode(ctx context.Context, data []byte, maxBytes int) (json.RawMessage, *Codec, error) {
-	id, ok := ID(data)
-	if !ok {
-		return nil, nil, ErrNoSchema
-	}
-	c, err := s.Codec(ctx, id)
+func (s *Schemas) Decode(ctx context.Context, part Part, maxBytes int) (json.RawMessage, *Codec, error) {
+	c, err := s.CodecOf(ctx, part)
 	if err != nil {
 		return nil, nil, err
 	}
-	text, err := c.Decode(data, maxBytes)
+	text, err := c.Decode(part, maxBytes)
 	return text, c, err
 }
 
 // Codec returns the codec for an id. If the registry refuses, the error wraps a [sr.ResponseError]. It fails when ctx has
 // ended, which bounds a loop over many records.
 func (s *Schemas) Codec(ctx context.Context, id int) (*Codec, error) {
+	return s.codec(ctx, Name{ID: id})
+}
+
+// CodecOf is like Codec, for the schema of a key or a value. It returns ErrNoSchema if there is none.
+func (s *Schemas) CodecOf(ctx context.Context, part Part) (*Codec, error) {
+	if !part.HasSchema() {
+		return nil, ErrNoSchema
+	}
+	return s.codec(ctx, part.Schema)
+}
+
+func (s *Schemas) fetch(ctx context.Context, name Name) (sr.Schema, error) {
+	if name.GUID == "" {
+		return s.registry.SchemaByID(ctx, name.ID)
+	}
+	found, err := s.registry.SchemaByGUID(ctx, name.GUID)
+	return found.Schema, err
+}
+
+func (s *Schemas) codec(ctx context.Context, name Name) (*Codec, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if k, ok := s.known[id]; ok {
+	if k, ok := s.known[name]; ok {
 		return k.codec, k.err
 	}
-	schema, err := s.registry.SchemaByID(ctx, id)
+	schema, err := s.fetch(ctx, name)
 	l := importLoader{registry: s.registry, seen: map[string]bool{}}
 	if err == nil {
 		err = l.add(ctx, schema.References)
 	}
 	var k cacheEntry
 	if k.err = err; err == nil {
-		k.codec, k.err = newCodec(id, schema, l.imports)
+		k.codec, k.err = newCodec(name.ID, schema, l.imports)
 	}
 	if k.err != nil {
-		k = cacheEntry{err: fmt.Errorf("schema %d: %w", id, k.err)}
+		k = cacheEntry{err: fmt.Errorf("schema %s: %w", name, k.err)}
 	}
 	if refusal, ok := errors.AsType[*sr.ResponseError](err); err != nil && (!ok || refusal.StatusCode >= http.StatusInternalServerError) {
 		return nil, k.err // the next attempt may succeed
 	}
-	size := entryBytes + len(schema.Schema) + l.size
+	size := len(schema.Schema) + l.size
+	if size > maxHeldBytes {
+		size /= 20 // only its text is kept
+	}
+	size += entryBytes
 	if s.size += size; s.size > maxKeptBytes {
 		clear(s.known)
 		s.size = size
 	}
-	s.known[id] = k
+	s.known[name] = k
 	return k.codec, k.err
 }
 

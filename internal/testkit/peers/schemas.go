@@ -10,6 +10,7 @@ const (
 	flinkRegistry   = "2.3.0" // contains Confluent's Java client 7.5.3
 	confluentNode   = "1.10.1"
 	kafkaJSRegistry = "4.1.0"
+	pythonRegistry  = "2.6.1"
 )
 
 // JavaSchemaClient compiles a Java program of the repository against Confluent's client of schema registries, and returns the
@@ -25,6 +26,11 @@ func (c *Cache) JavaSchemaClient(source string) (classPath string, err error) {
 // NodeSchemaClients returns a folder whose node_modules holds the serializers of Confluent and of KafkaJS.
 func (c *Cache) NodeSchemaClients() (string, error) {
 	return c.npm("node-schema-clients", "@confluentinc/schemaregistry@"+confluentNode, "@kafkajs/confluent-schema-registry@"+kafkaJSRegistry)
+}
+
+// PythonRegistryClient returns a folder for PYTHONPATH that holds python-schema-registry-client.
+func (c *Cache) PythonRegistryClient() (string, error) {
+	return c.pip("python-schema-registry-client-"+pythonRegistry, "", nil, "python-schema-registry-client=="+pythonRegistry)
 }
 
 // Karapace is an installed Karapace: a Python of 3.12 or later that can import it. tests/compat/schemas/install-karapace.sh makes one.

@@ -20,7 +20,7 @@ type displayedData struct {
 	Text  string
 	Short string // a one-line excerpt for the record list
 
-	Schema    int    // id of the schema that it was decoded with, or 0
+	Schema    string // id or GUID of the schema that it was decoded with, if any
 	Undecoded string // why decoding failed, if the data looks as if it has a schema
 }
 

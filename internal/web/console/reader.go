@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
+	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -158,12 +159,30 @@ func hasLargeHeaders(r *protocol.Record) bool {
 	return int(r.SizeBytes)-len(r.Key)-len(r.Value) > headerBytes
 }
 
+// partsOf returns the key and the value of a record, with the schemas that they or its headers name.
+func partsOf(r *protocol.Record) (key, value serde.Part) {
+	var keyHeader, valueHeader []byte
+	for _, h := range headersUnlessLarge(r) {
+		switch string(h.Key) {
+		case serde.KeyHeader:
+			keyHeader = h.Value
+		case serde.ValueHeader:
+			valueHeader = h.Value
+		}
+	}
+	return serde.NewPart(r.Key, keyHeader), serde.NewPart(r.Value, valueHeader)
+}
+
 func (r *reader) matches(record *protocol.Record) bool {
-	if len(r.key) > 0 && !r.decoder.matchesRawOrDecoded(record.Key, func(b []byte) bool { return bytes.Equal(b, r.key) }) {
+	if len(r.key) == 0 && len(r.find) == 0 {
+		return true
+	}
+	key, value := partsOf(record)
+	if len(r.key) > 0 && !r.decoder.matchesRawOrDecoded(key, func(b []byte) bool { return bytes.Equal(b, r.key) }) {
 		return false
 	}
 	has := func(b []byte) bool { return bytes.Contains(b, r.find) }
-	if len(r.find) == 0 || r.decoder.matchesRawOrDecoded(record.Key, has) || r.decoder.matchesRawOrDecoded(record.Value, has) {
+	if len(r.find) == 0 || r.decoder.matchesRawOrDecoded(key, has) || r.decoder.matchesRawOrDecoded(value, has) {
 		return true
 	}
 	for _, h := range headersUnlessLarge(record) {
@@ -179,14 +198,16 @@ const headersShown = 100
 
 // rowOf returns a record in the form for a list, without its headers.
 func (d *decoder) rowOf(partition int32, record *protocol.Record) recordRow {
+	key, value := partsOf(record)
 	return recordRow{Partition: partition, Offset: record.Offset, Time: time.UnixMilli(record.Timestamp), Size: int(record.SizeBytes),
-		Key: d.decodeForDisplay(record.Key, shownInList, false), Value: d.decodeForDisplay(record.Value, shownInList, false)}
+		Key: d.decodeForDisplay(key, shownInList, false), Value: d.decodeForDisplay(value, shownInList, false)}
 }
 
 // detailRow returns a record in the form for its detail page.
 func (d *decoder) detailRow(partition int32, record *protocol.Record) recordRow {
 	row := d.rowOf(partition, record)
-	row.Key, row.Value = d.decodeForDisplay(record.Key, shownOfKey, true), d.decodeForDisplay(record.Value, shownOfValue, true)
+	key, value := partsOf(record)
+	row.Key, row.Value = d.decodeForDisplay(key, shownOfKey, true), d.decodeForDisplay(value, shownOfValue, true)
 	headers := headersUnlessLarge(record)
 	row.HeadersLeftOut, row.HeadersTooLarge = max(0, len(headers)-headersShown), hasLargeHeaders(record)
 	for _, h := range headers[:min(len(headers), headersShown)] {

@@ -2,6 +2,7 @@ package console_test
 
 import (
 	"context"
+	"crypto/md5"
 	"errors"
 	"fmt"
 	"net"
@@ -228,6 +229,11 @@ func TestRecordsAreDecodedWithThePersonsSchemas(t *testing.T) {
 	bob.lacks("a record with a hidden schema", "treasur")
 	bob.get("/topics/orders/records/0/0")
 	bob.wants("one record", 200, `"cups": 150`, "Protobuf, schema 2")
+
+	guid := md5.Sum([]byte(`"long"`))
+	produce(t, asAlice(t, b), &kgo.Record{Topic: "orders", Key: []byte("\x9e\x1f"), Headers: []kgo.RecordHeader{{Key: "__key_schema_id", Value: append([]byte{1}, guid[:]...)}}})
+	bob.get("/topics/orders/records/0/3")
+	bob.wants("a record with a GUID in its header", 200, ">1999<", fmt.Sprintf("Avro, schema %x-", guid[:4]))
 }
 
 func TestTopicsAreCountedAndSearched(t *testing.T) {

@@ -25,16 +25,15 @@ type decoder struct {
 	visit   *pageRequest
 	schemas *serde.Schemas // created on first use, when some data contains a schema id
 	until   time.Time
-	asked   map[int]bool
+	asked   map[serde.Name]bool
 	spent   bool // some data was not decoded because decodeTimeout or maxSchemas was reached
 }
 
 var errSpent = fmt.Errorf("the page has reached its time limit for decoding, or needs more than %d schemas", maxSchemas)
 
-// decode returns data as JSON. It returns serde.ErrNoSchema if the data names no schema.
-func (d *decoder) decode(data []byte, maxBytes int) ([]byte, *serde.Codec, error) {
-	id, ok := serde.ID(data)
-	if !ok {
+// decode returns a key or a value as JSON. It returns serde.ErrNoSchema if the record names no schema.
+func (d *decoder) decode(part serde.Part, maxBytes int) ([]byte, *serde.Codec, error) {
+	if !part.HasSchema() {
 		return nil, nil, serde.ErrNoSchema
 	}
 	if d.schemas == nil {
@@ -42,28 +41,28 @@ func (d *decoder) decode(data []byte, maxBytes int) ([]byte, *serde.Codec, error
 		if err != nil {
 			return nil, nil, err
 		}
-		d.schemas, d.until, d.asked = serde.NewSchemas(client), time.Now().Add(decodeTimeout), map[int]bool{}
+		d.schemas, d.until, d.asked = serde.NewSchemas(client), time.Now().Add(decodeTimeout), map[serde.Name]bool{}
 	}
-	if !d.asked[id] && len(d.asked) == maxSchemas || time.Now().After(d.until) {
+	if !d.asked[part.Schema] && len(d.asked) == maxSchemas || time.Now().After(d.until) {
 		d.spent = true
 		return nil, nil, errSpent
 	}
-	d.asked[id] = true
+	d.asked[part.Schema] = true
 	ctx, cancel := context.WithDeadline(d.visit.ctx, d.until)
 	defer cancel()
-	return d.schemas.Decode(ctx, data, maxBytes)
+	return d.schemas.Decode(ctx, part, maxBytes)
 }
 
 // decodeForDisplay is like formatForDisplay, but for data that may have a schema. If the schema cannot be read or the data does not match
 // it, content shows the raw bytes.
-func (d *decoder) decodeForDisplay(data []byte, most int, pretty bool) displayedData {
-	text, codec, err := d.decode(data, max(most, decodedInList))
+func (d *decoder) decodeForDisplay(part serde.Part, most int, pretty bool) displayedData {
+	text, codec, err := d.decode(part, max(most, decodedInList))
 	if err == nil {
 		c := formatForDisplay(text, most, pretty)
-		c.Size, c.Form, c.Schema = len(data), schemaNames[codec.Type], codec.ID
+		c.Size, c.Form, c.Schema = len(part.Data), schemaNames[codec.Type], part.Schema.String()
 		return c
 	}
-	c := formatForDisplay(data, most, pretty)
+	c := formatForDisplay(part.Data, most, pretty)
 	if err != serde.ErrNoSchema {
 		c.Undecoded = err.Error()
 	}
@@ -71,10 +70,10 @@ func (d *decoder) decodeForDisplay(data []byte, most int, pretty bool) displayed
 }
 
 // matchesRawOrDecoded reports whether the function test accepts the raw data or its decoded JSON form.
-func (d *decoder) matchesRawOrDecoded(data []byte, test func([]byte) bool) bool {
-	if test(data) {
+func (d *decoder) matchesRawOrDecoded(part serde.Part, test func([]byte) bool) bool {
+	if test(part.Data) {
 		return true
 	}
-	text, _, err := d.decode(data, decodedInList)
+	text, _, err := d.decode(part, decodedInList)
 	return err == nil && test(text)
 }

@@ -116,7 +116,7 @@ func TestReferencesStayInTheirContext(t *testing.T) {
 	list.References[0].Name = "list"
 	id, err := c.RegisterSchema(t.Context(), "u-value", list, -1, -1)
 	wantCode(t, "a reference to another context", err, 0)
-	text, _, err := serde.NewSchemas(c).Decode(t.Context(), []byte{0, 0, 0, 0, byte(id), 2, 0, 0}, serde.MaxBytes)
+	text, _, err := serde.NewSchemas(c).Decode(t.Context(), serde.Prefixed([]byte{0, 0, 0, 0, byte(id), 2, 0, 0}), serde.MaxBytes)
 	if string(text) != `["LOW"]` || err != nil {
 		t.Errorf("%s, %v", text, err)
 	}
@@ -227,7 +227,7 @@ func TestReferenceLeadsBackToTheDefaultContext(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text, _, err := serde.NewSchemas(c).Decode(t.Context(), []byte{0, 0, 0, 0, 2, 2, 0, 0}, serde.MaxBytes); string(text) != `["LOW"]` || err != nil {
+	if text, _, err := serde.NewSchemas(c).Decode(t.Context(), serde.Prefixed([]byte{0, 0, 0, 0, 2, 2, 0, 0}), serde.MaxBytes); string(text) != `["LOW"]` || err != nil {
 		t.Errorf("%s, %v", text, err)
 	}
 }

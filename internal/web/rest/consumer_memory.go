@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
 const (
@@ -141,10 +142,10 @@ func (a *memoryAccount) GetRecords(n int) []kgo.Record {
 func (*memoryAccount) PutRecords([]kgo.Record) {}
 
 // OnFetchBatchRead implements [kgo.HookFetchBatchRead]. It drops the headers, which this API does not return. They can use
-// a lot of memory, because an encoded header can be as small as two bytes.
+// a lot of memory, because an encoded header can be as small as two bytes. Only the two that name schemas stay.
 func (a *memoryAccount) OnFetchBatchRead(kgo.BrokerMetadata, string, int32, kgo.FetchBatchMetrics) {
 	for i := range a.records {
-		a.records[i].Headers = nil
+		a.records[i].Headers = serde.SchemaHeaders(&a.records[i])
 	}
 	a.records, a.isPaid = nil, false
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
 type recordV2 struct {
@@ -125,8 +127,8 @@ func (i *consumerInstance) recordsResponse(c *apiRequest, most int) (any, error)
 				return nil, err
 			}
 		}
-		key, keyErr := i.format.encode(r.Key, schemas)
-		value, err := i.format.encode(r.Value, schemas)
+		key, keyErr := i.format.encode(serde.KeyOf(r), schemas)
+		value, err := i.format.encode(serde.ValueOf(r), schemas)
 		if err = cmp.Or(keyErr, err); err != nil {
 			if len(out) > 0 {
 				break // return the records so far; the next request reports the error

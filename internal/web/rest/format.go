@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
 // embeddedFormat is how keys and values are written in JSON.
@@ -74,12 +76,13 @@ func (f embeddedFormat) decode(text json.RawMessage) ([]byte, error) {
 }
 
 // encode returns a key or a value in JSON. s is needed only for a format with schemas.
-func (f embeddedFormat) encode(b []byte, s *schemaAccess) (json.RawMessage, error) {
+func (f embeddedFormat) encode(part serde.Part, s *schemaAccess) (json.RawMessage, error) {
+	b := part.Data
 	switch {
 	case b == nil:
 		return json.RawMessage("null"), nil
 	case f.hasSchemas():
-		return s.decode(b)
+		return s.decode(part)
 	case f == formatBinary:
 		return json.Marshal(b) // a string in base 64
 	case !json.Valid(b):

@@ -165,16 +165,15 @@ func (s *schemaAccess) encode(codec *serde.Codec, text json.RawMessage) ([]byte,
 	return data, err
 }
 
-// decode is the reverse of encode, for a format with schemas. It uses the schema whose id is in the data, even if that
+// decode is the reverse of encode, for a format with schemas. It uses the schema that the record names, even if that
 // schema's type differs from the consumer's format.
-func (s *schemaAccess) decode(data []byte) (json.RawMessage, error) {
-	id, ok := serde.ID(data)
-	if !ok {
+func (s *schemaAccess) decode(part serde.Part) (json.RawMessage, error) {
+	if !part.HasSchema() {
 		return nil, errorf(codeConversion, "%v", serde.ErrNoSchema)
 	}
-	codec, err := s.codecs.Codec(s.c.Context(), id)
+	codec, err := s.codecs.CodecOf(s.c.Context(), part)
 	if err != nil {
 		return nil, s.clientError(err)
 	}
-	return s.withConversionSlot(func() ([]byte, error) { return codec.Decode(data, serde.MaxBytes) })
+	return s.withConversionSlot(func() ([]byte, error) { return codec.Decode(part, serde.MaxBytes) })
 }

@@ -79,7 +79,7 @@ func TestSerializers(t *testing.T) {
 
 // checkData checks that Barnabas reads a client's data, would write the same, and takes it into a topic that checks schemas.
 func checkData(t *testing.T, b *broker, topic string, data []byte) {
-	text, codec, err := serde.NewSchemas(registryAt(t, b.port, sr.BasicAuth("bob", "bob-secret"))).Decode(t.Context(), data, serde.MaxBytes)
+	text, codec, err := serde.NewSchemas(registryAt(t, b.port, sr.BasicAuth("bob", "bob-secret"))).Decode(t.Context(), serde.Prefixed(data), serde.MaxBytes)
 	check(t, err)
 	ours, err := codec.Encode([]byte(order), "")
 	if string(text) != order || err != nil || !bytes.Equal(ours, bytes.ReplaceAll(data, []byte(" "), nil)) {

@@ -9,7 +9,8 @@ from jsonschema.validators import validator_for
 
 
 def validator(text):
-    schema = json.loads(text)
+    # jsonschema 4.26.0 raises a TypeError for "items": false beside additionalItems.
+    schema = json.loads(text.replace('"items":false', '"items":{"not":{}}') if "additionalItems" in text else text)
     return validator_for(schema)(schema)
 
 
