@@ -200,7 +200,7 @@ func (w *httpListeners) listen(ctx context.Context, l config.Listener, h http.Ha
 // schemaRegistryHandler returns the API of the schema registry. It is called only while the listeners are opened.
 func (w *httpListeners) schemaRegistryHandler() *registry.Handler {
 	if w.routes == nil {
-		w.routes = registry.NewHandler(w.schemas, w.broker.Logger)
+		w.routes = registry.NewHandler(w.schemas, w.broker.Logger, w.opts.Version)
 	}
 	return w.routes
 }

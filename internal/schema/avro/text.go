@@ -18,7 +18,23 @@ func (s *Schema) Text(normalize bool) string {
 	return w.b.String()
 }
 
+// ResolvedText is like Text, but it writes out the types that the schema has from its imports, so that it needs none.
+func (s *Schema) ResolvedText(normalize bool) string {
+	w := textWriter{normalize: normalize, resolve: true, written: map[*node]bool{}}
+	w.write(s.root, "")
+	return w.b.String()
+}
+
+// FieldNames returns the names of the fields if the schema is a record.
+func (s *Schema) FieldNames() (names []string) {
+	for i := range s.root.fields {
+		names = append(names, s.root.fields[i].name)
+	}
+	return names
+}
+
 type textWriter struct {
+	resolve   bool // write imported types like the others
 	b         bytes.Buffer
 	normalize bool
 	written   map[*node]bool // named types that were written; after that, their name is enough
@@ -58,7 +74,7 @@ func (w *textWriter) write(n *node, space string) {
 }
 
 func (w *textWriter) writeNamed(n *node, space string) {
-	if w.written[n] || n.imported {
+	if w.written[n] || n.imported && !w.resolve {
 		w.text(n.relativeTo(space))
 		return
 	}

@@ -107,7 +107,7 @@ func TestReferencesStayInTheirContext(t *testing.T) {
 	play(t, b, `
 		bob   GET    /subjects/:.dev:Price/versions/1 -> 200
 		bob   GET    /subjects/Price/versions/1 -> 403
-		bob   GET    /schemas/ids/2?subject=orders-value -> 200 {"references":[{"name":"Price","subject":":.dev:Price"
+		bob   GET    /schemas/ids/2?subject=orders-value -> 200 {"references":[{"name":"Price","subject":":.dev:Price"}]}
 		alice GET    /subjects/:.dev:Price/versions/1/referencedby -> 200 [2]
 		alice DELETE /subjects/:.dev:Price -> 422 42206`)
 
@@ -141,7 +141,7 @@ func TestImportKeepsIDsAndVersions(t *testing.T) {
 		alice POST   /subjects/orders-value/versions {"schema":"\"string\"","id":70,"version":5} -> 200 {"id":70}
 		alice POST   /subjects/orders-value/versions {"schema":"\"string\"","id":70,"version":5} -> 200 {"id":70}
 		alice POST   /subjects/orders-value/versions {"schema":"\"string\"","id":70} -> 200 {"id":70}
-		alice POST   /subjects/orders-value/versions {"schema":"\"bytes\"","id":70,"version":6} -> 422 42207
+		alice POST   /subjects/orders-value/versions {"schema":"\"bytes\"","id":70,"version":6} -> 422 42205
 		alice POST   /subjects/orders-value/versions {"schema":"\"bytes\"","id":71,"version":5} -> 422 42205
 		alice POST   /subjects/orders-value/versions {"schema":"\"bytes\"","version":6} -> 422 42205
 		alice POST   /subjects/orders-value/versions {"schema":"\"bytes\"","id":2147483648} -> 422

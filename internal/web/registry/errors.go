@@ -37,14 +37,13 @@ const (
 	codeNoSubjectLevel     = 40408
 	codeNoSubjectMode      = 40409
 	codeNoAssociation      = 40410
-	codeIncompatible       = http.StatusConflict
+	codeIncompatible       = 40901
 	codeInvalidSchema      = 42201
 	codeInvalidVersion     = 42202
 	codeInvalidLevel       = 42203
 	codeInvalidMode        = 42204
 	codeNotPermitted       = 42205
 	codeReferenced         = 42206
-	codeIDTaken            = 42207
 	codeInvalidSubject     = 42208
 	codeSchemaTooLarge     = 42209
 	codeInvalidRules       = 42210

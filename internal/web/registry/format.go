@@ -26,6 +26,8 @@ type parsedSchema interface {
 	// Text returns the text to store, without insignificant parts such as white space. If normalize is true, elements whose
 	// order does not matter are sorted.
 	Text(normalize bool) string
+	// FieldNames returns the names of the fields at the top level.
+	FieldNames() []string
 	// incompatibilities returns the reasons why a reader with this schema cannot read all data written with the schema writer. Both
 	// schemas must have the same type.
 	incompatibilities(writer parsedSchema) (problems []string, err error)

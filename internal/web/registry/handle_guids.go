@@ -41,11 +41,7 @@ func (c *apiRequest) getSchemaByGUID() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, err := c.schemaInRequestedFormat(found[0])
-	if found[0].Context != c.within.context {
-		a.References = qualifyReferences(found[0].Context, found[0].References) // or the client would look in its own context
-	}
-	return a, err
+	return c.show(found[0].toAnswer(), found[0], c.within.context)
 }
 
 func (c *apiRequest) getIDsByGUID() (any, error) {

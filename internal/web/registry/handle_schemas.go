@@ -1,8 +1,6 @@
 package registry
 
 import (
-	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,8 +10,6 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/internal/schema/document"
-	"github.com/barnabas-broker/barnabas/internal/schema/protobuf"
 )
 
 // checkReadable returns an error unless the caller may read the given version of the subject. [apiRequest.findRequestedVersion] explains the rule.
@@ -24,7 +20,7 @@ func (c *apiRequest) checkReadable(subject string, number int) error {
 	readable := false
 	c.h.store.View(func(s *State) {
 		if v, err := s.Version(subject, number, true); err == nil {
-			readable = s.isUsedBy(v, func(subject string) bool { return mayReadSubject(c.who, subject) })
+			readable = s.isUsedBy(v, c.mayRead)
 		}
 	})
 	if readable {
@@ -33,65 +29,9 @@ func (c *apiRequest) checkReadable(subject string, number int) error {
 	return authorizeSubject(c.who, acl.Describe, subject)
 }
 
-// versionAnswer is a version in a response.
-type versionAnswer struct {
-	Subject string `json:"subject"`
-	Version int    `json:"version"`
-	ID      int    `json:"id"`
-	schemaAnswer
-}
-
-type schemaAnswer struct {
-	Type       string      `json:"schemaType,omitempty"` // omitted for Avro
-	References []Reference `json:"references,omitempty"`
-	Contract
-	Text     string   `json:"schema"`
-	GUID     string   `json:"guid"`
-	MaxID    int      `json:"maxId,omitempty"`
-	Subjects []string `json:"subjects,omitzero"`
-}
-
-func toVersionAnswer(v *Version) versionAnswer {
-	return versionAnswer{v.Subject, v.Number, v.Schema.ID, v.Schema.toResponse()}
-}
-
-// schemaInRequestedFormat returns the response with a schema in the format that the request asks for. Python's clients ask for the
-// serialized format of Protobuf schemas, which is a descriptor in base64.
-func (c *apiRequest) schemaInRequestedFormat(s *Schema) (a schemaAnswer, err error) {
-	a = s.toResponse()
-	switch format := c.query.Get("format"); {
-	case format == "" || format == "ignore_extensions" || format == "resolved" && len(s.References) == 0:
-		return a, nil
-	case format != "serialized" || s.Type != typeProtobuf:
-		return a, errorf(codeUnprocessable, "This registry does not support the format %.100s of %.100s", format, s.Type)
-	}
-	var imports []document.Import
-	if err := c.withFreshState(func(state *State) error { imports, err = state.imports(s.Context, s.References); return err }); err != nil {
-		return a, err
-	}
-	busy := c.newWorkLimiter().do(func() {
-		var parsed *protobuf.Schema
-		if parsed, err = protobuf.ParseWith(document.Stored(), s.Text, imports...); err == nil {
-			a.Text, err = parsed.Serialized()
-		}
-	})
-	if err != nil {
-		err = errorf(codeInvalidSchema, "The schema %d cannot be read: %.1000s", s.ID, err)
-	}
-	return a, cmp.Or(busy, err)
-}
-
-func (s *Schema) toResponse() schemaAnswer {
-	a := schemaAnswer{Type: s.Type, References: s.References, Contract: s.Contract, Text: s.Text, GUID: formatGUID(s.GUID)}
-	if a.Type == typeAvro {
-		a.Type = ""
-	}
-	return a
-}
-
 // wantsDeleted returns whether the request asks for deleted versions, and whether it asks only for those.
 func (c *apiRequest) wantsDeleted() (deleted, only bool) {
-	only = c.boolParameter("deletedOnly") || c.boolParameter("deleted_only")
+	only = c.boolParameter("deletedOnly")
 	return only || c.boolParameter("deleted"), only
 }
 
@@ -115,13 +55,16 @@ func (c *apiRequest) listVersions() (any, error) {
 	deleted, only := c.wantsDeleted()
 	var numbers []int
 	err := c.withFreshState(func(s *State) error {
-		for _, v := range s.Versions(c.subject, deleted) {
-			if !only || v.Deleted {
+		if len(s.Versions(c.subject, deleted)) == 0 {
+			return subjectNotFound(c.subject)
+		}
+		for _, v := range s.Versions(c.subject, true) {
+			switch {
+			case v.Deleted && c.boolParameter("deletedAsNegative"):
+				numbers = append(numbers, -v.Number)
+			case v.Deleted && deleted, !v.Deleted && !only:
 				numbers = append(numbers, v.Number)
 			}
-		}
-		if numbers == nil {
-			return subjectNotFound(c.subject)
 		}
 		return nil
 	})
@@ -130,16 +73,15 @@ func (c *apiRequest) listVersions() (any, error) {
 
 // findRequestedVersion returns the version with the number in the path. The caller may read it if it may describe the subject, or another
 // subject whose schema refers to this version, because that schema is unusable without the version.
-func (c *apiRequest) findRequestedVersion() (v *Version, err error) {
+func (c *apiRequest) findRequestedVersion(deleted bool) (v *Version, err error) {
 	number, err := c.versionInPath()
 	if err != nil {
 		return nil, err
 	}
-	deleted, _ := c.wantsDeleted()
 	readable := mayReadSubject(c.who, c.subject)
 	err = c.withFreshState(func(s *State) error {
 		v, err = s.Version(c.subject, number, deleted)
-		readable = readable || err == nil && s.isUsedBy(v, func(subject string) bool { return mayReadSubject(c.who, subject) })
+		readable = readable || err == nil && s.isUsedBy(v, c.mayRead)
 		return err
 	})
 	if !readable { // deny in the same way whether or not the version exists
@@ -151,65 +93,128 @@ func (c *apiRequest) findRequestedVersion() (v *Version, err error) {
 }
 
 func (c *apiRequest) getVersion() (any, error) {
-	v, err := c.findRequestedVersion()
+	v, err := c.findRequestedVersion(c.boolParameter("deleted"))
 	if err != nil {
 		return nil, err
 	}
-	a := toVersionAnswer(v)
-	a.schemaAnswer, err = c.schemaInRequestedFormat(v.Schema)
-	return a, err
+	return c.showVersion(v)
 }
 
-// getVersionText answers with the schema alone. A schema is JSON, so the response is the schema's text itself.
+// getVersionText answers with the text of the schema alone.
 func (c *apiRequest) getVersionText() (any, error) {
-	v, err := c.findRequestedVersion()
+	v, err := c.findRequestedVersion(c.boolParameter("deleted"))
 	if err != nil {
 		return nil, err
 	}
-	return v.Schema.raw(), nil
+	a, err := c.showVersion(v)
+	return plainText(a.Text), err
 }
 
-func (s *Schema) raw() any {
-	if s.Type == typeProtobuf || !json.Valid([]byte(s.Text)) {
-		return s.Text
+// getLatestWithMetadata answers with the newest version whose metadata has all the properties in the query.
+func (c *apiRequest) getLatestWithMetadata() (any, error) {
+	if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
+		return nil, err
 	}
-	return json.RawMessage(s.Text)
+	keys, values := c.query["key"], c.query["value"]
+	if len(keys) != len(values) {
+		return nil, errorf(codeUnprocessable, "Each parameter \"key\" needs one parameter \"value\"")
+	}
+	hasAll := func(m *Metadata) bool {
+		for i, key := range keys {
+			if value, ok := m.Properties[key]; !ok || value != values[i] {
+				return false
+			}
+		}
+		return true
+	}
+	return c.findAndShow(func(s *State, deleted bool) *Version {
+		for _, v := range slices.Backward(s.Versions(c.subject, deleted)) {
+			if m := v.Schema.Metadata; m != nil && hasAll(m) {
+				return v
+			}
+		}
+		return nil
+	})
+}
+
+// findAndShow answers with the version of the request's subject that find returns, or with an error if that is nil.
+func (c *apiRequest) findAndShow(find func(s *State, deleted bool) *Version) (any, error) {
+	deleted, _ := c.wantsDeleted()
+	var found *Version
+	err := c.withFreshState(func(s *State) error {
+		if len(s.Versions(c.subject, deleted)) == 0 {
+			return subjectNotFound(c.subject)
+		}
+		if found = find(s, deleted); found == nil {
+			return schemaNotFound()
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return c.showVersion(found)
 }
 
 func (c *apiRequest) getReferencedBy() (any, error) {
-	v, err := c.findRequestedVersion()
+	v, err := c.findRequestedVersion(c.PathValue("version") != "latest" && c.PathValue("version") != "-1")
 	if err != nil {
 		return nil, err
 	}
 	ids := []int{}
 	c.h.store.View(func(s *State) {
-		for _, by := range s.referencedBy(v, false) {
-			if by.Schema.Context == v.Schema.Context && mayReadSubject(c.who, by.Subject) { // an id is meaningful only in its own context
+		for _, by := range s.referencedBy(v, c.boolParameter("deleted")) {
+			if c.mayRead(by.Subject) { // as in Confluent's registry, the id may be of another context
 				ids = append(ids, by.Schema.ID)
 			}
 		}
 	})
-	return ids, nil
+	slices.Sort(ids)
+	return paginate(c, slices.Compact(ids)), nil
 }
 
+// listSchemas answers with the versions of the selected subjects. With the parameter aliases, a selected alias selects its target.
 func (c *apiRequest) listSchemas() (any, error) {
 	selects := c.subjectFilter("")
-	deleted, _ := c.wantsDeleted()
-	var list versionList
+	deleted, only := c.wantsDeleted()
+	ruleType := c.query.Get("ruleType")
+	list := schemaList{aliases: map[string][]string{}}
 	err := c.withFreshState(func(s *State) error {
+		if c.boolParameter("aliases") {
+			for _, name := range slices.Sorted(maps.Keys(s.configs)) {
+				if target := s.followAlias(name); target != name && selects(name) && c.mayRead(name) {
+					list.aliases[target] = append(list.aliases[target], name)
+				}
+			}
+		}
 		for _, name := range s.Subjects(deleted) {
-			if !selects(name) || !mayReadSubject(c.who, name) {
+			if !selects(name) && list.aliases[name] == nil || !c.mayRead(name) {
 				continue
 			}
 			versions := s.Versions(name, deleted)
 			if c.boolParameter("latestOnly") {
 				versions = versions[len(versions)-1:]
 			}
-			list = append(list, versions...)
+			for _, v := range versions {
+				hasRule := ruleType == "" || slices.ContainsFunc(v.Schema.RuleSet.all(), func(r Rule) bool { return r.Type == ruleType })
+				if hasRule && (v.Deleted || !only) {
+					list.versions = append(list.versions, v)
+				}
+			}
 		}
 		return nil
 	})
-	return versionList(paginate(c, list)), err
+	list.versions = paginate(c, list.versions)
+	return list, err
+}
+
+// subjectInQuery returns the subject or the context that the parameter subject names, after its alias.
+func (c *apiRequest) subjectInQuery(s *State) string {
+	subject := qualifySubject(c.within.context, c.query.Get("subject"))
+	if target := s.followAlias(subject); target != subject && c.mayRead(subject) {
+		return target
+	}
+	return subject
 }
 
 // schemaInPath returns the schema with the id in the path; see State.readableSchemas. The schema of an id never changes, so the topic is
@@ -221,12 +226,14 @@ func (c *apiRequest) schemaInPath() (*Schema, error) {
 		return nil, schemaNotFound()
 	}
 	asked := c.query.Get("subject")
-	subject := qualifySubject(c.within.context, asked)
-	context, searches := contextOf(subject), asked != "" && !c.within.isGiven && !strings.HasPrefix(asked, contextMark)
+	var subject string
 	var found []*Schema
 	var isOwn, isCertain bool
 	look := func(s *State) {
-		found = s.readableSchemas(id, subject, searches, func(name string) bool { return mayReadSubject(c.who, name) })
+		subject = c.subjectInQuery(s)
+		context := contextOf(subject)
+		searches := asked != "" && context == "" && !c.within.isGiven && !strings.HasPrefix(asked, contextMark)
+		found = s.readableSchemas(id, subject, searches, c.mayRead)
 		isOwn = len(found) == 1 && found[0].Context == context
 		isCertain = isOwn && (!searches || found[0].subjects[subject])
 	}
@@ -269,12 +276,15 @@ func (c *apiRequest) getSchema() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, err := c.schemaInRequestedFormat(s)
-	if err != nil {
+	a := s.toAnswer()
+	c.h.store.View(func(state *State) {
+		if v := state.versionOfSchema(s, c.subjectInQuery(state), c.mayRead); v != nil {
+			a = v.toAnswer()
+			a.ID = 0 // the client has named it
+		}
+	})
+	if a, err = c.show(a, s, contextOf(qualifySubject(c.within.context, c.query.Get("subject")))); err != nil {
 		return nil, err
-	}
-	if s.Context != contextOf(qualifySubject(c.within.context, c.query.Get("subject"))) {
-		a.References = qualifyReferences(s.Context, s.References) // qualify the subjects, or the client would look in the default context
 	}
 	if c.boolParameter("fetchMaxId") {
 		c.h.store.View(func(state *State) { a.MaxID = state.idSpaceOf(s.Context).maxID })
@@ -290,7 +300,8 @@ func (c *apiRequest) getSchemaText() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.raw(), nil
+	text, err := c.formatSchema(s, c.query.Get("format"))
+	return plainText(text), err
 }
 
 // versionsWithSchemaID returns the versions whose schema has the id given in the request path. It omits subjects that the caller may

@@ -1,97 +1,154 @@
 package registry
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
+	"maps"
+	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
 )
 
-type levelAnswer struct {
-	Level Level `json:"compatibilityLevel"`
-}
-
-func (c *apiRequest) getLevel() (any, error) {
-	if !isContext(c.subject) {
-		if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
-			return nil, err
-		}
+// getConfig answers with the settings of a subject or a context, and with the level that is in force there. With
+// defaultToGlobal the answer has all settings that are in force.
+func (c *apiRequest) getConfig() (any, error) {
+	if err := c.checkMayReadSettings(); err != nil {
+		return nil, err
 	}
-	var level Level
+	var answer Settings
 	err := c.withFreshState(func(s *State) error {
-		own := false
-		level, own = s.Level(c.subject)
-		if c.subject != "" && !own && !c.boolParameter("defaultToGlobal") {
-			return noSubjectLevelError(c.subject)
+		own, ok := s.ownSettings(c.subject)
+		switch {
+		case c.boolParameter("defaultToGlobal"):
+			answer = s.Settings(c.subject)
+		case ok:
+			answer = own
+		default:
+			return errorf(codeNoSubjectLevel, "Subject '%s' does not have subject-level compatibility configured", c.subject)
 		}
 		return nil
 	})
-	return levelAnswer{level}, err
+	return answer, err
 }
 
-// putLevel sets the compatibility level of a subject or a context. If that level is already in effect, the Write right is
-// enough, because a Node.js client sets the level after it registers a subject's first schema.
-func (c *apiRequest) putLevel() (any, error) {
-	fields, err := c.readBody()
+// configBody is the body of PUT /config, and of its answer. There the level has another name than in GET /config.
+type configBody struct {
+	Compatibility *Level `json:"compatibility,omitempty"`
+	Settings
+}
+
+// readConfigUpdate returns the settings that the body changes, as they are stored. A nil value removes its setting.
+func (c *apiRequest) readConfigUpdate() (update map[string]json.RawMessage, alias string, err error) {
+	var body configBody
+	fields, err := c.readBody(&body)
+	if err != nil {
+		return nil, "", err
+	}
+	if body.Compatibility != nil || body.Level != "" {
+		level, ok := parseLevel(string(*cmp.Or(body.Compatibility, &body.Level)))
+		if !ok || body.Level != "" && !strings.EqualFold(string(body.Level), string(level)) {
+			return nil, "", errorf(codeInvalidLevel, "Invalid compatibility level. Valid values are none, backward, forward, full, backward_transitive, forward_transitive, and full_transitive")
+		}
+		body.Level = level
+	}
+	if err := body.Settings.validate(c.subject); err != nil {
+		return nil, "", err
+	}
+	if value, ok := fields["compatibility"]; ok {
+		fields["compatibilityLevel"] = value
+	}
+	var stored map[string]json.RawMessage
+	if err := json.Unmarshal(mustEncode(body.Settings), &stored); err != nil {
+		return nil, "", err
+	}
+	update = map[string]json.RawMessage{}
+	for name := range fieldsByName(reflect.ValueOf(body.Settings)) {
+		if _, isGiven := fields[name]; isGiven {
+			update[name] = stored[name]
+		}
+	}
+	return update, body.Alias, nil
+}
+
+// putConfig changes the settings that the body names, of a subject or a context. If it only sets the level that is already in
+// effect, the Write right is enough, because a Node.js client sets the level after it registers a subject's first schema.
+func (c *apiRequest) putConfig() (any, error) {
+	update, alias, err := c.readConfigUpdate()
 	if err != nil {
 		return nil, err
 	}
-	var text string
-	for name, value := range fields {
-		if name == "compatibility" {
-			if err := json.Unmarshal(value, &text); err != nil {
-				text = string(value)
-			}
-		} else if !isEmpty(value) {
-			return nil, errorf(codeInvalidLevel, "This registry does not support %.100q", name)
-		}
-	}
-	level, ok := parseLevel(text)
-	if !ok {
-		return nil, errorf(codeInvalidLevel, "Invalid compatibility level. Valid values are none, backward, forward, full, backward_transitive, forward_transitive, and full_transitive")
-	}
 	for {
-		mayAlter, err := c.checkMaySetLevel(level)
+		mayAlter, err := c.checkMayUpdateConfig(update, alias)
 		if err == nil {
 			err = c.checkAddition()
 		}
 		if err != nil {
 			return nil, err
 		}
-		err = c.who.Administer(c.auditResource(), "compatibility="+string(level), func() error {
-			return c.change(func(s *State) ([]record, error) {
-				if now, _ := s.Level(c.subject); now != level && !mayAlter {
+		var answer configBody
+		err = c.who.Administer(c.auditResource(), describeConfigUpdate(update), func() error {
+			return c.change(func(s *State) (records []record, err error) {
+				if !mayAlter && !s.keepsSettings(c.subject, update) {
 					return nil, errMoved
 				}
-				if err := s.checkWritable(c.subject); err != nil {
-					return nil, err
-				}
-				return s.planSetLevel(c.subject, level, c.mayUseReservedMemory())
+				answer.Settings, records, err = s.planUpdateConfig(c.subject, update, c.mayUseReservedMemory())
+				return records, err
 			})
 		})
 		if !errors.Is(err, errMoved) {
-			return struct {
-				Level Level `json:"compatibility"`
-			}{level}, err
+			if answer.Level != "" {
+				answer.Compatibility, answer.Level = new(answer.Level), ""
+			}
+			return answer, err
 		}
 	}
 }
 
-// checkMaySetLevel returns an error unless the caller may set a level. If the result checkMayAlterSettings is false, the caller may only set
-// the level that is already in effect.
-func (c *apiRequest) checkMaySetLevel(level Level) (mayAlter bool, err error) {
+// describeConfigUpdate returns an update for the audit log. It leaves out metadata and rules, which can be sensitive.
+func describeConfigUpdate(update map[string]json.RawMessage) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(update)) {
+		switch value := strings.Trim(string(update[name]), `"`); {
+		case name == "compatibilityLevel":
+			parts = append(parts, "compatibility="+value)
+		case strings.HasPrefix(value, "{"):
+			parts = append(parts, name+"={...}")
+		default:
+			parts = append(parts, name+"="+value)
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+// checkMayUpdateConfig returns an error unless the caller may make an update. If mayAlter is false, the caller may make it only
+// while it changes nothing that is in force. An alias needs the right to alter its target too, because it directs the changes
+// and deletions of other users there.
+func (c *apiRequest) checkMayUpdateConfig(update map[string]json.RawMessage, alias string) (mayAlter bool, err error) {
 	if isContext(c.subject) {
 		return true, authorizeGlobalChange(c.who)
 	}
 	same := false
-	if err := c.withFreshState(func(s *State) error { now, _ := s.Level(c.subject); same = now == level; return nil }); err != nil {
+	if err := c.withFreshState(func(s *State) error { same = s.keepsSettings(c.subject, update); return nil }); err != nil {
 		return false, err
 	}
 	if same && mayWrite(c.who, c.subject) {
 		return false, nil
 	}
-	return true, authorizeSubject(c.who, acl.Alter, c.subject)
+	if err := authorizeSubject(c.who, acl.Alter, c.subject); err != nil || alias == "" {
+		return true, err
+	}
+	return true, authorizeSubject(c.who, acl.Alter, qualifySubject(contextOf(c.subject), alias))
+}
+
+// checkMayReadSettings returns an error unless the caller may read the settings of the subject. Those of a context are public.
+func (c *apiRequest) checkMayReadSettings() error {
+	if isContext(c.subject) {
+		return nil
+	}
+	return authorizeSubject(c.who, acl.Describe, c.subject)
 }
 
 // checkMayAlterSettings returns an error unless the caller may alter the settings of the subject, or of the whole context.
@@ -102,89 +159,101 @@ func (c *apiRequest) checkMayAlterSettings() error {
 	return authorizeSubject(c.who, acl.Alter, c.subject)
 }
 
-func (c *apiRequest) deleteLevel() (any, error) {
+// deleteConfig removes all settings of a subject or of a context, and answers with them.
+func (c *apiRequest) deleteConfig() (any, error) {
 	if err := c.checkMayAlterSettings(); err != nil {
 		return nil, err
 	}
-	var before Level
+	var before Settings
 	err := c.who.Administer(c.auditResource(), "compatibility=", func() error {
 		return c.change(func(s *State) (records []record, err error) {
-			if err := s.checkWritable(c.subject); err != nil {
-				return nil, err
-			}
-			before, records, err = s.planRemoveLevel(c.subject)
+			before, records, err = s.planRemoveConfig(c.subject)
 			return records, err
 		})
 	})
-	return levelAnswer{before}, err
+	return before, err
 }
 
-type modeAnswer struct {
-	Mode string `json:"mode"`
+// modeBody is a mode in a request or an answer.
+type modeBody struct {
+	Mode *string `json:"mode"` // nil for none
 }
 
 func (c *apiRequest) getMode() (any, error) {
-	if !isContext(c.subject) {
-		if err := authorizeSubject(c.who, acl.Describe, c.subject); err != nil {
-			return nil, err
-		}
+	if err := c.checkMayReadSettings(); err != nil {
+		return nil, err
 	}
 	var mode string
 	err := c.withFreshState(func(s *State) error {
 		own := false
 		mode, own = s.Mode(c.subject)
-		if c.subject != "" && !own && !c.boolParameter("defaultToGlobal") {
-			return noSubjectModeError(c.subject)
+		if !own && !hasDefaults(c.subject) && !c.boolParameter("defaultToGlobal") {
+			return errorf(codeNoSubjectMode, "Subject '%s' does not have subject-level mode configured", c.subject)
 		}
 		return nil
 	})
-	return modeAnswer{mode}, err
+	return modeBody{&mode}, err
 }
 
-// putMode sets the mode of a subject or of a context.
+// putMode sets the mode of a subject or of a context. A body without a mode removes it.
 func (c *apiRequest) putMode() (any, error) {
 	if err := c.checkMayAlterSettings(); err != nil {
 		return nil, err
 	}
-	fields, err := c.readBody()
-	if err != nil {
+	var body modeBody
+	if _, err := c.readBody(&body); err != nil {
 		return nil, err
 	}
-	var name string
-	json.Unmarshal(fields["mode"], &name)
-	switch name = strings.ToUpper(name); {
-	case name == "FORWARD":
+	if body.Mode == nil {
+		return body, c.changeMode("", func(s *State) ([]record, error) { return s.modeRemovals(c.subject, false), nil })
+	}
+	name := strings.ToUpper(*body.Mode)
+	switch {
+	case name == "FORWARD" && c.subject == globalContext:
 		return nil, errorf(codeNotPermitted, "This registry does not support the mode %s", name)
+	case name == "FORWARD":
+		return nil, errorf(codeInvalidMode, "Forward mode only supported on global level")
 	case name != modeReadWrite && name != modeReadOnly && name != modeImport && (name != modeReadOnlyOverride || !isContext(c.subject)):
 		return nil, errorf(codeInvalidMode, "Invalid mode. Valid values are READWRITE, READONLY and IMPORT, and for all subjects READONLY_OVERRIDE")
 	}
 	if err := c.checkAddition(); err != nil {
 		return nil, err
 	}
-	return modeAnswer{name}, c.changeMode(name)
+	return modeBody{&name}, c.changeMode(name, func(s *State) ([]record, error) {
+		if name == modeImport && !c.boolParameter("force") {
+			if err := s.checkImportable(c.subject); err != nil {
+				return nil, err
+			}
+		}
+		return s.planSetMode(c.subject, name, c.mayUseReservedMemory())
+	})
 }
 
-// deleteMode removes the mode of a subject or of a context, and answers with it.
+// deleteMode removes the mode of a subject or of a context, and answers with it. With recursive, it removes the modes of the
+// context's subjects too.
 func (c *apiRequest) deleteMode() (any, error) {
 	if err := c.checkMayAlterSettings(); err != nil {
 		return nil, err
 	}
-	var before string
-	if err := c.withFreshState(func(s *State) error { before, _ = s.Mode(c.subject); return nil }); err != nil {
-		return nil, err
+	recursive, note := c.boolParameter("recursive"), ""
+	if recursive {
+		note = " (recursive)"
 	}
-	return modeAnswer{before}, c.changeMode("")
+	var before modeBody
+	err := c.changeMode(note, func(s *State) ([]record, error) {
+		switch own, ok := s.modes[c.subject]; {
+		case ok:
+			before.Mode = &own.name
+		case hasDefaults(c.subject):
+			before.Mode = new(modeReadWrite)
+		case !recursive:
+			return nil, subjectNotFound(c.subject)
+		}
+		return s.modeRemovals(c.subject, recursive), nil
+	})
+	return before, err
 }
 
-func (c *apiRequest) changeMode(name string) error {
-	return c.who.Administer(c.auditResource(), "mode="+name, func() error {
-		return c.change(func(s *State) ([]record, error) {
-			if name == modeImport && !c.boolParameter("force") {
-				if err := s.checkImportable(c.subject); err != nil {
-					return nil, err
-				}
-			}
-			return s.planSetMode(c.subject, name, c.mayUseReservedMemory())
-		})
-	})
+func (c *apiRequest) changeMode(name string, decide func(*State) ([]record, error)) error {
+	return c.who.Administer(c.auditResource(), "mode="+name, func() error { return c.change(decide) })
 }

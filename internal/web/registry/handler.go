@@ -1,14 +1,10 @@
 package registry
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"io"
 	"log/slog"
 	"math"
-	"mime"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -23,16 +19,13 @@ import (
 // contentType is the content type of the responses of Confluent's registry.
 const contentType = "application/vnd.schemaregistry.v1+json"
 
-// bodyBytesPerSchemaByte gives the limit of a request body. A schema is sent as a JSON string, whose escapes can triple its
-// length, and its references need room too.
-const bodyBytesPerSchemaByte = 4
-
 // Handler is the HTTP API. Its requests come from a [web.Server].
 type Handler struct {
-	store  *Store
-	logger *slog.Logger
-	mux    http.ServeMux
-	turns  *limit.FairSemaphore // limits concurrent parsing and comparing of schemas; see [workLimiter]
+	store   *Store
+	logger  *slog.Logger
+	version string // of this program
+	mux     http.ServeMux
+	turns   *limit.FairSemaphore // limits concurrent parsing and comparing of schemas; see [workLimiter]
 
 	failing struct { // limits how often failures of the schemas topic are logged
 		mu   sync.Mutex
@@ -49,58 +42,17 @@ type apiRequest struct {
 	meter   *workMeter // measures the request's working time; nil if no request_percentage quota is set
 	within  contextPrefix
 	subject string // the subject in the path, qualified with its context; only the context if the path has no subject
+	named   string // if aliases apply to the request: the subject in the path, while the field subject has its target
+
+	isRefreshed bool  // refresh has been called
+	outdated    error // its result
 }
 
-// NewHandler returns the API over a store.
-func NewHandler(store *Store, logger *slog.Logger) *Handler {
-	h := &Handler{store: store, logger: logger, turns: limit.NewFairSemaphore(maxWorking, maxWaiting)}
-	for pattern, answer := range map[string]func(*apiRequest) (any, error){
-		"GET /{$}":           func(*apiRequest) (any, error) { return struct{}{}, nil },
-		"GET /schemas/types": func(*apiRequest) (any, error) { return schemaTypes, nil },
-
-		"GET /contexts":              (*apiRequest).listContexts,
-		"DELETE /contexts/{context}": (*apiRequest).deleteContext,
-
-		"GET /subjects":              (*apiRequest).listSubjects,
-		"POST /subjects/{subject}":   (*apiRequest).lookUpVersionBySchema,
-		"DELETE /subjects/{subject}": (*apiRequest).deleteSubject,
-
-		"GET /subjects/{subject}/versions":                        (*apiRequest).listVersions,
-		registerPattern:                                           (*apiRequest).register,
-		"GET /subjects/{subject}/versions/{version}":              (*apiRequest).getVersion,
-		"GET /subjects/{subject}/versions/{version}/schema":       (*apiRequest).getVersionText,
-		"GET /subjects/{subject}/versions/{version}/referencedby": (*apiRequest).getReferencedBy,
-		"DELETE /subjects/{subject}/versions/{version}":           (*apiRequest).deleteVersion,
-
-		"GET /schemas":                   (*apiRequest).listSchemas,
-		"GET /schemas/ids/{id}":          (*apiRequest).getSchema,
-		"GET /schemas/ids/{id}/schema":   (*apiRequest).getSchemaText,
-		"GET /schemas/ids/{id}/subjects": (*apiRequest).getSchemaSubjects,
-		"GET /schemas/ids/{id}/versions": (*apiRequest).getSchemaVersions,
-		"GET /schemas/guids/{guid}":      (*apiRequest).getSchemaByGUID,
-		"GET /schemas/guids/{guid}/ids":  (*apiRequest).getIDsByGUID,
-
-		"POST /compatibility/subjects/{subject}/versions":           (*apiRequest).checkCompatibility,
-		"POST /compatibility/subjects/{subject}/versions/{version}": (*apiRequest).checkCompatibility,
-
-		"GET /config":              (*apiRequest).getLevel,
-		"PUT /config":              (*apiRequest).putLevel,
-		"DELETE /config":           (*apiRequest).deleteLevel,
-		"GET /config/{subject}":    (*apiRequest).getLevel,
-		"PUT /config/{subject}":    (*apiRequest).putLevel,
-		"DELETE /config/{subject}": (*apiRequest).deleteLevel,
-		"GET /mode":                (*apiRequest).getMode,
-		"GET /mode/{subject}":      (*apiRequest).getMode,
-		"PUT /mode":                (*apiRequest).putMode,
-		"DELETE /mode":             (*apiRequest).deleteMode,
-		"PUT /mode/{subject}":      (*apiRequest).putMode,
-		"DELETE /mode/{subject}":   (*apiRequest).deleteMode,
-
-		// The newest serializers first ask for the subjects that are associated with a topic. This answer means that
-		// there are none.
-		"GET /associations/": func(*apiRequest) (any, error) { return nil, errorf(codeNoAssociation, "No association found.") },
-	} {
-		h.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.serve(w, r, answer) })
+// NewHandler returns the API over a store. It reports version as that of the server.
+func NewHandler(store *Store, logger *slog.Logger, version string) *Handler {
+	h := &Handler{store: store, logger: logger, version: version, turns: limit.NewFairSemaphore(maxWorking, maxWaiting)}
+	for _, to := range routes() {
+		h.mux.HandleFunc(to.pattern, func(w http.ResponseWriter, r *http.Request) { h.serve(w, r, to) })
 	}
 	h.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		respond(w, nil, errorf(codeNotFound, "This registry has no %s %s", r.Method, r.URL.Path))
@@ -136,8 +88,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.mux.ServeHTTP(w, r)
 }
 
-func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*apiRequest) (any, error)) {
-	c := &apiRequest{Request: r, h: h, who: web.CallerOf(r), query: r.URL.Query()}
+func (h *Handler) serve(w http.ResponseWriter, r *http.Request, to route) {
+	c := &apiRequest{Request: r, h: h, who: web.CallerOf(r)}
 	c.within, _ = r.Context().Value(prefixKey{}).(contextPrefix)
 	c.subject = qualifySubject(c.within.context, r.PathValue("subject"))
 	_, pattern, _ := strings.Cut(r.Pattern, " ")
@@ -151,14 +103,45 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*api
 	defer cancel()
 	c.Request = r.WithContext(ctx)
 	var body any
-	var err error
-	if given := r.PathValue("subject"); given != "" {
-		err = checkSubject(c.within.context, given, strings.Contains(pattern, "/subjects/"))
-	}
+	err := c.prepare(to)
 	if err == nil {
-		body, err = answer(c)
+		body, err = to.answer(c)
 	}
 	respond(w, body, h.clientError(err))
+}
+
+// prepare checks the parts of a request that all routes have, and follows the alias of its subject.
+func (c *apiRequest) prepare(to route) (err error) {
+	if c.query, err = to.checkQuery(c.URL.RawQuery); err != nil {
+		return err
+	}
+	if c.Method != http.MethodPost && c.Method != http.MethodPut {
+		if err := c.checkNoBody(); err != nil {
+			return err
+		}
+	}
+	given, hasVersions := c.PathValue("subject"), strings.Contains(to.pattern, "/subjects/")
+	if given == "" {
+		return nil
+	}
+	if err := checkSubject(c.within.context, given, hasVersions); err != nil || !hasVersions {
+		return err
+	}
+	// An alias is a setting of its subject, so it does not exist for a caller that may not read that subject. The route checks
+	// the caller's rights to the target.
+	if !c.mayRead(c.subject) {
+		return nil
+	}
+	c.named = c.subject
+	return c.withFreshState(func(s *State) error { c.subject = s.followAlias(c.named); return nil })
+}
+
+// checkAlias returns an error if the alias of the request's subject has changed since the request began.
+func (c *apiRequest) checkAlias(s *State) error {
+	if c.named != "" && s.followAlias(c.named) != c.subject {
+		return errorf(codeStoreFailed, "The alias of subject '%s' has changed; try again", c.named)
+	}
+	return nil
 }
 
 // clientError returns the error that the client gets.
@@ -193,11 +176,15 @@ func respond(w http.ResponseWriter, body any, err *Error) {
 		return
 	}
 	w.Header().Set("Content-Type", contentType)
-	if list, ok := body.(versionList); ok {
+	if list, ok := body.(schemaList); ok {
 		list.writeTo(w)
 		return
 	}
-	encoded := append(mustEncode(body), '\n')
+	text, isText := body.(plainText)
+	encoded := []byte(text)
+	if !isText {
+		encoded = append(mustEncode(body), '\n')
+	}
 	w.Header().Set("Content-Length", strconv.Itoa(len(encoded)))
 	w.WriteHeader(status)
 	w.Write(encoded)
@@ -205,22 +192,6 @@ func respond(w http.ResponseWriter, body any, err *Error) {
 
 // noContent is the result of a request that succeeds without a response body (HTTP 204).
 type noContent struct{}
-
-// versionList is a response that contains whole schemas. Together they can take hundreds of megabytes, so they are encoded
-// and written one at a time.
-type versionList []*Version
-
-func (l versionList) writeTo(w io.Writer) {
-	next := "["
-	for _, v := range l {
-		if _, err := io.WriteString(w, next); err != nil {
-			return
-		}
-		next = ","
-		w.Write(mustEncode(toVersionAnswer(v)))
-	}
-	io.WriteString(w, strings.TrimSuffix(next, ",")+"]\n")
-}
 
 func (c *apiRequest) newWorkLimiter() workLimiter {
 	return workLimiter{c.h.turns, c.who.Client(), c.meter}
@@ -240,8 +211,12 @@ func (c *apiRequest) boolParameter(name string) bool {
 }
 
 // refresh brings the State up to date. Once the State has been loaded, it waits only as long as a leader change should
-// take. The first load has no such limit, because reading a large topic may take longer.
+// take. The first load has no such limit, because reading a large topic may take longer. Further calls in the same request
+// return the result of the first.
 func (c *apiRequest) refresh() error {
+	if c.isRefreshed {
+		return c.outdated
+	}
 	defer c.meter.set(c.meter.set(false))
 	ctx := c.Context()
 	if c.h.store.IsLoaded() {
@@ -249,7 +224,8 @@ func (c *apiRequest) refresh() error {
 		ctx, cancel = context.WithTimeout(ctx, leaderChange)
 		defer cancel()
 	}
-	return c.h.store.Refresh(ctx)
+	c.isRefreshed, c.outdated = true, c.h.store.Refresh(ctx)
+	return c.outdated
 }
 
 // withFreshState calls fn with a State that contains everything written before the request. If the topic cannot be read now, it uses
@@ -297,40 +273,4 @@ func paginate[T any](c *apiRequest, list []T) []T {
 		return []T{} // [], not null
 	}
 	return list
-}
-
-// readBody reads the body of a request: an object.
-func (c *apiRequest) readBody() (map[string]json.RawMessage, error) {
-	if t := c.Header.Get("Content-Type"); t != "" {
-		switch kind, _, _ := mime.ParseMediaType(t); kind {
-		case contentType, "application/vnd.schemaregistry+json", "application/json", "application/octet-stream":
-		default:
-			return nil, errorf(codeUnsupportedContent, "HTTP 415 Unsupported Media Type: %.100s", t)
-		}
-	}
-	maxBodyBytes := int64(bodyBytesPerSchemaByte * c.parseOptions().Limit())
-	c.meter.set(false)
-	data, err := io.ReadAll(http.MaxBytesReader(nil, c.Body, maxBodyBytes))
-	c.meter.set(true)
-	var tooLarge *http.MaxBytesError
-	switch {
-	case errors.As(err, &tooLarge):
-		return nil, errorf(codeSchemaTooLarge, "The request has more than %d bytes", maxBodyBytes)
-	case err != nil:
-		return nil, errorf(codeUnprocessable, "The request's body cannot be read")
-	}
-	var fields map[string]json.RawMessage
-	if err := json.Unmarshal(data, &fields); err != nil || fields == nil {
-		return nil, errorf(codeUnprocessable, "The request's body is not a JSON object")
-	}
-	return fields, nil
-}
-
-// isEmpty reports whether a field has no content. Clients send such fields for features that they do not use.
-func isEmpty(value json.RawMessage) bool {
-	switch string(bytes.TrimSpace(value)) {
-	case "", "null", "false", `""`, "[]", "{}", "0", "-1":
-		return true
-	}
-	return false
 }

@@ -48,12 +48,17 @@ func TestHiddenSubjectsChangeNoAnswer(t *testing.T) {
 	hidden := []string{"hidden-value", "Hidden", ":.dev:hidden-value"} // of a topic, of none, and in a context
 	var calls []hiddenCall
 	for _, caller := range []string{"bob", "carl"} {
-		add := func(method, path, body string) { calls = append(calls, hiddenCall{caller, method, path, body}) }
+		add := func(method, path, body string) {
+			if method == "GET" || method == "DELETE" {
+				body = ""
+			}
+			calls = append(calls, hiddenCall{caller, method, path, body})
+		}
 		for _, s := range hidden {
-			for _, query := range []string{"", "?deleted=true", "?permanent=true&defaultToGlobal=true"} {
+			for _, query := range []string{"", "?deleted=true", "?permanent=true", "?defaultToGlobal=true"} {
 				for _, method := range []string{"GET", "POST", "PUT", "DELETE"} {
 					for _, path := range []string{"/subjects/%s", "/subjects/%s/versions", "/subjects/%s/versions/1", "/subjects/%s/versions/latest", "/subjects/%s/versions/9", "/subjects/%s/versions/1/schema",
-						"/subjects/%s/versions/latest/referencedby", "/compatibility/subjects/%s/versions", "/compatibility/subjects/%s/versions/latest"} {
+						"/subjects/%s/metadata", "/subjects/%s/versions/latest/referencedby", "/compatibility/subjects/%s/versions", "/compatibility/subjects/%s/versions/latest"} {
 						add(method, fmt.Sprintf(path, s)+query, price)
 					}
 					add(method, "/config/"+s+query, `{"compatibility":"NONE"}`)
@@ -67,7 +72,7 @@ func TestHiddenSubjectsChangeNoAnswer(t *testing.T) {
 			}
 		}
 		for _, path := range []string{"/subjects", "/subjects?deleted=true", "/schemas", "/schemas?deleted=true", "/schemas/ids/1", "/schemas/ids/1/subjects", "/schemas/ids/1/versions",
-			"/contexts", "/contexts/.dev/subjects", "/schemas?subjectPrefix=:*:", "/schemas/ids/1?subject=hidden-value"} {
+			"/contexts", "/contexts/.dev/subjects", "/schemas?subjectPrefix=:*:", "/schemas/ids/1?subject=hidden-value", "/schemas?aliases=true"} {
 			add("GET", path, "")
 		}
 	}
@@ -89,7 +94,7 @@ func TestHiddenSubjectsChangeNoAnswer(t *testing.T) {
 		change("POST", "/subjects/"+s+"/versions", price)
 		change("POST", "/subjects/"+s+"/versions", next)
 		change("DELETE", "/subjects/"+s+"/versions/2", "")
-		change("PUT", "/config/"+s, `{"compatibility":"FULL"}`)
+		change("PUT", "/config/"+s, `{"compatibility":"FULL","alias":":.:orders-value"}`)
 		change("PUT", "/mode/"+s, `{"mode":"READWRITE"}`)
 	}
 	for i := range calls {

@@ -17,8 +17,9 @@ const (
 	firstSchemaWait = time.Second
 )
 
-// RemoveKnown removes from the set ids every schema id that belongs to a version of the subject, including soft-deleted
-// versions. Before it leaves an id in the set, it reads everything that any broker wrote before the call, and returns an
+// RemoveKnown removes from the set ids every schema id that belongs to a version of the subject, or of the target of its
+// alias in the same context, including soft-deleted versions.
+// Before it leaves an id in the set, it reads everything that any broker wrote before the call, and returns an
 // error if it cannot. If all ids are already known, it succeeds even while the topic has no leader. It is safe for
 // concurrent use.
 func (s *Store) RemoveKnown(ctx context.Context, subject string, ids map[int32]bool) error {
@@ -55,6 +56,9 @@ func removeKnown[ID comparable](ctx context.Context, s *Store, subject string, i
 func removeKnownSchemaIDs[ID comparable](s *Store, subject string, ids map[ID]bool, idOf func(*Schema) ID) (isEmpty bool) {
 	s.mu.RLock()
 	versions, isEmpty := s.state.subjects[subject], s.state.idSpaceOf("").maxID == 0
+	if target := s.state.followAlias(subject); target != subject && contextOf(target) == contextOf(subject) {
+		versions = slices.Concat(versions, s.state.subjects[target])
+	}
 	s.mu.RUnlock()
 	for _, v := range slices.Backward(versions) {
 		if delete(ids, idOf(v.Schema)); len(ids) == 0 {

@@ -19,7 +19,7 @@ func TestBreakingChangeOfAnImportIsRefused(t *testing.T) {
 	for _, tt := range []struct {
 		subject, centsType string
 		code               int
-	}{{"first-value", "int64", 0}, {"second-value", "uint64", 0}, {"third-value", "string", 409}} {
+	}{{"first-value", "int64", 0}, {"second-value", "uint64", 0}, {"third-value", "string", 40901}} {
 		_, err := c.RegisterSchema(ctx, tt.subject, shopFile(`message Money { `+tt.centsType+` cents = 1; }`), -1, -1)
 		wantCode(t, tt.subject, err, 0)
 		order := shopFile(`import "money.proto"; message Order { Money total = 1; }`, sr.SchemaReference{Name: "money.proto", Subject: tt.subject, Version: 1})

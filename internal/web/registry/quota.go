@@ -66,6 +66,9 @@ func (c *apiRequest) change(decide func(*State) ([]record, error)) error {
 	defer c.meter.set(c.meter.set(false))
 	return c.h.store.change(c.Context(), func(s *State) ([]record, error) {
 		defer c.meter.set(c.meter.set(true))
+		if err := c.checkAlias(s); err != nil {
+			return nil, err
+		}
 		return decide(s)
 	})
 }

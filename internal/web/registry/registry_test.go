@@ -73,7 +73,7 @@ func TestSchemasOfATopicEvolve(t *testing.T) {
 		t.Errorf("the same schema again: %+v, %v", again, err)
 	}
 	_, err = c.CreateSchema(ctx, "t-value", avro(schemaBad))
-	wantCode(t, "an incompatible schema", err, 409)
+	wantCode(t, "an incompatible schema", err, 40901)
 	if check, err := c.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), "t-value", -1, avro(schemaBad)); err != nil || check.Is || len(check.Messages) == 0 {
 		t.Errorf("%+v, %v", check, err)
 	}
@@ -90,8 +90,7 @@ func TestSchemasOfATopicEvolve(t *testing.T) {
 	}{
 		{"no Avro", avro(`{"type":"nothing"}`), 42201},
 		{"Avro as Protobuf", sr.Schema{Schema: schemaInt, Type: sr.TypeProtobuf}, 42201},
-		{"a reference to a schema with the same type", sr.Schema{Schema: schemaInt, References: []sr.SchemaReference{{Name: "x", Subject: "t-value", Version: 1}}}, 42201},
-		{"a text that is longer when it is stored", avro(`{"type":"record","name":"R","doc":"` + strings.Repeat("\u2028", 100_000) + `","fields":[]}`), 42209},
+		{"a text that is longer when it is stored", avro(`{"type":"record","name":"R","doc":"` + strings.Repeat("\u2028", 200_000) + `","fields":[]}`), 42209},
 		{"rules", sr.Schema{Schema: schemaInt, SchemaRuleSet: &sr.SchemaRuleSet{DomainRules: []sr.SchemaRule{{Name: "r"}}}}, 42210},
 	} {
 		_, err := c.RegisterSchema(ctx, "u-value", tt.schema, -1, -1)
@@ -175,7 +174,7 @@ func TestSchemasReferToOthers(t *testing.T) {
 				t.Errorf("the same again: %+v, %v", again, err)
 			}
 			_, err = c.RegisterSchema(ctx, subject, of(tt.wrong), -1, -1)
-			wantCode(t, "an incompatible schema", err, 409)
+			wantCode(t, "an incompatible schema", err, 40901)
 			if second, err := c.CreateSchema(ctx, subject, of(tt.next)); err != nil || second.Version != 2 {
 				t.Errorf("%+v, %v", second, err)
 			}
@@ -561,7 +560,7 @@ func TestPathsAndModes(t *testing.T) {
 		{"POST", "/subjects/t-value/versions", `{"schema":"\"long\""}`, 422, `{"error_code":42205`},
 		{"PUT", "/config/t-value", `{"compatibility":"NONE"}`, 422, `{"error_code":42205`},
 		{"POST", "/subjects/t-value/versions", `{"schema":"\"int\""}`, 200, `{"id":1}`},
-		{"PUT", "/mode/t-value", `{"mode":"FORWARD"}`, 422, `{"error_code":42205`},
+		{"PUT", "/mode/t-value", `{"mode":"FORWARD"}`, 422, `{"error_code":42204`},
 		{"PUT", "/mode/t-value", `{"mode":"nothing"}`, 422, `{"error_code":42204`},
 		{"DELETE", "/mode/t-value", "", 200, `{"mode":"READONLY"}`},
 		{"POST", "/subjects/t-value/versions", `{"schema":"\"long\""}`, 200, `{"id":2}`},

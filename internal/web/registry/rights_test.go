@@ -26,6 +26,9 @@ func guarded(t *testing.T, settings ...string) *brokertest.Broker {
 func play(t *testing.T, b *brokertest.Broker, script string) {
 	t.Helper()
 	for line := range strings.Lines(strings.TrimSpace(script)) {
+		if strings.TrimSpace(line) == "" {
+			continue
+		}
 		request, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
 		f := append(strings.Fields(request), "")
 		got := (&hiddenCall{f[0], f[1], f[2], f[3]}).answer(t, b)

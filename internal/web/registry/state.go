@@ -18,7 +18,7 @@ type Schema struct {
 	GUID       GUID
 	Contract
 
-	form     string          // a digest that is the same for equal schemas; see canonicalDigest
+	form     string          // a digest that is the same for equal schemas, whatever their contracts; see canonicalDigest
 	versions int             // number of versions that use it, including soft-deleted ones; 0 once all are permanently deleted
 	subjects map[string]bool // subjects that use or have used it; rights to any one of them allow reading it by id
 	size     int             // approximate memory use in bytes
@@ -29,7 +29,8 @@ type Schema struct {
 type Version struct {
 	Subject string
 	Number  int
-	Deleted bool // soft-deleted: still returned to requests that ask for deleted versions
+	Deleted bool  // soft-deleted: still returned to requests that ask for deleted versions
+	Time    int64 // the timestamp of its record, in milliseconds
 	Schema  *Schema
 
 	key   []byte                     // the key of the version's record in the topic
@@ -260,6 +261,26 @@ func (s *State) Version(subject string, number int, deleted bool) (*Version, err
 		return versions[len(versions)-1], nil
 	}
 	return nil, versionNotFound(number)
+}
+
+// latestVersion returns the newest version of a subject that is not deleted, or nil.
+func (s *State) latestVersion(subject string) *Version {
+	for _, v := range slices.Backward(s.subjects[subject]) {
+		if !v.Deleted {
+			return v
+		}
+	}
+	return nil
+}
+
+// versionWithID returns the newest version of a subject that has an id, or nil. It prefers one that is not deleted.
+func (s *State) versionWithID(subject string, id int) (found *Version) {
+	for _, v := range s.subjects[subject] {
+		if v.Schema.ID == id && (found == nil || found.Deleted || !v.Deleted) {
+			found = v
+		}
+	}
+	return found
 }
 
 // Subjects returns the names of all subjects in order, including those with only deleted versions if deleted is true.

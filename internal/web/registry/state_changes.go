@@ -8,25 +8,62 @@ import (
 	"strings"
 )
 
-// findVersionByDigest returns the newest version of a subject whose schema has the given digest (see canonicalDigest), or nil.
-func (s *State) findVersionByDigest(subject, form string, deleted bool) *Version {
-	versions := s.Versions(subject, deleted)
+// findVersion returns the newest of the versions that has the given schema and contract, or nil. It prefers a version with
+// exactly this contract to one that differs in its versionProperty.
+func findVersion(versions []*Version, given submittedSchema, contract Contract) (found *Version) {
 	for _, v := range slices.Backward(versions) {
-		if v.Schema.form == form {
+		if v.Schema.form != given.form && !given.resolves[v.Schema] {
+			continue
+		}
+		if contract.equal(v.Schema.Contract) {
+			return v
+		}
+		if found == nil && contract.describes(v) {
+			found = v
+		}
+	}
+	return found
+}
+
+// completeContract returns the contract that the next version of a subject would have, except for its versionProperty.
+func (s *State) completeContract(subject string, given Contract) Contract {
+	var previous Contract
+	if v := s.latestVersion(subject); v != nil {
+		previous = v.Schema.Contract
+	}
+	return given.complete(previous, s.Settings(subject))
+}
+
+// lookUp returns the version of a subject that has a schema, with the contract that was sent or else with the one that a
+// registration would give it. It returns nil if there is none.
+func (s *State) lookUp(subject string, given submittedSchema, deleted bool) *Version {
+	versions := s.Versions(subject, deleted)
+	if v := findVersion(versions, given, given.contract); v != nil {
+		return v
+	}
+	return findVersion(versions, given, s.completeContract(subject, given.contract))
+}
+
+// findRegistered returns the version that makes a registration unnecessary, or nil. If the client asks for the version latest,
+// only the latest version does. If it asks for a number, none does: that is a compare-and-set, which only one client may win.
+func (s *State) findRegistered(subject string, given submittedSchema) *Version {
+	versions := s.Versions(subject, false)
+	switch {
+	case given.number > 0 || len(versions) == 0:
+		return nil
+	case given.number == latest:
+		versions = versions[len(versions)-1:]
+	}
+	if !s.Settings(subject).addsToContracts() { // otherwise new defaults make a new version of the same text
+		if v := findVersion(versions, given, given.contract); v != nil {
 			return v
 		}
 	}
-	return nil
-}
-
-// versionsToCompare returns the versions that a new one has to be compatible with, the newest first.
-func (s *State) versionsToCompare(subject string) []*Version {
-	versions := slices.Clone(s.Versions(subject, false))
-	slices.Reverse(versions)
-	if level, _ := s.Level(subject); !level.isTransitive() && len(versions) > 1 {
-		versions = versions[:1]
+	contract := s.completeContract(subject, given.contract)
+	if given.number == latest && contract.property(versionProperty) == "" {
+		return nil // the new version gets the property
 	}
-	return versions
+	return findVersion(versions, given, contract)
 }
 
 // Limits for the memory that schemas take on each broker. A client with Write on one topic can fill only that topic's
@@ -91,6 +128,17 @@ func (s *State) checkMemoryLimits(size int, hasTopic bool) error {
 // planRegistration returns the schema id for a new version of a subject, and the records to write. If the context already contains
 // an equal schema that the subject may share, the new version reuses that schema's id and text.
 func (s *State) planRegistration(subject string, given submittedSchema) (id int, records []record, err error) {
+	number := s.nextVersionNumber(subject)
+	if given.number > 0 && given.number != number {
+		return 0, nil, errorf(codeInvalidSchema, "Version is not one more than previous version: the next one is %d", number)
+	}
+	given.contract = s.completeContract(subject, given.contract)
+	if given.number != 0 || given.contract.property(versionProperty) != "" {
+		given.contract = given.contract.withVersion(number)
+	}
+	if err := s.checkReferencesExist(subject, given.references, false); err != nil {
+		return 0, nil, err
+	}
 	sp := s.idSpaceOf(contextOf(subject))
 	ids := sp.ids[given.form]
 	if i := slices.IndexFunc(ids, func(id int) bool { return given.mayReuseSchema(sp.schemas[id], subject) }); i >= 0 {
@@ -98,8 +146,14 @@ func (s *State) planRegistration(subject string, given submittedSchema) (id int,
 	} else if id = sp.maxID + 1; id > math.MaxInt32 {
 		return 0, nil, errorf(codeStoreFailed, "All ids are taken")
 	}
-	if records, err = s.planAddVersion(subject, s.nextVersionNumber(subject), id, given); err != nil {
+	if records, err = s.planAddVersion(subject, number, id, given); err != nil {
 		return 0, nil, err
+	}
+	// The new version takes the place of a deleted one with the same schema, unless a reference needs that one.
+	for _, v := range s.subjects[subject] {
+		if v.Deleted && v.Schema.ID == id && !s.isReferenced(v) {
+			records = append(records, record{key: v.key})
+		}
 	}
 	return id, records, nil
 }
@@ -108,6 +162,9 @@ func (s *State) planRegistration(subject string, given submittedSchema) (id int,
 // subjects with different rights. So the caller must be able to read that schema already, because an old id would confirm a
 // guess. And a Protobuf schema must have the same text, because equal ones can differ in their comments.
 func (c *submittedSchema) mayReuseSchema(known *Schema, subject string) bool {
+	if !c.contract.equal(known.Contract) {
+		return false
+	}
 	if known.subjects[subject] {
 		return true
 	}
@@ -123,26 +180,35 @@ func (c *submittedSchema) mayReuseSchema(known *Schema, subject string) bool {
 }
 
 // planImportVersion returns the records that add a version with the schema id that the client has chosen. It uses the client's
-// version number too, unless that is 0. It returns no records if the subject has the version already. Compatibility is not
-// checked. It refuses to change the schema of an existing id or version.
+// version number too, if it has chosen one. It returns no records if the subject has the version already. Compatibility is not
+// checked. It refuses to change the schema of an id, or of a version that is not deleted or is referred to.
 func (s *State) planImportVersion(subject string, given submittedSchema) ([]record, error) {
 	if err := s.checkMode(subject, modeImport); err != nil {
 		return nil, err
 	}
+	if err := s.checkReferencesExist(subject, given.references, true); err != nil {
+		return nil, err
+	}
 	sp := s.idSpaceOf(contextOf(subject))
 	switch known := sp.schemas[given.id]; {
-	case known != nil && known.form != given.form:
-		return nil, errorf(codeIDTaken, "The id %d belongs to another schema", given.id)
+	case known != nil && (known.form != given.form || !known.Contract.equal(given.contract)):
+		return nil, errorf(codeNotPermitted, "The id %d belongs to another schema", given.id)
 	case known == nil && given.id <= sp.maxRetired:
-		return nil, errorf(codeIDTaken, "The id %d may have belonged to a schema that was deleted permanently; import into another context", given.id)
+		return nil, errorf(codeNotPermitted, "The id %d may have belonged to a schema that was deleted permanently; import into another context", given.id)
 	}
-	if given.number == 0 {
+	if given.number <= 0 {
 		if slices.ContainsFunc(s.Versions(subject, false), func(v *Version) bool { return v.Schema.ID == given.id }) {
 			return nil, nil
 		}
 		return s.planAddVersion(subject, s.nextVersionNumber(subject), given.id, given)
 	}
 	switch v, err := s.Version(subject, given.number, true); {
+	case err == nil && v.Schema.ID != given.id && v.Deleted && !s.isReferenced(v) && !given.refersTo(v):
+		records, err := s.planAddVersion(subject, given.number, given.id, given)
+		if err != nil {
+			return nil, err
+		}
+		return append(s.deletionRecords([]*Version{v}), records...), nil
 	case err == nil && v.Schema.ID != given.id:
 		return nil, errorf(codeNotPermitted, "Version %d of subject '%s' has another id", given.number, subject)
 	case err == nil && !v.Deleted:
@@ -165,12 +231,14 @@ func (s *State) planAddVersion(subject string, number, id int, given submittedSc
 		return nil, errorf(codeInvalidVersion, "Subject '%s' has reached the highest possible version", subject)
 	}
 	context := contextOf(subject)
-	for _, r := range qualifyReferences(context, given.references) {
-		if _, err := s.Version(r.Subject, r.Version, false); err != nil {
-			return nil, errorf(codeInvalidSchema, "No schema reference found for subject \"%.200s\" and version %d", r.Subject, r.Version)
-		}
-	}
 	own := entryBytes // the size of the version itself
+	if given.contract != (Contract{}) {
+		encoded := mustEncode(given.contract)
+		if len(encoded) > maxContractBytes {
+			return nil, errorf(codeSchemaTooLarge, "The metadata and the rules have more than %d bytes", maxContractBytes)
+		}
+		own += decodedBytes(encoded)
+	}
 	if len(given.references) > 0 {
 		own += len(mustEncode(given.references)) + nameBytes*len(given.references)
 	}
@@ -187,7 +255,7 @@ func (s *State) planAddVersion(subject string, number, id int, given submittedSc
 	if size > most {
 		return nil, errorf(codeSchemaTooLarge, "The schemas of subject '%s' would have more than %d bytes; delete versions permanently to free space", subject, most)
 	}
-	value := schemaValue{Subject: subject, Version: number, ID: id, Schema: given.text, References: given.references, SchemaType: given.kind}
+	value := schemaValue{Subject: subject, Version: number, ID: id, Schema: given.text, References: given.references, SchemaType: given.kind, Contract: given.contract}
 	size = own
 	if known := s.idSpaceOf(context).schemas[id]; known != nil {
 		value.Schema, value.References = known.Text, known.References
@@ -227,22 +295,27 @@ func (s *State) planDeleteSubject(subject string, forGood bool) (numbers []int, 
 		numbers = append(numbers, v.Number)
 	}
 	if forGood {
-		return numbers, s.deletionRecords(all), nil
+		return numbers, s.deletionRecordsWithSettings(all), nil
 	}
-	records = []record{{mustEncode(subjectKey{"DELETE_SUBJECT", &subject, 0}), mustEncode(deleteValue{subject, all[len(all)-1].Number})}}
+	return numbers, []record{{mustEncode(subjectKey{"DELETE_SUBJECT", &subject, 0}), mustEncode(deleteValue{subject, all[len(all)-1].Number})}}, nil
+}
+
+// deletionRecordsWithSettings is like deletionRecords, but also removes the subject's config and mode if it has no other version.
+func (s *State) deletionRecordsWithSettings(versions []*Version) []record {
+	subject, records := versions[0].Subject, s.deletionRecords(versions)
+	if len(versions) < len(s.subjects[subject]) {
+		return records
+	}
 	if c, ok := s.configs[subject]; ok {
 		records = append(records, record{key: c.key})
 	}
-	if m, ok := s.modes[subject]; ok {
-		records = append(records, record{key: m.key})
-	}
-	return numbers, records, nil
+	return append(records, s.modeRemovals(subject, false)...)
 }
 
 // deletionRecords returns the records that delete versions of one subject permanently.
 func (s *State) deletionRecords(versions []*Version) (records []record) {
 	removed, retired := map[*Schema]int{}, 0
-	for _, v := range versions {
+	for _, v := range slices.Backward(versions) { // a version may refer to an earlier one
 		records = append(records, record{key: v.key})
 		if removed[v.Schema]++; removed[v.Schema] == v.Schema.versions {
 			retired = max(retired, v.Schema.ID)
@@ -275,7 +348,7 @@ func (s *State) planDeleteVersion(subject string, number int, forGood bool) (int
 		return 0, nil, err
 	}
 	if forGood {
-		return v.Number, s.deletionRecords([]*Version{v}), nil
+		return v.Number, s.deletionRecordsWithSettings([]*Version{v}), nil
 	}
 	value := maps.Clone(v.value)
 	value["deleted"], value["schema"] = json.RawMessage("true"), mustEncode(v.Schema.Text)

@@ -186,7 +186,25 @@ func (s *State) readableSchemas(id int, subject string, searches bool, sees func
 		}
 	}
 	slices.SortFunc(found, func(a, b *Schema) int { return strings.Compare(a.Context, b.Context) })
-	return slices.CompactFunc(found, func(a, b *Schema) bool { return a.form != "" && a.form == b.form })
+	return slices.CompactFunc(found, func(a, b *Schema) bool { return a.form != "" && a.form == b.form && a.Contract.equal(b.Contract) })
+}
+
+// versionOfSchema returns a version that has a schema and that the caller may see, or nil. It is a version of the subject with
+// the name of the given one if there is any, and otherwise of the first subject in order.
+func (s *State) versionOfSchema(schema *Schema, subject string, sees func(subject string) bool) (found *Version) {
+	_, name := splitContext(subject)
+	if v := s.versionWithID(schema.Context+name, schema.ID); v != nil && v.Schema == schema && sees(v.Subject) {
+		return v
+	}
+	for other := range schema.subjects {
+		if found != nil && found.Subject < other {
+			continue
+		}
+		if v := s.versionWithID(other, schema.ID); v != nil && v.Schema == schema && sees(other) {
+			found = v
+		}
+	}
+	return found
 }
 
 // isVisibleToCaller reports whether the caller may see any subject that uses or has used the schema. It tries the subject given as the

@@ -65,7 +65,7 @@ func mustEncode(v any) []byte {
 
 // apply applies one record of the topic to the state. If the record makes no sense, apply returns an error and leaves
 // the state unchanged.
-func (s *State) apply(key, value []byte) error {
+func (s *State) apply(key, value []byte, timeMs int64) error {
 	var k struct {
 		KeyType string  `json:"keytype"`
 		Subject *string `json:"subject"`
@@ -88,7 +88,7 @@ func (s *State) apply(key, value []byte) error {
 			s.removeVersion(subject, k.Version)
 			return nil
 		}
-		return s.applySchema(subject, k.Version, slices.Clone(key), value)
+		return s.applySchema(subject, k.Version, slices.Clone(key), value, timeMs)
 	case "DELETE_SUBJECT":
 		var v deleteValue
 		if value == nil {
@@ -112,7 +112,7 @@ func (s *State) apply(key, value []byte) error {
 	return nil // NOOP, and records of newer registries
 }
 
-func (s *State) applySchema(subject string, number int, key, value []byte) error {
+func (s *State) applySchema(subject string, number int, key, value []byte, timeMs int64) error {
 	var v schemaValue
 	var raw map[string]json.RawMessage
 	if err := errors.Join(json.Unmarshal(value, &v), json.Unmarshal(value, &raw)); err != nil {
@@ -128,6 +128,7 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 	sp := s.ensureIDSpace(context)
 	schema := sp.schemas[v.ID]
 	if schema == nil || schema.Text != v.Schema || schema.Type != cmp.Or(v.SchemaType, typeAvro) ||
+		v.MD5 == nil && !schema.Contract.equal(v.Contract) ||
 		!slices.Equal(qualifyReferences(context, schema.References), qualifyReferences(context, v.References)) {
 		if schema != nil { // another registry has reassigned the id
 			s.removeSchema(schema)
@@ -138,9 +139,7 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 			schema.GUID = GUID(v.MD5)
 		}
 		s.guids[schema.GUID] = append(s.guids[schema.GUID], schema)
-		if schema.Metadata == nil && schema.RuleSet == nil {
-			schema.form = canonicalDigest(schema.Type, schema.Text, qualifyReferences(context, schema.References))
-		}
+		schema.form = canonicalDigest(schema.Type, schema.Text, qualifyReferences(context, schema.References))
 		schema.size = entryBytes + len(v.Schema) + len(raw["references"]) + len(raw["metadata"]) + len(raw["ruleSet"])
 		sp.schemas[v.ID] = schema
 		if schema.form != "" {
@@ -154,6 +153,7 @@ func (s *State) applySchema(subject string, number int, key, value []byte) error
 	for _, field := range raw {
 		size += len(field)
 	}
-	s.putVersion(&Version{Subject: subject, Number: number, Deleted: v.Deleted, Schema: schema, key: key, value: raw, size: size})
+	size += decodedBytes(raw["metadata"]) + decodedBytes(raw["ruleSet"]) // so that they count for the limit of the subject
+	s.putVersion(&Version{Subject: subject, Number: number, Deleted: v.Deleted, Time: timeMs, Schema: schema, key: key, value: raw, size: size})
 	return nil
 }

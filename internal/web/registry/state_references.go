@@ -31,22 +31,19 @@ type versionKey struct {
 }
 
 // imports returns the schemas that the references refer to, directly or indirectly. Each schema comes after its own
-// dependencies.
+// dependencies. If a name is used for several versions, the first in depth-first order counts, as in Confluent's clients.
 func (s *State) imports(context string, references []Reference) (list []document.Import, err error) {
-	seen, size := map[string]Reference{}, 0
+	seen, size := map[string]bool{}, 0
 	var add func(references []Reference) error
 	add = func(references []Reference) error {
 		for _, r := range references {
-			if known, ok := seen[r.Name]; ok {
-				if known != r {
-					return errorf(codeInvalidSchema, "Two schemas have the name %.200s in references: %.200s version %d and %.200s version %d", r.Name, known.Subject, known.Version, r.Subject, r.Version)
-				}
+			if seen[r.Name] {
 				continue
 			}
-			seen[r.Name] = r
+			seen[r.Name] = true
 			v, err := s.Version(r.Subject, r.Version, true)
 			if err != nil || r.Version < 1 {
-				return errorf(codeInvalidSchema, "No schema reference found for subject \"%.200s\" and version %d", r.Subject, r.Version)
+				return referenceNotFound(r)
 			}
 			if size += len(v.Schema.Text); size > document.HighestMaxBytes || len(seen) > maxImports {
 				return errorf(codeSchemaTooLarge, "The referenced schemas exceed the limit of %d bytes or %d schemas", document.HighestMaxBytes, maxImports)
@@ -59,6 +56,34 @@ func (s *State) imports(context string, references []Reference) (list []document
 		return nil
 	}
 	return list, add(qualifyReferences(context, references))
+}
+
+func referenceNotFound(r Reference) *Error {
+	return errorf(codeInvalidSchema, "No schema reference found for subject \"%.200s\" and version %d", r.Subject, r.Version)
+}
+
+// checkReferencesExist returns an error unless each reference of a subject's schema names a version, which may be a deleted one
+// if deleted is true.
+func (s *State) checkReferencesExist(subject string, references []Reference, deleted bool) error {
+	for _, r := range qualifyReferences(contextOf(subject), references) {
+		if _, err := s.Version(r.Subject, r.Version, deleted); err != nil || r.Version < 1 {
+			return referenceNotFound(r)
+		}
+	}
+	return nil
+}
+
+// isReferenced reports whether any schema that can be read refers to a version.
+func (s *State) isReferenced(v *Version) bool {
+	key := versionKey{v.Subject, v.Number}
+	return len(s.users[key]) > 0 || len(s.goneUsers[key]) > 0
+}
+
+// sortReferences returns the distinct references in their normal order.
+func sortReferences(references []Reference) []Reference {
+	return slices.Compact(slices.SortedFunc(slices.Values(references), func(a, b Reference) int {
+		return cmp.Or(strings.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version), strings.Compare(a.Name, b.Name))
+	}))
 }
 
 // maxImports limits how many other schemas one schema may depend on.
@@ -106,11 +131,15 @@ type referencedError struct {
 func (e *referencedError) Error() string { return e.answer.Message }
 func (e *referencedError) Unwrap() error { return e.answer }
 
-// checkUnreferenced returns an error if another schema refers to one of the versions that are to be deleted. For a permanent
-// deletion, references from soft-deleted schemas count too, because those schemas can still be read.
+// checkUnreferenced returns an error if one of the versions that are to be deleted is referred to by a version that stays. For a
+// permanent deletion, references from soft-deleted schemas count too, because those schemas can still be read.
 func (s *State) checkUnreferenced(versions []*Version, forGood bool) error {
+	goes := map[*Version]bool{}
 	for _, v := range versions {
-		if by := s.referencedBy(v, forGood); len(by) > 0 {
+		goes[v] = true
+	}
+	for _, v := range versions {
+		if by := slices.DeleteFunc(s.referencedBy(v, forGood), func(user *Version) bool { return goes[user] }); len(by) > 0 {
 			return &referencedError{errorf(codeReferenced, "One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=%s,version=%d}.", v.Subject, v.Number), by}
 		}
 	}

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -10,7 +11,7 @@ import (
 )
 
 type config struct {
-	level Level
+	Settings
 	key   []byte
 	value map[string]json.RawMessage
 }
@@ -30,15 +31,16 @@ func (s *State) applyConfig(subject string, key, value []byte) error {
 		return nil
 	}
 	var raw map[string]json.RawMessage
-	var v struct{ CompatibilityLevel string }
+	var v Settings
 	if err := errors.Join(json.Unmarshal(value, &raw), json.Unmarshal(value, &v)); err != nil {
 		return err
 	}
-	level, ok := parseLevel(v.CompatibilityLevel)
-	if !ok && v.CompatibilityLevel != "" {
-		return fmt.Errorf("there is no compatibility level %.100q", v.CompatibilityLevel)
+	level, ok := parseLevel(string(v.Level))
+	if !ok && v.Level != "" {
+		return fmt.Errorf("there is no compatibility level %.100q", v.Level)
 	}
-	next := config{level, key, raw}
+	v.Level = level
+	next := config{v, key, raw}
 	s.configs[subject] = next
 	s.size += next.size()
 	if had {
@@ -51,7 +53,7 @@ func (s *State) applyConfig(subject string, key, value []byte) error {
 func (c *config) size() int {
 	size := entryBytes + len(c.key)
 	for _, field := range c.value {
-		size += len(field)
+		size += len(field) + decodedBytes(field)
 	}
 	return size
 }
@@ -76,11 +78,30 @@ func (s *State) applyMode(subject string, key, value []byte) error {
 	return nil
 }
 
-// Level returns the level that is in force for a subject or a context, and whether it was set there rather than inherited.
-// As in Confluent's registry, other contexts do not inherit from the default one.
-func (s *State) Level(subject string) (level Level, own bool) {
-	level = s.configs[subject].level
-	return cmp.Or(level, s.configs[contextOf(subject)].level, s.configs[globalContext].level, Backward), level != ""
+// Settings returns the settings that are in force for a subject or a context. Each is inherited by itself, from the context and
+// then from globalContext. As in Confluent's registry, other contexts do not inherit from the default one.
+func (s *State) Settings(subject string) Settings {
+	return s.configs[subject].inherit(s.configs[contextOf(subject)].Settings).inherit(s.configs[globalContext].Settings).inherit(Settings{Level: Backward})
+}
+
+// ownSettings returns the settings of a subject or a context itself, with the level that is in force. It reports whether there
+// are any.
+func (s *State) ownSettings(subject string) (_ Settings, ok bool) {
+	c, ok := s.configs[subject]
+	c.Level = s.Settings(subject).Level
+	return c.Settings, ok || hasDefaults(subject)
+}
+
+// hasDefaults reports whether a context counts as having a config and a mode before they are set.
+func hasDefaults(subject string) bool { return subject == "" || subject == globalContext }
+
+// followAlias returns the subject that requests for a subject are directed to.
+func (s *State) followAlias(subject string) string {
+	alias := s.configs[subject].Alias
+	if target := qualifySubject(contextOf(subject), alias); !isContext(subject) && !isContext(target) {
+		return target
+	}
+	return subject
 }
 
 // Modes that this registry can set. A topic copied from Confluent's registry may contain other modes. Those block all
@@ -137,50 +158,78 @@ func (s *State) checkImportable(subject string) error {
 	return nil
 }
 
-// planSetMode returns the records that set the mode of a subject or of a context. An empty name removes the mode. If mayUseReservedMemory is
-// true, the reserved memory may be used; see checkMemoryLimits.
+// planSetMode returns the records that set the mode of a subject or of a context. If hasTopic is true, the reserved memory may
+// be used; see checkMemoryLimits.
 func (s *State) planSetMode(subject, name string, hasTopic bool) ([]record, error) {
 	m, ok := s.modes[subject]
 	if !ok {
-		switch {
-		case name == "" && subject == "":
-			return nil, nil
-		case name == "":
-			return nil, noSubjectModeError(subject)
-		}
 		if err := s.checkMemoryLimits(entryBytes, hasTopic); err != nil {
 			return nil, err
 		}
 		m.key = mustEncode(settingRecordKey("MODE", subject))
 	}
-	if name == "" {
-		return []record{{key: m.key}}, nil
-	}
-	return append(s.contextRecord(subject), record{m.key, mustEncode(struct {
-		Mode string `json:"mode"`
-	}{name})}), nil
+	return append(s.contextRecord(subject), record{m.key, mustEncode(modeBody{&name})}), nil
 }
 
-func noSubjectModeError(subject string) *Error {
-	return errorf(codeNoSubjectMode, "Subject '%s' does not have subject-level mode configured", subject)
-}
-
-// planSetLevel returns the records that set the compatibility level of a subject or of a context. If mayUseReservedMemory is true, the
-// reserved memory may be used; see checkMemoryLimits.
-func (s *State) planSetLevel(subject string, level Level, hasTopic bool) ([]record, error) {
-	c, ok := s.configs[subject]
-	if ok && c.level == level {
-		return nil, nil
-	}
-	key, value := c.key, maps.Clone(c.value)
-	if !ok {
-		if err := s.checkMemoryLimits(entryBytes, hasTopic); err != nil {
-			return nil, err
+// modeRemovals returns the records that remove the mode of a subject or of a context, and if recursive is true, those of the
+// context's subjects.
+func (s *State) modeRemovals(subject string, recursive bool) (records []record) {
+	for name, m := range s.modes {
+		if name == subject || recursive && contextOf(name) == subject {
+			records = append(records, record{key: m.key})
 		}
-		key, value = mustEncode(settingRecordKey("CONFIG", subject)), map[string]json.RawMessage{}
 	}
-	value["compatibilityLevel"] = mustEncode(level)
-	return append(s.contextRecord(subject), record{key, mustEncode(value)}), nil
+	return records
+}
+
+// maxConfigBytes limits the JSON of one config.
+const maxConfigBytes = 32 << 10
+
+// planUpdateConfig returns the settings of a subject or of a context after an update, and the records that make it. The update
+// has fields of the stored value; nil removes one. If hasTopic is true, the reserved memory may be used; see checkMemoryLimits.
+func (s *State) planUpdateConfig(subject string, update map[string]json.RawMessage, hasTopic bool) (Settings, []record, error) {
+	if err := s.checkWritable(subject); err != nil {
+		return Settings{}, nil, err
+	}
+	old, had := s.configs[subject]
+	next := config{key: old.key, value: map[string]json.RawMessage{}}
+	maps.Copy(next.value, old.value)
+	maps.Copy(next.value, update)
+	maps.DeleteFunc(next.value, func(_ string, value json.RawMessage) bool { return value == nil })
+	value := mustEncode(next.value)
+	if err := json.Unmarshal(value, &next.Settings); err != nil {
+		return Settings{}, nil, err
+	}
+	growth := next.size()
+	if had {
+		growth -= old.size()
+	} else {
+		next.key = mustEncode(settingRecordKey("CONFIG", subject))
+	}
+	switch {
+	case !had && len(next.value) == 0, had && bytes.Equal(value, mustEncode(old.value)):
+		return next.Settings, nil, nil
+	case len(next.value) == 0:
+		return next.Settings, []record{{key: next.key}}, nil
+	case growth > 0 && len(value) > maxConfigBytes:
+		return Settings{}, nil, errorf(codeSchemaTooLarge, "The config would have more than %d bytes", maxConfigBytes)
+	case growth > 0:
+		if err := s.checkMemoryLimits(growth, hasTopic); err != nil {
+			return Settings{}, nil, err
+		}
+	}
+	return next.Settings, append(s.contextRecord(subject), record{next.key, value}), nil
+}
+
+// keepsSettings reports whether an update changes nothing, except that it may set the level that is in force.
+func (s *State) keepsSettings(subject string, update map[string]json.RawMessage) bool {
+	for name, value := range update {
+		isLevelInForce := name == "compatibilityLevel" && bytes.Equal(value, mustEncode(s.Settings(subject).Level))
+		if !isLevelInForce && !bytes.Equal(value, s.configs[subject].value[name]) {
+			return false
+		}
+	}
+	return true
 }
 
 // settingRecordKey returns the key of a setting of a subject, or of the global one if subject is "".
@@ -191,21 +240,14 @@ func settingRecordKey(keyType, subject string) subjectKey {
 	return subjectKey{keyType, &subject, 0}
 }
 
-// planRemoveLevel returns the current compatibility level of a subject or a context, and the record that removes it.
-func (s *State) planRemoveLevel(subject string) (Level, []record, error) {
-	if err := s.checkWritable(subject); err != nil {
-		return "", nil, err
+// planRemoveConfig returns the settings of a subject or a context, and the record that removes them.
+func (s *State) planRemoveConfig(subject string) (before Settings, records []record, err error) {
+	before, ok := s.ownSettings(subject)
+	if !ok {
+		return before, nil, subjectNotFound(subject)
 	}
-	level, _ := s.Level(subject)
-	switch c, ok := s.configs[subject]; {
-	case ok:
-		return level, []record{{key: c.key}}, nil
-	case subject == "":
-		return level, nil, nil
+	if c, ok := s.configs[subject]; ok {
+		records = []record{{key: c.key}}
 	}
-	return "", nil, noSubjectLevelError(subject)
-}
-
-func noSubjectLevelError(subject string) *Error {
-	return errorf(codeNoSubjectLevel, "Subject '%s' does not have subject-level compatibility configured", subject)
+	return before, records, s.checkWritable(subject)
 }

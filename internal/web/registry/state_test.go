@@ -16,7 +16,7 @@ func do(t testing.TB, s *State, records []record, err error) {
 		t.Fatal(err)
 	}
 	for _, r := range records {
-		if err := s.apply(r.key, r.value); err != nil {
+		if err := s.apply(r.key, r.value, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -28,6 +28,11 @@ func registerIn(t testing.TB, s *State, subject, text string) int {
 	id, records, err := s.planRegistration(subject, parsed(t, text))
 	do(t, s, records, err)
 	return id
+}
+
+func planSetLevel(s *State, subject string, level Level, hasTopic bool) ([]record, error) {
+	_, records, err := s.planUpdateConfig(subject, map[string]json.RawMessage{"compatibilityLevel": mustEncode(level)}, hasTopic)
+	return records, err
 }
 
 func deleteForGood(t testing.TB, s *State, subject string) {
@@ -77,9 +82,9 @@ func TestVersionsCount(t *testing.T) {
 	registerIn(t, s, "t-value", `"int"`)
 	one := s.size
 	registerIn(t, s, "u-value", `"int"`)
-	level, err := s.planSetLevel("x-value", Full, true)
+	level, err := planSetLevel(s, "x-value", Full, true)
 	do(t, s, level, err)
-	mode, err := s.planSetMode("x-value", modeReadOnly, true)
+	mode, err := s.planSetMode("y-value", modeReadOnly, true)
 	do(t, s, mode, err)
 	if s.size < one+3*entryBytes {
 		t.Errorf("one subject takes %d bytes, two with a level and a mode %d", one, s.size)
@@ -88,10 +93,10 @@ func TestVersionsCount(t *testing.T) {
 	if _, _, err := s.planRegistration("v-value", parsed(t, `"int"`)); err == nil {
 		t.Error("a version is no longer counted")
 	}
-	if _, err := s.planSetLevel("v-value", Full, true); err == nil {
+	if _, err := planSetLevel(s, "v-value", Full, true); err == nil {
 		t.Error("a level is not counted")
 	}
-	if records, err := s.planSetLevel("x-value", None, true); err != nil || len(records) != 1 {
+	if records, err := planSetLevel(s, "x-value", None, true); err != nil || len(records) != 1 {
 		t.Errorf("a level that takes no more than the one before: %v", err)
 	}
 }
@@ -136,7 +141,7 @@ func TestMadeUpTopicsLeaveRoomForOthers(t *testing.T) {
 	}
 	small.lacksTopic = true
 	_, _, version := s.planRegistration("made-up-value", small)
-	_, level := s.planSetLevel("made-up-value", Full, false)
+	_, level := planSetLevel(s, "made-up-value", Full, false)
 	_, mode := s.planSetMode("made-up-value", modeReadOnly, false)
 	if version == nil || level == nil || mode == nil {
 		t.Errorf("a topic that does not exist takes the place of others: %v, %v, %v", version, level, mode)
@@ -164,7 +169,7 @@ func TestSubjectsOfOneTopicLeaveRoomForOthers(t *testing.T) {
 	large.size, s.size = large.size+more, s.size+more
 	added := 0
 	for ; s.checkTopicMemoryShare(of("com.")) == nil && added < 20; added++ {
-		records, err := s.planSetLevel(fmt.Sprint("com.", added), Full, false)
+		records, err := planSetLevel(s, fmt.Sprint("com.", added), Full, false)
 		if added%2 == 1 {
 			records, err = s.planSetMode(fmt.Sprint("com.", added), modeReadOnly, false)
 		}
@@ -198,16 +203,12 @@ func TestModes(t *testing.T) {
 	check(modeReadWrite, true)
 	set("", modeReadOnlyOverride)
 	check(modeReadOnlyOverride, false)
-	set("", "")
+	do(t, s, s.modeRemovals("", false), nil)
 	check(modeReadWrite, true)
 	do(t, s, []record{{[]byte(`{"keytype":"MODE","subject":"t-value","magic":0}`), []byte(`{"mode":"FORWARD"}`)}}, nil) // as copied from another registry
 	check("FORWARD", false)
 	set("t-value", modeReadWrite)
 	check(modeReadWrite, true)
-	set("t-value", "")
-	if _, err := s.planSetMode("t-value", "", true); err == nil {
-		t.Error("a mode that is not there can be removed")
-	}
 }
 
 func TestSchemasInUseAreNotDeleted(t *testing.T) {
@@ -242,14 +243,14 @@ func TestSchemasAreEncodedOneByOne(t *testing.T) {
 		registerIn(t, s, "t-value", fmt.Sprintf(`{"type":"int","x":"%d%s"}`, i, strings.Repeat("a", 1000)))
 	}
 	var largest largestWrite
-	versionList(s.Versions("t-value", false)).writeTo(&largest)
+	schemaList{versions: s.Versions("t-value", false)}.writeTo(&largest)
 	if largest > 2000 {
 		t.Errorf("%d bytes are written at once", largest)
 	}
 	for _, count := range []int{0, 1, 2} {
 		var b bytes.Buffer
-		versionList(s.Versions("t-value", false)[:count]).writeTo(&b)
-		var got []versionAnswer
+		schemaList{versions: s.Versions("t-value", false)[:count]}.writeTo(&b)
+		var got []schemaAnswer
 		if err := json.Unmarshal(b.Bytes(), &got); err != nil || got == nil || len(got) != count || count > 0 && got[count-1].Version != count {
 			t.Errorf("%d versions: %v, %s", count, err, &b)
 		}

@@ -299,7 +299,7 @@ func (s *Store) applyBatch(b []byte) error {
 				content = appendCanonicalRecord(content, r.Key, r.Value)
 			}
 			if r.Offset >= s.next {
-				records = append(records, protocol.Record{Offset: r.Offset, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)})
+				records = append(records, protocol.Record{Offset: r.Offset, Timestamp: r.Timestamp, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)})
 			}
 			return nil
 		})
@@ -329,7 +329,7 @@ func (s *Store) applyRecords(records []protocol.Record) {
 		defer s.mu.Unlock()
 	}
 	for _, r := range records {
-		if err := state.apply(r.Key, r.Value); err != nil {
+		if err := state.apply(r.Key, r.Value, r.Timestamp); err != nil {
 			if s.skipped++; s.skipped <= 10 {
 				s.logger.Warn("skipping a record of the schemas topic", "offset", r.Offset, "err", err)
 			}

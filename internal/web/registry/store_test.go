@@ -166,7 +166,7 @@ func TestBrokersNeverGiveOneIDTwice(t *testing.T) {
 	}
 	s.View(func(s *State) {
 		for n := range schemas {
-			if found := s.findVersionByDigest(fmt.Sprintf("t%d-value", n%7), parsed(t, recordWith(fmt.Sprintf("f%d", n))).form, false); found == nil || found.Schema.ID != ids[0][n] {
+			if found := s.lookUp(fmt.Sprintf("t%d-value", n%7), parsed(t, recordWith(fmt.Sprintf("f%d", n))), false); found == nil || found.Schema.ID != ids[0][n] {
 				t.Errorf("seed %d: schema %d is %+v after a restart, not %d", seed, n, found, ids[0][n])
 			}
 		}
@@ -448,7 +448,7 @@ func TestIDsOfDeletedSchemasStayTaken(t *testing.T) {
 	compacted := newState()
 	for _, k := range keys {
 		if latest[k] != nil {
-			if err := compacted.apply([]byte(k), latest[k]); err != nil {
+			if err := compacted.apply([]byte(k), latest[k], 0); err != nil {
 				t.Error(err)
 			}
 		}
@@ -478,7 +478,7 @@ func TestTopicOfAnotherRegistryIsRead(t *testing.T) {
 		if r[1] != "" {
 			value = []byte(r[1])
 		}
-		if err := s.apply([]byte(r[0]), value); err != nil {
+		if err := s.apply([]byte(r[0]), value, 0); err != nil {
 			t.Errorf("%s: %v", r[0], err)
 		}
 	}
@@ -491,7 +491,7 @@ func TestTopicOfAnotherRegistryIsRead(t *testing.T) {
 	if id, _, _ := s.planRegistration("e-value", parsed(t, `"int"`)); id != 10 {
 		t.Errorf("a schema without rules gets the id %d of one with rules", id)
 	}
-	if level, _ := s.Level(""); level != Full {
+	if level := s.Settings("").Level; level != Full {
 		t.Errorf("level %s", level)
 	}
 	// A record that is replaced keeps the bytes of its key, and what this registry does not know.
