@@ -85,7 +85,7 @@ var allowed = map[string]string{
 	"internal/web/console":  "acl auth protocol broker/interbroker broker/request internal/incident internal/limit internal/ops internal/schema internal/stats internal/web",
 	"internal/web/monitor":  "acl auth internal/exposition internal/limit",
 	"internal/web/registry": core + "broker/coordinator/internaltopic broker/interbroker/brokerclient broker/quota broker/request internal/limit internal/schema internal/web",
-	"internal/web/rest":     "acl auth metadata protocol broker/request internal/limit internal/pattern internal/schema internal/web",
+	"internal/web/rest":     "acl auth metadata protocol broker/request internal/limit internal/ops internal/pattern internal/schema internal/web",
 	"internal/balance":      "internal/clientconf internal/config internal/ops",
 	"internal/node": core + "metadata/raftstore metadata/kraftstore metadata/switchstore zkstore " +
 		"broker broker/audit broker/interbroker broker/network broker/produce broker/request broker/security " +

@@ -142,7 +142,7 @@ memory: ## what each API takes of the heap for requests of up to a megabyte: 64 
 	go test ./broker -count=1 -v -run TestAllRequestsTakeBoundedMemory -memory.all
 
 ##@ Schema registry
-.PHONY: schemas schemas-outside schemas-karapace schemas-bench schemas-lookups schemas-cost
+.PHONY: schemas schemas-outside schemas-karapace schemas-bench schemas-lookups schemas-cost rest-model rest-stream
 
 SCHEMAS := go test -count=1 -v -timeout 30m
 # A Python that can import Karapace; tests/compat/schemas/install-karapace.sh makes one.
@@ -160,6 +160,12 @@ schemas-karapace: ## Karapace serves our topic _schemas, and we serve its; needs
 
 schemas-bench: ## the REST API beside Karapace's, and look-ups among 10,000 subjects; needs KARAPACE
 	$(SCHEMAS) ./tests/compat/schemas -run TestSpeed -measure 4s -karapace "$(KARAPACE)"
+
+rest-model: ## consumers of the REST API and Java's consumer take random steps, and both commit what one model says
+	$(SCHEMAS) ./internal/web/rest -run ConsumersCommitAsTheModelSays -model.steps 400 -model.java 4.4.0
+
+rest-stream: ## a stream of records outlasts the time limits of other HTTP requests
+	$(SCHEMAS) ./internal/web/rest -run TestStreamOutlastsOtherRequests -stream.pause 65s
 
 schemas-lookups: ## only the look-ups among 10,000 subjects; needs no Karapace
 	$(SCHEMAS) ./tests/compat/schemas -run TestSpeedOfLookUps -measure 1s

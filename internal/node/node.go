@@ -192,6 +192,7 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 	}
 	var errs []error
 	if n.broker != nil {
+		n.http.closeConsumers(ctx)
 		// HTTP requests in progress still need the broker's connections and coordinators.
 		n.broker.StopServing(ctx)
 		n.http.close()

@@ -211,6 +211,15 @@ func (w *httpListeners) serve() {
 	}
 }
 
+// closeConsumers ends the consumers of the REST API while the broker still takes their last commits.
+func (w *httpListeners) closeConsumers(ctx context.Context) {
+	if w.records != nil {
+		ctx, cancel := context.WithTimeout(ctx, closeHTTPTimeout)
+		defer cancel()
+		w.records.CloseConsumers(ctx)
+	}
+}
+
 func (w *httpListeners) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeHTTPTimeout)
 	defer cancel()

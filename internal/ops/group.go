@@ -39,6 +39,7 @@ type Member struct {
 	ClientID   string
 	Host       string
 	Assigned   map[string][]int32 // partitions by topic; in a streams group, the input partitions of the active tasks
+	IsClassic  bool               // in a group of the type ConsumerGroup: the member still uses the classic protocol
 
 	topics       []string // the subscription of a member of the newer types
 	subscription []byte   // the subscription of a classic consumer, as it sent it
@@ -165,6 +166,7 @@ func (g *Group) describeConsumer(ctx context.Context, client Client) error {
 	for _, m := range d.Members {
 		member := newMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
 		member.topics = m.SubscribedTopics
+		member.IsClassic = m.MemberType == 0
 		for _, t := range m.Assignment.TopicPartitions {
 			member.assign(t.Topic, slices.Sorted(slices.Values(t.Partitions)))
 		}

@@ -1,8 +1,10 @@
 package web
 
 import (
+	"cmp"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -46,4 +48,32 @@ func parseForwarded(text string) (netip.Addr, bool) {
 		address = withPort.Addr()
 	}
 	return address.Unmap().WithZone(""), address.IsValid()
+}
+
+// BaseURL returns the URL at which the client of a request has reached the listener, and reports whether a trusted proxy has
+// named its host. Such a proxy sets X-Forwarded-Proto, X-Forwarded-Host, X-Forwarded-Port and X-Forwarded-Prefix. The client
+// may have written these too, so the URL is good only for links in the response to that client.
+func BaseURL(r *http.Request) (base url.URL, isForwarded bool) {
+	base = url.URL{Scheme: "http", Host: r.Host}
+	if r.TLS != nil {
+		base.Scheme = "https"
+	}
+	peer := r.Context().Value(connectionKey{}).(*connection).peer.WithZone("")
+	if !slices.ContainsFunc(CallerOf(r).Context.Config().Broker().TrustedProxies, func(network netip.Prefix) bool { return network.Contains(peer) }) {
+		return base, false
+	}
+	forwarded := func(name string) string {
+		first, _, _ := strings.Cut(r.Header.Get("X-Forwarded-"+name), ",") // from the proxy that is next to the client
+		return strings.TrimSpace(first)
+	}
+	if scheme := forwarded("Proto"); scheme == "http" || scheme == "https" {
+		base.Scheme = scheme
+	}
+	base.Host = cmp.Or(forwarded("Host"), base.Host)
+	defaultPort := map[string]string{"http": "80", "https": "443"}[base.Scheme]
+	if port := forwarded("Port"); port != "" && port != defaultPort && base.Port() == "" {
+		base.Host += ":" + port
+	}
+	base.Path = strings.TrimSuffix(forwarded("Prefix"), "/")
+	return base, forwarded("Host") != ""
 }

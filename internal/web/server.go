@@ -60,6 +60,8 @@ type Server struct {
 	connections atomic.Uint64 // number accepted so far; the source of connection ids
 	digestKey   [32]byte      // key for digests of passwords, so that they are useless outside this process
 
+	closing context.Context // ends when Close is called
+
 	sessions sessionTable // the browser sessions; used only with a Site
 	guesses  loginLimiter
 
@@ -93,6 +95,9 @@ func Listen(ctx context.Context, opts Options) (*Server, error) {
 		TLSNextProto:      map[string]func(*http.Server, *tls.Conn, http.Handler){}, // HTTP/1.1 alone: a connection has one request at a time
 		ErrorLog:          slog.NewLogLogger(opts.Context.Logger.Handler(), slog.LevelDebug),
 	}
+	var beginClosing context.CancelFunc
+	s.closing, beginClosing = context.WithCancel(context.Background())
+	s.server.RegisterOnShutdown(beginClosing)
 	return s, nil
 }
 
@@ -199,6 +204,7 @@ type connection struct {
 	peer    netip.Addr // the other end of the socket
 	address netip.Addr // the client of the current request: peer, or the address that a trusted proxy has forwarded
 	login   cachedLogin
+	closing context.Context // of the Server
 }
 
 // client identifies the client of the current request before its login.
@@ -210,12 +216,24 @@ type (
 )
 
 func (s *Server) withConnection(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, connectionKey{}, &connection{id: s.connections.Add(1), peer: addressOf(c.RemoteAddr())})
+	return context.WithValue(ctx, connectionKey{}, &connection{id: s.connections.Add(1), peer: addressOf(c.RemoteAddr()), closing: s.closing})
 }
 
 // CallerOf returns the caller of a request that a Server has passed on.
 func CallerOf(r *http.Request) *request.Caller {
 	return r.Context().Value(callerKey{}).(*request.Caller)
+}
+
+// Closing returns a context that ends when the Server of a request begins to close. A request that lasts must end then.
+func Closing(r *http.Request) context.Context {
+	return r.Context().Value(connectionKey{}).(*connection).closing
+}
+
+// IsLoginValid reports whether the password or the token of a request is still in force. It is true for a request with neither.
+// A request that lasts must call it before each action, in the goroutine of its handler.
+func IsLoginValid(r *http.Request) bool {
+	login := &r.Context().Value(connectionKey{}).(*connection).login
+	return r.Header.Get("Authorization") == "" || login.IsValid == nil || login.IsValid()
 }
 
 // serve checks what applies to every request: its origin, the number of requests in progress, and authentication. Then

@@ -53,6 +53,10 @@ type callerClient struct {
 	owner limit.Client
 	users int       // the number of requests that are using the client
 	used  time.Time // when the last request finished with it
+	// topics has the topics that the client has produced to, as they were then. The client would notice a change late or
+	// never, so a new client replaces it.
+	topics    map[string]topicShape
+	isRemoved bool // the client is no longer in the cache, and its last user closes it
 }
 
 func (c *clientCache) init() {
@@ -76,11 +80,18 @@ func (h *Handler) clientOptions(who *request.Caller, more ...kgo.Opt) []kgo.Opt 
 }
 
 // acquireKafkaClient returns the caller's Kafka client, and a function to call when the request has finished using it.
-func (c *apiRequest) acquireKafkaClient() (cl *kgo.Client, done func(), err error) {
+// A request that produces passes its topic, and others the zero value.
+func (c *apiRequest) acquireKafkaClient(topic topicShape) (cl *kgo.Client, done func(), err error) {
 	all, id := &c.h.clients, identityOf(c.who)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	found := all.of[id]
+	if found != nil && topic.name != "" {
+		if known, ok := found.topics[topic.name]; ok && known != topic {
+			all.remove(id)
+			found = nil
+		}
+	}
 	if found == nil {
 		owner := c.who.Client()
 		all.closeIdle(owner)
@@ -95,8 +106,11 @@ func (c *apiRequest) acquireKafkaClient() (cl *kgo.Client, done func(), err erro
 			all.places.Add(owner, -1)
 			return nil, nil, err
 		}
-		found = &callerClient{Client: created, owner: owner}
+		found = &callerClient{Client: created, owner: owner, topics: map[string]topicShape{}}
 		all.of[id] = found
+	}
+	if topic.name != "" {
+		found.topics[topic.name] = topic
 	}
 	found.users++
 	return found.Client, func() {
@@ -104,6 +118,7 @@ func (c *apiRequest) acquireKafkaClient() (cl *kgo.Client, done func(), err erro
 		defer all.mu.Unlock()
 		found.users--
 		found.used = time.Now()
+		all.closeIfUnused(found)
 	}, nil
 }
 
@@ -119,9 +134,17 @@ func (c *clientCache) closeIdle(owner limit.Client) {
 }
 
 func (c *clientCache) remove(id callerIdentity) {
-	go c.of[id].Close() // in a goroutine, because Close waits for the client's connections
-	c.places.Add(c.of[id].owner, -1)
+	c.of[id].isRemoved = true
+	c.closeIfUnused(c.of[id])
 	delete(c.of, id)
+}
+
+// closeIfUnused closes a removed client that has no users. The caller holds the lock.
+func (c *clientCache) closeIfUnused(cl *callerClient) {
+	if cl.isRemoved && cl.users == 0 {
+		go cl.Close() // in a goroutine, because Close waits for the client's connections
+		c.places.Add(cl.owner, -1)
+	}
 }
 
 func (c *clientCache) closeAll() {

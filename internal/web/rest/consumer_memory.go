@@ -40,7 +40,7 @@ type memoryAccount struct {
 	// Guarded by all.mu.
 	fetched int // bytes of the last fetch
 	peak    int // size of the largest fetch whose records the next poll may return
-	polled  int // size of the fetch whose records the instance holds
+	polled  int // size of the fetches whose records the instance holds
 	charged int // bytes currently charged to all.shared
 	isOver  bool
 	closed  bool
@@ -92,12 +92,13 @@ func (a *memoryAccount) updateChargeLocked() {
 }
 
 // chargePolled charges the instance for the records that it has just polled. It uses a.peak rather than a.fetched, because the next
-// fetch may have arrived since the poll.
-func (a *memoryAccount) chargePolled() {
+// fetch may have arrived since the poll. It reports whether the instance holds less than one full fetch.
+func (a *memoryAccount) chargePolled() (hasRoom bool) {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
-	a.polled, a.peak = a.peak, a.fetched
+	a.polled, a.peak = a.polled+a.peak, a.fetched
 	a.updateChargeLocked()
+	return a.polled < fetchBytes
 }
 
 // releaseRecords notes that the instance has no records left.

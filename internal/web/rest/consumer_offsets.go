@@ -3,192 +3,189 @@ package rest
 import (
 	"context"
 	"errors"
-	"net/http"
+	"maps"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+// topicPartition names a partition in requests and answers.
+type topicPartition struct {
+	Topic     string `json:"topic" required:"true"`
+	Partition int32  `json:"partition" required:"true"`
+}
+
+type partitionList struct {
+	Partitions []topicPartition `json:"partitions"`
+}
+
 type offsetV2 struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
-	Metadata  string `json:"metadata"`
+	topicPartition
+	Offset   int64  `json:"offset" required:"true"`
+	Metadata string `json:"metadata"`
 }
 
-func (c *apiRequest) seek() (any, error) {
-	var req struct {
-		Offsets []offsetV2 `json:"offsets"`
-	}
-	if err := c.decodeJSONBody(&req); err != nil {
-		return nil, err
-	}
-	return c.seekPartitions(func(*consumerInstance) (kadm.Offsets, error) {
-		to := kadm.Offsets{}
-		for _, o := range req.Offsets {
-			to.AddOffset(o.Topic, o.Partition, o.Offset, -1)
+type offsetList struct {
+	Offsets []offsetV2 `json:"offsets"`
+}
+
+type seekRequest struct {
+	offsetList
+	Timestamps []struct {
+		topicPartition
+		Timestamp time.Time `json:"timestamp" required:"true"`
+		Metadata  string    `json:"metadata"`
+	} `json:"timestamps"`
+}
+
+// seekTarget is where a request moves a consumer in one partition.
+type seekTarget struct {
+	topicPartition
+	value    int64 // an offset, or with isLookUp a timestamp for ops.ListOffsets
+	isLookUp bool
+}
+
+var errSeekMetadata = errorf(codeUnprocessable, "The field metadata has no effect on a position: commit it with an offset")
+
+func (c *apiRequest) seek(req seekRequest) (any, error) {
+	var targets []seekTarget
+	for _, o := range req.Offsets {
+		if o.Metadata != "" {
+			return nil, errSeekMetadata
 		}
-		return to, nil
-	})
-}
-
-func (c *apiRequest) seekToBeginning() (any, error) {
-	return c.seekToListedOffsets((*kadm.Client).ListStartOffsets)
-}
-
-func (c *apiRequest) seekToEnd() (any, error) {
-	return c.seekToListedOffsets((*kadm.Client).ListEndOffsets)
-}
-
-func (c *apiRequest) seekToListedOffsets(list func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)) (any, error) {
-	var req struct {
-		Partitions []topicPartition `json:"partitions"`
+		targets = append(targets, seekTarget{o.topicPartition, o.Offset, false})
 	}
-	if err := c.decodeJSONBody(&req); err != nil {
-		return nil, err
-	}
-	return c.seekPartitions(func(i *consumerInstance) (kadm.Offsets, error) {
-		to := kadm.Offsets{}
-		for _, p := range req.Partitions {
-			listed, err := list(kadm.NewClient(i.client), c.Context(), p.Topic)
-			if err != nil {
-				return nil, err
-			}
-			o, ok := listed.Lookup(p.Topic, p.Partition)
-			if !ok {
-				return nil, errorf(codePartitionNotFound, "Partition not found.")
-			}
-			if o.Err != nil {
-				return nil, o.Err
-			}
-			to.AddOffset(p.Topic, p.Partition, o.Offset, -1)
+	for _, t := range req.Timestamps {
+		if t.Metadata != "" {
+			return nil, errSeekMetadata
 		}
-		return to, nil
-	})
+		targets = append(targets, seekTarget{t.topicPartition, t.Timestamp.UnixMilli(), true})
+	}
+	if slices.ContainsFunc(targets, func(t seekTarget) bool { return t.value < 0 }) {
+		return nil, errorf(codeUnprocessable, "An offset must not be negative, and a timestamp not before 1970")
+	}
+	return withInstance(c, func(i *consumerInstance) (any, error) { return noContent{}, i.seek(c.Context(), targets) })
 }
 
-// seekPartitions seeks the instance to the offsets that the given function returns, and drops the pending records of those
-// partitions.
-func (c *apiRequest) seekPartitions(offsets func(*consumerInstance) (kadm.Offsets, error)) (any, error) {
+func (c *apiRequest) seekToBeginning(req partitionList) (any, error) {
+	return c.seekToEdge(req.Partitions, ops.EarliestOffset)
+}
+
+func (c *apiRequest) seekToEnd(req partitionList) (any, error) {
+	return c.seekToEdge(req.Partitions, ops.LatestOffset)
+}
+
+// seekToEdge moves to the start or the end of the log. As in Java's consumer, no partitions mean all that the consumer has.
+func (c *apiRequest) seekToEdge(partitions []topicPartition, edge int64) (any, error) {
 	return withInstance(c, func(i *consumerInstance) (any, error) {
-		if i.client == nil {
-			return nil, errorf(http.StatusConflict, "The instance has no partitions yet")
+		if len(partitions) == 0 {
+			partitions = i.assignment()
 		}
-		to, err := offsets(i)
-		if err != nil {
-			return nil, err
+		var targets []seekTarget
+		for _, p := range partitions {
+			targets = append(targets, seekTarget{p, edge, true})
 		}
-		if err := i.setOffsets(to); err != nil {
-			return nil, err
-		}
-		i.pending = slices.DeleteFunc(i.pending, func(r *kgo.Record) bool {
-			_, moved := to.Lookup(r.Topic, r.Partition)
-			return moved
-		})
-		return noContent{}, nil
+		return noContent{}, i.seek(c.Context(), targets)
 	})
 }
 
-// setOffsets makes the client continue at the given offsets. The library's SetOffsets skips, without an error, partitions
-// in which the client has no position yet.
-func (i *consumerInstance) setOffsets(to kadm.Offsets) error {
-	inGroup := i.client.CommittedOffsets() // lists every partition in which the client has a position
-	for _, o := range to.Sorted() {
-		if _, ok := inGroup[o.Topic][o.Partition]; !ok && !slices.Contains(i.assigned, topicPartition{o.Topic, o.Partition}) {
-			return errorf(http.StatusConflict, "The instance has no position in %.300s-%d: read from it first, or use an assignment", o.Topic, o.Partition)
+// seek moves the consumer to all the targets, or to none.
+func (i *consumerInstance) seek(ctx context.Context, targets []seekTarget) error {
+	own, to := i.positions(), positions{}
+	byTime := map[int64][]protocol.TopicPartition{}
+	for _, t := range targets {
+		p := protocol.TopicPartition(t.topicPartition)
+		if _, ok := own[p]; !ok {
+			return errorf(codeIllegalState, "The partition %.300s is not assigned to the instance", p)
+		}
+		if _, ok := to[p]; ok {
+			return errorf(codeUnprocessable, "The request names the partition %s twice", p)
+		}
+		if to[p] = positionAt(t.value); t.isLookUp {
+			byTime[t.value] = append(byTime[t.value], p)
 		}
 	}
-	if len(i.assigned) == 0 {
-		i.client.SetOffsets(toEpochOffsets(to))
+	for timestamp, partitions := range byTime {
+		// A time after the last record means the end of the log. The end is read first, or it could be past a new record.
+		for _, asked := range slices.Compact([]int64{min(timestamp, ops.LatestOffset), timestamp}) {
+			for p, listed := range ops.ListOffsets(ctx, ops.NewClient(i.reader.client), partitions, asked) {
+				if listed.Err != nil {
+					return listed.Err
+				}
+				if listed.Offset >= 0 {
+					to[p] = positionAt(listed.Offset)
+				}
+			}
+		}
+	}
+	if len(to) == 0 {
 		return nil
 	}
-	partitions := map[string][]int32{}
-	to.Each(func(o kadm.Offset) { partitions[o.Topic] = append(partitions[o.Topic], o.Partition) })
-	i.client.RemoveConsumePartitions(partitions)
-	i.client.AddConsumePartitions(to.KOffsets())
-	return nil
+	return i.reader.seek(ctx, to)
 }
 
-// commitOffsets commits the offsets listed in the request, each of which names the last record processed. If the request lists
-// none, it commits everything that the instance has returned.
-func (c *apiRequest) commitOffsets() (any, error) {
-	var req struct {
-		Offsets []offsetV2 `json:"offsets"`
-	}
-	if err := c.decodeJSONBody(&req); err != nil {
+// commitOffsets commits the offsets listed in the request, each of which names the last record processed. Without a list, it commits
+// the positions. It answers after the commit, also with the parameter async.
+func (c *apiRequest) commitOffsets(req offsetList) (any, error) {
+	if _, err := c.boolParameter("async"); err != nil {
 		return nil, err
 	}
-	return withInstance(c, func(i *consumerInstance) (any, error) {
-		if i.client == nil {
-			return nil, errorf(http.StatusConflict, "The instance has neither a subscription nor partitions")
+	offsets := kadm.Offsets{}
+	for _, o := range req.Offsets {
+		if _, ok := offsets.Lookup(o.Topic, o.Partition); ok {
+			return nil, errorf(codeUnprocessable, "The request names the partition %.300s-%d twice", o.Topic, o.Partition)
 		}
-		offsets := i.consumed
-		if len(req.Offsets) > 0 {
-			offsets = kadm.Offsets{}
-			for _, o := range req.Offsets {
-				offsets.Add(kadm.Offset{Topic: o.Topic, Partition: o.Partition, At: o.Offset + 1, LeaderEpoch: -1, Metadata: o.Metadata})
-			}
+		if o.Offset < -1 || o.Offset == math.MaxInt64 {
+			return nil, errorf(codeUnprocessable, "The offset %d cannot be committed", o.Offset)
 		}
-		if len(offsets) == 0 {
-			return noContent{}, nil
-		}
-		if len(i.assigned) == 0 {
-			var failed error
-			i.client.CommitOffsetsSync(c.Context(), toEpochOffsets(offsets), func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
-				failed = err
-				if err != nil {
-					return
-				}
-				for _, t := range resp.Topics {
-					for _, p := range t.Partitions {
-						failed = errors.Join(failed, kerr.ErrorForCode(p.ErrorCode))
-					}
-				}
-			})
-			return noContent{}, failed
-		}
-		resp, err := kadm.NewClient(i.client).CommitOffsets(c.Context(), i.group, offsets)
-		for _, r := range resp.Sorted() {
-			err = errors.Join(err, r.Err)
-		}
-		return noContent{}, err
-	})
-}
-
-func toEpochOffsets(offsets kadm.Offsets) map[string]map[int32]kgo.EpochOffset {
-	out := map[string]map[int32]kgo.EpochOffset{}
-	offsets.Each(func(o kadm.Offset) {
-		if out[o.Topic] == nil {
-			out[o.Topic] = map[int32]kgo.EpochOffset{}
-		}
-		out[o.Topic][o.Partition] = kgo.EpochOffset{Epoch: o.LeaderEpoch, Offset: o.At}
-	})
-	return out
-}
-
-func (c *apiRequest) committedOffsets() (any, error) {
-	var req struct {
-		Partitions []topicPartition `json:"partitions"`
-	}
-	if err := c.decodeJSONBody(&req); err != nil {
-		return nil, err
+		offsets.Add(kadm.Offset{Topic: o.Topic, Partition: o.Partition, At: o.Offset + 1, LeaderEpoch: -1, Metadata: o.Metadata})
 	}
 	return withInstance(c, func(i *consumerInstance) (any, error) {
-		committed, err := withAdminClient(c, func(ctx context.Context, a *kadm.Client) (kadm.OffsetResponses, error) {
-			return a.FetchOffsets(ctx, i.group)
-		})
-		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		// The consumer's client may have the rights of another address.
+		if err := c.authorizeTopicReads(slices.Sorted(maps.Keys(offsets))...); err != nil {
 			return nil, err
 		}
-		out := []offsetV2{}
-		for _, p := range req.Partitions {
-			if o, ok := committed.Lookup(p.Topic, p.Partition); ok && o.Err == nil && o.At >= 0 {
-				out = append(out, offsetV2{p.Topic, p.Partition, o.At, o.Metadata})
-			}
+		switch {
+		case i.reader == nil:
+			return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (any, error) {
+				return noContent{}, commitWithoutMember(ctx, a.Client, i.group, offsets)
+			})
+		case req.Offsets == nil:
+			return noContent{}, i.reader.commitPositions(c.Context())
 		}
-		return map[string][]offsetV2{"offsets": out}, nil
+		return noContent{}, i.reader.commit(c.Context(), func() kadm.Offsets { return offsets })
+	})
+}
+
+// fetchCommitted returns the offsets that a group has committed. A group that does not exist has none.
+func fetchCommitted(ctx context.Context, a *ops.Admin, group string) (kadm.OffsetResponses, error) {
+	committed, err := a.FetchOffsets(ctx, group)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return committed, committed.Error()
+}
+
+func (c *apiRequest) committedOffsets(req partitionList) (any, error) {
+	return withInstance(c, func(i *consumerInstance) (any, error) {
+		return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (any, error) {
+			committed, err := fetchCommitted(ctx, a, i.group)
+			out := []offsetV2{}
+			for _, p := range req.Partitions {
+				if o, ok := committed.Lookup(p.Topic, p.Partition); ok && o.At >= 0 {
+					out = append(out, offsetV2{p, o.At, o.Metadata})
+				}
+			}
+			return offsetList{out}, err
+		})
 	})
 }

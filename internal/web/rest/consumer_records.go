@@ -6,12 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
@@ -37,36 +38,46 @@ func (c *apiRequest) pollRecords() (any, error) {
 	if err != nil {
 		return nil, errorf(http.StatusNotAcceptable, "HTTP 406 Not Acceptable: want application/vnd.kafka.FORMAT.v2+json with the format "+formatNames)
 	}
-	most := maxPollBytes
-	if text := c.URL.Query().Get("max_bytes"); text != "" {
-		if n, err := strconv.Atoi(text); err != nil || n < 0 {
-			return nil, errorf(http.StatusBadRequest, "max_bytes must be a number")
-		} else if n > 0 {
-			most = min(n, most)
-		}
+	most, err := c.limitParameter("max_bytes")
+	if err != nil {
+		return nil, err
+	}
+	if most <= 0 || most > maxPollBytes {
+		most = maxPollBytes
+	}
+	timeoutMs, err := c.limitParameter("timeout")
+	if err != nil {
+		return nil, err
 	}
 	return withInstance(c, func(i *consumerInstance) (any, error) {
-		if i.client == nil {
-			return nil, errorf(http.StatusConflict, "The instance has neither a subscription nor partitions")
+		if i.reader == nil {
+			return nil, errorf(codeIllegalState, "The instance has neither a subscription nor partitions")
 		}
 		if wanted != i.format {
 			return nil, errorf(codeWrongFormat, "The requested embedded data format does not match the deserializer for this consumer instance")
 		}
 		wait := i.pollTime
-		if text := c.URL.Query().Get("timeout"); text != "" {
-			ms, err := strconv.ParseInt(text, 10, 64)
-			if err != nil || ms < 0 {
-				return nil, errorf(http.StatusBadRequest, "timeout must be a number of milliseconds")
-			}
-			wait = time.Duration(min(ms, (patience-time.Second).Milliseconds())) * time.Millisecond
+		if timeoutMs >= 0 {
+			wait = time.Duration(timeoutMs) * time.Millisecond
 		}
-		if len(i.pending) == 0 {
-			if err := i.poll(c.Context(), wait); err != nil {
-				return nil, err
-			}
+		defer i.scheduleCommit()
+		ctx, cancel := context.WithCancel(c.Context())
+		defer cancel()
+		defer context.AfterFunc(c.h.consumers.closing, cancel)()
+		if err := i.reader.awaitRecords(ctx, min(wait, patience-time.Second), min(i.minBytes, most)); err != nil {
+			return nil, err
 		}
-		return i.recordsResponse(c, most)
+		return i.reader.sendRecords(c, most)
 	})
+}
+
+// limitParameter returns a query parameter that is a limit. As in Confluent's API, -1 is the same as no parameter.
+func (c *apiRequest) limitParameter(name string) (int, error) {
+	n, err := strconv.ParseInt(cmp.Or(c.query.Get(name), "-1"), 10, 64)
+	if err != nil || n < -1 {
+		return 0, errorf(http.StatusBadRequest, "The parameter %s must be a number that is not negative", name)
+	}
+	return int(min(n, math.MaxInt32)), nil
 }
 
 // acceptedContentType returns the content type that the client wants.
@@ -79,91 +90,124 @@ func (c *apiRequest) acceptedContentType() string {
 	return "application/vnd.kafka.binary.v2+json"
 }
 
-func (i *consumerInstance) poll(ctx context.Context, wait time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, wait)
+// awaitRecords polls the Kafka client until there is a record to send, and the keys and values have minBytes, or until the wait
+// is over. Records that an earlier request has left are sent at once.
+func (r *reader) awaitRecords(ctx context.Context, wait time.Duration, minBytes int) error {
+	if r.skipMarkers() {
+		return nil
+	}
+	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	// A poll whose context has ended takes nothing from the client. A poll without a context takes what is there.
-	var noWait context.Context
-	fetches := i.client.PollRecords(noWait, maxPollRecords)
-	i.errors.count.Store(0)
-	if len(fetches) == 0 {
-		fetches = i.client.PollRecords(ctx, maxPollRecords)
-	}
-	if i.pending = fetches.Records(); len(i.pending) > 0 {
-		i.account.chargePolled()
-	} else {
-		i.account.releaseRecords()
-	}
-	for _, f := range fetches.Errors() {
+	for size := 0; ; {
+		records, failures := r.poll(waiting)
+		hasRoom := len(records) == 0 || r.account.chargePolled()
+		var failure error
+		for _, f := range failures {
+			failure = cmp.Or(failure, r.fetchError(ctx, f))
+		}
+		for n := 0; n < len(records) && size < minBytes; n++ {
+			size += len(records[n].Key) + len(records[n].Value)
+		}
+		hasRecords := r.skipMarkers()
 		switch {
-		case len(i.pending) > 0, errors.Is(f.Err, context.DeadlineExceeded), errors.Is(f.Err, context.Canceled), errors.Is(f.Err, errNextFetch):
-		case errors.Is(f.Err, errNoMemory):
-			return errorf(http.StatusServiceUnavailable, "The next records of %s-%d cannot be read now (%v): read from the other instances, or delete them", f.Topic, f.Partition, errNoMemory)
-		case errors.Is(f.Err, errLargeBatch):
-			return errorf(codeKafka, "The next records of %s-%d cannot be read (%v): read them with a Kafka client, or seek past them", f.Topic, f.Partition, errLargeBatch)
-		default:
-			return f.Err
+		case hasRecords && (size >= minBytes || !hasRoom || len(failures) > 0):
+			return nil // an error that lasts comes again
+		case failure != nil || waiting.Err() != nil:
+			return failure
 		}
 	}
-	return nil
 }
 
-func (i *consumerInstance) recordsResponse(c *apiRequest, most int) (any, error) {
+// skipMarkers moves past the transaction markers that are next, and reports whether a record follows them.
+func (r *reader) skipMarkers() bool {
+	unsent := r.positions.unsent()
+	n := slices.IndexFunc(unsent, func(record *kgo.Record) bool { return !record.Attrs.IsControl() })
+	if n >= 0 {
+		r.positions.advance(unsent[:n])
+		return true
+	}
+	r.positions.advance(unsent)
+	r.account.releaseRecords()
+	return false
+}
+
+// poll moves records from the Kafka client to the table of positions, and returns them with the errors of fetches.
+func (r *reader) poll(ctx context.Context) ([]*kgo.Record, []kgo.FetchError) {
+	defer r.client.AllowRebalance()
+	// A poll whose context has ended takes nothing from the client. A poll without a context takes what is there.
+	var noWait context.Context
+	fetches := r.client.PollRecords(noWait, maxPollRecords)
+	r.errors.count.Store(0)
+	if len(fetches) == 0 {
+		fetches = r.client.PollRecords(ctx, maxPollRecords)
+	}
+	records := fetches.Records()
+	r.positions.addFetched(records)
+	return records, fetches.Errors()
+}
+
+// fetchError returns the error that the HTTP client gets for the error of a fetch, nil if there is none to report.
+func (r *reader) fetchError(ctx context.Context, f kgo.FetchError) error {
+	switch {
+	case errors.Is(f.Err, context.DeadlineExceeded), errors.Is(f.Err, context.Canceled), errors.Is(f.Err, errNextFetch):
+		return nil
+	case errors.Is(f.Err, errNoMemory):
+		return errorf(http.StatusServiceUnavailable, "The next records of %s-%d cannot be read now (%v): read from the other instances, or delete them", f.Topic, f.Partition, errNoMemory)
+	case errors.Is(f.Err, errLargeBatch):
+		return errorf(codeKafka, "The next records of %s-%d cannot be read (%v): read them with a Kafka client, or seek past them", f.Topic, f.Partition, errLargeBatch)
+	}
+	return r.correctPosition(ctx, f)
+}
+
+// sendRecords answers with the next records, up to most bytes of keys and values but at least one, and moves past them.
+func (r *reader) sendRecords(c *apiRequest, most int) (any, error) {
 	schemas, err := c.newSchemaAccess()
 	if err != nil {
 		return nil, err
 	}
-	out, size := []recordV2{}, 0
-	for n, r := range i.pending {
-		if size+len(r.Key)+len(r.Value) > most && len(out) > 0 {
+	unsent := r.positions.unsent()
+	out, size, taken := []recordV2{}, 0, 0
+	for ; taken < len(unsent); taken++ {
+		record := unsent[taken]
+		if record.Attrs.IsControl() {
+			continue
+		}
+		if size+len(record.Key)+len(record.Value) > most && len(out) > 0 {
 			break
 		}
-		if schemas.throttle > 0 && i.format.hasSchemas() && len(out) > 0 {
+		if schemas.throttle > 0 && r.format.hasSchemas() && len(out) > 0 {
 			break // waiting for the quota at each record could take longer than the request may
 		}
 		// The records may have been fetched minutes ago, or for another address. The caller's present rights decide.
-		if n == 0 || r.Topic != i.pending[n-1].Topic {
-			if err := c.authorizeTopicReads(r.Topic); err != nil {
+		if len(out) == 0 || record.Topic != out[len(out)-1].Topic {
+			if err := c.authorizeTopicReads(record.Topic); err != nil {
 				return nil, err
 			}
 		}
-		key, keyErr := i.format.encode(serde.KeyOf(r), schemas)
-		value, err := i.format.encode(serde.ValueOf(r), schemas)
+		key, keyErr := r.format.encode(serde.KeyOf(record), schemas)
+		value, err := r.format.encode(serde.ValueOf(record), schemas)
 		if err = cmp.Or(keyErr, err); err != nil {
 			if len(out) > 0 {
 				break // return the records so far; the next request reports the error
 			}
-			return nil, conversionError(r, clientError(err))
+			return nil, conversionError(record, clientError(err))
 		}
-		if size += len(r.Key) + len(r.Value); i.format.hasSchemas() {
-			size += max(0, len(key)+len(value)-len(r.Key)-len(r.Value)) // the JSON can be much longer
+		if size += len(record.Key) + len(record.Value); r.format.hasSchemas() {
+			size += max(0, len(key)+len(value)-len(record.Key)-len(record.Value)) // the JSON can be much longer
 		}
-		out = append(out, recordV2{r.Topic, key, value, r.Partition, r.Offset})
+		out = append(out, recordV2{record.Topic, key, value, record.Partition, record.Offset})
 	}
 	if err := c.Context().Err(); err != nil {
 		return nil, err // the client may be gone, which a write would not detect; keep the records
 	}
-	c.w.Header().Set("Content-Type", fmt.Sprintf("application/vnd.kafka.%s.v2+json", i.format))
+	c.w.Header().Set("Content-Type", fmt.Sprintf("application/vnd.kafka.%s.v2+json", r.format))
 	e := json.NewEncoder(c.w)
 	e.SetEscapeHTML(false)
 	if err := errors.Join(e.Encode(out), http.NewResponseController(c.w).Flush()); err != nil {
 		return answered, nil // the client is gone; the records stay
 	}
-	sent := i.pending[:len(out)]
-	if i.pending = i.pending[len(out):]; len(i.pending) == 0 {
-		i.pending = nil
-		i.account.releaseRecords()
-	}
-	for _, r := range sent {
-		i.consumed.AddOffset(r.Topic, r.Partition, r.Offset+1, r.LeaderEpoch)
-	}
-	switch {
-	case !i.autoCommit || len(sent) == 0:
-	case len(i.assigned) == 0:
-		i.client.MarkCommitRecords(sent...)
-	default:
-		kadm.NewClient(i.client).CommitOffsets(c.Context(), i.group, i.consumed) // if this fails, the next commit covers these offsets
-	}
+	r.positions.advance(unsent[:taken])
+	r.skipMarkers()
 	return answered, nil
 }
 

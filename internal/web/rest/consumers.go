@@ -1,22 +1,20 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
-	"net"
 	"net/http"
-	"net/netip"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 const (
@@ -28,10 +26,13 @@ const (
 	fetchBytes = 1 << 20
 	// metadataPause is how often the Kafka client of an instance asks again for topics that are missing or refused.
 	metadataPause = time.Second
+	// autoCommitDelay is the time from a request for records to the automatic commit that follows it.
+	autoCommitDelay = 5 * time.Second
 	// Creating an instance requires no permission, so the request data that it stores must be limited.
-	maxNameBytes  = 1000
-	maxTopics     = 1000
-	maxPartitions = 10_000
+	maxNameBytes = 1000
+	maxTopics    = 1000
+
+	defaultMetadataAge = 5 * time.Minute
 
 	defaultPollTime = time.Second
 	maxPollRecords  = 10_000
@@ -43,7 +44,10 @@ type consumerTable struct {
 	mu     sync.Mutex
 	of     map[instanceKey]*consumerInstance
 	places limit.FairShare[limit.Client] // counts the instances by request.Caller.Client
-	closed bool
+
+	closing      context.Context // ends when closeAll begins
+	beginClosing context.CancelFunc
+	closeOnce    sync.Once
 
 	memory memoryBudget
 }
@@ -55,109 +59,98 @@ type instanceKey struct {
 	group, name string
 }
 
+// consumerSettings are what the request that creates a consumer decides. They are constant.
+type consumerSettings struct {
+	format      embeddedFormat
+	autoCommit  bool
+	reset       int64         // auto.offset.reset: ops.EarliestOffset or ops.LatestOffset
+	pollTime    time.Duration // how long a request for records waits, unless it says so itself
+	minBytes    int           // the bytes of keys and values for which such a request waits
+	metadataAge time.Duration // how often the Kafka client looks for new topics and partitions
+}
+
 // consumerInstance is a consumer in a group that an HTTP client reads through. It belongs to the principal that created it.
 type consumerInstance struct {
 	instanceKey
-	owner      limit.Client
-	format     embeddedFormat
-	autoCommit bool
-	reset      kgo.Offset
-	pollTime   time.Duration
-	expiry     *time.Timer
+	consumerSettings
+	owner  limit.Client
+	expiry *time.Timer
 
-	mu       sync.Mutex          // held during a request
-	client   *kgo.Client         // nil without a subscription or an assignment
-	account  *memoryAccount      // tracks the Kafka client's memory
-	errors   *queuedErrorCounter // counts the errors that wait for a poll
-	host     netip.Addr          // the address whose ACLs apply to the Kafka client
-	topics   []string            // the subscribed topics
-	pattern  string              // the subscribed topic pattern
-	assigned []topicPartition
-	pending  []*kgo.Record // fetched, and not returned yet
-	consumed kadm.Offsets  // for each partition, the offset after the last record returned
-	ended    bool
+	mu         sync.Mutex  // held during a request, and during an automatic commit
+	reader     *reader     // nil without a subscription or an assignment
+	nextCommit *time.Timer // nil unless an automatic commit is due
+	ended      bool
 }
 
 func (c *consumerTable) init() {
 	c.of, c.places.Max = map[instanceKey]*consumerInstance{}, maxInstances
+	c.closing, c.beginClosing = context.WithCancel(context.Background())
 	c.memory.shared.Max = sharedMemory
 }
 
-// lenientString is a setting that clients write as a string, a number or a boolean.
-type lenientString string
-
-// UnmarshalJSON implements [json.Unmarshaler].
-func (l *lenientString) UnmarshalJSON(b []byte) error {
-	*l = lenientString(strings.Trim(string(b), `"`))
-	return nil
+type consumerRequest struct {
+	Name          string `json:"name"`
+	Format        string `json:"format"`
+	Reset         string `json:"auto.offset.reset"`
+	AutoCommit    *bool  `json:"auto.commit.enable"`
+	PollTimeMs    *int32 `json:"consumer.request.timeout.ms"`
+	MinBytes      int32  `json:"fetch.min.bytes"`
+	MetadataAgeMs *int32 `json:"topic.metadata.refresh.interval.ms"` // as in Karapace
 }
 
-func (c *apiRequest) createConsumer() (any, error) {
-	var req struct {
-		Name       string        `json:"name"`
-		Format     string        `json:"format"`
-		Reset      string        `json:"auto.offset.reset"`
-		AutoCommit lenientString `json:"auto.commit.enable"`
-		PollTime   lenientString `json:"consumer.request.timeout.ms"`
-		MinBytes   lenientString `json:"fetch.min.bytes"` // accepted but ignored; the value is always 1
+func (req *consumerRequest) settings() (consumerSettings, error) {
+	s := consumerSettings{
+		format:      embeddedFormat(strings.ToLower(cmp.Or(req.Format, string(formatBinary)))),
+		autoCommit:  req.AutoCommit == nil || *req.AutoCommit,
+		reset:       ops.LatestOffset,
+		pollTime:    defaultPollTime,
+		minBytes:    int(req.MinBytes),
+		metadataAge: defaultMetadataAge,
 	}
-	if err := c.decodeJSONBody(&req); err != nil {
-		return nil, err
+	if req.Reset == "earliest" {
+		s.reset = ops.EarliestOffset
 	}
+	if req.PollTimeMs != nil {
+		s.pollTime = time.Duration(*req.PollTimeMs) * time.Millisecond
+	}
+	if req.MinBytes == -1 { // in Confluent's API: only the timeout or a full answer ends the wait
+		s.minBytes = maxPollBytes
+	}
+	if req.MetadataAgeMs != nil {
+		s.metadataAge = time.Duration(*req.MetadataAgeMs) * time.Millisecond
+	}
+	switch {
+	case !s.format.isKnown():
+		return s, errorf(codeUnprocessable, "The format must be "+formatNames)
+	case req.Reset != "" && req.Reset != "earliest" && req.Reset != "latest":
+		return s, errorf(codeUnprocessable, "auto.offset.reset must be earliest or latest")
+	case s.pollTime < 0:
+		return s, errorf(codeUnprocessable, "consumer.request.timeout.ms must not be negative")
+	case s.minBytes < 0:
+		return s, errorf(codeUnprocessable, "fetch.min.bytes must be -1 or more")
+	case s.metadataAge <= 0 || s.metadataAge > time.Hour:
+		return s, errorf(codeUnprocessable, "topic.metadata.refresh.interval.ms must be from 1 to 3600000")
+	}
+	s.metadataAge = max(s.metadataAge, metadataPause)
+	return s, nil
+}
+
+func (c *apiRequest) createConsumer(req consumerRequest) (any, error) {
 	if len(req.Name) > maxNameBytes {
 		return nil, errorf(codeUnprocessable, "The name has more than %d bytes", maxNameBytes)
 	}
-	i := &consumerInstance{instanceKey: instanceKey{c.who.Principal, c.PathValue("group"), req.Name}, owner: c.who.Client(), format: formatBinary, autoCommit: true, reset: kgo.NewOffset().AtEnd(), pollTime: defaultPollTime}
-	if i.name == "" {
-		i.name = "rest-consumer-" + strings.ToLower(rand.Text())
+	if req.Name == "." || req.Name == ".." || req.Name == "/" {
+		return nil, errorf(codeUnprocessable, "The name %q cannot be a part of a URL", req.Name)
 	}
-	if req.Format != "" {
-		if i.format = embeddedFormat(strings.ToLower(req.Format)); !i.format.isKnown() {
-			return nil, errorf(codeUnprocessable, "The format must be "+formatNames)
-		}
-	}
-	switch req.Reset {
-	case "", "latest":
-	case "earliest":
-		i.reset = kgo.NewOffset().AtStart()
-	default:
-		return nil, errorf(codeUnprocessable, "auto.offset.reset must be earliest or latest")
-	}
-	if req.AutoCommit != "" {
-		on, err := strconv.ParseBool(string(req.AutoCommit))
-		if err != nil {
-			return nil, errorf(codeUnprocessable, "auto.commit.enable must be true or false")
-		}
-		i.autoCommit = on
-	}
-	if req.PollTime != "" {
-		ms, err := strconv.ParseInt(string(req.PollTime), 10, 64)
-		if err != nil || ms < 0 {
-			return nil, errorf(codeUnprocessable, "consumer.request.timeout.ms must be a number of milliseconds")
-		}
-		i.pollTime = time.Duration(min(ms, patience.Milliseconds())) * time.Millisecond
-	}
-	if err := c.h.consumers.add(i); err != nil {
+	settings, err := req.settings()
+	if err != nil {
 		return nil, err
 	}
-	return map[string]string{"instance_id": i.name, "base_uri": c.thisBrokerURL("/consumers/" + i.group + "/instances/" + i.name)}, nil
-}
-
-// thisBrokerURL returns a URL that points to this broker. It avoids the Host header, which may name a load balancer that would send
-// the next request to another broker.
-func (c *apiRequest) thisBrokerURL(path string) string {
-	scheme := "http://"
-	if c.TLS != nil {
-		scheme = "https://"
+	key := instanceKey{c.who.Principal, c.PathValue("group"), cmp.Or(req.Name, "rest-consumer-"+strings.ToLower(rand.Text()))}
+	if err := c.h.consumers.add(&consumerInstance{instanceKey: key, consumerSettings: settings, owner: c.who.Client()}); err != nil {
+		return nil, err
 	}
-	host := c.Host
-	if local, ok := c.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
-		own := c.h.opts.Address(c.who.Listener)
-		if own != "" {
-			host = net.JoinHostPort(own, strconv.Itoa(local.Port))
-		}
-	}
-	return scheme + host + path
+	return map[string]string{"instance_id": key.name, "base_uri": c.thisBrokerURL() + pathOf("consumers", key.group, "instances", key.name)}, nil
 }
 
 func (c *consumerTable) add(i *consumerInstance) error {
@@ -166,7 +159,7 @@ func (c *consumerTable) add(i *consumerInstance) error {
 	if c.of[i.instanceKey] != nil {
 		return errorf(codeInstanceExists, "Consumer instance with the specified ID already exists.")
 	}
-	if c.closed || !c.places.Take(i.owner) {
+	if c.closing.Err() != nil || !c.places.Take(i.owner) {
 		return errorf(http.StatusServiceUnavailable, "Too many concurrent consumers")
 	}
 	c.of[i.instanceKey] = i
@@ -190,12 +183,15 @@ func (c *consumerTable) remove(i *consumerInstance) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.ended = true
-	i.closeClient()
+	i.closeReader()
 }
 
-func (c *consumerTable) closeAll() {
+// closeAll closes all instances, and refuses new ones. Each call returns when all are closed.
+func (c *consumerTable) closeAll() { c.closeOnce.Do(c.removeAll) }
+
+func (c *consumerTable) removeAll() {
+	c.beginClosing()
 	c.mu.Lock()
-	c.closed = true
 	all := make([]*consumerInstance, 0, len(c.of))
 	for _, i := range c.of {
 		all = append(all, i)
@@ -208,24 +204,32 @@ func (c *consumerTable) closeAll() {
 	closing.Wait()
 }
 
-// closeClient closes the instance's client, which leaves the group. The caller holds i.mu.
-func (i *consumerInstance) closeClient() {
-	if i.client == nil {
+// closeReader ends the subscription or the assignment. The caller holds i.mu.
+func (i *consumerInstance) closeReader() {
+	if i.nextCommit != nil {
+		i.nextCommit.Stop()
+		i.nextCommit = nil
+	}
+	if i.reader != nil {
+		i.reader.close()
+		i.reader = nil
+	}
+}
+
+// scheduleCommit starts the timer for an automatic commit, unless it is running. The caller holds i.mu.
+func (i *consumerInstance) scheduleCommit() {
+	if !i.autoCommit || i.nextCommit != nil {
 		return
 	}
-	if i.autoCommit && (len(i.topics) > 0 || i.pattern != "") {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		i.client.CommitMarkedOffsets(ctx) // if this fails, the records are delivered again
-		cancel()
-	}
-	i.client.Close()
-	i.account.close()
-	i.client = nil
-	i.topics = nil
-	i.pattern = ""
-	i.assigned = nil
-	i.pending = nil
-	i.consumed = nil
+	r := i.reader
+	i.nextCommit = time.AfterFunc(autoCommitDelay, func() {
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		if i.reader == r {
+			i.nextCommit = nil
+			r.autoCommitNow(context.Background())
+		}
+	})
 }
 
 // withInstance calls f with the consumer instance that the request path names, while holding the instance's lock.
@@ -245,7 +249,7 @@ func withInstance[T any](c *apiRequest, f func(i *consumerInstance) (T, error)) 
 	}
 	defer i.expiry.Reset(idleInstance)
 	// ACLs can name addresses, so a Kafka client that was created for another address may have rights that the caller lacks.
-	if i.client != nil && i.host != c.who.Host && !c.who.May(acl.Read, acl.Group(i.group)) {
+	if i.reader != nil && i.reader.host != c.who.Host && !c.who.May(acl.Read, acl.Group(i.group)) {
 		return answer, errorf(codeForbidden, "The user may not use this instance from this address")
 	}
 	return f(i)
@@ -269,9 +273,9 @@ func (c *apiRequest) deleteConsumer() (any, error) {
 	return noContent{}, err
 }
 
-// startClient gives the instance a new client. The caller holds i.mu.
-func (i *consumerInstance) startClient(c *apiRequest, opts ...kgo.Opt) error {
-	i.closeClient()
+// startReader gives the instance a new reader, for a subscription or for assigned partitions. The caller holds i.mu.
+func (i *consumerInstance) startReader(c *apiRequest, to subscription, assigned positions) (err error) {
+	i.closeReader()
 	h, host := c.h, c.who.Host
 	end := func(reason string) func() {
 		return func() {
@@ -279,19 +283,17 @@ func (i *consumerInstance) startClient(c *apiRequest, opts ...kgo.Opt) error {
 			h.consumers.remove(i)
 		}
 	}
-	a := &memoryAccount{all: &h.consumers.memory, owner: i.owner, end: end("the consumers of its user buffer too many records")}
-	queued := &queuedErrorCounter{end: end("the brokers refuse it, and it is not asked for records")}
-	opts = append(opts, kgo.WithDecompressor(a), kgo.WithHooks(a), kgo.WithPools(a), kgo.WithLogger(queued))
-	opts = append(opts, kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxPartitionBytes(fetchBytes), kgo.MaxConcurrentFetches(1), kgo.FetchMaxWait(500*time.Millisecond))
-	opts = append(opts, kgo.ConsumeResetOffset(i.reset), kgo.MetadataMinAge(metadataPause))
-	client, err := kgo.NewClient(h.clientOptions(c.who, opts...)...)
-	if err != nil {
-		return err
+	r := &reader{consumerSettings: i.consumerSettings, group: i.group, subscription: to, host: host, started: make(chan struct{})}
+	defer close(r.started)
+	r.account = &memoryAccount{all: &h.consumers.memory, owner: i.owner, end: end("the consumers of its user buffer too many records")}
+	r.errors = &queuedErrorCounter{end: end("the brokers refuse it, and it is not asked for records")}
+	r.positions.set(assigned, true)
+	ctx, stop := context.WithCancel(context.Background())
+	r.stopClient = stop
+	if r.client, err = kgo.NewClient(h.clientOptions(c.who, append(r.clientOptions(), kgo.WithContext(ctx))...)...); err != nil {
+		stop()
+		return errorf(codeUnprocessable, "%.1000v", err)
 	}
-	i.client = client
-	i.account = a
-	i.errors = queued
-	i.host = host
-	i.consumed = kadm.Offsets{}
+	i.reader = r
 	return nil
 }

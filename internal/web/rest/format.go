@@ -34,13 +34,15 @@ func (f embeddedFormat) isKnown() bool { return f == formatBinary || f == format
 // formatFromContentType reads the format of a content type such as application/vnd.kafka.json.v2+json.
 func formatFromContentType(contentType string) (embeddedFormat, error) {
 	name, _, err := mime.ParseMediaType(contentType)
-	rest, isKafkas := strings.CutPrefix(name, "application/vnd.kafka.")
-	kind, _, _ := strings.Cut(rest, ".")
+	rest, isKafkas := strings.CutPrefix(name, "application/vnd.kafka")
+	rest, isJSON := strings.CutSuffix(rest, "+json")
+	rest = strings.TrimSuffix(strings.TrimSuffix(rest, ".v2"), ".v1") // the formats of v1 are the same
+	kind, isNamed := strings.CutPrefix(rest, ".")
 	switch {
 	case err != nil:
-	case isKafkas && embeddedFormat(kind).isKnown():
+	case isKafkas && isJSON && isNamed && embeddedFormat(kind).isKnown():
 		return embeddedFormat(kind), nil
-	case isKafkas && (kind == "v2+json" || kind == "v2"), name == "application/json", name == "application/octet-stream":
+	case isKafkas && isJSON && rest == "", name == "application/vnd.kafka.v2", name == "application/json", name == "application/octet-stream":
 		return formatBinary, nil
 	}
 	return "", errorf(http.StatusUnsupportedMediaType, "HTTP 415 Unsupported Media Type: want application/vnd.kafka.FORMAT.v2+json with the format "+formatNames)

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -18,18 +18,21 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/web"
 )
 
 const (
 	// patience is the time limit for the brokers to serve one HTTP request.
 	patience = 25 * time.Second
-	// maxBodyBytes limits the size of a request body. The HTTP server separately limits how many requests one caller
-	// may have in progress.
+	// maxBodyBytes limits the size of a request with records, and of one record in a stream, unless the topic allows larger
+	// records; see recordLimiter. The HTTP server separately limits how many requests one caller may have in progress.
 	maxBodyBytes = 8 << 20
 	// maxListBytes limits the body of a request that carries no records. The limit is lower because the lists in such a
 	// body, for example of partitions, take far more memory when decoded than as text.
 	maxListBytes = 1 << 20
+	// maxListLength limits each list in such a body.
+	maxListLength = 10_000
 )
 
 // Options of a Handler. All are required.
@@ -56,15 +59,17 @@ type Handler struct {
 	consumers    consumerTable
 	converting   *limit.FairSemaphore // limits concurrent conversions with schemas; see maxConverting
 	convertingOf keyedSemaphore       // by caller; see maxConvertingOf
-	dialing      keyedSemaphore       // by address of a broker; see maxDialing
+	large        largeRequests
+	dialing      keyedSemaphore // by address of a broker; see maxDialing
 }
 
 // apiRequest is one request.
 type apiRequest struct {
 	*http.Request
-	w   http.ResponseWriter
-	h   *Handler
-	who *request.Caller
+	w     http.ResponseWriter
+	h     *Handler
+	who   *request.Caller
+	query url.Values // has only parameters that the route names
 }
 
 // NewHandler returns the API.
@@ -73,41 +78,13 @@ func NewHandler(opts Options) *Handler {
 	h.convertingOf.size, h.dialing.size = maxConvertingOf, maxDialing
 	h.clients.init()
 	h.consumers.init()
-	for pattern, answer := range map[string]func(*apiRequest) (any, error){
-		"GET /brokers": (*apiRequest).brokers,
-		"GET /topics":  (*apiRequest).topics,
-
-		"GET /topics/{topic}":                                (*apiRequest).topicWithConfigs,
-		"POST /topics/{topic}":                               (*apiRequest).produce,
-		"GET /topics/{topic}/partitions":                     (*apiRequest).partitions,
-		"GET /topics/{topic}/partitions/{partition}":         (*apiRequest).partition,
-		"POST /topics/{topic}/partitions/{partition}":        (*apiRequest).produce,
-		"GET /topics/{topic}/partitions/{partition}/offsets": (*apiRequest).partitionOffsets,
-
-		"POST /consumers/{group}":                                          (*apiRequest).createConsumer,
-		"DELETE /consumers/{group}/instances/{instance}":                   (*apiRequest).deleteConsumer,
-		"GET /consumers/{group}/instances/{instance}/subscription":         (*apiRequest).subscription,
-		"POST /consumers/{group}/instances/{instance}/subscription":        (*apiRequest).subscribe,
-		"DELETE /consumers/{group}/instances/{instance}/subscription":      (*apiRequest).unsubscribe,
-		"GET /consumers/{group}/instances/{instance}/assignments":          (*apiRequest).assignments,
-		"POST /consumers/{group}/instances/{instance}/assignments":         (*apiRequest).assignPartitions,
-		"POST /consumers/{group}/instances/{instance}/positions":           (*apiRequest).seek,
-		"POST /consumers/{group}/instances/{instance}/positions/beginning": (*apiRequest).seekToBeginning,
-		"POST /consumers/{group}/instances/{instance}/positions/end":       (*apiRequest).seekToEnd,
-		"GET /consumers/{group}/instances/{instance}/records":              (*apiRequest).pollRecords,
-		"GET /consumers/{group}/instances/{instance}/offsets":              (*apiRequest).committedOffsets,
-		"POST /consumers/{group}/instances/{instance}/offsets":             (*apiRequest).commitOffsets,
-
-		"GET /v3/clusters":                                     (*apiRequest).clustersV3,
-		"GET /v3/clusters/{cluster}":                           (*apiRequest).clusterV3,
-		"GET /v3/clusters/{cluster}/topics":                    (*apiRequest).topicsV3,
-		"POST /v3/clusters/{cluster}/topics":                   (*apiRequest).createTopicV3,
-		"GET /v3/clusters/{cluster}/topics/{topic}":            (*apiRequest).topicV3,
-		"DELETE /v3/clusters/{cluster}/topics/{topic}":         (*apiRequest).deleteTopicV3,
-		"POST /v3/clusters/{cluster}/topics/{topic}/records":   (*apiRequest).produceV3,
-		"GET /v3/clusters/{cluster}/topics/{topic}/partitions": (*apiRequest).partitionsV3,
-	} {
-		h.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.serve(w, r, answer) })
+	h.large.places.Max = maxLargeRequests
+	for _, routes := range []map[string]endpoint{routesV2(), routesV3()} {
+		for route, e := range routes {
+			pattern, query, _ := strings.Cut(route, "?")
+			parameters := strings.FieldsFunc(query, func(r rune) bool { return r == '&' })
+			h.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.serve(w, r, e, parameters) })
+		}
 	}
 	return h
 }
@@ -120,11 +97,31 @@ func Serves(path string) bool {
 
 // ServeHTTP implements [http.Handler].
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if path, ok := strings.CutSuffix(r.URL.EscapedPath(), "/"); ok { // Confluent's API allows a slash at the end
+		trimmed := *r.URL
+		trimmed.Path, trimmed.RawPath = strings.TrimSuffix(r.URL.Path, "/"), path
+		r = r.WithContext(r.Context())
+		r.URL = &trimmed
+	}
 	if _, pattern := h.mux.Handler(r); pattern == "" {
 		respond(w, r, nil, errorf(http.StatusNotFound, "There is no %s %.200s", r.Method, r.URL.Path))
 		return
 	}
 	h.mux.ServeHTTP(w, r)
+}
+
+// CloseConsumers ends all consumers. They commit and leave their groups, so the broker must still be serving. If ctx ends first,
+// CloseConsumers returns, and Close waits for the rest.
+func (h *Handler) CloseConsumers(ctx context.Context) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		h.consumers.closeAll()
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
 }
 
 // Close ends all consumers and clients.
@@ -133,13 +130,20 @@ func (h *Handler) Close() {
 	h.clients.closeAll()
 }
 
-func (h *Handler) serve(w http.ResponseWriter, r *http.Request, answer func(*apiRequest) (any, error)) {
+func (h *Handler) serve(w http.ResponseWriter, r *http.Request, e endpoint, parameters []string) {
 	ctx, cancel := context.WithTimeout(r.Context(), patience)
 	defer cancel()
 	c := &apiRequest{Request: r.WithContext(ctx), w: w, h: h, who: web.CallerOf(r)}
 	_, pattern, _ := strings.Cut(r.Pattern, " ")
 	c.who.API = "REST " + r.Method + " " + pattern
-	body, err := answer(c)
+	var body any
+	var err error
+	if c.query, err = parseQuery(r.URL.RawQuery, parameters); err == nil {
+		err = c.checkPathClusterID()
+	}
+	if err == nil {
+		body, err = e.answer(c)
+	}
 	if body == answered {
 		return
 	}
@@ -163,12 +167,14 @@ func (e *Error) Error() string { return e.Message }
 
 // Codes of Confluent's API.
 const (
+	codeTopicExists       = 40002
 	codeUnauthenticated   = 40101
 	codeForbidden         = 40301
 	codeTopicNotFound     = 40401
 	codePartitionNotFound = 40402
 	codeInstanceNotFound  = 40403
-	codeInstanceExists    = 40901
+	codeInstanceExists    = 40902
+	codeIllegalState      = 40903
 	codeWrongFormat       = 40601
 	codeUnprocessable     = 422
 	codeNoKeySchema       = 42201
@@ -195,20 +201,27 @@ func clientError(err error) *Error {
 	case errors.As(err, &own):
 		return own
 	case errors.As(err, &code):
+		message := code.Description
+		if refusal, ok := errors.AsType[*ops.Error](err); ok && refusal.Reason != "" {
+			message = refusal.Reason // the broker's own words
+		}
 		switch code {
 		case kerr.UnknownTopicOrPartition, kerr.UnknownTopicID:
 			return errorf(codeTopicNotFound, "Topic not found.")
+		case kerr.GroupIDNotFound:
+			return errorf(http.StatusNotFound, "Consumer group not found.")
 		case kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed:
-			return errorf(codeForbidden, "%s", code.Description)
-		case kerr.InvalidTopicException, kerr.InvalidPartitions, kerr.InvalidReplicationFactor, kerr.InvalidConfig, kerr.PolicyViolation, kerr.InvalidRequest, kerr.InvalidReplicaAssignment:
-			return errorf(http.StatusBadRequest, "%s", code.Description)
+			return errorf(codeForbidden, "%s", message)
+		case kerr.InvalidTopicException, kerr.InvalidPartitions, kerr.InvalidReplicationFactor, kerr.InvalidConfig, kerr.PolicyViolation, kerr.InvalidRequest,
+			kerr.InvalidReplicaAssignment, kerr.SecurityDisabled, kerr.TopicDeletionDisabled, kerr.OffsetMetadataTooLarge:
+			return errorf(http.StatusBadRequest, "%s", message)
 		case kerr.TopicAlreadyExists:
-			return errorf(http.StatusBadRequest, "%s", code.Description)
+			return errorf(codeTopicExists, "%s", message)
 		}
 		if code.Retriable {
-			return errorf(codeKafkaRetriable, "%s", code.Description)
+			return errorf(codeKafkaRetriable, "%s", message)
 		}
-		return errorf(codeKafka, "%s", code.Description)
+		return errorf(codeKafka, "%s", message)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrRecordTimeout):
 		return errorf(codeKafkaRetriable, "The cluster did not answer in time; the operation may have been carried out")
 	}
@@ -229,8 +242,14 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	if created, ok := body.(createdResponse); ok {
-		body, status = created.body, http.StatusCreated
+	if created, ok := body.(createdResponse); ok && err == nil {
+		if created.location != "" {
+			w.Header().Set("Location", created.location)
+		}
+		if body, status = created.body, http.StatusCreated; body == nil {
+			w.WriteHeader(status)
+			return
+		}
 	}
 	switch {
 	case w.Header().Get("Content-Type") != "":
@@ -246,25 +265,7 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 }
 
 // createdResponse is an answer with status 201.
-type createdResponse struct{ body any }
-
-// decodeJSONBody reads the body as JSON.
-func (c *apiRequest) decodeJSONBody(into any) error {
-	d := json.NewDecoder(http.MaxBytesReader(c.w, c.Body, maxListBytes))
-	d.UseNumber()
-	if err := d.Decode(into); !errors.Is(err, io.EOF) {
-		return bodyError(err)
-	}
-	return nil
-}
-
-// bodyError converts an error from reading the request body to the error for the client. It returns nil if err is nil.
-func bodyError(err error) error {
-	if _, isOwn := errors.AsType[*Error](err); err == nil || isOwn {
-		return err
-	}
-	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return errorf(http.StatusRequestEntityTooLarge, "The request is larger than %d bytes", large.Limit)
-	}
-	return errorf(http.StatusBadRequest, "The request is not valid for this path: %.1000v", err)
+type createdResponse struct {
+	location string // may be empty
+	body     any    // may be nil
 }

@@ -100,7 +100,7 @@ func TestInstanceStateIsBounded(t *testing.T) {
 		"name":       {"/consumers/billing", `{"name":"` + strings.Repeat("n", 2000) + `"}`, 422},
 		"pattern":    {instance + "/subscription", `{"topic_pattern":"` + strings.Repeat("a{1000}", 11) + `"}`, 422},
 		"topics":     {instance + "/subscription", `{"topics":[` + many(`"t"`, 1000) + `]}`, 422},
-		"partitions": {instance + "/assignments", `{"partitions":[` + many(`{}`, 10_000) + `]}`, 422},
+		"partitions": {instance + "/assignments", `{"partitions":[` + many(`{"topic":"t","partition":0}`, 10_000) + `]}`, 422},
 		"body":       {instance + "/positions", strings.Repeat(" ", 1<<20) + `{}`, 413},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -112,7 +112,7 @@ func TestInstanceStateIsBounded(t *testing.T) {
 func TestHeadersOfARecordAreBounded(t *testing.T) {
 	b, _, alice, _ := guarded(t)
 	caller{t, alice.url, "admin", "a"}.do("POST", "/v3/clusters/"+inspect.Store(b).Image().ClusterID()+"/topics/orders/records", "application/json",
-		`{"headers":[`+strings.Repeat("{},", 1000)+`{}]}`, 200, "more than 1000 headers")
+		`{"headers":[`+strings.Repeat(`{"name":""},`, 1000)+`{"name":""}]}`, 200, "may have 1000 elements")
 }
 
 func TestCompressedRecordsOfAFetchAreBounded(t *testing.T) {

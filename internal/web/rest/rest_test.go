@@ -31,12 +31,21 @@ type caller struct {
 // do returns the answer to a request. It fails the test if the status is another one, or if the answer lacks want.
 func (c caller) do(method, path, contentType, body string, status int, want string) string {
 	c.t.Helper()
+	got, text := c.send(method, path, contentType, body)
+	if got != status || !strings.Contains(text, want) {
+		c.t.Fatalf("%s %s: status %d, want %d with %s: %.2000s", method, path, got, status, want, text)
+	}
+	return text
+}
+
+// send returns the status and the body of the answer to a request, or 0 and an error. Any goroutine may call it.
+func (c caller) send(method, path, contentType, body string) (status int, _ string) {
 	if !strings.HasPrefix(path, "http") {
 		path = c.url + path
 	}
 	r, err := http.NewRequestWithContext(c.t.Context(), method, path, strings.NewReader(body))
 	if err != nil {
-		c.t.Fatal(err)
+		return 0, err.Error()
 	}
 	r.Header.Set("Content-Type", contentType)
 	r.Header.Set("Accept", contentType)
@@ -45,14 +54,14 @@ func (c caller) do(method, path, contentType, body string, status int, want stri
 	}
 	answer, err := http.DefaultClient.Do(r)
 	if err != nil {
-		c.t.Fatal(err)
+		return 0, err.Error()
 	}
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
-	if err != nil || answer.StatusCode != status || !strings.Contains(string(text), want) {
-		c.t.Fatalf("%s %s: status %d, want %d with %s: %s %v", method, path, answer.StatusCode, status, want, text, err)
+	if err != nil {
+		return 0, err.Error()
 	}
-	return string(bytes.TrimSpace(text))
+	return answer.StatusCode, string(bytes.TrimSpace(text))
 }
 
 // read polls an instance until so many records have come.
@@ -84,7 +93,7 @@ func (c caller) newInstance(group, settings string) string {
 }
 
 func TestRecordsAreWrittenAndReadByHTTP(t *testing.T) {
-	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=2", "group.initial.rebalance.delay.ms=0")
+	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=2", "auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0")
 	c := caller{t: t, url: "http://" + b.Address("HTTP")}
 	cluster := inspect.Store(b).Image().ClusterID()
 	c.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1}]}`, 404, `"error_code":40401`)
@@ -96,7 +105,7 @@ func TestRecordsAreWrittenAndReadByHTTP(t *testing.T) {
 	c.do("POST", "/topics/orders/partitions/2", jsonV2, `{"records":[{"value":1}]}`, 404, "40402")
 	c.do("POST", "/topics/orders", binaryV2, `{"records":[{"value":"?"}]}`, 422, "not valid base64")
 	c.do("POST", "/topics/orders", jsonV2, `{"records":[]}`, 422, "no records")
-	c.do("POST", "/topics/orders", jsonV2, `{"records":`, 400, "not valid for this path")
+	c.do("POST", "/topics/orders", jsonV2, `{"records":`, 400, "not valid JSON")
 	c.do("POST", "/topics/orders", "application/vnd.kafka.xml.v2+json", `{"records":[{"value":1}]}`, 415, "format")
 	c.do("GET", "/topics", jsonV2, "", 200, `["orders"]`)
 	c.do("GET", "/topics/orders", jsonV2, "", 200, `"retention.ms":"1000000"`)
@@ -113,11 +122,11 @@ func TestRecordsAreWrittenAndReadByHTTP(t *testing.T) {
 	}
 	c.do("GET", "/v3/clusters", "application/json", "", 200, cluster)
 	c.do("GET", "/v3/clusters/other/topics", "application/json", "", 404, "cannot be found")
-	c.do("GET", "/v3/clusters/"+cluster+"/topics/orders", "application/json", "", 200, `"replication_factor":1,"partitions_count":2`)
+	c.do("GET", "/v3/clusters/"+cluster+"/topics/orders", "application/json", "", 200, `"partitions_count":2,"replication_factor":1`)
 
 	// A consumer of a group reads everything once, and its successor goes on behind it.
 	instance := c.newInstance("billing", `{"name":"one","format":"binary","auto.offset.reset":"earliest","auto.commit.enable":"false"}`)
-	c.do("POST", "/consumers/billing", jsonV2, `{"name":"one"}`, 409, "40901")
+	c.do("POST", "/consumers/billing", jsonV2, `{"name":"one"}`, 409, "40902")
 	c.do("GET", instance+"/records", binaryV2, "", 409, "neither")
 	c.do("POST", instance+"/subscription", jsonV2, `{"topics":["orders"]}`, 204, "")
 	c.do("GET", instance+"/subscription", jsonV2, "", 200, `{"topics":["orders"]}`)
@@ -240,13 +249,6 @@ func TestPositionIsTakenOrRefused(t *testing.T) {
 		t.Errorf("from offset 1 on: %v", got)
 	}
 	c.do("POST", instance+"/positions", jsonV2, `{"offsets":[{"topic":"other","partition":0,"offset":1}]}`, 409, "other-0")
-}
-
-func TestPositionOfASubscriberIsRefusedBeforeItReads(t *testing.T) {
-	c, _ := newOrders(t)
-	instance := c.newInstance("billing", `{"format":"json"}`)
-	c.do("POST", instance+"/subscription", jsonV2, `{"topics":["orders"]}`, 204, "")
-	c.do("POST", instance+"/positions/beginning", jsonV2, `{"partitions":[{"topic":"orders","partition":0}]}`, 409, "orders-0")
 }
 
 // The answer to HEAD has no body.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,9 +21,6 @@ const (
 	maxConvertingOf = 2  // of one caller
 	maxWaiting      = 64 // per caller; higher than the number of requests that one caller can have in progress
 
-	// maxConvertedBytes limits the total size of one request's keys and values after they are encoded with their schemas.
-	// They can be larger than the request, because default values are filled in.
-	maxConvertedBytes = 2 * maxBodyBytes
 	// maxChoices limits the number of schemas that one request caches.
 	maxChoices = 4
 )
@@ -35,25 +33,26 @@ var schemaTypes = map[embeddedFormat]sr.SchemaType{formatAvro: sr.TypeAvro, form
 type schemaChoice struct {
 	Subject string `json:"subject"`
 	Text    string `json:"schema"`
-	ID      int    `json:"schema_id"`
-	Version int    `json:"schema_version"` // 0 is the latest
+	ID      int32  `json:"schema_id"`
+	Version int32  `json:"schema_version"` // 0 is the latest
 
 	format embeddedFormat // "" for any
 }
 
 // schemaAccess gives one request access to the schema registry, with the rights of its caller, and caches the results.
 type schemaAccess struct {
-	c         *apiRequest
-	registry  *sr.Client
-	codecs    *serde.Schemas
-	chosen    map[schemaChoice]chosenSchema
-	converted int           // total bytes encoded so far; see maxConvertedBytes
-	throttle  time.Duration // how long the next conversion must wait, because the caller is over its quota
+	c        *apiRequest
+	registry *sr.Client
+	codecs   *serde.Schemas
+	chosen   map[schemaChoice]chosenSchema
+	room     int64         // how many more bytes may be encoded; see allow
+	throttle time.Duration // how long the next conversion must wait, because the caller is over its quota
 }
 
 type chosenSchema struct {
-	codec *serde.Codec
-	err   error
+	codec   *serde.Codec
+	version int // in the subject; 0 if the request has registered the schema
+	err     error
 }
 
 func (c *apiRequest) newSchemaAccess() (*schemaAccess, error) {
@@ -64,43 +63,75 @@ func (c *apiRequest) newSchemaAccess() (*schemaAccess, error) {
 	return &schemaAccess{c: c, registry: registry, codecs: serde.NewSchemas(registry), chosen: map[schemaChoice]chosenSchema{}, throttle: c.who.UseTime(clientID, 0)}, nil
 }
 
-// codec returns the codec of a schema. choice.Subject must be set.
-func (s *schemaAccess) codec(choice schemaChoice) (*serde.Codec, error) {
+// allow sets the limit for the encoded keys and values of a request, or of one record in a stream, from the limit for their
+// JSON. They can be larger than that, because default values are filled in.
+func (s *schemaAccess) allow(bodyLimit int64) { s.room = 2 * bodyLimit }
+
+// choose returns the schema that a request names. choice.Subject must be set.
+func (s *schemaAccess) choose(choice schemaChoice) chosenSchema {
 	found, ok := s.chosen[choice]
 	if !ok {
 		if len(s.chosen) == maxChoices {
 			clear(s.chosen)
 		}
-		found.codec, found.err = s.resolveCodec(choice)
+		found.codec, found.version, found.err = s.resolve(choice)
 		found.err = s.clientError(found.err)
 		s.chosen[choice] = found
 	}
-	return found.codec, found.err
+	return found
 }
 
-func (s *schemaAccess) resolveCodec(choice schemaChoice) (codec *serde.Codec, err error) {
-	ctx, id := s.c.Context(), choice.ID
+func (s *schemaAccess) resolve(choice schemaChoice) (codec *serde.Codec, version int, err error) {
+	ctx, id := s.c.Context(), int(choice.ID)
 	kind, hasType := schemaTypes[choice.format]
 	switch {
 	case strings.HasPrefix(choice.Subject, ":."): // consumers would look up the id in the default context
-		return nil, errorf(codeUnprocessable, "A subject of this API cannot name a context")
+		err = errorf(codeUnprocessable, "A subject of this API cannot name a context")
+	case id != 0 && (choice.Text != "" || choice.Version != 0), choice.Text != "" && choice.Version != 0:
+		err = errorf(codeUnprocessable, "A schema is named by its text, by its id or by its version, but not by two of them")
 	case id != 0:
+		version, err = s.versionInSubject(id, choice.Subject)
 	case choice.Text != "" && !hasType:
-		return nil, errorf(codeUnprocessable, "A schema needs the type AVRO, JSONSCHEMA or PROTOBUF")
+		err = errorf(codeUnprocessable, "A schema needs the type AVRO, JSONSCHEMA or PROTOBUF")
 	case choice.Text != "":
 		id, err = s.registry.RegisterSchema(ctx, choice.Subject, sr.Schema{Schema: choice.Text, Type: kind}, -1, -1)
 	default:
-		var version sr.SubjectSchema
-		version, err = s.registry.SchemaByVersion(ctx, choice.Subject, cmp.Or(choice.Version, -1))
-		id = version.ID
+		var found sr.SubjectSchema
+		found, err = s.registry.SchemaByVersion(ctx, choice.Subject, int(cmp.Or(choice.Version, -1)))
+		id, version = found.ID, found.Version
 	}
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if codec, err = s.codecs.Codec(ctx, id); err == nil && hasType && codec.Type != kind {
-		return nil, errorf(codeInvalidSchema, "The schema %d has the type %s, which is not that of the format %s", id, codec.Type, choice.format)
+		return nil, 0, errorf(codeInvalidSchema, "The schema %d has the type %s, which is not that of the format %s", id, codec.Type, choice.format)
 	}
-	return codec, err
+	return codec, version, err
+}
+
+// versionInSubject returns the version that a schema has in a subject. A schema of another subject is refused, because it has not
+// passed this subject's check of compatibility. As in Confluent's API, a soft-deleted version counts.
+func (s *schemaAccess) versionInSubject(id int, subject string) (int, error) {
+	ctx := sr.WithParams(s.c.Context(), sr.ShowDeleted)
+	versions, err := s.registry.SchemaVersionsByID(ctx, id)
+	if err != nil {
+		return 0, err
+	}
+	for _, v := range slices.Backward(versions) {
+		if v.Subject == subject {
+			return v.Version, nil
+		}
+	}
+	// A look-up by the text costs more. It follows an alias, and finds a version that another broker has just registered.
+	schema, err := s.registry.SchemaByID(s.c.Context(), id)
+	if err != nil {
+		return 0, err
+	}
+	found, err := s.registry.LookupSchema(ctx, subject, schema)
+	if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && refusal.StatusCode == http.StatusNotFound || err == nil && found.ID != id {
+		return 0, errorf(codeSchemaNotFound, "The schema %d is not a version of the subject %.300s", id, subject)
+	}
+	return found.Version, err
 }
 
 // clientError converts an error from the schema registry to an error with a code of this API.
@@ -157,11 +188,11 @@ func (s *schemaAccess) withConversionSlot(f func() ([]byte, error)) ([]byte, err
 
 // encode returns the bytes of a key or a value that is not null.
 func (s *schemaAccess) encode(codec *serde.Codec, text json.RawMessage) ([]byte, error) {
-	if s.converted > maxConvertedBytes {
-		return nil, errorf(http.StatusRequestEntityTooLarge, "The records of the request have more than %d bytes when encoded with their schemas", maxConvertedBytes)
+	if s.room < 0 {
+		return nil, errorf(http.StatusRequestEntityTooLarge, "The records are too large when they are encoded with their schemas")
 	}
 	data, err := s.withConversionSlot(func() ([]byte, error) { return codec.Encode(text, "") })
-	s.converted += len(data)
+	s.room -= int64(len(data))
 	return data, err
 }
 

@@ -56,7 +56,8 @@ func TestRecordsWithSchemas(t *testing.T) {
 			}
 		}
 	}
-	c.do("POST", "/topics/avro", "application/vnd.kafka.avro.v2+json", `{"value_schema_id":2,"records":[{"value":{"n":1}}]}`, 422, "has the type JSON")
+	c.do("POST", "/topics/jsonschema", "application/vnd.kafka.avro.v2+json", `{"value_schema_id":2,"records":[{"value":{"n":1}}]}`, 200, `"offset":5`)
+	c.do("POST", topics+"/jsonschema/records", "application/json", `{"value":{"type":"AVRO","schema_id":2,"data":{"n":1}}}`, 200, "has the type JSON")
 	c.do("POST", "/topics/avro", "application/vnd.kafka.avro.v2+json", `{"key_schema":"\"string\"","records":[{"key":"k"}]}`, 200, `"key_schema_id":4,"value_schema_id":null`)
 	c.do("GET", "/schemas/ids/1?includeSubjects=True", "application/json", "", 200, `"subjects":["avro-value"]`)
 	c.do("GET", "/subjects", "application/json", "", 200, `["avro-key","avro-value","jsonschema-value","protobuf-value"]`)
@@ -66,12 +67,13 @@ func TestBodiesOfProduceRequests(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0", "num.partitions=1")
 	c := caller{t: t, url: "http://" + b.Address("HTTP")}
 	c.do("POST", "/v3/clusters/"+inspect.Store(b).Image().ClusterID()+"/topics", "application/json", `{"topic_name":"t"}`, 201, "")
+	c.do("POST", "/topics/t", "application/vnd.kafka.binary.v3+json", "", 415, "format")
 	c.do("POST", "/topics/t", binaryV2, "", 422, "no records")
 	c.do("POST", "/topics/t", binaryV2, `{"records":[{"value":"","headers":[]}]}`, 422, "headers")
-	c.do("POST", "/topics/t", binaryV2, `{"records":[{"value":""},1]}`, 400, "not valid for this path")
+	c.do("POST", "/topics/t", binaryV2, `{"records":[{"value":""},1]}`, 422, "records/1 must be an object")
 	c.do("POST", "/topics/t", binaryV2, `{"records":[{"value":""}]}{"records":[{"value":""}]}`, 400, "unexpected data after")
 	c.do("POST", "/topics/t", binaryV2, `{"records":[`+strings.Repeat("{},", 50_000)+`{}]}`, 413, "records")
-	c.do("POST", "/topics/t", binaryV2, ` { "other" : [1], "records" : [ { "value" : "" , "partition" : null } , {"value":"\/w=="} ] } `, 200, `"offset":1`)
+	c.do("POST", "/topics/t", binaryV2, ` { "key_schema" : null, "records" : [ { "value" : "" , "partition" : null } , {"value":"\/w=="} ] } `, 200, `"offset":1`)
 	c.do("POST", "/topics/t", jsonV2, "{\"records\":[{\"value\":[ \"a \\u0062\",\n1.0 ],\"key\":1},{\"value\":12}]}", 200, `"offset":3`)
 	instance := c.newInstance("g", `{"auto.offset.reset":"earliest","auto.commit.enable":false}`)
 	c.do("POST", instance+"/assignments", jsonV2, `{"partitions":[{"topic":"t","partition":0}]}`, 204, "")
