@@ -152,7 +152,7 @@ schemas: ## five serializers with three formats; 136 known pairs of schemas, and
 	$(SCHEMAS) ./internal/schema/avro ./internal/schema/jsonschema ./internal/schema/protobuf -run TestCompatibilityIs
 	$(SCHEMAS) ./tests/compat/schemas -run 'TestSerializers|TestGeneratedAvroPairs|TestGeneratedJSONPairs|TestAcceptedJSON|TestCompatiblePairs' -peers
 
-schemas-outside: ## other projects' test suites and real schemas, fetched by package name, against our registry
+schemas-outside: ## other projects' clients and real schemas, fetched by package name, against our registry
 	$(SCHEMAS) ./tests/compat/schemas -run '^TestOutside' -outside
 
 schemas-karapace: ## Karapace serves our topic _schemas, and we serve its; needs KARAPACE

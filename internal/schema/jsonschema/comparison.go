@@ -80,7 +80,7 @@ func (c *comparison) compare(reader, writer *node, at *document.Place) bool {
 			return c.Fail(at, "COMBINED_TYPE_CHANGED: the reader's anyOf or oneOf has no schema for all that the writer accepts")
 		}
 	}
-	if len(reader.one) > 1 && !c.Try(func() bool { return c.keepsBranchesApart(reader.one, writer, at) }) {
+	if len(reader.one) > 1 && !c.Try(func() bool { return c.keepsBranchesApart(reader, writer, at) }) {
 		all = c.Fail(at, "COMBINED_TYPE_CHANGED: the writer accepts values that may fit several schemas of the reader's oneOf")
 	}
 	return all
@@ -138,17 +138,21 @@ func (n *node) listsSeveralTypes() bool {
 
 // keepsBranchesApart reports whether the writer's values are taken to fit only one branch of the reader's oneOf. That is
 // certain if the branches have different types. Otherwise it is assumed only where Confluent's check assumes it: if the writer
-// has no alternatives, or if each branch of its own oneOf has a counterpart of its own.
-func (c *comparison) keepsBranchesApart(branches []*node, writer *node, at *document.Place) bool {
-	hasAlternatives := false
+// has no alternatives, or if each branch of its own oneOf has a counterpart of its own. It is not assumed if a new or wider
+// branch plainly overlaps with another.
+func (c *comparison) keepsBranchesApart(reader, writer *node, at *document.Place) bool {
+	branches, hasAlternatives := reader.one, false
 	for _, part := range writer.conjuncts() {
-		if part.one != nil && c.haveCounterparts(branches, part.one, at) {
+		if part.one != nil && part.types&^reader.types == 0 && c.haveCounterparts(branches, part.one, at) && !c.addsNestedBranch(branches, part.one, at) {
 			return true
 		}
 		hasAlternatives = hasAlternatives || len(part.one) > 1 || len(part.any) > 1 || part.listsSeveralTypes()
 	}
-	if !hasAlternatives || len(writer.any) > 1 && writer.one == nil { // Confluent's check never lets anyOf become oneOf
-		return !hasAlternatives
+	if !hasAlternatives && !c.addsNestedBranch(branches, nil, at) {
+		return true
+	}
+	if len(writer.any) > 1 && writer.one == nil { // Confluent's check never lets anyOf become oneOf
+		return false
 	}
 	var seen, twice typeSet
 	for _, b := range branches {
@@ -156,6 +160,26 @@ func (c *comparison) keepsBranchesApart(branches []*node, writer *node, at *docu
 		seen, twice = seen|types, twice|seen&types
 	}
 	return twice&c.possibleTypes(writer, 0) == 0
+}
+
+// addsNestedBranch reports whether a branch that the writer lacks accepts all that another branch does, or the other way round.
+func (c *comparison) addsNestedBranch(branches, written []*node, at *document.Place) bool {
+	if len(branches) > maxConjuncts { // each is compared with each
+		return false
+	}
+	written = slices.Clone(written)
+	for i, b := range branches {
+		if kept := slices.IndexFunc(written, func(w *node) bool { return c.areEquivalent(b, w, at) }); kept >= 0 {
+			written = slices.Delete(written, kept, kept+1)
+			continue
+		}
+		for j, other := range branches {
+			if j != i && !b.never && !other.never && (c.canRead(b, other, at) || c.canRead(other, b, at)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // possibleTypes returns at least the types of all values that a schema accepts.

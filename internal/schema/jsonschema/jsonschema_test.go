@@ -83,6 +83,8 @@ func TestCompatibilityOfOtherKeywords(t *testing.T) {
 		{"a tiny multiple", `{"multipleOf":1e-10}`, `{"multipleOf":1}`, false, true},
 		{"a list of types becomes anyOf", `{"type":["string","null"]}`, `{"anyOf":[{"type":"null"},{"type":"string"}]}`, true, true},
 		{"two branches of oneOf become one that overlaps with a third", `{"oneOf":[{"const":1},{"const":2},{"const":3}]}`, `{"oneOf":[{"type":"integer"},{"const":3}]}`, false, false},
+		{"a new branch of oneOf contains the old schema", `{"type":"string"}`, `{"oneOf":[{"type":"string"},{}]}`, false, false},
+		{"a new branch of oneOf may overlap", `{"required":["a"]}`, `{"oneOf":[{"required":["a"]},{"required":["b"]}]}`, true, false},
 		{"a pattern takes a property over", `{"properties":{"n_1":{"type":"integer"}},"additionalProperties":false}`, `{"patternProperties":{"^n_":{"type":"number"}},"additionalProperties":false}`, true, false},
 		{"a new pattern limits a property", `{"properties":{"n":{}},"additionalProperties":false}`, `{"properties":{"n":{}},"patternProperties":{"^n":{"type":"number"}},"additionalProperties":false}`, false, false},
 		{"a new property was under a pattern", `{"patternProperties":{"^n":{}},"additionalProperties":false}`, `{"properties":{"n":{"type":"null"}},"patternProperties":{"^n":{}},"additionalProperties":false}`, false, true},
