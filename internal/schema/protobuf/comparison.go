@@ -85,21 +85,16 @@ func (c *comparison) compareMessages(reader, writer *definition) {
 	}
 }
 
-func (c *comparison) isRequired(f *field) bool {
-	c.Step(len(f.options))
-	return f.label == required || feature(f.options, "field_presence") == "LEGACY_REQUIRED"
-}
-
 func (c *comparison) compareFields(reader, writer *definition) {
 	for _, f := range writer.fields {
 		if same := reader.fieldWithNumber(f.number); same != nil {
-			c.compareField(same, f, reader, writer)
-		} else if c.isRequired(f) {
+			c.compareField(same, f, writer)
+		} else if f.isRequired() {
 			c.fail(writer, f.name, "REQUIRED_FIELD_REMOVED: the reader has no field %s", f.name)
 		}
 	}
 	for _, f := range reader.fields {
-		if old := writer.fieldWithNumber(f.number); c.isRequired(f) && (old == nil || old.oneof != nil) {
+		if old := writer.fieldWithNumber(f.number); f.isRequired() && (old == nil || old.oneof != nil) {
 			c.fail(writer, f.name, "REQUIRED_FIELD_ADDED: the writer need not have the field %s", f.name)
 		}
 	}
@@ -144,21 +139,25 @@ func (c *comparison) checkRemovedChoices(reader, writer *definition) {
 	}
 }
 
-// encodingOf returns how the values of a field of the message in are written.
-func encodingOf(f *field, in *definition) string {
+// encodingOf returns how the values of a field are written.
+func encodingOf(f *field) string {
 	encoding := f.typ.describe().encoding
-	if encoding != "message" || f.isMap() {
-		return encoding
-	}
-	if own := feature(f.options, "message_encoding"); f.isGroup || own == "DELIMITED" || own == "" && in.file.isDelimited {
+	if encoding == "message" && (f.isGroup || f.isDelimited) {
 		return "group"
 	}
 	return encoding
 }
 
 // compareField compares two fields with the same number.
-func (c *comparison) compareField(reader, writer *field, inReader, inWriter *definition) {
-	is, was := encodingOf(reader, inReader), encodingOf(writer, inWriter)
+func (c *comparison) compareField(reader, writer *field, inWriter *definition) {
+	namesSize := len(reader.typ.name) + len(writer.typ.name) + len(reader.keyType) + len(writer.keyType)
+	if writer.typ.target != nil {
+		namesSize += writer.typ.target.fullNameSize()
+	}
+	if !c.Step(namesSize / 256) {
+		return
+	}
+	is, was := encodingOf(reader), encodingOf(writer)
 	isNamed := is == "message" || is == "group"
 	switch {
 	case reader.isMap() != writer.isMap():
@@ -173,7 +172,7 @@ func (c *comparison) compareField(reader, writer *field, inReader, inWriter *def
 		c.fail(inWriter, writer.name, "FIELD_NAMED_TYPE_CHANGED: the reader expects %s, the writer has %s", reader.typ.name, writer.typ.name)
 	case isNamed:
 		c.compareLater(pair{reader.typ.target, writer.typ.target})
-	case is != "bytes" && !c.readsLabel(reader, writer):
+	case is != "bytes" && !readsLabel(reader, writer):
 		c.fail(inWriter, writer.name, "FIELD_NUMERIC_LABEL_CHANGED: only string, bytes and message fields can change their label")
 	}
 }
@@ -181,8 +180,8 @@ func (c *comparison) compareField(reader, writer *field, inReader, inWriter *def
 // readsLabel reports whether a number field may have the reader's label in place of the writer's. As in Confluent's
 // registry, a field may get a label or lose it. Two of these changes are refused here, because they break the reader: it
 // skips a packed list, and it fails without a required field.
-func (c *comparison) readsLabel(reader, writer *field) bool {
-	if writer.isRepeated() && !reader.isRepeated() || c.isRequired(reader) && !c.isRequired(writer) {
+func readsLabel(reader, writer *field) bool {
+	if writer.isRepeated() && !reader.isRepeated() || reader.isRequired() && !writer.isRequired() {
 		return false
 	}
 	return reader.label == writer.label || reader.label == noLabel || writer.label == noLabel
@@ -205,8 +204,8 @@ func (c *comparison) compareLater(p pair) {
 	if p.reader == nil || p.writer == nil || p.reader == p.writer || c.seen[p] {
 		return
 	}
-	if p.reader.file.name == fileName && p.writer.file.name == fileName {
-		return // all messages of the two files are compared anyway
+	if p.reader.file.name == fileName && p.writer.file.name == fileName && !p.writer.isMapEntry {
+		return // the other messages of the two files are compared anyway
 	}
 	if c.Step(pairSteps) {
 		c.seen[p] = true

@@ -91,7 +91,7 @@ func readDescriptor(name string, data []byte, budget *document.Budget) (*file, e
 	f := newFile(name)
 	f.isDescriptor = true
 	r := descriptorReader{file: f, budget: budget}
-	// The syntax and the package are read first: they come after the types, whose meaning depends on them.
+	// The syntax is read first: it comes after the fields, whose labels depend on it.
 	edition := uint64(0)
 	for number, v := range wireFields(data, r.malformed) {
 		switch {
@@ -148,7 +148,8 @@ func (r *descriptorReader) spend(bytes int) bool {
 }
 
 func (r *descriptorReader) word(v wireValue) string {
-	if len(v.bytes) == 0 || slices.ContainsFunc(v.bytes, func(c byte) bool { return !isWordByte(c) }) || v.bytes[len(v.bytes)-1] == '.' {
+	isWord := len(v.bytes) > 0 && !slices.ContainsFunc(v.bytes, func(c byte) bool { return !isWordByte(c) })
+	if !isWord || v.bytes[len(v.bytes)-1] == '.' {
 		r.malformed()
 	}
 	return string(v.bytes)
@@ -161,7 +162,7 @@ func (r *descriptorReader) name(data []byte) (name string) {
 			name = string(v.bytes)
 		}
 	}
-	if !isIdentifier(name) {
+	if !isIdentifier(name) || len(name) > maxNameBytes {
 		r.malformed()
 	}
 	return name

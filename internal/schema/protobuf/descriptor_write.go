@@ -166,16 +166,13 @@ func (w *descriptorWriter) writeImports() {
 // writeMembers writes the types and extensions of a file or message. The messages that the text declares come first, because
 // Confluent's serializers count only these for the index in a record.
 func (w *descriptorWriter) writeMembers(in *definition, messageTag, enumTag, extensionTag protowire.Number) {
-	var hasEntry map[*field]bool
+	hasEntry := map[*field]bool{}
 	for _, d := range in.types {
-		if d.kind == kindMessage && !d.isGroup {
-			w.writeMessage(messageTag, d)
-		}
 		if d.entryOf != nil {
-			if hasEntry == nil {
-				hasEntry = map[*field]bool{}
-			}
 			hasEntry[d.entryOf] = true
+			w.writeEntry(d.entryOf, in)
+		} else if d.kind == kindMessage && !d.isGroup {
+			w.writeMessage(messageTag, d)
 		}
 	}
 	for _, f := range in.fields {
@@ -228,7 +225,7 @@ func (w *descriptorWriter) writeMessage(number protowire.Number, m *definition) 
 	w.writeFields(m)
 	w.writeMembers(m, tagMessageNested, tagMessageEnum, tagMessageExtension)
 	w.writeOptions(tagMessageOptions, "MessageOptions", m.options, m)
-	if m.isMapEntry && (m.entryOf != nil || !w.forData) {
+	if m.isMapEntry && !w.forData {
 		w.writeFlag(tagMessageOptions, tagMapEntry)
 	}
 	for _, r := range m.extensionRanges {

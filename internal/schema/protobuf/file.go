@@ -20,6 +20,9 @@ const (
 // limit for messages.
 const maxNesting = 32
 
+// maxNameBytes limits a name, and the name of a package with its dots. A name is hashed and compared at each of its uses.
+const maxNameBytes = 1024
+
 // What one part of a file takes from the document.Budget, in bytes. Each includes its share of the lists and maps that hold it.
 const (
 	definitionBytes = 480
@@ -39,7 +42,6 @@ type file struct {
 
 	isBuiltIn    bool
 	isDescriptor bool             // the file was sent as a FileDescriptorProto
-	isDelimited  bool             // features.message_encoding is DELIMITED for the whole file
 	hasNoText    bool             // the descriptor has parts that a printed text would lose
 	encoded      []encodedOptions // options of a descriptor, until they are decoded after linking
 }
@@ -103,6 +105,9 @@ type field struct {
 	number  int32
 	label   label
 	isGroup bool
+	// What the features of an edition say; see applyFeatures.
+	isLegacyRequired, isDelimited bool
+
 	typ     typeName // for a map, the type of its values
 	keyType string   // "" unless the field is a map
 	oneof   *oneof
@@ -209,6 +214,22 @@ func (f *field) isMap() bool { return f.keyType != "" }
 
 func (f *field) isRepeated() bool { return f.label == repeated || f.isMap() }
 
+func (f *field) isRequired() bool { return f.label == required || f.isLegacyRequired }
+
+// applyFeatures notes on each field the features of an edition that matter for compatibility.
+func (f *file) applyFeatures() {
+	if f.syntax != editions {
+		return
+	}
+	encoding := feature(f.body.options, "message_encoding")
+	f.body.walk(func(d *definition) {
+		for _, x := range d.fields {
+			x.isLegacyRequired = feature(x.options, "field_presence") == "LEGACY_REQUIRED"
+			x.isDelimited = !x.isMap() && cmp.Or(feature(x.options, "message_encoding"), encoding) == "DELIMITED"
+		}
+	})
+}
+
 // fieldWithNumber returns nil if there is none.
 func (d *definition) fieldWithNumber(number int32) *field {
 	if i, ok := d.searchNumber(number); ok {
@@ -307,14 +328,14 @@ func (d *definition) collapseMaps() {
 			if entries == nil {
 				entries = map[string]*definition{}
 			}
-			entries[e.name] = e
+			entries[strings.ToLower(e.name)] = e // Confluent's library for Java uses other capitals than protoc
 		}
 	}
 	for _, f := range d.fields {
 		if entries == nil || f.label != repeated || f.isGroup {
 			continue
 		}
-		if e := entries[entryName(f.name)]; e != nil && e.entryOf == nil && e.hasName(f.typ.name) {
+		if e := entries[strings.ToLower(entryName(f.name))]; e != nil && e.entryOf == nil && e.hasName(f.typ.name) {
 			f.label, f.keyType, f.typ = noLabel, e.byNumber[0].typ.name, e.byNumber[1].typ
 			e.entryOf = f
 		}

@@ -135,6 +135,14 @@ func (l *lexer) word(what string) string {
 	return l.next()
 }
 
+// declaredName reads the name that a declaration gives.
+func (l *lexer) declaredName(what string) string {
+	if l.kind == tokenWord && len(l.token) > maxNameBytes {
+		l.fail("the name has more than %d bytes", maxNameBytes)
+	}
+	return l.word(what)
+}
+
 // dottedName reads the rest of a name that begins with the word first. White space may surround its dots.
 func (l *lexer) dottedName(first string) string {
 	goesOn := func(name string) bool {

@@ -109,8 +109,8 @@ func (t *symbols) fullNamesSize(f *file) (size int) {
 }
 
 func (t *symbols) declare(f *file, budget *document.Budget) (err error) {
-	if strings.Count(f.pkg, ".") >= maxNesting {
-		return fmt.Errorf("%.200s: the name of the package has more than %d parts", f.name, maxNesting)
+	if strings.Count(f.pkg, ".") >= maxNesting || len(f.pkg) > maxNameBytes {
+		return fmt.Errorf("%.200s: the name of the package has more than %d parts or %d bytes", f.name, maxNesting, maxNameBytes)
 	}
 	pkg := t.root
 	for part := range strings.FieldsFuncSeq(f.pkg, func(c rune) bool { return c == '.' }) {

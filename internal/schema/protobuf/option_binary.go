@@ -76,7 +76,6 @@ func decodeOptions(files []*file, t *symbols, budget *document.Budget) error {
 			*e.list = append(*e.list, options...)
 		}
 		f.encoded, f.hasNoText = nil, f.hasNoText || d.isPartial
-		f.isDelimited = feature(f.body.options, "message_encoding") == "DELIMITED"
 	}
 	return d.err
 }

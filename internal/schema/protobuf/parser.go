@@ -89,9 +89,9 @@ func (p *parser) parseDeclaration(in *definition) bool {
 	case p.accept("option"):
 		p.parseOptionStatement(&in.options)
 	case p.accept("message"):
-		p.parseMessageBody(p.addDefinition(in, kindMessage, p.word("the name of the message")))
+		p.parseMessageBody(p.addDefinition(in, kindMessage, p.declaredName("the name of the message")))
 	case p.accept("enum"):
-		p.parseEnumBody(p.addDefinition(in, kindEnum, p.word("the name of the enum")))
+		p.parseEnumBody(p.addDefinition(in, kindEnum, p.declaredName("the name of the enum")))
 	case p.accept("extend"):
 		p.spend(rangeBytes)
 		e := &extend{extendee: p.parseTypeName()}
@@ -155,7 +155,7 @@ func (p *parser) parseField(in *definition) *field {
 		f.typ = p.parseTypeName()
 		p.expect(">")
 	}
-	f.name = p.word("the name of the field")
+	f.name = p.declaredName("the name of the field")
 	p.expect("=")
 	f.number = p.integer()
 	f.options = p.parseOptionList()
@@ -172,7 +172,7 @@ func (p *parser) parseField(in *definition) *field {
 
 func (p *parser) parseOneof(m *definition) {
 	p.spend(rangeBytes)
-	o := &oneof{name: p.word("the name of the oneof")}
+	o := &oneof{name: p.declaredName("the name of the oneof")}
 	for p.expect("{"); p.until("}"); {
 		switch {
 		case p.accept(";"):
@@ -193,7 +193,7 @@ func (p *parser) parseEnumBody(e *definition) {
 		if p.accept(";") {
 			continue
 		}
-		switch name := p.word("the name of a value"); {
+		switch name := p.declaredName("the name of a value"); {
 		case name == "option" && p.token != "=":
 			p.parseOptionStatement(&e.options)
 		case name == "reserved" && p.token != "=":
@@ -255,7 +255,7 @@ func (p *parser) parseExtensionRanges(m *definition) {
 
 func (p *parser) parseService() {
 	p.spend(rangeBytes)
-	s := &service{name: p.word("the name of the service")}
+	s := &service{name: p.declaredName("the name of the service")}
 	for p.expect("{"); p.until("}"); {
 		switch {
 		case p.accept(";"):
@@ -271,7 +271,7 @@ func (p *parser) parseService() {
 
 func (p *parser) parseMethod() *method {
 	p.spend(rangeBytes)
-	m := &method{name: p.word("the name of the method")}
+	m := &method{name: p.declaredName("the name of the method")}
 	m.input, m.streamsInput = p.parseMethodType()
 	p.expect("returns")
 	m.output, m.streamsOutput = p.parseMethodType()

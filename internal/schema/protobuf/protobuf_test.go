@@ -126,11 +126,26 @@ func TestChangesOfOneofsAndLabels(t *testing.T) {
 		{`repeated int32 x = 1;`, `oneof a { int32 x = 1; }`, "FIELD_NUMERIC_LABEL_CHANGED"},
 		{`map<int32, M> x = 1;`, `map<string, M> x = 1;`, "FIELD_SCALAR_KIND_CHANGED"},
 		{`map<int32, M> x = 1;`, `repeated XEntry x = 1; message XEntry { option map_entry = true; optional int64 key = 1; optional M value = 2; }`, ""},
+		{`map<int32, M> x = 1;`, `repeated xEntry x = 1; message xEntry { option map_entry = true; optional int32 key = 1; optional M value = 2; }`, ""},
+		{`optional E x = 1; message E { option map_entry = true; optional int32 key = 1; }`, `optional E x = 1; message E { optional string key = 1; }`, "FIELD_SCALAR_KIND_CHANGED"},
 		{`optional group G = 1 {}`, `optional G g = 1; message G {}`, "FIELD_KIND_CHANGED"},
 	} {
 		got := problemsOf(t, mustParse(t, "message M {"+tt.reader+"}"), mustParse(t, "message M {"+tt.writer+"}"))
 		if !strings.HasPrefix(got, tt.problem) || (got == "") != (tt.problem == "") {
 			t.Errorf("%s, then %s: got %q, want %q", tt.writer, tt.reader, got, tt.problem)
+		}
+	}
+}
+
+func TestFeaturesOfAnEditionAreCompared(t *testing.T) {
+	of := func(text string) *Schema { return mustParse(t, `edition = "2023"; `+text) }
+	plain := of(`message M { M m = 1; }`)
+	for text, problem := range map[string]string{
+		`option features.message_encoding = DELIMITED; message M { M m = 1; }`:            "FIELD_KIND_CHANGED",
+		`message M { M m = 1; int32 n = 2 [features.field_presence = LEGACY_REQUIRED]; }`: "REQUIRED_FIELD_ADDED",
+	} {
+		if got := problemsOf(t, of(text), plain); !strings.HasPrefix(got, problem) {
+			t.Errorf("%s: got %q, want %q", text, got, problem)
 		}
 	}
 }
@@ -152,6 +167,7 @@ func TestSchemasOfConfluentsTools(t *testing.T) {
 		{"a first value that is not 0", `message M { E e = 1; } enum E { LOW = -1; NONE = 0; }`, `{"e":"NONE"}`},
 		{"no value 0", `message M { E e = 1; } enum E { ONE = 1; UNO = 1; }`, `{"e":"ONE"}`},
 		{"equal JSON names", `message M { int32 a_b = 1; int32 aB = 2; }`, `{"a_b":1,"aB":2}`},
+		{"an entry in lower case", `message M { repeated idsEntry ids = 1; message idsEntry { option map_entry = true; string key = 1; int32 value = 2; } }`, `{"ids":{"a":1}}`},
 		{"the entry of a map", `message M { repeated .shop.M.ByIdEntry by_id = 1; message ByIdEntry { option map_entry = true; int32 key = 1; M value = 2; } }`, `{"byId":{"1":{"byId":{}}}}`},
 	} {
 		s := mustParse(t, head+tt.text, price)
@@ -273,15 +289,16 @@ func TestSchemasOfAMegabyteAreAccepted(t *testing.T) {
 }
 
 func TestWorkIsBounded(t *testing.T) {
-	long := strings.Repeat("a", 20_000)
+	long := strings.Repeat("a", 1000)
 	for name, text := range map[string]string{
 		"messages":     strings.Repeat("message M {", maxNesting+1) + strings.Repeat("}", maxNesting+1),
 		"values":       "option a = " + strings.Repeat("{a:", 100) + "1" + strings.Repeat("}", 100) + ";",
 		"option name":  "option " + strings.Repeat("a.", 100) + "a = 1;",
 		"package":      "package " + strings.Repeat("a.", 100) + "a;",
+		"name":         "message M" + long + long + " {}",
 		"items":        "option a = [" + strings.Repeat("1,", 400_000) + "];",
-		"type names":   "package " + long + "; message M {" + numbered("optional M f%[1]d = %[1]d;", 1000) + "}",
-		"option names": "package " + long + "; message M {} extend M { optional int32 x = 1; }" + strings.Repeat("option (x) = 1;", 1000),
+		"type names":   "package " + long + "; message M {" + numbered("optional M f%[1]d = %[1]d;", 10_000) + "}",
+		"option names": "package " + long + "; message M {} extend M { optional int32 x = 1; }" + strings.Repeat("option (x) = 1;", 10_000),
 		"ranges":       "message M { extensions " + numbered("%d,", 1000) + `1 [a = "` + long + `"]; }`,
 	} {
 		if _, err := Parse(text); err == nil {

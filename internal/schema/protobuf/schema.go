@@ -60,6 +60,9 @@ func ParseWith(options document.Options, text string, imports ...document.Import
 	if err := decodeOptions(s.files, s.symbols, budget); err != nil {
 		return nil, err
 	}
+	for _, f := range s.files {
+		f.applyFeatures()
+	}
 	if err := budget.Spend(nameFactor * s.symbols.fullNamesSize(s.file)); err != nil {
 		return nil, err
 	}
