@@ -150,7 +150,7 @@ KARAPACE ?= $(error KARAPACE is not set; see tests/compat/schemas/install-karapa
 
 schemas: ## five serializers with three formats; 136 known pairs of schemas, and 10,000 generated ones beside Confluent's check of Avro
 	$(SCHEMAS) ./internal/schema/avro ./internal/schema/jsonschema ./internal/schema/protobuf -run TestCompatibilityIs
-	$(SCHEMAS) ./tests/compat/schemas -run 'TestSerializers|TestGeneratedAvroPairs|TestGeneratedJSONPairs|TestAcceptedJSON|TestCompatiblePairs' -peers
+	$(SCHEMAS) ./tests/compat/schemas -run 'TestSerializers|TestGeneratedAvroPairs|TestGeneratedJSONPairs|TestGeneratedProtobufPairs|TestAcceptedJSON|TestCompatiblePairs' -peers
 
 schemas-outside: ## other projects' clients and real schemas, fetched by package name, against our registry
 	$(SCHEMAS) ./tests/compat/schemas -run '^TestOutside' -outside
