@@ -543,6 +543,7 @@ func TestPathsAndModes(t *testing.T) {
 	}{
 		{"POST", "//subjects/t-value/versions", `{"schema":"\"int\""}`, 200, `{"id":1}`}, // the address of the registry ends with a slash
 		{"GET", "/subjects/t-value/versions/", "", 200, `[1]`},
+		{"GET", "/subjects/t-value/versions/1?name=shop.Money", "", 200, `{`},
 		{"POST", "/subjects/t-value%2F/versions", `{"schema":"\"long\""}`, 200, `{"id":2}`},
 		{"GET", "/subjects/t-value%2F/versions", "", 200, `[1]`},
 		{"GET", "/subjects", "", 200, `["t-value","t-value/"]`},

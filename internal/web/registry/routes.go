@@ -43,7 +43,8 @@ func routes() []route {
 		{"GET /subjects/{subject}/versions", (*apiRequest).listVersions, "deletedOnly deletedAsNegative" + paging},
 		{registerPattern, (*apiRequest).register, ""},
 		// A client that lists the versions of an id reads each of them with the parameters of the list.
-		{"GET /subjects/{subject}/versions/{version}", (*apiRequest).getVersion, "referenceFormat subject" + paging},
+		// KafkaJS's client fetches a reference with all its fields, so the reference's name arrives as a parameter.
+		{"GET /subjects/{subject}/versions/{version}", (*apiRequest).getVersion, "referenceFormat subject name" + paging},
 		{"GET /subjects/{subject}/versions/{version}/schema", (*apiRequest).getVersionText, ""},
 		{"GET /subjects/{subject}/versions/{version}/referencedby", (*apiRequest).getReferencedBy, paging},
 		{"DELETE /subjects/{subject}/versions/{version}", (*apiRequest).deleteVersion, "permanent"},
