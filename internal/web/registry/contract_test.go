@@ -53,6 +53,7 @@ func TestSettingsChooseWhatIsChecked(t *testing.T) {
 	const (
 		record   = `{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",\"type\":\"int\"}]}"`
 		reserves = `,"metadata":{"properties":{"confluent:reserved":`
+		usesM    = `message\u0020N{optional\u0020M\u0020m=1;}","references":[{"name":"m.proto","subject":"m","version":1}]}`
 		invalid  = `{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",\"type\":\"int\",\"default\":null}]}"}`
 	)
 	play(t, guarded(t), `
@@ -69,6 +70,9 @@ func TestSettingsChooseWhatIsChecked(t *testing.T) {
 		alice POST /subjects/f/versions `+record+reserves+`"c"}}} -> 409
 		alice POST /subjects/j/versions {"schemaType":"JSON","schema":"{\"properties\":{\"$$a\":{}}}"} -> 422 42201
 		alice POST /subjects/p/versions {"schemaType":"PROTOBUF","schema":"syntax=\"proto3\";message\u0020M{bool\u0020a=1;}"`+reserves+`"a"}}} -> 409
+		alice POST /subjects/m/versions {"schemaType":"PROTOBUF","schema":"message\u0020M{}"} -> 200
+		alice POST /subjects/p/versions {"schemaType":"PROTOBUF","schema":"`+usesM+` -> 422 42201
+		alice POST /subjects/p/versions {"schemaType":"PROTOBUF","schema":"import\"m.proto\";`+usesM+` -> 200
 
 		alice POST /subjects/v/versions `+invalid+` -> 422 42201
 		alice PUT  /config/v {"validateNewSchemas":false} -> 200

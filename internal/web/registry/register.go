@@ -89,11 +89,17 @@ func (c comparison) equal(other comparison) bool {
 }
 
 // fieldProblems applies the setting validateFields: a schema may not have a field with a reserved name, and may not give up a
-// reserved name. In JSON Schema, names that begin with $$ are always reserved.
+// reserved name. In JSON Schema, names that begin with $$ are always reserved. A Protobuf schema has to import the files
+// whose types it uses.
 func (c comparison) fieldProblems(next submittedSchema) (problems []string, err error) {
 	const maxProblems = 10
 	if !c.validateFields {
 		return nil, nil
+	}
+	if p, ok := next.parsed.(protobufContent); ok {
+		if err := p.CheckImports(); err != nil {
+			return nil, errorf(codeInvalidSchema, "Invalid schema: %.1000s", err)
+		}
 	}
 	isReserved := func(name string) bool { _, found := slices.BinarySearch(c.reserved, name); return found }
 	for _, name := range c.wasReserved {
