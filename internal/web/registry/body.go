@@ -23,9 +23,7 @@ const (
 // the object's fields, in which null differs from an absent field.
 func (c *apiRequest) readBody(v any) (fields map[string]json.RawMessage, err error) {
 	if t := c.Header.Get("Content-Type"); t != "" {
-		switch kind, _, _ := mime.ParseMediaType(t); kind {
-		case contentType, "application/vnd.schemaregistry+json", "application/json", "application/octet-stream":
-		default:
+		if kind, _, _ := mime.ParseMediaType(t); !hasWord(jsonTypes, kind) && kind != "application/octet-stream" {
 			return nil, errorf(codeUnsupportedContent, "HTTP 415 Unsupported Media Type: %.100s", t)
 		}
 	}

@@ -19,6 +19,9 @@ import (
 // contentType is the content type of the responses of Confluent's registry.
 const contentType = "application/vnd.schemaregistry.v1+json"
 
+// jsonTypes are the content types of requests and responses, separated by spaces.
+const jsonTypes = contentType + " application/vnd.schemaregistry+json application/json"
+
 // Handler is the HTTP API. Its requests come from a [web.Server].
 type Handler struct {
 	store   *Store
@@ -89,6 +92,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, to route) {
+	kind := chooseContentType(r.Header.Values("Accept"))
+	if kind == "" {
+		respond(w, nil, errorf(http.StatusNotAcceptable, "HTTP 406 Not Acceptable"))
+		return
+	}
+	w.Header().Set("Content-Type", kind)
 	c := &apiRequest{Request: r, h: h, who: web.CallerOf(r)}
 	c.within, _ = r.Context().Value(prefixKey{}).(contextPrefix)
 	c.subject = qualifySubject(c.within.context, r.PathValue("subject"))
@@ -172,10 +181,13 @@ func respond(w http.ResponseWriter, body any, err *Error) {
 		body, status = err, err.Status()
 	}
 	if body == (noContent{}) {
+		w.Header().Del("Content-Type")
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	w.Header().Set("Content-Type", contentType)
+	if w.Header().Get("Content-Type") == "" {
+		w.Header().Set("Content-Type", contentType)
+	}
 	if list, ok := body.(schemaList); ok {
 		list.writeTo(w)
 		return
@@ -188,6 +200,29 @@ func respond(w http.ResponseWriter, body any, err *Error) {
 	w.Header().Set("Content-Length", strconv.Itoa(len(encoded)))
 	w.WriteHeader(status)
 	w.Write(encoded)
+}
+
+// chooseContentType returns the type of response that the Accept headers prefer, or "" if they allow none of the registry's.
+func chooseContentType(headers []string) (chosen string) {
+	accepted, best := strings.TrimSpace(strings.Join(headers, ",")), 0.0
+	if accepted == "" {
+		return contentType
+	}
+	for entry := range strings.SplitSeq(strings.ToLower(accepted), ",") {
+		kind, parameters, _ := strings.Cut(entry, ";")
+		if kind = strings.TrimSpace(kind); kind == "application/*" || strings.HasPrefix(kind, "*") {
+			kind = contentType
+		}
+		_, text, _ := strings.Cut(strings.ReplaceAll(";"+parameters, " ", ""), ";q=")
+		quality, err := strconv.ParseFloat(text, 64)
+		if err != nil {
+			quality = 1
+		}
+		if quality > best && hasWord(jsonTypes, kind) {
+			chosen, best = kind, quality
+		}
+	}
+	return chosen
 }
 
 // noContent is the result of a request that succeeds without a response body (HTTP 204).
