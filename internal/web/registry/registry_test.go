@@ -35,7 +35,7 @@ const (
 
 func client(t *testing.T, b *brokertest.Broker, user string) *sr.Client {
 	t.Helper()
-	opts := []sr.ClientOpt{sr.URLs("http://" + b.Address("HTTP"))}
+	opts := []sr.ClientOpt{sr.URLs("http://" + b.Address("HTTP")), sr.HTTPClient(&http.Client{})} // without the default timeout of 5 s
 	if user != "" {
 		name, password, _ := strings.Cut(user, ":")
 		opts = append(opts, sr.BasicAuth(name, password))
