@@ -66,13 +66,14 @@ type keysOrValues struct {
 // id, or, only in a header, a byte 1 followed by a GUID. As for their deserializers, the last such header counts, and the start
 // of the data only if there is none.
 func (part *keysOrValues) schemaID(r *protocol.Record) (id SchemaID) {
+	if int(r.SizeBytes)-len(r.Key)-len(r.Value) > maxHeaderBytes {
+		return SchemaID{} // a consumer would use a header that has not been checked
+	}
 	var header []byte
-	if int(r.SizeBytes)-len(r.Key)-len(r.Value) <= maxHeaderBytes {
-		part.headers = r.AppendHeaders(part.headers[:0])
-		for _, h := range part.headers {
-			if string(h.Key) == part.header {
-				header = h.Value
-			}
+	part.headers = r.AppendHeaders(part.headers[:0])
+	for _, h := range part.headers {
+		if string(h.Key) == part.header {
+			header = h.Value
 		}
 	}
 	data := header

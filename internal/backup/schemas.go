@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -18,13 +20,32 @@ import (
 
 // Schema is one version of a subject in a schema registry.
 type Schema struct {
-	Subject string    `json:"subject"`
-	Version int       `json:"version"`
-	ID      int       `json:"id"`
-	Deleted bool      `json:"deleted,omitempty"` // soft-deleted: records can still have its id
-	GUID    string    `json:"guid,omitempty"`    // set only if records name the schema by it
-	Content sr.Schema `json:"content"`
+	Subject string  `json:"subject"`
+	Version int     `json:"version"`
+	ID      int     `json:"id"`
+	Deleted bool    `json:"deleted,omitempty"` // soft-deleted: records can still have its id
+	GUID    string  `json:"guid,omitempty"`    // set only if records name the schema by it
+	Content Content `json:"content"`
 }
+
+// Content is a schema with its data contract. The contract is kept as the registry has sent it, because package sr lacks some of
+// its fields, such as the rules by which clients encrypt payloads.
+type Content struct {
+	Schema     string               `json:"schema"`
+	Type       sr.SchemaType        `json:"schemaType,omitempty"`
+	References []sr.SchemaReference `json:"references,omitempty"`
+	Metadata   map[string]any       `json:"metadata,omitzero"`
+	RuleSet    map[string]any       `json:"ruleSet,omitzero"`
+}
+
+// registered is a schema as a registry takes and returns it.
+type registered struct {
+	Content
+	ID      int `json:"id,omitempty"`
+	Version int `json:"version,omitempty"`
+}
+
+func subjectPath(subject string) string { return "/subjects/" + url.PathEscape(subject) }
 
 func (s *Schema) subjectVersion() sr.SubjectVersion {
 	return sr.SubjectVersion{Subject: s.Subject, Version: s.Version}
@@ -197,15 +218,17 @@ func (e *schemaExporter) add(ctx context.Context, v sr.SubjectVersion) error {
 	e.seen[v] = true
 	limited, cancel := context.WithTimeout(ctx, e.source.Timeout)
 	defer cancel()
-	found, err := e.registry.SchemaByVersion(limited, v.Subject, v.Version)
+	var found registered
+	path := fmt.Sprintf("%s/versions/%d", subjectPath(v.Subject), v.Version)
+	err := e.registry.Do(limited, http.MethodGet, path, nil, &found)
 	isDeleted := hasStatus(err, http.StatusNotFound)
 	if isDeleted {
-		found, err = e.registry.SchemaByVersion(sr.WithParams(limited, sr.ShowDeleted), v.Subject, v.Version)
+		err = e.registry.Do(sr.WithParams(limited, sr.ShowDeleted), http.MethodGet, path, nil, &found)
 	}
 	if err != nil {
 		return err
 	}
-	s := Schema{Subject: v.Subject, Version: v.Version, ID: found.ID, Deleted: isDeleted, Content: found.Schema}
+	s := Schema{Subject: v.Subject, Version: v.Version, ID: found.ID, Deleted: isDeleted, Content: found.Content}
 	for _, r := range s.references() {
 		if err := e.add(ctx, r); err != nil {
 			return err
@@ -325,13 +348,18 @@ func isAlreadyImported(ctx context.Context, registry *sr.Client, s *Schema) (exi
 	if exists && version.ID != s.ID {
 		return false, fmt.Errorf("version %d of %s has the id %d in the source, and %d in the target", s.Version, s.Subject, s.ID, version.ID)
 	}
-	there, err := registry.SchemaByID(serde.InContextOf(ctx, s.Subject), s.ID)
+	var there Content
+	err = registry.Do(serde.InContextOf(ctx, s.Subject), http.MethodGet, fmt.Sprint("/schemas/ids/", s.ID), nil, &there)
 	if err != nil && !hasStatus(err, http.StatusNotFound) {
 		return false, err
 	}
+	if err == nil && (!reflect.DeepEqual(there.Metadata, s.Content.Metadata) || !reflect.DeepEqual(there.RuleSet, s.Content.RuleSet)) {
+		return false, fmt.Errorf("the id %d of %s belongs to a schema with other metadata or rules in the target", s.ID, s.Subject)
+	}
 	if err == nil && (there.Schema != s.Content.Schema || there.Type != s.Content.Type || !slices.Equal(there.References, s.Content.References)) {
 		// A registry may have stored the same schema with another text. It then finds the schema under its subject.
-		if found, err := registry.LookupSchema(withDeleted, s.Subject, s.Content); err != nil || found.ID != s.ID {
+		var found registered
+		if err := registry.Do(withDeleted, http.MethodPost, subjectPath(s.Subject), s.Content, &found); err != nil || found.ID != s.ID {
 			return false, fmt.Errorf("the id %d of %s belongs to another schema in the target", s.ID, s.Subject)
 		}
 	}
@@ -389,9 +417,10 @@ func (c *Cluster) importSchema(ctx context.Context, registry *sr.Client, s *Sche
 	if err := registry.SetMode(sr.WithParams(ctx, sr.Force), sr.ModeImport, s.Subject)[0].Err; err != nil {
 		return err
 	}
-	id, err := registry.RegisterSchema(ctx, s.Subject, s.Content, s.ID, s.Version)
-	if err == nil && id != s.ID {
-		err = fmt.Errorf("the registry has given it the id %d", id)
+	var answer registered
+	err := registry.Do(ctx, http.MethodPost, subjectPath(s.Subject)+"/versions", registered{s.Content, s.ID, s.Version}, &answer)
+	if err == nil && answer.ID != s.ID {
+		err = fmt.Errorf("the registry has given it the id %d", answer.ID)
 	}
 	if err == nil {
 		err = checkGUID(ctx, registry, s)

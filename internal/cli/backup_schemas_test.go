@@ -100,6 +100,18 @@ func TestRestoredAndCopiedRecordsKeepTheirSchemas(t *testing.T) {
 	from.expect(payment, from.values("old"))
 }
 
+func TestRestoreKeepsAllRulesOfASchema(t *testing.T) {
+	const rules = `"ruleSet":{"encodingRules":[{"name":"seal","kind":"TRANSFORM","mode":"WRITEREAD","type":"ENCRYPT_PAYLOAD"}],"enableAt":"CLIENT"}`
+	from, to, plain := withRegistry(t), withRegistry(t), withRegistry(t)
+	from.askRegistry("POST", "/subjects/payments-value/versions", fmt.Sprintf(`{"schema":%q,%s}`, paymentSchema, rules))
+	from.run(0, "produce", "payments", "--value-schema", "latest", payment)
+	dir := from.backup("payments")
+	to.run(0, "restore", dir, "--execute")
+	to.askRegistry("POST", "/subjects/payments-value", fmt.Sprintf(`{"schema":%q,%s}`, paymentSchema, rules))
+	plain.register("payments-value", paymentSchema)
+	plain.expect("other metadata or rules", plain.run(1, "restore", dir, "--execute"))
+}
+
 func TestRecordsAreRefusedWhereTheirSchemaIDIsTaken(t *testing.T) {
 	from, taken, without := withPayment(t), withRegistry(t), oneBroker(t)
 	taken.register("logins-value", loginSchema)

@@ -70,6 +70,9 @@ func (c *comparison) readsProperty(reader, writer *node, name string, at *docume
 	isCovered := reader.properties[name] != nil
 	all := c.readsWrittenProperty(reader.properties[name], writer, name, here)
 	for _, expression := range reader.patternNames {
+		if !c.Step(1) {
+			return false
+		}
 		matches, isKnown := c.match(expression, name)
 		isCovered = isCovered || matches
 		// A pattern that both have is compared by readsUnnamedProperties, for all names.
@@ -99,6 +102,9 @@ func (c *comparison) readsWrittenProperty(schema, writer *node, name string, at 
 func (c *comparison) readsOwnProperty(schema, writer *node, name string, at *document.Place) bool {
 	applying, possible := writer.properties[name], []*node{writer.additional}
 	for _, expression := range writer.patternNames {
+		if !c.Step(1) {
+			return false
+		}
 		written := writer.patterns[expression]
 		switch matches, isKnown := c.match(expression, name); {
 		case !isKnown:
@@ -200,6 +206,9 @@ func (c *comparison) meetsDependents(reader, writer *node, at *document.Place) b
 	}
 	all := true
 	for _, d := range reader.rare().dependents {
+		if !c.Step(1) {
+			return false
+		}
 		isGuaranteed := func(w dependentSchema) bool {
 			return c.Step(1) && w.property == d.property && c.canRead(d.schema, w.schema, at)
 		}

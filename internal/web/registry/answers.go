@@ -10,9 +10,9 @@ import (
 
 // schemaAnswer is a schema in a response. The fields of a version are left out if it has none.
 type schemaAnswer struct {
+	ID         int         `json:"id,omitempty"`
 	Subject    string      `json:"subject,omitempty"`
 	Version    int         `json:"version,omitempty"`
-	ID         int         `json:"id,omitempty"`
 	GUID       string      `json:"guid"`
 	Type       string      `json:"schemaType,omitempty"` // omitted for Avro
 	References []Reference `json:"references,omitempty"`

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 const (
@@ -17,6 +19,8 @@ const (
 	bodyBytesPerSchemaByte = 4
 	// maxNestedBytes limits an object or a list in a body, which takes many times its length when it is decoded.
 	maxNestedBytes = 256 << 10
+	// maxFields limits the members of the body itself. The largest request has about 15.
+	maxFields = 100
 )
 
 // readBody decodes the body of a request, a JSON object, into the struct that v points to; see decodeFields. It also returns
@@ -31,10 +35,26 @@ func (c *apiRequest) readBody(v any) (fields map[string]json.RawMessage, err err
 	if err != nil {
 		return nil, err
 	}
+	if hasTooManyFields(data) {
+		return nil, errorf(codeUnprocessable, "The request's body has more than %d fields", maxFields)
+	}
 	if err := json.Unmarshal(data, &fields); err != nil || fields == nil {
 		return nil, errorf(codeUnprocessable, "The request's body is not a JSON object")
 	}
 	return fields, decodeFields(fields, reflect.ValueOf(v).Elem(), "")
+}
+
+// hasTooManyFields reports whether a JSON object has more than maxFields members. It keeps none of them in memory.
+func hasTooManyFields(data []byte) bool {
+	d := jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	_, err := d.ReadToken()
+	for values := 0; err == nil; values++ {
+		if values > 2*maxFields {
+			return true
+		}
+		err = d.SkipValue()
+	}
+	return false
 }
 
 // checkNoBody returns an error if a request that takes no body has one with content.

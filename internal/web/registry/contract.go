@@ -150,8 +150,32 @@ func (r *RuleSet) merge(next *RuleSet) *RuleSet {
 		join(r.EncodingRules, next.EncodingRules), cmp.Or(next.EnableAt, r.EnableAt)}
 }
 
+// equal reports whether both have the same JSON. It runs under the store's lock for each version of a subject, so it encodes nothing,
+// and most contracts differ by their lengths.
 func (c Contract) equal(other Contract) bool {
-	return c == other || bytes.Equal(mustEncode(c), mustEncode(other))
+	return c.Metadata.equal(other.Metadata) && c.RuleSet.equal(other.RuleSet)
+}
+
+func (m *Metadata) equal(other *Metadata) bool {
+	if m == other || m == nil || other == nil {
+		return m == other
+	}
+	return maps.Equal(m.Properties, other.Properties) && maps.EqualFunc(m.Tags, other.Tags, slices.Equal) && slices.Equal(m.Sensitive, other.Sensitive)
+}
+
+func (r *RuleSet) equal(other *RuleSet) bool {
+	if r == other || r == nil || other == nil {
+		return r == other
+	}
+	return r.EnableAt == other.EnableAt && slices.EqualFunc(r.MigrationRules, other.MigrationRules, Rule.equal) &&
+		slices.EqualFunc(r.DomainRules, other.DomainRules, Rule.equal) && slices.EqualFunc(r.EncodingRules, other.EncodingRules, Rule.equal)
+}
+
+func (r Rule) equal(other Rule) bool {
+	texts := func(r Rule) [8]string {
+		return [...]string{r.Name, r.Doc, r.Kind, r.Mode, r.Type, r.Expr, r.OnSuccess, r.OnFailure}
+	}
+	return texts(r) == texts(other) && r.Disabled == other.Disabled && slices.Equal(r.Tags, other.Tags) && maps.Equal(r.Params, other.Params)
 }
 
 // property returns a property of the metadata, or "".
@@ -173,12 +197,22 @@ func (c Contract) withVersion(number int) Contract {
 func (c Contract) describes(v *Version) bool {
 	stored := v.Schema.Contract
 	switch mine, its := c.property(versionProperty), stored.property(versionProperty); {
+	case max(c.entries()-stored.entries(), stored.entries()-c.entries()) > 1:
+		return false // before a merge copies them
 	case mine == "" && its != "":
 		c.Metadata = c.Metadata.merge(&Metadata{Properties: map[string]string{versionProperty: its}})
 	case mine != "" && its == "":
 		stored = stored.withVersion(v.Number)
 	}
 	return c.equal(stored)
+}
+
+// entries counts what the metadata has.
+func (c Contract) entries() int {
+	if c.Metadata == nil {
+		return 0
+	}
+	return len(c.Metadata.Tags) + len(c.Metadata.Properties) + len(c.Metadata.Sensitive)
 }
 
 // reservedFields returns the names in reservedProperty, sorted.
@@ -207,7 +241,18 @@ func (r *RuleSet) all() []Rule {
 
 // sortedSet returns the distinct names in the order of Java's strings, on which a GUID depends.
 func sortedSet(names []string) []string {
-	return slices.Compact(slices.SortedFunc(slices.Values(names), func(a, b string) int {
-		return slices.Compare(utf16.Encode([]rune(a)), utf16.Encode([]rune(b)))
-	}))
+	type entry struct {
+		name  string
+		units []uint16
+	}
+	entries := make([]entry, len(names))
+	for i, name := range names {
+		entries[i] = entry{name, utf16.Encode([]rune(name))}
+	}
+	slices.SortFunc(entries, func(a, b entry) int { return slices.Compare(a.units, b.units) })
+	var sorted []string
+	for _, e := range entries {
+		sorted = append(sorted, e.name)
+	}
+	return slices.Compact(sorted)
 }

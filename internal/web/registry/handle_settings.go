@@ -76,6 +76,11 @@ func (c *apiRequest) readConfigUpdate() (update map[string]json.RawMessage, alia
 // putConfig changes the settings that the body names, of a subject or a context. If it only sets the level that is already in
 // effect, the Write right is enough, because a Node.js client sets the level after it registers a subject's first schema.
 func (c *apiRequest) putConfig() (any, error) {
+	if isContext(c.subject) || !mayWrite(c.who, c.subject) { // before the body is decoded
+		if err := c.checkMayAlterSettings(); err != nil {
+			return nil, err
+		}
+	}
 	update, alias, err := c.readConfigUpdate()
 	if err != nil {
 		return nil, err

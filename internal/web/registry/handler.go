@@ -141,8 +141,17 @@ func (c *apiRequest) prepare(to route) (err error) {
 	if !c.mayRead(c.subject) {
 		return nil
 	}
-	c.named = c.subject
-	return c.withFreshState(func(s *State) error { c.subject = s.followAlias(c.named); return nil })
+	return c.withFreshState(func(s *State) error {
+		// A client resolves a reference by this request, and must get the version that the registry has checked.
+		if number, err := strconv.Atoi(c.PathValue("version")); err == nil && number > 0 && c.Method == http.MethodGet {
+			if v, err := s.Version(c.subject, number, true); err == nil && s.isReferenced(v) {
+				return nil
+			}
+		}
+		c.named = c.subject
+		c.subject = s.followAlias(c.named)
+		return nil
+	})
 }
 
 // checkAlias returns an error if the alias of the request's subject has changed since the request began.

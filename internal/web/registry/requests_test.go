@@ -1,6 +1,7 @@
 package registry_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/sr"
@@ -165,6 +166,22 @@ func TestAliasNeedsRightsToBothSubjects(t *testing.T) {
 		bob   POST   /subjects/orders-value/versions {"schema":"\"long\""} -> 200 {"subject":"orders-key"}
 		bob   PUT    /config/orders-value {"alias":null} -> 200
 		bob   GET    /subjects/orders-value/versions -> 404 40401`)
+}
+
+func TestAliasDoesNotReplaceAVersionThatIsReferredTo(t *testing.T) {
+	play(t, guarded(t), `
+		alice POST /subjects/money/versions {"schema":"\"int\""} -> 200 {"id":1}
+		alice POST /subjects/other/versions {"schema":"\"bytes\""} -> 200 {"id":2}
+		alice POST /subjects/t/versions {"schema":"\"long\"","references":[{"name":"n","subject":"money","version":1}]} -> 200
+		alice PUT  /config/money {"alias":"other"} -> 200
+		alice GET  /subjects/money/versions/1 -> 200 {"id":1}
+		alice GET  /subjects/money/versions/latest -> 200 {"id":2}`)
+}
+
+func TestBodyIsDecodedOnlyForACallerWithRightsAndFewFields(t *testing.T) {
+	play(t, guarded(t), `
+		carl  PUT /config/orders-value {"compatibility":7} -> 403
+		alice PUT /config/orders-value {`+strings.Repeat(`"a":null,`, 200)+`"compatibility":"FULL"} -> 422`)
 }
 
 func TestWriterCannotChangeSettings(t *testing.T) {

@@ -132,7 +132,11 @@ func (s *recordStream) Read(p []byte) (int, error) {
 	if err := s.stopped.Err(); err != nil { // checked second, because this call may have replaced the deadline that stops it
 		return 0, err
 	}
-	return s.request.Body.Read(p)
+	n, err := s.request.Body.Read(p)
+	if n > 0 && !web.IsLoginValid(s.request.Request) { // also while no record is complete, so that white space holds no stream open
+		return 0, errorf(codeUnauthenticated, "The login is no longer valid")
+	}
+	return n, err
 }
 
 // readRecords produces the records of the body. It returns the error that ends the stream before the body ends.

@@ -148,7 +148,7 @@ func TestStreamEndsWhenUserIsDeleted(t *testing.T) {
 	s.exchange(`{}`, `"offset":0`)
 	_, err := inspect.Store(b).AlterUserScramCredentials(t.Context(), []metadata.ScramDeletion{{User: "dora", Mechanism: metadata.ScramSHA512}}, nil)
 	check(t, err)
-	s.exchange(`{}`, `"error_code":40101`)
+	s.exchange(` `, `"error_code":40101`)
 	s.expectEnd()
 }
 
