@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/security"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/limit"
 )
 
@@ -73,11 +74,19 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, c *connect
 }
 
 // isLogin reports whether an Authorization header has to be checked. Some clients send an empty name and password if they have
-// none. And a listener that needs no login and has no users serves a client with credentials like any other.
+// none. And a broker without any logins serves a client with credentials like any other, as Confluent's registry does.
 func (s *Server) isLogin(header string) bool {
 	const emptyBasic = "Basic Og==" // a colon in base64
-	hasUsers := s.opts.Passwords != nil || s.opts.Tokens != nil
-	return header != "" && header != emptyBasic && (hasUsers || !s.opts.Anonymous)
+	return header != "" && header != emptyBasic && (s.opts.Passwords != nil || s.opts.Tokens != nil || s.brokerHasLogins())
+}
+
+// brokerHasLogins reports whether the broker has a SCRAM user, or a Kafka listener with TLS or SASL. It does not matter whether
+// this listener accepts those logins: a client must not take an anonymous answer for a sign that its password is right.
+func (s *Server) brokerHasLogins() bool {
+	for range s.opts.Context.Image().ScramCredentials() {
+		return true
+	}
+	return slices.ContainsFunc(s.opts.Context.Config().Broker().Listeners, func(l config.Listener) bool { return l.Protocol != config.Plaintext })
 }
 
 // passwordlessCaller returns the caller if the client has a certificate, or need not log in. Both results are nil if the client

@@ -3,6 +3,9 @@ package registry_test
 import (
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
@@ -27,12 +30,23 @@ func TestGUIDShowsOnlyWhatTheCallerMayRead(t *testing.T) {
 		alice GET  /schemas/guids/nothing -> 404 40403`)
 }
 
-func TestListenerWithoutUsersIgnoresCredentials(t *testing.T) {
+func TestCredentialsAreIgnoredOnlyUntilAUserExists(t *testing.T) {
 	b := brokertest.Start(t, "barnabas.http.listeners=HTTP://127.0.0.1:0")
 	for _, user := range []string{":", "app:production"} {
 		_, err := client(t, b, user).Subjects(t.Context())
 		wantCode(t, "login as "+user, err, 0)
 	}
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(b.Address()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer kafka.Close()
+	user := kadm.UpsertSCRAM{User: "app", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret"}
+	if altered, err := kadm.NewClient(kafka).AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{user}); err != nil || !altered.Ok() {
+		t.Fatal(err, altered)
+	}
+	_, err = client(t, b, "app:production").Subjects(t.Context())
+	wantCode(t, "a wrong password", err, 401)
 }
 
 func TestEmptyLoginIsNoLogin(t *testing.T) {
@@ -41,6 +55,8 @@ func TestEmptyLoginIsNoLogin(t *testing.T) {
 	wantCode(t, "an empty login, which is anonymous", err, 40301)
 	_, err = client(t, b, "bob:").Subjects(t.Context())
 	wantCode(t, "an empty password", err, 401)
+	_, err = client(t, b, "bob:wrong").Subjects(t.Context())
+	wantCode(t, "a wrong password", err, 401)
 }
 
 // The GUIDs are those that Confluent's client 8.3.1 computes.

@@ -30,7 +30,7 @@ func TestUsersOfRestrictedListenerNeedTheSetting(t *testing.T) {
 		"listener.name.brokers." + module + `username="broker" password="b" user_broker="b";`,
 		"barnabas.http.listeners=HTTP://127.0.0.1:0", "listener.name.http.barnabas.sasl.anonymous.enable=true"}
 	b := brokertest.Start(t, options...)
-	caller{t, "http://" + b.Address("HTTP"), "broker", "wrong"}.do("GET", "/topics", jsonV2, "", 200, "[]") // anonymous: no password is checked
+	caller{t, "http://" + b.Address("HTTP"), "broker", "b"}.do("GET", "/topics", jsonV2, "", 401, "does not accept")
 	b = brokertest.Start(t, append(options, "barnabas.http.login.listener=brokers")...)
 	caller{t, "http://" + b.Address("HTTP"), "broker", "b"}.do("GET", "/topics", jsonV2, "", 200, "[]")
 	caller{t, "http://" + b.Address("HTTP"), "broker", "wrong"}.do("GET", "/topics", jsonV2, "", 401, "wrong")
