@@ -152,7 +152,25 @@ func (c *comparison) readsUnnamedProperties(reader, writer *node, at *document.P
 		return all
 	}
 	others := &document.Place{In: at, Field: "additionalProperties"}
-	return c.canRead(reader.additional, writer.additional, others) && c.canRead(reader.names, writer.names, others) && all
+	return c.canRead(reader.additional, writer.additional, others) && c.readsNames(reader.names, writer.names, others) && all
+}
+
+// readsNames compares two schemas of propertyNames. A writer without one can have any string as a name.
+func (c *comparison) readsNames(reader, writer *node, at *document.Place) bool {
+	if reader != nil && writer == nil && c.Step(nodeBytes/4) {
+		writer = &node{types: typeString}
+		if reader.pattern != nil && c.matchesEverything(*reader.pattern) {
+			writer.pattern = reader.pattern
+		}
+	}
+	return c.canRead(reader, writer, at)
+}
+
+// matchesEverything reports true for an expression, such as .*, that matches the empty text and has no anchors. It finds that
+// empty text in every name.
+func (c *comparison) matchesEverything(expression string) bool {
+	matches, _ := c.match(expression, "")
+	return matches && !strings.ContainsAny(expression, `^$\(`)
 }
 
 // mayOverlap reports false only if no name can match both expressions, because they demand different beginnings.

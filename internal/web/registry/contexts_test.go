@@ -21,7 +21,7 @@ func TestContextsHaveTheirOwnIDsAndSettings(t *testing.T) {
 		alice POST /contexts/.dev/subjects/t-value/versions {"schema":"\"int\""}    -> 409
 		alice PUT  /contexts/dev/config                     {"compatibility":"NONE"} -> 200
 		alice POST /contexts/.dev/subjects/t-value/versions {"schema":"\"int\""}    -> 200 {"id":2}
-		alice POST /subjects/:.:t-value                     {"schema":"\"int\""}    -> 200 {"subject":"t-value"`)
+		alice POST /subjects/:.:t-value                     {"schema":"\"int\""}    -> 200 {"subject":"t-value"}`)
 	b.Restart()
 	play(t, b, `
 		alice GET /contexts -> 200 [".",".dev"]

@@ -223,7 +223,7 @@ func (c *apiRequest) subjectInQuery(s *State) string {
 func (c *apiRequest) schemaInPath() (*Schema, error) {
 	id, err := strconv.Atoi(c.PathValue("id"))
 	if err != nil {
-		return nil, schemaNotFound()
+		return nil, errorf(codeNotFound, "HTTP 404 Not Found")
 	}
 	asked := c.query.Get("subject")
 	var subject string

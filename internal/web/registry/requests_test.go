@@ -184,6 +184,10 @@ func TestBodyIsDecodedOnlyForACallerWithRightsAndFewFields(t *testing.T) {
 		alice PUT /config/orders-value {`+strings.Repeat(`"a":null,`, 200)+`"compatibility":"FULL"} -> 422`)
 }
 
+func TestIDThatIsNoNumberIsNoPath(t *testing.T) {
+	play(t, guarded(t), `alice GET /schemas/ids/seven -> 404 404,`)
+}
+
 func TestWriterCannotChangeSettings(t *testing.T) {
 	play(t, guarded(t), `
 		alice PUT  /config {"compatibility":"FULL","overrideMetadata":{"properties":{"owner":"it"}}} -> 200

@@ -1,6 +1,7 @@
 package schemas
 
 import (
+	"encoding/hex"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -56,6 +57,23 @@ func TestOutsideGUIDsInHeaders(t *testing.T) {
 			if text, _, err := schemas.Decode(t.Context(), value, serde.MaxBytes); string(text) != order || value.Schema.GUID == "" {
 				t.Errorf("%s: schema %s, %s, %v", r.Topic, value.Schema, text, err)
 			}
+		}
+	}
+}
+
+// Python counts the entry of a map among the nested messages. So the text that is stored for its descriptor has to keep the entry.
+func TestOutsideMessagesAfterAMap(t *testing.T) {
+	needsOutside(t)
+	b := startBroker(t, false)
+	dir, err := openCache(t).SchemaClient()
+	check(t, err)
+	written := run(t, nil, "PYTHONPATH="+dir, "python3", "testdata/nested.py", urlOf(b.port))
+	schemas := serde.NewSchemas(registryAt(t, b.port))
+	for i, want := range []string{`{"a":7}`, `{"b":7}`} {
+		data, err := hex.DecodeString(written[i])
+		check(t, err)
+		if text, _, err := schemas.Decode(t.Context(), serde.ValueOf(&kgo.Record{Topic: "nested", Value: data}), serde.MaxBytes); string(text) != want {
+			t.Errorf("%x: got %s, %v, want %s", data, text, err, want)
 		}
 	}
 }
