@@ -210,7 +210,7 @@ func WithoutComments(text string) string {
 	var b strings.Builder
 	copied := 0
 	for i := 0; i < len(text); {
-		end := i + 1
+		var end int
 		switch rest := text[i:]; {
 		case rest[0] == '"':
 			i = endOfString(text, i)

@@ -222,12 +222,6 @@ func (t *symbols) descend(scope *definition, name string, try func(member) bool)
 	return inner != nil && t.descend(inner, rest, try)
 }
 
-// findType returns nil if there is no such type.
-func (t *symbols) findType(scope *definition, name string) (found *definition) {
-	t.search(scope, name, func(key member) bool { found = t.types[key]; return found != nil })
-	return found
-}
-
 // findExtension returns nil if there is no such extension.
 func (t *symbols) findExtension(scope *definition, name string) (found *extension) {
 	t.search(scope, name, func(key member) bool { found = t.extensions[key]; return found != nil })
