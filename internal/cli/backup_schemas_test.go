@@ -195,3 +195,11 @@ func TestRecordsWithGUIDsAreCheckedShownAndTransferred(t *testing.T) {
 		t.Errorf("the masked record is %s", got)
 	}
 }
+
+func TestEmptyFileIsNotRegistered(t *testing.T) {
+	o := withRegistry(t)
+	o.register("orders-value", `"int"`)
+	if out := o.run(1, "schema", "register", "orders-value", "-"); !strings.Contains(out, "is empty") {
+		t.Error(out)
+	}
+}

@@ -200,7 +200,14 @@ func (e *env) readSchema(path, kind string) (s sr.Schema, err error) {
 		defer f.Close()
 		in = f
 	}
-	text, err := io.ReadAll(io.LimitReader(in, maxSchemaBytes))
+	text, err := io.ReadAll(io.LimitReader(in, maxSchemaBytes+1))
+	switch {
+	case err != nil:
+	case len(text) > maxSchemaBytes:
+		err = fmt.Errorf("%s has more than %d bytes", path, maxSchemaBytes)
+	case strings.TrimSpace(string(text)) == "": // a registry would answer with the latest version
+		err = fmt.Errorf("%s is empty", path)
+	}
 	if err != nil {
 		return s, &session.Failure{What: "cannot read the schema", Cause: err}
 	}

@@ -30,7 +30,7 @@ const (
 func (c *apiRequest) readBody(v any) (fields map[string]json.RawMessage, err error) {
 	if t := c.Header.Get("Content-Type"); t != "" {
 		if kind, _, _ := mime.ParseMediaType(t); !hasWord(jsonTypes, kind) && kind != "application/octet-stream" {
-			return nil, errorf(codeUnsupportedContent, "HTTP 415 Unsupported Media Type: %.100s", t)
+			return nil, errorf(codeUnsupportedContent, "HTTP 415 Unsupported Media Type: %.100s; send Content-Type: %s", t, contentType)
 		}
 	}
 	data, err := c.readBodyBytes()

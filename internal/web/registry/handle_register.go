@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -57,7 +58,10 @@ type schemaBody struct {
 // readSchemaBody reads and checks the body. A registration without a text has that of the latest version, with another contract.
 func (c *apiRequest) readSchemaBody() (s submittedSchema, err error) {
 	var body schemaBody
-	if _, err := c.readBody(&body); err != nil {
+	if fields, err := c.readBody(&body); err != nil {
+		if text := fields["schema"]; hasCode(err, codeUnprocessable) && !bytes.HasPrefix(text, []byte(`"`)) {
+			err = errorf(codeUnprocessable, `%s; a schema is sent as an escaped string, such as {"schema":"\"int\""}`, err)
+		}
 		return s, err
 	}
 	s = submittedSchema{context: contextOf(c.subject), kind: cmp.Or(body.Type, typeAvro), text: body.Text, references: body.References,
@@ -84,7 +88,7 @@ func (c *apiRequest) readSchemaBody() (s submittedSchema, err error) {
 	if err := c.withFreshState(func(state *State) error { previous = state.latestVersion(c.subject); return nil }); err != nil {
 		return s, err
 	}
-	if previous == nil || !registers || s.id != 0 || len(s.references) > 0 {
+	if previous == nil || !registers || s.id != 0 || len(s.references) > 0 || body.Type != "" && body.Type != previous.Schema.Type {
 		return s, errorf(codeInvalidSchema, "Empty schema")
 	}
 	s.kind, s.text, s.references = previous.Schema.Type, previous.Schema.Text, slices.Clone(previous.Schema.References)

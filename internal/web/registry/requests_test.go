@@ -23,6 +23,8 @@ func TestRequestIsDoneOrRefusedByName(t *testing.T) {
 		alice POST   /subjects/t-value/versions {"schema":"\"long\"","propagateSchemaTags":true} -> `+refused+`field \"propagateSchemaTags\""
 		alice POST   /subjects/t-value/versions {"schema":"\"long\"","deleted":true} -> 422 422
 		alice POST   /subjects/t-value/versions {"schema":5} -> 422 422,"message":"The field \"schema\"
+		alice POST   /subjects/t-value/versions {"type":"int"} -> `+refused+`field \"type\"; a schema is sent as an escaped string
+		alice POST   /subjects/t-value/versions {"schemaType":"JSON"} -> 422 42201
 		alice PUT    /config {"compatibility":"FULL","strict":false} -> `+refused+`field \"strict\""
 		alice PUT    /config {"compatibility":"FULL","compatibilityLevel":"NONE"} -> 422 42203
 		alice PUT    /config {"compatibility":"FULL","compatibilityPolicy":"LENIENT"} -> 422 42203

@@ -54,7 +54,7 @@ func (c *apiRequest) pollRecords() (any, error) {
 			return nil, errorf(codeIllegalState, "The instance has neither a subscription nor partitions")
 		}
 		if wanted != i.format {
-			return nil, errorf(codeWrongFormat, "The requested embedded data format does not match the deserializer for this consumer instance")
+			return nil, errorf(codeWrongFormat, "The requested embedded data format does not match the deserializer for this consumer instance: accept application/vnd.kafka.%s.v2+json", i.format)
 		}
 		wait := i.pollTime
 		if timeoutMs >= 0 {

@@ -64,7 +64,7 @@ func (f embeddedFormat) decode(text json.RawMessage) ([]byte, error) {
 		err := compact.Compact()
 		return compact, err
 	case text[0] != '"':
-		return nil, errors.New("in the format binary, keys and values must be base64 strings")
+		return nil, errors.New("in the format binary, keys and values must be base64 strings; for JSON, name the format json in Content-Type, or the type JSON in v3")
 	}
 	encoded, err := []byte(text[1:len(text)-1]), error(nil)
 	if has('\\') {
@@ -72,7 +72,7 @@ func (f embeddedFormat) decode(text json.RawMessage) ([]byte, error) {
 	}
 	b, err2 := base64.StdEncoding.AppendDecode([]byte{}, encoded)
 	if err != nil || err2 != nil {
-		return nil, errors.New("the key or the value is not valid base64")
+		return nil, errors.New("the key or the value is not valid base64, which the format binary needs; Content-Type, or the type in v3, names the format")
 	}
 	return b, nil
 }

@@ -3,10 +3,12 @@ package rest
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"strconv"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/serde"
@@ -90,7 +92,7 @@ func (c *apiRequest) produce() (any, error) {
 		client.Produce(c.Context(), &records[i], func(r *kgo.Record, err error) {
 			defer waiting.Done()
 			if err != nil {
-				e := clientError(err)
+				e := produceError(err)
 				results[i] = produceResult{Code: &e.Code, Error: &e.Message}
 				return
 			}
@@ -106,6 +108,18 @@ func (c *apiRequest) produce() (any, error) {
 		ValueSchema *int            `json:"value_schema_id"`
 		Offsets     []produceResult `json:"offsets"`
 	}{keys.schemaID(), values.schemaID(), results}, nil
+}
+
+// produceError is clientError for a record that the Kafka client has failed.
+func produceError(err error) *Error {
+	switch {
+	case errors.Is(err, kerr.ClusterAuthorizationFailed): // a user that may write to no topic gets no producer id
+		return errorf(codeForbidden, "Not authorized to write: Write on the topic is needed.")
+	case errors.Is(err, kerr.InvalidRecord):
+		return errorf(codeKafka, "The record was not written, because the broker has refused it or another one of its batch. "+
+			"A compacted topic needs keys, and a topic that validates schemas needs those of its subjects.")
+	}
+	return clientError(err)
 }
 
 // keyOrValueConverter converts either the keys or the values of a v2 request from JSON to bytes.

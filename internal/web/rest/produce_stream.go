@@ -202,7 +202,7 @@ func (s *recordStream) produce(reader *requestReader, text []byte) {
 	} else {
 		s.client.Produce(s.period.Context(), record, func(r *kgo.Record, err error) {
 			if err != nil {
-				pending.result <- clientError(err)
+				pending.result <- produceError(err)
 				return
 			}
 			out.Partition, out.Offset, out.Timestamp = r.Partition, r.Offset, r.Timestamp.UTC()

@@ -172,3 +172,20 @@ func TestStreamOutlastsOtherRequests(t *testing.T) {
 	time.Sleep(*streamPause)
 	s.exchange(`{}`, `"offset":1`)
 }
+
+func TestSchemaIsNotNamedBothInAHeaderAndInTheData(t *testing.T) {
+	c, v3 := newOrders(t)
+	const header = `{"headers":[{"name":"__value_schema_id","value":"AAAAAAE="}],`
+	s := c.openStream(v3)
+	s.exchange(header+`"value":{"type":"AVRO","schema":"\"int\"","data":1}}`, "cannot be used with a schema")
+	s.exchange(header+`"value":{"type":"BINARY","data":"Ag=="}}`, `"offset":0`)
+}
+
+func TestRefusedRecordSaysWhatIsMissing(t *testing.T) {
+	_, _, alice, _ := guarded(t)
+	alice.do("POST", "/topics/orders", jsonV2, `{"records":[{"value":1}]}`, 403, "Write on the topic")
+
+	c, v3 := newOrders(t)
+	c.do("POST", strings.TrimSuffix(v3, "/orders/records"), "application/json", `{"topic_name":"table","configs":[{"name":"cleanup.policy","value":"compact"}]}`, 201, "")
+	c.do("POST", "/topics/table", jsonV2, `{"records":[{"value":1}]}`, 200, "A compacted topic needs keys")
+}

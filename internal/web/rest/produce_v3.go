@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 )
 
 // recordV3 is one record of a v3 produce request. The body of such a request is a stream of these JSON objects.
@@ -126,6 +128,10 @@ func (in *recordV3) toKafkaRecord(s *schemaAccess, out *produceResultV3) (*kgo.R
 		}
 	}
 	for _, h := range in.Headers {
+		// Readers would take the id at the start of the data for a part of the data.
+		if part := map[string]*keyOrValueInfoV3{serde.KeyHeader: out.Key, serde.ValueHeader: out.Value}[h.Name]; part != nil && part.SchemaID != 0 {
+			return nil, errorf(http.StatusBadRequest, "The header %s cannot be used with a schema, whose id goes into the data: leave it out, or send the type BINARY", h.Name)
+		}
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Name, Value: h.Value})
 	}
 	if in.Timestamp != nil {
