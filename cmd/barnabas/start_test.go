@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -76,6 +77,26 @@ func TestStartEndsWithWhereEverythingIs(t *testing.T) {
 	for i, want := range wanted {
 		if line := lines[max(0, len(lines)-len(wanted)+i)]; !regexp.MustCompile(want).MatchString(line) {
 			t.Errorf("line %d from the end is %q, want %s", len(wanted)-i, line, want)
+		}
+	}
+}
+
+// What a package allocates before main is paid by every command, and by every idle broker. One regular expression once took 10 MB.
+func TestPackagesAllocateLittleBeforeMain(t *testing.T) {
+	program, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(program, "version")
+	cmd.Env = append(os.Environ(), asProgram+"=1", "GODEBUG=inittrace=1")
+	out, err := cmd.CombinedOutput()
+	packages := regexp.MustCompile(`(?m)^init (\S+) .* (\d+) bytes`).FindAllStringSubmatch(string(out), -1)
+	if err != nil || len(packages) == 0 {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, p := range packages {
+		if bytes, _ := strconv.Atoi(p[2]); bytes > 500_000 {
+			t.Errorf("package %s allocates %d bytes", p[1], bytes)
 		}
 	}
 }

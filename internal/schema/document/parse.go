@@ -95,15 +95,16 @@ func (r *reader) spend(bytes int) error {
 
 // endOfString returns the position after the JSON string that begins at start, or the end of the text if it has no end.
 func endOfString(text string, start int) int {
-	for i := start + 1; i < len(text); i++ {
-		switch text[i] {
-		case '\\':
-			i++
-		case '"':
-			return i + 1
+	for i := start + 1; ; {
+		before, _, found := strings.Cut(text[i:], `"`)
+		if !found {
+			return len(text)
+		}
+		i += len(before) + 1
+		if backslashes := len(before) - len(strings.TrimRight(before, `\`)); backslashes%2 == 0 {
+			return i
 		}
 	}
-	return len(text)
 }
 
 // peekToken skips white space and separators, and returns the byte after them.

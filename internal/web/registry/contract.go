@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 	"unicode/utf16"
 )
 
@@ -82,7 +83,7 @@ func (c Contract) validate() error {
 		validateRules(set.EncodingRules, dataModes, names))
 }
 
-var ruleName = regexp.MustCompile(`^[\pL_][\pL\p{Nd}_-]{0,255}$`)
+var ruleName = regexp.MustCompile(`^[\pL_][\pL\p{Nd}_-]*$`)
 
 // validateRules checks the rules of one phase, which allows the given modes. It adds their names to names.
 func validateRules(rules []Rule, modes string, names map[string]bool) error {
@@ -91,7 +92,7 @@ func validateRules(rules []Rule, modes string, names map[string]bool) error {
 		r.Kind, r.Mode, r.Tags = cmp.Or(r.Kind, "TRANSFORM"), cmp.Or(r.Mode, "WRITEREAD"), sortedSet(r.Tags)
 		problem := ""
 		switch {
-		case !ruleName.MatchString(r.Name):
+		case utf8.RuneCountInString(r.Name) > 256 || !ruleName.MatchString(r.Name):
 			problem = "its name needs 1 to 256 letters, digits, _ and -, and must begin with a letter or _"
 		case names[r.Name]:
 			problem = "another rule has the same name"
