@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // Contract is what Confluent's data contracts add to the text of a schema. The registry stores it and clients act on it. It

@@ -94,7 +94,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, to route) {
 	kind := chooseContentType(r.Header.Values("Accept"))
 	if kind == "" {
-		respond(w, nil, errorf(http.StatusNotAcceptable, "HTTP 406 Not Acceptable"))
+		respond(w, nil, errorf(http.StatusNotAcceptable, "HTTP 406 Not Acceptable: accept %s", contentType))
 		return
 	}
 	w.Header().Set("Content-Type", kind)
@@ -212,6 +212,7 @@ func respond(w http.ResponseWriter, body any, err *Error) {
 }
 
 // chooseContentType returns the type of response that the Accept headers prefer, or "" if they allow none of the registry's.
+// The types of the REST API pass too, because a program may use both APIs of a listener with the same headers.
 func chooseContentType(headers []string) (chosen string) {
 	accepted, best := strings.TrimSpace(strings.Join(headers, ",")), 0.0
 	if accepted == "" {
@@ -219,7 +220,7 @@ func chooseContentType(headers []string) (chosen string) {
 	}
 	for entry := range strings.SplitSeq(strings.ToLower(accepted), ",") {
 		kind, parameters, _ := strings.Cut(entry, ";")
-		if kind = strings.TrimSpace(kind); kind == "application/*" || strings.HasPrefix(kind, "*") {
+		if kind = strings.TrimSpace(kind); kind == "application/*" || strings.HasPrefix(kind, "*") || strings.HasPrefix(kind, "application/vnd.kafka.") {
 			kind = contentType
 		}
 		_, text, _ := strings.Cut(strings.ReplaceAll(";"+parameters, " ", ""), ";q=")

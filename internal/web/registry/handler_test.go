@@ -8,9 +8,10 @@ func TestResponseHasATypeThatTheClientAccepts(t *testing.T) {
 		"application/json, text/plain, */*": "application/json",
 		"text/html, image/gif, *; q=.2, */*; q=.2":                           contentType,
 		"application/json;q=0.1, application/vnd.schemaregistry+json; q=0.9": "application/vnd.schemaregistry+json",
-		"application/*":        contentType,
-		"text/*":               "",
-		"application/json;q=0": "",
+		"application/*":                 contentType,
+		"application/vnd.kafka.v2+json": contentType,
+		"text/*":                        "",
+		"application/json;q=0":          "",
 	} {
 		if got := chooseContentType([]string{accept}); got != want {
 			t.Errorf("Accept: %s: got %q, want %q", accept, got, want)
