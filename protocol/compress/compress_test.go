@@ -6,9 +6,13 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"runtime"
 	"testing"
 
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 )
@@ -249,6 +253,36 @@ func TestSteadyStateAllocatesNothing(t *testing.T) {
 			}
 		}); n >= 1 {
 			t.Errorf("compressing %s allocates %v times", codecName(codec), n)
+		}
+	}
+}
+
+// Producers announce more than a batch needs: lz4 blocks of 4 MiB, a zstd window of 8 MiB.
+func TestFramesOfOtherProducersAllocateNothing(t *testing.T) {
+	if raceEnabled {
+		t.Skip("pools forget at random under the race detector")
+	}
+	data := inputs()["large"][:1<<20]
+	var lz4Frame, zstdFrame, gzipFrame bytes.Buffer
+	zstdWriter, _ := zstd.NewWriter(&zstdFrame, zstd.WithWindowSize(8<<20))
+	for _, w := range []io.WriteCloser{lz4.NewWriter(&lz4Frame), zstdWriter, gzip.NewWriter(&gzipFrame)} {
+		w.Write(data)
+		w.Close()
+	}
+	dst := make([]byte, 0, 2*len(data))
+	for codec, frame := range map[int8][]byte{LZ4: lz4Frame.Bytes(), Zstd: zstdFrame.Bytes(), Gzip: gzipFrame.Bytes(), Snappy: s2.EncodeSnappy(nil, data)} {
+		var before, after runtime.MemStats
+		for run := range 21 {
+			if run == 1 {
+				runtime.ReadMemStats(&before)
+			}
+			if got, err := AppendDecompress(dst, codec, frame, 100<<20); err != nil || !bytes.Equal(got, data) {
+				t.Fatalf("%s: %d bytes, %v", codecName(codec), len(got), err)
+			}
+		}
+		runtime.ReadMemStats(&after)
+		if each := (after.TotalAlloc - before.TotalAlloc) / 20; each > uint64(len(data))/4 { // a pool may be emptied once
+			t.Errorf("%s: each batch allocates %d bytes", codecName(codec), each)
 		}
 	}
 }

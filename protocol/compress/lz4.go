@@ -82,13 +82,19 @@ func (r *Reader) fillLZ4() error {
 		r.out = block
 		return nil
 	}
-	buf := r.blockBuffer(min(r.lz4.maxBlock, size*maxLZ4Ratio+16))
-	n, err := lz4.UncompressBlock(block, buf)
-	if err != nil {
-		return err
+	// A block does not say how large its output is, and some producers allow 4 MiB for every batch. So the memory grows only
+	// while the output does not fit. The library reports that as it reports a damaged block.
+	most := min(r.lz4.maxBlock, size*maxLZ4Ratio+16)
+	for room := max(cap(r.block), 4*size, lz4WriteBlockSize); ; room *= 2 {
+		buf := r.blockBuffer(min(room, most))
+		n, err := lz4.UncompressBlock(block, buf)
+		if err == nil {
+			r.out = buf[:n]
+		}
+		if err == nil || room >= most {
+			return err
+		}
 	}
-	r.out = buf[:n]
-	return nil
 }
 
 func (r *Reader) lz4Header() error {
