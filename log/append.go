@@ -355,6 +355,8 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 		return err
 	}
 	l.snapshotBytes += int64(len(batches))
+	o.file.tail.add(pos, batches)
+	o.tail.add(lastOffset+1, pos+int64(len(batches)))
 	l.endVersion.Add(1)
 	s.size.Store(pos + int64(len(batches)))
 	l.logEndOffset.Store(lastOffset + 1)

@@ -90,9 +90,10 @@ func (c *checkpoint) entries() (entries []PartitionOffset) {
 	}
 	isHere := func(l *Log) bool { return l != nil && l.location.Load().dir == d }
 	m.mu.RLock()
-	for _, logs := range []map[protocol.TopicPartition]*Log{m.logs, m.futures} {
+	entries = make([]PartitionOffset, 0, max(0, d.logCount.Load())+1)
+	for future, logs := range []map[protocol.TopicPartition]*Log{m.logs, m.futures} {
 		for tp, l := range logs {
-			if !isHere(l) || l != m.logs[tp] && isHere(m.logs[tp]) {
+			if !isHere(l) || future == 1 && isHere(m.logs[tp]) {
 				continue
 			}
 			if offset, needed := c.offsetOf(l); needed {

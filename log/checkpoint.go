@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -83,7 +84,7 @@ func (c *CheckpointFile) Write(entries []PartitionOffset) error {
 
 func sortByTopicPartition(entries []PartitionOffset) {
 	slices.SortFunc(entries, func(a, b PartitionOffset) int {
-		return cmp.Or(cmp.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Partition, b.Partition.Partition))
+		return cmp.Or(strings.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Partition, b.Partition.Partition))
 	})
 }
 

@@ -287,7 +287,7 @@ func (l *Log) replaceSegmentsLocked(c *cleanedSegment, segments segmentList, fir
 	s := c.segment
 	// Readers use the open file of the new segment, so they do not need the final names of its files yet. The segment
 	// cannot be closed while mu is held.
-	o := &openSegment{log: l, segment: s, file: newOpenFile(c.file), path: s.path(l.Dir(), logSuffix)}
+	o := &openSegment{log: l, segment: s, file: newOpenFile(c.file, &l.manager.tailCopies), path: s.path(l.Dir(), logSuffix)}
 	o.used.Store(true)
 	s.open.Store(o)
 	c.file = nil

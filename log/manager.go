@@ -143,6 +143,9 @@ type Manager struct {
 
 	failures, recoveries atomic.Int64 // see Failures and Recoveries
 
+	tailCopies  atomic.Int32 // see tailCopy
+	onRetention atomic.Pointer[func(protocol.TopicPartition)]
+
 	producerCount int // number of producers in all logs when RunProducerLimit, its only user, last counted
 
 	groupBuffers sync.Pool // of *[]byte, for the combined writes of AppendGroup

@@ -12,10 +12,11 @@ import (
 type openFile struct {
 	f    File
 	refs atomic.Int32
+	tail tailCopy
 }
 
-func newOpenFile(f File) *openFile {
-	o := &openFile{f: f}
+func newOpenFile(f File, tailCopies *atomic.Int32) *openFile {
+	o := &openFile{f: f, tail: tailCopy{count: tailCopies}}
 	o.refs.Store(1)
 	return o
 }
@@ -36,6 +37,7 @@ func (o *openFile) tryAcquire() bool {
 // release drops a reference.
 func (o *openFile) release() error {
 	if n := o.refs.Add(-1); n == 0 {
+		o.tail.free()
 		return o.f.Close()
 	} else if n < 0 {
 		panic("log: a file was released more often than acquired")
@@ -67,6 +69,10 @@ func (o *openFile) readRange(p []byte, pos, size, off int64) (int, error) {
 
 func (o *openFile) appendRange(dst []byte, pos, size int64) ([]byte, error) {
 	if size == 0 {
+		return dst, nil
+	}
+	dst, isCopied := o.tail.appendRange(dst, pos, size)
+	if isCopied {
 		return dst, nil
 	}
 	start := len(dst)

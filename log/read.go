@@ -166,6 +166,10 @@ func (r *segmentRead) run() (found bool, err error) {
 			return false, err
 		}
 	}
+	if pos, ok := o.tail.positionOf(r.offset); ok && pos < r.end && r.end-pos <= r.maxBytes {
+		r.region = Region{file: o.file, pos: pos, size: r.end - pos}
+		return true, nil
+	}
 	if err := o.seekScannerToOffset(scan, r.offset, r.end); err != nil {
 		return false, err
 	}
@@ -225,6 +229,9 @@ func (r *segmentRead) wholeBatchesSize(o *openSegment, scan *batchScanner, first
 // cachedLimitPosition returns the file position at which a segment's batches below the offset given as limit end. Many reads
 // have the same limit, so the last result is cached in o.limits[slot]. A negative slot bypasses the cache.
 func cachedLimitPosition(o *openSegment, scan *batchScanner, limit, end int64, slot int) (int64, error) {
+	if pos, ok := o.tail.positionOf(limit); ok && pos <= end {
+		return pos, nil
+	}
 	if slot >= 0 {
 		if pos, ok := o.limits[slot].load(limit); ok && pos <= end {
 			return pos, nil

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // DeleteOldSegments deletes the segments that lie entirely below the log start offset. If cleanup.policy includes delete,
@@ -15,6 +17,9 @@ func (l *Log) DeleteOldSegments() (int, error) {
 	start := l.LogStartOffset()
 	n, err := l.deleteOldSegmentsLocked()
 	l.mu.Unlock()
+	if notify := l.manager.onRetention.Load(); notify != nil && l.LogStartOffset() > start {
+		(*notify)(l.partition)
+	}
 	if err == nil && n > 0 {
 		err = l.deferFlushIfDiskFull(l.flushTo((*l.segments.Load())[0].baseOffset))
 	}
@@ -26,6 +31,10 @@ func (l *Log) DeleteOldSegments() (int, error) {
 	}
 	return n, nil
 }
+
+// OnRetention sets the function that is called, with no lock held, when retention has raised the start offset of a log. It must not
+// block.
+func (m *Manager) OnRetention(notify func(protocol.TopicPartition)) { m.onRetention.Store(&notify) }
 
 // isEmpty reports whether there is nothing to delete.
 func (l *Log) isEmpty() bool {

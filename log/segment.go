@@ -153,6 +153,29 @@ type openSegment struct {
 	// limits caches the file positions of the high watermark and the last stable offset, from the last time that each was
 	// looked up in this segment.
 	limits [2]offsetPosition
+	tail   recentEnds
+}
+
+// recentEnds has the end offset and the size of the segment after each of its last appends. A reader at the tail asks for such
+// an offset, so its read needs no index and no scan. Only appends store; readers need no lock.
+type recentEnds struct {
+	next int // the oldest element; guarded by Log.mu
+	ends [8]offsetPosition
+}
+
+func (r *recentEnds) add(offset, pos int64) {
+	r.ends[r.next].store(offset, pos)
+	r.next = (r.next + 1) % len(r.ends)
+}
+
+// positionOf returns where the first batch at or above offset begins, if a recent append has ended at that offset.
+func (r *recentEnds) positionOf(offset int64) (pos int64, ok bool) {
+	for i := range r.ends {
+		if r.ends[i].offset.Load() == offset {
+			return r.ends[i].load(offset)
+		}
+	}
+	return 0, false
 }
 
 type activeIndexes struct {
@@ -298,7 +321,7 @@ func (l *Log) openSegment(s *segment, create bool) (*openSegment, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &openSegment{log: l, segment: s, file: newOpenFile(f), path: path}
+	o := &openSegment{log: l, segment: s, file: newOpenFile(f, &l.manager.tailCopies), path: path}
 	o.used.Store(true)
 	o.file.refs.Add(1) // one for the segment, one for the caller
 	s.open.Store(o)

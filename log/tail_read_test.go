@@ -1,0 +1,74 @@
+package log
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"sync/atomic"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/crashfs"
+)
+
+func TestReadAtTheTailFindsItsBatchesWithoutTheFile(t *testing.T) {
+	reads := 0
+	fsys := crashfs.WithFaults(crashfs.New(crashfs.PerDirectory), func(op crashfs.Op) error {
+		if op.Kind == crashfs.Read {
+			reads++
+		}
+		return nil
+	})
+	l := testLog(t, testManager(t, "", func(o *ManagerOptions) { o.Dirs, o.FS = []string{"/data"}, fsys }), nil)
+	r := rand.New(rand.NewPCG(1, 2))
+	var batches [][]byte
+	ends := []int64{0}
+	for i := range 100 {
+		batches = append(batches, testBatch(t, 1+r.IntN(3), 1+r.IntN(150), 1))
+		mustAppend(t, l, batches[i]) // it writes the offsets into the batch
+		if ends = append(ends, l.LogEndOffset()); i < 10 {
+			continue
+		}
+		to := i + 1 - r.IntN(2)
+		from := to - 1 - r.IntN(5)
+		l.setHighWatermark(ends[to])
+		reads = 0
+		data, err := l.Read(ends[from], 1<<20, UpToHighWatermark, true)
+		if size := l.BytesFrom(ends[from], UpToHighWatermark); err != nil || reads > 0 || size != data.Region.Size() || data.NextOffset != ends[to] {
+			t.Fatalf("batches %d to %d: %d reads of files, %d bytes of %d, up to %d: %v", from, to, reads, data.Region.Size(), size, data.NextOffset, err)
+		}
+		if got, _ := data.Region.AppendTo(nil); !bytes.Equal(got, bytes.Join(batches[from:to], nil)) {
+			t.Fatalf("batches %d to %d: other bytes were read", from, to)
+		}
+		if i > 30 && reads > 0 {
+			t.Fatalf("batches %d to %d were read from the file", from, to)
+		}
+		data.Region.Release()
+	}
+}
+
+func TestTailCopyHasWhatTheFileHas(t *testing.T) {
+	seed := rand.Uint64()
+	t.Log("seed", seed)
+	r := rand.New(rand.NewPCG(seed, 0))
+	tail := tailCopy{count: new(atomic.Int32)}
+	var file []byte
+	for range 5000 {
+		b := make([]byte, 1+r.IntN([]int{500, 500, 500, 10_000}[r.IntN(4)]))
+		for i := range b {
+			b[i] = byte(r.Uint32())
+		}
+		hadCopy := tail.buf != nil
+		tail.add(int64(len(file)), b)
+		file = append(file, b...)
+		if _, ok := tail.appendRange(nil, int64(len(file)-len(b)), int64(len(b))); !ok && hadCopy && len(b) <= tailCopyBytes {
+			t.Fatalf("the last append of %d bytes is not in the copy", len(b))
+		}
+		from := max(0, len(file)-1-r.IntN(10_000))
+		to := from + 1 + r.IntN(len(file)-from)
+		if got, ok := tail.appendRange(nil, int64(from), int64(to-from)); ok && !bytes.Equal(got, file[from:to]) || cap(tail.buf) > tailCopyBytes {
+			t.Fatalf("bytes %d to %d of %d differ, or the copy has grown to %d bytes", from, to, len(file), cap(tail.buf))
+		}
+	}
+	if tail.free(); tail.count.Load() != 0 {
+		t.Errorf("%d copies are counted", tail.count.Load())
+	}
+}
