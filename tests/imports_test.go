@@ -45,7 +45,7 @@ var allowed = map[string]string{
 	"broker/coordinator/internaltopic": core + "broker/coordinator broker/request",
 	"broker/fetch":                     handler + "broker/quota",
 	"broker/group":                     handler + "broker/audit broker/coordinator internal/clock internal/pattern",
-	"broker/interbroker":               "acl auth protocol broker/audit internal/config internal/limit",
+	"broker/interbroker":               "acl auth protocol broker/audit internal/config internal/limit internal/platform",
 	"broker/interbroker/brokerclient":  "log protocol broker/interbroker broker/request internal/config",
 	"broker/lifecycle":                 core + "broker/quota broker/request internal/config",
 	"broker/network":                   "auth log protocol internal/limit internal/platform",

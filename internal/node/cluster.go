@@ -222,4 +222,5 @@ func (c *quorumLinks) configure(o *raftstore.Options) {
 	o.Address = c.address
 	o.Voters = c.voters
 	o.Votes = c.votes
+	o.IsRefused = interbroker.IsRefused
 }

@@ -33,10 +33,18 @@ func (n *Node) embeddedOptions(b *config.Broker, dir string, decisions controlle
 		NoRebalance:       !b.Replication.AutoLeaderRebalanceEnable,
 		HeartbeatTimeout:  b.Metadata.QuorumElectionTimeout,
 		RequestTimeout:    b.Metadata.QuorumRequestTimeout,
+		BrokerListener:    interBrokerListenerName(b),
 		NoSync:            n.opts.NoSync,
 		Forming:           n.reportWaitingForQuorum,
 		Logger:            logger,
 	}
+}
+
+func interBrokerListenerName(b *config.Broker) string {
+	if l := b.Listeners.InterBroker(); l != nil {
+		return l.Name
+	}
+	return ""
 }
 
 // openEmbedded opens the embedded store, alone or as one node of a cluster.

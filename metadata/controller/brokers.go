@@ -2,6 +2,7 @@ package controller
 
 import (
 	"slices"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -131,9 +132,7 @@ func (c *Controller) leaveISR(m *metadata.Image, t *metadata.Topic, number, brok
 	b := c.newPartitionChange(m, t, number)
 	b.isr = without(b.partition.ISR, []int32{broker})
 	b.acceptable = func(id int32) bool { return id != broker && isActive(m, id) }
-	if c.allowsUncleanElection(m, t.Name) {
-		b.rule = electUnclean
-	}
+	b.allowUncleanByConfig()
 	if record := b.build(); record != nil {
 		return record
 	}
@@ -187,9 +186,7 @@ func (c *Controller) TakeOver(m *metadata.Image) []metadata.Record {
 			}
 			b := c.newPartitionChange(m, t, int32(i))
 			b.active = local
-			if c.allowsUncleanElection(m, t.Name) {
-				b.rule = electUnclean
-			}
+			b.allowUncleanByConfig()
 			if isr := without(p.ISR, gone); len(isr) > 0 {
 				b.isr = isr
 			}
@@ -211,9 +208,7 @@ func (c *Controller) electLeaderless(m *metadata.Image, broker *metadata.Broker)
 			}
 			b := c.newPartitionChange(m, t, int32(i))
 			b.active = broker
-			if c.allowsUncleanElection(m, t.Name) {
-				b.rule = electUnclean
-			}
+			b.allowUncleanByConfig()
 			if record := b.build(); record != nil {
 				records = append(records, record)
 			}
@@ -242,6 +237,7 @@ func (c *Controller) Heartbeat(m *metadata.Image, h metadata.BrokerHeartbeat) ([
 	b := m.Broker(h.ID)
 	s := c.sessionOf(b)
 	s.lastHeard, s.imageVersion = c.opts.Now(), h.ImageVersion
+	s.isFencedEarly = false
 	recovered := s.noteFailed(h.FailedReplicas)
 	// Broker epochs imported from Apache Kafka can exceed the image version.
 	result.IsCaughtUp = h.ImageVersion >= min(b.Epoch, m.Version())
@@ -364,18 +360,59 @@ func (c *Controller) UnregisterBroker(m *metadata.Image, id int32) ([]metadata.R
 }
 
 // FenceStale fences one broker whose session has expired, if there is any. Fencing one at a time lets the next decision
-// see the effect of the last.
+// see the effect of the last. When the session of a broker expires that was fenced early, it makes the unclean elections that
+// have waited for that.
 func (c *Controller) FenceStale(m *metadata.Image) []metadata.Record {
 	now := c.opts.Now()
 	for _, b := range m.Brokers() {
-		if b.Fenced || b.ID == c.opts.LocalBroker {
+		s := c.sessions[b.ID]
+		if b.ID == c.opts.LocalBroker || s != nil && now.Sub(s.lastHeard) < c.opts.SessionTimeout {
 			continue
 		}
-		if s := c.sessions[b.ID]; s == nil || now.Sub(s.lastHeard) >= c.opts.SessionTimeout {
-			return append(c.leaveAllISRs(m, b.ID), brokerChangeRecord(b, true, b.InControlledShutdown))
+		wasEarly := c.IsFencedEarly(b.ID)
+		if wasEarly {
+			s.isFencedEarly = false
+		}
+		if !b.Fenced {
+			return c.fence(m, b)
+		}
+		if wasEarly {
+			records, more := c.ElectUnclean(m)
+			s.isFencedEarly = more // the next call goes on
+			if len(records) > 0 {
+				return records
+			}
 		}
 	}
 	return nil
+}
+
+func (c *Controller) fence(m *metadata.Image, b *metadata.Broker) []metadata.Record {
+	return append(c.leaveAllISRs(m, b.ID), brokerChangeRecord(b, true, b.InControlledShutdown))
+}
+
+// FenceCrashed fences a broker before its session has expired, because the store has evidence that its process has ended. The
+// evidence is about the registration with the given epoch, and was gathered from the time since on. A later heartbeat refutes it.
+//
+// The evidence can be wrong: a firewall that rejects connections looks the same. Fencing a live broker costs an election and loses
+// no committed record. An unclean election could, so there is none for the broker's partitions until its session has expired.
+func (c *Controller) FenceCrashed(m *metadata.Image, id int32, epoch int64, since time.Time) []metadata.Record {
+	b := m.Broker(id)
+	if b == nil || b.Epoch != epoch || b.Fenced || id == c.opts.LocalBroker {
+		return nil
+	}
+	s := c.sessionOf(b)
+	if !s.isInherited && s.lastHeard.After(since) {
+		return nil
+	}
+	s.isFencedEarly = true
+	return c.fence(m, b)
+}
+
+// IsFencedEarly reports whether a broker has been fenced, or may have been, before the end of its session, and that session still runs.
+func (c *Controller) IsFencedEarly(broker int32) bool {
+	s := c.sessions[broker]
+	return s != nil && s.isFencedEarly
 }
 
 // BalanceLeaders elects the preferred leaders of partitions that another replica leads (auto.leader.rebalance.enable). The
@@ -418,7 +455,7 @@ func (c *Controller) ElectUnclean(m *metadata.Image) (records []metadata.Record,
 				return records, true
 			}
 			b := c.newPartitionChange(m, t, int32(i))
-			b.rule = electUnclean
+			b.allowUncleanByConfig()
 			if record := b.build(); record != nil {
 				records = append(records, record)
 			}

@@ -54,6 +54,9 @@ type session struct {
 	failed      map[protocol.TopicPartition]bool
 	isInherited bool
 	wantsToStop bool // the broker has asked for the permission to stop; it never withdraws that
+	// isFencedEarly is true from [Controller.FenceCrashed] until the next heartbeat or the end of the session. A new controller
+	// sets it for every broker that is fenced, because it does not know why.
+	isFencedEarly bool
 }
 
 // hasFailed reports whether the last heartbeat of a broker named its replica of a partition as failed.
@@ -113,7 +116,8 @@ func New(opts Options) *Controller {
 func (c *Controller) Activate(m *metadata.Image) {
 	clear(c.sessions)
 	for _, b := range m.Brokers() {
-		c.sessions[b.ID] = &session{epoch: b.Epoch, lastHeard: c.opts.Now(), imageVersion: -1, shutdownVersion: -1, isInherited: true}
+		c.sessions[b.ID] = &session{epoch: b.Epoch, lastHeard: c.opts.Now(), imageVersion: -1, shutdownVersion: -1, isInherited: true,
+			isFencedEarly: b.Fenced && !b.InControlledShutdown}
 	}
 }
 

@@ -50,6 +50,14 @@ func (c *Controller) newPartitionChange(m *metadata.Image, t *metadata.Topic, nu
 		adding: p.Adding, removing: p.Removing, recovery: p.Recovery}
 }
 
+// allowUncleanByConfig allows an unclean election if the topic does. It does not while an in-sync replica may still be alive, see
+// [Controller.FenceCrashed].
+func (b *partitionChange) allowUncleanByConfig() {
+	if b.controller.allowsUncleanElection(b.image, b.topic) && !slices.ContainsFunc(b.partition.ISR, b.controller.IsFencedEarly) {
+		b.rule = electUnclean
+	}
+}
+
 // build returns the record, nil if nothing changes.
 func (b *partitionChange) build() *metadata.PartitionChangeRecord {
 	b.completeReassignment()

@@ -63,9 +63,7 @@ func (c *Controller) alterPartition(m *metadata.Image, leader int32, change *met
 		return nil, nil, err
 	}
 	b := c.newPartitionChange(m, topic, change.Partition)
-	if c.allowsUncleanElection(m, topic.Name) {
-		b.rule = electUnclean
-	}
+	b.allowUncleanByConfig()
 	b.isr, b.recovery = isr, change.Recovery
 	record := b.build()
 	if record == nil {
@@ -254,9 +252,7 @@ func (c *Controller) cancelReassignment(m *metadata.Image, topic string, b *part
 		}
 		b.isr = []int32{b.replicas[0]}
 	}
-	if unclean {
-		b.rule = electUnclean
-	}
+	b.allowUncleanByConfig()
 	b.adding, b.removing = nil, nil
 	return nil
 }
@@ -344,9 +340,7 @@ func (c *Controller) AssignReplicasToDirs(m *metadata.Image, cmd metadata.Assign
 			// The replica is in a directory that is offline, so it leaves the ISR.
 			b.isr = without(p.ISR, []int32{cmd.Broker})
 			b.acceptable = func(id int32) bool { return id != cmd.Broker && isActive(m, id) }
-			if c.allowsUncleanElection(m, topic.Name) {
-				b.rule = electUnclean
-			}
+			b.allowUncleanByConfig()
 		}
 		if record := b.build(); record != nil {
 			records = append(records, record)

@@ -130,6 +130,7 @@ const (
 
 	quorumProcedure procedureNumber = 102
 	removeProcedure procedureNumber = 103
+	probeProcedure  procedureNumber = 104
 )
 
 // rpcHandler handles a remote call. The parameter from is the name of the calling node. The input and the result are encoded
@@ -137,7 +138,10 @@ const (
 type rpcHandler func(ctx context.Context, s *Store, from string, body []byte) ([]byte, error)
 
 var procedures = func() map[procedureNumber]rpcHandler {
-	all := map[procedureNumber]rpcHandler{joinProcedure: serveJoin, serveProcedure: serveWaitForVersion, quorumProcedure: serveQuorum, removeProcedure: serveRemove}
+	all := map[procedureNumber]rpcHandler{
+		joinProcedure: serveJoin, serveProcedure: serveWaitForVersion, quorumProcedure: serveQuorum, removeProcedure: serveRemove,
+		probeProcedure: serveProbe,
+	}
 	for _, c := range []interface {
 		procedure() (procedureNumber, rpcHandler)
 	}{

@@ -93,6 +93,7 @@ type nodeConnections struct {
 	check    func(hello) error
 	learn    func(helloResponse) bool // reports whether a refused hello is worth another try
 	called   func(from string)        // called for each Raft connection that another node opens
+	lost     func(from string)        // called when a connection ends that another node has opened and used; must not block
 	serve    func(ctx context.Context, from string, c callFrame) replyFrame
 	raftIn   chan net.Conn // passes accepted Raft connections to Raft's transport
 	patience time.Duration // how long to wait for a node that does not accept a connection
@@ -116,7 +117,7 @@ type nodeConnections struct {
 }
 
 func newLinks(network Network) *nodeConnections {
-	l := &nodeConnections{network: network, called: func(string) {}, raftIn: make(chan net.Conn), open: map[net.Conn]struct{}{}, idle: map[string][]*callConn{}, found: map[string]string{}}
+	l := &nodeConnections{network: network, called: func(string) {}, lost: func(string) {}, raftIn: make(chan net.Conn), open: map[net.Conn]struct{}{}, idle: map[string][]*callConn{}, found: map[string]string{}}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
@@ -203,7 +204,7 @@ func (l *nodeConnections) serveIncoming(conn net.Conn) {
 	if h.Kind == raftLink {
 		l.called(h.From)
 		select {
-		case l.raftIn <- conn:
+		case l.raftIn <- &watchedConn{Conn: conn, lost: func() { l.lost(h.From) }}:
 		case <-l.ctx.Done():
 			conn.Close()
 		}
@@ -215,15 +216,27 @@ func (l *nodeConnections) serveIncoming(conn net.Conn) {
 	}
 	defer conn.Close()
 	in := bufio.NewReader(conn)
-	for {
+	for used := false; ; used = true {
 		var c callFrame
-		if err := readMessage(in, maxFrameBytes, &c); err != nil {
-			return
-		}
-		if !l.serveOneCall(conn, h.From, c) {
+		if readMessage(in, maxFrameBytes, &c) != nil || !l.serveOneCall(conn, h.From, c) {
+			if used { // otherwise the node has only said hello
+				l.lost(h.From)
+			}
 			return
 		}
 	}
+}
+
+// watchedConn is a connection that Raft serves. Raft closes it when the other node has.
+type watchedConn struct {
+	net.Conn
+	lost func()
+}
+
+// Close implements net.Conn.
+func (c *watchedConn) Close() error {
+	c.lost()
+	return c.Conn.Close()
 }
 
 // serveOneCall carries out a call and answers it. It returns false if the connection cannot be used for further calls.
@@ -495,6 +508,15 @@ func (s *raftStream) Addr() net.Addr { return raftAddr(s.address) }
 func (s *raftStream) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.links.ctx, timeout)
 	defer cancel()
+	if to == s.address { // see Store.campaign
+		ours, theirs := net.Pipe()
+		select {
+		case s.links.raftIn <- theirs:
+			return ours, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 	conn, _, err := s.links.dial(ctx, raftLink, to)
 	return conn, err
 }

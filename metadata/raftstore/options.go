@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -59,6 +60,11 @@ type Options struct {
 	Voters []Voter
 	// Votes is true if this node wants to vote.
 	Votes bool
+	// IsRefused reports whether the machine at an address, a host and a port, refuses a connection. If it is nil, a node that has
+	// crashed is noticed only by timeouts. See crash.go.
+	IsRefused func(ctx context.Context, address string) bool
+	// BrokerListener is the name of the listener on which brokers connect to each other.
+	BrokerListener string
 	// RequestTimeout is the timeout for Raft's requests to other nodes; 2 s.
 	RequestTimeout time.Duration
 

@@ -48,6 +48,7 @@ type Store struct {
 	network   *raft.NetworkTransport // the transport that the field above wraps; nil if links is nil
 	tracker   *applyTracker
 	contacts  *followerContacts
+	suspects  suspects
 	inherited *Inherited    // result of Options.Inherited; set before nodeConnections.start
 	hadState  bool          // the directory had Raft state when the store was opened
 	opened    chan struct{} // closed when the Raft node has been created, or its creation has failed
@@ -297,6 +298,7 @@ func (s *Store) createTransport(logger *raftLogger) {
 	s.links.learn = s.adoptRecoveryID
 	s.links.serve = s.serveCall
 	s.links.called = s.connectBackWithLogin
+	s.links.lost = s.noteLostConnection
 	stream := &raftStream{links: s.links, address: nodeAddress(s.serverID(), s.opts.Address), closed: make(chan struct{})}
 	s.network = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream, MaxPool: maxIdleLinks, Timeout: s.opts.RequestTimeout, Logger: logger, MsgpackUseNewTimeFormat: true,
@@ -545,6 +547,7 @@ func (s *Store) Close() error {
 		if s.links != nil {
 			s.links.close()
 		}
+		s.suspects.close()
 		s.wg.Wait()
 		s.closeErr = errors.Join(err, s.noteLastIndex(), s.log.Close(), s.meta.Close())
 	})

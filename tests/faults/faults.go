@@ -186,6 +186,15 @@ var faults = []fault{
 	{name: "deletions", what: "looks when DeleteRecords is answered while a follower is frozen", needs: others, onlyByName: true, start: checkDeletions},
 
 	// Networks.
+	{name: "cut", what: "all connections of a broker are closed, up to five times within two seconds", needs: machines | onlyOurs, start: func(r *run, n *cluster.Node) (func() error, error) {
+		for range 1 + r.c.Random.Intn(5) {
+			if err := n.CutConnections(); err != nil {
+				return nil, err
+			}
+			r.pause(0, 400*time.Millisecond)
+		}
+		return nil, nil
+	}},
 	{name: "isolate", what: "no connection between a broker and anything else", needs: machines | others, served: true, least: time.Second, most: 20 * time.Second, start: isolate},
 	{name: "isolateController", what: "the same for the active controller, until another leads", needs: machines | controllers, served: true, most: 10 * time.Second, start: failOver(isolate)},
 	{name: "partControllers", what: "no connection between a broker and the controllers until it is fenced; clients and brokers still reach it", needs: machines | others | controllers, served: true, least: time.Second, most: 15 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {

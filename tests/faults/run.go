@@ -79,6 +79,7 @@ func (r *run) cycle(n int) error {
 	}
 	fmt.Printf("%s %d: %s, broker %d\n", time.Now().Format(time.TimeOnly), n+1, f.name, node.ID)
 	r.counts[f.name]++
+	fencing := watchFencing(slices.Concat(r.c.Nodes(), r.c.ControllerNodes()))
 	began := time.Now()
 	heal, err := f.start(r, node)
 	if err == nil && heal != nil {
@@ -96,6 +97,9 @@ func (r *run) cycle(n int) error {
 		if n.EndsWithin(0) {
 			return fmt.Errorf("after %s: broker %d has ended by itself: %v; see %s", f.name, n.ID, n.Err(), n.LogPath)
 		}
+	}
+	if err := fencing.check(over.Sub(began)); err != nil {
+		return fmt.Errorf("after %s of broker %d: %w", f.name, node.ID, err)
 	}
 	for _, l := range r.ledgers {
 		if err := l.Check(); err != nil {

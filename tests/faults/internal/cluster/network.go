@@ -1,9 +1,14 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // gateway is the address of this program in the network of the machines.
@@ -81,4 +86,31 @@ func (n *Node) SlowDown(slow bool) error {
 		return run("tc", "qdisc", "del", "dev", fmt.Sprint("veth", n.ID), "root")
 	}
 	return run("tc", "qdisc", "add", "dev", fmt.Sprint("veth", n.ID), "root", "tbf", "rate", "1mbit", "burst", "32kbit", "latency", "400ms")
+}
+
+// CutConnections shuts down each connection of the node's process, to other nodes and to clients. Its listeners stay.
+func (n *Node) CutConnections() error {
+	process, err := unix.PidfdOpen(n.Pid, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(process)
+	files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.Pid))
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		number, _ := strconv.Atoi(file.Name())
+		socket, err := unix.PidfdGetfd(process, number, 0)
+		if errors.Is(err, unix.EBADF) {
+			continue // it has been closed since
+		} else if err != nil {
+			return err
+		}
+		if _, err := unix.Getpeername(socket); err == nil {
+			unix.Shutdown(socket, unix.SHUT_RDWR)
+		}
+		unix.Close(socket)
+	}
+	return nil
 }

@@ -32,6 +32,7 @@ var allFaults = []fault{
 	{"isolation", (*faults).isolate},
 	{"one-way partition", (*faults).isolateOneWay},
 	{"partial partition", (*faults).part},
+	{"wrong guess of a crash", (*faults).guessCrash},
 	{"slow network", (*faults).slowDown},
 	{"late messages", (*faults).delaySome},
 	{"pause", (*faults).stopProcess},
@@ -125,8 +126,36 @@ func (f *faults) kill() bool {
 	}
 	b.world.logf("broker %d is killed", b.id)
 	b.kill()
+	if b.world.chance(2) {
+		f.reportCrash(b)
+	}
 	f.restart(b)
 	return true
+}
+
+// guessCrash has the controller fence a broker that is alive, as after a firewall has rejected its connections.
+func (f *faults) guessCrash() bool {
+	b := f.victim()
+	if b == nil {
+		return false
+	}
+	b.world.logf("broker %d is taken for crashed", b.id)
+	b.disturbed = b.world.now
+	f.reportCrash(b)
+	return true
+}
+
+// reportCrash gives the controller the evidence of a crash, as package raftstore does.
+func (f *faults) reportCrash(b *broker) {
+	q := f.cluster.quorum
+	registered := q.newest().Broker(b.id)
+	if q.leader == nil || q.leader == b || registered == nil {
+		return
+	}
+	since := q.leader.clock()
+	q.submit(q.leader, &decision{done: func(int64, error) {}, decide: func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
+		return c.FenceCrashed(m, b.id, registered.Epoch, since), nil
+	}})
 }
 
 func (f *faults) restart(b *broker) {

@@ -1,0 +1,40 @@
+package interbroker
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/platform"
+)
+
+const (
+	// dyingListenerWait is how long IsRefused watches a connection that was accepted. A process that is dying may close its listener
+	// after its other sockets.
+	dyingListenerWait = 200 * time.Millisecond
+	refusedTries      = 3
+)
+
+// IsRefused reports whether the machine at address, a host and a port, refuses connections, as it does when no process listens
+// there. It reports false for a machine that does not answer before ctx ends. It sends nothing and does not log in.
+func IsRefused(ctx context.Context, address string) bool {
+	for range refusedTries {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		if errors.Is(err, platform.ErrConnectionRefused) {
+			return true
+		}
+		if err == nil {
+			stop := context.AfterFunc(ctx, func() { conn.Close() })
+			conn.SetDeadline(time.Now().Add(dyingListenerWait))
+			_, err = conn.Read(make([]byte, 1))
+			stop()
+			conn.Close()
+		}
+		if errors.Is(err, os.ErrDeadlineExceeded) || ctx.Err() != nil {
+			break
+		}
+	}
+	return false
+}
