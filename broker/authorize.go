@@ -49,8 +49,10 @@ func (b *Broker) applySecurityChanges(d *metadata.Delta, image *metadata.Image) 
 	if removed := b.security.Apply(d, image); removed != nil {
 		b.admin.CloseTokenSessions(removed)
 	}
-	if b.ACLs != nil {
+	if b.ACLs != nil && len(d.ACLsAdded)+len(d.ACLsRemoved) > 0 {
 		ApplyACLs(b.ACLs, d.ACLsAdded, d.ACLsRemoved)
+		b.RightsChanges.Add(1)
+		b.fetches.WakeSessions()
 	}
 }
 

@@ -163,3 +163,6 @@ func Start(ctx context.Context, opts Options) (*Broker, error) {
 
 // CheckBrokersAreKnown is checkBrokersAreKnown, which a start calls.
 func (b *Broker) CheckBrokersAreKnown() error { return b.checkBrokersAreKnown() }
+
+// PartitionsFetched counts how often fetches have read a partition.
+func (b *Broker) PartitionsFetched() int64 { return b.Metrics.Fetches.Load() }

@@ -79,8 +79,10 @@ func (f *testFollower) fetch(offset int64) kmsg.FetchResponseTopicPartition {
 	}
 }
 
+const readFromFollowers = "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector"
+
 func TestProduceWithAllAcksWaitsForTheFollower(t *testing.T) {
-	b, f := startReplicated(t)
+	b, f := startReplicated(t, readFromFollowers)
 	f.fetch(0)
 	produced := make(chan struct{})
 	go func() {
@@ -123,7 +125,7 @@ func TestDeleteRecordsWaitsForTheFollower(t *testing.T) {
 		dial(t, b).produceTo("replicated", 1)
 	}()
 	f.fetch(0)
-	f.fetch(1)
+	f.answered(f.request(1, 0))
 	<-done
 	for _, timeout := range []time.Duration{0, 10 * time.Millisecond} {
 		if got := deleteRecords(t, b, -1, timeout); protocol.ErrorCode(got.ErrorCode) != protocol.ErrRequestTimedOut || got.LowWatermark != 0 {
@@ -156,7 +158,7 @@ func TestDeleteRecordsDoesNotWaitForAFencedBroker(t *testing.T) {
 		dial(t, b).produceTo("replicated", 1)
 	}()
 	f.fetch(0)
-	f.fetch(1)
+	f.answered(f.request(1, 0))
 	<-done
 	answer := make(chan kmsg.DeleteRecordsResponseTopicPartition)
 	go func() { answer <- deleteRecords(t, b, 1, time.Minute) }()
@@ -290,7 +292,7 @@ func TestLeaderReportsWhereFollowerLogDiverges(t *testing.T) {
 }
 
 func TestConsumerIsSentToTheFollowerInItsRack(t *testing.T) {
-	b, f := startReplicated(t, "broker.rack=far", "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")
+	b, f := startReplicated(t, "broker.rack=far", readFromFollowers)
 	f.fetch(0)
 	for rack, want := range map[string]int32{"near": 2, "far": -1, "other": -1} {
 		r := fetchRequest("replicated", 0)

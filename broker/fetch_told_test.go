@@ -37,8 +37,8 @@ func startFollowed(t *testing.T) (*brokertest.Broker, *testFollower) {
 		dial(t, b).produceTo("replicated", 1)
 	}()
 	f.fetch(0)
-	if got := f.fetch(1); got.HighWatermark != 1 {
-		t.Fatalf("high watermark %d", got.HighWatermark)
+	if got := f.answered(f.request(1, 0)); got == nil || got.HighWatermark != 1 {
+		t.Fatalf("%+v", got)
 	}
 	<-done
 	return b, f

@@ -3,19 +3,34 @@ package replication
 import (
 	"slices"
 	"sync"
+
+	"github.com/barnabas-broker/barnabas/log"
 )
 
-// Feed collects the partitions of a follower's fetch session that have changed since the last Take: they have more
-// records, a higher high watermark or another role. The cost of a fetch then depends on how many partitions have changed,
-// and not on the size of the session. A broker follows thousands of partitions, and most of them are quiet.
-// Lock order: waiterList.mu, then Feed.mu. wake is called with no lock held.
+// Feed collects the partitions of a fetch session that have changed since the last Take: they have more records to read,
+// other offsets or another role. The cost of a fetch then depends on how many partitions have changed, and not on the size of
+// the session. A client often reads thousands of partitions, and most of them are quiet.
+//
+// An entry is in one of these states:
+//
+//   - Watching: it is in its partition's list, and has not changed since the last Take.
+//   - Changed: it is in the partition's list and in the feed's list of changes.
+//   - Detached: it has changed twice while no fetch waited, and has left the partition's list until the next Take. So the
+//     session of a client that is gone adds no cost to appends.
+//   - Removed: the partition drops it with its next change.
+//
+// The methods are safe for concurrent use. Lock order: waiterList.mu, then Feed.mu. A waiter is woken with no lock held.
 type Feed struct {
-	Broker int32 // the follower's broker id; never changes
+	Follower int32 // the broker id of the follower that has the session, or -1 for a consumer; never changes
+	// WakesForHighWatermark is true for a follower that serves consumers. A new high watermark does not wake other followers,
+	// which get it with their next response. That saves them half of their requests. It never changes.
+	WakesForHighWatermark bool
 
 	mu      sync.Mutex
 	closed  bool
 	changed []*FeedEntry
-	wake    func() // wakes the waiting fetch; nil if none is waiting
+	growth  readableGrowth // of all partitions since the last Take, while there was no waiter
+	waiter  *Waiter        // of the fetch that waits, or nil
 }
 
 // FeedEntry is a partition in a feed.
@@ -23,14 +38,20 @@ type FeedEntry struct {
 	Owner     any // the caller's own value for this partition, as passed to Add
 	feed      *Feed
 	partition *Partition
-	isChanged bool // Invariant: true while the entry is in feed.changed; guarded by feed.mu
-	removed   bool // guarded by feed.mu
+
+	// Guarded by feed.mu.
+	isChanged  bool // Invariant: true while the entry is in feed.changed
+	isDetached bool
+	isRemoved  bool
 }
 
-// Add adds a partition to the feed.
+// Add adds a partition to the feed. It counts as changed, because the feed has missed what happened since the caller read it.
 func (f *Feed) Add(p *Partition, owner any) *FeedEntry {
-	e := &FeedEntry{Owner: owner, feed: f, partition: p}
-	p.waiters.addFeed(e)
+	e := &FeedEntry{Owner: owner, feed: f, partition: p, isChanged: true, isDetached: true}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.changed = append(f.changed, e)
+	f.growth = anyChange
 	return e
 }
 
@@ -40,121 +61,172 @@ func (e *FeedEntry) IsOf(p *Partition) bool { return e.partition == p }
 // Remove takes the partition out of the feed.
 func (e *FeedEntry) Remove() {
 	e.feed.mu.Lock()
-	e.removed = true
-	e.feed.mu.Unlock()
-	e.partition.waiters.removeFeeds()
+	defer e.feed.mu.Unlock()
+	e.isRemoved = true
 }
 
-// Mark makes the next Take return the entry. It is used when the last fetch did not read all available records.
+// Mark reports the partition as changed for a reason that it does not know itself, and wakes the waiting fetch.
 func (e *FeedEntry) Mark() {
-	if wake := e.markChanged(); wake != nil {
-		wake()
-	}
-}
-
-// markChanged adds the entry to the changed ones. It returns the function that wakes the waiting fetch, nil if none waits.
-func (e *FeedEntry) markChanged() (wake func()) {
 	f := e.feed
 	f.mu.Lock()
-	defer f.mu.Unlock()
-	if e.isChanged || e.removed || f.closed {
-		return nil
+	isLive := !e.isRemoved && !f.closed
+	if isLive && !e.isChanged {
+		e.isChanged = true
+		f.changed = append(f.changed, e)
 	}
-	e.isChanged = true
-	f.changed = append(f.changed, e)
-	wake, f.wake = f.wake, nil
-	return wake
+	f.mu.Unlock()
+	if isLive {
+		f.Interrupt()
+	}
 }
 
-// Take returns the partitions that have changed since the last Take, in the order in which they changed.
-func (f *Feed) Take() []*FeedEntry {
+// noteGrowth records a change of the entry's partition. It returns the waiter that now has enough bytes, if any, and whether the
+// entry stays in the partition's list. The caller holds the lock of that list.
+func (e *FeedEntry) noteGrowth(g *readableGrowth) (ready *Waiter, stays bool) {
+	f := e.feed
+	if g[log.UpToHighWatermark] == 0 && g[log.UpToLastStable] == 0 && (f.Follower < 0 || g[log.UpToLogEnd] == 0) {
+		return nil, true // this reader cannot see the change
+	}
+	if f.WakesForHighWatermark && g[log.UpToHighWatermark] > 0 {
+		g = &anyChange
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	changed := f.changed
-	f.changed = nil
-	for _, e := range changed {
+	if e.isRemoved || f.closed {
+		return nil, false
+	}
+	if w := f.waiter; w != nil && !w.fired.Load() {
+		if size := g[w.upTo]; size > 0 && w.missing.Add(-size) <= 0 {
+			ready = w
+		}
+	} else if e.isChanged {
+		e.isDetached = true
+		f.growth = anyChange // further growth is not counted
+	} else {
+		for i, size := range g {
+			f.growth[i] = min(f.growth[i]+size, wakeAll)
+		}
+	}
+	if !e.isChanged {
+		e.isChanged = true
+		f.changed = append(f.changed, e)
+	}
+	return ready, !e.isDetached
+}
+
+// Take appends to dst the partitions that have changed since the last Take. The caller reads them afterwards.
+func (f *Feed) Take(dst []*FeedEntry) []*FeedEntry {
+	f.mu.Lock()
+	first := len(dst)
+	detached := 0 // so many of the new elements come first, and return to their partitions
+	for _, e := range f.changed {
 		e.isChanged = false
+		if e.isRemoved {
+			continue
+		}
+		dst = append(dst, e)
+		if e.isDetached {
+			e.isDetached = false
+			dst[len(dst)-1], dst[first+detached] = dst[first+detached], e
+			detached++
+		}
 	}
-	return changed
+	clear(f.changed)
+	f.changed = f.changed[:0]
+	f.growth = readableGrowth{}
+	f.waiter = nil
+	f.mu.Unlock()
+	for _, e := range dst[first : first+detached] {
+		e.partition.waiters.addFeed(e)
+	}
+	return dst
 }
 
-// Wait arranges for wake to be called once, when a partition changes. If a partition has already changed, Wait returns
-// false and never calls wake. The callback must not block.
-func (f *Feed) Wait(wake func()) bool {
+// Notify makes the feed report the growth of its partitions to w, from the last Take until the next. A closed feed wakes w.
+func (f *Feed) Notify(w *Waiter) {
 	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.changed) > 0 {
-		return false
+	size := f.growth[w.upTo]
+	if f.closed {
+		size = wakeAll
 	}
-	f.wake = wake
-	return true
+	f.waiter = w
+	f.mu.Unlock()
+	w.AddAvailable(size)
 }
 
-// Interrupt wakes the waiting fetch even though nothing has changed.
+// Interrupt wakes the waiting fetch although no partition has changed. A fetch that is about to wait is woken too.
 func (f *Feed) Interrupt() {
 	f.mu.Lock()
-	wake := f.wake
-	f.wake = nil
+	w := f.waiter
+	f.waiter = nil
+	f.growth = anyChange
 	f.mu.Unlock()
-	if wake != nil {
-		wake()
+	if w != nil {
+		w.Fire()
 	}
 }
 
-// Close closes the feed. Each partition drops its entry lazily, the next time that its list of feeds is modified.
+// Close ends the feed and wakes the waiting fetch. Each partition drops its entry when it changes, or when its list grows.
 func (f *Feed) Close() {
 	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.closed, f.changed, f.wake = true, nil, nil
+	f.closed = true
+	f.changed = nil
+	f.mu.Unlock()
+	f.Interrupt()
 }
 
-func (e *FeedEntry) isRemovedOrClosed() bool {
+// IsClosed reports whether Close has been called.
+func (f *Feed) IsClosed() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.closed
+}
+
+// HasEnded reports whether the entry has been removed, or its feed closed.
+func (e *FeedEntry) HasEnded() bool {
 	e.feed.mu.Lock()
 	defer e.feed.mu.Unlock()
-	return e.removed || e.feed.closed
+	return e.isRemoved || e.feed.closed
 }
 
 func (l *waiterList) addFeed(e *FeedEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.dropFeedsLocked()
+	before := len(l.feeds)
+	if before == cap(l.feeds) { // a quiet partition has no other occasion to drop entries
+		l.feeds = slices.DeleteFunc(l.feeds, (*FeedEntry).HasEnded)
+	}
 	l.feeds = append(l.feeds, e)
-	l.count.Add(1)
+	l.count.Add(int32(len(l.feeds) - before))
+}
+
+// notifyFeedsLocked reports a growth to the feeds that selects accepts, or to all if it is nil. It appends the waiters that have
+// enough bytes to ready.
+func (l *waiterList) notifyFeedsLocked(ready []*Waiter, g *readableGrowth, selects func(*Feed) bool) []*Waiter {
+	before := len(l.feeds)
+	l.feeds = slices.DeleteFunc(l.feeds, func(e *FeedEntry) bool {
+		if selects != nil && !selects(e.feed) {
+			return false
+		}
+		w, stays := e.noteGrowth(g)
+		if w != nil {
+			ready = append(ready, w)
+		}
+		return !stays
+	})
+	if dropped := before - len(l.feeds); dropped > 0 {
+		l.count.Add(int32(-dropped))
+	}
+	return ready
 }
 
 // markFeeds marks the partition as changed in the feeds of the given followers, even though it has not changed. Their
 // fetches then read the partition again, which shows the leader how far they have replicated.
-func (l *waiterList) markFeeds(brokers []int32) {
-	var wakes []func()
+func (l *waiterList) markFeeds(followers []int32) {
 	l.mu.Lock()
-	for _, e := range l.feeds {
-		if slices.Contains(brokers, e.feed.Broker) {
-			if wake := e.markChanged(); wake != nil {
-				wakes = append(wakes, wake)
-			}
-		}
-	}
+	ready := l.notifyFeedsLocked(nil, &anyChange, func(f *Feed) bool { return slices.Contains(followers, f.Follower) })
 	l.mu.Unlock()
-	for _, wake := range wakes {
-		wake()
+	for _, w := range ready {
+		w.Fire()
 	}
-}
-
-func (l *waiterList) removeFeeds() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.dropFeedsLocked()
-}
-
-// dropFeedsLocked drops the entries that have been removed or whose feed is closed.
-func (l *waiterList) dropFeedsLocked() {
-	kept := l.feeds[:0]
-	for _, e := range l.feeds {
-		if !e.isRemovedOrClosed() {
-			kept = append(kept, e)
-		}
-	}
-	l.count.Add(int32(len(kept) - len(l.feeds)))
-	clear(l.feeds[len(kept):])
-	l.feeds = kept
 }

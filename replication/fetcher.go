@@ -3,6 +3,9 @@ package replication
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,7 +38,9 @@ type fetcher struct {
 	session    followSession
 	partitions map[*Partition]*followedPartition
 	byKey      map[followKey]*followedPartition
-	dirty      map[*followedPartition]struct{} // partitions whose state may have changed since the last request
+	// dirty has the partitions whose state may have changed since the last request, each once. It is no map, because ranging
+	// over a map costs as much as the largest size that it ever had.
+	dirty      []*followedPartition
 	delayed    map[*followedPartition]struct{} // partitions that are left out of fetches until their notBefore time
 	startsSeen time.Time                       // when detectLogStartChanges last checked all partitions
 	logsFailed int64                           // value of log.Manager.Failures at the last check by detectFailedLogs
@@ -66,18 +71,29 @@ type followedPartition struct {
 	// lacksCommitted is true if the log ends below the high watermark of the last response. The high watermark never falls
 	// within a leader epoch, so the next fetch cannot let this replica join the ISR.
 	lacksCommitted bool
+	isDirty        bool // Invariant: true while the partition is in fetcher.dirty
 }
 
 func newFetcher(m *Manager, source Source) *fetcher {
 	return &fetcher{
-		manager: m, source: source, wake: make(chan struct{}, 1), changes: map[*Partition]int32{}, partitions: map[*Partition]*followedPartition{},
-		byKey: map[followKey]*followedPartition{}, dirty: map[*followedPartition]struct{}{}, delayed: map[*followedPartition]struct{}{},
+		manager: m, source: source, wake: make(chan struct{}, 1), partitions: map[*Partition]*followedPartition{},
+		byKey: map[followKey]*followedPartition{}, delayed: map[*followedPartition]struct{}{},
+	}
+}
+
+func (f *fetcher) markDirty(p *followedPartition) {
+	if !p.isDirty {
+		p.isDirty = true
+		f.dirty = append(f.dirty, p)
 	}
 }
 
 // setFollowed starts following a partition in a leader epoch, or stops it if the epoch is noLeader.
 func (f *fetcher) setFollowed(p *Partition, leaderEpoch int32) {
 	f.mu.Lock()
+	if f.changes == nil {
+		f.changes = map[*Partition]int32{}
+	}
 	f.changes[p] = leaderEpoch
 	f.mu.Unlock()
 	select {
@@ -127,7 +143,7 @@ const syncTimeout = 500 * time.Millisecond
 func (f *fetcher) awaitSynced() {
 	left := 0
 	var synced chan struct{}
-	for p := range f.dirty {
+	for _, p := range f.dirty {
 		l, err := p.Log()
 		if err != nil || l.Err() != nil || !p.mustSyncBeforeFetch(l) {
 			continue
@@ -206,7 +222,7 @@ func (f *fetcher) beginSession() {
 	clear(f.byKey)
 	for _, p := range f.partitions {
 		f.byKey[f.session.keyOf(p.Partition)] = p
-		f.dirty[p] = struct{}{}
+		f.markDirty(p)
 	}
 }
 
@@ -215,7 +231,7 @@ func (f *fetcher) beginSession() {
 func (f *fetcher) applyQueuedChanges() {
 	f.mu.Lock()
 	changes := f.changes
-	f.changes = map[*Partition]int32{}
+	f.changes = nil
 	f.mu.Unlock()
 	for p, leaderEpoch := range changes {
 		now := f.partitions[p]
@@ -233,9 +249,9 @@ func (f *fetcher) applyQueuedChanges() {
 			}
 			f.byKey[f.session.keyOf(p)] = now
 		case now.leaderEpoch != leaderEpoch:
-			*now = followedPartition{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparisonStartOffset()}
+			*now = followedPartition{Partition: p, leaderEpoch: leaderEpoch, compared: p.comparisonStartOffset(), isDirty: now.isDirty}
 		}
-		f.dirty[now] = struct{}{}
+		f.markDirty(now)
 	}
 }
 
@@ -253,17 +269,19 @@ func (f *fetcher) buildRequest(now time.Time) (r *kmsg.FetchRequest, until time.
 			continue
 		}
 		delete(f.delayed, p)
-		f.dirty[p] = struct{}{}
+		f.markDirty(p)
 	}
 	f.detectLogStartChanges(now)
 	f.detectFailedLogs()
-	states := make(map[followKey]fetchState, len(f.dirty))
-	for p := range f.dirty {
+	r = f.session.beginRequest()
+	slices.SortStableFunc(f.dirty, func(a, b *followedPartition) int { return strings.Compare(a.Topic, b.Topic) })
+	for _, p := range f.dirty {
+		p.isDirty = false
 		key := f.session.keyOf(p.Partition)
 		if f.byKey[key] != p {
 			continue // another Partition with the same key has replaced it
 		}
-		states[key] = f.stateOf(p, now)
+		f.session.addState(key, f.stateOf(p, now))
 		if _, waits := f.delayed[p]; waits && (until.IsZero() || p.notBefore.Before(until)) {
 			until = p.notBefore
 		}
@@ -272,9 +290,13 @@ func (f *fetcher) buildRequest(now time.Time) (r *kmsg.FetchRequest, until time.
 		}
 	}
 	clear(f.dirty)
-	r = f.session.buildRequest(states)
+	f.dirty = f.dirty[:0]
 	if len(f.session.known) == 0 && f.session.isNew() {
 		return nil, until
+	}
+	if f.session.isNew() {
+		// A leader without room for a session fills each response in the order of the request. No topic may always come last.
+		rand.Shuffle(len(r.Topics), func(i, j int) { r.Topics[i], r.Topics[j] = r.Topics[j], r.Topics[i] })
 	}
 	opts := &f.manager.opts
 	r.ReplicaState.ID, r.ReplicaState.Epoch = opts.BrokerID, opts.BrokerEpoch()
@@ -304,7 +326,7 @@ func (f *fetcher) detectLogStartChanges(now time.Time) {
 	f.startsSeen = now
 	for _, p := range f.partitions {
 		if l, err := p.Log(); err == nil && l.LogStartOffset() != p.logStart {
-			f.dirty[p] = struct{}{}
+			f.markDirty(p)
 		}
 	}
 }
@@ -322,7 +344,7 @@ func (f *fetcher) detectFailedLogs() {
 	f.logsFailed = failures
 	for _, p := range f.partitions {
 		if p.Err() != nil {
-			f.dirty[p] = struct{}{}
+			f.markDirty(p)
 		}
 	}
 }
@@ -415,7 +437,7 @@ func (f *fetcher) handleResponse(ctx context.Context, response *kmsg.FetchRespon
 		for j := range topic.Partitions {
 			key.partition = topic.Partitions[j].Partition
 			if p := f.byKey[key]; p != nil {
-				f.dirty[p] = struct{}{}
+				f.markDirty(p)
 				if err := f.handlePartition(ctx, p, &topic.Partitions[j]); err != nil {
 					return err
 				}
@@ -457,6 +479,7 @@ func (f *fetcher) raiseLogStarts(response *kmsg.FetchResponse) {
 			}
 			if start := min(answer.LogStartOffset, l.HighWatermark()); start > l.LogStartOffset() {
 				changes = append(changes, log.StartChange{Log: l, Offset: start})
+				defer p.Wake()
 			}
 		}
 	}

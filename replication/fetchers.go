@@ -9,7 +9,8 @@ import (
 
 // LeaderConnection is a connection to a broker that leads partitions which this broker follows. One request is sent at a
 // time. The caller sets the version of each request. An implementation may lower it, as long as the lower version can
-// still express the request. The records that Fetch returns are valid until the next call of Fetch.
+// still express the request. The records that Fetch returns are valid until the next call of Fetch. The request is valid
+// until Fetch returns.
 type LeaderConnection interface {
 	Fetch(ctx context.Context, r *kmsg.FetchRequest) (*kmsg.FetchResponse, error)
 	ListOffsets(ctx context.Context, r *kmsg.ListOffsetsRequest) (*kmsg.ListOffsetsResponse, error)

@@ -29,6 +29,7 @@ func (p *Partition) appendFetched(leaderEpoch int32, answer *kmsg.FetchResponseT
 	}
 	if start := min(answer.LogStartOffset, l.HighWatermark()); start > l.LogStartOffset() {
 		_, err = l.RaiseLogStartOffset(start)
+		p.Wake()
 	}
 	return err
 }
@@ -57,13 +58,14 @@ func (p *Partition) wakeFollowerConsumers(l *log.Log, highWatermark, lastStable 
 		return
 	}
 	var g readableGrowth
-	g[log.UpToHighWatermark] = min(l.BytesFrom(highWatermark, log.UpToHighWatermark), wakeAll)
-	g[log.UpToLastStable] = min(l.BytesFrom(lastStable, log.UpToLastStable), wakeAll)
+	g[log.UpToHighWatermark] = readableBytes(l, highWatermark, l.HighWatermark(), log.UpToHighWatermark)
+	g[log.UpToLastStable] = readableBytes(l, lastStable, l.LastStableOffset(), log.UpToLastStable)
 	p.waiters.notifyGrowth(g)
 }
 
-// withFollowerLog calls change with the partition's log. The log cannot be replaced during the call.
+// withFollowerLog calls change with the partition's log, and then wakes its consumers. The log cannot be replaced during the call.
 func (p *Partition) withFollowerLog(change func(*log.Log) error) error {
+	defer p.Wake()
 	p.gate.RLock()
 	defer p.gate.RUnlock()
 	l, err := p.Log()

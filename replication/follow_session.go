@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -14,6 +16,8 @@ type followSession struct {
 	// support ids.
 	usesIDs bool
 	known   map[followKey]fetchState // the state last sent to the leader for each partition in the session
+
+	request *kmsg.FetchRequest // the last one; its memory is reused
 }
 
 // followKey identifies a partition in a session: by topic id, or by topic name if the session does not use ids.
@@ -57,50 +61,61 @@ func (s *followSession) restart(usesIDs bool) {
 	s.epoch, s.usesIDs, s.known = 0, usesIDs, map[followKey]fetchState{}
 }
 
-// buildRequest builds the next fetch request from the given partition states. It includes only the states that differ from what
-// the leader already knows.
-func (s *followSession) buildRequest(states map[followKey]fetchState) *kmsg.FetchRequest {
-	r := kmsg.NewPtrFetchRequest()
+// beginRequest returns the next request, which addState fills. It is valid until the next call.
+func (s *followSession) beginRequest() *kmsg.FetchRequest {
+	if s.request == nil {
+		s.request = new(kmsg.FetchRequest)
+	}
+	r := s.request
+	*r = kmsg.FetchRequest{Topics: r.Topics[:0]}
+	r.Default()
 	r.Version = fetchVersion
 	if !s.usesIDs {
 		r.Version = fetchVersionByNames
 	}
 	r.SessionID, r.SessionEpoch = s.id, s.epoch
-	byTopic, forgottenByTopic := map[followKey]int{}, map[followKey]int{}
-	for key, state := range states {
-		known, inSession := s.known[key]
-		topic := followKey{name: key.name, id: key.id}
-		switch {
-		case state.isNotFetched && !inSession, inSession && known == state:
-			continue
-		case state.isNotFetched:
-			delete(s.known, key)
-			i, ok := forgottenByTopic[topic]
-			if !ok {
-				i = len(r.ForgottenTopics)
-				forgottenByTopic[topic] = i
-				forgotten := kmsg.NewFetchRequestForgottenTopic()
-				forgotten.Topic, forgotten.TopicID = state.topic, state.topicID
-				r.ForgottenTopics = append(r.ForgottenTopics, forgotten)
-			}
-			r.ForgottenTopics[i].Partitions = append(r.ForgottenTopics[i].Partitions, key.partition)
-			continue
-		}
+	return r
+}
+
+// addState adds the state of a partition to the request, if it differs from what the leader knows.
+func (s *followSession) addState(key followKey, state fetchState) {
+	known, inSession := s.known[key]
+	switch {
+	case state.isNotFetched && !inSession, inSession && known == state:
+	case state.isNotFetched:
+		delete(s.known, key)
+		topic := s.forgottenTopic(state)
+		topic.Partitions = append(topic.Partitions, key.partition)
+	default:
 		s.known[key] = state
-		i, ok := byTopic[topic]
-		if !ok {
-			i = len(r.Topics)
-			byTopic[topic] = i
-			asked := kmsg.NewFetchRequestTopic()
-			asked.Topic, asked.TopicID = state.topic, state.topicID
-			r.Topics = append(r.Topics, asked)
-		}
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition, p.CurrentLeaderEpoch, p.FetchOffset = key.partition, state.leaderEpoch, state.offset
 		p.LastFetchedEpoch, p.LogStartOffset, p.PartitionMaxBytes = state.lastEpoch, state.logStart, state.maxBytes
-		r.Topics[i].Partitions = append(r.Topics[i].Partitions, p)
+		topic := s.fetchedTopic(state)
+		topic.Partitions = append(topic.Partitions, p)
 	}
-	return r
+}
+
+// fetchedTopic returns the entry of the request to which a partition is added. The partitions of a topic come in a row.
+func (s *followSession) fetchedTopic(state fetchState) *kmsg.FetchRequestTopic {
+	topics := s.request.Topics
+	if n := len(topics); n > 0 && topics[n-1].TopicID == state.topicID && topics[n-1].Topic == state.topic {
+		return &topics[n-1]
+	}
+	s.request.Topics = slices.Grow(topics, 1)[:len(topics)+1]
+	topic := &s.request.Topics[len(topics)]
+	topic.Topic, topic.TopicID, topic.Partitions = state.topic, state.topicID, topic.Partitions[:0]
+	return topic
+}
+
+// forgottenTopic is fetchedTopic for a partition that leaves the session.
+func (s *followSession) forgottenTopic(state fetchState) *kmsg.FetchRequestForgottenTopic {
+	topics := s.request.ForgottenTopics
+	if n := len(topics); n == 0 || topics[n-1].TopicID != state.topicID || topics[n-1].Topic != state.topic {
+		topics = append(topics, kmsg.FetchRequestForgottenTopic{Topic: state.topic, TopicID: state.topicID})
+	}
+	s.request.ForgottenTopics = topics
+	return &topics[len(topics)-1]
 }
 
 // resendPartition makes the next fetch include a partition that got an error, even if its state has not changed. Otherwise the

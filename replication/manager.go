@@ -123,6 +123,11 @@ func NewManager(opts Options) *Manager {
 	opts.setDefaults()
 	m := &Manager{opts: opts, topics: map[string]*hostedTopic{}, byID: map[protocol.UUID]*hostedTopic{}, unready: map[*Partition]bool{}}
 	m.isrs = newISRUpdates(m)
+	opts.Logs.OnRetention(func(tp protocol.TopicPartition) {
+		if p := m.Get(tp.Topic, tp.Partition); p != nil {
+			p.Wake()
+		}
+	})
 	var ctx context.Context
 	ctx, m.cancel = context.WithCancel(context.Background())
 	m.fetchers = newFetchers(ctx, m)
@@ -231,6 +236,9 @@ func (m *Manager) Failed() iter.Seq[*Partition] {
 		}
 	}
 }
+
+// LogFailures counts how often a log or a data directory has failed.
+func (m *Manager) LogFailures() int64 { return m.opts.Logs.Failures() }
 
 // Recoveries returns how often a replica has come back into service after a failure, since the manager was made.
 func (m *Manager) Recoveries() int64 { return m.opts.Logs.Recoveries() + m.started.Load() }

@@ -386,25 +386,30 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	}
 	var g readableGrowth
 	g[log.UpToLogEnd] = written
-	if moved {
-		g[log.UpToLogEnd] = wakeAll // followers must learn the new high watermark immediately
-	}
 	readable := func(before, now int64, upTo log.UpTo) int64 {
-		switch {
-		case now <= before:
-			return 0
-		case e.kind == appended && before == e.offset && now == e.logEnd:
+		if e.kind == appended && before == e.offset && now == e.logEnd {
 			return written // fast path: the usual case if this is the only in-sync replica
 		}
-		return min(l.BytesFrom(before, upTo), wakeAll)
+		return readableBytes(l, before, now, upTo)
 	}
 	g[log.UpToHighWatermark] = readable(highWatermark, l.HighWatermark(), log.UpToHighWatermark)
-	g[log.UpToLastStable] = readable(lastStable, l.LastStableOffset(), log.UpToLastStable)
+	g[log.UpToLastStable] = g[log.UpToHighWatermark]
+	if now := l.LastStableOffset(); lastStable != highWatermark || now != l.HighWatermark() {
+		g[log.UpToLastStable] = readable(lastStable, now, log.UpToLastStable)
+	}
 	p.waiters.notifyGrowth(g)
 }
 
+// readableBytes returns by how many bytes a reader's limit has moved. It is at least 1 if the limit has moved at all.
+func readableBytes(l *log.Log, before, now int64, upTo log.UpTo) int64 {
+	if now <= before {
+		return 0
+	}
+	return max(1, min(l.BytesFrom(before, upTo), wakeAll))
+}
+
 // Wake wakes every request that is waiting for the partition, so that it checks the partition again.
-func (p *Partition) Wake() { p.waiters.notifyGrowth(readableGrowth{wakeAll, wakeAll, wakeAll}) }
+func (p *Partition) Wake() { p.waiters.notifyGrowth(anyChange) }
 
 // Acknowledgement describes what must be true before a writer is told that its records are stored. See [Partition.When].
 type Acknowledgement struct {

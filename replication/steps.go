@@ -50,6 +50,7 @@ func (m *Manager) NextFetch(source Source) (r *kmsg.FetchRequest, until time.Tim
 	if err := f.connect(context.Background()); err != nil {
 		return nil, f.disconnectAndBackOff(err), err
 	}
+	f.session.request = nil // the caller may keep it, so its memory is not reused
 	return r, until, nil
 }
 

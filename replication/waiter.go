@@ -29,7 +29,7 @@ type waiterEntry struct {
 
 // Wait registers a waiter with partitions, which then report their growth to it. wake is called at most once, with no lock
 // held, and must not block. It is called when the number of bytes given by missing has become readable, when a partition's
-// leadership changes, or by Fire. For followers it is also called when the high watermark moves.
+// leadership changes, or by Fire.
 //
 // After Wait, the caller must check how many bytes are already available. It then calls Cancel if there are enough, and
 // otherwise passes the number to AddAvailable.
@@ -83,7 +83,7 @@ type waiterList struct {
 	count atomic.Int32 // number of registered waiters and feed entries; read without mu, because most appends find none
 	mu    sync.Mutex
 	first *waiterEntry
-	feeds []*FeedEntry // the partition's entries in the followers' fetch sessions
+	feeds []*FeedEntry // the partition's entries in fetch sessions
 }
 
 func (l *waiterList) add(p *waiterEntry) {
@@ -121,30 +121,23 @@ type readableGrowth [3]int64
 // wakeAll is a growth that wakes every waiter.
 const wakeAll = math.MaxInt64 / 2
 
+// anyChange is the growth that stands for a change of another kind, such as a new role. It is never modified.
+var anyChange = readableGrowth{wakeAll, wakeAll, wakeAll}
+
 // notifyGrowth reports to the waiters how many more bytes can be read, and wakes the waiters that now have enough.
 func (l *waiterList) notifyGrowth(g readableGrowth) {
 	if l.count.Load() == 0 {
 		return
 	}
-	var ready []*Waiter
-	var wakes []func()
+	ready := make([]*Waiter, 0, 8) // on the stack
 	l.mu.Lock()
 	for p := l.first; p != nil; p = p.next {
 		if size := g[p.waiter.upTo]; size > 0 && p.waiter.missing.Add(-size) <= 0 {
 			ready = append(ready, p.waiter)
 		}
 	}
-	if g[log.UpToLogEnd] > 0 {
-		for _, e := range l.feeds {
-			if wake := e.markChanged(); wake != nil {
-				wakes = append(wakes, wake)
-			}
-		}
-	}
+	ready = l.notifyFeedsLocked(ready, &g, nil)
 	l.mu.Unlock()
-	for _, wake := range wakes {
-		wake()
-	}
 	for _, w := range ready {
 		w.Fire()
 	}

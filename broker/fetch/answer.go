@@ -113,10 +113,7 @@ func (f *fetch) replyThrottled() {
 func (f *fetch) answerPartition(i int) int64 {
 	res := &f.results[i]
 	if f.session != nil {
-		if res.isBehind {
-			f.session.markForReread(f.partitions[i].key)
-		}
-		if must := f.session.updateSentOffsets(&res.out, f.partitions[i].key, f.full); !must && !f.full {
+		if must := f.session.updateSentOffsets(&res.out, f.partitions[i].member, f.full); !must && !f.full {
 			res.region.Release()
 			return 0
 		}
@@ -138,13 +135,9 @@ func (f *fetch) encodeAndSend() {
 	r := f.r
 	f.resp.ThrottleMs = request.ThrottleMs(r)
 	encoded, gaps, err := f.resp.AppendFrame(r.Encoded[:0], f.gaps[:0], r.Version, r.CorrelationID)
-	// Do not reuse a fetch that has waited: a timer or a wake-up callback may still refer to it.
-	parked := f.waiter != nil
 	if err != nil {
 		f.dropRegions()
-		if !parked {
-			f.release()
-		}
+		f.release()
 		r.HangUp(err)
 		return
 	}
@@ -154,8 +147,6 @@ func (f *fetch) encodeAndSend() {
 		r.Attachments = append(r.Attachments, network.Attachment{At: g.Pos, Region: res.region, From: res.from, To: res.to})
 		res.region = log.Region{}
 	}
-	if !parked {
-		f.release()
-	}
+	f.release()
 	r.ReplyEncoded()
 }

@@ -3,6 +3,6 @@
 //
 // A Fetch request reads all its partitions in one pass. If it finds too few bytes, it is parked on the partitions
 // ([replication.Waiter]). It reads them again when enough bytes have arrived, when its wait time expires or when its
-// connection closes. A follower's request reads only the partitions that have changed, which its session tracks in a
-// [replication.Feed]. That matters because a broker follows thousands of partitions and most of them are idle.
+// connection closes. A request of a session reads only the partitions that have changed, which a [replication.Feed]
+// reports; see active.go.
 package fetch

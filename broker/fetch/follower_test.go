@@ -20,10 +20,10 @@ func (noMetadata) Image() *metadata.Image { return nil }
 func TestConnectionWithoutPartitionsIsNotAFollowers(t *testing.T) {
 	h := &Handlers{Context: &request.Context{Metadata: noMetadata{}}, sessions: newSessionCache(1, 0)}
 	client, r := new(request.Client), &network.Request{Session: &network.Session{}, Version: 17}
-	session := h.sessions.create([]fetchPartition{{}}, r.Session.Principal, true, true, &replication.Feed{Broker: 2})
+	session := h.sessions.create([]fetchPartition{{}}, r.Session.Principal, true, &replication.Feed{Follower: 2})
 	client.Follower.Store(2 + 1)
 
-	f := &fetch{h: h, c: client, r: r, replica: true, replicaID: 2}
+	f := &fetch{h: h, c: client, r: r, replica: true, replicaID: 2, fetchBuffers: new(fetchBuffers)}
 	f.req.SessionID, f.req.SessionEpoch = session.id, session.epoch
 	f.req.Forgotten = []protocol.ForgottenTopic{{Partitions: []int32{0}}}
 	if code := f.openSession(); code != protocol.None || client.Follower.Load() != 0 {

@@ -20,22 +20,18 @@ import (
 // HandleFetch decodes the request and finds its partitions. The method fetch.tryComplete then reads all partitions and responds if
 // there is enough data. Otherwise it parks the request with a waiter, which calls fetch.tryComplete again when enough bytes have
 // arrived, the deadline has passed or the connection closes. In the last two cases the flag fetch.late is set, which makes
-// that read the final one. The structs of requests that never waited are reused.
+// that read the final one. Its memory is reused, see fetch.release.
 //
 // Invariant: only the call of fetch.tryComplete that sets fetch.ended sends the response.
 type fetch struct {
-	h    *Handlers
-	r    *network.Request
-	c    *request.Client       // the client that sent r
-	req  protocol.FetchRequest // valid while the handler runs
-	resp protocol.FetchResponse
+	h *Handlers
+	r *network.Request
+	c *request.Client // the client that sent r
+	*fetchBuffers
 
-	session    *session // nil if the request has no session
-	full       bool     // the answer carries every partition
-	partitions []fetchPartition
-	results    []fetchResult
-	gaps       []protocol.RecordsGap
-	owner      []int // for the i-th partition in resp, its index in results
+	session *session // nil if the request has no session
+	number  int64    // of this request in its session, from 1
+	full    bool     // the answer carries every partition
 
 	replica      bool
 	replicaID    int32
@@ -61,6 +57,16 @@ type fetch struct {
 	ended   bool
 }
 
+// fetchBuffers is the memory of a fetch that grows with its partitions.
+type fetchBuffers struct {
+	req        protocol.FetchRequest // valid while the handler runs
+	resp       protocol.FetchResponse
+	partitions []fetchPartition
+	results    []fetchResult
+	gaps       []protocol.RecordsGap
+	owner      []int // for the i-th partition in resp, its index in results
+}
+
 // fetchPartition is one partition that a client asks for. It owns its strings.
 type fetchPartition struct {
 	key                fetchKey
@@ -70,21 +76,22 @@ type fetchPartition struct {
 	partitionMaxBytes  int32
 	currentLeaderEpoch int32
 	lastFetchedEpoch   int32
-	noted              bool // this follower's fetch offset has been reported to the partition
+	member             *sessionPartition // nil without a session
+	noted              bool              // this follower's fetch offset has been reported to the partition
 }
 
 // fetchResult is the result of reading one partition.
 type fetchResult struct {
-	out      protocol.FetchResponsePartition
-	region   log.Region
-	source   *replication.Partition // the partition that was read, or nil if it was not found
-	refused  bool                   // the partition is unknown or not authorized; such partitions come last in a response
-	isBehind bool                   // there are records, but the answer had no room for them
-	from     int                    // records that were copied or converted are at r.Scratch[from:to]
-	to       int
+	out     protocol.FetchResponsePartition
+	region  log.Region
+	source  *replication.Partition // the partition that was read, or nil if it was not found
+	refused bool                   // the partition is unknown or not authorized; such partitions come last in a response
+	isAtEnd bool                   // the read has succeeded, and the client has all records that it may read
+	from    int                    // records that were copied or converted are at r.Scratch[from:to]
+	to      int
 }
 
-var fetches = sync.Pool{New: func() any { return new(fetch) }}
+var fetches = sync.Pool{New: func() any { return &fetch{fetchBuffers: new(fetchBuffers)} }}
 
 // HandleFetch, key 1, v0-v18: returns the records of each partition, starting at a given offset. Needs Read on each topic,
 // or ClusterAction for a replica.
@@ -136,36 +143,26 @@ func (f *fetch) decode() error {
 	return f.r.CheckRepeated(repeated)
 }
 
+// release makes the memory of an answered request available to the next. Of a request that has waited it takes only the buffers,
+// because a timer or a wake-up call may still refer to the struct. They see that it has ended, and touch no buffer.
 func (f *fetch) release() {
-	f.req.Reset()
-	f.resp.Reset()
-	f.reset()
-	fetches.Put(f)
-}
-
-func (f *fetch) reset() {
-	clear(f.partitions)
-	clear(f.results)
-	partitions, results := f.partitions[:0], f.results[:0]
-	if cap(partitions) > 4096 {
-		partitions, results = nil, nil
+	b := f.fetchBuffers
+	b.req.Reset()
+	b.resp.Reset()
+	clear(b.partitions)
+	clear(b.results)
+	b.partitions = b.partitions[:0]
+	b.results = b.results[:0]
+	b.gaps = b.gaps[:0]
+	b.owner = b.owner[:0]
+	if cap(b.partitions) > 4096 {
+		b.partitions, b.results = nil, nil
 	}
-	f.h = nil
-	f.c = nil
-	f.r = nil
-	f.session = nil
-	f.waiter = nil
-	f.partitions = partitions
-	f.results = results
-	f.gaps = f.gaps[:0]
-	f.owner = f.owner[:0]
-	f.full = false
-	f.replica = false
-	f.large = false
-	f.ended = false
-	f.hardLimit = false
-	f.late.Store(false)
-	f.held.Store(false)
+	if f.waiter != nil {
+		f = new(fetch)
+	}
+	*f = fetch{fetchBuffers: b}
+	fetches.Put(f)
 }
 
 // loadSettings copies the settings that apply to the whole request.
@@ -180,7 +177,7 @@ func (f *fetch) loadSettings() {
 		request.ExemptFromQuota(f.r)
 	}
 	f.holdUntil, f.rack = f.r.Received.Add(earlyFollowerHold), ""
-	if !f.replica && len(f.req.RackID) > 0 && f.h.Config().Broker().Replication.SelectorClass == rackAwareSelector {
+	if !f.replica && len(f.req.RackID) > 0 && f.h.redirectsToFollowers() {
 		f.rack = string(f.req.RackID)
 	}
 	f.hardLimit = f.r.Version <= 2
@@ -207,8 +204,7 @@ func (f *fetch) loadSettings() {
 }
 
 // openSession sets f.partitions. A full fetch reads the partitions that it names, and may begin a session. An incremental
-// fetch (KIP-227) names only what changes in its session: it updates the session, then reads the partitions of the
-// session.
+// fetch (KIP-227) names only what changes in its session: it updates the session, whose active partitions are read then.
 func (f *fetch) openSession() protocol.ErrorCode {
 	f.full = true
 	usesIDs := f.r.Version >= 13
@@ -228,16 +224,11 @@ func (f *fetch) openSession() protocol.ErrorCode {
 		}
 		return protocol.None
 	}
-	session, size := f.h.sessions.get(id, f.r.Session.Principal)
+	session := f.h.sessions.get(id, f.r.Session.Principal)
 	if session == nil {
 		return protocol.ErrFetchSessionIDNotFound
 	}
-	// Without a feed, all partitions of the session are read. A follower's session has a feed, which selects the few
-	// partitions that have changed.
-	if session.feed == nil {
-		asked += size
-	}
-	f.reserveMemory(asked)
+	f.reserveMemory(asked + session.activeCount())
 	session.mu.Lock()
 	defer session.mu.Unlock()
 	if epoch != session.epoch {
@@ -249,7 +240,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 	f.copyRequestPartitions(usesIDs)
 	memory := session.memory
 	for i := range f.partitions {
-		session.put(f.partitions[i])
+		f.partitions[i].member = session.put(f.partitions[i])
 	}
 	for t := range f.req.Forgotten {
 		forgotten := &f.req.Forgotten[t]
@@ -259,7 +250,7 @@ func (f *fetch) openSession() protocol.ErrorCode {
 		}
 		for _, n := range forgotten.Partitions {
 			key.partition = n
-			session.removePartitions(key)
+			session.removePartition(key)
 		}
 	}
 	session.epoch = request.NextSessionEpoch(session.epoch)
@@ -273,14 +264,9 @@ func (f *fetch) openSession() protocol.ErrorCode {
 		return protocol.ErrFetchSessionIDNotFound
 	}
 	f.session, f.full = session, false
-	if session.feed != nil {
-		f.selectFollowerPartitions()
-		return protocol.None
-	}
-	f.partitions = f.partitions[:0]
-	for e := session.order.Front(); e != nil; e = e.Next() {
-		f.partitions = append(f.partitions, e.Value.(*sessionPartition).fetchPartition)
-	}
+	session.requests++
+	f.number = session.requests
+	session.feed.Interrupt() // an earlier request that still waits is answered now
 	return protocol.None
 }
 
@@ -330,9 +316,22 @@ func (f *fetch) copyRequestPartitions(usesIDs bool) {
 	}
 }
 
+// createSession begins a session with the partitions of a full fetch, if there is room for it.
+func (f *fetch) createSession(usesIDs bool) {
+	feed := &replication.Feed{Follower: noFollower}
+	if f.replica && !f.h.Decide(f.r, acl.ClusterAction, acl.Cluster()).Refused() {
+		feed.Follower, feed.WakesForHighWatermark = f.replicaID, f.h.redirectsToFollowers()
+	}
+	f.session = f.h.sessions.create(f.partitions, f.r.Session.Principal, usesIDs, feed)
+	f.number = 1
+}
+
 // anyPartitionReadable reports whether at least one partition exists here and may be read. Only then does Apache fail a request with
 // an unknown isolation level.
 func (f *fetch) anyPartitionReadable() bool {
+	if !f.full {
+		f.selectPartitions()
+	}
 	image := f.h.Image()
 	for i := range f.partitions {
 		if _, err := f.authorizeAndFindPartition(image, &f.partitions[i]); err == nil {

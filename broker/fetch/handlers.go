@@ -52,7 +52,16 @@ const (
 // partitions that this broker has just begun to lead.
 func (h *Handlers) HurryFollowers() {
 	h.hurryUntil.Store(time.Now().Add(hurriedPeriod).UnixNano())
-	for _, feed := range h.sessions.followerFeeds() {
+	for _, feed := range h.sessions.feeds() {
+		if feed.Follower != noFollower {
+			feed.Interrupt()
+		}
+	}
+}
+
+// WakeSessions makes the waiting fetches of all sessions look at their partitions again. It is called after a change of the ACLs.
+func (h *Handlers) WakeSessions() {
+	for _, feed := range h.sessions.feeds() {
 		feed.Interrupt()
 	}
 }

@@ -29,7 +29,7 @@ func (f *fetch) readAllPartitions() bool {
 	f.held.Store(false)
 	f.r.Scratch, f.starved = f.r.Scratch[:0], false
 	image := f.h.Image()
-	enough := len(f.partitions) == 0 && !f.hasFeed()
+	enough := len(f.partitions) == 0 && (f.session == nil || f.full && !f.hasFollowerSession())
 	left, got, found := f.maxBytes, int64(0), int64(0)
 	for i := range f.partitions {
 		f.results = append(f.results, fetchResult{})
@@ -44,7 +44,7 @@ func (f *fetch) readAllPartitions() bool {
 		case err != nil:
 			f.failPartition(&f.partitions[i], res, err)
 			enough = enough || !f.shouldDelayFollowerError(err)
-		case res.out.DivergingEpoch != nil, res.out.PreferredReadReplica >= 0, f.replica && f.followerHasStaleOffsets(&f.partitions[i], res):
+		case res.out.DivergingEpoch != nil, res.out.PreferredReadReplica >= 0:
 			enough = true
 		}
 		if res.source != nil {
@@ -130,7 +130,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	}
 	res.region = data.Region
 	res.out.RecordsSize = int(res.region.Size())
-	res.isBehind = res.out.RecordsSize == 0 && f.hasFeed() && p.fetchOffset < l.LogEndOffset()
+	res.isAtEnd = res.out.RecordsSize == 0 && p.fetchOffset >= f.readLimit(l, &data)
 	if f.r.Version <= 3 && res.region.Size() > 0 {
 		return f.readDownConverted(l, p, res, data.NextOffset, most, minOneBatch)
 	}
@@ -138,6 +138,17 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 		return f.copyRegion(res)
 	}
 	return nil
+}
+
+// readLimit returns the offset up to which the client may read.
+func (f *fetch) readLimit(l *log.Log, data *log.FetchData) int64 {
+	switch f.upTo {
+	case log.UpToHighWatermark:
+		return data.HighWatermark
+	case log.UpToLastStable:
+		return data.LastStableOffset
+	}
+	return l.LogEndOffset()
 }
 
 // handleNegativeSizeLimit handles a negative size limit. As with Apache, the answer is empty if there are no records to read, and an

@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"container/list"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -18,6 +17,9 @@ const (
 	finalSessionEpoch   = -1
 )
 
+// noFollower is the follower of a consumer's session.
+const noFollower = -1
+
 // sessionEvictionAge is how long a session must have been unused before another may take its slot, as on Apache.
 const sessionEvictionAge = 2 * time.Minute
 
@@ -32,28 +34,26 @@ type fetchKey struct {
 // last sent for each. A request then lists only the partitions that the client wants to change, and a response includes
 // only those with new data or offsets.
 //
+// A request reads only the active partitions, see active.go.
+//
 // The session's lock is held while a request selects its partitions and while a response is built, but not while a request
 // waits.
 type session struct {
 	id      int32
 	owner   auth.Principal // only this principal may continue the session
 	usesIDs bool
-	replica bool
+	feed    *replication.Feed // reports the partitions that change
 
 	mu         sync.Mutex
 	epoch      int32 // the epoch that the next request must carry
-	partitions map[fetchKey]*list.Element
-	order      list.List // a list of *sessionPartition; partitions that have returned data move to the end
-	memory     int64     // approximate bytes used by the partitions
-	reads      uint32    // counts the incremental fetches of a follower; see sessionPartition.read
+	partitions map[fetchKey]*sessionPartition
+	memory     int64 // approximate bytes used by the partitions
+	lastRank   int64 // the highest rank of a partition
+	requests   int64 // counts the requests; only the last one may take changes from the feed
 
-	// feed is set only in a follower's session, and never changes. It tracks the partitions that have changed, so that the
-	// others need not be read.
-	feed *replication.Feed
-	// replicaEpoch is the broker epoch that the follower sent in its last fetch.
-	replicaEpoch int64
-	// unhosted has the partitions of a follower's session that this broker did not host when it last checked.
-	unhosted map[*sessionPartition]struct{}
+	active []*sessionPartition
+	view   readView                 // what the quiet partitions were read with
+	taken  []*replication.FeedEntry // memory for Feed.Take
 
 	lastUsed time.Time // guarded by sessionCache.mu, as are the fields below
 	created  time.Time
@@ -70,10 +70,15 @@ type sessionPartition struct {
 	fetchPartition
 	highWatermark  int64
 	logStartOffset int64
-	// The entry in the session's feed; nil without a feed, or if the partition is not hosted here.
-	entry *replication.FeedEntry
-	read  uint32 // the value of session.reads when a request last selected this partition for reading
+	entry          *replication.FeedEntry // in the session's feed; nil until the partition has been found on this broker
+	rank           int64                  // partitions are read by rising rank; one that has returned records gets the highest
+	notedBy        int64                  // the request whose fetch offset the leader knows, counted as in fetch.number
+	isActive       bool                   // Invariant: an active partition is in session.active
+	isRemoved      bool
 }
+
+// isOfFollower reports whether a broker with the right to replicate has begun the session.
+func (f *session) isOfFollower() bool { return f.feed.Follower >= 0 }
 
 // sessionCache holds all fetch sessions. The field slots limits their number (max.incremental.fetch.session.cache.slots), and
 // the field memory their approximate total size in bytes.
@@ -93,17 +98,17 @@ func newSessionCache(slots int, memory int64) *sessionCache {
 	return &sessionCache{slots: slots, memory: max(memory, request.MinSessionMemory), byID: map[int32]*session{}}
 }
 
-// get returns a session and its number of partitions. It returns nil if the session does not exist or
+// get returns a session. It returns nil if the session does not exist or
 // belongs to another principal. Apache Kafka lets every client that knows the id continue the session.
-func (s *sessionCache) get(id int32, who auth.Principal) (*session, int) {
+func (s *sessionCache) get(id int32, who auth.Principal) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	session := s.byID[id]
 	if session == nil || session.owner != who {
-		return nil, 0
+		return nil
 	}
 	session.lastUsed = time.Now()
-	return session, session.size
+	return session
 }
 
 // updateTotals updates the totals after a request has changed a session. The session's lock is held. If the session has grown
@@ -126,9 +131,7 @@ func (s *sessionCache) updateTotals(session *session) bool {
 
 func (s *sessionCache) deleteLocked(session *session) {
 	delete(s.byID, session.id)
-	if session.feed != nil {
-		session.feed.Close()
-	}
+	session.feed.Close()
 	s.held -= session.held
 	session.held = 0
 }
@@ -141,15 +144,13 @@ func (s *sessionCache) remove(id int32, who auth.Principal) {
 	s.mu.Unlock()
 }
 
-// followerFeeds returns the feeds of all followers.
-func (s *sessionCache) followerFeeds() []*replication.Feed {
+// feeds returns the feeds of all sessions.
+func (s *sessionCache) feeds() []*replication.Feed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var feeds []*replication.Feed
+	feeds := make([]*replication.Feed, 0, len(s.byID))
 	for _, session := range s.byID {
-		if session.feed != nil {
-			feeds = append(feeds, session.feed)
-		}
+		feeds = append(feeds, session.feed)
 	}
 	return feeds
 }
@@ -165,8 +166,8 @@ func (s *sessionCache) statistics() (sessions, partitions int, evicted int64) {
 }
 
 // create makes a session for the partitions of a full fetch. It returns nil if there is no room: the client is then served
-// without a session. feed is nil except for a follower.
-func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal, usesIDs, replica bool, feed *replication.Feed) *session {
+// without a session.
+func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal, usesIDs bool, feed *replication.Feed) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -179,13 +180,13 @@ func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal,
 			return nil
 		}
 	}
-	if len(s.byID) >= s.slots && !s.evictLocked(now, len(partitions), replica) {
+	if len(s.byID) >= s.slots && !s.evictLocked(now, len(partitions), feed.Follower != noFollower) {
 		return nil
 	}
 	session := &session{
 		owner: owner, feed: feed,
-		usesIDs: usesIDs, replica: replica, epoch: 1, lastUsed: now, created: now,
-		partitions: make(map[fetchKey]*list.Element, len(partitions)),
+		usesIDs: usesIDs, epoch: 1, requests: 1, lastUsed: now, created: now,
+		partitions: make(map[fetchKey]*sessionPartition, len(partitions)),
 	}
 	for {
 		session.id = rand.Int32N(1<<31-2) + 1
@@ -194,7 +195,7 @@ func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal,
 		}
 	}
 	for i := range partitions {
-		session.put(partitions[i])
+		partitions[i].member = session.put(partitions[i])
 	}
 	session.size, session.held = len(session.partitions), session.memory
 	s.held += session.held
@@ -214,7 +215,7 @@ func (s *sessionCache) evictLocked(now time.Time, size int, replica bool) bool {
 		if oldest == nil || c.lastUsed.Before(oldest.lastUsed) {
 			oldest = c
 		}
-		if c.replica && !replica || now.Sub(c.created) < sessionEvictionAge {
+		if c.isOfFollower() && !replica || now.Sub(c.created) < sessionEvictionAge {
 			continue
 		}
 		if smallest == nil || c.size < smallest.size {
@@ -226,7 +227,7 @@ func (s *sessionCache) evictLocked(now time.Time, size int, replica bool) bool {
 		return false
 	}
 	if now.Sub(oldest.lastUsed) < sessionEvictionAge {
-		if smallest == nil || smallest.size >= size && !(replica && !smallest.replica) {
+		if smallest == nil || smallest.size >= size && !(replica && !smallest.isOfFollower()) {
 			return false
 		}
 		victim = smallest
@@ -236,21 +237,26 @@ func (s *sessionCache) evictLocked(now time.Time, size int, replica bool) bool {
 	return true
 }
 
-// put adds a partition to the session, or replaces its settings. The caller holds the lock, or the session is not in the
-// table yet.
-func (f *session) put(p fetchPartition) {
-	f.memory += p.sessionMemory()
-	if e := f.partitions[p.key]; e != nil {
-		known := e.Value.(*sessionPartition)
-		f.memory -= known.sessionMemory()
-		if f.replica && known.currentLeaderEpoch != p.currentLeaderEpoch {
+// put adds a partition to the session, or replaces its settings, and makes it active. The caller holds the lock, or the
+// session is not in the table yet.
+func (f *session) put(p fetchPartition) *sessionPartition {
+	member := f.partitions[p.key]
+	if member == nil {
+		f.lastRank++
+		member = &sessionPartition{highWatermark: notTold, logStartOffset: -1, rank: f.lastRank}
+		f.partitions[p.key] = member
+	} else {
+		f.memory -= member.sessionMemory()
+		if f.isOfFollower() && member.currentLeaderEpoch != p.currentLeaderEpoch {
 			// Send the offsets again: the follower ignores responses to requests that it sent in an earlier leader epoch.
-			known.highWatermark = notTold
+			member.highWatermark = notTold
 		}
-		known.fetchPartition = p
-		return
 	}
-	f.partitions[p.key] = f.order.PushBack(&sessionPartition{fetchPartition: p, highWatermark: notTold, logStartOffset: -1})
+	f.memory += p.sessionMemory()
+	p.member = member
+	member.fetchPartition = p
+	f.activate(member)
+	return member
 }
 
 // sessionMemory returns about how many bytes the partition takes in a session.
@@ -258,25 +264,23 @@ func (p *fetchPartition) sessionMemory() int64 {
 	return request.SessionPartitionMemory + int64(len(p.name))
 }
 
-func (f *session) removePartitions(key fetchKey) {
-	if e := f.partitions[key]; e != nil {
-		f.memory -= e.Value.(*sessionPartition).sessionMemory()
-		if entry := e.Value.(*sessionPartition).entry; entry != nil {
-			entry.Remove()
+func (f *session) removePartition(key fetchKey) {
+	if p := f.partitions[key]; p != nil {
+		f.memory -= p.sessionMemory()
+		if p.entry != nil {
+			p.entry.Remove()
 		}
-		f.order.Remove(e)
+		p.isRemoved = true
 		delete(f.partitions, key)
 	}
 }
 
 // updateSentOffsets reports whether an incremental response must include the partition, and records the offsets that the client is
 // sent. Only incremental responses change the order of the partitions.
-func (f *session) updateSentOffsets(out *protocol.FetchResponsePartition, key fetchKey, full bool) bool {
-	e := f.partitions[key]
-	if e == nil {
+func (f *session) updateSentOffsets(out *protocol.FetchResponsePartition, p *sessionPartition, full bool) bool {
+	if p.isRemoved {
 		return out.RecordsSize > 0 || out.ErrorCode != protocol.None
 	}
-	p := e.Value.(*sessionPartition)
 	must := out.RecordsSize > 0 || out.PreferredReadReplica >= 0 || out.DivergingEpoch != nil
 	if out.HighWatermark != p.highWatermark {
 		must = true
@@ -293,8 +297,12 @@ func (f *session) updateSentOffsets(out *protocol.FetchResponsePartition, key fe
 	if out.DivergingEpoch != nil {
 		p.highWatermark = notTold // the follower truncates its log, and does not know yet which of its records are committed
 	}
+	if must {
+		f.activate(p) // a later request may have made it quiet
+	}
 	if !full && out.RecordsSize > 0 {
-		f.order.MoveToBack(e)
+		f.lastRank++
+		p.rank = f.lastRank
 	}
 	return must
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/replication"
 )
 
 func TestFetchSessionsHoldABoundedPart(t *testing.T) {
@@ -21,15 +22,15 @@ func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 			}
 			return p
 		}
-		if s.create(partitions(1+request.MinSessionMemory/30_000, 30_000), alice, false, false, nil) != nil {
+		if s.create(partitions(1+request.MinSessionMemory/30_000, 30_000), alice, false, &replication.Feed{Follower: noFollower}) != nil {
 			t.Fatal("a session of names that are too long")
 		}
-		first := s.create(partitions(1, 100), alice, false, false, nil)
-		half := s.create(partitions(request.MinSessionMemory/60_000, 30_000), alice, false, false, nil)
+		first := s.create(partitions(1, 100), alice, false, &replication.Feed{Follower: noFollower})
+		half := s.create(partitions(request.MinSessionMemory/60_000, 30_000), alice, false, &replication.Feed{Follower: noFollower})
 		if first == nil || half == nil {
 			t.Fatal("no session where there is room")
 		}
-		if s.create(partitions(request.MinSessionMemory/60_000, 30_000), alice, false, false, nil) != nil {
+		if s.create(partitions(request.MinSessionMemory/60_000, 30_000), alice, false, &replication.Feed{Follower: noFollower}) != nil {
 			t.Fatal("a session for which there is no room")
 		}
 		// One that grows beyond what there is ends.
@@ -45,21 +46,21 @@ func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 		if s.updateTotals(first) {
 			t.Fatal("the first session has become too large")
 		}
-		if got, _ := s.get(first.id, alice); got != nil {
+		if got := s.get(first.id, alice); got != nil {
 			t.Fatal("it is still there")
 		}
 		if sessions, n, _ := s.statistics(); sessions != 1 || n != request.MinSessionMemory/60_000 {
 			t.Errorf("%d sessions, %d partitions", sessions, n)
 		}
 		// One that is not used any more makes room.
-		if s.create(partitions(request.MinSessionMemory/40_000, 30_000), alice, false, false, nil) != nil {
+		if s.create(partitions(request.MinSessionMemory/40_000, 30_000), alice, false, &replication.Feed{Follower: noFollower}) != nil {
 			t.Fatal("another in use had to go")
 		}
 		time.Sleep(sessionEvictionAge)
-		if s.create(partitions(request.MinSessionMemory/40_000, 30_000), alice, false, false, nil) == nil {
+		if s.create(partitions(request.MinSessionMemory/40_000, 30_000), alice, false, &replication.Feed{Follower: noFollower}) == nil {
 			t.Fatal("none had to go")
 		}
-		if got, _ := s.get(half.id, alice); got != nil {
+		if got := s.get(half.id, alice); got != nil {
 			t.Error("it is still there")
 		}
 	})

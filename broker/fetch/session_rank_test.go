@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/replication"
 )
 
 // Any client can send a replica id. Only a client with ClusterAction may evict a consumer's session for it.
@@ -17,12 +18,12 @@ func TestReplicaIDAloneEvictsNoSession(t *testing.T) {
 		h := &Handlers{Context: &request.Context{ByProof: true}, sessions: newSessionCache(1, 0)}
 		h.Rights[0] = []request.Right{{Operation: acl.ClusterAction, Resource: acl.Cluster().Type}}
 		partitions := []fetchPartition{{key: fetchKey{partition: 0}}, {key: fetchKey{partition: 1}}}
-		consumer := h.sessions.create(partitions, auth.User("alice"), false, false, nil)
+		consumer := h.sessions.create(partitions, auth.User("alice"), false, &replication.Feed{Follower: noFollower})
 		time.Sleep(sessionEvictionAge)
 		h.sessions.get(consumer.id, consumer.owner) // it is in use
-		f := &fetch{h: h, r: &network.Request{Session: &network.Session{}}, replica: true, partitions: partitions[:1]}
+		f := &fetch{h: h, r: &network.Request{Session: &network.Session{}}, replica: true, fetchBuffers: &fetchBuffers{partitions: partitions[:1]}}
 		f.createSession(false)
-		if kept, _ := h.sessions.get(consumer.id, consumer.owner); kept == nil || f.session != nil {
+		if kept := h.sessions.get(consumer.id, consumer.owner); kept == nil || f.session != nil {
 			t.Error("a client without ClusterAction has evicted a larger session that is in use")
 		}
 	})

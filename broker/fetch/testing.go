@@ -12,8 +12,8 @@ func (t Testing) ForgetNames() {
 	defer t.h.sessions.mu.Unlock()
 	for _, session := range t.h.sessions.byID {
 		session.mu.Lock()
-		for _, e := range session.partitions {
-			e.Value.(*sessionPartition).name = ""
+		for _, p := range session.partitions {
+			p.name = ""
 		}
 		session.mu.Unlock()
 	}

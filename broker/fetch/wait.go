@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// tryComplete reads every partition, and sends the response if there is enough data or the wait time has expired. Otherwise it
+// tryComplete reads the partitions, and sends the response if there is enough data or the wait time has expired. Otherwise it
 // parks the request.
 func (f *fetch) tryComplete() {
 	if f.tryCompleteLocked() {
@@ -15,26 +15,19 @@ func (f *fetch) tryComplete() {
 	}
 }
 
-// tryCompleteLocked is the part of look that runs under f.mu, which it locks itself. It reports whether to send the response.
+// tryCompleteLocked is the part of tryComplete that runs under f.mu, which it locks itself. It reports whether to send the response.
 func (f *fetch) tryCompleteLocked() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for !f.ended {
-		if f.hasFeed() {
-			f.addChangedPartitions()
-		}
-		if enough := f.readAllPartitions(); enough || f.late.Load() || f.hasFeed() && f.mustEndFollowerWait() || !f.tryBeginWait() {
+		f.selectPartitions()
+		enough := f.readAllPartitions()
+		if urgent := f.updateActive(); enough || urgent || f.late.Load() || f.hasFollowerSession() && f.mustEndFollowerWait() || !f.tryBeginWait() {
 			f.ended = true
 			return true
 		}
 		f.dropRegions()
 		f.dropConverted()
-		if f.hasFeed() {
-			if f.parkOnFeed() {
-				break
-			}
-			continue
-		}
 		if f.park() {
 			break
 		}
@@ -67,19 +60,30 @@ func (f *fetch) park() bool {
 	if f.waiter != nil {
 		f.h.Sockets.Timers.Stop(&f.expired)
 	}
-	partitions := make([]*replication.Partition, 0, len(f.partitions))
-	for i := range f.partitions {
-		p := &f.partitions[i]
-		if hosted := f.h.Replicas.Get(p.name, p.key.partition); hosted != nil {
-			partitions = append(partitions, hosted)
+	var partitions []*replication.Partition // a session has its feed instead
+	if f.session == nil {
+		partitions = make([]*replication.Partition, 0, len(f.results))
+		for i := range f.results {
+			if hosted := f.results[i].source; hosted != nil {
+				partitions = append(partitions, hosted)
+			}
 		}
 	}
-	f.waiter = replication.Wait(partitions, f.upTo, f.minBytes, func() { go f.tryComplete() })
-	available := f.availableBytes()
+	missing, available := f.minBytes, int64(0)
+	if f.hasFollowerSession() {
+		missing = 1 // the leader must see each change, and the records of a throttled follower are no reason to answer
+	}
+	f.waiter = replication.Wait(partitions, f.upTo, missing, func() { go f.tryComplete() })
+	if !f.hasFollowerSession() {
+		available = f.availableBytes()
+	}
 	if available >= f.minBytes {
 		return !f.waiter.Cancel() // if Cancel fails, the waiter has already fired and calls fetch.tryComplete itself
 	}
 	f.waiter.AddAvailable(available)
+	if f.session != nil {
+		f.notifyOfChanges()
+	}
 	f.armDeadlineAndClose(f.waiter)
 	return true
 }
@@ -101,7 +105,7 @@ func (f *fetch) startTimer(waiter *replication.Waiter) {
 	switch {
 	case f.held.Load():
 		at = f.holdUntil
-	case f.hasFeed() && time.Now().UnixNano() < f.h.hurryUntil.Load():
+	case f.hasFollowerSession() && time.Now().UnixNano() < f.h.hurryUntil.Load():
 		at = f.r.Received.Add(hurriedWait)
 	}
 	if f.large {
@@ -139,9 +143,8 @@ func (f *fetch) availableBytes() int64 {
 	}
 	var sum int64
 	for i := range f.partitions {
-		p := &f.partitions[i]
-		hosted := f.h.Replicas.Get(p.name, p.key.partition)
-		if hosted == nil {
+		p, hosted := &f.partitions[i], f.results[i].source
+		if hosted == nil || f.session != nil && f.results[i].isAtEnd { // the feed counts what has come since
 			continue
 		}
 		if l, err := hosted.Log(); err == nil {

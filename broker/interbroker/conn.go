@@ -1,6 +1,7 @@
 package interbroker
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -37,6 +38,8 @@ type Conn struct {
 	// connections whose SASL session has expired. It is zero if the session does not expire.
 	renewAt time.Time
 	reuse   reusedBuffer
+	frame   []byte        // memory for requests of RequestReusing
+	reader  *bufio.Reader // of conn, from the first RequestReusing on; so a small response takes one read
 }
 
 // Connect connects to another broker and asks which versions of which requests it serves.
@@ -78,7 +81,7 @@ func (c *Conn) Request(ctx context.Context, request kmsg.Request) (kmsg.Response
 	return c.request(ctx, request, nil)
 }
 
-// RequestReusing is like Request, but for a series of large responses. It reuses their buffer: byte fields of a response
+// RequestReusing is like Request, but for a series of responses. It reuses their buffer: byte fields of a response
 // are valid only until the next call of RequestReusing.
 func (c *Conn) RequestReusing(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
 	return c.request(ctx, request, &c.reuse)
@@ -129,14 +132,25 @@ func (c *Conn) Close() error { return c.conn.Close() }
 
 func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Response, error) {
 	c.correlationID++
-	if _, err := c.conn.Write(c.formatter.AppendRequest(nil, request, c.correlationID)); err != nil {
+	frame := c.formatter.AppendRequest(c.frame[:0], request, c.correlationID)
+	if _, err := c.conn.Write(frame); err != nil {
 		return nil, err
+	}
+	if reuse != nil && cap(frame) < largeFrameBytes {
+		c.frame = frame
+	}
+	if reuse != nil && c.reader == nil {
+		c.reader = bufio.NewReaderSize(c.conn, 16<<10)
+	}
+	responses := io.Reader(c.conn)
+	if c.reader != nil {
+		responses = c.reader
 	}
 	most := cmp.Or(c.maxResponse, maxResponseBytes)
 	if isPreAuthAPI(request.Key()) {
 		most = min(most, maxFrameBeforeLogin)
 	}
-	body, err := readFrame(c.conn, most, reuse)
+	body, err := readFrame(responses, most, reuse)
 	if err != nil {
 		return nil, err
 	}
@@ -200,15 +214,15 @@ func readFrame(r io.Reader, maxBytes int, reuse *reusedBuffer) ([]byte, error) {
 	return b, nil
 }
 
-// reusedBuffer keeps the memory of the last large frame for the next one. A nil reusedBuffer keeps none.
+// reusedBuffer keeps the memory of the last frame for the next one. A nil reusedBuffer keeps none.
 type reusedBuffer struct {
 	b      []byte
-	unused int // frames read since the buffer was last needed
+	unused int // small frames read since the last large one
 }
 
 const (
-	minReusedBytes = 64 << 10 // smaller frames get a buffer of their own
-	// The buffer is freed after this many small frames in a row. An idle follower receives one small frame every
+	largeFrameBytes = 64 << 10
+	// A large buffer is freed after this many small frames in a row. An idle follower receives one small frame every
 	// replica.fetch.wait.max.ms.
 	maxUnusedFrames = 20
 )
@@ -218,18 +232,17 @@ func (r *reusedBuffer) take(size int) []byte {
 	if r == nil {
 		return nil
 	}
-	if size >= minReusedBytes {
+	if r.unused++; size >= largeFrameBytes {
 		r.unused = 0
-		return r.b[:0]
 	}
-	if r.unused++; r.unused > maxUnusedFrames {
+	if r.unused > maxUnusedFrames && cap(r.b) > 2*largeFrameBytes {
 		r.b = nil
 	}
-	return nil
+	return r.b[:0]
 }
 
 func (r *reusedBuffer) keep(b []byte) {
-	if r != nil && len(b) >= minReusedBytes {
+	if r != nil {
 		r.b = b
 	}
 }

@@ -72,7 +72,7 @@ func TestConnectionsLogInAnewBeforeTheirSessionExpires(t *testing.T) {
 	}
 }
 
-// Large frames that come one after the other lie in the same memory, small ones have their own, and an idle connection keeps none.
+// Frames that come one after the other lie in the same memory, and an idle connection keeps no large buffer.
 func TestLargeFramesReuseMemory(t *testing.T) {
 	var reuse reusedBuffer
 	read := func(size int, fill byte) []byte {
@@ -85,18 +85,15 @@ func TestLargeFramesReuseMemory(t *testing.T) {
 		return got
 	}
 	first := read(5<<20, 1)
-	small := read(100, 2)
+	read(100, 2)
 	if second := read(3<<20, 3); &second[0] != &first[0] {
 		t.Error("the second large frame has memory of its own")
-	}
-	if small[0] != 2 {
-		t.Error("a large frame has overwritten a small one")
 	}
 	read(6<<20, 4)
 	for range maxUnusedFrames + 1 {
 		read(100, 5)
 	}
-	if reuse.b != nil {
+	if cap(reuse.b) > largeFrameBytes {
 		t.Error("an idle connection keeps its memory")
 	}
 }

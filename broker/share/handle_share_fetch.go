@@ -156,44 +156,26 @@ func (f *shareFetch) verifyStates() {
 
 // fetch acquires records, and waits for them if there are none.
 func (f *shareFetch) fetch() {
-	shared := make([]*sharedPartition, len(f.partitions))
-	for {
-		isNew := make([]bool, len(shared)) // isNew[i] is true if this is the first fetch from partition i since it was loaded
-		var hosted []*replication.Partition
-		for i, key := range f.partitions {
-			p, err := f.findAuthorizedPartition(key)
-			if err != nil {
-				shared[i] = nil
-				if !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
-					// If the share coordinator is unavailable, the partition just returns no records. Other errors are
-					// reported.
-					f.failPartition(key, err)
-				}
-				continue
-			}
-			shared[i] = p
-			hosted = append(hosted, p.hosted)
-			p.mu.Lock()
-			p.waiting[f] = struct{}{}
-			isNew[i], p.fetched = !p.fetched, true
-			p.mu.Unlock()
+	w := f.session.watch
+	if w.mu.TryLock() {
+		defer w.mu.Unlock()
+	} else { // an earlier fetch of the session still waits
+		w = newSessionWatch()
+		defer w.feed.Close()
+	}
+	upTo := log.UpToHighWatermark
+	if f.settings.ShareReadCommitted {
+		upTo = log.UpToLastStable
+	}
+	for !w.feed.IsClosed() { // it is closed when the session ends
+		view := fetchView{f.h.AccessViewOf(f.r), shareLimits(&f.settings), upTo, f.h.Replicas.LogFailures()}
+		if f.acquire(f.findStates(w, w.selectActive(f.partitions, view, f.session.epoch))); f.found {
+			break
 		}
-		upTo := log.UpToHighWatermark
-		if f.settings.ShareReadCommitted {
-			upTo = log.UpToLastStable
-		}
-		grown := replication.Wait(hosted, upTo, 1, f.wakeUp)
-		f.acquire(shared, isNew)
-		done := f.found || !f.wait()
-		grown.Cancel()
-		for _, p := range shared {
-			if p != nil {
-				p.mu.Lock()
-				delete(p.waiting, f)
-				p.mu.Unlock()
-			}
-		}
-		if done {
+		changed := replication.Wait(nil, upTo, 1, f.wakeUp)
+		w.feed.Notify(changed)
+		isWoken := f.wait()
+		if changed.Cancel(); !isWoken {
 			break
 		}
 	}
@@ -202,6 +184,21 @@ func (f *shareFetch) fetch() {
 			f.responsePartition(key)
 		}
 	}
+}
+
+// findStates returns the partitions whose state is loaded and may be read, and answers the others with their errors.
+func (f *shareFetch) findStates(w *sessionWatch, active []*watchedPartition) []*watchedPartition {
+	usable := make([]*watchedPartition, 0, len(active))
+	for _, p := range active {
+		shared, err := f.findAuthorizedPartition(p.key)
+		if err == nil {
+			w.watch(p, shared)
+			usable = append(usable, p)
+		} else if !errors.Is(err, protocol.ErrCoordinatorNotAvailable) { // then the partition just returns no records
+			f.failPartition(p.key, err)
+		}
+	}
+	return usable
 }
 
 // findAuthorizedPartition authorizes and finds a partition, and waits until it is loaded.
@@ -225,32 +222,31 @@ func (f *shareFetch) findAuthorizedPartition(key sharestate.Key) (*sharedPartiti
 	}
 }
 
-// acquire acquires the available records. Each request starts with a different partition, so that none is starved. Among the
-// partitions that are fetched for the first time, it takes records from only one; the next fetch gets the others. Apache
-// Kafka does the same, because it responds as soon as it has loaded the first one.
-func (f *shareFetch) acquire(shared []*sharedPartition, isNew []bool) {
+// acquire acquires the available records. Among the partitions that are fetched for the first time, it takes records from only
+// one; the next fetch gets the others. Apache Kafka does the same, because it responds as soon as it has loaded the first one.
+func (f *shareFetch) acquire(partitions []*watchedPartition) {
 	left, bytes := f.request, f.maxBytes
 	tookNew := false
-	for i := range shared {
-		at := (i + int(f.session.epoch)) % len(shared)
-		p := shared[at]
-		if p == nil || left.MaxRecords <= 0 || bytes <= 0 || isNew[at] && tookNew {
+	for _, p := range partitions {
+		isNew := !p.shared.wasFetched.Swap(true)
+		if left.MaxRecords <= 0 || bytes <= 0 || isNew && tookNew {
 			continue
 		}
-		got, err := p.acquire(f.session.member, left, bytes, &f.settings)
+		got, err := p.shared.acquire(f.session.member, left, bytes, &f.settings)
 		if errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
 			continue
 		}
 		if err != nil {
-			f.failPartition(f.partitions[at], err)
+			f.failPartition(p.key, err)
 			continue
 		}
 		if len(got.batches) == 0 {
+			p.isActive = false
 			continue
 		}
 		f.found = true
-		tookNew = tookNew || isNew[at]
-		out := f.responsePartition(f.partitions[at])
+		tookNew = tookNew || isNew
+		out := f.responsePartition(p.key)
 		out.Records = got.records
 		bytes -= len(got.records)
 		f.r.Charge(len(got.records))

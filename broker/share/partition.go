@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -49,19 +50,19 @@ type sharedPartition struct {
 	hosted      *replication.Partition
 	leaderEpoch int32
 
-	ready chan struct{} // closed once core or err is set
+	ready      chan struct{} // closed once core or err is set
+	wasFetched atomic.Bool   // at least one fetch has requested records since the state was loaded
 
-	mu      sync.Mutex
-	err     error // why this copy of the state can no longer be used, or nil
-	epoch   int32 // the state epoch, which is raised when the group's offsets are reset
-	core    *locks.Partition
-	resets  bool                     // the stored state is being reset; see sharedPartition.adaptToLogBounds
-	fetched bool                     // at least one fetch has requested records since the state was loaded
-	waiting map[*shareFetch]struct{} // fetches that wait for records to become available
-	unsaved []shareWrite             // the changes that have not been sent to the share coordinator yet
-	storing bool                     // a request to store changes is in progress
-	timer   clock.Timer              // fires when the next record lock expires
-	timerMs int64                    // when the timer is due; 0 if it is not running
+	mu       sync.Mutex
+	err      error // why this copy of the state can no longer be used, or nil
+	epoch    int32 // the state epoch, which is raised when the group's offsets are reset
+	core     *locks.Partition
+	resets   bool                     // the stored state is being reset; see sharedPartition.adaptToLogBounds
+	watchers []*replication.FeedEntry // of the sessions that read the partition
+	unsaved  []shareWrite             // the changes that have not been sent to the share coordinator yet
+	storing  bool                     // a request to store changes is in progress
+	timer    clock.Timer              // fires when the next record lock expires
+	timerMs  int64                    // when the timer is due; 0 if it is not running
 }
 
 // get returns the state of a group in a partition. If it is not in memory, get starts to load it. The channel
@@ -89,7 +90,7 @@ func (s *sharedPartitions) get(key sharestate.Key) (*sharedPartition, error) {
 	p := s.partitions[key]
 	isNew := p == nil || p.leaderEpoch != role.LeaderEpoch || p.hosted != hosted || p.unusableError() != nil
 	if isNew {
-		p = &sharedPartition{h: s.h, key: key, hosted: hosted, leaderEpoch: role.LeaderEpoch, ready: make(chan struct{}), waiting: map[*shareFetch]struct{}{}}
+		p = &sharedPartition{h: s.h, key: key, hosted: hosted, leaderEpoch: role.LeaderEpoch, ready: make(chan struct{})}
 		s.partitions[key] = p
 	}
 	s.mu.Unlock()
@@ -111,6 +112,7 @@ func (s *sharedPartitions) invalidate(key sharestate.Key) {
 	defer p.mu.Unlock()
 	if p.err == nil {
 		p.err = protocol.ErrNotLeaderOrFollower
+		p.notifyWatchersLocked()
 	}
 }
 
@@ -190,9 +192,7 @@ func (p *sharedPartition) invalidateIfIdle() {
 		return
 	}
 	p.err = protocol.ErrCoordinatorNotAvailable
-	for f := range p.waiting {
-		f.wakeUp()
-	}
+	p.notifyWatchersLocked()
 }
 
 // verifyEpochIfBusy does for a partition that is not idle what refresh does for an idle one. It asks the share coordinator for the
@@ -207,9 +207,7 @@ func (p *sharedPartition) verifyEpochIfBusy(done func()) {
 			return
 		}
 		p.err = protocol.ErrCoordinatorNotAvailable
-		for f := range p.waiting {
-			f.wakeUp()
-		}
+		p.notifyWatchersLocked()
 	}})
 }
 
@@ -348,15 +346,10 @@ func (p *sharedPartition) dropIdle() {
 	p.h.shared.dropIdleLocked(p.key)
 }
 
-// wakeLocked wakes the fetches that wait for records, if some are available now.
+// wakeLocked wakes the sessions if records may be available now, or if the state has to be loaded again.
 func (p *sharedPartition) wakeLocked(limits locks.Limits) {
-	if len(p.waiting) == 0 {
-		return
-	}
-	if _, ok := p.core.Next(limits); ok {
-		for f := range p.waiting {
-			f.wakeUp()
-		}
+	if _, ok := p.core.Next(limits); ok || p.err != nil {
+		p.notifyWatchersLocked()
 	}
 }
 
@@ -465,9 +458,7 @@ func (p *sharedPartition) rewindStoredState(offset int64) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			p.err = protocol.ErrNotLeaderOrFollower
-			for f := range p.waiting {
-				f.wakeUp()
-			}
+			p.notifyWatchersLocked()
 		}})
 }
 

@@ -28,7 +28,8 @@ type shareSession struct {
 	client     limit.Client // no other principal may use the session
 	connection uint64
 	epoch      int32            // the epoch that the next request must carry
-	partitions []sharestate.Key // in the order in which the member added them; the slice is replaced, never modified
+	partitions []sharestate.Key // in the order in which the member added them; its elements are never modified
+	watch      *sessionWatch
 	has        map[sharestate.Key]struct{}
 }
 
@@ -45,6 +46,8 @@ type sessionRequest struct {
 	epoch       int32
 	add, forget []sharestate.Key
 	fetches     bool // the request is a ShareFetch; only a ShareFetch can open a session
+
+	watch *sessionWatch // of the session; set by findOrOpenSession
 }
 
 // findOrOpenSession finds or opens the session of a request. It returns the partitions that the member reads.
@@ -68,7 +71,7 @@ func (s *sharedPartitions) findOrOpenSession(r *sessionRequest) ([]sharestate.Ke
 		return nil, protocol.ErrShareSessionLimitReached
 	}
 	session.epoch = request.NextSessionEpoch(session.epoch)
-	session.partitions = slices.Clone(session.partitions)
+	r.watch = session.watch
 	s.addToSessionLocked(session, r.add) // add first: a partition that is only being acknowledged is in both r.add and r.forget
 	for _, key := range r.forget {
 		if _, ok := session.has[key]; ok {
@@ -76,8 +79,8 @@ func (s *sharedPartitions) findOrOpenSession(r *sessionRequest) ([]sharestate.Ke
 			s.onRemovedFromSessionLocked(session, key)
 		}
 	}
-	if len(r.forget) > 0 {
-		session.partitions = slices.DeleteFunc(session.partitions, func(key sharestate.Key) bool {
+	if len(session.has) < len(session.partitions) {
+		session.partitions = slices.DeleteFunc(slices.Clone(session.partitions), func(key sharestate.Key) bool {
 			_, ok := session.has[key]
 			return !ok
 		})
@@ -149,8 +152,11 @@ func (s *sharedPartitions) openNewSession(r *sessionRequest) ([]sharestate.Key, 
 		return nil, protocol.ErrShareSessionLimitReached
 	}
 	next := &shareSession{shareMember: r.shareMember, client: r.client, connection: r.connection, epoch: 1, has: make(map[sharestate.Key]struct{}, len(r.add))}
+	next.watch = newSessionWatch()
+	r.watch = next.watch
 	s.addToSessionLocked(next, r.add)
 	if old != nil {
+		old.watch.feed.Close()
 		s.places.Add(old.client, -1)
 	}
 	s.places.Add(next.client, 1)
@@ -199,6 +205,7 @@ func (s *sharedPartitions) closeConnectionSessions(id uint64) {
 
 func (s *sharedPartitions) deleteLocked(session *shareSession) {
 	delete(s.sessions, session.shareMember)
+	session.watch.feed.Close()
 	s.places.Add(session.client, -1)
 }
 

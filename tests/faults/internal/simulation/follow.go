@@ -177,6 +177,9 @@ func (b *broker) serveFollower(c *connection, r *kmsg.FetchRequest, reply func(*
 				p = &sessionPartition{topic: r.Topics[i].TopicID, highWatermark: -1, logStart: -1}
 				c.partitions = append(c.partitions, p)
 			}
+			if p.asked.CurrentLeaderEpoch != asked.CurrentLeaderEpoch {
+				p.highWatermark = -1
+			}
 			p.asked = asked
 		}
 	}
@@ -279,6 +282,9 @@ func (f *followerFetch) end(response *kmsg.FetchResponse) {
 		answer := &response.Topics[i].Partitions[0]
 		p := f.conn.find(response.Topics[i].TopicID, answer.Partition)
 		p.highWatermark, p.logStart = answer.HighWatermark, answer.LogStartOffset
+		if answer.DivergingEpoch.EndOffset >= 0 {
+			p.highWatermark = -1
+		}
 	}
 	f.reply(response)
 }
@@ -298,9 +304,9 @@ func (b *broker) read(f *followerFetch) (response *kmsg.FetchResponse, enough bo
 		if code := codeOf(err); err != nil {
 			answer.ErrorCode = int16(code)
 			enough = enough || code != protocol.ErrUnknownLeaderEpoch || b.world.now-f.received >= earlyHold
-		} else if len(answer.RecordBatches) > 0 || answer.DivergingEpoch.EndOffset >= 0 || answer.HighWatermark != p.highWatermark || answer.LogStartOffset != p.logStart {
+		} else if len(answer.RecordBatches) > 0 || answer.DivergingEpoch.EndOffset >= 0 || p.highWatermark < 0 || answer.LogStartOffset != p.logStart {
 			enough = true
-		} else {
+		} else if answer.HighWatermark == p.highWatermark { // a new one is sent, but ends no wait
 			continue
 		}
 		left -= len(answer.RecordBatches)

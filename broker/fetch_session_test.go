@@ -1,0 +1,304 @@
+package broker_test
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// sessionClient is a consumer of one topic that sends its fetches by hand.
+type sessionClient struct {
+	*wire
+	broker    *brokertest.Broker
+	topic     string
+	id, epoch int32
+	isolation int8
+}
+
+func newSessionClient(t *testing.T, b *brokertest.Broker, topic string) *sessionClient {
+	return &sessionClient{wire: dial(t, b), broker: b, topic: topic}
+}
+
+func partitionAt(partition int32, offset int64) kmsg.FetchRequestTopicPartition {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, 1<<20
+	return p
+}
+
+// request returns the next request of the session. It does not wait.
+func (c *sessionClient) request(named ...kmsg.FetchRequestTopicPartition) *kmsg.FetchRequest {
+	r := kmsg.NewPtrFetchRequest()
+	r.SetVersion(11)
+	r.ReplicaID, r.MinBytes, r.MaxBytes, r.IsolationLevel = -1, 1, 1<<20, c.isolation
+	r.SessionID, r.SessionEpoch = c.id, c.epoch
+	c.epoch++
+	if len(named) > 0 {
+		r.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic, Partitions: named}}
+	}
+	return r
+}
+
+func (c *sessionClient) fetch(r *kmsg.FetchRequest) []kmsg.FetchResponseTopicPartition {
+	c.t.Helper()
+	c.send(r)
+	return c.answer()
+}
+
+func (c *sessionClient) answer() []kmsg.FetchResponseTopicPartition {
+	c.t.Helper()
+	resp := &kmsg.FetchResponse{Version: 11}
+	_, body, err := c.receive()
+	if err == nil {
+		err = resp.ReadFrom(body)
+	}
+	if err != nil || resp.ErrorCode != 0 {
+		c.t.Fatalf("fetch: %v, error %d", err, resp.ErrorCode)
+	}
+	if c.id = resp.SessionID; len(resp.Topics) == 0 {
+		return nil
+	}
+	return resp.Topics[0].Partitions
+}
+
+// begin begins the session, and fetches until its partitions are quiet.
+func (c *sessionClient) begin(named ...kmsg.FetchRequestTopicPartition) {
+	c.t.Helper()
+	c.fetch(c.request(named...))
+	c.fetch(c.request())
+}
+
+// wait sends a fetch that waits for an hour, and returns when the broker has it.
+func (c *sessionClient) wait(minBytes int) {
+	c.t.Helper()
+	r := c.request()
+	r.MaxWaitMillis, r.MinBytes = 3_600_000, int32(minBytes)
+	before := inspect.Broker(c.broker).RequestsOf(protocol.KeyFetch)
+	c.send(r)
+	eventually(c.t, func() bool { return inspect.Broker(c.broker).RequestsOf(protocol.KeyFetch) > before })
+}
+
+func newWideTopic(t *testing.T, b *brokertest.Broker, name string, partitions int32) (all []kmsg.FetchRequestTopicPartition) {
+	t.Helper()
+	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
+		{Name: name, Partitions: partitions, ReplicationFactor: 1}}})
+	if err != nil || made[0].Err != nil {
+		t.Fatal(err, made)
+	}
+	for n := range partitions {
+		all = append(all, partitionAt(n, 0))
+	}
+	return all
+}
+
+func (w *wire) produceToPartition(topic string, partition int32) {
+	w.t.Helper()
+	r := produceRequestOf(topic, oneRecord(w.t, "k", "v"))
+	r.Topics[0].Partitions[0].Partition = partition
+	if code := w.call(r).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode; code != 0 {
+		w.t.Fatalf("produce: error %d", code)
+	}
+}
+
+func TestFetchOfASessionReadsOnlyThePartitionThatHasChanged(t *testing.T) {
+	b := brokertest.Start(t)
+	all := newWideTopic(t, b, "wide", 10_000)
+	c := newSessionClient(t, b, "wide")
+	c.begin(all...)
+	before := inspect.Broker(b).PartitionsFetched()
+	c.wait(1)
+	dial(t, b).produceToPartition("wide", 7_777)
+	got := c.answer()
+	if len(got) != 1 || got[0].Partition != 7_777 || len(got[0].RecordBatches) == 0 {
+		t.Fatalf("the answer has %+v", got)
+	}
+	if reads := inspect.Broker(b).PartitionsFetched() - before; reads != 1 {
+		t.Errorf("the fetch has read %d partitions", reads)
+	}
+}
+
+func TestWaitingSessionCountsTheBytesOfAllItsPartitions(t *testing.T) {
+	b := brokertest.Start(t)
+	all := newWideTopic(t, b, "wide", 4)
+	c, w := newSessionClient(t, b, "wide"), dial(t, b)
+	c.begin(all...)
+	w.produceToPartition("wide", 0)
+	c.wait(6 * len(oneRecord(t, "k", "v")))
+	for _, partition := range []int32{0, 1, 1, 1, 3} {
+		w.produceToPartition("wide", partition)
+	}
+	size := 0
+	for _, p := range c.answer() {
+		size += len(p.RecordBatches)
+	}
+	if want := 6 * len(oneRecord(t, "k", "v")); size != want {
+		t.Errorf("the answer has %d bytes, want %d", size, want)
+	}
+}
+
+func TestWaitingSessionLearnsOfChangesAtOnce(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(t *testing.T, b *brokertest.Broker, admin *kadm.Client) error
+		want   protocol.ErrorCode
+	}{
+		"a revoked ACL": {func(t *testing.T, _ *brokertest.Broker, admin *kadm.Client) error {
+			acls := kadm.NewACLs().Allow("User:bob").AllowHosts("*").Topics("t").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
+			_, err := admin.DeleteACLs(t.Context(), acls)
+			return err
+		}, protocol.ErrTopicAuthorizationFailed},
+		"a deleted topic": {func(t *testing.T, _ *brokertest.Broker, admin *kadm.Client) error {
+			_, err := admin.DeleteTopic(t.Context(), "t")
+			return err
+		}, protocol.ErrUnknownTopicOrPartition},
+		"deleted records": {func(t *testing.T, _ *brokertest.Broker, admin *kadm.Client) error {
+			_, err := admin.DeleteRecords(t.Context(), kadm.Offsets{"t": {0: {Topic: "t", At: 1}}})
+			return err
+		}, protocol.ErrOffsetOutOfRange},
+		"retention": {func(_ *testing.T, b *brokertest.Broker, _ *kadm.Client) error {
+			b.Advance(8 * 24 * time.Hour)
+			return nil
+		}, protocol.ErrOffsetOutOfRange},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, alice := brokerWithACLs(t)
+			c := newSessionClient(t, b, "t")
+			c.authenticate("bob", "other")
+			if tt.want == protocol.ErrOffsetOutOfRange {
+				c.begin(partitionAt(0, 0)) // its one record is too little for the fetch
+			} else {
+				c.begin(partitionAt(0, 1))
+			}
+			c.wait(10_000)
+			if err := tt.change(t, b, kadm.NewClient(alice)); err != nil {
+				t.Fatal(err)
+			}
+			if got := c.answer(); len(got) != 1 || protocol.ErrorCode(got[0].ErrorCode) != tt.want {
+				t.Errorf("the answer has %+v, want %v", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestLaterFetchOfASessionEndsTheWaitOfTheEarlierOne(t *testing.T) {
+	b := brokertest.Start(t)
+	all := newWideTopic(t, b, "t", 1)
+	c := newSessionClient(t, b, "t")
+	c.begin(all...)
+	c.wait(1)
+	c.wait(1)
+	if got := c.answer(); len(got) != 0 {
+		t.Errorf("the first answer has %+v", got)
+	}
+	dial(t, b).produceToPartition("t", 0)
+	if got := c.answer(); len(got) != 1 {
+		t.Errorf("the second answer has %+v", got)
+	}
+}
+
+// sessionModel is what a client knows of its session, and the order in which KIP-227 has the broker read its partitions.
+type sessionModel struct {
+	asked []kmsg.FetchRequestTopicPartition
+	told  map[int32][2]int64 // high watermark and log start offset
+}
+
+func (m *sessionModel) index(partition int32) int {
+	return slices.IndexFunc(m.asked, func(p kmsg.FetchRequestTopicPartition) bool { return p.Partition == partition })
+}
+
+// expect turns the answer to a fetch of all partitions without a session into the answer that the session must get.
+func (m *sessionModel) expect(all []kmsg.FetchResponseTopicPartition) (want []kmsg.FetchResponseTopicPartition) {
+	for _, p := range all {
+		offsets := [2]int64{p.HighWatermark, p.LogStartOffset}
+		if told, ok := m.told[p.Partition]; !ok || told != offsets || p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
+			want = append(want, p)
+		}
+		if m.told[p.Partition] = offsets; p.ErrorCode != 0 {
+			delete(m.told, p.Partition)
+		}
+		if i := m.index(p.Partition); len(p.RecordBatches) > 0 {
+			moved := m.asked[i]
+			m.asked = append(slices.Delete(m.asked, i, i+1), moved)
+		}
+	}
+	return want
+}
+
+// A session that skips its quiet partitions answers as if it had read them all.
+func TestSessionAnswersLikeAFetchOfAllItsPartitions(t *testing.T) {
+	const partitions = 6 // the session also asks for one more
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	r := rand.New(rand.NewPCG(seed, 0))
+	b := brokertest.Start(t, "transactional.id.expiration.ms=2000000000", "log.retention.ms=3600000")
+	m := sessionModel{asked: newWideTopic(t, b, "t", partitions), told: map[int32][2]int64{}}
+	txn, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.TransactionalID("id"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer txn.Close()
+	c, plain, w, admin := newSessionClient(t, b, "t"), newSessionClient(t, b, "t"), dial(t, b), kadm.NewClient(txn)
+	m.expect(c.fetch(c.request(m.asked...)))
+	inTxn := false
+	for step := range 400 {
+		partition := r.Int32N(partitions)
+		switch n := r.IntN(40); {
+		case n < 12:
+			w.produceToPartition("t", partition)
+		case n == 12:
+			_, err = admin.DeleteRecords(t.Context(), kadm.Offsets{"t": {partition: {Topic: "t", Partition: partition, At: -1}}})
+		case n == 13:
+			c.isolation ^= 1
+		case n == 14 && inTxn:
+			err, inTxn = txn.EndTransaction(t.Context(), r.IntN(2) == 0), false
+			b.Advance(0) // the markers are written
+		case n == 14, n == 15:
+			if !inTxn {
+				err, inTxn = txn.BeginTransaction(), true
+			}
+			if err == nil {
+				err = txn.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Partition: partition}).FirstErr()
+			}
+		case n == 16 && !inTxn && r.IntN(4) == 0:
+			b.Advance(2 * time.Hour)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		next := c.request()
+		named := partitionAt(r.Int32N(partitions+1), 0)
+		named.FetchOffset = max(0, m.told[named.Partition][0]-int64(r.IntN(8)/7))
+		switch i := m.index(named.Partition); {
+		case i >= 0 && len(m.asked) > 1 && r.IntN(12) == 0:
+			next.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: []int32{named.Partition}}}
+			m.asked = slices.Delete(m.asked, i, i+1)
+			delete(m.told, named.Partition)
+		case i >= 0:
+			if _, ok := m.told[named.Partition]; !ok {
+				ends, _ := admin.ListEndOffsets(t.Context(), "t")
+				named.FetchOffset = ends["t"][named.Partition].Offset
+			}
+			next.Topics, m.asked[i] = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{named}}}, named
+		case r.IntN(3) == 0:
+			next.Topics, m.asked = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{named}}}, append(m.asked, named)
+		}
+		next.MaxBytes = []int32{1, 200, 1 << 20}[r.IntN(3)]
+		whole := plain.request(m.asked...)
+		whole.SessionID, whole.SessionEpoch, whole.IsolationLevel, whole.MaxBytes = 0, -1, next.IsolationLevel, next.MaxBytes
+		want, got := m.expect(plain.fetch(whole)), c.fetch(next)
+		if !slices.EqualFunc(got, want, func(a, b kmsg.FetchResponseTopicPartition) bool {
+			return bytes.Equal(fmt.Append(nil, a), fmt.Append(nil, b))
+		}) {
+			t.Fatalf("step %d: the session gets\n%+v, want\n%+v", step, got, want)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package share
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/broker/share/locks"
+	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/replication"
+)
+
+// sessionWatch knows which partitions of a share session are active. A fetch visits only those, so its cost follows the changes
+// and not the size of the session.
+//
+// Invariant: a fetch would get neither records nor an error from a partition that is not active. A partition becomes active when
+// the feed reports it: its log has grown, its role has changed, or its [sharedPartition] has records again or has become unusable.
+// All become active when the view changes.
+type sessionWatch struct {
+	feed *replication.Feed
+
+	mu     sync.Mutex       // held by the fetch that uses the watch, also while it waits
+	keys   []sharestate.Key // the session's list for which byKey was made
+	byKey  map[sharestate.Key]*watchedPartition
+	active []*watchedPartition
+	view   fetchView
+	taken  []*replication.FeedEntry // memory for Feed.Take
+}
+
+type watchedPartition struct {
+	key      sharestate.Key
+	place    int              // in the session's list
+	shared   *sharedPartition // the state that marks entry; nil until it has been loaded
+	entry    *replication.FeedEntry
+	isActive bool // Invariant: true while the partition is in sessionWatch.active
+}
+
+// fetchView is all that the outcome of a fetch depends on, apart from the partition.
+type fetchView struct {
+	access      request.AccessView
+	limits      locks.Limits
+	upTo        log.UpTo
+	logFailures int64
+}
+
+func newSessionWatch() *sessionWatch {
+	return &sessionWatch{feed: &replication.Feed{Follower: -1}}
+}
+
+// selectActive returns the active partitions among keys. They begin at another place in each epoch of the session, so that none is
+// starved. The caller clears isActive of those that have nothing.
+func (w *sessionWatch) selectActive(keys []sharestate.Key, view fetchView, epoch int32) []*watchedPartition {
+	w.active = slices.DeleteFunc(w.active, func(p *watchedPartition) bool { return !p.isActive })
+	if len(keys) != len(w.keys) || len(keys) > 0 && &keys[0] != &w.keys[0] {
+		w.setKeys(keys)
+	}
+	w.taken = w.feed.Take(w.taken[:0])
+	for _, entry := range w.taken {
+		w.activate(entry.Owner.(*watchedPartition))
+	}
+	clear(w.taken)
+	if view != w.view {
+		w.view = view
+		for _, p := range w.byKey {
+			w.activate(p)
+		}
+	}
+	turn := func(p *watchedPartition) int { return (p.place + len(keys) - int(epoch)%len(keys)) % len(keys) }
+	slices.SortFunc(w.active, func(a, b *watchedPartition) int { return cmp.Compare(turn(a), turn(b)) })
+	return w.active
+}
+
+func (w *sessionWatch) activate(p *watchedPartition) {
+	if !p.isActive {
+		p.isActive = true
+		w.active = append(w.active, p)
+	}
+}
+
+// setKeys follows a change of the session's partitions. The new ones are active.
+func (w *sessionWatch) setKeys(keys []sharestate.Key) {
+	gone := w.byKey
+	w.keys, w.byKey = keys, make(map[sharestate.Key]*watchedPartition, len(keys))
+	for place, key := range keys {
+		p := gone[key]
+		if p == nil {
+			p = &watchedPartition{key: key}
+			w.activate(p)
+		}
+		delete(gone, key)
+		p.place, w.byKey[key] = place, p
+	}
+	for _, p := range gone {
+		if p.entry != nil {
+			p.entry.Remove()
+		}
+	}
+	w.active = slices.DeleteFunc(w.active, func(p *watchedPartition) bool { return gone[p.key] != nil })
+}
+
+// watch makes the feed report the changes of a partition's state and log. It comes before the partition is read.
+func (w *sessionWatch) watch(p *watchedPartition, shared *sharedPartition) {
+	if p.shared == shared {
+		return
+	}
+	if p.entry != nil {
+		p.entry.Remove()
+	}
+	p.shared, p.entry = shared, w.feed.Add(shared.hosted, p)
+	shared.mu.Lock()
+	defer shared.mu.Unlock()
+	shared.watchers = append(slices.DeleteFunc(shared.watchers, (*replication.FeedEntry).HasEnded), p.entry)
+}
+
+// notifyWatchersLocked makes the partition active in all its sessions, and wakes their fetches.
+func (p *sharedPartition) notifyWatchersLocked() {
+	for _, entry := range p.watchers {
+		entry.Mark()
+	}
+}
