@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
@@ -31,6 +32,8 @@ const sessionTimeout = 9 * time.Second
 type clusterBench struct {
 	cache   *peers.Cache
 	kind    peers.Kind
+	size    int    // of the cluster; only -applications has another than clusterSize
+	other   string // program of otherBarnabas
 	dir     string
 	warm    time.Duration
 	measure time.Duration
@@ -44,6 +47,10 @@ type clusterBench struct {
 
 	onZooKeeper bool // the metadata is there
 	zookeeper   *peers.ZooKeeper
+
+	forApplications bool   // the brokers check retention at their default interval, and a single one also listens with TLS
+	tlsAddr         string // of that listener
+	authority       []byte // certificate in PEM that has signed that of the listener
 
 	brokers  []*peers.Broker
 	floors   []*exec.Cmd // the processes, if they are what is measured
@@ -74,7 +81,7 @@ func (b *clusterBench) open(ctx context.Context) error {
 	if isFloor(b.kind) {
 		return b.openFloors()
 	}
-	ports, err := peers.FreePorts(2 * clusterSize)
+	ports, err := peers.FreePorts(2*b.size + 1)
 	if err != nil {
 		return err
 	}
@@ -83,11 +90,16 @@ func (b *clusterBench) open(ctx context.Context) error {
 			return err
 		}
 	}
-	b.brokers = make([]*peers.Broker, clusterSize)
-	errs := make([]error, clusterSize)
+	b.brokers = make([]*peers.Broker, b.size)
+	errs := make([]error, b.size)
 	var wg sync.WaitGroup
 	for i := range b.brokers {
-		config := peers.CombinedNode(i+1, ports)
+		config := peers.CombinedNode(i+1, ports[:2*b.size])
+		if b.size == 1 {
+			if err := b.addTLSListener(config, ports[2]); err != nil {
+				return err
+			}
+		}
 		if b.onZooKeeper {
 			config = map[string]string{"zookeeper.connect": b.zookeeper.Addr, "zookeeper.connection.timeout.ms": "60000",
 				"broker.id": strconv.Itoa(i + 1), "node.id": strconv.Itoa(i + 1)}
@@ -107,15 +119,36 @@ func (b *clusterBench) open(ctx context.Context) error {
 	b.admin = kadm.NewClient(b.metadata)
 	return b.waitFor(ctx, "all brokers", func() bool {
 		m, err := b.admin.ListBrokers(ctx)
-		return err == nil && len(m) == clusterSize
+		return err == nil && len(m) == b.size
 	})
+}
+
+// addTLSListener adds a listener to config, with a certificate of a new authority.
+func (b *clusterBench) addTLSListener(config map[string]string, port int) error {
+	ca, err := tlsconf.NewDevCA("bench", time.Now)
+	if err != nil {
+		return err
+	}
+	pair, err := ca.Issue(tlsconf.DevCertificate{CommonName: "broker", Hosts: []string{"127.0.0.1"}, Server: true})
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(b.dir, "broker.pem")
+	b.tlsAddr, b.authority = fmt.Sprint("127.0.0.1:", port), ca.Certificate()
+	config["listeners"] += ",SSL://" + b.tlsAddr
+	config["advertised.listeners"] += ",SSL://" + b.tlsAddr
+	config["listener.security.protocol.map"] += ",SSL:SSL"
+	config["ssl.keystore.type"], config["ssl.keystore.location"] = "PEM", path
+	return errors.Join(os.MkdirAll(b.dir, 0o755), os.WriteFile(path, pair.Joined(), 0o600))
 }
 
 // start starts a broker, with the settings that all have added to config.
 func (b *clusterBench) start(id, port int, config map[string]string) (*peers.Broker, error) {
-	config["offsets.topic.replication.factor"] = strconv.Itoa(clusterSize)
+	config["offsets.topic.replication.factor"] = strconv.Itoa(b.size)
 	config["log.segment.bytes"] = strconv.Itoa(segmentBytes)
-	config["log.retention.check.interval.ms"] = strconv.FormatInt(retentionCheck.Milliseconds(), 10)
+	if !b.forApplications {
+		config["log.retention.check.interval.ms"] = strconv.FormatInt(retentionCheck.Milliseconds(), 10)
+	}
 	config["log.segment.delete.delay.ms"] = strconv.FormatInt(deleteDelay.Milliseconds(), 10)
 	config["auto.leader.rebalance.enable"] = "false"
 	config["broker.session.timeout.ms"] = strconv.FormatInt(sessionTimeout.Milliseconds(), 10)
@@ -123,7 +156,11 @@ func (b *clusterBench) start(id, port int, config map[string]string) (*peers.Bro
 		config["log.retention.bytes"] = strconv.Itoa(retentionBytes)
 	}
 	maps.Copy(config, b.settings)
-	return b.cache.StartBroker(b.kind, peers.BrokerOptions{Dir: filepath.Join(b.dir, fmt.Sprint("broker-", id)), Port: port, Config: config})
+	options := peers.BrokerOptions{Dir: filepath.Join(b.dir, fmt.Sprint("broker-", id)), Port: port, Config: config}
+	if b.kind == otherBarnabas {
+		options.Program = b.other
+	}
+	return b.cache.StartBroker(b.kind, options)
 }
 
 func (b *clusterBench) client(options ...kgo.Opt) (*kgo.Client, error) {
@@ -199,18 +236,7 @@ func (b *clusterBench) topic(ctx context.Context, leader, partitions int) (strin
 			return "", fmt.Errorf("add partitions: %w", err)
 		}
 	}
-	if err := b.waitFor(ctx, "replicas in sync", func() bool {
-		topics, err := b.admin.ListTopics(ctx, name)
-		if err != nil || len(topics[name].Partitions) != partitions {
-			return false
-		}
-		for _, p := range topics[name].Partitions {
-			if p.Leader < 0 || len(p.ISR) != clusterSize {
-				return false
-			}
-		}
-		return true
-	}); err != nil {
+	if err := b.awaitInSync(ctx, name, partitions); err != nil {
 		return "", err
 	}
 	c, err := replay.Dial(b.brokers[leader].Addr, patience) // others may know of the topic first
@@ -221,26 +247,60 @@ func (b *clusterBench) topic(ctx context.Context, leader, partitions int) (strin
 	return name, c.WaitLed(name, partitions, patience)
 }
 
+func (b *clusterBench) awaitInSync(ctx context.Context, name string, partitions int) error {
+	return b.waitFor(ctx, "replicas in sync", func() bool {
+		topics, err := b.admin.ListTopics(ctx, name)
+		if err != nil || len(topics[name].Partitions) != partitions {
+			return false
+		}
+		for _, p := range topics[name].Partitions {
+			if p.Leader < 0 || len(p.ISR) != b.size {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// quorumLeader returns the id of the node that leads the metadata.
+func (b *clusterBench) quorumLeader(ctx context.Context) (int, error) {
+	request := kmsg.NewPtrDescribeQuorumRequest()
+	request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
+	response, err := request.RequestWith(ctx, b.metadata)
+	if err != nil {
+		return 0, err
+	}
+	if len(response.Topics) != 1 || response.Topics[0].Partitions[0].LeaderID < 1 {
+		return 0, fmt.Errorf("the quorum has no leader: %+v", response)
+	}
+	return int(response.Topics[0].Partitions[0].LeaderID), nil
+}
+
+// sample returns the processor time and the anonymous memory of all brokers together.
+func (b *clusterBench) sample() (procfs.Sample, error) {
+	var sum procfs.Sample
+	for _, broker := range b.brokers {
+		s, err := procfs.Read(broker.Pid)
+		if err != nil {
+			return sum, err
+		}
+		sum.CPU += s.CPU
+		sum.RSSAnon += s.RSSAnon
+	}
+	return sum, nil
+}
+
 // used is the processor time of all brokers during a load.
 func (b *clusterBench) used(load func() error) (time.Duration, error) {
-	var total time.Duration
-	sum := func(sign time.Duration) error {
-		for _, broker := range b.brokers {
-			s, err := procfs.Read(broker.Pid)
-			if err != nil {
-				return err
-			}
-			total += sign * s.CPU
-		}
-		return nil
-	}
-	if err := sum(-1); err != nil {
+	first, err := b.sample()
+	if err != nil {
 		return 0, err
 	}
 	if err := load(); err != nil {
 		return 0, err
 	}
-	return total, sum(1)
+	last, err := b.sample()
+	return last.CPU - first.CPU, err
 }
 
 func (b *clusterBench) produce(ctx context.Context) error {
@@ -319,20 +379,14 @@ func (b *clusterBench) latency(ctx context.Context) error {
 }
 
 func (b *clusterBench) memory(context.Context) error {
-	var sum int64
-	for _, broker := range b.brokers {
-		s, err := procfs.Read(broker.Pid)
-		if err != nil {
-			return err
-		}
-		sum += s.RSSAnon
+	sum, err := b.sample()
+	if err == nil {
+		b.add("anonymous memory, three brokers", "MB", mb(sum.RSSAnon))
 	}
-	b.add("anonymous memory, three brokers", "MB", mb(sum))
-	return nil
+	return err
 }
 
-// failover kills a broker and counts until the first and the last of its partitions has taken a write. The time of
-// the session, which both have alike, is taken off.
+// failover kills a broker and counts until the first and the last of its partitions has taken a write.
 func (b *clusterBench) failover(ctx context.Context) error {
 	const victim = 1
 	name, err := b.topic(ctx, victim, b.led)
@@ -353,7 +407,7 @@ func (b *clusterBench) failover(ctx context.Context) error {
 		return err
 	}
 	b.add(fmt.Sprintf("kill -9, %d partitions led: first write", b.led), "s", first.Seconds())
-	b.add("after the end of the session: last partition", "s", (last - sessionTimeout).Seconds())
+	b.add(fmt.Sprintf("kill -9, %d partitions led: last write", b.led), "s", last.Seconds())
 	return b.brokers[victim].Start()
 }
 
@@ -405,41 +459,29 @@ func (b *clusterBench) idleCost(ctx context.Context) error {
 	return nil
 }
 
-// clusterOptions are the flags that -cluster reads.
-type clusterOptions struct {
-	dir           string
-	kinds         []string
-	only          []string
-	rounds        int
-	warm, measure time.Duration
-	idle          int
-	zookeeper     bool // the metadata is there, for scenarios of their own
-	fillBytes     int64
-	rate          string
-	settings      map[string]string
+func (o options) newCluster(cache *peers.Cache, kind peers.Kind, round int, t *table) *clusterBench {
+	b := &clusterBench{cache: cache, kind: kind, size: clusterSize, other: o.other, dir: filepath.Join(o.dir, fmt.Sprintf("%s-%d", kind, round)),
+		warm: o.warm, measure: o.measure, led: 1000, idle: o.partitions, onZooKeeper: o.zookeeper, table: t, rate: o.rate, settings: o.settings}
+	if !kind.IsApache() {
+		b.warm /= 5
+	}
+	return b
 }
 
 // runClusters measures clusters of each kind, one after the other.
-func runClusters(cache *peers.Cache, o clusterOptions, t *table) {
+func runClusters(cache *peers.Cache, o options, t *table) {
 	for round := range o.rounds {
-		kinds := slices.Clone(o.kinds)
-		if round%2 == 1 {
-			slices.Reverse(kinds)
-		}
-		for _, kind := range kinds {
+		for _, kind := range o.kindsInRound(round) {
 			// run runs scenarios on a new cluster.
 			run := func(scenarios []clusterScenario, fillBytes int64) {
 				scenarios = slices.DeleteFunc(slices.Clone(scenarios), func(s clusterScenario) bool {
-					return o.only != nil && !slices.Contains(o.only, s.name) || isFloor(peers.Kind(kind)) && s.name != "produce"
+					return !o.wants(s.name) || isFloor(kind) && (s.name != "produce" || o.zookeeper)
 				})
 				if len(scenarios) == 0 {
 					return
 				}
-				b := &clusterBench{cache: cache, kind: peers.Kind(kind), dir: filepath.Join(o.dir, fmt.Sprintf("%s-%d", kind, round)),
-					warm: o.warm, measure: o.measure, led: 1000, idle: o.idle, onZooKeeper: o.zookeeper, table: t, fillBytes: fillBytes, rate: o.rate, settings: o.settings}
-				if !b.kind.IsApache() {
-					b.warm /= 5
-				}
+				b := o.newCluster(cache, kind, round, t)
+				b.fillBytes = fillBytes
 				fmt.Fprintf(os.Stderr, "round %d: three brokers of %s\n", round+1, kind)
 				b.run(context.Background(), scenarios)
 			}
@@ -448,8 +490,8 @@ func runClusters(cache *peers.Cache, o clusterOptions, t *table) {
 				continue
 			}
 			run(clusterScenarios, 0)
-			for i := 0; o.only != nil && i < len(changeScenarios); i++ {
-				run(changeScenarios[i:i+1], o.fillBytes)
+			for i := 0; o.only != "" && i < len(changeScenarios); i++ {
+				run(changeScenarios[i:i+1], o.fillBytes())
 			}
 		}
 	}

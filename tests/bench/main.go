@@ -7,6 +7,7 @@
 //	go run ./tests/bench -brokers barnabas      Barnabas alone
 //	go run ./tests/bench -rounds 3 -fill 10     three rounds each, 10 GB for the kill -9 restart
 //	go run ./tests/bench -only idle,produce-16k some scenarios
+//	go run ./tests/bench -applications          real clients with the loads of applications, on one broker and on three
 //	go run ./tests/bench -cluster               three brokers of each, topics with three replicas
 //	go run ./tests/bench -cluster -only refill -fill 3   one of three brokers with 3 GB is emptied
 //	go run ./tests/bench -other ../old/bin/barnabas -brokers barnabas,barnabas-other   two trees
@@ -51,6 +52,7 @@ type options struct {
 	other, image          string
 	dir, out              string
 	cluster, zookeeper    bool
+	applications          bool
 	list, publish, render bool
 	settings              map[string]string
 }
@@ -70,6 +72,7 @@ func parseFlags() (options, error) {
 	flag.StringVar(&o.only, "only", "", "scenarios to run, parted by commas; all by default")
 	flag.StringVar(&o.dir, "dir", "", "where the brokers keep their data; a new folder in the system's place for temporary files by default")
 	flag.StringVar(&o.out, "json", "", "also write all figures to this file")
+	flag.BoolVar(&o.applications, "applications", false, "measure the loads of applications, and the crash of a node")
 	flag.BoolVar(&o.cluster, "cluster", false, "measure clusters of three brokers")
 	flag.BoolVar(&o.zookeeper, "zookeeper", false, "with -cluster: keep the metadata in ZooKeeper, and measure the controller with -partitions")
 	flag.BoolVar(&o.list, "list", false, "list the scenarios and end")
@@ -95,21 +98,36 @@ func parseFlags() (options, error) {
 	}
 	var err error
 	flag.Visit(func(f *flag.Flag) {
-		if slices.Contains([]string{"brokers", "only", "cluster", "image"}, f.Name) {
+		if slices.Contains([]string{"brokers", "only", "applications", "cluster", "image"}, f.Name) {
 			err = fmt.Errorf("-publish chooses what is measured and cannot be used with -%s; use go run ./tests/bench without -publish", f.Name)
 		}
 	})
 	o.brokers = string(publishedApache + "," + peers.Barnabas)
+	if o.other != "" { // it is printed, and not published
+		o.brokers += "," + string(otherBarnabas)
+	}
 	o.only = publishedScenarios
+	for _, s := range append(applicationScenarios(1), applicationScenarios(clusterSize)...) {
+		o.only += "," + s.name
+	}
 	return o, err
 }
 
-// wanted returns the names of the scenarios to run, or nil for all.
-func (o options) wanted() []string {
-	if o.only == "" {
-		return nil
+// wants reports whether a scenario is to run.
+func (o options) wants(name string) bool {
+	return o.only == "" || slices.Contains(strings.Split(o.only, ","), name)
+}
+
+// kindsInRound returns the brokers in the order of a round, which is counted from 0.
+func (o options) kindsInRound(round int) []peers.Kind {
+	var kinds []peers.Kind
+	for name := range strings.SplitSeq(o.brokers, ",") {
+		kinds = append(kinds, peers.Kind(name))
 	}
-	return strings.Split(o.only, ",")
+	if round%2 == 1 {
+		slices.Reverse(kinds)
+	}
+	return kinds
 }
 
 func (o options) fillBytes() int64 { return int64(o.fill * 1e9) }
@@ -147,13 +165,12 @@ func run() error {
 		}
 	}
 	var t table
+	if o.applications || o.publish {
+		runApplications(cache, o, &t)
+	}
 	if o.cluster {
-		kinds := strings.Split(o.brokers, ",")
-		if o.zookeeper {
-			kinds = slices.DeleteFunc(kinds, func(kind string) bool { return isFloor(peers.Kind(kind)) })
-		}
-		runClusters(cache, clusterOptions{o.dir, kinds, o.wanted(), o.rounds, o.warm, o.measure, o.partitions, o.zookeeper, o.fillBytes(), o.rate, o.settings}, &t)
-	} else {
+		runClusters(cache, o, &t)
+	} else if !o.applications && t.failures() == nil {
 		runBrokers(cache, o, &t)
 	}
 	t.print(os.Stdout)
@@ -168,21 +185,16 @@ func run() error {
 	if !o.publish {
 		return nil
 	}
-	r.Figures = t.figures
+	r.Figures = slices.DeleteFunc(t.figures, func(f *figure) bool { return f.Broker == string(otherBarnabas) })
 	return publish(cache.Root, r)
 }
 
 // runBrokers measures single brokers of each kind, one after the other. With -publish it stops at the first scenario
 // that fails, because nothing is written then.
 func runBrokers(cache *peers.Cache, o options, t *table) {
-	wanted := o.wanted()
 	for round := range o.rounds {
-		order := strings.Split(o.brokers, ",")
-		if round%2 == 1 {
-			slices.Reverse(order)
-		}
-		for _, name := range order {
-			b := &bench{cache: cache, kind: peers.Kind(name), dir: filepath.Join(o.dir, fmt.Sprintf("%s-%d", name, round)),
+		for _, name := range o.kindsInRound(round) {
+			b := &bench{cache: cache, kind: name, dir: filepath.Join(o.dir, fmt.Sprintf("%s-%d", name, round)),
 				other: o.other, image: o.image, warm: o.warm, measure: o.measure, rate: o.equalRate, partitions: o.partitions, fillBytes: o.fillBytes(), table: t}
 			if !b.kind.IsApache() {
 				b.warm /= 5
@@ -190,7 +202,7 @@ func runBrokers(cache *peers.Cache, o options, t *table) {
 			fmt.Fprintf(os.Stderr, "round %d: %s\n", round+1, name)
 			b.prepare()
 			for _, s := range scenarios {
-				if wanted != nil && !slices.Contains(wanted, s.name) || isFloor(b.kind) && !s.floor || s.once && round > 0 {
+				if !o.wants(s.name) || isFloor(b.kind) && !s.floor || s.once && round > 0 {
 					continue
 				}
 				start := time.Now()
@@ -211,6 +223,9 @@ func runBrokers(cache *peers.Cache, o options, t *table) {
 func listScenarios() {
 	for _, s := range scenarios {
 		fmt.Printf("%-16s %s\n", s.name, s.about)
+	}
+	for _, s := range append(applicationScenarios(1), applicationScenarios(clusterSize)...) {
+		fmt.Printf("%-16s %s (-applications)\n", s.name, s.about)
 	}
 	for _, s := range clusterScenarios {
 		fmt.Printf("%-16s %s (-cluster)\n", s.name, s.about)

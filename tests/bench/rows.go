@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
@@ -41,7 +42,26 @@ const (
 )
 
 // pageRows are the rows of performancePage.
-func (r results) pageRows() []row {
+func (r results) pageRows() []row { return append(applicationRows(), r.syntheticRows()...) }
+
+func applicationRows() []row {
+	cost := []row{{label: "Applications: processor time for a record"}}
+	latency := []row{{label: "Applications: producer to consumer, p99"}}
+	for _, a := range applications {
+		cost = append(cost, row{a.label, a.name, "µs", lower})
+		if a.groups > 0 {
+			latency = append(latency, row{a.label, a.name + ": p99", "ms", lower})
+		}
+	}
+	return slices.Concat(cost, latency, []row{
+		{label: "`kill -9` of one of three nodes"},
+		{"until all partitions take writes", "crash", "s", lower},
+		{"if the node also led the quorum", "crash-leader", "s", lower},
+	})
+}
+
+// syntheticRows are those of prepared requests, and of a broker without load.
+func (r results) syntheticRows() []row {
 	paced := fmt.Sprintf("produce, %d requests of 16 KB a second", r.EqualRate)
 	return []row{
 		{label: "Processor time"},
@@ -109,6 +129,7 @@ func (r results) readmeRows() []row {
 		{label: "start to the first acknowledged record", figure: startFigure, unit: "ms"},
 		{label: "memory when idle", figure: "idle RSS", unit: "MB"},
 		{label: "highest memory under load", figure: "peak RSS", unit: "MB"},
+		{label: "processor time for a record of an application, on 500 partitions", figure: "wide", unit: "µs"},
 		{label: "processor time to write 1 GB in requests of 16 KB", figure: produce16KFigure, unit: "s"},
 		{label: "processor time to read 1 GB in requests of 1 MB", figure: fetch1MFigure, unit: "s"},
 		{label: "producer to consumer at 1000 records a second, p99", figure: endToEndFigure + ": p99", unit: "ms"},
@@ -124,6 +145,14 @@ func (r results) killLabel() string {
 func (r results) charts() []chart {
 	paced := fmt.Sprintf("produce 16 KB, %d/s", r.EqualRate)
 	return []chart{
+		{"applications.svg", "Loads of applications, µs of processor time for a record", []row{
+			{label: "12 partitions, franz-go", figure: "orders"},
+			{label: "12 partitions, Java", figure: "orders-java"},
+			{label: "12 partitions, librdkafka", figure: "orders-librdkafka"},
+			{label: "500 partitions, franz-go", figure: "wide"},
+			{label: "500 partitions, Java", figure: "wide-java"},
+			{label: "500 partitions, librdkafka", figure: "wide-librdkafka"},
+		}},
 		{"processor-time.svg", "Processor time, seconds per GB", []row{
 			{label: "produce, 16 KB requests", figure: produce16KFigure},
 			{label: "produce, 1 MB requests", figure: produce1MFigure},

@@ -80,6 +80,7 @@ var scenarios = []scenario{
 	{name: "groups", about: "500 members and 1,000 partitions, classic and consumer protocol", once: true, run: func(ctx context.Context, b *bench) error { return b.groups(ctx) }},
 	{name: "loaded", about: "memory after all of the loads", run: func(ctx context.Context, b *bench) error { return b.loaded(ctx) }},
 	{name: "partitions", about: "many partitions: create, restart, kill -9 restart", once: true, run: func(ctx context.Context, b *bench) error { return b.manyPartitions(ctx) }},
+	{name: "size", about: "small requests beside 10 topics, and beside 50,000 partitions, 5,000 groups and 10,000 connections", once: true, run: func(ctx context.Context, b *bench) error { return b.size(ctx) }},
 	{name: "kill", about: "kill -9 under load with data on disk, and start again", once: true, run: func(ctx context.Context, b *bench) error { return b.kill(ctx) }},
 }
 

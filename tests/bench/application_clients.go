@@ -1,0 +1,178 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// orderEvents returns the values that all applications write.
+func orderEvents() [][]byte {
+	r := rand.New(rand.NewPCG(1, 2))
+	states := []string{"created", "paid", "packed", "shipped", "returned"}
+	events := make([][]byte, 20_000)
+	for i := range events {
+		e := fmt.Appendf(nil, `{"order_id":"%016x%016x","customer":{"id":%d,"country":"DE","tier":"standard"},`, r.Uint64(), r.Uint64(), r.IntN(1e6))
+		e = fmt.Appendf(e, `"state":%q,"currency":"EUR","items":[`, states[r.IntN(len(states))])
+		e = fmt.Appendf(e, `{"sku":"SKU-%06d","quantity":%d,"price_cents":%d},`, r.IntN(5000), 1+r.IntN(4), r.IntN(20_000))
+		e = fmt.Appendf(e, `{"sku":"SKU-%06d","quantity":1,"price_cents":%d}],`, r.IntN(5000), r.IntN(20_000))
+		e = fmt.Appendf(e, `"trace_id":"%016x","source":"checkout-service","schema_version":3,`, r.Uint64())
+		events[i] = fmt.Appendf(e, `"created_at":"2026-12-26T10:%02d:%02d.%03dZ"}`, r.IntN(60), r.IntN(60), r.IntN(1000))
+	}
+	return events
+}
+
+// franzGoLoad is the state of a load whose clients run in this process. The key of a record is the time at which it was produced.
+type franzGoLoad struct {
+	load
+	isMeasuring        atomic.Bool
+	acknowledged, read atomic.Int64
+
+	mu        sync.Mutex
+	latencies []time.Duration
+}
+
+func runFranzGo(ctx context.Context, l load, begin, end func()) (loadResult, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	f := &franzGoLoad{load: l}
+	codec := map[string]kgo.CompressionCodec{"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}[l.codec]
+	events := orderEvents()
+	for i := range l.groups + l.producers {
+		options := []kgo.Opt{kgo.SeedBrokers(l.addr)}
+		if l.tls {
+			roots := x509.NewCertPool()
+			roots.AppendCertsFromPEM(l.authority)
+			options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}))
+		}
+		work := f.consume
+		switch group := fmt.Sprint(l.topic, "-", i); {
+		case i >= l.groups:
+			options = append(options, kgo.DefaultProduceTopic(l.topic), kgo.ProducerLinger(l.linger), kgo.ProducerBatchCompression(codec))
+			work = func(ctx context.Context, c *kgo.Client) { f.produce(ctx, c, events, i) }
+		case l.share:
+			options = append(options, kgo.ShareGroup(group), kgo.ConsumeTopics(l.topic), kgo.FetchMaxWait(500*time.Millisecond))
+		default:
+			options = append(options, kgo.ConsumerGroup(group), kgo.ConsumeTopics(l.topic), kgo.FetchMaxWait(500*time.Millisecond))
+		}
+		client, err := kgo.NewClient(options...)
+		if err != nil {
+			return loadResult{}, err
+		}
+		wg.Go(func() {
+			defer client.Close()
+			work(ctx, client)
+		})
+	}
+	time.Sleep(l.warm)
+	begin()
+	f.isMeasuring.Store(true)
+	time.Sleep(l.measure)
+	f.isMeasuring.Store(false)
+	end()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	r := loadResult{acknowledged: f.acknowledged.Load(), read: f.read.Load()}
+	if slices.Sort(f.latencies); len(f.latencies) > 0 {
+		r.p50, r.p99 = f.latencies[len(f.latencies)/2], f.latencies[len(f.latencies)*99/100]
+	}
+	return r, nil
+}
+
+func (f *franzGoLoad) produce(ctx context.Context, client *kgo.Client, events [][]byte, first int) {
+	count := func(_ *kgo.Record, err error) {
+		if err == nil && f.isMeasuring.Load() {
+			f.acknowledged.Add(1)
+		}
+	}
+	ticker := time.NewTicker(time.Millisecond)
+	defer ticker.Stop()
+	for began, sent := time.Now(), 0; ctx.Err() == nil; <-ticker.C {
+		for due := int(time.Since(began).Seconds() * float64(f.rate/f.producers)); sent < due && ctx.Err() == nil; sent++ {
+			key := binary.BigEndian.AppendUint64(nil, uint64(time.Now().UnixNano()))
+			client.Produce(ctx, &kgo.Record{Key: key, Value: events[(sent*7+first)%len(events)]}, count)
+		}
+	}
+}
+
+func (f *franzGoLoad) consume(ctx context.Context, client *kgo.Client) {
+	for ctx.Err() == nil {
+		fetches := client.PollFetches(ctx)
+		if !f.isMeasuring.Load() {
+			continue
+		}
+		now := time.Now().UnixNano()
+		f.read.Add(int64(fetches.NumRecords()))
+		f.mu.Lock()
+		fetches.EachRecord(func(r *kgo.Record) {
+			if len(r.Key) == 8 {
+				f.latencies = append(f.latencies, time.Duration(now-int64(binary.BigEndian.Uint64(r.Key))))
+			}
+		})
+		f.mu.Unlock()
+	}
+}
+
+func runJava(ctx context.Context, l load, begin, end func()) (loadResult, error) {
+	classPath, err := l.cache.JavaStreams(publishedApache.Version(), "tests/bench/clients/Application.java")
+	if err != nil {
+		return loadResult{}, err
+	}
+	cmd := exec.CommandContext(ctx, "java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classPath, "Application")
+	return runClientProgram(cmd, l, begin, end)
+}
+
+func runLibrdkafka(ctx context.Context, l load, begin, end func()) (loadResult, error) {
+	library, err := l.cache.Librdkafka()
+	if err != nil {
+		return loadResult{}, err
+	}
+	cmd := exec.CommandContext(ctx, "python3", filepath.Join(l.cache.Root, "tests/bench/clients/application.py"))
+	cmd.Env = append(os.Environ(), "PYTHONPATH="+library)
+	return runClientProgram(cmd, l, begin, end)
+}
+
+// runClientProgram runs a program of the folder clients. It prints "begin" after the warm-up. After the measurement it prints the
+// records that were acknowledged and read, and p50 and p99 in nanoseconds.
+func runClientProgram(cmd *exec.Cmd, l load, begin, end func()) (loadResult, error) {
+	for _, arg := range []any{l.addr, l.topic, l.codec, l.rate, l.producers, l.groups, l.linger.Milliseconds(), l.warm.Milliseconds(), l.measure.Milliseconds()} {
+		cmd.Args = append(cmd.Args, fmt.Sprint(arg))
+	}
+	var stderr bytes.Buffer
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(bytes.Join(orderEvents(), []byte("\n"))), &stderr
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return loadResult{}, err
+	}
+	if err := cmd.Start(); err != nil {
+		return loadResult{}, err
+	}
+	var r loadResult
+	lines := bufio.NewReader(stdout)
+	if _, err = fmt.Fscanf(lines, "begin\n"); err == nil {
+		begin()
+		_, err = fmt.Fscanln(lines, &r.acknowledged, &r.read, &r.p50, &r.p99)
+		end()
+	}
+	if err := errors.Join(err, cmd.Wait()); err != nil {
+		return r, fmt.Errorf("%w: %s", err, stderr.Bytes()[max(0, stderr.Len()-2000):])
+	}
+	return r, nil
+}
