@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/produce"
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
+	"github.com/barnabas-broker/barnabas/broker/tenants"
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/internal/clock"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -29,6 +30,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/loggers"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -93,9 +95,10 @@ type Broker struct {
 	auditTopic *auditTopic // nil without barnabas.audit.topic
 	processor  cpuMeter
 	drift      *drift.Monitor
+	tenants    *tenants.Monitor
 	incidents  *health.Watch
 
-	comparing sync.WaitGroup // counts the goroutine that runs drift
+	monitors sync.WaitGroup // counts the goroutines that run drift and tenants
 
 	live     atomic.Pointer[config.Config] // the static configuration with the dynamic settings applied on top
 	caughtUp atomic.Bool                   // set once all replicas on this broker have been in sync; see ReplicasBehind
@@ -166,6 +169,9 @@ func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
 	b.applyBrokerConfig(d, image)
 	b.drift.Apply(d, image)
 	b.telemetry.Apply(d, image)
+	if b.tenants.Apply(image) && (b.directed != nil || b.opts.ApacheControllers) {
+		b.Logger.Warn("While ZooKeeper or Apache Kafka's controllers keep the metadata, topics are not checked against the rules for tenants", "key", tenant.RulesKey)
+	}
 	first := d.Before.Version() == 0 && !b.ready.Load()
 	b.applyDeltaToLocalReplicas(d, image)
 	if first {

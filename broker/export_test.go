@@ -166,3 +166,6 @@ func (b *Broker) CheckBrokersAreKnown() error { return b.checkBrokersAreKnown() 
 
 // PartitionsFetched counts how often fetches have read a partition.
 func (b *Broker) PartitionsFetched() int64 { return b.Metrics.Fetches.Load() }
+
+// MeasureTenants measures the stored bytes of tenants now.
+func (b *Broker) MeasureTenants(ctx context.Context) { b.tenants.Measure(ctx, b.peers) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/tenants"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/drift"
 	"github.com/barnabas-broker/barnabas/internal/health"
@@ -33,11 +34,14 @@ func (b *Broker) Problems() (headlines []string) {
 const refreshPatience = 2 * time.Second
 
 // pseudoConfigEntries returns the entries of DescribeConfigs that are not settings, if the request asks for them by name: the open
-// incidents, and for other nodes the settings that are otherwise hidden. The caller has checked DescribeConfigs on the
-// cluster.
+// incidents, the stored bytes of tenants, and for other nodes the settings that are otherwise hidden. The caller has checked
+// DescribeConfigs on the cluster.
 func (b *Broker) pseudoConfigEntries(r *network.Request, names []string) (entries []config.Entry) {
 	if slices.Contains(names, drift.HiddenName) && b.IsBetweenNodes(r.Session, protocol.KeyEnvelope) { // has ClusterAction
 		entries = drift.Hidden(b.Config())
+	}
+	if slices.Contains(names, tenants.StoredBytesName) {
+		entries = append(entries, b.tenants.Entries()...)
 	}
 	if !slices.Contains(names, incident.ListName) {
 		return entries

@@ -31,6 +31,7 @@ func (b *Broker) WriteMetrics(w *exposition.Writer, partitions bool) {
 	b.writeSecurityMetrics(w, partitions)
 	b.writeReplicaMetrics(w)
 	b.cluster.Write(w)
+	b.tenants.WriteMetrics(w)
 	b.writeLogMetrics(w)
 	b.writeGroupMetrics(w)
 	b.writeConsumerLagMetrics(w)

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/telemetry"
+	"github.com/barnabas-broker/barnabas/broker/tenants"
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/internal/loggers"
 	"github.com/barnabas-broker/barnabas/log"
@@ -175,6 +176,7 @@ func (b *Broker) buildControlPath() (err error) {
 		Reports:     b.pseudoConfigEntries,
 	})
 	b.drift = b.newDriftMonitor()
+	b.tenants = tenants.New(b.Context)
 	return nil
 }
 

@@ -42,7 +42,8 @@ func (b *Broker) Start(ctx context.Context) error {
 	b.security.Start()
 	b.Sockets.Serve()
 	b.recorder.Start(b.Ctx)
-	b.comparing.Go(func() { b.drift.Run(b.Ctx) })
+	b.monitors.Go(func() { b.drift.Run(b.Ctx) })
+	b.monitors.Go(func() { b.tenants.Run(b.Ctx, b.peers) })
 	b.ready.Store(true)
 	return nil
 }
@@ -133,7 +134,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	}
 	defer b.Audit.Close()
 	b.cancel()
-	b.comparing.Wait()
+	b.monitors.Wait()
 	for _, unsubscribe := range b.unsubscribe {
 		unsubscribe()
 	}

@@ -36,7 +36,8 @@ import (
 // The store takes ownership of the slices, maps and pointers in a command, because it may still read a command after the
 // call has timed out.
 //
-// The caller enforces authorization, quotas and policies, and passes only permitted items to the store.
+// The caller enforces authorization and quotas, and passes only permitted items to the store. The controller enforces the
+// rules of package tenant.
 //
 // All methods may be called from any goroutine.
 type Store interface {

@@ -37,7 +37,7 @@ var allowed = map[string]string{
 	// The broker.
 	"broker": core + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/fetch broker/group broker/interbroker " +
 		"broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request broker/security broker/share " +
-		"broker/share/sharestate broker/telemetry broker/txn " +
+		"broker/share/sharestate broker/telemetry broker/tenants broker/txn " +
 		"internal/clock internal/config internal/drift internal/exposition internal/health internal/incident internal/loggers internal/platform internal/stats",
 	"broker/admin":                     handler + "broker/audit broker/security internal/config internal/loggers",
 	"broker/audit":                     "auth internal/limit",
@@ -58,6 +58,7 @@ var allowed = map[string]string{
 	"broker/share/locks":      "protocol",
 	"broker/share/sharestate": "protocol broker/coordinator broker/share/locks",
 	"broker/telemetry":        "metadata protocol internal/config",
+	"broker/tenants":          "metadata broker/interbroker/brokerclient broker/request internal/config internal/drift internal/exposition",
 	"broker/txn": handler + "broker/coordinator broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient " +
 		"internal/clock internal/hanging internal/pattern",
 

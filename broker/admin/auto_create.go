@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -41,12 +42,31 @@ func (h *Handlers) autoCreateTopics(ctx context.Context, names []string) map[str
 		case protocol.None, protocol.ErrTopicAlreadyExists:
 		case protocol.ErrInvalidReplicationFactor, protocol.ErrInvalidTopicException, protocol.ErrTopicAuthorizationFailed:
 			failed[res.Name] = code
+		case protocol.ErrPolicyViolation:
+			h.logRefusedCreation(res.Name, res.Err)
+			failed[res.Name] = code
 		default:
 			h.Logger.Warn("cannot create a topic on demand", "topic", res.Name, "err", res.Err)
 			failed[res.Name] = protocol.ErrLeaderNotAvailable
 		}
 	}
 	return failed
+}
+
+// refusalLog limits the log lines about refused creations, because clients ask again and again.
+type refusalLog struct {
+	mu    sync.Mutex
+	lines request.RetryLog
+}
+
+// logRefusedCreation logs the rule that refuses a topic, because a Metadata response has no place for a message.
+func (h *Handlers) logRefusedCreation(topic string, err error) {
+	h.refusals.mu.Lock()
+	isDue := h.refusals.lines.IsDue()
+	h.refusals.mu.Unlock()
+	if isDue {
+		h.Logger.Warn("A rule refuses the creation of a topic on demand", "topic", topic, "err", err)
+	}
 }
 
 // autoCreatedTopicSpec returns the partitions, replicas and settings of a topic that is created on demand.

@@ -35,6 +35,7 @@ type Handlers struct {
 	*request.Context
 	opts      Options
 	creations internalTopicCreations
+	refusals  refusalLog
 	tokenRoom tokenLimits
 	wg        sync.WaitGroup // counts the goroutines that wait for enough brokers in order to create an internal topic
 }

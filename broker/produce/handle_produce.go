@@ -251,6 +251,13 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 		}
 		return protocol.ErrInvalidTopicException
 	}
+	if err := p.h.checkStoredBytes(partition, asked.Records); err != nil {
+		if message := request.MessageOf(err); message != nil {
+			out.ErrorMessage = *message
+		}
+		p.h.Metrics.CountProduces(partition, 1)
+		return p.onAppended(partition, nil, err, out)
+	}
 	if checks := p.c.target.checks; checks != (schemaChecks{}) {
 		if err := p.checkSchemaIDs(checks, partition, topic.Name, asked.Records); err != nil {
 			if errors.Is(err, protocol.ErrNotEnoughReplicas) {

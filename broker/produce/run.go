@@ -105,6 +105,9 @@ func (c *Connection) joinRun(p *produce) bool {
 	if topic == nil || metadata.IsInternal(topic.Name) || h.Decide(r, acl.Write, acl.Topic(topic.Name)).Refused() {
 		return false // produce.appendAll reports denials, including those of an ACL dry run
 	}
+	if h.FullTenants.Load().Refusal(topic.Name) != nil {
+		return false
+	}
 	records := asked.Partitions[0].Records
 	if records == nil || protocol.MayBeTransactional(records) || protocol.CheckFirstBatch(records) != nil {
 		return false

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/clock"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
@@ -29,6 +30,8 @@ type Context struct {
 	Quotas   *quota.Manager
 	Metrics  Metrics
 	Deleted  DeletedNames
+	// FullTenants are the tenants that have reached max.stored.bytes, or nil. Package tenants keeps it current.
+	FullTenants atomic.Pointer[tenant.Full]
 
 	Rights   Rights // the rights that each API's handler may check
 	Access   acl.Authorizer

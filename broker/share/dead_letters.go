@@ -41,6 +41,9 @@ func (h *Handlers) deadLetterQueue(ctx context.Context, name string) (*metadata.
 	case h.IsProtected(name):
 		return nil, errors.New("the broker keeps its own data in this topic")
 	}
+	if err := h.FullTenants.Load().Refusal(name); err != nil {
+		return nil, err
+	}
 	image := h.Image()
 	if image.Topic(name) == nil {
 		if !c.DeadLetterCreate {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/records"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 )
 
 func must(t *testing.T, err error) {
@@ -308,5 +309,18 @@ func TestRestoreDoesNotShortenTheRetentionOfOtherRecords(t *testing.T) {
 	must(t, plan("999999999999"))
 	if err := plan("1000"); err == nil || !strings.Contains(err.Error(), "records of orders") {
 		t.Errorf("the plan ended with %v", err)
+	}
+}
+
+func TestRestoreSetsTenantRulesAfterTheTopicsThatBreakThem(t *testing.T) {
+	source, target := connect(t, brokertest.Start(t)), connect(t, brokertest.Start(t))
+	create(t, source, "shop.old", 2, nil)
+	must(t, source.setBrokerDefaults(t.Context(), map[string]string{tenant.RulesKey: "shop. max.partitions=1"}, false))
+	plan, err := PlanRestore(t.Context(), target, save(t, source), RestoreOptions{})
+	must(t, err)
+	_, err = plan.Execute(t.Context())
+	must(t, err)
+	if _, err := target.admin().CreateTopic(t.Context(), 1, 1, nil, "shop.new"); err == nil || !strings.Contains(err.Error(), "POLICY_VIOLATION") {
+		t.Errorf("the target has no rules: %v", err)
 	}
 }

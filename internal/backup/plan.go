@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 )
 
 // Report says what a [Plan] is to do, or what it has done.
@@ -124,7 +126,10 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 		return done, err
 	}
 	done.Quotas = p.Quotas
-	if err := p.target.setBrokerDefaults(ctx, p.Settings, false); err != nil {
+	// The rules for tenants come last, because the backup may have topics that are older than a rule and break it.
+	defaults := maps.Clone(p.Settings)
+	delete(defaults, tenant.RulesKey)
+	if err := p.target.setBrokerDefaults(ctx, defaults, false); err != nil {
 		return done, err
 	}
 	done.ClusterConfig = p.ClusterConfig
@@ -153,6 +158,11 @@ func (p *Plan) Execute(ctx context.Context) (done Report, err error) {
 				Advice: "Groups resume no later than the first such record. For an exact topic, stop the other writer, save its records if they are new, delete the topic, and begin again."})
 		}
 		if err != nil {
+			return done, errors.Join(mixed, err)
+		}
+	}
+	if rules, ok := p.Settings[tenant.RulesKey]; ok {
+		if err := p.target.setBrokerDefaults(ctx, map[string]string{tenant.RulesKey: rules}, false); err != nil {
 			return done, errors.Join(mixed, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -34,6 +35,8 @@ func checkDynamic(name, value string, perBroker bool) error {
 		why = "Cannot update these configs dynamically"
 	case isKeyOrTrustStoreKey(name):
 		why = "These security configs can be dynamically updated only per-listener using the listener prefix"
+	case k.Name == tenant.RulesKey && (perBroker || listener != ""):
+		why = "This config can be set only at default cluster level"
 	case perBroker:
 	case listener == "" && k.Dynamic == PerBroker,
 		listener != "" && rest != "max.connections" && rest != "max.connection.creation.rate" && rest != "num.network.threads":

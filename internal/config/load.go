@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/imageenv"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -266,6 +267,10 @@ func (l *loader) checkSetting(s Setting) {
 		delete(l.c.static, s.Name)
 		return
 	}
+	if k.Name == tenant.RulesKey && s.Value != "" {
+		l.fail(s, "", "the rules are part of the cluster's metadata: set them with barnabas config set cluster")
+		return
+	}
 	if _, err := k.parse(s.Value); err != nil {
 		shown := s
 		l.fail(shown, k.Valid.String(), "%s", err)
@@ -292,6 +297,9 @@ func (k *Key) unsupportedReason(value string) string {
 	case k.RefuseSet && value != "":
 		for _, v := range SplitCSV(value) {
 			if !slices.Contains(k.Known, v) {
+				if strings.HasSuffix(k.Name, ".policy.class.name") {
+					return "Barnabas cannot run the class " + v + "; " + tenant.RulesKey + " takes its place, see docs/guides/tenants.md"
+				}
 				if k.Type == kmsg.ConfigTypeClass || strings.Contains(v, ".") {
 					return "Barnabas cannot run the class " + v + ", and starting without it would change what is allowed or enforced"
 				}

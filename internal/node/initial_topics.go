@@ -29,7 +29,8 @@ func (n *Node) createInitialTopics(ctx context.Context) {
 			case err == nil:
 				n.logger.Info("Created a topic of KAFKA_CREATE_TOPICS", "topic", topic.Name)
 			case errors.Is(err, protocol.ErrTopicAlreadyExists):
-			case errors.Is(err, protocol.ErrInvalidTopicException), errors.Is(err, protocol.ErrInvalidConfig), time.Now().After(deadline):
+			case errors.Is(err, protocol.ErrInvalidTopicException), errors.Is(err, protocol.ErrInvalidConfig), errors.Is(err, protocol.ErrPolicyViolation),
+				time.Now().After(deadline):
 				n.logger.Warn("Cannot create a topic of KAFKA_CREATE_TOPICS", "topic", topic.Name, "err", err)
 			default:
 				later = append(later, topic)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -14,9 +15,10 @@ var errDuplicateResource = &protocol.Error{Code: protocol.ErrInvalidRequest, Mes
 
 // IncrementalAlterConfigs changes individual keys; see metadata.Store.
 func (c *Controller) IncrementalAlterConfigs(m *metadata.Image, cmd metadata.IncrementalAlterConfigs) ([]metadata.Record, []metadata.ConfigResult) {
+	tenants := c.newTenantChecker(m)
 	return alterEach(cmd.Alterations, cmd.ValidateOnly, func(a metadata.ConfigAlteration) metadata.ConfigResource { return a.Resource },
 		func(a metadata.ConfigAlteration) ([]metadata.Record, error) {
-			return c.alterConfig(m, a.Resource, a.Changes)
+			return c.alterConfig(m, tenants, a.Resource, a.Changes)
 		})
 }
 
@@ -44,7 +46,7 @@ func alterEach[A any](alterations []A, validateOnly bool, resourceOf func(A) met
 	return records, results
 }
 
-func (c *Controller) alterConfig(m *metadata.Image, resource metadata.ConfigResource, changes []metadata.ConfigChange) ([]metadata.Record, error) {
+func (c *Controller) alterConfig(m *metadata.Image, tenants *tenant.Checker, resource metadata.ConfigResource, changes []metadata.ConfigChange) ([]metadata.Record, error) {
 	if err := CheckChanges(changes); err != nil {
 		return nil, err
 	}
@@ -67,6 +69,9 @@ func (c *Controller) alterConfig(m *metadata.Image, resource metadata.ConfigReso
 		}
 	}
 	if err := c.validateConfig(m, resource, values, old); err != nil {
+		return nil, err
+	}
+	if err := tenants.AcceptConfig(resource, values); err != nil {
 		return nil, err
 	}
 	return records, nil
@@ -233,13 +238,14 @@ func (c *Controller) validateConfig(m *metadata.Image, r metadata.ConfigResource
 
 // AlterConfigs replaces all keys; see metadata.Store.
 func (c *Controller) AlterConfigs(m *metadata.Image, cmd metadata.AlterConfigs) ([]metadata.Record, []metadata.ConfigResult) {
+	tenants := c.newTenantChecker(m)
 	return alterEach(cmd.Replacements, cmd.ValidateOnly, func(r metadata.ConfigReplacement) metadata.ConfigResource { return r.Resource },
 		func(r metadata.ConfigReplacement) ([]metadata.Record, error) {
-			return c.replaceConfig(m, r.Resource, r.Entries)
+			return c.replaceConfig(m, tenants, r.Resource, r.Entries)
 		})
 }
 
-func (c *Controller) replaceConfig(m *metadata.Image, resource metadata.ConfigResource, entries []metadata.ConfigEntry) ([]metadata.Record, error) {
+func (c *Controller) replaceConfig(m *metadata.Image, tenants *tenant.Checker, resource metadata.ConfigResource, entries []metadata.ConfigEntry) ([]metadata.Record, error) {
 	if err := CheckEntries(entries); err != nil {
 		return nil, err
 	}
@@ -258,6 +264,9 @@ func (c *Controller) replaceConfig(m *metadata.Image, resource metadata.ConfigRe
 		}
 	}
 	if err := c.validateConfig(m, resource, values, old); err != nil {
+		return nil, err
+	}
+	if err := tenants.AcceptConfig(resource, values); err != nil {
 		return nil, err
 	}
 	return records, nil

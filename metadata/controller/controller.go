@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -19,6 +20,9 @@ type Options struct {
 	MaxPartitionsPerCommand int
 	// Schema validates configurations. Without it every value is valid and no key is a list.
 	Schema metadata.ConfigSchema
+	// TenantSettings lets the controller enforce the rules for tenants. It must be nil unless this controller decides all
+	// changes of the cluster. Without it, rules are refused when they are set.
+	TenantSettings tenant.Settings
 	// Features are the features and levels this program supports.
 	Features []metadata.FeatureRange
 	// SessionTimeout is broker.session.timeout.ms; 9 s.
@@ -144,6 +148,11 @@ func (c *Controller) NoteServedVersion(broker int32, version int64) {
 	if s := c.sessions[broker]; s != nil {
 		s.imageVersion = max(s.imageVersion, version)
 	}
+}
+
+// newTenantChecker returns the checker for the items of one command.
+func (c *Controller) newTenantChecker(m *metadata.Image) *tenant.Checker {
+	return tenant.NewChecker(m, c.opts.TenantSettings)
 }
 
 // toProtocolError converts a validation error to a protocol error. An error that has no Kafka error code gets the given code, and

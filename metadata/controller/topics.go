@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -20,7 +21,7 @@ func (c *Controller) CreateTopics(m *metadata.Image, cmd metadata.CreateTopics) 
 	for _, t := range cmd.Topics {
 		names[t.Name]++
 	}
-	maker := topicMaker{c: c, m: m, room: c.opts.MaxPartitionsPerCommand}
+	maker := topicMaker{c: c, m: m, room: c.opts.MaxPartitionsPerCommand, tenants: c.newTenantChecker(m)}
 	results := make([]metadata.CreateTopicResult, 0, len(names))
 	var records []metadata.Record
 	for _, t := range cmd.Topics {
@@ -50,11 +51,12 @@ func (c *Controller) CreateTopics(m *metadata.Image, cmd metadata.CreateTopics) 
 
 // topicMaker builds the records for the topics and partitions that one command creates.
 type topicMaker struct {
-	c      *Controller
-	m      *metadata.Image
-	placer *replicaPlacer
-	room   int // number of partitions that the command may still create
-	dirs   map[int32]protocol.UUID
+	c       *Controller
+	m       *metadata.Image
+	placer  *replicaPlacer
+	room    int // number of partitions that the command may still create
+	dirs    map[int32]protocol.UUID
+	tenants *tenant.Checker
 }
 
 var errTooLarge = &protocol.Error{Code: protocol.ErrPolicyViolation, Message: "Unable to perform excessively large batch operation."}
@@ -69,14 +71,15 @@ func (k *topicMaker) create(t *metadata.NewTopic, result *metadata.CreateTopicRe
 	}
 	var partitions []*metadata.Partition
 	if len(t.Assignments) > 0 {
-		partitions, err = k.createAssigned(t)
+		partitions, err = k.createAssigned(t, configs)
 	} else {
-		partitions, err = k.createPlaced(t)
+		partitions, err = k.createPlaced(t, configs)
 	}
 	if err != nil {
 		return nil, err
 	}
 	k.room -= len(partitions)
+	k.tenants.Count(t.Name, tenant.Use{Topics: 1, Partitions: int64(len(partitions))})
 	result.ID = k.c.opts.NewUUID()
 	for result.ID.IsZero() || k.m.TopicByID(result.ID) != nil {
 		result.ID = k.c.opts.NewUUID()
@@ -136,7 +139,7 @@ func (k *topicMaker) checkConfigs(t *metadata.NewTopic) (map[string]string, erro
 }
 
 // createAssigned creates partitions on the replicas that the client assigned.
-func (k *topicMaker) createAssigned(t *metadata.NewTopic) ([]*metadata.Partition, error) {
+func (k *topicMaker) createAssigned(t *metadata.NewTopic, configs map[string]string) ([]*metadata.Partition, error) {
 	if t.ReplicationFactor != -1 {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest,
 			"A manual partition assignment was specified, but replication factor was not set to -1.")
@@ -172,11 +175,11 @@ func (k *topicMaker) createAssigned(t *metadata.NewTopic) ([]*metadata.Partition
 			return nil, protocol.Errorf(protocol.ErrInvalidReplicaAssignment, "partitions should be a consecutive 0-based integer sequence")
 		}
 	}
-	return partitions, nil
+	return partitions, k.tenants.CheckTopic(t.Name, len(partitions), replicationFactor, configs)
 }
 
 // createPlaced creates partitions on the replicas that the placer chooses.
-func (k *topicMaker) createPlaced(t *metadata.NewTopic) ([]*metadata.Partition, error) {
+func (k *topicMaker) createPlaced(t *metadata.NewTopic, configs map[string]string) ([]*metadata.Partition, error) {
 	switch {
 	case t.ReplicationFactor < -1 || t.ReplicationFactor == 0:
 		return nil, protocol.Errorf(protocol.ErrInvalidReplicationFactor,
@@ -191,6 +194,10 @@ func (k *topicMaker) createPlaced(t *metadata.NewTopic) ([]*metadata.Partition, 
 	}
 	if replicationFactor == -1 {
 		replicationFactor = k.c.opts.DefaultReplicationFactor
+	}
+	// The rules come before the placement, whose work k.room bounds only for topics that are created.
+	if err := k.tenants.CheckTopic(t.Name, int(count), int(replicationFactor), configs); err != nil {
+		return nil, err
 	}
 	return k.place(int(count), int(replicationFactor))
 }
@@ -349,7 +356,7 @@ func (c *Controller) CreatePartitions(m *metadata.Image, cmd metadata.CreatePart
 	for _, t := range cmd.Topics {
 		names[t.Topic]++
 	}
-	maker := topicMaker{c: c, m: m, room: c.opts.MaxPartitionsPerCommand}
+	maker := topicMaker{c: c, m: m, room: c.opts.MaxPartitionsPerCommand, tenants: c.newTenantChecker(m)}
 	additional := 0
 	for _, t := range cmd.Topics {
 		if topic := m.Topic(t.Topic); topic != nil && names[t.Topic] == 1 {
@@ -369,6 +376,7 @@ func (c *Controller) CreatePartitions(m *metadata.Image, cmd metadata.CreatePart
 		r, err := maker.addPartitions(&t)
 		if err == nil {
 			records = append(records, r)
+			maker.tenants.Count(t.Topic, tenant.Use{Partitions: int64(len(r.Partitions))})
 		}
 		results = append(results, metadata.TopicResult{Topic: t.Topic, Err: err})
 	}
@@ -385,7 +393,7 @@ func (c *Controller) CreatePartitions(m *metadata.Image, cmd metadata.CreatePart
 	return records, results
 }
 
-func (k *topicMaker) addPartitions(t *metadata.NewPartitions) (metadata.Record, error) {
+func (k *topicMaker) addPartitions(t *metadata.NewPartitions) (*metadata.PartitionsRecord, error) {
 	topic := k.m.Topic(t.Topic)
 	if topic == nil {
 		return nil, protocol.ErrUnknownTopicOrPartition
@@ -407,6 +415,9 @@ func (k *topicMaker) addPartitions(t *metadata.NewPartitions) (metadata.Record, 
 		return nil, errTooLarge
 	}
 	replicationFactor := len(topic.Partitions[0].Replicas)
+	if err := k.tenants.CheckPartitions(t.Topic, additional, replicationFactor); err != nil {
+		return nil, err
+	}
 	record := &metadata.PartitionsRecord{TopicID: topic.ID, First: int32(have)}
 	if t.Assignments == nil {
 		k.placer = newPlacer(k.m, k.c.opts.Rand)

@@ -1,0 +1,25 @@
+package produce
+
+import (
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
+)
+
+// checkStoredBytes returns POLICY_VIOLATION if the topic belongs to a tenant that has reached max.stored.bytes.
+//
+// A batch that the log has already is not refused. Its producer has lost the first answer. After a refusal it would report
+// stored records as failed, and could use their sequence numbers for other records, which the log would drop as duplicates.
+func (h *Handlers) checkStoredBytes(partition *replication.Partition, records []byte) error {
+	refusal := h.FullTenants.Load().Refusal(partition.Topic)
+	if refusal == nil {
+		return nil
+	}
+	plog, _, err := partition.Leader(-1)
+	if err != nil {
+		return err // only the leader knows whether it has the batch
+	}
+	if batch, err := protocol.ParseRecordBatch(records); err == nil && plog.HasBatch(&batch) {
+		return nil
+	}
+	return refusal
+}

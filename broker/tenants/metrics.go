@@ -1,0 +1,54 @@
+package tenants
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/barnabas-broker/barnabas/internal/exposition"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
+)
+
+// WriteMetrics writes the use and the limits of each prefix. Every broker has the figures of the whole cluster.
+func (m *Monitor) WriteMetrics(w *exposition.Writer) {
+	m.mu.Lock()
+	rules, stored, silent := m.rules, m.stored, m.silent
+	m.mu.Unlock()
+	image := m.broker.Image()
+	byPrefix := func(name, help string, value func(*tenant.Tenant) int64) {
+		w.Gauge(name, help)
+		for _, t := range rules.Tenants {
+			w.Int(value(t), "prefix", t.Prefix)
+		}
+	}
+	byPrefix("barnabas_tenant_topics", "Topics of the cluster, for each prefix of barnabas.tenant.rules.",
+		func(t *tenant.Tenant) int64 { return rules.Use(image, t).Topics })
+	byPrefix("barnabas_tenant_partitions", "Partitions of the topics with the prefix.",
+		func(t *tenant.Tenant) int64 { return rules.Use(image, t).Partitions })
+	byPrefix("barnabas_tenant_stored_bytes", "Size of the partitions with the prefix at their leaders, times their replicas, in the whole cluster.",
+		func(t *tenant.Tenant) int64 { return stored[t.Prefix] })
+	byPrefix("barnabas_tenant_violating_topics", "Topics with the prefix that break a rule on replicas or retention, by the defaults of this broker.",
+		func(t *tenant.Tenant) int64 { return m.countViolating(image, rules, t) })
+	w.Gauge("barnabas_tenant_limit", "The number of each rule of a prefix, in the unit that the label rule names.")
+	for _, t := range rules.Tenants {
+		for _, limit := range slices.Sorted(maps.Keys(t.Limits)) {
+			w.Int(t.Limits[limit], "prefix", t.Prefix, "rule", string(limit))
+		}
+	}
+	w.Gauge("barnabas_tenant_unmeasured_brokers", "Brokers that did not answer when this broker last asked for the stored bytes of tenants.", int64(silent))
+}
+
+func (m *Monitor) countViolating(image *metadata.Image, rules *tenant.Rules, t *tenant.Tenant) (count int64) {
+	from := tenant.Layers{
+		Broker:  image.Config(metadata.BrokerResource, strconv.Itoa(int(m.broker.NodeID))),
+		Cluster: image.Config(metadata.BrokerResource, ""),
+	}
+	for _, topic := range rules.Topics(image, t) {
+		from.Topic = image.Config(metadata.TopicResource, topic.Name)
+		if t.Breaks(topic, m.settings, from) {
+			count++
+		}
+	}
+	return count
+}

@@ -1,0 +1,241 @@
+package tenants
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/drift"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// interval is the time between two measurements, and how long one waits for another broker.
+const interval = 5 * time.Second
+
+// StoredBytesName is the name by which a broker asks DescribeConfigs for [Monitor.Entries]. It is not a setting.
+const StoredBytesName = "barnabas.tenant.stored.bytes"
+
+// bytesByPrefix is the stored bytes of tenants, by tenant.Tenant.Prefix.
+type bytesByPrefix = map[string]int64
+
+// Monitor knows the rules and the stored bytes of each tenant. Its methods may be called from any goroutine.
+type Monitor struct {
+	broker   *request.Context
+	settings tenant.Settings
+	changed  chan struct{} // has an element if the rules have changed since Run last looked
+
+	measuring sync.Mutex // held during a measurement
+	peers     map[int32]*peer
+
+	mu     sync.Mutex
+	text   string // the value from which the rules come
+	rules  *tenant.Rules
+	stored bytesByPrefix // in the whole cluster, at the last measurement
+	silent int           // brokers that did not answer at the last measurement
+}
+
+// peer is another broker that is alive.
+type peer struct {
+	conn     *brokerclient.Connection // nil after a failure
+	stored   bytesByPrefix            // its last answer
+	err      error                    // of the last request
+	warnings request.RetryLog
+}
+
+// New returns a Monitor without rules.
+func New(c *request.Context) *Monitor {
+	return &Monitor{broker: c, settings: config.TenantSettings{Current: c.Config}, changed: make(chan struct{}, 1),
+		peers: map[int32]*peer{}, rules: &tenant.Rules{}}
+}
+
+// Apply takes the rules from an image, and reports whether it has new ones. A limit that was raised or removed ends its
+// refusals before Apply returns.
+func (m *Monitor) Apply(image *metadata.Image) (hasNewRules bool) {
+	text := tenant.Stored(image)
+	m.mu.Lock()
+	if text == m.text {
+		m.mu.Unlock()
+		return false
+	}
+	rules, err := tenant.Parse(text, m.settings)
+	m.text, m.rules = text, rules
+	m.broker.FullTenants.Store(rules.Full(m.stored))
+	m.mu.Unlock()
+	if err != nil {
+		m.broker.Logger.Error("The rules for tenants cannot be read; topics cannot be changed, and stored bytes have no limit", "key", tenant.RulesKey, "err", err)
+	}
+	select {
+	case m.changed <- struct{}{}:
+	default:
+	}
+	return len(rules.Tenants) > 0
+}
+
+func (m *Monitor) currentRules() *tenant.Rules {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.rules
+}
+
+// Run measures at intervals while there are rules, until ctx ends.
+func (m *Monitor) Run(ctx context.Context, pool *brokerclient.Pool) {
+	for ctx.Err() == nil {
+		m.Measure(ctx, pool)
+		var due <-chan time.Time
+		if len(m.currentRules().Tenants) > 0 {
+			due = time.After(interval)
+		}
+		select {
+		case <-due:
+		case <-m.changed:
+		case <-ctx.Done():
+		}
+	}
+	m.measuring.Lock()
+	defer m.measuring.Unlock()
+	m.keepPeers(nil)
+}
+
+// Measure finds the stored bytes of all tenants, and publishes those that are full. A broker that does not answer counts
+// with its last answer until it is fenced. Its partitions then have other leaders, which count them.
+func (m *Monitor) Measure(ctx context.Context, pool *brokerclient.Pool) {
+	m.measuring.Lock()
+	defer m.measuring.Unlock()
+	var others []int32
+	if len(m.currentRules().Tenants) > 0 {
+		for _, b := range m.broker.Image().Brokers() {
+			if b.ID != m.broker.NodeID && !b.Fenced {
+				others = append(others, b.ID)
+			}
+		}
+	}
+	m.keepPeers(others)
+	// All brokers count at nearly the same time, so that a partition whose leader changes is rarely counted twice.
+	stored := m.ledBytes()
+	asking, cancel := context.WithTimeout(ctx, interval)
+	defer cancel()
+	var all sync.WaitGroup
+	for id, p := range m.peers {
+		all.Go(func() { p.err = p.ask(asking, pool, id) })
+	}
+	all.Wait()
+	silent := 0
+	for id, p := range m.peers {
+		if !m.broker.Image().IsAlive(id) {
+			continue
+		}
+		for prefix, n := range p.stored {
+			stored[prefix] += n
+		}
+		if p.err == nil {
+			continue
+		}
+		silent++
+		if ctx.Err() == nil && p.warnings.IsDue() {
+			m.broker.Logger.Warn("Cannot ask a broker for the stored bytes of tenants; its last answer counts", "broker", id, "err", p.err)
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.stored, m.silent = stored, silent
+	m.broker.FullTenants.Store(m.rules.Full(stored))
+}
+
+// keepPeers makes the given brokers the peers. The caller holds m.measuring.
+func (m *Monitor) keepPeers(ids []int32) {
+	maps.DeleteFunc(m.peers, func(id int32, p *peer) bool {
+		if slices.Contains(ids, id) {
+			return false
+		}
+		p.disconnect()
+		return true
+	})
+	for _, id := range ids {
+		if m.peers[id] == nil {
+			m.peers[id] = &peer{}
+		}
+	}
+}
+
+// ledBytes returns the size of the partitions that this broker leads, times their replicas. The sizes of followers are not
+// used, so that a reassignment or a broker that is down does not change the figure of a tenant.
+func (m *Monitor) ledBytes() bytesByPrefix {
+	rules, stored := m.currentRules(), bytesByPrefix{}
+	if len(rules.Tenants) == 0 {
+		return stored
+	}
+	for topic := range m.broker.Image().Topics() {
+		tenants := rules.Of(topic.Name)
+		if len(tenants) == 0 {
+			continue
+		}
+		size := m.ledBytesOf(topic)
+		for _, t := range tenants {
+			stored[t.Prefix] += size
+		}
+	}
+	return stored
+}
+
+func (m *Monitor) ledBytesOf(topic *metadata.Topic) (size int64) {
+	for i, p := range topic.Partitions {
+		if p.Leader != m.broker.NodeID {
+			continue
+		}
+		if hosted := m.broker.Replicas.Get(topic.Name, int32(i)); hosted != nil {
+			if plog, err := hosted.Log(); err == nil {
+				size += plog.Size() * int64(tenant.Replicas(p))
+			}
+		}
+	}
+	return size
+}
+
+// Entries returns this broker's part of the stored bytes, for another broker. Each entry has the value prefix=bytes.
+func (m *Monitor) Entries() (entries []config.Entry) {
+	for prefix, n := range m.ledBytes() {
+		entries = append(entries, config.Entry{Name: StoredBytesName, Value: new(prefix + "=" + strconv.FormatInt(n, 10)), ReadOnly: true,
+			Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigTypeString})
+	}
+	return entries
+}
+
+// ask gets the [Monitor.Entries] of a broker. The connection stays open, because each login costs time and an audit event.
+func (p *peer) ask(ctx context.Context, pool *brokerclient.Pool, id int32) error {
+	if p.conn == nil {
+		conn, err := pool.Connect(ctx, id)
+		if err != nil {
+			return err
+		}
+		p.conn = &conn
+	}
+	entries, err := drift.Describe(ctx, p.conn, strconv.Itoa(int(id)), StoredBytesName)
+	if err != nil {
+		p.disconnect()
+		return err
+	}
+	p.stored = bytesByPrefix{}
+	for _, e := range entries {
+		if e.Value != nil {
+			prefix, number, _ := strings.Cut(*e.Value, "=")
+			p.stored[prefix], _ = strconv.ParseInt(number, 10, 64)
+		}
+	}
+	return nil
+}
+
+func (p *peer) disconnect() {
+	if p.conn != nil {
+		p.conn.Close()
+		p.conn = nil
+	}
+}

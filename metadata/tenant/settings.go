@@ -1,0 +1,120 @@
+package tenant
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Settings is what the rules need to know about topic settings. Package internal/config provides it.
+type Settings interface {
+	// KeysThatSet returns the key of a topic setting and the keys that can override it, or nil if topics have no such key.
+	KeysThatSet(key string) []string
+	// TopicValue returns the value of a topic setting in its canonical form. known is false if the value comes from the
+	// brokers' static configuration, and this node does not have that.
+	TopicValue(key string, from Layers) (value string, known bool)
+	// ProtectedTopics returns the topics that brokers write for themselves, besides Kafka's internal topics.
+	ProtectedTopics() []string
+}
+
+// Layers are the dynamic configurations from which one broker takes the settings of a topic, the strongest first.
+type Layers struct{ Topic, Broker, Cluster map[string]string }
+
+// The topic settings from which the figures come.
+const (
+	minInSyncKey = "min.insync.replicas"
+	policyKey    = "cleanup.policy"
+	retentionKey = "retention.ms"
+)
+
+const (
+	unknown = -1            // a figure that depends on a value which is not known
+	forever = math.MaxInt64 // the retention of a topic that deletes no records by age
+)
+
+// figures are the values of a topic's settings that have limits.
+type figures struct {
+	minInSync   int64
+	retentionMs int64 // if knowsPolicy is false, as it is with the policy delete
+	knowsPolicy bool
+}
+
+// newTopic stands for the figures before a topic exists. They keep every limit, so a new topic has to keep them too.
+var newTopic = figures{minInSync: forever, retentionMs: 0, knowsPolicy: true}
+
+func figuresOf(settings Settings, from Layers) figures {
+	f := figures{minInSync: unknown, retentionMs: unknown}
+	if value, known := settings.TopicValue(minInSyncKey, from); known {
+		f.minInSync, _ = strconv.ParseInt(value, 10, 64)
+	}
+	policy, knowsPolicy := settings.TopicValue(policyKey, from)
+	retention, knowsRetention := settings.TopicValue(retentionKey, from)
+	f.knowsPolicy = knowsPolicy
+	ms, _ := strconv.ParseInt(retention, 10, 64)
+	switch {
+	case knowsPolicy && !slices.Contains(strings.Split(policy, ","), "delete"), knowsRetention && ms < 0:
+		f.retentionMs = forever
+	case knowsRetention:
+		f.retentionMs = ms
+	}
+	return f
+}
+
+// checkFigures refuses figures that break a limit, unless those before the change were at least as far from it. An unknown
+// figure may break a limit, so it may only stay as it is or change to one that keeps the limit.
+func (t *Tenant) checkFigures(topic string, before, after figures) error {
+	const notKnown = "the controller does not read the brokers' files, so topic '%s' needs its own %s, or the cluster a dynamic default"
+	if least, ok := t.Limits[MinInSyncReplicas]; ok && after.minInSync != before.minInSync {
+		switch n := after.minInSync; {
+		case n == unknown:
+			return t.refuse(MinInSyncReplicas, notKnown, topic, minInSyncKey)
+		case n < least && (n < before.minInSync || before.minInSync == unknown):
+			return t.refuse(MinInSyncReplicas, "topic '%s' would have min.insync.replicas=%d", topic, n)
+		}
+	}
+	most, ok := t.Limits[MaxRetentionMs]
+	if ok && before.knowsPolicy && !after.knowsPolicy {
+		return t.refuse(MaxRetentionMs, notKnown, topic, policyKey)
+	}
+	if ok && after.retentionMs != before.retentionMs {
+		switch ms := after.retentionMs; {
+		case ms == unknown:
+			return t.refuse(MaxRetentionMs, notKnown, topic, retentionKey)
+		case ms <= most || ms < before.retentionMs:
+		case ms == forever:
+			return t.refuse(MaxRetentionMs, "topic '%s' would keep records forever, by retention.ms=-1 or a cleanup.policy without delete", topic)
+		default:
+			return t.refuse(MaxRetentionMs, "topic '%s' would have retention.ms=%d", topic, ms)
+		}
+	}
+	return nil
+}
+
+// checkLocked refuses a change of the value in force of a locked setting.
+func (t *Tenant) checkLocked(settings Settings, topic string, before, after Layers) error {
+	for _, locked := range t.Locked {
+		for _, key := range settings.KeysThatSet(locked) {
+			was, knewIt := settings.TopicValue(key, before)
+			value, known := settings.TopicValue(key, after)
+			switch rule := lockedRule + "=" + locked; {
+			case known != knewIt:
+				return t.refuseByRule(rule, "topic '%s' may not change %s", topic, key)
+			case value != was:
+				return t.refuseByRule(rule, "topic '%s' would have %s=%s in place of '%s'", topic, key, value, was)
+			}
+		}
+	}
+	return nil
+}
+
+// checkReplicas refuses too few replicas. A partition with fewer replicas than min.insync.replicas acknowledges records with
+// those that it has, so that limit is a least number of replicas too.
+func (t *Tenant) checkReplicas(topic string, replicas int) error {
+	for _, limit := range []Limit{MinReplicas, MinInSyncReplicas} {
+		if int64(replicas) < t.Limits[limit] {
+			return t.refuse(limit, "topic '%s' would get a replication factor of %d", topic, replicas)
+		}
+	}
+	return nil
+}

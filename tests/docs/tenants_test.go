@@ -1,0 +1,26 @@
+package docs_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
+)
+
+func TestTenantsPageRunsAsWritten(t *testing.T) {
+	tools.Need(t, "curl")
+	w, err := parse(t, "tenants.md", "").WithFreePorts()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, bin := t.TempDir(), programs(t) // the time limit does not include the build
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	if out, err := w.Run(ctx, dir, bin); err != nil {
+		log, _ := os.ReadFile(filepath.Join(dir, "broker.log"))
+		t.Fatalf("%v\n%s\nbroker.log:\n%s", err, out, log)
+	}
+}
