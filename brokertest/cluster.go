@@ -162,7 +162,16 @@ func (c *cluster) startAll(start func(*Broker) error) error {
 	}
 	// A broker starts serving as soon as it knows of its own registration. Wait until it knows the other brokers too, or a
 	// client could get an incomplete list of brokers.
-	return c.awaitRunning(context.Background())
+	if err := c.awaitRunning(context.Background()); err != nil {
+		return err
+	}
+	// The brokers of a cluster apply barnabas.apply.files in the background, but a test needs the result now.
+	ctx, cancel := context.WithTimeout(context.Background(), awaitTimeout)
+	defer cancel()
+	if err := inspect.Node(c.brokers[0]).CreateInitialEntries(ctx); err != nil {
+		return err
+	}
+	return awaitMetadata(ctx, c.runningBrokers())
 }
 
 // runningBrokers returns the brokers that are not stopped.

@@ -64,6 +64,12 @@ type ScramCredential struct {
 // that have been used. Only brokers change it. It is a configuration for the same reasons as [DrainedBrokersKey].
 const UsedScramSeedsKey = "barnabas.scram.users.used"
 
+// UsedApplyEntriesKey is like [UsedScramSeedsKey], for the entries of barnabas.apply.files and KAFKA_CREATE_TOPICS.
+const UsedApplyEntriesKey = "barnabas.apply.used"
+
+// IsUsedSeedsKey reports whether key is [UsedScramSeedsKey] or [UsedApplyEntriesKey].
+func IsUsedSeedsKey(key string) bool { return key == UsedScramSeedsKey || key == UsedApplyEntriesKey }
+
 // ScramDeletion removes one credential.
 type ScramDeletion struct {
 	User      string

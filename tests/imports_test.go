@@ -90,7 +90,7 @@ var allowed = map[string]string{
 	"internal/balance":      "internal/clientconf internal/config internal/ops",
 	"internal/node": core + "metadata/raftstore metadata/kraftstore metadata/switchstore zkstore " +
 		"broker broker/audit broker/interbroker broker/network broker/produce broker/request broker/security " +
-		"internal/balance internal/clock internal/config internal/drift internal/exposition internal/loggers internal/platform " +
+		"internal/apply internal/balance internal/clock internal/config internal/drift internal/exposition internal/loggers internal/ops internal/platform " +
 		"internal/web internal/web/console internal/web/monitor internal/web/registry internal/web/rest",
 	"brokertest": core + "broker broker/coordinator broker/network broker/request broker/txn " +
 		"internal/clock internal/config internal/node internal/ops internal/platform internal/testkit/inspect",
@@ -98,7 +98,8 @@ var allowed = map[string]string{
 	// Tools.
 	"internal/clientconf": "auth broker/interbroker internal/config",
 	"internal/ops":        "acl auth metadata protocol internal/incident internal/records",
-	"internal/backup":     "acl metadata internal/platform internal/records internal/schema",
+	"internal/apply":      "acl auth metadata protocol internal/config internal/ops",
+	"internal/backup":     "acl metadata internal/ops internal/platform internal/records internal/schema",
 	"internal/bundle":     "internal/config",
 	"internal/devcluster": "internal/owner internal/probe",
 	"internal/doctor":     "acl auth broker/interbroker broker/security internal/config internal/drift internal/node internal/ops internal/platform internal/probe",
@@ -107,7 +108,7 @@ var allowed = map[string]string{
 	"internal/migrate":    "metadata protocol zkstore internal/clientconf internal/config internal/node internal/ops internal/owner",
 	"internal/recordjson": "protocol broker/txn internal/config",
 	"internal/testbroker": "brokertest internal/testkit/inspect",
-	"internal/cli": "acl auth metadata metadata/raftstore protocol internal/backup internal/balance internal/clientconf internal/cmdline internal/config internal/hanging " +
+	"internal/cli": "acl auth metadata metadata/raftstore protocol internal/apply internal/backup internal/balance internal/clientconf internal/cmdline internal/config internal/hanging " +
 		"internal/incident internal/kafkatools internal/migrate internal/ops internal/owner internal/platform internal/probe internal/records internal/schema",
 	"internal/cli/nodecmd": "broker internal/bundle internal/cli internal/config internal/devcluster internal/doctor internal/kafkatools " +
 		"internal/loggers internal/migrate internal/node internal/platform internal/testbroker",

@@ -194,7 +194,7 @@ console-pictures: ## the pictures in docs/guides/console.md, by a headless Chrom
 	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png) docs/images/console/
 
 ##@ Speed
-.PHONY: bench bench-image bench-cluster bench-grow bench-refill bench-zookeeper bench-short bench-test-broker console-large
+.PHONY: bench bench-image bench-cluster bench-grow bench-refill bench-zookeeper bench-short bench-test-broker bench-apply console-large
 
 bench: ## Barnabas beside Apache Kafka in one run; writes docs/reference/performance.md and the table of README.md
 	go run ./tests/bench -publish -rounds 2 -warm 25s -measure 3s -fill 10 $(BENCH_FLAGS)
@@ -220,6 +220,9 @@ bench-short: ## all scenarios for one broker, shortened, beside Apache Kafka and
 
 bench-test-broker: ## package brokertest beside franz-go's kfake: start, heap, first produce, 100,000 records, reset
 	go test -run '^$$' -bench SideBySide -benchtime 1x ./tests/bench/testbroker
+
+bench-apply: ## a plan of barnabas apply for 5,000 topics and 20,000 ACLs, beside Apache's kafka-topics and kafka-acls
+	go run ./tests/bench/applyplan $(BENCH_FLAGS)
 
 console-large: ## time, memory and processor share of the console with 5,000 topics, 50,000 partitions and 1,000 groups
 	go test ./internal/web/console -run TestLargeCluster -count=1 -timeout 30m -v -args -large 5000

@@ -21,6 +21,7 @@ type Caller struct {
 	Connection uint64
 	API        string // the name of the operation, for logs
 	Anonymous  bool   // the caller has not logged in, so its principal does not tell it from other callers
+	IsNode     bool   // the caller is this node, which applies its own configuration and may do everything
 }
 
 // Client returns the key under which the caller's use of a shared limit is counted: its principal or, if it has not logged
@@ -55,6 +56,9 @@ func (c *Caller) MayQuietly(op acl.Operation, resource acl.Resource) bool {
 }
 
 func (c *Caller) decide(op acl.Operation, resource acl.Resource) acl.Decision {
+	if c.IsNode {
+		return acl.Decision{Allowed: true, Reason: acl.SuperUser}
+	}
 	return c.Context.Access.Authorize(c.Principal, c.Host, op, resource)
 }
 

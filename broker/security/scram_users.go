@@ -34,7 +34,7 @@ func (m *Manager) SeedScramUsers(ctx context.Context, store metadata.Store) (*au
 	}
 	ctx, cancel := context.WithTimeout(ctx, scramUsersTimeout)
 	defer cancel()
-	if err := noteUsedSeeds(ctx, store, initialUsedSeeds(store.Image(), seeds)); err != nil {
+	if err := NoteUsedSeeds(ctx, store, metadata.UsedScramSeedsKey, initialUsedSeeds(store.Image(), seeds)); err != nil {
 		return nil, err
 	}
 	var changes []audit.Change
@@ -47,7 +47,7 @@ func (m *Manager) SeedScramUsers(ctx context.Context, store metadata.Store) (*au
 			changes = append(changes, audit.Change{Resource: "User:" + u.Name, What: "create " + u.Hash.Mechanism() + " from barnabas.scram.users"})
 		}
 	}
-	if err := noteUsedSeeds(ctx, store, seedIDs(seeds)); err != nil || len(changes) == 0 {
+	if err := NoteUsedSeeds(ctx, store, metadata.UsedScramSeedsKey, seedIDs(seeds)); err != nil || len(changes) == 0 {
 		return nil, err
 	}
 	return &audit.Event{Kind: audit.Administration, Outcome: audit.Succeeded, API: "AlterUserScramCredentials", Changes: changes}, nil
@@ -85,8 +85,8 @@ func scramUsers(c *config.Config) (wanted []auth.ScramUser, err error) {
 			return nil, err
 		}
 	}
-	if len(wanted) > maxSeeds {
-		return nil, fmt.Errorf("barnabas.scram.users and its file have %d entries, and the limit is %d; create the other users with barnabas user create", len(wanted), maxSeeds)
+	if len(wanted) > MaxSeeds {
+		return nil, fmt.Errorf("barnabas.scram.users and its file have %d entries, and the limit is %d; create the other users with barnabas user create", len(wanted), MaxSeeds)
 	}
 	return wanted, nil
 }
@@ -103,7 +103,7 @@ func (m *Manager) createSeedCredential(ctx context.Context, store metadata.Store
 		if image.ScramCredential(u.Name, mechanism) != nil {
 			return nil
 		}
-		if slices.Contains(usedSeeds(image), seedID(u)) {
+		if slices.Contains(UsedSeeds(image, metadata.UsedScramSeedsKey), seedID(u)) {
 			m.logger.Warn("a user of barnabas.scram.users is not created, because the entry counts as used; remove the entry, or see 'Locked out' in docs/guides/security.md",
 				"user", u.Name, "mechanism", u.Hash.Mechanism())
 			return nil

@@ -16,19 +16,23 @@ import (
 )
 
 // A seed is an entry of barnabas.scram.users. The cluster-wide setting [metadata.UsedScramSeedsKey] lists seedNoteFormat and
-// the ids of the seeds that have been used. The list only grows.
+// the ids of the seeds that have been used. The list only grows. Package node keeps a list of the same form for the
+// entries of barnabas.apply.files.
 
 const (
 	// seedNoteFormat is in the list before the first credential is created. So a cluster that has credentials and no list
 	// got none of them from a broker that keeps the list.
 	seedNoteFormat = "v1"
-	// maxSeeds keeps the list within the 32,767 bytes that Kafka allows for the value of a setting.
-	maxSeeds = 3000
+	// MaxSeeds keeps the list within the 32,767 bytes that Kafka allows for the value of a setting.
+	MaxSeeds = 3000
 )
 
 // seedID identifies a seed by mechanism and user. It does not depend on the password, because clients can read the list.
-func seedID(u auth.ScramUser) string {
-	sum := sha256.Sum256([]byte(u.Hash.Mechanism() + " " + u.Name))
+func seedID(u auth.ScramUser) string { return SeedID(u.Hash.Mechanism() + " " + u.Name) }
+
+// SeedID returns the id under which a list notes the seed with the given name.
+func SeedID(name string) string {
+	sum := sha256.Sum256([]byte(name))
 	return base64.RawURLEncoding.EncodeToString(sum[:6])
 }
 
@@ -39,15 +43,16 @@ func seedIDs(seeds []auth.ScramUser) (ids []string) {
 	return ids
 }
 
-func usedSeeds(image *metadata.Image) []string {
-	return config.SplitCSV(image.Config(metadata.BrokerResource, "")[metadata.UsedScramSeedsKey])
+// UsedSeeds returns the items of the list with the given key.
+func UsedSeeds(image *metadata.Image, key string) []string {
+	return config.SplitCSV(image.Config(metadata.BrokerResource, "")[key])
 }
 
 // initialUsedSeeds returns the items with which the list begins, or nil if the cluster has a list. If the cluster has users
 // that are not seeds, an administrator has worked on it before the list existed and may have deleted a seed's user. All
 // seeds then count as used.
 func initialUsedSeeds(image *metadata.Image, seeds []auth.ScramUser) []string {
-	if len(usedSeeds(image)) > 0 {
+	if len(UsedSeeds(image, metadata.UsedScramSeedsKey)) > 0 {
 		return nil
 	}
 	for c := range image.ScramCredentials() {
@@ -58,12 +63,12 @@ func initialUsedSeeds(image *metadata.Image, seeds []auth.ScramUser) []string {
 	return []string{seedNoteFormat}
 }
 
-// noteUsedSeeds adds items to the list. It sends no command if the list has them all.
-func noteUsedSeeds(ctx context.Context, store metadata.Store, items []string) error {
+// NoteUsedSeeds adds items to the list with the given key. It sends no command if the list has them all.
+func NoteUsedSeeds(ctx context.Context, store metadata.Store, key string, items []string) error {
 	alter := func(op metadata.ConfigOp, list []string) error {
 		results, err := store.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
 			Resource: metadata.ConfigResource{Type: metadata.BrokerResource},
-			Changes:  []metadata.ConfigChange{{Name: metadata.UsedScramSeedsKey, Op: op, Value: new(strings.Join(list, ","))}},
+			Changes:  []metadata.ConfigChange{{Name: key, Op: op, Value: new(strings.Join(list, ","))}},
 		}}})
 		if err != nil {
 			return err
@@ -71,7 +76,7 @@ func noteUsedSeeds(ctx context.Context, store metadata.Store, items []string) er
 		return results[0].Err
 	}
 	err := retryCommand(ctx, func() error {
-		used := usedSeeds(store.Image())
+		used := UsedSeeds(store.Image(), key)
 		missing := slices.DeleteFunc(slices.Clone(items), func(item string) bool { return slices.Contains(used, item) })
 		if len(missing) == 0 {
 			return nil
@@ -83,7 +88,7 @@ func noteUsedSeeds(ctx context.Context, store metadata.Store, items []string) er
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("note the used entries of barnabas.scram.users in the cluster-wide setting %s: %w", metadata.UsedScramSeedsKey, err)
+		return fmt.Errorf("note the used entries in the cluster-wide setting %s: %w", key, err)
 	}
 	return nil
 }

@@ -6,14 +6,13 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // ClusterConfig is the part of a backup that belongs to no topic.
@@ -170,13 +169,7 @@ func (c *Cluster) missingACLs(ctx context.Context, wanted []ACL) (missing []ACL,
 func (c *Cluster) checkMayAlter(ctx context.Context, what string) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.IncludeClusterAuthorizedOperations = true
-	resp, err := req.RequestWith(ctx, c.Client)
-	if err != nil || resp.ErrorCode != 0 || resp.ClusterAuthorizedOperations < 0 {
-		return nil // brokers before 2.8 do not have the request
-	}
-	if resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationAlter) == 0 {
+	if ops.LacksAlterOnCluster(ctx, c.Client) {
 		return &Error{What: what, Why: "the user lacks Alter on the cluster", Err: kerr.ClusterAuthorizationFailed, Advice: "Use a super user."}
 	}
 	return nil
@@ -299,7 +292,7 @@ func (c *Cluster) checkKeepsRecords(ctx context.Context, defaults map[string]str
 		for _, config := range d.Configs {
 			key := "log." + config.Key
 			value, isSet := defaults[key]
-			if !isSet || config.Source == kmsg.ConfigSourceDynamicTopicConfig || !canLoseRecords(config.Key, value, config.MaybeValue()) {
+			if !isSet || config.Source == kmsg.ConfigSourceDynamicTopicConfig || !ops.CanLoseRecords(config.Key, value, config.MaybeValue()) {
 				continue
 			}
 			ends, err := c.listPartitionOffsets(ctx, d.Name, c.admin().ListEndOffsets)
@@ -313,18 +306,4 @@ func (c *Cluster) checkKeepsRecords(ctx context.Context, defaults map[string]str
 		}
 	}
 	return nil
-}
-
-// canLoseRecords reports whether a topic can lose records when one of its settings changes from present to next.
-func canLoseRecords(key, next, present string) bool {
-	switch key {
-	case "cleanup.policy":
-		adds := func(policy string) bool { return strings.Contains(next, policy) && !strings.Contains(present, policy) }
-		return adds("delete") || adds("compact")
-	case "retention.ms", "retention.bytes":
-		nextLimit, _ := strconv.ParseInt(strings.TrimSpace(next), 10, 64)
-		presentLimit, _ := strconv.ParseInt(present, 10, 64)
-		return nextLimit >= 0 && (presentLimit < 0 || nextLimit < presentLimit)
-	}
-	return false
 }

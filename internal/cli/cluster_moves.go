@@ -31,7 +31,7 @@ func (m *reassigner) addFlags(f *cmdline.FlagSet) {
 		rate, err := strconv.ParseInt(text, 10, 64)
 		ok := err == nil
 		if !ok {
-			rate, ok = parseSize(text)
+			rate, ok = ops.ParseSize(text)
 		}
 		if !ok || rate < 0 {
 			return fmt.Errorf("%q is not a size such as 50MB", text)

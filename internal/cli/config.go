@@ -116,7 +116,7 @@ func hasExplicitValue(c *kmsg.DescribeConfigsResponseResourceConfig) bool {
 func writeConfigs(w io.Writer, entries []ops.ConfigEntry, docs bool) error {
 	if docs {
 		for _, c := range entries {
-			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n", c.Name, withReadableUnit(c.Name, ops.FormatConfigEntry(&c)), strings.ToLower(c.Type), configSourceText(c.Source), c.Documentation)
+			_, err := fmt.Fprintf(w, "%s=%s\n  %s, from %s\n  %s\n", c.Name, ops.WithReadableUnit(c.Name, ops.FormatConfigEntry(&c)), strings.ToLower(c.Type), configSourceText(c.Source), c.Documentation)
 			if err != nil {
 				return err
 			}
@@ -129,7 +129,7 @@ func writeConfigs(w io.Writer, entries []ops.ConfigEntry, docs bool) error {
 		if c.ReadOnly {
 			from += ", read-only"
 		}
-		t.addRow(c.Name, withReadableUnit(c.Name, ops.FormatConfigEntry(&c)), from)
+		t.addRow(c.Name, ops.WithReadableUnit(c.Name, ops.FormatConfigEntry(&c)), from)
 	}
 	return t.writeTo(w)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -181,7 +182,7 @@ second, such as 10MB), request_percentage and controller_mutation_rate. An addre
 }
 
 func parseQuotaValue(key, text string) (float64, error) {
-	if size, ok := parseSize(text); ok && isByteRate(key) {
+	if size, ok := ops.ParseSize(text); ok && isByteRate(key) {
 		return float64(size), nil
 	}
 	value, err := strconv.ParseFloat(text, 64)

@@ -75,7 +75,7 @@ func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
 		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
-		fmt.Fprintf(w, "  %s=%s\n", key, withReadableUnit(key, session.EscapeControls(t.Configs[key])))
+		fmt.Fprintf(w, "  %s=%s\n", key, ops.WithReadableUnit(key, session.EscapeControls(t.Configs[key])))
 	}
 	rows := newTable(">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "IN SYNC", "OFFLINE", ">SIZE")
 	for _, p := range t.Partitions {

@@ -20,6 +20,7 @@ type Broker struct {
 	ConsoleHosts     []string  `key:"barnabas.console.hosts"`
 	SubjectTopics    Subjects  // barnabas.schemas.subject.topics
 	SchemaMaxBytes   int32     `key:"barnabas.schemas.max.bytes"`
+	ApplyFiles       []string  `key:"barnabas.apply.files"`
 	LogDirs          []string  // log.dirs, else log.dir; absolute, never empty
 	MetadataLogDir   string    `key:"metadata.log.dir"`        // default: the first of LogDirs
 	AdminListener    string    `key:"barnabas.admin.listener"` // empty: off

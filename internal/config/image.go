@@ -72,7 +72,7 @@ func (l *loader) applyStartScripts() {
 	}
 	out := l.container.Translate(in)
 	for name, value := range out.Settings {
-		if l.c.static[name].File != FromCommandLine || name == "barnabas.scram.users" { // entries are added to that key
+		if l.c.static[name].File != FromCommandLine || name == "barnabas.scram.users" || name == "barnabas.apply.files" { // entries are added to those keys
 			l.set(Setting{Name: name, Value: value, File: FromEnvironment})
 		}
 	}

@@ -209,6 +209,8 @@ var composeShapes = []composeShape{
 		want:    "jaas=\nlistener.name.client.plain.sasl.jaas.config=" + plainEntry + ` "user_user"="s3cret";`},
 	{name: "wurstmeister, host name and topics", environ: confluentZooKeeper + "_ADVERTISED_HOST_NAME=192.0.2.1\n_CREATE_TOPICS=a:2:1,b:1:3:compact,c",
 		want: "advertised.listeners=\noffsets.topic.replication.factor=1\ntopics=a:2:1:0;b:1:3:1;", warning: `"c" is not created`},
+	{name: "a directory of declarations", environ: "_BARNABAS_APPLY_FILES=/more.yaml", files: containerFiles{"/etc/barnabas/apply.d/a.yaml": ""},
+		want: "barnabas.apply.files=/more.yaml,/etc/barnabas/apply.d"},
 	{name: "wurstmeister, host name from a command", environ: confluentZooKeeper + "HOSTNAME_COMMAND=hostname", refusal: "HOSTNAME_COMMAND: Barnabas runs no commands"},
 }
 

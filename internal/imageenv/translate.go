@@ -62,6 +62,7 @@ func (c *Container) Translate(in Input) Output {
 	t.mapBitnamiTLS()
 	t.mapUsers()
 	t.mapTopics()
+	t.mapApplyDir()
 	t.checkRestrictions()
 	t.reportRest()
 	return t.out
@@ -187,6 +188,14 @@ func (t *translation) mapTopics() {
 			continue
 		}
 		t.out.Topics = append(t.out.Topics, Topic{fields[0], int32(partitions), int16(factor), fields[3]})
+	}
+}
+
+// mapApplyDir adds the image's directory for declarations to barnabas.apply.files, if it is mounted.
+func (t *translation) mapApplyDir() {
+	const key, dir = "barnabas.apply.files", "/etc/barnabas/apply.d"
+	if entries, err := t.files.ReadDir(dir); len(entries) > 0 || err != nil && !isMissing(err) {
+		t.out.Settings[key] = strings.TrimPrefix(t.setting(key)+","+dir, ",")
 	}
 }
 

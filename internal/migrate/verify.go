@@ -186,7 +186,7 @@ func describeRunningBrokers(ctx context.Context, client *kadm.Client) (lines []s
 			source = kmsg.ConfigSourceDynamicDefaultBrokerConfig
 		}
 		for _, c := range r.Configs {
-			if c.Source == source && c.Key != metadata.UsedScramSeedsKey { // the first Barnabas broker adds that key
+			if c.Source == source && !metadata.IsUsedSeedsKey(c.Key) { // the first Barnabas broker adds those keys
 				add(brokerKeyLine, r.Name, c.Key, displayValue(c.Key, c.Value))
 			}
 		}

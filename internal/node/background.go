@@ -10,7 +10,7 @@ import (
 )
 
 // startHealthAndBalancer starts the checks for incidents (package health) and the balancer (barnabas.balance=auto) of a broker
-// that serves, and the creation of its initial topics. The returned function stops them and waits for them.
+// that serves, and the creation of its initial entries. The returned function stops them and waits for them.
 func (n *Node) startHealthAndBalancer() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -24,7 +24,7 @@ func (n *Node) startHealthAndBalancer() (stop func()) {
 		}
 	}
 	running.Go(func() { balancer.Run(ctx) })
-	running.Go(func() { n.createInitialTopics(ctx) })
+	running.Go(func() { n.initial.createInBackground(ctx) })
 	return func() {
 		cancel()
 		running.Wait()

@@ -36,7 +36,7 @@ const (
 
 // Refusal is a reason why a node does not start.
 type Refusal struct {
-	Area string // storage, controllers, acl or listener
+	Area string // storage, controllers, acl, listener or apply
 	Err  error
 }
 
@@ -53,6 +53,7 @@ type Decisions struct {
 	metadataDir string             // empty with ZooKeeper
 	apache      *apacheControllers // nil unless Store is StoreApache
 	authorizer  acl.Authorizer
+	declared    *declared // nil on a node that is only a controller
 }
 
 // Decide returns the decisions with which [Open] begins. It only reads, so it may be called while the node runs. Of opts it
@@ -74,6 +75,8 @@ func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
 	d.refuse("acl", err)
 	if !b.Metadata.NoBroker {
 		d.checkHTTPLogins(opts.Config)
+		d.declared, err = readDeclared(opts.Config, d.authorizer)
+		d.refuse("apply", err)
 	}
 	d.refuse("storage", log.CheckDirs(opts.FS, b.LogDirs, d.NodeID))
 	if len(d.Refusals) > 0 && asking == AskUntilAnswered {

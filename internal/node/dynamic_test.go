@@ -64,6 +64,9 @@ func TestAlteredKeysTakeEffect(t *testing.T) {
 		if k.Dynamic != config.ClusterWide || k.Tier != config.TierHonoured {
 			continue
 		}
+		if k.Name == metadata.UsedApplyEntriesKey { // TestStartAppliesEachEntryOnce reads it
+			continue
+		}
 		walked++
 		look := inForce
 		for _, name := range readAtUse {

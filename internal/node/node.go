@@ -57,6 +57,7 @@ type Node struct {
 	broker    *broker.Broker
 	http      httpListeners
 	adminPort *monitor.Server // nil if the administration port is off
+	initial   *initialEntries // nil on a node that is only a controller
 	closed    bool
 	failed    chan error    // receives the first fatal error; has room for one
 	done      chan struct{} // closed by Close

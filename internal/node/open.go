@@ -57,7 +57,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	}
 	b := opts.Config.Broker()
 	if !b.Metadata.NoBroker {
-		if err := n.startBroker(ctx, secretsDir, decided.authorizer); err != nil {
+		if err := n.startBroker(ctx, secretsDir, decided); err != nil {
 			return nil, err
 		}
 	}
@@ -177,7 +177,7 @@ func (n *Node) controllerOptions() controller.Options {
 
 // startBroker starts the broker and what stands around it. All listeners are bound before the broker registers, so that a
 // port that is in use does not disturb the cluster.
-func (n *Node) startBroker(ctx context.Context, secretsDir string, authorizer acl.Authorizer) error {
+func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Decisions) error {
 	b := n.opts.Config.Broker()
 	scramPepper, err := loadOrCreatePepper(secretsDir, !n.opts.NoSync)
 	if err != nil { // logins work without it; the salts of users that do not exist then change at a restart
@@ -188,20 +188,25 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, authorizer ac
 		host = HostName(ctx)
 	}
 	n.http.opts = &n.opts
+	isClustered := n.cluster != nil || n.apache != nil || b.ZooKeeper.Connect != ""
+	beforeServing := func(b *broker.Broker) {
+		n.serving.Store(b)
+		n.initial.createBeforeServing(ctx)
+	}
 	n.broker, err = broker.Open(ctx, broker.Options{
 		NodeID:             n.logs.NodeID(),
 		HostName:           host,
 		Config:             n.opts.Config,
 		Logs:               n.logs,
 		Store:              n.store,
-		Authorizer:         authorizer,
-		Clustered:          n.cluster != nil || n.apache != nil || b.ZooKeeper.Connect != "",
+		Authorizer:         decided.authorizer,
+		Clustered:          isClustered,
 		ApacheControllers:  n.apache != nil,
 		Version:            n.opts.Version,
 		Logger:             n.logger,
 		Loggers:            n.opts.Loggers,
 		OnConfig:           n.applyDynamicLogSettings,
-		OnServing:          n.serving.Store,
+		OnServing:          beforeServing,
 		ScramPepper:        scramPepper,
 		ReservedFiles:      httpFileDescriptors(b),
 		RemoveKnownSchemas: n.http.removeKnownSchemas,
@@ -216,10 +221,18 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, authorizer ac
 	if err := n.http.open(ctx, n.broker); err != nil {
 		return err
 	}
+	if n.initial, err = n.newInitialEntries(decided.declared); err != nil {
+		return err
+	}
 	if err := n.broker.Start(ctx); err != nil {
 		return err
 	}
 	n.http.serve()
+	if !isClustered {
+		if err := n.CreateInitialEntries(ctx); err != nil {
+			return err
+		}
+	}
 	n.stopBackground = n.startHealthAndBalancer()
 	return nil
 }

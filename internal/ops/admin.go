@@ -18,13 +18,14 @@ type Admin struct {
 	TimeoutMs int32 // for requests that carry a timeout for the broker
 
 	cluster *Cluster
+	target  kmsg.Requestor // gets the requests of Request: Raw, or one broker
 }
 
 // NewAdmin returns an Admin that sends its requests through cl. timeout and connect are as for [NewCluster]. Close also
 // closes cl.
 func NewAdmin(cl *kgo.Client, timeout time.Duration, connect func(...kgo.Opt) (*kgo.Client, error)) *Admin {
 	cluster := NewCluster(NewClient(cl), timeout, connect)
-	a := &Admin{Client: kadm.NewClient(cl), Raw: cl, TimeoutMs: cluster.timeoutMs, cluster: cluster}
+	a := &Admin{Client: kadm.NewClient(cl), Raw: cl, TimeoutMs: cluster.timeoutMs, cluster: cluster, target: cl}
 	a.SetTimeoutMillis(a.TimeoutMs)
 	return a
 }
@@ -61,7 +62,7 @@ func (a *Admin) TopicMetadata(ctx context.Context, names ...string) (kadm.Metada
 
 // Request sends a kmsg request and returns the response as type T.
 func Request[T kmsg.Response](ctx context.Context, a *Admin, req kmsg.Request) (T, error) {
-	return request[T](ctx, a.Raw, req)
+	return request[T](ctx, a.target, req)
 }
 
 // LogDirs describes the log directories of a broker.

@@ -128,3 +128,15 @@ func FormatACLResource(t acl.ResourceType, name string) string {
 	}
 	return strings.ToLower(t.Name()) + " " + name
 }
+
+// LacksAlterOnCluster reports whether the cluster says that the user lacks Alter on it. Changes of ACLs and users need that
+// right, and have no dry run. It returns false if the cluster does not tell, as brokers before 2.8 do not.
+func LacksAlterOnCluster(ctx context.Context, to kmsg.Requestor) bool {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeClusterAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, to)
+	if err != nil || resp.ErrorCode != 0 || resp.ClusterAuthorizedOperations < 0 {
+		return false
+	}
+	return resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationAlter) == 0
+}

@@ -87,3 +87,17 @@ func DescribeResource(kind kmsg.ConfigResourceType, name string) string {
 	}
 	return strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(kind.String(), "_CONFIG"), "_", " ")) + " " + name
 }
+
+// CanLoseRecords reports whether a topic can lose records when one of its settings changes from present to next.
+func CanLoseRecords(key, next, present string) bool {
+	switch key {
+	case "cleanup.policy":
+		adds := func(policy string) bool { return strings.Contains(next, policy) && !strings.Contains(present, policy) }
+		return adds("delete") || adds("compact")
+	case "retention.ms", "retention.bytes":
+		nextLimit, _ := strconv.ParseInt(strings.TrimSpace(next), 10, 64)
+		presentLimit, _ := strconv.ParseInt(present, 10, 64)
+		return nextLimit >= 0 && (presentLimit < 0 || nextLimit < presentLimit)
+	}
+	return false
+}

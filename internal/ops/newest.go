@@ -20,18 +20,36 @@ import (
 // NewestTopics lists all topics, by querying the broker with the newest metadata. If this user may not read the state of the
 // metadata quorum, any broker may answer.
 func (c *Cluster) NewestTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
+	newest, err := c.newestBroker(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return allTopics(ctx, newest)
+}
+
+func (c *Cluster) newestBroker(ctx context.Context) (kmsg.Requestor, error) {
 	quorum, err := c.quorum(ctx)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return allTopics(ctx, c.client)
+		return c.client, nil
 	}
 	if err != nil {
 		return nil, wrapError(err, "cannot read the state of the metadata quorum")
 	}
 	_, newest, err := c.listAndProbeBrokers(ctx, quorum)
-	if err != nil {
-		return nil, err
-	}
-	return allTopics(ctx, newest)
+	return newest, err
+}
+
+// Newest returns an Admin for which [Request] asks the broker that [Cluster.NewestTopics] would ask. So do the methods that
+// list topics, ACLs, users and quotas. It shares its connections with a.
+func (a *Admin) Newest(ctx context.Context) (_ *Admin, err error) {
+	newest := *a
+	newest.target, err = a.cluster.newestBroker(ctx)
+	return &newest, err
+}
+
+// AllTopics lists all topics.
+func (a *Admin) AllTopics(ctx context.Context) (*kmsg.MetadataResponse, error) {
+	return allTopics(ctx, a.target)
 }
 
 // listAndProbeBrokers lists the registered brokers and checks that each answers: the controller notices a crashed

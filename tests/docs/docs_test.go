@@ -20,11 +20,15 @@ import (
 
 func TestTroubleshootingRunsAsWritten(t *testing.T) {
 	tools.Need(t, "curl")
-	document, err := os.ReadFile("../../docs/guides/troubleshooting.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	w, err := walk.Parse(document, "").WithFreePorts()
+	runWithOneBroker(t, "troubleshooting.md")
+}
+
+func TestApplyGuideRunsAsWritten(t *testing.T) { runWithOneBroker(t, "apply.md") }
+
+// runWithOneBroker runs a guide that starts its own broker, with the log in broker.log.
+func runWithOneBroker(t *testing.T, page string) {
+	t.Helper()
+	w, err := parse(t, page, "").WithFreePorts()
 	if err != nil {
 		t.Fatal(err)
 	}

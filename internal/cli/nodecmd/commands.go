@@ -91,7 +91,7 @@ func devClusterCommand(s cli.Streams) *cobra.Command {
 }
 
 func testBrokerCommand(s cli.Streams) *cobra.Command {
-	var overrides []string
+	var overrides, apply []string
 	cmd := &cobra.Command{
 		Use: "test-broker", Short: "run a broker for the tests of an application, in any language",
 		Long: `
@@ -105,7 +105,7 @@ data, when its standard input is closed, when its parent process is gone, and on
 		RunE: func(*cobra.Command, []string) error {
 			ctx, stop := signalContext(syscall.SIGHUP)
 			defer stop()
-			return testbroker.Run(ctx, overrides, os.Stdin, s.Stdout)
+			return testbroker.Run(ctx, withApplyFiles(overrides, apply), os.Stdin, s.Stdout)
 		},
 	}
 	override := func(prefix string) func(string) error {
@@ -116,6 +116,7 @@ data, when its standard input is closed, when its parent process is gone, and on
 	}
 	cmd.Flags().Func("brokers", "run a cluster of `N` brokers in this process, 1 to 9; events such as a new leader need 3", override("brokers="))
 	cmd.Flags().Func("as", "offer the API versions of this `RELEASE` of Apache Kafka, 0.8.0 to 4.4, such as 2.8", override("as="))
+	cmd.Flags().StringArrayVar(&apply, "apply", nil, applyUsage)
 	cmd.Flags().Func("override", "set a configuration key, as `KEY=VALUE`; may be repeated", override(""))
 	return cmd
 }

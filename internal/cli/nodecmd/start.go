@@ -40,19 +40,31 @@ Data directories of Apache Kafka in KRaft mode are converted only with --import;
 // configFlags are the flags that start and doctor share.
 type configFlags struct {
 	overrides []string
+	apply     []string
 	env       bool
 	imports   bool // data directories of Apache Kafka may be converted
 }
 
 func (f *configFlags) addTo(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.overrides, "override", nil, "set a configuration key, as `KEY=VALUE`; may be repeated; takes precedence over the file and --env")
+	flags.StringArrayVar(&f.apply, "apply", nil, applyUsage)
 	flags.BoolVar(&f.env, "env", false, "take configuration keys from KAFKA_* variables, as Kafka's container images do:\nKAFKA_LOG_RETENTION_HOURS=24 sets log.retention.hours")
 	flags.BoolVar(&f.imports, "import", false, "convert data directories of Apache Kafka, which cannot use them afterwards; has no\neffect on those of Barnabas")
 }
 
 // options returns where the configuration comes from. args is empty or has the path of a server.properties.
 func (f *configFlags) options(args []string) config.Options {
-	return config.Options{File: optionalArg(args), Overrides: f.overrides, MapEnvironment: f.env}
+	return config.Options{File: optionalArg(args), Overrides: withApplyFiles(f.overrides, f.apply), MapEnvironment: f.env}
+}
+
+const applyUsage = "create, once, what this `FILE` or directory declares; may be repeated; sets barnabas.apply.files"
+
+// withApplyFiles adds the paths of --apply to the overrides.
+func withApplyFiles(overrides, paths []string) []string {
+	if len(paths) == 0 {
+		return overrides
+	}
+	return append(overrides, "barnabas.apply.files="+strings.Join(paths, ","))
 }
 
 // runBroker runs a broker until a signal stops it, and returns the exit code.

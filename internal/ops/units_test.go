@@ -1,4 +1,4 @@
-package cli
+package ops
 
 import "testing"
 
@@ -23,12 +23,12 @@ func TestConfigValuesWithUnits(t *testing.T) {
 		{"segment.bytes", "99999999P", "99999999P"},
 		{"compression.type", "1h", "1h"},
 	} {
-		if got, err := convertToSettingUnit(tt.key, tt.value); err != nil || got != tt.want {
+		if got, err := ConvertToSettingUnit(tt.key, tt.value); err != nil || got != tt.want {
 			t.Errorf("%s=%s became %s, %v; want %s", tt.key, tt.value, got, err, tt.want)
 		}
 	}
 	for key, value := range map[string]string{"log.retention.hours": "90m", "retention.ms": "1us", "log.retention.minutes": "1s"} {
-		if got, err := convertToSettingUnit(key, value); err == nil {
+		if got, err := ConvertToSettingUnit(key, value); err == nil {
 			t.Errorf("%s=%s became %s", key, value, got)
 		}
 	}
@@ -50,7 +50,7 @@ func TestReadableConfigValues(t *testing.T) {
 		{"log.retention.hours", "168", "168"},
 		{"cleanup.policy", "delete", "delete"},
 	} {
-		if got := withReadableUnit(tt.key, tt.value); got != tt.want {
+		if got := WithReadableUnit(tt.key, tt.value); got != tt.want {
 			t.Errorf("%s=%s is shown as %s, want %s", tt.key, tt.value, got, tt.want)
 		}
 	}

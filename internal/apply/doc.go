@@ -1,0 +1,12 @@
+// Package apply makes a cluster agree with YAML files that declare topics, users, ACLs, quotas, schemas and settings.
+//
+//	files → [Read] → [Declaration] ┐
+//	                               ├→ [NewPlan] → [Plan] → [Cluster.Validate] → [Cluster.Execute]
+//	cluster → [Cluster.State] ─────┘
+//
+// [Read] refuses wrong files as a whole. [NewPlan] and [Export] are pure. A [Cluster] sends the requests, to any Kafka
+// cluster. The package keeps no state between runs: a plan is the difference between the files and the cluster, so a
+// run that was killed is completed by the next one.
+//
+// A Declaration and a Plan hold only references to passwords. No error of this package quotes a password.
+package apply

@@ -1,0 +1,115 @@
+package apply
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/sr"
+)
+
+// twoTeams returns a cluster with entries of the teams a and b.
+func twoTeams() *State {
+	topic := func(config map[string]string, isEmpty bool) *TopicState {
+		retention := map[string]string{"retention.ms": "1000", "retention.bytes": "-1", "cleanup.policy": "delete"}
+		return &TopicState{Partitions: 2, Replicas: 3, Config: config, Retention: retention, IsEmpty: isEmpty}
+	}
+	binding := func(principal, topic string, p acl.Permission) acl.Binding {
+		return acl.Binding{ResourceType: acl.TopicResource, ResourceName: topic, PatternType: acl.Literal, Principal: principal, Host: "*", Operation: acl.Read, Permission: p}
+	}
+	return &State{
+		Topics:      map[string]*TopicState{"a.t": topic(map[string]string{"retention.ms": "1000"}, false), "a.empty": topic(nil, true), "b.t": topic(nil, false)},
+		Credentials: map[Login]int32{{"a.u", kadm.ScramSha512}: 4096, {"b.u", kadm.ScramSha512}: 4096},
+		ACLs: map[acl.Binding]bool{binding("User:b.u", "a.t", acl.Allow): true, binding("User:x", "a.t", acl.Deny): true,
+			binding("User:a.u", "b.t", acl.Allow): true, binding("User:a.u", "*", acl.Allow): true},
+		Quotas: map[QuotaKey]float64{{Entity{User: "a.u"}, "request_percentage"}: 1, {Entity{User: "b.u", ClientID: "a.c"}, "request_percentage"}: 1},
+	}
+}
+
+func TestPlans(t *testing.T) {
+	pruneA := Options{Prune: Prefixes{"a."}}
+	const restOfA = "delete a.u (SCRAM-SHA-512); delete Allow User:b.u Read on literal topic a.t; delete Deny User:x Read on literal topic a.t; delete request_percentage of user a.u"
+	for _, tt := range []struct {
+		name, text string
+		options    Options
+		want       string // the changes, with ! if they need a confirmation; or a part of the error
+	}{
+		{"nothing is deleted without a prefix", "topics: [{name: a.t}]", Options{}, ""},
+		{"a prune stays within its prefix", "", pruneA, "delete a.empty; delete a.t!; " + restOfA},
+		{"a prune resets settings", "topics: [{name: a.t}, {name: a.empty}]", pruneA, "update a.t!; " + restOfA},
+		{"a prune spares the user that runs it", "", Options{Prune: pruneA.Prune, User: "a.u"}, "would delete user a.u"},
+		{"the same value with a unit", "topics: [{name: a.t, config: {retention.ms: 1s}}]", Options{}, ""},
+		{"longer retention", "topics: [{name: a.t, config: {retention.ms: -1}}]", Options{}, "update a.t"},
+		{"shorter retention", "topics: [{name: a.t, config: {retention.ms: 999}}]", Options{}, "update a.t!"},
+		{"shorter than the default", "topics: [{name: b.t, config: {retention.ms: 999}}]", Options{}, "update b.t!"},
+		{"a first limit of size", "topics: [{name: b.t, config: {retention.bytes: 1GB}}]", Options{}, "update b.t!"},
+		{"compaction", "topics: [{name: b.t, config: {cleanup.policy: compact}}]", Options{}, "update b.t!"},
+		{"a shorter default", "cluster: {log.retention.ms: 999}", Options{}, "create log.retention.ms!"},
+		{"a longer default", "cluster: {log.retention.ms: 1001}", Options{}, "create log.retention.ms"},
+		{"fewer partitions", "topics: [{name: a.t, partitions: 1}]", Options{}, "stdin:1: topic a.t has 2 partitions"},
+		{"other replicas", "topics: [{name: a.t, replicas: 1}]", Options{}, "stdin:1: topic a.t has 3 replicas"},
+		{"a new password", "users: [{name: a.u, password: {env: P}, mechanisms: [SCRAM-SHA-512]}]", Options{SetPasswords: []string{"a.u"}}, "update a.u (SCRAM-SHA-512)"},
+		{"the password of an undeclared user", "", Options{SetPasswords: []string{"b.u"}}, "no such user"},
+		{"a denial comes first, and a user last", `{users: [{name: c, password: {env: P}, mechanisms: [SCRAM-SHA-512]}], topics: [{name: c}], acls: [
+			{principal: "User:c", operations: [Read], topics: ["*"]}, {principal: "User:c", operations: [Read], topics: [c], deny: true}]}`, Options{},
+			"create Deny User:c Read on literal topic c; create c; create Allow User:c Read on literal topic *; create c (SCRAM-SHA-512)"},
+	} {
+		d, err := readText(tt.text)
+		if err != nil {
+			t.Fatalf("%s: %v", tt.name, err)
+		}
+		p, err := NewPlan(d, twoTeams(), tt.options)
+		if err != nil {
+			if tt.want == "" || !strings.Contains(err.Error(), tt.want) {
+				t.Errorf("%s: %v", tt.name, err)
+			}
+			continue
+		}
+		var lines []string
+		for _, c := range p.Changes {
+			line := c.Action + " " + c.Name
+			if slices.Contains(p.Unconfirmed(nil), c.Name) {
+				line += "!"
+			}
+			lines = append(lines, line)
+		}
+		if got := strings.Join(lines, "; "); got != tt.want {
+			t.Errorf("%s:\ngot  %s\nwant %s", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestLargePlanNeedsFewRequests(t *testing.T) {
+	d := &Declaration{}
+	for i := range 5000 {
+		name := fmt.Sprint("t", i)
+		d.Topics = append(d.Topics, Topic{Name: name, Partitions: 9})
+		for op := range acl.Operation(4) {
+			d.ACLs = append(d.ACLs, ACL{Binding: acl.Binding{ResourceName: name, Operation: acl.Read + op}})
+		}
+	}
+	p, err := NewPlan(d, &State{}, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if batches := slices.Collect(p.batches()); len(batches) != 10+20 || len(slices.Concat(batches...)) != 25_000 {
+		t.Errorf("%d requests", len(batches))
+	}
+}
+
+// YAML has several ways to write a text, and each loses some white space.
+func TestExportKeepsTexts(t *testing.T) {
+	for _, text := range []string{"a\n", "\n  a\n b\n\n", " a\nb", "\ta\r\nb \n", "null", "1e3", "*a", "a: #b"} {
+		s := &State{Versions: []sr.SubjectSchema{{Subject: text, Version: 1, Schema: sr.Schema{Schema: text}}}}
+		files, warnings, err := Export(s)
+		if err != nil || len(warnings) > 0 {
+			t.Fatalf("%q: %v, %v", text, warnings, err)
+		}
+		if d, err := readText(string(files[0].Text)); err != nil || d.Schemas[0].Subject != text || d.Schemas[0].Schema.Schema != text {
+			t.Errorf("%q is exported as\n%s\n%v", text, files[0].Text, err)
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/sr"
+)
+
+// Set sets the compatibility level in a registry. The error is a [Problem] if the registry refuses it.
+func (l Level) Set(ctx context.Context, registry *sr.Client) error {
+	err := registry.SetCompatibility(ctx, sr.SetCompatibility{Level: l.Level}, l.Subject)[0].Err
+	return registryError(l.At, "cannot set the compatibility of subject "+l.Subject, err)
+}
+
+// Register makes the schema a version of its subject, unless it is one. The error is a [Problem] if the registry refuses it.
+func (s *Schema) Register(ctx context.Context, registry *sr.Client) error {
+	_, err := registry.RegisterSchema(ctx, s.Subject, s.Schema, -1, -1)
+	return registryError(s.At, "cannot register the schema in subject "+s.Subject, err)
+}
+
+// registryError does not wrap err, because a command would explain a network error as one of a Kafka connection.
+func registryError(at Position, what string, err error) error {
+	if err == nil {
+		return nil
+	}
+	problem := Problem{at, what + ": " + err.Error()}
+	if hasStatus(err, http.StatusConflict) || hasStatus(err, http.StatusUnprocessableEntity) {
+		return problem
+	}
+	return errors.New(problem.Error())
+}
+
+// hasStatus reports whether err is an answer of the registry with that HTTP status.
+func hasStatus(err error, status int) bool {
+	answer, ok := errors.AsType[*sr.ResponseError](err)
+	return ok && answer.StatusCode == status
+}
+
+// askRegistry calls ask with a context that ends after c.Timeout.
+func askRegistry[T any](ctx context.Context, c *Cluster, ask func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	return ask(ctx)
+}
+
+func (c *Cluster) readLevel(ctx context.Context, subject string, s *State) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	result := c.Registry.Compatibility(ctx, subject)[0]
+	if result.Err != nil && !hasStatus(result.Err, http.StatusNotFound) {
+		return Problem{Text: fmt.Sprintf("cannot read the compatibility of subject %s: %v", subject, result.Err)}
+	}
+	if result.Level != 0 {
+		s.Levels[subject] = result.Level
+	}
+	return nil
+}
+
+// readDeclaredSchemas asks the registry for each declared schema, because only it knows which texts are the same schema.
+func (c *Cluster) readDeclaredSchemas(ctx context.Context, d *Declaration, s *State) error {
+	for _, l := range d.Levels {
+		if err := c.readLevel(ctx, l.Subject, s); err != nil {
+			return err
+		}
+	}
+	for i := range d.Schemas {
+		declared := &d.Schemas[i]
+		_, err := askRegistry(ctx, c, func(ctx context.Context) (sr.SubjectSchema, error) {
+			return c.Registry.LookupSchema(ctx, declared.Subject, declared.Schema)
+		})
+		// A schema is invalid while one that it refers to is missing. Validate tells that from a wrong schema.
+		if err != nil && !hasStatus(err, http.StatusNotFound) && !hasStatus(err, http.StatusUnprocessableEntity) {
+			return Problem{declared.At, fmt.Sprintf("cannot look up the schema in subject %s: %v", declared.Subject, err)}
+		}
+		s.Registered[declared] = err == nil
+	}
+	return nil
+}
+
+// readAllSchemas reads the subjects that isWanted selects.
+func (c *Cluster) readAllSchemas(ctx context.Context, isWanted func(string) bool, s *State) error {
+	subjects, err := askRegistry(ctx, c, c.Registry.Subjects)
+	if err != nil {
+		return Problem{Text: "cannot list subjects: " + err.Error()}
+	}
+	for _, subject := range subjects {
+		if !isWanted(subject) {
+			continue
+		}
+		versions, err := askRegistry(ctx, c, func(ctx context.Context) ([]sr.SubjectSchema, error) { return c.Registry.Schemas(ctx, subject) })
+		if err != nil {
+			return Problem{Text: fmt.Sprintf("cannot read the schemas of subject %s: %v", subject, err)}
+		}
+		s.Versions = append(s.Versions, versions...)
+		if err := c.readLevel(ctx, subject, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// validateSchemas asks the registry whether the new schemas are valid and compatible. It can compare a schema only with what
+// it has now, so an answer does not count if an earlier change of the plan could alter it.
+func (r *run) validateSchemas(ctx context.Context, p *Plan) error {
+	changed := map[string]bool{} // subjects
+	unchecked := 0
+	for i := range p.Changes {
+		c := &p.Changes[i]
+		if c.step > registerSchema {
+			break
+		}
+		followsChange := changed[c.Name]
+		if changed[c.Name] = true; c.step == setLevel {
+			continue
+		}
+		if slices.ContainsFunc(c.schema.Schema.References, func(ref sr.SchemaReference) bool { return changed[ref.Subject] }) {
+			unchecked++
+			continue
+		}
+		answer, err := askRegistry(ctx, r.Cluster, func(ctx context.Context) (sr.CheckCompatibilityResult, error) {
+			return r.Registry.CheckCompatibility(sr.WithParams(ctx, sr.Verbose), c.Name, -2, c.schema.Schema) // -2: as a registration does
+		})
+		switch {
+		case hasStatus(err, http.StatusNotFound):
+		case hasStatus(err, http.StatusUnprocessableEntity):
+			r.problems.Add(c.at, "the schema of subject %s is invalid: %v", c.Name, err)
+		case err != nil:
+			return Problem{c.at, fmt.Sprintf("cannot check the schema of subject %s: %v", c.Name, err)}
+		case len(answer.Messages) > 0 && strings.HasPrefix(answer.Messages[0], "Invalid schema"): // how Confluent's API tells it
+			r.problems.Add(c.at, "the schema of subject %s is invalid: %s", c.Name, answer.Messages[0])
+		case followsChange:
+			unchecked++
+		case !answer.Is:
+			r.problems.Add(c.at, "the schema is not compatible with subject %s: %s", c.Name, strings.Join(answer.Messages, "; "))
+		}
+	}
+	if unchecked > 0 {
+		p.Notes = append(p.Notes, "schemas that follow another change of the registry are checked for compatibility only when they are registered")
+	}
+	return nil
+}

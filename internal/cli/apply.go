@@ -1,0 +1,233 @@
+package cli
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/apply"
+	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/ops"
+)
+
+type applyFlags struct {
+	files, prefixes, confirmed, setPasswords []string
+	execute, check, prune                    bool
+	registry                                 string
+}
+
+func applyCommand() *command {
+	var o applyFlags
+	return &command{
+		name: "apply", args: "[FILE]...", maxArgs: -1, summary: "make topics, users, ACLs, quotas, schemas and settings agree with YAML files",
+		detail: `
+Prints a plan, and changes nothing without --execute. It also reads Strimzi's KafkaTopic and KafkaUser, and works with
+any Kafka cluster. docs/guides/apply.md describes the files.
+  barnabas apply -f kafka/ --execute`,
+		flags: func(f *cmdline.FlagSet) {
+			f.Strings(&o.files, "file", 'f', "FILE", "a file, a directory of *.yaml files, or - for standard input; may be repeated")
+			f.Bool(&o.execute, "execute", 0, "make the changes")
+			f.Bool(&o.check, "check", 0, "exit with code 4 if the cluster differs from the files")
+			f.Bool(&o.prune, "prune", 0, "also delete what the files do not have, within --prefix")
+			f.Strings(&o.prefixes, "prefix", 0, "PREFIX", "with --prune: the beginning of the names that the files own; may be repeated")
+			f.NotEmpty()
+			f.Strings(&o.confirmed, "confirm", 0, "NAME,...", "allow the loss of records of these topics, or by these settings; may be repeated")
+			f.Strings(&o.setPasswords, "set-password", 0, "USER", "set the password of this user although it exists; may be repeated")
+			addRegistryFlag(f, &o.registry)
+		},
+		run: func(e *env, more []string) error {
+			o.files = append(o.files, more...) // a shell expands -f *.yaml to several arguments
+			switch {
+			case len(o.files) == 0:
+				return cmdline.Usagef("this command needs -f FILE")
+			case o.check && (o.execute || len(o.setPasswords) > 0):
+				return cmdline.Usagef("--check cannot be combined with --execute or --set-password")
+			case o.prune != (len(o.prefixes) > 0):
+				return cmdline.Usagef("--prune and --prefix need each other")
+			}
+			d, err := apply.Read(apply.Sources{Paths: o.files, Stdin: e.Stdin, Getenv: e.Getenv})
+			if err != nil {
+				return err
+			}
+			if len(d.Files) == 0 {
+				return &session.Failure{What: "found no *.yaml file in " + strings.Join(o.files, ", ")}
+			}
+			for _, w := range d.Warnings {
+				fmt.Fprintln(e.Stderr, "barnabas: warning:", session.EscapeControls(w.Error()))
+			}
+			return e.withApplyCluster(func(c *apply.Cluster) (err error) {
+				if len(d.Levels)+len(d.Schemas) > 0 {
+					if c.Registry, err = e.registryClient(o.registry); err != nil {
+						return err
+					}
+				}
+				return o.planAndExecute(e, c, d)
+			})
+		},
+	}
+}
+
+// withApplyCluster calls fn with a connection to the cluster. --timeout limits each request, and not fn.
+func (e *env) withApplyCluster(fn func(*apply.Cluster) error) error {
+	cl, err := e.Connect()
+	if err != nil {
+		return err
+	}
+	a := ops.NewAdmin(cl, e.Timeout, e.Connect)
+	defer a.Close()
+	return fn(&apply.Cluster{Admin: a, Timeout: e.Timeout})
+}
+
+func (o *applyFlags) planAndExecute(e *env, c *apply.Cluster, d *apply.Declaration) error {
+	options := apply.Options{Prune: o.prefixes, SetPasswords: o.setPasswords}
+	if login := e.Config.Mechanism; login != nil && strings.HasPrefix(login.Name(), "SCRAM") {
+		options.User = e.Config.User
+	}
+	state, err := c.State(e.Ctx, d, options)
+	if err != nil {
+		return err
+	}
+	plan, err := apply.NewPlan(d, state, options)
+	if err == nil && !o.check {
+		err = c.Validate(e.Ctx, plan, o.execute)
+	}
+	if err != nil {
+		return err
+	}
+	if err := e.show(plan, func(w io.Writer) error { return writeApplyPlan(w, plan) }); err != nil || len(plan.Changes) == 0 {
+		return err
+	}
+	confirmed := cmdline.SplitList(strings.Join(o.confirmed, ","))
+	switch {
+	case o.check:
+		return session.ErrFound
+	case !o.execute:
+		flags := "--execute"
+		if names := plan.Unconfirmed(confirmed); len(names) > 0 {
+			flags += " --confirm " + strings.Join(names, ",")
+		}
+		e.printUnlessJSON("Nothing was changed. To make the changes, add " + flags)
+		return nil
+	}
+	if slices.ContainsFunc(plan.Changes, func(c apply.Change) bool { return c.Kind == "user" && c.Action != apply.Delete }) {
+		e.WarnOfEavesdroppers()
+	}
+	if err := c.Execute(e.Ctx, plan, confirmed, e.Getenv); err != nil {
+		return err
+	}
+	if err := c.Await(e.Ctx, d, options); err != nil {
+		return err
+	}
+	e.printUnlessJSON("Made " + ops.FormatCount(len(plan.Changes), "change") + ".")
+	return nil
+}
+
+func (e *env) printUnlessJSON(line string) {
+	if e.output != "json" {
+		fmt.Fprintln(e.Stdout, line)
+	}
+}
+
+func writeApplyPlan(to io.Writer, plan *apply.Plan) error {
+	w := bufio.NewWriter(to)
+	signs := map[string]string{apply.Create: "+", apply.Update: "~", apply.Delete: "-"}
+	counts := map[string]int{}
+	for i := range plan.Changes {
+		c := &plan.Changes[i]
+		counts[c.Action]++
+		fmt.Fprintln(w, signs[c.Action], c.Kind, session.EscapeControls(c.Name))
+		for _, detail := range c.Details {
+			fmt.Fprintln(w, "   ", session.EscapeControls(detail))
+		}
+		if c.Risk != "" {
+			fmt.Fprintln(w, "    needs a confirmation:", c.Risk)
+		}
+	}
+	for _, note := range plan.Notes {
+		fmt.Fprintln(w, "Note:", note)
+	}
+	if len(plan.Changes) == 0 {
+		fmt.Fprintln(w, "No changes: the cluster agrees with the files.")
+	} else {
+		fmt.Fprintf(w, "Plan: %d to create, %d to update, %d to delete.\n", counts[apply.Create], counts[apply.Update], counts[apply.Delete])
+	}
+	return w.Flush()
+}
+
+func exportCommand() *command {
+	var prefixes []string
+	var registry string
+	var noSchemas bool
+	return &command{
+		name: "export", args: "[DIR]", maxArgs: 1, summary: "write the files for apply that describe a running cluster",
+		detail: `
+Writes one file for each kind of entry to DIR, which must be new or empty, or else all of them to standard output.
+Brokers do not show passwords, so each user refers to a variable.`,
+		flags: func(f *cmdline.FlagSet) {
+			f.Strings(&prefixes, "prefix", 0, "PREFIX", "only names that begin with this; may be repeated")
+			f.NotEmpty()
+			f.Bool(&noSchemas, "no-schemas", 0, "do not ask a schema registry")
+			addRegistryFlag(f, &registry)
+		},
+		run: func(e *env, args []string) error {
+			if e.output == "json" {
+				return cmdline.Usagef("export writes only YAML")
+			}
+			if len(args) > 0 {
+				if entries, _ := os.ReadDir(args[0]); len(entries) > 0 {
+					return &session.Failure{What: args[0] + " is not empty"}
+				}
+			}
+			return e.withApplyCluster(func(c *apply.Cluster) (err error) {
+				if !noSchemas {
+					if c.Registry, err = e.registryClient(registry); errors.Is(err, errNoRegistry) {
+						fmt.Fprintln(e.Stderr, "barnabas: warning: schemas are left out, because the cluster has no registry; --registry names one")
+					} else if err != nil {
+						return err
+					}
+				}
+				state, err := c.WholeState(e.Ctx, prefixes)
+				if err != nil {
+					return err
+				}
+				files, warnings, err := apply.Export(state)
+				for _, w := range warnings {
+					fmt.Fprintln(e.Stderr, "barnabas: warning:", session.EscapeControls(w))
+				}
+				if err != nil {
+					return err
+				}
+				return e.writeExport(files, args)
+			})
+		},
+	}
+}
+
+// writeExport writes the files to the directory in args. Without one, it prints them as one document.
+func (e *env) writeExport(files []apply.File, args []string) error {
+	if len(args) == 0 {
+		for _, f := range files {
+			if _, err := e.Stdout.Write(f.Text); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if err := os.MkdirAll(args[0], 0o777); err != nil {
+		return &session.Failure{What: "cannot write the export", Cause: err}
+	}
+	for _, f := range files {
+		path := filepath.Join(args[0], f.Name)
+		if err := os.WriteFile(path, f.Text, 0o666); err != nil {
+			return &session.Failure{What: "cannot write the export", Cause: err}
+		}
+		fmt.Fprintln(e.Stdout, "wrote", path)
+	}
+	return nil
+}
