@@ -48,9 +48,10 @@ func clusterPlanCommand() *command {
 		name: "plan", summary: "Write the configuration of every machine of a new cluster, and show the commands that start it",
 		detail: `
 The command only writes files; it contacts no broker. Clients connect to PORT (default: 9092), controllers to PORT+1,
-and with --secure brokers connect to each other at PORT+2. Keep the output directory: it holds the cluster's secrets
-and, with --secure, a certificate authority and the administrator's password. If you run the command again with more
-hosts, it adds their files and leaves the existing ones unchanged. To correct a plan, delete its directory first.`,
+and with --secure brokers connect to each other at PORT+2. Each node has the web console at port 9645.
+Keep the output directory: it holds the cluster's secrets and, with --secure, a certificate authority and the
+administrator's password. If you run the command again with more hosts, it adds their files and leaves the existing
+ones unchanged. To correct a plan, delete its directory first.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.String(&hosts, "hosts", 0, "HOST[:PORT],...", "names or addresses at which clients and other nodes reach the machines")
 			f.String(&racks, "racks", 0, "RACK,...", "the rack or zone of each host")
@@ -429,6 +430,9 @@ func (w *planWriter) printSummary(e *env) error {
 			{"Here again:", steps.Use},
 		} {
 			fmt.Fprintf(&b, "\n# %s\n%s\n", part.title, strings.Join(part.commands, "\n"))
+		}
+		if len(w.added) > 0 {
+			fmt.Fprintf(&b, "\n# The console: %s://%s\n", strings.ToLower(w.consoleScheme()), w.added[0].addressAt(consolePort))
 		}
 		_, err := io.WriteString(out, b.String())
 		return err

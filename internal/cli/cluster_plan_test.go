@@ -213,6 +213,12 @@ func contents(t *testing.T, dir string) map[string]string {
 	return texts
 }
 
+func TestPlanLeavesThePortOfTheConsoleFree(t *testing.T) {
+	if out := plan(t, 2, "--hosts", "kafka-1:9644", "--out", filepath.Join(t.TempDir(), "cluster")); !strings.Contains(out, "the console has port 9645") {
+		t.Error(out)
+	}
+}
+
 func TestPlanWarnsOfANodeWithoutARack(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cluster")
 	if out := plan(t, 0, "--out", dir, "--hosts", "a,b,c", "--racks", "x,y,z"); strings.Contains(out, "warning") {

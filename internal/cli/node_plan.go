@@ -37,6 +37,7 @@ type nodePlan struct {
 
 const (
 	plannedPort = 9092
+	consolePort = 9645
 	// maxPlannedVoters is the maximum number of voters in the metadata quorum. In a small cluster every node is a voter, so
 	// that any one of them can be lost or removed.
 	maxPlannedVoters = 5
@@ -72,6 +73,9 @@ func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 				return nil, cmdline.Usagef("%s: the port must be from 1 to 65533, since nodes also use the two ports after it", text)
 			}
 		}
+		if n.Port <= consolePort && consolePort <= n.Port+2 {
+			return nil, cmdline.Usagef("%s: nodes use this port and the two after it, and the console has port %d", text, consolePort)
+		}
 		address, err := netip.ParseAddr(n.Host)
 		if err != nil && !hostName().MatchString(n.Host) || address.Zone() != "" {
 			return nil, cmdline.Usagef("%q is not a host name or address", text)
@@ -100,6 +104,14 @@ func (n *plannedNode) address() string { return n.addressAt(n.Port) }
 
 // voterEntry is the entry of a controller in controller.quorum.voters.
 func (n *plannedNode) voterEntry() string { return fmt.Sprintf("%d@%s", n.ID, n.addressAt(n.Port+1)) }
+
+// consoleScheme is the protocol of the console. The console is as open as the cluster: it asks for a login if clients need one.
+func (p *nodePlan) consoleScheme() string {
+	if p.secure {
+		return "HTTPS"
+	}
+	return "HTTP"
+}
 
 // properties is the server.properties of one node.
 func (p *nodePlan) properties(n *plannedNode) string {
@@ -152,6 +164,7 @@ func (p *nodePlan) properties(n *plannedNode) string {
 		line("transaction.state.log.min.isr=1")
 		line("share.coordinator.state.topic.min.isr=1")
 	}
+	line("barnabas.console.listener=%s", listener(p.consoleScheme(), bind, consolePort))
 	if p.secure {
 		b.WriteString(`
 # The broker refuses to start with a setting that is not safe.
