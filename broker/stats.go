@@ -8,7 +8,7 @@ import (
 
 func (b *Broker) newStatsRecorder() *stats.Recorder {
 	return stats.New(stats.Options{Context: b.Context, Version: b.opts.Version, Interval: b.opts.Config.Broker().ConsoleHistoryInterval,
-		Logs: b.logs, Lags: b.eachLag, Listeners: b.listenerStates})
+		Logs: b.logs, Lags: b.eachLag, Readers: b.readersOf, Listeners: b.listenerStates})
 }
 
 // eachLag implements [stats.Options].Lags. It calls the function each for every committed offset, with the group's lag on
@@ -23,6 +23,16 @@ func (b *Broker) eachLag(each func(group string, partition protocol.TopicPartiti
 		}
 		each(o.Group, tp, lag)
 	}
+}
+
+// readersOf implements [stats.Options].Readers.
+func (b *Broker) readersOf(topic string) (groups []string) {
+	for _, o := range b.groups.CommittedOffsets() {
+		if o.Topic == topic {
+			groups = append(groups, o.Group)
+		}
+	}
+	return groups
 }
 
 // OpenListener is the state of a listener of any protocol.

@@ -3,9 +3,7 @@ package cli
 import (
 	"context"
 	"maps"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/cmdline"
@@ -112,9 +110,6 @@ func (a *admin) changeQuotas(ctx context.Context, entity quotaEntity, changes []
 	return a.AlterQuotas(ctx, entry)
 }
 
-// isByteRate reports whether the value of a quota is in bytes per second.
-func isByteRate(key string) bool { return strings.HasSuffix(key, "_byte_rate") }
-
 func quotaListCommand() *command {
 	var flags quotaEntityFlags
 	return &command{
@@ -132,11 +127,7 @@ func quotaListCommand() *command {
 				t := newTable("ENTITY", "QUOTA", "VALUE")
 				for _, q := range all {
 					for _, key := range slices.Sorted(maps.Keys(q.Values)) {
-						value := strconv.FormatFloat(q.Values[key], 'f', -1, 64)
-						if isByteRate(key) {
-							value += " (" + formatSize(int64(q.Values[key])) + "/s)"
-						}
-						t.addRow(q.Entity.String(), key, value)
+						t.addRow(q.Entity.String(), key, ops.FormatQuotaValue(key, q.Values[key]))
 					}
 				}
 				return e.show(all, t.writeTo)
@@ -166,8 +157,8 @@ second, such as 10MB), request_percentage and controller_mutation_rate. An addre
 			var changes []kmsg.AlterClientQuotasRequestEntryOp
 			for _, kv := range pairs {
 				key := kv[0]
-				if set.Values[key], err = parseQuotaValue(key, kv[1]); err != nil {
-					return err
+				if set.Values[key], err = ops.ParseQuotaValue(key, kv[1]); err != nil {
+					return cmdline.Usagef("%v", err)
 				}
 				changes = append(changes, kmsg.AlterClientQuotasRequestEntryOp{Key: key, Value: set.Values[key]})
 			}
@@ -179,17 +170,6 @@ second, such as 10MB), request_percentage and controller_mutation_rate. An addre
 			})
 		},
 	}
-}
-
-func parseQuotaValue(key, text string) (float64, error) {
-	if size, ok := ops.ParseSize(text); ok && isByteRate(key) {
-		return float64(size), nil
-	}
-	value, err := strconv.ParseFloat(text, 64)
-	if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
-		return 0, cmdline.Usagef("%s=%s: the value is not a number", key, text)
-	}
-	return value, nil
 }
 
 func quotaDeleteCommand() *command {

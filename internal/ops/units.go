@@ -130,3 +130,27 @@ func shortDuration(d time.Duration) string {
 	}
 	return s + rest
 }
+
+// isByteRate reports whether the value of a quota is in bytes per second.
+func isByteRate(key string) bool { return strings.HasSuffix(key, "_byte_rate") }
+
+// ParseQuotaValue reads the value of a quota. A rate of bytes may have a unit, as in 10MB.
+func ParseQuotaValue(key, text string) (float64, error) {
+	if size, ok := ParseSize(text); ok && isByteRate(key) {
+		return float64(size), nil
+	}
+	value, err := strconv.ParseFloat(text, 64)
+	if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
+		return 0, fmt.Errorf("%s=%s: the value is not a number", key, text)
+	}
+	return value, nil
+}
+
+// FormatQuotaValue writes the value of a quota, and a rate of bytes also with a unit.
+func FormatQuotaValue(key string, value float64) string {
+	text := strconv.FormatFloat(value, 'f', -1, 64)
+	if isByteRate(key) {
+		text += " (" + FormatSize(int64(value)) + "/s)"
+	}
+	return text
+}

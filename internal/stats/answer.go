@@ -30,7 +30,9 @@ type Question struct {
 	Group    string   `json:",omitempty"` // Curves and Partitions of this group
 	Rates    []string `json:",omitempty"` // Rates of these topics
 	Census   bool     `json:",omitempty"`
-	Search   *Search  `json:",omitempty"` // Found
+	Search   *Search  `json:",omitempty"` // Found, or Measures if Search.Measure is set
+	Readers  string   `json:",omitempty"` // Readers of this topic
+	Lags     int      `json:",omitempty"` // Lags of at most this many groups
 }
 
 // Answer is what one broker has recorded, limited to what the requesting user may see.
@@ -41,11 +43,20 @@ type Answer struct {
 	Refusals  []Refusal
 	Census    *TopicCounts
 	Found     []string // names of the topics that Question.Search found
+	// Measures has the figure that Search.Measure names, by topic. Topics whose figure is zero are left out. It is nil if the
+	// user may not see the figure.
+	Measures map[string]int64
+	Readers  []string   // groups with a committed offset in the topic, sorted; at most MaxReaders
+	Lags     []GroupLag // the groups with the most lag in the last sample, highest first
 
-	Interval   time.Duration // time between two consecutive samples of a curve
-	Curves     map[Metric]Series
-	Partitions []PartitionLag   // omits partitions that have had no lag
-	Rates      map[string]int64 // RecordsIn of the last sample, by topic; nil before the first sample
+	Interval time.Duration // time between two consecutive samples of a curve
+	Newest   time.Time     // when the last sample was taken
+	Curves   map[Metric]Series
+	// LiveBrokers is the number of unfenced brokers at each sample. If fewer brokers still have that sample, a sum of their
+	// curves lacks a part.
+	LiveBrokers Series
+	Partitions  []PartitionLag   // omits partitions that have had no lag
+	Rates       map[string]int64 // RecordsIn of the last sample, by topic; nil before the first sample
 	// Incomplete is set if the history was too full to record some time series. A missing series then does not imply that
 	// its values were zero.
 	Incomplete bool
@@ -87,8 +98,16 @@ func (r *Recorder) Answer(who *request.Caller, question []byte) ([]byte, error) 
 	if q.Census {
 		a.Census = countTopics(r.opts.Context.Image(), who.MayQuietly)
 	}
-	if q.Search != nil {
+	if q.Search != nil && q.Search.Measure != "" {
+		a.Measures = r.measure(q.Search, who.MayQuietly)
+	} else if q.Search != nil {
 		a.Found = q.Search.find(r.opts.Context.Image(), who.MayQuietly)
+	}
+	if q.Readers != "" {
+		a.Readers = r.readers(q.Readers, who.MayQuietly)
+	}
+	if q.Lags > 0 {
+		a.Lags = r.history.groupLags(min(q.Lags, MaxLags), who.MayQuietly)
 	}
 	r.history.addToAnswer(a, &q, who.MayQuietly)
 	return json.Marshal(a)
@@ -165,6 +184,11 @@ func (h *history) addToAnswer(a *Answer, q *Question, may accessCheck) {
 	default:
 		a.Incomplete = h.series[seriesKey{figure: RecordsIn}] != nil
 		return
+	}
+	a.Newest = h.newest
+	a.LiveBrokers = h.zeroCurveLocked()
+	if s := h.series[seriesKey{figure: liveBrokers}]; s != nil {
+		h.addToCurveLocked(a.LiveBrokers, s)
 	}
 	a.Curves = map[Metric]Series{}
 	for _, f := range wanted {

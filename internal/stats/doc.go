@@ -1,12 +1,13 @@
 // Package stats keeps the information about one broker that the console shows but Kafka's protocol has no request for:
 // metrics of the last few hours, authorization failures (refusals) of the last hour, and the broker's version, connections
-// and certificates. It also counts and searches topics.
+// and certificates. It also counts and searches topics, and has the figures by which topics and groups are sorted.
 //
 // Every broker has a [Recorder]. The console of any broker sends it a [Question] on behalf of a user, and gets an [Answer]
 // that contains only what this user may see at that moment. The required rights are:
 //
 //	a topic and its metrics  Describe on the topic
 //	lag in a partition       Describe on the group and on the topic
+//	a reader of a topic      Describe on the group and on the topic
 //	a refusal                Describe on the cluster and on the resource that was refused
 //	everything else          Describe on the cluster
 //

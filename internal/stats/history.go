@@ -3,6 +3,7 @@ package stats
 import (
 	"math/bits"
 	"sync"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/limit"
 )
@@ -33,6 +34,7 @@ const (
 	UnderReplicated               // partitions of a topic that have no leader, or a replica that is not in sync
 	Lag                           // records of a partition that a group has not committed
 	DiskUsed                      // usage of the broker's fullest disk, in percent
+	liveBrokers                   // brokers that are not fenced; see Answer.LiveBrokers
 	figures
 )
 
@@ -74,6 +76,7 @@ type history struct {
 	mu     sync.RWMutex
 	series map[seriesKey]*seriesBuffer
 	count  int                     // samples taken so far
+	newest time.Time               // when the last sample was taken
 	lags   limit.FairShare[string] // counts and limits the lag series of each group
 	topics limit.FairShare[string] // counts and limits the other series of each topic
 }
@@ -116,6 +119,7 @@ func (h *history) add(sample []reading) {
 		h.putLocked(reading{seriesKey{figure: Metric(f)}, sum})
 	}
 	h.count++
+	h.newest = time.Now()
 }
 
 // putLocked stores a value of the sample that is being added. It returns false if there is no room for a new series.

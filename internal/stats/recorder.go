@@ -23,6 +23,8 @@ type Options struct {
 	// Lags calls the given function for every committed offset of the groups that this broker coordinates. lag is negative
 	// if it is not known.
 	Lags func(each func(group string, partition protocol.TopicPartition, lag int64))
+	// Readers returns the groups that this broker coordinates and that have a committed offset in a topic. It may repeat them.
+	Readers func(topic string) []string
 	// Listeners returns the state of the broker's listeners.
 	Listeners func() []Listener
 }
@@ -118,7 +120,7 @@ func rates(before, now map[string]trafficCounters, passed time.Duration) (sample
 	return sample
 }
 
-// appendGaugeReadings appends the readings that are not rates: under-replicated partitions, lag and disk usage.
+// appendGaugeReadings appends the readings that are not rates: under-replicated partitions, lag, live brokers and disk usage.
 func (r *Recorder) appendGaugeReadings(sample []reading) []reading {
 	image := r.opts.Context.Image()
 	for t := range image.Topics() {
@@ -137,6 +139,13 @@ func (r *Recorder) appendGaugeReadings(sample []reading) []reading {
 			sample = append(sample, reading{seriesKey{Lag, tp.Partition, group, tp.Topic}, lag})
 		}
 	})
+	live := int64(0)
+	for _, b := range image.Brokers() {
+		if image.IsAlive(b.ID) {
+			live++
+		}
+	}
+	sample = append(sample, reading{seriesKey{figure: liveBrokers}, live})
 	fullest := int64(0)
 	for _, d := range r.opts.Logs.Dirs() {
 		if d.Total > 0 {

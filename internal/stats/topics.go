@@ -78,21 +78,25 @@ const MaxFound = 101
 
 // Search selects topics that a person may describe, in the order of their names.
 type Search struct {
-	From     string // names that sort before From are skipped
-	Part     string // substring of the name, case-insensitive
-	Trouble  bool   // only topics with a leaderless or under-replicated partition, including internal topics
-	Internal bool   // only internal topics instead of only ordinary ones; ignored with Trouble
+	From     string  // names that sort before From are skipped
+	Part     string  // substring of the name, case-insensitive
+	Trouble  bool    // only topics with a leaderless or under-replicated partition, including internal topics
+	Internal bool    // only internal topics instead of only ordinary ones; ignored with Trouble
+	Measure  Measure // if set, the answer has this figure of up to MaxMeasured topics in the place of their names
 }
 
 func (s *Search) find(image *metadata.Image, may accessCheck) (names []string) {
-	part := strings.ToLower(s.Part)
+	part, most := strings.ToLower(s.Part), MaxFound
+	if s.Measure != "" {
+		most = MaxMeasured
+	}
 	for t := range image.TopicsFrom(s.From) {
 		wanted := !s.Trouble && metadata.IsInternal(t.Name) == s.Internal
 		for i := 0; s.Trouble && !wanted && i < len(t.Partitions); i++ {
 			wanted = isUnderReplicatedOrLeaderless(image, t.Partitions[i])
 		}
 		if wanted && strings.Contains(strings.ToLower(t.Name), part) && may(acl.Describe, acl.Topic(t.Name)) {
-			if names = append(names, t.Name); len(names) == MaxFound {
+			if names = append(names, t.Name); len(names) == most {
 				break
 			}
 		}

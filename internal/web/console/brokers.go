@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -81,12 +82,14 @@ func (v *pageRequest) brokersPage() error {
 	return v.showPage("brokers", "Brokers", "brokers", p)
 }
 
-// certificate is a certificate that a broker's listener presents or trusts.
+// certificate is a certificate that listeners present or trust. Certificates with the same subject and expiry count as one.
 type certificate struct {
-	stats.Certificate
-	Broker   int32
-	Listener string
-	Left     time.Duration // negative: it has expired
+	Subject   string
+	NotAfter  time.Time
+	Brokers   []int32 // sorted, as are Listeners and Roles
+	Listeners []string
+	Roles     []string
+	Left      time.Duration // negative: it has expired
 }
 
 // Soon reports whether it is time to renew the certificate.
@@ -105,17 +108,38 @@ func (c certificate) When() string {
 
 // certificates returns the certificates of all brokers, sorted by expiry, earliest first.
 func (all brokerStats) certificates(now time.Time) (found []certificate) {
+	type identity struct {
+		subject string
+		expiry  int64
+	}
+	index := map[identity]int{}
 	for id, a := range all {
 		for _, l := range a.Listeners {
 			for _, c := range l.Certificates {
-				found = append(found, certificate{c, id, l.Name, c.NotAfter.Sub(now)})
+				key := identity{c.Subject, c.NotAfter.Unix()}
+				if _, known := index[key]; !known {
+					index[key] = len(found)
+					found = append(found, certificate{Subject: c.Subject, NotAfter: c.NotAfter, Left: c.NotAfter.Sub(now)})
+				}
+				row := &found[index[key]]
+				row.Brokers = insertOnce(row.Brokers, id)
+				row.Listeners = insertOnce(row.Listeners, l.Name)
+				row.Roles = insertOnce(row.Roles, c.Role)
 			}
 		}
 	}
-	slices.SortStableFunc(found, func(a, b certificate) int {
-		return cmp.Or(cmp.Compare(a.Left, b.Left), cmp.Compare(a.Broker, b.Broker))
+	slices.SortFunc(found, func(a, b certificate) int {
+		return cmp.Or(cmp.Compare(a.Left, b.Left), strings.Compare(a.Subject, b.Subject))
 	})
 	return found
+}
+
+// insertOnce adds a value to a sorted list, unless the list has it.
+func insertOnce[T cmp.Ordered](sorted []T, value T) []T {
+	if at, has := slices.BinarySearch(sorted, value); !has {
+		return slices.Insert(sorted, at, value)
+	}
+	return sorted
 }
 
 // quorum returns the state of the metadata quorum, or nil if there is no quorum or the user may not see it.

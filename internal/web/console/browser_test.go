@@ -19,7 +19,7 @@ import (
 func TestBrowser(t *testing.T) {
 	browser := startBrowser(t)
 	issuer := startProvider(t, httptest.NewServer)
-	b := brokertest.Start(t, secured(append(issuer.settings(t), "num.partitions=3", "barnabas.console.history.interval.ms=1000")...)...)
+	b := brokertest.Start(t, secured(append(issuer.settings(t), "num.partitions=3", "barnabas.http.listeners=HTTP://127.0.0.1:0", "barnabas.console.history.interval.ms=1000")...)...)
 	c := data(t, b)
 
 	alice := browser.open(address(b))
@@ -33,6 +33,8 @@ func TestBrowser(t *testing.T) {
 
 	createAndUseTopic(t, alice, c)
 	watchLag(t, alice, c)
+	sortAndOpenRecords(t, alice)
+	useSchemasAndQuotas(t, b, alice)
 	browseAndResetOffsets(t, alice)
 	grantRefusedRights(t, b, alice, browser.open(address(b)))
 	checkPhoneLayout(t, alice)
@@ -44,7 +46,7 @@ func createAndUseTopic(t *testing.T, alice *tab, c *kgo.Client) {
 	alice.waitFor("document.querySelector('.command').innerText.includes('topic create returns -p 2 -c retention.ms=86400000')")
 	alice.picture("new-topic")
 	alice.send("/new-topic")
-	alice.wants("returns", "retention.ms", "86400000")
+	alice.wants("returns", "retention.ms", "86400000 (1d)")
 
 	alice.visit("/topics/returns/write")
 	alice.fill("/topics/returns/write", map[string]string{"key": "order-7", "value": `{"reason": "too small"}`, "headers": "source=shop"})
@@ -64,6 +66,8 @@ func createAndUseTopic(t *testing.T, alice *tab, c *kgo.Client) {
 	alice.leave(`document.querySelector('a[href$="returns/settings"]').click()`)
 	alice.fill("/topics/returns/settings", map[string]string{"set": "cleanup.policy=compact"})
 	alice.waitFor("document.querySelector('.command').innerText.includes('topic alter returns -c cleanup.policy=compact')")
+	alice.run(`document.querySelector('[aria-label="Reset retention.ms"]').click()`)
+	alice.waitFor("document.querySelector('.command').innerText.includes('-d retention.ms')")
 	alice.picture("settings")
 	alice.send("/topics/returns/settings")
 	alice.wants("cleanup.policy", "compact")
@@ -88,11 +92,68 @@ func watchLag(t *testing.T, alice *tab, c *kgo.Client) {
 		t.Errorf("%s of 3 partitions have a curve", curves)
 	}
 	alice.picture("group")
+	if sample := alice.run(`document.querySelector('figure svg').dispatchEvent(new PointerEvent('pointermove', {clientX: 5000}));
+		document.querySelector('figure small').innerText`); !strings.HasSuffix(sample, " UTC: 140") {
+		t.Errorf("the sample under the pointer is %q", sample)
+	}
 	alice.visit("/")
-	alice.wants("Written", "Lag", "Under-replicated partitions", "Fullest disk")
-	alice.size(1180, 470, false) // without the test's data directory
+	alice.wants("Written", "Lag", "Under-replicated partitions", "Fullest disk", "Groups that are furthest behind")
+	alice.size(1180, 640, false) // without the test's data directory
 	alice.picture("overview")
 	alice.size(1180, 720, false)
+}
+
+func sortAndOpenRecords(t *testing.T, alice *tab) {
+	for _, tt := range []struct{ path, column, first string }{{"/topics", "size", "orders"}, {"/groups", "lag", "search"}} {
+		alice.visit(tt.path)
+		alice.leave(fmt.Sprintf(`document.querySelector('th a[href="?sort=-%s"]').click()`, tt.column))
+		if first := alice.run("document.querySelector('td').innerText"); first != tt.first {
+			t.Errorf("%s by %s begins with %s", tt.path, tt.column, first)
+		}
+	}
+	alice.visit("/topics/orders/records?where=id%3Dorder-1007")
+	alice.run("document.querySelector('.opens').click()")
+	alice.waitFor("document.querySelector('.opened pre .json-key')?.innerText == '\"id\"'")
+	alice.wants(`"id": "order-1007"`, "source")
+	if rows := alice.run("document.querySelector('.opens').click(); document.querySelectorAll('tbody tr').length"); rows != "1" {
+		t.Errorf("the closed list has %s rows", rows)
+	}
+}
+
+func useSchemasAndQuotas(t *testing.T, b *brokertest.Broker, alice *tab) {
+	register(t, b, "payments-value", paymentSchema)
+	alice.visit("/topics/payments/write")
+	alice.fill("/topics/payments/write", map[string]string{"value": `{"cents": 1999, "note": {"string": "<b id=x>"}}`})
+	alice.picture("write")
+	alice.send("/topics/payments/write")
+	alice.visit("/topics/payments/records")
+	alice.run("document.querySelector('.value').click()")
+	alice.waitFor("document.querySelector('.opened pre') && !document.querySelector('#x')")
+	alice.wants("Avro", `"cents": 1999`, "<b id=x>")
+	alice.visit("/topics/payments")
+	alice.wants("payments-value")
+	alice.visit("/schemas")
+	alice.leave("document.querySelector('td a').click()")
+	alice.wants("BACKWARD", `"name": "Payment"`)
+	alice.picture("schema")
+
+	alice.visit("/quotas/change")
+	alice.fill("/quotas/change", map[string]string{"user": "billing", "set": "consumer_byte_rate=10MB"})
+	alice.send("/quotas/change")
+	alice.wants("billing", "consumer_byte_rate=10485760")
+	alice.picture("quotas")
+	alice.visit("/security/allow")
+	alice.fill("/security/allow", map[string]string{"principal": "User:billing", "operation": "consumer", "name": "order", "group": "billing"})
+	alice.run("document.querySelector('[name=prefixed]').click()")
+	alice.picture("preset")
+	alice.send("/security/allow")
+	alice.leave("document.querySelector('td a').click()")
+	alice.wants("topics that begin with order", "groups that begin with billing", "consumer_byte_rate")
+	alice.picture("principal")
+	alice.visit("/topics/orders")
+	alice.wants("search", "User:billing", "topics that begin with order")
+	alice.visit("/moves")
+	alice.wants("No partition is moving")
 }
 
 func browseAndResetOffsets(t *testing.T, alice *tab) {
@@ -105,8 +166,12 @@ func browseAndResetOffsets(t *testing.T, alice *tab) {
 	alice.visit("/topics")
 	alice.picture("topics")
 	alice.visit("/topics/orders")
+	alice.size(1180, 1000, false)
 	alice.picture("topic")
+	alice.size(1180, 720, false)
 	alice.visit("/topics/orders/records?limit=15")
+	alice.run("document.querySelectorAll('.opens')[2].click()")
+	alice.waitFor("document.querySelector('.opened pre')")
 	alice.picture("records")
 	const background = "getComputedStyle(document.body).backgroundColor"
 	alice.dark(true)
@@ -137,12 +202,17 @@ func grantRefusedRights(t *testing.T, b *brokertest.Broker, alice, carol *tab) {
 	carol.leave("document.querySelector('.login .button').click()")
 	carol.wants("User:carol")
 	pages := []string{"/", "/topics", "/groups", "/security", "/security/refusals", "/security/explain?principal=User:erik&name=x", "/security/new-user",
-		"/brokers", "/brokers/all/settings", fmt.Sprintf("/brokers/%d/settings?settings=all", inspect.Broker(b).NodeID)}
+		"/brokers", "/brokers/all/settings", fmt.Sprintf("/brokers/%d/settings?settings=all", inspect.Broker(b).NodeID),
+		"/topics?sort=-size", "/topics?sort=-rate", "/groups?sort=-lag", "/schemas", "/schema?subject=payments-value", "/quotas", "/moves", "/security/principal?name=User:billing"}
 	for _, path := range pages {
 		carol.visit(path)
-		if text := carol.text(); contains(text, "orders", "billing", "User:alice", "SASL_PLAINTEXT", "Fullest disk") {
+		if text := carol.text(); contains(text, "orders", "billing", "User:alice", "SASL_PLAINTEXT", "Fullest disk", "cents", "Avro", "byte_rate") {
 			t.Errorf("%s shows carol what she may not see:\n%s", path, text)
 		}
+	}
+	for _, path := range []string{"/schema?subject=payments-value", "/quotas", "/moves", "/security/principal?name=User:billing"} {
+		carol.visit(path)
+		carol.wants("Not allowed")
 	}
 	for _, operation := range []string{"Describe", "Read"} {
 		carol.visit("/topics/orders/records")
@@ -163,15 +233,23 @@ func grantRefusedRights(t *testing.T, b *brokertest.Broker, alice, carol *tab) {
 	alice.picture("security")
 	carol.visit("/topics/orders/records")
 	carol.wants("order-")
+	carol.visit("/topics/orders")
+	if text := carol.text(); contains(text, "billing", "search", "ACLs") {
+		t.Errorf("the topic shows carol its groups or ACLs:\n%s", text)
+	}
 }
 
 // checkPhoneLayout checks that pages of each kind fit a phone, and that each of their fields has a label.
 func checkPhoneLayout(t *testing.T, alice *tab) {
-	alice.size(390, 760, true)
-	for n, path := range []string{"/", "/security/refusals", "/topics/orders/records", "/topics/orders/settings", "/group?id=billing"} {
+	alice.size(390, 1100, true)
+	for n, path := range []string{"/", "/security/refusals", "/topics/orders/records", "/topics/orders/settings", "/group?id=billing",
+		"/topics", "/topics/orders", "/groups", "/brokers", "/security", "/schemas", "/schema?subject=payments-value", "/quotas"} {
 		alice.visit(path)
 		if wide := alice.run("document.documentElement.scrollWidth"); wide != "390" {
 			t.Errorf("%s is %s pixels wide on a phone with 390", path, wide)
+		}
+		if cut := alice.run("[...document.querySelectorAll('.table')].filter(t => t.scrollWidth > t.clientWidth).length"); cut != "0" {
+			t.Errorf("%s has %s tables that are cut on a phone", path, cut)
 		}
 		if bare := alice.run("[...document.querySelectorAll('input:not([type=hidden]), select, textarea')].filter(f => !f.labels.length && !f.ariaLabel).length"); bare != "0" {
 			t.Errorf("%s has %s fields without a label", path, bare)

@@ -104,6 +104,11 @@ func TestFormsDoWhatTheirCommandsDo(t *testing.T) {
 		{"/security/new-user", []string{"name", "dora", "password", "fourth", "mechanism", "SCRAM-SHA-256"}, "user list"},
 		{"/security/delete-user?name=erik", nil, "user list"},
 		{deleteACL, nil, "acl list"},
+		{"/security/allow", []string{"principal", "User:shop", "operation", "producer", "name", "shop.", "prefixed", "yes"}, "acl list"},
+		{"/security/allow", []string{"principal", "User:tax", "operation", "consumer", "name", "t", "group", "tax", "host", "10.0.0.1"}, "acl list"},
+		{"/quotas/change", []string{"user", "erik", "client-id", "<default>", "set", "producer_byte_rate=10MB\nrequest_percentage=50"}, "quota list"},
+		{"/quotas/change", []string{"user", "erik", "client-id", "<default>", "remove", "request_percentage"}, "quota list"},
+		{"/topics/t/settings", []string{"set", "retention.ms=7d\nretention.bytes=1GB"}, "config describe topic t"},
 		{"/group/delete?id=-g", nil, "group list"},
 		{"/topics/t/delete", []string{"confirm", "t"}, "topic list"},
 	} {

@@ -15,13 +15,15 @@ import (
 
 // functions are the functions that the page templates can call.
 var functions = template.FuncMap{
-	"bytes":   sizeText,
-	"number":  numberText,
-	"rate":    rateText,
-	"join":    strings.Join,
-	"plural":  func(n int, noun string) string { return numberText(n) + " " + ops.Plural(n, noun) },
-	"ids":     idsText,
-	"visible": escapeUnprintable,
+	"bytes":    sizeText,
+	"number":   numberText,
+	"rate":     rateText,
+	"join":     strings.Join,
+	"plural":   func(n int, noun string) string { return numberText(n) + " " + ops.Plural(n, noun) },
+	"ids":      idsText,
+	"visible":  escapeUnprintable,
+	"title":    func(word string) string { return strings.ToUpper(word[:1]) + word[1:] },
+	"withUnit": ops.WithReadableUnit,
 
 	"commandFor": commandLineWithArg,
 	"topicPath": func(topic string, more ...any) string {

@@ -22,19 +22,27 @@ const groupsOnPage = 50
 
 // groupRow is a group in the list.
 type groupRow struct {
-	ID    string
-	State string
-	Type  string
-	Lag   int64 // -1: not known
+	ID         string
+	State      string
+	Type       string
+	Lag        int64    // -1: not known
+	Members    int      // -1: not known
+	Topics     []string // the first topicsOfGroup topics in which it has committed offsets
+	MoreTopics int
 }
+
+// topicsOfGroup is the number of topics that the list names for a group.
+const topicsOfGroup = 3
 
 // groupsPage is one page of the list of groups.
 type groupsPage struct {
-	Find  string
-	From  string
-	Next  string
-	Total int
-	Rows  []groupRow
+	Find    string
+	Order   tableOrder
+	Skip    int
+	Next    int // Skip of the next page; 0: there is none
+	Total   int
+	Rows    []groupRow
+	Sampled bool // the history has chosen the groups of the page
 }
 
 // listGroups returns the groups that the person may see, sorted by id.
@@ -44,7 +52,7 @@ func (c *cluster) listGroups(info *clusterInfo) (all []groupRow, err error) {
 			return err
 		}
 		for _, g := range resp.Groups {
-			all = append(all, groupRow{g.Group, g.GroupState, cmp.Or(g.GroupType, "classic"), -1})
+			all = append(all, groupRow{ID: g.Group, State: g.GroupState, Type: cmp.Or(g.GroupType, "classic"), Lag: -1, Members: -1})
 		}
 		return nil
 	})
@@ -62,29 +70,82 @@ func (v *pageRequest) groupsPage() error {
 	if err != nil && len(all) == 0 {
 		return err
 	}
-	p := &groupsPage{Find: v.trimmedFormValue("find"), From: v.r.FormValue("from")}
+	p := &groupsPage{Find: v.trimmedFormValue("find")}
+	if p.Order, err = v.readOrder("name", "state", "type", "lag"); err != nil {
+		return err
+	}
 	find := strings.ToLower(p.Find)
 	all = slices.DeleteFunc(all, func(g groupRow) bool { return !strings.Contains(strings.ToLower(g.ID), find) })
 	p.Total = len(all)
-	at, _ := slices.BinarySearchFunc(all, p.From, func(g groupRow, from string) int { return strings.Compare(g.ID, from) })
-	p.Rows = all[at:]
-	if len(p.Rows) > groupsOnPage {
-		p.Next, p.Rows = p.Rows[groupsOnPage].ID, p.Rows[:groupsOnPage]
+
+	// The present lag of all groups would need the offsets of all partitions. So the last sample chooses the groups of the
+	// page, and their present lag sorts them.
+	if p.Sampled = p.Order.Column == "lag" && len(all) > groupsOnPage; p.Sampled {
+		sampled := map[string]int64{}
+		for _, g := range v.queryStats(info, stats.Question{Lags: stats.MaxLags}).groupLags() {
+			sampled[g.Group] = g.Lag
+		}
+		for i := range all {
+			all[i].Lag = sampled[all[i].ID]
+		}
 	}
-	groups := make([]ops.Group, len(p.Rows))
-	for i, g := range p.Rows {
+	compare := func(a, b groupRow) int { return compareGroups(p.Order.Column, &a, &b) }
+	sortRows(p.Order, all, compare)
+	p.Skip, _ = strconv.Atoi(v.trimmedFormValue("skip"))
+	p.Rows, p.Next = pageOf(all, p.Skip, groupsOnPage)
+	v.fillLags(p.Rows, "")
+	v.fillMembers(p.Rows)
+	sortRows(p.Order, p.Rows, compare)
+	return v.showPage("groups", "Groups", "groups", p)
+}
+
+func compareGroups(column string, a, b *groupRow) int {
+	switch column {
+	case "state":
+		return strings.Compare(a.State, b.State)
+	case "type":
+		return strings.Compare(a.Type, b.Type)
+	case "lag":
+		return cmp.Compare(a.Lag, b.Lag)
+	}
+	return strings.Compare(a.ID, b.ID)
+}
+
+// fillLags sets the lag and the topics of each row. If topic is not empty, only that topic counts.
+func (v *pageRequest) fillLags(rows []groupRow, topic string) {
+	groups := make([]ops.Group, len(rows))
+	for i, g := range rows {
 		groups[i] = ops.Group{ID: g.ID, Type: g.Type}
 	}
 	client := v.newOpsClient()
 	offsets := ops.FetchOffsets(v.cluster.ctx, client, groups...)
-	if err := ops.ReadLag(v.cluster.ctx, client, offsets...); err == nil {
-		for i, g := range offsets {
-			if g.Err == nil {
-				p.Rows[i].Lag = lagOf(g)
-			}
+	for i, g := range offsets {
+		g.Positions = slices.DeleteFunc(g.Positions, func(o ops.Position) bool { return o.Committed < 0 || topic != "" && o.Topic != topic })
+		var topics []string
+		for _, o := range g.Positions {
+			topics = append(topics, o.Topic)
+		}
+		topics = slices.Compact(topics)
+		rows[i].Topics, rows[i].MoreTopics = topics[:min(len(topics), topicsOfGroup)], max(0, len(topics)-topicsOfGroup)
+	}
+	err := ops.ReadLag(v.cluster.ctx, client, offsets...)
+	for i, g := range offsets {
+		if rows[i].Lag = -1; err == nil && g.Err == nil {
+			rows[i].Lag = lagOf(g)
 		}
 	}
-	return v.showPage("groups", "Groups", "groups", p)
+}
+
+// fillMembers sets the number of members of each row. An empty group needs no request.
+func (v *pageRequest) fillMembers(rows []groupRow) {
+	client := v.newOpsClient()
+	for i := range rows {
+		if rows[i].State == "Empty" {
+			rows[i].Members = 0
+		} else if g, err := ops.DescribeGroup(v.cluster.ctx, client, rows[i].ID); err == nil {
+			rows[i].Members = len(g.Members)
+		}
+	}
 }
 
 // committedOffsetRow is a row in the table of a group's committed offsets. The console shows Unread as the lag.
@@ -118,7 +179,8 @@ type groupPage struct {
 	Coordinator int32
 	Members     []memberRow
 	Positions   []committedOffsetRow
-	More        int // number of positions that are not shown
+	Order       tableOrder // of Positions
+	More        int        // number of positions that are not shown
 	Lag         int64
 	Charts      []chart
 	Incomplete  bool     // see overviewPage.Incomplete
@@ -152,20 +214,39 @@ func (v *pageRequest) showGroup(p *groupPage) error {
 		p.Positions = p.Positions[:positionsShown]
 	}
 	p.Members = p.Members[:min(len(p.Members), positionsShown)]
+	var err error
+	if p.Order, err = v.readOrder("topic", "committed", "end", "lag"); err != nil {
+		return err
+	}
+	p.Order.path = "/group" // the page may be the answer to a form, which has another address
+	p.Order.query.Set("id", p.ID)
+	sortRows(p.Order, p.Positions, func(a, b committedOffsetRow) int { return comparePositions(p.Order.Column, &a.Position, &b.Position) })
 	info, err := v.describe()
 	if err != nil {
 		return err
 	}
 	answers := v.queryStats(info, stats.Question{Group: p.ID})
 	p.Charts, p.Incomplete, p.Live = answers.charts(), answers.incomplete(), v.r.Method == http.MethodGet
-	lags := answers.lagCurves()
+	lags, times := answers.lagCurves(), answers.timeline()
 	for i := range p.Positions {
 		o := &p.Positions[i]
 		if curve := lags[o.TopicPartition]; len(curve) > 0 {
-			o.Chart = new(chartOf("Lag", curve, 0, answers.interval(), countText))
+			o.Chart = new(chartOf("Lag", curve, 0, times, countText))
 		}
 	}
 	return v.showPage("group", "Group "+escapeUnprintable(p.ID), "groups", p)
+}
+
+func comparePositions(column string, a, b *ops.Position) int {
+	switch column {
+	case "committed":
+		return cmp.Compare(a.Committed, b.Committed)
+	case "end":
+		return cmp.Compare(a.End, b.End)
+	case "lag":
+		return cmp.Compare(a.Unread, b.Unread)
+	}
+	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
 func (v *pageRequest) groupPage(id string) (*groupPage, error) {

@@ -85,6 +85,11 @@ func NewHandler(o Options) *Handler {
 		"GET /group":                                             (*pageRequest).serveGroup,
 		"POST /group/reset":                                      (*pageRequest).serveOffsetReset,
 		"GET /brokers":                                           (*pageRequest).brokersPage,
+		"GET /moves":                                             (*pageRequest).movesPage,
+		"GET /schemas":                                           (*pageRequest).subjectsPage,
+		"GET /schema":                                            (*pageRequest).subjectPage,
+		"GET /quotas":                                            (*pageRequest).quotasPage,
+		"GET /security/principal":                                (*pageRequest).principalPage,
 		"GET /security":                                          (*pageRequest).securityPage,
 		"GET /security/allow":                                    (*pageRequest).showAddACLForm,
 		"POST /security/allow":                                   (*pageRequest).submitAddACLForm,
@@ -94,6 +99,7 @@ func NewHandler(o Options) *Handler {
 		"/topics/{topic}/settings":   (*pageRequest).topicSettings,
 		"/topics/{topic}/partitions": (*pageRequest).addPartitions,
 		"/topics/{topic}/delete":     (*pageRequest).deleteTopic,
+		"/quotas/change":             (*pageRequest).changeQuotas,
 		"/group/delete":              (*pageRequest).deleteGroup,
 		"/brokers/{broker}/settings": (*pageRequest).brokerSettings,
 		"/security/delete-acl":       (*pageRequest).deleteACL,
@@ -277,6 +283,8 @@ func (v *pageRequest) explainError(err error) (int, displayedError) {
 	case errors.Is(err, protocol.ErrUnknownTopicOrPartition):
 		f.Text = "There is no such topic or partition."
 		return http.StatusNotFound, f
+	case registryStatus(err)/100 == 4:
+		return registryStatus(err), f
 	case errors.As(err, &code):
 		return http.StatusConflict, f
 	}

@@ -2,16 +2,13 @@ package console
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/stats"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -120,7 +117,7 @@ func rateText(perMinute int64) string {
 
 // charts returns one cluster-wide chart for each metric for which at least one broker returned samples.
 func (all brokerStats) charts() (charts []chart) {
-	step := all.interval()
+	step, times := all.interval(), all.timeline()
 	for _, f := range figures {
 		var sum stats.Series
 		for _, a := range all {
@@ -131,7 +128,11 @@ func (all brokerStats) charts() (charts []chart) {
 			if f.figure == stats.DiskUsed {
 				top = 100
 			}
-			charts = append(charts, chartOf(f.title, sum, top, step, f.text))
+			own := times
+			if f.figure == stats.UnderReplicated { // one broker's answer is enough
+				own.partial = nil
+			}
+			charts = append(charts, chartOf(f.title, sum, top, own, f.text))
 		}
 	}
 	return charts
@@ -149,44 +150,36 @@ func (all brokerStats) lagCurves() map[protocol.TopicPartition]stats.Series {
 	return found
 }
 
-// chart is a curve over time, as the parts of an SVG picture.
-type chart struct {
-	Title, Now, Peak, Span string
-	Width, Height          int
-	Line, Area             string // SVG path data
+// groupLags returns the groups with the most lag in the last sample, highest first.
+func (all brokerStats) groupLags() (lags []stats.GroupLag) {
+	for _, a := range all {
+		lags = append(lags, a.Lags...)
+	}
+	slices.SortFunc(lags, stats.CompareLags)
+	seen := map[string]bool{} // two brokers can have sampled a group whose coordinator has just moved
+	return slices.DeleteFunc(lags, func(g stats.GroupLag) bool {
+		repeated := seen[g.Group]
+		seen[g.Group] = true
+		return repeated
+	})
 }
 
-const chartHeight = 100
-
-// chartOf draws a non-empty curve. The upper edge of the chart is the larger of the curve's maximum and the argument top.
-func chartOf(title string, c stats.Series, top int64, step time.Duration, text func(int64) string) chart {
-	peak := slices.Max(c)
-	out := chart{Title: title, Now: text(c[0]), Peak: text(peak), Span: spanText(time.Duration(len(c)) * step), Width: max(1, len(c)-1), Height: chartHeight}
-	var line strings.Builder
-	for x := range c {
-		value := c[len(c)-1-x]
-		y, command := chartHeight-1-value*(chartHeight-2)/max(peak, top, 1), "L"
-		if x == 0 {
-			command = "M"
-		} else if x < len(c)-1 && value == c[len(c)-x] && value == c[len(c)-2-x] {
-			continue // skip the points inside a flat segment
+// timeline returns the times of the samples, and which samples lack the part of a broker. A broker that has restarted or does
+// not answer has no samples for a time at which the others have counted it as live. A broker that has joined later leaves no gap.
+func (all brokerStats) timeline() timeline {
+	t := timeline{step: all.interval()}
+	var live, answered [stats.Samples]int64
+	for _, a := range all {
+		if a.Newest.After(t.newest) {
+			t.newest = a.Newest
 		}
-		fmt.Fprintf(&line, "%s%d %d", command, x, y)
+		for age, n := range mergeSeries(nil, a.LiveBrokers, stats.Lag, t.step, a.Interval) {
+			live[age] = max(live[age], n)
+			answered[age]++
+		}
 	}
-	if len(c) == 1 {
-		line.WriteString("h1")
+	for age := range live {
+		t.partial = append(t.partial, answered[age] < live[age])
 	}
-	out.Line = line.String()
-	out.Area = fmt.Sprintf("%sV%dH0Z", out.Line, chartHeight)
-	return out
-}
-
-func spanText(d time.Duration) string {
-	switch {
-	case d < 90*time.Second:
-		return "last minute"
-	case d < 2*time.Hour:
-		return "last " + ops.FormatCount(int(d.Minutes()+0.5), "minute")
-	}
-	return "last " + ops.FormatCount(int(d.Hours()+0.5), "hour")
+	return t
 }

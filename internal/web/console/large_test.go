@@ -61,7 +61,8 @@ func TestLargeCluster(t *testing.T) {
 	}
 	var slowest, overview time.Duration
 	for _, path := range []string{"/", "/topics", "/topics?find=4999", "/topics?only=trouble", "/topics/topic-00001", "/topics/topic-00001/records",
-		"/topics/topic-00001/settings", "/groups", "/group?id=topic-00001", "/brokers", "/brokers/all/settings", "/security", "/security/refusals"} {
+		"/topics/topic-00001/settings", "/groups", "/group?id=topic-00001", "/brokers", "/brokers/all/settings", "/security", "/security/refusals",
+		"/topics?sort=-size", "/topics?sort=-rate", "/topics?sort=-replicas", "/groups?sort=-lag", "/schemas", "/quotas", "/moves"} {
 		used := measure(p, path)
 		if slowest = max(slowest, used); path == "/" {
 			overview = used

@@ -29,12 +29,16 @@ type overviewPage struct {
 	Live       int
 	Topics     int
 	Partitions int
-	Groups     int // -1: not known
+	Groups     int              // -1: not known
+	Behind     []stats.GroupLag // the groups with the most lag in the last sample
 	Disks      []disk
 	Charts     []chart          // empty until the brokers have taken their first sample of the metrics
 	Incomplete bool             // some data is missing from the charts because a broker's metric history was full
 	Hidden     []displayedError // one error for each part of the page that the user may not see
 }
+
+// groupsOnOverview is the number of groups that the overview names as furthest behind.
+const groupsOnOverview = 5
 
 // disk is a data directory of a broker.
 type disk struct {
@@ -70,7 +74,8 @@ func (v *pageRequest) overviewPage() error {
 	if groups, err := v.listGroups(info); err == nil {
 		o.Groups = len(groups)
 	}
-	answers := v.queryStats(info, stats.Question{Totals: true, Broker: true})
+	answers := v.queryStats(info, stats.Question{Totals: true, Broker: true, Lags: groupsOnOverview})
+	o.Behind, _ = pageOf(answers.groupLags(), 0, groupsOnOverview)
 	o.Charts, o.Incomplete = answers.charts(), answers.incomplete()
 	slices.SortStableFunc(o.Troubles, func(a, b clusterProblem) int {
 		switch {

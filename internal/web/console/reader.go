@@ -19,8 +19,9 @@ type reader struct {
 	*pageRequest
 	topic   string
 	slice   *offsetRange
-	find    []byte // substring to find in the key, the value or a header; empty matches any record
-	key     []byte // exact key to match; empty matches any record
+	find    []byte       // substring to find in the key, the value or a header; empty matches any record
+	key     []byte       // exact key to match; empty matches any record
+	field   *fieldFilter // nil matches any record
 	decoder *decoder
 	limit   int
 	last    bool // keep the last records, not the first
@@ -174,11 +175,14 @@ func partsOf(r *protocol.Record) (key, value serde.Part) {
 }
 
 func (r *reader) matches(record *protocol.Record) bool {
-	if len(r.key) == 0 && len(r.find) == 0 {
+	if len(r.key) == 0 && len(r.find) == 0 && r.field == nil {
 		return true
 	}
 	key, value := partsOf(record)
 	if len(r.key) > 0 && !r.decoder.matchesRawOrDecoded(key, func(b []byte) bool { return bytes.Equal(b, r.key) }) {
+		return false
+	}
+	if r.field != nil && !r.field.matchesValue(r.decoder, value) {
 		return false
 	}
 	has := func(b []byte) bool { return bytes.Contains(b, r.find) }

@@ -108,6 +108,7 @@ type recordsPage struct {
 	At         string // the offset or the time that From refers to
 	Find       string
 	Key        string // show only records with this key; empty matches any key
+	Where      string // a condition on a field of the value; see parseFieldFilter
 	KeyIn      int32  // the partition that Kafka's clients choose for Key
 	Live       bool   // the browser keeps reloading the newest records
 	Ends       string // digest of the partitions' start and end offsets, to detect changes
@@ -118,6 +119,8 @@ type recordsPage struct {
 	Newer      string
 	Notes      []string
 	Command    string
+
+	field *fieldFilter // Where, parsed
 }
 
 // offsetRange is the range of a partition that is read: the offsets in [first, last).
@@ -133,12 +136,16 @@ type offsetRange struct {
 
 func (v *pageRequest) showRecords() error {
 	p := &recordsPage{Topic: v.r.PathValue("topic"), Partition: v.trimmedFormValue("partition"), From: cmp.Or(v.trimmedFormValue("from"), "newest"), At: v.trimmedFormValue("at"), Find: v.r.FormValue("find"),
-		Key: v.r.FormValue("key"), Limit: defaultRecords}
+		Key: v.r.FormValue("key"), Where: v.trimmedFormValue("where"), Limit: defaultRecords}
 	if p.Live = p.From == "live"; p.Live {
 		p.From = "newest"
 	}
 	if n, err := strconv.Atoi(v.trimmedFormValue("limit")); err == nil {
 		p.Limit = min(max(n, 1), maxRecords)
+	}
+	var err error
+	if p.field, err = parseFieldFilter(p.Where); err != nil {
+		return err
 	}
 	end, err := v.h.reads.begin(v.who.Principal)
 	if err != nil {
@@ -169,7 +176,7 @@ func offsetRangesDigest(all []offsetRange) string {
 }
 
 // Searches reports whether the page leaves out records that do not match.
-func (p *recordsPage) Searches() bool { return p.Find != "" || p.Key != "" }
+func (p *recordsPage) Searches() bool { return p.Find != "" || p.Key != "" || p.Where != "" }
 
 // commandLine returns the command line that prints approximately the same records.
 func (p *recordsPage) commandLine() string {
@@ -352,7 +359,7 @@ func (v *pageRequest) readPageRecords(p *recordsPage, all []offsetRange) error {
 				from = max(s.start, s.last-back)
 				to = s.last
 			}
-			read := reader{pageRequest: v, topic: p.Topic, slice: s, find: []byte(p.Find), key: []byte(p.Key), decoder: decode, limit: p.Limit, last: backward, budget: &budget}
+			read := reader{pageRequest: v, topic: p.Topic, slice: s, find: []byte(p.Find), key: []byte(p.Key), field: p.field, decoder: decode, limit: p.Limit, last: backward, budget: &budget}
 			if err := read.run(from, to); err != nil {
 				if isDenied(err) {
 					return err
@@ -388,6 +395,9 @@ func (v *pageRequest) readPageRecords(p *recordsPage, all []offsetRange) error {
 	}
 	if decode.spent {
 		p.Notes = append(p.Notes, toSentence(errSpent.Error()+": some records were shown and searched as bytes"))
+	}
+	if p.field != nil && p.field.skipped > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("Values that are not JSON, cannot be decoded or have more than %s were not tested: %s.", sizeText(decodedInList), numberText(p.field.skipped)))
 	}
 	p.Rows = rows
 	if len(all) == 1 && p.Partition != "" && !p.Live {

@@ -18,7 +18,8 @@ type securityPage struct {
 	Find      string
 	Users     []userRow
 	MoreUsers int // number of matching users that are not shown
-	ACLs      []aclRow
+	ACLs      []aclGroup
+	Shown     int // number of ACLs in ACLs
 	Total     int // number of ACLs that match Find
 	Hidden    []displayedError
 }
@@ -42,11 +43,32 @@ func (a *aclRow) Resource() string {
 	case a.ResourceType == acl.ClusterResource:
 		return "cluster"
 	case a.PatternType == acl.Prefixed:
-		return strings.ToLower(a.ResourceType.Name()) + " " + a.ResourceName + "…"
+		return strings.ToLower(a.ResourceType.Name()) + "s that begin with " + a.ResourceName
 	case a.ResourceName == acl.Wildcard:
 		return "every " + strings.ToLower(a.ResourceType.Name())
 	}
 	return strings.ToLower(a.ResourceType.Name()) + " " + a.ResourceName
+}
+
+// aclGroup is a row of a table: the ACLs that differ only in their operation. It is never empty.
+type aclGroup []aclRow
+
+// First returns one of the ACLs, for the fields that they have in common.
+func (g aclGroup) First() *aclRow { return &g[0] }
+
+// groupACLs joins ACLs into rows, in the order of each row's first ACL.
+func groupACLs(all []aclRow) (groups []aclGroup) {
+	index := map[acl.Binding]int{}
+	for _, a := range all {
+		key := a.Binding
+		key.Operation = acl.AnyOperation
+		if _, known := index[key]; !known {
+			index[key] = len(groups)
+			groups = append(groups, nil)
+		}
+		groups[index[key]] = append(groups[index[key]], a)
+	}
+	return groups
 }
 
 func (v *pageRequest) securityPage() error {
@@ -56,18 +78,19 @@ func (v *pageRequest) securityPage() error {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
 	// Users and ACLs need the same right, so report a denial only once.
-	if p.ACLs, err = v.acls(acl.Everything); err != nil && (len(p.Hidden) == 0 || !isDenied(err)) {
+	all, err := v.acls(acl.Everything)
+	if err != nil && (len(p.Hidden) == 0 || !isDenied(err)) {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
 	find := strings.ToLower(p.Find)
-	p.ACLs = slices.DeleteFunc(p.ACLs, func(a aclRow) bool {
+	all = slices.DeleteFunc(all, func(a aclRow) bool {
 		return !strings.Contains(strings.ToLower(a.Principal+" "+a.ResourceName+" "+a.Operation.Name()), find)
 	})
 	p.Users = slices.DeleteFunc(p.Users, func(u userRow) bool { return !strings.Contains(strings.ToLower(u.Name), find) })
 	p.MoreUsers = max(0, len(p.Users)-aclsOnPage)
 	p.Users = p.Users[:len(p.Users)-p.MoreUsers]
-	p.Total = len(p.ACLs)
-	p.ACLs = p.ACLs[:min(len(p.ACLs), aclsOnPage)]
+	p.Total, p.Shown = len(all), min(len(all), aclsOnPage)
+	p.ACLs = groupACLs(all[:p.Shown])
 	return v.showPage("security", "Security", "security", p)
 }
 
@@ -93,10 +116,11 @@ func (v *pageRequest) users() (all []userRow, err error) {
 	return all, nil
 }
 
-// acls returns the ACLs on the resources that a filter selects.
+// acls returns the ACLs of the resources and the principal that a filter selects.
 func (v *pageRequest) acls(f acl.Filter) (all []aclRow, err error) {
 	req := withLatestVersion(kmsg.NewPtrDescribeACLsRequest())
 	req.ResourceType, req.ResourceName, req.ResourcePatternType = kmsg.ACLResourceType(f.ResourceType), f.ResourceName, kmsg.ACLResourcePatternType(f.PatternType)
+	req.Principal = f.Principal
 	req.Operation, req.PermissionType = kmsg.ACLOperation(acl.AnyOperation), kmsg.ACLPermissionType(acl.AnyPermission)
 	resp, err := sendRequest[*kmsg.DescribeACLsResponse](v.cluster, anyBroker, req)
 	if err == nil {
@@ -136,6 +160,7 @@ func aclFormChoices(first acl.Operation) (operations, types []string) {
 // addACLPage is the form that adds an ACL.
 type addACLPage struct {
 	Principal, Operation, Type, Name, Host string
+	Group                                  string // for the preset consumer
 	Prefixed                               bool
 	Command                                string
 	Operations                             []string
@@ -143,7 +168,7 @@ type addACLPage struct {
 	Failure                                *displayedError
 }
 
-func (v *pageRequest) readAddACLForm() (*addACLPage, acl.Binding) {
+func (v *pageRequest) readAddACLForm() (*addACLPage, []acl.Binding) {
 	p := &addACLPage{Principal: v.trimmedFormValue("principal"), Operation: cmp.Or(v.trimmedFormValue("operation"), "Read"), Type: cmp.Or(v.trimmedFormValue("type"), "Topic"),
 		Name: v.trimmedFormValue("name"), Host: cmp.Or(v.trimmedFormValue("host"), acl.Wildcard), Prefixed: v.trimmedFormValue("prefixed") != ""}
 	p.Operations, p.Types = aclFormChoices(acl.All)
@@ -154,8 +179,48 @@ func (v *pageRequest) readAddACLForm() (*addACLPage, acl.Binding) {
 	} else if p.Prefixed {
 		b.PatternType = acl.Prefixed
 	}
+	if p.Group = v.trimmedFormValue("group"); p.Operation == "producer" || p.Operation == "consumer" {
+		return p, p.expandPreset(b)
+	}
 	p.Command = b.CreateCommand()
-	return p, b
+	return p, []acl.Binding{b}
+}
+
+// expandPreset returns the ACLs of the flag --producer or --consumer of `barnabas acl create`, and sets p.Command. b names the topic.
+func (p *addACLPage) expandPreset(b acl.Binding) (all []acl.Binding) {
+	words := []string{"acl", "create", "--allow-principal", b.Principal, "--" + p.Operation, "--topic", b.ResourceName}
+	operations := []acl.Operation{acl.Write, acl.Describe, acl.Create}
+	if p.Operation == "consumer" {
+		operations = []acl.Operation{acl.Read, acl.Describe}
+	}
+	for _, b.Operation = range operations {
+		all = append(all, b)
+	}
+	if p.Operation == "consumer" {
+		b.ResourceType, b.ResourceName, b.Operation = acl.GroupResource, p.Group, acl.Read
+		all, words = append(all, b), append(words, "--group", p.Group)
+	}
+	if b.Host != acl.Wildcard {
+		words = append(words, "--allow-host", b.Host)
+	}
+	if b.PatternType == acl.Prefixed {
+		words = append(words, "--resource-pattern-type", "prefixed")
+	}
+	p.Command = commandLine(words...)
+	return all
+}
+
+// check refuses fields that do not go together.
+func (p *addACLPage) check() error {
+	switch consumer := p.Operation == "consumer"; {
+	case (consumer || p.Operation == "producer") && acl.ParseResourceType(p.Type) != acl.TopicResource:
+		return inputError("producers and consumers need a topic, not another type of resource")
+	case consumer && p.Group == "":
+		return inputError("a consumer needs a group")
+	case !consumer && p.Group != "":
+		return inputError("the field for the group is only for a consumer: leave it empty")
+	}
+	return nil
 }
 
 func (v *pageRequest) showAddACLForm() error {
@@ -164,25 +229,31 @@ func (v *pageRequest) showAddACLForm() error {
 }
 
 func (v *pageRequest) submitAddACLForm() error {
-	p, b := v.readAddACLForm()
+	p, all := v.readAddACLForm()
 	if v.serveCommandIfRequested(p.Command) {
 		return nil
 	}
-	if err := v.createACL(b); err != nil {
+	err := p.check()
+	if err == nil {
+		err = v.createACLs(all)
+	}
+	if err != nil {
 		p.Failure = v.toDisplayedError(err)
 		return v.showPage("allow", "Allow", "security", p)
 	}
-	return v.seeOther("/security", "find", b.Principal)
+	return v.seeOther("/security", "find", p.Principal)
 }
 
-func (v *pageRequest) createACL(b acl.Binding) error {
-	if err := b.Validate(); err != nil {
-		return err
-	}
+func (v *pageRequest) createACLs(all []acl.Binding) error {
 	req := withLatestVersion(kmsg.NewPtrCreateACLsRequest())
-	req.Creations = []kmsg.CreateACLsRequestCreation{{ResourceType: kmsg.ACLResourceType(b.ResourceType), ResourceName: b.ResourceName,
-		ResourcePatternType: kmsg.ACLResourcePatternType(b.PatternType), Principal: b.Principal, Host: b.Host,
-		Operation: kmsg.ACLOperation(b.Operation), PermissionType: kmsg.ACLPermissionType(b.Permission)}}
+	for _, b := range all {
+		if err := b.Validate(); err != nil {
+			return err
+		}
+		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{ResourceType: kmsg.ACLResourceType(b.ResourceType), ResourceName: b.ResourceName,
+			ResourcePatternType: kmsg.ACLResourcePatternType(b.PatternType), Principal: b.Principal, Host: b.Host,
+			Operation: kmsg.ACLOperation(b.Operation), PermissionType: kmsg.ACLPermissionType(b.Permission)})
+	}
 	resp, err := sendRequest[*kmsg.CreateACLsResponse](v.cluster, anyBroker, req)
 	if err != nil {
 		return err

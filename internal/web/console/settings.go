@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/ops"
 )
 
 // configResource identifies a resource that has settings: a topic, a broker, or all brokers.
@@ -28,6 +29,7 @@ type settingRow struct {
 	Name, Value, Source string
 	Changed             bool // set on this topic or broker itself
 	Fixed               bool // only a restart changes it
+	Secret              bool // Value is not the value
 }
 
 // sources names where the value of a setting comes from.
@@ -53,7 +55,7 @@ func (v *pageRequest) settings(of configResource, all bool) (rows []settingRow, 
 			return nil, err
 		}
 		for _, c := range r.Configs {
-			row := settingRow{c.Name, text(c.Value), sources[c.Source], c.Source == of.own, c.ReadOnly}
+			row := settingRow{c.Name, text(c.Value), sources[c.Source], c.Source == of.own, c.ReadOnly, c.IsSensitive}
 			if c.IsSensitive {
 				row.Value = "(secret)"
 			}
@@ -83,6 +85,17 @@ func parseSettingLine(line string) (name string, value *string, err error) {
 	return strings.TrimSpace(name), kmsg.StringPtr(strings.TrimSpace(text)), nil
 }
 
+// parseSetting is parseSettingLine for a setting of a topic or a broker. It converts a value with a unit, such as 7d.
+func parseSetting(line string) (name string, value *string, err error) {
+	if name, value, err = parseSettingLine(line); err != nil {
+		return "", nil, err
+	}
+	if *value, err = ops.ConvertToSettingUnit(name, *value); err != nil {
+		return "", nil, inputError("cannot set " + err.Error())
+	}
+	return name, value, nil
+}
+
 // settingLines returns the lines of a settings field in the form that a command takes, without spaces around the equals
 // sign.
 func settingLines(text string) []string {
@@ -100,7 +113,7 @@ func (v *pageRequest) topicSettings() error {
 	if err != nil {
 		return err
 	}
-	return v.serveSettings(c, topicConfigResource(t.name), "retention.ms=604800000", func(set, reset []string) string {
+	return v.serveSettings(c, topicConfigResource(t.name), "retention.ms=7d", func(set, reset []string) string {
 		var options []string
 		for _, line := range set {
 			options = append(options, "-c", line)
@@ -131,7 +144,7 @@ func (v *pageRequest) brokerSettings() error {
 	}
 	c.Action = "/brokers/" + name + "/settings"
 	c.done = c.Action
-	return v.serveSettings(c, of, "log.retention.ms=604800000", func(set, reset []string) string {
+	return v.serveSettings(c, of, "log.retention.ms=7d", func(set, reset []string) string {
 		var commands []string
 		if len(set) > 0 {
 			commands = append(commands, commandLineWithArgs("config set", slices.Concat(words, set)))
@@ -171,7 +184,7 @@ func (v *pageRequest) alterSettings(of configResource, set, reset []string) erro
 	}
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: of.kind, ResourceName: of.name}
 	for _, line := range set {
-		name, value, err := parseSettingLine(line)
+		name, value, err := parseSetting(line)
 		if err != nil {
 			return err
 		}

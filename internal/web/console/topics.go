@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,23 +37,35 @@ type topicRow struct {
 type topicsPage struct {
 	Find  string
 	Only  string // "trouble", "internal" or ""
-	From  string
-	Next  string // the name from which the next page begins; empty: there is none
+	Order tableOrder
+	Later bool   // this is not the first page
+	Next  string // the address of the next page; empty: there is none
 	Rows  []topicRow
 	Sizes bool // the user may see the sizes
+	Notes []string
 }
 
 func (v *pageRequest) topicsPage() error {
-	p := &topicsPage{Find: v.trimmedFormValue("find"), Only: v.trimmedFormValue("only"), From: v.trimmedFormValue("from"), Rows: []topicRow{}}
-	own, err := v.queryLocalStats(stats.Question{Search: &stats.Search{From: p.From, Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}})
+	order, err := v.readOrder("name", string(stats.ByPartitions), string(stats.ByReplicas), string(stats.ByRate), string(stats.BySize))
 	if err != nil {
 		return err
 	}
-	names := own.Found
-	if len(names) > topicsOnPage {
-		names, p.Next = names[:topicsOnPage], names[topicsOnPage]
+	info, err := v.describe()
+	if err != nil {
+		return err
 	}
-	err = v.walkTopics(names, func(t *kmsg.DescribeTopicPartitionsResponseTopic) {
+	p := &topicsPage{Find: v.trimmedFormValue("find"), Only: v.trimmedFormValue("only"), Order: order}
+	search := stats.Search{Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}
+	var names []string
+	if order.String() == "name" {
+		names, err = v.topicsByName(p, search)
+	} else {
+		names, err = v.topicsInOrder(p, search, info)
+	}
+	if err != nil {
+		return err
+	}
+	err = v.walkTopics(slices.Sorted(slices.Values(names)), func(t *kmsg.DescribeTopicPartitionsResponseTopic) {
 		if n := len(p.Rows); n == 0 || p.Rows[n-1].Name != *t.Topic {
 			p.Rows = append(p.Rows, topicRow{Name: *t.Topic, Internal: t.IsInternal, Rate: -1})
 		}
@@ -61,13 +74,69 @@ func (v *pageRequest) topicsPage() error {
 	if err != nil {
 		return err
 	}
-	info, err := v.describe()
-	if err != nil {
-		return err
-	}
+	slices.SortFunc(p.Rows, func(a, b topicRow) int { return slices.Index(names, a.Name) - slices.Index(names, b.Name) })
 	p.Sizes = v.fillSizes(info, p.Rows) == nil
 	v.fillRates(info, p.Rows)
 	return v.showPage("topics", "Topics", "topics", p)
+}
+
+// topicsByName returns the topics of a page in the default order. Its cost does not grow with the number of topics.
+func (v *pageRequest) topicsByName(p *topicsPage, search stats.Search) ([]string, error) {
+	search.From = v.trimmedFormValue("from")
+	p.Later = search.From != ""
+	own, err := v.queryLocalStats(stats.Question{Search: &search})
+	if err != nil {
+		return nil, err
+	}
+	if len(own.Found) <= topicsOnPage {
+		return own.Found, nil
+	}
+	p.Next = "?" + queryOf("find", p.Find, "only", p.Only, "from", own.Found[topicsOnPage])
+	return own.Found[:topicsOnPage], nil
+}
+
+// topicsInOrder returns the topics of a page in any other order. It asks the brokers for one figure of each topic.
+func (v *pageRequest) topicsInOrder(p *topicsPage, search stats.Search, info *clusterInfo) ([]string, error) {
+	// Every topic has partitions and replicas, so this answer has all names.
+	by := stats.Measure(p.Order.Column)
+	if search.Measure = stats.ByPartitions; by == stats.ByReplicas {
+		search.Measure = by
+	}
+	own, err := v.queryLocalStats(stats.Question{Search: &search})
+	if err != nil {
+		return nil, err
+	}
+	names, values := slices.Sorted(maps.Keys(own.Measures)), own.Measures
+	if len(names) == stats.MaxMeasured {
+		p.Notes = append(p.Notes, fmt.Sprintf("Only the first %s topics by name are sorted. Search for a part of a name.", numberText(len(names))))
+	}
+	if by == stats.ByRate || by == stats.BySize {
+		search.Measure, values = by, map[string]int64{}
+		answers := v.queryStats(info, stats.Question{Search: &search})
+		if local := answers[v.options.NodeID]; local != nil && local.Measures == nil {
+			return nil, &deniedError{acl.Describe, acl.Cluster()}
+		}
+		for _, a := range answers {
+			for name, n := range a.Measures {
+				values[name] += n
+			}
+		}
+		if len(answers) < len(info.Brokers) {
+			p.Notes = append(p.Notes, "Not all brokers have answered. The order follows the figures of the others.")
+		}
+	}
+	sortRows(p.Order, names, func(a, b string) int {
+		if p.Order.Column == "name" {
+			return strings.Compare(a, b)
+		}
+		return cmp.Compare(values[a], values[b])
+	})
+	skip, _ := strconv.Atoi(v.trimmedFormValue("skip"))
+	names, next := pageOf(names, skip, topicsOnPage)
+	if p.Later = skip > 0; next > 0 {
+		p.Next = "?" + queryOf("find", p.Find, "only", p.Only, "sort", p.Order.String(), "skip", strconv.Itoa(next))
+	}
+	return names, nil
 }
 
 func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic) {
@@ -141,6 +210,8 @@ type topicPage struct {
 	Settings   []settingRow
 	All        bool // settings with their default value are shown too
 	Hidden     []displayedError
+	Order      tableOrder // of the partitions of this page
+	topicLinks
 }
 
 type partitionRow struct {
@@ -150,6 +221,21 @@ type partitionRow struct {
 	ISR        []int32
 	Start, End int64 // -1: not known
 	Bytes      int64 // size of the leader's replica; -1 if unknown
+}
+
+// figure returns the value of a column.
+func (p *partitionRow) figure(column string) int64 {
+	switch column {
+	case "leader":
+		return int64(p.Leader)
+	case "start":
+		return p.Start
+	case "end":
+		return p.End
+	case "size":
+		return p.Bytes
+	}
+	return int64(p.Partition)
 }
 
 // Missing returns the replicas that are not in sync.
@@ -163,6 +249,9 @@ func (v *pageRequest) serveTopic() error {
 		return err
 	}
 	p := &topicPage{Name: t.name, Internal: t.internal, Count: len(t.partitions), Bytes: -1, All: v.trimmedFormValue("settings") == "all"}
+	if p.Order, err = v.readOrder("partition", "leader", "start", "end", "size"); err != nil {
+		return err
+	}
 	from, _ := strconv.Atoi(v.trimmedFormValue("from"))
 	from = min(max(from, 0), len(t.partitions))
 	to := min(from+partitionsOnPage, len(t.partitions))
@@ -184,11 +273,17 @@ func (v *pageRequest) serveTopic() error {
 	if err != nil {
 		return err
 	}
-	answers := v.queryStats(info, stats.Question{Topic: t.name})
+	answers := v.queryStats(info, stats.Question{Topic: t.name, Readers: t.name})
 	p.Charts, p.Incomplete = answers.charts(), answers.incomplete()
-	if err := v.addSizes(info, p); err != nil {
+	if err = v.addSizes(info, p); err != nil {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
+	if !isDenied(err) { // ACLs need the same right as sizes
+		v.addTopicACLs(p)
+	}
+	v.addReaders(info, p, answers)
+	v.addTopicSchemas(p)
+	sortRows(p.Order, p.Partitions, func(a, b partitionRow) int { return cmp.Compare(a.figure(p.Order.Column), b.figure(p.Order.Column)) })
 	if p.Settings, err = v.settings(topicConfigResource(t.name), p.All); err != nil {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
 	}
@@ -307,7 +402,7 @@ func (v *pageRequest) createTopic(f *newTopicForm) error {
 		t.ReplicationFactor = int16(n)
 	}
 	for _, line := range formLines(f.Settings) {
-		name, value, err := parseSettingLine(line)
+		name, value, err := parseSetting(line)
 		if err != nil {
 			return err
 		}

@@ -1,9 +1,11 @@
 package console
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -11,22 +13,73 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/schema/serde"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // producePage is the form that writes a record.
 type producePage struct {
-	Topic      string
-	Partitions int
-	Partition  string // if empty, chosen by the key's hash, or at random if there is no key
-	Key        string
-	Value      string
-	Headers    string // name=value, one a line
-	Delete     bool   // write a null value (a tombstone), which deletes the key in a compacted topic
-	Command    string
-	Written    string // partition and offset of the record just written
-	WrittenAt  string
-	Failure    *displayedError
+	Topic                  string
+	Partitions             int
+	Partition              string // if empty, chosen by the key's hash, or at random if there is no key
+	Key                    string
+	Value                  string
+	Headers                string // name=value, one a line
+	Delete                 bool   // write a null value (a tombstone), which deletes the key in a compacted topic
+	KeySchema, ValueSchema schemaChoice
+	Message                string // the Protobuf message type of the value; empty for the first one of the schema
+	Command                string
+	Written                string // partition and offset of the record just written
+	WrittenAt              string
+	Failure                *displayedError
+	Hidden                 *displayedError // why the schemas are not known
+}
+
+// schemaChoice says whether the form encodes a key or a value with the newest schema of its subject.
+type schemaChoice struct {
+	Subject string
+	Newest  *subjectRow // nil if the subject has no schema
+	Use     bool        // the field has JSON, which is encoded with Newest
+}
+
+// readSchemaChoices looks up the schemas of the topic. A new form uses those that exist.
+func (v *pageRequest) readSchemaChoices(p *producePage) {
+	p.KeySchema.Subject, p.ValueSchema.Subject = p.Topic+"-key", p.Topic+"-value"
+	found, err := v.newestSchemas(p.KeySchema.Subject, p.ValueSchema.Subject)
+	p.Hidden = v.toDisplayedError(err)
+	for field, c := range map[string]*schemaChoice{"key-schema": &p.KeySchema, "value-schema": &p.ValueSchema} {
+		for i := range found {
+			if found[i].Subject == c.Subject {
+				c.Newest = &found[i]
+			}
+		}
+		c.Use = v.r.PostFormValue(field) != "" || v.r.Method != http.MethodPost && c.Newest != nil
+	}
+}
+
+// encode returns the bytes of a key or a value. what names it in errors.
+func (v *pageRequest) encode(c schemaChoice, what, text, message string) ([]byte, error) {
+	if !c.Use {
+		return []byte(text), nil
+	}
+	if c.Newest == nil {
+		return nil, inputError(fmt.Sprintf("no schema of subject %s is known", c.Subject))
+	}
+	registry, err := v.options.Registry(v.who)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(v.ctx, decodeTimeout)
+	defer cancel()
+	codec, err := serde.NewSchemas(registry).Codec(ctx, c.Newest.ID)
+	if err != nil {
+		return nil, err
+	}
+	data, err := codec.Encode([]byte(text), message)
+	if err != nil {
+		return nil, inputError(fmt.Sprintf("the %s does not fit version %d of %s: %v", what, c.Newest.Version, c.Subject, err))
+	}
+	return data, nil
 }
 
 // LastPartition returns the number of the topic's last partition.
@@ -54,6 +107,15 @@ func (v *pageRequest) readProduceForm() (*producePage, *topicMetadata, error) {
 	}
 	if p.Partition != "" {
 		words = append(words, "-p", p.Partition)
+	}
+	v.readSchemaChoices(p)
+	if p.KeySchema.Use && p.Key != "" {
+		words = append(words, "--key-schema", "latest")
+	}
+	if p.Message = v.trimmedFormValue("message"); p.ValueSchema.Use && !p.Delete {
+		if words = append(words, "--value-schema", "latest"); p.Message != "" {
+			words = append(words, "--message", p.Message)
+		}
 	}
 	p.Command = commandLineWithArgs("produce", arguments, words...)
 	return p, t, nil
@@ -84,19 +146,23 @@ func (v *pageRequest) submitProduceForm() error {
 }
 
 func (v *pageRequest) produce(p *producePage, t *topicMetadata) (partition int32, offset int64, err error) {
-	if partition, err = choosePartition(p, t); err != nil {
+	record := protocol.Record{Timestamp: time.Now().UnixMilli()}
+	if p.Key != "" {
+		if record.Key, err = v.encode(p.KeySchema, "key", p.Key, ""); err != nil {
+			return 0, 0, err
+		}
+	}
+	if !p.Delete {
+		if record.Value, err = v.encode(p.ValueSchema, "value", p.Value, p.Message); err != nil {
+			return 0, 0, err
+		}
+	}
+	if partition, err = choosePartition(p, t, record.Key); err != nil {
 		return 0, 0, err
 	}
 	leader := t.partitions[partition].Leader
 	if leader < 0 {
 		return 0, 0, inputError(fmt.Sprintf("partition %d has no leader", partition))
-	}
-	record := protocol.Record{Timestamp: time.Now().UnixMilli()}
-	if p.Key != "" {
-		record.Key = []byte(p.Key)
-	}
-	if !p.Delete {
-		record.Value = []byte(p.Value)
 	}
 	for line := range strings.Lines(p.Headers) {
 		if line = strings.TrimSpace(line); line == "" {
@@ -128,8 +194,8 @@ func (v *pageRequest) produce(p *producePage, t *topicMetadata) (partition int32
 }
 
 // choosePartition returns the partition for a new record. It uses the partition given in the form, or else the one that
-// Kafka's clients choose for the key, or else any partition that has a leader.
-func choosePartition(p *producePage, t *topicMetadata) (int32, error) {
+// Kafka's clients choose for the encoded key, or else any partition that has a leader.
+func choosePartition(p *producePage, t *topicMetadata, key []byte) (int32, error) {
 	if p.Partition != "" {
 		n, err := strconv.ParseInt(p.Partition, 10, 32)
 		if err != nil || n < 0 || n >= int64(len(t.partitions)) {
@@ -137,8 +203,8 @@ func choosePartition(p *producePage, t *topicMetadata) (int32, error) {
 		}
 		return int32(n), nil
 	}
-	if p.Key != "" {
-		return partitionForKey([]byte(p.Key), len(t.partitions)), nil
+	if key != nil {
+		return partitionForKey(key, len(t.partitions)), nil
 	}
 	var led []int32
 	for _, part := range t.partitions {

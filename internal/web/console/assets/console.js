@@ -1,6 +1,7 @@
 "use strict";
 // Everything works without this file. It shows the command line of a form while the form is filled in, copies commands,
-// and loads pages again that show what happens now.
+// colors JSON, opens records in their list, shows the sample under the pointer, stacks wide tables on a phone, and loads pages
+// again that show what happens now. Data of clients enters the page only as text nodes, or as HTML that the server has escaped.
 
 for (const form of document.querySelectorAll("form[data-command]")) {
 	const shown = form.querySelector(".command code");
@@ -28,11 +29,106 @@ function offerCopies(within) {
 		});
 	}
 }
-offerCopies(document);
+
+function element(name, properties) { return Object.assign(document.createElement(name), properties); }
+
+// A string may lack its closing quote, because lists show only the beginning of a value.
+const jsonToken = /("(?:[^"\\]|\\.)*"?)(\s*:)?|-?\d[\d.eE+-]*|true|false|null/g;
+function colorJSON(within) {
+	for (const code of within.querySelectorAll(".data code, pre")) {
+		const text = code.textContent;
+		if (!/^\s*[{[]/.test(text) || text.length > 65536) continue;
+		const colored = new DocumentFragment();
+		let end = 0;
+		for (const match of text.matchAll(jsonToken)) {
+			const token = match[1] || match[0], className = match[2] ? "json-key" : match[1] ? "json-text" : "json-word";
+			colored.append(text.slice(end, match.index), element("span", {className, textContent: token}));
+			end = match.index + token.length;
+		}
+		code.replaceChildren(colored, text.slice(end));
+	}
+}
+
+// An open record is a part of the record's own page, in a row below the record.
+function offerRecords(within) {
+	for (const link of within.querySelectorAll("a[data-record-link]")) {
+		const row = link.closest("tr"), value = row.querySelector(".value");
+		const button = element("button", {type: "button", className: "plain opens", ariaLabel: "Show the whole record", ariaExpanded: "false"});
+		value.prepend(button);
+		value.addEventListener("click", async event => {
+			if (event.target !== button && !getSelection().isCollapsed) return; // the person selects text
+			const isOpen = button.ariaExpanded === "true";
+			button.ariaExpanded = String(!isOpen);
+			if (isOpen) return row.nextElementSibling.remove();
+			const opened = element("tr", {className: "opened"}), cell = opened.appendChild(element("td", {colSpan: row.cells.length, textContent: "Loading…"}));
+			row.after(opened);
+			const text = await fetch(link.href).then(answer => answer.text()).catch(() => "");
+			const part = new DOMParser().parseFromString(text, "text/html").querySelector("[data-record], [role=alert]");
+			cell.replaceChildren(part || "The record cannot be loaded.");
+			colorJSON(cell);
+		});
+	}
+}
+
+function offerSamples(within) {
+	for (const figure of within.querySelectorAll("figure[data-samples]")) {
+		const samples = figure.dataset.samples.split("|"), picture = figure.querySelector("svg"), caption = figure.querySelector("small");
+		const usual = caption.textContent, pointer = picture.appendChild(document.createElementNS(picture.namespaceURI, "path"));
+		pointer.setAttribute("class", "pointer");
+		const show = event => {
+			const box = picture.getBoundingClientRect();
+			const x = Math.round(Math.min(Math.max((event.clientX - box.left) / box.width, 0), 1) * (samples.length - 1));
+			caption.textContent = samples[x];
+			pointer.setAttribute("d", `M${x} 0V100`);
+		};
+		picture.addEventListener("pointermove", show);
+		picture.addEventListener("pointerdown", show);
+		picture.addEventListener("pointerleave", event => {
+			if (event.pointerType === "touch") return; // the finger has covered the value
+			caption.textContent = usual;
+			pointer.removeAttribute("d");
+		});
+	}
+}
+
+// The class has an effect only on a narrow screen; see console.css.
+function stackWideTables(within) {
+	for (const frame of within.querySelectorAll(".table:not(.stacks, .cards)")) {
+		if (frame.scrollWidth <= frame.clientWidth && !frame.matches(".records")) continue;
+		const table = frame.querySelector("table");
+		const labels = [...table.tHead.rows[0].cells].map(heading => heading.querySelector(".unseen") ? "" : heading.textContent);
+		for (const row of table.tBodies[0].rows) {
+			labels.forEach((label, i) => { if (label) row.cells[i].dataset.label = label; });
+		}
+		frame.classList.add("cards");
+	}
+}
+addEventListener("resize", () => stackWideTables(document));
+
+// In a form for settings, each row of the present settings can add its line to the form.
+for (const row of document.querySelector("textarea[name=reset]") ? document.querySelectorAll("tr[data-setting]") : []) {
+	const {setting, value = "", changed} = row.dataset;
+	const offer = (textContent, name, line, selected) => {
+		const field = document.querySelector(`textarea[name=${name}]`);
+		row.lastElementChild.append(element("button", {type: "button", className: "plain", textContent, ariaLabel: `${textContent} ${setting}`, onclick() {
+			field.value = (field.value.trim() + "\n" + line).trim();
+			field.focus();
+			field.setSelectionRange(field.value.length - selected, field.value.length);
+			field.dispatchEvent(new Event("input", {bubbles: true}));
+		}}));
+	};
+	offer("Change", "set", `${setting}=${value}`, value.length);
+	if (changed !== undefined) offer("Reset", "reset", setting, 0);
+}
+
+function enhance(within) {
+	for (const step of [offerCopies, colorJSON, offerRecords, offerSamples, stackWideTables]) step(within);
+}
+enhance(document);
 
 const fresh = document.querySelector("[data-refresh]");
 async function refresh() {
-	if (document.hidden || !getSelection().isCollapsed || fresh.querySelector("details[open]")) return;
+	if (document.hidden || !getSelection().isCollapsed || fresh.querySelector("details[open], .opened, .pointer[d]:is(svg:hover *)")) return;
 	const address = new URL(location.href);
 	if (fresh.dataset.shown) address.searchParams.set("shown", fresh.dataset.shown);
 	const answer = await fetch(address).catch(() => null);
@@ -40,12 +136,12 @@ async function refresh() {
 	document.querySelector("[data-stale]").hidden = text !== null;
 	const next = text && new DOMParser().parseFromString(text, "text/html").querySelector("[data-refresh]");
 	// The focus of the keyboard stays where it is.
-	if (!next || fresh.contains(document.activeElement)) return;
+	if (!next || fresh.contains(document.activeElement) && !document.activeElement.matches(".opens") || fresh.querySelector(".opened")) return;
 	const scrolled = [...fresh.querySelectorAll(".table")].map(t => t.scrollLeft);
 	fresh.replaceChildren(...next.childNodes);
 	fresh.querySelectorAll(".table").forEach((t, i) => { t.scrollLeft = scrolled[i] || 0; });
 	fresh.dataset.shown = next.dataset.shown || "";
-	offerCopies(fresh);
+	enhance(fresh);
 }
 function refreshLater() { setTimeout(() => refresh().finally(refreshLater), fresh.dataset.refresh * 1000); }
 if (fresh) refreshLater();

@@ -1,0 +1,57 @@
+package console
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// principalPage shows the passwords, ACLs and quotas of one principal.
+type principalPage struct {
+	Principal  string
+	User       string // the name after User:; empty for another type of principal, and for all users
+	Mechanisms []string
+	ACLs       []aclGroup // its own, then those of all users
+	More       int
+	Quotas     []quotaRow
+	Hidden     []displayedError
+}
+
+func (v *pageRequest) principalPage() error {
+	const allUsers = "User:*"
+	p := &principalPage{Principal: v.r.FormValue("name")}
+	if !strings.Contains(p.Principal, ":") {
+		return inputError("the URL does not specify a principal, such as User:alice")
+	}
+	names := []string{p.Principal}
+	if user, ok := strings.CutPrefix(p.Principal, "User:"); ok && p.Principal != allUsers {
+		p.User, names = user, append(names, allUsers)
+	}
+	var all []aclRow
+	for _, name := range names {
+		f := acl.Everything
+		f.Principal = &name
+		rows, err := v.acls(f)
+		if err != nil && !errors.Is(err, protocol.ErrSecurityDisabled) {
+			return err
+		}
+		all = append(all, rows...)
+	}
+	p.More = max(0, len(all)-aclsOnPage)
+	p.ACLs = groupACLs(all[:len(all)-p.More])
+	if p.User != "" {
+		var err error
+		if p.Mechanisms, err = v.mechanismsOf(p.User); err != nil {
+			p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+		}
+		if p.Quotas, err = v.quotas(kmsg.DescribeClientQuotasRequestComponent{EntityType: "user", MatchType: kmsg.QuotasMatchTypeExact, Match: &p.User}); err != nil {
+			p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+		}
+		p.Quotas = p.Quotas[:min(len(p.Quotas), quotasOnPage)]
+	}
+	return v.showPage("principal", p.Principal, "security", p)
+}

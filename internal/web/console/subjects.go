@@ -1,0 +1,141 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/sr"
+)
+
+const (
+	subjectsOnPage = 50
+	versionsOnPage = 100 // the newest versions of a subject that its page links to
+)
+
+// subjectRow is one version of a subject of the schema registry.
+type subjectRow struct {
+	Subject     string
+	Version, ID int
+	Type        string
+}
+
+func subjectRowOf(subject string, s *sr.SubjectSchema) subjectRow {
+	return subjectRow{subject, s.Version, s.ID, schemaNames[s.Type]}
+}
+
+// Topic returns the topic that the subject is named after, or "".
+func (s subjectRow) Topic() string {
+	for _, suffix := range []string{"-key", "-value"} {
+		if topic, ok := strings.CutSuffix(s.Subject, suffix); ok && !strings.HasPrefix(topic, ":") {
+			return topic
+		}
+	}
+	return ""
+}
+
+// registryStatus returns the HTTP status with which the registry has refused a request, or 0 for another error.
+func registryStatus(err error) int {
+	var refused *sr.ResponseError
+	if errors.As(err, &refused) {
+		return refused.StatusCode
+	}
+	return 0
+}
+
+// newestSchemas returns the newest version of those subjects that exist. A registry that does not answer takes only a part of
+// the page's time.
+func (v *pageRequest) newestSchemas(subjects ...string) (rows []subjectRow, err error) {
+	registry, err := v.options.Registry(v.who)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(v.ctx, decodeTimeout)
+	defer cancel()
+	for _, subject := range subjects {
+		switch s, err := registry.SchemaByVersion(ctx, subject, -1); {
+		case err == nil:
+			rows = append(rows, subjectRowOf(subject, &s))
+		case registryStatus(err) != http.StatusNotFound:
+			return rows, fmt.Errorf("the schema of %s is not known: %w", subject, err)
+		}
+	}
+	return rows, nil
+}
+
+// subjectsPage is one page of the list of subjects.
+type subjectsPage struct {
+	Find       string
+	Total      int
+	Skip, Next int // see pageOf
+	Rows       []subjectRow
+	Failure    *displayedError
+}
+
+func (v *pageRequest) subjectsPage() error {
+	registry, err := v.options.Registry(v.who)
+	if err != nil {
+		return err
+	}
+	all, err := registry.Subjects(v.ctx)
+	if err != nil {
+		return err
+	}
+	p := &subjectsPage{Find: v.trimmedFormValue("find")}
+	find := strings.ToLower(p.Find)
+	all = slices.DeleteFunc(all, func(subject string) bool { return !strings.Contains(strings.ToLower(subject), find) })
+	slices.Sort(all)
+	p.Total = len(all)
+	p.Skip, _ = strconv.Atoi(v.trimmedFormValue("skip"))
+	all, p.Next = pageOf(all, p.Skip, subjectsOnPage)
+	p.Rows, err = v.newestSchemas(all...)
+	p.Failure = v.toDisplayedError(err)
+	return v.showPage("schemas", "Schemas", "schemas", p)
+}
+
+// subjectPage shows one version of a subject.
+type subjectPage struct {
+	subjectRow
+	Versions      []int // newest first
+	Compatibility string
+	Text          displayedData
+	References    []sr.SchemaReference
+	Command       string
+}
+
+func (v *pageRequest) subjectPage() error {
+	subject, version := v.r.FormValue("subject"), -1
+	if subject == "" {
+		return inputError("the URL does not specify a subject")
+	}
+	if text := v.trimmedFormValue("version"); text != "" {
+		if version, _ = strconv.Atoi(text); version < 1 {
+			return inputError(fmt.Sprintf("%q is not a version", text))
+		}
+	}
+	registry, err := v.options.Registry(v.who)
+	if err != nil {
+		return err
+	}
+	s, err := registry.SchemaByVersion(v.ctx, subject, version)
+	if err != nil {
+		return err
+	}
+	p := &subjectPage{subjectRow: subjectRowOf(subject, &s), Text: formatForDisplay([]byte(s.Schema.Schema), shownOfValue, true), References: s.References,
+		Command: commandLineWithArg("schema show", fmt.Sprintf("%s:%d", subject, s.Version))}
+	if p.Versions, err = registry.SubjectVersions(v.ctx, subject); err != nil {
+		return err
+	}
+	slices.Reverse(p.Versions)
+	p.Versions = p.Versions[:min(len(p.Versions), versionsOnPage)]
+	for _, c := range registry.Compatibility(sr.WithParams(v.ctx, sr.DefaultToGlobal), subject) {
+		if c.Err == nil {
+			p.Compatibility = c.Level.String()
+		}
+	}
+	return v.showPage("schema", "Schema "+escapeUnprintable(subject), "schemas", p)
+}
