@@ -66,6 +66,11 @@ func checkImageServes(t *testing.T, image v1.Image) {
 		}
 		t.Cleanup(func() { container.Process.Kill() })
 		waitFor(t, address, log.Name())
+		if file, err := image.ConfigFile(); err != nil || (file.Config.Healthcheck == nil) != (file.Config.Entrypoint == nil) {
+			t.Errorf("only the tag without a shell has an entry point, and it needs a health check: %v", err)
+		} else if file.Config.Healthcheck != nil {
+			run(t, "runc", append([]string{"exec", name}, file.Config.Healthcheck.Test[1:]...)...)
+		}
 		produce := exec.Command("kcat", "-b", address, "-t", "events", "-P")
 		produce.Stdin = strings.NewReader(record + "\n")
 		if out, err := produce.CombinedOutput(); err != nil {

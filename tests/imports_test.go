@@ -106,12 +106,13 @@ var allowed = map[string]string{
 	"internal/kafkatools": "acl log protocol internal/clientconf internal/cmdline internal/config internal/node internal/ops internal/recordjson",
 	"internal/cmdline":    "acl metadata protocol internal/balance internal/clientconf internal/config internal/ops internal/platform internal/probe internal/records",
 	"internal/migrate":    "metadata protocol zkstore internal/clientconf internal/config internal/node internal/ops internal/owner",
+	"internal/kubernetes": "auth",
 	"internal/recordjson": "protocol broker/txn internal/config",
 	"internal/testbroker": "brokertest internal/testkit/inspect",
 	"internal/cli": "acl auth metadata metadata/raftstore protocol internal/apply internal/backup internal/balance internal/clientconf internal/cmdline internal/config internal/hanging " +
 		"internal/incident internal/kafkatools internal/migrate internal/ops internal/owner internal/platform internal/probe internal/records internal/schema",
 	"internal/cli/nodecmd": "broker internal/bundle internal/cli internal/config internal/devcluster internal/doctor internal/kafkatools " +
-		"internal/loggers internal/migrate internal/node internal/platform internal/testbroker",
+		"internal/kubernetes internal/loggers internal/migrate internal/node internal/platform internal/testbroker",
 	"cmd": "internal/cli internal/cli/nodecmd internal/kafkatools",
 
 	// Tests and packaging.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"os/exec"
@@ -68,6 +69,11 @@ func (n *network) shareHosts(names ...string) {
 	}
 }
 
+// generatedSecret stands for all Secrets that the chart's job generates.
+func generatedSecret() *corev1.Secret {
+	return &corev1.Secret{Data: map[string][]byte{"secret": []byte(rand.Text() + rand.Text()), "password": []byte(rand.Text())}}
+}
+
 // environment is what Kubernetes gives the container of a pod: values, references to the pod's fields and
 // secrets, and earlier variables in later ones.
 func environment(t *testing.T, set *appsv1.StatefulSet, secret *corev1.Secret, pod int) []string {
@@ -106,7 +112,7 @@ func TestPodsFormACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	objects := decode(t, manifests)
-	set, secret := objects["StatefulSet"].(*appsv1.StatefulSet), objects["Secret"].(*corev1.Secret)
+	set, secret := objects["StatefulSet"].(*appsv1.StatefulSet), generatedSecret()
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "barnabas")
 	build := exec.Command("go", "build", "-trimpath", "-o", binary, "./cmd/barnabas")

@@ -10,31 +10,51 @@ import (
 
 	"helm.sh/helm/v4/pkg/chart/common"
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	"sigs.k8s.io/yaml"
 )
 
-// kinds are the types that Kubernetes decodes the chart's objects into.
+// kinds are the types that Kubernetes decodes the chart's objects into. Secret is not among them: no rendering may have one.
 var kinds = map[string]func() any{
 	"StatefulSet":         func() any { return new(appsv1.StatefulSet) },
 	"Service":             func() any { return new(corev1.Service) },
 	"PodDisruptionBudget": func() any { return new(policyv1.PodDisruptionBudget) },
 	"NetworkPolicy":       func() any { return new(networkingv1.NetworkPolicy) },
-	"Secret":              func() any { return new(corev1.Secret) },
+	"ConfigMap":           func() any { return new(corev1.ConfigMap) },
+	"ServiceAccount":      func() any { return new(corev1.ServiceAccount) },
+	"Job":                 func() any { return new(batchv1.Job) },
+	"Ingress":             func() any { return new(networkingv1.Ingress) },
+	"Role":                func() any { return new(rbacv1.Role) },
+	"RoleBinding":         func() any { return new(rbacv1.RoleBinding) },
+	"ClusterRole":         func() any { return new(rbacv1.ClusterRole) },
+	"ClusterRoleBinding":  func() any { return new(rbacv1.ClusterRoleBinding) },
 }
 
-// decode reads the manifests as strictly as Kubernetes can: unknown fields are errors.
+// decode reads the manifests as strictly as Kubernetes can: unknown fields are errors. Each object is in the result as
+// KIND/NAME, and the last of its kind as KIND too.
 func decode(t *testing.T, manifests string) map[string]any {
 	t.Helper()
 	objects := map[string]any{}
 	for _, document := range strings.Split(manifests, "---\n") {
-		var head struct{ Kind string }
+		var head struct {
+			Kind     string
+			Metadata struct{ Name string }
+		}
 		if err := yaml.Unmarshal([]byte(document), &head); err != nil {
 			t.Fatalf("%v\n%s", err, document)
 		}
-		if head.Kind == "" || head.Kind == "PodMonitor" {
+		id := head.Kind + "/" + head.Metadata.Name
+		if head.Kind == "" {
+			continue
+		} else if objects[id] != nil {
+			t.Fatalf("%s is there twice", id)
+		}
+		if _, isCustom := definitions[head.Kind]; isCustom {
+			objects[id] = document
 			continue
 		}
 		newObject := kinds[head.Kind]
@@ -45,7 +65,7 @@ func decode(t *testing.T, manifests string) map[string]any {
 		if err := yaml.UnmarshalStrict([]byte(document), object); err != nil {
 			t.Fatalf("%s: %v\n%s", head.Kind, err, document)
 		}
-		objects[head.Kind] = object
+		objects[head.Kind], objects[id] = object, object
 	}
 	return objects
 }
@@ -68,7 +88,7 @@ ssl.key.password: pa$$word
 		"everything": {
 			"replicas": 3, "clusterId": "5L6g3nShT-eMCtK--X86sw", "podMonitor": map[string]any{"enabled": true}, "metrics": map[string]any{"anonymous": true},
 			"tls": map[string]any{"secretName": "barnabas-tls"}, "listener": map[string]any{"securityProtocol": "SSL"},
-			"config":        settings,
+			"config":        settings.AsMap(),
 			"env":           []any{map[string]any{"name": "KAFKA_SUPER_USERS", "value": "User:admin"}},
 			"nodeSelector":  map[string]any{"disk": "ssd"},
 			"tolerations":   []any{map[string]any{"operator": "Exists"}},
@@ -83,8 +103,10 @@ ssl.key.password: pa$$word
 				t.Fatal(err)
 			}
 			objects := decode(t, manifests)
-			if got := slices.Sorted(maps.Keys(objects)); len(got) != len(kinds) && name != "defaults" { // which have no secret
-				t.Errorf("kinds %v", got)
+			for _, kind := range []string{"Service", "PodDisruptionBudget", "NetworkPolicy", "Job"} {
+				if objects[kind] == nil {
+					t.Errorf("no %s in %v", kind, slices.Sorted(maps.Keys(objects)))
+				}
 			}
 			env := map[string]string{}
 			for _, v := range objects["StatefulSet"].(*appsv1.StatefulSet).Spec.Template.Spec.Containers[0].Env {
@@ -147,16 +169,14 @@ func TestObjectNamesKeepKubernetesBounds(t *testing.T) {
 	}
 }
 
-// What renders the chart again and again without a cluster to look into (helm template, Argo CD) would give
-// each broker that starts later another secret. So it can be one that is there.
 func TestBrokersTakeANamedClusterSecret(t *testing.T) {
 	manifests, err := render("barnabas", map[string]any{"replicas": 3, "clusterSecretName": "made-before"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	objects := decode(t, manifests)
-	if objects["Secret"] != nil {
-		t.Errorf("the chart makes a secret all the same: %v", objects["Secret"])
+	if objects["Job"] != nil {
+		t.Errorf("the chart makes a secret all the same: %v", objects["Job"])
 	}
 	env := objects["StatefulSet"].(*appsv1.StatefulSet).Spec.Template.Spec.Containers[0].Env
 	i := slices.IndexFunc(env, func(v corev1.EnvVar) bool { return v.Name == "KAFKA_BARNABAS_CLUSTER_SECRET" })

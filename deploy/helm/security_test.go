@@ -37,7 +37,7 @@ func openPorts(objects map[string]any) (ports []string) {
 }
 
 func TestMetricsAreClosedByDefault(t *testing.T) {
-	for _, values := range []string{"", "{metrics: null, console: null, http: null, files: null, secretConfig: null}"} { // the latter as of an earlier chart
+	for _, values := range []string{"", "{metrics: null, console: null, http: null, files: null, secretConfig: null, security: null, external: null, racks: null, declared: null, service: null, serviceAccount: null}"} { // the latter as of an earlier chart
 		manifests, err := renderYAML(t, values)
 		if err != nil {
 			t.Fatal(err)
@@ -87,7 +87,7 @@ files: [{mountPath: /etc/barnabas/kerberos, secret: {secretName: keytab}}]
 		t.Errorf("open ports %v of %v", ports, pod.Containers[0].Ports)
 	}
 
-	secret := objects["Secret"].(*corev1.Secret)
+	secret := generatedSecret()
 	secret.Data["users"] = []byte("SCRAM-SHA-512=[name=admin,password=secret]")
 	secret.Data["login"] = []byte(`org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="secret";`)
 	env := environment(t, set, secret, 0)
@@ -101,5 +101,22 @@ files: [{mountPath: /etc/barnabas/kerberos, secret: {secretName: keytab}}]
 	doctor.Dir, doctor.Env = "../..", slices.Concat(os.Environ(), env, []string{"CGO_ENABLED=0"})
 	if out, _ := doctor.CombinedOutput(); strings.Contains(string(out), "security.profile=strict:") || !strings.Contains(string(out), "tls-combined.pem") {
 		t.Errorf("doctor says:\n%s", out)
+	}
+}
+
+// Both listeners need a login, and config adds to the lists that the brokers depend on.
+func TestOneSwitchGivesStrictSettings(t *testing.T) {
+	objects := mustRender(t, secure+"external: {type: NodePort}\nconfig: {super.users: 'User:ops', config.providers: env}")
+	secret := generatedSecret()
+	env := environment(t, objects["StatefulSet"].(*appsv1.StatefulSet), secret, 0)
+	for _, want := range []string{
+		"KAFKA_SECURITY_PROFILE=strict",
+		"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CLIENTS:SASL_SSL,EXTERNAL:SASL_SSL",
+		"KAFKA_SUPER_USERS=User:admin;User:barnabas-node;User:ops",
+		"KAFKA_CONFIG_PROVIDERS=pod,env",
+	} {
+		if !slices.Contains(env, want) {
+			t.Errorf("%s is not in %v", want, env)
+		}
 	}
 }

@@ -97,6 +97,9 @@ func newImage(binary []byte, arch, version string) (v1.Image, error) {
 		Volumes:      map[string]struct{}{"/var/lib/barnabas": {}},
 		WorkingDir:   "/var/lib/barnabas",
 		StopSignal:   "SIGTERM",
+		// Failures in the start period do not count: recovery after a crash may take long.
+		Healthcheck: &v1.HealthConfig{Test: []string{"CMD", "/usr/bin/barnabas", "health", "--env"},
+			Interval: 10 * time.Second, Timeout: 5 * time.Second, StartPeriod: 10 * time.Minute, Retries: 3},
 		Labels: map[string]string{
 			"org.opencontainers.image.title":    "Barnabas",
 			"org.opencontainers.image.version":  version,

@@ -136,6 +136,8 @@ func buildImages(source, program, version, arch string) ([]v1.Image, error) {
 	}
 	file = file.DeepCopy()
 	file.Config.Entrypoint, file.Config.Cmd = nil, file.Config.Entrypoint // who names a command gets that, and not the broker
+	// That command may be no broker, or a script that sets variables which the check would not see.
+	file.Config.Healthcheck = nil
 	withShell, err = mutate.ConfigFile(withShell, file)
 	return []v1.Image{image, withShell}, err
 }

@@ -41,6 +41,13 @@ spec:
               app.kubernetes.io/instance: barnabas
     - ports:
         - port: clients
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: barnabas-job
+              app.kubernetes.io/instance: barnabas
+    - ports:
+        - port: clients
 ---
 # Clients bootstrap here.
 apiVersion: v1
@@ -103,25 +110,38 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: barnabas
         app.kubernetes.io/instance: barnabas
-        app.kubernetes.io/version: "0.1.0"
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: barnabas
+        app.kubernetes.io/version: 0.1.0
+      annotations:
+        kubectl.kubernetes.io/default-container: broker
     spec:
-      terminationGracePeriodSeconds: 900 # barnabas.shutdown.wait.ms, and time to stop
       enableServiceLinks: false
-      automountServiceAccountToken: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        runAsNonRoot: true
         seccompProfile:
           type: RuntimeDefault
+      terminationGracePeriodSeconds: 900 # barnabas.shutdown.wait.ms, and time to stop
+      automountServiceAccountToken: false
       containers:
         - name: broker
           image: "barnabas:0.1.0"
           imagePullPolicy: IfNotPresent
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 100m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           env:
             - name: KAFKA_NODE_ID
               valueFrom:
@@ -183,17 +203,6 @@ spec:
               path: /readyz
               port: metrics
             periodSeconds: 2
-          resources:
-            limits:
-              memory: 1Gi
-            requests:
-              cpu: 100m
-              memory: 128Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           volumeMounts:
             - name: data
               mountPath: /var/lib/barnabas

@@ -18,23 +18,80 @@ imagePullSecrets: []
 clusterId: ""
 
 # A Secret whose key "secret" holds what the brokers of a cluster prove themselves to each other with, 32
-# characters or more, and, while it is changed, whose key "previous" holds the old one. Empty: the chart makes one and keeps it. Name one if the chart is rendered
-# without access to Kubernetes (helm template, Argo CD): each rendering would make another.
+# characters or more, and, while it is changed, whose key "previous" holds the old one.
+# Empty: a job generates it once.
 clusterSecretName: ""
 
 # Domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 
-# Security protocol of the client listener: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.
+# true: TLS, logins with SCRAM-SHA-512, ACLs and security.profile=strict. A job generates the passwords, and a certificate
+# authority unless tls names a source. Choose it at the installation: a running cluster cannot change it.
+security:
+  enabled: false
+
 listener:
   port: 9092
-  securityProtocol: PLAINTEXT
+  # PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL. Empty: SASL_SSL with security.enabled, otherwise PLAINTEXT.
+  securityProtocol: ""
 
-# A Secret with the keys tls-combined.pem (private key and certificate chain) and ca.crt, as cert-manager
-# writes it with the output format CombinedPEM. The broker reads
-# changed certificates without a restart.
+# The brokers' certificate. They read a changed one without a restart.
 tls:
+  # A Secret with the keys tls-combined.pem (private key and certificate chain) and ca.crt.
   secretName: ""
+  # Or an issuer of cert-manager that fills ca.crt, for example {name: company, kind: ClusterIssuer}.
+  issuerRef: {}
+  # Further names for the certificates of cert-manager or of the chart's own authority, such as that of the console.
+  extraHosts: []
+
+# A listener for clients outside Kubernetes, with the security of the one inside.
+external:
+  # LoadBalancer, NodePort, TLSRoute or Ingress. Empty: off.
+  type: ""
+  # Clients begin at NAME.DOMAIN, and broker 0 is NAME-0.DOMAIN. TLSRoute, Ingress and a certificate from tls need it.
+  # Empty: brokers advertise the address of their load balancer or node.
+  domain: ""
+  # The port that clients connect to, except with NodePort. 0: 9094 with LoadBalancer, otherwise 443.
+  port: 0
+  # NodePort: the port at which clients begin. Broker 0 has the next one, and so on.
+  nodePort: 30092
+  # NodePort without domain: the type of the node's address, such as ExternalIP. Empty: the node's primary address.
+  nodeAddressType: ""
+  # Of the Services, Ingresses or routes through which clients come in.
+  annotations: {}
+  # LoadBalancer
+  loadBalancerClass: ""
+  loadBalancerSourceRanges: []
+  # TLSRoute: the listeners of Gateways, in the mode Passthrough. Gateway API before 1.5 needs the version v1alpha2.
+  parentRefs: []
+  tlsRouteVersion: v1
+  # Ingress: the class of a controller that passes TLS through.
+  ingressClassName: ""
+  # true: publish this listener, the console or the HTTP APIs although security.profile is not strict.
+  allowInsecure: false
+
+# true: a broker's rack is a label of its node, and pods are spread over its values. It needs a ClusterRole that reads nodes.
+racks:
+  enabled: false
+  nodeLabel: topology.kubernetes.io/zone
+
+# What a job applies after each installation and upgrade. docs/guides/apply.md describes the entries.
+declared:
+  topics: []
+  # A user has no password here. It is the key "password" of the Secret in passwordSecretName, or else of the generated
+  # Secret NAME-user-USER.
+  users: []
+  acls: []
+  quotas: []
+  schemas: []
+  cluster: {}
+  # KafkaTopic and KafkaUser objects of Strimzi, and the names of the Secrets with their passwords.
+  strimzi: []
+  secretNames: []
+  # Prefixes of names within which the job deletes what is not declared.
+  prune: []
+  # Topics and settings whose change may delete records. Empty it again after the upgrade.
+  confirm: []
 
 # Settings of Apache Kafka's server.properties, for example log.retention.hours: "48".
 config: {}
@@ -51,18 +108,23 @@ files: []
 # Further environment variables.
 env: []
 
-# Ports of the web console, and of the schema registry with the REST API; 0: off. They use HTTPS if tls.secretName is set.
+# Ports of the web console, and of the schema registry with the REST API; 0: off. They use HTTPS if there is a certificate.
+# Each has a Service, NAME-console and NAME-http, of the type ClusterIP, NodePort or LoadBalancer.
 console:
   port: 0
+  service: {type: ClusterIP, annotations: {}, loadBalancerSourceRanges: []}
 http:
   port: 0
+  service: {type: ClusterIP, annotations: {}, loadBalancerSourceRanges: []}
 
 # Metrics name all topics and groups, so other pods get none by default. networkPolicy.monitoring says which pods reach them.
 metrics:
-  # Port on which a user with Describe on the cluster logs in; 0: off. It uses HTTPS if tls.secretName is set.
+  # Port on which a user with Describe on the cluster logs in; 0: off. It uses HTTPS if there is a certificate.
   port: 0
   # true: port 9644 serves the metrics without a login. security.profile=strict refuses that.
   anonymous: false
+  # The headless Service NAME-metrics.
+  service: {annotations: {}}
 
 # A larger size later needs more than helm upgrade: see "A disk is full" in docs/guides/operations.md.
 persistence:
@@ -82,6 +144,8 @@ networkPolicy:
   enabled: true
   # Peers that may connect to the client port; empty: all. See NetworkPolicyPeer.
   clients: []
+  # Peers that may connect to the listener for clients outside; empty: all.
+  external: []
   # Peers that may connect to the ports of console and http; empty: the same as clients.
   web: []
   # Peers that may connect to the ports of the metrics; empty: none. Probes of
@@ -97,3 +161,30 @@ podMonitor:
 nodeSelector: {}
 tolerations: []
 affinity: {}
+# Instead of the spreading of racks.enabled.
+topologySpreadConstraints: []
+priorityClassName: ""
+
+# Of all objects, and of the pods of brokers and jobs.
+commonLabels: {}
+commonAnnotations: {}
+podLabels: {}
+podAnnotations: {}
+
+# The Service at which clients inside Kubernetes begin.
+service:
+  annotations: {}
+
+# The brokers' account. Without a name, the chart makes one if it has annotations or needs rights.
+serviceAccount:
+  name: ""
+  annotations: {}
+
+# These are merged into contexts that meet the Pod Security Standard "restricted". The chart sets no user id. fsGroup is
+# 1000, except on OpenShift, which assigns one.
+podSecurityContext: {}
+securityContext: {}
+
+# Further volumes of the brokers, which may be written.
+extraVolumes: []
+extraVolumeMounts: []

@@ -40,11 +40,13 @@ func Commands(args []string, s cli.Streams, version string) []*cobra.Command {
 	return []*cobra.Command{
 		startCommand(s, version),
 		doctorCommand(s),
+		healthCommand(s),
 		migrateCommand(s),
 		devClusterCommand(s),
 		testBrokerCommand(s),
 		debugCommand(s),
 		versionCommand(s, version),
+		kubernetesCommand(s),
 		kafkaToolCommand("kafka-server-start", func(args []string) int { return runKafkaServerStart(args, s, version) }),
 		kafkaToolCommand("kafka-storage", func(args []string) int { return storage.Run(args, s.Stdout, s.Stderr) }),
 	}

@@ -1,4 +1,4 @@
-// Package nodecmd has the commands that run or inspect a node: start, doctor, migrate, dev-cluster, test-broker, debug and
+// Package nodecmd has the commands that run or inspect a node: start, doctor, health, migrate, dev-cluster, test-broker, debug and
 // version, and Kafka's kafka-server-start and kafka-storage. The program adds them to the command tree of package cli, which
 // does not link the broker.
 //

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,9 +19,13 @@ import (
 
 func main() {
 	node := flag.String("node", "", "directory of a node that up.sh has started; by default one is started for the test")
-	only := flag.String("only", "", "plain or secure: the commands for that kind of cluster alone")
+	only := flag.String("only", "", "plain, secure, NodePort, TLSRoute or Ingress: that kind of cluster alone")
 	from := flag.String("upgrade-from", peers.EarlierRevision, "revision, or program, that the plain cluster is installed with")
 	flag.Parse()
+	if !slices.Contains([]string{"", "plain", "secure"}, *only) && waysIn[*only].bootstrap == "" {
+		fmt.Fprintln(os.Stderr, "kubernetes: -only does not know", *only)
+		os.Exit(2)
+	}
 	if missing := exec.Command("micromamba", "--version").Run(); os.Geteuid() != 0 || missing != nil && *node == "" {
 		fmt.Println("skipped: a Kubernetes node needs root and micromamba")
 	} else if err := run(*node, *only, *from); err != nil {
@@ -31,9 +36,10 @@ func main() {
 
 // tester runs commands on the node.
 type tester struct {
-	enter        string // program that runs a command there
-	dir          string // where the commands of the documentation are run
-	earlier, now string // tags of images
+	enter        string      // program that runs a command there
+	dir          string      // where the commands of the documentation are run
+	earlier, now string      // tags of images
+	inputs       []io.Writer // of the clients that run
 }
 
 func run(node, only, from string) (err error) {
@@ -55,6 +61,9 @@ func run(node, only, from string) (err error) {
 	defer os.RemoveAll(dir)
 	tag := fmt.Sprint("test-", time.Now().Unix())
 	t := &tester{enter: filepath.Join(node, "enter"), dir: dir, earlier: tag + "-earlier", now: tag}
+	if only != "" && only != "plain" {
+		from = ""
+	}
 	if err := t.install(cache, from); err != nil {
 		return err
 	}
@@ -62,31 +71,42 @@ func run(node, only, from string) (err error) {
 	if err != nil {
 		return err
 	}
-	var noticed [2]error // by the producer, which is no reason to stop
-	if only != "secure" {
-		noticed[0], err = t.plain(blocks(string(page), "sh"))
+	var noticed error // by the clients, which is no reason to stop
+	for _, kind := range []string{"plain", "secure", "NodePort", "TLSRoute", "Ingress"} {
+		var now error
+		switch {
+		case only != "" && only != kind:
+		case kind == "plain":
+			now, err = t.plain(blocks(string(page), "sh"))
+		case kind == "secure":
+			now, err = t.secure(blocks(string(page), "sh secure"))
+		default:
+			now, err = t.outside(cache, waysIn[kind], blocks(string(page), "sh outside"))
+		}
+		if noticed = errors.Join(noticed, now); err != nil {
+			break
+		}
 	}
-	if only != "plain" && err == nil {
-		noticed[1], err = t.secure(blocks(string(page), "sh secure"))
-	}
-	return errors.Join(noticed[0], noticed[1], err)
+	return errors.Join(noticed, err)
 }
 
-// install builds the programs, and gives the node the images of this tree and of an earlier revision.
+// install builds the programs, and gives the node the images of this tree and, unless from is empty, of that revision.
 func (t *tester) install(cache *peers.Cache, from string) error {
-	earlier, err := cache.BarnabasOf(from)
-	if err != nil {
-		return err
-	}
 	program, err := cache.Barnabas()
 	if err != nil {
 		return err
+	}
+	programs := map[string]string{t.now: program}
+	if from != "" {
+		if programs[t.earlier], err = cache.BarnabasOf(from); err != nil {
+			return err
+		}
 	}
 	if err := errors.Join(os.Symlink(filepath.Join(cache.Root, "deploy"), filepath.Join(t.dir, "deploy")), os.Symlink(program, filepath.Join(t.dir, "barnabas")),
 		visible("go", "build", "-trimpath", "-o", filepath.Join(t.dir, "load"), "./tests/docs/load").Run()); err != nil {
 		return err
 	}
-	for tag, program := range map[string]string{t.earlier: earlier, t.now: program} {
+	for tag, program := range programs {
 		image := visible("go", "run", "./image", "-program", program, "-version", tag, "-arch", runtime.GOARCH, "-out", t.dir)
 		image.Dir = "deploy"
 		if err := image.Run(); err != nil {
@@ -102,16 +122,22 @@ func (t *tester) install(cache *peers.Cache, from string) error {
 // plain runs the commands for a cluster without security, with a load from the first record to the removal.
 func (t *tester) plain(all []block) (noticed, err error) {
 	const installing = 2 // blocks up to the first record
+	// The earlier program cannot generate Secrets. The next upgrade leaves this one as it is.
+	all[0].script = "kubectl create secret generic barnabas-cluster --from-literal=secret=$(openssl rand -hex 32)\n" +
+		all[0].script + " --set clusterSecretName=barnabas-cluster"
 	for _, b := range all[:installing] {
 		if err := t.run(b.script, t.earlier); err != nil {
 			return nil, err
 		}
 	}
-	if noticed, err = t.underLoad("", all[installing:len(all)-1]); err != nil {
+	if noticed, err = t.underLoad(all[installing:len(all)-1], load("")); err != nil {
 		return noticed, err
 	}
-	return noticed, t.run(all[len(all)-1].script+"\nkubectl wait --for=delete pod --all --timeout 2m && kubectl delete pvc --all", "")
+	return noticed, t.run(all[len(all)-1].script+"\nkubectl wait --for=delete pod --all --timeout 2m && kubectl delete pvc,secret --all", "")
 }
+
+// removal leaves the node ready for the next cluster.
+const removal = "helm uninstall barnabas --wait && kubectl delete pvc,secret --all"
 
 // adminProperties writes the settings of a client of the secure cluster.
 const adminProperties = `cat > admin.properties <<END
@@ -137,37 +163,52 @@ func (t *tester) secure(all []block) (noticed, err error) {
 		return nil, err
 	}
 	all[len(all)-1].script += "\n" + awaitCertificate
-	if noticed, err = t.underLoad("admin.properties", all[1:]); err != nil {
+	if noticed, err = t.underLoad(all[1:], load("admin.properties")); err != nil {
 		return noticed, err
 	}
-	return noticed, t.run("helm uninstall barnabas --wait && kubectl delete pvc --all", "")
+	return noticed, t.run(removal, "")
 }
 
-// underLoad runs steps while a producer with the given properties file goes on. noticed is the producer's verdict.
-func (t *tester) underLoad(properties string, steps []block) (noticed, err error) {
-	producer := exec.Command(t.enter, "./load", "barnabas.default.svc.cluster.local:9092", properties)
-	producer.Dir, producer.Stderr = t.dir, os.Stderr
-	input, err := producer.StdinPipe()
+// load returns the command of a producer inside Kubernetes, with the given properties file.
+func load(properties string) []string {
+	return []string{"./load", "barnabas.default.svc.cluster.local:9092", properties}
+}
+
+// underLoad runs steps while clients go on. A client prints a line when it works, gets the name of each step as a line, and ends with
+// its input. noticed is their verdict.
+func (t *tester) underLoad(steps []block, clients ...[]string) (noticed, err error) {
+	if len(clients) == 0 {
+		for _, step := range steps {
+			fmt.Fprintln(io.MultiWriter(t.inputs...), step.heading)
+			if err := t.run(step.script, t.now); err != nil {
+				return nil, err
+			}
+		}
+		return nil, nil
+	}
+	client := exec.Command(t.enter, clients[0]...)
+	client.Dir, client.Stderr = t.dir, os.Stderr
+	input, err := client.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
-	pipe, err := producer.StdoutPipe()
+	pipe, err := client.StdoutPipe()
 	if err != nil {
 		return nil, err
 	}
-	if err := producer.Start(); err != nil {
+	if err := client.Start(); err != nil {
 		return nil, err
 	}
 	output := bufio.NewReader(pipe)
-	_, err = output.ReadString('\n') // it writes
-	for i := 0; err == nil && i < len(steps); i++ {
-		fmt.Fprintln(input, steps[i].heading)
-		err = t.run(steps[i].script, t.now)
+	if _, err = output.ReadString('\n'); err == nil {
+		t.inputs = append(t.inputs, input)
+		noticed, err = t.underLoad(steps, clients[1:]...)
+		t.inputs = t.inputs[:len(t.inputs)-1]
 	}
 	input.Close()
 	io.Copy(os.Stdout, output)
-	if noticed = producer.Wait(); noticed != nil {
-		noticed = fmt.Errorf("the producer: %w", noticed)
+	if failed := client.Wait(); failed != nil {
+		noticed = errors.Join(noticed, fmt.Errorf("%s: %w", strings.Join(clients[0], " "), failed))
 	}
 	return noticed, err
 }

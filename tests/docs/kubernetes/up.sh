@@ -5,7 +5,7 @@ set -euo pipefail
 self=$(realpath "${BASH_SOURCE[0]}")
 dir=$(realpath -m "${1:-${K8S_DIR:-${TMPDIR:-/tmp}/k8s-test}}")
 version=1.34
-node_ip=10.89.0.2 dns_ip=10.96.0.10 pods=10.244.0.0/16 services=10.96.0.0/16
+node_ip=10.89.0.2 outside_ip=10.89.0.3 dns_ip=10.96.0.10 pods=10.244.0.0/16 services=10.96.0.0/16
 export PATH=$dir/env/bin:$PATH KUBECONFIG=$dir/node/pki/admin.conf
 node=$dir/node
 
@@ -18,8 +18,8 @@ install_programs() {
     apt-get update -qq
     DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" > "$dir/apt.log"
   fi
-  [ -x "$dir/env/bin/kubelet" ] || micromamba create -q -y -p "$dir/env" -c conda-forge \
-    "kubernetes-server=$version" "kubernetes-node=$version" "kubernetes-client=$version" kubernetes-helm etcd coredns > "$dir/conda.log"
+  [ -x "$dir/env/bin/traefik" ] || micromamba create -q -y -p "$dir/env" -c conda-forge \
+    "kubernetes-server=$version" "kubernetes-node=$version" "kubernetes-client=$version" kubernetes-helm etcd coredns traefik > "$dir/conda.log"
 }
 
 # certificates and the file with which everything here logs in, as administrator
@@ -116,6 +116,7 @@ cluster.local in-addr.arpa ip6.arpa {
 END
   printf 'nameserver %s\nsearch default.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n' $dns_ip > "$node/resolv.conf"
   printf '127.0.0.1 localhost\n%s node\n' $node_ip > "$node/hosts"
+  echo $node_ip barnabas{,-{0..4}}.kafka.example.com >> "$node/hosts"
   cat > "$dir/enter" <<END
 #!/bin/bash
 # Runs a command on the node: kubectl, helm, ctr, or a client that uses the cluster's names and addresses.
@@ -175,7 +176,12 @@ own_files() {
 own_network() {
   ip link set lo up
   ip link add eth0 type veth peer name peer0
-  ip link set peer0 up
+  # A machine outside Kubernetes: it reaches the node's address, and neither pods, Services nor their DNS.
+  ip netns add outside
+  ip link set peer0 netns outside
+  ip -n outside addr add $outside_ip/24 dev peer0
+  ip -n outside link set peer0 up
+  ip -n outside link set lo up
   ip link set eth0 up
   ip addr add $node_ip/24 dev eth0
   ip route add $services dev eth0
@@ -244,7 +250,7 @@ run_node() {
   kubectl apply -f "$node/objects.yaml" > "$node/log/objects" 2>&1
   start coredns -conf "$node/Corefile"
   ctr -n k8s.io images import "$node/busybox.tar" > "$node/log/images" 2>&1
-  start kubelet --config="$node/kubelet.yaml" --kubeconfig="$KUBECONFIG" --hostname-override=node --node-ip=$node_ip
+  start kubelet --config="$node/kubelet.yaml" --kubeconfig="$KUBECONFIG" --hostname-override=node --node-ip=$node_ip --node-labels=topology.kubernetes.io/zone=zone-a
   start kube-proxy --config="$node/proxy.yaml" --hostname-override=node
   again provision_volumes
   again remove_volumes

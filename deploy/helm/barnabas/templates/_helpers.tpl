@@ -25,6 +25,83 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ include "barnabas.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{/* Labels and annotations of an object. The argument is a list of the root and any number of maps with annotations; later ones win. */}}
+{{- define "barnabas.metadata" -}}
+{{- $root := first . -}}
+{{- $annotations := dict -}}
+{{- range prepend (rest .) $root.Values.commonAnnotations }}{{ $annotations = mergeOverwrite $annotations (. | default dict) }}{{ end -}}
+labels: {{- include "barnabas.labels" $root | nindent 2 }}
+{{- with $annotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{- define "barnabas.image" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- end -}}
+
+{{- define "barnabas.protocol" -}}
+{{ if (.Values.security).enabled }}SASL_SSL{{ else }}{{ .Values.listener.securityProtocol | default "PLAINTEXT" }}{{ end }}
+{{- end -}}
+
+{{/* The Secret with the brokers' certificate, if they share one. */}}
+{{- define "barnabas.tlsSecret" -}}
+{{ if ((.Values.tls).issuerRef).name }}{{ include "barnabas.name" . }}-tls{{ else }}{{ (.Values.tls).secretName }}{{ end }}
+{{- end -}}
+
+{{/* The Secret with the chart's own authority, if each pod gets a certificate from it. */}}
+{{- define "barnabas.authoritySecret" -}}
+{{ if and (.Values.security).enabled (not (include "barnabas.tlsSecret" .)) }}{{ include "barnabas.name" . }}-ca{{ end }}
+{{- end -}}
+
+{{/* The Secret whose ca.crt clients trust, if there is TLS. */}}
+{{- define "barnabas.trustSecret" -}}
+{{ include "barnabas.tlsSecret" . }}{{ include "barnabas.authoritySecret" . }}
+{{- end -}}
+
+{{/* The names of a Service inside Kubernetes, separated by commas. The argument is a list of the root and the Service's name. */}}
+{{- define "barnabas.serviceHosts" -}}
+{{- $root := first . }}{{ $full := printf "%s.%s" (last .) $root.Release.Namespace -}}
+{{ last . }},{{ $full }},{{ $full }}.svc,{{ $full }}.svc.{{ $root.Values.clusterDomain }}
+{{- end -}}
+
+{{/* The names that the certificates of all brokers have, separated by commas. localhost is for kubectl port-forward. */}}
+{{- define "barnabas.sharedHosts" -}}
+{{- $name := include "barnabas.name" . -}}
+{{- range list "" "-console" "-http" "-metrics" }}{{ include "barnabas.serviceHosts" (list $ (print $name .)) }},{{ end -}}
+{{- with (.Values.external).domain }}{{ $name }}.{{ . }},{{ end -}}
+{{- range (.Values.tls).extraHosts }}{{ . }},{{ end -}}
+localhost
+{{- end -}}
+
+{{/* What the init container reads from Kubernetes: "nodes", "services", both or nothing. */}}
+{{- define "barnabas.reads" -}}
+{{- $external := .Values.external | default dict -}}
+{{- $type := ternary (toString $external.type) "" (empty $external.domain) -}}
+{{- if or (.Values.racks).enabled (and (eq $type "NodePort") $external.nodeAddressType) }}nodes{{ end }}
+{{- if eq $type "LoadBalancer" }} services{{ end -}}
+{{- end -}}
+
+{{/* The service account of the brokers. Empty: the namespace's default. */}}
+{{- define "barnabas.serviceAccount" -}}
+{{- if (.Values.serviceAccount).name }}{{ .Values.serviceAccount.name }}
+{{- else if or (include "barnabas.reads" .) (.Values.serviceAccount).annotations }}{{ include "barnabas.name" . }}{{ end -}}
+{{- end -}}
+
+{{/* Not empty if a broker needs the files of its init container. */}}
+{{- define "barnabas.prepares" -}}
+{{ if or (.Values.racks).enabled (.Values.external).type (include "barnabas.authoritySecret" .) }}true{{ end }}
+{{- end -}}
+
+{{/* The Secret with the password of a declared user. The argument is a list of the root and the user's entry. */}}
+{{- define "barnabas.userSecret" -}}
+{{ (last .).passwordSecretName | default (printf "%s-user-%s" (include "barnabas.name" (first .)) (last .).name) }}
 {{- end -}}
 
 {{/* 21 digits and A: the base64 form of 128 bits. */}}
@@ -70,20 +147,59 @@ KAFKA_{{ . | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
 {{- end -}}
 
 {{/*
-The HTTP listeners that are on, as a map from the name of the port to its number. The sections may be missing: helm upgrade
---reuse-values keeps the values of an earlier chart.
+The ports of the listeners in a setting, as a list. The argument is a list of the root and the key. A listener on a loopback address is
+left out.
+*/}}
+{{- define "barnabas.configuredPorts" -}}
+{{- range include "barnabas.value" (get ((first .).Values.config | default dict) (last .)) | nospace | splitList "," }}
+{{- if and (regexMatch ":[1-9][0-9]*$" .) (not (regexMatch "://(localhost:|127\\.|\\[::1\\])" .)) }}
+- {listener: {{ splitList ":" . | first | upper | quote }}, port: {{ splitList ":" . | last }}}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* For each HTTP listener, the section of the values and the setting. */}}
+{{- define "barnabas.httpListeners" -}}
+console: {section: console, key: barnabas.console.listener}
+http: {section: http, key: barnabas.http.listeners}
+metrics-login: {section: metrics, key: barnabas.metrics.listener}
+{{- end -}}
+
+{{/*
+The HTTP listeners that are on, as a map from the name of the port to its number. A setting in config wins, as it does in the broker.
+Any section may be missing: helm upgrade --reuse-values keeps the values of an earlier chart.
 */}}
 {{- define "barnabas.httpPorts" -}}
-{{- range $name, $section := dict "console" .Values.console "http" .Values.http "metrics-login" .Values.metrics }}
-{{- with ($section).port }}
+{{- range $name, $l := include "barnabas.httpListeners" . | fromYaml }}
+{{- if hasKey ($.Values.config | default dict) $l.key }}
+{{- range $i, $p := include "barnabas.configuredPorts" (list $ $l.key) | fromYamlArray }}
+{{ $name }}{{ if $i }}-{{ add1 $i }}{{ end }}: {{ int $p.port }}
+{{- end }}
+{{- else }}
+{{- with (index $.Values $l.section).port }}
 {{ $name }}: {{ int . }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/*
+The further Kafka listeners that config.listeners has, as a map from the name of the port to its number. The name begins with
+"brokers" if only brokers connect there, and otherwise with "clients".
+*/}}
+{{- define "barnabas.furtherPorts" -}}
+{{- $config := .Values.config | default dict -}}
+{{- $private := printf "CONTROLLER,%s,%s" (get $config "inter.broker.listener.name") (include "barnabas.value" (get $config "controller.listener.names")) | nospace | upper | splitList "," -}}
+{{- range include "barnabas.configuredPorts" (list . "listeners") | fromYamlArray }}
+{{- if not (has (int .port) (list (int $.Values.listener.port) 9093)) }}
+{{ ternary "brokers" "clients" (has .listener $private) }}-{{ int .port }}: {{ int .port }}
 {{- end }}
 {{- end }}
 {{- end -}}
 
 {{/* The volumes with files that settings name, and their mounts. Brokers and jobs have the same ones. */}}
 {{- define "barnabas.volumes" -}}
-{{- with .Values.tls.secretName }}
+{{- with include "barnabas.tlsSecret" . }}
 - name: tls
   secret:
     secretName: {{ . }}
@@ -95,7 +211,7 @@ The HTTP listeners that are on, as a map from the name of the port to its number
 {{- end -}}
 
 {{- define "barnabas.volumeMounts" -}}
-{{- if .Values.tls.secretName }}
+{{- if include "barnabas.tlsSecret" . }}
 - name: tls
   mountPath: /etc/barnabas/tls
   readOnly: true
@@ -107,8 +223,41 @@ The HTTP listeners that are on, as a map from the name of the port to its number
 {{- end }}
 {{- end -}}
 
-{{/* The environment of a broker, and of the commands that connect as one. */}}
+{{/* The variable with the password of a built-in user. The argument is a list of the root, and "admin" or "node". */}}
+{{- define "barnabas.password" -}}
+- name: {{ last . | upper }}_PASSWORD
+  valueFrom:
+    secretKeyRef:
+      name: {{ include "barnabas.name" (first .) }}-{{ last . }}
+      key: password
+{{- end -}}
+
+{{/* Brokers have a user of their own, so the password of admin can be changed. */}}
+{{- define "barnabas.nodeLogin" -}}
+org.apache.kafka.common.security.scram.ScramLoginModule required username="barnabas-node" password="$(NODE_PASSWORD)";
+{{- end -}}
+
+{{/* The settings of security.enabled. */}}
+{{- define "barnabas.securitySettings" -}}
+security.profile: strict
+authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
+sasl.enabled.mechanisms: SCRAM-SHA-512
+sasl.mechanism.inter.broker.protocol: SCRAM-SHA-512
+listener.name.clients.scram-sha-512.sasl.jaas.config: {{ include "barnabas.nodeLogin" . | quote }}
+{{- if (.Values.external).type }}
+listener.name.external.scram-sha-512.sasl.jaas.config: org.apache.kafka.common.security.scram.ScramLoginModule required;
+{{- end }}
+barnabas.http.login.listener: CLIENTS
+barnabas.scram.users: SCRAM-SHA-512=[name=admin,password=$(ADMIN_PASSWORD)];SCRAM-SHA-512=[name=barnabas-node,password=$(NODE_PASSWORD)]
+ssl.client.auth: none
+{{- end -}}
+
+{{/* The environment of a broker. With isJob in the context, that of a command which connects as a broker: it has no init container. */}}
 {{- define "barnabas.environment" -}}
+{{- if (.Values.security).enabled }}
+{{- include "barnabas.password" (list . "admin") }}
+{{ include "barnabas.password" (list . "node") }}
+{{ end -}}
 - name: POD_NAME
   valueFrom:
     fieldRef:
@@ -138,7 +287,7 @@ The HTTP listeners that are on, as a map from the name of the port to its number
 {{- $settings := dict
   "listeners" (printf "CLIENTS://:%v" .Values.listener.port)
   "advertised.listeners" (printf "CLIENTS://$(POD_NAME).%s-nodes.$(POD_NAMESPACE).svc.%s:%v" (include "barnabas.name" .) .Values.clusterDomain .Values.listener.port)
-  "listener.security.protocol.map" (printf "CLIENTS:%s" .Values.listener.securityProtocol)
+  "listener.security.protocol.map" (printf "CLIENTS:%s" (include "barnabas.protocol" .))
   "inter.broker.listener.name" "CLIENTS"
   "log.dirs" "/var/lib/barnabas/data"
   "barnabas.admin.listener" ":9644"
@@ -154,19 +303,50 @@ The HTTP listeners that are on, as a map from the name of the port to its number
 {{- if gt $factor 1 }}
 {{- $settings = set $settings "min.insync.replicas" (sub $factor 1) }}
 {{- end }}
-{{- if .Values.tls.secretName }}
+{{- $hasTLS := not (empty (include "barnabas.trustSecret" .)) }}
+{{- if $hasTLS }}
+{{- $dir := ternary "/etc/barnabas/tls" "/run/barnabas" (empty (include "barnabas.authoritySecret" .)) }}
 {{- $settings = merge $settings (dict
   "ssl.keystore.type" "PEM"
-  "ssl.keystore.location" "/etc/barnabas/tls/tls-combined.pem"
+  "ssl.keystore.location" (print $dir "/tls-combined.pem")
   "ssl.truststore.type" "PEM"
-  "ssl.truststore.location" "/etc/barnabas/tls/ca.crt"
+  "ssl.truststore.location" (print $dir "/ca.crt")
   "ssl.client.auth" "requested") }}
 {{- end }}
-{{- $keys := dict "console" "barnabas.console.listener" "http" "barnabas.http.listeners" "metrics-login" "barnabas.metrics.listener" }}
-{{- range $name, $port := include "barnabas.httpPorts" . | fromYaml }}
-{{- $settings = set $settings (get $keys $name) (printf "%s://:%d" (ternary "HTTP" "HTTPS" (empty $.Values.tls.secretName)) (int $port)) }}
+{{- range $name, $l := include "barnabas.httpListeners" . | fromYaml }}
+{{- with (index $.Values $l.section).port }}
+{{- $settings = set $settings $l.key (printf "%s://:%d" (ternary "HTTPS" "HTTP" $hasTLS) (int .)) }}
+{{- end }}
+{{- end }}
+{{- if and (.Values.console).port (not $hasTLS) }}
+{{- $name := include "barnabas.name" . }}
+{{- $settings = set $settings "barnabas.console.hosts" (printf "%s,%s" (include "barnabas.serviceHosts" (list . $name)) (include "barnabas.serviceHosts" (list . (print $name "-console")))) }}
+{{- end }}
+{{- $readsFiles := and (not .isJob) (or (.Values.racks).enabled (.Values.external).type) }}
+{{- if and $readsFiles (.Values.racks).enabled }}
+{{- $settings = set $settings "broker.rack" "${pod:/run/barnabas:rack}" }}
+{{- end }}
+{{- if and $readsFiles (.Values.external).type }}
+{{- range $key, $more := dict
+  "listeners" "EXTERNAL://:9094"
+  "advertised.listeners" "EXTERNAL://${pod:/run/barnabas:address}"
+  "listener.security.protocol.map" (print "EXTERNAL:" (include "barnabas.protocol" .)) }}
+{{- $settings = set $settings $key (print (get $settings $key) "," $more) }}
+{{- end }}
+{{- end }}
+{{- if (.Values.security).enabled }}
+{{- $settings = mergeOverwrite $settings (include "barnabas.securitySettings" . | fromYaml) }}
 {{- end }}
 {{- $settings = mergeOverwrite $settings .Values.config }}
+{{- /* config adds to these lists, because the brokers need the chart's entries. */}}
+{{- if (.Values.security).enabled }}
+{{- $settings = set $settings "super.users" (print "User:admin;User:barnabas-node;" (get $settings "super.users") | trimSuffix ";") }}
+{{- end }}
+{{- if $readsFiles }}
+{{- $settings = set $settings "config.providers" (print "pod," (include "barnabas.value" (get $settings "config.providers")) | trimSuffix ",") }}
+{{- $settings = set $settings "config.providers.pod.class" "org.apache.kafka.common.config.provider.DirectoryConfigProvider" }}
+{{- $settings = set $settings "config.providers.pod.param.allowed.paths" "/run/barnabas" }}
+{{- end }}
 {{- range $key, $reference := .Values.secretConfig }}
 {{- $settings = unset $settings $key }}
 - name: {{ include "barnabas.variable" $key }}
@@ -187,17 +367,31 @@ The HTTP listeners that are on, as a map from the name of the port to its number
 {{- end -}}
 
 {{- define "barnabas.securityContext" -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-capabilities:
-  drop: [ALL]
+{{- $defaults := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+{{ mergeOverwrite $defaults (.Values.securityContext | default dict) | toYaml }}
 {{- end -}}
 
+{{/* The user is that of the image, or the one that the platform assigns. */}}
 {{- define "barnabas.podSecurityContext" -}}
-runAsNonRoot: true
-runAsUser: 1000
-fsGroup: 1000
-fsGroupChangePolicy: OnRootMismatch
-seccompProfile:
-  type: RuntimeDefault
+{{- $defaults := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- if not (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}{{ $defaults = set $defaults "fsGroup" 1000 }}{{ end -}}
+{{ mergeOverwrite $defaults (.Values.podSecurityContext | default dict) | toYaml }}
+{{- end -}}
+
+{{/* What the pods of brokers and of jobs have in common. */}}
+{{- define "barnabas.podSettings" -}}
+enableServiceLinks: false
+securityContext: {{- include "barnabas.podSecurityContext" . | nindent 2 }}
+{{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with index $.Values $key }}
+{{ toYaml (dict $key .) }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* What all containers have in common. */}}
+{{- define "barnabas.container" -}}
+{{ include "barnabas.image" . }}
+resources: {{- toYaml .Values.resources | nindent 2 }}
+securityContext: {{- include "barnabas.securityContext" . | nindent 2 }}
 {{- end -}}

@@ -1,16 +1,12 @@
-{{- if and (not .Values.standalone) (not .Values.clusterSecretName) }}
-# What the brokers prove themselves to each other with. It is made once and stays. A single broker has it too, so that others can join.
-{{- $name := include "barnabas.clusterSecret" . }}
-{{- $existing := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- /*
+An earlier chart made this Secret itself. Helm would delete it if it left the manifests, and the brokers would get another one.
+*/ -}}
+{{- $existing := lookup "v1" "Secret" .Release.Namespace (include "barnabas.clusterSecret" .) }}
+{{- if and (not .Values.clusterSecretName) (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $existing) .Release.Name) }}
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ $name }}
-  labels: {{- include "barnabas.labels" . | nindent 4 }}
-data:
-  {{- if $existing }}
-  {{- toYaml $existing.data | nindent 2 }}
-  {{- else }}
-  secret: {{ randAlphaNum 48 | b64enc }}
-  {{- end }}
+  name: {{ $existing.metadata.name }}
+  {{- include "barnabas.metadata" (list .) | nindent 2 }}
+data: {{- toYaml $existing.data | nindent 2 }}
 {{- end }}

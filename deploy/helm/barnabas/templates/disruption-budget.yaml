@@ -2,7 +2,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "barnabas.name" . }}
-  labels: {{- include "barnabas.labels" . | nindent 4 }}
+  {{- include "barnabas.metadata" (list .) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

@@ -9,7 +9,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "barnabas.name" . }}
-  labels: {{- include "barnabas.labels" . | nindent 4 }}
+  {{- include "barnabas.metadata" (list .) | nindent 2 }}
 spec:
   selector:
     matchLabels: {{- include "barnabas.selector" . | nindent 6 }}
@@ -21,7 +21,7 @@ spec:
         username: {name: {{ . }}, key: username}
         password: {name: {{ . }}, key: password}
       {{- end }}
-      {{- with .Values.tls.secretName }}
+      {{- with include "barnabas.trustSecret" . }}
       scheme: https
       tlsConfig:
         ca:

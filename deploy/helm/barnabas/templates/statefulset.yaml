@@ -2,7 +2,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "barnabas.name" . }}
-  labels: {{- include "barnabas.labels" . | nindent 4 }}
+  {{- include "barnabas.metadata" (list .) | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "barnabas.name" . }}-nodes
@@ -11,20 +11,21 @@ spec:
     matchLabels: {{- include "barnabas.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "barnabas.labels" . | nindent 8 }}
+      labels: {{- merge (include "barnabas.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      annotations: {{- merge dict (.Values.podAnnotations | default dict) (dict "kubectl.kubernetes.io/default-container" "broker") | toYaml | nindent 8 }}
     spec:
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "barnabas.podSettings" . | nindent 6 }}
       terminationGracePeriodSeconds: 900 # barnabas.shutdown.wait.ms, and time to stop
-      enableServiceLinks: false
       automountServiceAccountToken: false
-      securityContext:
-        {{- include "barnabas.podSecurityContext" . | nindent 8 }}
+      {{- with include "barnabas.serviceAccount" . }}
+      serviceAccountName: {{ . }}
+      {{- end }}
+      {{- if include "barnabas.prepares" . }}
+      initContainers: {{- include "barnabas.prepareContainer" . | nindent 8 }}
+      {{- end }}
       containers:
         - name: broker
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "barnabas.container" . | nindent 10 }}
           env:
             - name: KAFKA_NODE_ID
               valueFrom:
@@ -38,7 +39,11 @@ spec:
               containerPort: 9093
             - name: metrics
               containerPort: 9644
-            {{- range $name, $port := include "barnabas.httpPorts" . | fromYaml }}
+            {{- if (.Values.external).type }}
+            - name: external
+              containerPort: 9094
+            {{- end }}
+            {{- range $name, $port := merge (include "barnabas.httpPorts" . | fromYaml) (include "barnabas.furtherPorts" . | fromYaml) }}
             - name: {{ $name }}
               containerPort: {{ $port }}
             {{- end }}
@@ -57,23 +62,32 @@ spec:
               path: /readyz
               port: metrics
             periodSeconds: 2
-          resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            {{- include "barnabas.securityContext" . | nindent 12 }}
           volumeMounts:
             - name: data
               mountPath: /var/lib/barnabas
             {{- with include "barnabas.volumeMounts" . | trim }}
             {{- . | nindent 12 }}
             {{- end }}
-      {{- with include "barnabas.volumes" . | trim }}
-      volumes: {{- . | nindent 8 }}
+            {{- if include "barnabas.prepares" . }}
+            - name: prepared
+              mountPath: /run/barnabas
+              readOnly: true
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      {{- with concat (print (include "barnabas.volumes" .) (include "barnabas.prepareVolumes" .) | fromYamlArray) (.Values.extraVolumes | default list) }}
+      volumes: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
+      {{- if .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{- toYaml .Values.topologySpreadConstraints | nindent 8 }}
+      {{- else if (.Values.racks).enabled }}
+      topologySpreadConstraints:
+        - topologyKey: {{ .Values.racks.nodeLabel | default "topology.kubernetes.io/zone" }}
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule # a volume keeps its pod in the first zone for good
+          labelSelector:
+            matchLabels: {{- include "barnabas.selector" . | nindent 14 }}
       {{- end }}
       {{- if .Values.affinity }}
       affinity: {{- toYaml .Values.affinity | nindent 8 }}

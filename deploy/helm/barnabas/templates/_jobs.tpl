@@ -1,0 +1,84 @@
+{{/* The annotations of a hook. The argument is a list of the events and the weight. Argo CD reads them too. */}}
+{{- define "barnabas.hook" -}}
+helm.sh/hook: {{ first . }}
+helm.sh/hook-weight: {{ last . | quote }}
+helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{- end -}}
+
+{{- define "barnabas.jobPodMetadata" -}}
+labels: {{- merge (include "barnabas.jobSelector" . | fromYaml) (.Values.commonLabels | default dict) (.Values.podLabels | default dict) | toYaml | nindent 2 }}
+{{- with .Values.podAnnotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{/*
+A job that runs commands against the cluster, with the brokers' rights. The argument is a map: root, name, hook, weight, retries, steps
+(commands, which run in their order), and optionally volumes, mounts and env.
+
+With security.enabled it logs in with the brokers' password, which the schema registry takes too. Otherwise it has their settings.
+*/}}
+{{- define "barnabas.adminJob" -}}
+{{- $job := . -}}
+{{- with .root -}}
+{{- $env := list -}}
+{{- $volumes := $job.volumes | default list -}}
+{{- $mounts := $job.mounts | default list -}}
+{{- $isSecure := (.Values.security).enabled -}}
+{{- $bootstrap := dict "name" "BARNABAS_BOOTSTRAP" "value" (printf "%s.%s.svc.%s:%d" (include "barnabas.name" .) .Release.Namespace .Values.clusterDomain (int .Values.listener.port)) -}}
+{{- if $isSecure -}}
+{{- $env = list $bootstrap (dict "name" "BARNABAS_COMMAND_CONFIG" "value" "/run/barnabas/client.properties") -}}
+{{- $volumes = concat $volumes (list
+  (dict "name" "prepared" "emptyDir" (dict "medium" "Memory" "sizeLimit" "1Mi"))
+  (dict "name" "trust" "secret" (dict "secretName" (include "barnabas.trustSecret" .) "items" (list (dict "key" "ca.crt" "path" "ca.crt"))))) -}}
+{{- $mounts = concat $mounts (list (dict "name" "prepared" "mountPath" "/run/barnabas") (dict "name" "trust" "mountPath" "/etc/barnabas/tls")) -}}
+{{- else -}}
+{{- $env = include "barnabas.environment" (dict "isJob" true "Values" .Values "Release" .Release "Chart" .Chart) | fromYamlArray -}}
+{{- $env = prepend $env (dict "name" "KAFKA_NODE_ID" "value" "1000000") -}} {{- /* of no broker */ -}}
+{{- if .Values.standalone }}{{ $env = append $env $bootstrap }}{{ end -}} {{- /* its settings name no other node */ -}}
+{{- $volumes = concat $volumes (include "barnabas.volumes" . | fromYamlArray) -}}
+{{- $mounts = concat $mounts (include "barnabas.volumeMounts" . | fromYamlArray) -}}
+{{- end -}}
+{{- $common := merge (include "barnabas.container" . | fromYaml) (dict "env" (concat $env ($job.env | default list)) "volumeMounts" $mounts) -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "barnabas.name" . }}-{{ $job.name }}
+  {{- include "barnabas.metadata" (list . (include "barnabas.hook" (list $job.hook $job.weight) | fromYaml)) | nindent 2 }}
+spec:
+  backoffLimit: {{ $job.retries }}
+  template:
+    metadata: {{- include "barnabas.jobPodMetadata" . | nindent 6 }}
+    spec:
+      {{- include "barnabas.podSettings" . | nindent 6 }}
+      restartPolicy: Never # the log of a failure stays
+      automountServiceAccountToken: false
+      {{- if or $isSecure (initial $job.steps) }}
+      initContainers:
+        {{- if $isSecure }}
+        - name: prepare
+          {{- include "barnabas.container" . | nindent 10 }}
+          command: [barnabas, kubernetes, prepare-pod, /run/barnabas]
+          env:
+            {{- include "barnabas.password" (list . "node") | nindent 12 }}
+            - name: BARNABAS_CLIENT_PROPERTIES
+              value: |
+                security.protocol=SASL_SSL
+                ssl.truststore.type=PEM
+                ssl.truststore.location=/etc/barnabas/tls/ca.crt
+                sasl.mechanism=SCRAM-SHA-512
+                sasl.jaas.config={{ include "barnabas.nodeLogin" . }}
+          volumeMounts:
+            - name: prepared
+              mountPath: /run/barnabas
+        {{- end }}
+        {{- range $i, $command := initial $job.steps }}
+        {{- list (merge (dict "name" (print "step-" $i) "command" $command) $common) | toYaml | nindent 8 }}
+        {{- end }}
+      {{- end }}
+      containers: {{- list (merge (dict "name" $job.name "command" (last $job.steps)) $common) | toYaml | nindent 8 }}
+      {{- with $volumes }}
+      volumes: {{- toYaml . | nindent 8 }}
+      {{- end }}
+{{- end -}}
+{{- end -}}

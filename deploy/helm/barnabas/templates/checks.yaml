@@ -1,0 +1,66 @@
+{{- /* Values that contradict each other are refused here, before anything is installed. values.schema.json refuses unknown ones. */ -}}
+{{- $external := .Values.external | default dict }}
+{{- $type := $external.type | default "" }}
+{{- $isSecure := (.Values.security).enabled }}
+{{- $settings := merge dict (.Values.secretConfig | default dict) (.Values.config | default dict) }}
+
+{{- if and (.Values.tls).secretName (.Values.tls).issuerRef }}{{ fail "tls.secretName and tls.issuerRef exclude each other" }}{{ end }}
+{{- if and (.Values.tls).issuerRef (not .Values.tls.issuerRef.name) }}{{ fail "tls.issuerRef needs a name" }}{{ end }}
+{{- if and (.Values.tls).extraHosts (or .Values.tls.secretName (not (include "barnabas.trustSecret" .))) }}
+{{- fail "tls.extraHosts is for the certificates of tls.issuerRef or security.enabled" }}
+{{- end }}
+
+{{- if $isSecure }}
+{{- if not (has (.Values.listener.securityProtocol | default "") (list "" "SASL_SSL")) }}{{ fail "security.enabled needs listener.securityProtocol empty or SASL_SSL" }}{{ end }}
+{{- if (.Values.metrics).anonymous }}{{ fail "security.enabled refuses metrics.anonymous: use metrics.port" }}{{ end }}
+{{- if hasKey (.Values.secretConfig | default dict) "super.users" }}{{ fail "security.enabled needs super.users in config, where it adds the brokers' user" }}{{ end }}
+{{- range list "security.profile" "barnabas.scram.users" "listener.name.clients.scram-sha-512.sasl.jaas.config" }}
+{{- if hasKey $settings . }}{{ fail (printf "security.enabled sets %s itself" .) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "barnabas.name" .) }}
+{{- if and $set (gt (int $set.spec.replicas) 1) (ne (contains "\"name\":\"NODE_PASSWORD\"" (toJson $set.spec.template)) (not (not $isSecure))) }}
+{{- fail "security.enabled cannot change while a cluster runs: old and new brokers could not connect. Set replicas=0 with kubectl scale first" }}
+{{- end }}
+
+{{- range (.Values.declared).users }}
+{{- if and $isSecure (has .name (list "admin" "barnabas-node")) }}{{ fail (printf "declared.users: security.enabled makes the user %s itself" .name) }}{{ end }}
+{{- if not (or .passwordSecretName (regexMatch "^[a-z0-9]+([-.]?[a-z0-9]+)*$" (toString .name))) }}
+{{- fail (printf "declared.users: %v needs passwordSecretName, because no Secret can have its name" .name) }}
+{{- end }}
+{{- end }}
+{{- range (.Values.declared).prune }}
+{{- if and $isSecure (or (hasPrefix . "admin") (hasPrefix . "barnabas-node")) }}{{ fail (printf "declared.prune: %s would delete a user of security.enabled" .) }}{{ end }}
+{{- end }}
+
+{{- if not (or $isSecure $external.allowInsecure (eq (toString (get $settings "security.profile")) "strict")) }}
+{{- if $type }}{{ fail "external.type needs security.enabled, or external.allowInsecure" }}{{ end }}
+{{- range list "console" "http" }}
+{{- if ne (((index $.Values .).service).type | default "ClusterIP") "ClusterIP" }}{{ fail (printf "%s.service.type needs security.enabled, or external.allowInsecure" .) }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{- range $key, $types := dict
+  "domain" "LoadBalancer NodePort TLSRoute Ingress"
+  "port" "LoadBalancer TLSRoute Ingress"
+  "nodeAddressType" "NodePort"
+  "loadBalancerClass" "LoadBalancer"
+  "loadBalancerSourceRanges" "LoadBalancer"
+  "parentRefs" "TLSRoute"
+  "ingressClassName" "Ingress" }}
+{{- if and (index $external $key) (not (has $type (splitList " " $types))) }}{{ fail (printf "external.%s needs one of these in external.type: %s" $key $types) }}{{ end }}
+{{- end }}
+{{- if $type }}
+{{- range list "listeners" "advertised.listeners" "listener.security.protocol.map" }}
+{{- if hasKey $settings . }}{{ fail (printf "external.type sets %s itself" .) }}{{ end }}
+{{- end }}
+{{- if and $external.domain $external.nodeAddressType }}{{ fail "external.domain and external.nodeAddressType exclude each other" }}{{ end }}
+{{- $hasTLS := hasSuffix "SSL" (include "barnabas.protocol" .) }}
+{{- $isProxied := has $type (list "TLSRoute" "Ingress") }}
+{{- if and $isProxied (not $hasTLS) }}{{ fail (printf "%s routes by the name in TLS, so it needs security.enabled" $type) }}{{ end }}
+{{- if and (not $external.domain) (or $isProxied (and $hasTLS (include "barnabas.tlsSecret" .))) }}
+{{- fail "external.domain is required for TLSRoute, for Ingress, and for a certificate from tls" }}
+{{- end }}
+{{- if and (eq $type "TLSRoute") (not $external.parentRefs) }}{{ fail "TLSRoute needs external.parentRefs" }}{{ end }}
+{{- end }}
+{{- if and (.Values.racks).enabled (hasKey $settings "broker.rack") }}{{ fail "racks.enabled sets broker.rack itself" }}{{ end }}

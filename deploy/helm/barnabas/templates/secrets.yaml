@@ -1,0 +1,64 @@
+{{- /*
+A job generates the Secrets that are missing, so no rendering has one. They stay after helm uninstall, as the data does. A single broker
+has the secret of the cluster too, so that others can join.
+*/ -}}
+{{- $name := include "barnabas.name" . }}
+{{- $args := list }}
+{{- if and (not .Values.standalone) (not .Values.clusterSecretName) }}
+{{- $args = append $args (printf "--random=%s/secret" (include "barnabas.clusterSecret" .)) }}
+{{- end }}
+{{- if (.Values.security).enabled }}
+{{- $args = concat $args (list (printf "--random=%s-admin/password" $name) (printf "--random=%s-node/password" $name)) }}
+{{- end }}
+{{- with include "barnabas.authoritySecret" . }}
+{{- $args = append $args (print "--authority=" .) }}
+{{- end }}
+{{- range (.Values.declared).users }}
+{{- if not .passwordSecretName }}
+{{- $args = append $args (printf "--random=%s/password" (include "barnabas.userSecret" (list $ .))) }}
+{{- end }}
+{{- end }}
+{{- if $args }}
+{{- $before := include "barnabas.metadata" (list . (include "barnabas.hook" (list "pre-install,pre-upgrade" -20) | fromYaml)) }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}-secrets
+  {{- $before | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}-secrets
+  {{- $before | nindent 2 }}
+rules:
+  - {apiGroups: [""], resources: [secrets], verbs: [create]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-secrets
+  {{- $before | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-secrets}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}-secrets, namespace: {{ .Release.Namespace | quote }}}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-secrets
+  {{- include "barnabas.metadata" (list . (include "barnabas.hook" (list "pre-install,pre-upgrade" -10) | fromYaml)) | nindent 2 }}
+spec:
+  template:
+    metadata: {{- include "barnabas.jobPodMetadata" . | nindent 6 }}
+    spec:
+      {{- include "barnabas.podSettings" . | nindent 6 }}
+      restartPolicy: Never
+      serviceAccountName: {{ $name }}-secrets
+      containers:
+        - name: secrets
+          {{- include "barnabas.container" . | nindent 10 }}
+          command: [barnabas, kubernetes, create-secrets]
+          {{- /* Argo CD would take a Secret with the label app.kubernetes.io/instance for its own, and prune it. */}}
+          args: {{- append $args (print "--label=barnabas/cluster=" $name) | toYaml | nindent 12 }}
+{{- end }}

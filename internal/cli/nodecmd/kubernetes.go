@@ -1,0 +1,74 @@
+package nodecmd
+
+import (
+	"os"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/kubernetes"
+	"github.com/spf13/cobra"
+)
+
+// kubernetesCommand is hidden, because only the Helm chart of the same version calls it.
+func kubernetesCommand(s cli.Streams) *cobra.Command {
+	cmd := &cobra.Command{Use: "kubernetes", Short: "run a step of the Helm chart", Hidden: true}
+	cmd.AddCommand(createSecretsCommand(s), preparePodCommand(s))
+	return cmd
+}
+
+func createSecretsCommand(s cli.Streams) *cobra.Command {
+	var secrets []kubernetes.Secret
+	var labels map[string]string
+	cmd := &cobra.Command{
+		Use: "create-secrets", Short: "generate the Secrets that do not exist", Args: cli.ArgCount(0, 0),
+		RunE: func(*cobra.Command, []string) error {
+			api, err := kubernetes.InCluster()
+			if err != nil {
+				return err
+			}
+			ctx, stop := signalContext()
+			defer stop()
+			return kubernetes.CreateSecrets(ctx, api, secrets, labels, s.Stdout)
+		},
+	}
+	cmd.Flags().Func("random", "a Secret with random text, as `NAME/KEY`; may be repeated", func(value string) error {
+		name, key, _ := strings.Cut(value, "/")
+		if key == "" {
+			return cli.UsageError("--random needs NAME/KEY")
+		}
+		secrets = append(secrets, kubernetes.Secret{Name: name, Key: key})
+		return nil
+	})
+	cmd.Flags().Func("authority", "the `NAME` of a Secret with a certificate authority", func(name string) error {
+		secrets = append(secrets, kubernetes.Secret{Name: name})
+		return nil
+	})
+	cmd.Flags().StringToStringVar(&labels, "label", nil, "a label of the Secrets, as `KEY=VALUE`; may be repeated")
+	return cmd
+}
+
+func preparePodCommand(s cli.Streams) *cobra.Command {
+	var p kubernetes.Pod
+	cmd := &cobra.Command{
+		Use: "prepare-pod DIR", Short: "write a broker's rack, outside address and certificate to files", Args: cli.ArgCount(1, 1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			p.Dir, p.ClientProperties = args[0], os.Getenv("BARNABAS_CLIENT_PROPERTIES")
+			ctx, stop := signalContext()
+			defer stop()
+			return p.Prepare(ctx, kubernetes.InCluster, s.Stdout)
+		},
+	}
+	f := cmd.Flags()
+	f.IntVar(&p.Index, "index", 0, "the pod's number `N` in its StatefulSet")
+	f.StringVar(&p.Node, "node", "", "the `NAME` of the pod's node")
+	f.StringVar(&p.RackLabel, "rack-label", "", "take the rack from this `LABEL` of the node")
+	f.StringVar(&p.Host, "host", "", "the outside `HOST`")
+	f.StringVar(&p.NodeAddressType, "node-address", "", "take the outside host from the node's address of this `TYPE`")
+	f.StringVar(&p.LoadBalancer, "load-balancer", "", "take the outside host from this `SERVICE`")
+	f.IntVar(&p.Port, "port", 0, "the outside `PORT`")
+	f.BoolVar(&p.AddIndexToPort, "add-index", false, "add --index to --port")
+	f.StringVar(&p.AuthorityDir, "authority", "", "issue a certificate with ca.crt and ca.key in `DIR`")
+	f.StringArrayVar(&p.CertificateHosts, "certificate-host", nil, "a further `HOST` of the certificate; may be repeated")
+	f.StringVar(&p.BootstrapLoadBalancer, "bootstrap-load-balancer", "", "add the addresses of this `SERVICE` to the certificate")
+	return cmd
+}

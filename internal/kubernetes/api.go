@@ -1,0 +1,100 @@
+package kubernetes
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+const (
+	// accountDir has the token of a pod's service account, its namespace, and the authority of the API server.
+	accountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
+	// maxObjectSize is above the 1.5 MiB that Kubernetes stores for one object.
+	maxObjectSize = 4 << 20
+)
+
+var errExists = errors.New("the object exists")
+
+// API is a client of Kubernetes' API server, for one namespace. It is safe for concurrent use.
+type API struct {
+	url       string
+	namespace string
+	token     string
+	client    *http.Client
+}
+
+// InCluster returns the API as the service account of this pod sees it.
+func InCluster() (*API, error) {
+	files := map[string]string{}
+	for _, name := range []string{"token", "namespace", "ca.crt"} {
+		content, err := os.ReadFile(filepath.Join(accountDir, name))
+		if err != nil {
+			return nil, fmt.Errorf("this command needs the service account of a pod: %w", err)
+		}
+		files[name] = strings.TrimSpace(string(content))
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(files["ca.crt"])) // with an empty pool, each request fails
+	return &API{
+		url:       "https://" + net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")),
+		namespace: files["namespace"],
+		token:     files["token"],
+		client:    &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}},
+	}, nil
+}
+
+// get reads the object at a path below /api/v1.
+func (a *API) get(ctx context.Context, path string, object any) error {
+	answer, err := a.request(ctx, http.MethodGet, path, nil)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(answer, object)
+}
+
+// create adds an object to the collection at a path below /api/v1. It returns errExists if the name is taken.
+func (a *API) create(ctx context.Context, path string, object any) error {
+	body, err := json.Marshal(object)
+	if err != nil {
+		return err
+	}
+	_, err = a.request(ctx, http.MethodPost, path, body)
+	return err
+}
+
+func (a *API) request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, a.url+"/api/v1/"+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Authorization", "Bearer "+a.token)
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := a.client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxObjectSize))
+	switch {
+	case err != nil:
+		return nil, err
+	case resp.StatusCode == http.StatusConflict:
+		return nil, errExists
+	case resp.StatusCode >= http.StatusMultipleChoices:
+		var status struct{ Message string }
+		json.Unmarshal(answer, &status) // a proxy's answer has no message
+		return nil, fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, status.Message)
+	}
+	return answer, nil
+}

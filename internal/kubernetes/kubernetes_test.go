@@ -1,0 +1,118 @@
+package kubernetes
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+func fakeAPI(t *testing.T, handler http.HandlerFunc) *API {
+	server := httptest.NewTLSServer(handler)
+	t.Cleanup(server.Close)
+	return &API{url: server.URL, namespace: "shop", token: "token", client: server.Client()}
+}
+
+func TestSecretsAreCreatedOnce(t *testing.T) {
+	var stored sync.Map
+	api := fakeAPI(t, func(w http.ResponseWriter, r *http.Request) {
+		var secret struct {
+			Metadata struct{ Name string }
+			Data     map[string][]byte
+		}
+		json.NewDecoder(r.Body).Decode(&secret)
+		if r.Method != http.MethodPost || r.URL.Path != "/api/v1/namespaces/shop/secrets" || r.Header.Get("Authorization") != "Bearer token" {
+			t.Errorf("request %s %s", r.Method, r.URL)
+		}
+		if secret.Metadata.Name == "forbidden" {
+			http.Error(w, `{"message": "no right to create"}`, http.StatusForbidden)
+		} else if _, exists := stored.LoadOrStore(secret.Metadata.Name, string(secret.Data["password"])); exists {
+			w.WriteHeader(http.StatusConflict)
+		}
+	})
+	var out strings.Builder
+	err := CreateSecrets(t.Context(), api, []Secret{{"a", "password"}, {"b", "password"}, {"a", "password"}, {"forbidden", "password"}}, nil, &out)
+	if out.String() != "created a\ncreated b\nkept a\n" || err == nil || !strings.Contains(err.Error(), "no right to create") {
+		t.Errorf("printed %q, error %v", out.String(), err)
+	}
+	a, _ := stored.Load("a")
+	b, _ := stored.Load("b")
+	if a == b || len(a.(string)) < 32 {
+		t.Errorf("passwords %q and %q", a, b)
+	}
+}
+
+func TestPodGetsRackAddressAndCertificate(t *testing.T) {
+	var asked atomic.Int32
+	api := fakeAPI(t, func(w http.ResponseWriter, r *http.Request) {
+		switch strings.TrimPrefix(r.URL.Path, "/api/v1/") {
+		case "nodes/n1":
+			io.WriteString(w, `{"metadata": {"labels": {"zone": "west"}}, "status": {"addresses": [{"type": "InternalIP", "address": "fd00::1"}]}}`)
+		case "namespaces/shop/services/bootstrap":
+			io.WriteString(w, `{"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}}`)
+		case "namespaces/shop/services/late":
+			if asked.Add(1) == 1 {
+				io.WriteString(w, `{"status": {"loadBalancer": {}}}`)
+			} else {
+				io.WriteString(w, `{"status": {"loadBalancer": {"ingress": [{"hostname": "late.example"}]}}}`)
+			}
+		}
+	})
+	authority := t.TempDir()
+	data, err := Secret{Name: "ca"}.generate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, content := range data {
+		if err := os.WriteFile(filepath.Join(authority, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range []struct {
+		pod                          Pod
+		rack, address, host, refusal string
+	}{
+		{pod: Pod{RackLabel: "zone"}, rack: "west", host: "inside"},
+		{pod: Pod{Host: "b.example", Port: 443}, address: "b.example:443", host: "b.example"},
+		{pod: Pod{NodeAddressType: "InternalIP", Port: 30001, AddIndexToPort: true}, address: "[fd00::1]:30003", host: "fd00::1"},
+		{pod: Pod{LoadBalancer: "late", BootstrapLoadBalancer: "bootstrap", Port: 9094}, address: "late.example:9094", host: "192.0.2.1"},
+		{pod: Pod{RackLabel: "room"}, refusal: "no label room"},
+		{pod: Pod{NodeAddressType: "ExternalIP", Port: 30001}, refusal: "ExternalIP"},
+	} {
+		p := c.pod
+		p.Dir, p.Index, p.Node, p.AuthorityDir, p.CertificateHosts = t.TempDir(), 2, "n1", authority, []string{"inside"}
+		err := p.Prepare(t.Context(), func() (*API, error) { return api, nil }, io.Discard)
+		if err != nil || c.refusal != "" {
+			if err == nil || c.refusal == "" || !strings.Contains(err.Error(), c.refusal) {
+				t.Errorf("%+v: error %v, want %q", c.pod, err, c.refusal)
+			}
+			continue
+		}
+		read := func(name string) []byte {
+			content, _ := os.ReadFile(filepath.Join(p.Dir, name))
+			return content
+		}
+		if string(read("rack")) != c.rack || string(read("address")) != c.address {
+			t.Errorf("%+v: rack %q, address %q", c.pod, read("rack"), read("address"))
+		}
+		combined := read("tls-combined.pem")
+		pair, err := tls.X509KeyPair(combined, combined)
+		if err != nil || bytes.Contains(combined, data[authorityKey]) {
+			t.Fatalf("%+v: the broker has no key of its own: %v", c.pod, err)
+		}
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(read("ca.crt"))
+		if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: c.host}); err != nil {
+			t.Errorf("%+v: %v", c.pod, err)
+		}
+	}
+}
