@@ -53,6 +53,7 @@ func (b *Broker) applySecurityChanges(d *metadata.Delta, image *metadata.Image) 
 		ApplyACLs(b.ACLs, d.ACLsAdded, d.ACLsRemoved)
 		b.RightsChanges.Add(1)
 		b.fetches.WakeSessions()
+		b.shares.WakeSessions()
 	}
 }
 

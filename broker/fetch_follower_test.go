@@ -82,7 +82,12 @@ func (f *testFollower) fetch(offset int64) kmsg.FetchResponseTopicPartition {
 const readFromFollowers = "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 func TestProduceWithAllAcksWaitsForTheFollower(t *testing.T) {
-	b, f := startReplicated(t, readFromFollowers)
+	t.Run("that serves consumers", func(t *testing.T) { testProduceWaitsForTheFollower(t, readFromFollowers) })
+	t.Run("that could not raise the high watermark as a leader", func(t *testing.T) { testProduceWaitsForTheFollower(t, "min.insync.replicas=2") })
+}
+
+func testProduceWaitsForTheFollower(t *testing.T, setting string) {
+	b, f := startReplicated(t, setting)
 	f.fetch(0)
 	produced := make(chan struct{})
 	go func() {

@@ -17,17 +17,19 @@ import (
 //   - Changed: it is in the partition's list and in the feed's list of changes.
 //   - Detached: it has changed twice while no fetch waited, and has left the partition's list until the next Take. So the
 //     session of a client that is gone adds no cost to appends.
-//   - Removed: the partition drops it with its next change.
+//   - Removed: it has left the partition's list for good.
 //
 // The methods are safe for concurrent use. Lock order: waiterList.mu, then Feed.mu. A waiter is woken with no lock held.
 type Feed struct {
 	Follower int32 // the broker id of the follower that has the session, or -1 for a consumer; never changes
-	// WakesForHighWatermark is true for a follower that serves consumers. A new high watermark does not wake other followers,
-	// which get it with their next response. That saves them half of their requests. It never changes.
+	// WakesForHighWatermark is true for a follower that serves consumers. Other followers get a new high watermark with their
+	// next response, unless [Partition.IsAtMinISR]. That saves them half of their requests. It never changes.
 	WakesForHighWatermark bool
+	ShareGroup            string // of a share session, or ""; never changes
 
 	mu      sync.Mutex
 	closed  bool
+	entries map[*FeedEntry]struct{} // all that have not been removed
 	changed []*FeedEntry
 	growth  readableGrowth // of all partitions since the last Take, while there was no waiter
 	waiter  *Waiter        // of the fetch that waits, or nil
@@ -50,6 +52,13 @@ func (f *Feed) Add(p *Partition, owner any) *FeedEntry {
 	e := &FeedEntry{Owner: owner, feed: f, partition: p, isChanged: true, isDetached: true}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if e.isRemoved = f.closed; e.isRemoved {
+		return e
+	}
+	if f.entries == nil {
+		f.entries = map[*FeedEntry]struct{}{}
+	}
+	f.entries[e] = struct{}{}
 	f.changed = append(f.changed, e)
 	f.growth = anyChange
 	return e
@@ -61,23 +70,10 @@ func (e *FeedEntry) IsOf(p *Partition) bool { return e.partition == p }
 // Remove takes the partition out of the feed.
 func (e *FeedEntry) Remove() {
 	e.feed.mu.Lock()
-	defer e.feed.mu.Unlock()
 	e.isRemoved = true
-}
-
-// Mark reports the partition as changed for a reason that it does not know itself, and wakes the waiting fetch.
-func (e *FeedEntry) Mark() {
-	f := e.feed
-	f.mu.Lock()
-	isLive := !e.isRemoved && !f.closed
-	if isLive && !e.isChanged {
-		e.isChanged = true
-		f.changed = append(f.changed, e)
-	}
-	f.mu.Unlock()
-	if isLive {
-		f.Interrupt()
-	}
+	delete(e.feed.entries, e)
+	e.feed.mu.Unlock()
+	e.partition.waiters.removeFeed(e)
 }
 
 // noteGrowth records a change of the entry's partition. It returns the waiter that now has enough bytes, if any, and whether the
@@ -166,12 +162,15 @@ func (f *Feed) Interrupt() {
 	}
 }
 
-// Close ends the feed and wakes the waiting fetch. Each partition drops its entry when it changes, or when its list grows.
+// Close removes all partitions and wakes the waiting fetch.
 func (f *Feed) Close() {
 	f.mu.Lock()
-	f.closed = true
-	f.changed = nil
+	entries := f.entries
+	f.closed, f.entries, f.changed = true, nil, nil
 	f.mu.Unlock()
+	for e := range entries {
+		e.Remove()
+	}
 	f.Interrupt()
 }
 
@@ -182,22 +181,27 @@ func (f *Feed) IsClosed() bool {
 	return f.closed
 }
 
-// HasEnded reports whether the entry has been removed, or its feed closed.
-func (e *FeedEntry) HasEnded() bool {
-	e.feed.mu.Lock()
-	defer e.feed.mu.Unlock()
-	return e.isRemoved || e.feed.closed
-}
-
 func (l *waiterList) addFeed(e *FeedEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := len(l.feeds)
-	if before == cap(l.feeds) { // a quiet partition has no other occasion to drop entries
-		l.feeds = slices.DeleteFunc(l.feeds, (*FeedEntry).HasEnded)
+	e.feed.mu.Lock()
+	defer e.feed.mu.Unlock()
+	if !e.isRemoved {
+		l.feeds = append(l.feeds, e)
+		l.count.Add(1)
 	}
-	l.feeds = append(l.feeds, e)
-	l.count.Add(int32(len(l.feeds) - before))
+}
+
+func (l *waiterList) removeFeed(e *FeedEntry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.Index(l.feeds, e); i >= 0 {
+		l.feeds = slices.Delete(l.feeds, i, i+1)
+		l.count.Add(-1)
+	}
+	if len(l.feeds) == 0 {
+		l.feeds = nil // a quiet partition keeps no memory of its former readers
+	}
 }
 
 // notifyFeedsLocked reports a growth to the feeds that selects accepts, or to all if it is nil. It appends the waiters that have
@@ -220,13 +224,24 @@ func (l *waiterList) notifyFeedsLocked(ready []*Waiter, g *readableGrowth, selec
 	return ready
 }
 
-// markFeeds marks the partition as changed in the feeds of the given followers, even though it has not changed. Their
-// fetches then read the partition again, which shows the leader how far they have replicated.
-func (l *waiterList) markFeeds(followers []int32) {
+// markFeeds marks the partition as changed in the feeds that selects accepts, and wakes their fetches.
+func (l *waiterList) markFeeds(selects func(*Feed) bool) {
 	l.mu.Lock()
-	ready := l.notifyFeedsLocked(nil, &anyChange, func(f *Feed) bool { return slices.Contains(followers, f.Follower) })
+	ready := l.notifyFeedsLocked(nil, &anyChange, selects)
 	l.mu.Unlock()
 	for _, w := range ready {
 		w.Fire()
 	}
+}
+
+// WakeShareGroup marks the partition as changed in the sessions of a share group, whose state of it has changed.
+func (p *Partition) WakeShareGroup(group string) {
+	p.waiters.markFeeds(func(f *Feed) bool { return f.ShareGroup == group })
+}
+
+// IsAtMinISR reports whether the ISR would be too small without the leader. Followers must then learn of each high watermark at
+// once: the next leader could not raise its own, so acknowledged records would be unreadable until another replica has joined.
+func (p *Partition) IsAtMinISR() bool {
+	role := p.role.Load()
+	return len(role.ISR) <= role.MinISR
 }

@@ -47,13 +47,17 @@ func TestFeedCountsWhatHasGrownBeforeItsFetchWaits(t *testing.T) {
 
 func TestClosedFeedsDoNotPileUpInAQuietPartition(t *testing.T) {
 	p := new(Partition)
-	for range 1000 {
-		feed := &Feed{Follower: -1}
-		feed.Add(p, nil)
-		feed.Take(nil)
-		feed.Close()
+	feeds := make([]Feed, 1000)
+	for i := range feeds {
+		feeds[i].Add(p, nil)
+		feeds[i].Take(nil)
 	}
-	if n := len(p.waiters.feeds); n > 1 {
+	for i := range feeds {
+		feeds[i].Close()
+		feeds[i].Add(p, nil) // by a fetch that is under way
+		feeds[i].Take(nil)
+	}
+	if n := cap(p.waiters.feeds); n > 0 {
 		t.Errorf("the partition has %d entries", n)
 	}
 }

@@ -381,8 +381,11 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	if p.waiters.count.Load() == 0 {
 		return
 	}
-	if len(readyToJoin) > 0 {
-		p.waiters.markFeeds(readyToJoin)
+	if len(readyToJoin) > 0 { // their fetches read the partition again, which shows how far they have replicated
+		p.waiters.markFeeds(func(f *Feed) bool { return slices.Contains(readyToJoin, f.Follower) })
+	}
+	if moved && len(p.role.Load().ISR) > 1 && p.IsAtMinISR() {
+		p.waiters.markFeeds(func(f *Feed) bool { return f.Follower >= 0 })
 	}
 	var g readableGrowth
 	g[log.UpToLogEnd] = written

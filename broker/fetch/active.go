@@ -106,7 +106,8 @@ func (f *fetch) selectPartitions() {
 // updateActive comes after each read of a request with a session. It lets the feed watch the partitions that were found, and makes
 // those quiet that have nothing for the client. It reports whether the request must be answered now. A follower must learn
 // at once of a new log start, for which DeleteRecords waits, and of the first high watermark after an error or an election. It
-// must learn of each high watermark only if it serves consumers, as with Apache Kafka (KAFKA-9731).
+// must learn of each high watermark only if it serves consumers, as with Apache Kafka (KAFKA-9731), or if
+// [replication.Partition.IsAtMinISR].
 func (f *fetch) updateActive() (urgent bool) {
 	s := f.session
 	if s == nil {
@@ -133,7 +134,8 @@ func (f *fetch) updateActive() (urgent bool) {
 			continue
 		}
 		if p.highWatermark != res.out.HighWatermark || p.logStartOffset != res.out.LogStartOffset {
-			urgent = urgent || f.replica && (s.feed.WakesForHighWatermark || p.highWatermark == notTold || p.logStartOffset != res.out.LogStartOffset)
+			needsHighWatermark := s.feed.WakesForHighWatermark || p.highWatermark == notTold || f.replica && res.source != nil && res.source.IsAtMinISR()
+			urgent = urgent || f.replica && (needsHighWatermark || p.logStartOffset != res.out.LogStartOffset)
 		} else if res.isAtEnd && mayRest {
 			p.isActive = false
 		}

@@ -160,7 +160,7 @@ func (f *shareFetch) fetch() {
 	if w.mu.TryLock() {
 		defer w.mu.Unlock()
 	} else { // an earlier fetch of the session still waits
-		w = newSessionWatch()
+		w = newSessionWatch(f.session.group)
 		defer w.feed.Close()
 	}
 	upTo := log.UpToHighWatermark

@@ -53,16 +53,15 @@ type sharedPartition struct {
 	ready      chan struct{} // closed once core or err is set
 	wasFetched atomic.Bool   // at least one fetch has requested records since the state was loaded
 
-	mu       sync.Mutex
-	err      error // why this copy of the state can no longer be used, or nil
-	epoch    int32 // the state epoch, which is raised when the group's offsets are reset
-	core     *locks.Partition
-	resets   bool                     // the stored state is being reset; see sharedPartition.adaptToLogBounds
-	watchers []*replication.FeedEntry // of the sessions that read the partition
-	unsaved  []shareWrite             // the changes that have not been sent to the share coordinator yet
-	storing  bool                     // a request to store changes is in progress
-	timer    clock.Timer              // fires when the next record lock expires
-	timerMs  int64                    // when the timer is due; 0 if it is not running
+	mu      sync.Mutex
+	err     error // why this copy of the state can no longer be used, or nil
+	epoch   int32 // the state epoch, which is raised when the group's offsets are reset
+	core    *locks.Partition
+	resets  bool         // the stored state is being reset; see sharedPartition.adaptToLogBounds
+	unsaved []shareWrite // the changes that have not been sent to the share coordinator yet
+	storing bool         // a request to store changes is in progress
+	timer   clock.Timer  // fires when the next record lock expires
+	timerMs int64        // when the timer is due; 0 if it is not running
 }
 
 // get returns the state of a group in a partition. If it is not in memory, get starts to load it. The channel

@@ -63,7 +63,7 @@ func TestShareSessionsHoldABoundedPart(t *testing.T) {
 	s := newSharedPartitions(new(Handlers), 0)
 	s.held.Max = 10
 	m := shareMember{"g", "m"}
-	s.sessions[m] = &shareSession{shareMember: m, epoch: 1, has: map[sharestate.Key]struct{}{}, watch: newSessionWatch()}
+	s.sessions[m] = &shareSession{shareMember: m, epoch: 1, has: map[sharestate.Key]struct{}{}, watch: newSessionWatch(m.group)}
 	partitions := func(from, to int32) (list []sharestate.Key) {
 		for n := from; n < to; n++ {
 			list = append(list, sharestate.Key{Group: "g", Partition: n})
@@ -138,7 +138,7 @@ func TestShareSessionsOfOneClientLeaveRoomForOthers(t *testing.T) {
 // still has records to acknowledge.
 func TestForgottenPartitionIsNotReadForItsAcknowledgements(t *testing.T) {
 	s, m, key := newSharedPartitions(new(Handlers), 0), shareMember{"g", "m"}, sharestate.Key{Group: "g"}
-	s.sessions[m] = &shareSession{shareMember: m, epoch: 1, has: map[sharestate.Key]struct{}{}, watch: newSessionWatch()}
+	s.sessions[m] = &shareSession{shareMember: m, epoch: 1, has: map[sharestate.Key]struct{}{}, watch: newSessionWatch(m.group)}
 	for epoch, forget := range [][]sharestate.Key{1: nil, 2: {key}, 3: {key}} {
 		if epoch == 0 {
 			continue

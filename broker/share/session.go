@@ -152,7 +152,7 @@ func (s *sharedPartitions) openNewSession(r *sessionRequest) ([]sharestate.Key, 
 		return nil, protocol.ErrShareSessionLimitReached
 	}
 	next := &shareSession{shareMember: r.shareMember, client: r.client, connection: r.connection, epoch: 1, has: make(map[sharestate.Key]struct{}, len(r.add))}
-	next.watch = newSessionWatch()
+	next.watch = newSessionWatch(r.group)
 	r.watch = next.watch
 	s.addToSessionLocked(next, r.add)
 	if old != nil {

@@ -32,7 +32,7 @@ type sessionWatch struct {
 type watchedPartition struct {
 	key      sharestate.Key
 	place    int              // in the session's list
-	shared   *sharedPartition // the state that marks entry; nil until it has been loaded
+	shared   *sharedPartition // the state for which entry was made; nil until it has been loaded
 	entry    *replication.FeedEntry
 	isActive bool // Invariant: true while the partition is in sessionWatch.active
 }
@@ -45,8 +45,8 @@ type fetchView struct {
 	logFailures int64
 }
 
-func newSessionWatch() *sessionWatch {
-	return &sessionWatch{feed: &replication.Feed{Follower: -1}}
+func newSessionWatch(group string) *sessionWatch {
+	return &sessionWatch{feed: &replication.Feed{Follower: -1, ShareGroup: group}}
 }
 
 // selectActive returns the active partitions among keys. They begin at another place in each epoch of the session, so that none is
@@ -109,14 +109,18 @@ func (w *sessionWatch) watch(p *watchedPartition, shared *sharedPartition) {
 		p.entry.Remove()
 	}
 	p.shared, p.entry = shared, w.feed.Add(shared.hosted, p)
-	shared.mu.Lock()
-	defer shared.mu.Unlock()
-	shared.watchers = append(slices.DeleteFunc(shared.watchers, (*replication.FeedEntry).HasEnded), p.entry)
 }
 
 // notifyWatchersLocked makes the partition active in all its sessions, and wakes their fetches.
 func (p *sharedPartition) notifyWatchersLocked() {
-	for _, entry := range p.watchers {
-		entry.Mark()
+	p.hosted.WakeShareGroup(p.key.Group)
+}
+
+// WakeSessions makes the waiting fetches of all sessions look at their partitions again. It is called after a change of the ACLs.
+func (h *Handlers) WakeSessions() {
+	h.shared.mu.Lock()
+	defer h.shared.mu.Unlock()
+	for _, session := range h.shared.sessions {
+		session.watch.feed.Interrupt()
 	}
 }

@@ -9,11 +9,12 @@ import (
 )
 
 func TestShareFetchVisitsOnlyThePartitionsThatHaveChanged(t *testing.T) {
-	w := newSessionWatch()
+	w := newSessionWatch("billing")
 	keys := make([]sharestate.Key, 10_000)
 	states := make([]*sharedPartition, len(keys))
 	for i := range keys {
-		keys[i].Partition, states[i] = int32(i), &sharedPartition{hosted: new(replication.Partition)}
+		keys[i] = sharestate.Key{Group: "billing", Partition: int32(i)}
+		states[i] = &sharedPartition{key: keys[i], hosted: new(replication.Partition)}
 	}
 	var view fetchView
 	fetch := func(epoch int32) (visited []int32) {
@@ -34,6 +35,7 @@ func TestShareFetchVisitsOnlyThePartitionsThatHaveChanged(t *testing.T) {
 		{"nothing", func() {}, nil},
 		{"records are appended", states[7].hosted.Wake, []int32{7}},
 		{"records are released", states[9].notifyWatchersLocked, []int32{9}},
+		{"records of another group are released", func() { states[9].hosted.WakeShareGroup("audit") }, nil},
 		{"two partitions, on both sides of the epoch", func() { states[1].hosted.Wake(); states[500].hosted.Wake() }, []int32{500, 1}},
 		{"a partition that has left the session", func() {
 			states[0].hosted.Wake()

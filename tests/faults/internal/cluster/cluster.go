@@ -179,6 +179,8 @@ func (c *Cluster) ClientOptions(name string, more ...kgo.Opt) []kgo.Opt {
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 		// A broker of Apache Kafka 3.9 on ZooKeeper does not know any topic just after its start.
 		kgo.UnknownTopicRetries(-1),
+		// Otherwise a connection that is cut at its first request counts as a missing login, which fails the records.
+		kgo.AlwaysRetryEOF(),
 	}, c.observe(name), more)
 }
 
