@@ -171,6 +171,16 @@ func TestRecordsAreDeletedOnlyWithConfirmation(t *testing.T) {
 	barnabas(t, b, 2, "apply", "--prune", "-f", "testdata/all.yaml")
 	barnabas(t, b, 2, "apply", "--prune", "--prefix", "", "-f", "testdata/all.yaml")
 	wantText(t, barnabas(t, b, 1, "apply", "--prune", "--prefix", "a.", "-f", t.TempDir()), "found no *.yaml file")
+	wantText(t, barnabas(t, b, 1, "apply", "--prune", "--prefix", "a.", "-f", "-"), "it is empty")
+}
+
+// An export has such files if the rule is newer than the topics.
+func TestRulesForTenantsAreSetAfterTheTopics(t *testing.T) {
+	file := writeFile(t, "{cluster: {barnabas.tenant.rules: a. max.topics=1}, topics: [{name: a.one}, {name: a.two}]}")
+	applied := brokertest.Start(t)
+	barnabas(t, applied, 0, "apply", "--execute", "-f", file)
+	wantText(t, barnabas(t, applied, 1, "topic", "create", "a.three"), "max.topics=1")
+	barnabas(t, brokertest.Start(t, "barnabas.apply.files="+file), 0, "apply", "--check", "-f", file)
 }
 
 func read(t *testing.T, path string) *apply.Declaration {

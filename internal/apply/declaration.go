@@ -25,6 +25,8 @@ type Declaration struct {
 	Levels      []Level
 	Schemas     []Schema // the versions of a subject are in ascending order
 	Warnings    Problems // what the files ask for and is left to other programs
+
+	ApplicationIDs []string // of the ACLs with the preset streams
 }
 
 // Position is a line of a file.

@@ -164,7 +164,7 @@ func (c *Cluster) checkStillEmpty(ctx context.Context, batch []Change, confirmed
 // send sends or validates one batch. It notes the changes that the cluster refuses, and returns other errors.
 func (r *run) send(ctx context.Context, batch []Change) error {
 	switch batch[0].step {
-	case alterTopic, resetTopicSettings, alterCluster:
+	case alterTopic, resetTopicSettings, alterCluster, setTenantRules:
 		return r.alterConfigs(ctx, batch)
 	case createTopic:
 		return r.createTopics(ctx, batch)
@@ -253,7 +253,7 @@ func byName(batch []Change) map[string]*Change {
 func (r *run) alterConfigs(ctx context.Context, batch []Change) error {
 	kind := kmsg.ConfigResourceTypeTopic
 	changes := byName(batch)
-	if batch[0].step == alterCluster { // one resource has all settings, because brokers check some of them against each other
+	if batch[0].Kind == "setting" { // one resource has all settings, because brokers check some of them against each other
 		all := Change{Action: Update, Kind: "the settings", Name: "for all brokers", at: batch[0].at, settings: map[string]*string{}}
 		for i := range batch {
 			maps.Copy(all.settings, batch[i].settings)

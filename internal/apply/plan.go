@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 )
 
 // Options of a plan.
@@ -42,6 +43,7 @@ const (
 	alterCluster // before new topics, which take its defaults
 	createTopic
 	addPartitions
+	setTenantRules // after the topics, because an export may have topics that are older than a rule and break it
 	setQuota
 	createAllow
 	setCredential
@@ -142,9 +144,14 @@ func (p *planner) planSchemas() {
 				Details: []string{"compatibility: " + transition(old.String(), exists, l.Level.String())}})
 		}
 	}
+	missing := map[string]*Schema{} // by subject
 	for i := range p.declared.Schemas {
-		if s := &p.declared.Schemas[i]; !p.state.Registered[s] {
+		switch s := &p.declared.Schemas[i]; {
+		case !p.state.Registered[s]:
+			missing[s.Subject] = s
 			p.add(Change{Action: Create, Kind: "schema", Name: s.Subject, step: registerSchema, at: s.At, schema: s, Details: []string{"from " + s.At.String()}})
+		case missing[s.Subject] != nil:
+			p.problems.Add(missing[s.Subject].At, "subject %s lacks this version and has a later one, so this one would become the latest; remove it or move it to the end", s.Subject)
 		}
 	}
 }
@@ -178,20 +185,20 @@ func (p *planner) planSettings() {
 			continue
 		}
 		detail := transition(ops.WithReadableUnit(key, *cmp.Or(old, new(""))), exists, ops.WithReadableUnit(key, next.Text))
-		p.add(Change{Action: actionFor(exists), Kind: "setting", Name: key, Details: []string{detail}, Risk: p.riskOfDefault(key, next.Text),
-			step: alterCluster, at: next.At, settings: map[string]*string{key: &next.Text}})
+		c := Change{Action: actionFor(exists), Kind: "setting", Name: key, Details: []string{detail}, Risk: p.riskOfDefault(key, next.Text),
+			step: alterCluster, at: next.At, settings: map[string]*string{key: &next.Text}}
+		if key == tenant.RulesKey {
+			c.step = setTenantRules
+		}
+		p.add(c)
 	}
 }
 
 // riskOfDefault names the topics that can lose records by a setting for all brokers. It returns "" if there are none.
 func (p *planner) riskOfDefault(brokerKey, next string) string {
-	key, isLogKey := strings.CutPrefix(brokerKey, "log.")
-	if !isLogKey || !slices.Contains(retentionKeys, key) {
-		return ""
-	}
 	var names []string
 	for name, t := range p.state.Topics {
-		if _, overrides := t.Config[key]; !overrides && ops.CanLoseRecords(key, next, t.Retention[key]) {
+		if DefaultCanLoseRecords(brokerKey, next, t.Config, t.effective) {
 			names = append(names, name)
 		}
 	}
@@ -213,7 +220,7 @@ func (p *planner) planTopics() {
 	}
 	declared := p.declared.topicNames()
 	for _, name := range slices.Sorted(maps.Keys(p.state.Topics)) {
-		if declared[name] || !p.options.Prune.has(name) {
+		if declared[name] || !p.options.Prune.has(name) || p.declared.isStreamsTopic(name) {
 			continue
 		}
 		c := Change{Action: Delete, Kind: "topic", Name: name, step: deleteTopic, present: p.state.Topics[name]}
@@ -264,7 +271,7 @@ func (p *planner) planTopicSettings(t *Topic, present *TopicState) {
 		if effective, decides := present.Retention[key]; decides {
 			old, exists = effective, true
 		}
-		if ops.CanLoseRecords(key, next, old) {
+		if canLoseRecords(key, next, present.effective) {
 			set.Risk = "the new " + key + " can delete records"
 		}
 		set.settings[key] = &next

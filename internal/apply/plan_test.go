@@ -113,3 +113,60 @@ func TestExportKeepsTexts(t *testing.T) {
 		}
 	}
 }
+
+func TestOtherWaysToLoseRecordsNeedConfirmation(t *testing.T) {
+	topic := func(policy string) *TopicState {
+		return &TopicState{Retention: map[string]string{"cleanup.policy": policy, "min.compaction.lag.ms": "1000", "delete.retention.ms": "1000",
+			"remote.storage.enable": "true"}}
+	}
+	s := &State{Topics: map[string]*TopicState{"table": topic("compact"), "stream": topic("delete")}}
+	for text, want := range map[string]string{
+		"topics: [{name: table, config: {min.compaction.lag.ms: 999}}]":    "table",
+		"topics: [{name: table, config: {min.compaction.lag.ms: 1001}}]":   "",
+		"topics: [{name: stream, config: {min.compaction.lag.ms: 999}}]":   "",
+		"topics: [{name: table, config: {delete.retention.ms: 999}}]":      "table",
+		"topics: [{name: stream, config: {remote.storage.enable: false}}]": "stream",
+		"cluster: {log.cleaner.min.compaction.lag.ms: 0}":                  "log.cleaner.min.compaction.lag.ms",
+	} {
+		d, err := readText(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p, err := NewPlan(d, s, Options{}); err != nil || strings.Join(p.Unconfirmed(nil), ",") != want {
+			t.Errorf("%s: %+v, %v", text, p, err)
+		}
+	}
+}
+
+// A repartition topic is empty whenever its application has caught up, so no confirmation would protect it.
+func TestPruneSparesTopicsOfDeclaredStreamsApplication(t *testing.T) {
+	d, err := readText(`acls: [{principal: "User:a", preset: streams, applicationId: a.pay, topics: [in]}]`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &State{Topics: map[string]*TopicState{"a.pay-sums-changelog": {}, "a.pay-sums-repartition": {IsEmpty: true}, "a.pay-old": {}, "a.gone-x-changelog": {}}}
+	p, err := NewPlan(d, s, Options{Prune: Prefixes{"a."}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var deleted []string
+	for _, c := range p.Changes {
+		if c.Action == Delete {
+			deleted = append(deleted, c.Name)
+		}
+	}
+	if !slices.Equal(deleted, []string{"a.gone-x-changelog", "a.pay-old"}) {
+		t.Errorf("the plan deletes %v", deleted)
+	}
+}
+
+func TestDeletedSchemaDoesNotReturnAsTheLatest(t *testing.T) {
+	d, err := readText(`schemas: [{subject: s, versions: [{text: '"int"'}, {text: '"long"'}]}]`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = NewPlan(d, &State{Registered: map[*Schema]bool{&d.Schemas[1]: true}}, Options{})
+	if err == nil || !strings.Contains(err.Error(), "would become the latest") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -84,6 +84,9 @@ func (r *reader) addACLEntry(e *aclEntry) {
 	if problem != "" {
 		r.problems.Add(e.At, "%s", problem)
 	}
+	if e.ApplicationID != "" {
+		r.ApplicationIDs = append(r.ApplicationIDs, e.ApplicationID)
+	}
 	b := acl.Binding{Principal: e.Principal, Permission: acl.Allow}
 	if e.Deny {
 		b.Permission = acl.Deny

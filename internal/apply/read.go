@@ -50,6 +50,10 @@ func Read(s Sources) (*Declaration, error) {
 			if len(data) > maxFileBytes {
 				err = errors.New("it has more than 16 MiB")
 			}
+			// A program that fails leaves its pipe empty, and a prune would delete all that it was to declare.
+			if err == nil && len(bytes.TrimSpace(data)) == 0 {
+				err = errors.New("it is empty; {} declares nothing")
+			}
 			r.readFile("stdin", data, err)
 			continue
 		}

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -24,7 +25,7 @@ var update = flag.Bool("update", false, "write docs/reference/apply.schema.json"
 func noVariables(string) string { return "" }
 
 func readText(text string) (*Declaration, error) {
-	return Read(Sources{Paths: []string{"-"}, Stdin: strings.NewReader(text), Getenv: noVariables})
+	return Read(Sources{Paths: []string{"-"}, Stdin: strings.NewReader(cmp.Or(text, "{}")), Getenv: noVariables})
 }
 
 // summary lists the entries of a declaration.

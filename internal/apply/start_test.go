@@ -40,6 +40,21 @@ func TestStartAppliesEachEntryOnce(t *testing.T) {
 	}
 }
 
+func TestStartDoesNotShortenRetentionOfExistingTopics(t *testing.T) {
+	file := writeFile(t, "topics: [{name: kept}]")
+	b := brokertest.Start(t, append(slices.Clone(secured), "barnabas.apply.files="+file)...)
+	if err := os.WriteFile(file, []byte("{cluster: {log.retention.ms: 1h, log.retention.bytes: -1}, topics: [{name: new}]}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	b.Restart()
+	plan := barnabas(t, b, 0, "apply", "-f", file)
+	wantText(t, plan, "1 to create")
+	wantText(t, plan, "--confirm log.retention.ms\n")
+
+	b.Reset() // a new cluster has no records to lose
+	barnabas(t, b, 0, "apply", "-f", file, "--check")
+}
+
 // The brokers have no super user here, and a client without a login may only look.
 func TestClusterStartsWithDeclaredEntries(t *testing.T) {
 	file := writeFile(t, `

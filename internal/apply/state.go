@@ -51,8 +51,7 @@ type TopicState struct {
 	IsEmpty    bool              // known to have no records; only read for the topics that a plan deletes
 }
 
-// retentionKeys are the settings of a topic that decide which records are deleted. For all brokers they begin with "log.".
-var retentionKeys = []string{"cleanup.policy", "retention.bytes", "retention.ms"}
+func (t *TopicState) effective(key string) string { return t.Retention[key] }
 
 // parts selects what readState reads. A user needs no rights for the rest.
 type parts struct {
@@ -63,7 +62,7 @@ type parts struct {
 // State reads what [NewPlan] needs for the same arguments.
 func (c *Cluster) State(ctx context.Context, d *Declaration, o Options) (*State, error) {
 	declared := d.topicNames()
-	changesRetention := slices.ContainsFunc(retentionKeys, func(key string) bool { return d.Settings["log."+key] != Value{} })
+	changesRetention := slices.ContainsFunc(slices.Collect(maps.Keys(d.Settings)), func(key string) bool { return retentionDefaults[key] != "" })
 	prunes := len(o.Prune) > 0
 	s, err := c.readState(ctx, parts{
 		topic:    func(name string) bool { return declared[name] || o.Prune.has(name) || changesRetention },
@@ -93,6 +92,14 @@ func (d *Declaration) topicNames() map[string]bool {
 		names[t.Name] = true
 	}
 	return names
+}
+
+// isStreamsTopic reports whether a declared Streams application creates the topic for itself. The names of the topics of a
+// foreign-key join end in -topic.
+func (d *Declaration) isStreamsTopic(name string) bool {
+	hasSuffix := func(suffix string) bool { return strings.HasSuffix(name, suffix) }
+	return slices.ContainsFunc([]string{"-changelog", "-repartition", "-topic"}, hasSuffix) &&
+		slices.ContainsFunc(d.ApplicationIDs, func(id string) bool { return strings.HasPrefix(name, id+"-") })
 }
 
 // readState asks the broker with the newest metadata, so that it sees the effect of the previous command.

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
 )
 
 // declared is the content of barnabas.apply.files.
@@ -73,7 +74,9 @@ func (n *Node) newInitialEntries(d *declared) (*initialEntries, error) {
 	}
 	add := func(e *initialEntry) { in.pending = append(in.pending, e) }
 	for _, key := range slices.Sorted(maps.Keys(d.Settings)) {
-		add(n.settingEntry(key, d.Settings[key]))
+		if key != tenant.RulesKey {
+			add(n.settingEntry(key, d.Settings[key]))
+		}
 	}
 	denying, allowing := n.aclEntries(d.ACLs)
 	in.pending = append(in.pending, denying...)
@@ -88,6 +91,9 @@ func (n *Node) newInitialEntries(d *declared) (*initialEntries, error) {
 		e := n.topicEntry(topic, apply.Position{File: "KAFKA_CREATE_TOPICS"})
 		e.isOptional = true // as in wurstmeister's image
 		add(e)
+	}
+	if rules, ok := d.Settings[tenant.RulesKey]; ok {
+		add(n.settingEntry(tenant.RulesKey, rules))
 	}
 	for _, q := range d.Quotas {
 		add(n.quotaEntry(q))
@@ -113,12 +119,33 @@ func (n *Node) newInitialEntries(d *declared) (*initialEntries, error) {
 	return in, err
 }
 
+// defaultCanLoseRecords reports whether existing topics can lose records by a new setting for all brokers. A cluster that
+// has only the brokers' own topics is new: the audit topic may exist before the first entry does.
+func (n *Node) defaultCanLoseRecords(image *metadata.Image, key, value string) bool {
+	settings := config.TenantSettings{Current: n.broker.Config}
+	isInUse, canLose := false, false
+	for t := range image.Topics() {
+		if metadata.IsInternal(t.Name) || t.Name == metadata.SchemasTopic {
+			continue
+		}
+		from := tenant.Layers{Topic: image.Config(metadata.TopicResource, t.Name), Cluster: image.Config(metadata.BrokerResource, "")}
+		effective := func(topicKey string) string {
+			present, _ := settings.TopicValue(topicKey, from)
+			return present
+		}
+		isInUse = isInUse || !slices.Contains(settings.ProtectedTopics(), t.Name)
+		canLose = canLose || apply.DefaultCanLoseRecords(key, value, from.Topic, effective)
+	}
+	return isInUse && canLose
+}
+
+// settingEntry counts a setting as existing if it can delete records, because a start cannot ask for a confirmation.
 func (n *Node) settingEntry(key string, v apply.Value) *initialEntry {
 	return &initialEntry{
 		name: "setting " + key, at: v.At, isBarrier: true,
 		look: func(image *metadata.Image) (exists, agrees bool) {
 			present, exists := image.Config(metadata.BrokerResource, "")[key]
-			return exists, exists && apply.IsSameValue(present, v.Text)
+			return exists || n.defaultCanLoseRecords(image, key, v.Text), exists && apply.IsSameValue(present, v.Text)
 		},
 		create: func(ctx context.Context) error {
 			results, err := n.store.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{

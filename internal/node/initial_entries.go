@@ -39,6 +39,7 @@ type initialEntry struct {
 
 	isBarrier  bool // it restricts later entries, so they wait for it
 	isOptional bool // a refusal is only a warning
+	isReported bool // the log has said that the cluster differs from it
 }
 
 func (e *initialEntry) id() string { return security.SeedID(e.name + "\n" + e.key) }
@@ -65,6 +66,8 @@ type attempt struct {
 
 // warnOfDifferences logs the entries that a start does not create or change although the cluster differs from them.
 func (in *initialEntries) warnOfDifferences() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
 	image := in.store.Image()
 	used := in.used()
 	var differing []*initialEntry
@@ -75,6 +78,14 @@ func (in *initialEntries) warnOfDifferences() {
 		if exists, agrees := e.look(image); !agrees && (exists || used[e.id()]) {
 			differing = append(differing, e)
 		}
+	}
+	in.report(differing...)
+}
+
+// report logs entries from which the cluster differs.
+func (in *initialEntries) report(differing ...*initialEntry) {
+	for _, e := range differing {
+		e.isReported = true
 	}
 	if len(differing) > 0 {
 		in.logger.Warn("The cluster differs from declared entries. A start creates an entry once and never changes it; barnabas apply does",
@@ -187,7 +198,10 @@ func (in *initialEntries) createIfMissing(ctx context.Context, e *initialEntry) 
 		err = e.create(ctx)
 		return err == nil, err
 	}
-	if exists, _ := e.look(in.store.Image()); exists {
+	if exists, agrees := e.look(in.store.Image()); exists {
+		if !agrees && !e.isReported { // a client has created a topic on demand while the entry waited for more brokers
+			in.report(e)
+		}
 		return false, nil
 	}
 	switch err = e.create(ctx); {
