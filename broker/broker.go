@@ -18,7 +18,6 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/lifecycle"
 	"github.com/barnabas-broker/barnabas/broker/network"
-	"github.com/barnabas-broker/barnabas/broker/produce"
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/broker/tenants"
@@ -28,6 +27,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/drift"
 	"github.com/barnabas-broker/barnabas/internal/health"
 	"github.com/barnabas-broker/barnabas/internal/loggers"
+	"github.com/barnabas-broker/barnabas/internal/schemaid"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
@@ -55,7 +55,7 @@ type Options struct {
 	ReservedFiles int
 	// RemoveKnownSchemas asks the schema registry about the schema ids of produced records; see package produce. It is
 	// required if a topic validates schemas.
-	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[produce.SchemaID]bool) error
+	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[schemaid.Name]bool) error
 	// OtherListeners returns the listeners of the process that do not speak Kafka's protocol, for statistics. It may be nil.
 	OtherListeners func() []OpenListener
 	// Intercept is for tests. It gets every request of an authenticated client in place of the API's handler, which it may

@@ -38,7 +38,7 @@ var allowed = map[string]string{
 	"broker": core + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/fetch broker/group broker/interbroker " +
 		"broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request broker/security broker/share " +
 		"broker/share/sharestate broker/telemetry broker/tenants broker/txn " +
-		"internal/clock internal/config internal/drift internal/exposition internal/health internal/incident internal/loggers internal/platform internal/stats",
+		"internal/clock internal/config internal/drift internal/exposition internal/health internal/incident internal/loggers internal/platform internal/schemaid internal/stats",
 	"broker/admin":                     handler + "broker/audit broker/security internal/config internal/loggers",
 	"broker/audit":                     "auth internal/limit",
 	"broker/coordinator":               "protocol internal/clock",
@@ -49,7 +49,7 @@ var allowed = map[string]string{
 	"broker/interbroker/brokerclient":  "log protocol broker/interbroker broker/request internal/config",
 	"broker/lifecycle":                 core + "broker/quota broker/request internal/config",
 	"broker/network":                   "auth log protocol internal/limit internal/platform",
-	"broker/produce":                   handler + "broker/quota broker/txn",
+	"broker/produce":                   handler + "broker/quota broker/txn internal/schemaid",
 	"broker/quota":                     "auth metadata internal/limit",
 	"broker/request":                   core + "broker/audit broker/network broker/quota internal/clock internal/config internal/limit",
 	"broker/security":                  "acl auth metadata protocol broker/audit internal/clock internal/config internal/limit",
@@ -64,6 +64,7 @@ var allowed = map[string]string{
 
 	// Helpers, which know no broker.
 	"internal/clock":      "",
+	"internal/schemaid":   "",
 	"internal/config":     "log metadata protocol internal/imageenv",
 	"internal/drift":      "log metadata protocol internal/config",
 	"internal/exposition": "internal/platform",
@@ -77,7 +78,7 @@ var allowed = map[string]string{
 	"internal/platform":   "",
 	"internal/probe":      "",
 	"internal/records":    "protocol",
-	"internal/schema":     "protocol internal/pattern",
+	"internal/schema":     "protocol internal/pattern internal/schemaid",
 
 	// What stands around the broker.
 	"internal/health":       "acl log metadata protocol broker/network internal/drift internal/hanging internal/incident",
@@ -85,12 +86,12 @@ var allowed = map[string]string{
 	"internal/web":          "acl auth protocol broker/audit broker/request broker/security internal/config internal/limit",
 	"internal/web/console":  "acl auth protocol broker/interbroker broker/request internal/incident internal/limit internal/ops internal/schema internal/stats internal/web",
 	"internal/web/monitor":  "acl auth internal/exposition internal/limit",
-	"internal/web/registry": core + "broker/coordinator/internaltopic broker/interbroker/brokerclient broker/quota broker/request internal/limit internal/schema internal/web",
+	"internal/web/registry": core + "broker/coordinator/internaltopic broker/interbroker/brokerclient broker/quota broker/request internal/limit internal/schema internal/schemaid internal/web",
 	"internal/web/rest":     "acl auth metadata protocol broker/request internal/limit internal/ops internal/pattern internal/schema internal/web",
 	"internal/balance":      "internal/clientconf internal/config internal/ops",
 	"internal/node": core + "metadata/raftstore metadata/kraftstore metadata/switchstore zkstore " +
 		"broker broker/audit broker/interbroker broker/network broker/produce broker/request broker/security " +
-		"internal/apply internal/balance internal/clock internal/config internal/drift internal/exposition internal/loggers internal/ops internal/platform " +
+		"internal/apply internal/balance internal/clock internal/config internal/drift internal/exposition internal/loggers internal/ops internal/platform internal/schemaid " +
 		"internal/web internal/web/console internal/web/monitor internal/web/registry internal/web/rest",
 	"brokertest": core + "broker broker/coordinator broker/network broker/request broker/txn " +
 		"internal/clock internal/config internal/node internal/ops internal/platform internal/testkit/inspect",
@@ -217,7 +218,7 @@ func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
 		}
 	}
 	for pkg, by := range importer {
-		for _, unwanted := range []string{module + "internal/web", module + "internal/schema", module + "internal/balance", "protobuf", "protocompile", "html/template"} {
+		for _, unwanted := range []string{module + "internal/web", module + "internal/schema/", module + "internal/balance", "protobuf", "protocompile", "html/template"} {
 			if strings.Contains(pkg, unwanted) {
 				t.Errorf("the broker depends on %s, through %s", pkg, by)
 			}

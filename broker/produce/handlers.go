@@ -6,6 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/txn"
+	"github.com/barnabas-broker/barnabas/internal/schemaid"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -19,7 +20,7 @@ type Options struct {
 	MayBeReplaced func() bool
 	// RemoveKnownSchemas deletes from the map ids every schema id that is registered under the subject in the schema
 	// registry. It may block until ctx ends.
-	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[SchemaID]bool) error
+	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[schemaid.Name]bool) error
 }
 
 // Handlers serves Produce.
@@ -28,7 +29,7 @@ type Handlers struct {
 	verify        func(txn.Write, []protocol.TopicPartition, func(protocol.ErrorCode, []protocol.TopicPartition))
 	mayBeReplaced func() bool
 
-	removeKnownSchemas func(context.Context, string, map[SchemaID]bool) error
+	removeKnownSchemas func(context.Context, string, map[schemaid.Name]bool) error
 }
 
 // New returns handlers.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/schemaid"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -66,7 +67,7 @@ func TestBatchThatWaitsForSchemasIsNotOvertaken(t *testing.T) {
 	var registryErr error
 	h := New(&request.Context{Replicas: replicas}, Options{
 		MayBeReplaced:      func() bool { return false },
-		RemoveKnownSchemas: func(_ context.Context, _ string, ids map[SchemaID]bool) error { clear(ids); return registryErr },
+		RemoveKnownSchemas: func(_ context.Context, _ string, ids map[schemaid.Name]bool) error { clear(ids); return registryErr },
 	})
 	image, topic, conn := metadata.EmptyImage(), &metadata.Topic{Name: "t"}, idleConn(t)
 	c := &Connection{h: h, target: cachedPartition{version: image.Version(), topic: topic, checks: schemaChecks{values: true}, partition: replicas.Get("t", 0)}}

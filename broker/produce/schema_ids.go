@@ -2,11 +2,11 @@ package produce
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/schemaid"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -34,19 +34,6 @@ func (h *Handlers) schemaChecksOf(image *metadata.Image, topic string) (c schema
 	return c
 }
 
-// SchemaID names a schema in a record, by its id or by its GUID. The zero value names none.
-type SchemaID struct {
-	ID   int32
-	GUID [16]byte
-}
-
-func (id SchemaID) String() string {
-	if g := id.GUID; id.ID == 0 {
-		return fmt.Sprintf("GUID %x-%x-%x-%x-%x", g[:4], g[4:6], g[6:8], g[8:10], g[10:])
-	}
-	return fmt.Sprint("id ", id.ID)
-}
-
 // maxHeaderBytes is the size of a record's headers up to which they are searched for a schema. Decoded, a header can take 24
 // times its size.
 const maxHeaderBytes = 256 << 10
@@ -58,16 +45,14 @@ type keysOrValues struct {
 	of     func(*protocol.Record) []byte
 	// unknown starts as the set of all schema ids in this part of the batch. removeKnownSchemaIDs then deletes the ids that the
 	// registry knows, which leaves the unknown ones.
-	unknown map[SchemaID]bool
+	unknown map[schemaid.Name]bool
 	headers []protocol.Header // reused for each record
 }
 
-// schemaID returns the schema of a key or value, in the format of Confluent's serializers: a zero byte followed by a four-byte
-// id, or, only in a header, a byte 1 followed by a GUID. As for their deserializers, the last such header counts, and the start
-// of the data only if there is none.
-func (part *keysOrValues) schemaID(r *protocol.Record) (id SchemaID) {
+// schemaID returns the schema of a key or value.
+func (part *keysOrValues) schemaID(r *protocol.Record) (id schemaid.Name) {
 	if int(r.SizeBytes)-len(r.Key)-len(r.Value) > maxHeaderBytes {
-		return SchemaID{} // a consumer would use a header that has not been checked
+		return schemaid.Name{} // a consumer would use a header that has not been checked
 	}
 	var header []byte
 	part.headers = r.AppendHeaders(part.headers[:0])
@@ -76,16 +61,10 @@ func (part *keysOrValues) schemaID(r *protocol.Record) (id SchemaID) {
 			header = h.Value
 		}
 	}
-	data := header
 	if header == nil {
-		data = part.of(r)
+		return schemaid.ParsePrefix(part.of(r))
 	}
-	switch {
-	case len(header) > len(id.GUID) && header[0] == 1:
-		id.GUID = [16]byte(header[1:])
-	case len(data) >= 5 && data[0] == 0:
-		id.ID = max(0, int32(binary.BigEndian.Uint32(data[1:])))
-	}
+	id, _ = schemaid.ParseHeader(header)
 	return id
 }
 
@@ -103,10 +82,10 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	limits := l.Config()
 	var parts []*keysOrValues
 	if checks.keys {
-		parts = append(parts, &keysOrValues{"key", "__key_schema_id", func(r *protocol.Record) []byte { return r.Key }, map[SchemaID]bool{}, nil})
+		parts = append(parts, &keysOrValues{"key", schemaid.KeyHeader, func(r *protocol.Record) []byte { return r.Key }, map[schemaid.Name]bool{}, nil})
 	}
 	if checks.values {
-		parts = append(parts, &keysOrValues{"value", "__value_schema_id", func(r *protocol.Record) []byte { return r.Value }, map[SchemaID]bool{}, nil})
+		parts = append(parts, &keysOrValues{"value", schemaid.ValueHeader, func(r *protocol.Record) []byte { return r.Value }, map[schemaid.Name]bool{}, nil})
 	}
 	err = forEachRecord(records, limits, func(r *protocol.Record) error {
 		for _, part := range parts {
@@ -123,7 +102,7 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	}
 	for _, part := range parts {
 		subject := topic + "-" + part.name
-		if len(part.unknown) > 0 && !part.unknown[SchemaID{}] {
+		if len(part.unknown) > 0 && !part.unknown[schemaid.Name{}] {
 			if err := p.removeKnownSchemaIDs(subject, part.unknown); err != nil {
 				// Clients retry after this error without refreshing their metadata.
 				return protocol.Errorf(protocol.ErrNotEnoughReplicas, "The schemas of the subject %s cannot be read now: %v", subject, err)
@@ -148,7 +127,7 @@ func preserveProducerOrder(partition *replication.Partition, records []byte) {
 	}
 }
 
-func (p *produce) removeKnownSchemaIDs(subject string, ids map[SchemaID]bool) error {
+func (p *produce) removeKnownSchemaIDs(subject string, ids map[schemaid.Name]bool) error {
 	if p.schemaDeadline.IsZero() {
 		p.schemaDeadline = time.Now().Add(schemaWait)
 	}
@@ -166,10 +145,10 @@ func (part *keysOrValues) unknownSchemaError(subject string, records []byte, lim
 		index++
 		data := part.of(r)
 		if id := part.schemaID(r); data != nil && len(refused.Records) < maxNamedRecords {
-			if id == (SchemaID{}) {
+			if id == (schemaid.Name{}) {
 				refused.Records = append(refused.Records, protocol.RecordError{BatchIndex: index,
 					Message: fmt.Sprintf("The %s does not begin with the id of a schema, and no header names one", part.name)})
-			} else if part.unknown[id] && !part.unknown[SchemaID{}] {
+			} else if part.unknown[id] && !part.unknown[schemaid.Name{}] {
 				refused.Records = append(refused.Records, protocol.RecordError{BatchIndex: index,
 					Message: fmt.Sprintf("The subject %s has no schema with the %s", subject, id)})
 			}

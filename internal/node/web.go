@@ -16,9 +16,9 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
-	"github.com/barnabas-broker/barnabas/broker/produce"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/schemaid"
 	"github.com/barnabas-broker/barnabas/internal/web"
 	"github.com/barnabas-broker/barnabas/internal/web/console"
 	"github.com/barnabas-broker/barnabas/internal/web/monitor"
@@ -235,7 +235,7 @@ func (w *httpListeners) close() {
 }
 
 // removeKnownSchemas implements [broker.Options].RemoveKnownSchemas.
-func (w *httpListeners) removeKnownSchemas(ctx context.Context, subject string, unknown map[produce.SchemaID]bool) (err error) {
+func (w *httpListeners) removeKnownSchemas(ctx context.Context, subject string, unknown map[schemaid.Name]bool) (err error) {
 	ids, guids := map[int32]bool{}, map[registry.GUID]bool{}
 	for id := range unknown {
 		if id.ID != 0 {
@@ -250,7 +250,7 @@ func (w *httpListeners) removeKnownSchemas(ctx context.Context, subject string, 
 	if len(guids) > 0 && err == nil {
 		err = w.schemas.RemoveKnownGUIDs(ctx, subject, guids)
 	}
-	maps.DeleteFunc(unknown, func(id produce.SchemaID, _ bool) bool { return !ids[id.ID] && !guids[id.GUID] })
+	maps.DeleteFunc(unknown, func(id schemaid.Name, _ bool) bool { return !ids[id.ID] && !guids[id.GUID] })
 	return err
 }
 

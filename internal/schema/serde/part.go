@@ -1,25 +1,21 @@
 package serde
 
 import (
-	"encoding/binary"
-	"fmt"
 	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/schemaid"
 )
 
 // The headers in which Confluent's serializers can name the schema of a record's key and of its value.
 const (
-	KeyHeader   = "__key_schema_id"
-	ValueHeader = "__value_schema_id"
+	KeyHeader   = schemaid.KeyHeader
+	ValueHeader = schemaid.ValueHeader
 )
 
-// The sizes of the two ways to name a schema: a byte 0 and an id, or a byte 1 and a GUID. The second is used only in headers.
-const (
-	idBytes   = 5
-	guidBytes = 17
-)
+const idBytes = schemaid.PrefixBytes
 
 // Name names a schema by its id or by its GUID. The zero value names none.
 type Name struct {
@@ -46,11 +42,7 @@ type Part struct {
 
 // Prefixed returns the Part of data whose record has no headers. Other binary data can look by chance as if it began with an id.
 func Prefixed(data []byte) Part {
-	p := Part{Data: data}
-	if len(data) >= idBytes && data[0] == 0 {
-		p.Schema.ID = max(0, int(int32(binary.BigEndian.Uint32(data[1:]))))
-	}
-	return p
+	return Part{Data: data, Schema: Name{ID: int(schemaid.ParsePrefix(data).ID)}}
 }
 
 // KeyOf returns the key of a record.
@@ -91,13 +83,11 @@ func NewPart(data, header []byte) Part {
 
 // ParseHeader returns the schema that the value of a KeyHeader or a ValueHeader names, and the bytes after the name.
 func ParseHeader(value []byte) (name Name, rest []byte) {
-	if name = Prefixed(value).Schema; name.ID > 0 {
-		return name, value[idBytes:]
+	found, rest := schemaid.ParseHeader(value)
+	if rest != nil && found.ID == 0 {
+		return Name{GUID: schemaid.FormatGUID(found.GUID)}, rest
 	}
-	if len(value) < guidBytes || value[0] != 1 {
-		return Name{}, nil
-	}
-	return Name{GUID: fmt.Sprintf("%x-%x-%x-%x-%x", value[1:5], value[5:7], value[7:9], value[9:11], value[11:guidBytes])}, value[guidBytes:]
+	return Name{ID: int(found.ID)}, rest
 }
 
 // HasSchema reports whether the record names a schema for the part.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
+	"github.com/barnabas-broker/barnabas/internal/schemaid"
 )
 
 // schemaAnswer is a schema in a response. The fields of a version are left out if it has none.
@@ -26,7 +27,7 @@ type schemaAnswer struct {
 }
 
 func (s *Schema) toAnswer() schemaAnswer {
-	a := schemaAnswer{GUID: formatGUID(s.GUID), Type: s.Type, References: s.References, Contract: s.Contract, Text: s.Text}
+	a := schemaAnswer{GUID: schemaid.FormatGUID(s.GUID), Type: s.Type, References: s.References, Contract: s.Contract, Text: s.Text}
 	if a.Type == typeAvro {
 		a.Type = ""
 	}

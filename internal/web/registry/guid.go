@@ -5,7 +5,6 @@ import (
 	"crypto/md5"
 	"encoding/binary"
 	"encoding/hex"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -57,10 +56,6 @@ func computeGUID(text string, references []Reference, c Contract) GUID {
 		write(c.RuleSet.EnableAt)
 	}
 	return GUID(h.Sum(nil))
-}
-
-func formatGUID(g GUID) string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", g[:4], g[4:6], g[6:8], g[8:10], g[10:])
 }
 
 // parseGUID reads a GUID with or without its hyphens.

@@ -3,7 +3,6 @@ package registry
 import (
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -89,7 +88,14 @@ const (
 	listParameters = "key value" // may be repeated
 )
 
-func hasWord(words, word string) bool { return slices.Contains(strings.Fields(words), word) }
+func hasWord(words, word string) bool {
+	for w := range strings.FieldsSeq(words) {
+		if w == word {
+			return true
+		}
+	}
+	return false
+}
 
 // checkQuery returns the parameters of a request. It refuses by name a parameter that the route would ignore, and a value that
 // it would misread. A parameter that is empty or false asks for nothing, and passes.

@@ -279,6 +279,7 @@ func TestGeneratedAvroPairs(t *testing.T) {
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
+	t.Logf("seed %d", seed)
 	var pairs []pair
 	var in strings.Builder
 	for r := rand.New(rand.NewPCG(seed, 0)); len(pairs) < *pairCount; {
@@ -291,7 +292,7 @@ func TestGeneratedAvroPairs(t *testing.T) {
 	if len(answers) != len(pairs) {
 		t.Fatalf("%d answers for %d pairs", len(answers), len(pairs))
 	}
-	var compatible, differ, unread, moved, renamed int
+	var compatible, differ, unread, moved, renamed, overflowed int
 	for i, p := range pairs {
 		verdict, data, _ := strings.Cut(answers[i], " ")
 		if p.compatible {
@@ -308,6 +309,9 @@ func TestGeneratedAvroPairs(t *testing.T) {
 			// The Java reader applies aliases to the writer's schema, but not to the defaults in it, and then refuses these.
 			renamed++
 			continue
+		case strings.Contains(data, "StackOverflowError"): // the judge has given no verdict on the data
+			overflowed++
+			continue
 		case p.compatible && data != "read":
 			unread++
 		default:
@@ -317,8 +321,8 @@ func TestGeneratedAvroPairs(t *testing.T) {
 			t.Errorf("compatible here: %v; Confluent's check and Avro's reader: %s\n%s", p.compatible, answers[i], strings.ReplaceAll(p.line, "\t", "\n"))
 		}
 	}
-	t.Logf("seed %d: %d pairs, %d compatible; %d verdicts differ from Confluent's; compatible pairs whose data is not read: %d with a changed namespace, %d with a renamed field in a default, %d others",
-		seed, len(pairs), compatible, differ, moved, renamed, unread)
+	t.Logf("%d pairs, %d compatible; %d verdicts differ from Confluent's; compatible pairs whose data is not read: %d with a changed namespace, %d with a renamed field in a default, %d others; %d that the reader could not judge",
+		len(pairs), compatible, differ, moved, renamed, unread, overflowed)
 }
 
 // The smallest pairs of each kind that docs/guides/schemas.md names: Avro's check accepts them, and its Java reader refuses the data.

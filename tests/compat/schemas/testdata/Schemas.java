@@ -117,7 +117,7 @@ public class Schemas {
                 }
                 try {
                     read(older.rawSchema(), newer.rawSchema(), bytes);
-                } catch (Exception e) {
+                } catch (Exception | StackOverflowError e) {
                     data = "unread " + e.toString().replace('\n', ' ');
                 }
             }
