@@ -114,7 +114,7 @@ func TestRefusedFileChangesNothing(t *testing.T) {
 	for wrong, want := range map[string]string{
 		"topics: [{name: b, replicas: 2}]":                                                "kafka.yaml:3: cannot create topic b",
 		"topics: [{name: b, config: {retention: 1}}]":                                     "kafka.yaml:3: cannot create topic b: Unknown topic config name",
-		"cluster: {log.retention.ms: soon}":                                               "kafka.yaml:3: cannot update the settings",
+		"cluster: {log.cleanup.policy: no}":                                               "kafka.yaml:3: cannot update the settings",
 		"quotas: [{user: u, limits: {bytes: 1}}]":                                         "kafka.yaml:3: cannot update the quotas of user u",
 		"users: [{name: u, password: {env: " + password + "}}]":                           "kafka.yaml:3: user u has no password",
 		"users: [{name: u, password: {file: " + password + "}}]":                          "kafka.yaml:3: user u has no password",

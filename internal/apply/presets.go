@@ -1,6 +1,9 @@
 package apply
 
 import (
+	"cmp"
+	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -78,10 +81,31 @@ func (e *aclEntry) grants() (all []grant, problem string) {
 	return all, ""
 }
 
+// neverMatches returns why an entry that brokers would accept can match no request, or "". Such an entry allows and denies
+// nothing.
+func (e *aclEntry) neverMatches() string {
+	kind, name, _ := strings.Cut(e.Principal, ":")
+	if strings.EqualFold(kind, "User") && (kind != "User" || strings.HasPrefix(name, " ")) {
+		return "a principal is written as User:alice, with a capital U and no space after the colon"
+	}
+	for _, topic := range slices.Concat(e.Topics, e.OutputTopics) {
+		// An export writes ** for an ACL on the prefix *.
+		if !e.Literal && topic != "**" && strings.Contains(strings.TrimSuffix(topic, "*"), "*") {
+			return "a * can only be at the end of a topic's name, where it makes a prefix"
+		}
+	}
+	for _, host := range e.Hosts {
+		if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err != nil && host != acl.Wildcard && !strings.Contains(host, "/") {
+			return "hosts are IP addresses or networks, such as 10.0.0.0/8; brokers do not look up names"
+		}
+	}
+	return ""
+}
+
 // addACLEntry adds an ACL for each combination of an entry's resources, operations and hosts.
 func (r *reader) addACLEntry(e *aclEntry) {
 	grants, problem := e.grants()
-	if problem != "" {
+	if problem = cmp.Or(problem, e.neverMatches()); problem != "" {
 		r.problems.Add(e.At, "%s", problem)
 	}
 	if e.ApplicationID != "" {

@@ -150,7 +150,18 @@ func syntaxProblem(file string, err error) Problem {
 	if strings.Contains(text, "anchor '") {
 		text = "a value begins with * and is no alias of an anchor; put it in quotes"
 	}
-	return Problem{at, "not valid YAML: " + text}
+	return Problem{at, "not valid YAML: " + text + syntaxAdvice[text]}
+}
+
+// syntaxAdvice has the usual cause of some messages of the YAML parser. For an item of a list or a mapping, the parser names
+// the line before the first item.
+var syntaxAdvice = map[string]string{
+	"found character that cannot start any token":           "; indent with spaces instead of tabs, and put a value that begins with a sign in quotes",
+	"found a tab character that violates indentation":       "; indent with spaces instead of tabs",
+	"did not find expected '-' indicator":                   "; check the indentation of the lines below",
+	"did not find expected key":                             "; check the indentation of the lines below",
+	"mapping values are not allowed in this context":        "; check the indentation, and put a value that has a colon in quotes",
+	"did not find expected alphabetic or numeric character": "; put a * in quotes",
 }
 
 func (r *reader) readDocument(d *decoder, n *yaml.Node) {
@@ -206,6 +217,8 @@ func (r *reader) withoutUnits(values Values) Values {
 		text, err := ops.ConvertToSettingUnit(key, strings.TrimSpace(v.Text))
 		if err != nil {
 			r.problems.Add(v.At, "%v", err)
+		} else if _, err := strconv.ParseFloat(text, 64); err != nil && ops.DescribeSettingUnit(key) != "" {
+			r.problems.Add(v.At, "%s must be %s", key, ops.DescribeSettingUnit(key))
 		}
 		values[key] = Value{text, v.At}
 	}
@@ -267,6 +280,10 @@ func (r *reader) addUser(u userEntry) {
 	if u.Password.secret == "" && (u.Password.Env == "") == (u.Password.File == "") {
 		r.problems.Add(u.At, "the password of user %s needs either env or file", u.Name)
 	}
+	if strings.HasPrefix(u.Password.Env, "$") {
+		r.problems.Add(u.At, "env is the name of a variable, without $")
+	}
+	r.checkUserName(u.At, u.Name)
 	u.Password.File = beside(u.At, u.Password.File)
 	if u.Mechanisms == nil {
 		u.Mechanisms = allMechanisms
@@ -276,6 +293,13 @@ func (r *reader) addUser(u userEntry) {
 		if r.isFirst(u.At, "user "+login.String()) {
 			r.Credentials = append(r.Credentials, Credential{u.At, login, u.Iterations, u.Password})
 		}
+	}
+}
+
+// checkUserName refuses a principal in the place of a name. Brokers would accept it as the name of another user.
+func (r *reader) checkUserName(at Position, name string) {
+	if strings.HasPrefix(name, "User:") {
+		r.problems.Add(at, "only the principal of an ACL begins with User:; write the name without it")
 	}
 }
 
@@ -308,6 +332,10 @@ func (r *reader) addQuotas(q quotaEntry) {
 		r.problems.Add(q.At, "a quota is for a user, a client id, both together, or an address")
 		return
 	}
+	r.checkUserName(q.At, q.User)
+	if q.User == "*" || q.ClientID == "*" {
+		r.problems.Add(q.At, "* is no wildcard in a quota; write defaultUser: true or defaultClientId: true")
+	}
 	for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
 		v := q.Limits[key]
 		value, err := strconv.ParseFloat(v.Text, 64)
@@ -315,7 +343,7 @@ func (r *reader) addQuotas(q quotaEntry) {
 			value, err = float64(size), nil
 		}
 		if err != nil || !(value > 0) || math.IsInf(value, 0) {
-			r.problems.Add(v.At, "%s must be a number above 0", key)
+			r.problems.Add(v.At, "%s must be a number above 0; producer_byte_rate and consumer_byte_rate may be a size, such as 10MB", key)
 		} else if k := (QuotaKey{q.Entity, key}); r.isFirst(v.At, "quota "+k.String()) {
 			r.Quotas = append(r.Quotas, Quota{v.At, k, value})
 		}

@@ -75,7 +75,7 @@ func TestWrongFileStopsTheStart(t *testing.T) {
 		"acls: [{principal: 'User:a', operations: [All], topics: [a]}]": "kafka.yaml:1: the broker has no authorizer",
 		"schemas: [{subject: a, versions: [{text: x}]}]":                "kafka.yaml:1: cannot register the schema",
 	} {
-		b, err := brokertest.Open("barnabas.apply.files=" + writeFile(t, text))
+		b, err := brokertest.Open("barnabas.apply.files="+writeFile(t, text), "barnabas.http.listeners=HTTP://127.0.0.1:0")
 		if err == nil {
 			b.Close()
 		}
@@ -83,4 +83,21 @@ func TestWrongFileStopsTheStart(t *testing.T) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
+}
+
+func TestSchemasWithoutRegistryStopTheStart(t *testing.T) {
+	b, err := brokertest.Open("barnabas.apply.files="+writeFile(t, `schemas: [{subject: a, versions: [{text: '"int"'}]}]`), "barnabas.http.listeners=")
+	if err == nil {
+		b.Close()
+	}
+	if err == nil || !strings.Contains(err.Error(), "set barnabas.http.listeners") {
+		t.Errorf("error %v, want one that names the setting", err)
+	}
+}
+
+func TestPrefixThatMatchesNothingIsReported(t *testing.T) {
+	b := brokertest.Start(t, secured...)
+	wantText(t, barnabas(t, b, 2, "apply", "-f", writeFile(t, ""), "--prune", "--prefix", "shop.*"), "without a *")
+	wantText(t, barnabas(t, b, 2, "export", "--prefix", "shop.*"), "without a *")
+	wantText(t, barnabas(t, b, 0, "export", "--prefix", "shop."), "found nothing to export")
 }

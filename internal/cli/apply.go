@@ -22,6 +22,11 @@ type applyFlags struct {
 	registry                                 string
 }
 
+// Files write a prefix as shop.*, but in --prefix the * would be part of the name, and nothing would match.
+const prefixWithStar = "--prefix takes the beginning of names without a *, as in --prefix shop."
+
+func endsInStar(prefix string) bool { return strings.HasSuffix(prefix, "*") }
+
 func applyCommand() *command {
 	var o applyFlags
 	return &command{
@@ -50,6 +55,8 @@ any Kafka cluster. docs/guides/apply.md describes the files.
 				return cmdline.Usagef("--check cannot be combined with --execute or --set-password")
 			case o.prune != (len(o.prefixes) > 0):
 				return cmdline.Usagef("--prune and --prefix need each other")
+			case slices.ContainsFunc(o.prefixes, endsInStar):
+				return cmdline.Usagef(prefixWithStar)
 			}
 			d, err := apply.Read(apply.Sources{Paths: o.files, Stdin: e.Stdin, Getenv: e.Getenv})
 			if err != nil {
@@ -179,6 +186,9 @@ Brokers do not show passwords, so each user refers to a variable.`,
 			if e.output == "json" {
 				return cmdline.Usagef("export writes only YAML")
 			}
+			if slices.ContainsFunc(prefixes, endsInStar) {
+				return cmdline.Usagef(prefixWithStar)
+			}
 			if len(args) > 0 {
 				if entries, _ := os.ReadDir(args[0]); len(entries) > 0 {
 					return &session.Failure{What: args[0] + " is not empty"}
@@ -197,6 +207,9 @@ Brokers do not show passwords, so each user refers to a variable.`,
 					return err
 				}
 				files, warnings, err := apply.Export(state)
+				if err == nil && len(files) == 0 {
+					warnings = append(warnings, "found nothing to export")
+				}
 				for _, w := range warnings {
 					fmt.Fprintln(e.Stderr, "barnabas: warning:", session.EscapeControls(w))
 				}

@@ -60,6 +60,10 @@ func readDeclared(c *config.Config, authorizer acl.Authorizer) (*declared, error
 	if len(d.ACLs) > 0 && authorizer != nil && !authorizer.Enabled() {
 		problems.Add(d.ACLs[0].At, "the broker has no authorizer, so ACLs would protect nothing; set authorizer.class.name")
 	}
+	// Without a registry, _schemas would be created as an ordinary topic, in which no later start could keep schemas.
+	if b := c.Broker(); len(d.Levels)+len(d.Schemas) > 0 && len(b.HTTPListeners) == 0 && !b.Metadata.NoBroker {
+		problems.Add(apply.Position{}, "barnabas.apply.files has schemas, and the broker has no schema registry; set barnabas.http.listeners")
+	}
 	if count := len(d.Settings) + len(d.Topics) + len(d.Credentials) + len(d.ACLs) + len(d.Quotas) + len(d.Levels) + len(d.Schemas); count > security.MaxSeeds {
 		problems.Add(apply.Position{}, "barnabas.apply.files has %d entries, and the limit for a start is %d; use barnabas apply", count, security.MaxSeeds)
 	}

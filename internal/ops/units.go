@@ -42,6 +42,20 @@ func ConvertToSettingUnit(key, value string) (string, error) {
 	return value, nil
 }
 
+// DescribeSettingUnit says which values [ConvertToSettingUnit] reads for a setting. It returns "" if the setting has no unit.
+func DescribeSettingUnit(key string) string {
+	for _, u := range configUnits {
+		switch {
+		case !strings.HasSuffix(key, u.suffix):
+		case u.unit == 0:
+			return "a number of bytes, or a size such as 512KB, 100MB or 2GB"
+		default:
+			return "a number of " + u.name + ", or a duration such as 30m, 12h, 7d or 2w"
+		}
+	}
+	return ""
+}
+
 // parseDuration parses a Go duration, optionally preceded by weeks and days: 7d, 1d12h, 2w. A unit is required.
 func parseDuration(s string) (total time.Duration, ok bool) {
 	for _, long := range []struct {
@@ -141,7 +155,7 @@ func ParseQuotaValue(key, text string) (float64, error) {
 	}
 	value, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
-		return 0, fmt.Errorf("%s=%s: the value is not a number", key, text)
+		return 0, fmt.Errorf("%s=%s: the value is not a number; producer_byte_rate and consumer_byte_rate may be a size, such as 10MB", key, text)
 	}
 	return value, nil
 }
