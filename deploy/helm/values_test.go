@@ -163,6 +163,10 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 		"declared: {topics: [{name: a, partitons: 3}]}":                                 "partitons",
 		"declared: {users: [{name: a, password: x}]}":                                   "password",
 		"declared: {users: [{name: A_b}]}":                                              "passwordSecretName",
+		"declared: {prune: [shop.*]}":                                                   "without the *",
+		"config: {log: {retention: {hours: 3}}}":                                        "config.log",
+		"config: {barnabas.tenant.rules: a max.topics=1}":                               "declared.cluster",
+		"declared: {schemas: [{subject: a}]}":                                           "http.port",
 		"external: {type: NodePort}":                                                    "security.enabled",
 		"console: {port: 9645, service: {type: LoadBalancer}}":                          "security.enabled",
 		"tls: {secretName: a, issuerRef: {name: b}}":                                    "exclude",
@@ -202,4 +206,9 @@ func TestDeclaredEntriesHaveTheFieldsOfApply(t *testing.T) {
 			t.Errorf("declared.%s has %v, want %v", section, got, want)
 		}
 	}
+}
+
+// A file has this when all entries of config are comments.
+func TestConfigMayHaveNoValue(t *testing.T) {
+	mustRender(t, "config:")
 }

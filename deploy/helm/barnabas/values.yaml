@@ -83,12 +83,14 @@ declared:
   users: []
   acls: []
   quotas: []
+  # They need http.port. A version has text, because the job has no schema files.
   schemas: []
+  # Dynamic settings for all brokers, such as the list barnabas.tenant.rules.
   cluster: {}
   # KafkaTopic and KafkaUser objects of Strimzi, and the names of the Secrets with their passwords.
   strimzi: []
   secretNames: []
-  # Prefixes of names within which the job deletes what is not declared.
+  # Prefixes of names within which the job deletes what is not declared, for example [shop.].
   prune: []
   # Topics and settings whose change may delete records. Empty it again after the upgrade.
   confirm: []

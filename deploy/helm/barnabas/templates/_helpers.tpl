@@ -337,7 +337,7 @@ ssl.client.auth: none
 {{- if (.Values.security).enabled }}
 {{- $settings = mergeOverwrite $settings (include "barnabas.securitySettings" . | fromYaml) }}
 {{- end }}
-{{- $settings = mergeOverwrite $settings .Values.config }}
+{{- $settings = mergeOverwrite $settings (.Values.config | default dict) }}
 {{- /* config adds to these lists, because the brokers need the chart's entries. */}}
 {{- if (.Values.security).enabled }}
 {{- $settings = set $settings "super.users" (print "User:admin;User:barnabas-node;" (get $settings "super.users") | trimSuffix ";") }}

@@ -29,7 +29,15 @@
 {{- fail (printf "declared.users: %v needs passwordSecretName, because no Secret can have its name" .name) }}
 {{- end }}
 {{- end }}
+{{- range $key, $value := .Values.config }}
+{{- if kindIs "map" $value }}{{ fail (printf "config.%s is a mapping: write each key with its dots, and with --set a backslash before each dot" $key) }}{{ end }}
+{{- end }}
+{{- if hasKey $settings "barnabas.tenant.rules" }}{{ fail "barnabas.tenant.rules belongs in declared.cluster" }}{{ end }}
+{{- if and (.Values.declared).schemas (not (or (.Values.http).port (hasKey $settings "barnabas.http.listeners") .Values.env)) }}
+{{- fail "declared.schemas needs the schema registry: set http.port" }}
+{{- end }}
 {{- range (.Values.declared).prune }}
+{{- if hasSuffix "*" . }}{{ fail (printf "declared.prune: write the prefix %s without the *" .) }}{{ end }}
 {{- if and $isSecure (or (hasPrefix . "admin") (hasPrefix . "barnabas-node")) }}{{ fail (printf "declared.prune: %s would delete a user of security.enabled" .) }}{{ end }}
 {{- end }}
 
