@@ -183,6 +183,9 @@ func (c *Checker) checkSettings(tenants []*Tenant, topic string, old, values map
 			if err := t.checkLocked(c.settings, topic, before, after); err != nil {
 				return err
 			}
+			if err := t.checkDeleteDelay(c.settings, topic, before, after); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -120,6 +120,21 @@ func (c *cluster) refused(err error, message string) {
 	}
 }
 
+func TestDeletedFilesCannotOutlastALimit(t *testing.T) {
+	const day = "file.delete.delay.ms=86400000"
+	c := newCluster(t)
+	c.allowed(c.create("full.old", 1, 1, day))
+	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=full. max.stored.bytes=1MB, brief. max.retention.ms=30d, few. max.topics=5"))
+
+	c.refused(c.create("full.a", 1, 1, day), "Rule max.stored.bytes=1048576 for prefix 'full.': topic 'full.a' would keep deleted files")
+	c.allowed(c.create("few.a", 1, 1, day))
+	c.allowed(c.create("brief.a", 1, 1, "file.delete.delay.ms=0"))
+	c.allowed(c.alter(topicResource("brief.a"), "file.delete.delay.ms=60000"))
+	c.refused(c.alter(topicResource("brief.a"), "file.delete.delay.ms=60001"), "Rule max.retention.ms")
+	c.allowed(c.alter(topicResource("full.old"), "segment.ms=1000"))
+	c.refused(c.alter(topicResource("full.old"), day+"0"), "at most 86400000")
+}
+
 func TestOlderTopicMayChangeButNotGetWorse(t *testing.T) {
 	c, old := newCluster(t), topicResource("shop.old")
 	c.allowed(c.create("shop.old", 4, 2, "retention.ms=5000", "min.insync.replicas=2", "compression.type=lz4"))

@@ -108,6 +108,27 @@ func (t *Tenant) checkLocked(settings Settings, topic string, before, after Laye
 	return nil
 }
 
+// checkDeleteDelay refuses a longer file.delete.delay.ms than the topic has, or than a new topic would get. Deleted files stay
+// on disk for that time, where neither max.stored.bytes nor max.retention.ms sees them.
+func (t *Tenant) checkDeleteDelay(settings Settings, topic string, before, after Layers) error {
+	const key, kafkaDefaultMs = "file.delete.delay.ms", 60_000
+	if _, isOwn := after.Topic[key]; !isOwn {
+		return nil
+	}
+	delayMs := func(from Layers) int64 {
+		value, _ := settings.TopicValue(key, from)
+		ms, _ := strconv.ParseInt(value, 10, 64) // 0 if it is not known
+		return ms
+	}
+	ms, most := delayMs(after), max(delayMs(before), kafkaDefaultMs)
+	for _, limit := range []Limit{MaxStoredBytes, MaxRetentionMs} {
+		if _, ok := t.Limits[limit]; ok && ms > most {
+			return t.refuse(limit, "topic '%s' would keep deleted files with %s=%d, and at most %d is allowed", topic, key, ms, most)
+		}
+	}
+	return nil
+}
+
 // checkReplicas refuses too few replicas. A partition with fewer replicas than min.insync.replicas acknowledges records with
 // those that it has, so that limit is a least number of replicas too.
 func (t *Tenant) checkReplicas(topic string, replicas int) error {
