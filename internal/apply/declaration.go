@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
@@ -49,12 +50,13 @@ type Problem struct {
 	Text string
 }
 
-// Error implements error.
+// Error implements error. Control characters become spaces, so that a name in a file cannot steer a terminal or forge a line.
 func (p Problem) Error() string {
-	if p.At.File == "" {
-		return p.Text
+	text := p.Text
+	if p.At.File != "" {
+		text = p.At.String() + ": " + text
 	}
-	return p.At.String() + ": " + p.Text
+	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
 }
 
 // Problems is all reasons to refuse a set of files.

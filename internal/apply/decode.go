@@ -18,8 +18,6 @@ import (
 type decoder struct {
 	file     string
 	problems *Problems
-	// budget is the number of nodes that may still be visited. Aliases could otherwise make a small file arbitrarily large.
-	budget int
 	// nullIsAbsent makes a field without a value count as missing, as in Kubernetes.
 	nullIsAbsent bool
 	fields       map[reflect.Type]map[string]reflect.StructField // results of fieldsOf
@@ -31,29 +29,36 @@ type ignored struct{}
 func (d *decoder) at(n *yaml.Node) Position { return Position{d.file, n.Line} }
 
 func (d *decoder) fail(n *yaml.Node, format string, args ...any) {
-	if d.budget >= 0 {
-		d.problems.Add(d.at(n), format, args...)
-	}
+	d.problems.Add(d.at(n), format, args...)
 }
 
-// visit returns the node that n stands for, or an empty node once the budget is used up.
-func (d *decoder) visit(n *yaml.Node) *yaml.Node {
-	if d.budget == 0 {
-		d.fail(n, "aliases make this file too large")
-	}
-	if d.budget--; d.budget < 0 {
-		return &yaml.Node{}
-	}
+// resolve returns the node that n stands for.
+func resolve(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
 	}
 	return n
 }
 
+// spend subtracts the size of n, with its aliases expanded, from a budget. The result is negative if n is larger than the
+// budget, or contains itself. A node counts as 1, and so do 16 bytes of its text.
+func spend(budget int, n *yaml.Node, depth int) int {
+	const maxDepth = 20_000 // more than the parser accepts without aliases
+	if depth > maxDepth {
+		return -1
+	}
+	n = resolve(n)
+	budget -= 1 + len(n.Value)/16
+	for i := 0; i < len(n.Content) && budget >= 0; i++ {
+		budget = spend(budget, n.Content[i], depth+1)
+	}
+	return budget
+}
+
 // pair is a key of a mapping and its value.
 type pair struct{ key, value *yaml.Node }
 
-// maxMergeDepth ends a mapping that merges itself.
+// maxMergeDepth bounds a chain of merges, because each link copies the entries of the next.
 const maxMergeDepth = 10
 
 // pairs returns the entries of a mapping, followed by those that it merges with << and does not have itself.
@@ -64,8 +69,8 @@ func (d *decoder) pairs(n *yaml.Node, name string, depth int) (all []pair) {
 	}
 	seen := map[string]bool{}
 	var merged []*yaml.Node
-	for i := 0; i+1 < len(n.Content) && d.budget >= 0; i += 2 {
-		key, value := d.visit(n.Content[i]), d.visit(n.Content[i+1])
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		key, value := resolve(n.Content[i]), resolve(n.Content[i+1])
 		switch {
 		case key.Kind != yaml.ScalarNode:
 			d.fail(key, "%s has a key that is no text; a template must be rendered first", name)
@@ -81,7 +86,7 @@ func (d *decoder) pairs(n *yaml.Node, name string, depth int) (all []pair) {
 		}
 	}
 	for _, other := range merged {
-		for _, p := range d.pairs(d.visit(other), name, depth+1) {
+		for _, p := range d.pairs(resolve(other), name, depth+1) {
 			if !seen[p.key.Value] {
 				seen[p.key.Value] = true
 				all = append(all, p)
@@ -109,9 +114,9 @@ func (d *decoder) decode(n *yaml.Node, v reflect.Value, name string, tag reflect
 		if len(n.Content) == 0 && tag.Get("min") != "" {
 			d.fail(n, "%s must not be empty", name)
 		}
-		for i := 0; i < len(n.Content) && d.budget >= 0; i++ {
+		for i := 0; i < len(n.Content); i++ {
 			v.Set(reflect.Append(v, reflect.Zero(v.Type().Elem())))
-			d.decode(d.visit(n.Content[i]), v.Index(i), "an entry of "+name, tag)
+			d.decode(resolve(n.Content[i]), v.Index(i), "an entry of "+name, tag)
 		}
 	case reflect.String:
 		allowed := tag.Get("enum")
@@ -120,6 +125,8 @@ func (d *decoder) decode(n *yaml.Node, v reflect.Value, name string, tag reflect
 			d.fail(n, "%s must be one of %s", name, strings.ReplaceAll(allowed, "|", ", "))
 		case n.ShortTag() != "!!str" && n.ShortTag() != "!!timestamp" || n.Value == "":
 			d.fail(n, "%s must be a text that is not empty", name)
+		case len(n.Value) > maxNameBytes && tag.Get("long") == "":
+			d.fail(n, "%s must have at most %d bytes", name, maxNameBytes)
 		}
 		v.SetString(n.Value)
 	case reflect.Bool:
@@ -229,8 +236,8 @@ func (d *decoder) values(n *yaml.Node, name string) Values {
 			items = p.value.Content
 		}
 		var texts []string
-		for i := 0; i < len(items) && d.budget >= 0; i++ {
-			item := d.visit(items[i])
+		for i := 0; i < len(items); i++ {
+			item := resolve(items[i])
 			if item.Kind != yaml.ScalarNode || item.ShortTag() == "!!null" {
 				d.fail(p.key, "each key of %s needs a text, a number or a list of them", name)
 			}

@@ -6,6 +6,7 @@ package apply
 //	required  the field must be there
 //	enum      the allowed values of a string, or of the strings of a list
 //	min, max  the range of a number; min is also the least length of a list
+//	long      the string may have more than maxNameBytes
 //	doc       the description in the JSON Schema
 
 // document is one YAML document in our own format.
@@ -61,7 +62,7 @@ type versionEntry struct {
 	At         Position         `yaml:"-"`
 	Type       string           `yaml:"type,omitempty" enum:"avro|json|protobuf" doc:"Default: protobuf for a .proto file, otherwise avro."`
 	File       string           `yaml:"file,omitempty" doc:"The file that has the schema, relative to this file."`
-	Text       string           `yaml:"text,omitempty" doc:"The schema itself, instead of file."`
+	Text       string           `yaml:"text,omitempty" long:"true" doc:"The schema itself, instead of file."`
 	References []referenceEntry `yaml:"references,omitempty" doc:"The schemas that this one uses."`
 }
 

@@ -300,9 +300,10 @@ func (p *planner) planTopicSettings(t *Topic, present *TopicState) {
 }
 
 func (p *planner) planUsers() {
-	declared, uncompared := map[Login]bool{}, map[string]bool{}
+	declared, uncompared, renewed := map[Login]bool{}, map[string]bool{}, map[string]bool{}
 	for _, c := range p.declared.Credentials {
 		declared[c.Login] = true
+		renewed[c.User] = slices.Contains(p.options.SetPasswords, c.User)
 		old, exists := p.state.Credentials[c.Login]
 		c.Iterations = cmp.Or(c.Iterations, old, ops.ScramDefaultIterations)
 		change := Change{Action: actionFor(exists), Kind: "user", Name: c.Login.String(), step: setCredential, at: c.At, credential: c}
@@ -310,7 +311,7 @@ func (p *planner) planUsers() {
 		case !exists:
 		case c.Iterations != old:
 			change.Details = []string{fmt.Sprintf("iterations: %d -> %d", old, c.Iterations), "the password is set again"}
-		case slices.Contains(p.options.SetPasswords, c.User):
+		case renewed[c.User]:
 			change.Details = []string{"the password is set again"}
 		default:
 			uncompared[c.User] = true
@@ -322,13 +323,17 @@ func (p *planner) planUsers() {
 		p.Notes = append(p.Notes, "passwords of existing users are not compared; --set-password USER sets one again")
 	}
 	for _, name := range p.options.SetPasswords {
-		if !slices.ContainsFunc(p.declared.Credentials, func(c Credential) bool { return c.User == name }) {
+		if !renewed[name] {
 			p.problems.Add(Position{}, "cannot set the password of %s: the files have no such user", name)
 		}
 	}
 	for _, login := range slices.SortedFunc(maps.Keys(p.state.Credentials), Login.compare) {
 		switch {
-		case declared[login] || !p.options.Prune.has(login.User):
+		case declared[login]:
+		case !p.options.Prune.has(login.User):
+			if renewed[login.User] {
+				p.problems.Add(Position{}, "user %s would keep its old password; add this mechanism to the files, or delete it", login)
+			}
 		case login.User == p.options.User:
 			p.problems.Add(Position{}, "the plan would delete user %s, which runs it; declare the user, or log in as another", login)
 		default:

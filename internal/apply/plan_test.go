@@ -52,6 +52,8 @@ func TestPlans(t *testing.T) {
 		{"fewer partitions", "topics: [{name: a.t, partitions: 1}]", Options{}, "stdin:1: topic a.t has 2 partitions"},
 		{"other replicas", "topics: [{name: a.t, replicas: 1}]", Options{}, "stdin:1: topic a.t has 3 replicas"},
 		{"a new password", "users: [{name: a.u, password: {env: P}, mechanisms: [SCRAM-SHA-512]}]", Options{SetPasswords: []string{"a.u"}}, "update a.u (SCRAM-SHA-512)"},
+		{"an old password that would stay valid", "users: [{name: a.u, password: {env: P}, mechanisms: [SCRAM-SHA-256]}]", Options{SetPasswords: []string{"a.u"}},
+			"user a.u (SCRAM-SHA-512) would keep its old password"},
 		{"the password of an undeclared user", "", Options{SetPasswords: []string{"b.u"}}, "no such user"},
 		{"a denial comes first, and a user last", `{users: [{name: c, password: {env: P}, mechanisms: [SCRAM-SHA-512]}], topics: [{name: c}], acls: [
 			{principal: "User:c", operations: [Read], topics: ["*"]}, {principal: "User:c", operations: [Read], topics: [c], deny: true}]}`, Options{},

@@ -26,10 +26,14 @@ import (
 
 const (
 	maxFileBytes = 16 << 20
-	// maxNodes bounds the nodes of a file after its aliases are expanded.
+	// maxNodes bounds the size of a file after its aliases are expanded; see spend.
 	maxNodes = 4_000_000
 	// maxACLs bounds the ACLs after each entry's operations, hosts and resources are multiplied.
 	maxACLs = 1_000_000
+	// maxNameBytes bounds names and paths. A name is repeated for each ACL, quota and problem of its entry.
+	maxNameBytes = 2048
+	// maxSchemaBytes bounds the files of all schemas together, because many versions can name one file.
+	maxSchemaBytes = 256 << 20
 )
 
 // Sources names the files to read.
@@ -77,6 +81,8 @@ type reader struct {
 	seen           map[any]Position // where each entry was declared first
 	secretsDir     string           // "" for the default
 	strimziCluster Value            // the first label strimzi.io/cluster
+	aclCount       int              // with those that are declared again
+	schemaBytes    int              // read from files
 }
 
 func newReader(secretsDir string) *reader {
@@ -124,13 +130,18 @@ func (r *reader) readFile(file string, data []byte, err error) {
 		r.problems.Add(Position{File: file}, "cannot read the file: %v", withoutPath(err))
 		return
 	}
-	d := &decoder{file: file, problems: &r.problems, budget: min(maxNodes, 100_000+100*len(data)), fields: map[reflect.Type]map[string]reflect.StructField{}}
+	d := &decoder{file: file, problems: &r.problems, fields: map[reflect.Type]map[string]reflect.StructField{}}
+	budget := min(maxNodes, 100_000+100*len(data))
 	for documents := yaml.NewDecoder(bytes.NewReader(data)); ; {
 		var root yaml.Node
 		if err := documents.Decode(&root); errors.Is(err, io.EOF) {
 			return
 		} else if err != nil {
 			r.problems = append(r.problems, syntaxProblem(file, err))
+			return
+		}
+		if budget = spend(budget, &root, 0); budget < 0 {
+			d.fail(&root, "aliases make this file too large")
 			return
 		}
 		if n := root.Content[0]; n.ShortTag() != "!!null" {
@@ -198,7 +209,7 @@ func (r *reader) decode(d *decoder, n *yaml.Node, into any, name string, nullIsA
 	before := len(r.problems)
 	d.nullIsAbsent = nullIsAbsent
 	d.decode(n, reflect.ValueOf(into).Elem(), name, "")
-	return len(r.problems) == before && d.budget >= 0
+	return len(r.problems) == before
 }
 
 // isFirst reports whether an entry is new. If it is not, that is a problem. what names the entry, and is its identity.
@@ -305,6 +316,10 @@ func (r *reader) checkUserName(at Position, name string) {
 
 // addACL adds an ACL, unless it is there: presets overlap. It reports whether the ACL is valid.
 func (r *reader) addACL(at Position, b acl.Binding) bool {
+	if r.aclCount++; r.aclCount > maxACLs {
+		r.problems.Add(at, "the files have more than %d ACLs", maxACLs)
+		return false
+	}
 	if _, twice := r.seen[b]; twice {
 		return true
 	}
@@ -314,10 +329,6 @@ func (r *reader) addACL(at Position, b acl.Binding) bool {
 	}
 	if err := b.Validate(); err != nil {
 		r.problems.Add(at, "the ACL is invalid: %v", err)
-		return false
-	}
-	if len(r.ACLs) == maxACLs {
-		r.problems.Add(at, "the files have more than %d ACLs", maxACLs)
 		return false
 	}
 	r.seen[b] = at
@@ -365,8 +376,13 @@ func (r *reader) addSubject(s subjectEntry) {
 			r.problems.Add(v.At, "a version needs either file or text")
 			continue
 		}
+		if r.schemaBytes > maxSchemaBytes {
+			r.problems.Add(v.At, "the files of the schemas have more than %d MiB together", maxSchemaBytes>>20)
+			return
+		}
 		if v.File != "" {
 			data, err := auth.ReadFile(beside(v.At, v.File), maxFileBytes)
+			r.schemaBytes += len(data)
 			if v.Text = string(data); err != nil {
 				r.problems.Add(v.At, "cannot read %s: %v", v.File, withoutPath(err))
 			}

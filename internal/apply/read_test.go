@@ -110,8 +110,9 @@ var wrongFiles = []struct {
 	{"quotas:\n- {user: a, ip: 10.0.0.1, limits: {producer_byte_rate: 1}}", "a quota is for", false},
 	{"quotas:\n- {user: a, limits: {producer_byte_rate: fast}}", "must be a number", false},
 	{"schemas:\n- {subject: a, versions: [{file: missing.avsc}]}", "stdin:2: cannot read missing.avsc", false},
-	{"cluster: &a {<<: *a}", "must be a mapping", false},
+	{"cluster: &a {<<: *a}", "aliases make this file too large", false},
 	{"cluster: &a {<<: [*a, *a, *a, *a, *a, *a, *a, *a]}", "aliases make this file too large", false},
+	{`cluster: {"a\e[2J\nb": 1}`, "no setting a [2J b", false},
 }
 
 func TestWrongFileIsRefusedWithItsLineAndWithoutSecrets(t *testing.T) {
@@ -120,6 +121,23 @@ func TestWrongFileIsRefusedWithItsLineAndWithoutSecrets(t *testing.T) {
 		if d != nil || err == nil || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%s\ngives %.500v\nwant  %s", tt.text, err, tt.want)
 		}
+	}
+}
+
+func TestSmallFileCannotStandForALargeOne(t *testing.T) {
+	list := func(item string, n int) string { return "[" + strings.Repeat(item+",", n) + "]" }
+	long := strings.Repeat("x", 100_000)
+	for want, text := range map[string]string{
+		"aliases make this file too large": "topics: [{name: a, config: {a: &a " + long + ", b: " + list("*a", 1000) + "}}]",
+		"more than 1000000 ACLs":           "acls: [{principal: 'User:a', operations: " + list("Read", 101) + ", topics: " + list("a", 100) + ", hosts: " + list("10.0.0.1", 100) + "}]",
+		"name must have at most":           "users: [{name: " + long + ", password: {env: A}}]",
+	} {
+		if _, err := readText(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %.200v, want %s", err, want)
+		}
+	}
+	if _, err := readText("schemas: [{subject: a, versions: [{text: " + long + "}]}]"); err != nil {
+		t.Errorf("a long schema is refused: %v", err)
 	}
 }
 

@@ -81,9 +81,7 @@ var strimziQuotas = map[string]string{"producerByteRate": "producer_byte_rate", 
 
 // child returns the value at a path of keys, or nil.
 func child(n *yaml.Node, path ...string) *yaml.Node {
-	if n.Kind == yaml.AliasNode {
-		n = n.Alias
-	}
+	n = resolve(n)
 	if len(path) == 0 {
 		return n
 	}
@@ -116,7 +114,7 @@ func (r *reader) readKubernetesObject(d *decoder, n *yaml.Node, mayBeList bool) 
 			return
 		}
 		for _, item := range items.Content {
-			r.readKubernetesObject(d, d.visit(item), false)
+			r.readKubernetesObject(d, resolve(item), false)
 		}
 	case isOurs && !slices.Contains(strimziVersions, version):
 		r.problems.Add(at, "the apiVersion of a %s must be one of %s", kind, strings.Join(strimziVersions, ", "))
@@ -124,8 +122,8 @@ func (r *reader) readKubernetesObject(d *decoder, n *yaml.Node, mayBeList bool) 
 		r.problems.Add(at, "Strimzi has no kind %s", kind)
 	case !isOurs:
 		r.Warnings.Add(at, "%s %s is skipped: only KafkaTopic and KafkaUser are read", kind, name)
-	case name == "":
-		r.problems.Add(at, "a %s needs metadata.name", kind)
+	case name == "" || len(name) > maxNameBytes:
+		r.problems.Add(at, "a %s needs metadata.name, of at most %d bytes", kind, maxNameBytes)
 	case childText(n, "metadata", "annotations", "strimzi.io/managed") == "false" ||
 		childText(n, "metadata", "annotations", "strimzi.io/pause-reconciliation") == "true":
 		r.problems.Add(at, "an annotation tells Strimzi not to manage %s %s; remove the annotation or the object", kind, name)
