@@ -126,7 +126,12 @@ func (f *fieldFilter) holdsFor(field string, isNumber bool) bool {
 }
 
 // compareNumbers compares two numbers. It is exact for integers of 64 bits, such as ids, which a float64 would round.
+// A long b is no number: it would be parsed again for each element of each array.
 func compareNumbers(a, b string) (order int, ok bool) {
+	const maxNumberBytes = 64
+	if len(b) > maxNumberBytes {
+		return 0, false
+	}
 	i, err1 := strconv.ParseInt(a, 10, 64)
 	j, err2 := strconv.ParseInt(b, 10, 64)
 	if err1 == nil && err2 == nil {

@@ -1,6 +1,9 @@
 package console
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestFieldFilter(t *testing.T) {
 	const value = `{"id":9007199254740993,"price":20.50,"zip":"007","total":"900","paid":true,"note":null,
@@ -13,6 +16,7 @@ func TestFieldFilter(t *testing.T) {
 		"zip = 7": false, "zip = 007": true, "total < 1000": true,
 		"paid = true": true, "note = null": true, "note > 1": false,
 		"items.name ~ tea": true, "items.name = tea": false, "gift = yes": false,
+		"price < 1" + strings.Repeat("0", 100): false,
 	} {
 		f, err := parseFieldFilter(condition)
 		if err != nil || f.matchesJSON([]byte(value), false) != want {

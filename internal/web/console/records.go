@@ -47,7 +47,7 @@ const (
 	readers   = 6
 )
 
-// activeReads counts the record pages that are being loaded, in total and per user.
+// activeReads counts the record pages that are being loaded and the records that are being encoded, in total and per user.
 type activeReads struct {
 	mu  sync.Mutex
 	all int

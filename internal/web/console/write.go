@@ -65,6 +65,12 @@ func (v *pageRequest) encode(c schemaChoice, what, text, message string) ([]byte
 	if c.Newest == nil {
 		return nil, inputError(fmt.Sprintf("no schema of subject %s is known", c.Subject))
 	}
+	// Compiling a schema and encoding with it can cost as much as a page of records, and comes before the check for Write.
+	end, err := v.h.reads.begin(v.who.Principal)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
 	registry, err := v.options.Registry(v.who)
 	if err != nil {
 		return nil, err
