@@ -48,7 +48,8 @@ func clusterPlanCommand() *command {
 		name: "plan", summary: "Write the configuration of every machine of a new cluster, and show the commands that start it",
 		detail: `
 The command only writes files; it contacts no broker. Clients connect to PORT (default: 9092), controllers to PORT+1,
-and with --secure brokers connect to each other at PORT+2. Each node has the web console at port 9645.
+and with --secure brokers connect to each other at PORT+2. Each node has the web console at port 9645, which
+asks for a login only with --secure.
 Keep the output directory: it holds the cluster's secrets and, with --secure, a certificate authority and the
 administrator's password. If you run the command again with more hosts, it adds their files and leaves the existing
 ones unchanged. To correct a plan, delete its directory first.`,
@@ -433,6 +434,9 @@ func (w *planWriter) printSummary(e *env) error {
 		}
 		if len(w.added) > 0 {
 			fmt.Fprintf(&b, "\n# The console: %s://%s\n", strings.ToLower(w.consoleScheme()), w.added[0].addressAt(consolePort))
+			if !w.secure {
+				b.WriteString("# It has no login: every browser that reaches this port may do everything, as every client may.\n")
+			}
 		}
 		_, err := io.WriteString(out, b.String())
 		return err

@@ -219,6 +219,14 @@ func TestPlanLeavesThePortOfTheConsoleFree(t *testing.T) {
 	}
 }
 
+func TestPlanSaysThatTheConsoleHasNoLogin(t *testing.T) {
+	for flag, want := range map[string]bool{"--secure=false": true, "--secure": false} {
+		if out := plan(t, 0, flag, "--hosts", "a", "--out", filepath.Join(t.TempDir(), "cluster")); strings.Contains(out, "no login") != want {
+			t.Error(out)
+		}
+	}
+}
+
 func TestPlanWarnsOfANodeWithoutARack(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cluster")
 	if out := plan(t, 0, "--out", dir, "--hosts", "a,b,c", "--racks", "x,y,z"); strings.Contains(out, "warning") {
