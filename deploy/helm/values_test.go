@@ -177,6 +177,7 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 		secure + "listener: {securityProtocol: PLAINTEXT}":                              "securityProtocol",
 		secure + "config: {security.profile: none}":                                     "security.profile",
 		secure + "declared: {users: [{name: admin}]}":                                   "admin",
+		secure + "declared: {strimzi: [{kind: KafkaUser, metadata: {name: admin}}]}":    "super user admin",
 		secure + "declared: {prune: [barnabas-]}":                                       "declared.prune",
 	} {
 		if _, err := renderYAML(t, values); err == nil || !strings.Contains(err.Error(), name) {

@@ -36,6 +36,13 @@
 {{- if and (.Values.declared).schemas (not (or (.Values.http).port (hasKey $settings "barnabas.http.listeners") .Values.env)) }}
 {{- fail "declared.schemas needs the schema registry: set http.port" }}
 {{- end }}
+{{- range (.Values.declared).strimzi }}
+{{- range .items | default (list .) }}
+{{- if and $isSecure (eq (toString .kind) "KafkaUser") (has (.metadata).name (list "admin" "barnabas-node")) }}
+{{- fail (printf "declared.strimzi: security.enabled makes the super user %s itself" .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- range (.Values.declared).prune }}
 {{- if hasSuffix "*" . }}{{ fail (printf "declared.prune: write the prefix %s without the *" .) }}{{ end }}
 {{- if and $isSecure (or (hasPrefix . "admin") (hasPrefix . "barnabas-node")) }}{{ fail (printf "declared.prune: %s would delete a user of security.enabled" .) }}{{ end }}
