@@ -107,6 +107,24 @@ func TestExportAppliedToEmptyClusterExportsTheSame(t *testing.T) {
 	barnabas(t, b, 0, "apply", "-f", "testdata/all.yaml", "--check")
 }
 
+func TestExportOfVersionsFromAWeakerLevelCanBeApplied(t *testing.T) {
+	b := brokertest.Start(t, secured...)
+	const subject = `schemas: [{subject: s, compatibility: LEVEL, versions: [{text: '"int"'}, {text: '"long"'}, {text: '"string"'}]}]`
+	for _, level := range []string{"NONE", "BACKWARD_TRANSITIVE"} {
+		barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t, strings.Replace(subject, "LEVEL", level, 1)))
+	}
+	first := barnabas(t, b, 0, "export")
+	if strings.Count(first, "unchecked: true") != 1 {
+		t.Fatalf("want one unchecked version in:\n%s", first)
+	}
+	b.Reset()
+	wantText(t, barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t, first)), "without a check of compatibility")
+	if second := barnabas(t, b, 0, "export"); second != first {
+		t.Errorf("first export:\n%s\nsecond:\n%s", first, second)
+	}
+	wantText(t, barnabas(t, b, 1, "apply", "-f", writeFile(t, `schemas: [{subject: s, versions: [{text: '"bytes"', unchecked: true}]}]`)), "needs the compatibility")
+}
+
 func TestRefusedFileChangesNothing(t *testing.T) {
 	b := brokertest.Start(t, secured...)
 	barnabas(t, b, 0, "apply", "--execute", "-f", writeFile(t, `schemas: [{subject: s, versions: [{text: '"string"'}]}]`))

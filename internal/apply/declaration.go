@@ -261,4 +261,6 @@ type Schema struct {
 	At      Position
 	Subject string
 	Schema  sr.Schema
+	// Suspended is the subject's declared level if the version is registered without that check, and otherwise nil.
+	Suspended *Level
 }

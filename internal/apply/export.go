@@ -198,7 +198,7 @@ func exportSubjects(s *State) (entries []subjectEntry, warnings []string) {
 			e.Compatibility = level.String()
 		}
 		for _, v := range versions {
-			version := versionEntry{Type: strings.ToLower(v.Type.String()), Text: v.Schema.Schema}
+			version := versionEntry{Type: strings.ToLower(v.Type.String()), Text: v.Schema.Schema, Unchecked: s.Unchecked[SubjectVersion{subject, v.Version}]}
 			for _, ref := range v.References {
 				add(ref.Subject)
 				version.References = append(version.References, referenceEntry{ref.Name, ref.Subject, int32(ref.Version)})

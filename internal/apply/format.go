@@ -64,6 +64,7 @@ type versionEntry struct {
 	File       string           `yaml:"file,omitempty" doc:"The file that has the schema, relative to this file."`
 	Text       string           `yaml:"text,omitempty" long:"true" doc:"The schema itself, instead of file."`
 	References []referenceEntry `yaml:"references,omitempty" doc:"The schemas that this one uses."`
+	Unchecked  bool             `yaml:"unchecked,omitempty" doc:"Register the version although it is not compatible. The subject needs compatibility."`
 }
 
 type referenceEntry struct {

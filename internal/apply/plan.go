@@ -149,11 +149,19 @@ func (p *planner) planSchemas() {
 		switch s := &p.declared.Schemas[i]; {
 		case !p.state.Registered[s]:
 			missing[s.Subject] = s
-			p.add(Change{Action: Create, Kind: "schema", Name: s.Subject, step: registerSchema, at: s.At, schema: s, Details: []string{"from " + s.At.String()}})
+			p.add(Change{Action: Create, Kind: "schema", Name: s.Subject, step: registerSchema, at: s.At, schema: s, Details: s.details()})
 		case missing[s.Subject] != nil:
 			p.problems.Add(missing[s.Subject].At, "subject %s lacks this version and has a later one, so this one would become the latest; remove it or move it to the end", s.Subject)
 		}
 	}
+}
+
+func (s *Schema) details() []string {
+	details := []string{"from " + s.At.String()}
+	if s.Suspended != nil {
+		details = append(details, "without a check of compatibility")
+	}
+	return details
 }
 
 // IsSameValue reports whether two texts are the same value. Brokers show a value as they have parsed it: 0 as 0.0, TRUE as

@@ -367,7 +367,8 @@ func (r *reader) addSubject(s subjectEntry) {
 	if !r.isFirst(s.At, "subject "+s.Subject) {
 		return
 	}
-	if level := (Level{At: s.At, Subject: s.Subject}); s.Compatibility != "" {
+	level := Level{At: s.At, Subject: s.Subject}
+	if s.Compatibility != "" {
 		level.Level.UnmarshalText([]byte(s.Compatibility)) // the decoder has checked it
 		r.Levels = append(r.Levels, level)
 	}
@@ -394,6 +395,13 @@ func (r *reader) addSubject(s subjectEntry) {
 		for _, ref := range v.References {
 			schema.References = append(schema.References, sr.SchemaReference{Name: ref.Name, Subject: ref.Subject, Version: int(ref.Version)})
 		}
-		r.Schemas = append(r.Schemas, Schema{v.At, s.Subject, schema})
+		declared := Schema{At: v.At, Subject: s.Subject, Schema: schema}
+		if v.Unchecked {
+			declared.Suspended = &level
+		}
+		if v.Unchecked && s.Compatibility == "" {
+			r.problems.Add(v.At, "an unchecked version needs the compatibility of its subject, which is set again after it")
+		}
+		r.Schemas = append(r.Schemas, declared)
 	}
 }

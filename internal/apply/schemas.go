@@ -18,9 +18,20 @@ func (l Level) Set(ctx context.Context, registry *sr.Client) error {
 }
 
 // Register makes the schema a version of its subject, unless it is one. The error is a [Problem] if the registry refuses it.
+//
+// An unchecked version is registered under the level NONE. If the program is killed then, the next plan sets the declared level.
 func (s *Schema) Register(ctx context.Context, registry *sr.Client) error {
+	if s.Suspended != nil {
+		if err := (Level{At: s.At, Subject: s.Subject, Level: sr.CompatNone}).Set(ctx, registry); err != nil {
+			return err
+		}
+	}
 	_, err := registry.RegisterSchema(ctx, s.Subject, s.Schema, -1, -1)
-	return registryError(s.At, "cannot register the schema in subject "+s.Subject, err)
+	err = registryError(s.At, "cannot register the schema in subject "+s.Subject, err)
+	if s.Suspended != nil {
+		err = errors.Join(err, s.Suspended.Set(ctx, registry))
+	}
+	return err
 }
 
 // registryError does not wrap err, because a command would explain a network error as one of a Kafka connection.
@@ -100,6 +111,42 @@ func (c *Cluster) readAllSchemas(ctx context.Context, isWanted func(string) bool
 		if err := c.readLevel(ctx, subject, s); err != nil {
 			return err
 		}
+		if err := c.findUnchecked(ctx, subject, versions, s); err != nil {
+			return Problem{Text: fmt.Sprintf("cannot compare the versions of subject %s: %v", subject, err)}
+		}
+	}
+	return nil
+}
+
+// findUnchecked notes the versions that the subject's present level would refuse. They were registered under a weaker one.
+func (c *Cluster) findUnchecked(ctx context.Context, subject string, versions []sr.SubjectSchema, s *State) error {
+	if len(versions) < 2 {
+		return nil
+	}
+	level, err := askRegistry(ctx, c, func(ctx context.Context) (sr.CompatibilityLevel, error) {
+		result := c.Registry.Compatibility(sr.WithParams(ctx, sr.DefaultToGlobal), subject)[0]
+		return result.Level, result.Err
+	})
+	if err != nil || level == sr.CompatNone {
+		return err
+	}
+	for i, v := range versions {
+		earlier := versions[:i]
+		if !strings.HasSuffix(level.String(), "_TRANSITIVE") {
+			earlier = earlier[max(0, i-1):]
+		}
+		for _, old := range earlier {
+			answer, err := askRegistry(ctx, c, func(ctx context.Context) (sr.CheckCompatibilityResult, error) {
+				return c.Registry.CheckCompatibility(ctx, subject, old.Version, v.Schema)
+			})
+			if err != nil {
+				return err
+			}
+			if !answer.Is {
+				s.Unchecked[SubjectVersion{subject, v.Version}], s.Levels[subject] = true, level
+				break
+			}
+		}
 	}
 	return nil
 }
@@ -133,6 +180,7 @@ func (r *run) validateSchemas(ctx context.Context, p *Plan) error {
 			return Problem{c.at, fmt.Sprintf("cannot check the schema of subject %s: %v", c.Name, err)}
 		case len(answer.Messages) > 0 && strings.HasPrefix(answer.Messages[0], "Invalid schema"): // how Confluent's API tells it
 			r.problems.Add(c.at, "the schema of subject %s is invalid: %s", c.Name, answer.Messages[0])
+		case c.schema.Suspended != nil:
 		case followsChange:
 			unchecked++
 		case !answer.Is:

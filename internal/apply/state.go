@@ -36,6 +36,7 @@ type State struct {
 	Levels      map[string]sr.CompatibilityLevel // of the subjects that have their own
 	Registered  map[*Schema]bool                 // the declared schemas that the registry has
 	Versions    []sr.SubjectSchema               // only for an export
+	Unchecked   map[SubjectVersion]bool          // the Versions that their subject's level would refuse
 	Warnings    []string                         // what the cluster has and a file cannot express
 
 	HasNoAuthorizer bool
@@ -49,6 +50,12 @@ type TopicState struct {
 	Config     map[string]string // its own settings
 	Retention  map[string]string // the effective values of retentionKeys
 	IsEmpty    bool              // known to have no records; only read for the topics that a plan deletes
+}
+
+// SubjectVersion names one version of a subject.
+type SubjectVersion struct {
+	Subject string
+	Version int
 }
 
 func (t *TopicState) effective(key string) string { return t.Retention[key] }
@@ -109,7 +116,8 @@ func (c *Cluster) readState(ctx context.Context, p parts) (*State, error) {
 		return nil, err
 	}
 	s := &State{Settings: map[string]*string{}, Topics: map[string]*TopicState{}, Credentials: map[Login]int32{}, ACLs: map[acl.Binding]bool{},
-		Quotas: map[QuotaKey]float64{}, Levels: map[string]sr.CompatibilityLevel{}, Registered: map[*Schema]bool{}}
+		Quotas: map[QuotaKey]float64{}, Levels: map[string]sr.CompatibilityLevel{}, Registered: map[*Schema]bool{},
+		Unchecked: map[SubjectVersion]bool{}}
 	err = s.readTopics(ctx, a, p.topic)
 	if err == nil && p.settings {
 		err = s.readSettings(ctx, a)
