@@ -170,20 +170,17 @@ func run() error {
 	}
 	if o.cluster {
 		runClusters(cache, o, &t)
-	} else if !o.applications && t.failures() == nil {
+	} else if !o.applications {
 		runBrokers(cache, o, &t)
 	}
 	t.print(os.Stdout)
-	if err := t.failures(); err != nil {
-		return err
-	}
-	if o.out != "" {
+	if o.out != "" { // also after a failure, which must not cost the other figures
 		if err := writeFigures(o.out, &t); err != nil {
 			return err
 		}
 	}
-	if !o.publish {
-		return nil
+	if err := t.failures(); err != nil || !o.publish {
+		return err
 	}
 	r.Figures = slices.DeleteFunc(t.figures, func(f *figure) bool { return f.Broker == string(otherBarnabas) })
 	return publish(cache.Root, r)
