@@ -19,6 +19,10 @@ public class Application {
     static final List<Long> latencies = Collections.synchronizedList(new ArrayList<>());
 
     public static void main(String[] args) throws Exception {
+        Thread.setDefaultUncaughtExceptionHandler((thread, error) -> { // the other threads would keep the program alive
+            error.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        });
         String address = args[0], topic = args[1];
         int producers = Integer.parseInt(args[4]);
         double rate = Double.parseDouble(args[3]) / producers;
