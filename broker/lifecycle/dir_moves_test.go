@@ -67,7 +67,7 @@ func TestMoveKeepsNoRecordsThatAreTruncatedDuringAStep(t *testing.T) {
 	follow(1, "both")
 	follow(1, "lost")
 	must(copyNextBatches(current, future, nil))
-	follow(1, "lost")
+	follow(1, "lost"+strings.Repeat(".", 64<<10)) // a small batch would be read from memory
 	beforeRead = func() {
 		must(current.TruncateTo(1, current.LeaderEpoch()))
 		follow(2, "kept")
