@@ -1,11 +1,10 @@
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
-import java.util.ArrayList;
-import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.stream.LongStream;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -16,7 +15,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 public class Application {
     static volatile boolean measuring;
     static final AtomicLong acknowledged = new AtomicLong();
-    static final List<Long> latencies = Collections.synchronizedList(new ArrayList<>());
+    // Not a list of objects: the collector would copy them in each pause, and its pauses would be the p99.
+    static final LongStream.Builder latencies = LongStream.builder();
 
     public static void main(String[] args) throws Exception {
         Thread.setDefaultUncaughtExceptionHandler((thread, error) -> { // the other threads would keep the program alive
@@ -43,11 +43,12 @@ public class Application {
         measuring = true;
         Thread.sleep(Long.parseLong(args[8]));
         measuring = false;
-        List<Long> sorted = new ArrayList<>(latencies);
-        Collections.sort(sorted);
-        int n = sorted.size();
-        System.out.println(acknowledged + " " + n + " " + sorted.get(n / 2) + " " + sorted.get(n * 99 / 100));
-        Runtime.getRuntime().halt(0);
+        synchronized (latencies) {
+            long[] sorted = latencies.build().sorted().toArray();
+            int n = sorted.length;
+            System.out.println(acknowledged + " " + n + " " + sorted[n / 2] + " " + sorted[n * 99 / 100]);
+            Runtime.getRuntime().halt(0);
+        }
     }
 
     static void consume(KafkaConsumer<byte[], byte[]> consumer, String topic) {
@@ -55,7 +56,9 @@ public class Application {
         while (true) {
             for (var record : consumer.poll(Duration.ofSeconds(1))) {
                 if (measuring && record.key() != null) {
-                    latencies.add(System.nanoTime() - ByteBuffer.wrap(record.key()).getLong());
+                    synchronized (latencies) {
+                        latencies.add(System.nanoTime() - ByteBuffer.wrap(record.key()).getLong());
+                    }
                 }
             }
         }
