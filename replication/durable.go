@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // This file enforces barnabas.durable. A sync is due at three points:
@@ -14,6 +15,8 @@ import (
 //     deletes their logs. A sync after that change would race with the deletions.
 //  3. A replica starts a sync when a new role or new settings make the first rule apply to it, because its earlier records
 //     were acknowledged without a sync. A power cut during this sync can still lose them.
+//
+// The second rule also holds, with any setting, while a mirror is being made writable. Its source may be shut down afterwards.
 
 // mustSyncBeforeAck reports whether the leader's log l must be synced up to the offset of a before a writer gets its answer.
 func (p *Partition) mustSyncBeforeAck(l *log.Log, a Acknowledgement) bool {
@@ -33,10 +36,10 @@ func (p *followedPartition) mustSyncBeforeFetch(l *log.Log) bool {
 	if l.DurableOffset() >= l.LogEndOffset() {
 		return false
 	}
-	switch l.Config().Durable {
-	case log.DurableOn:
+	switch durable := l.Config().Durable; {
+	case durable == log.DurableOn, p.Role().Mirror.State == metadata.MirrorStopping:
 		return true
-	case log.DurableAuto:
+	case durable == log.DurableAuto:
 		return !p.lacksCommitted && !slices.Contains(p.Role().ISR, p.brokerID)
 	}
 	return false

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -109,11 +110,14 @@ func (c watchedConnection) Fetch(ctx context.Context, r *kmsg.FetchRequest) (*km
 // A fetch reports to the leader what the follower has, and the leader acknowledges that. So with barnabas.durable=on it must be on the disk before.
 // With auto, the same holds for a follower outside the ISR, because the fetch may let it join and replace the other replicas.
 func TestDurableFollowerNamesOnlySyncedOffsets(t *testing.T) {
-	t.Run("on", func(t *testing.T) { checkFollowerNamesOnlySyncedOffsets(t, log.DurableOn) })
-	t.Run("auto", func(t *testing.T) { checkFollowerNamesOnlySyncedOffsets(t, log.DurableAuto) })
+	t.Run("on", func(t *testing.T) { checkFollowerNamesOnlySyncedOffsets(t, log.DurableOn, metadata.ReplicaMirror{}) })
+	t.Run("auto", func(t *testing.T) { checkFollowerNamesOnlySyncedOffsets(t, log.DurableAuto, metadata.ReplicaMirror{}) })
+	t.Run("a mirror stops", func(t *testing.T) {
+		checkFollowerNamesOnlySyncedOffsets(t, log.DurableOff, metadata.ReplicaMirror{State: metadata.MirrorStopping})
+	})
 }
 
-func checkFollowerNamesOnlySyncedOffsets(t *testing.T, durable log.Durability) {
+func checkFollowerNamesOnlySyncedOffsets(t *testing.T, durable log.Durability, mirror metadata.ReplicaMirror) {
 	leads := testManager(t, 1)
 	leads.opts.IsEligible = func(int32, int64) bool { return false } // it stays alone in sync
 	p := mustApply(t, leads, command(1, 1, 0, 0, 1))
@@ -139,7 +143,9 @@ func checkFollowerNamesOnlySyncedOffsets(t *testing.T, durable log.Durability) {
 		}}, nil
 	}})
 	defer follows.Close()
-	follows.Apply([]Command{command(1, 2, 0, 0, 1)}, durableSettings(durable))
+	follow := command(1, 2, 0, 0, 1)
+	follow.Mirror = mirror
+	follows.Apply([]Command{follow}, durableSettings(durable))
 	deadline := time.After(time.Minute)
 	for sent := int64(1); sent < 30; {
 		select {
@@ -150,6 +156,22 @@ func checkFollowerNamesOnlySyncedOffsets(t *testing.T, durable log.Durability) {
 			}
 		case <-deadline:
 			t.Fatalf("the follower does not get beyond %d records", sent)
+		}
+	}
+}
+
+// A fetch of an earlier leader epoch has raised the high watermark, but proves no sync.
+func TestFollowersConfirmAnOffsetInEachLeaderEpoch(t *testing.T) {
+	m := testManager(t, 1)
+	for epoch := range int32(2) {
+		p := mustApply(t, m, command(1, 1, epoch, epoch, 1, 2))
+		if epoch == 0 {
+			appendTo(t, p, "a record")
+		}
+		before := p.FollowersHaveFetched(epoch, 1)
+		p.stepLeader(epoch, event{kind: fetched, broker: 2, brokerEpoch: -1, offset: 1}, 0)
+		if after := p.FollowersHaveFetched(epoch, 1); before || !after || p.FollowersHaveFetched(epoch-1, 1) {
+			t.Errorf("epoch %d: %v before the fetch, %v after it", epoch, before, after)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
@@ -88,6 +89,17 @@ func (p *Partition) CutMirror(leaderEpoch int32, offset int64, empty bool) error
 			p.isSettled.Store(false)
 		}
 		return err
+	})
+}
+
+// FollowersHaveFetched reports whether each follower that may be in the ISR has fetched offset, or a later one, in leaderEpoch.
+// While a mirror stops, this proves that their disks have the records below it; see durable.go.
+func (p *Partition) FollowersHaveFetched(leaderEpoch int32, offset int64) bool {
+	p.leaderMu.Lock()
+	defer p.leaderMu.Unlock()
+	l := p.leader
+	return l != nil && p.Role().LeaderEpoch == leaderEpoch && !slices.ContainsFunc(l.followers, func(f follower) bool {
+		return f.provenOffset < offset && (slices.Contains(l.isr, f.broker) || slices.Contains(l.proposed, f.broker))
 	})
 }
 

@@ -125,8 +125,8 @@ func (l *link) stepPartition(ctx context.Context, c control.Command, v *view, t 
 		end := plog.LogEndOffset()
 		if p.Problem = ""; plog.LastStableOffset() < end {
 			p.Problem = "its records are not on enough replicas yet"
-		} else if plog.DurableOffset() < end {
-			p.Problem = "its records are not on the disk yet"
+		} else if plog.DurableOffset() < end || !plog.partition.FollowersHaveFetched(plog.epoch, end) {
+			p.Problem = "its records are not on the disks of all replicas in sync yet"
 			plog.WaitDurable(end, func(error) {})
 		}
 		return nil
