@@ -21,7 +21,7 @@ type Remote interface {
 	Offsets(l *Log) RemoteOffsets
 	// Epochs returns the leader epochs of the copies in a new slice.
 	Epochs(l *Log) []EpochEntry
-	// MaxTimestamp returns the largest timestamp of the copies, or -1.
+	// MaxTimestamp returns the largest timestamp of the copies, or -1. It may be that of a deleted record.
 	MaxTimestamp(l *Log) int64
 	// Block returns the first block that ends above offset and has a timestamp of at least minTimestamp, or nil if there is none.
 	// The error may be a [PendingError]. The memory for the download is counted for reader, a principal.
@@ -44,7 +44,9 @@ type RemoteBlock struct {
 	Batches   []byte
 	EndOffset int64
 	Aborted   []AbortedTxn // at least those that overlap the batches
-	Release   func()
+	// LaterTimestamp is the largest timestamp of all later blocks, or -1. It is not set for [AnyTimestamp].
+	LaterTimestamp int64
+	Release        func()
 }
 
 // PendingError says that records are on their way from the object store. The caller asks again when Ready is closed.
@@ -221,71 +223,6 @@ func (f blockFile) OS() *os.File { return nil }
 func (f blockFile) Close() error {
 	f.block.Release()
 	return nil
-}
-
-// OffsetForClient is [Log.OffsetForTimestamp] for all offsets from [Log.EarliestOffset] on. The error may be a [PendingError]. The
-// argument reader names the principal.
-func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (TimestampOffset, error) {
-	// The log comes first: records that leave it during the search are then below localStart.
-	local, err := l.OffsetForTimestamp(timestamp, upTo)
-	localStart := l.LogStartOffset()
-	store, remote := l.remotePart()
-	if err != nil || remote.End == 0 && !l.Config().RemoteStorage {
-		return local, err
-	}
-	at := func(offset int64) (TimestampOffset, error) {
-		return TimestampOffset{Timestamp: -1, Offset: offset, LeaderEpoch: l.epochsWithRemote().EpochForOffset(offset)}, nil
-	}
-	earliest := remote.earliest(localStart)
-	switch timestamp {
-	case TimestampLatest, TimestampEarliestLocal:
-		return local, nil
-	case TimestampEarliest:
-		return at(earliest)
-	case TimestampLatestTiered:
-		return at(remote.End - 1)
-	case TimestampEarliestPendingUpload:
-		if max(remote.End, earliest) >= l.LogEndOffset() {
-			return noTimestampOffset, nil
-		}
-		return at(max(remote.End, earliest))
-	}
-	if earliest >= l.LogEndOffset() {
-		return noTimestampOffset, nil // the segment of the expired records may still be on the disk
-	}
-	if earliest >= localStart {
-		return local, nil
-	}
-	if timestamp == TimestampMax {
-		if timestamp = store.MaxTimestamp(l); timestamp < max(local.Timestamp, 0) {
-			return local, nil
-		}
-	}
-	for from := earliest; from < localStart; {
-		block, err := store.Block(l, from, timestamp, reader)
-		if block == nil {
-			return local, err
-		}
-		found, err := l.searchBlock(block, timestamp, from)
-		if err != nil || found.Offset >= 0 && found.Offset < localStart {
-			return found, err
-		}
-		from = block.EndOffset
-	}
-	return local, nil
-}
-
-// searchBlock is searchSegment for a block, which it releases.
-func (l *Log) searchBlock(block *RemoteBlock, timestamp, from int64) (found TimestampOffset, err error) {
-	o := l.openBlock(block)
-	defer o.file.release()
-	found = noTimestampOffset
-	for h := (batchHeader{}); err == nil && found.Offset < 0 && h.end() < int64(len(block.Batches)); {
-		if h, err = block.header(h.end()); err == nil && h.maxTime >= timestamp && h.lastOffset >= from {
-			found, err = l.searchBatch(o, h, timestamp, from)
-		}
-	}
-	return found, err
 }
 
 // epochsWithRemote returns the leader epochs of the copies, followed by those of the log.

@@ -271,29 +271,36 @@ var errFound = errors.New("found")
 
 // searchBatch is searchSegment within one batch.
 func (l *Log) searchBatch(o *openSegment, h batchHeader, timestamp, from int64) (TimestampOffset, error) {
+	found := noTimestampOffset
+	err := l.walkBatch(o, h, func(r *protocol.Record) error {
+		if r.Timestamp < timestamp || r.Offset < from {
+			return nil
+		}
+		found = TimestampOffset{Timestamp: r.Timestamp, Offset: r.Offset, LeaderEpoch: h.epoch}
+		return errFound
+	})
+	return found, err
+}
+
+// walkBatch calls visit for the records of a batch, until it returns errFound.
+func (l *Log) walkBatch(o *openSegment, h batchHeader, visit func(*protocol.Record) error) error {
 	b := make([]byte, h.size)
 	if _, err := o.file.f.ReadAt(b, h.pos); err != nil {
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
-		return noTimestampOffset, err
+		return err
 	}
 	batch, err := protocol.ParseBatch(b)
-	header, found := &batch, noTimestampOffset
+	header := &batch
 	if err == nil {
 		header, b, err = new(batchOpener).open(l.Config(), l.partition.Partition, header, b)
 	}
 	if err == nil {
-		err = protocol.WalkRecords(b, header, nil, func(r *protocol.Record) error {
-			if r.Timestamp < timestamp || r.Offset < from {
-				return nil
-			}
-			found = TimestampOffset{Timestamp: r.Timestamp, Offset: r.Offset, LeaderEpoch: h.epoch}
-			return errFound
-		})
+		err = protocol.WalkRecords(b, header, nil, visit)
 	}
 	if err != nil && err != errFound {
-		return noTimestampOffset, &CorruptBatchError{Path: o.path, Pos: h.pos, Err: err}
+		return &CorruptBatchError{Path: o.path, Pos: h.pos, Err: err}
 	}
-	return found, nil
+	return nil
 }

@@ -127,8 +127,8 @@ func (p *tieredPartition) produce(count, size int) {
 	}
 }
 
-func (p *tieredPartition) append(opts protocol.BatchOptions, r protocol.Record) log.AppendInfo {
-	batch, err := protocol.AppendBatch(nil, opts, r)
+func (p *tieredPartition) append(opts protocol.BatchOptions, records ...protocol.Record) log.AppendInfo {
+	batch, err := protocol.AppendBatch(nil, opts, records...)
 	p.must(err)
 	info, err := p.log.Append(batch, log.AppendOptions{LeaderEpoch: p.log.LeaderEpoch(), RequestVersion: 9})
 	p.must(err)

@@ -28,11 +28,7 @@ func (m *Manager) Epochs(l *log.Log) (epochs []log.EpochEntry) {
 
 // MaxTimestamp implements [log.Remote].
 func (m *Manager) MaxTimestamp(l *log.Log) int64 {
-	largest := int64(-1)
-	for _, c := range m.remoteLog(idOf(l)).Copies {
-		largest = max(largest, c.MaxTimestamp)
-	}
-	return largest
+	return maxTimestamp(nil, m.remoteLog(idOf(l)).Copies)
 }
 
 // Block implements [log.Remote].
@@ -55,7 +51,7 @@ func (m *Manager) Block(l *log.Log, offset, minTimestamp int64, reader string) (
 		if err != nil {
 			return nil, err
 		}
-		for _, b := range index.blocks {
+		for j, b := range index.blocks {
 			if b.EndOffset <= offset || b.MaxTimestamp < minTimestamp {
 				continue
 			}
@@ -63,13 +59,27 @@ func (m *Manager) Block(l *log.Log, offset, minTimestamp int64, reader string) (
 			if err != nil {
 				return nil, err
 			}
+			block := &log.RemoteBlock{Object: e.object, Batches: e.batches, EndOffset: b.EndOffset, Aborted: index.aborted, Release: func() { m.blocks.release(e) }}
 			if minTimestamp == log.AnyTimestamp {
 				r.readAhead(copies[i:], b.EndOffset, localStart)
+			} else {
+				block.LaterTimestamp = maxTimestamp(index.blocks[j+1:], copies[i+1:])
 			}
-			return &log.RemoteBlock{Object: e.object, Batches: e.batches, EndOffset: b.EndOffset, Aborted: index.aborted, Release: func() { m.blocks.release(e) }}, nil
+			return block, nil
 		}
 	}
 	return nil, nil
+}
+
+func maxTimestamp(blocks []blockEntry, copies []*metadata.Copy) int64 {
+	largest := int64(-1)
+	for _, b := range blocks {
+		largest = max(largest, b.MaxTimestamp)
+	}
+	for _, c := range copies {
+		largest = max(largest, c.MaxTimestamp)
+	}
+	return largest
 }
 
 // objectReader gets frames of one partition through the caches.

@@ -1,0 +1,122 @@
+package log
+
+import "github.com/barnabas-broker/barnabas/protocol"
+
+// OffsetForClient is [Log.OffsetForTimestamp] for all offsets from [Log.EarliestOffset] on. The error may be a [PendingError]. The
+// argument reader names the principal.
+func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (TimestampOffset, error) {
+	// The log comes first: records that leave it during the search are then below localStart.
+	local, err := l.OffsetForTimestamp(timestamp, upTo)
+	localStart := l.LogStartOffset()
+	store, remote := l.remotePart()
+	if err != nil || remote.End == 0 && !l.Config().RemoteStorage {
+		return local, err
+	}
+	at := func(offset int64) (TimestampOffset, error) {
+		return TimestampOffset{Timestamp: -1, Offset: offset, LeaderEpoch: l.epochsWithRemote().EpochForOffset(offset)}, nil
+	}
+	earliest := remote.earliest(localStart)
+	switch timestamp {
+	case TimestampLatest, TimestampEarliestLocal:
+		return local, nil
+	case TimestampEarliest:
+		return at(earliest)
+	case TimestampLatestTiered:
+		return at(remote.End - 1)
+	case TimestampEarliestPendingUpload:
+		if max(remote.End, earliest) >= l.LogEndOffset() {
+			return noTimestampOffset, nil
+		}
+		return at(max(remote.End, earliest))
+	}
+	if earliest >= l.LogEndOffset() {
+		return noTimestampOffset, nil // the segment of the expired records may still be on the disk
+	}
+	if earliest >= localStart {
+		return local, nil
+	}
+	var found TimestampOffset
+	if s := (remoteSearch{l, store, earliest, localStart, reader}); timestamp == TimestampMax {
+		found, err = s.recordWithMaxTimestamp(max(local.Timestamp, 0))
+	} else {
+		found, err = s.firstRecordFrom(timestamp)
+	}
+	if found.Offset < 0 {
+		return local, err
+	}
+	return found, err
+}
+
+// remoteSearch searches the copies for a record at an offset from start to below end.
+type remoteSearch struct {
+	log        *Log
+	store      Remote
+	start, end int64
+	reader     string
+}
+
+func (s remoteSearch) firstRecordFrom(timestamp int64) (TimestampOffset, error) {
+	for from := s.start; from < s.end; {
+		block, err := s.store.Block(s.log, from, timestamp, s.reader)
+		if block == nil {
+			return noTimestampOffset, err
+		}
+		found, err := s.log.searchBlock(block, timestamp, from)
+		if err != nil || found.Offset >= 0 && found.Offset < s.end {
+			return found, err
+		}
+		from = block.EndOffset
+	}
+	return noTimestampOffset, nil
+}
+
+// recordWithMaxTimestamp finds nothing if the largest timestamp is below least.
+func (s remoteSearch) recordWithMaxTimestamp(least int64) (TimestampOffset, error) {
+	largest := max(least, s.store.MaxTimestamp(s.log))
+	if found, err := s.firstRecordFrom(largest); err != nil || found.Offset >= 0 || largest == least {
+		return found, err
+	}
+	// That record is deleted. Of the blocks that remain, only the first can have deleted records.
+	block, err := s.store.Block(s.log, s.start, least, s.reader)
+	if block == nil {
+		return noTimestampOffset, err
+	}
+	if largest, err = s.log.maxTimestampFrom(block, s.start); err != nil {
+		return noTimestampOffset, err
+	}
+	return s.firstRecordFrom(max(least, largest))
+}
+
+// maxTimestampFrom returns the largest timestamp of the copies from an offset in block on. It releases the block.
+func (l *Log) maxTimestampFrom(block *RemoteBlock, from int64) (largest int64, err error) {
+	o, largest := l.openBlock(block), block.LaterTimestamp
+	defer o.file.release()
+	for h := (batchHeader{}); err == nil && h.end() < int64(len(block.Batches)); {
+		switch h, err = block.header(h.end()); {
+		case err != nil, h.lastOffset < from:
+		case h.baseOffset >= from:
+			largest = max(largest, h.maxTime)
+		default:
+			err = l.walkBatch(o, h, func(r *protocol.Record) error {
+				if r.Offset >= from {
+					largest = max(largest, r.Timestamp)
+				}
+				return nil
+			})
+		}
+	}
+	return largest, err
+}
+
+// searchBlock is searchSegment for a block, which it releases.
+func (l *Log) searchBlock(block *RemoteBlock, timestamp, from int64) (found TimestampOffset, err error) {
+	o := l.openBlock(block)
+	defer o.file.release()
+	found = noTimestampOffset
+	for h := (batchHeader{}); err == nil && found.Offset < 0 && h.end() < int64(len(block.Batches)); {
+		if h, err = block.header(h.end()); err == nil && h.maxTime >= timestamp && h.lastOffset >= from {
+			found, err = l.searchBatch(o, h, timestamp, from)
+		}
+	}
+	return found, err
+}
