@@ -4,6 +4,8 @@ package deploy_test
 
 import (
 	"archive/tar"
+	"bytes"
+	"debug/buildinfo"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -113,6 +115,35 @@ func TestVolumesOfOtherImagesCanBeWritten(t *testing.T) {
 	for _, dir := range []string{"var/lib/barnabas", "var/lib/kafka/data", "bitnami", "bitnami/kafka", "bitnami/kafka/data", "tmp/kraft-combined-logs", "tmp/kafka-logs", "kafka"} {
 		if !writable[dir] {
 			t.Errorf("the broker cannot write to a volume at /%s", dir)
+		}
+	}
+}
+
+func TestImageHasTheLicenseOfEachLinkedModule(t *testing.T) {
+	content := mutate.Extract(imageWithTag(t, archiveOfImage(t), "test-shell"))
+	defer content.Close()
+	files := map[string][]byte{}
+	for r := tar.NewReader(content); ; {
+		h, err := r.Next()
+		if err == io.EOF {
+			break
+		}
+		if err == nil {
+			files[h.Name], err = io.ReadAll(r)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for program, license := range map[string]string{"usr/bin/barnabas": "licenses/barnabas", "bin/bash": "licenses/shell"} {
+		info, err := buildinfo.Read(bytes.NewReader(files[program]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range info.Deps {
+			if !bytes.Contains(files[license], []byte(m.Path+"@"+m.Version+"/")) {
+				t.Errorf("/%s lacks %s", license, m.Path)
+			}
 		}
 	}
 }

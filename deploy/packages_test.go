@@ -144,6 +144,7 @@ sed -i 's|^listeners=.*|listeners=PLAINTEXT://127.0.0.1:%d|' /etc/barnabas/serve
 serve barnabas produce -q events kept
 %s /packages/new
 barnabas version
+grep -qs hashicorp/raft@ /usr/share/doc/barnabas/copyright /usr/share/licenses/barnabas/LICENSE
 serve barnabas consume events --from-beginning --exit
 rm /etc/barnabas/server.properties
 chown 12345 /var/lib/barnabas

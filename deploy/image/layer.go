@@ -73,8 +73,8 @@ func addLayer(image v1.Image, content []byte, createdBy string) (v1.Image, error
 }
 
 // newImage is the image with nothing but the broker.
-func newImage(binary []byte, arch, version string) (v1.Image, error) {
-	content, err := rootFS(binary)
+func newImage(binary, license []byte, arch, version string) (v1.Image, error) {
+	content, err := rootFS(binary, license)
 	if err != nil {
 		return nil, err
 	}
@@ -110,9 +110,9 @@ func newImage(binary []byte, arch, version string) (v1.Image, error) {
 }
 
 // rootFS is the layer that all images have.
-func rootFS(binary []byte) ([]byte, error) {
+func rootFS(binary, license []byte) ([]byte, error) {
 	l := newLayer()
-	for _, d := range []string{"etc", "etc/barnabas", "etc/ssl", "etc/ssl/certs", "opt", "opt/kafka", "opt/kafka/bin",
+	for _, d := range []string{"etc", "etc/barnabas", "etc/ssl", "etc/ssl/certs", "licenses", "opt", "opt/kafka", "opt/kafka/bin",
 		"opt/bitnami", "opt/bitnami/kafka", "opt/bitnami/kafka/bin", "usr", "usr/bin", "var", "var/lib"} {
 		l.dir(d, 0o755, 0)
 	}
@@ -128,6 +128,7 @@ func rootFS(binary []byte) ([]byte, error) {
 	l.add(tar.Header{Name: "etc/group", Mode: 0o644}, []byte("root:x:0:\n"))
 	l.add(tar.Header{Name: "etc/ssl/certs/ca-certificates.crt", Mode: 0o644}, certificates())
 	l.add(tar.Header{Name: "usr/bin/barnabas", Mode: 0o755}, binary)
+	l.add(tar.Header{Name: "licenses/barnabas", Mode: 0o644}, license)
 	for _, tool := range build.KafkaTools {
 		// Health checks call the tools by the paths of Apache's, Bitnami's and Confluent's images.
 		l.link("opt/kafka/bin/"+tool, "/usr/bin/barnabas")

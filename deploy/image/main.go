@@ -108,21 +108,23 @@ func buildImages(source, program, version, arch string) ([]v1.Image, error) {
 		err = build.Binary(source, arch, version, program)
 	}
 	shell := filepath.Join(scratch, "shell")
-	if err := errors.Join(err, build.Shell(source, arch, shell)); err != nil {
+	license, licenseErr := build.License(source)
+	shellLicense, shellLicenseErr := build.ShellLicense(source)
+	if err := errors.Join(err, licenseErr, shellLicenseErr, build.Shell(source, arch, shell)); err != nil {
 		return nil, err
 	}
 	binary, err := os.ReadFile(program)
 	if err != nil {
 		return nil, err
 	}
-	image, err := newImage(binary, arch, version)
+	image, err := newImage(binary, license, arch, version)
 	if err != nil {
 		return nil, err
 	}
 	if binary, err = os.ReadFile(shell); err != nil {
 		return nil, err
 	}
-	content, err := shellFiles(binary)
+	content, err := shellFiles(binary, shellLicense)
 	if err != nil {
 		return nil, err
 	}
@@ -146,12 +148,13 @@ func buildImages(source, program, version, arch string) ([]v1.Image, error) {
 var testcontainers embed.FS
 
 // shellFiles is the layer that makes the second tag of the first.
-func shellFiles(shell []byte) ([]byte, error) {
+func shellFiles(shell, license []byte) ([]byte, error) {
 	b := newLayer()
 	for _, d := range []string{"bin", "usr/sbin", "etc/confluent", "etc/kafka", "etc/kafka/docker"} {
 		b.dir(d, 0o755, userID)
 	}
 	b.add(tar.Header{Name: "bin/bash", Mode: 0o755}, shell)
+	b.add(tar.Header{Name: "licenses/shell", Mode: 0o644}, license)
 	for _, command := range []string{"sh", "cat", "chmod", "cp", "cut", "find", "hostname", "ls", "mkdir", "mv", "nc", "rm", "sed", "sleep", "tar", "touch"} {
 		b.link("bin/"+command, "bash")
 	}

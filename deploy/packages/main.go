@@ -46,18 +46,24 @@ func run(source, out, version string, arches []string) error {
 			}
 		}
 	}
+	license, err := build.License(source)
+	if err != nil {
+		return err
+	}
 	for _, arch := range arches {
 		dir, err := os.MkdirTemp("", "barnabas-package")
 		if err != nil {
 			return err
 		}
 		defer os.RemoveAll(dir)
-		binary := filepath.Join(dir, "barnabas")
-		if err := build.Binary(source, arch, version, binary); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "LICENSE"), license, 0o644); err != nil {
+			return err
+		}
+		if err := build.Binary(source, arch, version, filepath.Join(dir, "barnabas")); err != nil {
 			return err
 		}
 		for _, format := range []string{"deb", "rpm"} {
-			path, err := write(filepath.Join(source, "deploy"), out, binary, format, arch, version)
+			path, err := write(filepath.Join(source, "deploy"), out, dir, format, arch, version)
 			if err != nil {
 				return fmt.Errorf("%s for %s: %w", format, arch, err)
 			}
@@ -67,13 +73,16 @@ func run(source, out, version string, arches []string) error {
 	return nil
 }
 
-func write(deploy, out, binary, format, arch, version string) (path string, err error) {
+// write writes one package. The folder built has the program and its license.
+func write(deploy, out, built, format, arch, version string) (path string, err error) {
 	epoch := time.Unix(0, 0).UTC() // the same sources give the same package
 	file := func(from, to, kind string, mode os.FileMode) *files.Content {
 		return &files.Content{Source: from, Destination: to, Type: kind, FileInfo: &files.ContentFileInfo{Mode: mode, MTime: epoch, Owner: "root", Group: "root"}}
 	}
+	license := map[string]string{"deb": "/usr/share/doc/barnabas/copyright", "rpm": "/usr/share/licenses/barnabas/LICENSE"}[format]
 	contents := files.Contents{
-		file(binary, "/usr/bin/barnabas", files.TypeFile, 0o755),
+		file(filepath.Join(built, "barnabas"), "/usr/bin/barnabas", files.TypeFile, 0o755),
+		file(filepath.Join(built, "LICENSE"), license, files.TypeFile, 0o644),
 		file(filepath.Join(deploy, "systemd/barnabas.service"), "/usr/lib/systemd/system/barnabas.service", files.TypeFile, 0o644),
 		file(filepath.Join(deploy, "systemd/server.properties"), "/etc/barnabas/server.properties", files.TypeConfigNoReplace, 0o640),
 	}

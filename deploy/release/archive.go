@@ -14,9 +14,13 @@ import (
 
 // writeArchive packs the program with what must go with it: a zip file for Windows, else a compressed tar file.
 func writeArchive(o options, program, name, system string) error {
-	var entries []archive.Entry
+	license, err := build.License(o.source)
+	if err != nil {
+		return err
+	}
+	entries := []archive.Entry{{Name: path.Join(name, "LICENSE"), Content: license}}
 	for _, f := range []struct{ from, to string }{
-		{program, "barnabas"}, {filepath.Join(o.source, "LICENSE"), "LICENSE"}, {filepath.Join(o.source, "README.md"), "README.md"},
+		{program, "barnabas"}, {filepath.Join(o.source, "README.md"), "README.md"},
 	} {
 		content, err := os.ReadFile(f.from)
 		if err != nil {

@@ -93,7 +93,7 @@ func run(o options, names []string) error {
 	if len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return ecosystems[name].write == nil }) {
 		return errors.New("the arguments are one or more of python, npm and maven")
 	}
-	license, err := os.ReadFile(filepath.Join(o.source, "LICENSE"))
+	license, err := build.License(o.source)
 	if err != nil {
 		return err
 	}
