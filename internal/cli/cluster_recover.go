@@ -128,7 +128,7 @@ func (r *recovery) writeTo(w io.Writer) error {
 What may be lost, if other nodes had newer metadata:
 - topics, settings, ACLs, users and tokens made or changed since; anything deleted since then reappears
 - encryption that was turned on since, keys that topics got since, and the records that these keys have encrypted
-- records in the object store of topics that began to copy there since; `+"`barnabas cluster restore`"+` would keep them
+- records of tiered topics that were copied since and have left the disks; `+"`barnabas cluster restore`"+` would keep them
 - records of partitions in which this node had fallen behind since: it may lead them without having everything
 `)
 	return err

@@ -22,14 +22,6 @@ func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error
 		OperatorKeys: n.operatorKeys, Logger: n.namedLogger("tiering"), Now: n.opts.Clock.Now})
 	n.store.Subscribe(n.tiering.Apply)
 	embedded, isEmbedded := n.store.(*raftstore.Store)
-	if isEmbedded && tiering.NeedsRecovery(embedded.Image()) {
-		if err := embedded.CatchUp(ctx); err != nil {
-			return err
-		}
-		if err := n.tiering.FinishRecovery(ctx); err != nil {
-			return fmt.Errorf("find the copies that the recovered metadata lacks: %w. To give them up, start one broker without %s", err, config.RemoteURLKey)
-		}
-	}
 	if !isEmbedded || embedded.Image().Bucket().Restored == "" || embedded.Image().Broker(n.NodeID()) != nil {
 		return nil
 	}

@@ -113,8 +113,10 @@ func (m *Manager) tryOwnership(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-	case b.Generation == 0 || NeedsRecovery(image) || isOfOther && !image.IsAlive(b.Claimer):
-		b = m.nextGeneration(image)
+	case b.Generation == 0 || b.Recovery != image.Recovery() || isOfOther && !image.IsAlive(b.Claimer):
+		// Recovered metadata may have forgotten copies. As objects of an older generation, they are safe from the sweep.
+		b = metadata.Bucket{Revision: b.Revision + 1, Generation: b.Generation + 1, Claim: int64(m.opts.Rand() >> 1), Claimer: m.opts.NodeID,
+			Recovery: image.Recovery(), Restored: b.Restored}
 		if err := m.opts.Metadata.ChangeBucket(ctx, b); err != nil {
 			return err
 		}
@@ -128,14 +130,6 @@ func (m *Manager) tryOwnership(ctx context.Context) error {
 	}
 	b.Revision, b.IsClaimed = b.Revision+1, true
 	return m.opts.Metadata.ChangeBucket(ctx, b)
-}
-
-// nextGeneration returns a hold on the store that this broker is to claim. Recovered metadata may have forgotten copies. As objects of
-// an older generation, they are safe from the sweep.
-func (m *Manager) nextGeneration(image *metadata.Image) metadata.Bucket {
-	b := image.Bucket()
-	return metadata.Bucket{Revision: b.Revision + 1, Generation: b.Generation + 1, Claim: int64(m.opts.Rand() >> 1), Claimer: m.opts.NodeID,
-		Recovery: image.Recovery(), Restored: b.Restored}
 }
 
 // changeBucket applies change to the newest state of the bucket.

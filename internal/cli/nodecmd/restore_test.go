@@ -135,12 +135,8 @@ func (s *site) client(opts ...kgo.Opt) *kgo.Client {
 
 // restore runs the command on the second node, which would not found a cluster by itself.
 func (s *site) restore(flags ...string) (output string, code int) {
-	return runCommand(append([]string{"cluster", "restore", s.files[1]}, flags...)...)
-}
-
-func runCommand(args ...string) (output string, code int) {
 	var out strings.Builder
-	streams := cli.Streams{Stdout: &out, Stderr: &out, Getenv: os.Getenv}
+	args, streams := append([]string{"cluster", "restore", s.files[1]}, flags...), cli.Streams{Stdout: &out, Stderr: &out, Getenv: os.Getenv}
 	code = cli.Run(args, streams, Commands(args, streams, "test")...)
 	return out.String(), code
 }
@@ -316,40 +312,4 @@ func (s *site) checkOldClusterDeletesNothing(old *site) {
 	if out, _ := s.restore(); strings.Contains(out, "lacks") || !strings.Contains(out, "\norders") || old.image().Bucket() != before {
 		s.t.Errorf("the old cluster has worked in the store: %s", out)
 	}
-}
-
-func TestRecoveryFromABackupKeepsWhatWasCopiedSince(t *testing.T) {
-	s := newSite(t, "barnabas.remote.storage.url=file://"+t.TempDir())
-	var want []string
-	writeAndStop := func() {
-		want = append(want, fmt.Sprint(len(want)))
-		s.must(s.client().ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(want[len(want)-1])}).FirstErr())
-		s.await("the copy", func() bool {
-			return s.image().RemoteLog(metadata.PartitionID{TopicID: s.image().Topic("orders").ID}).VerifiedOffset == int64(len(want))
-		})
-		copied := time.Now().UnixMilli()
-		s.await("a checkpoint", func() bool { return s.image().Bucket().CheckpointMs > copied })
-		s.stop()
-	}
-	s.start()
-	_, err := kadm.NewClient(s.client()).CreateTopic(t.Context(), 1, 3, map[string]*string{"remote.storage.enable": new("true"), "unclean.leader.election.enable": new("true")}, "orders")
-	s.must(err)
-	writeAndStop()
-	backup, dir := t.TempDir(), s.config(2).Broker().MetadataLogDir
-	s.must(os.CopyFS(backup, os.DirFS(dir)))
-	s.start()
-	writeAndStop()
-
-	for i := range s.nodes {
-		s.must(os.RemoveAll(s.config(i).Broker().MetadataLogDir))
-	}
-	s.must(os.CopyFS(dir, os.DirFS(backup)))
-	if out, code := runCommand("cluster", "recover", dir, "--execute"); code != 0 {
-		t.Fatal(out)
-	}
-	s.start()
-	if got := s.values("orders", 0); !slices.Equal(got, want) {
-		t.Errorf("records %q, want %q", got, want)
-	}
-	writeAndStop()
 }
