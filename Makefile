@@ -66,7 +66,7 @@ vulnerabilities: ## govulncheck: known vulnerabilities that the code can reach, 
 unit: ## tests without the race detector, and the invariants on
 	$(GO) test -tags invariants ./...
 
-# hashicorp/raft 1.8.0 has a data race when the address of a peer changes: updateLastAppended reads the peer's id without the lock under which
+# hashicorp/raft 1.7.3 has a data race when the address of a peer changes: updateLastAppended reads the peer's id without the lock under which
 # startStopReplication replaces the peer. The old and the new id are equal, so it does no harm. The detector skips that one package.
 RACE := -race -gcflags=github.com/hashicorp/raft=-race=false
 

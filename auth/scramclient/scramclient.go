@@ -1,8 +1,9 @@
 // Package scramclient is the client's side of SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677), with which nodes log in
 // to each other and the command line logs in to brokers.
 //
-// franz-go implements the protocol. Like Kafka, it hashes names and passwords as they are, without SASLprep. This package adds
-// limits on the work that a server can ask for, since the library has only a minimum for the number of iterations.
+// The protocol is implemented by github.com/xdg-go/scram. This package adds limits on the work that a server can ask for,
+// since the library has only a minimum for the number of iterations. Delegation tokens need an extension in the first
+// message, which xdg-go/scram cannot send, so they log in with the mechanism of franz-go, under the same limits.
 package scramclient
 
 import (
@@ -14,7 +15,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
+	franz "github.com/twmb/franz-go/pkg/sasl/scram"
+	"github.com/xdg-go/scram"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/fips"
@@ -39,13 +41,41 @@ func (m *mechanism) Name() string { return m.name }
 
 // Authenticate implements sasl.Mechanism.
 func (m *mechanism) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
-	credentials := scram.Auth{User: m.login.User, Pass: m.login.Password, IsToken: m.login.Token}
-	library := credentials.AsSha512Mechanism()
-	if m.name == auth.MechanismScramSHA256 {
-		library = credentials.AsSha256Mechanism()
+	sha256 := m.name == auth.MechanismScramSHA256
+	if m.login.Token {
+		token := franz.Auth{User: m.login.User, Pass: m.login.Password, IsToken: true}
+		mechanism := token.AsSha512Mechanism()
+		if sha256 {
+			mechanism = token.AsSha256Mechanism()
+		}
+		s, first, err := mechanism.Authenticate(ctx, host)
+		return serverCheckingSession{s}, first, err
 	}
-	session, first, err := library.Authenticate(ctx, host)
-	return serverCheckingSession{session}, first, err
+	hash := scram.SHA512
+	if sha256 {
+		hash = scram.SHA256
+	}
+	// Kafka hashes names and passwords as they are, without SASLprep. Use a new client for each login, or the library would
+	// cache a key for every salt that a server has ever sent.
+	client, err := hash.NewClientUnprepped(m.login.User, m.login.Password, "")
+	if err != nil {
+		return nil, nil, err
+	}
+	c := conversation{client.NewConversation()}
+	_, first, err := c.Challenge(nil)
+	return serverCheckingSession{c}, first, err
+}
+
+// conversation adapts the library's ClientConversation to sasl.Session.
+type conversation struct{ *scram.ClientConversation }
+
+// Challenge implements sasl.Session.
+func (c conversation) Challenge(message []byte) (bool, []byte, error) {
+	answer, err := c.Step(string(message))
+	if err != nil {
+		return false, nil, fmt.Errorf("SCRAM: %q", err.Error()) // quoted, because the error may contain text from the server
+	}
+	return c.Done(), []byte(answer), nil
 }
 
 const (

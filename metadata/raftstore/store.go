@@ -541,7 +541,7 @@ func (s *Store) Failed() <-chan error { return s.failed }
 // IsLeader reports whether this node is Raft's leader.
 func (s *Store) IsLeader() bool { return s.raft.State() == raft.Leader }
 
-// await returns the result of a call of Raft. When hashicorp/raft 1.8.0 stops, it never answers for the entries that are
+// await returns the result of a call of Raft. When hashicorp/raft 1.7.3 stops, it never answers for the entries that are
 // committed and not yet applied.
 func (s *Store) await(future raft.Future) error {
 	result := make(chan error, 1)
