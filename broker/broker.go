@@ -186,7 +186,7 @@ func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
 	b.drift.Apply(d, image)
 	b.warnOfUnauditedTopics(d)
 	b.telemetry.Apply(d, image)
-	if b.tenants.Apply(image) && (b.directed != nil || b.opts.ApacheControllers) {
+	if b.tenants.Apply(image) && b.opts.Store.Supports(metadata.TenantRules) != nil {
 		b.Logger.Warn("While ZooKeeper or Apache Kafka's controllers keep the metadata, topics are not checked against the rules for tenants", "key", tenant.RulesKey)
 	}
 	first := d.Before.Version() == 0 && !b.ready.Load()

@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/fips"
 	"github.com/barnabas-broker/barnabas/internal/securityreport/facts"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -35,7 +36,7 @@ func (b *Broker) securityFacts() *facts.Broker {
 		Weaknesses:         c.Weaknesses(),
 		UnusedACLs:         b.UnusedACLs(),
 		Passwords:          b.security.PasswordFacts(),
-		KeepsPasswordTimes: c.Broker().ZooKeeper.Connect == "" && !b.opts.ApacheControllers,
+		KeepsPasswordTimes: b.opts.Store.Supports(metadata.PasswordTimes) == nil,
 	}
 	if b.ACLs != nil {
 		options := b.ACLs.Options()

@@ -31,8 +31,8 @@ var ErrNoKey error = &protocol.Error{Code: protocol.ErrInvalidConfig, Message: "
 // ErrRotationIsNoSetting refuses any other use of [RotateKeyName].
 var ErrRotationIsNoSetting error = &protocol.Error{Code: protocol.ErrInvalidRequest, Message: RotateKeyName + " is not a setting: use `barnabas key rotate`."}
 
-// KeyStore is a Store that can encrypt. Only the embedded store is one, because brokers of Apache Kafka can join the others.
-type KeyStore interface {
+// KeyCommands change and describe the keys for encryption at rest. They need the capability [Encryption].
+type KeyCommands interface {
 	// KeyStatus makes every node read the operator's keys again.
 	KeyStatus(ctx context.Context) (KeyStatus, error)
 	// RotateKey is a command, see [Store].

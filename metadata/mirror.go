@@ -131,8 +131,8 @@ const (
 var ErrMirrorTopic error = &protocol.Error{Code: protocol.ErrPolicyViolation,
 	Message: "The topic is a mirror, and is read-only until `barnabas mirror promote` or `barnabas mirror failover`."}
 
-// MirrorStore is a Store that can have mirrors. Only the embedded store is one.
-type MirrorStore interface {
+// MirrorCommands change mirrors. They need the capability [Mirrors].
+type MirrorCommands interface {
 	// ChangeMirror is a command, see [Store]. It has a result for each topic.
 	ChangeMirror(ctx context.Context, c MirrorChange) ([]error, error)
 }

@@ -14,8 +14,8 @@ import (
 // RemoteStorageKey is the setting that makes a topic tiered. A change of its value removes the topic's remote logs.
 const RemoteStorageKey = "remote.storage.enable"
 
-// TieringStore is a Store that keeps the list of copies in an object store. Only the embedded store is one.
-type TieringStore interface {
+// TieringCommands change the list of copies in an object store. They need the capability [TieredStorage].
+type TieringCommands interface {
 	// ChangeRemoteLogs is a command, see [Store]. It returns a result for each change.
 	ChangeRemoteLogs(ctx context.Context, changes []RemoteLogChange) ([]error, error)
 	// CreateObjectKey is a command that gives a topic its ObjectKey, unless it has one.

@@ -47,12 +47,18 @@ type Store interface {
 	Subscribe(fn func(*Delta, *Image)) (cancel func())
 	// Close stops the store and waits for its goroutines. The image stays readable.
 	Close() error
+	// Supports returns nil if the store has the capability, and otherwise an error that says why not. The answer can change
+	// while the node runs, so callers ask each time. A command that needs a missing capability returns the same error.
+	Supports(c Capability) error
 
 	TopicCommands
 	PartitionCommands
 	ConfigCommands
 	BrokerCommands
 	SecurityCommands
+	KeyCommands
+	TieringCommands
+	MirrorCommands
 }
 
 // TopicCommands create topics, add partitions to them, and delete them.

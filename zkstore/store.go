@@ -70,6 +70,8 @@ type Conn interface {
 // Invariant: a change that this broker decides is published only after ZooKeeper has accepted it. The image may lag behind
 // ZooKeeper, but it is never ahead.
 type Store struct {
+	metadata.NoCapabilities
+
 	// Constant after Open.
 	opts      Options
 	logger    *slog.Logger

@@ -36,11 +36,7 @@ func (h *Handlers) describeKeys(r *network.Request) ([]config.Entry, error) {
 	if !h.Authorize(r, acl.Alter, acl.Cluster()) {
 		return nil, protocol.ErrClusterAuthorizationFailed
 	}
-	store, ok := h.Metadata.(metadata.KeyStore)
-	if !ok {
-		return nil, metadata.ErrNoKey
-	}
-	status, err := store.KeyStatus(commandContext(r))
+	status, err := h.Metadata.KeyStatus(commandContext(r))
 	if err != nil {
 		return nil, err
 	}
@@ -59,16 +55,15 @@ func (h *Handlers) rotateKey(r *network.Request, a metadata.ConfigAlteration, va
 	if !h.Authorize(r, acl.Alter, acl.Cluster()) {
 		return protocol.ErrClusterAuthorizationFailed
 	}
-	store, ok := h.Metadata.(metadata.KeyStore)
-	if !ok {
-		return metadata.ErrNoKey
+	if err := h.Metadata.Supports(metadata.Encryption); err != nil {
+		return err
 	}
 	switch change := a.Changes[0]; {
 	case len(a.Changes) > 1 || change.Op != metadata.ConfigSet || change.Value == nil:
 	case a.Resource.Type == metadata.TopicResource && a.Resource.Name != "" && metadata.IsTrue(*change.Value):
-		return store.RotateKey(commandContext(r), metadata.KeyRotation{Topic: a.Resource.Name, ValidateOnly: validateOnly})
+		return h.Metadata.RotateKey(commandContext(r), metadata.KeyRotation{Topic: a.Resource.Name, ValidateOnly: validateOnly})
 	case a.Resource == metadata.ConfigResource{Type: metadata.BrokerResource}:
-		return store.RotateKey(commandContext(r), metadata.KeyRotation{OperatorKey: *change.Value, ValidateOnly: validateOnly})
+		return h.Metadata.RotateKey(commandContext(r), metadata.KeyRotation{OperatorKey: *change.Value, ValidateOnly: validateOnly})
 	}
 	return metadata.ErrRotationIsNoSetting
 }

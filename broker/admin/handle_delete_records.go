@@ -105,10 +105,7 @@ func (h *Handlers) deleteRemoteRecords(ctx context.Context, deletions []*recordD
 	if len(changes) == 0 {
 		return deletions
 	}
-	results, err := []error(nil), error(protocol.ErrPolicyViolation) // the copies are those of Apache Kafka's plugin
-	if store, canTier := h.Metadata.(metadata.TieringStore); canTier {
-		results, err = store.ChangeRemoteLogs(ctx, changes)
-	}
+	results, err := h.Metadata.ChangeRemoteLogs(ctx, changes) // other stores refuse: their copies are those of Apache Kafka's plugin
 	if err != nil {
 		results = make([]error, len(changes))
 	}

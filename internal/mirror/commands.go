@@ -25,10 +25,11 @@ func (s *Service) Command(ctx context.Context, command string, client map[string
 	var r control.Report
 	err := json.Unmarshal([]byte(command), &c)
 	c.ValidateOnly, c.Mirror.Client = validateOnly, client
-	switch _, hasMirrors := s.Metadata.(metadata.MirrorStore); {
+	if err == nil {
+		err = s.Metadata.Supports(metadata.Mirrors)
+	}
+	switch {
 	case err != nil:
-	case !hasMirrors:
-		err = errNoStore
 	case c.Op == metadata.PutMirror:
 		r, err = s.create(ctx, c)
 	case slices.Contains(operatorOps, c.Op):

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -94,11 +93,9 @@ func (s *Service) linkOf(name string) *link {
 
 func (s *Service) nowMs() int64 { return s.Clock.Now().UnixMilli() }
 
-var errNoStore = errors.New("mirrors need the controllers of Barnabas, and this broker was started with ZooKeeper or with Apache Kafka's controllers")
-
 // change sends a change to the controller, and returns the errors of its topics by name.
 func (s *Service) change(ctx context.Context, c metadata.MirrorChange) (refused map[string]string, err error) {
-	results, err := s.Metadata.(metadata.MirrorStore).ChangeMirror(ctx, c)
+	results, err := s.Metadata.ChangeMirror(ctx, c)
 	refused = map[string]string{}
 	for i, err := range results {
 		if err != nil {

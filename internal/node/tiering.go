@@ -7,18 +7,16 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/tiering"
-	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 
 // openTiering connects the logs to the copies that the metadata lists. It comes before the broker subscribes to the metadata, so
 // that a new leader knows all copies of the old one.
 func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error {
-	store, _ := n.store.(metadata.TieringStore) // Decide has refused an object store beside any other
 	if objects != nil && n.operatorKeys == nil && n.store.Image().OperatorKey() == "" {
 		n.logger.Warn("The cluster has no key, so the object store gets records in clear, and no users or other secrets", "do", "barnabas key create FILE")
 	}
-	n.tiering = tiering.New(tiering.Options{NodeID: n.NodeID(), Store: objects, Metadata: store, Logs: n.logs, Settings: n.tieringSettings,
+	n.tiering = tiering.New(tiering.Options{NodeID: n.NodeID(), Store: objects, Metadata: n.store, Logs: n.logs, Settings: n.tieringSettings,
 		OperatorKeys: n.operatorKeys, Logger: n.namedLogger("tiering"), Now: n.opts.Clock.Now})
 	n.store.Subscribe(n.tiering.Apply)
 	embedded, isEmbedded := n.store.(*raftstore.Store)

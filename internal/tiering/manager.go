@@ -20,7 +20,7 @@ type Options struct {
 	NodeID int32
 	// Store is nil on a broker that has none. Such a broker still knows the offsets of the copies, so it gives no wrong answers.
 	Store        objectstore.Store
-	Metadata     metadata.TieringStore
+	Metadata     metadata.TieringCommands
 	OperatorKeys *keys.Source // nil on a node without a key
 	Logs         *log.Manager
 	Settings     func() Settings // the present ones

@@ -43,6 +43,8 @@ type Options struct {
 
 // Store implements [metadata.Store] and [metadata.QuorumStore].
 type Store struct {
+	metadata.NoCapabilities
+
 	opts      Options
 	logger    *slog.Logger
 	publisher *metadata.Publisher

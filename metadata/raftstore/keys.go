@@ -15,8 +15,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-var _ metadata.KeyStore = (*Store)(nil)
-
 // nodeKeysTimeout is how long the leader waits for the keys of a node. It leaves time for the answer to the asking node.
 const nodeKeysTimeout = commandTimeout - 5*time.Second
 
@@ -55,7 +53,7 @@ func (m *stateMachine) mayPublish(image *metadata.Image) bool {
 	return false
 }
 
-// RotateKey implements metadata.KeyStore.
+// RotateKey implements metadata.KeyCommands.
 func (s *Store) RotateKey(ctx context.Context, r metadata.KeyRotation) error {
 	if r.Topic == "" {
 		status, err := s.KeyStatus(ctx)
@@ -77,7 +75,7 @@ func (s *Store) RotateKey(ctx context.Context, r metadata.KeyRotation) error {
 	return err
 }
 
-// KeyStatus implements metadata.KeyStore. It asks the leader, which can reach all nodes.
+// KeyStatus implements metadata.KeyCommands. It asks the leader, which can reach all nodes.
 func (s *Store) KeyStatus(ctx context.Context) (status metadata.KeyStatus, err error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()

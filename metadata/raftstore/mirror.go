@@ -11,7 +11,7 @@ var changeMirrorCommand = &command[metadata.MirrorChange, []error]{30, true,
 		return c.ChangeMirror(m, in, version)
 	}}
 
-// ChangeMirror implements metadata.MirrorStore.
+// ChangeMirror implements metadata.MirrorCommands.
 func (s *Store) ChangeMirror(ctx context.Context, c metadata.MirrorChange) ([]error, error) {
 	return changeMirrorCommand.run(ctx, s, c)
 }

@@ -495,6 +495,9 @@ func (s *Store) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel fun
 	return s.machine.publisher.Subscribe(fn)
 }
 
+// Supports implements metadata.Store. This store has every capability.
+func (s *Store) Supports(metadata.Capability) error { return nil }
+
 // Raft returns the Raft node, for inspection.
 func (s *Store) Raft() *raft.Raft { return s.raft }
 

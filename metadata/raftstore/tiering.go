@@ -7,8 +7,6 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-var _ metadata.TieringStore = (*Store)(nil)
-
 var (
 	changeRemoteLogsCommand = &command[[]metadata.RemoteLogChange, []error]{23, false,
 		func(c *decider, m *image, _ int64, in []metadata.RemoteLogChange) (records, []error, error) {
@@ -27,18 +25,18 @@ var (
 		}}
 )
 
-// ChangeRemoteLogs implements metadata.TieringStore.
+// ChangeRemoteLogs implements metadata.TieringCommands.
 func (s *Store) ChangeRemoteLogs(ctx context.Context, changes []metadata.RemoteLogChange) ([]error, error) {
 	return changeRemoteLogsCommand.run(ctx, s, changes)
 }
 
-// CreateObjectKey implements metadata.TieringStore.
+// CreateObjectKey implements metadata.TieringCommands.
 func (s *Store) CreateObjectKey(ctx context.Context, topic protocol.UUID) error {
 	_, err := createObjectKeyCommand.run(ctx, s, topic)
 	return err
 }
 
-// ChangeBucket implements metadata.TieringStore.
+// ChangeBucket implements metadata.TieringCommands.
 func (s *Store) ChangeBucket(ctx context.Context, next metadata.Bucket) error {
 	_, err := changeBucketCommand.run(ctx, s, next)
 	return err

@@ -177,3 +177,45 @@ func (s *Store) RemoveVoter(ctx context.Context, node int32, directory protocol.
 		return store.RemoveVoter(ctx, node, directory)
 	})
 }
+
+// KeyStatus implements metadata.Store.
+func (s *Store) KeyStatus(ctx context.Context) (metadata.KeyStatus, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (metadata.KeyStatus, error) {
+		return store.KeyStatus(ctx)
+	})
+}
+
+// RotateKey implements metadata.Store.
+func (s *Store) RotateKey(ctx context.Context, r metadata.KeyRotation) error {
+	return s.runWithoutResult(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
+		return store.RotateKey(ctx, r)
+	})
+}
+
+// ChangeRemoteLogs implements metadata.Store.
+func (s *Store) ChangeRemoteLogs(ctx context.Context, changes []metadata.RemoteLogChange) ([]error, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]error, error) {
+		return store.ChangeRemoteLogs(ctx, changes)
+	})
+}
+
+// CreateObjectKey implements metadata.Store.
+func (s *Store) CreateObjectKey(ctx context.Context, topic protocol.UUID) error {
+	return s.runWithoutResult(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
+		return store.CreateObjectKey(ctx, topic)
+	})
+}
+
+// ChangeBucket implements metadata.Store.
+func (s *Store) ChangeBucket(ctx context.Context, next metadata.Bucket) error {
+	return s.runWithoutResult(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
+		return store.ChangeBucket(ctx, next)
+	})
+}
+
+// ChangeMirror implements metadata.Store.
+func (s *Store) ChangeMirror(ctx context.Context, c metadata.MirrorChange) ([]error, error) {
+	return runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) ([]error, error) {
+		return store.ChangeMirror(ctx, c)
+	})
+}

@@ -99,6 +99,9 @@ func isClosed(c <-chan struct{}) bool {
 // Image implements metadata.Store.
 func (s *Store) Image() *metadata.Image { return s.publisher.Image() }
 
+// Supports implements metadata.Store. It asks the store that serves now.
+func (s *Store) Supports(c metadata.Capability) error { return s.Current().Supports(c) }
+
 // Subscribe implements metadata.Store.
 func (s *Store) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel func()) {
 	return s.publisher.Subscribe(fn)

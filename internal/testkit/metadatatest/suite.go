@@ -70,6 +70,7 @@ func run(t *testing.T, open Open, kind storeKind) {
 		{"ACLs", acls},
 		{"delegation tokens", tokens},
 		{"features", features},
+		{"a missing capability is refused by name", capabilities},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

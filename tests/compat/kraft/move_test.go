@@ -100,6 +100,7 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	c.Sent["across the move"] = true
 	c.administrate()
 	c.checkGroups(c.Brokers[2].Addr)
+	c.checkMirror(cache, program)
 
 	c.Brokers[3] = start(3, peers.Barnabas)
 	c.WaitForISR("orders", 2, 1, 2, 3)
@@ -114,6 +115,27 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	if log := c.log(1); strings.Contains(log, "does not follow") || strings.Contains(log, "registered again") {
 		t.Errorf("broker 1:\n%s", log)
 	}
+}
+
+// checkMirror mirrors a topic into brokers that were started under Apache Kafka's controllers. They have the capabilities of the
+// store that serves now.
+func (c *cluster) checkMirror(cache *peers.Cache, program string) {
+	source, err := cache.StartBroker(peers.Barnabas, peers.BrokerOptions{Dir: c.TempDir()})
+	if err != nil {
+		c.Fatal(err)
+	}
+	defer source.Close()
+	run := func(address string, args ...string) {
+		c.Helper()
+		out, err := exec.Command(program, append(args, "--bootstrap-server", address)...).CombinedOutput()
+		if err != nil {
+			c.Fatalf("%v: %v\n%s%s", args, err, out, c.Logs())
+		}
+	}
+	run(source.Addr, "topic", "create", "mirrored")
+	run(c.Brokers[1].Addr, "mirror", "create", "east", "mirrored", "--from", source.Addr, "--execute", "--wait", "2m")
+	run(c.Brokers[1].Addr, "mirror", "promote", "east", "--execute", "--wait", "2m")
+	run(c.Brokers[1].Addr, "mirror", "delete", "east")
 }
 
 // describeLeaders returns the leader and the leader epoch of the first count partitions of a topic.
