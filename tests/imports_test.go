@@ -215,15 +215,16 @@ func TestImportsPointOneWay(t *testing.T) {
 	}
 }
 
-func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
+// importersFrom returns each package that root is built from, with one package of ours that imports it.
+func importersFrom(t *testing.T, root string) map[string]string {
 	imports := map[string][]string{}
 	for _, s := range sources(t) {
 		if !s.isTest() {
 			imports[module+s.pkg()] = append(imports[module+s.pkg()], s.imports()...)
 		}
 	}
-	importer := map[string]string{module + "broker": ""}
-	for queue := []string{module + "broker"}; len(queue) > 0; queue = queue[1:] {
+	importer := map[string]string{root: ""}
+	for queue := []string{root}; len(queue) > 0; queue = queue[1:] {
 		for _, imported := range imports[queue[0]] {
 			if _, seen := importer[imported]; !seen {
 				importer[imported] = queue[0]
@@ -231,11 +232,36 @@ func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
 			}
 		}
 	}
-	for pkg, by := range importer {
+	return importer
+}
+
+func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
+	for pkg, by := range importersFrom(t, module+"broker") {
 		for _, unwanted := range []string{module + "internal/web", module + "internal/schema/", module + "internal/balance", "protobuf", "protocompile", "html/template"} {
 			if strings.Contains(pkg, unwanted) {
 				t.Errorf("the broker depends on %s, through %s", pkg, by)
 			}
+		}
+	}
+}
+
+// The design names these libraries and folders. A smaller program is no reason to remove one.
+func TestDesignIsKept(t *testing.T) {
+	importer := importersFrom(t, module+"cmd/barnabas")
+	for _, library := range []string{"github.com/twmb/franz-go/pkg/kmsg", "github.com/go-zookeeper/zk",
+		"github.com/jcmturner/gokrb5/v8/keytab", "github.com/xdg-go/scram", "golang.org/x/sys/unix", "github.com/hashicorp/raft"} {
+		if _, isLinked := importer[library]; !isLinked {
+			t.Errorf("the program is built without %s", library)
+		}
+	}
+	atTop := map[string]bool{}
+	for _, s := range sources(t) {
+		top, _, _ := strings.Cut(s.name, "/")
+		atTop[top] = true
+	}
+	for _, folder := range []string{"cmd", "broker", "log", "replication", "auth", "acl", "zkstore", "protocol", "tests"} {
+		if !atTop[folder] {
+			t.Errorf("the folder %s is not at the top", folder)
 		}
 	}
 }
