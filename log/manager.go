@@ -139,6 +139,8 @@ type Manager struct {
 	// stoppedEpoch is the broker epoch in the markers of the last clean shutdown, -1 if there is none.
 	stoppedEpoch int64
 	brokerEpoch  atomic.Int64 // see NoteBrokerEpoch
+	savedMu      sync.Mutex   // a leaf lock
+	savedTails   []string     // sorted paths, guarded by savedMu; see SavedTails
 	running      atomic.Bool  // startup is complete, so only disk errors take a directory offline
 
 	failures, recoveries atomic.Int64 // see Failures and Recoveries

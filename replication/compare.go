@@ -44,7 +44,7 @@ func (f *fetcher) compareAndAppend(ctx context.Context, p *followedPartition, an
 		if len(rest) == 0 && len(answer.RecordBatches) > 0 {
 			return nil // all batches match; the comparison continues with the next response
 		}
-		_, err = l.TruncateTo(p.compared, p.leaderEpoch)
+		err = p.truncateFollowerLog(l, p.compared, p.leaderEpoch)
 		p.compared = -1
 		return err
 	})

@@ -17,6 +17,8 @@ import (
 //     were acknowledged without a sync. A power cut during this sync can still lose them.
 //
 // The second rule also holds, with any setting, while a mirror is being made writable. Its source may be shut down afterwards.
+// The third also holds, with any setting, when the ISR falls below min.insync.replicas. Nothing more is committed then, so one
+// sync puts all committed records on the disk.
 
 // mustSyncBeforeAck reports whether the leader's log l must be synced up to the offset of a before a writer gets its answer.
 func (p *Partition) mustSyncBeforeAck(l *log.Log, a Acknowledgement) bool {
@@ -45,11 +47,15 @@ func (p *followedPartition) mustSyncBeforeFetch(l *log.Log) bool {
 	return false
 }
 
-// syncEarlierRecords starts a sync if this replica is in the ISR and would have to sync new records before it acknowledges
-// them. It is called after each change of the role or the settings.
+// syncEarlierRecords starts a sync if this replica is in the ISR, and either would have to sync new records before it
+// acknowledges them, or the ISR is below its minimum. It is called after each change of the role or the settings.
 func (p *Partition) syncEarlierRecords() {
 	l, err := p.Log()
-	if err == nil && slices.Contains(p.Role().ISR, p.brokerID) && p.mustSyncBeforeAck(l, Acknowledgement{}) {
+	role := p.Role()
+	if err != nil || !slices.Contains(role.ISR, p.brokerID) {
+		return
+	}
+	if len(role.ISR) < role.MinISR || p.mustSyncBeforeAck(l, Acknowledgement{}) {
 		startSync(l)
 	}
 }

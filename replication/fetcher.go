@@ -572,10 +572,7 @@ func (f *fetcher) handleOffsetOutOfRange(ctx context.Context, p *followedPartiti
 		return err, connErr
 	}
 	if end < l.LogEndOffset() {
-		return p.withFollowerLog(func(l *log.Log) error {
-			_, err := l.TruncateTo(end, p.leaderEpoch)
-			return err
-		}), nil
+		return p.withFollowerLog(func(l *log.Log) error { return p.truncateFollowerLog(l, end, p.leaderEpoch) }), nil
 	}
 	start, err, connErr := f.listOffset(ctx, p, log.TimestampEarliest)
 	if err != nil || connErr != nil {

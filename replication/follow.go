@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
@@ -79,12 +80,28 @@ func (p *Partition) withFollowerLog(change func(*log.Log) error) error {
 // the diverging epoch from the leader's response, and the offset at which that epoch ends in the leader's log.
 func (p *Partition) truncateDiverging(leaderEpoch, epoch int32, endOffset int64) error {
 	return p.withFollowerLog(func(l *log.Log) error {
-		to := l.DivergingOffset(epoch, endOffset)
-		if highWatermark := l.HighWatermark(); to < highWatermark {
-			p.manager.opts.Logger.Warn("truncating committed records that the leader does not have", "topic", p.Topic,
-				"partition", p.Partition, "leaderEpoch", leaderEpoch, "offset", to, "highWatermark", highWatermark)
-		}
-		_, err := l.TruncateTo(to, leaderEpoch)
-		return err
+		return p.truncateFollowerLog(l, l.DivergingOffset(epoch, endOffset), leaderEpoch)
 	})
+}
+
+// truncateFollowerLog removes the records from an offset on, which the leader in leaderEpoch does not have. If this replica knows
+// some of them to be committed, it may have their last copy. It then saves all of them first, and removes nothing if that fails.
+//
+// The follower of a mirror saves nothing. Its leader removes committed records only on an operator's command, which saves them.
+func (p *Partition) truncateFollowerLog(l *log.Log, to int64, leaderEpoch int32) error {
+	if highWatermark := l.HighWatermark(); to < highWatermark && !p.Role().Mirror.Copies() {
+		if l.LeaderEpoch() != leaderEpoch {
+			return log.ErrStaleLeaderEpoch
+		}
+		path, err := l.SaveTail(to)
+		if err != nil {
+			return fmt.Errorf("the leader lacks committed records, which are kept until they can be saved: %w", err)
+		}
+		if path != "" {
+			p.manager.opts.Logger.Error("truncating committed records that the leader does not have", "topic", p.Topic,
+				"partition", p.Partition, "leaderEpoch", leaderEpoch, "offset", to, "highWatermark", highWatermark, "savedTo", path)
+		}
+	}
+	_, err := l.TruncateTo(to, leaderEpoch)
+	return err
 }

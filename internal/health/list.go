@@ -63,7 +63,7 @@ func (w *Watch) Open() (open []incident.Incident) {
 // Notices returns the incidents that do no harm yet; see [incident.Incident.IsNotice]. Tools get them with the open incidents.
 // The log and /readyz do not have them, and Since is the time of the call. Any goroutine may call it.
 func (w *Watch) Notices() (notices []incident.Incident) {
-	for _, f := range w.markAsThisBroker(w.checkDiskSpace()) {
+	for _, f := range w.markAsThisBroker(w.checkDiskSpace(), w.checkSavedTails()) {
 		notices = append(notices, f.incident(time.Now()))
 	}
 	return notices

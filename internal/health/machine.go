@@ -2,6 +2,9 @@ package health
 
 import (
 	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/incident"
@@ -36,6 +39,25 @@ func (w *Watch) checkDiskSpace() (found []finding) {
 				cause: fmt.Sprintf("The disk of %s is %d %% full, with %d MiB free", d.Path, used, d.Usable>>20),
 				do:    "`barnabas cluster log-dirs --partitions` shows the sizes; `barnabas config set topic TOPIC retention.ms=1d` keeps records for a shorter time"})
 		}
+	}
+	return found
+}
+
+// checkSavedTails finds the data directories in which followers have saved committed records. It gives a pattern for the paths,
+// because they name topics.
+func (w *Watch) checkSavedTails() (found []finding) {
+	if w.SavedTails == nil {
+		return nil
+	}
+	counts := map[string]int{}
+	for _, path := range w.SavedTails() {
+		counts[filepath.Dir(path)]++
+	}
+	for _, dir := range slices.Sorted(maps.Keys(counts)) {
+		found = append(found, finding{key: incident.KindSaved + " " + dir,
+			cause: fmt.Sprintf("Committed records were given up because a new leader lacked them. Directories with copies, named %s: %d",
+				filepath.Join(dir, "*.saved*-stray"), counts[dir]),
+			do: "`barnabas kafka-dump-log.sh --print-data-log --files FILE` shows the records; delete the directories when they are no longer needed"})
 	}
 	return found
 }

@@ -26,7 +26,7 @@ const (
 	repeatLines = 12
 )
 
-// Sources give a [Watch] access to the state of the broker. All fields but one are required. Any goroutine may call Dirs,
+// Sources give a [Watch] access to the state of the broker. All fields are required unless they say otherwise. Any goroutine may call Dirs,
 // OfflineReplicas, Certificates, RemoteFailures and Settings.
 type Sources struct {
 	NodeID       int32
@@ -36,6 +36,8 @@ type Sources struct {
 	Connections  func() network.Pressure
 	// OfflineReplicas returns how many replicas of this broker have no usable log.
 	OfflineReplicas func() int
+	// SavedTails returns the directories with committed records that this broker has given up. It may be nil.
+	SavedTails func() []string
 	// Positions returns the committed offsets in the topics that groups are reading. It may wait for other brokers.
 	Positions func() []Position
 	// Mirrors returns the incidents of mirrors. It may be nil, and any goroutine may call it.

@@ -36,6 +36,7 @@ const (
 	KindFailed     = "failed"     // a data directory has failed
 	KindFull       = "full"       // the disk of a data directory is full
 	KindSpace      = "space"      // the disk of a data directory is nearly full; see Incident.IsNotice
+	KindSaved      = "saved"      // committed records were given up, and are saved in a data directory; see Incident.IsNotice
 	KindExpired    = "expired"    // a certificate has expired
 	KindSettings   = "settings"   // the settings of Incident.Broker differ from the cluster's
 	KindUncompared = "uncompared" // the settings of other brokers are not known
@@ -66,8 +67,8 @@ func (i Incident) Kind() string {
 	return kind
 }
 
-// IsNotice reports whether the incident does no harm yet. Tools show it, but call the cluster healthy.
-func (i Incident) IsNotice() bool { return i.Kind() == KindSpace }
+// IsNotice reports whether the incident does no harm yet, or no more. Tools show it, but call the cluster healthy.
+func (i Incident) IsNotice() bool { return i.Kind() == KindSpace || i.Kind() == KindSaved }
 
 // Headline returns the part of Cause that may be shown to a reader whose rights are not known.
 func (i Incident) Headline() string {
