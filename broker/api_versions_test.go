@@ -192,7 +192,7 @@ func TestNewClusterFeatures(t *testing.T) {
 	if want := map[string][2]int16{"eligible.leader.replicas.version": {0, 1}, "group.version": {0, 1}, "kraft.version": {0, 1}, "metadata.version": {7, 33}, "share.version": {0, 2}, "streams.version": {0, 1}, "transaction.version": {0, 2}}; !maps.Equal(supported, want) {
 		t.Errorf("supported: %v, want %v", supported, want)
 	}
-	if want := map[string]int16{"group.version": 1, "metadata.version": 33, "share.version": 2, "streams.version": 1, "transaction.version": 2}; !maps.Equal(finalized, want) {
+	if want := map[string]int16{"eligible.leader.replicas.version": 1, "group.version": 1, "metadata.version": 33, "share.version": 2, "streams.version": 1, "transaction.version": 2}; !maps.Equal(finalized, want) {
 		t.Errorf("finalized: %v, want %v", finalized, want)
 	}
 }

@@ -87,13 +87,11 @@ func (h *handlers) supportedVersions() *protocol.APIVersionsResponse {
 }
 
 // SupportedFeatures returns the features of Kafka that this broker implements, with their levels. A new cluster gets the
-// highest level of each, except for the features that have no effect on this broker; see finalizeFeatures.
+// highest level of each, except for kraft.version; see finalizeFeatures.
 //
-//   - eligible.leader.replicas.version (KIP-966) and kraft.version (KIP-853) are listed because kafka-features.sh
-//     upgrade --release-version changes all features of a release or none. No answer depends on them. With
-//     eligible.leader.replicas.version 1, Apache Kafka may remove the last replica from the in-sync set and remember it
-//     as eligible for leadership. Here the last replica stays in the in-sync set, so the list of other eligible replicas
-//     is always empty. kraft.version 1 allows controllers to join and leave, which is always possible here.
+//   - eligible.leader.replicas.version 1 makes the controller keep eligible leader replicas (KIP-966).
+//   - kraft.version (KIP-853) is listed because kafka-features.sh upgrade --release-version changes all features of a
+//     release or none. No answer depends on it. Level 1 allows controllers to join and leave, which is always possible here.
 //   - metadata.version tells clients which release of Apache Kafka the cluster corresponds to: 7 is 3.3-IV3, 33 is
 //     4.4-IV2. No answer depends on it.
 //   - transaction.version tells clients how to run transactions. At level 2 and above they follow KIP-890.
@@ -103,7 +101,7 @@ func (h *handlers) supportedVersions() *protocol.APIVersionsResponse {
 //     level 2.
 func SupportedFeatures() []metadata.FeatureRange {
 	return []metadata.FeatureRange{
-		{Name: "eligible.leader.replicas.version", Min: 0, Max: 1},
+		{Name: metadata.EligibleReplicasFeature, Min: 0, Max: 1},
 		{Name: "group.version", Min: 0, Max: 1},
 		{Name: "kraft.version", Min: 0, Max: 1},
 		{Name: "metadata.version", Min: 7, Max: 33},

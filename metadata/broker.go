@@ -109,6 +109,9 @@ type BrokerRegistration struct {
 	// -1 otherwise (KIP-966). After an unclean shutdown, the partitions that only this broker can lead get a new leader
 	// epoch.
 	PreviousEpoch int64
+	// Logs are all logs that the broker has loaded. It is nil if the broker does not list them. The controller uses them for
+	// [EligibleReplicas].
+	Logs []ReplicaLog
 }
 
 // BrokerHeartbeat keeps a registration alive and asks for changes of its state.

@@ -143,8 +143,7 @@ func (p *Partition) equal(q *Partition) bool {
 	return p.Leader == q.Leader && p.LeaderEpoch == q.LeaderEpoch && p.PartitionEpoch == q.PartitionEpoch &&
 		p.Recovery == q.Recovery && equalIDs(p.Replicas, q.Replicas) && equalIDs(p.ISR, q.ISR) &&
 		equalIDs(p.Adding, q.Adding) && equalIDs(p.Removing, q.Removing) && equalUUIDs(p.Directories, q.Directories) &&
-		(p.Eligible == q.Eligible || p.Eligible != nil && q.Eligible != nil && equalIDs(p.Eligible.Leaders, q.Eligible.Leaders) &&
-			equalIDs(p.Eligible.LastKnown, q.Eligible.LastKnown))
+		p.Eligible.Equal(q.Eligible)
 }
 
 func (c *ScramCredential) equal(o *ScramCredential) bool {

@@ -378,6 +378,12 @@ func (p *Partition) Merge(r *PartitionChangeRecord) *Partition {
 	if r.Recovery != nil {
 		next.Recovery = *r.Recovery
 	}
+	if r.Eligible != nil {
+		next.Eligible = nil
+	}
+	if !r.Eligible.IsEmpty() {
+		next.Eligible = new(*r.Eligible)
+	}
 	return &next
 }
 

@@ -110,6 +110,8 @@ type PartitionChangeRecord struct {
 	Removing    *[]int32
 	Directories []protocol.UUID
 	Recovery    *LeaderRecoveryState
+	// Eligible replaces both lists. Earlier versions of this program cannot read a record that has it.
+	Eligible *EligibleReplicas
 }
 
 // ConfigRecord sets a key of a resource, or removes it if Value is nil.

@@ -117,7 +117,8 @@ const (
 	partitionIsReassigning  = 1 << 3 // the Adding and Removing lists follow
 	partitionHasDirectories = 1 << 4
 	partitionSameAsPrevious = 1 << 5 // replicas and directories are those of the partition before
-	partitionFlags          = 1<<6 - 1
+	partitionHasEligible    = 1 << 6
+	partitionFlags          = 1<<7 - 1
 )
 
 // encodingFlags returns the encoding flags of p. previous is the preceding partition in the record, or nil for the first one.
@@ -133,6 +134,9 @@ func (p *Partition) encodingFlags(previous *Partition) (flags uint8) {
 	}
 	if p.IsReassigning() {
 		flags |= partitionIsReassigning
+	}
+	if !p.Eligible.IsEmpty() {
+		flags |= partitionHasEligible
 	}
 	if previous != nil && equalIDs(p.Replicas, previous.Replicas) && equalUUIDs(p.Directories, previous.Directories) {
 		flags |= partitionSameAsPrevious
@@ -188,6 +192,12 @@ func (p *Partition) codeFields(c *codec, previous *Partition) {
 			c.fail()
 		}
 	}
+	if has(partitionHasEligible) {
+		derefOrNew(c, &p.Eligible).codeFields(c)
+		if p.Eligible.IsEmpty() {
+			c.fail()
+		}
+	}
 }
 
 // Flags of a PartitionChangeRecord: which fields follow.
@@ -199,14 +209,16 @@ const (
 	changesRemoving    = 1 << 4
 	changesDirectories = 1 << 5
 	changesRecovery    = 1 << 6
-	changeFlags        = 1<<7 - 1
+	changesEligible    = 1 << 7
+	changeFlags        = 1<<8 - 1
 )
 
 func (r *PartitionChangeRecord) codeFields(c *codec) {
 	c.uuid(&r.TopicID)
 	codeInteger(c, &r.Partition)
 	var flags uint8
-	for i, there := range []bool{r.Leader != nil, r.ISR != nil, r.Replicas != nil, r.Adding != nil, r.Removing != nil, r.Directories != nil, r.Recovery != nil} {
+	for i, there := range []bool{r.Leader != nil, r.ISR != nil, r.Replicas != nil, r.Adding != nil, r.Removing != nil, r.Directories != nil,
+		r.Recovery != nil, r.Eligible != nil} {
 		if there {
 			flags |= 1 << i
 		}
@@ -232,6 +244,9 @@ func (r *PartitionChangeRecord) codeFields(c *codec) {
 	}
 	if flags&changesRecovery != 0 {
 		codeByte(c, derefOrNew(c, &r.Recovery), 2)
+	}
+	if flags&changesEligible != 0 {
+		derefOrNew(c, &r.Eligible).codeFields(c)
 	}
 }
 

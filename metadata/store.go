@@ -223,6 +223,8 @@ type ISRChange struct {
 	PartitionEpoch int32
 	ISR            []ISRMember
 	Recovery       LeaderRecoveryState
+	// IsAfterDataLoss says that the replicas that leave the ISR lack committed records, so they are not eligible to lead.
+	IsAfterDataLoss bool
 }
 
 // ISRMember is one broker of a proposed ISR. Epoch is its broker epoch, -1 if not known.

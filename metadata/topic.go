@@ -100,17 +100,8 @@ type Partition struct {
 	// PartitionEpoch increases by one with each change of the partition's state.
 	PartitionEpoch int32
 	Recovery       LeaderRecoveryState
-	// Eligible is nil if there are no eligible leader replicas. Only Apache Kafka's controllers set it, so our own records
-	// do not store it.
+	// Eligible is nil if both of its lists are empty.
 	Eligible *EligibleReplicas
-}
-
-// EligibleReplicas are the replicas that may lead a partition when no replica is in sync (KIP-966).
-type EligibleReplicas struct {
-	// Leaders are the replicas that have all committed records although they are not in the ISR.
-	Leaders []int32
-	// LastKnown are the last replicas that were in sync. They are used when Leaders is empty too.
-	LastKnown []int32
 }
 
 // IsReassigning reports whether a reassignment is in progress.

@@ -132,7 +132,7 @@ func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 		update := pending[p]
 		change := metadata.ISRChange{
 			TopicID: p.TopicID, Partition: p.Partition, LeaderEpoch: update.leaderEpoch, PartitionEpoch: update.proposal.partitionEpoch,
-			ISR: make([]metadata.ISRMember, len(update.proposal.isr)),
+			ISR: make([]metadata.ISRMember, len(update.proposal.isr)), IsAfterDataLoss: update.proposal.isAfterDataLoss,
 		}
 		if p.TopicID.IsZero() {
 			change.TopicID = metadata.IDOfName(p.Topic)

@@ -93,10 +93,11 @@ const (
 
 // isrProposal is an ISR change that a leader requests from the controller.
 type isrProposal struct {
-	partitionEpoch int32 // partition epoch of the state on which the proposal is based
-	isr            []int32
-	brokerEpochs   []int64 // broker epoch of each member of isr, -1 if unknown
-	isExpansion    bool
+	partitionEpoch  int32 // partition epoch of the state on which the proposal is based
+	isr             []int32
+	brokerEpochs    []int64 // broker epoch of each member of isr, -1 if unknown
+	isExpansion     bool
+	isAfterDataLoss bool // the replica that leaves lacks committed records
 }
 
 // refusedBackoff is how long a leader waits after a rejected proposal before it makes another.
@@ -240,7 +241,7 @@ func (l *leader) holdsHighWatermark(f *follower, now time.Time) bool {
 }
 
 // advanceHighWatermark raises the high watermark. It does not move while fewer replicas are in sync than min.insync.replicas, as in
-// Kafka: records on too few replicas are not committed.
+// Kafka: records on too few replicas are not committed. The controller relies on that for eligible leader replicas (KIP-966).
 func (l *leader) advanceHighWatermark(now time.Time) {
 	if len(l.isr) < l.minInSync {
 		return
@@ -270,7 +271,9 @@ func (l *leader) removeAfterDataLoss(f *follower, now time.Time) *isrProposal {
 	if l.proposed != nil || f.provenOffset >= l.highWatermark || !slices.Contains(l.isr, f.broker) || now.Before(l.proposeFrom) {
 		return nil
 	}
-	return l.propose(slices.DeleteFunc(slices.Clone(l.isr), func(broker int32) bool { return broker == f.broker }))
+	p := l.propose(slices.DeleteFunc(slices.Clone(l.isr), func(broker int32) bool { return broker == f.broker }))
+	p.isAfterDataLoss = true
+	return p
 }
 
 // shrinkISR proposes to remove followers from the ISR that have not kept up or whose process has ended.

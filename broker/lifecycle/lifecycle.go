@@ -31,18 +31,14 @@ const (
 // unless it runs standalone or the cluster uses ZooKeeper.
 func (n *Node) Register(ctx context.Context) error {
 	r := n.registration()
-	if known := n.Image().Broker(n.NodeID); known != nil && n.opts.Logs.WasClean() {
-		// The last stop was clean, so this broker has lost no records, and the partitions that it leads keep their leader
-		// epochs.
-		r.PreviousEpoch = known.Epoch
-	}
+	r.PreviousEpoch = n.previousEpoch()
 	isNewCluster := len(n.Image().Brokers()) == 0 && len(n.Image().Features()) == 0
 	var failing request.RetryLog
 	began := time.Now()
 	for {
 		epoch, err := n.Metadata.RegisterBroker(ctx, r)
 		if err == nil {
-			n.epoch.Store(epoch)
+			n.setEpoch(epoch)
 			if isNewCluster && !n.opts.Directed { // clusters on ZooKeeper have no features
 				n.finalizeFeatures(ctx)
 			}
@@ -79,8 +75,9 @@ func logRegistrationWait(logger *slog.Logger, err error, waited time.Duration) {
 func (n *Node) registration() metadata.BrokerRegistration {
 	r := metadata.BrokerRegistration{
 		ID: n.NodeID, Incarnation: n.incarnation, Rack: n.Config().Broker().Rack,
-		Features: n.opts.Features, PreviousEpoch: -1, Fenced: n.opts.Clustered && !n.opts.Directed,
+		PreviousEpoch: -1, Fenced: n.opts.Clustered && !n.opts.Directed, Logs: n.replicaLogs(),
 	}
+	r.Features = append(slices.Clone(n.opts.Features), metadata.StaticMinISRRange(n.Config().StaticMinInsyncReplicas()))
 	r.Endpoints = n.opts.Endpoints()
 	for _, d := range n.opts.Logs.Dirs() {
 		if d.Err == nil {
@@ -104,7 +101,7 @@ func (n *Node) repairRegistration(ctx context.Context) {
 		n.Logger.Warn("a late registration from an earlier process of this broker replaced the current one, and the attempt to restore it failed", "err", err)
 		return
 	}
-	n.epoch.Store(epoch)
+	n.setEpoch(epoch)
 	n.Logger.Warn("a late registration from an earlier process of this broker replaced the current one; registered again", "brokerEpoch", epoch)
 }
 
@@ -113,8 +110,8 @@ func (n *Node) repairRegistration(ctx context.Context) {
 func (n *Node) finalizeFeatures(ctx context.Context) {
 	var updates []metadata.FeatureUpdate
 	for _, f := range n.opts.Features {
-		if f.Name == "eligible.leader.replicas.version" || f.Name == "kraft.version" {
-			continue // older Barnabas versions lack these features, and could not join a cluster that has them
+		if f.Name == "kraft.version" {
+			continue // it has no effect here, and cannot be lowered again
 		}
 		updates = append(updates, metadata.FeatureUpdate{Name: f.Name, Level: f.Max, Upgrade: metadata.FeatureUpgradeOnly})
 	}

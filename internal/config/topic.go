@@ -100,6 +100,13 @@ func (c *Config) TopicMinInsyncReplicas(overrides map[string]string) int {
 	return int(topicView{c, overrides}.int64Value("min.insync.replicas"))
 }
 
+// StaticMinInsyncReplicas returns min.insync.replicas without the dynamic settings. It is constant while the broker runs.
+func (c *Config) StaticMinInsyncReplicas() int {
+	value, _ := c.staticValue("min.insync.replicas")
+	n, _ := strconv.Atoi(javaTrim(value)) // Load has checked it
+	return n
+}
+
 // TopicDurability is barnabas.durable of a topic.
 func (c *Config) TopicDurability(overrides map[string]string) log.Durability {
 	return durabilities[topicView{c, overrides}.text("barnabas.durable")]

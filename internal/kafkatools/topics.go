@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cmdline/recordio"
 	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -173,6 +174,7 @@ func (e *env) kafkaDescribeTopics(ctx context.Context, a *admin, names []string,
 			return err
 		}
 	}
+	eligibleOf := eligibleReplicasOf(ctx, a, all)
 	partial := o.underReplicated || o.unavailable || o.underMin || o.atMin
 	for _, t := range all {
 		if o.overrides && len(t.Configs) == 0 {
@@ -199,11 +201,32 @@ func (e *env) kafkaDescribeTopics(ctx context.Context, a *admin, names []string,
 			if p.Leader >= 0 {
 				leader = fmt.Sprint(p.Leader)
 			}
-			fmt.Fprintf(e.Stdout, "\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s\tElr: \tLastKnownElr: \n",
-				t.Name, p.Partition, leader, joinWithCommas(p.Replicas), joinWithCommas(p.ISR))
+			eligible, lastKnown := eligibleOf(t.Name, p)
+			fmt.Fprintf(e.Stdout, "\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s\tElr: %s\tLastKnownElr: %s\n",
+				t.Name, p.Partition, leader, joinWithCommas(p.Replicas), joinWithCommas(p.ISR), eligible, lastKnown)
 		}
 	}
 	return nil
+}
+
+// eligibleReplicasOf returns a function that formats the lists of KIP-966 for a partition. Only under-replicated partitions can
+// have them. They are "N/A" if the brokers do not tell them, as with Apache Kafka's tool.
+func eligibleReplicasOf(ctx context.Context, a *admin, topics []ops.TopicDescription) func(string, *ops.PartitionDescription) (string, string) {
+	isUnderReplicated := func(p ops.PartitionDescription) bool { return len(p.ISR) < len(p.Replicas) || p.Leader < 0 }
+	var names []string
+	for _, t := range topics {
+		if slices.ContainsFunc(t.Partitions, isUnderReplicated) {
+			names = append(names, t.Name)
+		}
+	}
+	lists, err := ops.DescribeEligibleReplicas(ctx, a.Raw, names)
+	return func(topic string, p *ops.PartitionDescription) (eligible, lastKnown string) {
+		if err != nil && isUnderReplicated(*p) {
+			return "N/A", "N/A"
+		}
+		found := lists[protocol.TopicPartition{Topic: topic, Partition: p.Partition}]
+		return joinWithCommas(found.Leaders), joinWithCommas(found.LastKnown)
+	}
 }
 
 func joinWithCommas(list []int32) string {

@@ -236,7 +236,8 @@ func (n *Node) followApache(ctx context.Context, c *config.Config, schema metada
 		HasDirectory: func(id protocol.UUID) bool {
 			return slices.ContainsFunc(n.logs.Dirs(), func(d log.DirStatus) bool { return d.ID == id && d.Err == nil })
 		},
-		Features: append(broker.SupportedFeatures(), followsMove), Schema: schema, Logger: logger,
+		Features: append(broker.SupportedFeatures(), followsMove, metadata.StaticMinISRRange(c.StaticMinInsyncReplicas())),
+		Schema:   schema, Logger: logger,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("follow the metadata of the controllers at %s: %w", strings.Join(n.apache.addresses, ", "), err)

@@ -14,7 +14,8 @@ import (
 //
 // An earlier incarnation that is still in ISRs is first removed from them, as if it had been fenced, because the new one may
 // have lost records. If the broker is the only in-sync replica, it stays in the ISR and keeps the leadership. The leader
-// epoch is then raised unless the broker stopped cleanly (KIP-966).
+// epoch is then raised unless the broker stopped cleanly. With eligible leader replicas, a replica that is known to have all
+// committed records takes its place; see eligible.go.
 func (c *Controller) RegisterBroker(m *metadata.Image, r metadata.BrokerRegistration, version int64) ([]metadata.Record, int64, error) {
 	if r.ClusterID != "" && r.ClusterID != m.ClusterID() {
 		return nil, 0, protocol.Errorf(protocol.ErrInconsistentClusterID, "Expected cluster ID %s, but got cluster ID %s", m.ClusterID(), r.ClusterID)
@@ -45,9 +46,12 @@ func (c *Controller) RegisterBroker(m *metadata.Image, r metadata.BrokerRegistra
 	}
 	clean := old != nil && r.PreviousEpoch == old.Epoch
 	c.sessions[r.ID] = &session{epoch: broker.Epoch, lastHeard: c.opts.Now(), imageVersion: -1, shutdownVersion: -1}
-	records = c.replaceIncarnation(m, &broker, clean)
+	records = c.replaceIncarnation(m, &broker, newReturningLogs(&r, clean))
 	records = append(records, &metadata.BrokerRecord{Broker: broker})
 	if !broker.Fenced {
+		if m.Feature(metadata.EligibleReplicasFeature) > 0 {
+			m = imageAfter(m, records) // the broker may have lost its place in partitions without a leader
+		}
 		records = append(records, c.electLeaderless(m, &broker)...)
 	}
 	return records, broker.Epoch, nil
@@ -97,46 +101,45 @@ func checkFeatures(m *metadata.Image, r *metadata.BrokerRegistration) error {
 	return nil
 }
 
-// replaceIncarnation removes the broker's earlier incarnation from leaderships and ISRs.
-func (c *Controller) replaceIncarnation(m *metadata.Image, broker *metadata.Broker, clean bool) []metadata.Record {
+// replaceIncarnation removes the broker's earlier incarnation from leaderships and ISRs, and from the eligible replicas of
+// partitions whose records it may have lost.
+func (c *Controller) replaceIncarnation(m *metadata.Image, broker *metadata.Broker, logs returningLogs) []metadata.Record {
 	var records []metadata.Record
-	stays := !broker.Fenced
 	for t := range m.Topics() {
 		for i, p := range t.Partitions {
-			if !p.InISR(broker.ID) {
+			if !mayBeElected(p, broker.ID) {
 				continue
 			}
-			alone := len(p.ISR) == 1
-			if alone && p.Leader == broker.ID && stays {
-				if dir := p.Directory(broker.ID); broker.HasDirectory(dir) {
-					if !clean {
-						leader := broker.ID
-						records = append(records, &metadata.PartitionChangeRecord{TopicID: t.ID, Partition: int32(i), Leader: &leader})
-					}
-					continue
+			isAlone := len(p.ISR) == 1 && p.Eligible == nil
+			keepsLeading := isAlone && p.Leader == broker.ID && !broker.Fenced
+			if keepsLeading && broker.HasDirectory(p.Directory(broker.ID)) {
+				if !logs.isClean {
+					leader := broker.ID
+					records = append(records, &metadata.PartitionChangeRecord{TopicID: t.ID, Partition: int32(i), Leader: &leader})
 				}
+				continue
 			}
-			if p.Leader == metadata.NoLeader {
+			isIntact, end := logs.find(partitionKey{t.ID, int32(i)})
+			if p.Leader == metadata.NoLeader && (isIntact || !hasBetterReplica(m, p, broker.ID)) {
 				continue // the partition has waited for this broker to come back
 			}
-			if record := c.leaveISR(m, t, int32(i), broker.ID); record != nil {
-				records = append(records, record)
+			b := c.newDeparture(m, t, int32(i), broker.ID)
+			if !isIntact {
+				b.replaceLog(broker.ID, end)
 			}
+			records = b.appendRecord(records)
 		}
 	}
 	return records
 }
 
-// leaveISR takes a broker out of a partition's ISR and leadership.
-func (c *Controller) leaveISR(m *metadata.Image, t *metadata.Topic, number, broker int32) metadata.Record {
+// newDeparture returns the change that takes a broker out of a partition's ISR and leadership.
+func (c *Controller) newDeparture(m *metadata.Image, t *metadata.Topic, number, broker int32) *partitionChange {
 	b := c.newPartitionChange(m, t, number)
 	b.isr = without(b.partition.ISR, []int32{broker})
 	b.acceptable = func(id int32) bool { return id != broker && isActive(m, id) }
 	b.allowUncleanByConfig()
-	if record := b.build(); record != nil {
-		return record
-	}
-	return nil
+	return b
 }
 
 // leaveAllISRs takes a broker out of every ISR and leadership.
@@ -144,11 +147,8 @@ func (c *Controller) leaveAllISRs(m *metadata.Image, broker int32) []metadata.Re
 	var records []metadata.Record
 	for t := range m.Topics() {
 		for i, p := range t.Partitions {
-			if !p.InISR(broker) {
-				continue
-			}
-			if record := c.leaveISR(m, t, int32(i), broker); record != nil {
-				records = append(records, record)
+			if p.InISR(broker) {
+				records = c.newDeparture(m, t, int32(i), broker).appendRecord(records)
 			}
 		}
 	}
@@ -160,9 +160,9 @@ func (c *Controller) LeaveISRs(m *metadata.Image, broker int32, partitions []pro
 	var records []metadata.Record
 	for _, tp := range partitions {
 		if p := m.Partition(tp); p != nil && p.InISR(broker) {
-			if record := c.leaveISR(m, m.Topic(tp.Topic), tp.Partition, broker); record != nil {
-				records = append(records, record)
-			}
+			b := c.newDeparture(m, m.Topic(tp.Topic), tp.Partition, broker)
+			b.distrust(broker)
+			records = b.appendRecord(records)
 		}
 	}
 	return records
@@ -339,24 +339,36 @@ func (c *Controller) removeFailedDirectories(m *metadata.Image, b *metadata.Brok
 	var records []metadata.Record
 	for t := range m.Topics() {
 		for i, p := range t.Partitions {
-			if dir := p.Directory(b.ID); p.InISR(b.ID) && slices.Contains(b.LogDirs, dir) && !slices.Contains(online, dir) {
-				if record := c.leaveISR(m, t, int32(i), b.ID); record != nil {
-					records = append(records, record)
-				}
+			dir := p.Directory(b.ID)
+			hasFailed := slices.Contains(b.LogDirs, dir) && !slices.Contains(online, dir)
+			if hasFailed && mayBeElected(p, b.ID) {
+				change := c.newDeparture(m, t, int32(i), b.ID)
+				change.distrust(b.ID)
+				records = change.appendRecord(records)
 			}
 		}
 	}
 	return append(records, &metadata.BrokerChangeRecord{ID: b.ID, Epoch: b.Epoch, LogDirs: &online})
 }
 
-// UnregisterBroker removes a broker's registration, and takes the broker out of all ISRs and leaderships.
+// UnregisterBroker removes a broker's registration, and takes the broker out of all ISRs, leaderships and eligible replicas.
 func (c *Controller) UnregisterBroker(m *metadata.Image, id int32) ([]metadata.Record, error) {
 	b := m.Broker(id)
 	if b == nil {
 		return nil, protocol.Errorf(protocol.ErrBrokerIDNotRegistered, "Broker ID %d is not currently registered", id)
 	}
 	delete(c.sessions, id)
-	return append(c.leaveAllISRs(m, id), &metadata.RemoveBrokerRecord{ID: id, Epoch: b.Epoch}), nil
+	var records []metadata.Record
+	for t := range m.Topics() {
+		for i, p := range t.Partitions {
+			if mayBeElected(p, id) {
+				change := c.newDeparture(m, t, int32(i), id)
+				change.replaceLog(id, nil)
+				records = change.appendRecord(records)
+			}
+		}
+	}
+	return append(records, &metadata.RemoveBrokerRecord{ID: id, Epoch: b.Epoch}), nil
 }
 
 // FenceStale fences one broker whose session has expired, if there is any. Fencing one at a time lets the next decision

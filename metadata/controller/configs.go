@@ -20,7 +20,7 @@ func (c *Controller) IncrementalAlterConfigs(m *metadata.Image, cmd metadata.Inc
 		func(a metadata.ConfigAlteration) ([]metadata.Record, error) {
 			return c.alterConfig(m, tenants, a.Resource, a.Changes)
 		})
-	return c.withTopicKeys(m, records), results
+	return withoutStaleEligible(m, c.withTopicKeys(m, records)), results
 }
 
 // alterEach carries out the alterations of a request. A resource that appears twice in the request is not altered.
@@ -253,7 +253,7 @@ func (c *Controller) AlterConfigs(m *metadata.Image, cmd metadata.AlterConfigs) 
 		func(r metadata.ConfigReplacement) ([]metadata.Record, error) {
 			return c.replaceConfig(m, tenants, r.Resource, r.Entries)
 		})
-	return c.withTopicKeys(m, records), results
+	return withoutStaleEligible(m, c.withTopicKeys(m, records)), results
 }
 
 func (c *Controller) replaceConfig(m *metadata.Image, tenants *tenant.Checker, resource metadata.ConfigResource, entries []metadata.ConfigEntry) ([]metadata.Record, error) {

@@ -34,7 +34,7 @@ func (c *Controller) UpdateFeatures(m *metadata.Image, updates []metadata.Featur
 	if validateOnly {
 		return nil, results
 	}
-	return records, results
+	return withoutStaleEligible(m, records), results
 }
 
 // featureRefusalReason returns the reason to refuse an update, or "" if it is allowed.

@@ -222,6 +222,9 @@ func (d *mirrorDecision) enter(state metadata.MirrorState, t *metadata.Topic, ne
 	records := []metadata.Record{&metadata.TopicMirrorRecord{TopicID: t.ID, TopicMirror: next}}
 	for n, p := range t.Partitions {
 		records = append(records, &metadata.LeaderEpochRecord{TopicID: t.ID, Partition: int32(n), LeaderEpoch: p.LeaderEpoch + raise})
+		if p.Eligible != nil {
+			records = append(records, clearEligibleRecord(t, n))
+		}
 	}
 	return records
 }

@@ -12,7 +12,7 @@ type electionRule int
 
 const (
 	// The zero rule keeps the leader if it can lead without data loss. Otherwise it elects the first in-sync replica that is
-	// able to lead.
+	// able to lead, or else an eligible one.
 	_ electionRule = iota
 	// electPreferred elects the preferred replica if it can lead without data loss.
 	electPreferred
@@ -42,12 +42,20 @@ type partitionChange struct {
 	isr, replicas, adding, removing []int32
 	recovery                        metadata.LeaderRecoveryState
 	directories                     map[int32]protocol.UUID // new directory by broker id, only where it changes
+
+	// See eligible.go.
+	eligible   []int32
+	lastKnown  []lastKnownReplica // the furthest log first
+	distrusted []int32            // replicas that do not become eligible when they leave the ISR
+	isUnclean  bool               // the new ISR may lack committed records, so that no other replica is eligible any more
 }
 
 func (c *Controller) newPartitionChange(m *metadata.Image, t *metadata.Topic, number int32) *partitionChange {
 	p := t.Partitions[number]
-	return &partitionChange{controller: c, image: m, topic: t.Name, partition: p, topicID: t.ID, number: number, isr: p.ISR, replicas: p.Replicas,
+	b := &partitionChange{controller: c, image: m, topic: t.Name, partition: p, topicID: t.ID, number: number, isr: p.ISR, replicas: p.Replicas,
 		adding: p.Adding, removing: p.Removing, recovery: p.Recovery}
+	b.loadEligible()
+	return b
 }
 
 // allowUncleanByConfig allows an unclean election if the topic does. It does not while an in-sync replica may still be alive, see
@@ -64,7 +72,7 @@ func (b *partitionChange) build() *metadata.PartitionChangeRecord {
 	r := &metadata.PartitionChangeRecord{TopicID: b.topicID, Partition: b.number}
 	b.applyElection(r)
 	if r.ISR != nil {
-		// An unclean election may have put all target replicas in sync, so check again. Apache Kafka completes the
+		// An election from outside the ISR may have put all target replicas in sync, so check again. Apache Kafka completes the
 		// reassignment only with the partition's next change, which may never happen.
 		b.isr = r.ISR
 		b.completeReassignment()
@@ -75,7 +83,7 @@ func (b *partitionChange) build() *metadata.PartitionChangeRecord {
 		leader := b.partition.Leader
 		r.Leader = &leader
 	}
-	// Without an unclean election the ISR is never emptied: its last member stays.
+	// The ISR is never emptied: its last member stays until another replica takes its place.
 	if r.ISR == nil && len(b.isr) > 0 && !slices.Equal(b.isr, b.partition.ISR) {
 		r.ISR = b.isr
 	}
@@ -83,11 +91,20 @@ func (b *partitionChange) build() *metadata.PartitionChangeRecord {
 	if r.Recovery == nil && b.recovery != b.partition.Recovery {
 		r.Recovery = &b.recovery
 	}
+	b.setEligible(r)
 	if r.Leader == nil && r.ISR == nil && r.Replicas == nil && r.Adding == nil && r.Removing == nil && r.Recovery == nil &&
-		r.Directories == nil {
+		r.Directories == nil && r.Eligible == nil {
 		return nil
 	}
 	return r
+}
+
+// appendRecord appends the result of the build method, unless nothing changes.
+func (b *partitionChange) appendRecord(records []metadata.Record) []metadata.Record {
+	if record := b.build(); record != nil {
+		return append(records, record)
+	}
+	return records
 }
 
 // completeReassignment drops the replicas being removed once all that stay are in sync.
@@ -98,6 +115,9 @@ func (b *partitionChange) completeReassignment() {
 	isr, replicas := without(b.isr, b.removing), without(b.replicas, b.removing)
 	if len(isr) == 0 || len(replicas) == 0 || !containsAll(isr, replicas) {
 		return
+	}
+	if b.partition.Eligible != nil && !slices.ContainsFunc(isr, b.mayLead) {
+		return // the target is down, and may come back with less than the replicas that would be deleted
 	}
 	b.isr = isr
 	b.replicas = replicas
@@ -111,8 +131,11 @@ func (b *partitionChange) applyElection(r *metadata.PartitionChangeRecord) {
 		return
 	}
 	r.Leader = &leader
-	if unclean {
+	if leader != metadata.NoLeader && !slices.Contains(b.isr, leader) {
 		r.ISR = []int32{leader}
+	}
+	if unclean {
+		b.isUnclean = true
 		if b.partition.Recovery != metadata.LeaderRecovering {
 			recovering := metadata.LeaderRecovering
 			r.Recovery = &recovering
@@ -132,8 +155,11 @@ func (b *partitionChange) electLeader() (leader int32, unclean bool) {
 			return id, false
 		}
 	}
+	if id := b.electEligible(); id != metadata.NoLeader {
+		return id, false
+	}
 	if b.rule == electUnclean {
-		for _, id := range b.replicas {
+		for _, id := range b.uncleanCandidates() {
 			if b.mayLead(id) {
 				return id, true
 			}

@@ -66,6 +66,9 @@ func (c *Controller) alterPartition(m *metadata.Image, leader int32, change *met
 	b := c.newPartitionChange(m, topic, change.Partition)
 	b.allowUncleanByConfig()
 	b.isr, b.recovery = isr, change.Recovery
+	if change.IsAfterDataLoss {
+		b.distrusted = without(partition.ISR, isr)
+	}
 	record := b.build()
 	if record == nil {
 		return nil, partition, nil
@@ -246,6 +249,9 @@ func (c *Controller) cancelReassignment(m *metadata.Image, topic string, b *part
 	if len(b.replicas) == 0 {
 		return protocol.Errorf(protocol.ErrInvalidReplicaAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")
 	}
+	if eligible := without(b.eligible, p.Adding); len(b.isr) == 0 && len(eligible) > 0 {
+		b.isr = eligible[:1]
+	}
 	if len(b.isr) == 0 {
 		// All in-sync replicas would be removed, so one of the others has to take over.
 		if !unclean {
@@ -253,6 +259,7 @@ func (c *Controller) cancelReassignment(m *metadata.Image, topic string, b *part
 				"it would require an unclean leader election.", topic, b.number)
 		}
 		b.isr = []int32{b.replicas[0]}
+		b.isUnclean = true
 	}
 	b.allowUncleanByConfig()
 	b.adding, b.removing = nil, nil
@@ -341,6 +348,7 @@ func (c *Controller) AssignReplicasToDirs(m *metadata.Image, cmd metadata.Assign
 		if !broker.HasDirectory(a.Directory) {
 			// The replica is in a directory that is offline, so it leaves the ISR.
 			b.isr = without(p.ISR, []int32{cmd.Broker})
+			b.distrust(cmd.Broker)
 			b.acceptable = func(id int32) bool { return id != cmd.Broker && isActive(m, id) }
 			b.allowUncleanByConfig()
 		}

@@ -110,8 +110,19 @@ func (w *world) checkPartition(name protocol.TopicPartition, p *metadata.Partiti
 	case len(p.ISR) > 1 && slices.ContainsFunc(p.ISR, func(id int32) bool { return !isActive(w.image, id) }):
 		w.t.Fatalf("%s: an inactive broker is in sync beside others: %+v", name, p)
 	}
+	mayLead := p.ISR
+	if e := p.Eligible; e != nil {
+		listed := slices.Concat(p.ISR, e.Leaders, e.LastKnown)
+		if !isValidISR(listed, p.Replicas) || len(e.LastKnown) != len(e.LastKnownEnds) {
+			w.t.Fatalf("%s: the lists overlap, or are not of the replicas: %+v, %+v", name, p, e)
+		}
+		if p.Leader != metadata.NoLeader && !isBelowMinISR(w.image, name.Topic, p) {
+			w.t.Fatalf("%s commits records while replicas are eligible: %+v, %+v", name, p, e)
+		}
+		mayLead = slices.Concat(p.ISR, e.Leaders)
+	}
 	if p.Leader == metadata.NoLeader {
-		for _, id := range p.ISR {
+		for _, id := range mayLead {
 			if s := w.c.sessions[id]; isActive(w.image, id) && !w.c.hasFailed(id, name) && (s == nil || !s.isInherited) {
 				w.t.Fatalf("%s has no leader while %d could: %+v", name, id, p)
 			}
@@ -138,14 +149,16 @@ func (w *world) step() {
 	const brokers = 6
 	id := w.rng.Int32N(brokers)
 	topic, n := w.randomPartition()
-	switch w.rng.IntN(14) {
+	switch w.rng.IntN(15) {
 	case 0, 1:
 		previous := int64(-1)
 		if b := w.image.Broker(id); b != nil && w.rng.IntN(2) == 0 {
 			previous = b.Epoch
 		}
 		records, _, err := w.c.RegisterBroker(w.image, metadata.BrokerRegistration{ID: id, Incarnation: w.newID(), PreviousEpoch: previous,
-			Rack: string(rune('a' + id%3)), LogDirs: []protocol.UUID{{1, 15: byte(id)}}, Fenced: w.rng.IntN(2) == 0}, w.image.Version()+1)
+			Rack: string(rune('a' + id%3)), LogDirs: []protocol.UUID{{1, 15: byte(id)}}, Fenced: w.rng.IntN(2) == 0,
+			Features: []metadata.FeatureRange{{Name: metadata.EligibleReplicasFeature, Max: 1}, metadata.StaticMinISRRange(1 + w.rng.IntN(3))},
+			Logs:     w.randomLogs()}, w.image.Version()+1)
 		if err == nil {
 			w.apply(records)
 		}
@@ -214,7 +227,26 @@ func (w *world) step() {
 		} else {
 			w.c.Activate(w.image) // a new controller takes over
 		}
+	case 14:
+		value := fmt.Sprint(1 + w.rng.IntN(3))
+		if topic != nil && w.rng.IntN(2) == 0 {
+			w.setMinISR(metadata.TopicResource, topic.Name, value)
+		} else {
+			w.setMinISR(metadata.BrokerResource, brokerName(id), value)
+		}
 	}
+}
+
+// randomLogs returns logs for most partitions.
+func (w *world) randomLogs() (logs []metadata.ReplicaLog) {
+	for t := range w.image.Topics() {
+		for i := range t.Partitions {
+			if w.rng.IntN(8) > 0 {
+				logs = append(logs, metadata.ReplicaLog{TopicID: t.ID, Partition: int32(i), End: metadata.LogEnd{Offset: w.rng.Int64N(3)}})
+			}
+		}
+	}
+	return logs
 }
 
 // alterISR lets a leader ask for an ISR, right or wrong.
@@ -256,6 +288,7 @@ func TestInvariantsHoldThroughAnyHistory(t *testing.T) {
 	for seed := first; seed <= seeds; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			w := newWorld(t, seed)
+			w.apply([]metadata.Record{&metadata.FeatureRecord{Name: metadata.EligibleReplicasFeature, Level: int16(seed % 2)}})
 			for range steps {
 				w.step()
 			}

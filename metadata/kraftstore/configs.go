@@ -42,7 +42,7 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	}
 	values := map[setting]*string{} // new values of the settings that start with ownPrefix
 	for _, record := range records {
-		if c := record.(*metadata.ConfigRecord); strings.HasPrefix(c.Name, ownPrefix) {
+		if c, ok := record.(*metadata.ConfigRecord); ok && strings.HasPrefix(c.Name, ownPrefix) {
 			values[setting{c.Resource, c.Name}] = c.Value
 		}
 	}

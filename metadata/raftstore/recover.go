@@ -180,12 +180,13 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 
 // recoveredPartition returns the state of a partition after the recovery. If the remaining node was in sync, it leads and is alone in
 // the ISR. If the lost nodes stayed in the ISR, this node would be removed from the ISR when it registers again, and the
-// records that it holds would be lost.
+// records that it holds would be lost. No replica stays eligible: the lost nodes may have committed records since.
 func (m *recoveredMachine) recoveredPartition(p *metadata.Partition) *metadata.Partition {
 	next := *p
 	next.LeaderEpoch += recoveryMargin
 	next.PartitionEpoch += recoveryMargin
 	next.Leader = metadata.NoLeader
+	next.Eligible = nil
 	if p.InISR(m.node) {
 		next.Leader, next.ISR = m.node, []int32{m.node}
 	}

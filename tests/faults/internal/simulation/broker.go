@@ -157,9 +157,11 @@ func (b *broker) register() {
 			r.LogDirs = append(r.LogDirs, d.ID)
 		}
 	}
-	if known := b.image().Broker(b.id); known != nil && b.logs.WasClean() && !b.subscribed {
-		r.PreviousEpoch = known.Epoch
+	if b.logs.WasClean() && !b.subscribed {
+		r.PreviousEpoch = b.logs.StoppedEpoch()
 	}
+	r.Features = []metadata.FeatureRange{{Name: metadata.EligibleReplicasFeature, Max: 1}, metadata.StaticMinISRRange(1)}
+	r.Logs = b.replicaLogs()
 	command(b, 10*time.Second, func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, int64, error) {
 		return c.RegisterBroker(m, r, version)
 	}, func(epoch int64, err error) {
@@ -170,6 +172,7 @@ func (b *broker) register() {
 		}
 		again := b.subscribed
 		b.epoch, b.subscribed, b.lossy = epoch, true, false
+		b.logs.NoteBrokerEpoch(epoch)
 		b.world.logf("broker %d is registered, epoch %d", b.id, epoch)
 		if !again {
 			b.apply(metadata.Diff(metadata.EmptyImage(), b.image()))

@@ -37,6 +37,7 @@ type history struct {
 	removed      map[int64]bool // offsets that a log was seen to lack because of compaction
 	removedBelow int64          // one past the highest of them
 	hasJoined    []bool         // by broker: its replica has been in the ISR since it was assigned
+	hasSpareCopy bool           // see noteSpareCopy
 }
 
 // recordID names a record that a producer made: the leader epoch in which it was written, CRC of its
@@ -225,10 +226,10 @@ func (k *checker) checkISR(h *history) {
 		return
 	}
 	committed := int64(len(h.committed))
-	for _, id := range p.ISR {
+	for _, id := range slices.Concat(p.ISR, eligibleLeaders(p)) {
 		b := k.cluster.broker(id)
 		if r := &h.replicas[b.index]; !b.lossy && committed > 0 && (int64(len(r.records)) < committed || r.records[committed-1] != h.committed[committed-1]) {
-			k.fail("broker %d is in sync in partition %d with %d records, %d are committed", id, h.partition, len(r.records), committed)
+			k.fail("broker %d is in sync or eligible in partition %d with %d records, %d are committed", id, h.partition, len(r.records), committed)
 		}
 	}
 }
@@ -353,10 +354,12 @@ func (k *checker) metadataChanged(d *metadata.Delta) {
 		k.checkISR(h)
 		k.checkReassignment(h)
 		k.checkNewReplicas(h)
+		k.noteSpareCopy(h)
 		if k.cluster.tiered != nil {
 			k.cluster.tiered.checkCopies(h)
 		}
 	}
+	k.cluster.faults.cutIfLast()
 }
 
 // checkReassignment checks that a reassignment that has just completed leaves only replicas that are in sync.

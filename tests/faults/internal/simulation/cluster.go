@@ -31,6 +31,7 @@ type Cluster struct {
 	logConfig     *log.Config
 	replicas      int16 // of a partition
 	minInSync     int
+	keepsEligible bool // eligible leader replicas are on
 	replicaLagMax time.Duration
 	fetchBytes    int32
 	dirs          []string // of each broker
@@ -47,8 +48,9 @@ const (
 	producers  = 3
 	consumers  = 2
 
-	tieredEvery   = 5 // the multiples of this seed have tiered storage
-	mirroredEvery = 7 // most other multiples of this one have a mirror
+	tieredEvery          = 5  // the multiples of this seed have tiered storage
+	mirroredEvery        = 7  // most other multiples of this one have a mirror
+	withoutEligibleEvery = 11 // the multiples of this one have no eligible leader replicas
 )
 
 // Result is what one seed led to.
@@ -69,6 +71,7 @@ type Result struct {
 func Run(seed uint64, trace func(line string)) (result Result) {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 14)), trace: trace}
 	c := newCluster(w, seed%2 == 0)
+	c.keepsEligible = seed%withoutEligibleEvery != 0
 	if seed%tieredEvery == 0 {
 		c.tiered = newTiered(c)
 		defer c.tiered.cancel()

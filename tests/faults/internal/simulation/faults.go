@@ -17,6 +17,8 @@ type faults struct {
 	pause   time.Duration
 	made    map[string]int
 	over    bool
+	// lastToCut loses power as soon as it is the last replica in sync; see cutPowerOfLastReplica.
+	lastToCut *broker
 }
 
 // fault makes one thing fail and has it repaired later. It reports false if now is no time for it.
@@ -28,6 +30,7 @@ type fault struct {
 var allFaults = []fault{
 	{"kill", (*faults).kill},
 	{"power cut", (*faults).cutPower},
+	{"power cut of the last replica", (*faults).cutPowerOfLastReplica},
 	{"clean stop", (*faults).stopCleanly},
 	{"isolation", (*faults).isolate},
 	{"one-way partition", (*faults).isolateOneWay},
@@ -175,19 +178,26 @@ func (f *faults) cutPower() bool {
 	if b == nil || !f.cluster.mayLosePower(b) {
 		return false
 	}
+	f.cutPowerOf(b)
+	return true
+}
+
+func (f *faults) cutPowerOf(b *broker) {
 	b.world.logf("broker %d loses power", b.id)
+	for _, h := range f.cluster.checker.histories {
+		h.hasSpareCopy = false
+	}
 	b.kill()
 	b.boots++
 	b.disk.cutPower(b.world.rand)
 	b.lossy = !f.cluster.isDurable()
 	f.restart(b)
-	return true
 }
 
 // mayLosePower says whether Kafka survives it that a broker loses what it has not synced: each of its
 // partitions has another in-sync replica that is well. Where the broker is the last one in sync,
-// records are lost that had been on several. A replica that its leader may be asking the controller to add
-// to the ISR counts as in sync.
+// that needs eligible leader replicas. A replica that is eligible, or that its leader may be asking the controller to add
+// to the ISR, counts as in sync.
 //
 // With barnabas.durable=on any broker may lose power at any time, and all of them at once. With auto, so may a broker that is alone,
 // and the last replica in sync needs no other one.
@@ -200,11 +210,12 @@ func (c *Cluster) mayLosePower(b *broker) bool {
 	}
 	for t := range c.quorum.newest().Topics() {
 		for i, p := range t.Partitions {
-			if c.hasSyncedAlone(b, t, int32(i)) {
+			if c.hasSyncedAlone(b, t, int32(i)) || c.isLastWithSpareCopy(b, p, i) {
 				continue
 			}
 			isAskedFor := p.Leader != metadata.NoLeader && c.broker(p.Leader).askingISR && p.HasReplica(b.id)
-			if (p.InISR(b.id) || isAskedFor) && !slices.ContainsFunc(p.ISR, func(id int32) bool { return id != b.id && c.isWell(c.broker(id)) }) {
+			mayBeElected := p.InISR(b.id) || p.Eligible.Contains(b.id) || isAskedFor
+			if mayBeElected && !slices.ContainsFunc(p.ISR, func(id int32) bool { return id != b.id && c.isWell(c.broker(id)) }) {
 				return false
 			}
 		}
@@ -229,7 +240,7 @@ func (c *Cluster) isWell(b *broker) bool {
 func (c *Cluster) isFragile() bool {
 	for t := range c.quorum.newest().Topics() {
 		for _, p := range t.Partitions {
-			if slices.ContainsFunc(p.ISR, func(id int32) bool { return c.broker(id).lossy }) {
+			if slices.ContainsFunc(slices.Concat(p.ISR, eligibleLeaders(p)), func(id int32) bool { return c.broker(id).lossy }) {
 				return true
 			}
 		}

@@ -123,6 +123,9 @@ func (q *quorum) elect() {
 	q.leader, q.since = candidate, w.now
 	previous := q.newest().ControllerID()
 	q.append([]metadata.Record{&metadata.ControllerRecord{ID: candidate.id, Epoch: q.newest().ControllerEpoch() + 1}})
+	if previous == metadata.NoLeader && q.cluster.keepsEligible {
+		q.append([]metadata.Record{&metadata.FeatureRecord{Name: metadata.EligibleReplicasFeature, Level: 1}})
+	}
 	w.logf("broker %d leads the metadata log, controller epoch %d", candidate.id, q.newest().ControllerEpoch())
 	candidate.control(previous)
 }

@@ -1,0 +1,282 @@
+package controller
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// This file keeps the eligible leader replicas (KIP-966). A leader commits nothing while its ISR is smaller than
+// min.insync.replicas. So a replica that leaves the ISR at that point keeps all committed records, and can lead when the last
+// replica in sync is down, or returns from a power cut with a short log. A replica is in one of these states:
+//
+//  1. In sync.
+//  2. Eligible: it has left an ISR that is below the minimum now. It is elected if no replica in sync can lead.
+//  3. Last known: it was in sync or eligible, and has returned from an unclean stop. Its log end is noted.
+//  4. Behind. All replicas outside the ISR are, as soon as the ISR has the minimum again.
+//
+// Two things differ from Apache Kafka. The ISR is never empty: its last member stays while it is down. If that member returns
+// from an unclean stop, an eligible replica takes its place, also one that is down, and the partition waits for it. And if there
+// is no eligible replica, the place goes to the log that goes furthest, where Apache Kafka takes the last leader.
+//
+// Invariant: while a partition has such lists, its ISR is smaller than the minimum that its leader uses. The entry that lowers
+// the minimum also empties the lists, and a leader never sees a partition state that is newer than its settings.
+
+const minISRKey = "min.insync.replicas"
+
+// keepsEligibleReplicas reports whether the feature is on, and all brokers can read its records. Earlier versions of this program
+// accept the feature without implementing it.
+func keepsEligibleReplicas(m *metadata.Image) bool {
+	if m.Feature(metadata.EligibleReplicasFeature) < 1 {
+		return false
+	}
+	return !slices.ContainsFunc(m.Brokers(), func(b *metadata.Broker) bool {
+		_, ok := b.StaticMinISR()
+		return !ok
+	})
+}
+
+// minISROf returns min.insync.replicas of a topic as a broker sees it. If that is not known it returns 1, with which no replica
+// is eligible.
+func minISROf(m *metadata.Image, topic string, broker *metadata.Broker) int {
+	if broker == nil {
+		return 1
+	}
+	for _, values := range []map[string]string{
+		m.Config(metadata.TopicResource, topic),
+		m.Config(metadata.BrokerResource, brokerName(broker.ID)),
+		m.Config(metadata.BrokerResource, ""),
+	} {
+		if value, ok := values[minISRKey]; ok {
+			n, _ := strconv.Atoi(strings.TrimSpace(value))
+			return max(1, n)
+		}
+	}
+	n, _ := broker.StaticMinISR()
+	return max(1, n)
+}
+
+// isBelowMinISR reports whether a partition commits no records. Without a leader, the replica that it waits for counts as one.
+func isBelowMinISR(m *metadata.Image, topic string, p *metadata.Partition) bool {
+	if len(p.ISR) == 0 || len(p.ISR) >= len(p.Replicas) {
+		return false
+	}
+	leader := p.Leader
+	if leader == metadata.NoLeader {
+		leader = p.ISR[0]
+	}
+	return len(p.ISR) < minISROf(m, topic, m.Broker(leader))
+}
+
+// mayBeElected reports whether a replica is in sync, eligible or last known.
+func mayBeElected(p *metadata.Partition, broker int32) bool {
+	return p.InISR(broker) || p.Eligible.Contains(broker)
+}
+
+// hasBetterReplica reports whether a partition without a leader may have a better replica to wait for than that of a broker
+// that may have lost records. Several replicas stay in sync if the whole cluster stops, and the others will be back. They also do
+// after the quorum was recovered from one node, and the others may then be lost for good.
+func hasBetterReplica(m *metadata.Image, p *metadata.Partition, broker int32) bool {
+	if p.Eligible != nil {
+		return true
+	}
+	return slices.ContainsFunc(p.ISR, func(id int32) bool {
+		other := m.Broker(id)
+		hasStopped := other != nil && other.InControlledShutdown
+		return id != broker && hasStopped && keepsEligibleReplicas(m)
+	})
+}
+
+// lastKnownReplica is a replica that had all committed records before an unclean stop.
+type lastKnownReplica struct {
+	broker int32
+	end    metadata.LogEnd
+}
+
+// loadEligible copies the partition's lists into the desired state.
+func (b *partitionChange) loadEligible() {
+	e := b.partition.Eligible
+	if e == nil {
+		return
+	}
+	b.eligible = e.Leaders
+	for i := range min(len(e.LastKnown), len(e.LastKnownEnds)) {
+		b.lastKnown = append(b.lastKnown, lastKnownReplica{e.LastKnown[i], e.LastKnownEnds[i]})
+	}
+}
+
+// distrust notes that a replica may lack committed records. It does not become or stay eligible.
+func (b *partitionChange) distrust(broker int32) {
+	b.distrusted = append(b.distrusted, broker)
+	b.eligible = without(b.eligible, []int32{broker})
+}
+
+// replaceLog notes that a replica may have lost records, and how far its log goes now. The argument end is nil if the log is
+// gone. If the replica is the last one in sync, a better one takes its place.
+func (b *partitionChange) replaceLog(broker int32, end *metadata.LogEnd) {
+	b.distrust(broker)
+	b.forgetLastKnown(broker)
+	if end != nil {
+		// Among equal logs the replica that was heard of last comes first: it is the most likely to run.
+		b.lastKnown = slices.Insert(b.lastKnown, 0, lastKnownReplica{broker, *end})
+		slices.SortStableFunc(b.lastKnown, func(x, y lastKnownReplica) int { return y.end.Compare(x.end) })
+	}
+	if !slices.Equal(b.partition.ISR, []int32{broker}) {
+		return
+	}
+	switch {
+	case slices.ContainsFunc(b.eligible, b.mayLead):
+		// The election takes it.
+	case len(b.eligible) > 0:
+		b.isr = []int32{b.eligible[0]}
+	case len(b.lastKnown) > 0 && b.lastKnown[0].broker != broker:
+		b.isr = []int32{b.lastKnown[0].broker}
+	}
+}
+
+func (b *partitionChange) forgetLastKnown(broker int32) {
+	b.lastKnown = slices.DeleteFunc(b.lastKnown, func(r lastKnownReplica) bool { return r.broker == broker })
+}
+
+// electEligible returns an eligible replica that can lead, or NoLeader. The one that has left the ISR last has the most records
+// above the high watermark, so it comes first.
+func (b *partitionChange) electEligible() int32 {
+	for _, id := range b.eligible {
+		if slices.Contains(b.replicas, id) && b.mayLead(id) {
+			return id
+		}
+	}
+	return metadata.NoLeader
+}
+
+// uncleanCandidates returns the replicas in the order in which an unclean election tries them.
+func (b *partitionChange) uncleanCandidates() []int32 {
+	var first []int32
+	for _, r := range b.lastKnown {
+		if slices.Contains(b.replicas, r.broker) {
+			first = append(first, r.broker)
+		}
+	}
+	return append(first, without(b.replicas, first)...)
+}
+
+// setEligible sets the lists in a record whose other fields are complete.
+func (b *partitionChange) setEligible(r *metadata.PartitionChangeRecord) {
+	if r.ISR == nil && b.partition.Eligible == nil {
+		return
+	}
+	lists := b.eligibleAfter(b.partition.Merge(r))
+	if !lists.Equal(b.partition.Eligible) {
+		r.Eligible = &lists
+	}
+}
+
+// eligibleAfter returns the lists for the next state of the partition.
+//
+// A mirror has none. Its leader can remove committed records, and waits only for the ISR to follow.
+func (b *partitionChange) eligibleAfter(next *metadata.Partition) (lists metadata.EligibleReplicas) {
+	if b.isUnclean || !keepsEligibleReplicas(b.image) {
+		return lists
+	}
+	if b.image.Topic(b.topic).IsMirror() || !isBelowMinISR(b.image, b.topic, next) {
+		return lists
+	}
+	isOutside := func(id int32) bool { return next.HasReplica(id) && !next.InISR(id) }
+	for _, id := range slices.Concat(without(b.partition.ISR, b.distrusted), b.eligible) {
+		if isOutside(id) && b.hasWorkingLog(id) {
+			lists.Leaders = append(lists.Leaders, id)
+		}
+	}
+	for _, r := range b.lastKnown {
+		if isOutside(r.broker) {
+			lists.LastKnown = append(lists.LastKnown, r.broker)
+			lists.LastKnownEnds = append(lists.LastKnownEnds, r.end)
+		}
+	}
+	return lists
+}
+
+// hasWorkingLog reports whether nothing is known against the log of a replica, whether or not its broker runs.
+func (b *partitionChange) hasWorkingLog(id int32) bool {
+	broker := b.image.Broker(id)
+	hasFailed := b.controller.hasFailed(id, protocol.TopicPartition{Topic: b.topic, Partition: b.number})
+	return broker != nil && !hasFailed && broker.HasDirectory(b.partition.Directory(id))
+}
+
+// returningLogs is what a registration says about the logs of a broker.
+type returningLogs struct {
+	isClean bool
+	ends    map[partitionKey]metadata.LogEnd // nil if the broker has not listed its logs
+}
+
+func newReturningLogs(r *metadata.BrokerRegistration, isClean bool) returningLogs {
+	logs := returningLogs{isClean: isClean}
+	if r.Logs != nil {
+		logs.ends = make(map[partitionKey]metadata.LogEnd, len(r.Logs))
+	}
+	for _, l := range r.Logs {
+		logs.ends[partitionKey{l.TopicID, l.Partition}] = l.End
+	}
+	return logs
+}
+
+// find reports whether a log is as the broker's previous process has left it. If not, end is nil unless its end is known.
+func (l returningLogs) find(key partitionKey) (isIntact bool, end *metadata.LogEnd) {
+	found, isListed := l.ends[key]
+	switch {
+	case l.isClean && (isListed || l.ends == nil):
+		return true, nil
+	case isListed:
+		return false, &found
+	}
+	return false, nil
+}
+
+// withoutStaleEligible appends to records what empties the lists that the records make invalid: those of partitions whose ISR
+// has the new minimum, or all lists if the feature is switched off. A higher minimum leaves the lists valid.
+func withoutStaleEligible(m *metadata.Image, records []metadata.Record) []metadata.Record {
+	changes := slices.DeleteFunc(slices.Clone(records), func(r metadata.Record) bool {
+		switch r := r.(type) {
+		case *metadata.ConfigRecord:
+			return r.Name != minISRKey
+		case *metadata.FeatureRecord:
+			return r.Name != metadata.EligibleReplicasFeature
+		}
+		return true
+	})
+	if len(changes) == 0 {
+		return records
+	}
+	next := imageAfter(m, changes)
+	isOn := next.Feature(metadata.EligibleReplicasFeature) > 0
+	for t := range next.Topics() {
+		for i, p := range t.Partitions {
+			if p.Eligible == nil {
+				continue
+			}
+			if !isOn || !isBelowMinISR(next, t.Name, p) {
+				records = append(records, clearEligibleRecord(t, i))
+			}
+		}
+	}
+	return records
+}
+
+func clearEligibleRecord(t *metadata.Topic, partition int) metadata.Record {
+	return &metadata.PartitionChangeRecord{TopicID: t.ID, Partition: int32(partition), Eligible: &metadata.EligibleReplicas{}}
+}
+
+// imageAfter returns the image that records lead to. If one does not fit, it returns m: the store refuses such records.
+func imageAfter(m *metadata.Image, records []metadata.Record) *metadata.Image {
+	draft := metadata.NewDraft(m)
+	for _, r := range records {
+		if err := draft.Apply(r); err != nil {
+			return m
+		}
+	}
+	next, _ := draft.Finish(m.Version())
+	return next
+}

@@ -1,0 +1,91 @@
+package metadata
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// EligibleReplicasFeature is the feature that makes the controller keep [EligibleReplicas], at level 1 (KIP-966).
+const EligibleReplicasFeature = "eligible.leader.replicas.version"
+
+// EligibleReplicas are the replicas outside the ISR that may lead a partition when no replica in sync can (KIP-966). It is
+// immutable. metadata/controller/eligible.go has the rules of our controller.
+type EligibleReplicas struct {
+	// Leaders are the replicas that have all committed records although they are not in the ISR.
+	Leaders []int32
+	// LastKnown are replicas that had all committed records, and may have lost some in an unclean stop. They are used when
+	// Leaders is empty too. Apache Kafka's controllers list only the last leader.
+	LastKnown []int32
+	// LastKnownEnds are where the logs of LastKnown ended after that stop, index by index, the furthest first. Apache Kafka's
+	// controllers do not know them.
+	LastKnownEnds []LogEnd
+}
+
+// IsEmpty reports whether both lists are empty. The receiver may be nil.
+func (e *EligibleReplicas) IsEmpty() bool { return e == nil || len(e.Leaders)+len(e.LastKnown) == 0 }
+
+// Equal reports whether both have the same lists. Either may be nil.
+func (e *EligibleReplicas) Equal(other *EligibleReplicas) bool {
+	if e.IsEmpty() || other.IsEmpty() {
+		return e.IsEmpty() == other.IsEmpty()
+	}
+	return equalIDs(e.Leaders, other.Leaders) && equalIDs(e.LastKnown, other.LastKnown) &&
+		slices.Equal(e.LastKnownEnds, other.LastKnownEnds)
+}
+
+// Contains reports whether a broker is in one of the lists. The receiver may be nil.
+func (e *EligibleReplicas) Contains(broker int32) bool {
+	return e != nil && (containsID(e.Leaders, broker) || containsID(e.LastKnown, broker))
+}
+
+func (e *EligibleReplicas) codeFields(c *codec) {
+	id := func(id *int32) { codeInteger(c, id) }
+	codeList(c, &e.Leaders, 1, id)
+	codeList(c, &e.LastKnown, 1, id)
+	codeList(c, &e.LastKnownEnds, 2, func(end *LogEnd) {
+		codeInteger(c, &end.LeaderEpoch)
+		codeInteger(c, &end.Offset)
+	})
+}
+
+// LogEnd says how far the log of a replica goes.
+type LogEnd struct {
+	LeaderEpoch int32 // of the last record; -1 if there is none
+	Offset      int64 // the log end offset
+}
+
+// Compare returns a positive number if e goes further than other. The leader epoch counts first, as in Raft: if any of
+// several logs has all committed records, the one that goes furthest has them.
+func (e LogEnd) Compare(other LogEnd) int {
+	return cmp.Or(cmp.Compare(e.LeaderEpoch, other.LeaderEpoch), cmp.Compare(e.Offset, other.Offset))
+}
+
+// ReplicaLog is a log that a broker has when it registers.
+type ReplicaLog struct {
+	TopicID   protocol.UUID
+	Partition int32
+	End       LogEnd
+}
+
+// staticMinISRFeature is never finalized. A registration carries a setting in it, because earlier versions of this program and
+// Apache Kafka's controllers store features that they do not know.
+const staticMinISRFeature = "barnabas.static.min.insync.replicas"
+
+// StaticMinISRRange returns the entry for the features of a registration that tells the controller min.insync.replicas
+// of the broker's own configuration file. It also shows that the broker can read records with [EligibleReplicas].
+func StaticMinISRRange(n int) FeatureRange {
+	return FeatureRange{Name: staticMinISRFeature, Max: int16(min(n, math.MaxInt16))}
+}
+
+// StaticMinISR returns the value that the broker has registered with [StaticMinISRRange], and whether it has.
+func (b *Broker) StaticMinISR() (n int, ok bool) {
+	for _, f := range b.Features {
+		if f.Name == staticMinISRFeature {
+			return int(f.Max), true
+		}
+	}
+	return 0, false
+}
