@@ -91,6 +91,7 @@ scenarios: ## lists the scenarios: crashes, upgrades, transactions, clusters wit
 
 faults-short: ## the scenarios that CI runs
 	$(FAULTS) cluster-short $(FAULTS_FLAGS)
+	$(FAULTS) last-replica $(FAULTS_FLAGS)
 	$(FAULTS) kraft-short $(FAULTS_FLAGS)
 	$(FAULTS) upgrade $(FAULTS_FLAGS)
 	$(FAULTS) crash-short $(FAULTS_FLAGS)

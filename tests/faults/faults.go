@@ -30,18 +30,20 @@ type fault struct {
 type needs int
 
 const (
-	machines    needs = 1 << iota // -machines
-	zookeeper                     // -zookeeper
-	others                        // three brokers or more: two go on while one is away
-	onlyOurs                      // no broker of Apache Kafka
-	controllers                   // three or more that are no brokers
-	encrypted                     // -encrypt
-	tiered                        // -tiering
+	machines       needs = 1 << iota // -machines
+	zookeeper                        // -zookeeper
+	others                           // three brokers or more: two go on while one is away
+	onlyOurs                         // no broker of Apache Kafka
+	controllers                      // three or more that are no brokers
+	encrypted                        // -encrypt
+	tiered                           // -tiering
+	ourControllers                   // neither ZooKeeper nor any node of Apache Kafka
 )
 
 func (n needs) String() string {
 	var names []string
-	for i, name := range []string{"-machines", "-zookeeper", "three brokers", "only brokers of Barnabas", "-controllers 3", "-encrypt", "-tiering"} {
+	for i, name := range []string{"-machines", "-zookeeper", "three brokers", "only brokers of Barnabas", "-controllers 3", "-encrypt", "-tiering",
+		"only controllers and brokers of Barnabas"} {
 		if n&(1<<i) != 0 {
 			names = append(names, name)
 		}
@@ -167,6 +169,7 @@ var faults = []fault{
 		n.Kill()
 		return startAgain(r, n), n.EmptyDisks()
 	}},
+	{name: "cutLastReplica", what: "a follower stops cleanly, and the last replica in sync loses its power and the end of its log", needs: others | ourControllers, start: cutLastReplica},
 
 	// Operators.
 	{name: "roll", what: "a restart of all brokers, one by one", start: func(r *run, _ *cluster.Node) (func() error, error) {

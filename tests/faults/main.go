@@ -280,7 +280,8 @@ func (s *settings) chooseFaults() (chosen []fault, err error) {
 // offers says which faults the cluster can have.
 func (s *settings) offers() (has needs) {
 	for need, there := range map[needs]bool{
-		machines: s.Machines, zookeeper: s.ZooKeeper, others: s.Brokers >= 3, controllers: s.Controllers >= 3, encrypted: s.Encrypted, tiered: s.Tiering > 0,
+		ourControllers: !s.ZooKeeper && !slices.ContainsFunc(s.Kinds, peers.Kind.IsApache) && !s.ControllerKind.IsApache(),
+		machines:       s.Machines, zookeeper: s.ZooKeeper, others: s.Brokers >= 3, controllers: s.Controllers >= 3, encrypted: s.Encrypted, tiered: s.Tiering > 0,
 		onlyOurs: !slices.ContainsFunc(s.Kinds, peers.Kind.IsApache),
 	} {
 		if there {

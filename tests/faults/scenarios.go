@@ -58,6 +58,9 @@ var scenarios = []scenario{
 		{killing, "-n 2"},
 		{"-only stop " + onlyLeaders, "-n 2"},
 	}},
+	{"last-replica", "with min.insync.replicas=2, the last replica in sync loses its power during a restart of the other", []scenarioRun{
+		{"-only cutLastReplica", "-n 1"},
+	}},
 	{"encryption", "each fault of soak once, and a rotation of keys, with all topics encrypted; no record may be in clear on any disk; needs root", []scenarioRun{
 		{"-machines -disks 2 -encrypt", "-each"},
 	}},
