@@ -27,6 +27,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/drift"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
 	"github.com/barnabas-broker/barnabas/internal/health"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/internal/loggers"
 	"github.com/barnabas-broker/barnabas/internal/schemaid"
 	"github.com/barnabas-broker/barnabas/internal/securityreport/facts"
@@ -106,6 +107,7 @@ type Broker struct {
 	processor  cpuMeter
 	drift      *drift.Monitor
 	tenants    *tenants.Monitor
+	budget     *limit.Budget // for the state of all coordinators
 	incidents  *health.Watch
 
 	monitors sync.WaitGroup // counts the goroutines that run drift and tenants
@@ -127,6 +129,7 @@ var ErrClosing = errors.New("the broker is shutting down")
 func (b *Broker) groupConfig() group.Config {
 	c := b.opts.Config.Broker()
 	return group.Config{
+		Tenants:                       b.tenants,
 		MinSessionTimeout:             c.Group.MinSessionTimeout,
 		MaxSessionTimeout:             c.Group.MaxSessionTimeout,
 		InitialRebalanceDelay:         c.Group.InitialRebalanceDelay,

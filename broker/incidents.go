@@ -77,7 +77,7 @@ func (b *Broker) newHealthWatch() *health.Watch {
 		NodeID: b.NodeID, Store: b.Metadata, Dirs: b.logs.Dirs, Connections: b.Sockets.Pressure, Settings: b.drift.Report,
 		Lines: b.opts.Loggers.Lines, Logger: b.opts.Loggers.Logger("incident", b.opts.Logger.Handler()),
 		OpenTransactions: b.transactions.OpenTransactions, FindHanging: b.transactions.FindHanging, RemoteFailures: b.opts.RemoteFailures,
-		Mirrors: b.mirrorIncidents, SavedTails: b.logs.SavedTails,
+		Mirrors: b.mirrorIncidents, SavedTails: b.logs.SavedTails, Budget: b.budgetUsage,
 		OfflineReplicas: func() (offline int) {
 			for p := range b.Replicas.All() {
 				if p.Role() != nil && p.Err() != nil {

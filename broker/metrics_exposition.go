@@ -37,6 +37,7 @@ func (b *Broker) WriteMetrics(w *exposition.Writer, partitions bool) {
 		b.opts.WriteRemoteMetrics(w, partitions)
 	}
 	b.writeGroupMetrics(w)
+	b.writeBudgetMetrics(w)
 	b.writeConsumerLagMetrics(w)
 	if b.opts.Mirrors != nil {
 		b.opts.Mirrors.WriteMetrics(w)

@@ -206,7 +206,9 @@ func (b *Broker) openListenersAndPeers(ctx context.Context) error {
 // buildCoordinators builds the coordinators of share states, groups and transactions. Each uses the one before it.
 func (b *Broker) buildCoordinators() {
 	c := b.opts.Config.Broker()
+	b.budget = newCoordinatorBudget()
 	b.shares = share.New(b.Context, share.Options{
+		Budget:        b.budget,
 		PruneInterval: c.ShareState.PruneInterval,
 		Logger:        b.namedLogger("share"),
 		Peers:         b.peers,
@@ -217,16 +219,19 @@ func (b *Broker) buildCoordinators() {
 	b.groups = group.New(group.Options{
 		Config:  b.groupConfig(),
 		Storage: internaltopic.Storage{Context: b.Context, Topic: group.OffsetsTopic},
+		Budget:  b.budget,
 		Shares:  b.shares.States(),
 		Clock:   b.Clock,
 		Logger:  b.namedLogger("group"),
 	})
 	b.shares.Start(b.groups)
+	b.tenants.WatchGroups(b.groups.EachStored)
 	b.groupAPIs = group.NewHandlers(b.Context, b.groups, group.HandlerOptions{EnsureTopic: b.admin.EnsureTopic})
 	b.transactions = txn.NewHandlers(b.Context, txn.HandlerOptions{
 		Config:          b.transactionConfig(c),
 		Logger:          b.namedLogger("txn"),
 		Peers:           b.peers,
+		Budget:          b.budget,
 		Groups:          b.groups,
 		GroupHandlers:   b.groupAPIs,
 		BrokerEpoch:     b.node.Epoch,

@@ -159,7 +159,7 @@ func (c *cluster) fenceProducer(ctx context.Context, e Event) (int32, error) {
 	}
 	return noBroker, retryUntilOK(ctx, func() error {
 		done := make(chan protocol.ErrorCode, 1)
-		transactions.InitProducerID(ctx, e.TransactionalID, d.TimeoutMs, txn.NoProducer, func(_ txn.Producer, code protocol.ErrorCode) { done <- code })
+		transactions.InitProducerID(ctx, coordinator.NoOwner, e.TransactionalID, d.TimeoutMs, txn.NoProducer, func(_ txn.Producer, code protocol.ErrorCode) { done <- code })
 		select {
 		case code := <-done:
 			if code != protocol.None { // retry: the code is CONCURRENT_TRANSACTIONS until the open transaction is aborted

@@ -38,13 +38,13 @@ var allowed = map[string]string{
 	"broker": core + facts + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/fetch broker/group broker/interbroker " +
 		"broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request broker/security broker/share " +
 		"broker/share/sharestate broker/telemetry broker/tenants broker/txn " +
-		"internal/clock internal/config internal/drift internal/exposition internal/health internal/incident internal/loggers internal/platform internal/schemaid internal/stats",
+		"internal/clock internal/config internal/drift internal/exposition internal/health internal/incident internal/limit internal/loggers internal/platform internal/schemaid internal/stats",
 	"broker/admin":                     handler + "broker/audit broker/security internal/config internal/loggers",
 	"broker/audit":                     "auth metadata protocol internal/config internal/keys internal/limit internal/platform",
-	"broker/coordinator":               "protocol internal/clock",
+	"broker/coordinator":               "protocol internal/clock internal/limit",
 	"broker/coordinator/internaltopic": core + "broker/coordinator broker/request",
 	"broker/fetch":                     handler + "broker/quota",
-	"broker/group":                     handler + "broker/audit broker/coordinator internal/clock internal/pattern",
+	"broker/group":                     handler + "broker/audit broker/coordinator internal/clock internal/limit internal/pattern",
 	"broker/interbroker":               "acl auth protocol broker/audit internal/config internal/limit internal/platform",
 	"broker/interbroker/brokerclient":  "log protocol broker/interbroker broker/request internal/config",
 	"broker/lifecycle":                 core + "broker/quota broker/request internal/config",
@@ -56,11 +56,11 @@ var allowed = map[string]string{
 	"broker/share": handler + "broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient broker/share/locks broker/share/sharestate " +
 		"internal/clock internal/config internal/limit",
 	"broker/share/locks":      "protocol",
-	"broker/share/sharestate": "protocol broker/coordinator broker/share/locks",
+	"broker/share/sharestate": "protocol broker/coordinator broker/share/locks internal/limit",
 	"broker/telemetry":        "metadata protocol internal/config",
 	"broker/tenants":          "metadata broker/interbroker/brokerclient broker/request internal/config internal/drift internal/exposition",
 	"broker/txn": handler + "broker/coordinator broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient " +
-		"internal/clock internal/hanging internal/pattern",
+		"internal/clock internal/hanging internal/limit internal/pattern",
 
 	// Helpers, which know no broker.
 	"internal/clock":      "",
@@ -87,7 +87,7 @@ var allowed = map[string]string{
 	"internal/tiering":     "log metadata protocol internal/config internal/exposition internal/keys internal/objectstore",
 
 	// What stands around the broker.
-	"internal/health":       "acl log metadata protocol broker/network internal/drift internal/hanging internal/incident",
+	"internal/health":       "acl log metadata protocol broker/network internal/drift internal/hanging internal/incident internal/limit",
 	"internal/stats":        core + "broker/request internal/limit",
 	"internal/web":          facts + "acl auth protocol broker/audit broker/request broker/security internal/config internal/limit",
 	"internal/web/console":  "acl auth protocol broker/interbroker broker/request internal/incident internal/limit internal/mirror/control internal/ops internal/schema internal/stats internal/web",

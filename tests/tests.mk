@@ -132,6 +132,10 @@ torture-apache: ## damaged directories of Apache Kafka opened by it and by us
 robustness: ## clients that stall, flood and vanish by the thousand: memory, and a bystander's latencies
 	go run ./tests/faults/robustness $(ROBUSTNESS_FLAGS)
 
+.PHONY: budget
+budget: ## one user creates groups, offsets, members and transactional ids for ten minutes against 400 MB; BUDGET_FLAGS="-d 1m" for less
+	go run ./tests/faults/budget $(BUDGET_FLAGS)
+
 robustness-short: ## a tenth of them
 	go run ./tests/faults/robustness -short $(ROBUSTNESS_FLAGS)
 

@@ -50,6 +50,15 @@ func (p *Partition[M, W]) load() {
 // Runtime.readers. Other partitions can then be read.
 func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 	r := p.runtime
+	account := r.opts.Budget.Open()
+	defer func() {
+		if err != nil {
+			account.Close()
+		}
+	}()
+	p.mu.Lock()
+	p.account = account
+	p.mu.Unlock()
 	m, epoch := r.opts.New(p), p.LeaderEpoch()
 	r.readers <- struct{}{}
 	err = r.opts.Storage.Load(p.ctx, p.id, m.Load)
@@ -57,6 +66,10 @@ func (p *Partition[M, W]) tryLoad() (keys int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	if counter, ok := any(m).(Counter); ok {
+		counter.CountLoaded()
+	}
+	account.Loaded()
 	p.mu.Lock()
 	if p.status == loading {
 		p.machine, p.hasMachine = m, true // lets Partition.Inspect read the state before it is replicated
@@ -154,6 +167,7 @@ func (r *Runtime[M, W]) WaitLoaded(ctx context.Context) error {
 // Reader iterates over the records of batches and counts those that cannot be read. The zero value is ready to use.
 type Reader struct {
 	buffer  protocol.RecordsBuffer
+	headers []protocol.Header
 	Skipped int64
 	Failure error // the error of the first skipped record
 }

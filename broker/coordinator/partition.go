@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -32,9 +33,10 @@ type Partition[M Machine[W], W Write] struct {
 
 	mu         sync.Mutex
 	status     partitionStatus
-	machine    M     // Invariant: while active, all records that it was loaded from are replicated
-	hasMachine bool  // set once the log has been read, even before it is replicated; see Inspect
-	deferred   []any // events that arrived while loading and must not be lost. Invariant: empty unless loading
+	machine    M              // Invariant: while active, all records that it was loaded from are replicated
+	hasMachine bool           // set once the log has been read, even before it is replicated; see Inspect
+	account    *limit.Account // of the machine that is loaded or being loaded
+	deferred   []any          // events that arrived while loading and must not be lost. Invariant: empty unless loading
 
 	// Invariant: queue and inFlight are empty unless the status is active. The writes in inFlight are older than those in
 	// queue.
@@ -55,6 +57,14 @@ func (p *Partition[M, W]) ID() int32 { return p.id }
 
 // LeaderEpoch returns the leader epoch in which this broker leads the partition.
 func (p *Partition[M, W]) LeaderEpoch() int32 { return p.leaderEpoch.Load() }
+
+// Account returns the account for the machine that Options.New is about to return. The runtime closes it when it drops that
+// machine. It must not be called by a method of the machine.
+func (p *Partition[M, W]) Account() *limit.Account {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.account
+}
 
 func (p *Partition[M, W]) errorCode() protocol.ErrorCode {
 	p.mu.Lock()
@@ -314,6 +324,7 @@ func (p *Partition[M, W]) failWritesLocked(err error) (replies []func()) {
 // dropMachineLocked drops the machine and its queued writes and effects. Queued replies are still sent.
 func (p *Partition[M, W]) dropMachineLocked(next partitionStatus) {
 	var none M
+	p.account.Close()
 	p.status, p.machine, p.hasMachine = next, none, false
 	p.queue, p.inFlight, p.effects = nil, nil, nil
 }

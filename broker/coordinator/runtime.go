@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/clock"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Options of a [Runtime]. All but Codec, Timeout and Clock are required.
+// Options of a [Runtime]. All but Codec, Timeout, Clock and Budget are required.
 type Options[M Machine[W], W Write] struct {
 	Topic   string
 	Keys    string // name of the log attribute that counts loaded keys, such as "groups"
@@ -24,6 +25,7 @@ type Options[M Machine[W], W Write] struct {
 	Codec   protocol.Codec           // compresses the batches
 	Timeout time.Duration            // longest wait for the replication of a batch; 0: as long as this broker leads the partition
 	Clock   *clock.Clock             // drives the periodic events
+	Budget  *limit.Budget            // each machine gets an account in it; see Partition.Account
 }
 
 // Runtime manages the partitions of an internal topic that this broker coordinates. Lock order: Runtime.mu, then

@@ -199,14 +199,7 @@ func (cg *consumerGroup) refreshSubscribedTopics(topics Topics) (changed bool) {
 	for _, m := range cg.members {
 		m.refreshPatternMatches(topics, patterns)
 		complete = complete && (m.regexp == nil || m.matchedVersion == topics.Version())
-		for _, name := range m.subscribedTopics() {
-			if _, ok := now[name]; ok {
-				continue
-			}
-			if id, partitions := topics.Topic(name); partitions > 0 {
-				now[name] = subscribedTopic{id, partitions}
-			}
-		}
+		addExistingTopics(now, m.subscribedTopics(), topics)
 	}
 	changed = !maps.Equal(cg.topics, now)
 	if cg.topics = now; complete { // if matching is incomplete, the next heartbeat repeats the lookup

@@ -110,6 +110,9 @@ func (c *core) consumerHeartbeatAnswer(e *consumerHeartbeatEvent) (*kmsg.Consume
 	if err := m.checkEpoch("consumer", req.MemberEpoch, owned); err != nil {
 		return nil, nil, err
 	}
+	if err := c.admitConsumerHeartbeat(g, m, e); err != nil {
+		return nil, nil, err
+	}
 	changed, err := g.consumer.applyHeartbeat(m, req)
 	if err != nil {
 		return nil, nil, err
@@ -219,6 +222,13 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 	m.clientID, m.clientHost = intern(e.rc.ClientID), intern(e.rc.ClientHost)
 	if _, err := m.applyHeartbeat(req); err != nil {
 		return nil, nil, err // checked first, so that an invalid request creates no group
+	}
+	var old *consumerMember
+	if g != nil && g.consumer != nil {
+		old = g.consumer.replacedBy(id, req.InstanceID)
+	}
+	if err := c.admitConsumerHeartbeat(g, old, e); err != nil {
+		return nil, nil, err
 	}
 	var records []record
 	if g == nil || g.consumer == nil {
@@ -436,5 +446,5 @@ func (g *group) refreshFromConsumerGroup() {
 		}
 	}
 	slices.Sort(g.subscribed)
-	g.subscribed = slices.Compact(g.subscribed)
+	g.subscribed = slices.Clone(slices.Compact(g.subscribed)) // the copy has no room for the duplicates
 }

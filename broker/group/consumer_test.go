@@ -55,6 +55,9 @@ func newConsumers(t *testing.T, counts map[string]int32) *consumers {
 
 func (s *consumers) step(event any) {
 	out := s.core.step(eventTime{s.nowMs, s.nowMs}, event)
+	if err := checkCharges(s.core); err != nil {
+		s.t.Fatalf("after %T: %v", event, err)
+	}
 	for _, f := range out.replies {
 		f()
 	}

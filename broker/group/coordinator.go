@@ -15,6 +15,7 @@ import (
 type RequestContext struct {
 	ClientID   string // the prefix of the member ids that the coordinator generates
 	ClientHost string // as DescribeGroups shows it: a slash and the address, "/10.0.0.1"
+	Owner      string // for which the memory counts that the request takes; see coordinator.OwnerOf
 
 	// Verification is set for TxnOffsetCommit. It proves that the group's partition of __consumer_offsets is part of the
 	// producer's transaction, and is passed on to the storage with the write.
@@ -70,7 +71,7 @@ func New(opts Options) *Coordinator {
 	}
 	c := &Coordinator{cfg: opts.Config.withDefaults(), shares: opts.Shares, clock: opts.Clock, start: opts.Clock.Now()}
 	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: OffsetsTopic, Keys: "groups", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
-		Codec: c.cfg.OffsetsTopicCodec, Timeout: c.cfg.OffsetsCommitTimeout, Clock: opts.Clock})
+		Codec: c.cfg.OffsetsTopicCodec, Timeout: c.cfg.OffsetsCommitTimeout, Clock: opts.Clock, Budget: opts.Budget})
 	c.Every(c.cfg.OffsetsRetentionCheckInterval, expireOffsetsEvent{})
 	return c
 }

@@ -2,8 +2,10 @@ package group
 
 import (
 	"math"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -38,6 +40,12 @@ type core struct {
 	// removed.
 	deletedShares []deletedShareGroup
 
+	// What the groups count in the broker's budget; see budget.go.
+	account     *limit.Account // may be nil
+	charges     map[string]*charge
+	touched     []*charge // the charges to settle at the end of this step
+	mostCharges int       // the highest number of charges since the maps of groups were last shrunk
+
 	now eventTime // the time of the event that is being processed
 	out actions
 }
@@ -47,6 +55,7 @@ type core struct {
 type actions struct {
 	writes  []*write
 	wakes   []timerRequest
+	dropped []string // groups that are gone, and need their timers no more
 	replies []func()
 
 	shareWork []*shareStateChange // runs outside the core; the result arrives as a shareStateChangedEvent
@@ -65,6 +74,13 @@ type write struct {
 	verification  any
 	producerID    int64
 	producerEpoch int16
+
+	owner       string // see coordinator.OwnerHeaders
+	ownerStride int    // every record whose index is a multiple of it names the owner
+
+	// reserved counts in the charge until the write completes; see core.reserve.
+	charge   *charge
+	reserved offsetsSize
 
 	submitted bool // set by the shell when it adds the records to a batch for appending
 
@@ -114,6 +130,7 @@ type (
 func newCore(cfg *Config, memberID func() protocol.UUID, stats *Stats) *core {
 	return &core{
 		cfg: cfg, memberID: memberID, stats: stats, deleted: new(deletedTopics),
+		charges:   make(map[string]*charge),
 		groups:    make(map[string]*group),
 		shares:    make(map[string]*shareGroup),
 		zooKeeper: make(map[string]map[partitionKey]offsetAndMetadata),
@@ -167,9 +184,11 @@ func (c *core) step(now eventTime, event any) actions {
 		if e.code == protocol.None {
 			c.replicated = max(c.replicated, e.write.position)
 		}
+		c.noteWritten(e.write)
 		e.write.finish(c, e.code)
 	case expireOffsetsEvent:
 		c.expireOffsets()
+		c.noteAllGroups()
 	case topicsDeletedEvent:
 		c.onTopicsDeleted(e)
 	case transactionMarkerEvent:
@@ -179,6 +198,7 @@ func (c *core) step(now eventTime, event any) actions {
 	default:
 		panic("group: unknown event")
 	}
+	c.settleCharges()
 	return c.out
 }
 
@@ -192,7 +212,19 @@ func (c *core) write(w *write) {
 	for _, r := range w.records {
 		w.sizeBytes += coordinator.RecordBytes(r.key, r.value)
 	}
+	if ch := c.noteWrite(w); ch != nil && w.hasValues() {
+		headerBytes := coordinator.OwnerHeaderBytes(ch.owner)
+		w.owner, w.ownerStride = ch.owner, 1+len(w.records)*headerBytes/maxOwnerHeadersBytes
+		w.sizeBytes += headerBytes * (1 + (len(w.records)-1)/w.ownerStride)
+	}
 	c.out.writes = append(c.out.writes, w)
+}
+
+// maxOwnerHeadersBytes bounds the headers of one write, so that they do not make a large commit too large for a batch.
+const maxOwnerHeadersBytes = 32 << 10
+
+func (w *write) hasValues() bool {
+	return slices.ContainsFunc(w.records, func(r record) bool { return r.value != nil })
 }
 
 // maxPartBytes is the size above which writeParts starts a new part.
@@ -240,10 +272,15 @@ func (c *core) getOrCreate(groupID string) *group {
 // in the log, it is dropped. Otherwise the timer is set for the group's next deadline.
 func (c *core) finishChange(g *group) {
 	if g.generation == 0 && g.modernState() == nil && g.holdsNothing() {
-		delete(c.groups, g.id)
+		c.dropGroup(g.id)
 		return
 	}
 	c.scheduleTick(g)
+}
+
+func (c *core) dropGroup(groupID string) {
+	delete(c.groups, groupID)
+	c.noteMembers(groupID)
 }
 
 // scheduleTick asks the shell for a tick at the next deadline of the group. If the deadline has only moved later, as after a
@@ -268,6 +305,7 @@ func (c *core) handleDeadlines(e tickEvent) {
 		return // stale tick: the group is gone, or an earlier tick has replaced this one
 	}
 	g.armedMs = 0
+	c.noteMembers(g.id)
 	now := c.now.monotonicMs
 	for id, at := range g.pending {
 		if at <= now {

@@ -10,6 +10,8 @@
 //
 // Members of consumer, streams and share groups follow the same rules, which are in members.go.
 //
+// The memory of each group counts for a principal in the broker's budget; see budget.go.
+//
 // Every request method takes a done function and calls it exactly once, now or later,
 // never with a lock of this package held; a JoinGroup that waits holds no goroutine.
 // Methods may be called from any number of goroutines. Nothing of a request is kept

@@ -26,7 +26,7 @@ func (c *core) expireOffsets() {
 			case g.generation > 0 || g.modernState() != nil: // no members or offsets, but a record in the log
 				c.removeOffsets(g, nil, func(*core, protocol.ErrorCode) {})
 			default:
-				delete(c.groups, id)
+				c.dropGroup(id)
 			}
 			continue
 		}

@@ -423,9 +423,11 @@ func (g *group) holdsNothing() bool {
 // hasPendingOffset reports whether the partition has an offset that is not committed yet: one that is being written, or one
 // of an open transaction.
 func (g *group) hasPendingOffset(p partitionKey) bool {
-	if g.pendingCommits[p] > 0 {
-		return true
-	}
+	return g.pendingCommits[p] > 0 || g.isInTransaction(p)
+}
+
+// isInTransaction reports whether an open transaction has an offset for the partition.
+func (g *group) isInTransaction(p partitionKey) bool {
 	for _, offsets := range g.transactions {
 		if _, ok := offsets[p]; ok {
 			return true

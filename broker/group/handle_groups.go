@@ -5,15 +5,17 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ContextOf returns the client id and host of a request, in the form that the coordinator needs.
+// ContextOf returns the client id, host and owner of a request, in the form that the coordinator needs.
 func ContextOf(r *network.Request) RequestContext {
-	return RequestContext{ClientID: r.ClientID, ClientHost: "/" + r.Session.Host.String()}
+	return RequestContext{ClientID: r.ClientID, ClientHost: "/" + r.Session.Host.String(),
+		Owner: coordinator.OwnerOf(r.Session.Principal.String())}
 }
 
 // Lookup returns a function that finds topics for a group's request, authorized for op.

@@ -166,7 +166,7 @@ func (h *Handlers) HandleStreamsGroupTopologyDescriptionUpdate(r *network.Reques
 		r.Reply(resp)
 		return
 	}
-	h.groups.StreamsGroupTopologyDescriptionUpdate(req, func(err error) {
+	h.groups.StreamsGroupTopologyDescriptionUpdate(ContextOf(r), req, func(err error) {
 		resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 		r.Reply(resp)
 	})

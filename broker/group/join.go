@@ -111,13 +111,15 @@ func (c *core) join(e joinEvent) {
 		return
 	}
 	g := c.groups[req.Group]
-	if g == nil {
-		if req.MemberID != "" {
-			refuse(req.MemberID, protocol.ErrUnknownMemberID)
-			return
-		}
-		g = c.getOrCreate(req.Group)
+	if g == nil && req.MemberID != "" {
+		refuse(req.MemberID, protocol.ErrUnknownMemberID)
+		return
 	}
+	if code := c.admitJoin(g, &e); code != protocol.None {
+		refuse(req.MemberID, code)
+		return
+	}
+	g = c.getOrCreate(req.Group)
 	switch {
 	case g.consumer != nil && len(g.consumer.members) > 0:
 		c.classicJoinConsumerGroup(g, e)

@@ -34,6 +34,7 @@ func (c *core) leave(e leaveEvent) {
 	}
 	c.reply(func() { e.done(resp) })
 	if g != nil {
+		c.noteMembers(g.id)
 		g.removeUnlinked()
 		c.tryCompleteJoin(g)
 		c.finishChange(g)

@@ -27,16 +27,56 @@ func (l *loader) load(batch []byte) error {
 		l.timestampMs = r.Timestamp
 		// Count each record, not each batch: an offset and its tombstone may be in the same batch, and their order matters.
 		l.core.position++
-		switch {
-		case h.IsControl():
+		if h.IsControl() {
 			return l.loadMarker(h, r)
-		case h.IsTransactional():
-			return l.loadRecord(r.Key, r.Value, h.ProducerID)
 		}
-		return l.loadRecord(r.Key, r.Value, -1)
+		producerID := int64(-1)
+		if h.IsTransactional() {
+			producerID = h.ProducerID
+		}
+		err := l.loadRecord(r.Key, r.Value, producerID)
+		if err == nil {
+			l.loadCharge(r)
+		}
+		return err
 	})
+	l.core.settleCharges()
+	l.core.out.dropped = nil
 	l.skipped, l.failure = l.reader.Skipped, l.reader.Failure
 	return nil
+}
+
+// loadCharge takes the owner of a group from a record that has been loaded. After a tombstone it forgets a group of which
+// nothing is left, because a log that is not compacted yet can have far more deleted groups than the memory holds.
+func (l *loader) loadCharge(r *protocol.Record) {
+	c, owner := l.core, l.reader.Owner(r)
+	if r.Value != nil && len(owner) == 0 {
+		return
+	}
+	key := protocol.NewReader(r.Key)
+	key.Int16()
+	id := key.String(false)
+	if key.Err() != nil {
+		return
+	}
+	ch := c.charges[string(id)]
+	if ch == nil {
+		ch = c.chargeOf(string(id))
+	}
+	if r.Value != nil {
+		if ch.owner != string(owner) {
+			c.setOwner(ch, string(owner))
+		}
+		return
+	}
+	c.touch(ch)
+	g := c.groups[ch.groupID]
+	if g == nil || g.protocolType != "" {
+		return
+	}
+	if g.generation == 0 && g.holdsNothing() {
+		c.dropGroup(g.id)
+	}
 }
 
 func (l *loader) loadMarker(h *protocol.RecordBatch, r *protocol.Record) error {
@@ -215,5 +255,7 @@ func (l *loader) activateGroups(now eventTime) actions {
 	for _, id := range slices.Sorted(maps.Keys(c.shares)) {
 		c.activateShareGroup(c.shares[id])
 	}
+	c.noteAllGroups()
+	c.settleCharges()
 	return c.out
 }

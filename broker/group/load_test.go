@@ -36,7 +36,7 @@ func TestLoadOfAnOffsetAndItsTombstoneInOneBatch(t *testing.T) {
 			if err := l.load(batch); err != nil || l.skipped > 0 {
 				t.Fatal(err, l.failure)
 			}
-			o, exists := l.core.groups["g"].offsets[partitionKey{topic: "orders", partition: 0}]
+			o, exists := l.core.getOrCreate("g").offsets[partitionKey{topic: "orders", partition: 0}]
 			if exists != c.exists || exists && o.offset != 7 {
 				t.Errorf("%+v, exists: %v", o, exists)
 			}

@@ -90,11 +90,13 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 	}
 	c.deleted.markRefused(commit.offsets, protocol.ErrUnknownTopicID)
 	c.rejectOversizedMetadata(commit.offsets)
+	more := c.admitCommit(g, &commit) // the copies have no owner until a client uses the group
 	w := c.offsetWrite(e.groupID, keyOffsetCommit, commit.offsets)
 	if len(w.records) == 0 {
 		c.reply(commit.done)
 		return
 	}
+	c.reserve(g.id, w, more)
 	g.writes++
 	c.commitNonTransactional(g, w, &commit)
 }

@@ -19,6 +19,7 @@ type partitionOffset struct {
 // the offsets slice, and stores each partition's outcome in it before it calls done.
 type commitEvent struct {
 	groupID    string
+	owner      string
 	generation int32
 	memberID   string
 	instanceID *string
@@ -37,6 +38,7 @@ type commitEvent struct {
 // all others.
 type zooKeeperCommitEvent struct {
 	groupID string
+	owner   string
 	offsets []partitionOffset
 	done    func()
 }
@@ -80,11 +82,13 @@ func (c *core) commit(e commitEvent) {
 		return
 	}
 	c.rejectOversizedMetadata(e.offsets)
+	more := c.admitCommit(g, &e)
 	w := c.offsetWrite(e.groupID, keyOffsetCommit, e.offsets)
 	if len(w.records) == 0 {
 		c.reply(e.done)
 		return
 	}
+	c.reserve(g.id, w, more)
 	g.writes++
 	if e.transactional {
 		c.commitTransactional(g, w, &e)
@@ -273,11 +277,16 @@ func (c *core) zooKeeperCommit(e zooKeeperCommitEvent) {
 	}
 	c.deleted.markRefused(e.offsets, protocol.ErrUnknownTopicOrPartition)
 	c.rejectOversizedMetadata(e.offsets)
+	more := c.admitOffsets(e.groupID, e.owner, e.offsets, func(o *partitionOffset) offsetsSize {
+		old, exists := c.zooKeeper[e.groupID][o.partition]
+		return offsetGrowth(e.groupID, o, old.metadata, exists)
+	})
 	w := c.offsetWrite(e.groupID, keyZooKeeperOffset, e.offsets)
 	if len(w.records) == 0 {
 		c.reply(e.done)
 		return
 	}
+	c.reserve(e.groupID, w, more)
 	w.finish = func(c *core, code protocol.ErrorCode) {
 		for i := range e.offsets {
 			o := &e.offsets[i]

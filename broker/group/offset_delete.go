@@ -151,6 +151,7 @@ func (c *core) deleteGroup(e deleteGroupEvent) {
 		return
 	}
 	clear(g.pending) // pending member ids do not keep a group alive
+	c.noteMembers(g.id)
 	partitions := g.filterOffsetPartitions(anyPartition)
 	w := &write{}
 	for _, p := range partitions {
@@ -184,8 +185,9 @@ func (c *core) writeTombstones(g *group, w *write, partitions []partitionKey, wh
 			for _, p := range partitions {
 				c.dropOffset(g, p, w.position)
 			}
+			c.noteOffsets(g.id, c.countOffsets(g.id)) // what was deleted is free at once
 			if whole && g.holdsNothing() {
-				delete(c.groups, g.id)
+				c.dropGroup(g.id)
 				c.stats.GroupsRemoved++
 			}
 		}
@@ -199,6 +201,7 @@ func (c *core) writeTombstones(g *group, w *write, partitions []partitionKey, wh
 
 // dropOffset removes the committed and pending offsets of a partition whose records precede the given position.
 func (c *core) dropOffset(g *group, p partitionKey, position int64) {
+	c.noteOffsets(g.id, 1).hasDeletions = true
 	if o, ok := g.offsets[p]; ok && o.position < position {
 		delete(g.offsets, p)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/internal/clock"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -59,6 +60,8 @@ type Config struct {
 	// be nil, and must not block.
 	HasHadMirror func() bool
 	IsMirrored   func(topic string) bool
+	// Tenants may be nil.
+	Tenants Tenants
 	// StreamsDescriptions makes the coordinator ask Streams applications for a description of their topology.
 	StreamsDescriptions bool
 
@@ -103,6 +106,7 @@ type Options struct {
 	Shares  ShareStates         // required for share groups
 	Logger  *slog.Logger        // default: discard
 	Clock   *clock.Clock        // default: the system clock
+	Budget  *limit.Budget       // default: no limit
 }
 
 // Kafka's defaults.

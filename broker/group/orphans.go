@@ -187,6 +187,7 @@ func (c *core) removeZooKeeperOffsets(groupID string, partitions []partitionKey)
 }
 
 func (c *core) dropZooKeeperOffset(groupID string, p partitionKey) {
+	c.noteOffsets(groupID, 1)
 	delete(c.zooKeeper[groupID], p)
 	if len(c.zooKeeper[groupID]) == 0 {
 		delete(c.zooKeeper, groupID)

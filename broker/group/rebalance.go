@@ -173,12 +173,12 @@ func (c *core) extendSession(m *member) {
 }
 
 // writeGroup writes the current record of the group. finish receives the error code to send to members.
-func (c *core) writeGroup(g *group, assignment func(*member) []byte, finish func(*core, protocol.ErrorCode)) {
+func (c *core) writeGroup(g *group, assignment func(*member) []byte, finish func(*core, protocol.ErrorCode)) *write {
 	rec := g.record(assignment)
 	records := append(g.unwritten, record{key: appendGroupKey(nil, g.id), value: appendGroupValue(nil, &rec)})
 	g.unwritten = nil
 	g.writes++
-	c.write(&write{
+	w := &write{
 		records: records,
 		finish: func(c *core, code protocol.ErrorCode) {
 			g.writes--
@@ -189,5 +189,7 @@ func (c *core) writeGroup(g *group, assignment func(*member) []byte, finish func
 			c.tryCompleteJoin(g)
 			c.finishChange(g)
 		},
-	})
+	}
+	c.write(w)
+	return w
 }

@@ -28,7 +28,7 @@ func (c *Coordinator) SyncGroup(rc RequestContext, req *kmsg.SyncGroupRequest, d
 	case SyncGroupLacksProtocol(req):
 		code = protocol.ErrInconsistentGroupProtocol
 	case req.Group != "":
-		code = c.Do(req.Group, syncEvent{req: req, done: done})
+		code = c.Do(req.Group, syncEvent{owner: rc.Owner, req: req, done: done})
 		if code == protocol.ErrCoordinatorLoadInProgress {
 			// Old clients do not expect COORDINATOR_LOAD_IN_PROGRESS here. REBALANCE_IN_PROGRESS makes them rejoin.
 			code = protocol.ErrRebalanceInProgress
@@ -139,11 +139,11 @@ func (c *Coordinator) OffsetCommit(rc RequestContext, req *kmsg.OffsetCommitRequ
 		return
 	}
 	var event any = commitEvent{
-		groupID: req.Group, generation: req.Generation, memberID: req.MemberID, instanceID: req.InstanceID,
+		groupID: req.Group, owner: rc.Owner, generation: req.Generation, memberID: req.MemberID, instanceID: req.InstanceID,
 		offsets: list.offsets, producerID: -1, version: req.Version, done: finish,
 	}
 	if req.Version == 0 {
-		event = zooKeeperCommitEvent{groupID: req.Group, offsets: list.offsets, done: finish}
+		event = zooKeeperCommitEvent{groupID: req.Group, owner: rc.Owner, offsets: list.offsets, done: finish}
 	}
 	if code := c.Do(req.Group, event); code != protocol.None {
 		setOffsetErrorCodes(list.offsets, code)
@@ -185,7 +185,7 @@ func (c *Coordinator) TxnOffsetCommit(rc RequestContext, req *kmsg.TxnOffsetComm
 		return
 	}
 	event := commitEvent{
-		groupID: req.Group, generation: -1, offsets: list.offsets, version: req.Version,
+		groupID: req.Group, owner: rc.Owner, generation: -1, offsets: list.offsets, version: req.Version,
 		transactional: true, verification: rc.Verification,
 		producerID: req.ProducerID, producerEpoch: req.ProducerEpoch, done: finish,
 	}

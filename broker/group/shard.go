@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/clock"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -14,19 +15,31 @@ type shard struct {
 	partition   *coordinator.Partition[*shard, *write]
 	loader
 	stats Stats // counted by the core, and added to the coordinator's totals after each step
+
+	// timers has the newest timer of each group. It is stopped when it is no longer needed, because it takes memory that the
+	// budget counts only as a part of the group.
+	timers     map[string]clock.Timer
+	mostTimers int // the highest number of timers since the map was last shrunk
 }
 
 type machineActions = coordinator.Actions[*write]
 
 func (c *Coordinator) newShard(p *coordinator.Partition[*shard, *write]) *shard {
-	s := &shard{coordinator: c, partition: p}
+	s := &shard{coordinator: c, partition: p, timers: map[string]clock.Timer{}}
 	s.core = newCore(&c.cfg, protocol.NewUUID, &s.stats)
 	s.core.now, s.core.deleted = c.now(), &c.deleted
+	s.core.account = p.Account()
 	return s
 }
 
 // Load implements [coordinator.Machine].
 func (s *shard) Load(batch []byte) error { return s.load(batch) }
+
+// CountLoaded implements [coordinator.Counter].
+func (s *shard) CountLoaded() {
+	s.core.noteAllGroups()
+	s.core.settleCharges()
+}
 
 // Begin implements [coordinator.Machine].
 func (s *shard) Begin() (coordinator.Loaded, machineActions) {
@@ -46,7 +59,20 @@ func (s *shard) Written(w *write, _ int64, err error) machineActions {
 }
 
 // Unload implements [coordinator.Machine].
-func (s *shard) Unload() machineActions { return s.Step(unloadEvent{}) }
+func (s *shard) Unload() machineActions {
+	a := s.Step(unloadEvent{})
+	for id := range s.timers {
+		s.stopTimer(id)
+	}
+	return a
+}
+
+func (s *shard) stopTimer(groupID string) {
+	if timer := s.timers[groupID]; timer != nil {
+		timer.Stop()
+		delete(s.timers, groupID)
+	}
+}
 
 // applyTimers sets the timers that the core has asked for, and returns the other actions.
 func (s *shard) applyTimers(out actions) machineActions {
@@ -58,7 +84,16 @@ func (s *shard) applyTimers(out actions) machineActions {
 	}
 	p := s.partition // the timers capture p and not s, so that they do not keep the core in memory
 	for _, w := range out.wakes {
-		s.coordinator.clock.AfterFunc(time.Duration(w.atMs-s.core.now.monotonicMs)*time.Millisecond, func() { p.Do(tickEvent(w)) })
+		s.stopTimer(w.groupID) // the core ignores the tick of an earlier request
+		wait := time.Duration(w.atMs-s.core.now.monotonicMs) * time.Millisecond
+		s.timers[w.groupID] = s.coordinator.clock.AfterFunc(wait, func() { p.Do(tickEvent(w)) })
+	}
+	for _, id := range out.dropped {
+		s.stopTimer(id)
+	}
+	s.mostTimers = max(s.mostTimers, len(s.timers))
+	if len(s.timers) < s.mostTimers/2 {
+		s.timers, s.mostTimers = shrunk(s.timers), len(s.timers)
 	}
 	a := machineActions{Writes: out.writes, Replies: out.replies}
 	for _, w := range out.shareWork {
@@ -83,8 +118,13 @@ func (w *write) Size() (records, bytes int) { return len(w.records), w.sizeBytes
 // AppendTo implements [coordinator.Write].
 func (w *write) AppendTo(b *protocol.BatchBuilder) error {
 	w.submitted = true
-	for _, r := range w.records {
-		if err := b.Append(w.timestampMs, r.key, r.value); err != nil {
+	owner := coordinator.OwnerHeaders(w.owner)
+	for i, r := range w.records {
+		var headers []protocol.Header
+		if owner != nil && i%w.ownerStride == 0 {
+			headers = owner
+		}
+		if err := b.Append(w.timestampMs, r.key, r.value, headers...); err != nil {
 			return err
 		}
 	}

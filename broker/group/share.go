@@ -144,6 +144,7 @@ func (c *core) createShareGroup(id string) *shareGroup {
 // dropShareGroup removes a share group, and remembers its epoch for createShareGroup.
 func (c *core) dropShareGroup(sg *shareGroup) {
 	delete(c.shares, sg.id)
+	c.noteMembers(sg.id)
 	if len(c.deletedShares) == maxDeletedShares {
 		c.deletedShares = slices.Delete(c.deletedShares, 0, 1)
 	}
@@ -153,6 +154,7 @@ func (c *core) dropShareGroup(sg *shareGroup) {
 func (c *core) onShareStateChanged(e shareStateChangedEvent) {
 	if sg := c.shares[e.work.groupID]; sg != nil && sg.work == e.work {
 		sg.work = nil
+		c.noteMembers(sg.id)
 		e.work.finish(c, sg, e.work, e.errs)
 	}
 }
@@ -161,14 +163,7 @@ func (c *core) onShareStateChanged(e shareStateChangedEvent) {
 func (sg *shareGroup) refreshSubscribedTopics(topics Topics) (changed bool) {
 	now := map[string]subscribedTopic{}
 	for _, m := range sg.members {
-		for _, name := range m.names {
-			if _, ok := now[name]; ok {
-				continue
-			}
-			if id, partitions := topics.Topic(name); partitions > 0 {
-				now[name] = subscribedTopic{id, partitions}
-			}
-		}
+		addExistingTopics(now, m.names, topics)
 	}
 	changed = !maps.Equal(sg.topics, now)
 	sg.topics, sg.topicsVersion = now, topics.Version()

@@ -56,11 +56,16 @@ func (c *core) shareGroupHeartbeat(e shareHeartbeat) {
 	case c.groups[e.req.GroupID] != nil || sg == nil && e.req.MemberEpoch != epochJoin:
 		refuse(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a share group.", e.req.GroupID))
 		return
-	case sg == nil:
-		sg = c.createShareGroup(e.req.GroupID)
-	case sg.work != nil && sg.work.remove:
+	case sg != nil && sg.work != nil && sg.work.remove:
 		refuse(protocol.ErrCoordinatorNotAvailable)
 		return
+	}
+	if err := c.admitShareHeartbeat(sg, &e); err != nil {
+		refuse(err)
+		return
+	}
+	if sg == nil {
+		sg = c.createShareGroup(e.req.GroupID)
 	}
 	m, changed, err := c.updateShareMember(sg, &e)
 	if err != nil {
@@ -169,6 +174,13 @@ func (c *core) updateShareMember(sg *shareGroup, e *shareHeartbeat) (m *shareMem
 	if req.MemberEpoch > 0 && req.MemberEpoch != m.epoch && req.MemberEpoch != m.previousEpoch {
 		return nil, false, fencedMemberEpochError("share", req.MemberEpoch, m.epoch)
 	}
+	resubscribed := m.applyHeartbeat(e)
+	return m, changed || resubscribed, nil
+}
+
+// applyHeartbeat stores what a member reports in a heartbeat, and reports whether its subscription has changed.
+func (m *shareMember) applyHeartbeat(e *shareHeartbeat) (changed bool) {
+	req := e.req
 	m.clientID, m.clientHost = intern(e.rc.ClientID), intern(e.rc.ClientHost)
 	if req.RackID != nil {
 		m.rack = *req.RackID
@@ -183,7 +195,7 @@ func (c *core) updateShareMember(sg *shareGroup, e *shareHeartbeat) (m *shareMem
 			m.names, changed = names, true
 		}
 	}
-	return m, changed, nil
+	return changed
 }
 
 func (c *core) extendShareSession(sg *shareGroup, m *shareMember) {

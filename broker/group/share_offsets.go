@@ -8,6 +8,7 @@ import (
 // shareOffsetsEvent is an AlterShareGroupOffsets or a DeleteShareGroupOffsets (KIP-932).
 type shareOffsetsEvent struct {
 	groupID    string
+	owner      string
 	remove     bool
 	partitions []SharedPartition // for a removal, all partitions of each topic
 	// done receives either an error for the whole request, or the outcome for each partition.
@@ -25,13 +26,21 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 		refuse(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s not found.", e.groupID))
 		return
 	case sg == nil:
-		sg = c.createShareGroup(e.groupID)
 	case len(sg.members) > 0:
 		refuse(errNotEmpty)
 		return
 	case sg.work != nil:
 		refuse(protocol.ErrCoordinatorNotAvailable)
 		return
+	}
+	if !e.remove {
+		if err := c.admitShareOffsets(sg, &e); err != nil {
+			refuse(err)
+			return
+		}
+	}
+	if sg == nil {
+		sg = c.createShareGroup(e.groupID)
 	}
 	var records []record
 	if len(sg.initialized) > 0 {
@@ -70,8 +79,8 @@ func (c *core) changeShareOffsets(e shareOffsetsEvent) {
 
 // SetShareOffsets sets the offsets at which a share group begins. The group is created if it does not exist. done
 // gets an error for the whole request, or one for each partition.
-func (c *Coordinator) SetShareOffsets(groupID string, partitions []SharedPartition, done func(err error, errs []error)) {
-	if code := c.Do(groupID, shareOffsetsEvent{groupID: groupID, partitions: partitions, done: done}); code != protocol.None {
+func (c *Coordinator) SetShareOffsets(rc RequestContext, groupID string, partitions []SharedPartition, done func(err error, errs []error)) {
+	if code := c.Do(groupID, shareOffsetsEvent{groupID: groupID, owner: rc.Owner, partitions: partitions, done: done}); code != protocol.None {
 		done(code, nil)
 	}
 }

@@ -27,6 +27,9 @@ func newSharers(t *testing.T, counts map[string]int32) *sharers {
 
 func (s *sharers) step(event any) {
 	out := s.core.step(eventTime{s.nowMs, s.nowMs}, event)
+	if err := checkCharges(s.core); err != nil {
+		s.t.Fatalf("after %T: %v", event, err)
+	}
 	for _, f := range out.replies {
 		f()
 	}

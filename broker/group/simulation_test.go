@@ -352,6 +352,9 @@ func (s *simulation) load() *core {
 
 // check holds the core to what must be true after every event.
 func (s *simulation) check() {
+	if err := checkCharges(s.core); err != nil {
+		s.fatalf("%v", err)
+	}
 	for id, g := range s.core.groups {
 		if g.id != id {
 			s.fatalf("group %s under %s", g.id, id)

@@ -69,7 +69,8 @@ type streamsGroup struct {
 	outdated      bool        // the members or the plan have changed since the targets were computed
 	delayUntilMs  int64       // the first assignment is delayed until this time, so that more members can join; or 0
 
-	description *kmsg.TopologyDescription // the description of the topology, as a member has sent it; not persisted
+	description      *kmsg.TopologyDescription // the description of the topology, as a member has sent it; not persisted
+	descriptionBytes int64                     // its size
 
 	// endpointEpoch is raised when members get or lose tasks. A member that reports a different value is sent the current
 	// endpoints, which it needs to query the state of other members (interactive queries).

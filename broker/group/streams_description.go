@@ -16,13 +16,14 @@ const (
 
 // streamsDescriptionEvent is a StreamsGroupTopologyDescriptionUpdate, v0.
 type streamsDescriptionEvent struct {
-	req  *kmsg.StreamsGroupTopologyDescriptionUpdateRequest
-	done func(error)
+	owner string
+	req   *kmsg.StreamsGroupTopologyDescriptionUpdateRequest
+	done  func(error)
 }
 
 // StreamsGroupTopologyDescriptionUpdate serves StreamsGroupTopologyDescriptionUpdate v0: a member describes the topology of
 // its application. The description is kept only in memory, so a new coordinator asks the members for it again.
-func (c *Coordinator) StreamsGroupTopologyDescriptionUpdate(req *kmsg.StreamsGroupTopologyDescriptionUpdateRequest, done func(error)) {
+func (c *Coordinator) StreamsGroupTopologyDescriptionUpdate(rc RequestContext, req *kmsg.StreamsGroupTopologyDescriptionUpdateRequest, done func(error)) {
 	switch {
 	case !c.cfg.StreamsDescriptions:
 		done(protocol.Errorf(protocol.ErrUnsupportedVersion, "The broker has no streams group topology description plugin configured."))
@@ -37,7 +38,7 @@ func (c *Coordinator) StreamsGroupTopologyDescriptionUpdate(req *kmsg.StreamsGro
 		done(protocol.Errorf(protocol.ErrInvalidRequest, "The topology description has a node of unknown type."))
 		return
 	}
-	if code := c.Do(req.Group, streamsDescriptionEvent{req: req, done: done}); code != protocol.None {
+	if code := c.Do(req.Group, streamsDescriptionEvent{owner: rc.Owner, req: req, done: done}); code != protocol.None {
 		done(code)
 	}
 }
@@ -58,7 +59,11 @@ func (c *core) updateTopologyDescription(e streamsDescriptionEvent) {
 	case e.req.TopologyEpoch != g.streams.topology.epoch:
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "The topology of the group has the epoch %d, not %d.", g.streams.topology.epoch, e.req.TopologyEpoch)
 	default:
-		g.streams.description = &e.req.TopologyDescription
+		bytes := descriptionBytes(e.req)
+		err = c.admitMember(g.id, e.owner, bytes-g.streams.descriptionBytes, true)
+		if err == nil {
+			g.streams.description, g.streams.descriptionBytes = &e.req.TopologyDescription, bytes
+		}
 	}
 	c.reply(func() { e.done(err) })
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -120,6 +121,9 @@ func (c *core) streamsHeartbeatAnswer(e *streamsHeartbeatEvent) (*kmsg.StreamsGr
 	if err := m.checkEpoch("streams", req.MemberEpoch, owned); err != nil {
 		return nil, nil, err
 	}
+	if err := c.admitStreamsHeartbeat(g, m, g.streams.topology, e); err != nil {
+		return nil, nil, err
+	}
 	resp, records := c.reconcileStreamsAndAnswer(g, m, e, owned, m.applyHeartbeat(req), false)
 	return resp, records, nil
 }
@@ -200,6 +204,9 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 			return nil, nil, protocol.Errorf(protocol.ErrGroupMaxSizeReached, "The streams group has reached its maximum capacity of %d members.", c.cfg.StreamsMaxSize)
 		}
 	}
+	if err := c.admitStreamsHeartbeat(g, cmp.Or(known, replaced), topology, e); err != nil {
+		return nil, nil, err
+	}
 	var records []record
 	if g == nil {
 		g = c.getOrCreate(req.Group)
@@ -211,7 +218,7 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 	}
 	sg := g.streams
 	if sg.topology != nil && !topology.equal(sg.topology) {
-		sg.description = nil
+		sg.description, sg.descriptionBytes = nil, 0
 	}
 	if len(sg.members) == 0 || !topology.equal(sg.topology) {
 		// If the group was empty, write the topology even if it is unchanged: tombstones that delete the empty group,
@@ -278,6 +285,7 @@ func (c *core) reconcileStreamsAndAnswer(g *group, m *streamsMember, e *streamsH
 	}
 	if e.req.ShutdownApplication && sg.shutdownBy == "" {
 		sg.shutdownBy = m.id
+		c.noteMembers(g.id)
 	}
 	m.deadlineMs = c.now.monotonicMs + settings.StreamsSessionTimeout.Milliseconds()
 	m.setRevocationDeadline(c.now.monotonicMs, moved)

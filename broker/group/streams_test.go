@@ -254,6 +254,7 @@ func TestStreamsApplicationStartsAfterShutdown(t *testing.T) {
 	}
 	s.settleStreams(members...)
 	s.core.groups["g"].streams.shutdownBy = "a"
+	s.core.noteMembers("g")
 	for _, m := range members {
 		if s.beatStreams(m); !slices.Equal(m.status, []int8{streamsShutdown}) {
 			t.Fatalf("%s has the status %v", m.id, m.status)
@@ -563,6 +564,7 @@ func TestStreamsMembersAreAskedForTagsAndDescription(t *testing.T) {
 	a := newInstance("a", "one")
 	s.settleStreams(a)
 	s.core.groups["g"].streams.members["a"].tags = []clientTag{{"room", "1"}}
+	s.core.noteMembers("g")
 	resp := s.beatStreams(a)
 	if !slices.Equal(a.status, []int8{streamsMissingTags}) || !strings.Contains(resp.Status[0].StatusDetail, "[zone]") || !resp.TopologyDescriptionRequired {
 		t.Errorf("%+v", resp)

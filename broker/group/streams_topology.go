@@ -17,6 +17,7 @@ type streamsTopology struct {
 	epoch         int32
 	subtopologies []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology // sorted by id
 	readers       map[string]string                                      // maps a topic to the id of its subtopology
+	bytes         int64                                                  // see heapBytes
 }
 
 func newStreamsTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *streamsTopology {
@@ -32,7 +33,9 @@ func newStreamsTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) *streamsTo
 			}
 		}
 	}
-	return &streamsTopology{epoch: t.Epoch, subtopologies: list, readers: readers}
+	topology := &streamsTopology{epoch: t.Epoch, subtopologies: list, readers: readers}
+	topology.bytes = topology.measure()
+	return topology
 }
 
 // sourceTopicsOf lists the topics that a subtopology reads, each once.

@@ -50,7 +50,7 @@ func (g *group) subscribedTopics() (topics []string, known bool) {
 		}
 	}
 	slices.Sort(topics)
-	return slices.Clip(slices.Compact(topics)), true
+	return slices.Clone(slices.Compact(topics)), true // the copy has no room for the duplicates
 }
 
 // isSubscribedTo reports whether a member may be subscribed to the topic, so that its offsets must not be deleted. It

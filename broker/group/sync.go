@@ -8,8 +8,9 @@ import (
 
 // syncEvent is a SyncGroup, v0-v5.
 type syncEvent struct {
-	req  *kmsg.SyncGroupRequest
-	done func(*kmsg.SyncGroupResponse)
+	owner string
+	req   *kmsg.SyncGroupRequest
+	done  func(*kmsg.SyncGroupResponse)
 }
 
 type syncResult struct {
@@ -100,7 +101,7 @@ func (c *core) sync(e syncEvent) {
 	c.answerSync(m, syncResult{code: protocol.ErrRebalanceInProgress})
 	m.sync = &syncWaiter{version: req.Version, done: e.done}
 	if m.id == g.leaderID {
-		c.storeAssignment(g, req.GroupAssignment)
+		c.storeAssignment(g, e.owner, req.GroupAssignment)
 	}
 	c.finishChange(g)
 }
@@ -123,7 +124,7 @@ func (g *group) syncResult(m *member) syncResult {
 // storeAssignment writes the leader's assignment to the log and, when it is replicated, sends each member its part. If the leader
 // loses its connection, it may send a second assignment while the first is being written. The second is ignored: the
 // members receive the first, and the next coordinator must load the same one.
-func (c *core) storeAssignment(g *group, assignment []kmsg.SyncGroupRequestGroupAssignment) {
+func (c *core) storeAssignment(g *group, owner string, assignment []kmsg.SyncGroupRequestGroupAssignment) {
 	if g.assigning == g.generation {
 		return
 	}
@@ -133,9 +134,15 @@ func (c *core) storeAssignment(g *group, assignment []kmsg.SyncGroupRequestGroup
 			assigned[a.MemberID] = append([]byte{}, a.MemberAssignment...)
 		}
 	}
+	reservedBytes, err := c.admitAssignment(g, owner, assigned)
+	if err != nil {
+		c.failSyncsAndRebalance(g, protocol.ErrCoordinatorNotAvailable)
+		c.noteMembers(g.id)
+		return
+	}
 	generation := g.generation
 	g.assigning = generation
-	c.writeGroup(g, func(m *member) []byte { return assigned[m.id] }, func(c *core, code protocol.ErrorCode) {
+	w := c.writeGroup(g, func(m *member) []byte { return assigned[m.id] }, func(c *core, code protocol.ErrorCode) {
 		if g.state != stateCompletingRebalance || g.generation != generation {
 			return // a newer rebalance has already answered the waiting members
 		}
@@ -155,6 +162,7 @@ func (c *core) storeAssignment(g *group, assignment []kmsg.SyncGroupRequestGroup
 			}
 		}
 	})
+	c.reserve(g.id, w, offsetsSize{heapBytes: reservedBytes})
 }
 
 // failSyncsAndRebalance answers the members that wait for their assignment with an error, and begins another

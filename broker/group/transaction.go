@@ -78,6 +78,7 @@ func (c *core) onPendingOffsetWritten(g *group, producerID int64, p partitionKey
 // was not submitted yet comes after the marker in the log, so it belongs to the next transaction and stays pending.
 func (c *core) endTransaction(e transactionMarkerEvent) {
 	for g := range c.producers[e.producerID] {
+		c.noteOffsets(g.id, len(g.transactions[e.producerID]))
 		for p, list := range g.transactions[e.producerID] {
 			var keep []pendingOffset
 			for _, o := range list {

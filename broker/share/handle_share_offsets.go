@@ -203,7 +203,7 @@ func (h *Handlers) HandleAlterShareGroupOffsets(r *network.Request) {
 		r.Reply(resp)
 		return
 	}
-	h.groups.SetShareOffsets(req.GroupID, partitions, func(err error, errs []error) {
+	h.groups.SetShareOffsets(group.ContextOf(r), req.GroupID, partitions, func(err error, errs []error) {
 		if err != nil {
 			refuse(err)
 			return

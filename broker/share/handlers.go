@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -18,6 +19,7 @@ import (
 type Options struct {
 	PruneInterval time.Duration // share.coordinator.state.topic.prune.interval.ms
 	Logger        *slog.Logger  // the logger for the share coordinator
+	Budget        *limit.Budget // for the share coordinator
 	Peers         *brokerclient.Pool
 	Offsets       *brokerclient.OffsetSearcher
 	// SessionMemory is how many bytes all share sessions may hold together.
@@ -44,7 +46,8 @@ func New(c *request.Context, opts Options) *Handlers {
 	h := &Handlers{Context: c, opts: opts, offsets: opts.Offsets, started: c.Clock.Now()}
 	h.shared = newSharedPartitions(h, opts.SessionMemory)
 	h.states = sharestate.New(sharestate.Options{Storage: storage{internaltopic.Storage{Context: c, Topic: sharestate.Topic}},
-		HasTopic: func(id protocol.UUID) bool { return c.Image().TopicByID(id) != nil }, PruneInterval: opts.PruneInterval, Logger: opts.Logger})
+		HasTopic: func(id protocol.UUID) bool { return c.Image().TopicByID(id) != nil }, PruneInterval: opts.PruneInterval, Logger: opts.Logger,
+		Budget: opts.Budget})
 	h.calls = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[shareStateCall]{Request: shareStateRequest, Answer: answerShareStates,
 		Together: func(taken []shareStateCall, next *shareStateCall) bool {
 			return taken[0].api == next.api && taken[0].key.Group == next.key.Group

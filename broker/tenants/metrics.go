@@ -28,6 +28,10 @@ func (m *Monitor) WriteMetrics(w *exposition.Writer) {
 		func(t *tenant.Tenant) int64 { return rules.Use(image, t).Partitions })
 	byPrefix("barnabas_tenant_stored_bytes", "Size of the partitions with the prefix at their leaders, times their replicas, plus their tiered copies, in the whole cluster.",
 		func(t *tenant.Tenant) int64 { return stored[t.Prefix] })
+	byPrefix("barnabas_tenant_offset_bytes", "The committed offsets of the groups with the prefix, which count as stored bytes too.",
+		func(t *tenant.Tenant) int64 { return stored[t.Prefix+offsetsSuffix] })
+	byPrefix("barnabas_tenant_groups", "Groups of all kinds with the prefix, in the whole cluster.",
+		func(t *tenant.Tenant) int64 { return stored[t.Prefix+groupsSuffix] })
 	byPrefix("barnabas_tenant_violating_topics", "Topics with the prefix that break a rule on replicas or retention, by the defaults of this broker.",
 		func(t *tenant.Tenant) int64 { return m.countViolating(image, rules, t) })
 	w.Gauge("barnabas_tenant_limit", "The number of each rule of a prefix, in the unit that the label rule names.")

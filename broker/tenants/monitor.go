@@ -33,6 +33,8 @@ type Monitor struct {
 	settings tenant.Settings
 	changed  chan struct{} // has an element if the rules have changed since Run last looked
 
+	eachGroup EachGroup // see WatchGroups
+
 	measuring sync.Mutex // held during a measurement
 	peers     map[int32]*peer
 
@@ -41,6 +43,10 @@ type Monitor struct {
 	rules  *tenant.Rules
 	stored bytesByPrefix // in the whole cluster, at the last measurement
 	silent int           // brokers that did not answer at the last measurement
+
+	admitted       admissions // since the last measurement began
+	admittedBefore admissions // before that; nil once that measurement is published
+	refusals       request.RetryLog
 }
 
 // peer is another broker that is alive.
@@ -54,7 +60,7 @@ type peer struct {
 // New returns a Monitor without rules.
 func New(c *request.Context) *Monitor {
 	return &Monitor{broker: c, settings: config.TenantSettings{Current: c.Config}, changed: make(chan struct{}, 1),
-		peers: map[int32]*peer{}, rules: &tenant.Rules{}}
+		peers: map[int32]*peer{}, rules: &tenant.Rules{}, admitted: admissions{}}
 }
 
 // Apply takes the rules from an image, and reports whether it has new ones. A limit that was raised or removed ends its
@@ -119,6 +125,7 @@ func (m *Monitor) Measure(ctx context.Context, pool *brokerclient.Pool) {
 		}
 	}
 	m.keepPeers(others)
+	m.beginAdmissions()
 	// All brokers count at nearly the same time, so that a partition whose leader changes is rarely counted twice.
 	stored := m.ledBytes()
 	asking, cancel := context.WithTimeout(ctx, interval)
@@ -147,6 +154,7 @@ func (m *Monitor) Measure(ctx context.Context, pool *brokerclient.Pool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stored, m.silent = stored, silent
+	m.admittedBefore = nil
 	m.broker.FullTenants.Store(m.rules.Full(stored))
 }
 
@@ -183,6 +191,7 @@ func (m *Monitor) ledBytes() bytesByPrefix {
 			stored[t.Prefix] += size
 		}
 	}
+	m.addGroups(rules, stored)
 	return stored
 }
 

@@ -84,6 +84,10 @@ func (c *core) addPartitions(e addPartitionsEvent) {
 	}
 	next.partitions = next.partitions.with(e.partitions...)
 	next.clientVersion = e.clientVersion
+	if code := c.admit(t, next.partitions); code != protocol.None {
+		answer(code)
+		return
+	}
 	c.write(t, next, answer)
 }
 

@@ -32,7 +32,7 @@ func New(opts Options) *Coordinator {
 	}
 	c := &Coordinator{cfg: opts.Config.withDefaults(), markers: opts.Markers, producerID: opts.ProducerID, logger: opts.Logger, clock: opts.Clock}
 	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *write]{Topic: StateTopic, Keys: "transactionalIds", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
-		Clock: opts.Clock})
+		Clock: opts.Clock, Budget: opts.Budget})
 	c.Every(c.cfg.AbortTimedOutInterval, abortTimedOutEvent{})
 	c.Every(c.cfg.RemoveExpiredInterval, expireIDsEvent{})
 	return c

@@ -98,7 +98,7 @@ type outcome struct {
 
 func initProducer(c *Coordinator, id string) outcome {
 	got := make(chan outcome, 1)
-	c.InitProducerID(context.Background(), id, 1000, NoProducer, func(p Producer, code protocol.ErrorCode) { got <- outcome{p, code} })
+	c.InitProducerID(context.Background(), "", id, 1000, NoProducer, func(p Producer, code protocol.ErrorCode) { got <- outcome{p, code} })
 	return <-got
 }
 
@@ -356,7 +356,7 @@ func TestCloseDoesNotWaitForProducerIDs(t *testing.T) {
 			t.Fatal(err)
 		}
 		answered := make(chan protocol.ErrorCode, 1)
-		c.InitProducerID(context.WithoutCancel(t.Context()), "id", 1000, NoProducer, func(_ Producer, code protocol.ErrorCode) { answered <- code })
+		c.InitProducerID(context.WithoutCancel(t.Context()), "", "id", 1000, NoProducer, func(_ Producer, code protocol.ErrorCode) { answered <- code })
 		synctest.Wait()
 		c.Close()
 		if code := <-answered; code == protocol.None {

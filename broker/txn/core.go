@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -51,6 +52,10 @@ func newIDState(producerID int64) idState {
 // transaction is open, which only gives them a new epoch.
 type transaction struct {
 	id string
+
+	owner        string // see budget.go
+	countedBytes int64  // what the account has for this id
+
 	// Invariant: once the first record is written, idState is the content of a replicated record. A change is made on a copy,
 	// which core.write installs when its record is replicated.
 	idState
@@ -71,6 +76,7 @@ type transaction struct {
 // takes an event and returns the actions for the caller to carry out.
 type core struct {
 	cfg              *Config
+	account          *limit.Account // may be nil
 	coordinatorEpoch int32
 	transactions     map[string]*transaction
 	retrying         map[*transaction]struct{} // transactions with a failed marker or completion record
@@ -92,6 +98,7 @@ type actions struct {
 // write is one record to append. The function finish receives the outcome.
 type write struct {
 	key, value  []byte // a nil value is a tombstone
+	owner       string // see coordinator.OwnerHeaders
 	timestampMs int64
 	finish      func(protocol.ErrorCode)
 }
@@ -183,13 +190,15 @@ func (c *core) write(t *transaction, next idState, then func(protocol.ErrorCode)
 	next.lastUpdateMs = c.nowMs
 	t.writing = true
 	c.out.writes = append(c.out.writes, &write{
-		key: appendKey(nil, t.id), value: appendValue(nil, &next), timestampMs: c.nowMs,
+		key: appendKey(nil, t.id), value: appendValue(nil, &next), owner: t.owner, timestampMs: c.nowMs,
 		finish: func(code protocol.ErrorCode) {
 			t.writing = false
 			if code == protocol.None {
 				t.idState = next
-			} else if t.epoch == noID {
-				delete(c.transactions, t.id) // its first record was never written
+			}
+			c.recount(t)
+			if t.epoch == noID && code != protocol.None {
+				c.remove(t) // its first record was never written
 			}
 			then(coordinator.WriteCode(code))
 			c.resumeDeferred(t)

@@ -276,7 +276,7 @@ func (c *core) expireIDs() {
 		c.out.writes = append(c.out.writes, &write{key: appendKey(nil, t.id), timestampMs: c.nowMs, finish: func(code protocol.ErrorCode) {
 			t.writing = false
 			if code == protocol.None {
-				delete(c.transactions, t.id)
+				c.remove(t)
 			}
 			c.resumeDeferred(t)
 		}})

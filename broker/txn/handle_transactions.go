@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -39,7 +40,8 @@ func (h *Handlers) initTransactionalProducer(r *network.Request, req *kmsg.InitP
 	if id != "" {
 		h.opts.EnsureTopic(r.Context(), StateTopic) // if this fails, the id has no coordinator and the response says so
 	}
-	h.coordinator.InitProducerID(r.Context(), id, req.TransactionTimeoutMillis, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, answer)
+	owner := coordinator.OwnerOf(r.Session.Principal.String())
+	h.coordinator.InitProducerID(r.Context(), owner, id, req.TransactionTimeoutMillis, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, answer)
 }
 
 // HandleAddPartitionsToTxn, key 24, v0-v5 (KIP-98, KIP-890): add partitions to a transaction. Up to v3 the request comes

@@ -9,12 +9,14 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // HandlerOptions are the dependencies of the handlers besides a [request.Context].
 type HandlerOptions struct {
+	Budget *limit.Budget // see Options
 	Config Config
 	Logger *slog.Logger // the coordinator's logger
 	Peers  *brokerclient.Pool
@@ -45,7 +47,7 @@ func NewHandlers(c *request.Context, opts HandlerOptions) *Handlers {
 	h.markers = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteMarker]{Request: markersRequest, Answer: answerMarkers})
 	h.verifications = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[remoteVerification]{Request: verificationRequest, Answer: h.answerVerifications,
 		Together: canBatchVerification})
-	h.coordinator = New(Options{Config: opts.Config, Storage: storage{internaltopic.Storage{Context: c, Topic: StateTopic}}, Markers: h,
+	h.coordinator = New(Options{Budget: opts.Budget, Config: opts.Config, Storage: storage{internaltopic.Storage{Context: c, Topic: StateTopic}}, Markers: h,
 		ProducerID: h.ids.nextID, Logger: opts.Logger, Clock: c.Clock})
 	return h
 }

@@ -5,6 +5,7 @@ import "github.com/barnabas-broker/barnabas/protocol"
 // initProducerIDEvent is an InitProducerId with a transactional id.
 type initProducerIDEvent struct {
 	id            string
+	owner         string
 	timeoutMs     int32
 	producerID    int64 // the producer's current id, or -1
 	producerEpoch int16
@@ -36,11 +37,17 @@ func (c *core) initProducerID(e initProducerIDEvent) {
 	}
 	t := c.transactions[e.id]
 	if t == nil {
+		// The budget is asked first, so that a request that is refused uses up no producer id.
+		t = &transaction{id: e.id, owner: e.owner, idState: newIDState(e.fresh)}
+		if code := c.admit(t, nil); code != protocol.None {
+			answer(producerErrorResult(code))
+			return
+		}
 		if e.fresh == noID {
+			c.remove(t)
 			answer(producerResult{needsID: true})
 			return
 		}
-		t = &transaction{id: e.id, idState: newIDState(e.fresh)}
 		c.transactions[e.id] = t
 	}
 	// A request that carries a producer id comes from a running producer that wants a new epoch (KIP-360). A request without
@@ -104,6 +111,8 @@ func (c *core) assignProducerEpoch(t *transaction, e *initProducerIDEvent, answe
 		}
 		next.previousProducerID, next.producerID, next.epoch = t.producerID, e.fresh, 0
 	}
+	c.account.Move(t.owner, e.owner, t.countedBytes)
+	t.owner = e.owner
 	c.write(t, next, func(code protocol.ErrorCode) {
 		if code != protocol.None {
 			answer(producerErrorResult(code))

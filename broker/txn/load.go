@@ -22,6 +22,13 @@ func (l *loader) Load(batch []byte) error {
 	return nil
 }
 
+// CountLoaded implements [coordinator.Counter].
+func (l *loader) CountLoaded() {
+	for _, t := range l.core.transactions {
+		l.core.recount(t)
+	}
+}
+
 func (l *loader) applyRecord(r *protocol.Record) error {
 	id, known, err := parseKey(r.Key)
 	if err == nil && !known {
@@ -36,7 +43,7 @@ func (l *loader) applyRecord(r *protocol.Record) error {
 	}
 	m, err := parseValue(r.Value)
 	if err == nil {
-		l.core.transactions[id] = &transaction{id: id, idState: m}
+		l.core.transactions[id] = &transaction{id: id, owner: string(l.reader.Owner(r)), idState: m}
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/internal/clock"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -48,8 +49,9 @@ type Options struct {
 	Markers MarkerWriter
 	// ProducerID returns a producer id that has never been used. It may block.
 	ProducerID func(context.Context) (int64, error)
-	Logger     *slog.Logger // default: discard
-	Clock      *clock.Clock // default: the system clock
+	Logger     *slog.Logger  // default: discard
+	Clock      *clock.Clock  // default: the system clock
+	Budget     *limit.Budget // default: no limit
 }
 
 // Marker is the record that tells a partition whether a producer's transaction has committed or aborted.

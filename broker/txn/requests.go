@@ -16,8 +16,8 @@ type Producer struct {
 var NoProducer = Producer{ID: noID, Epoch: noID}
 
 // InitProducerID serves InitProducerId with a transactional id. current is the id and epoch that the producer already
-// has (KIP-360), or [NoProducer].
-func (c *Coordinator) InitProducerID(ctx context.Context, id string, timeoutMs int32, current Producer, done func(Producer, protocol.ErrorCode)) {
+// has (KIP-360), or [NoProducer]. The id then counts for the owner; see [coordinator.OwnerOf].
+func (c *Coordinator) InitProducerID(ctx context.Context, owner, id string, timeoutMs int32, current Producer, done func(Producer, protocol.ErrorCode)) {
 	switch {
 	case id == "":
 		done(NoProducer, protocol.ErrInvalidRequest)
@@ -34,7 +34,8 @@ func (c *Coordinator) InitProducerID(ctx context.Context, id string, timeoutMs i
 		if c.cfg.LowestProducerID != nil {
 			lowestID = c.cfg.LowestProducerID()
 		}
-		return initProducerIDEvent{id: id, lowestID: lowestID, timeoutMs: timeoutMs, producerID: current.ID, producerEpoch: current.Epoch, fresh: fresh, reply: reply}
+		return initProducerIDEvent{id: id, owner: owner, lowestID: lowestID, timeoutMs: timeoutMs,
+			producerID: current.ID, producerEpoch: current.Epoch, fresh: fresh, reply: reply}
 	})
 }
 

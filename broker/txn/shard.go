@@ -23,7 +23,9 @@ type shard struct {
 type machineActions = coordinator.Actions[*write]
 
 func (c *Coordinator) newShard(p *coordinator.Partition[*shard, *write]) *shard {
-	return &shard{coordinator: c, partition: p, loader: loader{core: newCore(&c.cfg, 0)}}
+	s := &shard{coordinator: c, partition: p, loader: loader{core: newCore(&c.cfg, 0)}}
+	s.core.account = p.Account()
+	return s
 }
 
 // Begin implements [coordinator.Machine].
@@ -62,11 +64,13 @@ func (s *shard) Written(w *write, _ int64, err error) machineActions {
 func (s *shard) Unload() machineActions { return s.Step(unloadEvent{}) }
 
 // Size implements [coordinator.Write].
-func (w *write) Size() (records, bytes int) { return 1, coordinator.RecordBytes(w.key, w.value) }
+func (w *write) Size() (records, bytes int) {
+	return 1, coordinator.RecordBytes(w.key, w.value) + coordinator.OwnerHeaderBytes(w.owner)
+}
 
 // AppendTo implements [coordinator.Write].
 func (w *write) AppendTo(b *protocol.BatchBuilder) error {
-	return b.Append(w.timestampMs, w.key, w.value)
+	return b.Append(w.timestampMs, w.key, w.value, coordinator.OwnerHeaders(w.owner)...)
 }
 
 // Transaction implements [coordinator.Write].

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/drift"
 	"github.com/barnabas-broker/barnabas/internal/hanging"
 	"github.com/barnabas-broker/barnabas/internal/incident"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -42,6 +43,8 @@ type Sources struct {
 	Positions func() []Position
 	// Mirrors returns the incidents of mirrors. It may be nil, and any goroutine may call it.
 	Mirrors func() []incident.Incident
+	// Budget returns the use of the memory for groups and transactions. It may be nil, and any goroutine may call it.
+	Budget func() limit.Usage
 	// Settings returns the last comparison of the brokers' settings.
 	Settings func() *drift.Report
 	// OpenTransactions returns the open transactions of the partitions that this broker leads. FindHanging asks the

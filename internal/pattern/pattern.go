@@ -14,7 +14,10 @@ const maxSize = 10_000
 var errTooLarge = errors.New("it is too large when its repetitions are expanded")
 
 // Pattern is a regular expression that matches whole strings. It may be used by several goroutines.
-type Pattern struct{ prog *syntax.Prog }
+type Pattern struct {
+	prog      *syntax.Prog
+	heapBytes int64
+}
 
 // Compile returns an expression that matches whole strings.
 func Compile(expression string) (*Pattern, error) {
@@ -32,7 +35,27 @@ func Compile(expression string) (*Pattern, error) {
 		return nil, err
 	}
 	prog, err := syntax.Compile(parsed.Simplify())
-	return &Pattern{prog}, err
+	if err != nil {
+		return nil, err
+	}
+	return &Pattern{prog: prog, heapBytes: programBytes(prog)}, nil
+}
+
+// HeapBytes returns an upper bound on the memory that the pattern takes.
+func (p *Pattern) HeapBytes() int64 { return p.heapBytes }
+
+// programBytes counts each class of characters once, because the instructions of a repetition share it.
+func programBytes(prog *syntax.Prog) int64 {
+	const instructionBytes, nodeBytes, runeBytes = 48, 128, 5 // a short class is a part of its node in the syntax tree
+	bytes := nodeBytes + cap(prog.Inst)*instructionBytes
+	seen := map[*rune]bool{}
+	for i := range prog.Inst {
+		if runes := prog.Inst[i].Rune; len(runes) > 0 && !seen[&runes[0]] {
+			seen[&runes[0]] = true
+			bytes += nodeBytes + len(runes)*2*runeBytes
+		}
+	}
+	return int64(bytes)
 }
 
 // Matcher matches one pattern against many strings, one after another. It is not safe for concurrent use.

@@ -17,6 +17,16 @@ func OpenFileLimit() (current, most uint64, err error) {
 	return uint64(limit.Cur), uint64(limit.Max), nil
 }
 
+// DataLimit returns how many bytes of private memory the process may map (ulimit -d, LimitDATA of systemd). Without a limit
+// the number is above any machine's memory.
+func DataLimit() (uint64, error) {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_DATA, &limit); err != nil {
+		return 0, err
+	}
+	return uint64(limit.Cur), nil
+}
+
 // ProcessorTime returns the CPU time, user plus system, that the process has used since it started.
 func ProcessorTime() (time.Duration, error) {
 	var usage unix.Rusage

@@ -10,6 +10,9 @@ import (
 // OpenFileLimit returns an error: Windows has no such limit.
 func OpenFileLimit() (current, most uint64, err error) { return 0, 0, errors.ErrUnsupported }
 
+// DataLimit returns an error, because Windows has no such limit.
+func DataLimit() (uint64, error) { return 0, errors.ErrUnsupported }
+
 // ProcessorTime returns the CPU time, user plus system, that the process has used since it started.
 func ProcessorTime() (time.Duration, error) {
 	var created, exited, kernel, user windows.Filetime

@@ -216,8 +216,8 @@ func TestRulesAreRefusedWhereTheyWouldNotHold(t *testing.T) {
 
 func TestUnreadableRulesStopChangesUntilTheyAreCorrected(t *testing.T) {
 	c := newCluster(t)
-	c.apply([]metadata.Record{&metadata.ConfigRecord{Resource: clusterDefault, Name: tenant.RulesKey, Value: new("shop. max.groups=1")}})
-	c.refused(c.create("any", 1, 1), "max.groups")
+	c.apply([]metadata.Record{&metadata.ConfigRecord{Resource: clusterDefault, Name: tenant.RulesKey, Value: new("shop. max.widgets=1")}})
+	c.refused(c.create("any", 1, 1), "max.widgets")
 	c.allowed(c.create(metadata.OffsetsTopic, 1, 1))
 	c.allowed(c.alter(clusterDefault, "log.retention.ms=1000"))
 	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=shop. max.topics=1"))

@@ -24,12 +24,13 @@ const maxRulesBytes = 32_000
 // Limit is the name of a rule that has a number.
 type Limit string
 
-// The limits. A maximum of topics, partitions or bytes is for all topics of a tenant together.
+// The limits. A maximum of topics, partitions, groups or bytes is for all of a tenant together.
 const (
 	MinReplicas       Limit = "min.replicas"
 	MinInSyncReplicas Limit = "min.insync.replicas"
 	MaxTopics         Limit = "max.topics"
 	MaxPartitions     Limit = "max.partitions"
+	MaxGroups         Limit = "max.groups"
 	MaxRetentionMs    Limit = "max.retention.ms"
 	MaxStoredBytes    Limit = "max.stored.bytes"
 )
@@ -43,6 +44,7 @@ var units = map[Limit]map[string]int64{
 	MinInSyncReplicas: {"": 1},
 	MaxTopics:         {"": 1},
 	MaxPartitions:     {"": 1},
+	MaxGroups:         {"": 1},
 	MaxRetentionMs:    {"": 1, "ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000},
 	MaxStoredBytes:    {"": 1, "KB": 1 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40},
 }
@@ -137,8 +139,8 @@ func (t *Tenant) addRule(word string, settings Settings) error {
 	}
 	limit := Limit(name)
 	if units[limit] == nil {
-		return fmt.Errorf("the rules are %s, %s, %s, %s, %s, %s and %s",
-			MinReplicas, MinInSyncReplicas, MaxTopics, MaxPartitions, MaxRetentionMs, MaxStoredBytes, lockedRule)
+		return fmt.Errorf("the rules are %s, %s, %s, %s, %s, %s, %s and %s",
+			MinReplicas, MinInSyncReplicas, MaxTopics, MaxPartitions, MaxGroups, MaxRetentionMs, MaxStoredBytes, lockedRule)
 	}
 	if earlier, twice := t.Limits[limit]; twice {
 		return fmt.Errorf("the prefix has %s=%d already", limit, earlier)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -25,6 +26,7 @@ type Options struct {
 	Storage       Storage       // required
 	PruneInterval time.Duration // how often records that are not needed any more are deleted; default: 5 minutes
 	Logger        *slog.Logger  // default: discard
+	Budget        *limit.Budget // default: no limit
 
 	// HasTopic reports whether a topic exists, as far as this broker knows now. It must not block. By default all
 	// topics exist.
@@ -52,7 +54,8 @@ func New(opts Options) *Coordinator {
 		opts.HasTopic = func(protocol.UUID) bool { return true }
 	}
 	c := &Coordinator{opts: opts}
-	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *pendingWrite]{Topic: Topic, Keys: "shareStates", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard})
+	c.ledPartitions = coordinator.New(coordinator.Options[*shard, *pendingWrite]{Topic: Topic, Keys: "shareStates", Storage: opts.Storage, Logger: opts.Logger, New: c.newShard,
+		Budget: opts.Budget})
 	c.Every(opts.PruneInterval, pruneEvent{})
 	return c
 }
@@ -66,8 +69,12 @@ func (c *Coordinator) PartitionFor(k Key) (partition int32, ok bool) {
 // runOnStates runs f on the states in the partition of __share_group_state that k belongs to. It calls done when the record that f
 // returns is replicated.
 func (c *Coordinator) runOnStates(k Key, f func(m stateTable, nowMs int64) (*record, error), done func(error)) {
-	if code := c.Do(k.String(), request{f, done}); code != protocol.None {
-		done(code)
+	c.send(request{key: k, f: f, done: done})
+}
+
+func (c *Coordinator) send(r request) {
+	if code := c.Do(r.key.String(), r); code != protocol.None {
+		r.done(code)
 	}
 }
 
@@ -88,7 +95,8 @@ func (c *Coordinator) Read(k Key, leaderEpoch int32, done func(locks.State, erro
 
 // Write changes a state.
 func (c *Coordinator) Write(k Key, u Update, done func(error)) {
-	c.runOnStates(k, func(m stateTable, nowMs int64) (*record, error) { return m.write(k, &u, nowMs) }, done)
+	write := func(m stateTable, nowMs int64) (*record, error) { return m.write(k, &u, nowMs) }
+	c.send(request{key: k, update: &u, f: write, done: done})
 }
 
 // Delete removes a state, if there is one.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -15,6 +16,7 @@ type shard struct {
 	coordinator *Coordinator
 	partition   *coordinator.Partition[*shard, *pendingWrite]
 	reader      coordinator.Reader
+	account     *limit.Account // see budget.go
 
 	states    stateTable
 	unwritten int             // the number of changes whose write has not completed
@@ -28,8 +30,10 @@ type (
 	// request is an event that runs f to change or read the states. done is called when the record that f returns is
 	// replicated.
 	request struct {
-		f    func(m stateTable, nowMs int64) (*record, error)
-		done func(error)
+		key    Key     // the one state that f may change
+		update *Update // what f writes, or nil
+		f      func(m stateTable, nowMs int64) (*record, error)
+		done   func(error)
 	}
 	// topicsDeleted removes the states of topics.
 	topicsDeleted map[protocol.UUID]struct{}
@@ -66,7 +70,7 @@ func (c *pendingWrite) Transaction() *coordinator.Transaction { return nil }
 type actions = coordinator.Actions[*pendingWrite]
 
 func (c *Coordinator) newShard(p *coordinator.Partition[*shard, *pendingWrite]) *shard {
-	return &shard{coordinator: c, partition: p, states: stateTable{}, snapshots: snapshotOffsets{}}
+	return &shard{coordinator: c, partition: p, account: p.Account(), states: stateTable{}, snapshots: snapshotOffsets{}}
 }
 
 // Load implements [coordinator.Machine].
@@ -104,7 +108,14 @@ func (s *shard) Step(event any) actions {
 }
 
 func (s *shard) handleRequest(e request) actions {
+	if e.update != nil {
+		if err := s.checkRoom(s.states[e.key], e.update); err != nil {
+			return actions{Replies: []func(){func() { e.done(err) }}}
+		}
+	}
+	before := s.states[e.key].countedBytes()
 	r, err := e.f(s.states, time.Now().UnixMilli())
+	s.account.Add(batchesOwner, s.states[e.key].countedBytes()-before)
 	if r == nil && (err != nil || s.unwritten == 0) {
 		return actions{Replies: []func(){func() { e.done(err) }}}
 	}
@@ -139,6 +150,7 @@ func (s *shard) removeTopics(gone topicsDeleted) actions {
 	var removed []pendingWrite
 	for k := range s.states {
 		if _, ok := gone[k.Topic]; ok {
+			s.account.Add(batchesOwner, -s.states[k].countedBytes())
 			removed = append(removed, pendingWrite{*s.states.remove(k), func(error) {}})
 		}
 	}

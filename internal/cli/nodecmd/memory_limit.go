@@ -22,12 +22,16 @@ func setRuntimeMemoryLimit(logger *slog.Logger) {
 	if os.Getenv("GOMEMLIMIT") != "" || err != nil {
 		return
 	}
-	limit := cgroupMemoryLimit(os.DirFS("/"))
-	if limit >= int64(machine) {
-		return
+	if limit := cgroupMemoryLimit(os.DirFS("/")); limit < int64(machine) {
+		debug.SetMemoryLimit(limit / 10 * 9)
+		logger.Info("Applying the memory limit of the cgroup", "bytes", limit)
 	}
-	debug.SetMemoryLimit(limit / 10 * 9)
-	logger.Info("Applying the memory limit of the cgroup", "bytes", limit)
+	// The limit on data also counts memory that the runtime has mapped and does not use, so more is left free.
+	data, err := platform.DataLimit()
+	if err == nil && data < machine {
+		debug.SetMemoryLimit(min(debug.SetMemoryLimit(-1), int64(data)/3*2))
+		logger.Info("Applying the limit on the data of the process", "bytes", data)
+	}
 }
 
 // cgroupMemoryLimit returns the lowest memory limit among the process's control groups (v1 or v2) and their ancestors, or

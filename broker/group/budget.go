@@ -1,0 +1,292 @@
+package group
+
+import (
+	"errors"
+
+	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Each group counts in the broker's budget for its owner: the principal that has last made it grow. So a principal cannot
+// use another's share by filling that principal's groups.
+//
+// A request that may make a group grow first predicts by how much (growth.go), and is refused before it has any effect if
+// the owner or the tenant has no room (core.admit). A request that needs no more than the group already counts is never
+// refused. At the end of the step, the group is measured again (memory.go). The count therefore follows from the state, and
+// a wrong prediction does not last.
+
+// Tenants applies the rules of tenants to groups. Its method must not block.
+type Tenants interface {
+	// AdmitGroup counts a new group, or more bytes of offsets in a group. It returns an error and counts nothing if a rule
+	// does not allow that.
+	AdmitGroup(groupID string, isNew bool, storedBytes int64) error
+}
+
+// charge is what one group id counts in the budget.
+//
+// Invariant: between steps, core.charges has exactly the ids of core.groups, core.shares and core.zooKeeper, and those with
+// a reservation.
+type charge struct {
+	groupID      string
+	owner        string
+	countedBytes int64 // what the account has for this group. Invariant: between steps, it equals totalBytes
+
+	memberBytes     int64 // by core.measureMembers
+	mostMemberBytes int64 // the highest memberBytes since the maps of members were last shrunk
+	roomBytes       int64 // by core.memberRoom
+
+	// offsets is what core.measureOffsets last returned, plus the predicted growth since. A commit must not walk all offsets
+	// of its group, so they are measured again only when an eighth of them has changed.
+	offsets       offsetsSize
+	offsetChanges int
+	hasDeletions  bool
+
+	reserved offsetsSize // the predicted growth that takes effect when a write completes
+
+	hasNewMembers bool // members or assignments may have changed in this step
+	isTouched     bool // the charge is in core.touched
+}
+
+func (ch *charge) totalBytes() int64 {
+	return groupBytes + stringBytes(ch.owner) + 2*stringBytes(ch.groupID) + ch.offsets.heapBytes + ch.reserved.heapBytes +
+		max(ch.memberBytes, ch.roomBytes)
+}
+
+// growth is what a request is predicted to add to a group. A negative number counts as 0.
+type growth struct {
+	memberBytes int64
+	offsets     offsetsSize
+}
+
+// admit decides whether a request of the owner may make a group grow or, if there is no such group, create it. It returns the
+// bytes that it has counted. The error is a refusal of the budget or of a tenant's rule; see refusalCode.
+func (c *core) admit(groupID, owner string, more growth) (bytes int64, err error) {
+	ch := c.charges[groupID]
+	isNew := ch == nil
+	if isNew {
+		ch = &charge{groupID: groupID, owner: owner, memberBytes: memberTableBytes, roomBytes: prepaidMemberBytes}
+		bytes = ch.totalBytes()
+	}
+	unusedRoom := max(0, ch.roomBytes-ch.memberBytes)
+	bytes += max(0, more.memberBytes-unusedRoom) + more.offsets.heapBytes
+	if bytes > 0 {
+		claim := limit.Claim{Owner: owner, Bytes: bytes, IsNew: isNew, FormerOwner: ch.owner, FormerBytes: ch.countedBytes}
+		if err := c.account.Take(claim); err != nil {
+			return 0, err
+		}
+	}
+	if c.cfg.Tenants != nil && (isNew || more.offsets.storedBytes > 0) {
+		err = c.cfg.Tenants.AdmitGroup(groupID, isNew, more.offsets.storedBytes)
+	}
+	switch {
+	case err != nil && bytes > 0:
+		c.account.Add(owner, -bytes)
+		c.account.Move(owner, ch.owner, ch.countedBytes)
+		return 0, err
+	case err != nil:
+		return 0, err
+	case bytes > 0:
+		ch.owner = owner
+		ch.countedBytes += bytes
+	case ch.owner == coordinator.NoOwner: // the group comes from Apache Kafka, or from an earlier release
+		c.setOwner(ch, owner)
+	}
+	c.charges[groupID] = ch
+	c.touch(ch)
+	return bytes, nil
+}
+
+// admitMember is admit for a request about members. isKnown says that the request comes from a member of the group. The
+// error has a code and a message for the client.
+func (c *core) admitMember(groupID, owner string, memberBytes int64, isKnown bool) error {
+	_, err := c.admit(groupID, owner, growth{memberBytes: memberBytes})
+	if err == nil {
+		c.noteMembers(groupID)
+		return nil
+	}
+	code := protocol.ErrGroupMaxSizeReached
+	if isKnown {
+		code = protocol.ErrCoordinatorNotAvailable // a running member tries again, whereas the other code would end it
+	}
+	var explained *protocol.Error
+	if errors.As(err, &explained) {
+		return protocol.Errorf(refusalCode(err, code), "%s", explained.Message)
+	}
+	return protocol.Errorf(refusalCode(err, code), "The group cannot grow: %v.", err)
+}
+
+// refusalCode returns the error code for a refusal of admit: lasting, unless the client only has to wait for a load.
+func refusalCode(err error, lasting protocol.ErrorCode) protocol.ErrorCode {
+	if errors.Is(err, limit.ErrUncounted) {
+		return protocol.ErrCoordinatorLoadInProgress
+	}
+	return lasting
+}
+
+// reserve keeps growth counted that takes effect only when a write completes.
+func (c *core) reserve(groupID string, w *write, size offsetsSize) {
+	w.charge, w.reserved = c.chargeOf(groupID), size
+	w.charge.reserved.add(size)
+	c.touch(w.charge)
+}
+
+func (c *core) setOwner(ch *charge, owner string) {
+	c.account.Move(ch.owner, owner, ch.countedBytes)
+	ch.owner = owner
+}
+
+func (c *core) chargeOf(groupID string) *charge {
+	ch := c.charges[groupID]
+	if ch == nil {
+		ch = &charge{groupID: groupID}
+		c.charges[groupID] = ch
+	}
+	return ch
+}
+
+func (c *core) touch(ch *charge) {
+	if !ch.isTouched {
+		ch.isTouched = true
+		c.touched = append(c.touched, ch)
+	}
+}
+
+// noteMembers has the members of a group measured at the end of the step. It also notes that a group may be gone.
+func (c *core) noteMembers(groupID string) {
+	ch := c.chargeOf(groupID)
+	ch.hasNewMembers = true
+	c.touch(ch)
+}
+
+// noteOffsets notes that n offsets of a group have changed.
+func (c *core) noteOffsets(groupID string, n int) *charge {
+	ch := c.chargeOf(groupID)
+	ch.offsetChanges += n
+	c.touch(ch)
+	return ch
+}
+
+// noteWrite notes the change that a write records, when it is queued and again when it completes. It returns the charge of the
+// group, or nil for a write without records.
+func (c *core) noteWrite(w *write) *charge {
+	if len(w.records) == 0 {
+		return nil
+	}
+	// Every key begins with its version and the id of its group. The records of a write belong to one group.
+	key := protocol.NewReader(w.records[0].key)
+	version := key.Int16()
+	id := key.String(false)
+	ch := c.charges[string(id)]
+	if ch == nil {
+		ch = c.chargeOf(string(id))
+	}
+	switch version {
+	case keyOffsetCommit, keyZooKeeperOffset:
+		c.noteOffsets(ch.groupID, len(w.records))
+	default:
+		c.noteMembers(ch.groupID)
+	}
+	return ch
+}
+
+// noteWritten is called before the outcome of a write is applied.
+func (c *core) noteWritten(w *write) {
+	c.noteWrite(w)
+	if ch := w.charge; ch != nil {
+		ch.reserved.add(offsetsSize{-w.reserved.heapBytes, -w.reserved.storedBytes})
+		if !ch.hasNewMembers { // the write is a commit; an assignment is measured with the members
+			ch.offsets.add(w.reserved)
+		}
+	}
+}
+
+// settleCharges measures the groups that have changed in this step, and updates the account.
+func (c *core) settleCharges() {
+	for _, ch := range c.touched {
+		c.settle(ch)
+	}
+	c.touched = nil
+	c.mostCharges = max(c.mostCharges, len(c.charges))
+	if len(c.charges) < c.mostCharges/2 {
+		c.mostCharges = len(c.charges)
+		c.charges = shrunk(c.charges)
+		c.groups = shrunk(c.groups)
+		c.shares = shrunk(c.shares)
+		c.zooKeeper = shrunk(c.zooKeeper)
+	}
+}
+
+func (c *core) settle(ch *charge) {
+	const measureDivisor = 8
+	id := ch.groupID
+	g := c.groups[id]
+	ch.isTouched = false
+	exists := g != nil || c.shares[id] != nil || c.zooKeeper[id] != nil
+	if !exists && ch.reserved == (offsetsSize{}) {
+		c.account.Add(ch.owner, -ch.countedBytes)
+		delete(c.charges, id)
+		c.out.dropped = append(c.out.dropped, id)
+		return
+	}
+	if ch.hasNewMembers || ch.roomBytes == 0 {
+		ch.hasNewMembers = false
+		ch.memberBytes = c.measureMembers(id)
+		ch.mostMemberBytes = max(ch.mostMemberBytes, ch.memberBytes)
+		if ch.memberBytes < ch.mostMemberBytes*3/4 {
+			ch.mostMemberBytes = ch.memberBytes
+			c.shrinkMembers(id)
+		}
+	}
+	if ch.offsetChanges > 0 && ch.offsetChanges >= c.countOffsets(id)/measureDivisor {
+		if ch.hasDeletions && g != nil {
+			g.shrinkOffsets()
+		}
+		ch.offsets, ch.offsetChanges, ch.hasDeletions = c.measureOffsets(id), 0, false
+	}
+	ch.roomBytes = c.memberRoom(id)
+	total := ch.totalBytes()
+	c.account.Add(ch.owner, total-ch.countedBytes)
+	ch.countedBytes = total
+}
+
+// countOffsets returns about how many entries measureOffsets walks.
+func (c *core) countOffsets(groupID string) int {
+	count := len(c.zooKeeper[groupID])
+	if g := c.groups[groupID]; g != nil {
+		count += len(g.offsets)
+		for _, offsets := range g.transactions {
+			count += len(offsets)
+		}
+	}
+	return count
+}
+
+// noteAllGroups has every group measured in full at the end of the step.
+func (c *core) noteAllGroups() {
+	for id := range c.groups {
+		c.chargeOf(id)
+	}
+	for id := range c.shares {
+		c.chargeOf(id)
+	}
+	for id := range c.zooKeeper {
+		c.chargeOf(id)
+	}
+	for id := range c.charges {
+		c.noteMembers(id)
+		c.noteOffsets(id, 1+c.countOffsets(id))
+	}
+}
+
+// EachStored calls f for each group that this broker coordinates, with the size of its offsets as records. f must not block
+// or call the coordinator.
+func (c *Coordinator) EachStored(f func(groupID string, storedBytes int64)) {
+	for _, p := range c.Partitions() {
+		p.Inspect(func(s *shard) {
+			for id, ch := range s.core.charges {
+				f(id, ch.offsets.storedBytes+ch.reserved.storedBytes)
+			}
+		})
+	}
+}

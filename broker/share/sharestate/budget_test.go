@@ -1,0 +1,38 @@
+package sharestate
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/broker/share/locks"
+	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+func TestGapsCountInTheBudget(t *testing.T) {
+	budget := limit.NewBudget(10_000)
+	c := New(Options{Storage: new(memory), Budget: budget})
+	defer c.Close()
+	c.BecomeLeader(0, 0)
+	if err := c.WaitLoaded(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	k := Key{Group: "g"}
+	err := wait(t, func(done func(error)) { c.Initialize(k, 1, 0, done) })
+	write := func(w locks.Write) error {
+		return wait(t, func(done func(error)) { c.Write(k, Update{Write: w, StateEpoch: 1}, done) })
+	}
+	for offset := int64(1); err == nil && offset < 2000; offset += 2 {
+		err = write(locks.Write{Batches: []locks.Batch{{First: offset, Last: offset, State: locks.Acknowledged}}})
+	}
+	if held := budget.Usage().HeldBytes; !errors.Is(err, protocol.ErrCoordinatorNotAvailable) || held > 7500 {
+		t.Fatalf("error %v with %d bytes", err, held)
+	}
+	if err := write(locks.Write{StartOffset: 2000}); err != nil {
+		t.Errorf("closing the gaps: %v", err)
+	}
+	err = wait(t, func(done func(error)) { c.Delete(k, done) })
+	if held := budget.Usage().HeldBytes; err != nil || held != 0 {
+		t.Errorf("after the deletion: error %v with %d bytes", err, held)
+	}
+}

@@ -1,0 +1,80 @@
+package txn
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+func startWithBudget(t *testing.T, s *memoryStorage, budget *limit.Budget) *Coordinator {
+	c := New(Options{Storage: s, Markers: s, Budget: budget, ProducerID: func(context.Context) (int64, error) { return 1, nil }})
+	t.Cleanup(c.Close)
+	for p := range s.PartitionCount() {
+		c.BecomeLeader(p, 4)
+	}
+	if err := c.WaitLoaded(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func initProducerOf(c *Coordinator, owner, id string) outcome {
+	got := make(chan outcome, 1)
+	c.InitProducerID(context.Background(), owner, id, 60_000, NoProducer, func(p Producer, code protocol.ErrorCode) { got <- outcome{p, code} })
+	return <-got
+}
+
+func heapBytes() int64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
+func TestTransactionalIDsCountForTheirPrincipal(t *testing.T) {
+	const limitBytes = 2 << 20
+	s := &memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}}
+	budget := limit.NewBudget(limitBytes)
+	c := startWithBudget(t, s, budget)
+	first := initProducerOf(c, "User:mallory", "first")
+	code := protocol.None
+	for i := 0; i < 1000 && code == protocol.None; i++ {
+		code = initProducerOf(c, "User:mallory", fmt.Sprint(i, strings.Repeat("x", 5000))).code
+	}
+	if code != protocol.ErrCoordinatorNotAvailable {
+		t.Fatalf("new ids end with %v", code)
+	}
+	code = protocol.None
+	for i := 0; i < 2000 && code == protocol.None; i++ {
+		code = addPartition(c, "first", first.Producer, fmt.Sprint(i, strings.Repeat("t", 240)))
+	}
+	if code != protocol.ErrCoordinatorNotAvailable {
+		t.Fatalf("new partitions end with %v", code)
+	}
+
+	// The next coordinator knows the owner, and has less memory.
+	before := budget.Usage().HeldBytes
+	budget = limit.NewBudget(limitBytes / 2)
+	empty := heapBytes()
+	c = startWithBudget(t, s, budget)
+	if heap, usage := heapBytes()-empty, budget.Usage(); usage.Owners[0] != (limit.Holding{Owner: "User:mallory", Bytes: before}) || heap > before {
+		t.Errorf("%d bytes counted before the load; after it the heap has %d: %+v", before, heap, usage)
+	}
+	if got := initProducerOf(c, "User:mallory", "new"); got.code != protocol.ErrCoordinatorNotAvailable {
+		t.Errorf("a new id after the load: %v", got.code)
+	}
+	if got := initProducerOf(c, "User:alice", "alice"); got.code != protocol.None {
+		t.Errorf("another principal: %v", got.code)
+	}
+	id := fmt.Sprint(0, strings.Repeat("x", 5000))
+	again := initProducerOf(c, "User:mallory", id)
+	added := addPartition(c, id, again.Producer, "orders")
+	if ended := endTxn(c, id, again.Producer, true); again.code != protocol.None || added != protocol.None || ended.code != protocol.None {
+		t.Errorf("a transaction of an id that exists: %v, %v, %v", again.code, added, ended.code)
+	}
+}
