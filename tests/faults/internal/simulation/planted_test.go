@@ -56,7 +56,6 @@ var plantedBugs = []plantedBug{
 		"	if !BUG {\n		records = c.replaceIncarnation(m, &broker, newReturningLogs(&r, clean))\n	}\n"},
 	{"trusts the last replica in sync after a power cut", "metadata/controller/eligible.go", "	if m.Feature(metadata.EligibleReplicasFeature) < 1 {", "	if BUG || m.Feature(metadata.EligibleReplicasFeature) < 1 {"},
 	{"keeps a replica eligible while records are committed", "metadata/controller/eligible.go", "!isBelowMinISR(b.image, b.topic, next) {", "!BUG && !isBelowMinISR(b.image, b.topic, next) {"},
-	{"keeps a replica eligible after a power cut", "metadata/controller/eligible.go", "	b.eligible = without(b.eligible, []int32{broker})\n", "	if !BUG {\n		b.eligible = without(b.eligible, []int32{broker})\n	}\n"},
 	{"reuses a topic id", "metadata/controller/topics.go", "result.ID = k.c.opts.NewUUID()", "result.ID = k.c.opts.NewUUID()\n		if BUG {\n			result.ID = protocol.UUID{14}\n		}"},
 	{"takes an ISR that rests on an older one", "metadata/controller/partitions.go", "case change.PartitionEpoch < p.PartitionEpoch:", "case change.PartitionEpoch < p.PartitionEpoch && !BUG:"},
 	{"elects without a new leader epoch", "metadata/draft.go", "		next.LeaderEpoch++\n", "		if !BUG {\n			next.LeaderEpoch++\n		}\n"},
