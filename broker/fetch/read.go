@@ -243,7 +243,8 @@ func (f *fetch) copyRegion(res *fetchResult) (err error) {
 // copyLargeRegion is copyRegion for a large region of an encrypted topic or of the object store, which sendfile cannot send.
 //
 // An answer without any records and without an error tells a client that there are none (KIP-74). So if no memory is left, the
-// first partition still gets as much as any fetch may copy, or an error that clients retry.
+// first partition still gets as much as any fetch may copy. For a larger batch the fetch waits once for memory, and then gets an
+// error that clients retry.
 func (f *fetch) copyLargeRegion(l *log.Log, p *fetchPartition, res *fetchResult, minOneBatch bool) error {
 	if _, err := f.reserveRegion(l, p, res, 0); err != nil {
 		return err
@@ -252,8 +253,13 @@ func (f *fetch) copyLargeRegion(l *log.Log, p *fetchPartition, res *fetchResult,
 		if _, err := f.readFewer(l, p, res, inlineRegion); err != nil {
 			return err
 		}
-		if res.region.Size() > maxInline+inlineRegion {
-			return protocol.Errorf(protocol.ErrKafkaStorageError, "no memory is left to copy a batch of %d bytes", res.region.Size())
+		if size := res.region.Size(); size > maxInline+inlineRegion {
+			res.region.Release()
+			mayWait := !f.late.Load() && f.minBytes > 0 && !res.isRemote
+			if mayWait {
+				return nil
+			}
+			return protocol.Errorf(protocol.ErrKafkaStorageError, "no memory is left to copy a batch of %d bytes", size)
 		}
 	}
 	f.r.GrowScratch(int(res.region.Size()))

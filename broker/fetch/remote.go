@@ -27,9 +27,12 @@ func (f *fetch) lendBlock(res *fetchResult) bool {
 	if res.region.Size() < size/2 {
 		return false
 	}
-	granted := f.r.ReserveConverted(size)
-	f.lentBytes += granted
-	return granted == size
+	if f.r.ReserveConverted(size) < size {
+		f.r.HoldConverted(f.lentBytes + int64(len(f.r.Scratch))) // a part of a block is of no use, and a copy needs the memory
+		return false
+	}
+	f.lentBytes += size
+	return true
 }
 
 // waitForStore makes a fetch that has found nothing wait for its downloads. As with Apache Kafka, it waits

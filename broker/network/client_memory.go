@@ -13,7 +13,7 @@ type clientMemory struct {
 	connections int // guarded by clientMemoryTable.mu
 
 	arrivals  [lanes]*MemoryPool // the client's pools for requests being received; see incomingMemory
-	converted atomic.Int64       // bytes of down-converted records; see convertedMemory
+	converted atomic.Int64       // bytes of unsent records; see convertedMemory
 }
 
 // clientMemoryTable has an entry for each client with an open connection that has needed memory.
@@ -24,12 +24,11 @@ type clientMemoryTable struct {
 	of map[limit.Client]*clientMemory
 }
 
-// memoryAccount returns the memory accounting entry of the connection's client. The entry is chosen on the first call, by the
-// principal and address of the session at that time. The result may be nil after releaseMemoryAccount. It is safe for concurrent use.
+// memoryAccount returns the memory accounting entry of the connection's client. The entry is chosen on the first call, by
+// [Session.Client] at that time. The result may be nil after releaseMemoryAccount. It is safe for concurrent use.
 func (c *Conn) memoryAccount() *clientMemory {
 	c.clientOnce.Do(func() {
-		session, all := c.session.Load(), &c.server.clients
-		key := limit.ByPrincipalAndNetwork(session.Principal, session.Host)
+		key, all := c.session.Load().Client(), &c.server.clients
 		all.mu.Lock()
 		defer all.mu.Unlock()
 		entry := all.of[key]

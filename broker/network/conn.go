@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
@@ -39,6 +40,17 @@ type Session struct {
 	Listener      *Listener
 	TokenID       string // the id of the delegation token that the client authenticated with, or ""
 	Authenticated bool   // by SASL or a certificate; false if anonymous or identified by address
+}
+
+// Client returns the key under which the session's use of a shared resource is counted. After a login that is the
+// principal, so that more addresses give no more. Without one, the principal does not tell clients apart, and their
+// networks do.
+func (s *Session) Client() limit.Client {
+	isLoggedInElsewhere := s.IsRepresented() && s.Principal.WithoutGroups() != auth.Anonymous
+	if s.Authenticated || isLoggedInElsewhere {
+		return limit.ByPrincipal(s.Principal)
+	}
+	return limit.ByPrincipalAndNetwork(s.Principal, s.Host)
 }
 
 // Conn is one client connection.
@@ -104,7 +116,9 @@ type Conn struct {
 	arrival      incomingReservation // the memory that is reserved for the frame in buf
 	clientOnce   sync.Once
 	clientMemory *clientMemory // see Conn.memoryAccount
-	converted    atomic.Int64  // bytes of down-converted records; see convertedMemory
+
+	converted      atomic.Int64 // bytes of unsent records; see convertedMemory
+	convertedSince atomic.Int64 // Server.coarseNow when converted last rose from 0
 
 	ending atomic.Bool // a request is closing the connection, so no further request starts
 
@@ -119,7 +133,7 @@ type Conn struct {
 	out      outputBuffer // answers in order, not yet taken by a writer
 	spare    outputBuffer // swapped with Conn.out when a writer takes the answers, so that buffers are reused
 	writing  bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
-	sent     int64        // coarse time of the last write progress; valid while a writer is active
+	sent     int64        // coarse time of the last write progress, or of the last start of a writer
 	unsent   int          // bytes in the output buffer or being written
 	held     int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
 	hangUp   *Request     // the request that closes the connection, after the answers before it are sent; nil if none does

@@ -77,6 +77,7 @@ func (c *Conn) markAnswered(r *Request) {
 		return
 	}
 	held := r.heldBytes()
+	r.countLargeAnswer(held)
 	c.mu.Lock()
 	admitted := r.admitted
 	r.admitted = 0

@@ -1,27 +1,62 @@
 package network
 
 import (
+	"math"
 	"sync"
 	"sync/atomic"
 )
 
-// convertedMemory limits the memory of records that were decrypted, or down-converted for old clients, until they have been written to the
-// socket. It is separate from [Server.Memory], because a client that does not read its responses would hold that memory and
-// block other requests. No request waits for it: a request that gets less memory converts fewer records.
+// convertedMemory limits the memory of records that were decrypted, down-converted, read from the object store or
+// acquired for a share group, until they have been written to the socket. Other large answers are counted here too. It
+// is separate from [Server.Memory], because a client that does not read its responses would hold that memory and block
+// other requests. No request waits for it: a request that gets less memory returns fewer records.
+//
+// A fetch returns whole batches, so a client can hold more than it was granted. What it holds above half of the limit
+// does not count against other clients. [Server.closeUnread] takes memory back from clients that do not read.
 //
 // Lock order: mu is a leaf.
 type convertedMemory struct {
 	limit int64
-	mu    sync.Mutex // makes the check and the reservation one step; not needed to release memory
-	held  atomic.Int64
+
+	// Sums over all clients.
+	held       atomic.Int64 // of all that a client holds
+	shared     atomic.Int64 // of what it holds up to half of the limit
+	guaranteed atomic.Int64 // of what it holds up to the guarantee
+
+	mu sync.Mutex // makes the check and the reservation one step; not needed to release memory
+	// leastOfStarved is the least that a client held when one of its requests found almost no memory, since closeUnread
+	// last looked, or noneStarved.
+	leastOfStarved int64
 }
 
-// ReserveConverted reserves up to size more bytes for converted records, and returns how many it has got, which may be 0. It
-// never waits. The request holds them until its answer has been written, or until HoldConverted changes the amount.
+const noneStarved = math.MaxInt64
+
+// guaranteedClients is how many clients can have their guarantee at a time.
+const guaranteedClients = 8
+
+// guarantee returns how many bytes a client gets even if others hold the whole limit.
+func (m *convertedMemory) guarantee() int64 { return m.limit / 4 / guaranteedClients }
+
+// room returns how many more bytes a connection may take, given what it and its client hold. It may be negative.
 //
-// To keep one client from taking everything, the available memory is computed as the free memory minus what the client and
-// this connection already hold. A single connection can therefore get at most a third of the free memory, and a client less
-// than half.
+// The free memory counts less what the client and the connection hold already. So a single connection gets at most a
+// third of the free memory, and a client less than half.
+func (m *convertedMemory) room(ofClient, ofConn int64) int64 {
+	shared := (m.limit - m.shared.Load() - ofClient - ofConn) / 3 // each reserved byte raises all three amounts
+	guaranteed := min(m.guarantee()-ofClient, guaranteedClients*m.guarantee()-m.guaranteed.Load())
+	return max(shared, guaranteed)
+}
+
+// count updates the sums for a client whose memory has changed.
+func (m *convertedMemory) count(before, after int64) {
+	m.held.Add(after - before)
+	m.shared.Add(min(after, m.limit/2) - min(before, m.limit/2))
+	m.guaranteed.Add(min(after, m.guarantee()) - min(before, m.guarantee()))
+}
+
+// ReserveConverted reserves up to size more bytes for records in the answer, and returns how many it has got, which may
+// be 0. It never waits. The request holds them until its answer has been written, or until HoldConverted changes the
+// amount.
 func (r *Request) ReserveConverted(size int64) int64 {
 	c, all := r.Conn, &r.Conn.server.converted
 	client := c.memoryAccount()
@@ -30,17 +65,30 @@ func (r *Request) ReserveConverted(size int64) int64 {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	room := all.limit - all.held.Load() - client.converted.Load() - c.converted.Load()
-	size = max(0, min(size, room/3)) // each reserved byte raises all three amounts subtracted above
-	r.HoldConverted(r.converted + size)
-	return size
+	ofClient := client.converted.Load()
+	granted := max(0, min(size, all.room(ofClient, c.converted.Load())))
+	if granted < size && r.converted+granted <= all.guarantee() {
+		all.leastOfStarved = min(all.leastOfStarved, ofClient)
+	}
+	r.HoldConverted(r.converted + granted)
+	return granted
 }
 
-// HoldConverted sets the request's reservation to the size that its converted records really have, even beyond the limit.
-// A size other than 0 is allowed only after ReserveConverted has granted some memory.
+// HoldConverted sets the request's reservation to the size that its records really have, even beyond the limit.
 func (r *Request) HoldConverted(size int64) {
+	if size == r.converted || r.Conn.memoryAccount() == nil {
+		return
+	}
 	r.Conn.addConvertedBytes(size - r.converted)
 	r.converted = size
+}
+
+// countLargeAnswer counts an answer with size bytes in memory for its client, if it does not fit a pooled buffer.
+// Answers to other nodes are not counted.
+func (r *Request) countLargeAnswer(size int) {
+	if size > bufferSize && !r.Exempt {
+		r.HoldConverted(max(r.converted, int64(size)))
+	}
 }
 
 // addConvertedBytes counts size more bytes of converted records, or fewer if it is negative. It takes no lock.
@@ -48,9 +96,12 @@ func (c *Conn) addConvertedBytes(size int64) {
 	if size == 0 {
 		return
 	}
+	if c.converted.Load() == 0 {
+		c.convertedSince.Store(c.server.coarseNow.Load())
+	}
 	c.converted.Add(size)
-	c.clientMemory.converted.Add(size)
-	c.server.converted.held.Add(size)
+	after := c.clientMemory.converted.Add(size)
+	c.server.converted.count(after-size, after)
 }
 
 // DropConverted frees the converted records of a request that will read again.

@@ -135,7 +135,8 @@ func (s *Server) demoteSlowReservations(now int64) {
 	s.mu.Unlock()
 	for _, c := range inTheWay {
 		s.Metrics.SlowRequests.Add(1)
-		c.logger().Info("closing a connection: its request is arriving slowly and holds memory that other requests need, and the memory for slow requests is used up")
+		c.logger().Info("closing a connection: its request is arriving slowly and holds memory that other requests need, and the memory for slow requests is used up",
+			"principal", c.session.Load().Principal.String())
 		c.close()
 	}
 }

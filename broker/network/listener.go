@@ -250,6 +250,7 @@ func (s *Server) sweepLoop(ctx context.Context) {
 			s.updateClock()
 		}
 		s.demoteSlowReservations(s.coarseNow.Load())
+		s.closeUnread(s.coarseNow.Load())
 		s.closeInvalid()
 		most := s.settings.Load().ConnectionsMaxIdle
 		if most < 0 {

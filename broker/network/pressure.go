@@ -5,10 +5,12 @@ import (
 	"net/netip"
 )
 
-// Pressure describes how much a server's connection limits are affecting new connections.
+// Pressure describes how much a server's limits are affecting connections.
 type Pressure struct {
 	Refused     int64      // connections that a limit has refused since the start
 	LastRefused netip.Addr // the address of the last of them
+	Unread      int64      // connections that were closed since the start for the memory of their unread answers
+	LastUnread  *Session   // of the last of them; nil if there is none
 	// Waiting is true if a limit is keeping a listener from accepting its next connection. The fields below are set only
 	// in that case.
 	Waiting           bool
@@ -18,7 +20,7 @@ type Pressure struct {
 
 // Pressure returns the current effect of the connection limits. It is safe for concurrent use.
 func (s *Server) Pressure() Pressure {
-	p := Pressure{Refused: s.Metrics.RefusedConnections.Load()}
+	p := Pressure{Refused: s.Metrics.RefusedConnections.Load(), Unread: s.closedUnread.Load(), LastUnread: s.lastUnread.Load()}
 	if last := s.lastRefused.Load(); last != nil {
 		p.LastRefused = *last
 	}

@@ -93,6 +93,9 @@ type Server struct {
 	authTimeout     atomic.Int64 // the timeout for authentication, in nanoseconds; only tests change it
 	timeEach        atomic.Bool  // see TimeEachRequest
 
+	closedUnread atomic.Int64            // connections that closeUnread has closed
+	lastUnread   atomic.Pointer[Session] // of the last of them
+
 	watchesCredentials atomic.Bool // a connection has had a credential for closeInvalid to check
 
 	wg sync.WaitGroup
@@ -119,6 +122,7 @@ func New(o Options) *Server {
 		arrivals: newIncomingMemory(processLimit), clients: clientMemoryTable{of: map[limit.Client]*clientMemory{}},
 	}
 	s.converted.limit = s.Memory.limit / 2
+	s.converted.leastOfStarved = noneStarved
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.coarseNow.Store(1)
 	s.authTimeout.Store(int64(authTimeout))

@@ -33,7 +33,9 @@ func (t Testing) ForNewClients(change func()) {
 
 // Sweep checks for idle, slow and stalled connections as if the given time had passed.
 func (t Testing) Sweep(later time.Duration) {
-	t.s.sweepConnections(t.s.coarseNow.Load() + int64(later/time.Second))
+	now := t.s.coarseNow.Load() + int64(later/time.Second)
+	t.s.sweepConnections(now)
+	t.s.closeUnread(now)
 }
 
 // BeginWriting simulates the moment at which another goroutine is about to write to the connections, after nothing has been
@@ -85,7 +87,11 @@ func (t Testing) HoldMemory() (release func()) {
 }
 
 // UseUpConverted takes all the memory for converted records, for good.
-func (t Testing) UseUpConverted() { t.s.converted.held.Add(t.s.converted.limit) }
+func (t Testing) UseUpConverted() {
+	for range guaranteedClients {
+		t.s.converted.count(0, t.s.converted.limit)
+	}
+}
 
 // Converted returns how many bytes of converted records are counted.
 func (t Testing) Converted() int64 { return t.s.converted.held.Load() }

@@ -226,7 +226,12 @@ func (f *shareFetch) findAuthorizedPartition(key sharestate.Key) (*sharedPartiti
 // acquire acquires the available records. Among the partitions that are fetched for the first time, it takes records from only
 // one; the next fetch gets the others. Apache Kafka does the same, because it responds as soon as it has loaded the first one.
 func (f *shareFetch) acquire(partitions []*watchedPartition) {
-	left, bytes := f.request, f.maxBytes
+	if len(partitions) == 0 {
+		return
+	}
+	left, bytes := f.request, f.reserveMemory()
+	granted := bytes
+	defer func() { f.r.HoldConverted(int64(granted - bytes)) }()
 	tookNew := false
 	for _, p := range partitions {
 		isNew := !p.shared.wasFetched.Swap(true)
@@ -260,6 +265,19 @@ func (f *shareFetch) acquire(partitions []*watchedPartition) {
 				FirstOffset: batch.First, LastOffset: batch.Last, DeliveryCount: batch.Deliveries})
 		}
 	}
+}
+
+// starvedWait is how long a fetch that has found no memory for records waits before it tries again.
+const starvedWait = 100 * time.Millisecond
+
+// reserveMemory reserves the memory for the records of the response, and returns how many bytes it has got. Without any,
+// no record is acquired, and the partitions stay active for the next attempt.
+func (f *shareFetch) reserveMemory() int {
+	granted := int(f.r.ReserveConverted(int64(f.maxBytes)))
+	if granted == 0 {
+		time.AfterFunc(starvedWait, f.wakeUp)
+	}
+	return granted
 }
 
 // wait blocks until there may be new records. It returns false if the deadline passes, the connection closes or the broker

@@ -34,6 +34,20 @@ func (w *Watch) checkConnectionFlood() []finding {
 	return []finding{f}
 }
 
+// checkUnreadAnswers reports the client whose connections were last closed for the memory of their unread answers.
+func (w *Watch) checkUnreadAnswers() []finding {
+	p := w.Connections()
+	closed := p.Unread - w.unread
+	w.unread = p.Unread
+	if closed == 0 {
+		return nil
+	}
+	return []finding{{key: "unread answers", linger: time.Minute, over: "Unread answers no longer use up the memory for records",
+		cause: fmt.Sprintf("Unread answers use up the memory for records: %d connections were closed since the last check, the last of %.200q at %v",
+			closed, p.LastUnread.Principal.String(), p.LastUnread.Host),
+		do: "stop that client, or lower its fetch.max.bytes; a higher queued.max.request.bytes gives the broker more of this memory"}}
+}
+
 // stuckAfter is the time between two checks of the committed offsets, and so the minimum time that a consumer must be stuck
 // before that is logged.
 const stuckAfter = 5 * time.Minute

@@ -107,6 +107,7 @@ type Watch struct {
 
 	clock   clockState
 	flood   floodState
+	unread  int64 // network.Pressure.Unread at the last check
 	readers groupPositions
 
 	transactions transactionState
@@ -135,7 +136,7 @@ func (w *Watch) Run(ctx context.Context) {
 // machine's clock.
 func (w *Watch) Check(now func() time.Time) {
 	w.logControllerMove()
-	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(), w.checkStalledGroups(now())), w.checkHangingTransactions(now()))
+	found := slices.Concat(w.markAsThisBroker(w.checkClockSkew(now), w.checkConnectionFlood(), w.checkUnreadAnswers(), w.checkStalledGroups(now())), w.checkHangingTransactions(now()))
 	for i := range found {
 		found[i].observed = true
 	}

@@ -1,0 +1,96 @@
+package network
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// maxUnreadWhenShort is how long a connection may hold [convertedMemory] without any progress of its answers while that
+// memory is short. A client that goes on reading may take any time.
+const maxUnreadWhenShort = 10 * time.Second
+
+// unreadAnswers describes a connection whose answers have made no progress for longer than maxUnreadWhenShort.
+type unreadAnswers struct {
+	conn     *Conn
+	size     int64 // bytes that the connection holds
+	ofClient int64 // bytes that all connections of its client hold
+	seconds  int64 // since the last progress
+}
+
+// convertedUse has the figures of [convertedMemory] at one moment.
+type convertedUse struct{ limit, held, shared, leastOfStarved int64 }
+
+// closeUnread closes connections that hold [convertedMemory] and do not read, if a request has found almost none of it
+// or the limit is exceeded. It runs every second.
+func (s *Server) closeUnread(now int64) {
+	all := &s.converted
+	all.mu.Lock()
+	use := convertedUse{limit: all.limit, held: all.held.Load(), shared: all.shared.Load(), leastOfStarved: all.leastOfStarved}
+	all.leastOfStarved = noneStarved
+	all.mu.Unlock()
+	if use.leastOfStarved == noneStarved && use.held <= use.limit {
+		return
+	}
+	for _, u := range pickUnread(s.findUnread(now), use) {
+		session := u.conn.session.Load()
+		s.lastUnread.Store(session)
+		s.closedUnread.Add(1)
+		s.Metrics.StalledAnswers.Add(1)
+		principal := session.Principal.String()
+		if skipped, ok := s.options.Repeats.Allow(principal, "unread answers", u.conn.listener.name, time.Now()); ok {
+			u.conn.logger().Info("closing a connection: its unread answers hold memory that other requests need",
+				"principal", principal, "bytes", u.size, "repeated", skipped)
+		}
+		u.conn.close()
+	}
+}
+
+// findUnread returns the connections that may be closed for their memory. An answer that waits behind an unanswered
+// request counts too: a client can make a fetch wait for any time.
+func (s *Server) findUnread(now int64) (found []unreadAnswers) {
+	ofClient := map[*clientMemory]int64{} // read once, so that the connections of a client sort together
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		size := c.converted.Load()
+		if size == 0 {
+			continue
+		}
+		c.mu.Lock()
+		seconds := now - max(c.sent, c.convertedSince.Load())
+		c.mu.Unlock()
+		if seconds <= int64(maxUnreadWhenShort/time.Second) {
+			continue
+		}
+		client := c.clientMemory
+		if _, ok := ofClient[client]; !ok {
+			ofClient[client] = client.converted.Load()
+		}
+		found = append(found, unreadAnswers{conn: c, size: size, ofClient: ofClient[client], seconds: seconds})
+	}
+	return found
+}
+
+// pickUnread returns the connections to close: those of the clients that hold most, the longest without progress first.
+// It frees what is held beyond the limit, and a quarter of the limit if a client is starved.
+//
+// A client must not be able to end the connections of others by using up its own share. So a starved client displaces
+// only clients that hold at least as much as it does, and an excess that is due to clients above their half displaces
+// only those.
+func pickUnread(unread []unreadAnswers, use convertedUse) (picked []unreadAnswers) {
+	slices.SortFunc(unread, func(a, b unreadAnswers) int {
+		return cmp.Or(cmp.Compare(b.ofClient, a.ofClient), cmp.Compare(b.seconds, a.seconds))
+	})
+	excess, freed := max(0, use.held-use.limit), int64(0)
+	for _, u := range unread {
+		isAboveHalf := u.ofClient > use.limit/2
+		causesExcess := (isAboveHalf && freed < excess) || freed < use.shared-use.limit
+		starvesOthers := u.ofClient >= use.leastOfStarved && freed < excess+use.limit/4
+		if causesExcess || starvesOthers {
+			picked = append(picked, u)
+			freed += u.size
+		}
+	}
+	return picked
+}

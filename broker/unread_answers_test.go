@@ -1,0 +1,154 @@
+package broker_test
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// answerMemory is the memory for unsent records of the brokers in this file.
+const answerMemory = 8 << 20
+
+// startWithEncryptedRecords starts a broker with two encrypted topics: "small" has 40 batches of 100 KB, and "large" one
+// of 1.5 MB.
+func startWithEncryptedRecords(t *testing.T) *brokertest.Broker {
+	b := startWithKey(t, "barnabas.encryption=true", "message.max.bytes=2000000", "socket.request.max.bytes=2000000",
+		fmt.Sprint("queued.max.request.bytes=", 2*answerMemory))
+	w := dial(t, b)
+	makeTopic(w, "small")
+	makeTopic(w, "large")
+	for range 40 {
+		w.produceBatch("small", oneRecord(t, "k", strings.Repeat("v", 100_000)))
+	}
+	w.produceBatch("large", oneRecord(t, "k", strings.Repeat("v", 1_500_000)))
+	return b
+}
+
+// attachFrom connects a user from an address of its own. A pipe has no buffer, so what the client does not read stays
+// in the broker.
+func attachFrom(t *testing.T, b *brokertest.Broker, user string, host int) *wire {
+	address := netip.AddrFrom4([4]byte{10, 0, byte(host >> 8), byte(host)})
+	conn, err := inspect.Broker(b).Sockets.Attach(network.Represented{Principal: auth.User(user), Address: address})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	conn.SetDeadline(time.Now().Add(2 * time.Minute))
+	return &wire{t: t, conn: conn}
+}
+
+func fetchOfBytes(topic string, offset int64, most int32) *kmsg.FetchRequest {
+	fetch := fetchRequest(topic, offset)
+	fetch.SetVersion(11)
+	fetch.ReplicaID, fetch.MinBytes, fetch.MaxBytes, fetch.MaxWaitMillis = -1, 1, most, 0
+	fetch.Topics[0].Partitions[0].PartitionMaxBytes = most
+	return fetch
+}
+
+// beginAnswer sends a request and reads only the size of its answer.
+func beginAnswer(w *wire, req kmsg.Request) int64 {
+	w.t.Helper()
+	w.send(req)
+	var size [4]byte
+	if _, err := io.ReadFull(w.conn, size[:]); err != nil {
+		w.t.Fatal(err)
+	}
+	return int64(binary.BigEndian.Uint32(size[:]))
+}
+
+func TestUnreadAnswersLeaveMemoryToOtherPrincipals(t *testing.T) {
+	for name, c := range map[string]struct{ principals, want int }{
+		"one principal":   {1, 1_000_000},
+		"four principals": {4, 200_000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := startWithEncryptedRecords(t)
+			for host := range 60 {
+				beginAnswer(attachFrom(t, b, fmt.Sprint("idle", host%c.principals), host), fetchOfBytes("small", 0, 4<<20))
+			}
+			for topic, want := range map[string]int{"small": c.want, "large": 1_500_000} {
+				w := attachFrom(t, b, "reader of "+topic, 100)
+				got := w.call(fetchOfBytes(topic, 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+				if got.ErrorCode != 0 || len(got.RecordBatches) < want {
+					t.Errorf("%s: error %d and %d bytes, want %d", topic, got.ErrorCode, len(got.RecordBatches), want)
+				}
+			}
+		})
+	}
+}
+
+func TestUnreadAnswersAreClosedOnlyWhenMemoryIsShort(t *testing.T) {
+	b := startWithEncryptedRecords(t)
+	server := inspect.Broker(b).Server()
+	paused := attachFrom(t, b, "paused", 0)
+	rest := beginAnswer(paused, fetchOfBytes("small", 0, 200_000))
+	server.Sweep(time.Minute)
+
+	// These answers are never sent, because each waits behind a fetch that has no end.
+	endless := fetchOfBytes("small", 40, 1<<20)
+	endless.MaxWaitMillis = 1 << 30
+	for host := range 20 {
+		w, before := attachFrom(t, b, "idle", host), server.Converted()
+		w.send(endless)
+		w.send(fetchOfBytes("small", 0, 4<<20))
+		eventually(t, func() bool { return server.Converted() > before })
+	}
+	fetchAsIdle := func() int {
+		w := attachFrom(t, b, "idle", 100)
+		defer w.conn.Close()
+		return len(w.call(fetchOfBytes("small", 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches)
+	}
+	eventually(t, func() bool {
+		size := fetchAsIdle()
+		server.Sweep(time.Minute)
+		return size > 200_000
+	})
+	if _, err := io.CopyN(io.Discard, paused.conn, rest); err != nil {
+		t.Errorf("the reader that holds little was closed: %v", err)
+	}
+}
+
+// The consumers together ask for several times the memory, and all answers are under way at once.
+func TestManyConsumersOfOnePrincipalAllGetRecords(t *testing.T) {
+	b := startWithEncryptedRecords(t)
+	rests, sum := map[*wire]int64{}, int64(0)
+	for host := range 50 {
+		w := attachFrom(t, b, "app", host)
+		rests[w] = beginAnswer(w, fetchOfBytes("small", 0, 1<<20))
+		if rests[w] < 100_000 {
+			t.Errorf("consumer %d gets %d bytes", host, rests[w])
+		}
+		sum += rests[w]
+	}
+	if sum < answerMemory/2 {
+		t.Errorf("only %d bytes are under way", sum)
+	}
+	for w, rest := range rests {
+		if _, err := io.CopyN(io.Discard, w.conn, rest); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, func() bool { return inspect.Broker(b).Server().Converted() == 0 })
+}
+
+func TestShareFetchAcquiresNothingWithoutMemory(t *testing.T) {
+	r := startShareReader(t, 5, 0)
+	server := inspect.Broker(r.broker).Server()
+	eventually(t, func() bool { return len(r.fetch(0)) > 0 })
+	eventually(t, func() bool { return server.Converted() == 0 })
+	r.produce(5)
+	server.UseUpConverted()
+	if got := r.fetch(1); len(got) > 0 {
+		t.Errorf("acquired %+v", got)
+	}
+}
