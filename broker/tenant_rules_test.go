@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -251,7 +252,8 @@ func TestStoredBytesAreCountedOverAllBrokers(t *testing.T) {
 	}
 	checkRefusal(t, sweepCall(t, brokers[0], create), protocol.None)
 	batch := oneRecord(t, "k", "v")
-	setTenantRules(t, brokers[0], fmt.Sprint("shop. min.replicas=3 max.stored.bytes=", 4*len(batch)))
+	segment := len(batch) + log.SegmentOverhead
+	setTenantRules(t, brokers[0], fmt.Sprint("shop. min.replicas=3 max.stored.bytes=", 4*segment))
 	measure := func() {
 		for _, b := range brokers {
 			inspect.Broker(b).MeasureTenants(t.Context())
@@ -262,7 +264,7 @@ func TestStoredBytesAreCountedOverAllBrokers(t *testing.T) {
 	measure()
 	dial(t, brokers[1]).produceBatch("shop.2", batch)
 	measure()
-	expectMetrics(t, brokers[2], fmt.Sprint(`barnabas_tenant_stored_bytes{prefix="shop."} `, 4*len(batch)), `barnabas_tenant_violating_topics{prefix="shop."} 2`)
+	expectMetrics(t, brokers[2], fmt.Sprint(`barnabas_tenant_stored_bytes{prefix="shop."} `, 4*segment), `barnabas_tenant_violating_topics{prefix="shop."} 2`)
 
 	// Requests that arrive together take another way to the log.
 	req := produceRequestOf("shop.1", batch)

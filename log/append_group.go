@@ -164,6 +164,9 @@ func (w *groupWriter) append(a *GroupAppend) error {
 		FirstOffset: first, LastOffset: r.LastOffset, LogAppendTime: r.LogAppendTimeMs, LogStartOffset: l.EarliestOffset(),
 		MaxTimestamp: r.MaxTimestamp, RecordCount: int(r.RecordCount), Size: len(r.Batches), LeaderEpoch: a.Options.LeaderEpoch,
 	}
+	if w.gathered == 0 && w.segment.size.Load() == 0 {
+		a.Info.Overhead = newSegmentFootprint(producers)
+	}
 	producers.copied = a.Options.Copied
 	duplicate, isDuplicate, err := producers.Prepare(a.Options.Origin, &r.Header, r.Batches)
 	if err != nil {

@@ -40,6 +40,7 @@ func (m *Manager) runBackground(ctx context.Context) {
 		{every: time.Second, run: m.RunUrgent},
 		{every: time.Second, run: m.RunSpaceCheck},
 		{every: time.Second, run: m.RunProducerLimit},
+		{every: time.Second, run: m.RunSegmentLimit},
 		{every: m.opts.WatermarkInterval, run: m.RunWatermarkCheckpoint},
 		{every: m.opts.CheckpointInterval, run: m.RunCheckpoint},
 		{every: m.opts.StartCheckpointInterval, run: m.RunStartCheckpoint},

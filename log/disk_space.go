@@ -14,12 +14,19 @@ type DiskFullError struct {
 	Dir    string
 	Usable int64 // bytes free
 	Needed int64 // bytes that must be free for appends to be accepted
-	Err    error // the error of the failed write; nil if no write failed but less than Needed is free
+	Err    error // the error of the failed write; nil if no write failed but too little is free
+
+	// The inodes that are free, and that must be. NeededInodes is 0 unless only inodes are short.
+	FreeInodes, NeededInodes int64
 }
 
 func (e *DiskFullError) Error() string {
 	if e.Err != nil {
 		return fmt.Sprintf("data directory %s is full, records are refused until a write succeeds: %v", e.Dir, e.Err)
+	}
+	if e.NeededInodes > 0 {
+		return fmt.Sprintf("data directory %s is full, records are refused while fewer than %d inodes are free (free now: %d)",
+			e.Dir, e.NeededInodes, e.FreeInodes)
 	}
 	return fmt.Sprintf("data directory %s is full, records are refused while less than %d MiB are free (free now: %d MiB)", e.Dir, e.Needed>>20, e.Usable>>20)
 }
@@ -31,10 +38,15 @@ func (e *DiskFullError) Unwrap() error { return protocol.ErrKafkaStorageError }
 // 16 MiB and 1 GiB. This reserve is for indexes, checkpoints, the metadata store and committed group offsets.
 func minFreeBytes(total int64) int64 { return min(max(total/100, 16<<20), 1<<30) }
 
+// minFreeInodes is like minFreeBytes for inodes: 1% of all, but between 64 and 65,536.
+func minFreeInodes(total int64) int64 { return min(max(total/100, 64), 1<<16) }
+
 // diskSpace records whether a data directory has room for records.
 type diskSpace struct {
 	refusal atomic.Pointer[DiskFullError] // why records are refused, or nil
 	tryAtMs atomic.Int64                  // after a failed write: when the next attempt is allowed
+
+	hadFreeInodes atomic.Bool // the file system has reported a free inode since the start
 }
 
 const fullRetryMs = 1000
@@ -82,20 +94,67 @@ func (d *dataDir) checkSpace() {
 }
 
 func (d *dataDir) updateSpace(before *DiskFullError) {
-	total, usable := d.totalAndFreeBytes()
-	needed := minFreeBytes(total)
-	if before != nil && before.Err == nil {
-		needed += needed / 4 // hysteresis, so that the state does not flap
-	}
-	if total <= 0 || usable >= needed {
+	refusal := d.findShortage(before != nil && before.Err == nil)
+	if refusal == nil {
 		if before != nil && d.space.refusal.CompareAndSwap(before, nil) {
+			_, usable := d.totalAndFreeBytes()
 			d.manager.opts.Logger.Info("Data directory has free space again, records are accepted", "dir", d.path, "usable", usable)
 		}
 		return
 	}
-	if d.space.refusal.CompareAndSwap(before, &DiskFullError{Dir: d.path, Usable: usable, Needed: needed}) && before == nil {
-		d.manager.opts.Logger.Error("Data directory is full, records are refused until space is freed", "dir", d.path, "usable", usable, "needed", needed)
+	if d.space.refusal.CompareAndSwap(before, refusal) && before == nil {
+		figures := []any{"dir", d.path, "usable", refusal.Usable, "needed", refusal.Needed}
+		if refusal.NeededInodes > 0 {
+			figures = append(figures, "freeInodes", refusal.FreeInodes, "neededInodes", refusal.NeededInodes)
+		}
+		d.manager.opts.Logger.Error("Data directory is full, records are refused until space is freed", figures...)
 	}
+}
+
+// findShortage returns the refusal if too few bytes or inodes are free, and otherwise nil. After a shortage a quarter
+// more must be free, so that the state does not flap.
+func (d *dataDir) findShortage(wasShort bool) *DiskFullError {
+	total, usable := d.totalAndFreeBytes()
+	inodes, freeInodes := d.totalAndFreeInodes()
+	needed, neededInodes := minFreeBytes(total), minFreeInodes(inodes)
+	if wasShort {
+		needed += needed / 4
+		neededInodes += neededInodes / 4
+	}
+	switch {
+	case total > 0 && usable < needed:
+		return &DiskFullError{Dir: d.path, Usable: usable, Needed: needed}
+	case inodes > 0 && freeInodes < neededInodes:
+		return &DiskFullError{Dir: d.path, Usable: usable, Needed: needed, FreeInodes: freeInodes, NeededInodes: neededInodes}
+	}
+	return nil
+}
+
+// minCredibleInodes is the least number of inodes that a real file system has.
+const minCredibleInodes = 1024
+
+// totalAndFreeInodes returns how many inodes the directory's file system has and how many are free, or -1 for both if
+// that is unknown. File systems without a fixed number report 0, and some that are shared over a network or with a
+// virtual machine report constants. Those must not stop the broker.
+func (d *dataDir) totalAndFreeInodes() (total, free int64) {
+	s, ok := d.manager.opts.FS.(interface {
+		Inodes(string) (int64, int64, error)
+	})
+	if !ok {
+		return -1, -1
+	}
+	total, free, err := s.Inodes(d.path)
+	isCredible := total >= minCredibleInodes && free >= 0 && free <= total
+	if err != nil || !isCredible {
+		return -1, -1
+	}
+	if free > 0 {
+		d.space.hadFreeInodes.Store(true)
+	}
+	if !d.space.hadFreeInodes.Load() {
+		return -1, -1
+	}
+	return total, free
 }
 
 // totalAndFreeBytes returns the size and the free space of the directory's file system in bytes, or -1 for both if unknown.
@@ -115,7 +174,12 @@ func (OS) Usage(name string) (total, usable int64, err error) {
 	return platform.DiskSpace(name)
 }
 
-// RunSpaceCheck checks the free space of the data directories. The background loop calls it every second.
+// Inodes returns how many inodes the file system that contains name has, and how many of them are free.
+func (OS) Inodes(name string) (total, free int64, err error) {
+	return platform.Inodes(name)
+}
+
+// RunSpaceCheck checks the free bytes and inodes of the data directories. The background loop calls it every second.
 func (m *Manager) RunSpaceCheck() {
 	for _, d := range m.onlineDirs() {
 		d.checkSpace()

@@ -59,6 +59,7 @@ type AppendInfo struct {
 	MaxTimestamp   int64
 	RecordCount    int
 	Size           int  // bytes written
+	Overhead       int  // for the first batch of a segment on the leader: what else it adds to [Log.Footprint]
 	Duplicate      bool // nothing was written, the batch was here already
 	LeaderEpoch    int32
 	MustSync       bool // acknowledge only after WaitDurable(LastOffset+1), because of flush.messages

@@ -50,7 +50,10 @@ type ManagerOptions struct {
 	MaxOpenSegments int
 	// MaxProducers limits the producers remembered across all logs. The default is as many as fit in an eighth of the
 	// memory limit, at most 4 million.
-	MaxProducers    int
+	MaxProducers int
+	// MaxSegments is the number of segments in all logs from which small ones are no longer rolled. The default is as many
+	// as fit in a sixteenth of the memory limit, at most a million.
+	MaxSegments     int
 	repeatable      bool                                  // for tests
 	sharedSyncFrom  int                                   // for tests
 	journalFileSize int64                                 // for tests
@@ -97,6 +100,9 @@ func (o *ManagerOptions) setDefaults() {
 	if o.MaxProducers <= 0 {
 		o.MaxProducers = int(min(debug.SetMemoryLimit(-1)/8, 1<<30) / producerSize) // an argument of -1 only reads the limit
 	}
+	if o.MaxSegments <= 0 {
+		o.MaxSegments = int(min(debug.SetMemoryLimit(-1)/16, 256<<20) / segmentMemory)
+	}
 	if o.FS == nil {
 		o.FS = OS{}
 	}
@@ -124,6 +130,8 @@ type DirStatus struct {
 	Full   error // a [DiskFullError] if the directory is online but too full for appends, else nil
 	Total  int64 // size of the directory's file system in bytes, -1 if unknown
 	Usable int64 // free bytes in that file system, -1 if unknown
+
+	Inodes, FreeInodes int64 // of that file system, -1 if unknown
 }
 
 // Manager owns the data directories of a broker and all logs in them.
@@ -150,6 +158,11 @@ type Manager struct {
 	remote      atomic.Pointer[Remote]
 
 	producerCount int // number of producers in all logs when RunProducerLimit, its only user, last counted
+
+	rolls              atomic.Int64 // since RunSegmentLimit last ran
+	segmentsPerLog     atomic.Int32 // a log with so many segments rolls no small one; 0 while the limit is not reached
+	segmentCount       int          // segments at the last count, plus the rolls since; used by RunSegmentLimit alone
+	hasCountedSegments bool
 
 	groupBuffers sync.Pool // of *[]byte, for the combined writes of AppendGroup
 	scanners     sync.Pool // of *batchScanner
@@ -461,11 +474,12 @@ func (m *Manager) Count() int {
 func (m *Manager) Dirs() []DirStatus {
 	list := make([]DirStatus, len(m.dirs))
 	for i, d := range m.dirs {
-		list[i] = DirStatus{Path: d.path, ID: d.id, Err: d.err(), Total: -1, Usable: -1}
+		list[i] = DirStatus{Path: d.path, ID: d.id, Err: d.err(), Total: -1, Usable: -1, Inodes: -1, FreeInodes: -1}
 		if list[i].Err != nil {
 			continue
 		}
 		list[i].Total, list[i].Usable = d.totalAndFreeBytes()
+		list[i].Inodes, list[i].FreeInodes = d.totalAndFreeInodes()
 		if full := d.space.refusal.Load(); full != nil {
 			list[i].Full = full
 		}

@@ -8,7 +8,7 @@ import (
 
 // segmentForAppendLocked returns the segment for an append of size bytes, with offsets from about firstOffset to lastOffset.
 // That is the active segment, unless it is too old, its indexes are full, or the append would make it too large or its
-// offsets too far apart. In those cases a new segment is rolled.
+// offsets too far apart. In those cases a new segment is rolled, within the limit of [Manager.RunSegmentLimit].
 func (l *Log) segmentForAppendLocked(cfg *Config, size, firstOffset, lastOffset, maxTimestamp, nowMs int64) (*segment, error) {
 	s := l.segments.Load().active()
 	roll, err := l.shouldRollLocked(s, cfg, size, lastOffset, maxTimestamp, nowMs)
@@ -20,7 +20,13 @@ func (l *Log) segmentForAppendLocked(cfg *Config, size, firstOffset, lastOffset,
 
 func (l *Log) shouldRollLocked(s *segment, cfg *Config, size, lastOffset, maxTimestamp, nowMs int64) (bool, error) {
 	have := s.size.Load()
-	if have > 0 && have > cfg.SegmentSize-size || !s.canHoldOffset(lastOffset) {
+	if !s.canHoldOffset(lastOffset) {
+		return true, nil
+	}
+	if have < minCrowdedSegmentSize && l.isCrowded() {
+		return false, nil
+	}
+	if have > 0 && have > cfg.SegmentSize-size {
 		return true, nil
 	}
 	if have > 0 {
@@ -112,6 +118,7 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 		return nil, err
 	}
 	l.setSegmentsLocked(append(slices.Clip(segments), s))
+	l.manager.rolls.Add(1)
 
 	// Take a snapshot at the base of each segment, so that recovery never needs to replay older segments.
 	producers.SetEndOffset(base)

@@ -30,6 +30,9 @@ type segment struct {
 	open     atomic.Pointer[openSegment]
 	txnIndex atomic.Pointer[TransactionIndex] // nil if the segment has no aborted transactions
 
+	// sideBytes is the size of the segment's other files when it had sideBytesAt bytes of batches; see Log.sideFileBytes.
+	sideBytes, sideBytesAt atomic.Int64
+
 	syncMu     sync.Mutex  // held while the file is synced; no other lock is taken under it
 	syncFailed atomic.Bool // a sync failed, so batches may be missing on disk even if later syncs succeed
 

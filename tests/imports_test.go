@@ -58,7 +58,7 @@ var allowed = map[string]string{
 	"broker/share/locks":      "protocol",
 	"broker/share/sharestate": "protocol broker/coordinator broker/share/locks internal/limit",
 	"broker/telemetry":        "metadata protocol internal/config",
-	"broker/tenants":          "metadata broker/interbroker/brokerclient broker/request internal/config internal/drift internal/exposition",
+	"broker/tenants":          "log metadata broker/interbroker/brokerclient broker/request internal/config internal/drift internal/exposition",
 	"broker/txn": handler + "broker/coordinator broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient " +
 		"internal/clock internal/hanging internal/limit internal/pattern",
 

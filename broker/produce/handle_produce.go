@@ -309,6 +309,7 @@ func (p *produce) onAppended(partition *replication.Partition, info *log.AppendI
 	if p.r.Version < 3 {
 		p.h.Metrics.ProduceConversion.Add(1) // a message set, stored as a batch
 	}
+	p.h.countStoredBytes(partition, info)
 	if p.req.Acks == 0 || info.LastOffset < 0 {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -22,4 +23,15 @@ func (h *Handlers) checkStoredBytes(partition *replication.Partition, records []
 		return nil
 	}
 	return refusal
+}
+
+// countStoredBytes counts an append for the tenants of its topic, so that they are stopped before the next measurement.
+func (h *Handlers) countStoredBytes(partition *replication.Partition, info *log.AppendInfo) {
+	growth := h.TenantGrowth.Load()
+	if growth == nil || info.Duplicate {
+		return
+	}
+	if _, role, err := partition.Leader(-1); err == nil {
+		growth.Add(partition.Topic, int64(info.Size+info.Overhead)*int64(role.Assigned()))
+	}
 }

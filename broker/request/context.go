@@ -32,6 +32,8 @@ type Context struct {
 	Deleted  DeletedNames
 	// FullTenants are the tenants that have reached max.stored.bytes, or nil. Package tenants keeps it current.
 	FullTenants atomic.Pointer[tenant.Full]
+	// TenantGrowth counts what is written between two measurements of package tenants. It is nil without max.stored.bytes.
+	TenantGrowth atomic.Pointer[tenant.Growth]
 
 	Rights   Rights // the rights that each API's handler may check
 	Access   acl.Authorizer

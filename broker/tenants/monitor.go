@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/drift"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,6 +33,7 @@ type Monitor struct {
 	broker   *request.Context
 	settings tenant.Settings
 	changed  chan struct{} // has an element if the rules have changed since Run last looked
+	grown    chan struct{} // has an element if the growth of a tenant asks for a measurement
 
 	eachGroup EachGroup // see WatchGroups
 
@@ -47,6 +49,10 @@ type Monitor struct {
 	admitted       admissions // since the last measurement began
 	admittedBefore admissions // before that; nil once that measurement is published
 	refusals       request.RetryLog
+
+	meters      map[string]*tenant.Meter // by prefix; replaced as a whole
+	writtenThen map[*tenant.Meter]int64  // the meters at the start of the last measurement
+	brokers     int                      // that took part in it
 }
 
 // peer is another broker that is alive.
@@ -60,7 +66,7 @@ type peer struct {
 // New returns a Monitor without rules.
 func New(c *request.Context) *Monitor {
 	return &Monitor{broker: c, settings: config.TenantSettings{Current: c.Config}, changed: make(chan struct{}, 1),
-		peers: map[int32]*peer{}, rules: &tenant.Rules{}, admitted: admissions{}}
+		grown: make(chan struct{}, 1), peers: map[int32]*peer{}, rules: &tenant.Rules{}, admitted: admissions{}}
 }
 
 // Apply takes the rules from an image, and reports whether it has new ones. A limit that was raised or removed ends its
@@ -74,7 +80,8 @@ func (m *Monitor) Apply(image *metadata.Image) (hasNewRules bool) {
 	}
 	rules, err := tenant.Parse(text, m.settings)
 	m.text, m.rules = text, rules
-	m.broker.FullTenants.Store(rules.Full(m.stored))
+	m.replaceMetersLocked()
+	m.publishLocked()
 	m.mu.Unlock()
 	if err != nil {
 		m.broker.Logger.Error("The rules for tenants cannot be read; topics cannot be changed, and stored bytes have no limit", "key", tenant.RulesKey, "err", err)
@@ -100,8 +107,14 @@ func (m *Monitor) Run(ctx context.Context, pool *brokerclient.Pool) {
 		if len(m.currentRules().Tenants) > 0 {
 			due = time.After(interval)
 		}
+		rested := time.After(minInterval)
 		select {
 		case <-due:
+		case <-m.grown:
+			select {
+			case <-rested:
+			case <-ctx.Done():
+			}
 		case <-m.changed:
 		case <-ctx.Done():
 		}
@@ -127,6 +140,7 @@ func (m *Monitor) Measure(ctx context.Context, pool *brokerclient.Pool) {
 	m.keepPeers(others)
 	m.beginAdmissions()
 	// All brokers count at nearly the same time, so that a partition whose leader changes is rarely counted twice.
+	written := m.readMeters()
 	stored := m.ledBytes()
 	asking, cancel := context.WithTimeout(ctx, interval)
 	defer cancel()
@@ -155,7 +169,8 @@ func (m *Monitor) Measure(ctx context.Context, pool *brokerclient.Pool) {
 	defer m.mu.Unlock()
 	m.stored, m.silent = stored, silent
 	m.admittedBefore = nil
-	m.broker.FullTenants.Store(m.rules.Full(stored))
+	m.writtenThen, m.brokers = written, 1+len(others)
+	m.publishLocked()
 }
 
 // keepPeers makes the given brokers the peers. The caller holds m.measuring.
@@ -174,7 +189,7 @@ func (m *Monitor) keepPeers(ids []int32) {
 	}
 }
 
-// ledBytes returns the size of the partitions that this broker leads, times their replicas, plus their tiered copies. The sizes of
+// ledBytes returns the footprint of the partitions that this broker leads, times their replicas, plus their tiered copies. The sizes of
 // followers are not used, so that a reassignment or a broker that is down does not change the figure of a tenant.
 func (m *Monitor) ledBytes() bytesByPrefix {
 	rules, stored := m.currentRules(), bytesByPrefix{}
@@ -201,11 +216,11 @@ func (m *Monitor) ledBytesOf(topic *metadata.Topic) (size int64) {
 			continue
 		}
 		if remote := m.broker.Image().RemoteLog(metadata.PartitionID{TopicID: topic.ID, Partition: int32(i)}); !remote.IsWhole {
-			size += remote.Size
+			size += remote.Size + int64(len(remote.Copies))*log.SegmentOverhead
 		}
 		if hosted := m.broker.Replicas.Get(topic.Name, int32(i)); hosted != nil {
 			if plog, err := hosted.Log(); err == nil {
-				size += plog.Size() * int64(tenant.Replicas(p))
+				size += plog.Footprint() * int64(tenant.Replicas(p))
 			}
 		}
 	}

@@ -22,3 +22,19 @@ func TestNearlyFullDiskIsANotice(t *testing.T) {
 		t.Errorf("%+v", notices)
 	}
 }
+
+func TestShortageOfInodesIsNamed(t *testing.T) {
+	w := New(Sources{Dirs: func() []log.DirStatus {
+		return []log.DirStatus{
+			{Path: "/roomy", Total: 100, Usable: 99, Inodes: 10_000, FreeInodes: 1501},
+			{Path: "/tight", Total: 100, Usable: 99, Inodes: 10_000, FreeInodes: 1500},
+			{Path: "/full", Total: 100, Usable: 99, Full: &log.DiskFullError{FreeInodes: 7, NeededInodes: 100}},
+		}
+	}})
+	if notices := w.Notices(); len(notices) != 1 || !strings.Contains(notices[0].Cause, "/tight has only 1500 of its 10000 inodes") {
+		t.Errorf("%+v", notices)
+	}
+	if found := w.checkDirs(); len(found) != 1 || !strings.Contains(found[0].cause, "only 7 inodes") {
+		t.Errorf("%+v", found)
+	}
+}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/incident"
+	"github.com/barnabas-broker/barnabas/log"
 )
 
 func (w *Watch) checkDirs() (found []finding) {
@@ -18,13 +20,21 @@ func (w *Watch) checkDirs() (found []finding) {
 				cause: fmt.Sprintf("Data directory %s has failed, and its partitions are not served here: %v", d.Path, d.Err),
 				do:    "repair or replace the disk, and restart the broker when `barnabas cluster can-restart " + fmt.Sprint(w.NodeID) + "` allows it"})
 		case d.Full != nil:
-			found = append(found, finding{key: incident.KindFull + " " + d.Path, linger: time.Minute, over: "The disk of " + d.Path + " has room again",
+			f := finding{key: incident.KindFull + " " + d.Path, linger: time.Minute, over: "The disk of " + d.Path + " has room again",
 				cause: fmt.Sprintf("The disk of %s is full, and records for its partitions are refused", d.Path),
-				do:    "`barnabas cluster log-dirs` shows the largest partitions; `barnabas topic delete-records TOPIC --before-time -24h` makes room at once"})
+				do:    "`barnabas cluster log-dirs` shows the largest partitions; `barnabas topic delete-records TOPIC --before-time -24h` makes room at once"}
+			if full, ok := errors.AsType[*log.DiskFullError](d.Full); ok && full.NeededInodes > 0 {
+				f.cause += fmt.Sprintf(": only %d inodes are free", full.FreeInodes)
+				f.do = freeInodesAdvice
+			}
+			found = append(found, f)
 		}
 	}
 	return found
 }
+
+const freeInodesAdvice = "each segment takes four inodes; `du --inodes` in the directory finds the partitions with the most, " +
+	"`barnabas topic delete-records TOPIC --before-time -24h` frees them, and a higher segment.ms or segment.bytes makes fewer"
 
 // nearlyFullPercent is the usage from which a disk gets a notice.
 const nearlyFullPercent = 85
@@ -38,6 +48,9 @@ func (w *Watch) checkDiskSpace() (found []finding) {
 			found = append(found, finding{key: incident.KindSpace + " " + d.Path,
 				cause: fmt.Sprintf("The disk of %s is %d %% full, with %d MiB free", d.Path, used, d.Usable>>20),
 				do:    "`barnabas cluster log-dirs --partitions` shows the sizes; `barnabas config set topic TOPIC retention.ms=1d` keeps records for a shorter time"})
+		} else if d.Inodes > 0 && d.FreeInodes <= d.Inodes/100*(100-nearlyFullPercent) {
+			found = append(found, finding{key: incident.KindSpace + " " + d.Path, do: freeInodesAdvice,
+				cause: fmt.Sprintf("The disk of %s has only %d of its %d inodes free", d.Path, d.FreeInodes, d.Inodes)})
 		}
 	}
 	return found

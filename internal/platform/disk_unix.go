@@ -19,6 +19,16 @@ func DiskSpace(path string) (total, usable int64, err error) {
 	return int64(st.Blocks) * int64(st.Bsize), int64(st.Bavail) * int64(st.Bsize), nil
 }
 
+// Inodes returns how many inodes the file system that holds path has, and how many of them are free. A file system
+// without a fixed number of inodes reports 0 for both.
+func Inodes(path string) (total, free int64, err error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(path, &st); err != nil {
+		return 0, 0, err
+	}
+	return int64(st.Files), int64(st.Ffree), nil
+}
+
 // Writable reports whether this process may create files in a directory.
 func Writable(dir string) bool { return unix.Access(dir, unix.W_OK|unix.X_OK) == nil }
 

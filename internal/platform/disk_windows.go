@@ -20,6 +20,9 @@ func DiskSpace(path string) (total, usable int64, err error) {
 	return int64(all), int64(ours), nil
 }
 
+// Inodes returns 0 for both numbers, because the file systems of Windows have no fixed number of files.
+func Inodes(string) (total, free int64, err error) { return 0, 0, nil }
+
 // Writable reports whether this process may create files in a directory. On Windows the only way to know is to try.
 func Writable(dir string) bool {
 	f, err := os.CreateTemp(dir, ".writable-*")

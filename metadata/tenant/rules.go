@@ -157,16 +157,25 @@ func (t *Tenant) addRule(word string, settings Settings) error {
 
 // Of returns the tenants whose rules hold for a topic, the one with the longest prefix first. The topics in which brokers
 // keep their own state have none.
-func (r *Rules) Of(topic string) (tenants []*Tenant) {
+func (r *Rules) Of(topic string) []*Tenant { return r.appendOf(nil, topic) }
+
+// appendOf appends the result of Of to tenants. It does not allocate otherwise, because Produce calls it.
+func (r *Rules) appendOf(tenants []*Tenant, topic string) []*Tenant {
 	if len(r.Tenants) == 0 || isExempt(topic, r.protected) {
-		return nil
+		return tenants
 	}
-	name := normalize(topic)
+	var buffer [256]byte
+	name := append(buffer[:0], topic...)
+	for i, c := range name { // as normalize does
+		if c == '.' {
+			name[i] = '_'
+		}
+	}
 	for _, length := range slices.Backward(r.lengths) {
 		if length > len(name) {
 			continue
 		}
-		if t := r.byPrefix[name[:length]]; t != nil {
+		if t := r.byPrefix[string(name[:length])]; t != nil {
 			tenants = append(tenants, t)
 		}
 	}
