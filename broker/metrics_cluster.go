@@ -90,6 +90,11 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	w.Counter("barnabas_controller_leader_elections_total", "Partition leader changes in the cluster. Every node counts them.", m.elections.Load())
 	w.Gauge("kafka_server_replicamanager_reassigningpartitions", "Partitions led here that are being reassigned.", moving)
 	w.Gauge("barnabas_metadata_version", "Version of the current metadata image; it grows with each change.", image.Version())
+	w.Gauge("barnabas_metadata_cut_off", "1 while this node reaches no active controller or no ZooKeeper: its ACLs and users may be old.")
+	w.Bool(metadata.IsCutOff(m.store))
+	if store, ok := m.store.(metadata.ZooKeeperStore); ok {
+		WriteZooKeeperMetrics(w, store.ZooKeeperStatus())
+	}
 	store, ok := m.store.(metadata.QuorumStore)
 	if !ok {
 		return
@@ -106,4 +111,18 @@ func (m *ClusterMetrics) Write(w *exposition.Writer) {
 	w.Gauge("kafka_server_raft_metrics_high_watermark", "First entry of the metadata log that is not known to be committed.", q.HighWatermark)
 	w.Gauge("kafka_server_raft_metrics_log_end_offset", "Index of the next entry in this node's metadata log.", end)
 	w.Gauge("kafka_server_raft_metrics_number_of_voters", "Nodes that vote in the metadata quorum.", int64(len(q.Voters)))
+}
+
+// WriteZooKeeperMetrics writes the metrics of the session, which Apache Kafka has in kafka.server:type=SessionExpireListener.
+func WriteZooKeeperMetrics(w *exposition.Writer, status metadata.ZooKeeperStatus) {
+	const session = "kafka_server_sessionexpirelistener_"
+	w.Counter(session+"zookeepersyncconnects_total", "Connections to ZooKeeper that got a session.", status.Connects)
+	w.Counter(session+"zookeeperdisconnects_total", "Lost connections to ZooKeeper.", status.Disconnects)
+	w.Counter(session+"zookeeperexpires_total", "ZooKeeper sessions that expired or were given up.", status.Expirations)
+	w.Counter(session+"zookeeperauthfailures_total", "Logins that ZooKeeper refused.", status.AuthFailures)
+	w.Gauge(session+"sessionstate", "1 for the state of the ZooKeeper session: CONNECTED or CONNECTING.")
+	w.Bool(status.IsConnected, "state", "CONNECTED")
+	w.Bool(!status.IsConnected, "state", "CONNECTING")
+	w.Gauge("barnabas_zookeeper_unreadable_znodes", "Znodes with ACLs, users, quotas or tokens that cannot be read, and grant no right.",
+		int64(len(status.Unreadable)))
 }

@@ -12,9 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -141,7 +143,9 @@ const metricsDocument = "../docs/reference/metrics.md"
 func TestDocumentMetricsListsThemAll(t *testing.T) {
 	var process exposition.Writer
 	process.Runtime(time.Now())
-	want := metricsMarkdown(metricsOf(t), string(process.Bytes()))
+	var zooKeeper exposition.Writer
+	broker.WriteZooKeeperMetrics(&zooKeeper, metadata.ZooKeeperStatus{})
+	want := metricsMarkdown(metricsOf(t)+string(zooKeeper.Bytes()), string(process.Bytes()))
 	if flag.Lookup("update").Value.String() == "true" {
 		if err := os.WriteFile(metricsDocument, want, 0o644); err != nil {
 			t.Fatal(err)
@@ -168,6 +172,7 @@ var beans = []struct{ prefix, bean string }{
 	{"kafka_server_kafkarequesthandlerpool_", "kafka.server:type=KafkaRequestHandlerPool,name=*"},
 	{"kafka_server_replicamanager_", "kafka.server:type=ReplicaManager,name=*"},
 	{"kafka_server_replicafetchermanager_", "kafka.server:type=ReplicaFetcherManager,name=*,clientId=Replica"},
+	{"kafka_server_sessionexpirelistener_", "kafka.server:type=SessionExpireListener,name=*"},
 	{"kafka_server_raft_metrics_", "kafka.server:type=raft-metrics"},
 	{"kafka_controller_controllerstats_", "kafka.controller:type=ControllerStats,name=*"},
 	{"kafka_controller_kafkacontroller_", "kafka.controller:type=KafkaController,name=*"},

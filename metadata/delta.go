@@ -50,3 +50,17 @@ func (d PartitionDelta) TopicPartition() protocol.TopicPartition {
 func (d PartitionDelta) LeaderChanged() bool {
 	return d.Before == nil || d.Before.Leader != d.After.Leader || d.Before.LeaderEpoch != d.After.LeaderEpoch
 }
+
+// WithRightsOf returns the same change, made to another image. That image may differ from d.Before only in its rights: ACLs,
+// SCRAM credentials, quotas and delegation tokens. The delta itself must change no rights, and no secret may be sealed.
+func (d *Delta) WithRightsOf(before *Image) *Delta {
+	after := *d.After
+	after.acls = before.acls
+	after.scram = before.scram
+	after.quotas = before.quotas
+	after.tokens = before.tokens
+	after.version = max(after.version, before.version+1)
+	moved := *d
+	moved.Before, moved.After = before, &after
+	return &moved
+}

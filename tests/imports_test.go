@@ -126,7 +126,7 @@ var allowed = map[string]string{
 	"cmd": "internal/cli internal/cli/nodecmd internal/kafkatools",
 
 	// The security report, and what brokers tell it.
-	"internal/securityreport":       facts + "acl auth metadata internal/ops",
+	"internal/securityreport":       facts + "acl auth metadata internal/ops internal/incident",
 	"internal/securityreport/facts": "acl auth internal/config",
 
 	// Tests and packaging.

@@ -37,6 +37,10 @@ kafkadisk: ## Apache Kafka's tools and broker over our data directories, and our
 kraft-store: ## the suite of metadata stores under a controller of Apache Kafka; it prints each exception
 	go test ./tests/compat/kraft -run TestStoreKeepsItsContractUnderApache -count=1 -v -args -contract
 
+.PHONY: zookeeper-rights
+zookeeper-rights: ## 20,000 ACLs and 1,000 changes with cut connections and killed brokers; a revocation while 10,000 partitions are deleted
+	go test -count=1 -v -timeout 30m ./zkstore -run 'CachesEqualZooKeeper|DeletionHoldsUpNo' -rights.full
+
 zookeeper-upgrade: ## a Barnabas among brokers of Apache Kafka that keep an old inter.broker.protocol.version, until it is raised
 	go test -count=1 -v ./tests/compat/zookeeper -run TopicsWithoutIDs -long
 

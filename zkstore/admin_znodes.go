@@ -46,7 +46,7 @@ func (s *Store) readPartitions(path string) (entries []partitionEntry, stat *zk.
 
 // deleteAsController deletes a znode unless another controller has taken over.
 func (s *Store) deleteAsController(path string) error {
-	err := (&transaction{store: s, operations: []any{&zk.DeleteRequest{Path: path, Version: -1}}}).commit()
+	err := (&transaction{store: s, steps: []step{deletionOf(path)}}).commit()
 	if err == zk.ErrNoNode {
 		return nil
 	}

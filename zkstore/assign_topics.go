@@ -47,7 +47,8 @@ func (s *Store) writeAssignments(in metadata.CreateTopics) (results []metadata.C
 	refused := map[string]error{}
 	for _, topic := range delta.TopicsCreated {
 		t := &transaction{store: s}
-		t.writeNewTopic(delta.After, topic)
+		t.writeNewTopics(delta.After, []*metadata.Topic{topic})
+		var lasting *refusedError
 		switch err := t.commit(); {
 		case err == nil:
 			assigned = append(assigned, topic)
@@ -57,6 +58,8 @@ func (s *Store) writeAssignments(in metadata.CreateTopics) (results []metadata.C
 			if _, mark, err := s.session.get(deleteTopicsPath + "/" + topic.Name); err == nil && mark == nil {
 				assigned = append(assigned, topic)
 			}
+		case errors.As(err, &lasting):
+			refused[topic.Name] = lasting.reason
 		default:
 			s.logger.Warn("A topic cannot be created in ZooKeeper", "topic", topic.Name, "err", err)
 			refused[topic.Name] = protocol.ErrRequestTimedOut

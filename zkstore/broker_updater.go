@@ -21,7 +21,6 @@ type brokerUpdater struct {
 	store  *Store
 	broker *metadata.Broker // the receiving broker's registration
 	epoch  int32            // the controller epoch in which this updater was started
-	wake   chan struct{}    // holds one token while there may be something to send
 	cancel context.CancelFunc
 	taken  atomic.Int64 // version of the last image that the broker acknowledged
 }
@@ -47,19 +46,9 @@ func (s *Store) reconcileUpdaters() {
 			continue
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		d := &brokerUpdater{store: s, broker: b, epoch: image.ControllerEpoch(), wake: make(chan struct{}, 1), cancel: cancel}
+		d := &brokerUpdater{store: s, broker: b, epoch: image.ControllerEpoch(), cancel: cancel}
 		s.updaters[b.ID] = d
 		s.wg.Go(func() { d.run(ctx) })
-	}
-}
-
-// wakeUpdaters makes all updaters check for changes to send. The caller must hold mu.
-func (s *Store) wakeUpdaters() {
-	for _, d := range s.updaters {
-		select {
-		case d.wake <- struct{}{}:
-		default:
-		}
 	}
 }
 
@@ -75,6 +64,7 @@ func (d *brokerUpdater) run(ctx context.Context) {
 		}
 	}()
 	for failures := 0; ctx.Err() == nil; {
+		published := *d.store.published.Load()
 		image, deletions, pending := d.store.pendingUpdates(d.broker.ID)
 		if image.ControllerID() != d.store.opts.NodeID || image.ControllerEpoch() != d.epoch {
 			return
@@ -82,7 +72,7 @@ func (d *brokerUpdater) run(ctx context.Context) {
 		if image == sent && len(deletions) == 0 {
 			select {
 			case <-ctx.Done():
-			case <-d.wake:
+			case <-published:
 			}
 			continue
 		}
@@ -295,10 +285,9 @@ func (s *Store) markDelivered(broker int32, version int64, topics []*metadata.To
 		if d == nil || d.topic != t {
 			continue
 		}
-		if d.waitsFor = slices.DeleteFunc(d.waitsFor, func(id int32) bool { return id == broker }); len(d.waitsFor) == 0 {
-			if err := s.removeDeletedTopicZnodes(t.Name); err != nil {
-				s.session.noteChange(s.session.chroot + deleteTopicsPath) // deleteMarkedTopics tries again
-			}
+		d.waitsFor = slices.DeleteFunc(d.waitsFor, func(id int32) bool { return id == broker })
+		if len(d.waitsFor) == 0 {
+			s.wakeRemoval()
 		}
 	}
 }

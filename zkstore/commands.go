@@ -1,11 +1,10 @@
 package zkstore
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"strings"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -34,7 +33,17 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 	if in.OnDemand && !s.leads.Load() {
 		return s.createTopicsWithoutController(ctx, in)
 	}
-	return runDecision(ctx, s.runAndAwaitDelivery, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.CreateTopicResult, error) {
+	var names []string
+	for _, t := range in.Topics {
+		names = append(names, t.Name)
+	}
+	s.awaitRemoval(ctx, names)
+	refuse := func(r *metadata.CreateTopicResult, all refusals) {
+		if err := all.ofTopic(r.Name); r.Err == nil && err != nil {
+			*r = metadata.CreateTopicResult{Name: r.Name, Err: err}
+		}
+	}
+	return runItems(ctx, s.runAndAwaitDelivery, refuse, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.CreateTopicResult) {
 		kept := metadata.CreateTopics{ValidateOnly: in.ValidateOnly}
 		var refused []metadata.CreateTopicResult
 		for _, t := range in.Topics {
@@ -45,23 +54,32 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 			}
 		}
 		records, out := c.CreateTopics(m, kept)
-		return records, append(out, refused...), nil
+		return records, append(out, refused...)
 	})
 }
 
 // DeleteTopics implements metadata.Store.
 func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([]metadata.DeleteTopicResult, error) {
-	return runDecision(ctx, s.runAndAwaitDelivery, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.DeleteTopicResult, error) {
-		records, out := c.DeleteTopics(m, topics)
-		return records, out, nil
+	refuse := func(r *metadata.DeleteTopicResult, all refusals) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Name)) }
+	results, err := runItems(ctx, s.runAndAwaitDelivery, refuse, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.DeleteTopicResult) {
+		return c.DeleteTopics(m, topics)
 	})
+	var names []string
+	for _, r := range results {
+		names = append(names, r.Name)
+	}
+	// The topics are deleted, so the answer does not wait long for their znodes. CreateTopics waits for the rest.
+	waiting, cancel := context.WithTimeout(ctx, deliveryPatience)
+	defer cancel()
+	s.awaitRemoval(waiting, names)
+	return results, err
 }
 
 // CreatePartitions implements metadata.Store.
 func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitions) ([]metadata.TopicResult, error) {
-	return runDecision(ctx, s.runAndAwaitDelivery, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.TopicResult, error) {
-		records, out := c.CreatePartitions(m, in)
-		return records, out, nil
+	refuse := func(r *metadata.TopicResult, all refusals) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Topic)) }
+	return runItems(ctx, s.runAndAwaitDelivery, refuse, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.TopicResult) {
+		return c.CreatePartitions(m, in)
 	})
 }
 
@@ -107,9 +125,9 @@ func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]m
 
 // AlterPartitionReassignments implements metadata.Store.
 func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.AlterReassignments) ([]metadata.PartitionResult, error) {
-	return runDecision(ctx, s.runAndAwaitDelivery, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult, error) {
-		records, out := c.AlterPartitionReassignments(m, in)
-		return records, out, nil
+	refuse := func(r *metadata.PartitionResult, all refusals) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Topic)) }
+	return runItems(ctx, s.runAndAwaitDelivery, refuse, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult) {
+		return c.AlterPartitionReassignments(m, in)
 	})
 }
 
@@ -147,9 +165,8 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	return alterConfigs(in.Alterations, check,
 		func(kept []metadata.ConfigAlteration) ([]metadata.ConfigResult, error) {
 			in.Alterations = kept
-			return runDecision(ctx, s.runOnAnyBroker, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult, error) {
-				records, out := c.IncrementalAlterConfigs(m, in)
-				return records, out, nil
+			return runItems(ctx, s.runOnAnyBroker, refuseConfig, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult) {
+				return c.IncrementalAlterConfigs(m, in)
 			})
 		})
 }
@@ -167,12 +184,13 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 	return alterConfigs(in.Replacements, check,
 		func(kept []metadata.ConfigReplacement) ([]metadata.ConfigResult, error) {
 			in.Replacements = kept
-			return runDecision(ctx, s.runOnAnyBroker, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult, error) {
-				records, out := c.AlterConfigs(m, in)
-				return records, out, nil
+			return runItems(ctx, s.runOnAnyBroker, refuseConfig, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult) {
+				return c.AlterConfigs(m, in)
 			})
 		})
 }
+
+func refuseConfig(r *metadata.ConfigResult, all refusals) { r.Err = cmp.Or(r.Err, all[r.Resource]) }
 
 // alterConfigs rejects the items for which the check function returns an error, and passes the remaining items to the
 // alter function.
@@ -237,63 +255,4 @@ func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int
 // UpdateFeatures implements metadata.Store. Clusters on ZooKeeper have no feature levels.
 func (s *Store) UpdateFeatures(context.Context, []metadata.FeatureUpdate, bool) ([]metadata.FeatureResult, error) {
 	return nil, protocol.ErrUnsupportedVersion
-}
-
-// AlterClientQuotas implements metadata.Store.
-func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.QuotaAlteration, validateOnly bool) ([]metadata.QuotaResult, error) {
-	return runDecision(ctx, s.runOnAnyBroker, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.QuotaResult, error) {
-		records, out := c.AlterClientQuotas(m, alterations, validateOnly)
-		return records, out, nil
-	})
-}
-
-// AlterUserScramCredentials implements metadata.Store.
-func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
-	return runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.UserResult, error) {
-		records, out := c.AlterUserScramCredentials(m, deletions, upsertions)
-		return records, out, nil
-	})
-}
-
-// CreateACLs implements metadata.Store.
-func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, error) {
-	return runDecision(ctx, s.runOnAnyBroker, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []error, error) {
-		records, out := c.CreateACLs(m, acls)
-		hasSlash := func(name string) bool { return strings.Contains(name, "/") } // a slash separates znode names
-		for i, a := range acls {
-			if out[i] == nil && hasSlash(a.ResourceName) {
-				out[i] = protocol.Errorf(protocol.ErrInvalidRequest, "ACL binding contains invalid resource name: %s", a.ResourceName)
-			}
-		}
-		return slices.DeleteFunc(records, func(r metadata.Record) bool { return hasSlash(r.(*metadata.ACLRecord).ResourceName) }), out, nil
-	})
-}
-
-// DeleteACLs implements metadata.Store.
-func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadata.ACLDeletion, error) {
-	return runDecision(ctx, s.runOnAnyBroker, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ACLDeletion, error) {
-		records, out := c.DeleteACLs(m, filters)
-		return records, out, nil
-	})
-}
-
-// CreateDelegationToken implements metadata.Store.
-func (s *Store) CreateDelegationToken(ctx context.Context, t metadata.DelegationToken) error {
-	return s.runOnAnyBroker(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
-		return c.CreateDelegationToken(m, t)
-	})
-}
-
-// SetDelegationTokenExpiry implements metadata.Store.
-func (s *Store) SetDelegationTokenExpiry(ctx context.Context, id string, expiryTimestampMs int64) error {
-	return s.runOnAnyBroker(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
-		return c.SetDelegationTokenExpiry(m, id, expiryTimestampMs)
-	})
-}
-
-// RemoveDelegationToken implements metadata.Store.
-func (s *Store) RemoveDelegationToken(ctx context.Context, id string) error {
-	return s.runOnAnyBroker(ctx, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
-		return c.RemoveDelegationToken(m, id), nil
-	})
 }

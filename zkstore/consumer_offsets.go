@@ -133,9 +133,7 @@ func (s *Store) retryOnConnectionLoss(ctx context.Context, f func(*session) erro
 			return protocol.ErrRequestTimedOut
 		}
 		err := f(s.current.Load())
-		switch {
-		case errors.Is(err, zk.ErrConnectionClosed), errors.Is(err, zk.ErrNoServer), errors.Is(err, zk.ErrSessionExpired), errors.Is(err, errSessionEnded):
-		default:
+		if !isConnectionLoss(err) && !errors.Is(err, errSessionEnded) {
 			return err
 		}
 		select {

@@ -1,8 +1,11 @@
 package zkstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/go-zookeeper/zk"
 
@@ -16,15 +19,18 @@ import (
 //
 //  1. A marker znode is created under deleteTopicsPath, and the topic leaves the image.
 //  2. Each other broker with a replica acknowledges the deletion, and leaves waitsFor.
-//  3. The topic's znodes are removed, and the marker last.
+//  3. Store.removalLoop removes the topic's znodes, and the marker last. It does not hold Store.mu while it does so.
 type deletedTopic struct {
 	topic    *metadata.Topic
-	waitsFor []int32
+	waitsFor []int32       // guarded by Store.mu
+	tried    chan struct{} // closed after the first attempt at step 3
+	// The field created is the Czxid of the topic's znode at the first attempt, or 0. Only Store.removalLoop uses it.
+	created int64
 }
 
 // beginDeletion starts to track the deletion of a topic, and records which other brokers have replicas of it.
 func (s *Store) beginDeletion(topic *metadata.Topic) {
-	d := &deletedTopic{topic: topic}
+	d := &deletedTopic{topic: topic, tried: make(chan struct{})}
 	s.deletions[topic.Name] = d
 	if s.opts.Dial == nil {
 		return
@@ -40,28 +46,7 @@ func (s *Store) beginDeletion(topic *metadata.Topic) {
 	}
 }
 
-// removeAcknowledgedDeletions removes the znodes of each deleted topic whose replicas all other brokers have deleted.
-func (s *Store) removeAcknowledgedDeletions() (err error) {
-	for name, d := range s.deletions {
-		if len(d.waitsFor) == 0 {
-			err = errors.Join(err, s.removeDeletedTopicZnodes(name))
-		}
-	}
-	return err
-}
-
-// removeDeletedTopicZnodes removes the znodes of a deleted topic. Until that succeeds, the topic stays in s.deletions, so that the store
-// ignores its remaining znodes when it reads ZooKeeper.
-func (s *Store) removeDeletedTopicZnodes(name string) error {
-	if err := s.deleteTopic(name); err != nil {
-		return fmt.Errorf("remove the znodes of the deleted topic %s: %w", name, err)
-	}
-	delete(s.deletions, name)
-	return nil
-}
-
 // deleteMarkedTopics deletes the topics that a tool or an earlier controller has marked for deletion under deleteTopicsPath.
-// It also retries the topics whose znodes could not be removed earlier.
 func (s *Store) deleteMarkedTopics() error {
 	names, err := s.session.children(deleteTopicsPath)
 	if err != nil {
@@ -90,33 +75,222 @@ func (s *Store) deleteMarkedTopics() error {
 	if err := s.apply(records); err != nil {
 		return err
 	}
-	return errors.Join(err, s.removeAcknowledgedDeletions()) // also ends deletions whose marker znode was removed but the response lost
+	s.wakeRemoval()
+	return nil
 }
 
-// deleteTopic removes a topic's znodes. The znode that marks the topic for deletion is removed last, so that an
-// interrupted deletion is resumed.
-func (s *Store) deleteTopic(name string) error {
-	for _, path := range []string{topicsPath + "/" + name, configPath + "/topics/" + name, deleteTopicsPath + "/" + name} {
-		if err := s.deleteTree(path); err != nil {
+// forgetDeletions drops the deletions in progress. The next controller finds them by their markers. The caller must hold mu.
+func (s *Store) forgetDeletions() {
+	for _, d := range s.deletions {
+		d.markTried()
+	}
+	clear(s.deletions)
+}
+
+// markTried ends the wait of Store.awaitRemoval. The caller must hold Store.mu.
+func (d *deletedTopic) markTried() {
+	select {
+	case <-d.tried:
+	default:
+		close(d.tried)
+	}
+}
+
+// awaitRemoval waits for the removal of the znodes of those named topics that wait for no broker, so that a client can delete
+// a topic and create it again at once. It returns early if a removal fails or ctx ends.
+func (s *Store) awaitRemoval(ctx context.Context, names []string) {
+	var waits []chan struct{}
+	err := s.withLock(ctx, func() error {
+		for _, name := range names {
+			if d := s.deletions[name]; d != nil && len(d.waitsFor) == 0 {
+				waits = append(waits, d.tried)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return
+	}
+	for _, tried := range waits {
+		select {
+		case <-tried:
+		case <-ctx.Done():
+		case <-s.closing:
+		}
+	}
+}
+
+func (s *Store) wakeRemoval() {
+	select {
+	case s.removable <- struct{}{}:
+	default:
+	}
+}
+
+// maxRemovals is how many topics are removed at the same time. Each has one transaction under way, behind which the other
+// requests of the session wait.
+const maxRemovals = 4
+
+// removalLoop removes the znodes of deleted topics whose replicas all other brokers have deleted. It runs until the store
+// closes.
+func (s *Store) removalLoop() {
+	var retry <-chan time.Time
+	for failures := 0; ; {
+		select {
+		case <-s.closing:
+			return
+		case <-s.removable:
+		case <-retry:
+		}
+		err := s.removeAcknowledgedDeletions()
+		if err == nil {
+			failures = 0
+			continue
+		}
+		failures++
+		if failures&(failures-1) == 0 {
+			s.logger.Warn("What is left of deleted topics cannot be removed from ZooKeeper yet", "failures", failures, "err", err)
+		}
+		retry = time.After(retryPause(failures))
+	}
+}
+
+// removeAcknowledgedDeletions makes one attempt for each deletion that waits for no broker. Until an attempt succeeds, the
+// topic stays in s.deletions, so that the store ignores its remaining znodes when it reads ZooKeeper.
+func (s *Store) removeAcknowledgedDeletions() error {
+	s.mu.Lock()
+	remover := topicRemover{s.session, s.fence()}
+	var ready []*deletedTopic
+	for _, d := range s.deletions {
+		if len(d.waitsFor) == 0 {
+			ready = append(ready, d)
+		}
+	}
+	s.mu.Unlock()
+	if len(ready) == 0 {
+		return nil
+	}
+	defer remover.session.noteChange(topicsPath) // another program may have used a name again already
+	return parallelUpTo(maxRemovals, len(ready), func(i int) error {
+		d := ready[i]
+		err := remover.remove(d)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		d.markTried()
+		if err != nil {
+			return fmt.Errorf("remove the znodes of the deleted topic %s: %w", d.topic.Name, err)
+		}
+		if s.deletions[d.topic.Name] == d {
+			delete(s.deletions, d.topic.Name)
+		}
+		return nil
+	})
+}
+
+// topicRemover removes znodes for as long as one controller epoch lasts.
+type topicRemover struct {
+	session *session
+	fence   *zk.CheckVersionRequest
+}
+
+// remove removes a topic's znodes. The topic's own znode, its settings and the marker go last and together, so that an
+// interrupted deletion is resumed, and a new topic with the same name loses nothing.
+func (r topicRemover) remove(d *deletedTopic) error {
+	name := d.topic.Name
+	roots := []string{topicsPath + "/" + name, configPath + "/topics/" + name, deleteTopicsPath + "/" + name}
+	stats := make([]*zk.Stat, len(roots))
+	err := parallel(len(roots), func(i int) (err error) {
+		_, stats[i], err = r.session.peek(roots[i])
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if topic := stats[0]; topic != nil {
+		if d.created != 0 && d.created != topic.Czxid {
+			return nil // the answer to the last step was lost, and this is a new topic
+		}
+		d.created = topic.Czxid
+		if err := r.removePartitions(roots[0] + "/partitions"); err != nil {
+			return err
+		}
+	}
+	var last step
+	for i, root := range roots {
+		if stats[i] == nil {
+			continue
+		}
+		if stats[i].NumChildren > 0 {
+			if err := r.removeChildren(root); err != nil {
+				return err
+			}
+		}
+		last = append(last, deletionOf(root)...)
+	}
+	if len(last) == 0 {
+		return nil
+	}
+	_, err = r.session.commit(r.fence, []step{last})
+	return err
+}
+
+// removePartitions removes the partitions below dir in batches, on the assumption that each has only its state below it. It
+// leaves a batch for which that is not true to removeChildren.
+func (r topicRemover) removePartitions(dir string) error {
+	numbers, err := r.session.list(dir)
+	if err != nil {
+		return err
+	}
+	for chunk := range slices.Chunk(numbers, maxOperations/2) {
+		var steps []step
+		for _, number := range chunk {
+			steps = append(steps, deletionOf(dir+"/"+number+"/state"), deletionOf(dir+"/"+number))
+		}
+		_, err := r.session.commit(r.fence, steps)
+		var refused *refusedError
+		if err != nil && !isConflict(err) && !errors.As(err, &refused) {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) deleteTree(path string) error {
-	names, err := s.session.children(path)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if err := s.deleteTree(path + "/" + name); err != nil {
+// removeChildren removes all znodes below root, the deepest first.
+func (r topicRemover) removeChildren(root string) error {
+	var levels [][]string
+	for level := []string{root}; len(level) > 0; {
+		below := make([][]string, len(level))
+		err := parallel(len(level), func(i int) error {
+			names, err := r.session.list(level[i])
+			below[i] = joinPaths(level[i], names)
+			return err
+		})
+		if err != nil {
 			return err
 		}
+		level = slices.Concat(below...)
+		levels = append(levels, level)
 	}
-	err = (&transaction{store: s, operations: []any{&zk.DeleteRequest{Path: path, Version: -1}}}).commit()
-	if errors.Is(err, zk.ErrNoNode) {
-		return nil
+	for _, level := range slices.Backward(levels) {
+		var steps []step
+		for _, path := range level {
+			steps = append(steps, deletionOf(path))
+		}
+		for len(steps) > 0 {
+			count := batchLength(steps, r.session.chroot)
+			if _, err := r.session.commit(r.fence, steps[:count]); err != nil {
+				return err
+			}
+			steps = steps[count:]
+		}
 	}
-	return err
+	return nil
+}
+
+func joinPaths(dir string, names []string) []string {
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = dir + "/" + name
+	}
+	return paths
 }

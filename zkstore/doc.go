@@ -7,6 +7,9 @@
 // and commands for its replicas; this broker in turn sends requests such as ISR changes to the controller. Every broker
 // writes settings, users, quotas, ACLs and tokens itself, and uses watches to notice the changes that other brokers make.
 //
+// ACLs, users, quotas and tokens are called rights here. They have a lock and goroutines of their own, so that no work on
+// topics holds up a revocation; see rightsCache.
+//
 // A [Store] outlives its ZooKeeper sessions. A write that was meant for an ended session is never sent in the next one.
 //
 // All methods may be called from any goroutine.

@@ -170,7 +170,7 @@ func (s *Store) startAsController(epoch int32) error {
 	s.takeoverFinished = false
 	if err := s.finishTakeover(); err != nil {
 		s.logger.Warn("The new controller cannot finish its initialization yet", "err", err)
-		s.session.noteChange(s.session.chroot + controllerPath) // makes Store.rereadChanged try again
+		s.session.noteChange(controllerPath) // makes Store.rereadChanged try again
 	}
 	return nil
 }
@@ -188,7 +188,7 @@ func (s *Store) finishTakeover() error {
 // beginFollowing records which other broker is the controller, or that there is none. From then on, this broker learns of
 // changes to brokers and partitions from the controller's requests. The caller must hold mu.
 func (s *Store) beginFollowing(controller int32, isNewSession bool) error {
-	clear(s.deletions)
+	s.forgetDeletions()
 	s.reconcileUpdaters()
 	epoch, _, err := s.controllerEpoch()
 	if err != nil {
@@ -206,7 +206,7 @@ func (s *Store) beginFollowing(controller int32, isNewSession bool) error {
 
 // readAllMetadata reads all metadata from ZooKeeper, when there is a new controller or a new session.
 func (s *Store) readAllMetadata(controller, epoch int32) error {
-	clear(s.deletions)
+	s.forgetDeletions()
 	r := s.reader()
 	if controller == s.opts.NodeID {
 		s.enableTopicRepair(r)

@@ -1,5 +1,7 @@
 package zkstore
 
+import "time"
+
 // EndSession ends the ZooKeeper session, as its expiry would.
 func (s *Store) EndSession() {
 	s.mu.Lock()
@@ -7,7 +9,7 @@ func (s *Store) EndSession() {
 	s.session.close()
 }
 
-// HoldChanges has the store take up nothing from ZooKeeper until resume is called.
+// HoldChanges has the store take up nothing but rights from ZooKeeper until resume is called.
 func (s *Store) HoldChanges() (resume func()) {
 	s.mu.Lock()
 	return s.mu.Unlock
@@ -23,3 +25,6 @@ func (s *Store) EndSessionAnd(f func()) {
 
 // Resign is resign, for a test that has called HoldChanges.
 func (s *Store) Resign() error { return s.resign() }
+
+// PurgeNotifications removes the change notifications that were created before the given time.
+func (s *Store) PurgeNotifications(before time.Time) { s.purgeNotifications(s.current.Load(), before) }

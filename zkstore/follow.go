@@ -3,16 +3,12 @@ package zkstore
 import (
 	"context"
 	"errors"
-	"fmt"
+	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/go-zookeeper/zk"
-
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 )
@@ -33,9 +29,9 @@ func (s *Store) watchLoop() {
 		select {
 		case <-s.closing:
 			return
-		case <-session.wake:
+		case <-session.watches.cluster.wake:
 			s.mu.Lock()
-			changed := session.takeChanges()
+			changed := session.watches.cluster.take()
 			err := s.rereadChanged(ctx, changed)
 			s.mu.Unlock()
 			if err == nil || errors.Is(err, errSessionEnded) {
@@ -45,7 +41,7 @@ func (s *Store) watchLoop() {
 			if failures++; failures&(failures-1) == 0 {
 				s.logger.Error("Cannot apply a change from ZooKeeper, will try again", "failures", failures, "err", err)
 			}
-			session.requeueChanges(changed, min(100*time.Millisecond<<min(failures-1, 10), 10*time.Second))
+			session.watches.cluster.requeue(changed, retryPause(failures))
 		case <-s.balancing.C:
 			s.mu.Lock()
 			if err := s.electPreferredLeaders(); err != nil {
@@ -60,6 +56,11 @@ func (s *Store) watchLoop() {
 	}
 }
 
+// retryPause returns how long to wait after the given number of failures in a row.
+func retryPause(failures int) time.Duration {
+	return min(100*time.Millisecond<<min(failures-1, 10), 10*time.Second)
+}
+
 // renewSession starts a new session after the previous one has expired. It retries until ZooKeeper is reachable.
 func (s *Store) renewSession(ctx context.Context) {
 	select {
@@ -68,6 +69,7 @@ func (s *Store) renewSession(ctx context.Context) {
 	default:
 	}
 	s.logger.Warn("The ZooKeeper session has expired")
+	s.opts.events.expirations.Add(1)
 	s.replaced.Store(true)
 	for ctx.Err() == nil {
 		s.mu.Lock()
@@ -103,23 +105,25 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 	// Apply each result before reading the next znode, because that read may depend on it. Collect errors and continue: a
 	// malformed znode must not keep the controller from noticing broker changes.
 	take := func(records []metadata.Record, err error) { failed = errors.Join(failed, err, s.apply(records)) }
+	settings, err := s.reader().readChangedConfigs(changed)
+	take(settings, err)
 	brokersChanged := false
+	var topics []string
 	for path := range changed {
 		brokersChanged = brokersChanged || strings.HasPrefix(path, brokersPath)
 		topic, isTopic := strings.CutPrefix(path, topicsPath+"/")
 		r := s.reader()
 		switch {
-		case path == configChangesPath, path == aclChangesPath, path == prefixedChangesPath, path == tokenChangesPath:
-			take(s.processNotifications(r, path))
 		case path == topicsPath && leads:
 			take(r.readNewTopics())
 		// The controller sends new topics, but reports a deletion only to brokers that were up at the time.
 		case path == topicsPath:
 			take(r.goneTopicRemovals())
 		case isTopic && !strings.Contains(topic, "/") && leads:
-			take(r.readTopic(topic))
+			topics = append(topics, topic)
 		}
 	}
+	take(s.reader().readTopics(topics))
 	if brokersChanged {
 		failed = errors.Join(failed, s.handleBrokerChange(ctx))
 	}
@@ -132,7 +136,7 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 	if _, ok := changed[deleteTopicsPath]; ok {
 		failed = errors.Join(failed, s.deleteMarkedTopics())
 	}
-	if _, ok := changed[configChangesPath]; ok {
+	if slices.ContainsFunc(slices.Collect(maps.Keys(changed)), isBelowConfig) {
 		failed = errors.Join(failed, s.electUnclean()) // the changed configuration may allow unclean elections
 	}
 	if _, ok := changed[failedDirsPath]; ok {
@@ -145,6 +149,10 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 		failed = errors.Join(failed, s.runRequestedReassignments())
 	}
 	return errors.Join(failed, s.electInitialLeaders())
+}
+
+func isBelowConfig(path string) bool {
+	return path == configPath || strings.HasPrefix(path, configPath+"/")
 }
 
 // handleBrokerChange is called when a broker has registered or disappeared. The controller applies that change. Any other
@@ -219,108 +227,4 @@ func (s *Store) electInitialLeaders() error {
 		}
 		return records, nil
 	})
-}
-
-// processNotifications processes the new change notifications, which are sequential znodes under dir. It rereads the znodes that they
-// refer to.
-func (s *Store) processNotifications(r *reader, dir string) ([]metadata.Record, error) {
-	names, err := s.session.children(dir)
-	if err != nil {
-		return nil, err
-	}
-	slices.Sort(names)
-	var all []metadata.Record
-	seen := map[string]bool{}
-	for _, name := range names {
-		number := sequenceOf(name)
-		if number <= s.lastChange[dir] {
-			continue
-		}
-		data, stat, err := s.session.get(dir + "/" + name)
-		if err != nil {
-			return all, err
-		}
-		s.lastChange[dir] = number
-		if stat == nil || seen[string(data)] {
-			continue
-		}
-		seen[string(data)] = true
-		records, err := r.readNotified(dir, data)
-		if err != nil {
-			s.logger.Error("Cannot process a change notification from ZooKeeper", "znode", dir+"/"+name, "err", err)
-			continue
-		}
-		all = append(all, records...)
-	}
-	return all, s.purgeNotifications(dir, names)
-}
-
-// notificationAge is how long change notifications are kept.
-const notificationAge = 15 * time.Minute
-
-func (s *Store) purgeNotifications(dir string, names []string) error {
-	for _, name := range names {
-		_, stat, err := s.session.get(dir + "/" + name)
-		if err != nil {
-			return err
-		}
-		if stat == nil || time.Since(time.UnixMilli(stat.Ctime)) < notificationAge {
-			return nil // the names are sorted, so the remaining ones are newer
-		}
-		if _, err := s.session.multi(&zk.DeleteRequest{Path: dir + "/" + name, Version: -1}); err != nil && !errors.Is(err, zk.ErrNoNode) {
-			return err
-		}
-	}
-	return nil
-}
-
-// skipExistingNotifications marks all existing notifications as handled, because the caller is about to read everything anyway.
-func (s *Store) skipExistingNotifications(dir string) error {
-	names, err := s.session.children(dir)
-	s.lastChange[dir] = -1
-	for _, name := range names {
-		s.lastChange[dir] = max(s.lastChange[dir], sequenceOf(name))
-	}
-	return err
-}
-
-func sequenceOf(name string) int {
-	n, err := strconv.Atoi(name[strings.LastIndexByte(name, '_')+1:])
-	if err != nil {
-		return -1
-	}
-	return n
-}
-
-// readNotified reads the znode that a notification refers to.
-func (r *reader) readNotified(dir string, data []byte) ([]metadata.Record, error) {
-	switch dir {
-	case configChangesPath:
-		var node changeNode
-		if err := decode(dir, data, &node); err != nil {
-			return nil, err
-		}
-		if node.EntityPath == "" {
-			node.EntityPath = node.EntityType + "/" + node.EntityName
-		}
-		return r.readEntity(node.EntityPath)
-	case tokenChangesPath:
-		return r.readToken(string(data))
-	case prefixedChangesPath:
-		var node aclChangeNode
-		if err := decode(dir, data, &node); err != nil {
-			return nil, err
-		}
-		resource := aclResource{acl.ParseResourceType(node.ResourceType), acl.Prefixed, node.Name}
-		if resource.resourceType <= acl.AnyResource || node.PatternType != "PREFIXED" {
-			return nil, fmt.Errorf("%s patterns on resources of type %q are unknown", node.PatternType, node.ResourceType)
-		}
-		return r.resourceACLs(resource)
-	}
-	kind, name, _ := strings.Cut(string(data), ":")
-	resource := aclResource{acl.ParseResourceType(kind), acl.Literal, name}
-	if resource.resourceType <= acl.AnyResource {
-		return nil, fmt.Errorf("resources of type %q are unknown", kind)
-	}
-	return r.resourceACLs(resource)
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -192,7 +193,7 @@ func brokerOf(path string, id int32, data []byte) (broker *metadata.Broker, isOu
 		host, port, err := net.SplitHostPort(address)
 		number, notNumber := strconv.ParseInt(port, 10, 32)
 		if err != nil || notNumber != nil {
-			return nil, false, fmt.Errorf("znode %s has the endpoint %q", path, text)
+			return nil, false, &unusableZnodeError{path, fmt.Errorf("it has the endpoint %q", text)}
 		}
 		protocolName := cmp.Or(n.Protocols[name], name)
 		b.Endpoints = append(b.Endpoints, metadata.Endpoint{Name: name, Host: host, Port: int32(number), SecurityProtocol: securityProtocolOf(protocolName)})
@@ -235,17 +236,41 @@ func aclsOf(r aclResource, data []byte) ([]metadata.ACL, error) {
 	if err := decode(r.path(), data, &n); err != nil {
 		return nil, err
 	}
+	if n.ACLs == nil {
+		return nil, &unusableZnodeError{r.path(), errors.New("it has no list of ACLs")}
+	}
 	acls := make([]metadata.ACL, 0, len(n.ACLs))
 	for _, e := range n.ACLs {
 		a := metadata.ACL{ResourceType: r.resourceType, ResourceName: r.name, PatternType: r.patternType, Principal: e.Principal, Host: e.Host,
 			Operation: acl.ParseOperation(e.Operation), Permission: acl.ParsePermission(e.Permission)}
 		if a.Operation <= acl.AnyOperation || a.Permission <= acl.AnyPermission {
-			return nil, fmt.Errorf("znode %s has an ACL with operation %q and permission %q", r.path(), e.Operation, e.Permission)
+			return nil, &unusableZnodeError{r.path(), fmt.Errorf("it has an ACL with operation %q and permission %q", e.Operation, e.Permission)}
+		}
+		matchesNoClient := !strings.Contains(e.Principal, ":") || e.Host == ""
+		if matchesNoClient && a.Permission == acl.Deny {
+			return nil, &unusableZnodeError{r.path(), fmt.Errorf("it has a Deny for principal %q and host %q", e.Principal, e.Host)}
 		}
 		a.ID = aclID(&a)
 		acls = append(acls, a)
 	}
 	return acls, nil
+}
+
+// aclNodeOf returns the content of the znode with the ACLs of one resource.
+func aclNodeOf(acls []metadata.ACL) *aclNode {
+	n := &aclNode{Version: 1}
+	for _, a := range acls {
+		n.ACLs = append(n.ACLs, aclEntry{Principal: a.Principal, Permission: a.Permission.Name(), Host: a.Host, Operation: a.Operation.Name()})
+	}
+	return n
+}
+
+func aclIDs(acls []metadata.ACL) map[protocol.UUID]bool {
+	ids := make(map[protocol.UUID]bool, len(acls))
+	for _, a := range acls {
+		ids[a.ID] = true
+	}
+	return ids
 }
 
 func aclID(a *metadata.ACL) (id protocol.UUID) {

@@ -303,9 +303,7 @@ func (s *Store) reencryptPasswords() error {
 		if renewed == 0 {
 			return nil
 		}
-		change := configChangesPath + "/config_change_"
-		_, err = s.session.multi(&zk.SetDataRequest{Path: path, Data: encode(&node), Version: stat.Version},
-			&zk.CreateRequest{Path: change, Data: encode(&changeNode{Version: 2, EntityPath: s.ownConfigPath()}), Acl: s.aclFor(change), Flags: zk.FlagSequence})
+		_, err = s.session.multi(s.put(path, encode(&node), stat), s.notification(path))
 		switch {
 		case errors.Is(err, zk.ErrBadVersion), errors.Is(err, errUnknown): // read the znode again and retry
 		case err != nil:

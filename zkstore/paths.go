@@ -2,8 +2,10 @@ package zkstore
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -16,6 +18,7 @@ const (
 	controllerEpochPath = "/controller_epoch"
 	deleteTopicsPath    = "/admin/delete_topics"
 	configPath          = "/config"
+	usersPath           = "/config/users"
 	configChangesPath   = "/config/changes"
 	producerIDsPath     = "/latest_producer_id_block"
 	aclPath             = "/kafka-acl"
@@ -110,4 +113,75 @@ func configPathOf(r metadata.ConfigResource) (path string, ok bool) {
 		return "brokers/" + r.Name, true
 	}
 	return "", false
+}
+
+// configResourceOf returns the topic or broker whose settings are in the znode with the given absolute path.
+func configResourceOf(path string) (r metadata.ConfigResource, ok bool) {
+	switch dir, name := splitPath(path); {
+	case dir == configPath+"/topics":
+		return metadata.ConfigResource{Type: metadata.TopicResource, Name: name}, true
+	case dir == configPath+"/brokers" && name == defaultEntity:
+		return metadata.ConfigResource{Type: metadata.BrokerResource}, true
+	case dir == configPath+"/brokers":
+		return metadata.ConfigResource{Type: metadata.BrokerResource, Name: name}, true
+	}
+	return r, false
+}
+
+// splitPath returns the parent and the name of a znode.
+func splitPath(path string) (dir, name string) {
+	return parent(path), path[strings.LastIndexByte(path, '/')+1:]
+}
+
+// aclDirs returns the parents of all znodes with ACLs.
+func aclDirs() (dirs []string) {
+	for resource := acl.TopicResource; resource <= acl.UserResource; resource++ {
+		dirs = append(dirs, aclPath+"/"+resource.Name(), prefixedACLPath+"/"+resource.Name())
+	}
+	return dirs
+}
+
+// rightsDirs are the znodes that always exist and whose children hold rights: ACLs, users, quotas and tokens.
+var rightsDirs = append(aclDirs(), usersPath, configPath+"/clients", configPath+"/ips", tokensPath)
+
+// notificationDirs are the znodes whose sequential children announce changes.
+var notificationDirs = []string{aclChangesPath, prefixedChangesPath, configChangesPath, tokenChangesPath}
+
+// isRightsZnode reports whether a znode holds ACLs, a user, quotas or a token.
+func isRightsZnode(path string) bool {
+	dir := parent(path)
+	return slices.Contains(rightsDirs, dir) || isClientsOfUser(dir)
+}
+
+// isRightsDir reports whether there can be rights below a znode.
+func isRightsDir(path string) bool {
+	return slices.Contains(rightsDirs, path) || parent(path) == usersPath || isClientsOfUser(path)
+}
+
+// isClientsOfUser reports whether a path has the form /config/users/<user>/clients.
+func isClientsOfUser(path string) bool {
+	dir, name := splitPath(path)
+	return name == "clients" && parent(dir) == usersPath
+}
+
+// aclResourceOf is the reverse of aclResource.path.
+func aclResourceOf(path string) (r aclResource, ok bool) {
+	dir, name := splitPath(path)
+	root, kind := splitPath(dir)
+	switch root {
+	case aclPath:
+		return aclResource{acl.ParseResourceType(kind), acl.Literal, name}, true
+	case prefixedACLPath:
+		return aclResource{acl.ParseResourceType(kind), acl.Prefixed, name}, true
+	}
+	return r, false
+}
+
+// entityOf returns the user, client id or address whose quotas and credentials are in the znode with the given absolute path.
+func entityOf(path string) (e metadata.QuotaEntity, ok bool) {
+	below, ok := strings.CutPrefix(path, configPath+"/")
+	if !ok {
+		return e, false
+	}
+	return quotaEntityOf(below)
 }

@@ -1,18 +1,15 @@
 package zkstore
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 
 	"github.com/go-zookeeper/zk"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -28,9 +25,13 @@ type reader struct {
 	// prepare creates a topic's "partitions" znode, which must exist before the topic's first leaders are elected. The
 	// function is nil unless this broker is the controller.
 	prepare func(path string) error
-	// The function unclear is called for each topic whose znodes cannot be parsed or prepared. The image keeps such a topic
-	// unchanged. If the function is nil, reading the topic fails instead.
+	// The function unclear is called for each znode of a topic or of this broker's settings that cannot be parsed or prepared.
+	// The image keeps what it has of them. If the function is nil, the read fails instead.
 	unclear func(error)
+	// The function skip is like unclear, for the znodes without which a broker can start.
+	skip func(error)
+	// ownConfig is the path below /config of this broker's settings.
+	ownConfig string
 	// The function readable decrypts the passwords among the settings of a broker.
 	readable func(path string, config map[string]string) map[string]string
 }
@@ -39,9 +40,12 @@ type reader struct {
 const maxReads = 128
 
 // parallel calls f(0) to f(n-1), with up to maxReads calls running concurrently.
-func parallel(n int, f func(i int) error) error {
+func parallel(n int, f func(i int) error) error { return parallelUpTo(maxReads, n, f) }
+
+// parallelUpTo is like parallel, with up to limit calls running concurrently.
+func parallelUpTo(limit, n int, f func(i int) error) error {
 	errs := make([]error, n)
-	places := make(chan struct{}, maxReads)
+	places := make(chan struct{}, limit)
 	var wg sync.WaitGroup
 	for i := range n {
 		places <- struct{}{}
@@ -78,17 +82,34 @@ func (r *reader) rereadKnownTopics() ([]metadata.Record, error) {
 	for t := range r.image.Topics() {
 		names = append(names, t.Name)
 	}
+	return r.readTopics(names)
+}
+
+func (r *reader) readTopics(names []string) ([]metadata.Record, error) {
 	return readEach(names, r.readTopic)
 }
 
-// readAll reads all znodes that make up the image, except those of the brokers and the controller.
-func (r *reader) readAll() ([]metadata.Record, error) {
-	return readSequentially(r.readNewTopics, r.readSettings, r.readProducerIDs)
+// tolerate passes the error of an unusable znode to report, and returns nil for it. If report is nil, and for all other
+// errors, it returns err.
+func tolerate(err error, report func(error)) error {
+	if report == nil || !isUnusable(err) {
+		return err
+	}
+	report(err)
+	return nil
 }
 
-// readSettings reads what any broker may change: settings, quotas, users, ACLs and tokens.
-func (r *reader) readSettings() ([]metadata.Record, error) {
-	return readSequentially(r.readConfigs, r.readACLs, r.readTokens)
+func isUnusable(err error) bool {
+	var unusable *unusableZnodeError
+	return errors.As(err, &unusable)
+}
+
+// readAll reads all znodes that make up the image, except those of the brokers, the controller and the rights.
+func (r *reader) readAll() ([]metadata.Record, error) {
+	return readSequentially(r.readNewTopics, r.readBrokerConfigs, func() ([]metadata.Record, error) {
+		records, err := r.readProducerIDs()
+		return records, tolerate(err, r.skip) // each allocation reads the znode again, and fails
+	})
 }
 
 func readSequentially(reads ...func() ([]metadata.Record, error)) ([]metadata.Record, error) {
@@ -147,12 +168,10 @@ func (r *reader) topicRemovalsExcept(names []string) (records []metadata.Record)
 // epoch -1.
 func (r *reader) readTopic(name string) ([]metadata.Record, error) {
 	records, err := r.readTopicStrict(name)
-	var unclear *unusableZnodeError
-	if r.unclear != nil && errors.As(err, &unclear) {
-		r.unclear(err)
-		return nil, nil
+	if err != nil {
+		return nil, tolerate(err, r.unclear)
 	}
-	return records, err
+	return records, nil
 }
 
 // wrapAuthorizationError turns a ZooKeeper authorization error into an unusableZnodeError, which affects only this znode. Otherwise one
@@ -168,7 +187,7 @@ func (r *reader) readTopicStrict(name string) ([]metadata.Record, error) {
 	path := topicsPath + "/" + name
 	data, stat, err := r.session.get(path)
 	if err != nil || data == nil || r.isDeleted(name) {
-		return nil, err
+		return nil, wrapAuthorizationError(path, err)
 	}
 	var node topicNode
 	if err := decode(path, data, &node); err != nil {
@@ -233,22 +252,16 @@ func samePartition(a, b *metadata.Partition) bool {
 }
 
 func (r *reader) readPartitionState(path string, p *metadata.Partition) error {
-	var data []byte
-	var stat *zk.Stat
-	err := r.session.retryRead(func() (err error) {
-		// No watch is needed, because only the controller writes this znode.
-		data, stat, err = r.session.conn.Get(r.session.chroot + path)
-		return err
-	})
-	if err == zk.ErrNoNode {
+	data, stat, err := r.session.peek(path) // no watch is needed, because only the controller writes this znode
+	if err != nil {
+		return wrapAuthorizationError(path, err)
+	}
+	if stat == nil {
 		p.ISR = p.Replicas
 		p.Leader = metadata.NoLeader
 		p.LeaderEpoch = -1
 		p.PartitionEpoch = -1
 		return nil
-	}
-	if err != nil {
-		return err
 	}
 	var node stateNode
 	if err := decode(path, data, &node); err != nil {
@@ -263,84 +276,88 @@ func (r *reader) readPartitionState(path string, p *metadata.Partition) error {
 	return nil
 }
 
-// readConfigs reads broker settings, quotas and credentials. Topic settings are read together with their topic.
-func (r *reader) readConfigs() ([]metadata.Record, error) {
-	gone := map[metadata.QuotaEntity]struct{}{} // entities that are in the image but have no znode
-	for e := range r.image.AllQuotas() {
-		gone[e] = struct{}{}
+// readBrokerConfigs reads the settings of all brokers. Topic settings are read together with their topic.
+func (r *reader) readBrokerConfigs() ([]metadata.Record, error) {
+	return r.readChangedConfigs(map[string]struct{}{configPath + "/brokers": {}})
+}
+
+// readChangedConfigs reads the settings of the topics and brokers whose znodes are among the changed paths. The path
+// /config/brokers stands for all brokers, and /config for all brokers and topics.
+func (r *reader) readChangedConfigs(changed map[string]struct{}) ([]metadata.Record, error) {
+	resources := map[metadata.ConfigResource]struct{}{}
+	add := func(path string) {
+		if resource, ok := configResourceOf(path); ok {
+			resources[resource] = struct{}{}
+		}
 	}
-	for c := range r.image.ScramCredentials() {
-		gone[metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: c.User}}] = struct{}{}
+	for path := range changed {
+		add(path)
 	}
-	var paths []string
-	for _, kind := range []string{"brokers", "clients", "ips", "users"} {
-		names, err := r.session.children(configPath + "/" + kind)
+	_, everything := changed[configPath]
+	if _, brokers := changed[configPath+"/brokers"]; brokers || everything {
+		names, err := r.session.children(configPath + "/brokers")
 		if err != nil {
 			return nil, err
 		}
 		for _, name := range names {
-			paths = append(paths, kind+"/"+name)
-			if kind != "users" {
-				continue
-			}
-			clients, err := r.session.children(configPath + "/users/" + name + "/clients")
-			if err != nil {
-				return nil, err
-			}
-			for _, client := range clients {
-				paths = append(paths, "users/"+name+"/clients/"+client)
-			}
+			add(configPath + "/brokers/" + name)
+		}
+		for _, name := range r.image.ConfigNames(metadata.BrokerResource) {
+			resources[metadata.ConfigResource{Type: metadata.BrokerResource, Name: name}] = struct{}{}
 		}
 	}
-	for _, path := range paths {
-		if e, ok := quotaEntityOf(path); ok {
-			delete(gone, e)
+	if everything {
+		for t := range r.image.Topics() {
+			resources[metadata.ConfigResource{Type: metadata.TopicResource, Name: t.Name}] = struct{}{}
 		}
 	}
-	for e := range gone {
-		paths = append(paths, quotaPath(e))
-	}
-	return readEach(paths, r.readEntity)
+	return readEach(slices.Collect(maps.Keys(resources)), r.rereadConfig)
 }
 
-// readEntity reads the config map of an entity, given its path as it appears in notifications.
-func (r *reader) readEntity(path string) ([]metadata.Record, error) {
-	kind, name, _ := strings.Cut(path, "/")
-	switch kind {
-	case "topics":
-		if r.image.Topic(name) == nil {
-			return nil, nil
-		}
-		return r.readConfigChanges(metadata.ConfigResource{Type: metadata.TopicResource, Name: name})
-	case "brokers":
-		if name == defaultEntity {
-			name = ""
-		}
-		return r.readConfigChanges(metadata.ConfigResource{Type: metadata.BrokerResource, Name: name})
+// rereadConfig reads the settings of a broker, or of a topic that is in the image.
+func (r *reader) rereadConfig(resource metadata.ConfigResource) ([]metadata.Record, error) {
+	isTopic := resource.Type == metadata.TopicResource
+	if isTopic && r.image.Topic(resource.Name) == nil {
+		return nil, nil
 	}
-	entity, ok := quotaEntityOf(path)
-	if !ok {
-		return nil, fmt.Errorf("the entity %q is unknown", path)
+	path, _ := configPathOf(resource)
+	now, stat, err := r.configMap(path)
+	appliesHere := isTopic || resource.Name == "" || path == r.ownConfig
+	switch {
+	case err != nil && appliesHere:
+		return nil, tolerate(err, r.unclear)
+	case err != nil:
+		return nil, tolerate(err, r.skip)
+	case isTopic && stat == nil:
+		return nil, nil // the znode goes only with its topic; until then the default retention must not apply
 	}
-	return r.readQuotas(entity, path)
+	return r.configChanges(resource, now), nil
 }
 
-func (r *reader) configMap(path string) (map[string]string, error) {
-	data, _, err := r.session.get(configPath + "/" + path)
+// configMap reads the znode with the given path below /config.
+func (r *reader) configMap(path string) (map[string]string, *zk.Stat, error) {
+	path = configPath + "/" + path
+	data, stat, err := r.session.get(path)
 	if err != nil || len(data) == 0 {
-		return nil, err
+		return nil, stat, wrapAuthorizationError(path, err)
 	}
 	var node configNode
-	err = decode(configPath+"/"+path, data, &node)
-	return node.Config, err
+	err = decode(path, data, &node)
+	return node.Config, stat, err
 }
 
 func (r *reader) readConfigChanges(resource metadata.ConfigResource) ([]metadata.Record, error) {
 	path, _ := configPathOf(resource)
-	now, err := r.configMap(path)
+	now, _, err := r.configMap(path)
 	if err != nil {
 		return nil, err
 	}
+	return r.configChanges(resource, now), nil
+}
+
+// configChanges returns the records that give a resource the settings that its znode has now.
+func (r *reader) configChanges(resource metadata.ConfigResource, now map[string]string) []metadata.Record {
+	path, _ := configPathOf(resource)
 	now = r.readable(path, now)
 	before := r.image.Config(resource.Type, resource.Name)
 	var records []metadata.Record
@@ -354,158 +371,7 @@ func (r *reader) readConfigChanges(resource metadata.ConfigResource) ([]metadata
 			records = append(records, &metadata.ConfigRecord{Resource: resource, Name: key})
 		}
 	}
-	return records, nil
-}
-
-// readQuotas reads the quotas of an entity and, if it is a user, the SCRAM credentials that are stored in the same map.
-func (r *reader) readQuotas(entity metadata.QuotaEntity, path string) ([]metadata.Record, error) {
-	now, err := r.configMap(path)
-	if err != nil {
-		return nil, err
-	}
-	before := r.image.Quotas(entity)
-	isUser := entity.User.Set && entity.User.Name != "" && !entity.ClientID.Set
-	var records []metadata.Record
-	for key, text := range now {
-		if mechanism, ok := scramMechanisms[key]; ok {
-			if !isUser {
-				continue
-			}
-			credential, err := parseScram(entity.User.Name, mechanism, text)
-			if err != nil {
-				return nil, err
-			}
-			if known := r.image.ScramCredential(entity.User.Name, mechanism); known == nil || scramText(known) != text {
-				records = append(records, &metadata.ScramCredentialRecord{ScramCredential: credential})
-			}
-			continue
-		}
-		value, err := strconv.ParseFloat(text, 64)
-		if err != nil {
-			return nil, fmt.Errorf("the quota %s of %s is %q", key, path, text)
-		}
-		if old, ok := before[key]; !ok || old != value {
-			records = append(records, &metadata.QuotaRecord{Entity: entity, Key: key, Value: value})
-		}
-	}
-	for key := range before {
-		if _, ok := now[key]; !ok {
-			records = append(records, &metadata.QuotaRecord{Entity: entity, Key: key, Remove: true})
-		}
-	}
-	for key, mechanism := range scramMechanisms {
-		if _, ok := now[key]; isUser && !ok && r.image.ScramCredential(entity.User.Name, mechanism) != nil {
-			records = append(records, &metadata.RemoveScramCredentialRecord{ScramDeletion: metadata.ScramDeletion{User: entity.User.Name, Mechanism: mechanism}})
-		}
-	}
-	return records, nil
-}
-
-// readACLs reads all ACLs.
-func (r *reader) readACLs() ([]metadata.Record, error) {
-	known := map[aclResource][]*metadata.ACL{}
-	for a := range r.image.ACLs() {
-		// Check this resource too, because its znode may have been deleted.
-		known[resourceOf(a)] = append(known[resourceOf(a)], a)
-	}
-	for root, pattern := range map[string]acl.PatternType{aclPath: acl.Literal, prefixedACLPath: acl.Prefixed} {
-		types, err := r.session.children(root)
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range types {
-			resourceType := acl.ParseResourceType(name)
-			if resourceType <= acl.AnyResource {
-				return nil, fmt.Errorf("znode %s/%s is of an unknown type of resource", root, name)
-			}
-			names, err := r.session.children(root + "/" + name)
-			if err != nil {
-				return nil, err
-			}
-			for _, name := range names {
-				if resource := (aclResource{resourceType, pattern, name}); known[resource] == nil {
-					known[resource] = nil // this resource has no ACLs in the image yet
-				}
-			}
-		}
-	}
-	return readEach(slices.Collect(maps.Keys(known)), func(resource aclResource) ([]metadata.Record, error) {
-		return r.changedACLs(resource, known[resource])
-	})
-}
-
-// resourceACLs reads the ACLs of one resource.
-func (r *reader) resourceACLs(resource aclResource) ([]metadata.Record, error) {
-	var known []*metadata.ACL
-	for a := range r.image.ACLs() {
-		if resourceOf(a) == resource {
-			known = append(known, a)
-		}
-	}
-	return r.changedACLs(resource, known)
-}
-
-// changedACLs reads the ACLs of a resource and compares them with the second argument, which holds the resource's ACLs in
-// the image.
-func (r *reader) changedACLs(resource aclResource, known []*metadata.ACL) ([]metadata.Record, error) {
-	data, _, err := r.session.get(resource.path())
-	if err != nil {
-		return nil, err
-	}
-	var now []metadata.ACL
-	if len(data) > 0 {
-		if now, err = aclsOf(resource, data); err != nil {
-			return nil, err
-		}
-	}
-	ids := make(map[protocol.UUID]struct{}, len(now))
-	var records []metadata.Record
-	for _, a := range now {
-		ids[a.ID] = struct{}{}
-		if r.image.ACL(a.ID) == nil {
-			records = append(records, &metadata.ACLRecord{ACL: a})
-		}
-	}
-	for _, a := range known {
-		if _, ok := ids[a.ID]; !ok {
-			records = append(records, &metadata.RemoveACLRecord{ID: a.ID})
-		}
-	}
-	return records, nil
-}
-
-// readTokens reads all delegation tokens.
-func (r *reader) readTokens() ([]metadata.Record, error) {
-	ids, err := r.session.children(tokensPath)
-	if err != nil {
-		return nil, err
-	}
-	for t := range r.image.DelegationTokens() {
-		ids = append(ids, t.ID) // check this token too, because its znode may have been deleted
-	}
-	slices.Sort(ids)
-	return readEach(slices.Compact(ids), r.readToken)
-}
-
-func (r *reader) readToken(id string) ([]metadata.Record, error) {
-	path := tokensPath + "/" + id
-	data, _, err := r.session.get(path)
-	switch {
-	case err != nil:
-		return nil, err
-	case data == nil && r.image.DelegationToken(id) != nil:
-		return []metadata.Record{&metadata.RemoveDelegationTokenRecord{ID: id}}, nil
-	case len(data) == 0:
-		return nil, nil
-	}
-	token, err := tokenOf(path, data)
-	if err != nil {
-		return nil, err
-	}
-	if known := r.image.DelegationToken(id); known != nil && bytes.Equal(encode(tokenNodeOf(known)), encode(tokenNodeOf(&token.DelegationToken))) {
-		return nil, nil
-	}
-	return []metadata.Record{token}, nil
+	return records
 }
 
 func (r *reader) readProducerIDs() ([]metadata.Record, error) {
@@ -531,7 +397,7 @@ func lastReservedProducerID(data []byte) (int64, error) {
 	}
 	end, err := strconv.ParseInt(node.BlockEnd, 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("znode %s has the block end %q", producerIDsPath, node.BlockEnd)
+		return 0, &unusableZnodeError{producerIDsPath, fmt.Errorf("it has the block end %q", node.BlockEnd)}
 	}
 	return end, nil
 }
@@ -565,7 +431,10 @@ func (r *reader) readBrokers() (map[int32]brokerZnode, error) {
 		}
 		broker, isOurs, err := brokerOf(path, int32(id), data)
 		if err != nil {
-			return nil, err
+			if err := tolerate(err, r.skip); err != nil {
+				return nil, err
+			}
+			continue // no request can reach this broker, so it counts as down
 		}
 		broker.Epoch = stat.Czxid
 		all[int32(id)] = brokerZnode{broker, isOurs, stat.EphemeralOwner}

@@ -5,8 +5,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
-	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -40,9 +40,9 @@ type session struct {
 
 	endOnce sync.Once
 
-	mu      sync.Mutex
-	changed map[string]struct{} // paths whose watch has fired
-	wake    chan struct{}       // holds one token while the map above is not empty
+	connected       atomic.Bool // a server serves the session
+	wasDisconnected atomic.Bool // the session has lost a connection
+	watches         *watches
 }
 
 // splitConnect splits zookeeper.connect into the servers and the chroot, the path under which all znodes are stored.
@@ -67,21 +67,20 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 	if len(servers) == 0 {
 		return nil, fmt.Errorf("zookeeper.connect %q names no server", opts.Connect)
 	}
-	s := &session{chroot: chroot, ended: make(chan struct{}), changed: map[string]struct{}{}, wake: make(chan struct{}, 1)}
+	s := &session{chroot: chroot, ended: make(chan struct{}), watches: newWatches()}
 	ready, refused := make(chan struct{}), make(chan error, 1)
 	var failure atomic.Pointer[error] // error of the last connection attempt
 	var once sync.Once
 	conn, _, err := zk.Connect(servers, opts.SessionTimeout,
 		zk.WithHostProvider(&hostProvider{}),
 		zk.WithEventCallback(func(e zk.Event) {
-			switch {
-			case e.Type != zk.EventSession:
-				s.noteChange(e.Path)
-			case e.State == zk.StateHasSession:
-				s.attempts.Store(0)
+			if e.Type != zk.EventSession {
+				s.watches.fire(e.Type, strings.TrimPrefix(e.Path, s.chroot))
+				return
+			}
+			s.noteState(e.State, opts)
+			if e.State == zk.StateHasSession {
 				once.Do(func() { close(ready) })
-			case e.State == zk.StateExpired, e.State == zk.StateAuthFailed:
-				s.end()
 			}
 		}),
 		zk.WithDialer(func(network, address string, _ time.Duration) (net.Conn, error) {
@@ -107,6 +106,7 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 	case <-ready:
 		return s, nil
 	case err = <-refused:
+		opts.events.authFailures.Add(1)
 	case <-ctx.Done():
 		err = ctx.Err()
 		if last := failure.Load(); last != nil {
@@ -115,6 +115,56 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 	}
 	s.close()
 	return nil, fmt.Errorf("no session with ZooKeeper at %s: %w", strings.Join(servers, ", "), err)
+}
+
+// noteState records a change of the connection's state. The client library calls it, so it must not block.
+func (s *session) noteState(state zk.State, opts *Options) {
+	switch state {
+	case zk.StateHasSession:
+		s.attempts.Store(0)
+		s.connected.Store(true)
+		opts.events.connects.Add(1)
+		if s.wasDisconnected.Load() {
+			opts.Logger.Info("The connection to ZooKeeper is back")
+			// The library sets its watches again in the background. If the connection is lost once more before it has
+			// finished, the changes of the first gap fire no watch.
+			s.watches.noteEverything()
+		}
+	case zk.StateDisconnected:
+		if s.connected.Swap(false) && !s.dead.Load() {
+			s.wasDisconnected.Store(true)
+			opts.events.disconnects.Add(1)
+			opts.Logger.Warn("The connection to ZooKeeper is lost; ACLs, users and quotas stay as they are until it is back")
+		}
+	case zk.StateAuthFailed:
+		opts.events.authFailures.Add(1)
+		s.end()
+	case zk.StateExpired:
+		s.end()
+	}
+}
+
+// isConnected reports whether changes in ZooKeeper reach this session.
+func (s *session) isConnected() bool {
+	return s.connected.Load() && !s.dead.Load() && s.lease.isCertainlyAlive()
+}
+
+// endWhenAbandoned ends the session when its lease has been over for another session timeout. Only a server can say that a
+// session has expired, and it may never do so: a server that was restored from an older copy refuses a client that has seen
+// newer transactions. It returns when the session has ended.
+func (s *session) endWhenAbandoned() {
+	for {
+		left := time.Until(s.lease.heard.Load().Add(2 * time.Duration(s.lease.timeout.Load())))
+		if left <= 0 {
+			s.close()
+			return
+		}
+		select {
+		case <-s.ended:
+			return
+		case <-time.After(left):
+		}
+	}
 }
 
 // dial opens a connection, with TLS if there is a configuration for it.
@@ -142,48 +192,28 @@ func (s *session) end() {
 
 // close ends the session at the server, so that its ephemeral znodes are deleted immediately.
 func (s *session) close() {
+	s.dead.Store(true)
 	s.conn.Close()
 	s.end()
 }
 
-// noteChange records that a path has changed and must be reread. The client library calls it when a watch fires, in the
-// order of the server's messages, so it must not block.
-func (s *session) noteChange(path string) {
-	s.mu.Lock()
-	s.changed[strings.TrimPrefix(path, s.chroot)] = struct{}{}
-	s.mu.Unlock()
-	s.wakeUp()
-}
+// noteChange makes Store.watchLoop read a znode again, as if its watch had fired.
+func (s *session) noteChange(path string) { s.watches.cluster.add(path) }
 
-// takeChanges returns the paths whose watch has fired since the last call.
-func (s *session) takeChanges() map[string]struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	changed := s.changed
-	s.changed = map[string]struct{}{}
-	return changed
-}
-
-// requeueChanges requeues paths whose changes could not be handled, and triggers a retry after the given pause.
-func (s *session) requeueChanges(paths map[string]struct{}, pause time.Duration) {
-	s.mu.Lock()
-	maps.Copy(s.changed, paths)
-	s.mu.Unlock()
-	time.AfterFunc(pause, s.wakeUp)
-}
-
-func (s *session) wakeUp() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+// isConnectionLoss reports whether a request failed because its connection or session ended. The client library passes the
+// errors of a socket on as they are.
+func isConnectionLoss(err error) bool {
+	var socket net.Error
+	return errors.Is(err, zk.ErrConnectionClosed) || errors.Is(err, zk.ErrNoServer) || errors.Is(err, zk.ErrClosing) ||
+		errors.Is(err, zk.ErrSessionExpired) || errors.Is(err, zk.ErrSessionMoved) || errors.Is(err, io.EOF) ||
+		errors.As(err, &socket)
 }
 
 // retryRead calls f, and retries it for as long as the connection is lost, until the session ends.
 func (s *session) retryRead(f func() error) error {
 	for {
 		err := f()
-		if !errors.Is(err, zk.ErrConnectionClosed) && !errors.Is(err, zk.ErrNoServer) {
+		if !isConnectionLoss(err) {
 			return err
 		}
 		select {
@@ -197,15 +227,37 @@ func (s *session) retryRead(f func() error) error {
 // get returns a znode's data and watches it. For a znode that does not exist it returns nil data and a nil stat, and
 // watches nothing.
 func (s *session) get(path string) (data []byte, stat *zk.Stat, err error) {
-	err = s.retryRead(func() error {
-		var err error
-		data, stat, _, err = s.conn.GetW(s.chroot + path)
+	key := watchKey{path, dataWatch}
+	if s.watches.arm(key) {
+		err = s.retryRead(func() (err error) {
+			data, stat, _, err = s.conn.GetW(s.chroot + path)
+			return err
+		})
+		if errors.Is(err, zk.ErrNoNode) {
+			err = nil
+		}
+	} else {
+		data, stat, err = s.peek(path)
+	}
+	if stat == nil {
+		s.watches.disarm(key)
+	}
+	return data, stat, err
+}
+
+// peek is like get, but sets no watch.
+func (s *session) peek(path string) (data []byte, stat *zk.Stat, err error) {
+	err = s.retryRead(func() (err error) {
+		data, stat, err = s.conn.Get(s.chroot + path)
 		return err
 	})
 	if errors.Is(err, zk.ErrNoNode) {
 		return nil, nil, nil
 	}
-	return data, stat, err
+	if err != nil {
+		return nil, nil, err
+	}
+	return data, stat, nil
 }
 
 // sync makes the server catch up with the ensemble. Otherwise it may not yet have a change that the controller has
@@ -239,10 +291,50 @@ func (s *session) getOrWatch(path string) (data []byte, stat *zk.Stat, err error
 }
 
 // children returns the names below a znode, none if it does not exist, and watches them.
-func (s *session) children(path string) (names []string, err error) {
-	err = s.retryRead(func() error {
-		var err error
-		names, _, _, err = s.conn.ChildrenW(s.chroot + path)
+func (s *session) children(path string) ([]string, error) {
+	names, _, err := s.childrenAndStat(path)
+	return names, err
+}
+
+// childrenAndStat is like children, and also returns the stat of the znode, which is nil if it does not exist.
+func (s *session) childrenAndStat(path string) (names []string, stat *zk.Stat, err error) {
+	key := watchKey{path, childWatch}
+	needsWatch := s.watches.arm(key)
+	err = s.retryRead(func() (err error) {
+		if needsWatch {
+			names, stat, _, err = s.conn.ChildrenW(s.chroot + path)
+		} else {
+			names, stat, err = s.conn.Children(s.chroot + path)
+		}
+		return err
+	})
+	if err == nil {
+		return names, stat, nil
+	}
+	s.watches.disarm(key)
+	if errors.Is(err, zk.ErrNoNode) {
+		return nil, nil, nil
+	}
+	return nil, nil, err
+}
+
+// childrenOrWatch is like childrenAndStat, but if the znode does not exist, it watches for its creation.
+func (s *session) childrenOrWatch(path string) ([]string, *zk.Stat, error) {
+	for {
+		names, stat, err := s.childrenAndStat(path)
+		if err != nil || stat != nil {
+			return names, stat, err
+		}
+		if _, stat, err = s.getOrWatch(path); err != nil || stat == nil {
+			return nil, nil, err
+		}
+	}
+}
+
+// list is like children, but sets no watch.
+func (s *session) list(path string) (names []string, err error) {
+	err = s.retryRead(func() (err error) {
+		names, _, err = s.conn.Children(s.chroot + path)
 		return err
 	})
 	if errors.Is(err, zk.ErrNoNode) {
@@ -257,21 +349,22 @@ func (s *session) multi(operations ...any) ([]zk.MultiResponse, error) {
 	if s.dead.Load() {
 		return nil, errSessionEnded
 	}
-	for _, o := range operations {
+	rooted := make([]any, len(operations))
+	for i, o := range operations {
 		switch o := o.(type) {
 		case *zk.CreateRequest:
-			o.Path = s.chroot + o.Path
+			rooted[i] = &zk.CreateRequest{Path: s.chroot + o.Path, Data: o.Data, Acl: o.Acl, Flags: o.Flags}
 		case *zk.SetDataRequest:
-			o.Path = s.chroot + o.Path
+			rooted[i] = &zk.SetDataRequest{Path: s.chroot + o.Path, Data: o.Data, Version: o.Version}
 		case *zk.DeleteRequest:
-			o.Path = s.chroot + o.Path
+			rooted[i] = &zk.DeleteRequest{Path: s.chroot + o.Path, Version: o.Version}
 		case *zk.CheckVersionRequest:
-			o.Path = s.chroot + o.Path
+			rooted[i] = &zk.CheckVersionRequest{Path: s.chroot + o.Path, Version: o.Version}
 		}
 	}
-	responses, err := s.conn.Multi(operations...)
-	if errors.Is(err, zk.ErrConnectionClosed) || errors.Is(err, zk.ErrNoServer) || errors.Is(err, zk.ErrSessionExpired) {
-		return responses, errUnknown
+	responses, err := s.conn.Multi(rooted...)
+	if isConnectionLoss(err) {
+		return nil, errUnknown
 	}
 	return responses, err
 }
@@ -298,19 +391,23 @@ func (s *session) ensurePaths(aclFor func(path string) []zk.ACL, paths ...string
 		if err != nil || len(missing) == 0 {
 			return err
 		}
-		var creations []any
-		for _, path := range missing {
-			creations = append(creations, &zk.CreateRequest{Path: path, Acl: aclFor(strings.TrimPrefix(path, s.chroot))})
+		for chunk := range slices.Chunk(missing, maxOperations) {
+			var creations []any
+			for _, path := range chunk {
+				creations = append(creations, &zk.CreateRequest{Path: path, Acl: aclFor(strings.TrimPrefix(path, s.chroot))})
+			}
+			if s.dead.Load() {
+				return errSessionEnded
+			}
+			if _, err = s.conn.Multi(creations...); err != nil {
+				break
+			}
 		}
-		if s.dead.Load() {
-			return errSessionEnded
-		}
-		_, err = s.conn.Multi(creations...)
 		switch {
 		case err == nil:
 			return nil
-		// Another client created one of the znodes, or the connection was lost. Check again which are missing.
-		case errors.Is(err, zk.ErrNodeExists), errors.Is(err, zk.ErrConnectionClosed), errors.Is(err, zk.ErrNoServer):
+		// Another client changed one of the znodes, or the connection was lost. Check again which are missing.
+		case errors.Is(err, zk.ErrNodeExists), errors.Is(err, zk.ErrNoNode), isConnectionLoss(err):
 		default:
 			return fmt.Errorf("create %s in ZooKeeper: %w", missing[0], err)
 		}
@@ -319,24 +416,22 @@ func (s *session) ensurePaths(aclFor func(path string) []zk.ACL, paths ...string
 
 // missingPaths returns the paths that do not exist, in the order given.
 func (s *session) missingPaths(paths []string) (missing []string, err error) {
-	is := make([]bool, len(paths))
-	errs := make([]error, len(paths))
-	var wg sync.WaitGroup
-	for i, path := range paths {
-		wg.Go(func() {
-			errs[i] = s.retryRead(func() error {
-				there, _, err := s.conn.Exists(path)
-				is[i] = !there
-				return err
-			})
+	exists := make([]bool, len(paths))
+	err = parallel(len(paths), func(i int) error {
+		err := s.retryRead(func() (err error) {
+			exists[i], _, err = s.conn.Exists(paths[i])
+			return err
 		})
-	}
-	wg.Wait()
-	for i, path := range paths {
-		if errs[i] != nil {
-			return nil, fmt.Errorf("look for %s in ZooKeeper: %w", path, errs[i])
+		if err != nil {
+			return fmt.Errorf("look for %s in ZooKeeper: %w", paths[i], err)
 		}
-		if is[i] {
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, path := range paths {
+		if !exists[i] {
 			missing = append(missing, path)
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -49,6 +48,8 @@ type Options struct {
 	// Dial connects to the inter-broker listener of another broker. If it is nil, the store contacts no other broker.
 	Dial   func(ctx context.Context, broker *metadata.Broker) (Conn, error)
 	Logger *slog.Logger // nil discards the output
+
+	events *sessionEvents // counts for all sessions that are made with these options
 }
 
 // Conn carries requests to another broker, in the highest version that both support.
@@ -69,6 +70,9 @@ type Conn interface {
 //
 // Invariant: a change that this broker decides is published only after ZooKeeper has accepted it. The image may lag behind
 // ZooKeeper, but it is never ahead.
+//
+// The image has two parts with a lock each, so that work on topics never holds up a revocation. ACLs, users, quotas and tokens
+// change under rights.mu, and all else under mu. Lock order: mu, rightsFollower.mu, rights.mu, publishing.
 type Store struct {
 	metadata.NoCapabilities
 
@@ -99,8 +103,20 @@ type Store struct {
 	// The timer balancing fires when leaders are to be balanced.
 	balancing *time.Timer
 
-	// mu serializes changes, from the decision to the publication of the new image. It is held during requests to ZooKeeper.
-	// Reading the image needs no lock.
+	// The channel removable holds one token while the znodes of a deleted topic may be ready for removal.
+	removable chan struct{}
+
+	rights rightsCache
+	// The field follower belongs to the last session that has read all rights.
+	follower atomic.Pointer[rightsFollower]
+
+	// publishing is held while an image is made the current one, and never during a request to ZooKeeper.
+	publishing sync.Mutex
+	// The channel in published is closed and replaced after each new image.
+	published atomic.Pointer[chan struct{}]
+
+	// mu serializes changes of brokers, topics and settings, from the decision to the publication of the new image. It is held
+	// during requests to ZooKeeper. Reading the image needs no lock.
 	mu           sync.Mutex
 	closed       bool
 	session      *session
@@ -122,7 +138,6 @@ type Store struct {
 	// The field reassigning identifies the last reassignment request of an admin tool that this controller has started. It
 	// is the Mzxid (last modification id) of the request's znode, or 0 if there is no request.
 	reassigning int64
-	lastChange  map[string]int // sequence number of the last handled change notification, by parent znode
 }
 
 // errNotController says that another controller has taken over.
@@ -133,6 +148,7 @@ func (opts *Options) setDefaults() {
 	opts.SessionTimeout = cmp.Or(opts.SessionTimeout, 18*time.Second)
 	opts.ConnectTimeout = cmp.Or(opts.ConnectTimeout, opts.SessionTimeout)
 	opts.RebalanceInterval = cmp.Or(opts.RebalanceInterval, 300*time.Second)
+	opts.events = new(sessionEvents)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 }
 
@@ -141,8 +157,12 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	opts.setDefaults()
 	opts.Controller.LocalBroker = opts.NodeID
 	s := &Store{opts: opts, logger: opts.Logger, publisher: metadata.NewPublisher(metadata.EmptyImage()), failed: make(chan error, 1), link: newControllerLink(),
-		closing: make(chan struct{}), controller: controller.New(opts.Controller), lastChange: map[string]int{}, updaters: map[int32]*brokerUpdater{},
-		progress: make(chan struct{}), deletions: map[string]*deletedTopic{}, balancing: time.NewTimer(opts.RebalanceInterval)}
+		closing: make(chan struct{}), controller: controller.New(opts.Controller), updaters: map[int32]*brokerUpdater{},
+		progress: make(chan struct{}), deletions: map[string]*deletedTopic{}, balancing: time.NewTimer(opts.RebalanceInterval),
+		removable: make(chan struct{}, 1)}
+	s.rights.controller = controller.New(controller.Options{})
+	s.rights.znodes = map[string][]metadata.ACL{}
+	s.published.Store(new(make(chan struct{})))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastSession = readSessionFile(opts.SessionFile)
@@ -153,6 +173,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		return nil, err
 	}
 	s.wg.Go(s.watchLoop)
+	s.wg.Go(s.removalLoop)
 	return s, nil
 }
 
@@ -215,14 +236,11 @@ func (s *Store) beginSession(ctx context.Context) error {
 	}
 	s.session = session
 	s.current.Store(session)
+	s.wg.Go(session.endWhenAbandoned)
 	if err := writeSessionFile(s.opts.SessionFile, session.conn.SessionID()); err != nil {
 		s.logger.Warn("Cannot store the ZooKeeper session id; after kill -9, the next start waits for the session to expire", "err", err)
 	}
-	paths := slices.Clone(basePaths)
-	for resource := acl.TopicResource; resource <= acl.UserResource; resource++ {
-		paths = append(paths, aclPath+"/"+resource.Name(), prefixedACLPath+"/"+resource.Name())
-	}
-	if err := s.session.ensurePaths(s.aclFor, paths...); err != nil {
+	if err := s.session.ensurePaths(s.aclFor, slices.Concat(basePaths, aclDirs())...); err != nil {
 		return err
 	}
 	clusterID, err := s.clusterID()
@@ -234,17 +252,14 @@ func (s *Store) beginSession(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := s.reencryptPasswords(); err != nil {
+	// An unreadable znode of settings is reported when the settings are read.
+	if err := s.reencryptPasswords(); err != nil && !isUnusable(err) {
 		return err
 	}
-	// Skip the existing notifications before reading everything. A change made during the read gets a newer notification, so
-	// it is not missed.
-	for _, dir := range []string{configChangesPath, aclChangesPath, prefixedChangesPath, tokenChangesPath} {
-		if err := s.skipExistingNotifications(dir); err != nil {
-			return err
-		}
-	}
 	if err := s.apply([]metadata.Record{&metadata.ClusterIDRecord{ClusterID: clusterID}}); err != nil {
+		return err
+	}
+	if err := s.beginFollowingRights(session); err != nil {
 		return err
 	}
 	// The controller is settled, and all metadata read, before the broker registers. A controller sends commands as soon as it
@@ -262,13 +277,15 @@ func (s *Store) beginSession(ctx context.Context) error {
 
 func (s *Store) reader() *reader {
 	r := &reader{session: s.session, image: s.Image(), readable: s.decryptPasswords, isDeleted: func(topic string) bool { return s.deletions[topic] != nil }}
+	r.skip = func(err error) { s.logger.Error("A znode is ignored until it is repaired", "err", err) }
+	r.ownConfig = s.ownConfigPath()
 	if s.leads.Load() {
 		s.enableTopicRepair(r)
 	}
 	// Before registration an unreadable topic must be an error. If it were skipped, the broker would assume that the topic's
 	// logs belong to no topic, and rename them as stray logs.
 	if s.registration != nil {
-		r.unclear = func(err error) { s.logger.Error("A topic is ignored until its znodes are repaired", "err", err) }
+		r.unclear = r.skip
 	}
 	return r
 }
@@ -374,7 +391,12 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 		}
 	}
 	s.commandLocalReplicas(image, commands)
-	s.publisher.Publish(delta, image)
+	s.publishing.Lock()
+	if current := s.Image(); current != delta.Before {
+		delta = delta.WithRightsOf(current)
+	}
+	s.publishLocked(delta)
+	s.publishing.Unlock()
 	if delta.Controller {
 		s.link.cancelRequest()
 	}
@@ -382,9 +404,14 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 		s.reconcileUpdaters()
 	}
 	if s.reassigning != 0 && len(delta.Partitions)+len(delta.TopicsDeleted) > 0 {
-		s.session.noteChange(s.session.chroot + reassignPath) // the reassignments may be complete now
+		s.session.noteChange(reassignPath) // the reassignments may be complete now
 	}
-	s.wakeUpdaters()
+}
+
+// publishLocked makes delta.After the current image. The caller must hold publishing.
+func (s *Store) publishLocked(delta *metadata.Delta) {
+	s.publisher.Publish(delta, delta.After)
+	close(*s.published.Swap(new(make(chan struct{}))))
 }
 
 // nextVersion returns the version of the next image. It is at least the epoch of every broker, because a broker counts as
@@ -402,9 +429,6 @@ func (s *Store) decideAndWrite(decide decision) error {
 		}
 		draft := metadata.NewDraft(image)
 		for _, r := range records {
-			if a, ok := r.(*metadata.ACLRecord); ok {
-				a.ID = aclID(&a.ACL)
-			}
 			if err := draft.Apply(r); err != nil {
 				s.logger.Error("A record from the controller cannot be applied to the current metadata", "err", err)
 				return protocol.ErrUnknownServerError
@@ -414,25 +438,30 @@ func (s *Store) decideAndWrite(decide decision) error {
 		// The next image is valid but not published. It is dropped unless ZooKeeper accepts the whole change.
 		err = s.write(delta)
 		var stale *staleError
+		var refused *refusedError
 		switch {
 		case err == nil:
 			s.publish(delta, next)
 			if len(delta.TopicsDeleted) > 0 {
-				if err := s.removeAcknowledgedDeletions(); err != nil {
-					s.logger.Warn("What is left of deleted topics cannot be removed from ZooKeeper yet", "err", err)
-					s.session.noteChange(s.session.chroot + deleteTopicsPath) // deleteMarkedTopics tries again
-				}
+				s.wakeRemoval()
 			}
 			return nil
 		case errors.Is(err, errNotController):
 			s.leads.Store(false)
-			s.session.noteChange(s.session.chroot + controllerPath) // find out which broker is the controller now, if any
+			s.session.noteChange(controllerPath) // find out which broker is the controller now, if any
 			return protocol.ErrNotController
 		case errors.As(err, &stale):
 			if err := s.apply(stale.records); err != nil {
 				return err
 			}
-		case errors.Is(err, zk.ErrBadVersion), errors.Is(err, zk.ErrNodeExists), errors.Is(err, zk.ErrNoNode):
+		case errors.As(err, &refused):
+			if refused.isPartial {
+				if err := s.reload(); err != nil {
+					s.logger.Warn("The metadata could not be read from ZooKeeper", "err", err)
+				}
+			}
+			return refused
+		case isConflict(err):
 			// Another program has written to the same znodes. Read them, and decide again.
 			s.logger.Info("ZooKeeper was changed concurrently; retrying the controller's decision", "err", err)
 			if err := s.reload(); err != nil {
@@ -451,11 +480,11 @@ func (s *Store) decideAndWrite(decide decision) error {
 	return protocol.ErrRequestTimedOut
 }
 
-// reload updates the image from ZooKeeper. The caller must hold mu.
+// reload updates topics and settings from ZooKeeper. The caller must hold mu.
 func (s *Store) reload() error {
 	r := s.reader()
 	if !s.leads.Load() {
-		records, err := r.readSettings()
+		records, err := r.readBrokerConfigs()
 		if err != nil {
 			return err
 		}

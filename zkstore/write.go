@@ -9,30 +9,36 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/metadata"
-)
-
-// These limits keep each ZooKeeper transaction below 1 MiB, the largest request that a server accepts.
-const (
-	maxOperations = 500
-	maxBatchBytes = 512 << 10
 )
 
 // transaction collects the operations that update ZooKeeper to match a new image.
 type transaction struct {
-	store      *Store
-	operations []any
-	notify     []any // sent last, because a broker reads the change as soon as it is notified
-	err        error
+	store     *Store
+	steps     []step
+	parents   []string // znodes that commit creates first, if they are missing
+	committed bool     // ZooKeeper has taken a part of the change
+	err       error
 }
 
 func (t *transaction) create(path string, data []byte) {
-	t.operations = append(t.operations, &zk.CreateRequest{Path: path, Data: data, Acl: t.store.aclFor(path)})
+	t.steps = append(t.steps, step{t.store.creation(path, data)})
 }
 
 func (t *transaction) set(path string, data []byte, version int32) {
-	t.operations = append(t.operations, &zk.SetDataRequest{Path: path, Data: data, Version: version})
+	t.steps = append(t.steps, step{&zk.SetDataRequest{Path: path, Data: data, Version: version}})
+}
+
+func (s *Store) creation(path string, data []byte) *zk.CreateRequest {
+	return &zk.CreateRequest{Path: path, Data: data, Acl: s.aclFor(path)}
+}
+
+// put returns the operation that writes a znode if it still has the given stat, which is nil for a missing znode.
+func (s *Store) put(path string, data []byte, stat *zk.Stat) any {
+	if stat == nil {
+		return s.creation(path, data)
+	}
+	return &zk.SetDataRequest{Path: path, Data: data, Version: stat.Version}
 }
 
 // staleError means that a znode has changed since the image was built. The error carries the records that bring the image up
@@ -41,34 +47,22 @@ type staleError struct{ records []metadata.Record }
 
 func (e *staleError) Error() string { return "ZooKeeper was changed concurrently" }
 
-// putIfNotStale writes a znode that any broker may write. It creates the znode and its parents if they are missing; nil data removes
-// the znode. Before writing, put rereads the znode by calling the function retryRead. If the znode differs from the image, the
-// decision was based on stale data, and the transaction fails with a staleError so that the decision is made again.
-func (t *transaction) putIfNotStale(path string, data []byte, read func(*reader) ([]metadata.Record, error)) {
+// statIfNotStale returns the stat of a znode that any broker may write, nil if it is missing. It then reads the znode with the
+// given function. If the znode differs from the image, the decision was based on stale data, and the error is a staleError so
+// that the decision is made again.
+func (t *transaction) statIfNotStale(path string, read func() ([]metadata.Record, error)) (*zk.Stat, error) {
 	_, stat, err := t.store.session.get(path)
-	if err == nil {
-		var records []metadata.Record
-		if records, err = read(t.store.reader()); len(records) > 0 {
-			err = &staleError{records}
-		}
+	if err != nil {
+		return nil, refusalOfRead(path, err)
 	}
-	switch {
-	case err != nil:
-		t.err = errors.Join(t.err, err)
-	case data == nil && stat != nil:
-		t.operations = append(t.operations, &zk.DeleteRequest{Path: path, Version: stat.Version})
-	case data == nil:
-	case stat != nil:
-		t.set(path, data, stat.Version)
-	default:
-		t.err = errors.Join(t.err, t.store.session.ensurePaths(t.store.aclFor, parent(path)))
-		t.create(path, data)
+	records, err := read()
+	if err != nil {
+		return nil, refusalOfRead(path, err)
 	}
-}
-
-// notifyChange adds a sequential znode that notifies other brokers of a change.
-func (t *transaction) notifyChange(path string, data []byte) {
-	t.notify = append(t.notify, &zk.CreateRequest{Path: path, Data: data, Acl: t.store.aclFor(path), Flags: zk.FlagSequence})
+	if len(records) > 0 {
+		return nil, &staleError{records}
+	}
+	return stat, nil
 }
 
 func parent(path string) string {
@@ -81,7 +75,8 @@ func parent(path string) string {
 }
 
 // write updates ZooKeeper to match delta.After. A change that fits in one ZooKeeper transaction is atomic. A larger one is
-// split into several transactions, ordered so that the next start can complete an interrupted change.
+// split into several transactions, ordered so that the next controller can complete an interrupted change of
+// topics. Rights do not take this way; see Store.changeRights.
 func (s *Store) write(delta *metadata.Delta) error {
 	t := &transaction{store: s}
 	after := delta.After
@@ -102,43 +97,58 @@ func (s *Store) write(delta *metadata.Delta) error {
 	}
 	for _, topic := range delta.TopicsCreated {
 		created[topic.Name] = true
-		t.writeNewTopic(after, topic)
+	}
+	t.writeNewTopics(after, delta.TopicsCreated)
+	for _, topic := range delta.TopicsCreated {
 		t.create(topicsPath+"/"+topic.Name+"/partitions", nil)
 	}
 	t.writePartitions(delta, created)
 	t.writeConfigs(delta, func(topic string) bool { return deleted[topic] || created[topic] })
-	t.writeACLs(delta)
-	t.writeTokens(delta)
-	if next := after.NextProducerID(); next != delta.Before.NextProducerID() {
-		t.putIfNotStale(producerIDsPath, encode(&producerIDsNode{Version: 1, Broker: s.opts.NodeID,
-			BlockStart: strconv.FormatInt(delta.Before.NextProducerID(), 10), BlockEnd: strconv.FormatInt(next-1, 10)}), (*reader).readProducerIDs)
+	if after.NextProducerID() != delta.Before.NextProducerID() {
+		t.writeProducerIDs(delta.Before.NextProducerID(), after.NextProducerID())
 	}
 	if err := t.commit(); err != nil {
 		return err
 	}
 	return parallel(len(delta.TopicsCreated), func(i int) error {
-		// Set a watch on the topic's znode, because tools add partitions by writing to it.
+		// Set watches, because tools add partitions and change settings by writing to these znodes.
 		_, _, err := s.session.get(topicsPath + "/" + delta.TopicsCreated[i].Name)
+		if err != nil {
+			return err
+		}
+		_, _, err = s.session.get(configPath + "/topics/" + delta.TopicsCreated[i].Name)
 		return err
 	})
 }
 
-// writeNewTopic writes the settings and the assignment of a new topic.
-func (t *transaction) writeNewTopic(image *metadata.Image, topic *metadata.Topic) {
-	config := image.Config(metadata.TopicResource, topic.Name)
+// writeNewTopics writes the settings and the assignments of new topics.
+func (t *transaction) writeNewTopics(image *metadata.Image, topics []*metadata.Topic) {
+	steps := make([]step, len(topics))
+	err := parallel(len(topics), func(i int) error {
+		topic := topics[i]
+		path := configPath + "/topics/" + topic.Name
+		_, stat, err := t.store.session.peek(path) // an earlier topic with the same name may have left it behind
+		steps[i] = step{t.store.put(path, configData(image.Config(metadata.TopicResource, topic.Name)), stat),
+			t.store.creation(topicsPath+"/"+topic.Name, encode(topicNodeOf(topic)))}
+		return refusalOfRead(path, err)
+	})
+	t.steps = append(t.steps, steps...)
+	t.err = errors.Join(t.err, err)
+}
+
+func configData(config map[string]string) []byte {
 	if config == nil {
 		config = map[string]string{}
 	}
-	path, data := configPath+"/topics/"+topic.Name, encode(&configNode{Version: 1, Config: config})
-	switch _, stat, err := t.store.session.get(path); {
-	case err != nil:
-		t.err = errors.Join(t.err, err)
-	case stat != nil: // left behind by an earlier topic with the same name
-		t.set(path, data, stat.Version)
-	default:
-		t.create(path, data)
-	}
-	t.create(topicsPath+"/"+topic.Name, encode(topicNodeOf(topic)))
+	return encode(&configNode{Version: 1, Config: config})
+}
+
+// writeProducerIDs reserves the producer ids from first up to, but not including, end.
+func (t *transaction) writeProducerIDs(first, end int64) {
+	stat, err := t.statIfNotStale(producerIDsPath, t.store.reader().readProducerIDs)
+	t.err = errors.Join(t.err, err)
+	node := producerIDsNode{Version: 1, Broker: t.store.opts.NodeID, BlockStart: strconv.FormatInt(first, 10), BlockEnd: strconv.FormatInt(end-1, 10)}
+	t.steps = append(t.steps, step{t.store.put(producerIDsPath, encode(&node), stat)})
 }
 
 // writePartitions writes new and changed partitions. The version of a state znode is the partition epoch.
@@ -159,7 +169,7 @@ func (t *transaction) writePartitions(delta *metadata.Delta, created map[string]
 			t.create(path, nil)
 			t.create(path+"/state", state)
 		case p.Before.PartitionEpoch < 0: // assigned by another program, and never online
-			t.err = errors.Join(t.err, t.store.session.ensurePaths(t.store.aclFor, path))
+			t.parents = append(t.parents, path)
 			t.create(path+"/state", state)
 		default:
 			for version := p.Before.PartitionEpoch; version < p.After.PartitionEpoch; version++ {
@@ -176,56 +186,40 @@ func (t *transaction) writePartitions(delta *metadata.Delta, created map[string]
 	}
 }
 
-// writeConfigs writes the maps of settings, quotas and SCRAM credentials that changed.
+// writeConfigs writes the settings of topics and brokers that changed, each in one step with its notification.
 func (t *transaction) writeConfigs(delta *metadata.Delta, isDone func(topic string) bool) {
-	maps := map[string]map[string]string{}
-	for _, resource := range delta.Configs {
-		if path, ok := configPathOf(resource); ok && !(resource.Type == metadata.TopicResource && isDone(resource.Name)) {
-			maps[path] = delta.After.Config(resource.Type, resource.Name)
-		}
+	resources := slices.DeleteFunc(slices.Clone(delta.Configs), func(r metadata.ConfigResource) bool {
+		_, isStored := configPathOf(r)
+		return !isStored || (r.Type == metadata.TopicResource && isDone(r.Name))
+	})
+	if len(resources) == 0 {
+		return
 	}
-	entities := slices.Clone(delta.Quotas)
-	for _, c := range delta.ScramCredentials {
-		entities = append(entities, metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: c.User}})
-	}
-	for _, e := range entities {
-		config := map[string]string{}
-		for key, value := range delta.After.Quotas(e) {
-			config[key] = quotaText(key, value)
+	r := t.store.reader()
+	steps := make([]step, len(resources))
+	stale := make([][]metadata.Record, len(resources))
+	err := parallel(len(resources), func(i int) error {
+		resource := resources[i]
+		below, _ := configPathOf(resource)
+		path := configPath + "/" + below
+		config, err := t.store.encryptPasswords(below, delta.After.Config(resource.Type, resource.Name))
+		if err != nil {
+			return err
 		}
-		if e.User.Set && e.User.Name != "" && !e.ClientID.Set {
-			for key, mechanism := range scramMechanisms {
-				if c := delta.After.ScramCredential(e.User.Name, mechanism); c != nil {
-					config[key] = scramText(c)
-				}
-			}
+		stat, err := t.statIfNotStale(path, func() ([]metadata.Record, error) { return r.readConfigChanges(resource) })
+		var differs *staleError
+		if errors.As(err, &differs) {
+			stale[i] = differs.records
+			return nil
 		}
-		maps[quotaPath(e)] = config
+		steps[i] = step{t.store.put(path, configData(config), stat), t.store.notification(path)}
+		return err
+	})
+	if records := slices.Concat(stale...); err == nil && len(records) > 0 {
+		err = &staleError{records}
 	}
-	for path, config := range maps {
-		if config == nil {
-			config = map[string]string{}
-		}
-		config, err := t.store.encryptPasswords(path, config)
-		t.err = errors.Join(t.err, err)
-		data := encode(&configNode{Version: 1, Config: config})
-		if len(config) == 0 && t.mayRemoveEntityZnode(path) {
-			data = nil
-		}
-		t.putIfNotStale(configPath+"/"+path, data, func(r *reader) ([]metadata.Record, error) { return r.readEntity(path) })
-		t.notifyChange(configChangesPath+"/config_change_", encode(&changeNode{Version: 2, EntityPath: path}))
-	}
-}
-
-// mayRemoveEntityZnode reports whether the znode of an entity without quotas and credentials may be removed. A user's znode stays while
-// there are quotas for clients of that user. The znodes of topics and brokers always stay.
-func (t *transaction) mayRemoveEntityZnode(path string) bool {
-	if _, ok := quotaEntityOf(path); !ok {
-		return false
-	}
-	children, err := t.store.session.children(configPath + "/" + path)
+	t.steps = append(t.steps, steps...)
 	t.err = errors.Join(t.err, err)
-	return err == nil && len(children) == 0
 }
 
 // quotaText formats a quota as Kafka's tools do: byte rates and connection rates are whole numbers.
@@ -244,83 +238,44 @@ func quotaText(key string, value float64) string {
 	return text
 }
 
-// writeACLs rewrites the znode of every resource whose ACLs have changed.
-func (t *transaction) writeACLs(delta *metadata.Delta) {
-	changed := map[aclResource]*aclNode{}
-	for _, a := range slices.Concat(delta.ACLsAdded, delta.ACLsRemoved) {
-		changed[resourceOf(a)] = &aclNode{Version: 1}
-	}
-	if len(changed) == 0 {
-		return
-	}
-	for a := range delta.After.ACLs() {
-		if n := changed[resourceOf(a)]; n != nil {
-			n.ACLs = append(n.ACLs, aclEntry{Principal: a.Principal, Permission: a.Permission.Name(), Host: a.Host, Operation: a.Operation.Name()})
-		}
-	}
-	for resource, n := range changed {
-		var data []byte
-		if len(n.ACLs) > 0 {
-			data = encode(n)
-		}
-		t.putIfNotStale(resource.path(), data, func(r *reader) ([]metadata.Record, error) { return r.resourceACLs(resource) })
-		name := resource.resourceType.String()
-		if resource.patternType == acl.Prefixed {
-			t.notifyChange(prefixedChangesPath+"/acl_changes_", encode(&aclChangeNode{Version: 1, ResourceType: name, Name: resource.name, PatternType: "PREFIXED"}))
-		} else {
-			t.notifyChange(aclChangesPath+"/acl_changes_", []byte(name+":"+resource.name))
-		}
-	}
-}
-
-func (t *transaction) writeTokens(delta *metadata.Delta) {
-	for _, id := range delta.DelegationTokens {
-		var data []byte
-		if token := delta.After.DelegationToken(id); token != nil {
-			data = encode(tokenNodeOf(token))
-		}
-		t.putIfNotStale(tokensPath+"/"+id, data, func(r *reader) ([]metadata.Record, error) { return r.readToken(id) })
-		t.notifyChange(tokenChangesPath+"/token_change_", []byte(id))
-	}
-}
-
-// commit carries out the collected operations, split into transactions small enough for the server. If this broker is the
-// controller, each transaction checks the controller epoch and fails if another controller has taken over.
+// commit carries out the collected steps, in as many ZooKeeper transactions as the server's limit requires. It writes nothing
+// if a step is too large. If this broker is the controller, each transaction checks the controller epoch and fails if another
+// controller has taken over.
 func (t *transaction) commit() error {
 	if t.err != nil {
 		return t.err
 	}
-	operations := append(t.operations, t.notify...)
-	t.operations, t.notify = nil, nil
-	for len(operations) > 0 {
-		count, size := 0, 0
-		for count < len(operations) && count < maxOperations && size < maxBatchBytes {
-			size += sizeOf(operations[count])
-			count++
+	session, steps := t.store.session, t.steps
+	t.steps = nil
+	for _, s := range steps {
+		if size := s.size(session.chroot); size > maxStepBytes {
+			return &refusedError{path: s.largestPath(), reason: errTooLarge(s.largestPath(), size), isPartial: t.committed}
 		}
-		batch := operations[:count]
-		leads := t.store.leads.Load()
-		if leads {
-			batch = append([]any{&zk.CheckVersionRequest{Path: controllerEpochPath, Version: t.store.epochVersion}}, batch...)
+	}
+	if err := session.ensurePaths(t.store.aclFor, t.parents...); err != nil {
+		return err
+	}
+	for len(steps) > 0 {
+		count := batchLength(steps, session.chroot)
+		var fence *zk.CheckVersionRequest
+		if t.store.leads.Load() {
+			fence = t.store.fence()
 		}
-		responses, err := t.store.session.multi(batch...)
+		_, err := session.commit(fence, steps[:count])
+		var refused *refusedError
+		if errors.As(err, &refused) {
+			refused.isPartial = t.committed
+		}
 		if err != nil {
-			if leads && len(responses) > 0 && responses[0].Error != nil {
-				return errNotController
-			}
 			return err
 		}
-		operations = operations[count:]
+		t.committed = true
+		steps = steps[count:]
 	}
 	return nil
 }
 
-func sizeOf(operation any) int {
-	switch o := operation.(type) {
-	case *zk.CreateRequest:
-		return len(o.Path) + len(o.Data) + 50
-	case *zk.SetDataRequest:
-		return len(o.Path) + len(o.Data) + 20
-	}
-	return 100
+// fence returns the operation that fails once another controller has been elected. The caller must hold mu.
+func (s *Store) fence() *zk.CheckVersionRequest {
+	return &zk.CheckVersionRequest{Path: controllerEpochPath, Version: s.epochVersion}
 }

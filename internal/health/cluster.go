@@ -103,15 +103,38 @@ func findMetadataProblems(image *metadata.Image) (found []finding) {
 	return found
 }
 
+// checkQuorum finds that the node is cut off from the metadata. All stores have the same kind of incident for that.
 func (w *Watch) checkQuorum() []finding {
-	store, ok := w.Store.(metadata.QuorumStore)
-	if !ok || store.LocalQuorum().LeaderID >= 0 {
+	if !metadata.IsCutOff(w.Store) {
 		return nil
 	}
+	if _, ok := w.Store.(metadata.ZooKeeperStore); ok {
+		return w.markAsThisBroker([]finding{{key: incident.KindQuorum, patience: electionPatience, over: "ZooKeeper is reached again",
+			cause: fmt.Sprintf("ZooKeeper is not reached, so the ACLs, users and partitions that broker %d knows may be old: "+
+				"a right that was revoked still holds there", w.NodeID),
+			do: "start ZooKeeper, or repair the network to it; to end a revoked right at once, stop this broker"}})
+	}
 	return []finding{{key: incident.KindQuorum, patience: electionPatience, over: "The metadata quorum has a leader again",
-		cause: fmt.Sprintf("The metadata quorum is lost, so what node %d says of brokers and partitions may be old: it reaches too few controllers. "+
+		cause: fmt.Sprintf("The metadata quorum is lost, so what node %d says of brokers, partitions, ACLs and users may be old: it reaches too few controllers. "+
+			"A right that was revoked may still hold there. "+
 			"While the metadata quorum has no leader, partition leaders cannot be elected and topics cannot be changed", w.NodeID),
 		do: "start the other controllers; `barnabas doctor server.properties` says why they are not reached. If most are lost for good: `barnabas cluster recover DIR`"}}
+}
+
+// checkZnodes finds znodes with rights that cannot be used. Their paths have names that clients chose, so only the store's own
+// log lines give them.
+func (w *Watch) checkZnodes() []finding {
+	store, ok := w.Store.(metadata.ZooKeeperStore)
+	if !ok {
+		return nil
+	}
+	count := len(store.ZooKeeperStatus().Unreadable)
+	if count == 0 {
+		return nil
+	}
+	return []finding{{key: incident.KindUnreadable, over: "All znodes with ACLs, users and quotas can be read again",
+		cause: fmt.Sprintf("Znodes with ACLs, users or quotas cannot be read, and grant no right: %d", count),
+		do:    `repair or delete them in ZooKeeper; the broker's log names each in a line with "grants no right"`}}
 }
 
 // clockState holds the result of the last comparison with the controller's clock.

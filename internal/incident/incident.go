@@ -28,7 +28,8 @@ const ListName = "barnabas.incidents"
 
 // The kinds of incidents on which tools act.
 const (
-	KindQuorum     = "quorum"     // the node knows no leader of the metadata quorum, so its metadata may be old
+	KindQuorum     = "quorum"     // the node reaches no active controller, or no ZooKeeper, so its metadata and rights may be old
+	KindUnreadable = "unreadable" // znodes with rights cannot be read
 	KindBroker     = "broker"     // a broker is down
 	KindLeaderless = "leaderless" // partitions have no leader
 	KindBehind     = "behind"     // partitions have replicas that are not in sync

@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/incident"
 )
 
-// incidents asks each live broker for its open incidents, and merges the lists. A broker that does not answer, or refuses
+// Incidents asks each live broker for its open incidents, and merges the lists. A broker that does not answer, or refuses
 // this user, adds nothing.
-func (c *Cluster) incidents(ctx context.Context, brokers []Broker) []incident.Incident {
+func (c *Cluster) Incidents(ctx context.Context, brokers []Broker) []incident.Incident {
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	answers := map[int32][]incident.Incident{}

@@ -117,7 +117,7 @@ func (c *Cluster) State(ctx context.Context) (*State, error) {
 	if s.Brokers, newest, err = c.listAndProbeBrokers(ctx, s.Quorum); err != nil {
 		return nil, err
 	}
-	s.Incidents = c.incidents(ctx, s.Brokers)
+	s.Incidents = c.Incidents(ctx, s.Brokers)
 	if s.ID, s.Partitions, err = c.partitions(ctx, newest); err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/incident"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/securityreport/facts"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -27,6 +28,7 @@ type cluster struct {
 	acls        *acl.Snapshot // nil if they could not be read
 	topics      []Topic       // by name
 	notSeen     []string
+	incidents   []incident.Incident // the open ones of all brokers
 }
 
 func (c *cluster) miss(format string, args ...any) {
@@ -57,6 +59,7 @@ func Collect(ctx context.Context, a *ops.Admin, limits Limits) (*Report, error) 
 		c.miss("ACLs, for which Describe on the cluster is needed: %v", err)
 	}
 	c.askBrokers(ctx, a.Cluster(), brokers)
+	c.incidents = a.Cluster().Incidents(ctx, brokers)
 	return c.report(time.Now(), limits), nil
 }
 

@@ -8,12 +8,22 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/incident"
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/securityreport/facts"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 func (r *Report) add(f Finding) { r.Findings = append(r.Findings, f) }
+
+// checkFreshness reports brokers whose rights may differ from the stored ones.
+func (r *Report) checkFreshness(c *cluster) {
+	for _, i := range c.incidents {
+		if i.Kind() == incident.KindQuorum || i.Kind() == incident.KindUnreadable {
+			r.add(Finding{Kind: "old-rights", Text: i.Cause + ".", Advice: "Next: " + i.Do + "."})
+		}
+	}
+}
 
 // safeValues has a value for the keys of weaknesses that one value mends.
 var safeValues = map[string]string{

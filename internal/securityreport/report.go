@@ -66,6 +66,7 @@ func (c *cluster) report(now time.Time, limits Limits) *Report {
 	})
 	r.Passwords = slices.CompactFunc(r.Passwords, func(a, b facts.Password) bool { return a.User == b.User && a.Mechanism == b.Mechanism })
 	r.addAccess(c)
+	r.checkFreshness(c)
 	r.checkSettings(c)
 	r.checkCertificates()
 	r.checkACLs(c)

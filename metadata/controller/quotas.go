@@ -55,7 +55,7 @@ func (c *Controller) AlterClientQuotas(m *metadata.Image, alterations []metadata
 		result := metadata.QuotaResult{Entity: a.Entity}
 		if count[text] > 1 {
 			result.Err = protocol.Errorf(protocol.ErrInvalidRequest, "Ignoring duplicate entity %s", text)
-		} else if entity, err := parseQuotaEntity(a.Entity); err != nil {
+		} else if entity, err := ParseQuotaEntity(a.Entity); err != nil {
 			result.Err = err
 		} else {
 			var made []metadata.Record
@@ -70,9 +70,9 @@ func (c *Controller) AlterClientQuotas(m *metadata.Image, alterations []metadata
 	return records, results
 }
 
-// parseQuotaEntity validates and converts an entity that a client sent. If a component type appears twice, the last one is
+// ParseQuotaEntity validates and converts an entity that a client sent. If a component type appears twice, the last one is
 // used.
-func parseQuotaEntity(components []metadata.QuotaComponent) (metadata.QuotaEntity, error) {
+func ParseQuotaEntity(components []metadata.QuotaComponent) (metadata.QuotaEntity, error) {
 	var e metadata.QuotaEntity
 	for _, part := range components {
 		name := metadata.QuotaName{Set: true}

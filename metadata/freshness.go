@@ -1,0 +1,30 @@
+package metadata
+
+// ZooKeeperStatus describes a store's session with ZooKeeper.
+type ZooKeeperStatus struct {
+	// IsConnected is true while the store has a session that has read all ACLs, users and quotas, and that is told of changes.
+	IsConnected bool
+	// These count events since the store was opened.
+	Connects, Disconnects, Expirations, AuthFailures int64
+	// Unreadable has the sorted paths of the znodes with ACLs, users, quotas or tokens that cannot be read or parsed.
+	Unreadable []string
+}
+
+// ZooKeeperStore is a Store that keeps the metadata in ZooKeeper.
+type ZooKeeperStore interface {
+	Store
+	// ZooKeeperStatus returns at once, also while ZooKeeper does not answer.
+	ZooKeeperStatus() ZooKeeperStatus
+}
+
+// IsCutOff reports whether changes of the metadata do not reach a store at present. Its image may then have rights that were
+// revoked. It asks no other node.
+func IsCutOff(store Store) bool {
+	switch store := store.(type) {
+	case QuorumStore:
+		return store.LocalQuorum().LeaderID < 0
+	case ZooKeeperStore:
+		return !store.ZooKeeperStatus().IsConnected
+	}
+	return false
+}

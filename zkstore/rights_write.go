@@ -1,0 +1,364 @@
+package zkstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/controller"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// rightsChange is what one command changes in one znode. The records are applied to the content that the znode has when it is
+// written, so commands on different brokers do not undo each other, and a second try has no second effect.
+type rightsChange struct {
+	path    string
+	records []metadata.Record
+	// If mustExist is true, the change is refused if the znode has gone. A renewal must not bring back a removed token.
+	mustExist bool
+
+	isDone  bool
+	refusal error // why the change is done without an effect
+}
+
+// rightsRefusals has the reason for each znode of a command that cannot be changed.
+type rightsRefusals map[string]error
+
+// changeRights carries out a command on ACLs, users, quotas or tokens. It needs neither the controller nor Store.mu. Each znode
+// changes in one transaction with its notification, and many znodes in several transactions.
+//
+// It returns when ctx ends. The function decide may then still be running.
+func (s *Store) changeRights(ctx context.Context, decide func(*controller.Controller, *metadata.Image) []metadata.Record) (rightsRefusals, error) {
+	type outcome struct {
+		refusals rightsRefusals
+		err      error
+	}
+	if ctx.Err() != nil {
+		return nil, protocol.ErrRequestTimedOut
+	}
+	done := make(chan outcome, 1)
+	go func() {
+		refusals, err := s.decideAndWriteRights(ctx, decide)
+		done <- outcome{refusals, err}
+	}()
+	select {
+	case o := <-done:
+		return o.refusals, o.err
+	case <-ctx.Done():
+		return nil, protocol.ErrRequestTimedOut
+	}
+}
+
+func (s *Store) decideAndWriteRights(ctx context.Context, decide func(*controller.Controller, *metadata.Image) []metadata.Record) (rightsRefusals, error) {
+	// A revocation that is decided on old rights would miss what another broker has just granted, and report success.
+	session, err := s.awaitCurrentRights(ctx)
+	if err != nil {
+		return nil, err
+	}
+	image := s.Image()
+	changes := groupByZnode(image, decide(s.rights.controller, image))
+	for batch := range slices.Chunk(changes, rightsBatch) {
+		if err := s.writeRights(session, batch); err != nil {
+			s.logger.Warn("ACLs, users or quotas could not be written to ZooKeeper", "err", err)
+			return nil, protocol.ErrRequestTimedOut
+		}
+	}
+	refusals := rightsRefusals{}
+	for _, c := range changes {
+		if c.refusal != nil {
+			refusals[c.path] = c.refusal
+		}
+	}
+	return refusals, nil
+}
+
+// awaitCurrentRights waits until the image has the rights that ZooKeeper has, and returns the session that follows them.
+func (s *Store) awaitCurrentRights(ctx context.Context) (*session, error) {
+	for {
+		select {
+		case <-s.closing:
+			return nil, metadata.ErrClosed
+		default:
+		}
+		f := s.follower.Load()
+		err := f.catchUp()
+		if ctx.Err() != nil {
+			return nil, protocol.ErrRequestTimedOut
+		}
+		if err == nil {
+			return f.session, nil
+		}
+		time.Sleep(retryPause(1))
+	}
+}
+
+// groupByZnode returns one change for each znode that the records of a decision on the image concern. A change of a znode
+// that cannot have its name is refused already.
+func groupByZnode(image *metadata.Image, records []metadata.Record) (changes []*rightsChange) {
+	byPath := map[string]*rightsChange{}
+	for _, record := range records {
+		var path string
+		var refusal error
+		mustExist := false
+		switch r := record.(type) {
+		case *metadata.ACLRecord:
+			r.ID = aclID(&r.ACL)
+			path = resourceOf(&r.ACL).path()
+			if err := checkZnodeName(r.ResourceName); err != nil {
+				refusal = protocol.Errorf(err.Code, "ACL binding contains invalid resource name. %s", err.Message)
+			}
+		case *metadata.RemoveACLRecord:
+			path = resourceOf(image.ACL(r.ID)).path()
+		case *metadata.QuotaRecord:
+			path = entityPath(r.Entity)
+		case *metadata.ScramCredentialRecord:
+			path = userPath(r.User)
+		case *metadata.RemoveScramCredentialRecord:
+			path = userPath(r.User)
+		case *metadata.DelegationTokenRecord:
+			path = tokenPath(r.ID)
+			mustExist = image.DelegationToken(r.ID) != nil
+		case *metadata.RemoveDelegationTokenRecord:
+			path = tokenPath(r.ID)
+		}
+		if refusal == nil {
+			refusal = checkRightsPath(path)
+		}
+		c := byPath[path]
+		if c == nil {
+			c = &rightsChange{path: path, mustExist: mustExist, isDone: refusal != nil, refusal: refusal}
+			byPath[path] = c
+			changes = append(changes, c)
+		}
+		c.records = append(c.records, record)
+	}
+	return changes
+}
+
+// checkRightsPath returns an error unless rights can be stored at path and found there again.
+func checkRightsPath(path string) error {
+	if err := checkZnodePath(path); err != nil {
+		return err
+	}
+	if !isRightsZnode(path) {
+		return protocol.Errorf(protocol.ErrInvalidRequest, "A name in ZooKeeper cannot have a slash: %q", path)
+	}
+	return nil
+}
+
+func entityPath(e metadata.QuotaEntity) string { return configPath + "/" + quotaPath(e) }
+func userPath(user string) string              { return usersPath + "/" + escapeName(user) }
+func tokenPath(id string) string               { return tokensPath + "/" + id }
+
+// maxWriteAttempts limits how often a batch is tried after a conflict or a lost connection.
+const maxWriteAttempts = 20
+
+// writeRights carries out a batch of changes. If it returns nil, all are done.
+func (s *Store) writeRights(session *session, batch []*rightsChange) (err error) {
+	for range maxWriteAttempts {
+		batch = slices.DeleteFunc(slices.Clone(batch), func(c *rightsChange) bool { return c.isDone })
+		err = s.tryWriteRights(session, batch)
+		switch {
+		case errors.Is(err, zk.ErrNoNode):
+			err = errors.Join(err, s.createParents(session, batch))
+		case errors.Is(err, errUnknown): // the next read must see the write if it was carried out
+			err = errors.Join(err, session.sync(aclPath))
+		case !isConflict(err):
+			return err
+		}
+	}
+	return err
+}
+
+// createParents creates the missing parents of the znodes and notifications of a batch. It refuses the changes for which
+// ZooKeeper does not permit that.
+func (s *Store) createParents(session *session, batch []*rightsChange) error {
+	needs := map[string][]*rightsChange{}
+	var dirs []string
+	for _, c := range batch {
+		if c.isDone {
+			continue
+		}
+		for _, dir := range []string{parent(c.path), parent(s.notification(c.path).Path)} {
+			if needs[dir] == nil {
+				dirs = append(dirs, dir)
+			}
+			needs[dir] = append(needs[dir], c)
+		}
+	}
+	if err := session.ensurePaths(s.aclFor, dirs...); !errors.Is(err, zk.ErrNoAuth) {
+		return err
+	}
+	for _, dir := range dirs {
+		if err := session.ensurePaths(s.aclFor, dir); errors.Is(err, zk.ErrNoAuth) {
+			for _, c := range needs[dir] {
+				c.refuse(errNotPermitted(dir, err))
+			}
+		}
+	}
+	return nil
+}
+
+func (c *rightsChange) refuse(reason error) {
+	c.isDone = true
+	c.refusal = reason
+}
+
+// tryWriteRights reads the znodes of a batch, writes their new content, and publishes what ZooKeeper has taken.
+func (s *Store) tryWriteRights(session *session, batch []*rightsChange) error {
+	s.rights.mu.Lock()
+	defer s.rights.mu.Unlock()
+	var paths []string
+	var records []metadata.Record
+	for _, c := range batch {
+		paths = append(paths, c.path)
+		records = append(records, c.records...)
+	}
+	znodes, err := s.refreshRightsLocked(session, paths)
+	if err != nil {
+		return err
+	}
+	after := applyRights(s.Image(), records).After
+	var writes []rightsWrite
+	var steps []step
+	for i, c := range batch {
+		w, step := s.planWrite(c, &znodes[i], after, session.chroot)
+		if !c.isDone {
+			writes = append(writes, w)
+			steps = append(steps, step)
+		}
+	}
+	for len(steps) > 0 {
+		count := batchLength(steps, session.chroot)
+		failed, err := session.commit(nil, steps[:count])
+		var refused *refusedError
+		if errors.As(err, &refused) {
+			writes[failed].change.refuse(refused.reason)
+			writes = slices.Delete(writes, failed, failed+1)
+			steps = slices.Delete(steps, failed, failed+1)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		s.noteWritten(session, writes[:count])
+		writes, steps = writes[count:], steps[count:]
+	}
+	return nil
+}
+
+// rightsWrite is a change with the state in which it leaves its znode.
+type rightsWrite struct {
+	change    *rightsChange
+	acls      []metadata.ACL
+	isRemoved bool
+}
+
+// planWrite returns the step that carries out a change of the znode z. The image after has the change. If nothing is to be
+// written, it marks the change as done.
+func (s *Store) planWrite(c *rightsChange, z *rightsZnode, after *metadata.Image, chroot string) (rightsWrite, step) {
+	w := rightsWrite{change: c}
+	if z.unreadable != nil { // a write would drop what is not understood
+		c.refuse(errUnreadable(z.unreadable))
+		return w, nil
+	}
+	if c.mustExist && z.stat == nil {
+		c.refuse(protocol.ErrDelegationTokenNotFound)
+		return w, nil
+	}
+	var data []byte // nil removes the znode
+	_, isACL := aclResourceOf(c.path)
+	entity, isEntity := entityOf(c.path)
+	switch _, id := splitPath(c.path); {
+	case isACL:
+		w.acls = changedACLs(z.acls, c.records)
+		if len(w.acls) > 0 {
+			data = encode(aclNodeOf(w.acls))
+		}
+	case isEntity:
+		if config := entityConfig(after, entity); len(config) > 0 {
+			data = configData(config)
+		}
+	case after.DelegationToken(id) != nil:
+		data = encode(tokenNodeOf(after.DelegationToken(id)))
+	}
+	hasChildren := z.stat != nil && z.stat.NumChildren > 0 // such as a user with quotas for its clients
+	switch {
+	case data == nil && hasChildren && isEntity:
+		data = configData(nil)
+	case data == nil && hasChildren:
+		data = []byte{}
+	}
+	w.isRemoved = data == nil
+	if w.isRemoved == (z.stat == nil) && bytes.Equal(data, z.data) {
+		c.isDone = true
+		return w, nil
+	}
+	if w.isRemoved {
+		return w, step{&zk.DeleteRequest{Path: c.path, Version: z.stat.Version}, s.notification(c.path)}
+	}
+	write := step{s.put(c.path, data, z.stat), s.notification(c.path)}
+	// A znode above the limit comes from servers with a higher one. A revocation there is worth the try.
+	if size := write.size(chroot); size > maxStepBytes && len(data) > len(z.data) {
+		c.refuse(errTooLarge(c.path, size))
+	}
+	return w, write
+}
+
+// changedACLs returns the ACLs of a resource after the records of a change.
+func changedACLs(before []metadata.ACL, records []metadata.Record) []metadata.ACL {
+	after := slices.Clone(before)
+	present := aclIDs(before)
+	for _, record := range records {
+		switch r := record.(type) {
+		case *metadata.ACLRecord:
+			if !present[r.ID] {
+				after = append(after, r.ACL)
+			}
+			present[r.ID] = true
+		case *metadata.RemoveACLRecord:
+			present[r.ID] = false
+		}
+	}
+	return slices.DeleteFunc(after, func(a metadata.ACL) bool { return !present[a.ID] })
+}
+
+// entityConfig returns the quotas and credentials of an entity as they are stored in its znode.
+func entityConfig(image *metadata.Image, e metadata.QuotaEntity) map[string]string {
+	config := map[string]string{}
+	for key, value := range image.Quotas(e) {
+		config[key] = quotaText(key, value)
+	}
+	for key, mechanism := range scramMechanisms {
+		if c := image.ScramCredential(e.User.Name, mechanism); c != nil && isUser(e) {
+			config[key] = scramText(c)
+		}
+	}
+	return config
+}
+
+// noteWritten publishes changes that ZooKeeper has taken. The caller must hold rights.mu.
+func (s *Store) noteWritten(session *session, writes []rightsWrite) {
+	var records []metadata.Record
+	for _, w := range writes {
+		c := w.change
+		c.isDone = true
+		if _, isACL := aclResourceOf(c.path); isACL {
+			records = append(records, aclChanges(s.rights.znodes[c.path], w.acls)...)
+		} else {
+			records = append(records, c.records...)
+		}
+		if w.isRemoved {
+			delete(s.rights.znodes, c.path)
+		} else {
+			s.rights.znodes[c.path] = w.acls
+			session.watches.rights.add(c.path) // a new znode has no watch yet
+		}
+	}
+	s.publishRights(records)
+}
