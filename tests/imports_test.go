@@ -43,7 +43,7 @@ var allowed = map[string]string{
 	"broker/audit":                     "auth metadata protocol internal/config internal/keys internal/limit internal/platform",
 	"broker/coordinator":               "protocol internal/clock internal/limit",
 	"broker/coordinator/internaltopic": core + "broker/coordinator broker/request",
-	"broker/fetch":                     handler + "broker/quota",
+	"broker/fetch":                     handler + "internal/limit",
 	"broker/group":                     handler + "broker/audit broker/coordinator internal/clock internal/limit internal/pattern",
 	"broker/interbroker":               "acl auth protocol broker/audit internal/config internal/limit internal/platform",
 	"broker/interbroker/brokerclient":  "log protocol broker/interbroker broker/request internal/config",

@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
@@ -95,7 +94,7 @@ func (f *fetch) selectPartitions() {
 		return
 	}
 	s.active = slices.DeleteFunc(s.active, func(p *sessionPartition) bool { return p.isRemoved })
-	slices.SortFunc(s.active, func(a, b *sessionPartition) int { return cmp.Compare(a.rank, b.rank) })
+	slices.SortFunc(s.active, func(a, b *sessionPartition) int { return a.rank.Compare(b.rank) })
 	f.partitions = slices.Grow(f.partitions[:0], len(s.active))
 	for _, p := range s.active {
 		f.partitions = append(f.partitions, p.fetchPartition)

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/network"
-	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -83,14 +82,14 @@ func (f *fetch) answerPartitions() (bytes int64) {
 // chargeOrThrottle charges the size of the answer to the client's fetch quota. It returns true if the client must be throttled
 // first. In that case nothing is charged, and the answer must not contain any records.
 func (f *fetch) chargeOrThrottle() bool {
-	if f.replica || !f.h.Quotas.Limits().Any(quota.Fetch) {
+	if f.replica || !f.h.HasFetchQuotas() {
 		return false
 	}
-	size := 32
+	size := 0
 	for i := range f.results {
-		size += max(0, f.results[i].out.RecordsSize) + 48
+		size += max(0, f.results[i].out.RecordsSize)
 	}
-	request.Wait(f.r, f.c.Usage.Take(f.h.Quotas, quota.Fetch, f.r.Session.Principal.Name, f.r.ClientID, float64(size), time.Now()))
+	request.Wait(f.r, request.TakeFetchQuota(f.r, len(f.results), size))
 	return f.r.Throttle > 0
 }
 

@@ -20,7 +20,7 @@ func (noMetadata) Image() *metadata.Image { return nil }
 func TestConnectionWithoutPartitionsIsNotAFollowers(t *testing.T) {
 	h := &Handlers{Context: &request.Context{Metadata: noMetadata{}}, sessions: newSessionCache(1, 0)}
 	client, r := new(request.Client), &network.Request{Session: &network.Session{}, Version: 17}
-	session := h.sessions.create([]fetchPartition{{}}, r.Session.Principal, true, &replication.Feed{Follower: 2})
+	session := h.sessions.create([]fetchPartition{{}}, r.Session.Principal, here, true, &replication.Feed{Follower: 2})
 	client.Follower.Store(2 + 1)
 
 	f := &fetch{h: h, c: client, r: r, replica: true, replicaID: 2, fetchBuffers: new(fetchBuffers)}

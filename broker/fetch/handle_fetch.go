@@ -186,14 +186,11 @@ func (f *fetch) loadSettings() {
 		f.rack = string(f.req.RackID)
 	}
 	f.hardLimit = f.r.Version <= 2
-	f.maxBytes = int64(f.req.MaxBytes)
-	if !f.replica {
-		f.maxBytes = min(f.maxBytes, int64(f.h.Config().Broker().Network.FetchMaxBytes))
-		if most, ok := f.c.Usage.MaxFetchBytes(f.h.Quotas, f.r.Session.Principal.Name, f.r.ClientID, f.r.Received); ok {
-			f.maxBytes = min(f.maxBytes, most)
-		}
+	if f.replica {
+		f.minBytes, f.maxBytes = int64(min(f.req.MinBytes, f.req.MaxBytes)), int64(f.req.MaxBytes)
+	} else {
+		f.minBytes, f.maxBytes = request.ConsumerFetchBytes(f.r, f.req.MinBytes, f.req.MaxBytes)
 	}
-	f.minBytes = min(int64(f.req.MinBytes), f.maxBytes)
 	f.upTo = log.UpToHighWatermark
 	switch {
 	case f.replica:
@@ -335,7 +332,7 @@ func (f *fetch) createSession(usesIDs bool) {
 	if f.replica && !f.h.Decide(f.r, acl.ClusterAction, acl.Cluster()).Refused() {
 		feed.Follower, feed.WakesForHighWatermark = f.replicaID, f.h.redirectsToFollowers()
 	}
-	f.session = f.h.sessions.create(f.partitions, f.r.Session.Principal, usesIDs, feed)
+	f.session = f.h.sessions.create(f.partitions, f.r.Session.Principal, f.r.Session.Host, usesIDs, feed)
 	f.number = 1
 }
 

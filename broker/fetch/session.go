@@ -2,11 +2,13 @@ package fetch
 
 import (
 	"math/rand/v2"
+	"net/netip"
 	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -19,9 +21,6 @@ const (
 
 // noFollower is the follower of a consumer's session.
 const noFollower = -1
-
-// sessionEvictionAge is how long a session must have been unused before another may take its slot, as on Apache.
-const sessionEvictionAge = 2 * time.Minute
 
 // fetchKey names a partition in a session: by topic name up to Fetch v12, by id after.
 type fetchKey struct {
@@ -48,7 +47,7 @@ type session struct {
 	epoch      int32 // the epoch that the next request must carry
 	partitions map[fetchKey]*sessionPartition
 	memory     int64 // approximate bytes used by the partitions
-	lastRank   int64 // the highest rank of a partition
+	order      request.ReadOrder
 	requests   int64 // counts the requests; only the last one may take changes from the feed
 
 	active []*sessionPartition
@@ -59,6 +58,7 @@ type session struct {
 	created  time.Time
 	size     int
 	held     int64 // this session's share of sessionCache.held
+	holders  sessionHolders
 }
 
 // notTold is stored as a sessionPartition's high watermark to force the partition into the next response. It differs from
@@ -71,7 +71,7 @@ type sessionPartition struct {
 	highWatermark  int64
 	logStartOffset int64
 	entry          *replication.FeedEntry // in the session's feed; nil until the partition has been found on this broker
-	rank           int64                  // partitions are read by rising rank; one that has returned records gets the highest
+	rank           request.Rank           // in session.order
 	notedBy        int64                  // the request whose fetch offset the leader knows, counted as in fetch.number
 	isActive       bool                   // Invariant: an active partition is in session.active
 	isRemoved      bool
@@ -81,7 +81,7 @@ type sessionPartition struct {
 func (f *session) isOfFollower() bool { return f.feed.Follower >= 0 }
 
 // sessionCache holds all fetch sessions. The field slots limits their number (max.incremental.fetch.session.cache.slots), and
-// the field memory their approximate total size in bytes.
+// the field memory their approximate total size in bytes. When either is used up, sessionCache.evictLocked shares it fairly.
 //
 // Lock order: session.mu, sessionCache.mu.
 type sessionCache struct {
@@ -90,12 +90,16 @@ type sessionCache struct {
 
 	mu      sync.Mutex
 	byID    map[int32]*session
-	held    int64 // the bytes that all sessions currently use
+	holders map[limit.Client]*holder // those that have a session
+	held    int64                    // the bytes that all sessions currently use
 	evicted int64
 }
 
 func newSessionCache(slots int, memory int64) *sessionCache {
-	return &sessionCache{slots: slots, memory: max(memory, request.MinSessionMemory), byID: map[int32]*session{}}
+	return &sessionCache{
+		slots: slots, memory: max(memory, request.MinSessionMemory),
+		byID: map[int32]*session{}, holders: map[limit.Client]*holder{},
+	}
 }
 
 // get returns a session. It returns nil if the session does not exist or
@@ -119,21 +123,20 @@ func (s *sessionCache) updateTotals(session *session) bool {
 	if s.byID[session.id] != session {
 		return true // it was evicted, and the next request gets an error
 	}
-	grows := session.memory > session.held
-	s.held += session.memory - session.held
-	session.held, session.size = session.memory, len(session.partitions)
-	if grows && s.held > s.memory {
+	growth := session.memory - session.held
+	if growth > 0 && !s.freeMemoryLocked(time.Now(), session, growth) {
 		s.deleteLocked(session)
 		return false
 	}
+	s.chargeLocked(session, 0, growth)
+	session.size = len(session.partitions)
 	return true
 }
 
 func (s *sessionCache) deleteLocked(session *session) {
 	delete(s.byID, session.id)
 	session.feed.Close()
-	s.held -= session.held
-	session.held = 0
+	s.chargeLocked(session, -1, -session.held)
 }
 
 func (s *sessionCache) remove(id int32, who auth.Principal) {
@@ -165,9 +168,9 @@ func (s *sessionCache) statistics() (sessions, partitions int, evicted int64) {
 	return len(s.byID), partitions, s.evicted
 }
 
-// create makes a session for the partitions of a full fetch. It returns nil if there is no room: the client is then served
-// without a session.
-func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal, usesIDs bool, feed *replication.Feed) *session {
+// create makes a session for the partitions of a full fetch from the given address. It returns nil if there is no room: the client
+// is then served without a session.
+func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal, from netip.Addr, usesIDs bool, feed *replication.Feed) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -175,18 +178,11 @@ func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal,
 	for i := range partitions {
 		memory += partitions[i].sessionMemory()
 	}
-	for s.held+memory > s.memory {
-		if memory > s.memory || !s.evictLocked(now, 0, false) { // a session that is in use is not evicted to free memory
-			return nil
-		}
-	}
-	if len(s.byID) >= s.slots && !s.evictLocked(now, len(partitions), feed.Follower != noFollower) {
+	session := &session{owner: owner, feed: feed, usesIDs: usesIDs, epoch: 1, requests: 1, lastUsed: now, created: now}
+	session.size = len(partitions)
+	session.holders = s.holdersLocked(owner, from)
+	if memory > s.memory || !s.freeMemoryLocked(now, session, memory) || !s.freeSlotLocked(now, session) {
 		return nil
-	}
-	session := &session{
-		owner: owner, feed: feed,
-		usesIDs: usesIDs, epoch: 1, requests: 1, lastUsed: now, created: now,
-		partitions: make(map[fetchKey]*sessionPartition, len(partitions)),
 	}
 	for {
 		session.id = rand.Int32N(1<<31-2) + 1
@@ -194,47 +190,32 @@ func (s *sessionCache) create(partitions []fetchPartition, owner auth.Principal,
 			break
 		}
 	}
+	session.partitions = make(map[fetchKey]*sessionPartition, len(partitions))
 	for i := range partitions {
 		partitions[i].member = session.put(partitions[i])
 	}
-	session.size, session.held = len(session.partitions), session.memory
-	s.held += session.held
+	session.size = len(session.partitions)
+	s.chargeLocked(session, 1, session.memory)
 	s.byID[session.id] = session
 	return session
 }
 
-// evictLocked removes one session to make room for a new one with size partitions, and reports whether it could. As in
-// Apache (KIP-227), it removes
-//
-//   - the session that was unused for the longest time, if that is at least sessionEvictionAge;
-//   - otherwise the smallest session that is older than sessionEvictionAge, if it is smaller than the new one. A
-//     follower's new session removes a consumer's of any size, and a consumer's never removes a follower's.
-func (s *sessionCache) evictLocked(now time.Time, size int, replica bool) bool {
-	var oldest, smallest *session
-	for _, c := range s.byID {
-		if oldest == nil || c.lastUsed.Before(oldest.lastUsed) {
-			oldest = c
-		}
-		if c.isOfFollower() && !replica || now.Sub(c.created) < sessionEvictionAge {
-			continue
-		}
-		if smallest == nil || c.size < smallest.size {
-			smallest = c
-		}
-	}
-	victim := oldest
-	if victim == nil {
-		return false
-	}
-	if now.Sub(oldest.lastUsed) < sessionEvictionAge {
-		if smallest == nil || smallest.size >= size && !(replica && !smallest.isOfFollower()) {
+// freeMemoryLocked evicts other sessions until the claimant can have so many more bytes. It reports whether it could.
+func (s *sessionCache) freeMemoryLocked(now time.Time, claimant *session, bytes int64) bool {
+	for s.held+bytes > s.memory {
+		if !s.evictLocked(now, claimant, sessionBytes, bytes) {
 			return false
 		}
-		victim = smallest
 	}
-	s.deleteLocked(victim)
-	s.evicted++
 	return true
+}
+
+// freeSlotLocked reports whether a new session gets a slot. It may evict another session for that.
+func (s *sessionCache) freeSlotLocked(now time.Time, claimant *session) bool {
+	if len(s.byID) < s.slots || s.evictLocked(now, claimant, sessionSlots, 1) {
+		return true
+	}
+	return claimant.isOfFollower() && len(s.byID)-s.slots < followerReserve
 }
 
 // put adds a partition to the session, or replaces its settings, and makes it active. The caller holds the lock, or the
@@ -242,8 +223,8 @@ func (s *sessionCache) evictLocked(now time.Time, size int, replica bool) bool {
 func (f *session) put(p fetchPartition) *sessionPartition {
 	member := f.partitions[p.key]
 	if member == nil {
-		f.lastRank++
-		member = &sessionPartition{highWatermark: notTold, logStartOffset: -1, rank: f.lastRank}
+		member = &sessionPartition{highWatermark: notTold, logStartOffset: -1}
+		f.order.MoveToEnd(&member.rank)
 		f.partitions[p.key] = member
 	} else {
 		f.memory -= member.sessionMemory()
@@ -301,8 +282,7 @@ func (f *session) updateSentOffsets(out *protocol.FetchResponsePartition, p *ses
 		f.activate(p) // a later request may have made it quiet
 	}
 	if !full && out.RecordsSize > 0 {
-		f.lastRank++
-		p.rank = f.lastRank
+		f.order.MoveToEnd(&p.rank)
 	}
 	return must
 }

@@ -22,15 +22,15 @@ func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 			}
 			return p
 		}
-		if s.create(partitions(1+request.MinSessionMemory/30_000, 30_000), alice, false, &replication.Feed{Follower: noFollower}) != nil {
+		if s.create(partitions(1+request.MinSessionMemory/30_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) != nil {
 			t.Fatal("a session of names that are too long")
 		}
-		first := s.create(partitions(1, 100), alice, false, &replication.Feed{Follower: noFollower})
-		half := s.create(partitions(request.MinSessionMemory/60_000, 30_000), alice, false, &replication.Feed{Follower: noFollower})
+		first := s.create(partitions(1, 100), alice, here, false, &replication.Feed{Follower: noFollower})
+		half := s.create(partitions(request.MinSessionMemory/60_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower})
 		if first == nil || half == nil {
 			t.Fatal("no session where there is room")
 		}
-		if s.create(partitions(request.MinSessionMemory/60_000, 30_000), alice, false, &replication.Feed{Follower: noFollower}) != nil {
+		if s.create(partitions(request.MinSessionMemory/60_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) != nil {
 			t.Fatal("a session for which there is no room")
 		}
 		// One that grows beyond what there is ends.
@@ -53,11 +53,11 @@ func TestFetchSessionsHoldABoundedPart(t *testing.T) {
 			t.Errorf("%d sessions, %d partitions", sessions, n)
 		}
 		// One that is not used any more makes room.
-		if s.create(partitions(request.MinSessionMemory/40_000, 30_000), alice, false, &replication.Feed{Follower: noFollower}) != nil {
+		if s.create(partitions(request.MinSessionMemory/40_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) != nil {
 			t.Fatal("another in use had to go")
 		}
 		time.Sleep(sessionEvictionAge)
-		if s.create(partitions(request.MinSessionMemory/40_000, 30_000), alice, false, &replication.Feed{Follower: noFollower}) == nil {
+		if s.create(partitions(request.MinSessionMemory/40_000, 30_000), alice, here, false, &replication.Feed{Follower: noFollower}) == nil {
 			t.Fatal("none had to go")
 		}
 		if got := s.get(half.id, alice); got != nil {

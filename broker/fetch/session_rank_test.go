@@ -18,7 +18,7 @@ func TestReplicaIDAloneEvictsNoSession(t *testing.T) {
 		h := &Handlers{Context: &request.Context{ByProof: true}, sessions: newSessionCache(1, 0)}
 		h.Rights[0] = []request.Right{{Operation: acl.ClusterAction, Resource: acl.Cluster().Type}}
 		partitions := []fetchPartition{{key: fetchKey{partition: 0}}, {key: fetchKey{partition: 1}}}
-		consumer := h.sessions.create(partitions, auth.User("alice"), false, &replication.Feed{Follower: noFollower})
+		consumer := h.sessions.create(partitions, auth.User("alice"), here, false, &replication.Feed{Follower: noFollower})
 		time.Sleep(sessionEvictionAge)
 		h.sessions.get(consumer.id, consumer.owner) // it is in use
 		f := &fetch{h: h, r: &network.Request{Session: &network.Session{}}, replica: true, fetchBuffers: &fetchBuffers{partitions: partitions[:1]}}

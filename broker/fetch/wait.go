@@ -3,7 +3,7 @@ package fetch
 import (
 	"time"
 
-	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
@@ -151,11 +151,7 @@ func (f *fetch) availableBytes() int64 {
 			continue
 		}
 		if l, err := hosted.Log(); err == nil {
-			size := l.BytesFrom(p.fetchOffset, f.upTo)
-			if size == log.EnoughBytes {
-				return size
-			}
-			sum += min(size, int64(p.partitionMaxBytes))
+			sum = request.AddReadableBytes(sum, l, p.fetchOffset, f.upTo, int64(p.partitionMaxBytes))
 		}
 	}
 	return sum
