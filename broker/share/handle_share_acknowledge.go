@@ -84,8 +84,11 @@ func (a *shareAcks) findAuthorizedPartition(m shareMember, p *partitionAcks, may
 	if !a.h.Authorize(a.r, acl.Read, acl.Topic(topic.Name)) {
 		return nil, protocol.ErrTopicAuthorizationFailed
 	}
-	if err := locks.CheckAcknowledgements(p.batches, a.renews && mayRenew); err != nil {
+	if err := locks.CheckAcknowledgements(p.batches, a.renews); err != nil {
 		return nil, err
+	}
+	if !mayRenew && slices.ContainsFunc(p.batches, locks.Acknowledgement.RenewsLock) {
+		return nil, protocol.Errorf(protocol.ErrInvalidRecordState, "Renewing acquisition locks is not enabled for the group.")
 	}
 	return a.h.shared.get(sharestate.Key{Group: m.group, Topic: p.topic, Partition: p.partition})
 }

@@ -25,7 +25,8 @@ type shareFetch struct {
 	session  sessionRequest
 	settings config.GroupSettings
 	request  locks.Acquisition // a template; each partition fills in the remaining fields
-	maxBytes int
+	minBytes int64
+	maxBytes int64
 	deadline time.Time
 	wake     chan struct{} // buffered, capacity 1
 	closed   chan struct{} // closed when the connection closes
@@ -34,7 +35,7 @@ type shareFetch struct {
 	resp       *kmsg.ShareFetchResponse
 	topics     map[protocol.UUID]int  // the index of each topic in resp.Topics
 	slots      map[sharestate.Key]int // the index of each partition within its topic's entry
-	found      bool                   // the response contains records or a partition-level error
+	found      bool                   // the response contains records, a partition-level error or a throttle time
 }
 
 func (f *shareFetch) wakeUp() {
@@ -49,6 +50,9 @@ const maxShareFetchBytes = 4 << 20
 
 // HandleShareFetch, key 78, v1-v2 (KIP-932): acquires records for a member of a share group, and applies its
 // acknowledgements of earlier records. Needs Read on the group and on each topic.
+//
+// The sizes of the response, the quota and the order of the partitions follow the rules of Fetch, see request/fetching.go. Both
+// MinBytes and the quota are checked before records are acquired: a record that is acquired and not sent would lose a delivery.
 func (h *Handlers) HandleShareFetch(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareFetchRequest)
 	f := &shareFetch{h: h, r: r, resp: kmsg.NewPtrShareFetchResponse(), wake: make(chan struct{}, 1), closed: make(chan struct{}),
@@ -95,7 +99,7 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 	f.settings = h.GroupSettings(f.session.group)
 	f.resp.AcquisitionLockTimeoutMillis = int32(f.settings.ShareRecordLockDuration.Milliseconds())
 	f.partitions = partitions
-	f.maxBytes = min(int(req.MaxBytes), int(h.Config().Broker().Network.FetchMaxBytes), maxShareFetchBytes)
+	f.minBytes, f.maxBytes = request.ConsumerFetchBytes(r, req.MinBytes, min(req.MaxBytes, maxShareFetchBytes))
 	f.request = locks.Acquisition{MaxRecords: int64(req.MaxRecords), Exactly: req.ShareAcquireMode == 1, BatchSize: int64(req.BatchSize)}
 	f.deadline = r.Received.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 	wanted := f.session.epoch != shareSessionCloses && !req.IsRenewAck && req.MaxRecords > 0 && req.MaxBytes > 0
@@ -155,7 +159,7 @@ func (f *shareFetch) verifyStates() {
 	}
 }
 
-// fetch acquires records, and waits for them if there are none.
+// fetch acquires records. It waits for them until there are f.minBytes or the deadline has passed.
 func (f *shareFetch) fetch() {
 	w := f.session.watch
 	if w.mu.TryLock() {
@@ -164,19 +168,26 @@ func (f *shareFetch) fetch() {
 		w = newSessionWatch(f.session.group)
 		defer w.feed.Close()
 	}
-	upTo := log.UpToHighWatermark
-	if f.settings.ShareReadCommitted {
-		upTo = log.UpToLastStable
-	}
+	upTo := shareReadsUpTo(&f.settings)
 	for !w.feed.IsClosed() { // it is closed when the session ends
+		isLast := f.minBytes <= 0 || !time.Now().Before(f.deadline)
 		view := fetchView{f.h.AccessViewOf(f.r), shareLimits(&f.settings), upTo, f.h.Replicas.LogFailures()}
-		if f.acquire(f.findStates(w, w.selectActive(f.partitions, view, f.session.epoch))); f.found {
+		partitions := f.findStates(w, w.selectActive(f.partitions, view))
+		missing := int64(0)
+		if !isLast && !f.found {
+			missing = f.missingBytes(partitions)
+		}
+		if missing == 0 {
+			f.acquire(w, partitions)
+		}
+		if f.found || isLast {
 			break
 		}
-		changed := replication.Wait(nil, upTo, 1, f.wakeUp)
+		changed := replication.Wait(nil, upTo, missing, f.wakeUp)
 		w.feed.Notify(changed)
-		isWoken := f.wait()
-		if changed.Cancel(); !isWoken {
+		isOpen := f.wait()
+		changed.Cancel()
+		if !isOpen {
 			break
 		}
 	}
@@ -223,22 +234,45 @@ func (f *shareFetch) findAuthorizedPartition(key sharestate.Key) (*sharedPartiti
 	}
 }
 
+// missingBytes returns how many more bytes the partitions must have before records are acquired. As in Apache Kafka, all records
+// from the first available one count, also those that are locked or finished.
+func (f *shareFetch) missingBytes(partitions []*watchedPartition) int64 {
+	if f.minBytes <= 1 {
+		return 0 // any record is enough
+	}
+	sum := int64(0)
+	for _, p := range partitions {
+		before := sum
+		sum = p.shared.addAvailableBytes(sum, f.maxBytes, &f.settings)
+		if sum >= f.minBytes {
+			return 0
+		}
+		p.shared.wasFetched.Store(true)
+		p.isActive = sum > before
+	}
+	return f.minBytes - sum
+}
+
 // acquire acquires the available records. Among the partitions that are fetched for the first time, it takes records from only
 // one; the next fetch gets the others. Apache Kafka does the same, because it responds as soon as it has loaded the first one.
-func (f *shareFetch) acquire(partitions []*watchedPartition) {
+//
+// Records that are near the delivery limit share the response with no other partition. A partition that is passed over keeps its
+// rank, so it comes before those that have returned records.
+func (f *shareFetch) acquire(w *sessionWatch, partitions []*watchedPartition) {
 	if len(partitions) == 0 {
 		return
 	}
-	left, bytes := f.request, f.reserveMemory()
-	granted := bytes
+	granted := f.reserveMemory()
+	left, bytes := f.request, granted
 	defer func() { f.r.HoldConverted(int64(granted - bytes)) }()
-	tookNew := false
+	left.Member = f.session.member
+	tookNew, isFull := false, granted == 0
 	for _, p := range partitions {
 		isNew := !p.shared.wasFetched.Swap(true)
-		if left.MaxRecords <= 0 || bytes <= 0 || isNew && tookNew {
+		if isFull || (isNew && tookNew) {
 			continue
 		}
-		got, err := p.shared.acquire(f.r.Session.Principal.Name, f.session.member, left, bytes, &f.settings)
+		got, err := p.shared.acquire(f.r, left, bytes, &f.settings)
 		if _, isPending := errors.AsType[*log.PendingError](err); isPending {
 			continue // the partition stays active, and the end of the download wakes the request
 		}
@@ -249,11 +283,20 @@ func (f *shareFetch) acquire(partitions []*watchedPartition) {
 			f.failPartition(p.key, err)
 			continue
 		}
-		if len(got.batches) == 0 {
-			p.isActive = false
+		if got.throttle > 0 {
+			// A response with records has no throttle time, because it would hold up their acknowledgements.
+			if !left.HasOthers {
+				request.Wait(f.r, got.throttle)
+			}
+			f.found, isFull = true, true
 			continue
 		}
-		f.found = true
+		if len(got.batches) == 0 {
+			p.isActive = got.isNearLimit
+			continue
+		}
+		w.order.MoveToEnd(&p.rank)
+		f.found, left.HasOthers = true, true
 		tookNew = tookNew || isNew
 		out := f.responsePartition(p.key)
 		out.Records = got.records
@@ -264,6 +307,7 @@ func (f *shareFetch) acquire(partitions []*watchedPartition) {
 			out.AcquiredRecords = append(out.AcquiredRecords, kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{
 				FirstOffset: batch.First, LastOffset: batch.Last, DeliveryCount: batch.Deliveries})
 		}
+		isFull = got.isNearLimit || left.MaxRecords <= 0 || bytes <= 0
 	}
 }
 
@@ -273,30 +317,28 @@ const starvedWait = 100 * time.Millisecond
 // reserveMemory reserves the memory for the records of the response, and returns how many bytes it has got. Without any,
 // no record is acquired, and the partitions stay active for the next attempt.
 func (f *shareFetch) reserveMemory() int {
-	granted := int(f.r.ReserveConverted(int64(f.maxBytes)))
+	wanted := max(f.maxBytes, 1) // a tiny quota rounds to 0 bytes, and must still give a throttle time
+	granted := int(f.r.ReserveConverted(wanted))
 	if granted == 0 {
 		time.AfterFunc(starvedWait, f.wakeUp)
 	}
 	return granted
 }
 
-// wait blocks until there may be new records. It returns false if the deadline passes, the connection closes or the broker
+// wait blocks until there may be new records or the deadline passes. It returns false if the connection closes or the broker
 // stops.
 func (f *shareFetch) wait() bool {
-	left := time.Until(f.deadline)
-	if left <= 0 {
-		return false
-	}
-	timer := time.NewTimer(left)
+	timer := time.NewTimer(time.Until(f.deadline))
 	defer timer.Stop()
 	select {
 	case <-f.wake:
-		return true
 	case <-timer.C:
 	case <-f.closed:
+		return false
 	case <-f.h.Ctx.Done():
+		return false
 	}
-	return false
+	return true
 }
 
 // failPartition answers a partition with an error.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
@@ -352,19 +353,47 @@ func (p *sharedPartition) wakeLocked(limits locks.Limits) {
 	}
 }
 
+// shareReadsUpTo returns how far a share group reads the log.
+func shareReadsUpTo(s *config.GroupSettings) log.UpTo {
+	if s.ShareReadCommitted {
+		return log.UpToLastStable
+	}
+	return log.UpToHighWatermark
+}
+
+// addAvailableBytes is [request.AddReadableBytes] from the first available record. It returns [log.EnoughBytes] if acquire has
+// something else to do than to read the local log.
+func (p *sharedPartition) addAvailableBytes(sum, maxBytes int64, settings *config.GroupSettings) int64 {
+	p.mu.Lock()
+	isUsable := p.err == nil && !p.resets
+	from, ok := p.core.Next(shareLimits(settings))
+	p.mu.Unlock()
+	l, _, err := p.hosted.Leader(p.leaderEpoch)
+	switch {
+	case !isUsable || err != nil:
+		return log.EnoughBytes
+	case !ok:
+		return sum
+	case from < l.LogStartOffset() || from > l.LogEndOffset():
+		return log.EnoughBytes
+	}
+	return request.AddReadableBytes(sum, l, from, shareReadsUpTo(settings), maxBytes)
+}
+
 // acquiredRecords holds the records that a member has acquired.
 type acquiredRecords struct {
 	records []byte
 	batches []locks.Batch
+	// isNearLimit is true if the first available record is near the delivery limit. It has not been acquired if the response has
+	// other records.
+	isNearLimit bool
+	throttle    time.Duration // if not 0, the records exceed the client's quota and have not been acquired
 }
 
-// acquire locks records for a member and returns them. It returns none if none are available.
-func (p *sharedPartition) acquire(principal, member string, a locks.Acquisition, maxBytes int, settings *config.GroupSettings) (got acquiredRecords, err error) {
-	limits := shareLimits(settings)
-	upTo := log.UpToHighWatermark
-	if settings.ShareReadCommitted {
-		upTo = log.UpToLastStable
-	}
+// acquire locks records for the member that has sent r, charges them to its quota and returns them. It returns none if none are
+// available.
+func (p *sharedPartition) acquire(r *network.Request, a locks.Acquisition, maxBytes int, settings *config.GroupSettings) (got acquiredRecords, err error) {
+	limits, upTo := shareLimits(settings), shareReadsUpTo(settings)
 	for {
 		p.mu.Lock()
 		if p.err != nil {
@@ -376,15 +405,21 @@ func (p *sharedPartition) acquire(principal, member string, a locks.Acquisition,
 			return acquiredRecords{}, protocol.ErrCoordinatorNotAvailable
 		}
 		from, ok := p.core.Next(limits)
+		deliveries := p.core.NextDeliveries()
 		p.mu.Unlock()
-		if !ok {
-			return acquiredRecords{}, nil
+		mustWait := a.HasOthers && limits.IsNearLimit(deliveries)
+		if !ok || mustWait {
+			return acquiredRecords{isNearLimit: mustWait}, nil
 		}
 		l, _, err := p.hosted.Leader(p.leaderEpoch)
 		if err != nil {
 			return acquiredRecords{}, err
 		}
-		data, err := l.ReadForClient(from, maxBytes, upTo, true, principal)
+		readBytes := maxBytes
+		if limits.IsLastAttempt(deliveries) {
+			readBytes = 1 // the first batch has the one record
+		}
+		data, err := l.ReadForClient(from, readBytes, upTo, true, r.Session.Principal.Name)
 		if errors.Is(err, protocol.ErrOffsetOutOfRange) {
 			p.adaptToLogBounds(l)
 			if from >= l.EarliestOffset() && from <= l.LogEndOffset() {
@@ -408,15 +443,26 @@ func (p *sharedPartition) acquire(principal, member string, a locks.Acquisition,
 		if err != nil {
 			return acquiredRecords{}, err
 		}
-		a.Member, a.NowMs, a.From = member, p.h.nowMs(), from
-		p.changeAndStore(func(core *locks.Partition, limits locks.Limits) (w *locks.Write, _ error) {
+		a.NowMs, a.From = p.h.nowMs(), from
+		p.changeAndStore(func(core *locks.Partition, _ locks.Limits) (w *locks.Write, _ error) {
 			if _, ok := core.Next(limits); !ok {
 				return nil, nil // other members have acquired the records since they were read
 			}
-			got.batches, w = core.Acquire(a, found, limits)
+			if p.h.HasFetchQuotas() {
+				if batches := core.Preview(a, found, limits); len(batches) > 0 {
+					got.throttle = request.TakeFetchQuota(r, 1, len(trimToAcquired(records, found, places, batches)))
+				}
+			}
+			if got.throttle == 0 {
+				got.batches, w = core.Acquire(a, found, limits)
+			}
 			return w, nil
 		}, nil)
+		if got.throttle > 0 {
+			return got, nil
+		}
 		if len(got.batches) > 0 {
+			got.isNearLimit = limits.IsNearLimit(got.batches[0].Deliveries - 1)
 			got.records = trimToAcquired(records, found, places, got.batches)
 			p.hosted.Traffic.BytesOut.Add(int64(len(got.records)))
 			p.h.Metrics.BytesOut.Add(int64(len(got.records)))

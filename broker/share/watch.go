@@ -1,7 +1,6 @@
 package share
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 
@@ -25,13 +24,14 @@ type sessionWatch struct {
 	keys   []sharestate.Key // the session's list for which byKey was made
 	byKey  map[sharestate.Key]*watchedPartition
 	active []*watchedPartition
+	order  request.ReadOrder
 	view   fetchView
 	taken  []*replication.FeedEntry // memory for Feed.Take
 }
 
 type watchedPartition struct {
 	key      sharestate.Key
-	place    int              // in the session's list
+	rank     request.Rank     // in sessionWatch.order
 	shared   *sharedPartition // the state for which entry was made; nil until it has been loaded
 	entry    *replication.FeedEntry
 	isActive bool // Invariant: true while the partition is in sessionWatch.active
@@ -49,9 +49,9 @@ func newSessionWatch(group string) *sessionWatch {
 	return &sessionWatch{feed: &replication.Feed{Follower: -1, ShareGroup: group}}
 }
 
-// selectActive returns the active partitions among keys. They begin at another place in each epoch of the session, so that none is
-// starved. The caller clears isActive of those that have nothing.
-func (w *sessionWatch) selectActive(keys []sharestate.Key, view fetchView, epoch int32) []*watchedPartition {
+// selectActive returns the active partitions among keys, in the order in which they are read. The caller clears isActive of
+// those that have nothing, and moves those that return records to the end of w.order.
+func (w *sessionWatch) selectActive(keys []sharestate.Key, view fetchView) []*watchedPartition {
 	w.active = slices.DeleteFunc(w.active, func(p *watchedPartition) bool { return !p.isActive })
 	if len(keys) != len(w.keys) || len(keys) > 0 && &keys[0] != &w.keys[0] {
 		w.setKeys(keys)
@@ -67,8 +67,7 @@ func (w *sessionWatch) selectActive(keys []sharestate.Key, view fetchView, epoch
 			w.activate(p)
 		}
 	}
-	turn := func(p *watchedPartition) int { return (p.place + len(keys) - int(epoch)%len(keys)) % len(keys) }
-	slices.SortFunc(w.active, func(a, b *watchedPartition) int { return cmp.Compare(turn(a), turn(b)) })
+	slices.SortFunc(w.active, func(a, b *watchedPartition) int { return a.rank.Compare(b.rank) })
 	return w.active
 }
 
@@ -83,14 +82,15 @@ func (w *sessionWatch) activate(p *watchedPartition) {
 func (w *sessionWatch) setKeys(keys []sharestate.Key) {
 	gone := w.byKey
 	w.keys, w.byKey = keys, make(map[sharestate.Key]*watchedPartition, len(keys))
-	for place, key := range keys {
+	for _, key := range keys {
 		p := gone[key]
 		if p == nil {
 			p = &watchedPartition{key: key}
+			w.order.MoveToEnd(&p.rank)
 			w.activate(p)
 		}
 		delete(gone, key)
-		p.place, w.byKey[key] = place, p
+		w.byKey[key] = p
 	}
 	for _, p := range gone {
 		if p.entry != nil {

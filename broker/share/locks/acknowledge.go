@@ -30,6 +30,9 @@ func (a *Acknowledgement) typeAt(offset int64) int8 {
 	return a.Types[offset-a.First]
 }
 
+// RenewsLock reports whether the acknowledgement renews the lock of a record.
+func (a Acknowledgement) RenewsLock() bool { return slices.Contains(a.Types, Renew) }
+
 // CheckAcknowledgements refuses acknowledgements that are invalid whatever the state of the partition is. renews is
 // true if the request may renew locks.
 func CheckAcknowledgements(acks []Acknowledgement, renews bool) error {
@@ -47,7 +50,7 @@ func CheckAcknowledgements(acks []Acknowledgement, renews bool) error {
 			return invalid("The number of acknowledge types does not match the number of offsets.")
 		case slices.ContainsFunc(a.Types, func(t int8) bool { return t < Gap || t > Renew }):
 			return invalid("Unknown acknowledge type.")
-		case !renews && slices.Contains(a.Types, Renew):
+		case !renews && a.RenewsLock():
 			return invalid("Renew acknowledgements are not allowed in this request.")
 		}
 	}
@@ -142,7 +145,7 @@ func (p *Partition) Stored(w *Write, ok bool) {
 	for _, s := range p.spans {
 		if s.write == w.id {
 			if ok {
-				s = offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, state: s.next}
+				s = s.unlocked(s.next)
 			} else {
 				s.write, s.next = 0, Available
 			}

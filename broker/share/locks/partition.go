@@ -34,6 +34,7 @@ type offsetSpan struct {
 	first, last int64
 	state       DeliveryState
 	deliveries  int16
+	batch       inFlightBatch // zero until the records have been delivered
 
 	holder string // the member that has acquired the records
 	lockMs int64  // when their lock expires
@@ -52,8 +53,17 @@ func (s *offsetSpan) canJoin(next *offsetSpan) bool {
 	if s.last+1 != next.first || s.write != next.write {
 		return false
 	}
-	return s.write == 0 && s.state.isFinal() && next.state.isFinal() ||
-		s.state == next.state && s.deliveries == next.deliveries && s.holder == next.holder && s.lockMs == next.lockMs && s.next == next.next
+	if s.write == 0 && s.state.isFinal() && next.state.isFinal() {
+		return true
+	}
+	moved := *next
+	moved.first, moved.last = s.first, s.last
+	return moved == *s
+}
+
+// unlocked returns the span without its lock, in the given state.
+func (s *offsetSpan) unlocked(state DeliveryState) offsetSpan {
+	return offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, batch: s.batch, state: state}
 }
 
 // NewPartition rebuilds a partition from its stored state. The state must have a start offset.
@@ -73,6 +83,11 @@ func NewPartition(s State) *Partition {
 		}
 		p.spans = appendSpan(p.spans, offsetSpan{first: first, last: b.Last, state: state, deliveries: b.Deliveries})
 		p.end = b.Last + 1
+	}
+	for i := range p.spans {
+		if s := &p.spans[i]; s.deliveries > 0 {
+			s.batch = inFlightBatch{s.first, s.last}
+		}
 	}
 	p.trimBounds()
 	return p
@@ -200,86 +215,6 @@ type Range struct {
 	Skip bool
 }
 
-// Acquisition is the request of a member for records.
-type Acquisition struct {
-	Member     string
-	NowMs      int64
-	From       int64 // the offset at which the log was read, as returned by Next
-	MaxRecords int64
-	Exactly    bool  // acquire no more than MaxRecords; if false, whole record batches are acquired
-	BatchSize  int64 // a soft limit on the records in one Batch of the result
-}
-
-// Acquire locks available records for a member. The parameter found lists the record batches that were read from the log,
-// starting at a.From. Offsets between them have no record and are archived. Acquire returns the acquired records, and a
-// Write if there is something to store.
-func (p *Partition) Acquire(a Acquisition, found []Range, l Limits) (acquired []Batch, w *Write) {
-	ranges := make([]Range, 0, len(found)+1)
-	at := a.From
-	for _, f := range found {
-		if f.Last < at {
-			continue
-		}
-		if f.First > at {
-			ranges = append(ranges, Range{First: at, Last: f.First - 1, Skip: true})
-		}
-		ranges = append(ranges, Range{First: max(f.First, at), Last: f.Last, Skip: f.Skip})
-		at = f.Last + 1
-	}
-	room, knownEnd := l.Records-p.countInFlight(), p.end
-	if at > p.end {
-		p.spans = appendSpan(p.spans, offsetSpan{first: p.end, last: at - 1})
-		p.end = at
-	}
-	var (
-		taken   int64
-		current = -1
-		full    bool
-		skipped []Batch
-	)
-	p.replaceRanges(ranges, func(i int, s offsetSpan) spanChange {
-		if i != current {
-			current = i
-			full = full || taken >= a.MaxRecords || s.last >= knownEnd && room <= 0 && !ranges[i].Skip
-		}
-		if full || s.state != Available {
-			return spanChange{s, 0}
-		}
-		if ranges[i].Skip {
-			s.state = Archived
-			skipped = appendBatch(skipped, s, 0)
-			return spanChange{s, 0}
-		}
-		rest := int64(0)
-		if a.Exactly {
-			most := a.MaxRecords - taken
-			if s.first >= knownEnd {
-				most = min(most, room)
-			}
-			if rest = max(0, s.count()-max(0, most)); rest > 0 {
-				full = true
-			}
-		}
-		s.deliveries++
-		s.state, s.holder, s.lockMs = Acquired, a.Member, a.NowMs+l.LockMs
-		if got := s.count() - rest; got > 0 {
-			taken += got
-			if s.last >= knownEnd {
-				room -= got
-			}
-			whole := s
-			whole.last -= rest
-			acquired = appendBatch(acquired, whole, a.BatchSize)
-		}
-		return spanChange{s, rest}
-	})
-	if len(skipped) > 0 {
-		w = p.newWrite(skipped)
-	}
-	p.trimBounds()
-	return acquired, w
-}
-
 // appendBatch adds a span to batches. It extends the last batch if possible, up to limit records; a limit of 0 means no
 // limit.
 func appendBatch(batches []Batch, s offsetSpan, limit int64) []Batch {
@@ -321,7 +256,7 @@ func (p *Partition) releaseMatching(l Limits, which func(*offsetSpan) bool) *Wri
 	spans := p.spans[:0]
 	for _, s := range p.spans {
 		if s.state == Acquired && s.write == 0 && which(&s) {
-			s = offsetSpan{first: s.first, last: s.last, deliveries: s.deliveries, state: stateAfterRelease(s.deliveries, l)}
+			s = s.unlocked(stateAfterRelease(s.deliveries, l))
 			changed = appendBatch(changed, s, 0)
 			if s.state == Archived {
 				dead = append(dead, DeadLetters{First: s.first, Last: s.last, Deliveries: s.deliveries})

@@ -72,7 +72,7 @@ func TestPartitionAsApacheKafka(t *testing.T) {
 		t.Errorf("after the locks: %s", got)
 	}
 	p.Release("b", limits)
-	if got := acquire(p, "a", 20_000, 500, batch); got != "7-9 x3" {
+	if got := acquire(p, "a", 20_000, 500, batch); got != "7-7 x3" { // alone in its last delivery
 		t.Errorf("after the end of the session: %s", got)
 	}
 }
