@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/tenants"
@@ -60,16 +58,15 @@ func (b *Broker) pseudoConfigEntries(r *network.Request, names []string) (entrie
 	isHidden := func(name acl.Resource) bool { return !b.Decide(r, acl.DescribeConfigs, name).Allowed }
 	for _, i := range append(b.incidents.Open(), b.incidents.Notices()...) {
 		if !slices.ContainsFunc(i.Names, isHidden) {
-			entries = append(entries, incidentConfigEntry(i))
+			entries = append(entries, incidentConfigEntries(i)...)
 		}
 	}
 	return entries
 }
 
-func incidentConfigEntry(i incident.Incident) config.Entry {
+func incidentConfigEntries(i incident.Incident) []config.Entry {
 	value, _ := json.Marshal(i) // no field can fail
-	return config.Entry{Name: incident.ListName, Value: kmsg.StringPtr(string(value)), ReadOnly: true,
-		Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigTypeString}
+	return protocol.DocumentEntries(incident.ListName, string(value))
 }
 
 func (b *Broker) newHealthWatch() *health.Watch {

@@ -3,8 +3,6 @@ package broker
 import (
 	"context"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/admin"
 	"github.com/barnabas-broker/barnabas/broker/network"
@@ -13,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/incident"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Mirrors copies topics from other clusters; see package internal/mirror.
@@ -39,14 +38,13 @@ func (b *Broker) mirrorIncidents() []incident.Incident {
 	return b.opts.Mirrors.Incidents()
 }
 
-// mirrorStatusEntries answers [metadata.MirrorStatusName]. Strings of versions before 4 are too short for it.
+// mirrorStatusEntries answers [metadata.MirrorStatusName].
 func (b *Broker) mirrorStatusEntries(r *network.Request) []config.Entry {
-	if b.opts.Mirrors == nil || r.Version < 4 {
+	if b.opts.Mirrors == nil {
 		return nil
 	}
 	status := b.opts.Mirrors.Status(func(name acl.Resource) bool { return !b.Decide(r, acl.DescribeConfigs, name).Allowed })
-	return []config.Entry{{Name: metadata.MirrorStatusName, Value: &status, ReadOnly: true,
-		Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigTypeString}}
+	return protocol.DocumentEntries(metadata.MirrorStatusName, status)
 }
 
 // mirrorLogConfig returns the settings for the logs of a mirror topic. A topic that has stopped copying may hold the only copy of

@@ -9,21 +9,20 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/fips"
 	"github.com/barnabas-broker/barnabas/internal/securityreport/facts"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // securityFactsEntries answers a request for [facts.Name]. The caller has checked DescribeConfigs on the cluster. The facts
-// name ACLs and users, so they also need Describe. Before v4 a value has at most 32,767 bytes, which is too few.
+// name ACLs and users, so they also need Describe.
 func (b *Broker) securityFactsEntries(r *network.Request) []config.Entry {
-	if r.Version < 4 || b.Operations(r, acl.Cluster())&(1<<acl.Describe) == 0 {
+	if b.Operations(r, acl.Cluster())&(1<<acl.Describe) == 0 {
 		return nil
 	}
 	value, err := json.Marshal(b.securityFacts())
 	if err != nil {
 		return nil
 	}
-	return []config.Entry{{Name: facts.Name, Value: new(string(value)), ReadOnly: true,
-		Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigTypeString}}
+	return protocol.DocumentEntries(facts.Name, string(value))
 }
 
 func (b *Broker) securityFacts() *facts.Broker {

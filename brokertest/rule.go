@@ -322,7 +322,12 @@ func (a *activeRule) failRequest(r *network.Request, message kmsg.Request) {
 			r.Reply(response)
 			return
 		}
-		r.Encoded = response.AppendTo(r.BeginResponse(response.IsFlexible()))
+		encoded, err := protocol.AppendResponse(r.BeginResponse(response.IsFlexible()), response)
+		if err != nil {
+			r.ReplyUnencodable(err)
+			return
+		}
+		r.Encoded = encoded
 		r.ReplyEncoded()
 	default:
 		r.SendAnswer()

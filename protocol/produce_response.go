@@ -131,12 +131,12 @@ func (p *ProduceResponsePartition) appendTo(dst []byte, version int16) []byte {
 		dst = AppendArrayLength(dst, flexible, len(p.RecordErrors))
 		for _, e := range p.RecordErrors {
 			dst = be.AppendUint32(dst, uint32(e.BatchIndex))
-			dst = AppendStringOrNull(dst, flexible, e.Message)
+			dst = AppendStringOrNull(dst, flexible, CutMessage(e.Message))
 			if flexible {
 				dst = append(dst, 0)
 			}
 		}
-		dst = AppendStringOrNull(dst, flexible, p.ErrorMessage)
+		dst = AppendStringOrNull(dst, flexible, CutMessage(p.ErrorMessage))
 	}
 	if !flexible {
 		return dst

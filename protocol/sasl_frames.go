@@ -101,7 +101,7 @@ func (r *SASLAuthenticateResponse) AppendFrame(dst []byte, version int16, correl
 func (r *SASLAuthenticateResponse) AppendTo(dst []byte, version int16) []byte {
 	flexible := version >= 2
 	dst = binary.BigEndian.AppendUint16(dst, uint16(r.ErrorCode))
-	dst = AppendString(dst, flexible, r.ErrorMessage)
+	dst = AppendString(dst, flexible, CutMessage(r.ErrorMessage))
 	dst = AppendBytesLength(dst, flexible, len(r.AuthBytes))
 	dst = append(dst, r.AuthBytes...)
 	if version >= 1 {

@@ -71,7 +71,7 @@ var allowed = map[string]string{
 	"internal/fips":       "", // every package may import it
 	"internal/hanging":    "protocol broker/coordinator",
 	"internal/imageenv":   "",
-	"internal/incident":   "acl",
+	"internal/incident":   "acl protocol",
 	"internal/keys":       "internal/platform",
 	"internal/limit":      "",
 	"internal/loggers":    "",
@@ -126,7 +126,7 @@ var allowed = map[string]string{
 	"cmd": "internal/cli internal/cli/nodecmd internal/kafkatools",
 
 	// The security report, and what brokers tell it.
-	"internal/securityreport":       facts + "acl auth metadata internal/ops internal/incident",
+	"internal/securityreport":       facts + "acl auth metadata protocol internal/ops internal/incident",
 	"internal/securityreport/facts": "acl auth internal/config",
 
 	// Tests and packaging.

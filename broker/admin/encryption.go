@@ -11,7 +11,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // describedTopicSettings returns a topic's own settings for DescribeConfigs. They say whether the topic has a key if the
@@ -41,8 +40,7 @@ func (h *Handlers) describeKeys(r *network.Request) ([]config.Entry, error) {
 		return nil, err
 	}
 	value, _ := json.Marshal(status) // no field can fail
-	return []config.Entry{{Name: metadata.KeyStatusName, Value: new(string(value)), ReadOnly: true,
-		Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigTypeString}}, nil
+	return protocol.DocumentEntries(metadata.KeyStatusName, string(value)), nil
 }
 
 func asksForRotation(a metadata.ConfigAlteration) bool {

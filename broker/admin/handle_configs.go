@@ -255,7 +255,8 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 		}
 		out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), alterConfigErrorMessage(err)
 		if mirrorResult != "" {
-			out.ErrorMessage = &mirrorResult
+			resp.Resources = mirrorResultPieces(out, mirrorResult)
+			break // a command is the only resource of its request
 		}
 		resp.Resources = append(resp.Resources, out)
 	}

@@ -51,6 +51,16 @@ func (h *Handlers) runMirrorCommand(r *network.Request, a metadata.ConfigAlterat
 	return h.opts.Mirrors(commandContext(r), command.String(), client, validateOnly)
 }
 
+// mirrorResultPieces repeats the answer for a command's resource once for each piece of its result.
+func mirrorResultPieces(answer kmsg.IncrementalAlterConfigsResponseResource, result string) []kmsg.IncrementalAlterConfigsResponseResource {
+	var pieces []kmsg.IncrementalAlterConfigsResponseResource
+	for _, piece := range protocol.SplitDocument(result) {
+		answer.ErrorMessage = &piece
+		pieces = append(pieces, answer)
+	}
+	return pieces
+}
+
 // describeMirrorState answers [metadata.MirrorStateName].
 func describeMirrorState(t *metadata.Topic, names []string) []config.Entry {
 	if t.Mirror == nil || !slices.Contains(names, metadata.MirrorStateName) {

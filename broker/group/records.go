@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -36,7 +35,7 @@ const (
 )
 
 // maxStringBytes is the maximum length of a string in a record, where lengths are stored as int16.
-const maxStringBytes = math.MaxInt16
+const maxStringBytes = protocol.MaxStringBytes
 
 var errUnknownValueVersion = errors.New("unknown version of a record value")
 

@@ -26,7 +26,7 @@ const maxResponseBytes = 256 << 20
 // Conn carries Kafka requests to one listener of another broker, one at a time. After an error it stays closed.
 type Conn struct {
 	conn          net.Conn
-	formatter     *kmsg.RequestFormatter
+	clientID      string
 	correlationID int32
 	maxResponse   int             // maximum size of a response; 0 means maxResponseBytes
 	versions      map[int16]int16 // the highest version that the other broker serves, by API key; nil before ApiVersions
@@ -133,7 +133,10 @@ func (c *Conn) Close() error { return c.conn.Close() }
 
 func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Response, error) {
 	c.correlationID++
-	frame := c.formatter.AppendRequest(c.frame[:0], request, c.correlationID)
+	frame, err := protocol.AppendRequest(c.frame[:0], request, c.clientID, c.correlationID)
+	if err != nil {
+		return nil, err
+	}
 	if _, err := c.conn.Write(frame); err != nil {
 		return nil, err
 	}

@@ -143,7 +143,7 @@ func (d *Dialer) authenticate(ctx context.Context, conn net.Conn, address string
 		}
 		conn = t
 	}
-	c := &Conn{conn: conn, formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(d.clientID)), mechanism: d.mechanism, host: host, foreign: d.foreign}
+	c := &Conn{conn: conn, clientID: d.clientID, mechanism: d.mechanism, host: host, foreign: d.foreign}
 	if d.mechanism != nil {
 		if err := c.logIn(ctx); err != nil {
 			return nil, err

@@ -24,7 +24,7 @@ func TestAnswersBeforeTheLoginAreBounded(t *testing.T) {
 				theirs.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(answer))), answer...))
 			}
 		}()
-		_, err := (&Conn{conn: ours, formatter: kmsg.NewRequestFormatter()}).Request(t.Context(), request)
+		_, err := (&Conn{conn: ours}).Request(t.Context(), request)
 		return err
 	}
 	for _, request := range []kmsg.Request{&kmsg.ApiVersionsRequest{Version: 3}, &kmsg.SASLHandshakeRequest{Version: 1}, &kmsg.SASLAuthenticateRequest{Version: 1}} {

@@ -136,7 +136,7 @@ func Attach(ctx context.Context, nc net.Conn, who Represented) (*Conn, error) {
 }
 
 func (c *Conn) initForRepresentedClient(ctx context.Context, who Represented) (*Conn, error) {
-	c.formatter, c.maxResponse = kmsg.NewRequestFormatter(kmsg.FormatterClientID(who.ClientID)), who.MaxResponse
+	c.clientID, c.maxResponse = who.ClientID, who.MaxResponse
 	if err := c.askVersions(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}

@@ -48,9 +48,12 @@ func (c *Conn) refusalResponse(frame []byte, v *auth.Verdict) error {
 		fetch.Topics = nil
 	}
 	r := &Request{Key: h.Key, Version: h.Version, CorrelationID: h.CorrelationID}
-	r.Encoded = resp.AppendTo(r.BeginResponse(resp.IsFlexible()))
-	binary.BigEndian.PutUint32(r.Encoded, uint32(len(r.Encoded)-4))
-	v.Answer = r.Encoded
+	answer, err := protocol.AppendResponse(r.BeginResponse(resp.IsFlexible()), resp)
+	if err != nil {
+		return err
+	}
+	binary.BigEndian.PutUint32(answer, uint32(len(answer)-4))
+	v.Answer = answer
 	return nil
 }
 

@@ -74,12 +74,16 @@ var requests = sync.Pool{New: func() any { return new(Request) }}
 // Context returns the context for work done for the request. It ends when the server stops.
 func (r *Request) Context() context.Context { return r.Conn.server.ctx }
 
-// Reply answers with resp, whose version is set here.
+// Reply answers with resp, whose version is set here. For strings that are too long, see [protocol.AppendResponse].
 func (r *Request) Reply(resp kmsg.Response) {
 	resp.SetVersion(r.Version)
 	r.Conn.handler.BeforeReply(r, resp)
-	r.Encoded = r.BeginResponse(resp.IsFlexible())
-	r.Encoded = resp.AppendTo(r.Encoded)
+	encoded, err := protocol.AppendResponse(r.BeginResponse(resp.IsFlexible()), resp)
+	if err != nil {
+		r.ReplyUnencodable(err)
+		return
+	}
+	r.Encoded = encoded
 	r.ReplyEncoded()
 }
 

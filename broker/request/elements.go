@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -14,6 +15,7 @@ type ElementWriter struct {
 	flexible bool
 	throttle int // position of the throttle time in r.Encoded
 	one      []byte
+	err      error // of the first element that could not be encoded
 }
 
 // BeginElements begins the response to r, which will have count elements.
@@ -34,7 +36,13 @@ func BeginElements(r *network.Request, flexible bool, count int) *ElementWriter 
 // Add takes a response whose list has exactly one element, and appends that element to the response being written. It
 // charges the element to the request's budget.
 func (w *ElementWriter) Add(resp kmsg.Response) {
-	w.one = resp.AppendTo(w.one[:0])
+	if w.err != nil {
+		return
+	}
+	w.one, w.err = protocol.AppendResponse(w.one[:0], resp)
+	if w.err != nil {
+		return
+	}
 	element := w.one[4+4:] // after the throttle time and the length of the list
 	if w.flexible {
 		element = w.one[4+1 : len(w.one)-1] // and before the tagged fields
@@ -43,8 +51,12 @@ func (w *ElementWriter) Add(resp kmsg.Response) {
 	w.r.Charge(len(element))
 }
 
-// Reply sends the response.
+// Reply sends the response, or an error if one of its elements could not be encoded.
 func (w *ElementWriter) Reply() {
+	if w.err != nil {
+		w.r.ReplyUnencodable(w.err)
+		return
+	}
 	if w.flexible {
 		w.r.Encoded = append(w.r.Encoded, 0)
 	}

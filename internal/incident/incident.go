@@ -19,11 +19,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // ListName is the name by which a tool asks DescribeConfigs for the open incidents of a broker. It is not a setting, and is
-// listed only if it is asked for. The answer has one entry for each [Incident], with JSON as its value. Every Kafka client
-// can send this request, and brokers of Apache Kafka return nothing for it.
+// listed only if it is asked for. The answer has one entry for each [Incident], with JSON as its value; a long one continues
+// in the next entries. Every Kafka client can send this request, and brokers of Apache Kafka return nothing for it.
 const ListName = "barnabas.incidents"
 
 // The kinds of incidents on which tools act.
@@ -111,12 +112,11 @@ func Ask(ctx context.Context, broker kmsg.Requestor, id int32) ([]Incident, erro
 		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
 			return nil, err
 		}
-		for _, e := range r.Configs {
-			if e.Name != ListName || e.Value == nil {
-				continue
-			}
+		// Each incident is a document of its own, so the entries together are a sequence of JSON objects.
+		incidents := json.NewDecoder(strings.NewReader(protocol.JoinDocument(ListName, r.Configs)))
+		for incidents.More() {
 			var i Incident
-			if err := json.Unmarshal([]byte(*e.Value), &i); err != nil {
+			if err := incidents.Decode(&i); err != nil {
 				return nil, fmt.Errorf("read an incident of broker %d: %w", id, err)
 			}
 			open = append(open, i)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // KeyStatus asks which of the operator's keys the cluster uses, and which its nodes have.
@@ -23,8 +24,8 @@ func (a *Admin) KeyStatus(ctx context.Context) (status metadata.KeyStatus, err e
 		if err := Refused(r.ErrorCode, r.ErrorMessage, what); err != nil {
 			return status, err
 		}
-		if len(r.Configs) == 1 && r.Configs[0].Value != nil {
-			if err := json.Unmarshal([]byte(*r.Configs[0].Value), &status); err != nil {
+		if document := protocol.JoinDocument(metadata.KeyStatusName, r.Configs); document != "" {
+			if err := json.Unmarshal([]byte(document), &status); err != nil {
 				return status, wrapError(err, what)
 			}
 			return status, nil

@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/internal/securityreport/facts"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -166,9 +167,9 @@ func askBroker(ctx context.Context, through *ops.Cluster, b ops.Broker) (*facts.
 		return nil, errors.New("this user lacks DescribeConfigs on the cluster")
 	case err != nil:
 		return nil, err
-	case len(resp.Resources) != 1 || valueOf(resp.Resources[0], facts.Name) == "":
+	case len(resp.Resources) != 1 || protocol.JoinDocument(facts.Name, resp.Resources[0].Configs) == "":
 		return nil, errors.New("this user lacks Describe on the cluster, or the broker is Apache Kafka or an earlier release")
 	}
 	answer := new(facts.Broker)
-	return answer, json.Unmarshal([]byte(valueOf(resp.Resources[0], facts.Name)), answer)
+	return answer, json.Unmarshal([]byte(protocol.JoinDocument(facts.Name, resp.Resources[0].Configs)), answer)
 }

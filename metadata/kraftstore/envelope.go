@@ -34,7 +34,11 @@ func (s *Store) Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, err
 	if _, ok := metadata.ClientOf(ctx); !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "A request without a client cannot be forwarded.")
 	}
-	if len(r.AppendTo(nil)) > maxForwardBytes {
+	frame, err := protocol.AppendRequest(nil, r, "", 0)
+	if err != nil {
+		return nil, err
+	}
+	if len(frame) > maxForwardBytes {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "The request is larger than %d bytes.", maxForwardBytes)
 	}
 	answer, _, err := s.runCommand(ctx, r)
@@ -52,7 +56,11 @@ func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
 	if err := c.LowerVersion(f.Request); err != nil {
 		return nil, err
 	}
-	answer, err := c.Request(ctx, f.encodeEnvelope())
+	request, err := f.encodeEnvelope()
+	if err != nil {
+		return nil, err
+	}
+	answer, err := c.Request(ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -67,9 +75,13 @@ func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
 }
 
 // encodeEnvelope encodes the request and its client.
-func (f forwardedRequest) encodeEnvelope() *kmsg.EnvelopeRequest {
+func (f forwardedRequest) encodeEnvelope() (*kmsg.EnvelopeRequest, error) {
+	frame, err := protocol.AppendRequest(nil, f.Request, f.client.ID, 0)
+	if err != nil {
+		return nil, err
+	}
 	e := kmsg.NewPtrEnvelopeRequest()
-	e.RequestData = kmsg.NewRequestFormatter(kmsg.FormatterClientID(f.client.ID)).AppendRequest(nil, f.Request, 0)[4:] // without the size
+	e.RequestData = frame[4:] // without the size
 
 	// DefaultPrincipalData: version 0, two compact strings, tokenAuthenticated, no tags.
 	e.RequestPrincipal = []byte{0, 0}
@@ -87,7 +99,7 @@ func (f forwardedRequest) encodeEnvelope() *kmsg.EnvelopeRequest {
 		host = netip.IPv4Unspecified()
 	}
 	e.ClientHostAddress = host.AsSlice()
-	return e
+	return e, nil
 }
 
 // decodeResponse decodes the response in an Envelope.

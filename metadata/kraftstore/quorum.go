@@ -254,7 +254,8 @@ func (q *controllerTracker) askController(ctx context.Context, r kmsg.Request) (
 			continue
 		}
 		answer, err := send(ctx, c, r)
-		if errors.Is(err, protocol.ErrUnsupportedVersion) || errors.Is(err, errAnswer) {
+		cannotBeSent := errors.Is(err, protocol.ErrUnsupportedVersion) || errors.Is(err, protocol.ErrInvalidRequest)
+		if cannotBeSent || errors.Is(err, errAnswer) {
 			q.release(c, true)
 			return nil, mayRepeat, err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Client controls one mirror of a cluster.
@@ -64,9 +65,6 @@ func (c *Client) Send(ctx context.Context, command Command) (Report, error) {
 	return c.send(ctx, c.Kafka, command)
 }
 
-// pieceRunes keeps each piece of a command within a string of Kafka's protocol.
-const pieceRunes = 8000
-
 func (c *Client) send(ctx context.Context, to kmsg.Requestor, command Command) (r Report, err error) {
 	command.Mirror.Name = c.Name
 	encoded, _ := json.Marshal(command) // no field can fail
@@ -74,8 +72,8 @@ func (c *Client) send(ctx context.Context, to kmsg.Requestor, command Command) (
 	set := func(name, value string) {
 		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
 	}
-	for piece := range slices.Chunk([]rune(string(encoded)), pieceRunes) {
-		set(metadata.MirrorCommandPrefix+strconv.Itoa(len(resource.Configs)), string(piece))
+	for _, piece := range protocol.SplitDocument(string(encoded)) {
+		set(metadata.MirrorCommandPrefix+strconv.Itoa(len(resource.Configs)), piece)
 	}
 	for key, value := range command.Mirror.Client {
 		set(metadata.MirrorClientPrefix+key, value)
@@ -85,7 +83,7 @@ func (c *Client) send(ctx context.Context, to kmsg.Requestor, command Command) (
 	if err != nil {
 		return r, err
 	}
-	if len(resp.Resources) != 1 || resp.Resources[0].ErrorMessage == nil {
+	if len(resp.Resources) == 0 || resp.Resources[0].ErrorMessage == nil {
 		return r, errors.New("the broker has not understood the command")
 	}
 	answer := resp.Resources[0]
@@ -95,7 +93,13 @@ func (c *Client) send(ctx context.Context, to kmsg.Requestor, command Command) (
 	if answer.ErrorCode != 0 {
 		return r, fmt.Errorf("mirrors need Alter and AlterConfigs on the cluster: %w", kerr.ErrorForCode(answer.ErrorCode))
 	}
-	err = json.Unmarshal([]byte(*answer.ErrorMessage), &r)
+	var result []byte
+	for _, piece := range resp.Resources {
+		if piece.ErrorMessage != nil {
+			result = append(result, *piece.ErrorMessage...)
+		}
+	}
+	err = json.Unmarshal(result, &r)
 	return r, err
 }
 

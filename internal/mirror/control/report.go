@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // The steps that each broker carries out for the partitions that it leads, or the groups that it coordinates.
@@ -192,8 +193,8 @@ func Ask(ctx context.Context, broker kmsg.Requestor, id int32) (all []Report, er
 		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
 			return nil, err
 		}
-		if len(r.Configs) == 1 && r.Configs[0].Value != nil {
-			err := json.Unmarshal([]byte(*r.Configs[0].Value), &all)
+		if document := protocol.JoinDocument(metadata.MirrorStatusName, r.Configs); document != "" {
+			err := json.Unmarshal([]byte(document), &all)
 			return all, err
 		}
 	}

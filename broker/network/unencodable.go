@@ -1,0 +1,47 @@
+package network
+
+import (
+	"bytes"
+	"errors"
+	"reflect"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// ReplyUnencodable ends a request for whose response [protocol.AppendResponse] has returned err. The client gets
+// UNKNOWN_SERVER_ERROR for each resource of the request, which may have taken effect. If the response has no place for an
+// error code, or the request is no longer in memory, the connection is closed.
+func (r *Request) ReplyUnencodable(err error) {
+	if skipped, ok := r.Conn.server.options.Repeats.Allow("", "unencodable", r.APIName(), time.Now()); ok {
+		r.Conn.logger().Error("a response cannot be encoded", "api", r.APIName(), "version", r.Version, "err", err, "repeated", skipped)
+	}
+	body, ok := unencodableBody(r.Msg, err)
+	if !ok {
+		r.HangUp(err)
+		return
+	}
+	r.Encoded = append(r.BeginResponse(r.Msg.IsFlexible()), body...)
+	r.ReplyEncoded()
+}
+
+// unencodableBody encodes the response that reports err for req. It reports false if a client would take it for a success.
+func unencodableBody(req kmsg.Request, err error) ([]byte, bool) {
+	cause, ok := errors.AsType[*protocol.Error](err)
+	if !ok || req == nil {
+		return nil, false
+	}
+	encode := func(code protocol.ErrorCode) ([]byte, error) {
+		resp := req.ResponseKind()
+		fillRefusal(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem(), code, cause.Message)
+		resp.SetVersion(req.GetVersion())
+		return protocol.AppendResponse(nil, resp)
+	}
+	failure, failureErr := encode(cause.Code)
+	success, successErr := encode(protocol.None)
+	if failureErr != nil || successErr != nil {
+		return nil, false
+	}
+	return failure, !bytes.Equal(failure, success)
+}
