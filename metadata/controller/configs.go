@@ -62,6 +62,9 @@ func (c *Controller) alterConfig(m *metadata.Image, tenants *tenant.Checker, res
 		if err != nil {
 			return nil, err
 		}
+		if err := checkConfigLengths(resource, change.Name, next); err != nil {
+			return nil, err
+		}
 		records = appendConfigRecord(records, resource, change.Name, old, next)
 		if next == nil {
 			delete(values, change.Name)
@@ -262,6 +265,9 @@ func (c *Controller) replaceConfig(m *metadata.Image, tenants *tenant.Checker, r
 	}
 	values := map[string]string{}
 	for _, e := range entries {
+		if err := checkConfigLengths(resource, e.Name, e.Value); err != nil {
+			return nil, err
+		}
 		values[e.Name] = *e.Value
 	}
 	old := m.Config(resource.Type, resource.Name)

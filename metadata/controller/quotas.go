@@ -130,6 +130,9 @@ func alterQuotas(m *metadata.Image, e metadata.QuotaEntity, a *metadata.QuotaAlt
 		if err := checkQuota(quotaKindOf(e.IP.Set, key), key, change.Value); err != nil {
 			return nil, err
 		}
+		if err := checkNameLengths("a quota", e.User.Name, e.ClientID.Name); err != nil {
+			return nil, err
+		}
 		if !set || old != change.Value {
 			records = append(records, &metadata.QuotaRecord{Entity: e, Key: key, Value: change.Value})
 		}

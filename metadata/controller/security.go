@@ -86,6 +86,9 @@ func upsertScram(u metadata.ScramUpsertion) (metadata.Record, error) {
 	if err := checkScram(u.User, u.Mechanism); err != nil {
 		return nil, err
 	}
+	if err := checkNameLengths("a credential", u.User); err != nil {
+		return nil, err
+	}
 	switch {
 	case u.Iterations < minScramIterations:
 		return nil, protocol.Errorf(protocol.ErrUnacceptableCredential, "Too few iterations")
@@ -126,6 +129,9 @@ func (c *Controller) CreateACLs(m *metadata.Image, acls []metadata.ACL) ([]metad
 		a.ID = protocol.UUID{}
 		binding := a.Binding()
 		if errs[i] = binding.Validate(); errs[i] != nil || existing[a] {
+			continue
+		}
+		if errs[i] = checkNameLengths("an ACL", a.ResourceName, a.Principal, a.Host); errs[i] != nil {
 			continue
 		}
 		existing[a] = true

@@ -133,6 +133,10 @@ func (k *topicMaker) checkConfigs(t *metadata.NewTopic) (map[string]string, erro
 			null = append(null, entry.Name)
 			continue
 		}
+		resource := metadata.ConfigResource{Type: metadata.TopicResource, Name: t.Name}
+		if err := checkConfigLengths(resource, entry.Name, entry.Value); err != nil {
+			return nil, err
+		}
 		configs[entry.Name] = *entry.Value
 	}
 	if len(null) > 0 {
