@@ -41,9 +41,9 @@ func (b *Broker) topicSettings(image *metadata.Image) func(topic string) replica
 			raised.Durable = durable
 			logConfig = &raised
 		}
-		if t := image.Topic(topic); t.IsEncrypted() {
+		if t := image.Topic(topic); t.IsEncrypted() || image.LacksKey(t) {
 			encrypted := *logConfig
-			encrypted.Cipher, encrypted.SealedOnly = t.Cipher, t.SealedOnly
+			encrypted.Cipher, encrypted.SealedOnly, encrypted.LacksKey = t.Cipher, t.SealedOnly, !t.IsEncrypted()
 			logConfig = &encrypted
 		}
 		if t := image.Topic(topic); t.IsMirror() {

@@ -25,6 +25,9 @@ func (l *Log) validateAppend(v *protocol.Validator, a *GroupAppend, cfg *Config,
 	if err := v.Validate(a.Records, &settings, &a.result); err != nil {
 		return err
 	}
+	if cfg.LacksKey && !isMarker(a.result.Batches) {
+		return errLacksKey
+	}
 	if size := int64(len(a.result.Batches)); size > cfg.SegmentSize {
 		return protocol.Errorf(protocol.ErrRecordListTooLarge,
 			"Message batch size is %d bytes in append to partition %v, which exceeds the maximum configured segment size of %d.",

@@ -54,6 +54,7 @@ type Config struct {
 
 	Cipher     *keys.Cipher // seals new batches and opens stored ones; nil unless the topic is encrypted
 	SealedOnly bool         // the topic has been encrypted since its creation, so a batch in clear is a forgery
+	LacksKey   bool         // the topic must be encrypted and has no Cipher yet, so a leader appends no records
 
 	Mirror bool // the batches come from another cluster, with its leader epochs
 }

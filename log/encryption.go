@@ -16,6 +16,15 @@ import (
 
 var errNotSealed = errors.New("it is in clear, and the topic has always been encrypted")
 
+// errLacksKey is an error after which clients try again, because the key may be about to come.
+var errLacksKey = protocol.Errorf(protocol.ErrKafkaStorageError, "The topic must be encrypted, and the cluster has no key yet.")
+
+// isMarker reports whether a batch ends a transaction. A marker has no data of a client, so it needs no key.
+func isMarker(batch []byte) bool {
+	h, err := protocol.ParseRecordBatch(batch)
+	return err == nil && h.IsControl()
+}
+
 // appendOpened appends one stored batch to dst as its producer has written it. It overwrites the stored batch, which may lie in
 // the free capacity of dst.
 func (c *Config) appendOpened(dst, stored []byte, partition int32) ([]byte, error) {

@@ -32,6 +32,9 @@ func (c Copied) allowsGap(h *protocol.RecordBatch, p *pendingProducer) bool {
 // encrypted. They may be larger than a segment together, so some may have been appended although it returns an error.
 func (l *Log) AppendMirrored(batches []byte, leaderEpoch int32) error {
 	cfg := l.Config()
+	if cfg.LacksKey {
+		return errLacksKey
+	}
 	var sealed *[]byte
 	if cfg.Cipher != nil {
 		sealed = sealBuffers.Get().(*[]byte)

@@ -24,6 +24,22 @@ func IsTrue(value string) bool {
 	return strings.EqualFold(strings.TrimFunc(value, func(r rune) bool { return r <= ' ' }), "true")
 }
 
+// WantsEncryption reports whether a topic with these settings of its own must have a key. Only the metadata has the default, so
+// that the answer is the same on all nodes.
+func (m *Image) WantsEncryption(own map[string]string) bool {
+	value, isSet := own[EncryptionKey]
+	if !isSet {
+		value = m.Config(BrokerResource, "")[EncryptionKey]
+	}
+	return IsTrue(value)
+}
+
+// LacksKey reports whether the present settings ask for the encryption of a topic that has no key. Such a topic takes no records.
+// t may be nil.
+func (m *Image) LacksKey(t *Topic) bool {
+	return t != nil && !t.IsEncrypted() && m.WantsEncryption(m.Config(TopicResource, t.Name))
+}
+
 // ErrNoKey refuses encryption in a cluster that has no key.
 var ErrNoKey error = &protocol.Error{Code: protocol.ErrInvalidConfig, Message: "Encryption needs a key, and the cluster has none: " +
 	"set barnabas.encryption.key.file on all nodes. A cluster with ZooKeeper or with nodes of Apache Kafka cannot have one."}

@@ -101,8 +101,9 @@ func seal(c *keys.Cipher, r Record) *SealedRecord {
 }
 
 // RotationRecords returns the records that move the cluster to an operator's key, or give it its first one. They replace the key
-// for secrets too, so that the new operator's key opens no older entry. The image must not be locked.
-func (m *Image) RotationRecords(operatorKey, secretsKey keys.Key) []Record {
+// for secrets too, so that the new operator's key opens no older entry. The records in newSecrets are sealed with the
+// others. The image must not be locked.
+func (m *Image) RotationRecords(operatorKey, secretsKey keys.Key, newSecrets ...Record) []Record {
 	records := []Record{&SecretsKeyRecord{Wrapped: operatorKey.Wrap(secretsPurpose, secretsKey)}}
 	c := keys.NewCipher(secretsPurpose, secretsKey)
 	add := func(r Record) bool {
@@ -120,6 +121,9 @@ func (m *Image) RotationRecords(operatorKey, secretsKey keys.Key) []Record {
 		if t.ObjectKey != nil {
 			add(&ObjectKeyRecord{TopicID: t.ID, Key: *t.ObjectKey})
 		}
+	}
+	for _, r := range newSecrets {
+		add(r)
 	}
 	return records
 }

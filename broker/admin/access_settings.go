@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -48,7 +47,16 @@ func checkOwnKeyExists(resource metadata.ConfigResource, c metadata.ConfigChange
 }
 
 func (h *Handlers) checkChange(r *network.Request, resource metadata.ConfigResource, c metadata.ConfigChange) error {
-	return cmp.Or(checkOwnKeyExists(resource, c), h.checkPlainPasswords(resource, c.Name, c.Value), h.authorizeEndOfAudit(r, resource, c))
+	if err := checkOwnKeyExists(resource, c); err != nil {
+		return err
+	}
+	if err := checkCanEncrypt(h.Image(), resource, c); err != nil {
+		return err
+	}
+	if err := h.checkPlainPasswords(resource, c.Name, c.Value); err != nil {
+		return err
+	}
+	return h.authorizeEndOfAudit(r, resource, c)
 }
 
 // checkAlteration applies the rules of this file to an alteration.

@@ -33,7 +33,7 @@ func (w *Watch) checkMetadataImage() []finding {
 	image := w.Store.Image()
 	last := w.lastImage.Load()
 	if last == nil || last.image != image {
-		last = &imageFindings{image, findMetadataProblems(image)}
+		last = &imageFindings{image, slices.Concat(findMetadataProblems(image), findTopicsWithoutKey(image))}
 		w.lastImage.Store(last)
 	}
 	return last.found
@@ -101,6 +101,23 @@ func findMetadataProblems(image *metadata.Image) (found []finding) {
 				"Only if these replicas are lost for good: `%s`", commandLineForTopic("cluster elect --unclean", topic))})
 	}
 	return found
+}
+
+// findTopicsWithoutKey finds the topics that take no records because their settings ask for encryption in a cluster without a key.
+func findTopicsWithoutKey(image *metadata.Image) []finding {
+	count := 0
+	for t := range image.Topics() {
+		if image.LacksKey(t) {
+			count++
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	return []finding{{key: "keyless", over: "No topic waits for a key any more",
+		cause: fmt.Sprintf("Topics that take no records, because they must be encrypted and the cluster has no key: %d", count),
+		do: "start all nodes with barnabas.encryption.key.file, and see `barnabas key status`; " +
+			"or accept records in clear with `barnabas config set cluster barnabas.encryption=false`, and likewise for a topic that sets it"}}
 }
 
 // checkQuorum finds that the node is cut off from the metadata. All stores have the same kind of incident for that.

@@ -14,16 +14,6 @@ const (
 	maxClusterKeys = 200_000
 )
 
-// wantsEncryption reports whether a topic with these settings of its own must have a key. Only the metadata has the default, so
-// that it does not depend on which node is the controller.
-func wantsEncryption(m *metadata.Image, own map[string]string) bool {
-	value, isSet := own[metadata.EncryptionKey]
-	if !isSet {
-		value = m.Config(metadata.BrokerResource, "")[metadata.EncryptionKey]
-	}
-	return metadata.IsTrue(value)
-}
-
 // checkEncryption checks the value of barnabas.encryption that a resource would have.
 func checkEncryption(m *metadata.Image, r metadata.ConfigResource, values, old map[string]string) error {
 	value := values[metadata.EncryptionKey]
@@ -38,7 +28,7 @@ func checkEncryption(m *metadata.Image, r metadata.ConfigResource, values, old m
 	case r.Type == metadata.BrokerResource && r.Name == "" && value == "" && m.OperatorKey() != "":
 		// The files of the nodes would seem to be in force again, and only a start reads them.
 		return protocol.Errorf(protocol.ErrInvalidRequest, "The default %s cannot be removed: set it to true or false.", metadata.EncryptionKey)
-	case r.Type == metadata.TopicResource && m.Topic(r.Name).IsEncrypted() && !wantsEncryption(m, values):
+	case r.Type == metadata.TopicResource && m.Topic(r.Name).IsEncrypted() && !m.WantsEncryption(values):
 		return protocol.Errorf(protocol.ErrInvalidConfig, "The topic '%s' is encrypted, and %s cannot be turned off. Copy its records to another topic instead.",
 			r.Name, metadata.EncryptionKey)
 	}
@@ -56,12 +46,21 @@ func (c *Controller) withTopicKeys(m *metadata.Image, changes []metadata.Record)
 		draft.Apply(r) // a ConfigRecord always fits
 	}
 	next, _ := draft.Finish(m.Version())
-	for t := range next.Topics() {
-		if !t.IsEncrypted() && wantsEncryption(next, next.Config(metadata.TopicResource, t.Name)) {
-			changes = append(changes, &metadata.TopicKeysRecord{TopicID: t.ID, Keys: keys.Ring{c.opts.NewKey()}})
+	return append(changes, c.MissingTopicKeys(next)...)
+}
+
+// MissingTopicKeys returns a key for each topic that lacks one; see [metadata.Image.LacksKey]. The caller has checked that the
+// cluster has the operator's key, or gives it one in the same entry.
+//
+// Invariant: no topic of a cluster with a key lacks its own. A change of the settings keeps that true. A rotation and a new
+// controller make it true for settings that were imported, or stored by a controller that did not know them.
+func (c *Controller) MissingTopicKeys(m *metadata.Image) (records []metadata.Record) {
+	for t := range m.Topics() {
+		if m.LacksKey(t) {
+			records = append(records, &metadata.TopicKeysRecord{TopicID: t.ID, Keys: keys.Ring{c.opts.NewKey()}})
 		}
 	}
-	return changes
+	return records
 }
 
 // RotateKey decides a [metadata.KeyRotation]. The caller has checked that all nodes have the operator's key.
@@ -73,7 +72,7 @@ func (c *Controller) RotateKey(m *metadata.Image, r metadata.KeyRotation) (recor
 		if len(ring) == 0 || ring[0].String() != r.OperatorKey {
 			return nil, protocol.Errorf(protocol.ErrInvalidRequest, "The first key of the controller is not %s.", r.OperatorKey)
 		}
-		records = m.RotationRecords(ring[0], c.opts.NewKey())
+		records = m.RotationRecords(ring[0], c.opts.NewKey(), c.MissingTopicKeys(m)...)
 	}
 	if r.ValidateOnly {
 		return nil, err

@@ -70,7 +70,7 @@ func (k *topicMaker) create(t *metadata.NewTopic, result *metadata.CreateTopicRe
 	if err != nil {
 		return nil, err
 	}
-	isEncrypted := wantsEncryption(k.m, configs)
+	isEncrypted := k.m.WantsEncryption(configs)
 	if isEncrypted && k.m.OperatorKey() == "" {
 		return nil, metadata.ErrNoKey
 	}

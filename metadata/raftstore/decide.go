@@ -193,6 +193,11 @@ func (s *Store) becomeController() {
 			return
 		}
 	}
+	if next, _ := draft.Finish(image.Version()); next.OperatorKey() != "" && next.CheckUnlocked() == nil {
+		topicKeys := s.controller.MissingTopicKeys(next)
+		next.SealSecrets(topicKeys)
+		records = append(records, topicKeys...)
+	}
 	if err := s.propose(image, records); err != nil {
 		if s.isAlone() {
 			s.finishStart(err)
