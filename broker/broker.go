@@ -68,6 +68,8 @@ type Options struct {
 	// RemoteFailures and WriteRemoteMetrics report on tiered storage; see health.Sources. They may be nil.
 	RemoteFailures     func() map[string]string
 	WriteRemoteMetrics func(w *exposition.Writer, byTopic bool)
+	// CheckpointKey asks the object store for the key of its newest checkpoint. It may be nil.
+	CheckpointKey func(ctx context.Context) *metadata.CheckpointKey
 	// Intercept is for tests. It gets every request of an authenticated client in place of the API's handler, which it may
 	// call.
 	Intercept func(r *network.Request, handle func(*network.Request))

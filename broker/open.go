@@ -175,6 +175,8 @@ func (b *Broker) buildControlPath() (err error) {
 		WaitLoaded:  b.waitForCoordinator,
 		Reports:     b.pseudoConfigEntries,
 		Mirrors:     b.mirrorCommands(),
+
+		CheckpointKey: b.opts.CheckpointKey,
 	})
 	b.drift = b.newDriftMonitor()
 	b.tenants = tenants.New(b.Context)

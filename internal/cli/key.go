@@ -55,8 +55,8 @@ func keyStatusCommand() *command {
 		name: "status", summary: "show which key the cluster uses, and which keys each node has",
 		detail: `
 Every node reads its key file again, or runs its key command. The command fails if a node could not start with what it
-has now, or does not answer, or if the cluster has not yet taken the key of its nodes. It needs Alter and DescribeConfigs
-on the cluster.`,
+has now, or does not answer, or if the cluster has not yet taken the key of its nodes. It also fails until the newest
+checkpoint in the object store has the key in use. It needs Alter and DescribeConfigs on the cluster.`,
 		run: func(e *env, _ []string) error {
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
 				status, err := a.KeyStatus(ctx)
@@ -78,6 +78,9 @@ func writeKeyStatus(w io.Writer, status metadata.KeyStatus) error {
 		t.addRow(formatNumber(n.Node), cmp.Or(n.Problem, strings.Join(n.Keys, ", ")))
 	}
 	fmt.Fprintln(w, "key in use:", cmp.Or(status.InUse, "none"))
+	if c := status.Checkpoint; c != nil {
+		fmt.Fprintln(w, "key of the object store:", cmp.Or(c.Key, "not known"))
+	}
 	return t.writeTo(w)
 }
 
@@ -91,6 +94,11 @@ func checkAllHaveKey(status metadata.KeyStatus) error {
 			return &session.Failure{What: fmt.Sprintf("node %d may not start again", n.Node), Why: cmp.Or(n.Problem, "it lacks the key "+status.InUse),
 				Advice: "If that key is lost, stop no node: see \"The key is lost\" in docs/guides/encryption.md."}
 		}
+	}
+	if c := status.Checkpoint; c != nil && c.Key != status.InUse {
+		return &session.Failure{What: "the object store cannot be restored with the key in use",
+			Why:    cmp.Or(c.Problem, "its newest checkpoint needs the key "+c.Key),
+			Advice: "Keep the older keys, and try again in a moment. `barnabas cluster status` shows whether tiered storage fails."}
 	}
 	return nil
 }
@@ -154,7 +162,8 @@ func (r keyRotation) writeTo(w io.Writer) (err error) {
 	case r.From == "":
 		_, err = fmt.Fprintf(w, "the cluster %s the key %s; no node starts without it\n", uses, r.To)
 	default:
-		_, err = fmt.Fprintf(w, "the cluster %s the key %s instead of %s\nolder backups and copies of data directories still need %[3]s: keep it as long as you keep them\n", uses, r.To, r.From)
+		_, err = fmt.Fprintf(w, "the cluster %s the key %s instead of %s\nolder backups and copies of data directories still need %[3]s: keep it as long as you keep them\n"+
+			"an object store needs it until `barnabas key status` succeeds\n", uses, r.To, r.From)
 	}
 	return err
 }

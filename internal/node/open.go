@@ -223,6 +223,7 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		Mirrors:            &n.mirrors,
 		RemoteFailures:     n.remoteFailures,
 		WriteRemoteMetrics: n.tiering.WriteMetrics,
+		CheckpointKey:      n.tiering.CheckpointKey,
 		Intercept:          n.opts.Intercept,
 		Clock:              n.opts.Clock,
 		Ports:              n.opts.Ports,

@@ -155,6 +155,47 @@ func (m *Manager) readOwnCheckpoint(ctx context.Context, listed []checkpointName
 	return readCheckpoint(ctx, m.opts.Store, m.opts.OperatorKeys, listed[i], needsSeal)
 }
 
+// keyReadTimeout leaves time for the answer to `barnabas key status` while the store does not answer.
+const keyReadTimeout = 5 * time.Second
+
+// CheckpointKey asks the store which operator's key a restore would need now. It returns nil if the cluster uses no store.
+func (m *Manager) CheckpointKey(ctx context.Context) *metadata.CheckpointKey {
+	if m.opts.Store == nil {
+		for range m.image.Load().RemoteLogs() {
+			return &metadata.CheckpointKey{Problem: ErrNoStore.Error()}
+		}
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, keyReadTimeout)
+	defer cancel()
+	id, err := m.readNewestCheckpointKey(ctx)
+	if err != nil {
+		return &metadata.CheckpointKey{Problem: config.HideURLSecrets(err.Error())}
+	}
+	return &metadata.CheckpointKey{Key: id.String()}
+}
+
+// readNewestCheckpointKey reads only the start of the cluster's newest checkpoint.
+func (m *Manager) readNewestCheckpointKey(ctx context.Context) (keys.ID, error) {
+	listed, err := listCheckpoints(ctx, m.opts.Store)
+	if err != nil {
+		return keys.ID{}, err
+	}
+	b := m.image.Load().Bucket()
+	listed = slices.DeleteFunc(listed, func(n checkpointName) bool { return !n.isOf(b) })
+	if len(listed) == 0 {
+		return keys.ID{}, errors.New("it has no checkpoint of this cluster yet")
+	}
+	start := make([]byte, 1+keys.Overhead)
+	if err := m.opts.Store.Read(ctx, listed[len(listed)-1].Key, 0, start); err != nil {
+		return keys.ID{}, err
+	}
+	if start[0] != sealedCheckpoint {
+		return keys.ID{}, errors.New("its newest checkpoint is in clear")
+	}
+	return keys.IDOf(start[1:]), nil
+}
+
 // isKeeper reports whether this broker writes the checkpoints and sweeps. Nothing breaks if two brokers believe so.
 func (m *Manager) isKeeper() bool {
 	brokers := m.image.Load().Brokers()

@@ -53,6 +53,8 @@ type Manager struct {
 	ctx     context.Context // of the background work, which reads start too
 	running sync.WaitGroup
 
+	keyChanged chan struct{} // wakes the task that writes checkpoints; has room for one
+
 	leaderships map[metadata.PartitionID]*leadership // used only by CopyOnce
 	writers     sync.Pool                            // of *objectWriter
 	copyPace    pacer
@@ -86,6 +88,7 @@ func New(opts Options) *Manager {
 	}
 	s := opts.Settings()
 	m := &Manager{opts: opts, started: opts.Now(), failures: map[string]Failure{}, readers: make(chan struct{}, max(1, s.ReaderThreads))}
+	m.keyChanged = make(chan struct{}, 1)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.indexes = newCache(s.CacheBytes/16, m.running.Go)
 	m.blocks = newCache(s.CacheBytes-s.CacheBytes/16, m.running.Go)
@@ -95,7 +98,16 @@ func New(opts Options) *Manager {
 }
 
 // Apply takes a new image. It must come before the logs get their roles from that image.
-func (m *Manager) Apply(_ *metadata.Delta, image *metadata.Image) { m.image.Store(image) }
+func (m *Manager) Apply(_ *metadata.Delta, image *metadata.Image) {
+	if old := m.image.Swap(image); old.OperatorKey() == image.OperatorKey() {
+		return
+	}
+	// A restore needs the old key until the store has a checkpoint with the new one.
+	select {
+	case m.keyChanged <- struct{}{}:
+	default:
+	}
+}
 
 // Start begins the background work, once the broker serves.
 func (m *Manager) Start() {
@@ -103,10 +115,14 @@ func (m *Manager) Start() {
 		return
 	}
 	s := m.opts.Settings()
-	m.repeat("copy", s.TaskInterval, m.CopyOnce)
-	m.repeat("copy of compacted topics", s.SnapshotInterval, m.CopyWholeOnce)
-	m.repeat("checkpoint", s.CheckpointInterval, m.CheckpointOnce)
-	m.repeat("deletion", s.TaskInterval, m.SweepOnce)
+	select {
+	case <-m.keyChanged: // the first checkpoint follows anyway
+	default:
+	}
+	m.repeat("copy", s.TaskInterval, nil, m.CopyOnce)
+	m.repeat("copy of compacted topics", s.SnapshotInterval, nil, m.CopyWholeOnce)
+	m.repeat("checkpoint", s.CheckpointInterval, m.keyChanged, m.CheckpointOnce)
+	m.repeat("deletion", s.TaskInterval, nil, m.SweepOnce)
 }
 
 // Close ends the background work and waits for it. No read may be under way or follow.
@@ -115,15 +131,24 @@ func (m *Manager) Close() {
 	m.running.Wait()
 }
 
-// repeat calls step in the background until Close. It pauses for interval unless step has more to do.
-func (m *Manager) repeat(task string, interval time.Duration, step func(context.Context) (more bool, err error)) {
+// repeat calls step in the background until Close. It pauses for interval unless step has more to do. wake ends a pause, and may
+// be nil.
+func (m *Manager) repeat(task string, interval time.Duration, wake <-chan struct{}, step func(context.Context) (more bool, err error)) {
 	m.running.Go(func() {
 		for m.ctx.Err() == nil {
 			more, err := step(m.ctx)
-			if m.report(task, err); !more && err != nil {
-				sleep(m.ctx, min(interval, m.opts.Settings().TaskInterval))
-			} else if !more {
-				sleep(m.ctx, interval)
+			m.report(task, err)
+			if more {
+				continue
+			}
+			pause := interval
+			if err != nil {
+				pause = min(interval, m.opts.Settings().TaskInterval)
+			}
+			select {
+			case <-m.ctx.Done():
+			case <-wake:
+			case <-time.After(pause):
 			}
 		}
 	})
