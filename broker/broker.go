@@ -70,6 +70,10 @@ type Options struct {
 	WriteRemoteMetrics func(w *exposition.Writer, byTopic bool)
 	// CheckpointKey asks the object store for the key of its newest checkpoint. It may be nil.
 	CheckpointKey func(ctx context.Context) *metadata.CheckpointKey
+	// NextStart has the reasons why the node could not start again. It may be nil.
+	NextStart *health.NextStart
+	// StopWaitOver is closed when a stop must no longer wait for the controller's permission. It may be nil.
+	StopWaitOver <-chan struct{}
 	// Intercept is for tests. It gets every request of an authenticated client in place of the API's handler, which it may
 	// call.
 	Intercept func(r *network.Request, handle func(*network.Request))

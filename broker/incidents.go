@@ -52,6 +52,9 @@ func (b *Broker) pseudoConfigEntries(r *network.Request, names []string) (entrie
 	if !slices.Contains(names, incident.ListName) {
 		return entries
 	}
+	if slices.Contains(names, incident.RecheckName) {
+		b.opts.NextStart.Recheck(r.Context()) // fails only if the answer has no reader
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), refreshPatience)
 	defer cancel()
 	b.drift.Refresh(ctx)
@@ -74,7 +77,7 @@ func (b *Broker) newHealthWatch() *health.Watch {
 		NodeID: b.NodeID, Store: b.Metadata, Dirs: b.logs.Dirs, Connections: b.Sockets.Pressure, Settings: b.drift.Report,
 		Lines: b.opts.Loggers.Lines, Logger: b.opts.Loggers.Logger("incident", b.opts.Logger.Handler()),
 		OpenTransactions: b.transactions.OpenTransactions, FindHanging: b.transactions.FindHanging, RemoteFailures: b.opts.RemoteFailures,
-		Mirrors: b.mirrorIncidents, SavedTails: b.logs.SavedTails, Budget: b.budgetUsage,
+		Mirrors: b.mirrorIncidents, SavedTails: b.logs.SavedTails, Budget: b.budgetUsage, NextStart: b.opts.NextStart,
 		OfflineReplicas: func() (offline int) {
 			for p := range b.Replicas.All() {
 				if p.Role() != nil && p.Err() != nil {

@@ -164,6 +164,7 @@ func (b *Broker) buildControlPath() (err error) {
 		Features:  SupportedFeatures(),
 		Endpoints: b.advertisedEndpoints,
 		Ready:     b.Ready,
+		WaitOver:  b.opts.StopWaitOver,
 	})
 	b.admin = admin.New(b.Context, admin.Options{
 		Clustered:   b.opts.Clustered,

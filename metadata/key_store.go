@@ -81,7 +81,13 @@ type NodeKeys struct {
 	Node    int32    `json:"node"`
 	Keys    []string `json:"keys"`              // ids, newest first
 	Problem string   `json:"problem,omitempty"` // why there are none
+	// StartProblems has the reasons why the node could not start again. Only a node without a broker fills it in, because a
+	// broker reports them as incidents.
+	StartProblems []string `json:"startProblems,omitempty"`
 }
+
+// NoAnswer is the [NodeKeys.Problem] of a node that has not answered in time.
+const NoAnswer = "it does not answer"
 
 // NextKey returns the id of the key that is the first one of every node. The error names a node that differs.
 func (s KeyStatus) NextKey() (id string, err error) {

@@ -73,14 +73,29 @@ func (m *Image) OperatorKey() string {
 
 // CheckUnlocked returns an error for the operator if this node lacks the cluster's key.
 func (m *Image) CheckUnlocked() error {
-	switch {
-	case m.wrappedKey == nil || m.secrets != nil:
+	if m.wrappedKey == nil || m.secrets != nil {
 		return nil
-	case m.operatorKeys == nil:
+	}
+	return m.lockedError(m.operatorKeys)
+}
+
+// CheckOpensWith returns the error of [Image.CheckUnlocked] for a node that starts with the keys that source knows.
+func (m *Image) CheckOpensWith(source *keys.Source) error {
+	if m.wrappedKey == nil {
+		return nil
+	}
+	if _, err := source.Known().Unwrap(secretsPurpose, m.wrappedKey); err != nil {
+		return m.lockedError(source)
+	}
+	return nil
+}
+
+func (m *Image) lockedError(source *keys.Source) error {
+	if source == nil {
 		return fmt.Errorf("the cluster is encrypted with the key %s, and this node has no key: set barnabas.encryption.key.file or barnabas.encryption.key.command", m.OperatorKey())
 	}
 	return fmt.Errorf("the cluster is encrypted with the key %s, and this node has only %s: add the key to its key file or to the output of its key command",
-		m.OperatorKey(), strings.Join(m.operatorKeys.Known().IDs(), ", "))
+		m.OperatorKey(), strings.Join(source.Known().IDs(), ", "))
 }
 
 // SealSecrets replaces each record that sets a secret with its sealed form, if the cluster has a key. The image must not be locked.

@@ -100,7 +100,7 @@ var allowed = map[string]string{
 	"internal/balance":        "internal/clientconf internal/config internal/ops",
 	"internal/node": core + facts + "metadata/raftstore metadata/kraftstore metadata/switchstore zkstore " +
 		"broker broker/audit broker/interbroker broker/network broker/produce broker/request broker/security " +
-		"internal/apply internal/balance internal/clock internal/config internal/drift internal/exposition internal/keys internal/loggers internal/objectstore internal/ops internal/platform internal/schemaid internal/tiering " +
+		"internal/apply internal/balance internal/clock internal/config internal/drift internal/exposition internal/health internal/keys internal/loggers internal/objectstore internal/ops internal/platform internal/schemaid internal/tiering " +
 		"internal/mirror internal/web internal/web/console internal/web/monitor internal/web/registry internal/web/rest",
 	"brokertest": core + "broker broker/coordinator broker/network broker/request broker/txn " +
 		"internal/clock internal/config internal/node internal/ops internal/platform internal/testkit/inspect",

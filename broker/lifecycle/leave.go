@@ -17,7 +17,7 @@ const (
 
 // awaitPermissionToStop delays this broker's shutdown until the controller allows it; see [controller.Controller.RequestStop].
 // Tools that replace brokers, such as Kubernetes, therefore never take away two that depend on each other, even if they do
-// not check the cluster. It gives up after barnabas.shutdown.wait.ms.
+// not check the cluster. It gives up after barnabas.shutdown.wait.ms, or at Options.WaitOver.
 func (n *Node) awaitPermissionToStop(ctx context.Context) {
 	limit := n.Config().Broker().Network.ShutdownWait
 	if limit <= 0 {
@@ -43,13 +43,15 @@ func (n *Node) awaitPermissionToStop(ctx context.Context) {
 			return
 		}
 		select {
-		case <-ctx.Done():
-			if lastReason != "" {
-				n.Logger.Warn("shutting down although the cluster needs this broker", "reason", lastReason)
-			}
-			return
 		case <-time.After(stopRequestInterval):
+			continue
+		case <-ctx.Done():
+		case <-n.opts.WaitOver:
 		}
+		if lastReason != "" {
+			n.Logger.Warn("shutting down although the cluster needs this broker", "reason", lastReason)
+		}
+		return
 	}
 }
 

@@ -20,6 +20,8 @@ type Options struct {
 	Features  []metadata.FeatureRange    // supported by this broker
 	Endpoints func() []metadata.Endpoint // the advertised addresses
 	Ready     func() bool                // whether the broker serves clients
+	// WaitOver is closed when a stop must no longer wait for the controller's permission. It may be nil.
+	WaitOver <-chan struct{}
 }
 
 // Node is this broker as a member of the cluster.

@@ -20,7 +20,9 @@ func clusterCanRestartCommand() *command {
 	var wait time.Duration
 	return &command{
 		name: "can-restart", args: "[BROKER]", maxArgs: 1, summary: "Say whether a broker or controller can be restarted without making partitions unavailable",
-		detail: "The exit code is 0 if it can, and 4 if it cannot yet. With --as-node, BROKER defaults to that node.",
+		detail: `
+The node also reads again what its next start needs, such as its key and its key stores, and runs its key command.
+The exit code is 0 if it can, and 4 if it cannot yet. With --as-node, BROKER defaults to that node.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Duration(&wait, "wait", 'w', "DURATION", "wait up to this long for a restart to become safe")
 		},
@@ -39,10 +41,17 @@ func clusterCanRestartCommand() *command {
 					return false, planning.UnknownBroker(s, id)
 				}
 				v = ops.CheckRestart(s, id)
-				return v.CanRestart, nil
+				if !v.CanRestart { // a long wait for replicas must not run the node's key command at each poll
+					return false, nil
+				}
+				err = a.CheckNextStart(ctx, s, &v)
+				return err == nil && v.CanRestart, err
 			})
 			if err != nil {
 				return err
+			}
+			if v.Unchecked != "" {
+				fmt.Fprintln(e.Stderr, "warning:", v.Unchecked)
 			}
 			err = e.show(v, func(w io.Writer) error {
 				verdict := "broker %d can be restarted\n"

@@ -39,7 +39,8 @@ type Config struct {
 	groupDefault   GroupSettings  // the settings of a group that has no overrides
 	notes          []Note
 
-	file             string // the path of server.properties, or ""
+	source           Options // of Load
+	file             string  // the path of server.properties, or ""
 	initialClusterID string
 	initialTopics    []metadata.NewTopic
 }

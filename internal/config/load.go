@@ -90,6 +90,9 @@ func Load(o Options) (*Config, error) {
 	return l.c, nil
 }
 
+// Reload is [Load] with the options that c was loaded with. It reads all files again, and leaves c as it is.
+func (c *Config) Reload() (*Config, error) { return Load(c.source) }
+
 // Check is like Load, but returns the notes even if there is an error. It is for commands that report everything at once.
 func Check(o Options) (*Config, []Note, error) {
 	l, err := load(o)
@@ -101,6 +104,7 @@ func Check(o Options) (*Config, []Note, error) {
 
 func load(o Options) (*loader, error) {
 	o = o.withDefaults()
+	source := o
 	var container *imageenv.Container
 	if o.MapEnvironment {
 		container = imageenv.Open(o.Environ, o.File, imageenv.Files{ReadFile: o.ReadFile, ReadDir: o.ReadDir})
@@ -108,6 +112,7 @@ func load(o Options) (*loader, error) {
 	}
 	l := &loader{o: o, container: container, c: &Config{
 		static:        make(map[string]Setting),
+		source:        source,
 		file:          o.File,
 		defaultLogDir: o.DefaultDataDir,
 		jvm:           jvmProperties(o.getenv),

@@ -7,4 +7,6 @@
 //
 // The watch also keeps the list of open incidents. /readyz, the console, `cluster status` and `top` show that list; they
 // get it with incident.Ask.
+//
+// [NextStart] runs the checks of what a restart would need, which read files and run commands, apart from the watch.
 package health

@@ -20,7 +20,8 @@ func (f *finding) incident(since time.Time) incident.Incident {
 // goroutine may call it.
 func (w *Watch) checkLocalState(now time.Time) []finding {
 	return slices.Concat(w.checkQuorum(), w.checkZnodes(), w.checkMetadataImage(), w.checkSettingsDrift(), w.checkMirrors(),
-		w.markAsThisBroker(w.checkDirs(), w.checkOffline(), w.checkCertificates(now), w.checkObjectStore(), w.checkBudget()))
+		w.markAsThisBroker(w.checkDirs(), w.checkOffline(), w.checkCertificates(now), w.checkObjectStore(), w.checkBudget(),
+			w.checkNextStart()))
 }
 
 // markAsThisBroker marks findings as concerning this broker, and not the whole cluster.

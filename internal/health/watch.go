@@ -53,6 +53,8 @@ type Sources struct {
 	FindHanging      func([]hanging.Transaction) ([]hanging.Found, error)
 	// RemoteFailures returns the last error of each task of tiered storage that keeps failing. It may be nil.
 	RemoteFailures func() map[string]string
+	// NextStart has the reasons why the node could not start again. It may be nil.
+	NextStart *NextStart
 	// Lines returns how many lines the process has logged.
 	Lines  func() int64
 	Logger *slog.Logger

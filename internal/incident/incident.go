@@ -27,6 +27,10 @@ import (
 // in the next entries. Every Kafka client can send this request, and brokers of Apache Kafka return nothing for it.
 const ListName = "barnabas.incidents"
 
+// RecheckName beside [ListName] makes the broker check its next start before it answers, which runs its key command. It has no
+// entry of its own.
+const RecheckName = "barnabas.incidents.recheck"
+
 // The kinds of incidents on which tools act.
 const (
 	KindQuorum     = "quorum"     // the node reaches no active controller, or no ZooKeeper, so its metadata and rights may be old
@@ -45,6 +49,7 @@ const (
 	KindStuck      = "stuck"      // a consumer group commits nothing although records are left
 	KindMirror     = "mirror"     // a mirror cannot copy, or a topic differs from its source
 	KindHanging    = "hanging"    // a transaction is open in a partition, but not at its coordinator
+	KindStart      = "start"      // the next start of Incident.Broker would fail
 )
 
 // Incident is an open incident.
@@ -100,9 +105,18 @@ func Compare(a, b Incident) int {
 // Ask asks a broker for its open incidents. The client needs DescribeConfigs on the cluster, and on the topics and groups
 // that an incident names. If the broker refuses, the error is a *kerr.Error.
 func Ask(ctx context.Context, broker kmsg.Requestor, id int32) ([]Incident, error) {
+	return ask(ctx, broker, id, ListName)
+}
+
+// AskAfterRecheck is [Ask] with incidents of [KindStart] that are as of now. It takes as long as the broker's key command.
+func AskAfterRecheck(ctx context.Context, broker kmsg.Requestor, id int32) ([]Incident, error) {
+	return ask(ctx, broker, id, ListName, RecheckName)
+}
+
+func ask(ctx context.Context, broker kmsg.Requestor, id int32, names ...string) ([]Incident, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.SetVersion(4)
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: []string{ListName}}}
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: names}}
 	resp, err := req.RequestWith(ctx, broker)
 	if err != nil {
 		return nil, err

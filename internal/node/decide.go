@@ -65,6 +65,16 @@ type Decisions struct {
 // Decide returns the decisions with which [Open] begins. It only reads, so it may be called while the node runs. Of opts it
 // uses Config, Import, FS and Logger.
 func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
+	d := decideWithoutKeys(ctx, opts, asking, true)
+	var err error
+	d.operatorKeys, err = readOperatorKeys(ctx, opts.Config, d.Store)
+	d.refuse("encryption", err)
+	return d
+}
+
+// decideWithoutKeys is Decide without the operator's keys, whose command must not run as often as files are read. It reads
+// barnabas.apply.files only if readsDeclared is true.
+func decideWithoutKeys(ctx context.Context, opts Options, asking Asking, readsDeclared bool) *Decisions {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -81,6 +91,8 @@ func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
 	d.refuse("acl", err)
 	if !b.Metadata.NoBroker {
 		d.checkHTTPLogins(opts.Config)
+	}
+	if !b.Metadata.NoBroker && readsDeclared {
 		d.declared, err = readDeclared(opts.Config, d.authorizer)
 		d.refuse("apply", err)
 	}
@@ -90,8 +102,6 @@ func Decide(ctx context.Context, opts Options, asking Asking) *Decisions {
 		asking = AskNever // no answer could make the node start
 	}
 	d.chooseStore(ctx, opts, asking)
-	d.operatorKeys, err = readOperatorKeys(ctx, opts.Config, d.Store)
-	d.refuse("encryption", err)
 	d.ObjectStore, err = openObjectStore(b, d.Store)
 	d.refuse("storage", err)
 	return d

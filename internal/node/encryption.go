@@ -15,7 +15,7 @@ import (
 // readOperatorKeys returns the node's keys, or nil if it has none. It refuses settings under which nothing would be protected.
 func readOperatorKeys(ctx context.Context, c *config.Config, store StoreKind) (*keys.Source, error) {
 	b := c.Broker()
-	command, _ := c.Value("barnabas.encryption.key.command")
+	command, _ := c.Value(keyCommandKey)
 	source, err := keys.OpenSource(ctx, b.Encryption.KeyFile, command)
 	switch {
 	case err != nil:

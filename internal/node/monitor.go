@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
+	"github.com/barnabas-broker/barnabas/internal/health"
 	"github.com/barnabas-broker/barnabas/internal/web/monitor"
 )
 
@@ -13,7 +14,10 @@ const adminListenerKey = "barnabas.admin.listener"
 
 // controllerMonitorSource implements monitor.Broker, the source of the administration port's data, for a node that is only a
 // controller.
-type controllerMonitorSource struct{ *broker.ClusterMetrics }
+type controllerMonitorSource struct {
+	*broker.ClusterMetrics
+	nextStart *health.NextStart
+}
 
 // Ready implements monitor.Broker. A controller is ready when it knows the leader of the metadata quorum.
 func (c controllerMonitorSource) Ready() bool { return c.HasLeader() }
@@ -22,7 +26,12 @@ func (c controllerMonitorSource) Ready() bool { return c.HasLeader() }
 func (c controllerMonitorSource) ReplicasBehind() int { return 0 }
 
 // Problems implements monitor.Broker.
-func (c controllerMonitorSource) Problems() []string { return nil }
+func (c controllerMonitorSource) Problems() (headlines []string) {
+	for _, o := range c.nextStart.Obstacles() {
+		headlines = append(headlines, o.Headline())
+	}
+	return headlines
+}
 
 // WriteMetrics implements monitor.Broker.
 func (c controllerMonitorSource) WriteMetrics(w *exposition.Writer, _ bool) { c.Write(w) }
@@ -65,6 +74,6 @@ func (n *Node) reportOnAdminPort() {
 	default:
 		metrics := broker.NewClusterMetrics(n.NodeID(), n.store)
 		n.stopMetrics = metrics.Close
-		n.adminPort.SetBroker(controllerMonitorSource{metrics})
+		n.adminPort.SetBroker(controllerMonitorSource{metrics, n.nextStart})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/internal/clock"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/health"
 	"github.com/barnabas-broker/barnabas/internal/keys"
 	"github.com/barnabas-broker/barnabas/internal/loggers"
 	"github.com/barnabas-broker/barnabas/internal/mirror"
@@ -36,6 +37,8 @@ type Options struct {
 	// Loggers holds the log levels of Logger and of each package's logger. If it is nil, Open creates a registry. If it is
 	// set, Logger must either not filter by level, or be the registry's root logger.
 	Loggers *loggers.Registry
+	// Hurry ends the waits with which [Run] delays a stop (barnabas.shutdown.wait.ms), once it is closed. It may be nil.
+	Hurry <-chan struct{}
 	// Intercept receives the requests of a test broker; see [broker.Options].
 	Intercept func(r *network.Request, handle func(*network.Request))
 	// Clock and FS replace the time and the file system of the logs in a test broker. If nil, the system's are used.
@@ -71,6 +74,8 @@ type Node struct {
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's
 
 	operatorKeys *keys.Source // nil if the node has none
+	nextStart    *health.NextStart
+	stopWaitOver chan struct{} // closed by Run; see broker.Options
 	// abortStart ends the waits of a start that cannot succeed any more.
 	abortStart context.CancelCauseFunc
 
@@ -81,6 +86,7 @@ type Node struct {
 	// These end what has been started. Each may be nil.
 	stopAudit      func() // of the controller listener
 	stopBackground func()
+	stopChecks     func() // of the next start
 	stopMetrics    func() // of a node that is only a controller
 }
 
@@ -196,6 +202,9 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 	close(n.done)
 	if n.stopAudit != nil {
 		n.stopAudit()
+	}
+	if n.stopChecks != nil {
+		n.stopChecks()
 	}
 	if n.stopBackground != nil {
 		n.stopBackground()

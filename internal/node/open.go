@@ -34,6 +34,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 		opts.Loggers = loggers.New(slog.LevelInfo)
 	}
 	n := &Node{opts: opts, logger: opts.Logger, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{})}
+	n.nextStart, n.stopWaitOver = n.newNextStart(), make(chan struct{})
 	n.applyDynamicLogSettings(opts.Config)
 	outer := ctx
 	ctx, n.abortStart = context.WithCancelCause(outer)
@@ -69,6 +70,7 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 		}
 	}
 	n.auditControllerListener(b.Audit)
+	n.stopChecks = n.watchNextStart()
 	n.reportOnAdminPort()
 	return n, nil
 }
@@ -224,6 +226,8 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		RemoteFailures:     n.remoteFailures,
 		WriteRemoteMetrics: n.tiering.WriteMetrics,
 		CheckpointKey:      n.tiering.CheckpointKey,
+		NextStart:          n.nextStart,
+		StopWaitOver:       n.stopWaitOver,
 		Intercept:          n.opts.Intercept,
 		Clock:              n.opts.Clock,
 		Ports:              n.opts.Ports,

@@ -64,13 +64,33 @@ func Run(ctx context.Context, o Options) error {
 	}
 	notifySystemd("STOPPING=1") // only updates the status that systemd shows
 	logger.Info(name + " shutting down")
-	closing, cancel := context.WithTimeout(context.Background(), shutdownTimeout+c.Broker().Network.ShutdownWait)
-	defer cancel()
-	if err := errors.Join(failure, n.Close(closing)); err != nil {
+	if err := errors.Join(failure, n.shutDown(failure != nil)); err != nil {
 		return err
 	}
 	logger.Info("shut down completed")
 	return nil
+}
+
+// shutDown closes the node after the waits of barnabas.shutdown.wait.ms: until it could start again, and until the cluster can do
+// without it. Both together take at most that long.
+func (n *Node) shutDown(hasFailed bool) error {
+	limit := n.currentConfig().Broker().Network.ShutdownWait
+	closing, cancel := context.WithTimeout(context.Background(), shutdownTimeout+limit)
+	defer cancel()
+	waiting, endWait := context.WithTimeout(closing, limit)
+	defer endWait()
+	go func() {
+		select {
+		case <-n.opts.Hurry:
+		case <-waiting.Done():
+		}
+		endWait()
+		close(n.stopWaitOver)
+	}()
+	if !hasFailed {
+		n.awaitNextStart(waiting)
+	}
+	return n.Close(closing)
 }
 
 // LogConfiguration logs what is odd or insecure about the settings that the user chose.

@@ -28,7 +28,7 @@ type store interface {
 func (n *Node) embeddedOptions(b *config.Broker, dir string, decisions controller.Options, logger *slog.Logger) raftstore.Options {
 	// Only this store has one controller that decides every change, which the rules for tenants need.
 	decisions.TenantSettings = config.TenantSettings{Current: func() *config.Config { return n.opts.Config }}
-	return raftstore.Options{
+	options := raftstore.Options{
 		Dir: dir, NodeID: n.logs.NodeID(), DirectoryID: n.directoryID(),
 		Controller:        decisions,
 		RebalanceInterval: b.Replication.LeaderImbalanceCheckInterval,
@@ -40,6 +40,10 @@ func (n *Node) embeddedOptions(b *config.Broker, dir string, decisions controlle
 		Forming:           n.reportWaitingForQuorum,
 		Logger:            logger,
 	}
+	if b.Metadata.NoBroker {
+		options.StartProblems = n.startProblems
+	}
+	return options
 }
 
 func interBrokerListenerName(b *config.Broker) string {

@@ -11,6 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+var errNoKeyStatus = errors.New("the broker has no encryption at rest")
+
 // KeyStatus asks which of the operator's keys the cluster uses, and which its nodes have.
 func (a *Admin) KeyStatus(ctx context.Context) (status metadata.KeyStatus, err error) {
 	const what = "cannot list the keys"
@@ -31,7 +33,7 @@ func (a *Admin) KeyStatus(ctx context.Context) (status metadata.KeyStatus, err e
 			return status, nil
 		}
 	}
-	return status, wrapError(errors.New("the broker has no encryption at rest"), what)
+	return status, wrapError(errNoKeyStatus, what)
 }
 
 // RotateKey replaces the operator's key or the key of a topic.

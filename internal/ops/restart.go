@@ -9,11 +9,13 @@ import (
 type RestartVerdict struct {
 	Broker     int32 `json:"broker"`
 	CanRestart bool  `json:"canRestart"` // Invariant: true if and only if Reasons is empty
-	// Reasons lists the obstacles that go away by themselves, so that waiting helps.
+	// Reasons lists the obstacles. Those of [CheckRestart] go away by themselves, so that waiting helps.
 	Reasons []string `json:"reasons"`
 	// Outage lists what does not work while the broker is down. Waiting would not help with these, so they do not block
 	// the restart.
 	Outage []string `json:"outage"`
+	// Unchecked says why the node was not asked whether it could start again. It is empty if it was, or if the node is down.
+	Unchecked string `json:"unchecked,omitempty"`
 }
 
 // CheckRestart decides whether a broker can be restarted now. The answer is no if a restart now would make a partition or the

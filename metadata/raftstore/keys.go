@@ -118,7 +118,7 @@ func (s *Store) collectKeyStatus(ctx context.Context) metadata.KeyStatus {
 			if server.ID == s.serverID() {
 				nodes[i] = s.readKeys(ctx, version)
 			} else if reply, err := s.links.call(ctx, server.Address, nodeKeysProcedure, body); err != nil {
-				nodes[i].Problem = "it does not answer"
+				nodes[i].Problem = metadata.NoAnswer
 			} else if reply.Err != nil || decodeValue(reply.Body, &nodes[i]) != nil {
 				nodes[i] = metadata.NodeKeys{Problem: "its version of Barnabas has no encryption"}
 			}
@@ -146,14 +146,22 @@ func serveNodeKeys(ctx context.Context, s *Store, _ string, body []byte) ([]byte
 
 // readKeys returns the keys of this node, once it needs no other key than the one of the given version.
 func (s *Store) readKeys(ctx context.Context, version int64) metadata.NodeKeys {
+	var own metadata.NodeKeys
+	var checking sync.WaitGroup
+	if s.opts.StartProblems != nil { // at the same time, because both may wait for the key command
+		checking.Go(func() { own.StartProblems = s.opts.StartProblems(ctx) })
+	}
 	ring, err := s.opts.Controller.OperatorKeys.Read(ctx)
 	if err == nil {
 		err = s.snapshotWithPresentKey(ctx, version)
 	}
+	checking.Wait()
 	if err != nil {
-		return metadata.NodeKeys{Problem: err.Error()}
+		own.Problem = err.Error()
+		return own
 	}
-	return metadata.NodeKeys{Keys: ring.IDs()}
+	own.Keys = ring.IDs()
+	return own
 }
 
 // snapshotWithPresentKey replaces a snapshot from before the last rotation. A restarted node has only its snapshot until the leader

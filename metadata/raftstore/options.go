@@ -84,6 +84,9 @@ type Options struct {
 	Forming      func()
 	FormingAfter time.Duration
 
+	// StartProblems returns [metadata.NodeKeys.StartProblems]. It may be nil.
+	StartProblems func(context.Context) []string
+
 	Logger *slog.Logger // nil discards the output
 }
 

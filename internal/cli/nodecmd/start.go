@@ -101,13 +101,15 @@ func runBroker(options config.Options, imports bool, version string, stdout, std
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
 	defer stop()
+	hurry, stopCounting := secondSignal()
+	defer stopCounting()
 	if os.Getenv("GOGC") == "" {
 		// The live heap is small, so collecting less often costs little memory.
 		debug.SetGCPercent(200)
 	}
 	setRuntimeMemoryLimit(logger)
 	go releaseMemoryPeriodically(ctx)
-	err = node.Run(ctx, node.Options{Config: c, Version: version, Logger: logger, Loggers: registry, Import: imports})
+	err = node.Run(ctx, node.Options{Config: c, Version: version, Logger: logger, Loggers: registry, Import: imports, Hurry: hurry})
 	if err != nil {
 		logger.Error("Exiting Kafka due to fatal exception", "err", err)
 		fmt.Fprintln(stderr, "barnabas:", err)
@@ -134,6 +136,21 @@ func stopSignals() []os.Signal {
 		signals = append(signals, syscall.SIGHUP)
 	}
 	return signals
+}
+
+// secondSignal returns a channel that is closed at the second signal that stops the broker.
+func secondSignal() (received <-chan struct{}, stop func()) {
+	signals, second := make(chan os.Signal, 2), make(chan struct{})
+	signal.Notify(signals, stopSignals()...)
+	go func() {
+		<-signals
+		<-signals
+		close(second)
+	}()
+	return second, func() {
+		signal.Stop(signals)
+		close(signals)
+	}
 }
 
 func explainConfigError(stderr io.Writer, err error) {
