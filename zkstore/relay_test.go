@@ -13,8 +13,11 @@ import (
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
-// opMulti is ZooKeeper's opcode for a transaction.
-const opMulti = 14
+// ZooKeeper's opcodes for a sync and for a transaction.
+const (
+	opSync  = 9
+	opMulti = 14
+)
 
 // zkRequest is a request to ZooKeeper with its size.
 type zkRequest []byte

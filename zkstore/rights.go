@@ -109,15 +109,22 @@ func aclChanges(before, after []metadata.ACL) (records []metadata.Record) {
 // entityChanges returns the records that give an entity the quotas and, if it is a user, the SCRAM credentials of its znode.
 // The error, which is also the last argument if the znode could not be read, does not void the records.
 func entityChanges(image *metadata.Image, e metadata.QuotaEntity, path string, data []byte, unreadable error) ([]metadata.Record, error) {
+	if own := entityPath(e); path != own { // no command would change or delete this znode
+		if len(data) == 0 {
+			return nil, unreadable
+		}
+		return nil, &unusableZnodeError{path, fmt.Errorf("its name must be escaped as in %s", own)}
+	}
 	var node configNode
 	if len(data) > 0 {
 		unreadable = decode(path, data, &node)
 	}
+	removals, _ := credentialChanges(image, e, nil)
 	if unreadable != nil {
-		records, _ := credentialChanges(image, e, nil)
-		return records, unreadable
+		return removals, unreadable
 	}
-	records, failed := credentialChanges(image, e, node.Config)
+	credentials, failed := credentialChanges(image, e, node.Config)
+	var records []metadata.Record
 	before := image.Quotas(e)
 	for key, text := range node.Config {
 		if _, ok := scramMechanisms[key]; ok {
@@ -137,10 +144,10 @@ func entityChanges(image *metadata.Image, e metadata.QuotaEntity, path string, d
 			records = append(records, &metadata.QuotaRecord{Entity: e, Key: key, Remove: true})
 		}
 	}
-	if failed != nil {
-		return records, &unusableZnodeError{path, failed}
+	if failed != nil { // commands refuse to change this znode, so a credential in it could not be revoked
+		return append(records, removals...), &unusableZnodeError{path, failed}
 	}
-	return records, nil
+	return append(records, credentials...), nil
 }
 
 // isUser reports whether an entity is one that can have credentials.

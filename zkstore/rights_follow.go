@@ -117,6 +117,9 @@ func (f *rightsFollower) applyChanges(pause time.Duration) error {
 		}
 		delete(changed, dir)
 		paths, err := f.readNotifications(dir)
+		if errors.Is(err, errSessionEnded) { // a grant may be missing, so no command may be decided on this image
+			return err
+		}
 		if err != nil { // the watches still work, so the other changes go on
 			f.store.logger.Debug("Cannot read the change notifications in ZooKeeper", "znode", dir, "err", err)
 			f.session.watches.rightsDirs.add(dir)

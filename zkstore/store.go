@@ -126,6 +126,8 @@ type Store struct {
 	brokerEpoch  int64 // epoch of this broker's registration
 	lastSession  int64 // the id of the session before this one, 0 if none is known
 	registered   int64 // the highest broker epoch seen so far
+	// The field clusterCreated is the Ctime of the znode /cluster/id in the first session, or 0 before that.
+	clusterCreated int64
 	// carryOut executes commands for this broker's replicas. It is nil until Direct is called.
 	carryOut func(*metadata.Image, []metadata.ReplicaCommand) []error
 	// updaters has an entry for each other broker, while this broker is the controller.
@@ -324,12 +326,22 @@ func (s *Store) assignTopicID(path string, node *topicNode, version int32, known
 	return id, err
 }
 
-// clusterID reads the cluster id from ZooKeeper, and creates it if there is none.
+// errDataLost says that ZooKeeper no longer has the cluster that this process has read from it.
+var errDataLost = errors.New("the znode " + clusterIDPath + " is gone or was created anew, so ZooKeeper has lost this cluster's data: " +
+	"the broker keeps its ACLs and topics until ZooKeeper is restored or the broker is restarted")
+
+// clusterID reads the cluster id from ZooKeeper. In the first session it creates the id if there is none. A later session must
+// find the same znode, because an empty ZooKeeper would remove every Deny and every topic from the image. The id alone is no
+// proof: a broker that starts writes the one of its data directories.
 func (s *Store) clusterID() (string, error) {
 	for {
-		data, _, err := s.session.get(clusterIDPath)
+		data, stat, err := s.session.get(clusterIDPath)
 		if err != nil {
 			return "", err
+		}
+		isSameZnode := stat != nil && stat.Ctime == s.clusterCreated
+		if s.clusterCreated != 0 && !isSameZnode {
+			return "", errDataLost
 		}
 		if data != nil {
 			var node clusterIDNode
@@ -339,6 +351,7 @@ func (s *Store) clusterID() (string, error) {
 			if s.opts.ClusterID != "" && node.ID != s.opts.ClusterID {
 				return "", fmt.Errorf("the data directories belong to cluster %s, and ZooKeeper at %s to cluster %s", s.opts.ClusterID, s.opts.Connect, node.ID)
 			}
+			s.clusterCreated = stat.Ctime
 			return node.ID, nil
 		}
 		if err := s.session.ensurePaths(s.aclFor, "/cluster"); err != nil {
