@@ -66,9 +66,17 @@ func OwnerHeaderBytes(owner string) int {
 
 // Owner returns the owner that a record of the current batch names, or an empty slice. The bytes belong to the batch.
 func (r *Reader) Owner(record *protocol.Record) []byte {
+	if owner := r.Header(record, ownerHeader); len(owner) <= maxOwnerBytes {
+		return owner
+	}
+	return nil
+}
+
+// Header returns the value of a header in a record of the current batch, or nil. The bytes belong to the batch.
+func (r *Reader) Header(record *protocol.Record, key string) []byte {
 	r.headers = record.AppendHeaders(r.headers[:0])
 	for _, h := range r.headers {
-		if string(h.Key) == ownerHeader && len(h.Value) <= maxOwnerBytes {
+		if string(h.Key) == key {
 			return h.Value
 		}
 	}

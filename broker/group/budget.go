@@ -34,7 +34,8 @@ type charge struct {
 
 	memberBytes     int64 // by core.measureMembers
 	mostMemberBytes int64 // the highest memberBytes since the maps of members were last shrunk
-	roomBytes       int64 // by core.memberRoom
+	roomBytes       int64 // the larger of core.memberRoom and the kept room
+	kept            keptRoom
 
 	// offsets is what core.measureOffsets last returned, plus the predicted growth since. A commit must not walk all offsets
 	// of its group, so they are measured again only when an eighth of them has changed.
@@ -48,9 +49,11 @@ type charge struct {
 	isTouched     bool // the charge is in core.touched
 }
 
-func (ch *charge) totalBytes() int64 {
-	return groupBytes + stringBytes(ch.owner) + 2*stringBytes(ch.groupID) + ch.offsets.heapBytes + ch.reserved.heapBytes +
-		max(ch.memberBytes, ch.roomBytes)
+func (ch *charge) totalBytes() int64 { return ch.otherBytes() + max(ch.memberBytes, ch.roomBytes) }
+
+// otherBytes returns what the group counts besides its members and their room.
+func (ch *charge) otherBytes() int64 {
+	return groupBytes + stringBytes(ch.owner) + 2*stringBytes(ch.groupID) + ch.offsets.heapBytes + ch.reserved.heapBytes
 }
 
 // growth is what a request is predicted to add to a group. A negative number counts as 0.
@@ -68,8 +71,11 @@ func (c *core) admit(groupID, owner string, more growth) (bytes int64, err error
 		ch = &charge{groupID: groupID, owner: owner, memberBytes: memberTableBytes, roomBytes: prepaidMemberBytes}
 		bytes = ch.totalBytes()
 	}
-	unusedRoom := max(0, ch.roomBytes-ch.memberBytes)
-	bytes += max(0, more.memberBytes-unusedRoom) + more.offsets.heapBytes
+	room := max(ch.memberBytes, ch.roomBytes)
+	if needed := ch.memberBytes + more.memberBytes; needed > room {
+		bytes += withSpare(needed) - room
+	}
+	bytes += more.offsets.heapBytes
 	if bytes > 0 {
 		claim := limit.Claim{Owner: owner, Bytes: bytes, IsNew: isNew, FormerOwner: ch.owner, FormerBytes: ch.countedBytes}
 		if err := c.account.Take(claim); err != nil {
@@ -97,17 +103,24 @@ func (c *core) admit(groupID, owner string, more growth) (bytes int64, err error
 	return bytes, nil
 }
 
-// admitMember is admit for a request about members. isKnown says that the request comes from a member of the group. The
-// error has a code and a message for the client.
-func (c *core) admitMember(groupID, owner string, memberBytes int64, isKnown bool) error {
+// admitMember is admit for a request about members. The error has a code and a message for the client.
+//
+// GROUP_MAX_SIZE_REACHED ends a consumer, so only a new group gets it. In a group that exists, the request may come from a
+// running member, or from one that has restarted and gets its room when the former session ends.
+func (c *core) admitMember(groupID, owner string, memberBytes int64) error {
+	code := protocol.ErrCoordinatorNotAvailable
+	if c.charges[groupID] == nil {
+		code = protocol.ErrGroupMaxSizeReached
+	}
+	return c.admitMemberBytes(groupID, owner, memberBytes, code)
+}
+
+// admitMemberBytes is admitMember with the code for a refusal.
+func (c *core) admitMemberBytes(groupID, owner string, memberBytes int64, code protocol.ErrorCode) error {
 	_, err := c.admit(groupID, owner, growth{memberBytes: memberBytes})
 	if err == nil {
 		c.noteMembers(groupID)
 		return nil
-	}
-	code := protocol.ErrGroupMaxSizeReached
-	if isKnown {
-		code = protocol.ErrCoordinatorNotAvailable // a running member tries again, whereas the other code would end it
 	}
 	var explained *protocol.Error
 	if errors.As(err, &explained) {
@@ -244,7 +257,10 @@ func (c *core) settle(ch *charge) {
 		}
 		ch.offsets, ch.offsetChanges, ch.hasDeletions = c.measureOffsets(id), 0, false
 	}
-	ch.roomBytes = c.memberRoom(id)
+	if !c.isReading {
+		c.keepRoom(ch)
+	}
+	ch.roomBytes = max(c.memberRoom(id), ch.kept.bytes)
 	total := ch.totalBytes()
 	c.account.Add(ch.owner, total-ch.countedBytes)
 	ch.countedBytes = total

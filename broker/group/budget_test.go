@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/clock"
 	"github.com/barnabas-broker/barnabas/internal/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -50,6 +51,7 @@ type budgeted struct {
 	t *testing.T
 	*Coordinator
 	budget *limit.Budget
+	clock  *clock.Clock
 	topics fixedTopics
 	owner  string // of the next requests
 }
@@ -66,10 +68,10 @@ func (instantShareStates) Delete(_ string, partitions []SharedPartition, done fu
 }
 
 func newBudgeted(t *testing.T, storage coordinator.Storage, limitBytes int64) *budgeted {
-	b := &budgeted{t: t, budget: limit.NewBudget(limitBytes), owner: "User:mallory",
+	b := &budgeted{t: t, budget: limit.NewBudget(limitBytes), clock: new(clock.Clock), owner: "User:mallory",
 		topics: fixedTopics{1, map[string]int32{"orders": 100, "wide": 2000}}}
 	cfg := Config{Topics: func() Topics { return b.topics }, StreamsDescriptions: true}
-	b.Coordinator = New(Options{Config: cfg, Storage: storage, Shares: instantShareStates{}, Budget: b.budget})
+	b.Coordinator = New(Options{Config: cfg, Storage: storage, Shares: instantShareStates{}, Budget: b.budget, Clock: b.clock})
 	t.Cleanup(b.Close)
 	for p := range storage.PartitionCount() {
 		b.BecomeLeader(p, 0)
@@ -243,7 +245,7 @@ var waysToGrow = []struct {
 	{"classic groups", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {
 		return b.joinAndSync(name, subscription(manyNames(300)...), 10)
 	}},
-	{"classic members", protocol.ErrGroupMaxSizeReached, func(b *budgeted, _ string, _ int) protocol.ErrorCode {
+	{"classic members", protocol.ErrCoordinatorNotAvailable, func(b *budgeted, _ string, _ int) protocol.ErrorCode {
 		return protocol.ErrorCode(b.join(3, "g", make([]byte, 5000)).ErrorCode)
 	}},
 	{"assignments", protocol.ErrCoordinatorNotAvailable, func(b *budgeted, name string, i int) protocol.ErrorCode {
@@ -261,7 +263,7 @@ var waysToGrow = []struct {
 	{"consumer groups", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, i int) protocol.ErrorCode {
 		return b.joinConsumer(name, "m", []string{"orders", "wide"}[i%2])
 	}},
-	{"consumers with many topics", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {
+	{"consumers with many topics", protocol.ErrCoordinatorNotAvailable, func(b *budgeted, name string, _ int) protocol.ErrorCode {
 		return b.joinConsumer("g", name, append(manyNames(1000), "orders")...)
 	}},
 	{"consumers with patterns", protocol.ErrGroupMaxSizeReached, func(b *budgeted, name string, _ int) protocol.ErrorCode {

@@ -45,6 +45,7 @@ type core struct {
 	charges     map[string]*charge
 	touched     []*charge // the charges to settle at the end of this step
 	mostCharges int       // the highest number of charges since the maps of groups were last shrunk
+	isReading   bool      // a batch of the log is being loaded, so the groups may be incomplete
 
 	now eventTime // the time of the event that is being processed
 	out actions
@@ -77,6 +78,7 @@ type write struct {
 
 	owner       string // see coordinator.OwnerHeaders
 	ownerStride int    // every record whose index is a multiple of it names the owner
+	roomBytes   int64  // for the header of the group's own record, or 0; see core.roomToStore
 
 	// reserved counts in the charge until the write completes; see core.reserve.
 	charge   *charge
@@ -216,6 +218,12 @@ func (c *core) write(w *write) {
 		headerBytes := coordinator.OwnerHeaderBytes(ch.owner)
 		w.owner, w.ownerStride = ch.owner, 1+len(w.records)*headerBytes/maxOwnerHeadersBytes
 		w.sizeBytes += headerBytes * (1 + (len(w.records)-1)/w.ownerStride)
+		for _, r := range w.records {
+			if isGroupRecord(r) {
+				w.roomBytes = c.roomToStore(ch)
+				w.sizeBytes += roomHeaderBytes
+			}
+		}
 	}
 	c.out.writes = append(c.out.writes, w)
 }

@@ -123,7 +123,7 @@ func (c *core) admitJoin(g *group, e *joinEvent) protocol.ErrorCode {
 		c.noteMembers(g.id) // the member is unknown and will be refused, but its request can still remove a member
 		return protocol.None
 	}
-	return coordinator.CodeOf(c.admitMember(req.Group, e.rc.Owner, more, old != nil))
+	return coordinator.CodeOf(c.admitMember(req.Group, e.rc.Owner, more))
 }
 
 // admitClassicConsumer asks for the memory of a JoinGroup to a consumer group that has members.
@@ -144,7 +144,7 @@ func (c *core) admitClassicConsumer(g *group, e *joinEvent, protocols []protocol
 	next.instanceID, next.clientID, next.clientHost = stringOrEmpty(req.InstanceID), e.rc.ClientID, e.rc.ClientHost
 	next.names, next.rack, next.classic = s.topics, s.rack, &classicMemberState{protocols: protocols}
 	more := g.consumer.growthBy(old, next, e.topics)
-	return coordinator.CodeOf(c.admitMember(g.id, e.rc.Owner, more, old != nil))
+	return coordinator.CodeOf(c.admitMember(g.id, e.rc.Owner, more))
 }
 
 // replacedBy returns the member whose place a request with these ids takes, or the zero value.
@@ -191,7 +191,7 @@ func (c *core) admitConsumerHeartbeat(g *group, old *consumerMember, e *consumer
 		more = g.upgradeGrowth()
 	}
 	more += cg.growthBy(old, next, e.topics)
-	return c.admitMember(req.Group, e.rc.Owner, more, old != nil)
+	return c.admitMember(req.Group, e.rc.Owner, more)
 }
 
 // upgradeGrowth bounds what the members of a classic group add when it becomes a consumer group. Each four bytes of their
@@ -273,7 +273,7 @@ func (c *core) admitShareHeartbeat(sg *shareGroup, e *shareHeartbeat) error {
 	}
 	before := sharedPartitionsBytes(sg.id, sg.countSharedPartitions(sg.topics))
 	more += next.heapBytes() + max(0, sharedPartitionsBytes(sg.id, sg.countSharedPartitions(subscribed))-before)
-	return c.admitMember(sg.id, e.rc.Owner, more, old != nil)
+	return c.admitMember(sg.id, e.rc.Owner, more)
 }
 
 // admitShareOffsets asks for the memory of the states that an AlterShareGroupOffsets creates. sg is nil if the group does not
@@ -290,7 +290,7 @@ func (c *core) admitShareOffsets(sg *shareGroup, e *shareOffsetsEvent) error {
 		}
 	}
 	more := sharedPartitionsBytes(e.groupID, count) - sharedPartitionsBytes(e.groupID, len(initialized))
-	return c.admitMember(e.groupID, e.owner, more, false)
+	return c.admitMemberBytes(e.groupID, e.owner, more, protocol.ErrGroupMaxSizeReached)
 }
 
 // admitStreamsHeartbeat asks for the memory of a valid heartbeat. old is the member that sends it or that it replaces, or nil.
@@ -320,7 +320,7 @@ func (c *core) admitStreamsHeartbeat(g *group, old *streamsMember, topology *str
 	}
 	plan := planTopology(topology, e.topics)
 	more += max(0, plannedBytes(&plan, standbys, members)-sg.assignedBytes())
-	return c.admitMember(req.Group, e.rc.Owner, more, old != nil)
+	return c.admitMember(req.Group, e.rc.Owner, more)
 }
 
 // descriptionBytes returns the size of the request whose description a streams group keeps.

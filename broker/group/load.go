@@ -40,17 +40,21 @@ func (l *loader) load(batch []byte) error {
 		}
 		return err
 	})
+	l.core.isReading = true
 	l.core.settleCharges()
+	l.core.isReading = false
 	l.core.out.dropped = nil
 	l.skipped, l.failure = l.reader.Skipped, l.reader.Failure
 	return nil
 }
 
-// loadCharge takes the owner of a group from a record that has been loaded. After a tombstone it forgets a group of which
+// loadCharge takes the owner and the room of a group from a loaded record. After a tombstone it forgets a group of which
 // nothing is left, because a log that is not compacted yet can have far more deleted groups than the memory holds.
 func (l *loader) loadCharge(r *protocol.Record) {
 	c, owner := l.core, l.reader.Owner(r)
-	if r.Value != nil && len(owner) == 0 {
+	isOfGroup := isGroupRecord(record{key: r.Key, value: r.Value})
+	hasNothingToTake := r.Value != nil && len(owner) == 0 && !isOfGroup
+	if hasNothingToTake {
 		return
 	}
 	key := protocol.NewReader(r.Key)
@@ -63,8 +67,11 @@ func (l *loader) loadCharge(r *protocol.Record) {
 	if ch == nil {
 		ch = c.chargeOf(string(id))
 	}
+	if isOfGroup {
+		ch.kept = parseRoom(l.reader.Header(r, roomHeader))
+	}
 	if r.Value != nil {
-		if ch.owner != string(owner) {
+		if len(owner) > 0 && ch.owner != string(owner) {
 			c.setOwner(ch, string(owner))
 		}
 		return

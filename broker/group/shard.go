@@ -1,6 +1,7 @@
 package group
 
 import (
+	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
@@ -123,6 +124,9 @@ func (w *write) AppendTo(b *protocol.BatchBuilder) error {
 		var headers []protocol.Header
 		if owner != nil && i%w.ownerStride == 0 {
 			headers = owner
+		}
+		if w.roomBytes > 0 && isGroupRecord(r) {
+			headers = append(slices.Clip(headers), newRoomHeader(w.roomBytes))
 		}
 		if err := b.Append(w.timestampMs, r.key, r.value, headers...); err != nil {
 			return err

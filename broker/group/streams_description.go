@@ -60,7 +60,7 @@ func (c *core) updateTopologyDescription(e streamsDescriptionEvent) {
 		err = protocol.Errorf(protocol.ErrInvalidRequest, "The topology of the group has the epoch %d, not %d.", g.streams.topology.epoch, e.req.TopologyEpoch)
 	default:
 		bytes := descriptionBytes(e.req)
-		err = c.admitMember(g.id, e.owner, bytes-g.streams.descriptionBytes, true)
+		err = c.admitMember(g.id, e.owner, bytes-g.streams.descriptionBytes)
 		if err == nil {
 			g.streams.description, g.streams.descriptionBytes = &e.req.TopologyDescription, bytes
 		}

@@ -143,6 +143,9 @@ type Claim struct {
 	Bytes int64 // the growth
 	IsNew bool  // the thing does not exist yet
 
+	// IsOptional means that no request fails if the claim is refused, so [Budget.Usage] does not report that.
+	IsOptional bool
+
 	// FormerBytes of the thing count for FormerOwner so far. If the claim is granted, they count for Owner.
 	FormerOwner string
 	FormerBytes int64
@@ -164,8 +167,10 @@ func (a *Account) Take(c Claim) error {
 		factor = newFactor
 	}
 	if !b.hasRoomLocked(c.Owner, held, b.totalBytes+c.Bytes, factor) {
-		b.refusals++
-		b.refused[c.Owner] = time.Now()
+		if !c.IsOptional {
+			b.refusals++
+			b.refused[c.Owner] = time.Now()
+		}
 		return ErrOverBudget
 	}
 	if b.loading > 0 && held > b.limitBytes/uncountedDivisor {
