@@ -51,7 +51,10 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 				if err != nil {
 					return err
 				}
-				elections := planElections(s, chosen, unclean)
+				elections := planPreferredElections(s, chosen)
+				if unclean {
+					elections = planUncleanElections(s, chosen, describeOffline(ctx, a, chosen))
+				}
 				if execute {
 					kind := electPreferred
 					if unclean {
@@ -71,22 +74,44 @@ replicas are permanently lost: an out-of-sync replica becomes the leader, and th
 	}
 }
 
-// planElections returns the leader changes for the chosen partitions: to the preferred leader if it is in sync or, if unclean is
-// set, to a live replica for each partition that has no leader.
-func planElections(s *ops.State, chosen []*ops.Partition, unclean bool) []election {
+// planPreferredElections returns the leader changes for the chosen partitions whose preferred leader is in sync.
+func planPreferredElections(s *ops.State, chosen []*ops.Partition) []election {
 	found := []election{}
 	for _, p := range chosen {
-		to := int32(-1)
-		if i := slices.IndexFunc(p.Replicas, s.IsLive); unclean && p.Leader < 0 && i >= 0 {
-			to = p.Replicas[i] // the first live replica, even if another has more records
-		} else if !unclean && p.Leader >= 0 && slices.Contains(p.ISR, p.Replicas[0]) && s.IsLive(p.Replicas[0]) {
-			to = p.Replicas[0]
-		}
-		if to >= 0 && to != p.Leader {
+		to := p.Replicas[0]
+		if p.Leader >= 0 && p.Leader != to && slices.Contains(p.ISR, to) && s.IsLive(to) {
 			found = append(found, election{p.Topic, p.Partition, p.Leader, to})
 		}
 	}
 	return found
+}
+
+// planUncleanElections returns a live replica for each chosen partition without a leader, in the order in which the controller tries
+// them. A replica that is in neither list comes in the order of the assignment, even if a later one has more records.
+func planUncleanElections(s *ops.State, chosen []*ops.Partition, lists map[protocol.TopicPartition]ops.EligibleReplicas) []election {
+	found := []election{}
+	for _, p := range chosen {
+		known := lists[protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}]
+		candidates := slices.Concat(known.Leaders, known.LastKnown, p.Replicas)
+		if i := slices.IndexFunc(candidates, s.IsLive); p.Leader < 0 && i >= 0 {
+			found = append(found, election{p.Topic, p.Partition, p.Leader, candidates[i]})
+		}
+	}
+	return found
+}
+
+// describeOffline returns the eligible and last known replicas of the topics that have a chosen partition without a leader. It
+// returns none if the brokers cannot describe them.
+func describeOffline(ctx context.Context, a *admin, chosen []*ops.Partition) map[protocol.TopicPartition]ops.EligibleReplicas {
+	var topics []string
+	for _, p := range chosen {
+		if p.Leader < 0 {
+			topics = append(topics, p.Topic)
+		}
+	}
+	slices.Sort(topics)
+	lists, _ := ops.DescribeEligibleReplicas(ctx, a.Raw, slices.Compact(topics))
+	return lists
 }
 
 func electedPartitions(elections []election) (names []protocol.TopicPartition) {

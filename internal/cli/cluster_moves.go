@@ -163,7 +163,7 @@ func (t *replicaTask) elections(s *ops.State, moves []ops.Move) []election {
 			chosen = append(chosen, p)
 		}
 	}
-	return planElections(s, chosen, false)
+	return planPreferredElections(s, chosen)
 }
 
 // showPlan prints moves and elections, and the number of partitions whose moves began earlier. With -o json the standard output

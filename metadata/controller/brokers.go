@@ -120,7 +120,7 @@ func (c *Controller) replaceIncarnation(m *metadata.Image, broker *metadata.Brok
 				continue
 			}
 			isIntact, end := logs.find(partitionKey{t.ID, int32(i)})
-			if p.Leader == metadata.NoLeader && (isIntact || !hasBetterReplica(m, p, broker.ID)) {
+			if p.Leader == metadata.NoLeader && (isIntact || !c.hasBetterReplica(m, p, broker.ID)) {
 				continue // the partition has waited for this broker to come back
 			}
 			b := c.newDeparture(m, t, int32(i), broker.ID)

@@ -16,13 +16,14 @@ import (
 //  1. In sync.
 //  2. Eligible: it has left an ISR that is below the minimum now. It is elected if no replica in sync can lead.
 //  3. Last known: it was in sync or eligible, and has returned from an unclean stop. Its log end is noted.
-//  4. Behind. All replicas outside the ISR are, as soon as the ISR has the minimum again.
+//  4. Behind. An eligible replica is, as soon as the ISR has the minimum again. A last known one is when the leader proposes
+//     such an ISR: until then, the other replicas in sync may have stopped at the same moment, and may return with less.
 //
 // Two things differ from Apache Kafka. The ISR is never empty: its last member stays while it is down. If that member returns
 // from an unclean stop, an eligible replica takes its place, also one that is down, and the partition waits for it. And if there
 // is no eligible replica, the place goes to the log that goes furthest, where Apache Kafka takes the last leader.
 //
-// Invariant: while a partition has such lists, its ISR is smaller than the minimum that its leader uses. The entry that lowers
+// Invariant: while a partition has eligible replicas, its ISR is smaller than the minimum that its leader uses. The entry that lowers
 // the minimum also empties the lists, and a leader never sees a partition state that is newer than its settings.
 
 const minISRKey = "min.insync.replicas"
@@ -59,16 +60,22 @@ func minISROf(m *metadata.Image, topic string, broker *metadata.Broker) int {
 	return max(1, n)
 }
 
-// isBelowMinISR reports whether a partition commits no records. Without a leader, the replica that it waits for counts as one.
-func isBelowMinISR(m *metadata.Image, topic string, p *metadata.Partition) bool {
-	if len(p.ISR) == 0 || len(p.ISR) >= len(p.Replicas) {
-		return false
+// leaderMinISR returns the minimum that the leader of a partition uses, at most the number of replicas. Without a leader, the
+// replica that the partition waits for counts as one.
+func leaderMinISR(m *metadata.Image, topic string, p *metadata.Partition) int {
+	if len(p.ISR) == 0 {
+		return 0
 	}
 	leader := p.Leader
 	if leader == metadata.NoLeader {
 		leader = p.ISR[0]
 	}
-	return len(p.ISR) < minISROf(m, topic, m.Broker(leader))
+	return min(len(p.Replicas), minISROf(m, topic, m.Broker(leader)))
+}
+
+// isBelowMinISR reports whether a partition commits no records.
+func isBelowMinISR(m *metadata.Image, topic string, p *metadata.Partition) bool {
+	return len(p.ISR) < leaderMinISR(m, topic, p)
 }
 
 // mayBeElected reports whether a replica is in sync, eligible or last known.
@@ -77,16 +84,17 @@ func mayBeElected(p *metadata.Partition, broker int32) bool {
 }
 
 // hasBetterReplica reports whether a partition without a leader may have a better replica to wait for than that of a broker
-// that may have lost records. Several replicas stay in sync if the whole cluster stops, and the others will be back. They also do
-// after the quorum was recovered from one node, and the others may then be lost for good.
-func hasBetterReplica(m *metadata.Image, p *metadata.Partition, broker int32) bool {
+// that may have lost records. Several replicas stay in sync if the whole cluster stops: the others will be back, or have registered
+// again. They also do after the quorum was recovered from one node, and the others may then be lost for good.
+func (c *Controller) hasBetterReplica(m *metadata.Image, p *metadata.Partition, broker int32) bool {
 	if p.Eligible != nil {
 		return true
 	}
 	return slices.ContainsFunc(p.ISR, func(id int32) bool {
 		other := m.Broker(id)
 		hasStopped := other != nil && other.InControlledShutdown
-		return id != broker && hasStopped && keepsEligibleReplicas(m)
+		isBack := c.sessions[id] != nil && !c.sessions[id].isInherited
+		return id != broker && (hasStopped || isBack) && keepsEligibleReplicas(m)
 	})
 }
 
@@ -181,12 +189,17 @@ func (b *partitionChange) eligibleAfter(next *metadata.Partition) (lists metadat
 	if b.isUnclean || !keepsEligibleReplicas(b.image) {
 		return lists
 	}
-	if b.image.Topic(b.topic).IsMirror() || !isBelowMinISR(b.image, b.topic, next) {
+	minimum := leaderMinISR(b.image, b.topic, next)
+	if b.image.Topic(b.topic).IsMirror() || minimum < 2 {
+		return lists
+	}
+	isBelow := len(next.ISR) < minimum
+	if !isBelow && b.isFromLeader {
 		return lists
 	}
 	isOutside := func(id int32) bool { return next.HasReplica(id) && !next.InISR(id) }
 	for _, id := range slices.Concat(without(b.partition.ISR, b.distrusted), b.eligible) {
-		if isOutside(id) && b.hasWorkingLog(id) {
+		if isBelow && isOutside(id) && b.hasWorkingLog(id) {
 			lists.Leaders = append(lists.Leaders, id)
 		}
 	}

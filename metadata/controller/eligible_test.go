@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -45,6 +46,10 @@ func (w *eligibleWorld) start(id int32, isClean bool, end int64) {
 }
 
 func (w *eligibleWorld) register(id int32, isClean bool, end int64) {
+	w.apply(w.registration(id, isClean, end))
+}
+
+func (w *eligibleWorld) registration(id int32, isClean bool, end int64) []metadata.Record {
 	r := metadata.BrokerRegistration{ID: id, Incarnation: w.newID(), PreviousEpoch: -1, Fenced: true,
 		LogDirs: []protocol.UUID{{1, 15: byte(id)}}, Features: slices.Clone(w.c.opts.Features), Logs: []metadata.ReplicaLog{}}
 	if n, ok := w.staticMinISR[id]; ok {
@@ -60,7 +65,7 @@ func (w *eligibleWorld) register(id int32, isClean bool, end int64) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.apply(records)
+	return records
 }
 
 func (w *eligibleWorld) heartbeat(id int32, h metadata.BrokerHeartbeat) {
@@ -217,24 +222,73 @@ func TestEligibleReplicas(t *testing.T) {
 }
 
 func TestLongestLogLeadsAfterAllBrokersHaveCrashed(t *testing.T) {
-	w := newEligibleWorld(t, twoEverywhere, 1, 2, 3)
-	w.start(1, unclean, 100)
-	w.start(2, unclean, 100)
-	w.start(3, unclean, 40)
-	w.want("2 [2] [] [3]")
-	if w.partition().Recovery != metadata.LeaderRecovered {
-		t.Error("the election counts as unclean")
+	for state, ends := range map[string][3]int64{
+		"1 [1] [] [2 3]": {100, 60, 40},
+		"2 [2] [] [1 3]": {60, 100, 40},
+		"3 [3] [] [1 2]": {60, 40, 100},
+	} {
+		t.Run(state, func(t *testing.T) {
+			w := newEligibleWorld(t, twoEverywhere, 1, 2, 3)
+			for i, end := range ends {
+				w.start(int32(i+1), unclean, end)
+			}
+			w.want(state)
+			if w.partition().Recovery != metadata.LeaderRecovered {
+				t.Error("the election counts as unclean")
+			}
+		})
 	}
 }
 
-func TestPowerCutWhileWholeClusterStops(t *testing.T) {
+func TestLastKnownReplicaIsForgottenWhenLeaderProposesEnoughReplicas(t *testing.T) {
 	w := newEligibleWorld(t, twoEverywhere, 1, 2, 3)
-	stopping := []metadata.Record{brokerChangeRecord(w.image.Broker(2), false, true), brokerChangeRecord(w.image.Broker(3), false, true)}
-	w.image = imageAfter(w.image, stopping)
-	w.image = imageAfter(w.image, w.c.fence(w.image, w.image.Broker(1)))
-	w.want("-1 [2 3] [] []")
-	w.start(2, unclean, 40)
-	w.want("-1 [3] [] [2]")
+	w.start(1, unclean, 100)
+	w.want("2 [2 3] [] [1]")
+	w.propose(false, 2, 3)
+	w.want("2 [2 3] [] []")
+}
+
+func TestPowerCutWhileWholeClusterStops(t *testing.T) {
+	for name, otherIsBack := range map[string]bool{"the other is still down": false, "the other has registered, and is still fenced": true} {
+		t.Run(name, func(t *testing.T) {
+			w := newEligibleWorld(t, twoEverywhere, 1, 2, 3)
+			stopping := []metadata.Record{brokerChangeRecord(w.image.Broker(2), false, true), brokerChangeRecord(w.image.Broker(3), false, true)}
+			w.image = imageAfter(w.image, stopping)
+			w.image = imageAfter(w.image, w.c.fence(w.image, w.image.Broker(1)))
+			w.want("-1 [2 3] [] []")
+			if otherIsBack {
+				w.image = imageAfter(w.image, w.registration(3, clean, 100))
+			}
+			w.image = imageAfter(w.image, w.registration(2, unclean, 40))
+			w.want("-1 [3] [] [2]")
+		})
+	}
+}
+
+// An eligible replica that is down may come back with less than the added one, which a cancellation would delete.
+func TestCancelledReassignmentNeedsEligibleReplicaThatRuns(t *testing.T) {
+	w := newEligibleWorld(t, twoEverywhere, 1, 2)
+	reassign := func(target ...int32) error {
+		records, results := w.c.AlterPartitionReassignments(w.image, metadata.AlterReassignments{Reassignments: []metadata.Reassignment{
+			{TopicPartition: protocol.TopicPartition{Topic: "t"}, Replicas: target}}})
+		w.apply(records)
+		return results[0].Err
+	}
+	w.fence(2)
+	if err := reassign(3, 2); err != nil {
+		t.Fatal(err)
+	}
+	w.propose(false, 1, 3)
+	w.fence(1)
+	w.want("3 [3] [1] []")
+	if err := reassign(); !errors.Is(err, protocol.ErrInvalidReplicaAssignment) {
+		t.Fatalf("the cancellation returns %v", err)
+	}
+	w.start(1, clean, 100)
+	if err := reassign(); err != nil {
+		t.Fatal(err)
+	}
+	w.want("1 [1] [] []")
 }
 
 // Without a second replica that is known to have all committed records, the last one leads again, and no record has the lists.

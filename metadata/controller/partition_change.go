@@ -44,10 +44,11 @@ type partitionChange struct {
 	directories                     map[int32]protocol.UUID // new directory by broker id, only where it changes
 
 	// See eligible.go.
-	eligible   []int32
-	lastKnown  []lastKnownReplica // the furthest log first
-	distrusted []int32            // replicas that do not become eligible when they leave the ISR
-	isUnclean  bool               // the new ISR may lack committed records, so that no other replica is eligible any more
+	eligible     []int32
+	lastKnown    []lastKnownReplica // the furthest log first
+	distrusted   []int32            // replicas that do not become eligible when they leave the ISR
+	isUnclean    bool               // the new ISR may lack committed records, so that no other replica is eligible any more
+	isFromLeader bool               // the leader proposes the change, so it runs
 }
 
 func (c *Controller) newPartitionChange(m *metadata.Image, t *metadata.Topic, number int32) *partitionChange {

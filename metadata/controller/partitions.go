@@ -66,6 +66,7 @@ func (c *Controller) alterPartition(m *metadata.Image, leader int32, change *met
 	b := c.newPartitionChange(m, topic, change.Partition)
 	b.allowUncleanByConfig()
 	b.isr, b.recovery = isr, change.Recovery
+	b.isFromLeader = true
 	if change.IsAfterDataLoss {
 		b.distrusted = without(partition.ISR, isr)
 	}
@@ -249,8 +250,9 @@ func (c *Controller) cancelReassignment(m *metadata.Image, topic string, b *part
 	if len(b.replicas) == 0 {
 		return protocol.Errorf(protocol.ErrInvalidReplicaAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")
 	}
-	if eligible := without(b.eligible, p.Adding); len(b.isr) == 0 && len(eligible) > 0 {
-		b.isr = eligible[:1]
+	// An eligible replica that is down may return with less than the added ones, which are deleted.
+	if id := b.electEligible(); len(b.isr) == 0 && id != metadata.NoLeader {
+		b.isr = []int32{id}
 	}
 	if len(b.isr) == 0 {
 		// All in-sync replicas would be removed, so one of the others has to take over.

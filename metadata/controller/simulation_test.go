@@ -116,7 +116,7 @@ func (w *world) checkPartition(name protocol.TopicPartition, p *metadata.Partiti
 		if !isValidISR(listed, p.Replicas) || len(e.LastKnown) != len(e.LastKnownEnds) {
 			w.t.Fatalf("%s: the lists overlap, or are not of the replicas: %+v, %+v", name, p, e)
 		}
-		if p.Leader != metadata.NoLeader && !isBelowMinISR(w.image, name.Topic, p) {
+		if p.Leader != metadata.NoLeader && len(e.Leaders) > 0 && !isBelowMinISR(w.image, name.Topic, p) {
 			w.t.Fatalf("%s commits records while replicas are eligible: %+v, %+v", name, p, e)
 		}
 		mayLead = slices.Concat(p.ISR, e.Leaders)
