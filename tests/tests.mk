@@ -140,6 +140,10 @@ robustness: ## clients that stall, flood and vanish by the thousand: memory, and
 budget: ## one user creates groups, offsets, members and transactional ids for ten minutes against 400 MB; BUDGET_FLAGS="-d 1m" for less
 	go run ./tests/faults/budget $(BUDGET_FLAGS)
 
+.PHONY: limits
+limits: ## every API with each string and list at its limit, as two users and across a restart; go test runs a sample
+	go test -count=1 -v -timeout 2h ./tests/faults/limits -run TestAllAtTheLimits -all $(LIMITS_FLAGS)
+
 robustness-short: ## a tenth of them
 	go run ./tests/faults/robustness -short $(ROBUSTNESS_FLAGS)
 

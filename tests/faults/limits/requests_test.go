@@ -256,7 +256,7 @@ func (c *conversation) adjustGroups(req kmsg.Request) {
 		subscription := kmsg.ConsumerMemberMetadata{Topics: []string{sharedTopic}}
 		r.MemberID, r.ProtocolType, r.Protocols[0].Metadata = "", "consumer", subscription.AppendTo(nil)
 	case *kmsg.SyncGroupRequest:
-		r.ProtocolType, r.Protocol = nil, nil
+		r.ProtocolType = new("consumer")
 		r.GroupAssignment[0].MemberAssignment = new(kmsg.ConsumerMemberAssignment).AppendTo(nil)
 	case *kmsg.OffsetCommitRequest:
 		r.MemberID, r.InstanceID = "", nil

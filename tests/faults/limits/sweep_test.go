@@ -1,3 +1,9 @@
+// Package limits has the sweep at the limits of the protocol. Its tests send every API that a broker lists, at its oldest
+// and newest version, with one string or list at a time at its limit. Then they ask for all that was stored, also after a
+// restart.
+//
+// The cases come from the message structs, so a new API or field is swept without a change here. If plain values do not
+// make its request valid, TestPlainRequestsSucceed fails, and the API needs a line in requests_test.go.
 package limits
 
 import (
@@ -70,10 +76,9 @@ func startTarget(t *testing.T) *target {
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:"+superUser,
 		"delegation.token.secret.key=a-key-for-the-tokens-of-this-test", "barnabas.audit.log.file="+filepath.Join(t.TempDir(), "audit.log"),
 		"auto.create.topics.enable=false", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
-		"share.coordinator.state.topic.num.partitions=1", "group.streams.initial.rebalance.delay.ms=0", "connection.failed.authentication.delay.ms=0")
-	b.broker.CreateTopics(brokertest.Topic{Name: sharedTopic, Partitions: 1})
+		"share.coordinator.state.topic.num.partitions=1", "group.streams.initial.rebalance.delay.ms=0", "connection.failed.authentication.delay.ms=0",
+		"group.streams.topology.description.plugin.class=org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin")
 	store := inspect.Store(b.broker)
-	b.topicID = store.Image().Topic(sharedTopic).ID
 	rights := []metadata.ACL{{ResourceType: 2}, {ResourceType: 3}, {ResourceType: 5}} // topics, groups, transactional ids
 	for i := range rights {
 		a := &rights[i]
@@ -88,6 +93,9 @@ func startTarget(t *testing.T) *target {
 		b.keys = append(b.keys, kmsg.Key(api.ApiKey))
 		b.versions[kmsg.Key(api.ApiKey)] = slices.Compact([]int16{api.MinVersion, api.MaxVersion})
 	}
+	b.must(conn, &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 60000,
+		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: sharedTopic, NumPartitions: 1, ReplicationFactor: 1}}})
+	b.topicID = store.Image().Topic(sharedTopic).ID
 	c := newConversation(0, "", b.topicID)
 	for _, key := range []kmsg.Key{kmsg.Produce, kmsg.FindCoordinator} {
 		b.must(conn, c.request(key, b.newest(key)))
