@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/exposition"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/log"
 )
 
 func TestOperatorSeesRemoteBytesAndFailures(t *testing.T) {
@@ -32,7 +34,8 @@ func TestOperatorSeesRemoteBytesAndFailures(t *testing.T) {
 		}
 	}
 	o.run(0, "config", "set", "cluster", "barnabas.tenant.rules=old max.topics=5")
-	for _, sample := range []string{`remotelogsizebytes{topic="old"} 71\n`, `remotecopylagbytes 0\n`, `remotecopybytes_total [1-9]`, `tenant_stored_bytes{prefix="old"} 142\n`} {
+	stored := fmt.Sprintf(`tenant_stored_bytes{prefix="old"} %d\n`, 2*(71+log.SegmentOverhead)) // the segment and its copy
+	for _, sample := range []string{`remotelogsizebytes{topic="old"} 71\n`, `remotecopylagbytes 0\n`, `remotecopybytes_total [1-9]`, stored} {
 		await(sample, func() bool {
 			var w exposition.Writer
 			inspect.Broker(b).WriteMetrics(&w, true)

@@ -29,8 +29,8 @@ func TestLostMetadataDirectoryIsReported(t *testing.T) {
 		t.Skip(err)
 	}
 	// The file that is open takes some MiB more.
-	large := strings.Repeat("0:1,", 1<<18)
-	for i := range 20 {
+	large := strings.Repeat("0:1,", 8000)
+	for i := range 700 {
 		value := large + strconv.Itoa(i) + ":1"
 		out, err := s.store.IncrementalAlterConfigs(ctx, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
 			Resource: metadata.ConfigResource{Type: metadata.BrokerResource},

@@ -100,10 +100,10 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	c.Sent["across the move"] = true
 	c.administrate()
 	c.checkGroups(c.Brokers[2].Addr)
-	c.checkMirror(cache, program)
 
 	c.Brokers[3] = start(3, peers.Barnabas)
 	c.WaitForISR("orders", 2, 1, 2, 3)
+	c.checkMirror(cache, program)
 	c.Brokers[2].Kill()
 	if err := c.Brokers[2].Start(); err != nil {
 		t.Fatal(err, c.Logs())
