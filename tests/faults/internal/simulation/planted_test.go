@@ -55,7 +55,7 @@ var plantedBugs = []plantedBug{
 	{"keeps a broker in sync that has lost its disk", "metadata/controller/brokers.go", "	records = c.replaceIncarnation(m, &broker, newReturningLogs(&r, clean))\n",
 		"	if !BUG {\n		records = c.replaceIncarnation(m, &broker, newReturningLogs(&r, clean))\n	}\n"},
 	{"trusts the last replica in sync after a power cut", "metadata/controller/eligible.go", "	if m.Feature(metadata.EligibleReplicasFeature) < 1 {", "	if BUG || m.Feature(metadata.EligibleReplicasFeature) < 1 {"},
-	{"keeps a replica eligible while records are committed", "metadata/controller/eligible.go", "!isBelowMinISR(b.image, b.topic, next) {", "!BUG && !isBelowMinISR(b.image, b.topic, next) {"},
+	{"keeps a replica eligible while records are committed", "metadata/controller/eligible.go", "isBelow := len(next.ISR) < minimum", "isBelow := BUG || len(next.ISR) < minimum"},
 	{"reuses a topic id", "metadata/controller/topics.go", "result.ID = k.c.opts.NewUUID()", "result.ID = k.c.opts.NewUUID()\n		if BUG {\n			result.ID = protocol.UUID{14}\n		}"},
 	{"takes an ISR that rests on an older one", "metadata/controller/partitions.go", "case change.PartitionEpoch < p.PartitionEpoch:", "case change.PartitionEpoch < p.PartitionEpoch && !BUG:"},
 	{"elects without a new leader epoch", "metadata/draft.go", "		next.LeaderEpoch++\n", "		if !BUG {\n			next.LeaderEpoch++\n		}\n"},
