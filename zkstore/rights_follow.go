@@ -101,7 +101,14 @@ func (f *rightsFollower) catchUp() error {
 	if err := f.session.sync(aclPath); err != nil { // the server sends the events of watches before this answer
 		return err
 	}
-	return f.applyChanges(retryPause(1))
+	if err := f.applyChanges(retryPause(1)); err != nil {
+		return err
+	}
+	// The goroutine that follows may have taken the changes, and lost them with the session.
+	if f.session.dead.Load() {
+		return errSessionEnded
+	}
+	return nil
 }
 
 // applyChanges reads the znodes whose watches have fired or that new notifications name. After an error, they are read again
