@@ -111,6 +111,7 @@ func (k *checker) look(b *broker) {
 			}
 			if replica.offline == 0 {
 				replica.offline = k.cluster.world.now
+				k.commitLast(b, h, replica, p)
 			}
 			continue
 		}
@@ -271,6 +272,20 @@ func (k *checker) commit(b *broker, h *history, r *replicaCopy, highWatermark in
 		k.cluster.mirrored.checkCommitted(h, known)
 	}
 	k.checkISR(h)
+}
+
+// readAgain makes the next look read a replica from its start. A copy of a compacted log lacks records that the checker has seen.
+func (k *checker) readAgain(b *broker, partition int32) {
+	k.histories[partition].replicas[b.index].life = -1
+}
+
+// commitLast takes in what a leader has committed in the step in which its log has failed. Its followers may hear of that.
+func (k *checker) commitLast(b *broker, h *history, r *replicaCopy, p *replication.Partition) {
+	l, err := p.Log()
+	isKnown := err == nil && r.life == b.life && r.role == p.Role() && l.HighWatermark() <= int64(len(r.records))
+	if isKnown && r.role.Leader == b.id {
+		k.commit(b, h, r, l.HighWatermark())
+	}
 }
 
 // leads takes in that a broker commits or acknowledges in a leader epoch.

@@ -48,6 +48,7 @@ func (b *broker) copyToFuture(future *log.Log, pause time.Duration) {
 	b.world.logf("broker %d has moved %v: %v, %v", b.id, future.Partition(), swapped, err)
 	if swapped {
 		b.cluster.faults.made["completed move between directories"]++
+		b.cluster.checker.readAgain(b, future.Partition().Partition)
 	} else if b.logs.Future(future.Partition()) == future {
 		b.logs.DeleteFuture(future.Partition())
 	}
