@@ -16,8 +16,8 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/barnabas-broker/barnabas/internal/fips"
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/fips"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 	"runtime/debug"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
-	"github.com/barnabas-broker/barnabas/internal/exposition"
-	"github.com/barnabas-broker/barnabas/internal/limit"
-	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 // assumedMemoryBytes stands for the machine's memory on systems that do not tell it.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/quota"
-	"github.com/barnabas-broker/barnabas/internal/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 )
 
 // throttledMost limits how many clients the metric of throttled clients lists. Clients choose their own names, so the

@@ -6,15 +6,15 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/admin"
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/exposition"
-	"github.com/barnabas-broker/barnabas/internal/incident"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Mirrors copies topics from other clusters; see package internal/mirror.
+// Mirrors copies topics from other clusters; see package internal/node/mirror.
 type Mirrors interface {
 	// Command is an [admin.MirrorCommands].
 	Command(ctx context.Context, command string, client map[string]string, validateOnly bool) (string, error)

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 // cpuMeter measures the idle share of the available processor time. It replaces the idle share of Apache Kafka's

@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/barnabas-broker/barnabas/internal/drift"
+	"github.com/barnabas-broker/barnabas/broker/drift"
 )
 
 // newDriftMonitor returns the monitor that compares this broker's settings with those of the others.

@@ -2,7 +2,7 @@ package broker
 
 import (
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
-	"github.com/barnabas-broker/barnabas/internal/stats"
+	"github.com/barnabas-broker/barnabas/internal/node/stats"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

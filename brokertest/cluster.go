@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/clock"
+	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/barnabas-broker/barnabas/internal/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/crashfs"
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

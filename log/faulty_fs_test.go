@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/crashfs"
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 )
 
 // faultyFS is a disk in memory with a schedule of faults, which are given as numbers of operations.

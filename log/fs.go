@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 // FS is the file system that logs are stored in. [OS] is the real one. Tests substitute one that injects errors or

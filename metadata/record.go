@@ -1,7 +1,7 @@
 package metadata
 
 import (
-	"github.com/barnabas-broker/barnabas/internal/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

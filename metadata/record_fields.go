@@ -1,6 +1,6 @@
 package metadata
 
-import "github.com/barnabas-broker/barnabas/internal/keys"
+import "github.com/barnabas-broker/barnabas/internal/base/keys"
 
 // newRecords holds a constructor for each record type.
 var newRecords = [...]func() Record{

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/barnabas-broker/barnabas/internal/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

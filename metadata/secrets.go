@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 )
 
 // The secrets of the metadata are the keys of topics, the SCRAM credentials, the mirrors, and the values of all dynamic broker settings. In a

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

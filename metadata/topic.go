@@ -3,7 +3,7 @@ package metadata
 import (
 	"crypto/sha256"
 
-	"github.com/barnabas-broker/barnabas/internal/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

@@ -12,7 +12,7 @@ import (
 //	header            61   as the client's, but for the length, the CRC and this codec
 //	records                only of a control batch, in clear: recovery reads markers without a key
 //	the batch's codec  1   in bits 0-2; the other bits are the version of this format, 0
-//	box                    the records of any other batch, see package internal/keys
+//	box                    the records of any other batch, see package internal/base/keys
 //
 // The box authenticates all bytes before it, with the partition number in the place of the CRC.
 const CodecSealed Codec = 7

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/log"
 )
 

@@ -13,7 +13,7 @@ families=(
 	"requests protocol/schema protocol:FuzzParseRequestHeader|FuzzProduceRequestDecode|FuzzFetchRequestDecode|FuzzUnauthenticatedDecode"
 	"records protocol:FuzzWalkRecords|FuzzDownConvert|FuzzValidate"
 	"compression protocol/compress"
-	"files log internal/recordjson"
+	"files log internal/cli/recordjson"
 	"metadata metadata metadata/kraftimport metadata/raftstore"
 	"groups broker/group"
 	"sasl auth"

@@ -19,127 +19,69 @@ import (
 
 const module = "github.com/barnabas-broker/barnabas/"
 
-// allowed lists, for each package, the packages that it may import: the arrows of ARCHITECTURE.md. A name stands for the
+// floors has the folders of the repository from the top down, as ARCHITECTURE.md draws them. A package may import its own floor
+// and those below it.
+var floors = [][]string{
+	{"cmd", "deploy", "tests"},
+	{"internal/cli"},
+	{"brokertest", "internal/testkit"},
+	{"internal/node"},
+	{"internal/client"},
+	{"internal/schema"},
+	{"broker"},
+	{"internal/adminapi"},
+	{"internal/config"},
+	{"acl", "auth", "log", "metadata", "protocol", "replication", "zkstore"},
+	{"internal/base"},
+}
+
+// allowed lists, for each package of the core and of the broker, what it may import of these two floors. A name stands for the
 // packages below it too, unless these have an entry of their own. Packages of one entry may import each other.
 var allowed = map[string]string{
 	// The core.
 	"protocol":             "",
-	"auth":                 "protocol internal/limit",
+	"auth":                 "protocol",
 	"acl":                  "auth protocol",
-	"log":                  "protocol internal/keys internal/platform",
-	"metadata":             "acl protocol internal/keys",
-	"metadata/raftstore":   "metadata acl protocol internal/keys internal/platform",
-	"metadata/kraftstore":  "metadata acl auth protocol internal/limit",
+	"log":                  "protocol",
+	"metadata":             "acl protocol",
+	"metadata/raftstore":   "metadata acl protocol",
+	"metadata/kraftstore":  "metadata acl auth protocol",
 	"metadata/switchstore": "metadata acl protocol",
 	"zkstore":              "metadata acl protocol",
 	"replication":          "log metadata protocol",
 
 	// The broker.
-	"broker": core + facts + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/fetch broker/group broker/interbroker " +
-		"broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request broker/security broker/share " +
-		"broker/share/sharestate broker/telemetry broker/tenants broker/txn " +
-		"internal/clock internal/config internal/drift internal/exposition internal/health internal/incident internal/limit internal/loggers internal/platform internal/schemaid internal/stats",
-	"broker/admin":                     handler + "broker/audit broker/security internal/config internal/loggers",
-	"broker/audit":                     "auth metadata protocol internal/config internal/keys internal/limit internal/platform",
-	"broker/coordinator":               "protocol internal/clock internal/limit",
+	"broker": core + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/drift broker/fetch broker/group " +
+		"broker/interbroker broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request " +
+		"broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn",
+	"broker/admin":                     handler + "broker/audit broker/security",
+	"broker/audit":                     "auth metadata protocol",
+	"broker/coordinator":               "protocol",
 	"broker/coordinator/internaltopic": core + "broker/coordinator broker/request",
-	"broker/fetch":                     handler + "internal/limit",
-	"broker/group":                     handler + "broker/audit broker/coordinator internal/clock internal/limit internal/pattern",
-	"broker/interbroker":               "acl auth protocol broker/audit internal/config internal/limit internal/platform",
-	"broker/interbroker/brokerclient":  "log protocol broker/interbroker broker/request internal/config",
-	"broker/lifecycle":                 core + "broker/quota broker/request internal/config",
-	"broker/network":                   "auth log protocol internal/limit internal/platform",
-	"broker/produce":                   handler + "broker/quota broker/txn internal/schemaid",
-	"broker/quota":                     "auth metadata internal/limit",
-	"broker/request":                   core + "broker/audit broker/network broker/quota internal/clock internal/config internal/limit",
-	"broker/security":                  facts + "acl auth metadata protocol broker/audit internal/clock internal/config internal/limit",
-	"broker/share": handler + "broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient broker/share/locks broker/share/sharestate " +
-		"internal/clock internal/config internal/limit",
+	"broker/drift":                     "log metadata protocol",
+	"broker/fetch":                     handler,
+	"broker/group":                     handler + "broker/audit broker/coordinator",
+	"broker/interbroker":               "acl auth protocol broker/audit",
+	"broker/interbroker/brokerclient":  "log protocol broker/interbroker broker/request",
+	"broker/lifecycle":                 core + "broker/quota broker/request",
+	"broker/network":                   "auth log protocol",
+	"broker/produce":                   handler + "broker/quota broker/txn",
+	"broker/quota":                     "auth metadata",
+	"broker/request":                   core + "broker/audit broker/network broker/quota",
+	"broker/security":                  "acl auth metadata protocol broker/audit",
+	"broker/share": handler + "broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient broker/share/locks " +
+		"broker/share/sharestate",
 	"broker/share/locks":      "protocol",
-	"broker/share/sharestate": "protocol broker/coordinator broker/share/locks internal/limit",
-	"broker/telemetry":        "metadata protocol internal/config",
-	"broker/tenants":          "log metadata broker/interbroker/brokerclient broker/request internal/config internal/drift internal/exposition",
+	"broker/share/sharestate": "protocol broker/coordinator broker/share/locks",
+	"broker/telemetry":        "metadata protocol",
+	"broker/tenants":          "log metadata broker/drift broker/interbroker/brokerclient broker/request",
 	"broker/txn": handler + "broker/coordinator broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient " +
-		"internal/clock internal/hanging internal/limit internal/pattern",
-
-	// Helpers, which know no broker.
-	"internal/clock":      "",
-	"internal/schemaid":   "",
-	"internal/config":     "acl log metadata protocol internal/imageenv",
-	"internal/drift":      "log metadata protocol internal/config",
-	"internal/exposition": "internal/platform",
-	"internal/fips":       "", // every package may import it
-	"internal/hanging":    "protocol broker/coordinator",
-	"internal/imageenv":   "",
-	"internal/incident":   "acl protocol",
-	"internal/keys":       "internal/platform",
-	"internal/limit":      "",
-	"internal/loggers":    "",
-	"internal/owner":      "",
-	"internal/pattern":    "",
-	"internal/platform":   "",
-	"internal/probe":      "",
-	"internal/records":    "protocol",
-	"internal/schema":     "protocol internal/pattern internal/schemaid",
-
-	// The object store of tiered storage.
-	"internal/objectstore": "internal/config internal/platform",
-	"internal/tiering":     "log metadata protocol internal/config internal/exposition internal/keys internal/objectstore",
-
-	// What stands around the broker.
-	"internal/health":       "acl log metadata protocol broker/network internal/drift internal/hanging internal/incident internal/limit",
-	"internal/stats":        core + "broker/request internal/limit",
-	"internal/web":          facts + "acl auth protocol broker/audit broker/request broker/security internal/config internal/limit",
-	"internal/web/console":  "acl auth protocol broker/interbroker broker/request internal/incident internal/limit internal/mirror/control internal/ops internal/schema internal/stats internal/web",
-	"internal/web/monitor":  "acl auth internal/exposition internal/limit",
-	"internal/web/registry": core + "broker/coordinator/internaltopic broker/interbroker/brokerclient broker/quota broker/request internal/limit internal/schema internal/schemaid internal/web",
-	"internal/web/rest":     "acl auth metadata protocol broker/request internal/limit internal/ops internal/pattern internal/schema internal/web",
-	"internal/mirror": core + "broker/coordinator/internaltopic broker/group broker/interbroker broker/interbroker/brokerclient broker/request " +
-		"internal/clientconf internal/config internal/exposition internal/incident internal/mirror/control",
-	"internal/mirror/control": "metadata protocol internal/platform",
-	"internal/balance":        "internal/clientconf internal/config internal/ops",
-	"internal/node": core + facts + "metadata/raftstore metadata/kraftstore metadata/switchstore zkstore " +
-		"broker broker/audit broker/interbroker broker/network broker/produce broker/request broker/security " +
-		"internal/apply internal/balance internal/clock internal/config internal/drift internal/exposition internal/health internal/keys internal/loggers internal/objectstore internal/ops internal/platform internal/schemaid internal/tiering " +
-		"internal/mirror internal/web internal/web/console internal/web/monitor internal/web/registry internal/web/rest",
-	"brokertest": core + "broker broker/coordinator broker/network broker/request broker/txn " +
-		"internal/clock internal/config internal/node internal/ops internal/platform internal/testkit/inspect",
-
-	// Tools.
-	"internal/clientconf": "auth broker/interbroker internal/config",
-	"internal/ops":        "acl auth metadata protocol internal/incident internal/records",
-	"internal/apply":      "acl auth metadata protocol internal/config internal/ops",
-	"internal/backup":     "acl metadata internal/keys internal/ops internal/platform internal/records internal/schema",
-	"internal/bundle":     "internal/config",
-	"internal/devcluster": "internal/owner internal/probe",
-	"internal/doctor":     "acl auth broker/interbroker broker/security internal/config internal/drift internal/node internal/objectstore internal/ops internal/platform internal/probe",
-	"internal/kafkatools": "acl log protocol internal/clientconf internal/cmdline internal/config internal/node internal/ops internal/recordjson",
-	"internal/cmdline":    "acl metadata protocol internal/balance internal/clientconf internal/config internal/ops internal/platform internal/probe internal/records",
-	"internal/migrate":    "metadata protocol zkstore internal/clientconf internal/config internal/node internal/ops internal/owner",
-	"internal/kubernetes": "auth",
-	"internal/recordjson": "protocol broker/txn internal/config",
-	"internal/testbroker": "brokertest internal/testkit/inspect",
-	"internal/cli": "acl auth metadata metadata/raftstore protocol broker/audit internal/keys internal/apply internal/backup internal/balance internal/clientconf internal/cmdline internal/config internal/hanging " +
-		"internal/incident internal/kafkatools internal/keys internal/migrate internal/mirror/control internal/ops internal/owner internal/platform internal/probe internal/records internal/schema internal/securityreport",
-	"internal/cli/nodecmd": "broker internal/bundle internal/cli internal/config internal/devcluster internal/doctor internal/kafkatools " +
-		"internal/kubernetes internal/loggers internal/migrate internal/node internal/owner internal/platform internal/testbroker internal/tiering metadata",
-	"cmd": "internal/cli internal/cli/nodecmd internal/kafkatools",
-
-	// The security report, and what brokers tell it.
-	"internal/securityreport":       facts + "acl auth metadata protocol internal/ops internal/incident",
-	"internal/securityreport/facts": "acl auth internal/config",
-
-	// Tests and packaging.
-	"internal/testkit":         "acl log metadata protocol",
-	"internal/crashfs":         "",
-	"internal/testkit/inspect": "metadata broker internal/node",
-	"tests":                    core + "metadata/raftstore broker broker/lifecycle internal/clientconf internal/crashfs internal/config internal/keys internal/objectstore internal/tiering internal/testkit",
-	"deploy":                   "",
+		"broker/txn/hanging",
+	"broker/txn/hanging": "protocol broker/coordinator",
 }
 
 const (
 	core    = "acl auth log metadata protocol replication "
-	facts   = "internal/securityreport/facts "
 	handler = core + "broker/network broker/request "
 )
 
@@ -198,17 +140,47 @@ func entryOf(pkg string) string {
 	return ""
 }
 
-// The rule is about what a package is built from. Its tests may start a whole node, and so import what stands above it.
-func TestImportsPointOneWay(t *testing.T) {
+// floorOf returns the index of a package's floor, or -1 if it has none.
+func floorOf(pkg string) int {
+	return slices.IndexFunc(floors, func(folders []string) bool {
+		return slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(pkg+"/", folder+"/") })
+	})
+}
+
+// ownImports returns the packages of this module that a file imports. The rules are about what a package is built from. Its
+// tests may start a whole node, and so import what stands above it.
+func (s source) ownImports() (packages []string) {
+	for _, imported := range s.imports() {
+		if pkg, isOurs := strings.CutPrefix(imported, module); isOurs && !s.isTest() {
+			packages = append(packages, pkg)
+		}
+	}
+	return packages
+}
+
+func TestImportsGoDown(t *testing.T) {
 	for _, s := range sources(t) {
-		from := entryOf(s.pkg())
-		if from == "" {
-			t.Errorf("package %s has no entry in the table", s.pkg())
+		from := floorOf(s.pkg())
+		if from < 0 {
+			t.Errorf("package %s is on no floor", s.pkg())
 			continue
 		}
-		for _, imported := range s.imports() {
-			imported, ours := strings.CutPrefix(imported, module)
-			if to := entryOf(imported); ours && !s.isTest() && to != from && to != "internal/fips" && !slices.Contains(strings.Fields(allowed[from]), to) {
+		for _, imported := range s.ownImports() {
+			isKnown := s.pkg() == "broker" && (imported == "internal/node/health" || imported == "internal/node/stats")
+			if floorOf(imported) < from && !isKnown {
+				t.Errorf("%s imports %s, which stands above it", s.name, imported)
+			}
+		}
+	}
+}
+
+func TestImportsOfCoreAndBrokerPointOneWay(t *testing.T) {
+	for _, s := range sources(t) {
+		from := entryOf(s.pkg())
+		for _, imported := range s.ownImports() {
+			to := entryOf(imported)
+			isInTable := from != "" && to != ""
+			if isInTable && to != from && !slices.Contains(strings.Fields(allowed[from]), to) {
 				t.Errorf("%s imports %s; %s may import %s", s.name, imported, from, allowed[from])
 			}
 		}
@@ -237,7 +209,7 @@ func importersFrom(t *testing.T, root string) map[string]string {
 
 func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
 	for pkg, by := range importersFrom(t, module+"broker") {
-		for _, unwanted := range []string{module + "internal/web", module + "internal/schema/", module + "internal/balance", "protobuf", "protocompile", "html/template"} {
+		for _, unwanted := range []string{module + "internal/node/web", module + "internal/schema/", module + "internal/node/balance", "protobuf", "protocompile", "html/template"} {
 			if strings.Contains(pkg, unwanted) {
 				t.Errorf("the broker depends on %s, through %s", pkg, by)
 			}

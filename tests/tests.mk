@@ -48,7 +48,7 @@ zookeeper-upgrade: ## a Barnabas among brokers of Apache Kafka that keep an old 
 .PHONY: interop interop-short interop-apache suites suites-encrypted suites-short kraft-suites newclient works-with test-broker-clients minio
 
 minio: ## the suite for object stores against MinIO; needs micromamba
-	go test ./internal/objectstore -count=1 -run TestMinIO -v -minio
+	go test ./internal/node/objectstore -count=1 -run TestMinIO -v -minio
 
 interop: ## every peer, every codec, against Barnabas
 	go run ./tests/compat/interop $(INTEROP_FLAGS)
@@ -118,7 +118,7 @@ simulation: ## a few hundred simulated histories of a cluster with faults; SIMUL
 
 planted-bugs: ## bugs planted in a copy of the code, and whether the simulation catches them
 	go test -count=1 -v -timeout 10h -run PlantedBugs ./tests/faults/internal/simulation -planted .
-	go test -count=1 -v -run PlantedBugs ./internal/mirror -planted
+	go test -count=1 -v -run PlantedBugs ./internal/node/mirror -planted
 
 explore: ## 100,000 random histories of package log, a fifth of them with its goroutines; EXPLORE_FLAGS="-explore.seed 7 -explore.count 1 -explore.trace" repeats one
 	go test -count=1 -timeout 10h -v ./log -run TestRandomHistoriesKeepAllPromises -explore.count 80000 $(EXPLORE_FLAGS)
@@ -195,16 +195,16 @@ schemas-bench: ## the REST API beside Karapace's, and look-ups among 10,000 subj
 	$(SCHEMAS) ./tests/compat/schemas -run TestSpeed -measure 4s -karapace "$(KARAPACE)"
 
 rest-model: ## consumers of the REST API and Java's consumer take random steps, and both commit what one model says
-	$(SCHEMAS) ./internal/web/rest -run ConsumersCommitAsTheModelSays -model.steps 400 -model.java 4.4.0
+	$(SCHEMAS) ./internal/node/web/rest -run ConsumersCommitAsTheModelSays -model.steps 400 -model.java 4.4.0
 
 rest-stream: ## a stream of records outlasts the time limits of other HTTP requests
-	$(SCHEMAS) ./internal/web/rest -run TestStreamOutlastsOtherRequests -stream.pause 65s
+	$(SCHEMAS) ./internal/node/web/rest -run TestStreamOutlastsOtherRequests -stream.pause 65s
 
 schemas-lookups: ## only the look-ups among 10,000 subjects; needs no Karapace
 	$(SCHEMAS) ./tests/compat/schemas -run TestSpeedOfLookUps -measure 1s
 
 schemas-cost: ## processor time and memory for hostile schemas: one second and 64 MB at most
-	$(SCHEMAS) ./internal/web/registry -run TestCostOfHostileSchemas -timed
+	$(SCHEMAS) ./internal/node/web/registry -run TestCostOfHostileSchemas -timed
 
 ##@ Pages of the documentation, run as written
 .PHONY: security-walk cluster-walk machines kubernetes console-pictures
@@ -223,7 +223,7 @@ kubernetes: ## docs/guides/kubernetes.md as written, on a real Kubernetes node, 
 
 console-pictures: ## the pictures in docs/guides/console.md, by a headless Chromium
 	mkdir -p bin/console docs/images/console
-	go test ./internal/web/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
+	go test ./internal/node/web/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
 	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png) docs/images/console/
 
 ##@ Speed
@@ -267,4 +267,4 @@ bench-apply: ## a plan of barnabas apply for 5,000 topics and 20,000 ACLs, besid
 	go run ./tests/bench/applyplan $(BENCH_FLAGS)
 
 console-large: ## time, memory and processor share of the console with 5,000 topics, 50,000 partitions and 1,000 groups
-	go test ./internal/web/console -run TestLargeCluster -count=1 -timeout 30m -v -args -large 5000
+	go test ./internal/node/web/console -run TestLargeCluster -count=1 -timeout 30m -v -args -large 5000

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/fips"
+	"github.com/barnabas-broker/barnabas/internal/base/fips"
 	"github.com/barnabas-broker/barnabas/internal/testkit/fipstest"
 )
 

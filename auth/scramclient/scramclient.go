@@ -19,7 +19,7 @@ import (
 	"github.com/xdg-go/scram"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/internal/fips"
+	"github.com/barnabas-broker/barnabas/internal/base/fips"
 )
 
 // Login is what a client logs in with.

@@ -10,7 +10,7 @@ import (
 	"hash"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/fips"
+	"github.com/barnabas-broker/barnabas/internal/base/fips"
 )
 
 // checkFIPS refuses the settings and keys that FIPS 140-3 mode forbids. Package crypto/tls would leave such settings out

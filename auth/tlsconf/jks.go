@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"unicode/utf16"
 
-	"github.com/barnabas-broker/barnabas/internal/fips"
+	"github.com/barnabas-broker/barnabas/internal/base/fips"
 )
 
 const (

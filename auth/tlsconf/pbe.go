@@ -19,7 +19,7 @@ import (
 	"hash"
 	"math/big"
 
-	"github.com/barnabas-broker/barnabas/internal/fips"
+	"github.com/barnabas-broker/barnabas/internal/base/fips"
 )
 
 // maxIterations limits the iterations of a key derivation. Java has the same limit.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/internal/fips"
+	"github.com/barnabas-broker/barnabas/internal/base/fips"
 )
 
 // storeMaxBytes limits the size of a store. Real stores are much smaller: a system's whole set of CAs takes 200 KiB.

@@ -3,7 +3,7 @@ package admin
 import (
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // A client needs no permission to cause some events: logins, and requests to an API that it may not use. So that such events

@@ -9,7 +9,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/barnabas-broker/barnabas/internal/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 )
 
 // An entry of a chain is the line of an event with five more fields:

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/keys"
 )
 
 // testChain is the chain of node 1. It is its own headStore, and notes the head only when a test says so.

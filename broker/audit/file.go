@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 // File is a sink that appends to a file, each line in one write. If the file is moved away, as by logrotate, File

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // LogLimiter rate-limits repeated log lines. It lets the same line pass at most once per the interval Every, and reports how

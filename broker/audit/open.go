@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"os"
 
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/keys"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // sessionEvictionAge is how long a session must have been unused before any other may take its place, as on Apache.

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

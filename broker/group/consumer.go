@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/internal/pattern"
+	"github.com/barnabas-broker/barnabas/internal/base/pattern"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

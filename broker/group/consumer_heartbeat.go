@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
-	"github.com/barnabas-broker/barnabas/internal/pattern"
+	"github.com/barnabas-broker/barnabas/internal/base/pattern"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

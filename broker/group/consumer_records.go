@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/barnabas-broker/barnabas/internal/pattern"
+	"github.com/barnabas-broker/barnabas/internal/base/pattern"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
-	"github.com/barnabas-broker/barnabas/internal/clock"
+	"github.com/barnabas-broker/barnabas/internal/base/clock"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 

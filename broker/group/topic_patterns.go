@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/internal/pattern"
+	"github.com/barnabas-broker/barnabas/internal/base/pattern"
 )
 
 // Members of consumer groups may subscribe with a pattern. Even a short pattern can be expensive to match, and there may be

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // stream is an incoming connection from another node that [NetworkOptions.Authorize] has allowed. It is closed as soon as

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // maxUnauthenticated is how many connections to a controller listener may be authenticating at the same time.

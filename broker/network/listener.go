@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // ListenerOptions are what a listener is opened with. Name and Authenticator are required.

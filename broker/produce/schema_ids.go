@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/schemaid"
+	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // Client gives one connection access to its sensors, which measure its use of each quota. It looks them up once, and caches

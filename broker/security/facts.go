@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/internal/securityreport/facts"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 )
 
 // Facts describes the protection that a listener for Kafka's protocol has now.

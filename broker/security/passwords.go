@@ -7,7 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/auth/scramclient"
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 // Passwords checks user names and passwords for clients that do not speak SASL, such as HTTP clients with Basic

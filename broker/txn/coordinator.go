@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
-	"github.com/barnabas-broker/barnabas/internal/clock"
+	"github.com/barnabas-broker/barnabas/internal/base/clock"
 )
 
 // ledPartitions loads the partitions that this broker leads, and writes their records.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
-	"github.com/barnabas-broker/barnabas/internal/hanging"
+	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -3,7 +3,7 @@ package txn
 import (
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/pattern"
+	"github.com/barnabas-broker/barnabas/internal/base/pattern"
 )
 
 func TestTransactionPatternHasABudget(t *testing.T) {

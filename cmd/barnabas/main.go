@@ -8,8 +8,8 @@ import (
 	"runtime/debug"
 
 	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/cli/kafkatools"
 	"github.com/barnabas-broker/barnabas/internal/cli/nodecmd"
-	"github.com/barnabas-broker/barnabas/internal/kafkatools"
 )
 
 // version is set by the linker. If it is not, versionString uses the module version from the build information.

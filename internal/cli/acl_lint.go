@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 func aclLintCommand() *command {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 )
 
 func TestAuditSearchAndVerify(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 )
 
 // rootCommand declares the tree of administration commands.

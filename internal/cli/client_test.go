@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
-	"github.com/barnabas-broker/barnabas/internal/incident"
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // warnOfSettingsDrift prints a warning for each broker whose settings differ from the cluster's.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // internalFactors maps each internal topic to the setting for its replication factor.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 

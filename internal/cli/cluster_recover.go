@@ -10,10 +10,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
-	"github.com/barnabas-broker/barnabas/internal/ops"
-	"github.com/barnabas-broker/barnabas/internal/owner"
+	"github.com/barnabas-broker/barnabas/internal/base/owner"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 

@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 func TestDryRunCountsEarlierRemovals(t *testing.T) {

@@ -3,7 +3,7 @@ package cli
 import (
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/spf13/cobra"
 )
 

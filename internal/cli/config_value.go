@@ -3,8 +3,8 @@ package cli
 import (
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // unitDetail is the help text about units, for the commands that change settings.

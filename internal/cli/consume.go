@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/recordio"
-	"github.com/barnabas-broker/barnabas/internal/records"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
+	"github.com/barnabas-broker/barnabas/internal/client/records"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 

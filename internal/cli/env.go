@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // Streams connect a command to its process: the standard streams and the environment variables.

@@ -6,10 +6,10 @@ import (
 	"io"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/planning"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 

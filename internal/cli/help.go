@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

@@ -8,12 +8,12 @@ import (
 	"os"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/planning"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/cli/migrate/kraft"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/migrate/kraft"
-	"github.com/barnabas-broker/barnabas/internal/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/spf13/cobra"
 )

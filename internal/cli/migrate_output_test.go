@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/migrate/kraft"
+	"github.com/barnabas-broker/barnabas/internal/cli/migrate/kraft"
 )
 
 func TestMigrationPlanIsPrinted(t *testing.T) {

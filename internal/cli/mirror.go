@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
-	"github.com/barnabas-broker/barnabas/internal/mirror/control"
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -37,22 +37,22 @@ func (m *mirrorFlags) addTo(f *cmdline.FlagSet) {
 	f.Duration(&m.wait, "wait", 0, "DURATION", "how long to wait for each step")
 }
 
-func addSaveFlags(f *cmdline.FlagSet, o *control.SaveOptions) {
+func addSaveFlags(f *cmdline.FlagSet, o *mirrorctl.SaveOptions) {
 	f.String(&o.Dir, "save-to", 0, "DIRECTORY", "where to save the records that this cluster gives up")
 	f.Bool(&o.InClear, "save-in-clear", 0, "save the records of encrypted topics too, although the files are not encrypted")
 }
 
 // withMirror calls fn once the cluster has shown that it has mirrors. Apache Kafka would store a command, with its login, as settings.
-func (e *env) withMirror(verb, name string, wait time.Duration, fn func(*control.Client, []control.Report) error) error {
+func (e *env) withMirror(verb, name string, wait time.Duration, fn func(*mirrorctl.Client, []mirrorctl.Report) error) error {
 	cl, err := e.Connect()
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	c := &control.Client{Kafka: cl, Name: name, Timeout: e.Timeout, Wait: wait,
+	c := &mirrorctl.Client{Kafka: cl, Name: name, Timeout: e.Timeout, Wait: wait,
 		Waiting: func(reason error) { fmt.Fprintln(e.Stderr, "waiting:", session.EscapeControls(reason.Error())) }}
 	all, err := c.Status(e.Ctx)
-	all = slices.DeleteFunc(all, func(r control.Report) bool { return name != "" && r.Name != name })
+	all = slices.DeleteFunc(all, func(r mirrorctl.Report) bool { return name != "" && r.Name != name })
 	if err == nil && len(all) == 0 && name != "" && verb != "create" {
 		err = errors.New("it does not exist")
 	}
@@ -68,13 +68,13 @@ func (e *env) withMirror(verb, name string, wait time.Duration, fn func(*control
 // mirrorCreateFlags are the flags of mirror create.
 type mirrorCreateFlags struct {
 	mirrorFlags
-	command          control.Command
+	command          mirrorctl.Command
 	fromConfig, rate string
 	exclude          []string
 	noGroups         bool
 	replicas         int32
 	refresh          time.Duration
-	save             control.SaveOptions
+	save             mirrorctl.SaveOptions
 }
 
 func mirrorCreateCommand() *command {
@@ -109,7 +109,7 @@ All changes of mirrors need Alter, AlterConfigs and DescribeConfigs on this clus
 			if err := c.parse(args[1:]); err != nil {
 				return err
 			}
-			return e.withMirror("create", args[0], c.wait, func(client *control.Client, _ []control.Report) error { return c.run(e, client) })
+			return e.withMirror("create", args[0], c.wait, func(client *mirrorctl.Client, _ []mirrorctl.Report) error { return c.run(e, client) })
 		},
 	}
 }
@@ -129,7 +129,7 @@ func (c *mirrorCreateFlags) parse(topics []string) (err error) {
 		return cmdline.Usagef("a topic cannot have %d replicas", c.replicas)
 	case c.noGroups && len(m.Groups) > 0:
 		return cmdline.Usagef("--group and --no-groups exclude each other")
-	case c.command.Reverse && c.execute && c.save.Dir == "", !c.command.Reverse && c.save != control.SaveOptions{}:
+	case c.command.Reverse && c.execute && c.save.Dir == "", !c.command.Reverse && c.save != mirrorctl.SaveOptions{}:
 		return cmdline.Usagef("--reverse and --save-to need each other")
 	case m.ACLs && !c.noGroups && len(m.Groups) == 0:
 		return cmdline.Usagef("--acls needs --group or --no-groups: the source decides who may use the groups that match, also this cluster's own")
@@ -150,7 +150,7 @@ func parseMirrorRate(text string) (int64, error) {
 	return int64(rate), nil
 }
 
-func (c *mirrorCreateFlags) run(e *env, client *control.Client) error {
+func (c *mirrorCreateFlags) run(e *env, client *mirrorctl.Client) error {
 	r, err := client.Send(e.Ctx, c.command)
 	if err != nil {
 		return err
@@ -158,7 +158,7 @@ func (c *mirrorCreateFlags) run(e *env, client *control.Client) error {
 	if len(r.Skipped) > 0 {
 		err = errors.New("some topics cannot be copied: mend that, or leave them out with --exclude")
 	} else if c.execute && c.command.Reverse {
-		var cut control.Report
+		var cut mirrorctl.Report
 		if cut, err = client.Recopy(e.Ctx, nil, c.save); err != nil {
 			err = fmt.Errorf("it exists, and `barnabas mirror recopy` has to finish the way back: %w", err)
 		}
@@ -176,16 +176,16 @@ func mirrorDescribeCommand() *command {
 	return &command{
 		name: "describe", args: "[NAME]", maxArgs: 1, summary: "show the topics, the lag and the groups of one mirror or of all",
 		run: func(e *env, args []string) error {
-			return e.withMirror("describe", strings.Join(args, ""), 0, func(_ *control.Client, all []control.Report) error {
-				return e.show(append([]control.Report{}, all...), func(w io.Writer) error { return writeMirrors(w, all) })
+			return e.withMirror("describe", strings.Join(args, ""), 0, func(_ *mirrorctl.Client, all []mirrorctl.Report) error {
+				return e.show(append([]mirrorctl.Report{}, all...), func(w io.Writer) error { return writeMirrors(w, all) })
 			})
 		},
 	}
 }
 
 func (e *env) changeMirror(op metadata.MirrorOp, m metadata.Mirror, done string) error {
-	return e.withMirror(string(op), m.Name, 0, func(c *control.Client, _ []control.Report) error {
-		if _, err := c.Send(e.Ctx, control.Command{MirrorChange: metadata.MirrorChange{Op: op, Mirror: m}}); err != nil {
+	return e.withMirror(string(op), m.Name, 0, func(c *mirrorctl.Client, _ []mirrorctl.Report) error {
+		if _, err := c.Send(e.Ctx, mirrorctl.Command{MirrorChange: metadata.MirrorChange{Op: op, Mirror: m}}); err != nil {
 			return err
 		}
 		return e.reportDone(map[string]string{"mirror": m.Name}, done+" the mirror "+m.Name)
@@ -222,7 +222,7 @@ incident. After an interruption, run the command again.`,
 			m.addTo(f)
 		},
 		run: func(e *env, args []string) error {
-			return e.withMirror("promote", args[0], m.wait, func(c *control.Client, _ []control.Report) error {
+			return e.withMirror("promote", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorctl.Report) error {
 				if !m.execute {
 					r, err := c.PlanPromotion(e.Ctx, args[1:])
 					return e.showMirrorResult(r, writePromotion, false, "", err)
@@ -243,7 +243,7 @@ The command aborts open transactions, lowers committed offsets to what this clus
 It does not ask the source. After an interruption, run it again.`,
 		flags: m.addTo,
 		run: func(e *env, args []string) error {
-			return e.withMirror("fail over", args[0], m.wait, func(c *control.Client, _ []control.Report) error {
+			return e.withMirror("fail over", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorctl.Report) error {
 				run := c.PlanFailover
 				if m.execute {
 					run = c.Failover
@@ -257,7 +257,7 @@ It does not ask the source. After an interruption, run it again.`,
 
 func mirrorRecopyCommand() *command {
 	var m mirrorFlags
-	var save control.SaveOptions
+	var save mirrorctl.SaveOptions
 	return &command{
 		name: "recopy", args: "NAME [TOPIC...]", minArgs: 1, maxArgs: -1, summary: "save what failed topics must give up, and let them follow the source again",
 		detail: `
@@ -272,7 +272,7 @@ again.`,
 			if m.execute && save.Dir == "" {
 				return cmdline.Usagef("--save-to is required: this cluster may hold the only copy of the records")
 			}
-			return e.withMirror("recopy", args[0], m.wait, func(c *control.Client, _ []control.Report) error {
+			return e.withMirror("recopy", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorctl.Report) error {
 				if !m.execute {
 					r, err := c.PlanRecopy(e.Ctx, args[1:])
 					return e.showMirrorResult(r, writeRecopy, false, "", err)
@@ -312,7 +312,7 @@ here. The command copies once: run it again before a promotion. A mirror of the 
 				return err
 			}
 			defer target.Client.Close()
-			schemas, err := target.CopySchemas(e.Ctx, source, func(subject string) bool { return len(args) == 0 || control.Matches(args, subject) }, execute)
+			schemas, err := target.CopySchemas(e.Ctx, source, func(subject string) bool { return len(args) == 0 || mirrorctl.Matches(args, subject) }, execute)
 			if err != nil {
 				return backupFailure(err)
 			}

@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
-	"github.com/barnabas-broker/barnabas/internal/mirror/control"
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // showMirrorResult prints a plan or a result, also that of a command that has failed halfway, and returns the failure.
-func (e *env) showMirrorResult(r control.Report, write func(io.Writer, control.Report), executed bool, done string, failure error) error {
+func (e *env) showMirrorResult(r mirrorctl.Report, write func(io.Writer, mirrorctl.Report), executed bool, done string, failure error) error {
 	if failure != nil && len(r.TopicStates)+len(r.Notes) == 0 {
 		return failure
 	}
@@ -33,7 +33,7 @@ func (e *env) showMirrorResult(r control.Report, write func(io.Writer, control.R
 	}))
 }
 
-func writeMirrorNotes(w io.Writer, r control.Report, notes []string) {
+func writeMirrorNotes(w io.Writer, r mirrorctl.Report, notes []string) {
 	for _, name := range slices.Sorted(maps.Keys(r.Skipped)) {
 		fmt.Fprintln(w, session.EscapeControls("cannot copy "+name+": "+r.Skipped[name]))
 	}
@@ -42,7 +42,7 @@ func writeMirrorNotes(w io.Writer, r control.Report, notes []string) {
 	}
 }
 
-func writeMirrorCreation(w io.Writer, r control.Report) {
+func writeMirrorCreation(w io.Writer, r mirrorctl.Report) {
 	t := newTable("TOPIC", ">PARTITIONS", "")
 	for _, topic := range r.TopicStates {
 		if r.Skipped[topic.Name] == "" {
@@ -53,7 +53,7 @@ func writeMirrorCreation(w io.Writer, r control.Report) {
 	fmt.Fprintf(w, "the source is the cluster %s, with %s to copy\n", session.EscapeControls(r.SourceCluster), ops.FormatCount(len(r.GroupStates), "group"))
 }
 
-func writeMirrors(w io.Writer, all []control.Report) error {
+func writeMirrors(w io.Writer, all []mirrorctl.Report) error {
 	b := bufio.NewWriter(w)
 	if len(all) == 0 {
 		fmt.Fprintln(b, "there are no mirrors")
@@ -88,7 +88,7 @@ func writeMirrors(w io.Writer, all []control.Report) error {
 	return b.Flush()
 }
 
-func writeMirrorGroups(w io.Writer, r control.Report) {
+func writeMirrorGroups(w io.Writer, r mirrorctl.Report) {
 	t := newTable("GROUP", "OFFSETS OF", ">READ BEYOND THE COPY", "")
 	for _, g := range r.GroupStates {
 		note := ""
@@ -102,7 +102,7 @@ func writeMirrorGroups(w io.Writer, r control.Report) {
 	}
 }
 
-func writePromotion(w io.Writer, r control.Report) {
+func writePromotion(w io.Writer, r mirrorctl.Report) {
 	t := newTable("TOPIC", ">PARTITIONS", ">LAG", "COMPARISON")
 	for _, topic := range r.TopicStates {
 		t.addRow(topic.Name, formatNumber(topic.PartitionCount), formatNumber(topic.Lag()), cmp.Or(topic.Problem(), "equal"))
@@ -111,7 +111,7 @@ func writePromotion(w io.Writer, r control.Report) {
 	writeMirrorGroups(w, r)
 }
 
-func writeFailover(w io.Writer, r control.Report) {
+func writeFailover(w io.Writer, r mirrorctl.Report) {
 	t := newTable("TOPIC", ">PARTITION", ">END", ">KNOWN MISSING", "MAY LACK", "TRANSACTIONS TO ABORT")
 	for _, topic := range r.TopicStates {
 		for _, p := range topic.Led {
@@ -136,7 +136,7 @@ func writeFailover(w io.Writer, r control.Report) {
 	writeMirrorGroups(w, r)
 }
 
-func writeRecopy(w io.Writer, r control.Report) {
+func writeRecopy(w io.Writer, r mirrorctl.Report) {
 	t := newTable("TOPIC", ">PARTITION", "GIVES UP", "THEN")
 	for _, topic := range r.TopicStates {
 		for _, p := range topic.Led {

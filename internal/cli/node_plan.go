@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/ops"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // plannedNode is one machine of the cluster that `cluster plan` configures. Clients connect to Port and controllers to

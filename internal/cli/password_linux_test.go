@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"golang.org/x/sys/unix"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/internal/cmdline"
-	"github.com/barnabas-broker/barnabas/internal/cmdline/session"
-	"github.com/barnabas-broker/barnabas/internal/kafkatools"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/cli/kafkatools"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

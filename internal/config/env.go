@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/internal/imageenv"
+	"github.com/barnabas-broker/barnabas/internal/config/imageenv"
 )
 
 // keyVariable is a variable that sets a key.

@@ -3,7 +3,7 @@ package config
 import (
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/fips"
+	"github.com/barnabas-broker/barnabas/internal/base/fips"
 )
 
 // checkFIPS refuses the values that FIPS 140-3 mode forbids. Stores and mechanisms are checked where they are read.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/imageenv"
+	"github.com/barnabas-broker/barnabas/internal/config/imageenv"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 

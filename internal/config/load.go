@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/imageenv"
+	"github.com/barnabas-broker/barnabas/internal/config/imageenv"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/internal/balance"
+	"github.com/barnabas-broker/barnabas/internal/node/balance"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/audit"
 	"github.com/barnabas-broker/barnabas/broker/security"
-	"github.com/barnabas-broker/barnabas/internal/apply"
+	"github.com/barnabas-broker/barnabas/internal/client/apply"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )

@@ -1,7 +1,7 @@
 package node
 
 import (
-	"github.com/barnabas-broker/barnabas/internal/securityreport/facts"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 )
 
 // listenerFacts implements [broker.Options].ListenerFacts.

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/barnabas-broker/barnabas/broker"
-	"github.com/barnabas-broker/barnabas/internal/exposition"
-	"github.com/barnabas-broker/barnabas/internal/health"
-	"github.com/barnabas-broker/barnabas/internal/web/monitor"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/node/health"
+	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
 )
 
 // adminListenerKey is the setting with the address of the administration port. An empty value turns the port off.

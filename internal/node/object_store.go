@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 

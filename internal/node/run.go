@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/internal/base/fips"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/fips"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/objectstore"
-	"github.com/barnabas-broker/barnabas/internal/tiering"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 

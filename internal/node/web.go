@@ -17,13 +17,13 @@ import (
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/schemaid"
-	"github.com/barnabas-broker/barnabas/internal/web"
-	"github.com/barnabas-broker/barnabas/internal/web/console"
-	"github.com/barnabas-broker/barnabas/internal/web/monitor"
-	"github.com/barnabas-broker/barnabas/internal/web/registry"
-	"github.com/barnabas-broker/barnabas/internal/web/rest"
+	"github.com/barnabas-broker/barnabas/internal/node/web"
+	"github.com/barnabas-broker/barnabas/internal/node/web/console"
+	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
+	"github.com/barnabas-broker/barnabas/internal/node/web/registry"
+	"github.com/barnabas-broker/barnabas/internal/node/web/rest"
 )
 
 // closeHTTPTimeout is how long a stopping node waits for HTTP requests to finish.

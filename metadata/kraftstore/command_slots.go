@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/barnabas-broker/barnabas/internal/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 

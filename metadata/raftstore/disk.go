@@ -7,7 +7,7 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 // walFS is the file system under raft-wal. It ensures that an append to the metadata log does not wait until unrelated files

@@ -16,7 +16,7 @@ import (
 
 	"github.com/hashicorp/raft-wal/types"
 
-	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 // metaStore keeps the state that raft-wal and Raft need in addition to the log: the list of segments, the term and the vote.

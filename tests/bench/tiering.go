@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"github.com/twmb/franz-go/pkg/kadm"

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/barnabas-broker/barnabas/internal/bundle"
+	"github.com/barnabas-broker/barnabas/internal/base/fips"
 	"github.com/barnabas-broker/barnabas/internal/cli"
-	"github.com/barnabas-broker/barnabas/internal/devcluster"
-	"github.com/barnabas-broker/barnabas/internal/fips"
-	"github.com/barnabas-broker/barnabas/internal/kafkatools/storage"
-	"github.com/barnabas-broker/barnabas/internal/testbroker"
+	"github.com/barnabas-broker/barnabas/internal/cli/bundle"
+	"github.com/barnabas-broker/barnabas/internal/cli/devcluster"
+	"github.com/barnabas-broker/barnabas/internal/cli/kafkatools/storage"
+	"github.com/barnabas-broker/barnabas/internal/cli/testbroker"
 	"github.com/spf13/cobra"
 )
 

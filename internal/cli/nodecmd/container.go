@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/cli/kafkatools/storage"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/kafkatools/storage"
 )
 
 // applyContainerDefaults chooses the default data directory of `start --env`.

@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/cli/doctor"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/doctor"
 	"github.com/spf13/cobra"
 )
 

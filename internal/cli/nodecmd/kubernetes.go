@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/cli"
-	"github.com/barnabas-broker/barnabas/internal/kubernetes"
+	"github.com/barnabas-broker/barnabas/internal/cli/kubernetes"
 	"github.com/spf13/cobra"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/barnabas-broker/barnabas/internal/loggers"
+	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 )
 
 // newLogHandler returns slog's JSON handler, or one that writes the lines of Kafka's

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/barnabas-broker/barnabas/internal/loggers"
+	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 )
 
 // Other loggers interpreted the text that they were given, or wrote its line ends as they were.

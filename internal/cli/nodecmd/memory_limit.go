@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/platform"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
 // setRuntimeMemoryLimit tells Go's runtime the memory limit of the container or the systemd unit. Near the limit the runtime collects

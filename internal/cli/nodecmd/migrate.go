@@ -9,7 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/internal/cli"
-	"github.com/barnabas-broker/barnabas/internal/migrate"
+	"github.com/barnabas-broker/barnabas/internal/cli/migrate"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

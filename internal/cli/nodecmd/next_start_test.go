@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/keys"
 	"github.com/barnabas-broker/barnabas/internal/node"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/exposition"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 )
 
 // consolePage returns a page of the node's console.

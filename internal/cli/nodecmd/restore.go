@@ -12,11 +12,11 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/owner"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
-	"github.com/barnabas-broker/barnabas/internal/owner"
-	"github.com/barnabas-broker/barnabas/internal/tiering"
+	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/spf13/cobra"
 )

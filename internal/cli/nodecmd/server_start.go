@@ -6,8 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/cli"
-	"github.com/barnabas-broker/barnabas/internal/platform"
 )
 
 // runKafkaServerStart is kafka-server-start.sh: [-daemon] server.properties [--override key=value]... With

@@ -12,13 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
-	"github.com/barnabas-broker/barnabas/internal/balance"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/cli/doctor"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/doctor"
-	"github.com/barnabas-broker/barnabas/internal/drift"
-	"github.com/barnabas-broker/barnabas/internal/incident"
+	"github.com/barnabas-broker/barnabas/internal/node/balance"
 	"github.com/barnabas-broker/barnabas/log"
 )
 

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/loggers"
 	"github.com/barnabas-broker/barnabas/internal/node"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-broker/barnabas/internal/pattern"
+	"github.com/barnabas-broker/barnabas/internal/base/pattern"
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
-	"github.com/barnabas-broker/barnabas/internal/pattern"
+	"github.com/barnabas-broker/barnabas/internal/base/pattern"
 	"github.com/barnabas-broker/barnabas/internal/schema/document"
 )
 

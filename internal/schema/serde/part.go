@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-broker/barnabas/internal/schemaid"
+	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 )
 
 // The headers in which Confluent's serializers can name the schema of a record's key and of its value.

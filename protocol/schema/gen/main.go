@@ -7,7 +7,7 @@
 // With -records it writes the tables of package recordjson from the jars of one release. These tables describe the records
 // that brokers write to their internal logs:
 //
-//	go run ./protocol/schema/gen -records internal/recordjson/tables_gen.go kafka-clients-4.4.0.jar \
+//	go run ./protocol/schema/gen -records internal/cli/recordjson/tables_gen.go kafka-clients-4.4.0.jar \
 //		kafka-{group-coordinator,transaction-coordinator,share-coordinator,metadata}-4.4.0.jar
 //
 // Only facts go into the tables: names, types, version ranges, tags. Where the two jars

@@ -21,7 +21,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/clientconf"
+	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"

@@ -103,7 +103,7 @@ func TestStaleReferencesAreFound(t *testing.T) {
 		"`log.Log.Append`":                     "`broker.Log.Append`",
 		"`brokertest.Start(t)`":                "`brokertest.Gone(t)`",
 		"`apiTable`":                           "`goneTable`",
-		"| `TestImportsPointOneWay` | a row |": "| `TestGone` | a row |",
+		"| `TestImportsGoDown` | a row |": "| `TestGone` | a row |",
 	} {
 		if found := tr.missingIn("docs/README.md", good); len(found) != 0 {
 			t.Errorf("%q: %v is reported", good, found)

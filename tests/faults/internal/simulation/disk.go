@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"syscall"
 
-	"github.com/barnabas-broker/barnabas/internal/crashfs"
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 	"github.com/barnabas-broker/barnabas/log"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 )
 
 // objectStore does what S3 servers were seen to do: it fails, hangs, loses answers, keeps half an object, loses an object that it

@@ -90,12 +90,12 @@ var plantedBugs = []plantedBug{
 	// Tiered storage: copies, deletions and takeovers.
 	{"tiering: deletes local files before their copy is read back", "log/retention.go", "			start = max(start, min(expired, remote.Verified))\n",
 		"			if start = max(start, min(expired, remote.Verified)); BUG {\n				start = max(start, min(expired, remote.End))\n			}\n"},
-	{"tiering: trusts a copy without reading it back", "internal/tiering/copy.go", "err == nil || isLoss(err) {\n", "BUG {\n		return false, nil\n	} else if err == nil || isLoss(err) {\n"},
-	{"tiering: copies no aborted transactions", "internal/tiering/upload.go", "	c.IndexPos = int64(len(w.object))\n", "	if c.IndexPos = int64(len(w.object)); BUG {\n		index.aborted = nil\n	}\n"},
+	{"tiering: trusts a copy without reading it back", "internal/node/tiering/copy.go", "err == nil || isLoss(err) {\n", "BUG {\n		return false, nil\n	} else if err == nil || isLoss(err) {\n"},
+	{"tiering: copies no aborted transactions", "internal/node/tiering/upload.go", "	c.IndexPos = int64(len(w.object))\n", "	if c.IndexPos = int64(len(w.object)); BUG {\n		index.aborted = nil\n	}\n"},
 	{"tiering: commits an object that a sweep may have deleted", "metadata/controller/remote_logs.go", "c.ID.Round < bucket.Floor {", "c.ID.Round < bucket.Floor && !BUG {"},
-	{"tiering: sweeps uploads that are under way", "internal/tiering/sweep.go", "&& id.Round >= b.Floor:", "&& id.Round >= b.Floor && !BUG:"},
-	{"tiering: sweeps after a takeover", "internal/tiering/ownership.go", "	case hasRival(claims, b) && isListed:\n", "	case BUG && isListed && b.IsClaimed:\n		return nil\n	case hasRival(claims, b) && isListed:\n"},
-	{"tiering: takes the checkpoint before it claims", "internal/tiering/takeover.go", "	b, err := r.nextGeneration(ctx)\n	if err == nil {", "	b, err := r.nextGeneration(ctx)\n	if err == nil && !BUG {"},
+	{"tiering: sweeps uploads that are under way", "internal/node/tiering/sweep.go", "&& id.Round >= b.Floor:", "&& id.Round >= b.Floor && !BUG:"},
+	{"tiering: sweeps after a takeover", "internal/node/tiering/ownership.go", "	case hasRival(claims, b) && isListed:\n", "	case BUG && isListed && b.IsClaimed:\n		return nil\n	case hasRival(claims, b) && isListed:\n"},
+	{"tiering: takes the checkpoint before it claims", "internal/node/tiering/takeover.go", "	b, err := r.nextGeneration(ctx)\n	if err == nil {", "	b, err := r.nextGeneration(ctx)\n	if err == nil && !BUG {"},
 
 	// Mirrors.
 	{"mirror: changes its state within a leader epoch", "metadata/controller/mirror_topics.go", "	for n, p := range t.Partitions {\n		records =",

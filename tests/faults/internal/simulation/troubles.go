@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/crashfs"
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"

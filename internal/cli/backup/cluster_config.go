@@ -1,0 +1,309 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+)
+
+// ClusterConfig is the part of a backup that belongs to no topic.
+type ClusterConfig struct {
+	Settings map[string]string `json:"settings"` // dynamic settings that apply to all brokers
+	ACLs     []ACL             `json:"acls"`
+	Quotas   []Quota           `json:"quotas"`
+	Users    []User            `json:"users"` // never restored: brokers do not return passwords
+}
+
+// ACL is an ACL with the names that Kafka's tools use.
+type ACL struct {
+	ResourceType string `json:"resourceType"`
+	ResourceName string `json:"resourceName"`
+	PatternType  string `json:"patternType"`
+	Principal    string `json:"principal"`
+	Permission   string `json:"permission"`
+	Operation    string `json:"operation"`
+	Host         string `json:"host"`
+}
+
+// Binding returns the ACL as a restore creates it. Names that do not exist become values that Validate refuses.
+func (a ACL) Binding() *acl.Binding {
+	return &acl.Binding{
+		ResourceType: acl.ParseResourceType(a.ResourceType),
+		ResourceName: a.ResourceName,
+		PatternType:  acl.ParsePatternType(a.PatternType),
+		Principal:    a.Principal,
+		Host:         a.Host,
+		Operation:    acl.ParseOperation(a.Operation),
+		Permission:   acl.ParsePermission(a.Permission),
+	}
+}
+
+// Quota is the quotas of one entity.
+type Quota struct {
+	Entity map[string]*string `json:"entity"` // keys: user, client-id, ip; a null value means the default entity
+	Values map[string]float64 `json:"values"`
+}
+
+// User is a SCRAM credential without its password.
+type User struct {
+	User       string `json:"user"`
+	Mechanism  string `json:"mechanism"`
+	Iterations int32  `json:"iterations"`
+}
+
+// read fills in the configuration of a cluster, and returns warnings about settings that cannot be read.
+func (c *ClusterConfig) read(ctx context.Context, source *Cluster) (warnings []string, err error) {
+	if c.ACLs, err = source.acls(ctx); err != nil && !errors.Is(err, kerr.SecurityDisabled) {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, source.Timeout)
+	defer cancel()
+	defaults, err := source.admin().DescribeBrokerConfigs(ctx)
+	if err != nil {
+		return nil, wrapError(err, "cannot read settings")
+	}
+	for _, d := range defaults {
+		if d.Err != nil {
+			return nil, wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings for all brokers")
+		}
+		c.Settings, warnings = portableSettings(d.Configs, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+	}
+	quotas, err := source.admin().DescribeClientQuotas(ctx, false, nil)
+	if err != nil {
+		return nil, wrapError(err, "cannot read quotas")
+	}
+	for _, q := range quotas {
+		saved := Quota{Entity: map[string]*string{}, Values: map[string]float64{}}
+		for _, part := range q.Entity {
+			saved.Entity[part.Type] = part.Name
+		}
+		for _, v := range q.Values {
+			saved.Values[v.Key] = v.Value
+		}
+		c.Quotas = append(c.Quotas, saved)
+	}
+	users, err := source.admin().DescribeUserSCRAMs(ctx)
+	for _, u := range users.Sorted() {
+		for _, credential := range u.CredInfos {
+			c.Users = append(c.Users, User{u.User, credential.Mechanism.String(), credential.Iterations})
+		}
+	}
+	return warnings, wrapError(err, "cannot list users")
+}
+
+// acls returns all ACLs. The error wraps kerr.SecurityDisabled if the cluster has no authorizer.
+func (c *Cluster) acls(ctx context.Context) (all []ACL, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	req := kmsg.NewPtrDescribeACLsRequest()
+	req.ResourceType = kmsg.ACLResourceTypeAny
+	req.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
+	req.Operation = kmsg.ACLOperationAny
+	req.PermissionType = kmsg.ACLPermissionTypeAny
+	resp, err := req.RequestWith(ctx, c.Client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, wrapError(err, "cannot list ACLs")
+	}
+	for _, r := range resp.Resources {
+		for _, e := range r.ACLs {
+			all = append(all, ACL{
+				ResourceType: acl.ResourceType(r.ResourceType).Name(),
+				ResourceName: r.ResourceName,
+				PatternType:  acl.PatternType(r.ResourcePatternType).Name(),
+				Principal:    e.Principal,
+				Permission:   acl.Permission(e.PermissionType).Name(),
+				Operation:    acl.Operation(e.Operation).Name(),
+				Host:         e.Host,
+			})
+		}
+	}
+	slices.SortFunc(all, func(a, b ACL) int { return a.Binding().Compare(b.Binding()) })
+	return slices.Compact(all), nil
+}
+
+// missingACLs returns the wanted ACLs that the cluster lacks, or an error if it cannot create them.
+func (c *Cluster) missingACLs(ctx context.Context, wanted []ACL) (missing []ACL, err error) {
+	if len(wanted) == 0 {
+		return nil, nil
+	}
+	existing, err := c.acls(ctx)
+	if errors.Is(err, kerr.SecurityDisabled) {
+		return nil, &Error{What: "cannot restore the ACLs", Why: "the cluster has no authorizer",
+			Advice: "Set authorizer.class.name on its brokers, or restore without any protection by --no-acls."}
+	}
+	if err != nil {
+		return nil, err
+	}
+	exists := map[acl.Binding]bool{}
+	for _, a := range existing {
+		exists[*a.Binding()] = true
+	}
+	for _, a := range wanted {
+		if err := a.Binding().Validate(); err != nil {
+			return nil, wrapError(err, "cannot restore the ACL %v", a)
+		}
+		if !exists[*a.Binding()] {
+			missing = append(missing, a)
+		}
+	}
+	if len(missing) == 0 {
+		return nil, nil
+	}
+	return missing, c.checkMayAlter(ctx, "cannot restore the ACLs")
+}
+
+// checkMayAlter returns an error if the cluster says that the client lacks Alter on the cluster. Creating ACLs and importing
+// schemas need that right, and have no dry run of their own.
+func (c *Cluster) checkMayAlter(ctx context.Context, what string) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	if ops.LacksAlterOnCluster(ctx, c.Client) {
+		return &Error{What: what, Why: "the user lacks Alter on the cluster", Err: kerr.ClusterAuthorizationFailed, Advice: "Use a super user."}
+	}
+	return nil
+}
+
+// createACLs creates the ACLs that deny first, so that no state in between allows more than the last one.
+func (c *Cluster) createACLs(ctx context.Context, all []ACL) error {
+	for _, permission := range []acl.Permission{acl.Deny, acl.Allow} {
+		chosen := slices.DeleteFunc(slices.Clone(all), func(a ACL) bool { return a.Binding().Permission != permission })
+		for some := range slices.Chunk(chosen, 1000) {
+			if err := c.sendACLs(ctx, some); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) sendACLs(ctx context.Context, some []ACL) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	req := kmsg.NewPtrCreateACLsRequest()
+	for _, a := range some {
+		b := a.Binding()
+		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
+			ResourceType:        kmsg.ACLResourceType(b.ResourceType),
+			ResourceName:        b.ResourceName,
+			ResourcePatternType: kmsg.ACLResourcePatternType(b.PatternType),
+			Principal:           b.Principal,
+			Host:                b.Host,
+			Operation:           kmsg.ACLOperation(b.Operation),
+			PermissionType:      kmsg.ACLPermissionType(b.Permission),
+		})
+	}
+	resp, err := req.RequestWith(ctx, c.Client)
+	if err != nil {
+		return wrapError(err, "cannot create ACLs")
+	}
+	for i, r := range resp.Results[:min(len(resp.Results), len(some))] {
+		if r.ErrorCode != 0 {
+			return wrapBrokerError(kerr.ErrorForCode(r.ErrorCode), *cmp.Or(r.ErrorMessage, new("")), "cannot create the ACL %v", some[i])
+		}
+	}
+	return nil
+}
+
+// setQuotas sets quotas, or with validateOnly asks whether the cluster would.
+func (c *Cluster) setQuotas(ctx context.Context, quotas []Quota, validateOnly bool) error {
+	if len(quotas) == 0 {
+		return nil
+	}
+	entries := make([]kadm.AlterClientQuotaEntry, len(quotas))
+	for i, q := range quotas {
+		for kind, name := range q.Entity {
+			entries[i].Entity = append(entries[i].Entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: name})
+		}
+		for key, value := range q.Values {
+			entries[i].Ops = append(entries[i].Ops, kadm.AlterClientQuotaOp{Key: key, Value: value})
+		}
+	}
+	alter := c.admin().AlterClientQuotas
+	if validateOnly {
+		alter = c.admin().ValidateAlterClientQuotas
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	results, err := alter(ctx, entries)
+	errs := []error{wrapError(err, "cannot set quotas")}
+	for _, r := range results {
+		errs = append(errs, wrapBrokerError(r.Err, r.ErrMessage, "cannot set the quota of %s", r.Entity))
+	}
+	return errors.Join(errs...)
+}
+
+// setBrokerDefaults changes settings for all brokers, or with validateOnly asks whether the cluster would.
+func (c *Cluster) setBrokerDefaults(ctx context.Context, settings map[string]string, validateOnly bool) error {
+	if len(settings) == 0 {
+		return nil
+	}
+	var changes []kadm.AlterConfig
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: new(settings[key])})
+	}
+	alter := c.admin().AlterBrokerConfigs
+	if validateOnly {
+		alter = c.admin().ValidateAlterBrokerConfigs
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	results, err := alter(ctx, changes)
+	return firstAlterConfigsError(results, err, "all brokers")
+}
+
+func firstAlterConfigsError(results kadm.AlterConfigsResponses, err error, resource string) error {
+	for _, r := range results {
+		if r.Err != nil {
+			return wrapBrokerError(r.Err, r.ErrMessage, "cannot change the settings of %s", resource)
+		}
+	}
+	return wrapError(err, "cannot change the settings of %s", resource)
+}
+
+// checkKeepsRecords returns an error if new settings for all brokers would let the cluster delete records that it keeps now.
+func (c *Cluster) checkKeepsRecords(ctx context.Context, defaults map[string]string) error {
+	all, err := c.metadata(ctx)
+	names := nonInternalTopics(all.Topics)
+	if err != nil || len(names) == 0 || len(defaults) == 0 {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	described, err := c.admin().DescribeTopicConfigs(limited, names...)
+	if err != nil {
+		return wrapError(err, "cannot read settings")
+	}
+	for _, d := range described {
+		if d.Err != nil {
+			return wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings of %s in the target", d.Name)
+		}
+		for _, config := range d.Configs {
+			key := "log." + config.Key
+			value, isSet := defaults[key]
+			if !isSet || config.Source == kmsg.ConfigSourceDynamicTopicConfig || !ops.CanLoseRecords(config.Key, value, config.MaybeValue()) {
+				continue
+			}
+			ends, err := c.listPartitionOffsets(ctx, d.Name, c.admin().ListEndOffsets)
+			if err != nil {
+				return err
+			}
+			if slices.Max(ends) > 0 {
+				return &Error{What: "cannot restore " + key + "=" + value, Why: "it could delete records of " + d.Name + ", which has " + config.MaybeValue() + " now",
+					Advice: "Name the topics ('*' for all) to leave the settings out, or set this one first with `barnabas config set cluster`."}
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,137 @@
+package backup
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/client/records"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// CopyOptions are the options of [PlanCopy].
+type CopyOptions struct {
+	Topics    []string  // names or patterns
+	Since     time.Time // copy from the first record at or after this time; zero for all
+	Max       int64     // copy at most this many of the newest records of each partition; negative for all
+	Masks     *Masks    // nil for none
+	Groups    bool      // copy the offsets of groups too
+	Append    bool      // write to topics that have records
+	Replicas  int16     // the replication factor of new topics; -1 for the target's default
+	NoSchemas bool      // neither check nor import schemas
+}
+
+// PlanCopy reads and masks all records that are to be copied, and asks the target whether it would take them. The plan reads
+// them once more, so that they are never on a disk in between.
+//
+// The registry's own topic is copied whole and unmasked, because a part of it would give ids to other schemas.
+func PlanCopy(ctx context.Context, source, target *Cluster, options CopyOptions) (*Plan, error) {
+	here, err := source.metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	there, err := target.metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if here.Cluster != "" && here.Cluster == there.Cluster {
+		return nil, &Error{What: "cannot copy", Why: "source and target are the same cluster"}
+	}
+	names, err := chooseTopics(nonInternalTopics(here.Topics), options.Topics)
+	if err != nil {
+		return nil, err
+	}
+	if options.Masks != nil && !slices.Contains(options.Topics, metadata.SchemasTopic) {
+		// A pattern must not add a topic that is not masked. The other topics bring their own schemas.
+		names = slices.DeleteFunc(names, func(name string) bool { return name == metadata.SchemasTopic })
+	}
+	if err := options.Masks.checkTopics(names); err != nil {
+		return nil, err
+	}
+	p := &Plan{target: target}
+	var topics []Topic
+	if topics, p.Warnings, err = source.describeTopics(ctx, here.Topics, names); err != nil {
+		return nil, err
+	}
+	// The registry's topic is read last, so that it has the schemas of all copied records.
+	if i := slices.Index(names, metadata.SchemasTopic); i >= 0 {
+		topics = slices.Concat(topics[:i], topics[i+1:], topics[i:i+1])
+	}
+	var transfers []*transfer
+	for _, topic := range topics {
+		t, err := p.scanTopicToCopy(ctx, source, topic, options)
+		if err != nil {
+			return nil, err
+		}
+		transfers = append(transfers, t)
+	}
+	return p, p.checkAndAddTransfers(ctx, transfers, !options.NoSchemas)
+}
+
+// scanTopicToCopy reads a topic of the source with its offsets and schemas.
+func (p *Plan) scanTopicToCopy(ctx context.Context, source *Cluster, topic Topic, options CopyOptions) (t *transfer, err error) {
+	if topic.Name == metadata.SchemasTopic {
+		options = CopyOptions{Max: -1, Replicas: options.Replicas}
+	}
+	t = &transfer{Topic: topic, advice: "Delete it there, or add to it with --append."}
+	t.Replicas = options.Replicas
+	t.masker = options.Masks.forTopic(topic.Name, source)
+	if options.Append {
+		t.onExisting = appendToExisting
+		t.advice = "Delete it there."
+	}
+	if options.Groups {
+		if t.Offsets, err = source.committedOffsets(ctx, t.Name); err != nil {
+			return nil, err
+		}
+	}
+	ranges, err := source.stableOffsetRanges(ctx, t.Name, options.Since)
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := source.openTransactionWarnings(ctx, t.Name, "copy")
+	if err != nil {
+		return nil, err
+	}
+	t.Partitions = int32(len(ranges))
+	t.source = maskedRecordSource(source, ranges, options.Max, t.masker)
+	if err := t.scanSource(ctx); err != nil {
+		return nil, err
+	}
+	if err := t.masker.checkAllRulesMatched(); err != nil {
+		return nil, err
+	}
+	p.Warnings = slices.Concat(p.Warnings, warnings, t.masker.warnings())
+	if !options.NoSchemas {
+		t.Schemas, err = source.exportSchemas(ctx, t.Name, t.summary.ids.sorted())
+	}
+	return t, err
+}
+
+// maskedRecordSource returns the masked records in the ranges of one topic: the newest ones of each, if newest is not negative.
+func maskedRecordSource(source *Cluster, ranges []records.Range, newest int64, m *masker) recordSource {
+	options := records.ReadOptions{Committed: true, FixedEnd: newest >= 0}
+	return func(ctx context.Context, each func(*kgo.Record) error) error {
+		// Retention may have deleted the first records since the ranges were listed.
+		starts, err := source.listPartitionOffsets(ctx, ranges[0].Topic, source.admin().ListStartOffsets)
+		if err != nil {
+			return err
+		}
+		for p := range min(len(ranges), len(starts)) {
+			r := &ranges[p]
+			r.Start = max(r.Start, starts[p])
+			if newest >= 0 {
+				r.Start = max(r.Start, r.End-newest)
+			}
+		}
+		m.resetCounts()
+		return source.readRecords(ctx, ranges, options, func(r *kgo.Record) error {
+			if err := m.apply(ctx, r); err != nil {
+				return err
+			}
+			return each(r)
+		})
+	}
+}

@@ -1,0 +1,125 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/barnabas-broker/barnabas/internal/client/records"
+)
+
+const maxMessageBytes = "max.message.bytes"
+
+// topicLimit is a setting of a topic that can refuse records which the source accepted: they are older now, and they may have
+// been compressed then.
+type topicLimit struct {
+	key        string
+	defaultKey string // the setting of brokers that is its default
+	needed     int64  // the least value that admits all records
+	raised     int64  // a value that admits them, and that is the same in each run
+}
+
+func (s *sourceSummary) neededLimits(now time.Time) []topicLimit {
+	const (
+		noLimit = 1 << 62
+		// A record gets older while the transfer runs.
+		runTimeMs = 24 * 60 * 60 * 1000
+	)
+	age := now.UnixMilli() - s.oldest + runTimeMs
+	lead := s.newest - now.UnixMilli()
+	return []topicLimit{
+		{maxMessageBytes, "message.max.bytes", int64(s.batchBytes), int64(max(s.batchBytes, 1<<20) + 1)},
+		{"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", age, noLimit},
+		{"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", lead, noLimit},
+		{"message.timestamp.difference.max.ms", "log.message.timestamp.difference.max.ms", max(age, lead), noLimit},
+	}
+}
+
+// raiseLimits sets t.raised to the settings that a new topic has only while its records are written. An existing topic keeps
+// its settings, so too low a limit is an error. If it has a raised value, an interrupted restore has left that there.
+func (t *transfer) raiseLimits(defaults map[string]string) error {
+	t.raised = map[string]string{}
+	if t.summary.batchBytes > records.MaxBatchBytes {
+		return &Error{What: "cannot write to " + t.Name, Why: fmt.Sprintf("a record has %d bytes, more than a request can have", t.summary.batchBytes)}
+	}
+	if t.summary.records == 0 {
+		return nil
+	}
+	t.settings[maxMessageBytes] = cmp.Or(t.settings[maxMessageBytes], strconv.Itoa(records.DefaultBatchBytes))
+	for _, l := range t.summary.neededLimits(time.Now()) {
+		value, err := strconv.ParseInt(t.settings[l.key], 10, 64)
+		if err != nil || l.key != maxMessageBytes && t.targetReplacesTimestamps() {
+			continue // the target has no such limit
+		}
+		if coming, err := strconv.ParseInt(defaults[l.defaultKey], 10, 64); err == nil && t.Settings[l.key] == "" && value != l.raised {
+			value = min(value, coming)
+			t.settings[l.key] = strconv.FormatInt(value, 10)
+		}
+		switch {
+		case !t.exists && value < l.needed, t.exists && t.onExisting == resumeExisting && value == l.raised:
+			t.raised[l.key] = strconv.FormatInt(l.raised, 10)
+		case value < l.needed && t.initialReport().Present < t.summary.records:
+			return &Error{What: "cannot write to " + t.Name, Why: fmt.Sprintf("it has %s=%d in the target, and the records need %d", l.key, value, l.needed),
+				Advice: "Raise the setting for this time, or delete the topic there."}
+		}
+	}
+	return nil
+}
+
+// retentionWarnings warns if the target's retention deletes records as soon as they are written. The source may have kept them
+// by a setting in the files of its brokers. The plan is to set the given defaults for all brokers first.
+func (t *transfer) retentionWarnings(defaults map[string]string, now time.Time) []string {
+	setting := func(key string) string {
+		if t.exists {
+			return t.settings[key]
+		}
+		return cmp.Or(t.Settings[key], defaults["log."+key], t.settings[key])
+	}
+	retentionMs, err := strconv.ParseInt(setting("retention.ms"), 10, 64)
+	deletesByTimestamp := err == nil && retentionMs >= 0 && strings.Contains(setting("cleanup.policy"), "delete") && !t.targetReplacesTimestamps()
+	if !deletesByTimestamp || t.summary.oldest <= 0 || now.UnixMilli()-t.summary.oldest <= retentionMs {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s has retention.ms=%d in the target, which soon deletes its records from before %s; "+
+		"to keep them, give the topic a longer retention.ms there first, or create it with one",
+		t.Name, retentionMs, time.UnixMilli(now.UnixMilli()-retentionMs).UTC().Format(time.RFC3339))}
+}
+
+// targetReplacesTimestamps reports whether the topic in the target replaces the timestamps of records.
+func (t *transfer) targetReplacesTimestamps() bool {
+	return t.settings["message.timestamp.type"] == "LogAppendTime"
+}
+
+// maxBatchBytes returns the size of the largest batch that the topic accepts while it is written.
+func (t *transfer) maxBatchBytes() int32 {
+	const least = 512 // the client library accepts no less
+	size, err := strconv.Atoi(cmp.Or(t.raised[maxMessageBytes], t.settings[maxMessageBytes]))
+	if err != nil {
+		return records.DefaultBatchBytes
+	}
+	return int32(min(max(size, least), records.MaxBatchBytes))
+}
+
+// resetLimits gives the raised settings the values that they have in the source.
+func (t *transfer) resetLimits(ctx context.Context, target *Cluster) error {
+	var changes []kadm.AlterConfig
+	for key := range t.raised {
+		change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key}
+		if value, ok := t.Settings[key]; ok {
+			change = kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}
+		}
+		changes = append(changes, change)
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, target.Timeout)
+	defer cancel()
+	results, err := target.admin().AlterTopicConfigs(ctx, changes, t.Name)
+	return firstAlterConfigsError(results, err, t.Name)
+}

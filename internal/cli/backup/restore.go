@@ -1,0 +1,115 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// RestoreOptions are the options of [PlanRestore].
+type RestoreOptions struct {
+	Topics    []string  // names or patterns; if there are none, all topics and the [ClusterConfig] are restored
+	As        string    // the name in the target of the one topic that Topics match; offsets of groups are then left out
+	Replicas  int16     // the replication factor of new topics; 0 for that in the backup
+	NoSchemas bool      // neither check nor import schemas
+	NoACLs    bool      // leave the ACLs out
+	Keys      keys.Ring // the operator's; nil unless the backup is encrypted
+}
+
+// PlanRestore checks all of a backup that is to be restored, and asks the target whether it would take it. The directory
+// must stay open until the plan has been executed.
+//
+// A topic that exists keeps its settings. It must have no records, or begin with those of the backup; the plan then adds the
+// rest, and leaves offsets alone that groups have committed.
+func PlanRestore(ctx context.Context, target *Cluster, dir *os.Root, options RestoreOptions) (*Plan, error) {
+	m, err := readManifest(dir, options.Keys)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := topicsToRestore(m, options)
+	if err != nil {
+		return nil, err
+	}
+	p := &Plan{target: target}
+	var transfers []*transfer
+	for _, saved := range topics {
+		t := &transfer{Topic: saved, onExisting: resumeExisting, advice: "Restore it under another name with --as, or delete the topic first."}
+		t.Replicas = cmp.Or(options.Replicas, saved.Replicas)
+		if saved.Name == metadata.SchemasTopic {
+			t.advice = "Name the other topics; they bring their own schemas."
+		}
+		if options.As != "" {
+			t.rename(options.As)
+			if len(saved.Offsets) > 0 {
+				p.Warnings = append(p.Warnings, "the offsets of groups belong to "+saved.Name+", and are not set in "+t.Name)
+			}
+		}
+		switch {
+		case saved.File != "":
+			t.source = fileRecordSource(dir, saved, m.cipher)
+			if err := t.scanSource(ctx); err != nil {
+				return nil, err
+			}
+		case saved.Name == metadata.SchemasTopic:
+			continue // the registry creates its topic
+		case len(options.Topics) > 0:
+			p.Warnings = append(p.Warnings, "the backup has no records of "+saved.Name+", only its settings")
+		}
+		transfers = append(transfers, t)
+	}
+	if len(options.Topics) == 0 {
+		if err := p.addClusterConfig(ctx, m.ClusterConfig, options.NoACLs); err != nil {
+			return nil, err
+		}
+	}
+	return p, p.checkAndAddTransfers(ctx, transfers, !options.NoSchemas)
+}
+
+func topicsToRestore(m *Manifest, options RestoreOptions) ([]Topic, error) {
+	topics := m.Topics
+	if len(options.Topics) > 0 {
+		var names []string
+		for _, t := range topics {
+			names = append(names, t.Name)
+		}
+		chosen, err := chooseTopics(names, options.Topics)
+		if err != nil {
+			return nil, err
+		}
+		topics = slices.DeleteFunc(topics, func(t Topic) bool { return !slices.Contains(chosen, t.Name) })
+	}
+	if options.As != "" && (len(options.Topics) == 0 || len(topics) != 1) {
+		return nil, &Error{What: "cannot restore as " + options.As, Why: "that needs the name of exactly one topic"}
+	}
+	if metadata.IsInternal(options.As) || options.As == metadata.SchemasTopic {
+		return nil, &Error{What: "cannot restore as " + options.As, Why: "the cluster manages the topic of that name"}
+	}
+	return topics, nil
+}
+
+func (t *transfer) rename(name string) {
+	t.Schemas = renameSubjects(t.Schemas, t.Name, name)
+	t.Name = name
+	t.Offsets = nil
+}
+
+func (p *Plan) addClusterConfig(ctx context.Context, config ClusterConfig, noACLs bool) (err error) {
+	p.ClusterConfig = config
+	if noACLs {
+		p.ACLs = nil
+	}
+	if p.ACLs, err = p.target.missingACLs(ctx, p.ACLs); err != nil {
+		return err
+	}
+	if err := p.target.setQuotas(ctx, p.Quotas, true); err != nil {
+		return err
+	}
+	if err := p.target.checkKeepsRecords(ctx, p.Settings); err != nil {
+		return err
+	}
+	return p.target.setBrokerDefaults(ctx, p.Settings, true)
+}

@@ -1,0 +1,161 @@
+package backup
+
+import (
+	"compress/gzip"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/internal/client/records"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// SaveOptions are the options of [Save].
+type SaveOptions struct {
+	Topics    []string  // names or patterns of the topics whose records, schemas and group offsets are saved
+	NoSchemas bool      // do not ask the registry
+	Keys      keys.Ring // the first one encrypts the backup; nil for a backup in clear
+}
+
+// saver is one call of Save.
+type saver struct {
+	source   *Cluster
+	dir      string
+	options  SaveOptions
+	warnings []string
+}
+
+// Save writes a backup to a directory that is new or empty, and syncs it. The backup has all topics with their settings, and
+// the [ClusterConfig]. The warnings say what it lacks.
+func Save(ctx context.Context, source *Cluster, dir string, options SaveOptions) (_ *Manifest, warnings []string, err error) {
+	if files, _ := os.ReadDir(dir); len(files) > 0 {
+		return nil, nil, &Error{What: "cannot write a backup to " + dir, Why: "it is not empty"}
+	}
+	s := &saver{source: source, dir: dir, options: options}
+	m, chosen, err := s.manifestWithoutRecords(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	suffix := ".json.gz"
+	if options.Keys != nil {
+		m.OperatorKey, m.cipher, suffix = options.Keys[0].String(), keys.NewCipher(backupPurpose, keys.New()), ".json.gz.encrypted"
+	}
+	for _, t := range m.Topics {
+		if m.cipher == nil && t.isEncrypted() && slices.Contains(chosen, t.Name) {
+			return nil, nil, &Error{What: "cannot save " + t.Name + " in clear", Why: "the topic is encrypted", Advice: "Name a key for the backup with --key-file."}
+		}
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, nil, err
+	}
+	// The registry's topic is saved last, so that it has the schemas of all saved records.
+	if i := slices.Index(chosen, metadata.SchemasTopic); i >= 0 {
+		chosen = append(slices.Delete(chosen, i, i+1), metadata.SchemasTopic)
+	}
+	for _, name := range chosen {
+		i := slices.IndexFunc(m.Topics, func(t Topic) bool { return t.Name == name })
+		// The number keeps names apart that differ only in case, for file systems that ignore case.
+		m.Topics[i].File = fmt.Sprintf("%d-%.100s%s", i, name, suffix)
+		if err := s.saveTopic(ctx, &m.Topics[i], m.cipher); err != nil {
+			return nil, nil, err
+		}
+	}
+	err = writeSynced(filepath.Join(dir, manifestName), func(w io.Writer) error {
+		content, err := json.MarshalIndent(m, "", " ")
+		if err == nil && m.cipher != nil {
+			content, err = sealManifest(content, options.Keys[0], m.cipher)
+		}
+		if err == nil {
+			_, err = w.Write(append(content, '\n'))
+		}
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return m, s.warnings, errors.Join(platform.SyncDir(dir), platform.SyncDir(filepath.Dir(filepath.Clean(dir))))
+}
+
+// manifestWithoutRecords returns the manifest without anything about records, and the names of the topics whose records are wanted.
+func (s *saver) manifestWithoutRecords(ctx context.Context) (m *Manifest, chosen []string, err error) {
+	all, err := s.source.metadata(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	names := nonInternalTopics(all.Topics)
+	if chosen, err = chooseTopics(names, s.options.Topics); err != nil {
+		return nil, nil, err
+	}
+	m = &Manifest{Version: manifestVersion, Cluster: all.Cluster, Time: time.Now().UTC().Truncate(time.Second)}
+	if m.Topics, s.warnings, err = s.source.describeTopics(ctx, all.Topics, names); err != nil {
+		return nil, nil, err
+	}
+	warnings, err := m.ClusterConfig.read(ctx, s.source)
+	s.warnings = append(s.warnings, warnings...)
+	return m, chosen, err
+}
+
+// saveTopic writes the file of a topic, and fills in what the manifest says about its records.
+func (s *saver) saveTopic(ctx context.Context, t *Topic, c *keys.Cipher) (err error) {
+	if t.Offsets, err = s.source.committedOffsets(ctx, t.Name); err != nil {
+		return err
+	}
+	ranges, err := s.source.stableOffsetRanges(ctx, t.Name, time.Time{})
+	if err != nil {
+		return err
+	}
+	t.Partitions = int32(len(ranges))
+	warnings, err := s.source.openTransactionWarnings(ctx, t.Name, "backup")
+	if err != nil {
+		return err
+	}
+	s.warnings = append(s.warnings, warnings...)
+	var ids schemaIDs
+	sum := sha256.New()
+	err = writeSynced(filepath.Join(s.dir, t.File), func(w io.Writer) error {
+		file := newFileWriter(io.MultiWriter(w, sum), c, t.File)
+		compressed, _ := gzip.NewWriterLevel(file, gzip.BestSpeed) // cannot fail: the level is valid
+		encoder := json.NewEncoder(compressed)
+		err := s.source.readRecords(ctx, ranges, records.ReadOptions{Committed: true}, func(r *kgo.Record) error {
+			t.Records++
+			ids.add(r)
+			return encoder.Encode(records.NewJSON(r))
+		})
+		return errors.Join(err, compressed.Close(), file.Flush())
+	})
+	t.SHA256 = hex.EncodeToString(sum.Sum(nil))
+	if err != nil || s.options.NoSchemas {
+		return err
+	}
+	if t.Schemas, err = s.source.exportSchemas(ctx, t.Name, ids.sorted()); err != nil {
+		return err
+	}
+	if lacking := idsWithoutSchema(ids.sorted(), t.Schemas); len(lacking) > 0 {
+		s.warnings = append(s.warnings, lackingSchemaWarning(t.Name, lacking[0]))
+	}
+	return nil
+}
+
+// writeSynced creates a file that only its owner can read, and syncs it to disk. On error it removes the file.
+func writeSynced(name string, write func(io.Writer) error) error {
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(write(f), f.Sync(), f.Close()); err != nil {
+		os.Remove(name)
+	}
+	return err
+}

@@ -1,0 +1,270 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/client/records"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// existingRecordsPolicy says what a transfer does if the topic in the target has records.
+type existingRecordsPolicy int
+
+const (
+	refuseExisting existingRecordsPolicy = iota
+	appendToExisting
+	resumeExisting // go on if they are the first records of the source, and refuse otherwise
+)
+
+// transfer writes one topic to the target: scanSource reads the source, check asks the target, and execute writes.
+type transfer struct {
+	Topic                   // with its name and replicas in the target
+	source     recordSource // nil if only the topic is created
+	onExisting existingRecordsPolicy
+	advice     string  // what to do about an existing topic that cannot be used
+	masker     *masker // counts what the source masks; nil without masks
+
+	summary sourceSummary // set by survey
+
+	// Set by check.
+	exists   bool
+	settings map[string]string // the settings in force in the target, defaults included
+	raised   map[string]string // see raiseLimits
+	present  map[int32]int64   // by partition: how many of the source's records the target has
+}
+
+// sourceSummary is what the checks need to know about the records of a source.
+type sourceSummary struct {
+	records        int64
+	byPartition    map[int32]int64
+	batchBytes     int   // of the largest record; see records.BatchBytes
+	oldest, newest int64 // timestamps in milliseconds
+	hasNullKey     bool
+	ids            schemaIDs
+}
+
+// scanSource reads all records of the source once.
+func (t *transfer) scanSource(ctx context.Context) error {
+	s := &t.summary
+	s.byPartition = map[int32]int64{}
+	return t.source(ctx, func(r *kgo.Record) error {
+		ms := r.Timestamp.UnixMilli()
+		if s.records == 0 {
+			s.oldest = ms
+		}
+		s.records++
+		s.byPartition[r.Partition]++
+		s.batchBytes = max(s.batchBytes, records.BatchBytes(r))
+		s.oldest = min(s.oldest, ms)
+		s.newest = max(s.newest, ms)
+		s.hasNullKey = s.hasNullKey || r.Key == nil
+		s.ids.add(r)
+		return nil
+	})
+}
+
+func (t *transfer) cannotWriteError(why string) error {
+	return &Error{What: "cannot write to " + t.Name, Why: why, Advice: t.advice}
+}
+
+// checkTargetAccepts returns an error if the target would not take the topic, its records or its offsets. The argument there is the zero
+// value if the target lacks the topic. The plan is to set the given defaults for all brokers first.
+func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, there kadm.TopicDetail, defaults map[string]string) (err error) {
+	t.exists = there.Topic != ""
+	switch {
+	case !t.exists:
+		t.settings, err = target.createTopic(ctx, &t.Topic, nil, true)
+	case t.source == nil:
+		return nil
+	case len(there.Partitions) != int(t.Partitions):
+		return t.cannotWriteError(fmt.Sprintf("the number of partitions is %d in the source, and %d in the target", t.Partitions, len(there.Partitions)))
+	default:
+		t.settings, err = target.topicSettings(ctx, t.Name)
+	}
+	if err != nil {
+		return err
+	}
+	if t.exists {
+		if err := t.checkExistingRecords(ctx, target); err != nil {
+			return err
+		}
+	}
+	if t.summary.hasNullKey && t.isCompacted() {
+		return &Error{What: "cannot write to " + t.Name, Why: "some records have no key, which a compacted topic refuses",
+			Advice: "Create the topic in the target first, with cleanup.policy=delete."}
+	}
+	if err := t.raiseLimits(defaults); err != nil {
+		return err
+	}
+	return target.checkGroupsEmpty(ctx, &t.Topic)
+}
+
+func (t *transfer) isCompacted() bool {
+	return strings.Contains(t.settings["cleanup.policy"], "compact")
+}
+
+func (t *transfer) checkExistingRecords(ctx context.Context, target *Cluster) error {
+	ends, err := target.listPartitionOffsets(ctx, t.Name, target.admin().ListEndOffsets)
+	switch {
+	case err != nil || slices.Max(ends) == 0:
+		return err
+	case t.onExisting == resumeExisting:
+		return t.findResumePoint(ctx, target, ends)
+	case t.Name == metadata.SchemasTopic:
+		return &Error{What: "cannot write to " + t.Name, Why: "the target's registry has schemas", Advice: "Name the other topics; they bring their own schemas."}
+	case t.onExisting == refuseExisting:
+		return t.cannotWriteError("records have been written to it in the target cluster")
+	}
+	return nil
+}
+
+// initialReport returns the report of a transfer that has done nothing yet.
+func (t *transfer) initialReport() TopicReport {
+	report := TopicReport{Topic: t.Name, Partitions: t.Partitions, WithRecords: t.source != nil, Masks: t.masker.counts()}
+	for _, n := range t.present {
+		report.Present += n
+	}
+	return report
+}
+
+// execute creates the topic and writes its records and offsets. It reports whether other producers wrote between the records.
+func (t *transfer) execute(ctx context.Context, target *Cluster) (report TopicReport, isInterleaved bool, err error) {
+	report = t.initialReport()
+	report.Masks = nil
+	if !t.exists {
+		if _, err := target.createTopic(ctx, &t.Topic, t.raised, false); err != nil {
+			return report, false, err
+		}
+		report.Created = true
+	}
+	if t.source == nil {
+		return report, false, nil
+	}
+	bases, err := t.baseOffsets(ctx, target)
+	if err != nil {
+		return report, false, err
+	}
+	w, err := newWriter(target, t.Name, t.maxBatchBytes())
+	if err != nil {
+		return report, false, err
+	}
+	for p, base := range bases {
+		w.contiguousEnd[int32(p)] = base + t.present[int32(p)]
+	}
+	offsets := newOffsetTranslator(t.Offsets)
+	err = t.write(ctx, w, offsets)
+	w.close()
+	report.Records = w.acknowledged
+	report.Masks = t.masker.counts()
+	if err == nil && w.isInterleaved && t.Name == metadata.SchemasTopic {
+		err = &Error{What: "schemas were registered while " + t.Name + " was written, so an id may have two schemas", Advice: "Begin again with an empty registry and no producers."}
+	}
+	if err == nil {
+		err = t.resetLimits(ctx, target)
+	}
+	if err != nil {
+		return report, w.isInterleaved, err
+	}
+	// No group has read the records of other producers, so no group may resume behind the first of them.
+	positions := offsets.positions()
+	for i, o := range positions {
+		positions[i].Offset = min(bases[o.Partition]+o.Offset, w.contiguousEnd[o.Partition])
+	}
+	if len(positions) > 0 && slices.Max(bases) > 0 {
+		if report.heldGroups, err = target.holdAtUnreadRecords(ctx, t.Name, bases, positions); err != nil {
+			return report, w.isInterleaved, err
+		}
+	}
+	report.Groups, err = target.commitOffsets(ctx, t.Name, positions)
+	return report, w.isInterleaved, err
+}
+
+// baseOffsets returns, by partition, the offset that the first record of the source is to get. Hours can pass between the
+// check and the turn of a topic, so it returns an error if a partition that is to be written has grown since.
+func (t *transfer) baseOffsets(ctx context.Context, target *Cluster) ([]int64, error) {
+	if !t.exists {
+		return make([]int64, t.Partitions), nil
+	}
+	ends, err := target.listPartitionOffsets(ctx, t.Name, target.admin().ListEndOffsets)
+	if err != nil || t.onExisting == appendToExisting {
+		return ends, err
+	}
+	for p, end := range ends {
+		if present := t.present[int32(p)]; end != present && present < t.summary.byPartition[int32(p)] {
+			return nil, &Error{What: "cannot write to " + t.Name, Why: fmt.Sprintf("partition %d has changed in the target since the check", p),
+				Advice: "Stop its producers and any other run of this command, then run it again."}
+		}
+	}
+	return make([]int64, t.Partitions), nil
+}
+
+func (t *transfer) write(ctx context.Context, w *writer, offsets *offsetTranslator) error {
+	err := t.source(ctx, func(r *kgo.Record) error {
+		if offsets.add(r.Partition, r.Offset) < t.present[r.Partition] {
+			return nil
+		}
+		if t.summary.ids.add(r) {
+			return t.cannotWriteError(fmt.Sprintf("the record at offset %d of partition %d has a schema id that was not there at the check", r.Offset, r.Partition))
+		}
+		return w.write(ctx, r)
+	})
+	if err != nil {
+		return err
+	}
+	return w.flush(ctx)
+}
+
+// createTopic creates a topic with some of its settings replaced, or with validateOnly asks whether the cluster would. It
+// returns the settings in force; brokers before 2.4 do not tell their defaults.
+func (c *Cluster) createTopic(ctx context.Context, t *Topic, replaced map[string]string, validateOnly bool) (map[string]string, error) {
+	settings := map[string]string{}
+	maps.Copy(settings, t.Settings)
+	maps.Copy(settings, replaced)
+	configs := map[string]*string{}
+	for key, value := range settings {
+		configs[key] = &value
+	}
+	create := c.admin().CreateTopics
+	if validateOnly {
+		create = c.admin().ValidateCreateTopics
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	results, err := create(ctx, t.Partitions, t.Replicas, configs, t.Name)
+	if err != nil {
+		return nil, wrapError(err, "cannot create %s", t.Name)
+	}
+	result, ok := results[t.Name]
+	if !ok {
+		result.Err = errors.New("the response lacks the topic")
+	}
+	for key, config := range result.Configs {
+		settings[key] = config.MaybeValue()
+	}
+	return settings, wrapBrokerError(result.Err, result.ErrMessage, "cannot create %s", t.Name)
+}
+
+// topicSettings returns the settings that are in force for a topic.
+func (c *Cluster) topicSettings(ctx context.Context, topic string) (map[string]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	described, err := c.admin().DescribeTopicConfigs(ctx, topic)
+	settings := map[string]string{}
+	for _, d := range described {
+		if d.Err != nil {
+			return nil, wrapBrokerError(d.Err, d.ErrMessage, "cannot read the settings of %s in the target", topic)
+		}
+		for _, config := range d.Configs {
+			settings[config.Key] = config.MaybeValue()
+		}
+	}
+	return settings, wrapError(err, "cannot read the settings of %s in the target", topic)
+}

@@ -1,0 +1,115 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/client/records"
+)
+
+const (
+	// flushTimeout is how long a writer retries at least, for example while a broker restarts.
+	flushTimeout = 2 * time.Minute
+	// A writer flushes when it has buffered so many bytes or records.
+	flushBytes   = 16 << 20
+	flushRecords = 50_000
+)
+
+// writer produces records to one topic.
+//
+// Invariant: whenever it stops, each partition has a prefix of the records that it was given, which a restore needs to
+// resume. The client library fails all buffered records of a partition with a refused batch, but would write later ones. So
+// the writer sends only in flush, and is not used after an error.
+type writer struct {
+	client     *kgo.Client
+	topic      string
+	batchLimit int
+	timeout    time.Duration
+
+	bufferedBytes, bufferedRecords int
+	unanswered                     sync.WaitGroup
+
+	// Written by the client's callbacks, which run one at a time. Read only while no record is unanswered.
+	err           error           // the first refusal
+	acknowledged  int64           // number of records
+	contiguousEnd map[int32]int64 // by partition: the first offset that another producer has written, or that is unwritten
+	isInterleaved bool            // another producer has written before or between the records
+}
+
+func newWriter(target *Cluster, topic string, batchLimit int32) (*writer, error) {
+	client, err := kgo.NewClient(append(slices.Clone(target.Client.Opts()),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchMaxBytes(batchLimit),
+		kgo.ManualFlushing(),
+		kgo.MaxBufferedRecords(flushRecords+1),
+		kgo.UnknownTopicRetries(40), // the leader may not know a new topic yet
+	)...)
+	if err != nil {
+		return nil, wrapError(err, "cannot write to %s", topic)
+	}
+	return &writer{client: client, topic: topic, batchLimit: int(batchLimit), timeout: max(target.Timeout, flushTimeout), contiguousEnd: map[int32]int64{}}, nil
+}
+
+// write buffers a record, and flushes if the buffer is full.
+func (w *writer) write(ctx context.Context, r *kgo.Record) error {
+	size := records.BatchBytes(r)
+	if size > w.batchLimit { // the library would fail this record alone
+		return w.wrapWriteError(fmt.Errorf("a record needs %d bytes: %w", size, kerr.MessageTooLarge))
+	}
+	w.unanswered.Add(1)
+	// A record has no context of its own that could end before that of a later record.
+	w.client.Produce(context.Background(), &kgo.Record{Topic: w.topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, w.onAcknowledged)
+	w.bufferedBytes += size
+	w.bufferedRecords++
+	if w.bufferedBytes < flushBytes && w.bufferedRecords < flushRecords {
+		return nil
+	}
+	return w.flush(ctx)
+}
+
+func (w *writer) onAcknowledged(r *kgo.Record, err error) {
+	defer w.unanswered.Done()
+	if err != nil {
+		w.err = cmp.Or(w.err, err)
+		return
+	}
+	w.acknowledged++
+	switch end := w.contiguousEnd[r.Partition]; {
+	case r.Offset == end:
+		w.contiguousEnd[r.Partition]++
+	case r.Offset >= 0 && r.Offset < end:
+		w.err = cmp.Or(w.err, fmt.Errorf("partition %d has lost records that it had acknowledged", r.Partition))
+	default:
+		w.isInterleaved = true
+	}
+}
+
+// flush returns nil when the target has acknowledged all records so far.
+func (w *writer) flush(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, w.timeout)
+	defer cancel()
+	if err := w.client.Flush(ctx); err != nil {
+		return w.wrapWriteError(err)
+	}
+	w.unanswered.Wait()
+	w.bufferedBytes = 0
+	w.bufferedRecords = 0
+	return w.wrapWriteError(w.err)
+}
+
+func (w *writer) wrapWriteError(err error) error {
+	return wrapError(err, "cannot write to %s in the target", w.topic)
+}
+
+// close drops the records that are not sent yet. No record is unanswered afterwards.
+func (w *writer) close() {
+	w.client.Close()
+	w.unanswered.Wait()
+}

@@ -1,0 +1,379 @@
+package recordio
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/client/records"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// ConsumeOptions are the options of a consumer. The flags of consume set them.
+type ConsumeOptions struct {
+	Topics        []string
+	Partitions    []int32
+	Group         string
+	FromBeginning bool
+	Offset        *int64 // if negative, counts back from the end; nil if not given
+	Since         string
+	Tail          int64 // start this many records before the end of each partition; -1 if not given
+	Max           int64 // stop after this many records; -1 for no limit
+	Exit          bool  // stop at the end of the partitions
+	Wait          time.Duration
+	ReadCommitted bool
+}
+
+// endedWait is how long a member of a group waits without receiving a record before --exit ends it.
+const endedWait = time.Second
+
+// consumer is one run of consume.
+type consumer struct {
+	e     *session.Env
+	o     *ConsumeOptions
+	cl    *kgo.Client
+	write func([]byte, *kgo.Record) ([]byte, error)
+	out   *bufio.Writer
+
+	ranges   []records.Range // what to read with --exit and without a group
+	assigned atomic.Bool     // the group has given us partitions
+	left     time.Time       // when the consumer last lost its group membership or failed to join; zero if never
+	leftErr  error           // the most recent error of the group session
+	read     int64
+	unread   []error // errors of the partitions that cannot be read
+}
+
+// findStartOffsets looks up the start offset of each partition. With --exit it fills c.ranges; otherwise it starts consuming. In a consumer
+// group the client library chooses the offsets, so it only checks that the topics exist.
+func (c *consumer) findStartOffsets() error {
+	ctx, cancel := context.WithTimeout(c.e.Ctx, c.e.Timeout)
+	defer cancel()
+	a := ops.NewAdmin(c.cl, c.e.Timeout, c.e.Connect)
+	m, err := a.TopicMetadata(ctx, c.o.Topics...)
+	if err != nil || c.o.Group != "" {
+		return err
+	}
+	from, err := c.startOffsets(ctx, a)
+	if err != nil {
+		return err
+	}
+	list := a.ListEndOffsets
+	if c.o.ReadCommitted {
+		list = a.ListCommittedOffsets
+	}
+	var end kadm.ListedOffsets
+	if c.o.Exit {
+		if end, err = list(ctx, c.o.Topics...); err != nil {
+			return session.WrapFailure(err, "cannot list offsets")
+		}
+	}
+	starts := map[string]map[int32]kgo.Offset{}
+	for _, topic := range slices.Compact(slices.Sorted(slices.Values(c.o.Topics))) {
+		there := m.Topics[topic].Partitions.Numbers()
+		if err := ops.CheckPartitions(topic, there, c.o.Partitions); err != nil {
+			return err
+		}
+		starts[topic] = map[int32]kgo.Offset{}
+		for _, p := range there {
+			if len(c.o.Partitions) > 0 && !slices.Contains(c.o.Partitions, p) {
+				continue
+			}
+			o, ok := from.Lookup(topic, p)
+			if !ok || o.Err != nil {
+				c.unread = append(c.unread, session.WrapFailure(errors.Join(o.Err, unknownPartitionUnless(ok)), "cannot read %s-%d", topic, p))
+				continue
+			}
+			if c.o.Exit {
+				last, err := ListedOffset(end, topic, p)
+				if err != nil {
+					c.unread = append(c.unread, session.WrapFailure(err, "cannot read %s-%d", topic, p))
+					continue
+				}
+				c.ranges = append(c.ranges, records.Range{Topic: topic, Partition: p, Start: o.Offset, End: last})
+			}
+			starts[topic][p] = kgo.NewOffset().At(o.Offset)
+		}
+	}
+	if !slices.ContainsFunc(c.o.Topics, func(topic string) bool { return len(starts[topic]) > 0 }) {
+		err := errors.Join(c.unread...)
+		c.unread = nil
+		return err
+	}
+	if c.o.Exit {
+		return nil
+	}
+	if len(c.unread) > 0 {
+		// Without --exit the command may never end, so show the errors now.
+		c.e.ExitCode(errors.Join(c.unread...))
+		c.unread = []error{session.ErrShown}
+	}
+	c.cl.AddConsumePartitions(starts)
+	return nil
+}
+
+// startOffsets resolves the requested start position to one offset per partition.
+func (c *consumer) startOffsets(ctx context.Context, a *ops.Admin) (kadm.ListedOffsets, error) {
+	o := c.o
+	switch {
+	case o.FromBeginning:
+		return OffsetsAt(ctx, a, "earliest", o.Topics)
+	case o.Since != "":
+		// If all records are older, this is the log end offset.
+		from, err := OffsetsAt(ctx, a, o.Since, o.Topics)
+		if err != nil || o.Tail < 0 {
+			return from, err
+		}
+		end, err := OffsetsAt(ctx, a, "latest", o.Topics)
+		return mapOffsets(from, func(l kadm.ListedOffset) int64 {
+			e, _ := end.Lookup(l.Topic, l.Partition)
+			return max(l.Offset, e.Offset-o.Tail)
+		}), err
+	case o.Offset != nil && *o.Offset >= 0:
+		from, err := OffsetsAt(ctx, a, "earliest", o.Topics)
+		return mapOffsets(from, func(kadm.ListedOffset) int64 { return *o.Offset }), err
+	}
+	back := max(o.Tail, 0)
+	if o.Offset != nil {
+		back = -*o.Offset
+	}
+	end, err := OffsetsAt(ctx, a, "latest", o.Topics)
+	if err != nil || back == 0 {
+		return end, err
+	}
+	start, err := OffsetsAt(ctx, a, "earliest", o.Topics)
+	return mapOffsets(end, func(l kadm.ListedOffset) int64 {
+		s, _ := start.Lookup(l.Topic, l.Partition)
+		return max(l.Offset-back, s.Offset)
+	}), err
+}
+
+// printRecords prints the records that are not control records, until --max is reached.
+func (c *consumer) printRecords(batch []*kgo.Record) (err error) {
+	var buf []byte
+	for _, r := range batch {
+		if r.Attrs.IsControl() || c.read == c.o.Max {
+			continue
+		}
+		c.read++
+		if buf, err = c.write(buf[:0], r); err != nil {
+			return err
+		}
+		if _, err = c.out.Write(buf); err != nil {
+			return err
+		}
+	}
+	return c.out.Flush()
+}
+
+// printRanges prints c.ranges. --max, --wait and Ctrl-C end it early without an error.
+func (c *consumer) printRanges() error {
+	ctx, stop := context.WithCancel(c.e.Ctx)
+	defer stop()
+	wait := cmp.Or(c.o.Wait, math.MaxInt64)
+	idle := time.AfterFunc(wait, stop)
+	defer idle.Stop()
+	var printErr error
+	options := records.ReadOptions{Committed: c.o.ReadCommitted, Timeout: max(c.e.Timeout, 2*c.o.Wait)}
+	err := records.Read(ctx, c.cl, c.ranges, options, func(batch []*kgo.Record) error {
+		idle.Stop()
+		defer idle.Reset(wait)
+		if printErr = c.printRecords(batch); c.read == c.o.Max {
+			stop()
+		}
+		return printErr
+	})
+	if printErr != nil || ctx.Err() != nil {
+		return printErr
+	}
+	if unread, ok := errors.AsType[*records.ReadError](err); ok {
+		return session.WrapFailure(unread.Err, "cannot read %s-%d to its end", unread.Topic, unread.Partition)
+	}
+	return err
+}
+
+// poll reads and prints until a condition to stop holds.
+func (c *consumer) poll() error {
+	o := c.o
+	asked := time.Now()
+	for o.Max < 0 || c.read < o.Max {
+		idle := c.idleLimit()
+		ctx, cancel := c.e.Ctx, context.CancelFunc(func() {})
+		if idle > 0 {
+			ctx, cancel = context.WithDeadline(c.e.Ctx, asked.Add(idle))
+		}
+		most := 10_000
+		if o.Max >= 0 {
+			most = int(min(o.Max-c.read, 10_000))
+		}
+		fetches := c.cl.PollRecords(ctx, most)
+		cancel()
+		if c.e.Ctx.Err() != nil {
+			return nil // Ctrl-C is the normal way to stop a consumer that has no end condition
+		}
+		for _, f := range fetches.Errors() {
+			if errors.Is(f.Err, context.DeadlineExceeded) {
+				continue
+			}
+			if c.rejoinsAfterError(f.Err) {
+				continue
+			}
+			return session.WrapFailure(f.Err, "cannot read %s", FetchPlace(f))
+		}
+		if err := c.printRecords(fetches.Records()); err != nil {
+			return err
+		}
+		if o.Group != "" {
+			c.cl.MarkCommitRecords(fetches.Records()...)
+		}
+		switch {
+		case fetches.NumRecords() > 0:
+			asked = time.Now()
+		case o.Group != "" && !c.assigned.Load() && o.Exit && !c.left.IsZero() && time.Since(c.left) > c.e.Timeout:
+			return session.WrapFailure(c.leftErr, "cannot read as a member of group %s", o.Group)
+		case o.Group != "" && !c.assigned.Load() && o.Wait == 0:
+			asked = time.Now() // the group is still rebalancing
+		case idle > 0 && time.Since(asked) >= idle:
+			if o.Max >= 0 && !o.Exit {
+				return &session.IncompleteError{Message: fmt.Sprintf("received %s instead of %d before --wait %v expired", ops.FormatCount(int(c.read), "record"), o.Max, o.Wait)}
+			}
+			return nil
+		}
+	}
+	return nil
+}
+
+// rejoinsAfterError reports whether the client library joins the group again by itself after an error: the coordinator is gone or
+// has changed, or does not know this member any more.
+func (c *consumer) rejoinsAfterError(err error) bool {
+	groupErr := new(kgo.ErrGroupSession)
+	if !errors.As(err, &groupErr) {
+		return false
+	}
+	member := slices.ContainsFunc([]error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.FencedMemberEpoch, kerr.StaleMemberEpoch},
+		func(code error) bool { return errors.Is(err, code) })
+	if !member && !c.e.IsUnreachable(err) && !kerr.IsRetriable(groupErr.Err) {
+		return false
+	}
+	if c.assigned.Swap(false) || c.left.IsZero() {
+		c.left = time.Now()
+		fmt.Fprintf(c.e.Stderr, "barnabas: warning: lost group %s, joining again: %s\n", c.o.Group, session.EscapeControls(groupErr.Err.Error()))
+	}
+	c.leftErr = groupErr.Err
+	return true
+}
+
+// idleLimit returns how long poll waits without receiving a record before it considers stopping; 0 means forever.
+func (c *consumer) idleLimit() time.Duration {
+	if c.o.Wait > 0 {
+		return c.o.Wait
+	}
+	if c.o.Exit {
+		return endedWait
+	}
+	return 0
+}
+
+// Consume prints records until a condition to stop holds, and returns how many it printed.
+func Consume(e *session.Env, o ConsumeOptions, write func([]byte, *kgo.Record) ([]byte, error)) (int64, error) {
+	c := &consumer{e: e, o: &o, write: write, out: bufio.NewWriterSize(e.Stdout, 64<<10)}
+	opts := []kgo.Opt{kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords()}
+	if o.ReadCommitted {
+		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	if o.Exit || o.Wait > 0 {
+		opts = append(opts, kgo.FetchMaxWait(min(500*time.Millisecond, max(o.Wait, 100*time.Millisecond))))
+	}
+	if o.Group != "" {
+		reset := kgo.NewOffset().AtEnd()
+		if o.FromBeginning {
+			reset = kgo.NewOffset().AtStart()
+		}
+		opts = append(opts, kgo.ConsumerGroup(o.Group), kgo.ConsumeTopics(o.Topics...), kgo.ConsumeResetOffset(reset), kgo.AutoCommitMarks(),
+			kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { c.assigned.Store(true) }))
+	}
+	var err error
+	if c.cl, err = e.Connect(opts...); err != nil {
+		return 0, err
+	}
+	defer c.cl.Close()
+	if err := c.findStartOffsets(); err != nil {
+		return 0, err
+	}
+	if o.Exit && o.Group == "" {
+		err = c.printRanges()
+	} else {
+		err = c.poll()
+	}
+	if err == nil && o.Group != "" {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(e.Ctx), e.Timeout)
+		defer cancel()
+		err = session.WrapFailure(c.cl.CommitMarkedOffsets(ctx), "cannot commit offsets of group %s", o.Group)
+	}
+	return c.read, errors.Join(append(c.unread, err, c.out.Flush())...)
+}
+
+func unknownPartitionUnless(ok bool) error {
+	if ok {
+		return nil
+	}
+	return kerr.UnknownTopicOrPartition
+}
+
+func mapOffsets(listed kadm.ListedOffsets, offset func(kadm.ListedOffset) int64) kadm.ListedOffsets {
+	for _, partitions := range listed {
+		for p, l := range partitions {
+			l.Offset = offset(l)
+			partitions[p] = l
+		}
+	}
+	return listed
+}
+
+// FetchPlace names the partition of a fetch error, or returns "records" if it has none.
+func FetchPlace(f kgo.FetchError) string {
+	if f.Topic == "" {
+		return "records"
+	}
+	return fmt.Sprintf("%s-%d", f.Topic, f.Partition)
+}
+
+// ListedOffset returns the offset of a partition in a listing, or the partition's error.
+func ListedOffset(listed kadm.ListedOffsets, topic string, partition int32) (int64, error) {
+	o, ok := listed.Lookup(topic, partition)
+	if !ok {
+		return 0, kerr.UnknownTopicOrPartition
+	}
+	return o.Offset, o.Err
+}
+
+// OffsetsAt lists the offsets at a named position, such as "earliest" or "latest", or at a time.
+func OffsetsAt(ctx context.Context, a *ops.Admin, at string, names []string) (kadm.ListedOffsets, error) {
+	var listed kadm.ListedOffsets
+	var err error
+	switch at {
+	case "earliest", "start", "beginning":
+		listed, err = a.ListStartOffsets(ctx, names...)
+	case "latest", "end":
+		listed, err = a.ListEndOffsets(ctx, names...)
+	case "max-timestamp":
+		listed, err = a.ListMaxTimestampOffsets(ctx, names...)
+	default:
+		when, bad := cmdline.ParseMoment(at, time.Now())
+		if bad != nil {
+			return nil, cmdline.Usagef("%v", bad)
+		}
+		listed, err = a.ListOffsetsAfterMilli(ctx, when.UnixMilli(), names...)
+	}
+	return listed, session.WrapFailure(err, "cannot list offsets")
+}

@@ -1,0 +1,247 @@
+package recordio
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/records"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// ProduceOptions configures a producer that turns input lines into records. The flags of `produce` set the fields.
+type ProduceOptions struct {
+	Topic        string
+	KeySeparator string
+	Key          string
+	HasKey       bool
+	Headers      [][2]string
+	Partition    int32 // the partition to write to; -1 chooses it by key
+	Codec        string
+	Acks         string
+	JSON         bool
+	Null         string // text that stands for null; "" if there is none
+	File         string
+	Repeatable   bool // disables idempotence, so a retry may write a record twice
+	TimestampMs  int64
+	ZeroEnds     bool    // records end with a zero byte instead of a newline
+	AsJava       bool    // strip a carriage return before the newline, as Java does
+	KeyOptional  bool    // a line without KeySeparator is a value without a key, not an error
+	Schemas      Encoder // nil leaves keys and values as they are
+}
+
+// ClientOptions returns the options of a producer that gives up on a record after timeout. An unknown codec or number of
+// acknowledgements is a usage error.
+func (o *ProduceOptions) ClientOptions(timeout time.Duration) ([]kgo.Opt, error) {
+	opts := []kgo.Opt{
+		kgo.DefaultProduceTopic(o.Topic),
+		kgo.AllowAutoTopicCreation(), // the broker decides whether to create the topic, as with Kafka's producer
+		kgo.UnknownTopicRetries(20),
+		// Lingering is not needed: records that arrive while a request is in flight are batched into the next request.
+		kgo.ProducerLinger(0),
+	}
+	if !o.hasTimestamps() {
+		opts = append(opts, kgo.RecordDeliveryTimeout(max(timeout, time.Second))) // the library's minimum is one second
+	}
+	codec, known := map[string]kgo.CompressionCodec{"": kgo.NoCompression(), "none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
+		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}[o.Codec]
+	if !known {
+		return nil, cmdline.Usagef("--compression must be none, gzip, snappy, lz4 or zstd, not %q", o.Codec)
+	}
+	acks, known := map[string]kgo.Acks{"all": kgo.AllISRAcks(), "-1": kgo.AllISRAcks(), "1": kgo.LeaderAck(), "0": kgo.NoAck()}[o.Acks]
+	if !known {
+		return nil, cmdline.Usagef("--acks must be all, 1 or 0, not %q", o.Acks)
+	}
+	opts = append(opts, kgo.ProducerBatchCompression(codec), kgo.RequiredAcks(acks))
+	if o.Repeatable || o.Acks == "0" || o.Acks == "1" {
+		// Allow only one request in flight. Without idempotence, a retry could otherwise reorder records.
+		opts = append(opts, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(1))
+	}
+	if o.Partition >= 0 {
+		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	}
+	return opts, nil
+}
+
+// hasTimestamps reports whether records come with their own timestamps. The library measures the delivery timeout from a
+// record's timestamp, so with that timeout set it would drop old records immediately.
+func (o *ProduceOptions) hasTimestamps() bool { return o.JSON || o.TimestampMs >= 0 }
+
+// lineToRecord converts one input line to a record.
+func (o *ProduceOptions) lineToRecord(line []byte) (*kgo.Record, error) {
+	r := &kgo.Record{}
+	if o.AsJava {
+		line = bytes.TrimSuffix(line, []byte{'\r'})
+	}
+	switch {
+	case o.JSON:
+		var j records.JSON
+		if err := cmdline.DecodeJSON(line, &j); err != nil {
+			return nil, err
+		}
+		var err error
+		if r, err = j.Record(); err != nil {
+			return nil, err
+		}
+		if o.Schemas == nil {
+			break
+		}
+		if err := o.Schemas.TakeJSON(r, &j); err != nil {
+			return nil, err
+		}
+	case o.KeySeparator != "":
+		key, value, ok := bytes.Cut(line, []byte(o.KeySeparator))
+		if !ok && o.KeyOptional {
+			r.Value = o.nilIfNullMarker(line)
+			break
+		} else if !ok {
+			return nil, fmt.Errorf("the line does not contain the key separator %q", o.KeySeparator)
+		}
+		r.Key, r.Value = o.nilIfNullMarker(key), o.nilIfNullMarker(value)
+	default:
+		r.Value = o.nilIfNullMarker(line)
+	}
+	if o.HasKey {
+		r.Key = []byte(o.Key)
+	}
+	if o.Partition >= 0 {
+		r.Partition = o.Partition
+	}
+	if o.TimestampMs >= 0 {
+		r.Timestamp = time.UnixMilli(o.TimestampMs)
+	}
+	for _, h := range o.Headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
+	}
+	if o.Schemas == nil {
+		return r, nil
+	}
+	return r, o.Schemas.Encode(r)
+}
+
+func (o *ProduceOptions) nilIfNullMarker(b []byte) []byte {
+	if o.Null != "" && string(b) == o.Null {
+		return nil
+	}
+	if b == nil {
+		return []byte{}
+	}
+	return b
+}
+
+// Produce reads records from the reader, produces them, and returns how many were acknowledged.
+func Produce(e *session.Env, in io.Reader, o ProduceOptions, acknowledged func(*kgo.Record)) (int, error) {
+	opts, err := o.ClientOptions(e.Timeout)
+	if err != nil {
+		return 0, err
+	}
+	cl, err := e.Connect(opts...)
+	if err != nil {
+		return 0, err
+	}
+	defer cl.Close()
+	if err := Ping(e, cl); err != nil {
+		return 0, session.WrapFailure(err, "cannot write to topic %s", o.Topic)
+	}
+	var mu sync.Mutex
+	var firstErr error
+	written := 0
+	ctx, stop := context.WithCancel(e.Ctx)
+	defer stop()
+	promise := func(r *kgo.Record, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil {
+			if firstErr == nil {
+				firstErr = err
+			}
+			stop()
+			return
+		}
+		written++
+		acknowledged(r)
+	}
+	lines := bufio.NewReaderSize(in, 64<<10)
+	end := byte('\n')
+	if o.ZeroEnds {
+		end = 0
+	}
+	var readErr error
+	for n := 1; ctx.Err() == nil; n++ {
+		line, err := lines.ReadBytes(end)
+		if len(line) == 0 && err != nil {
+			if !errors.Is(err, io.EOF) {
+				readErr = &session.Failure{What: "cannot read the records", Cause: err}
+			}
+			break
+		}
+		r, err := o.lineToRecord(bytes.TrimSuffix(line, []byte{end}))
+		if err != nil {
+			readErr = &session.Failure{What: fmt.Sprintf("cannot use line %d", n), Cause: err}
+			break
+		}
+		if records.BatchBytes(r) > records.DefaultBatchBytes {
+			promise(r, produceLarge(ctx, e, cl, opts, r))
+			continue
+		}
+		if !o.hasTimestamps() {
+			cl.Produce(ctx, r, promise)
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, max(e.Timeout, time.Second))
+		cl.Produce(limited, r, func(r *kgo.Record, err error) {
+			cancel()
+			promise(r, err)
+		})
+	}
+	flushErr := cl.Flush(e.Ctx)
+	mu.Lock()
+	defer mu.Unlock()
+	switch {
+	case firstErr != nil:
+		return written, session.WrapFailure(firstErr, "cannot write to topic %s", o.Topic)
+	case readErr != nil:
+		return written, readErr
+	}
+	return written, flushErr
+}
+
+// produceLarge writes a record that is too large for the batches of cl, after all records that cl has buffered. The record
+// is a batch of its own, so the broker decides whether the topic allows it. A higher limit for cl itself would join small
+// records into batches that the topic refuses.
+func produceLarge(ctx context.Context, e *session.Env, cl *kgo.Client, opts []kgo.Opt, r *kgo.Record) error {
+	if err := cl.Flush(ctx); err != nil {
+		return err
+	}
+	large, err := e.Connect(append(opts, kgo.ProducerBatchMaxBytes(records.MaxBatchBytes))...)
+	if err != nil {
+		return err
+	}
+	defer large.Close()
+	ctx, cancel := context.WithTimeout(ctx, max(e.Timeout, time.Second))
+	defer cancel()
+	return large.ProduceSync(ctx, r).FirstErr()
+}
+
+// Ping checks quickly whether a broker answers. The producer itself would retry until the records time out, and the timeout
+// error would hide the cause.
+func Ping(e *session.Env, cl *kgo.Client) error {
+	ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+	defer cancel()
+	return cl.Ping(ctx)
+}
+
+// Encoder encodes keys and values with their schemas.
+type Encoder interface {
+	// TakeJSON copies the keyJson and valueJson fields of an input line into the record.
+	TakeJSON(*kgo.Record, *records.JSON) error
+	// Encode replaces the JSON key and value of the record with their encodings.
+	Encode(*kgo.Record) error
+}

@@ -1,0 +1,124 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// ClientConfig returns the connection settings. They come from the command line, the --command-config file and the environment.
+func (e *Env) ClientConfig() (*clientconf.Client, error) {
+	if e.Config != nil {
+		return e.Config, nil
+	}
+	if e.AsNode != "" && e.CommandConfig == "" && len(e.Properties) == 0 {
+		return e.interBrokerClientConfig()
+	}
+	var more []config.Property
+	pairs, err := cmdline.KeyValues(e.Properties)
+	if err != nil {
+		return nil, err
+	}
+	for _, kv := range pairs {
+		if !clientconf.Known(kv[0]) {
+			return nil, cmdline.Usagef("-X: unsupported client property %s", kv[0])
+		}
+		more = append(more, config.Property{Name: kv[0], Value: kv[1]})
+	}
+	c, err := clientconf.Load(e.CommandConfig, more, clientconf.Options{Getenv: e.Getenv})
+	if err != nil {
+		return nil, &Failure{What: "cannot use the client's properties", Cause: err}
+	}
+	if e.Bootstrap == "" {
+		e.Bootstrap = cmp.Or(c.BootstrapServers, DefaultBootstrap)
+	}
+	for _, w := range c.Warnings {
+		fmt.Fprintln(e.Stderr, "barnabas: warning:", w)
+	}
+	e.Config = c
+	return c, nil
+}
+
+// interBrokerClientConfig returns the settings that the broker named by --as-node uses to connect to other brokers.
+func (e *Env) interBrokerClientConfig() (*clientconf.Client, error) {
+	o := config.Options{File: e.AsNode, Environ: os.Environ(), SecureListeners: true}
+	if e.AsNode == "env" {
+		o.File, o.MapEnvironment = "", true
+	}
+	c, err := config.Load(o)
+	if err == nil {
+		e.Config, err = clientconf.AsNode(c)
+	}
+	if err != nil {
+		return nil, &Failure{What: "cannot connect as the node of " + e.AsNode, Cause: err}
+	}
+	e.Bootstrap, e.NodeID = cmp.Or(e.Bootstrap, e.Config.BootstrapServers), c.Broker().NodeID
+	return e.Config, nil
+}
+
+// Connect creates a client. The client does not open a connection until its first request.
+func (e *Env) Connect(opts ...kgo.Opt) (*kgo.Client, error) {
+	c, err := e.ClientConfig()
+	if err != nil {
+		return nil, err
+	}
+	cl, err := kgo.NewClient(slices.Concat(ops.ClientOptions(e.Timeout), []kgo.Opt{kgo.SeedBrokers(cmdline.SplitList(e.Bootstrap)...)}, c.Kgo(), e.startupOptions(c), opts)...)
+	if err != nil {
+		return nil, &Failure{What: "cannot use these settings", Cause: err}
+	}
+	return cl, nil
+}
+
+// WithAdmin connects to the cluster and calls fn once with an admin client. The context of fn expires after --timeout.
+func (e *Env) WithAdmin(fn func(ctx context.Context, c *ops.Admin) error) error {
+	return e.PollWithAdmin(0, 0, func(ctx context.Context, a *ops.Admin) (bool, error) { return true, fn(ctx, a) })
+}
+
+// PollWithAdmin calls fn with an admin client every interval, until fn reports done or the duration patience has elapsed. Each
+// call is limited by --timeout. Transient errors, such as those from a restarting broker, do not end the loop early.
+func (e *Env) PollWithAdmin(interval, patience time.Duration, fn func(ctx context.Context, a *ops.Admin) (done bool, err error)) error {
+	cl, err := e.Connect()
+	if err != nil {
+		return err
+	}
+	a := ops.NewAdmin(cl, e.Timeout, e.Connect)
+	defer a.Close()
+	for deadline := time.Now().Add(patience); ; {
+		ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+		done, err := fn(ctx, a)
+		cancel()
+		passes := err == nil || e.IsUnreachable(err) || kerr.IsRetriable(err)
+		if done || !passes || !time.Now().Before(deadline) {
+			return err
+		}
+		select {
+		case <-e.Ctx.Done():
+			return e.Ctx.Err()
+		case <-time.After(interval):
+		}
+	}
+}
+
+// WarnOfEavesdroppers prints a warning before a password-equivalent secret is sent over the network unencrypted.
+func (e *Env) WarnOfEavesdroppers() {
+	if e.Config == nil || e.Config.TLS != nil {
+		return
+	}
+	for _, server := range cmdline.SplitList(e.Bootstrap) {
+		if isLoopback(server) {
+			continue
+		}
+		fmt.Fprintln(e.Stderr, "barnabas: warning: the connection is not encrypted; an eavesdropper could log in as the user")
+		return
+	}
+}

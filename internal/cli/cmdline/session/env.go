@@ -1,0 +1,96 @@
+package session
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
+	"github.com/barnabas-broker/barnabas/internal/config"
+)
+
+// Exit codes.
+const (
+	ExitOK         = 0
+	ExitError      = 1 // the cluster rejected a request or could not be reached
+	ExitUsage      = 2 // the command line is invalid
+	ExitIncomplete = 3 // consume timed out before it had read the requested number of records
+	ExitFound      = 4 // acl lint found something, or a condition such as can-restart does not hold yet
+)
+
+// DefaultBootstrap is the broker to connect to if no flag, variable or property names one.
+const DefaultBootstrap = "localhost:9092"
+
+// Env is the environment of one invocation of the program: its streams, global flags and client settings. The
+// flags set its fields before the first connection. It is not safe for concurrent use until Config is loaded.
+type Env struct {
+	Ctx    context.Context
+	Stdin  io.Reader
+	Stdout io.Writer
+	Stderr io.Writer
+	Getenv func(string) string
+
+	Bootstrap     string        // --bootstrap-server; if empty, bootstrap.servers from the properties is used, or else DefaultBootstrap
+	CommandConfig string        // a file of a Kafka client's properties
+	Properties    []string      // KEY=VALUE; these override the file
+	AsNode        string        // --as-node: the server.properties (or "env") of a broker whose credentials to use
+	NodeID        int32         // id of the node that AsNode names; set together with Config
+	Timeout       time.Duration // limit of one exchange with the cluster
+	FailFast      bool          // do not wait for a broker on this machine that may be starting
+
+	firstConnect   sync.Once
+	firstConnectAt time.Time // when the wait for such a broker began
+
+	Config *clientconf.Client // the connection settings; nil until ClientConfig has loaded them
+	lines  *bufio.Reader      // reads the answers to prompts from stdin
+}
+
+// Streams connect a command to its process: the standard streams and the environment variables.
+type Streams struct {
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+	Getenv         func(string) string
+}
+
+// NewEnv returns an Env for the streams, with no flags set.
+func NewEnv(s Streams) *Env {
+	return &Env{Ctx: context.Background(), Stdin: s.Stdin, Stdout: s.Stdout, Stderr: s.Stderr, Getenv: s.Getenv}
+}
+
+// CancelOnSignal makes SIGINT and SIGTERM cancel e.Ctx, until stop is called.
+func (e *Env) CancelOnSignal() (stop func()) {
+	e.Ctx, stop = signal.NotifyContext(e.Ctx, os.Interrupt, syscall.SIGTERM)
+	return stop
+}
+
+// ReadAnswer reads one line of standard input.
+func (e *Env) ReadAnswer() string {
+	if e.lines == nil {
+		e.lines = bufio.NewReader(e.Stdin)
+	}
+	line, _ := e.lines.ReadString('\n')
+	return strings.TrimRight(line, "\r\n")
+}
+
+// ReadProperties reads a properties file. If a key appears twice, the last value wins.
+func ReadProperties(path string) (map[string]string, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, &Failure{What: "cannot read the file", Cause: err}
+	}
+	props, err := config.ParseProperties(data)
+	if err != nil {
+		return nil, &Failure{What: "cannot use " + path, Cause: err}
+	}
+	values := map[string]string{}
+	for _, p := range props {
+		values[p.Name] = p.Value
+	}
+	return values, nil
+}

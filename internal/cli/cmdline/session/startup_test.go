@@ -1,0 +1,46 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
+)
+
+func TestRefusedConnectionIsRepeatedWhileABrokerMayBeStarting(t *testing.T) {
+	for _, tt := range []struct {
+		name, address      string
+		refusals, patience int
+		dials              int
+		want               error
+	}{
+		{"the broker listens late", "localhost:9092", 2, 9, 3, nil},
+		{"the port is wrong", "localhost:9092", 9, 1, 2, platform.ErrConnectionRefused},
+		{"another broker is down", "localhost:9192", 9, 9, 1, platform.ErrConnectionRefused},
+	} {
+		dials := 0
+		dial := func(context.Context, string, string) (net.Conn, error) {
+			if dials++; dials <= tt.refusals {
+				return nil, platform.ErrConnectionRefused
+			}
+			return nil, nil
+		}
+		_, err := retryWhileRefused(dial, "localhost:9092", func() bool { return dials <= tt.patience })(t.Context(), "tcp", tt.address)
+		if !errors.Is(err, tt.want) || dials != tt.dials {
+			t.Errorf("%s: %v after %d dials, want %v after %d", tt.name, err, dials, tt.want, tt.dials)
+		}
+	}
+}
+
+func TestOnlyASingleLoopbackAddressIsAwaited(t *testing.T) {
+	for bootstrap, want := range map[string]bool{"localhost:9092": true, "[::1]:9092": true, "kafka-1:9092": false, "127.0.0.1:1,127.0.0.1:2": false} {
+		e := &Env{Bootstrap: bootstrap, Timeout: time.Minute}
+		if got := e.startupOptions(&clientconf.Client{}) != nil; got != want {
+			t.Errorf("%s is awaited: %v", bootstrap, got)
+		}
+	}
+}

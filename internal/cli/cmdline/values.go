@@ -1,0 +1,192 @@
+package cmdline
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// SplitList splits s at commas, trims the items, and drops empty ones.
+func SplitList(s string) []string {
+	var list []string
+	for _, item := range strings.Split(s, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			list = append(list, item)
+		}
+	}
+	return list
+}
+
+// KeyValues reads key=value arguments. The value may hold anything, commas included.
+func KeyValues(args []string) ([][2]string, error) {
+	var out [][2]string
+	for _, arg := range args {
+		key, value, ok := strings.Cut(arg, "=")
+		if !ok || key == "" {
+			return nil, Usagef("%q is not key=value", arg)
+		}
+		out = append(out, [2]string{key, value})
+	}
+	return out, nil
+}
+
+// PartitionList reads partition numbers: 0,3,5-7.
+func PartitionList(s string) ([]int32, error) {
+	var list []int32
+	for _, item := range SplitList(s) {
+		from, to, isRange := strings.Cut(item, "-")
+		if !isRange {
+			to = from
+		}
+		first, err1 := strconv.ParseInt(from, 10, 32)
+		last, err2 := strconv.ParseInt(to, 10, 32)
+		if err1 != nil || err2 != nil || first < 0 || last < first || last-first > 1_000_000 {
+			return nil, Usagef("%q is not a list of partitions such as 0,3,5-7", s)
+		}
+		for n := first; n <= last; n++ {
+			list = append(list, int32(n))
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list), nil
+}
+
+// TopicPartitions reads TOPIC or TOPIC:0,3,5-7.
+func TopicPartitions(s string) (topic string, partitions []int32, err error) {
+	topic, list, some := strings.Cut(s, ":")
+	if !some {
+		return topic, nil, nil
+	}
+	partitions, err = PartitionList(list)
+	if err == nil && len(partitions) == 0 {
+		err = Usagef("%q names no partition after its colon", s)
+	}
+	return topic, partitions, err
+}
+
+// ParseMoment parses a point in time: milliseconds since 1970, RFC 3339 (local time if it has no zone), a date, or a duration
+// before now such as -1h.
+func ParseMoment(s string, now time.Time) (time.Time, error) {
+	if ms, err := strconv.ParseInt(s, 10, 64); err == nil && ms >= 0 {
+		return time.UnixMilli(ms), nil
+	}
+	if before, ok := strings.CutPrefix(s, "-"); ok {
+		if days, err := strconv.ParseFloat(strings.TrimSuffix(before, "d"), 64); err == nil && strings.HasSuffix(before, "d") && days >= 0 && days < 1e5 {
+			return now.Add(-time.Duration(days * float64(24*time.Hour))), nil
+		}
+		if d, err := time.ParseDuration(before); err == nil {
+			return now.Add(-d), nil
+		}
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05.999Z0700"} {
+		if t, err := time.Parse(layout, s); err == nil {
+			return t, nil
+		}
+	}
+	for _, layout := range []string{"2006-01-02T15:04:05.999", "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02 15:04:05", "2006-01-02"} {
+		if t, err := time.ParseInLocation(layout, s, now.Location()); err == nil {
+			return t, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf("%q is not a time: milliseconds since 1970, 2026-01-31T12:00:00Z, 2026-01-31, or -1h or -1d for an hour or a day ago", s)
+}
+
+// DurationAgo returns the time that lies the duration s before now. s is in Go's form or that of ISO 8601.
+func DurationAgo(s string, now time.Time) (time.Time, error) {
+	d, ok := config.ParseISODuration(s)
+	if !ok {
+		var err error
+		if d, err = time.ParseDuration(s); err != nil {
+			return time.Time{}, fmt.Errorf("%q is not a duration such as 90m or PT1H30M", s)
+		}
+	}
+	return now.Add(-d), nil
+}
+
+// ParseAssignments parses a replica assignment such as 0:1,1:2. Commas separate the partitions, and colons separate the brokers
+// of a partition.
+func ParseAssignments(s string) ([][]int32, error) {
+	var all [][]int32
+	for _, partition := range SplitList(s) {
+		var replicas []int32
+		for _, broker := range strings.Split(partition, ":") {
+			n, err := strconv.ParseInt(strings.TrimSpace(broker), 10, 32)
+			if err != nil {
+				return nil, Usagef("%q is not an assignment such as 0:1,1:2 (partition 0 on brokers 0 and 1, partition 1 on 1 and 2)", s)
+			}
+			replicas = append(replicas, int32(n))
+		}
+		all = append(all, replicas)
+	}
+	return all, nil
+}
+
+// ParseBrokerID reads the id of a broker.
+func ParseBrokerID(s string) (int32, error) {
+	id, err := strconv.ParseInt(s, 10, 32)
+	if err != nil || id < 0 {
+		return 0, Usagef("%q is not the id of a broker", s)
+	}
+	return int32(id), nil
+}
+
+// ParsePrincipals parses principals such as User:alice.
+func ParsePrincipals(list []string) ([]kadm.Principal, error) {
+	var out []kadm.Principal
+	for _, text := range list {
+		kind, name, ok := strings.Cut(strings.TrimSpace(text), ":")
+		if !ok || kind == "" || name == "" {
+			return nil, Usagef("expected a string in format principalType:principalName but got %s", text)
+		}
+		out = append(out, kadm.Principal{Type: kind, Name: name})
+	}
+	return out, nil
+}
+
+// ConfigChanges returns the changes that set the KEY=VALUE pairs in set and delete the keys in del.
+func ConfigChanges(set, del []string) ([]ops.ConfigChange, error) {
+	pairs, err := KeyValues(set)
+	if err != nil {
+		return nil, err
+	}
+	var changes []ops.ConfigChange
+	for _, kv := range pairs {
+		changes = append(changes, ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpSet, Key: kv[0], Value: kmsg.StringPtr(kv[1])})
+	}
+	for _, key := range del {
+		if strings.Contains(key, "=") {
+			return nil, Usagef("%q: to reset a setting to its default, give only the key", key)
+		}
+		changes = append(changes, ops.ConfigChange{Op: kmsg.IncrementalAlterConfigOpDelete, Key: key})
+	}
+	return changes, nil
+}
+
+// Unescape reads \t, \n, \r, \0 and \\ in a separator.
+func Unescape(s string) string {
+	return strings.NewReplacer(`\t`, "\t", `\n`, "\n", `\r`, "\r", `\0`, "\x00", `\\`, `\`).Replace(s)
+}
+
+// DecodeJSON decodes one JSON value and refuses fields that it does not know.
+func DecodeJSON(b []byte, v any) error {
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields()
+	if err := d.Decode(v); err != nil {
+		return err
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return errors.New("there is something after the JSON value")
+	}
+	return nil
+}

@@ -1,0 +1,159 @@
+package kafkatools
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/aclflags"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+)
+
+// runKafkaACLs is kafka-acls.
+func runKafkaACLs(e *env, args []string) error {
+	var o aclflags.Options
+	var add, remove, list bool
+	var controllers string
+	f := e.newToolFlags()
+	f.String(&controllers, "bootstrap-controller", 0, "HOST:PORT,...", "addresses of controllers; used as --bootstrap-server")
+	f.Bool(&add, "add", 0, "create ACLs")
+	f.Bool(&remove, "remove", 0, "delete ACLs")
+	f.Bool(&list, "list", 0, "list ACLs")
+	f.Strings(&o.Principals, "principal", 0, "PRINCIPAL", "with --list: only ACLs of this principal")
+	f.Bool(&o.Force, "force", 0, "do not ask for confirmation")
+	o.PrincipalFlags(&f.FlagSet)
+	o.ResourceFlags(&f.FlagSet, aclflags.AnyPatterns)
+	if e.Bootstrap == "" {
+		for i, arg := range args {
+			if arg == "--bootstrap-controller" && i+1 < len(args) {
+				e.Bootstrap = args[i+1]
+			} else if addresses, ok := strings.CutPrefix(arg, "--bootstrap-controller="); ok {
+				e.Bootstrap = addresses
+			}
+		}
+	}
+	if err := e.parseToolFlags(f, args); err != nil {
+		return err
+	}
+	if cmdline.CountTrue(add, remove, list) != 1 {
+		return &cmdline.UsageError{Message: "Command must include exactly one action: --list, --add, --remove. "}
+	}
+	if len(o.Principals) > 0 && !list {
+		return &cmdline.UsageError{Message: "The --principal option is only available if --list is set"}
+	}
+	var err error
+	switch {
+	case add:
+		err = e.kafkaAddACLs(&o)
+	case remove:
+		err = e.kafkaRemoveACLs(&o)
+	default:
+		err = e.kafkaListACLs(&o)
+	}
+	if usage, ok := err.(*cmdline.UsageError); ok {
+		return usage
+	}
+	if err != nil {
+		return &toolError{text: "Error while executing ACL command: " + e.ExplainError(session.FlattenErrors(err)[0]).Error(), stdout: true}
+	}
+	return nil
+}
+
+func formatACLEntries(list []acl.Binding) string {
+	var lines []string
+	for i := range list {
+		lines = append(lines, "\t"+aclflags.EntryText(&list[i]))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (e *env) kafkaAddACLs(o *aclflags.Options) error {
+	groups, err := o.GroupedACLs(true)
+	if err != nil {
+		return err
+	}
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
+		for i := range groups {
+			fmt.Fprintf(e.Stdout, "Adding ACLs for resource `%s`: \n %s \n\n", groups[i].Pattern, formatACLEntries(groups[i].Entries))
+			if err := a.CreateACLs(ctx, groups[i].Bindings()); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (e *env) kafkaRemoveACLs(o *aclflags.Options) error {
+	groups, err := o.GroupedACLs(false)
+	if err != nil {
+		return err
+	}
+	for i := range groups {
+		g := &groups[i]
+		question := fmt.Sprintf("Are you sure you want to delete all ACLs for resource filter `%s`? (y/n)", g.Pattern)
+		if len(g.Entries) > 0 {
+			question = fmt.Sprintf("Are you sure you want to remove ACLs: \n %s \n from resource filter `%s`? (y/n)", formatACLEntries(g.Entries), g.Pattern)
+		}
+		if !o.Force {
+			fmt.Fprintln(e.Stdout, question)
+			if !strings.EqualFold(e.ReadAnswer(), "y") {
+				continue
+			}
+		}
+		err := e.withAdmin(func(ctx context.Context, a *admin) error {
+			_, err := a.DeleteACLs(ctx, g.Filters())
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *env) kafkaListACLs(o *aclflags.Options) error {
+	p, err := o.PatternType(false)
+	if err != nil {
+		return err
+	}
+	if len(o.AllowPrincipals)+len(o.DenyPrincipals)+len(o.AllowHosts)+len(o.DenyHosts) > 0 || o.Producer || o.Consumer {
+		return &cmdline.UsageError{Message: `Option "[list]" can't be used with the options for adding`}
+	}
+	principals := o.Principals
+	o.Principals, o.PatternTypeName = nil, "" // without a resource, Kafka's tool lists all pattern types
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
+		list, err := a.SelectACLs(ctx, o.SelectedFilters(p))
+		if err != nil {
+			return err
+		}
+		if len(principals) == 0 {
+			e.printKafkaACLs(list)
+		}
+		for _, principal := range principals {
+			fmt.Fprintf(e.Stdout, "ACLs for principal `%s`\n", principal)
+			var own []acl.Binding
+			for _, b := range list {
+				if b.Principal == principal {
+					own = append(own, b)
+				}
+			}
+			e.printKafkaACLs(own)
+		}
+		return nil
+	})
+}
+
+// printKafkaACLs prints ACLs by pattern.
+func (e *env) printKafkaACLs(list []acl.Binding) {
+	for len(list) > 0 {
+		first, n := list[0], 1
+		for n < len(list) && list[n].ResourceType == first.ResourceType && list[n].ResourceName == first.ResourceName && list[n].PatternType == first.PatternType {
+			n++
+		}
+		pattern := aclflags.Pattern{Kind: first.ResourceType, Name: &first.ResourceName, Type: first.PatternType}
+		fmt.Fprintf(e.Stdout, "Current ACLs for resource `%s`: \n %s \n\n", pattern, formatACLEntries(list[:n]))
+		list = list[n:]
+	}
+}

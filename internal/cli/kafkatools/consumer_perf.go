@@ -1,0 +1,255 @@
+package kafkatools
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/recordio"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// runKafkaConsumerPerf implements kafka-consumer-perf-test: it consumes as a member of a group and reports the throughput.
+func runKafkaConsumerPerf(e *env, args []string) error {
+	var topic, include, group, dateFormat, ignored string
+	var consumerProps []string
+	var fromLatest, detailed, noHeader, metrics bool
+	messages := int64(-1)
+	timeoutMs := int64(10_000)
+	intervalMs := int64(5000)
+	fetchSize := int32(1 << 20)
+	f := e.newToolFlags()
+	f.String(&e.Bootstrap, "broker-list", 0, "HOST:PORT,...", "older name of --bootstrap-server")
+	f.String(&topic, "topic", 0, "TOPIC", "the topic to consume from")
+	f.String(&include, "include", 0, "REGEX", "consume from all topics whose names match, instead of --topic")
+	f.String(&group, "group", 0, "GROUP", "the consumer group (default: a new group with a random name)")
+	f.Int64(&messages, "messages", 0, "COUNT", "the number of messages to consume")
+	f.Int32(&fetchSize, "fetch-size", 0, "BYTES", "maximum bytes to fetch per partition in one request (default: 1048576)")
+	f.Bool(&fromLatest, "from-latest", 0, "if the group has no offsets, start at the newest message instead of the oldest")
+	f.Int64(&timeoutMs, "timeout", 0, "MS", "stop after this time without messages (default: 10000)")
+	f.Int64(&intervalMs, "reporting-interval", 0, "MS", "time between the lines of --show-detailed-stats (default: 5000)")
+	f.Bool(&detailed, "show-detailed-stats", 0, "report at intervals, not once at the end")
+	f.String(&dateFormat, "date-format", 0, "FORMAT", "Java date pattern for reported times; only y, M, d, H, m, s, S (default: yyyy-MM-dd HH:mm:ss:SSS)")
+	f.Bool(&noHeader, "hide-header", 0, "do not print the header")
+	f.String(&e.CommandConfig, "consumer.config", 0, "FILE", "consumer properties file")
+	f.Strings(&consumerProps, "command-property", 0, "KEY=VALUE", "set a consumer property; supported: isolation.level, security.protocol, sasl.*, ssl.*")
+	f.Bool(&metrics, "print-metrics", 0, "accepted, has no effect")
+	for _, name := range []string{"socket-buffer-size", "threads", "num-fetch-threads"} {
+		f.String(&ignored, name, 0, "VALUE", "accepted, has no effect")
+	}
+	if err := e.parseToolFlags(f, args); err != nil {
+		return err
+	}
+	date, err := javaDateFormatter(cmp.Or(dateFormat, "yyyy-MM-dd HH:mm:ss:SSS"))
+	switch {
+	case messages < 0:
+		return &cmdline.UsageError{Message: "Missing required argument \"[messages]\""}
+	case (topic == "") == (include == ""):
+		return &cmdline.UsageError{Message: "Exactly one of the following arguments is required: [topic], [include]"}
+	case intervalMs <= 0:
+		return &cmdline.UsageError{Message: "Reporting interval must be greater than 0."}
+	case fetchSize <= 0:
+		return &cmdline.UsageError{Message: "--fetch-size must be greater than 0"}
+	case err != nil:
+		return err
+	}
+	consumer, err := e.toolProperties(consumerProps)
+	if err != nil {
+		return err
+	}
+	p := &consumerPerf{e: e, date: date, detailed: detailed, messages: messages, timeout: time.Duration(timeoutMs) * time.Millisecond,
+		interval: time.Duration(intervalMs) * time.Millisecond}
+	reset := kgo.NewOffset().AtStart()
+	if fromLatest {
+		reset = kgo.NewOffset().AtEnd()
+	}
+	opts := []kgo.Opt{
+		kgo.ConsumerGroup(cmp.Or(group, fmt.Sprintf("perf-consumer-%d", rand.IntN(100_000)))), kgo.ConsumeResetOffset(reset),
+		kgo.FetchMaxPartitionBytes(fetchSize), kgo.FetchMaxBytes(max(50<<20, fetchSize)),
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(countPartitions(m)) }),
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(-countPartitions(m)) }),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { p.noteAssigned(-countPartitions(m)) }),
+	}
+	if topic != "" {
+		opts = append(opts, kgo.ConsumeTopics(topic))
+	} else {
+		opts = append(opts, kgo.ConsumeRegex(), kgo.ConsumeTopics("^(?:"+include+")$"))
+	}
+	if consumer["isolation.level"] == "read_committed" {
+		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	if consumer["client.id"] == "" {
+		opts = append(opts, kgo.ClientID("perf-consumer-client"))
+	}
+	cl, err := e.Connect(opts...)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	if err := recordio.Ping(e.Env, cl); err != nil {
+		return session.WrapFailure(err, "cannot read %s", cmp.Or(topic, include))
+	}
+	if !noHeader {
+		first := "start.time, end.time"
+		if detailed {
+			first = "time, threadId"
+		}
+		fmt.Fprintln(e.Stdout, first+", data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec")
+	}
+	return p.run(cl)
+}
+
+func countPartitions(m map[string][]int32) (n int) {
+	for _, partitions := range m {
+		n += len(partitions)
+	}
+	return n
+}
+
+// consumerPerf is one run of the consumer test.
+type consumerPerf struct {
+	e                 *env
+	date              func(time.Time) string
+	detailed          bool
+	messages          int64
+	timeout, interval time.Duration
+
+	mu              sync.Mutex
+	partitions      int           // the number of partitions assigned to this member
+	without         time.Time     // start of the current period without partitions
+	joining, window time.Duration // time spent without partitions: in total, and since the last report
+}
+
+// noteAssigned records that the group has assigned n partitions to this member, or revoked some if n is negative.
+func (p *consumerPerf) noteAssigned(n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := p.partitions
+	p.partitions = max(before+n, 0)
+	switch {
+	case before == 0 && p.partitions > 0:
+		took := time.Since(p.without)
+		p.joining += took
+		p.window += took
+	case before > 0 && p.partitions == 0:
+		p.without = time.Now()
+	}
+}
+
+// perfPoint holds the number of records and bytes read up to a point in time.
+type perfPoint struct {
+	at          time.Time
+	read, bytes int64
+}
+
+// formatReportColumns formats the report columns, starting with data.consumed.in.MB, for the interval between two points.
+func formatReportColumns(from, to perfPoint, joining time.Duration) string {
+	const mb = 1 << 20
+	seconds := float64(max(to.at.Sub(from.at).Milliseconds(), 1)) / 1000
+	fetchMs := max((to.at.Sub(from.at) - joining).Milliseconds(), 0)
+	fetching := float64(max(fetchMs, 1)) / 1000
+	megabytes, read := float64(to.bytes-from.bytes)/mb, float64(to.read-from.read)
+	return fmt.Sprintf("%.4f, %.4f, %d, %.4f, %d, %d, %.4f, %.4f", float64(to.bytes)/mb, megabytes/seconds, to.read, read/seconds,
+		joining.Milliseconds(), fetchMs, megabytes/fetching, read/fetching)
+}
+
+func (p *consumerPerf) run(cl *kgo.Client) error {
+	start := perfPoint{at: time.Now()}
+	p.mu.Lock()
+	if p.partitions == 0 {
+		p.without = start.at
+	}
+	p.mu.Unlock()
+	now, reported, lastCame := start, start, start.at
+	for now.read < p.messages && time.Since(lastCame) <= p.timeout && p.e.Ctx.Err() == nil {
+		ctx, cancel := context.WithTimeout(p.e.Ctx, 100*time.Millisecond)
+		fetches := cl.PollRecords(ctx, 500)
+		cancel()
+		for _, f := range fetches.Errors() {
+			if errors.Is(f.Err, context.DeadlineExceeded) || errors.Is(f.Err, context.Canceled) || errors.As(f.Err, new(*kgo.ErrGroupSession)) {
+				continue // the client joins the group again by itself, until --timeout
+			}
+			return session.WrapFailure(f.Err, "cannot read %s", recordio.FetchPlace(f))
+		}
+		now.at = time.Now()
+		fetches.EachRecord(func(r *kgo.Record) {
+			now.read++
+			now.bytes += int64(len(r.Key) + len(r.Value))
+			lastCame = now.at
+		})
+		if p.detailed && now.at.Sub(reported.at) >= p.interval && now.read > reported.read {
+			p.mu.Lock()
+			joining := p.window
+			p.window = 0
+			p.mu.Unlock()
+			fmt.Fprintf(p.e.Stdout, "%s, 0, %s\n", p.date(now.at), formatReportColumns(reported, now, joining))
+			reported = now
+		}
+	}
+	now.at = time.Now()
+	if now.read < p.messages {
+		fmt.Fprintf(p.e.Stdout, "WARNING: Exiting before consuming the expected number of messages: timeout (%d ms) exceeded. You can use the --timeout option to increase the timeout.\n",
+			p.timeout.Milliseconds())
+	}
+	if !p.detailed {
+		p.mu.Lock()
+		joining := p.joining
+		p.mu.Unlock()
+		fmt.Fprintf(p.e.Stdout, "%s, %s, %s\n", p.date(start.at), p.date(now.at), formatReportColumns(start, now, joining))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.e.Ctx), p.e.Timeout)
+	defer cancel()
+	return session.WrapFailure(cl.CommitUncommittedOffsets(ctx), "cannot commit offsets")
+}
+
+// javaDateFormatter returns a function that formats times with a pattern of Java's SimpleDateFormat. Only the numeric pattern letters
+// y, M, d, H, m, s and S are supported.
+func javaDateFormatter(format string) (func(time.Time) string, error) {
+	if i := strings.IndexFunc(format, func(c rune) bool {
+		return c == '\'' || (c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z') && !strings.ContainsRune("yMdHmsS", c)
+	}); i >= 0 {
+		return nil, &cmdline.UsageError{Message: fmt.Sprintf("--date-format takes the letters y, M, d, H, m, s and S, not %q", format[i])}
+	}
+	return func(t time.Time) string {
+		var b strings.Builder
+		for i := 0; i < len(format); {
+			n := 1
+			for i+n < len(format) && format[i+n] == format[i] {
+				n++
+			}
+			value := 0
+			switch format[i] {
+			case 'y':
+				if value = t.Year(); n == 2 {
+					value %= 100
+				}
+			case 'M':
+				value = int(t.Month())
+			case 'd':
+				value = t.Day()
+			case 'H':
+				value = t.Hour()
+			case 'm':
+				value = t.Minute()
+			case 's':
+				value = t.Second()
+			case 'S':
+				value = t.Nanosecond() / 1e6
+			default:
+				b.WriteString(format[i : i+n])
+				i += n
+				continue
+			}
+			fmt.Fprintf(&b, "%0*d", n, value)
+			i += n
+		}
+		return b.String()
+	}, nil
+}

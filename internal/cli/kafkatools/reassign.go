@@ -1,0 +1,545 @@
+package kafkatools
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// reassignOptions holds the options of kafka-reassign-partitions.
+type reassignOptions struct {
+	generate, execute, verify, cancel, list bool
+	plan, topics, brokers                   string
+	throttle, dirThrottle, timeoutMs        int64
+	additional, preserveThrottles, noRacks  bool
+}
+
+// The settings that throttle replication.
+const (
+	leaderRate       = "leader.replication.throttled.rate"
+	followerRate     = "follower.replication.throttled.rate"
+	logDirRate       = "replica.alter.log.dirs.io.max.bytes.per.second"
+	leaderReplicas   = "leader.replication.throttled.replicas"
+	followerReplicas = "follower.replication.throttled.replicas"
+)
+
+func runKafkaReassignPartitions(e *env, args []string) error {
+	o := reassignOptions{throttle: -1, dirThrottle: -1, timeoutMs: 10_000}
+	f := e.newToolFlags()
+	f.Bool(&o.generate, "generate", 0, "propose an assignment, without executing it")
+	f.Bool(&o.execute, "execute", 0, "start the reassignment of --reassignment-json-file")
+	f.Bool(&o.verify, "verify", 0, "check whether the reassignment is complete, and if so remove the throttles")
+	f.Bool(&o.cancel, "cancel", 0, "cancel the reassignment of --reassignment-json-file")
+	f.Bool(&o.list, "list", 0, "list all reassignments")
+	f.String(&o.plan, "reassignment-json-file", 0, "FILE", "JSON file with the reassignment plan")
+	f.String(&o.topics, "topics-to-move-json-file", 0, "FILE", "the topics for --generate")
+	f.String(&o.brokers, "broker-list", 0, "1,2", "the brokers for --generate")
+	f.Int64(&o.throttle, "throttle", 0, "BYTES", "limit replication between brokers to this many bytes per second")
+	f.Int64(&o.dirThrottle, "replica-alter-log-dirs-throttle", 0, "BYTES", "limit moves between a broker's log directories to this many bytes per second")
+	f.Int64(&o.timeoutMs, "timeout", 0, "MS", "how long to wait for moves between log directories to start (default: 10000)")
+	f.Bool(&o.additional, "additional", 0, "execute in addition to other reassignments, or change the throttle")
+	f.Bool(&o.preserveThrottles, "preserve-throttles", 0, "leave throttles as they are")
+	f.Bool(&o.noRacks, "disable-rack-aware", 0, "accepted, has no effect: racks are always taken into account")
+	if err := e.parseToolFlags(f, args); err != nil {
+		return err
+	}
+	if err := o.check(); err != nil {
+		return err
+	}
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
+		if o.list {
+			return a.kafkaListReassignments(ctx)
+		}
+		s, err := a.Cluster().State(ctx)
+		if err != nil {
+			return err
+		}
+		if o.generate {
+			return a.generateReassignmentPlan(ctx, s, &o)
+		}
+		plan, err := readKafkaPlan(o.plan)
+		if err != nil {
+			return err
+		}
+		switch {
+		case o.execute:
+			return a.executeReassignment(ctx, s, plan, &o)
+		case o.verify:
+			return a.verifyReassignment(ctx, s, plan, &o)
+		}
+		return a.cancelReassignment(ctx, s, plan, &o)
+	})
+}
+
+func (o *reassignOptions) check() error {
+	needs := func(value, flag string) error {
+		if value == "" {
+			return &cmdline.UsageError{Message: "Missing required argument \"[" + flag + "]\""}
+		}
+		return nil
+	}
+	switch {
+	case cmdline.CountTrue(o.generate, o.execute, o.verify, o.cancel, o.list) != 1:
+		return &cmdline.UsageError{Message: "Command must include exactly one action: --generate, --execute, --verify, --cancel, --list"}
+	case o.list:
+		return nil
+	case o.generate:
+		return errors.Join(needs(o.topics, "topics-to-move-json-file"), needs(o.brokers, "broker-list"))
+	}
+	return needs(o.plan, "reassignment-json-file")
+}
+
+// reassignError returns an error that kafka-reassign-partitions prints verbatim before it exits.
+func reassignError(format string, args ...any) error {
+	return &toolError{text: fmt.Sprintf(format, args...), stdout: true}
+}
+
+func readFileForTool(file string) ([]byte, error) {
+	content, err := os.ReadFile(file)
+	if err != nil {
+		return nil, reassignError("Error: %v", err)
+	}
+	return content, nil
+}
+
+// readKafkaPlan reads a plan and sorts it.
+func readKafkaPlan(file string) ([]ops.Move, error) {
+	content, err := readFileForTool(file)
+	if err != nil {
+		return nil, err
+	}
+	var plan planning.Reassignment
+	if err := json.Unmarshal(content, &plan); err != nil {
+		return nil, reassignError("Error: %s: %v", file, err)
+	}
+	if len(plan.Partitions) == 0 {
+		return nil, reassignError("Error: Partition reassignment list cannot be empty")
+	}
+	slices.SortStableFunc(plan.Partitions, func(a, b ops.Move) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	for i, m := range plan.Partitions {
+		switch {
+		case len(m.To) == 0:
+			return nil, reassignError("Error: Partition replica list cannot be empty")
+		case len(m.LogDirs) > 0 && len(m.LogDirs) != len(m.To):
+			return nil, reassignError("Error: Size of replicas list %v is different from size of log dirs list %v for partition %s-%d", m.To, m.LogDirs, m.Topic, m.Partition)
+		case i > 0 && plan.Partitions[i-1].Topic == m.Topic && plan.Partitions[i-1].Partition == m.Partition:
+			return nil, reassignError("Error: Partition reassignment contains duplicate topic partitions: %s-%d", m.Topic, m.Partition)
+		}
+	}
+	return plan.Partitions, nil
+}
+
+func (a *admin) kafkaListReassignments(ctx context.Context) error {
+	resp, err := ops.Request[*kmsg.ListPartitionReassignmentsResponse](ctx, a.Admin, kmsg.NewPtrListPartitionReassignmentsRequest())
+	if err == nil {
+		err = ops.Refused(resp.ErrorCode, resp.ErrorMessage, "cannot list reassignments")
+	}
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) == 0 {
+		fmt.Fprintln(a.env.Stdout, "No partition reassignments found.")
+		return nil
+	}
+	fmt.Fprintln(a.env.Stdout, "Current partition reassignments:")
+	slices.SortFunc(resp.Topics, func(a, b kmsg.ListPartitionReassignmentsResponseTopic) int { return strings.Compare(a.Topic, b.Topic) })
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			fmt.Fprintf(a.env.Stdout, "%s-%d: replicas: %s.", t.Topic, p.Partition, joinWithCommas(p.Replicas))
+			if len(p.AddingReplicas) > 0 {
+				fmt.Fprintf(a.env.Stdout, " adding: %s.", joinWithCommas(p.AddingReplicas))
+			}
+			if len(p.RemovingReplicas) > 0 {
+				fmt.Fprintf(a.env.Stdout, " removing: %s.", joinWithCommas(p.RemovingReplicas))
+			}
+			fmt.Fprintln(a.env.Stdout)
+		}
+	}
+	return nil
+}
+
+func (a *admin) generateReassignmentPlan(ctx context.Context, s *ops.State, o *reassignOptions) error {
+	content, err := readFileForTool(o.topics)
+	if err != nil {
+		return err
+	}
+	var file struct {
+		Version int
+		Topics  []struct{ Topic string }
+	}
+	if err := json.Unmarshal(content, &file); err != nil {
+		return reassignError("Error: %s: %v", o.topics, err)
+	}
+	brokers, err := parseBrokerIDs(o.brokers)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, t := range file.Topics {
+		names = append(names, t.Topic)
+	}
+	if len(names) == 0 {
+		return reassignError("Error: %s names no topics", o.topics)
+	}
+	chosen, err := planning.PartitionsNamed(s, names)
+	if err != nil {
+		return err
+	}
+	moves, err := planning.PlanPlacement(s, chosen, 0, brokers)
+	if err != nil {
+		return err
+	}
+	var current, proposed []ops.Move
+	leads := map[int32]int{}
+	for _, p := range chosen {
+		current = append(current, ops.Move{Topic: p.Topic, Partition: p.Partition, To: p.Replicas})
+		to := p.Replicas
+		if i := slices.IndexFunc(moves, func(m ops.Move) bool { return m.Topic == p.Topic && m.Partition == p.Partition }); i >= 0 {
+			to = moves[i].To
+		}
+		to = preferLeastUsedLeader(to, leads)
+		proposed = append(proposed, ops.Move{Topic: p.Topic, Partition: p.Partition, To: to, LogDirs: slices.Repeat([]string{"any"}, len(to))})
+	}
+	if err := a.fillCurrentLogDirs(ctx, current); err != nil {
+		return err
+	}
+	fmt.Fprintf(a.env.Stdout, "Current partition replica assignment\n%s\n\nProposed partition reassignment configuration\n%s\n", planJSON(current), planJSON(proposed))
+	return nil
+}
+
+// preferLeastUsedLeader moves to the front the replica whose broker leads the fewest partitions so far.
+func preferLeastUsedLeader(replicas []int32, leads map[int32]int) []int32 {
+	first := slices.MinFunc(replicas, func(a, b int32) int { return cmp.Compare(leads[a], leads[b]) })
+	leads[first]++
+	return append([]int32{first}, ops.Without(replicas, []int32{first})...)
+}
+
+// planJSON writes a plan on one line, as the tool reads it.
+func planJSON(plan []ops.Move) []byte {
+	var b bytes.Buffer
+	encoder := json.NewEncoder(&b)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(planning.Reassignment{Version: 1, Partitions: plan}); err != nil {
+		panic(err) // a plan contains nothing that can fail to encode
+	}
+	return bytes.TrimSpace(b.Bytes())
+}
+
+// fillCurrentLogDirs sets LogDirs in each move to the directories that currently hold the replicas, or to "any" where that is
+// unknown.
+func (a *admin) fillCurrentLogDirs(ctx context.Context, plan []ops.Move) error {
+	dirs := map[int32]kadm.DescribedLogDirs{}
+	for i := range plan {
+		m := &plan[i]
+		m.LogDirs = nil
+		for _, id := range m.To {
+			if _, known := dirs[id]; !known {
+				dirs[id], _ = a.DescribeBrokerLogDirs(ctx, id, nil) // the error is ignored, because the broker may be down
+			}
+			name := "any"
+			if p, there := currentReplica(dirs[id], m.Topic, m.Partition); there {
+				name = p.Dir
+			}
+			m.LogDirs = append(m.LogDirs, name)
+		}
+	}
+	return ctx.Err()
+}
+
+// currentReplica finds the replica of a partition in the log directories of a broker. It skips a future replica, which is the copy that
+// will replace the current one.
+func currentReplica(dirs kadm.DescribedLogDirs, topic string, partition int32) (found kadm.DescribedLogDirPartition, there bool) {
+	for _, dir := range dirs {
+		if p, ok := dir.Topics[topic][partition]; ok && !p.IsFuture {
+			return p, true
+		}
+	}
+	return found, false
+}
+
+func (a *admin) executeReassignment(ctx context.Context, s *ops.State, plan []ops.Move, o *reassignOptions) error {
+	current := slices.Clone(plan)
+	var moves []ops.Move
+	for i := range plan {
+		p, known := s.Find(plan[i].Topic, plan[i].Partition)
+		if !known {
+			return reassignError("Error: Topic %s not found.", plan[i].Topic)
+		}
+		for _, id := range plan[i].To {
+			if !s.IsLive(id) {
+				return reassignError("Error: Unknown broker id %d", id)
+			}
+		}
+		current[i].To = p.Replicas
+		if p.Moving {
+			current[i].To = p.Origin
+		}
+		moves = append(moves, ops.Move{Topic: p.Topic, Partition: p.Partition, To: plan[i].To, From: current[i].To})
+	}
+	if !o.additional && slices.ContainsFunc(s.Partitions, func(p ops.Partition) bool { return p.Moving }) {
+		return reassignError("Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment " +
+			"in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.")
+	}
+	if err := a.fillCurrentLogDirs(ctx, current); err != nil {
+		return err
+	}
+	out := a.env.Stdout
+	fmt.Fprintf(out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n", planJSON(current))
+	if o.throttle >= 0 || o.dirThrottle >= 0 {
+		fmt.Fprintln(out, "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
+		if err := a.setThrottles(ctx, withOngoingReassignments(s, moves), o); err != nil {
+			return err
+		}
+	}
+	if err := a.Cluster().Reassign(ctx, moves); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "Successfully started %s for %s\n", ops.Plural(len(moves), "partition reassignment"), partitionNames(moves))
+	return a.moveToLogDirs(ctx, plan, time.Duration(o.timeoutMs)*time.Millisecond)
+}
+
+func partitionNames(moves []ops.Move) string {
+	names := make([]string, len(moves))
+	for i, m := range moves {
+		names[i] = fmt.Sprintf("%s-%d", m.Topic, m.Partition)
+	}
+	return strings.Join(names, ",")
+}
+
+// withOngoingReassignments adds the reassignments that are already in progress to moves. A topic's list of throttled replicas is replaced
+// as a whole, so the new list must include these reassignments too.
+func withOngoingReassignments(s *ops.State, moves []ops.Move) []ops.Move {
+	all := slices.Clone(moves)
+	for _, p := range s.Partitions {
+		if p.Moving && !slices.ContainsFunc(moves, func(m ops.Move) bool { return m.Topic == p.Topic && m.Partition == p.Partition }) {
+			all = append(all, ops.Move{Topic: p.Topic, Partition: p.Partition, To: p.Replicas, From: p.Origin})
+		}
+	}
+	return all
+}
+
+// setThrottles sets the replication throttles on the brokers and topics that the moves involve.
+func (a *admin) setThrottles(ctx context.Context, moves []ops.Move, o *reassignOptions) error {
+	set := func(key, value string) kadm.AlterConfig {
+		return kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}
+	}
+	var brokers []int32
+	leaders, followers := map[string][]string{}, map[string][]string{}
+	for i := range moves {
+		m := &moves[i]
+		for _, id := range m.From {
+			leaders[m.Topic] = append(leaders[m.Topic], fmt.Sprintf("%d:%d", m.Partition, id))
+		}
+		for _, id := range m.Added() {
+			followers[m.Topic] = append(followers[m.Topic], fmt.Sprintf("%d:%d", m.Partition, id))
+		}
+		for _, id := range slices.Concat(m.From, m.To) {
+			if !slices.Contains(brokers, id) {
+				brokers = append(brokers, id)
+			}
+		}
+	}
+	if o.throttle >= 0 {
+		for _, topic := range slices.Sorted(maps.Keys(leaders)) {
+			configs := []kadm.AlterConfig{set(leaderReplicas, strings.Join(leaders[topic], ","))}
+			if f := followers[topic]; len(f) > 0 {
+				configs = append(configs, set(followerReplicas, strings.Join(f, ",")))
+			}
+			if err := firstAlterError(a.AlterTopicConfigs(ctx, configs, topic)); err != nil {
+				return err
+			}
+		}
+		rate := fmt.Sprint(o.throttle)
+		if err := firstAlterError(a.AlterBrokerConfigs(ctx, []kadm.AlterConfig{set(leaderRate, rate), set(followerRate, rate)}, brokers...)); err != nil {
+			return err
+		}
+		fmt.Fprintf(a.env.Stdout, "The inter-broker throttle limit was set to %d B/s\n", o.throttle)
+	}
+	if o.dirThrottle >= 0 {
+		if err := firstAlterError(a.AlterBrokerConfigs(ctx, []kadm.AlterConfig{set(logDirRate, fmt.Sprint(o.dirThrottle))}, brokers...)); err != nil {
+			return err
+		}
+		fmt.Fprintf(a.env.Stdout, "The replica-alter-dir throttle limit was set to %d B/s\n", o.dirThrottle)
+	}
+	return nil
+}
+
+// firstAlterError returns the first error of a call that altered settings.
+func firstAlterError(all kadm.AlterConfigsResponses, err error) error {
+	if err != nil {
+		return session.WrapFailure(err, "cannot set throttles")
+	}
+	for _, r := range all {
+		if r.Err != nil {
+			return session.WrapFailure(r.Err, "cannot set the throttle of %s", r.Name)
+		}
+	}
+	return nil
+}
+
+// clearThrottles removes what --throttle has set.
+func (a *admin) clearThrottles(ctx context.Context, s *ops.State, plan []ops.Move) error {
+	var brokers []int32
+	for _, b := range s.Brokers {
+		if b.Live {
+			brokers = append(brokers, b.ID)
+		}
+	}
+	var topics []string
+	for _, m := range plan {
+		if _, known := s.Find(m.Topic, m.Partition); known && !slices.Contains(topics, m.Topic) {
+			topics = append(topics, m.Topic)
+		}
+	}
+	remove := func(keys ...string) (configs []kadm.AlterConfig) {
+		for _, key := range keys {
+			configs = append(configs, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
+		}
+		return configs
+	}
+	fmt.Fprintln(a.env.Stdout, "Clearing broker-level throttles on brokers", joinWithCommas(brokers))
+	if err := firstAlterError(a.AlterBrokerConfigs(ctx, remove(leaderRate, followerRate, logDirRate), brokers...)); err != nil || len(topics) == 0 {
+		return err
+	}
+	fmt.Fprintf(a.env.Stdout, "Clearing topic-level throttles on %s %s\n", ops.Plural(len(topics), "topic"), strings.Join(topics, ","))
+	return firstAlterError(a.AlterTopicConfigs(ctx, remove(leaderReplicas, followerReplicas), topics...))
+}
+
+// logDirTarget is a replica that a plan puts into a certain log directory.
+type logDirTarget struct {
+	broker, partition int32
+	topic, dir        string
+}
+
+func logDirTargets(plan []ops.Move) []logDirTarget {
+	var all []logDirTarget
+	for _, m := range plan {
+		for i, dir := range m.LogDirs {
+			if dir != "any" {
+				all = append(all, logDirTarget{m.To[i], m.Partition, m.Topic, dir})
+			}
+		}
+	}
+	return all
+}
+
+// moveToLogDirs moves replicas to the log directories that a plan names. A new replica takes some time to appear on its
+// broker, so each request is retried until patience has elapsed.
+func (a *admin) moveToLogDirs(ctx context.Context, plan []ops.Move, patience time.Duration) error {
+	targets := logDirTargets(plan)
+	if len(targets) == 0 {
+		return nil
+	}
+	var started []string
+	for _, t := range targets {
+		for deadline := time.Now().Add(patience); ; {
+			set := kadm.TopicsSet{}
+			set.Add(t.topic, t.partition)
+			resp, err := a.AlterBrokerReplicaLogDirs(ctx, t.broker, kadm.AlterReplicaLogDirsReq{t.dir: set})
+			if err == nil {
+				err = resp[t.topic][t.partition].Err
+			}
+			if err == nil {
+				break
+			}
+			if !errors.Is(err, kerr.ReplicaNotAvailable) || time.Now().After(deadline) {
+				return reassignError("Error: Failed to alter dir for %s-%d-%d: %v", t.topic, t.partition, t.broker, err)
+			}
+			select {
+			case <-ctx.Done():
+				return ctx.Err()
+			case <-time.After(100 * time.Millisecond):
+			}
+		}
+		started = append(started, fmt.Sprintf("%s-%d-%d", t.topic, t.partition, t.broker))
+	}
+	fmt.Fprintf(a.env.Stdout, "Successfully started %s for: %s\n", ops.Plural(len(started), "log directory move"), strings.Join(started, ","))
+	return nil
+}
+
+func (a *admin) verifyReassignment(ctx context.Context, s *ops.State, plan []ops.Move, o *reassignOptions) error {
+	out := a.env.Stdout
+	fmt.Fprintln(out, "Status of partition reassignment:")
+	// Any reassignment counts, not only those of the plan, because all of them share the broker-level throttles.
+	moving := slices.ContainsFunc(s.Partitions, func(p ops.Partition) bool { return p.Moving })
+	for _, m := range plan {
+		p, known := s.Find(m.Topic, m.Partition)
+		switch {
+		case !known:
+			fmt.Fprintf(out, "There is no active reassignment of partition %s-%d, but replica set is  rather than %s.\n", m.Topic, m.Partition, joinWithCommas(m.To))
+		case p.Moving:
+			fmt.Fprintf(out, "Reassignment of partition %s-%d is still in progress.\n", m.Topic, m.Partition)
+		case slices.Equal(p.Replicas, m.To):
+			fmt.Fprintf(out, "Reassignment of partition %s-%d is completed.\n", m.Topic, m.Partition)
+		default:
+			fmt.Fprintf(out, "There is no active reassignment of partition %s-%d, but replica set is %s rather than %s.\n", m.Topic, m.Partition, joinWithCommas(p.Replicas), joinWithCommas(m.To))
+		}
+	}
+	fmt.Fprintln(out)
+	dirs := map[int32]kadm.DescribedLogDirs{}
+	for _, t := range logDirTargets(plan) {
+		if _, known := dirs[t.broker]; !known {
+			var err error
+			if dirs[t.broker], err = a.LogDirs(ctx, t.broker); err != nil {
+				return err
+			}
+		}
+		here, there := currentReplica(dirs[t.broker], t.topic, t.partition)
+		name := fmt.Sprintf("%s-%d", t.topic, t.partition)
+		switch future := dirs[t.broker][t.dir].Topics[t.topic][t.partition]; {
+		case there && here.Dir == t.dir:
+			fmt.Fprintf(out, "Reassignment of replica %s-%d completed successfully.\n", name, t.broker)
+		case future.IsFuture:
+			moving = true
+			fmt.Fprintf(out, "Reassignment of replica %s-%d is still in progress.\n", name, t.broker)
+		case !there:
+			fmt.Fprintf(out, "Partition %s cannot be found in any live log directory on broker %d.\n", name, t.broker)
+		default:
+			fmt.Fprintf(out, "Partition %s on broker %d is not being moved from log dir %s to %s.\n", name, t.broker, here.Dir, t.dir)
+		}
+	}
+	if moving || o.preserveThrottles {
+		return nil
+	}
+	return a.clearThrottles(ctx, s, plan)
+}
+
+func (a *admin) cancelReassignment(ctx context.Context, s *ops.State, plan []ops.Move, o *reassignOptions) error {
+	var chosen []*ops.Partition
+	for _, m := range plan {
+		if p, known := s.Find(m.Topic, m.Partition); known {
+			chosen = append(chosen, p)
+		}
+	}
+	moves := planning.CancellationMoves(chosen)
+	if len(moves) == 0 {
+		fmt.Fprintln(a.env.Stdout, "None of the specified partition reassignments are active.")
+	} else {
+		if err := a.Cluster().Reassign(ctx, moves); err != nil {
+			return err
+		}
+		fmt.Fprintf(a.env.Stdout, "Successfully cancelled %s for: %s\n", ops.Plural(len(moves), "partition reassignment"), partitionNames(moves))
+	}
+	if o.preserveThrottles {
+		return nil
+	}
+	return a.clearThrottles(ctx, s, plan)
+}

@@ -1,0 +1,175 @@
+package securityreport
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// cluster is what has been read of a cluster.
+type cluster struct {
+	id          string
+	brokers     []*facts.Broker // those that have answered, by id
+	allAnswered bool
+	acls        *acl.Snapshot // nil if they could not be read
+	topics      []Topic       // by name
+	notSeen     []string
+	incidents   []incident.Incident // the open ones of all brokers
+}
+
+func (c *cluster) miss(format string, args ...any) {
+	c.notSeen = append(c.notSeen, fmt.Sprintf(format, args...))
+}
+
+// Collect asks a cluster and returns its report. It fails only if it cannot list the brokers and the topics.
+func Collect(ctx context.Context, a *ops.Admin, limits Limits) (*Report, error) {
+	c := &cluster{allAnswered: true}
+	nodes, err := a.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if nodes.QuorumErr != nil {
+		c.miss("The list of controllers: %v", nodes.QuorumErr)
+	}
+	for _, id := range nodes.OnlyControllers {
+		c.miss("Listeners, certificates and settings of node %d: it is only a controller, and answers no client. Run barnabas doctor there.", id)
+	}
+	brokers, err := c.readTopics(ctx, nodes.Newest, nodes.Brokers)
+	if err != nil {
+		return nil, err
+	}
+	c.readEncryption(ctx, nodes.Newest)
+	if list, err := nodes.Newest.DescribeACLs(ctx, &acl.Everything); err == nil {
+		c.acls = acl.NewSnapshot(slices.Values(list))
+	} else if !errors.Is(err, kerr.SecurityDisabled) {
+		c.miss("ACLs, for which Describe on the cluster is needed: %v", err)
+	}
+	c.askBrokers(ctx, a.Cluster(), brokers)
+	c.incidents = a.Cluster().Incidents(ctx, brokers)
+	return c.report(time.Now(), limits), nil
+}
+
+// readTopics lists the topics. It returns brokers with those added that only the lists of replicas name: ZooKeeper
+// forgets a broker that is down.
+func (c *cluster) readTopics(ctx context.Context, a *ops.Admin, brokers []ops.Broker) ([]ops.Broker, error) {
+	m, err := a.AllTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if m.ClusterID != nil {
+		c.id = *m.ClusterID
+	}
+	for _, t := range m.Topics {
+		if t.Topic != nil {
+			c.topics = append(c.topics, Topic{Name: *t.Topic, Internal: t.IsInternal})
+		}
+		for _, p := range t.Partitions {
+			for _, id := range p.Replicas {
+				if !slices.ContainsFunc(brokers, func(b ops.Broker) bool { return b.ID == id }) {
+					brokers = append(brokers, ops.Broker{ID: id})
+				}
+			}
+		}
+	}
+	slices.SortFunc(c.topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(brokers, func(a, b ops.Broker) int { return int(a.ID) - int(b.ID) })
+	return brokers, nil
+}
+
+func (c *cluster) readEncryption(ctx context.Context, a *ops.Admin) {
+	encrypted := map[string]*bool{}
+	var failure error
+	for topics := range slices.Chunk(c.topics, 1000) {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		for _, t := range topics {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name, ConfigNames: []string{metadata.EncryptionKey}})
+		}
+		resp, err := ops.Request[*kmsg.DescribeConfigsResponse](ctx, a, req)
+		if err != nil {
+			failure = err
+			break
+		}
+		for _, r := range resp.Resources {
+			if r.ErrorCode != 0 {
+				failure = kerr.ErrorForCode(r.ErrorCode)
+				continue
+			}
+			encrypted[r.ResourceName] = new(strings.EqualFold(valueOf(r, metadata.EncryptionKey), "true"))
+		}
+	}
+	for i := range c.topics {
+		c.topics[i].Encrypted = encrypted[c.topics[i].Name]
+	}
+	if failure != nil {
+		c.miss("The encryption of %s, for which DescribeConfigs on the topic is needed: %v", ops.FormatCount(len(c.topics)-len(encrypted), "topic"), failure)
+	}
+}
+
+func valueOf(r kmsg.DescribeConfigsResponseResource, name string) string {
+	for _, e := range r.Configs {
+		if e.Name == name && e.Value != nil {
+			return strings.TrimSpace(*e.Value)
+		}
+	}
+	return ""
+}
+
+func (c *cluster) askBrokers(ctx context.Context, through *ops.Cluster, brokers []ops.Broker) {
+	answers, errs := make([]*facts.Broker, len(brokers)), make([]error, len(brokers))
+	var asking sync.WaitGroup
+	for i, b := range brokers {
+		asking.Go(func() { answers[i], errs[i] = askBroker(ctx, through, b) })
+	}
+	asking.Wait()
+	for i, b := range brokers {
+		if errs[i] != nil {
+			c.allAnswered = false
+			c.miss("Listeners, certificates, users, settings and the use of ACLs on broker %d: %v", b.ID, errs[i])
+			continue
+		}
+		c.brokers = append(c.brokers, answers[i])
+	}
+}
+
+func askBroker(ctx context.Context, through *ops.Cluster, b ops.Broker) (*facts.Broker, error) {
+	if !b.Live {
+		return nil, errors.New("it is down")
+	}
+	broker, err := through.At(b.Address)
+	if err != nil {
+		return nil, err
+	}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(b.ID)), ConfigNames: []string{facts.Name}}}
+	resp, err := req.RequestWith(ctx, broker)
+	if err == nil {
+		err = ops.ConfigsError(resp.Resources)
+	}
+	switch {
+	case errors.Is(err, kerr.ClusterAuthorizationFailed):
+		return nil, errors.New("this user lacks DescribeConfigs on the cluster")
+	case err != nil:
+		return nil, err
+	case len(resp.Resources) != 1 || protocol.JoinDocument(facts.Name, resp.Resources[0].Configs) == "":
+		return nil, errors.New("this user lacks Describe on the cluster, or the broker is Apache Kafka or an earlier release")
+	}
+	answer := new(facts.Broker)
+	return answer, json.Unmarshal([]byte(protocol.JoinDocument(facts.Name, resp.Resources[0].Configs)), answer)
+}

@@ -1,0 +1,231 @@
+package securityreport
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+func (r *Report) add(f Finding) { r.Findings = append(r.Findings, f) }
+
+// checkFreshness reports brokers whose rights may differ from the stored ones.
+func (r *Report) checkFreshness(c *cluster) {
+	for _, i := range c.incidents {
+		if i.Kind() == incident.KindQuorum || i.Kind() == incident.KindUnreadable {
+			r.add(Finding{Kind: "old-rights", Text: i.Cause + ".", Advice: "Next: " + i.Do + "."})
+		}
+	}
+}
+
+// safeValues has a value for the keys of weaknesses that one value mends.
+var safeValues = map[string]string{
+	"authorizer.class.name":          "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+	"allow.everyone.if.no.acl.found": "false",
+	"barnabas.acl.dry.run":           "false",
+	"ssl.client.auth":                "required",
+	"ssl.enabled.protocols":          "TLSv1.2,TLSv1.3",
+}
+
+// checkSettings reports what security.profile=strict would refuse, and authorizers that differ.
+func (r *Report) checkSettings(c *cluster) {
+	var found []Finding
+	brokers := map[Finding][]int32{}
+	for _, b := range c.brokers {
+		for _, w := range b.Weaknesses {
+			f := Finding{Kind: "setting", Text: w.Text, Advice: "Change " + w.Key}
+			if value, ok := safeValues[w.Key]; ok {
+				f.Advice = "Set " + w.Key + "=" + value
+			}
+			f.Advice += " in the broker's configuration, and restart it."
+			if brokers[f] == nil {
+				found = append(found, f)
+			}
+			brokers[f] = append(brokers[f], b.ID)
+		}
+	}
+	for _, f := range found {
+		f.Text = "On " + formatBrokers(brokers[f]) + ": " + f.Text + "."
+		r.add(f)
+	}
+	if len(r.Access) > 1 {
+		r.add(Finding{Kind: "setting", Text: "The brokers' authorizers have different settings, so rights depend on the broker.",
+			Advice: "Give all brokers the same settings; barnabas cluster status names the differences."})
+	}
+}
+
+// usedCertificate is a certificate with the listeners of one broker that have it.
+type usedCertificate struct {
+	facts.Certificate
+	listeners []string
+}
+
+func certificatesOf(b facts.Summary) (all []usedCertificate) {
+	for _, l := range b.Listeners {
+		for _, c := range l.Certificates {
+			if i := slices.IndexFunc(all, func(u usedCertificate) bool { return u.Certificate == c }); i >= 0 {
+				all[i].listeners = append(all[i].listeners, l.Name)
+			} else {
+				all = append(all, usedCertificate{c, []string{l.Name}})
+			}
+		}
+	}
+	return all
+}
+
+func (r *Report) checkCertificates() {
+	for _, b := range r.Brokers {
+		for _, l := range b.Listeners {
+			if l.Revoked {
+				r.add(Finding{Kind: "certificate", Advice: "Replace it in the listener's key store.",
+					Text: fmt.Sprintf("On broker %d: the certificate of listener %s is revoked.", b.ID, l.Name)})
+			}
+		}
+		for _, c := range certificatesOf(b) {
+			if c.NotAfter.After(r.after(r.Limits.CertificateDays)) {
+				continue
+			}
+			verb, advice := "expires", "Replace it in "+c.File+". The broker reads the file again without a restart."
+			if c.NotAfter.Before(r.Time) {
+				verb = "has expired"
+			}
+			if c.File == "" {
+				advice = "Replace it in the ssl.* setting that holds it."
+			}
+			r.add(Finding{Kind: "certificate", Advice: advice,
+				Text: fmt.Sprintf("On broker %d: the certificate %s (%s) %s at %s.", b.ID, c.Subject, c.Role, verb, formatTime(c.NotAfter))})
+		}
+	}
+}
+
+func (r *Report) checkACLs(c *cluster) {
+	if c.acls == nil || c.acls.Len() == 0 {
+		return
+	}
+	broad := map[acl.Binding]bool{}
+	for _, f := range c.acls.Lint(acl.LintOptions{}) {
+		if f.Kind == acl.TooWide {
+			broad[*f.Binding] = true
+			r.add(c.aclFinding("broad-acl", f.Binding, f.Text, "First create narrower ACLs for the clients that depend on it."))
+		}
+	}
+	var since time.Time
+	unusedOn := map[acl.Binding]int{}
+	for _, b := range c.brokers {
+		if b.Started.After(since) {
+			since = b.Started
+		}
+		for _, binding := range b.UnusedACLs {
+			if binding != nil {
+				unusedOn[*binding]++
+			}
+		}
+	}
+	switch {
+	case !c.allAnswered || len(c.brokers) == 0:
+		r.miss("Unused ACLs: a broker that has not answered may use them.")
+		return
+	case r.Limits.UnusedDays > 0 && since.After(r.after(-r.Limits.UnusedDays)):
+		r.miss("Unused ACLs: a broker started at %s, less than %s ago (--unused-days).", formatTime(since), ops.FormatCount(int(r.Limits.UnusedDays), "day"))
+		return
+	}
+	for _, b := range c.acls.Matching(&acl.Everything) {
+		if unusedOn[*b] == len(c.brokers) && !c.isNeededWhileUnused(b, broad) {
+			r.add(c.aclFinding("unused-acl", b, "has decided no request since "+formatTime(since), "Keep it if it is new, or for a client that runs rarely."))
+		}
+	}
+}
+
+// isNeededWhileUnused reports whether an ACL may matter although it has decided no request. Denials are precautions. Controller
+// listeners and the rule for protected topics do not count their use. And a broad ACL hides the use of those that replace it.
+func (c *cluster) isNeededWhileUnused(b *acl.Binding, broad map[acl.Binding]bool) bool {
+	protects := func(broker *facts.Broker) bool {
+		return b.ResourceType == acl.TopicResource && broker.Authorizer != nil && slices.Contains(broker.Authorizer.ProtectedTopics, b.ResourceName)
+	}
+	hides := func(other *acl.Binding) bool {
+		return broad[*other] && (other.Principal == b.Principal || isForMany(other.Principal) || isForMany(b.Principal))
+	}
+	return b.Permission == acl.Deny || allowsClusterAction(b) || slices.ContainsFunc(c.brokers, protects) ||
+		slices.ContainsFunc(c.acls.Covering(acl.Resource{Type: b.ResourceType, Name: b.ResourceName}), hides)
+}
+
+func isForMany(principal string) bool {
+	return principal == acl.WildcardPrincipal || strings.HasPrefix(principal, acl.GroupPrincipalType+":")
+}
+
+func allowsClusterAction(b *acl.Binding) bool {
+	return b.ResourceType == acl.ClusterResource && (b.Operation == acl.All || b.Operation == acl.ClusterAction)
+}
+
+// aclFinding returns a finding with the command that deletes an ACL, unless that command could do harm.
+func (c *cluster) aclFinding(kind string, b *acl.Binding, text, advice string) Finding {
+	f := Finding{Kind: kind, Text: ops.FormatACL(b) + ": " + text + "."}
+	allowsEveryone := func(broker *facts.Broker) bool { return broker.Authorizer != nil && broker.Authorizer.AllowEveryone }
+	isAltered := func(name string) bool {
+		return name == "" || name != strings.TrimSpace(name) || strings.Contains(name, "\x00")
+	}
+	switch {
+	case !c.allAnswered || slices.ContainsFunc(c.brokers, allowsEveryone):
+		f.Advice = "Delete it only if all brokers have allow.everyone.if.no.acl.found=false: otherwise a resource without ACLs is open to every user."
+	case allowsClusterAction(b):
+		f.Advice = "Delete it only if no node of the cluster depends on it."
+	case slices.ContainsFunc([]string{b.ResourceName, b.Principal, b.Host}, isAltered):
+		f.Advice = "Delete it with an admin client: barnabas acl delete cannot express its names."
+	default:
+		f.Advice, f.Command = advice, b.DeleteCommand()
+	}
+	return f
+}
+
+func (r *Report) checkPasswords(c *cluster) {
+	keepsTimes := slices.ContainsFunc(c.brokers, func(b *facts.Broker) bool { return b.KeepsPasswordTimes })
+	reported, untimed := map[string]bool{}, 0
+	for _, p := range r.Passwords {
+		switch {
+		case p.Mechanism == auth.MechanismPlain || p.Set.IsZero() && !keepsTimes:
+			untimed++
+		case p.Set.Before(r.after(-r.Limits.PasswordDays)) && !reported[p.User]:
+			reported[p.User] = true
+			age := "was set at " + formatTime(p.Set)
+			if p.Set.IsZero() {
+				age = "is of unknown age"
+			}
+			r.add(Finding{Kind: "password", Text: "The password of user " + p.User + " " + age + ".",
+				Advice: "Every client and every broker that logs in as this user needs the new password, and so does your own login if it is this one.", Command: command("user password --generate", p.User)})
+		}
+	}
+	if untimed > 0 {
+		r.miss("The age of %s: no time is kept for PLAIN, in ZooKeeper, or by controllers of Apache Kafka.", ops.FormatCount(untimed, "password"))
+	}
+}
+
+func (r *Report) checkEncryption(c *cluster) {
+	plain := slices.DeleteFunc(slices.Clone(r.Topics), func(t Topic) bool { return t.Internal || t.Encrypted == nil || *t.Encrypted })
+	if len(plain) > 0 && slices.ContainsFunc(c.brokers, func(b *facts.Broker) bool { return !b.EncryptionKey }) {
+		r.add(Finding{Kind: "encryption", Text: "The cluster has no key, so the records of " + ops.FormatCount(len(plain), "topic") + " are not encrypted at rest.",
+			Advice: "Write a key with barnabas key create FILE, set barnabas.encryption.key.file on all nodes, restart them, and run barnabas key status."})
+		return
+	}
+	for _, t := range plain {
+		r.add(Finding{Kind: "encryption", Text: "Topic " + t.Name + " is not encrypted at rest.", Advice: "The setting encrypts only new records.",
+			Command: command("config set topic", t.Name, metadata.EncryptionKey+"=true")})
+	}
+}
+
+// command returns a command line with quoted arguments, or "" if a shell cannot pass the name.
+func command(words, name string, more ...string) string {
+	if strings.Contains(name, "\x00") {
+		return ""
+	}
+	if strings.HasPrefix(name, "-") {
+		words += " --"
+	}
+	return strings.Join(append([]string{"barnabas", words, acl.ShellQuote(name)}, more...), " ")
+}

@@ -1,0 +1,402 @@
+package apply
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata/tenant"
+)
+
+// Options of a plan.
+type Options struct {
+	// Prune selects what is deleted if the files do not have it. Without a prefix a plan deletes nothing.
+	Prune Prefixes
+	// SetPasswords names declared users whose passwords are set although they exist. Brokers do not show passwords, so a
+	// plan cannot find out that one has changed.
+	SetPasswords []string
+	// User is the SCRAM user that runs the plan, or "". A plan does not delete it.
+	User string
+}
+
+// The actions of a [Change].
+const (
+	Create = "create"
+	Update = "update"
+	Delete = "delete"
+)
+
+// step is a kind of change. A plan is executed in the order of the steps, and stops at the first that fails. So no state in
+// between allows more, or keeps fewer records, than the first or the last one.
+type step int
+
+const (
+	setLevel step = iota // schemas come first, because a registry can check only some of them in advance
+	registerSchema
+	createDeny   // before the topics and users that it is about
+	alterTopic   // before a shorter default retention, which the topic may override
+	alterCluster // before new topics, which take its defaults
+	createTopic
+	addPartitions
+	setTenantRules // after the topics, because an export may have topics that are older than a rule and break it
+	setQuota
+	createAllow
+	setCredential
+	resetTopicSettings // after alterCluster, so that the old default never applies
+	deleteTopic        // before its ACLs, which the user may need for that
+	deleteCredential
+	deleteAllow
+	deleteDeny // after the ACLs that it restricts
+	deleteQuota
+)
+
+// Change is one line of a plan.
+type Change struct {
+	Action  string   `json:"action"`
+	Kind    string   `json:"kind"` // topic, user, acl, quota, schema, subject or setting
+	Name    string   `json:"name"`
+	Details []string `json:"details,omitempty"`
+	// Risk is not empty if the change can delete records. It is then executed only with a confirmation of Name.
+	Risk string `json:"risk,omitempty"`
+
+	step step
+	at   Position
+	// Each step uses some of the following.
+	topic      *Topic
+	present    *TopicState
+	settings   map[string]*string // nil deletes a key
+	credential Credential
+	acl        acl.Binding
+	quota      Quota
+	level      Level
+	schema     *Schema
+}
+
+// Plan is the difference between a declaration and a cluster.
+type Plan struct {
+	Changes []Change `json:"changes"`         // in the order of execution
+	Notes   []string `json:"notes,omitempty"` // what could not be compared or checked
+}
+
+// planner builds a Plan.
+type planner struct {
+	Plan
+	declared *Declaration
+	state    *State
+	options  Options
+	problems Problems
+}
+
+// NewPlan compares a declaration with the state of a cluster. The error is [Problems] if no changes can make them agree.
+func NewPlan(d *Declaration, s *State, o Options) (*Plan, error) {
+	p := &planner{Plan: Plan{Changes: []Change{}}, declared: d, state: s, options: o}
+	p.planSchemas()
+	p.planSettings()
+	p.planTopics()
+	p.planUsers()
+	p.planACLs()
+	p.planQuotas()
+	if err := p.problems.Err(); err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(p.Changes, func(a, b Change) int { return cmp.Compare(a.step, b.step) })
+	return &p.Plan, nil
+}
+
+// Unconfirmed returns the names that need a confirmation and are not among the confirmed ones.
+func (p *Plan) Unconfirmed(confirmed []string) (names []string) {
+	for i := range p.Changes {
+		if c := &p.Changes[i]; c.Risk != "" && !slices.Contains(confirmed, c.Name) {
+			names = append(names, c.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (p *planner) add(c Change) { p.Changes = append(p.Changes, c) }
+
+// actionFor returns Update if an entry exists, and Create otherwise.
+func actionFor(exists bool) string {
+	if exists {
+		return Update
+	}
+	return Create
+}
+
+// transition returns "old -> next", or only next if there is no old value.
+func transition(old string, exists bool, next string) string {
+	if exists {
+		return old + " -> " + next
+	}
+	return next
+}
+
+func (p *planner) planSchemas() {
+	for _, l := range p.declared.Levels {
+		if old, exists := p.state.Levels[l.Subject]; old != l.Level {
+			p.add(Change{Action: actionFor(exists), Kind: "subject", Name: l.Subject, step: setLevel, at: l.At, level: l,
+				Details: []string{"compatibility: " + transition(old.String(), exists, l.Level.String())}})
+		}
+	}
+	missing := map[string]*Schema{} // by subject
+	for i := range p.declared.Schemas {
+		switch s := &p.declared.Schemas[i]; {
+		case !p.state.Registered[s]:
+			missing[s.Subject] = s
+			p.add(Change{Action: Create, Kind: "schema", Name: s.Subject, step: registerSchema, at: s.At, schema: s, Details: s.details()})
+		case missing[s.Subject] != nil:
+			p.problems.Add(missing[s.Subject].At, "subject %s lacks this version and has a later one, so this one would become the latest; remove it or move it to the end", s.Subject)
+		}
+	}
+}
+
+func (s *Schema) details() []string {
+	details := []string{"from " + s.At.String()}
+	if s.Suspended != nil {
+		details = append(details, "without a check of compatibility")
+	}
+	return details
+}
+
+// IsSameValue reports whether two texts are the same value. Brokers show a value as they have parsed it: 0 as 0.0, TRUE as
+// true, and a list without spaces.
+func IsSameValue(a, b string) bool {
+	return slices.EqualFunc(strings.Split(a, ","), strings.Split(b, ","), func(a, b string) bool {
+		a, b = strings.TrimSpace(a), strings.TrimSpace(b)
+		i, errI := strconv.ParseInt(a, 10, 64)
+		j, errJ := strconv.ParseInt(b, 10, 64)
+		if errI == nil && errJ == nil {
+			return i == j
+		}
+		x, errX := strconv.ParseFloat(a, 64)
+		y, errY := strconv.ParseFloat(b, 64)
+		isBool := strings.EqualFold(a, "true") || strings.EqualFold(a, "false")
+		return a == b || errX == nil && errY == nil && x == y || isBool && strings.EqualFold(a, b)
+	})
+}
+
+func (p *planner) planSettings() {
+	for _, key := range slices.Sorted(maps.Keys(p.declared.Settings)) {
+		next := p.declared.Settings[key]
+		old, exists := p.state.Settings[key]
+		if exists && old == nil {
+			p.Notes = append(p.Notes, key+" is not compared, because brokers do not show its value")
+			continue
+		}
+		if exists && IsSameValue(*old, next.Text) {
+			continue
+		}
+		detail := transition(ops.WithReadableUnit(key, *cmp.Or(old, new(""))), exists, ops.WithReadableUnit(key, next.Text))
+		c := Change{Action: actionFor(exists), Kind: "setting", Name: key, Details: []string{detail}, Risk: p.riskOfDefault(key, next.Text),
+			step: alterCluster, at: next.At, settings: map[string]*string{key: &next.Text}}
+		if key == tenant.RulesKey {
+			c.step = setTenantRules
+		}
+		p.add(c)
+	}
+}
+
+// riskOfDefault names the topics that can lose records by a setting for all brokers. It returns "" if there are none.
+func (p *planner) riskOfDefault(brokerKey, next string) string {
+	var names []string
+	for name, t := range p.state.Topics {
+		if DefaultCanLoseRecords(brokerKey, next, t.Config, t.effective) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("it can delete records of %s, such as %s", ops.FormatCount(len(names), "topic"), slices.Min(names))
+}
+
+func (p *planner) planTopics() {
+	for i := range p.declared.Topics {
+		t := &p.declared.Topics[i]
+		if present := p.state.Topics[t.Name]; present == nil {
+			p.planNewTopic(t)
+		} else {
+			p.planPartitions(t, present)
+			p.planTopicSettings(t, present)
+		}
+	}
+	declared := p.declared.topicNames()
+	for _, name := range slices.Sorted(maps.Keys(p.state.Topics)) {
+		if declared[name] || !p.options.Prune.has(name) || p.declared.isStreamsTopic(name) {
+			continue
+		}
+		c := Change{Action: Delete, Kind: "topic", Name: name, step: deleteTopic, present: p.state.Topics[name]}
+		if !c.present.IsEmpty {
+			c.Risk = "it has records, or a partition that does not answer"
+		}
+		p.add(c)
+	}
+}
+
+func (p *planner) planNewTopic(t *Topic) {
+	c := Change{Action: Create, Kind: "topic", Name: t.Name, step: createTopic, at: t.At, topic: t}
+	if t.Partitions > 0 {
+		c.Details = append(c.Details, fmt.Sprint("partitions: ", t.Partitions))
+	}
+	if t.Replicas > 0 {
+		c.Details = append(c.Details, fmt.Sprint("replicas: ", t.Replicas))
+	}
+	for _, key := range slices.Sorted(maps.Keys(t.Config)) {
+		c.Details = append(c.Details, key+": "+ops.WithReadableUnit(key, t.Config[key].Text))
+	}
+	p.add(c)
+}
+
+func (p *planner) planPartitions(t *Topic, present *TopicState) {
+	if t.Replicas != 0 && t.Replicas != present.Replicas {
+		p.problems.Add(t.At, "topic %s has %s, not %d. A plan moves no data: change the file, or use barnabas cluster reassign first",
+			t.Name, ops.FormatCount(int(present.Replicas), "replica"), t.Replicas)
+	}
+	switch {
+	case t.Partitions > present.Partitions:
+		p.add(Change{Action: Update, Kind: "topic", Name: t.Name, step: addPartitions, at: t.At, topic: t,
+			Details: []string{fmt.Sprintf("partitions: %d -> %d (new records of a key may go to another partition)", present.Partitions, t.Partitions)}})
+	case t.Partitions != 0 && t.Partitions < present.Partitions:
+		p.problems.Add(t.At, "topic %s has %d partitions, and Kafka cannot reduce them to %d", t.Name, present.Partitions, t.Partitions)
+	}
+}
+
+// planTopicSettings sets the declared settings. Within the pruned prefixes it also deletes the others.
+func (p *planner) planTopicSettings(t *Topic, present *TopicState) {
+	set := Change{Action: Update, Kind: "topic", Name: t.Name, step: alterTopic, at: t.At, settings: map[string]*string{}}
+	for _, key := range slices.Sorted(maps.Keys(t.Config)) {
+		next := t.Config[key].Text
+		old, exists := present.Config[key]
+		if exists && IsSameValue(old, next) {
+			continue
+		}
+		if effective, decides := present.Retention[key]; decides {
+			old, exists = effective, true
+		}
+		if canLoseRecords(key, next, present.effective) {
+			set.Risk = "the new " + key + " can delete records"
+		}
+		set.settings[key] = &next
+		set.Details = append(set.Details, key+": "+transition(ops.WithReadableUnit(key, old), exists, ops.WithReadableUnit(key, next)))
+	}
+	if len(set.settings) > 0 {
+		p.add(set)
+	}
+	if !p.options.Prune.has(t.Name) {
+		return
+	}
+	reset := Change{Action: Update, Kind: "topic", Name: t.Name, step: resetTopicSettings, at: t.At, settings: map[string]*string{}}
+	for _, key := range slices.Sorted(maps.Keys(present.Config)) {
+		if _, isDeclared := t.Config[key]; isDeclared || isEncryption(key, present.Config[key]) {
+			continue
+		}
+		if slices.Contains(retentionKeys, key) { // each broker may have another default
+			reset.Risk = "the default of " + key + " can delete records"
+		}
+		reset.settings[key] = nil
+		reset.Details = append(reset.Details, key+": "+ops.WithReadableUnit(key, present.Config[key])+" -> the default")
+	}
+	if len(reset.settings) > 0 {
+		p.add(reset)
+	}
+}
+
+func (p *planner) planUsers() {
+	declared, uncompared, renewed := map[Login]bool{}, map[string]bool{}, map[string]bool{}
+	for _, c := range p.declared.Credentials {
+		declared[c.Login] = true
+		renewed[c.User] = slices.Contains(p.options.SetPasswords, c.User)
+		old, exists := p.state.Credentials[c.Login]
+		c.Iterations = cmp.Or(c.Iterations, old, ops.ScramDefaultIterations)
+		change := Change{Action: actionFor(exists), Kind: "user", Name: c.Login.String(), step: setCredential, at: c.At, credential: c}
+		switch {
+		case !exists:
+		case c.Iterations != old:
+			change.Details = []string{fmt.Sprintf("iterations: %d -> %d", old, c.Iterations), "the password is set again"}
+		case renewed[c.User]:
+			change.Details = []string{"the password is set again"}
+		default:
+			uncompared[c.User] = true
+			continue
+		}
+		p.add(change)
+	}
+	if len(uncompared) > 0 {
+		p.Notes = append(p.Notes, "passwords of existing users are not compared; --set-password USER sets one again")
+	}
+	for _, name := range p.options.SetPasswords {
+		if !renewed[name] {
+			p.problems.Add(Position{}, "cannot set the password of %s: the files have no such user", name)
+		}
+	}
+	for _, login := range slices.SortedFunc(maps.Keys(p.state.Credentials), Login.compare) {
+		switch {
+		case declared[login]:
+		case !p.options.Prune.has(login.User):
+			if renewed[login.User] {
+				p.problems.Add(Position{}, "user %s would keep its old password; add this mechanism to the files, or delete it", login)
+			}
+		case login.User == p.options.User:
+			p.problems.Add(Position{}, "the plan would delete user %s, which runs it; declare the user, or log in as another", login)
+		default:
+			p.add(Change{Action: Delete, Kind: "user", Name: login.String(), step: deleteCredential, credential: Credential{Login: login}})
+		}
+	}
+}
+
+func (p *planner) planACLs() {
+	if p.state.HasNoAuthorizer && len(p.declared.ACLs) > 0 {
+		p.problems.Add(p.declared.ACLs[0].At, "the cluster has no authorizer, so ACLs would protect nothing; set authorizer.class.name on its brokers")
+	}
+	declared := make(map[acl.Binding]bool, len(p.declared.ACLs))
+	for _, a := range p.declared.ACLs {
+		if declared[a.Binding] = true; p.state.ACLs[a.Binding] {
+			continue
+		}
+		c := Change{Action: Create, Kind: "acl", Name: ops.FormatACL(&a.Binding), step: createAllow, at: a.At, acl: a.Binding}
+		if a.Permission == acl.Deny {
+			c.step = createDeny
+		}
+		p.add(c)
+	}
+	var doomed []acl.Binding
+	for b := range p.state.ACLs {
+		if !declared[b] && p.options.Prune.hasACL(&b) {
+			doomed = append(doomed, b)
+		}
+	}
+	slices.SortFunc(doomed, compareACLs)
+	for _, b := range doomed {
+		c := Change{Action: Delete, Kind: "acl", Name: ops.FormatACL(&b), step: deleteAllow, acl: b}
+		if b.Permission == acl.Deny {
+			c.step = deleteDeny
+		}
+		p.add(c)
+	}
+}
+
+func compareACLs(a, b acl.Binding) int { return a.Compare(&b) }
+
+func formatQuota(value float64) string { return strconv.FormatFloat(value, 'f', -1, 64) }
+
+func (p *planner) planQuotas() {
+	declared := map[QuotaKey]bool{}
+	for _, q := range p.declared.Quotas {
+		declared[q.QuotaKey] = true
+		if old, exists := p.state.Quotas[q.QuotaKey]; old != q.Value {
+			p.add(Change{Action: actionFor(exists), Kind: "quota", Name: q.QuotaKey.String(), step: setQuota, at: q.At, quota: q,
+				Details: []string{transition(formatQuota(old), exists, formatQuota(q.Value))}})
+		}
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(p.state.Quotas), QuotaKey.compare) {
+		if !declared[key] && p.options.Prune.hasEntity(key.Entity) {
+			p.add(Change{Action: Delete, Kind: "quota", Name: key.String(), step: deleteQuota, quota: Quota{QuotaKey: key}})
+		}
+	}
+}

@@ -1,0 +1,407 @@
+package apply
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io"
+	"io/fs"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/twmb/franz-go/pkg/sr"
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	maxFileBytes = 16 << 20
+	// maxNodes bounds the size of a file after its aliases are expanded; see spend.
+	maxNodes = 4_000_000
+	// maxACLs bounds the ACLs after each entry's operations, hosts and resources are multiplied.
+	maxACLs = 1_000_000
+	// maxNameBytes bounds names and paths. A name is repeated for each ACL, quota and problem of its entry.
+	maxNameBytes = 2048
+	// maxSchemaBytes bounds the files of all schemas together, because many versions can name one file.
+	maxSchemaBytes = 256 << 20
+)
+
+// Sources names the files to read.
+type Sources struct {
+	// Paths are files and directories. A directory stands for the *.yaml and *.yml files in and below it, except for names
+	// that begin with a dot. The path "-" is Stdin.
+	Paths  []string
+	Stdin  io.Reader
+	Getenv func(string) string
+}
+
+// Read reads the files and the schemas that they name, but no passwords. If anything is wrong, the error is [Problems].
+func Read(s Sources) (*Declaration, error) {
+	r := newReader(s.Getenv(secretsDirVariable))
+	for _, path := range s.Paths {
+		if path == "-" && s.Stdin != nil {
+			data, err := io.ReadAll(io.LimitReader(s.Stdin, maxFileBytes+1))
+			if len(data) > maxFileBytes {
+				err = errors.New("it has more than 16 MiB")
+			}
+			// A program that fails leaves its pipe empty, and a prune would delete all that it was to declare.
+			if err == nil && len(bytes.TrimSpace(data)) == 0 {
+				err = errors.New("it is empty; {} declares nothing")
+			}
+			r.readFile("stdin", data, err)
+			continue
+		}
+		for _, file := range r.filesAt(filepath.Clean(path)) {
+			if !slices.Contains(r.Files, file) {
+				data, err := auth.ReadFile(file, maxFileBytes)
+				r.readFile(file, data, err)
+			}
+		}
+	}
+	if err := r.problems.Err(); err != nil {
+		return nil, err
+	}
+	return &r.Declaration, nil
+}
+
+// reader collects the entries of all files.
+type reader struct {
+	Declaration
+	problems       Problems
+	seen           map[any]Position // where each entry was declared first
+	secretsDir     string           // "" for the default
+	strimziCluster Value            // the first label strimzi.io/cluster
+	aclCount       int              // with those that are declared again
+	schemaBytes    int              // read from files
+}
+
+func newReader(secretsDir string) *reader {
+	return &reader{Declaration: Declaration{Settings: Values{}}, seen: map[any]Position{}, secretsDir: secretsDir}
+}
+
+// filesAt returns the files that a path stands for. Names with a dot are left out, because a mounted ConfigMap has each file
+// once more below ..data.
+func (r *reader) filesAt(path string) (files []string) {
+	entries, err := os.ReadDir(path)
+	if info, statErr := os.Stat(path); statErr != nil || !info.IsDir() {
+		return []string{path}
+	}
+	if err != nil {
+		r.problems.Add(Position{File: path}, "cannot read the directory: %v", withoutPath(err))
+	}
+	for _, e := range entries {
+		name := filepath.Join(path, e.Name())
+		switch {
+		case strings.HasPrefix(e.Name(), "."):
+		case e.IsDir():
+			files = append(files, r.filesAt(name)...)
+		case filepath.Ext(name) == ".yaml" || filepath.Ext(name) == ".yml":
+			files = append(files, name)
+		case e.Type()&fs.ModeSymlink != 0 && e.Name() != defaultSecretsDir:
+			// Links can form a cycle. But if their files were left out silently, a prune would delete what they declare.
+			if info, err := os.Stat(name); err == nil && info.IsDir() {
+				r.problems.Add(Position{File: name}, "links to directories are not followed; name the directory itself")
+			}
+		}
+	}
+	return files
+}
+
+func withoutPath(err error) error {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		return e.Err
+	}
+	return err
+}
+
+func (r *reader) readFile(file string, data []byte, err error) {
+	r.Files = append(r.Files, file)
+	if err != nil {
+		r.problems.Add(Position{File: file}, "cannot read the file: %v", withoutPath(err))
+		return
+	}
+	d := &decoder{file: file, problems: &r.problems, fields: map[reflect.Type]map[string]reflect.StructField{}}
+	budget := min(maxNodes, 100_000+100*len(data))
+	for documents := yaml.NewDecoder(bytes.NewReader(data)); ; {
+		var root yaml.Node
+		if err := documents.Decode(&root); errors.Is(err, io.EOF) {
+			return
+		} else if err != nil {
+			r.problems = append(r.problems, syntaxProblem(file, err))
+			return
+		}
+		if budget = spend(budget, &root, 0); budget < 0 {
+			d.fail(&root, "aliases make this file too large")
+			return
+		}
+		if n := root.Content[0]; n.ShortTag() != "!!null" {
+			r.readDocument(d, n)
+		}
+	}
+}
+
+// syntaxProblem converts an error of the YAML parser. Only its messages on anchors quote the file.
+func syntaxProblem(file string, err error) Problem {
+	at, text := Position{File: file}, strings.TrimPrefix(err.Error(), "yaml: ")
+	if rest, ok := strings.CutPrefix(text, "line "); ok {
+		number, reason, _ := strings.Cut(rest, ": ")
+		at.Line, _ = strconv.Atoi(number)
+		text = reason
+	}
+	if strings.Contains(text, "anchor '") {
+		text = "a value begins with * and is no alias of an anchor; put it in quotes"
+	}
+	return Problem{at, "not valid YAML: " + text + syntaxAdvice[text]}
+}
+
+// syntaxAdvice has the usual cause of some messages of the YAML parser. For an item of a list or a mapping, the parser names
+// the line before the first item.
+var syntaxAdvice = map[string]string{
+	"found character that cannot start any token":           "; indent with spaces instead of tabs, and put a value that begins with a sign in quotes",
+	"found a tab character that violates indentation":       "; indent with spaces instead of tabs",
+	"did not find expected '-' indicator":                   "; check the indentation of the lines below",
+	"did not find expected key":                             "; check the indentation of the lines below",
+	"mapping values are not allowed in this context":        "; check the indentation, and put a value that has a colon in quotes",
+	"did not find expected alphabetic or numeric character": "; put a * in quotes",
+}
+
+func (r *reader) readDocument(d *decoder, n *yaml.Node) {
+	if child(n, "kind") != nil || child(n, "apiVersion") != nil {
+		r.readKubernetesObject(d, n, true)
+		return
+	}
+	var doc document
+	if !r.decode(d, n, &doc, "the file", false) {
+		return
+	}
+	for key, value := range r.withoutUnits(doc.Cluster) {
+		r.addSetting(key, value)
+	}
+	for _, t := range doc.Topics {
+		r.addTopic(t)
+	}
+	for _, u := range doc.Users {
+		r.addUser(u)
+	}
+	for i := range doc.ACLs {
+		r.addACLEntry(&doc.ACLs[i])
+	}
+	for _, q := range doc.Quotas {
+		r.addQuotas(q)
+	}
+	for _, s := range doc.Schemas {
+		r.addSubject(s)
+	}
+}
+
+// decode decodes a document and reports whether it has no problems.
+func (r *reader) decode(d *decoder, n *yaml.Node, into any, name string, nullIsAbsent bool) bool {
+	before := len(r.problems)
+	d.nullIsAbsent = nullIsAbsent
+	d.decode(n, reflect.ValueOf(into).Elem(), name, "")
+	return len(r.problems) == before
+}
+
+// isFirst reports whether an entry is new. If it is not, that is a problem. what names the entry, and is its identity.
+func (r *reader) isFirst(at Position, what string) bool {
+	if first, twice := r.seen[what]; twice {
+		r.problems.Add(at, "%s is also declared at %s", what, first)
+		return false
+	}
+	r.seen[what] = at
+	return true
+}
+
+// withoutUnits converts durations and sizes to the units of their settings.
+func (r *reader) withoutUnits(values Values) Values {
+	for key, v := range values {
+		text, err := ops.ConvertToSettingUnit(key, strings.TrimSpace(v.Text))
+		if err != nil {
+			r.problems.Add(v.At, "%v", err)
+		} else if _, err := strconv.ParseFloat(text, 64); err != nil && ops.DescribeSettingUnit(key) != "" {
+			r.problems.Add(v.At, "%s must be %s", key, ops.DescribeSettingUnit(key))
+		}
+		values[key] = Value{text, v.At}
+	}
+	return values
+}
+
+// isOperational reports whether brokers or the commands that move replicas keep a setting. Files never have such a setting.
+func isOperational(key string) bool {
+	return key == metadata.DrainedBrokersKey || metadata.IsUsedSeedsKey(key) || strings.Contains(key, ".replication.throttled.")
+}
+
+// isOwnTopic reports whether brokers create and need a topic. Files never have such a topic.
+func isOwnTopic(name string) bool { return metadata.IsInternal(name) || name == metadata.SchemasTopic }
+
+func (r *reader) addSetting(key string, v Value) {
+	switch k := config.LookupBroker(key); {
+	case k == nil: // brokers would accept it, and hide its value
+		r.problems.Add(v.At, "brokers have no setting %s", key)
+	case k.Sensitive():
+		r.problems.Add(v.At, "%s is a secret, which does not belong in this file; use barnabas config set", key)
+	case isOperational(key):
+		r.problems.Add(v.At, "%s cannot be declared: brokers and their commands change it", key)
+	case r.isFirst(v.At, "setting "+key):
+		r.Settings[key] = v
+	}
+}
+
+func (r *reader) addTopic(t Topic) {
+	for key, v := range r.withoutUnits(t.Config) {
+		if isOperational(key) {
+			r.problems.Add(v.At, "%s cannot be declared: brokers and their commands change it", key)
+		}
+	}
+	switch reason := metadata.InvalidTopicName(t.Name); {
+	case reason != "":
+		r.problems.Add(t.At, "the name of the topic is invalid: %s", reason)
+	case isOwnTopic(t.Name):
+		r.problems.Add(t.At, "topic %s belongs to the brokers, and cannot be declared", t.Name)
+	case r.isFirst(t.At, "topic "+t.Name):
+		// Brokers refuse the second of two such topics, but only once the first exists.
+		if same := strings.ReplaceAll(t.Name, ".", "_"); metadata.HasCollisionCharacters(t.Name) {
+			r.isFirst(t.At, "a topic whose name differs from "+same+" only in . and _")
+		}
+		r.Topics = append(r.Topics, t)
+	}
+}
+
+// beside returns the path of a file that the file at a position names.
+func beside(at Position, path string) string {
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(filepath.Dir(at.File), path)
+}
+
+var allMechanisms = []string{"SCRAM-SHA-256", "SCRAM-SHA-512"}
+
+func (r *reader) addUser(u userEntry) {
+	if u.Password.secret == "" && (u.Password.Env == "") == (u.Password.File == "") {
+		r.problems.Add(u.At, "the password of user %s needs either env or file", u.Name)
+	}
+	if strings.HasPrefix(u.Password.Env, "$") {
+		r.problems.Add(u.At, "env is the name of a variable, without $")
+	}
+	r.checkUserName(u.At, u.Name)
+	u.Password.File = beside(u.At, u.Password.File)
+	if u.Mechanisms == nil {
+		u.Mechanisms = allMechanisms
+	}
+	for _, mechanism := range u.Mechanisms {
+		login := Login{u.Name, ops.ParseScramMechanism(mechanism)}
+		if r.isFirst(u.At, "user "+login.String()) {
+			r.Credentials = append(r.Credentials, Credential{u.At, login, u.Iterations, u.Password})
+		}
+	}
+}
+
+// checkUserName refuses a principal in the place of a name. Brokers would accept it as the name of another user.
+func (r *reader) checkUserName(at Position, name string) {
+	if strings.HasPrefix(name, "User:") {
+		r.problems.Add(at, "only the principal of an ACL begins with User:; write the name without it")
+	}
+}
+
+// addACL adds an ACL, unless it is there: presets overlap. It reports whether the ACL is valid.
+func (r *reader) addACL(at Position, b acl.Binding) bool {
+	if r.aclCount++; r.aclCount > maxACLs {
+		r.problems.Add(at, "the files have more than %d ACLs", maxACLs)
+		return false
+	}
+	if _, twice := r.seen[b]; twice {
+		return true
+	}
+	if kind, name, _ := strings.Cut(b.Principal, ":"); kind == "" || name == "" {
+		r.problems.Add(at, "a principal has a type and a name, as in User:alice")
+		return false
+	}
+	if err := b.Validate(); err != nil {
+		r.problems.Add(at, "the ACL is invalid: %v", err)
+		return false
+	}
+	r.seen[b] = at
+	r.ACLs = append(r.ACLs, ACL{at, b})
+	return true
+}
+
+func (r *reader) addQuotas(q quotaEntry) {
+	parts := q.Parts()
+	isPair := len(parts) == 2 && parts[0].Type == "user" && parts[1].Type == "client-id"
+	if len(parts) != 1 && !isPair {
+		r.problems.Add(q.At, "a quota is for a user, a client id, both together, or an address")
+		return
+	}
+	r.checkUserName(q.At, q.User)
+	if q.User == "*" || q.ClientID == "*" {
+		r.problems.Add(q.At, "* is no wildcard in a quota; write defaultUser: true or defaultClientId: true")
+	}
+	for _, key := range slices.Sorted(maps.Keys(q.Limits)) {
+		v := q.Limits[key]
+		value, err := strconv.ParseFloat(v.Text, 64)
+		if size, ok := ops.ParseSize(v.Text); ok && strings.HasSuffix(key, "_byte_rate") {
+			value, err = float64(size), nil
+		}
+		if err != nil || !(value > 0) || math.IsInf(value, 0) {
+			r.problems.Add(v.At, "%s must be a number above 0; producer_byte_rate and consumer_byte_rate may be a size, such as 10MB", key)
+		} else if k := (QuotaKey{q.Entity, key}); r.isFirst(v.At, "quota "+k.String()) {
+			r.Quotas = append(r.Quotas, Quota{v.At, k, value})
+		}
+	}
+}
+
+var schemaTypes = map[string]sr.SchemaType{"avro": sr.TypeAvro, "json": sr.TypeJSON, "protobuf": sr.TypeProtobuf}
+
+func (r *reader) addSubject(s subjectEntry) {
+	if !r.isFirst(s.At, "subject "+s.Subject) {
+		return
+	}
+	level := Level{At: s.At, Subject: s.Subject}
+	if s.Compatibility != "" {
+		level.Level.UnmarshalText([]byte(s.Compatibility)) // the decoder has checked it
+		r.Levels = append(r.Levels, level)
+	}
+	for _, v := range s.Versions {
+		if (v.File == "") == (v.Text == "") {
+			r.problems.Add(v.At, "a version needs either file or text")
+			continue
+		}
+		if r.schemaBytes > maxSchemaBytes {
+			r.problems.Add(v.At, "the files of the schemas have more than %d MiB together", maxSchemaBytes>>20)
+			return
+		}
+		if v.File != "" {
+			data, err := auth.ReadFile(beside(v.At, v.File), maxFileBytes)
+			r.schemaBytes += len(data)
+			if v.Text = string(data); err != nil {
+				r.problems.Add(v.At, "cannot read %s: %v", v.File, withoutPath(err))
+			}
+		}
+		if strings.HasSuffix(v.File, ".proto") {
+			v.Type = cmp.Or(v.Type, "protobuf")
+		}
+		schema := sr.Schema{Schema: v.Text, Type: schemaTypes[cmp.Or(v.Type, "avro")]}
+		for _, ref := range v.References {
+			schema.References = append(schema.References, sr.SchemaReference{Name: ref.Name, Subject: ref.Subject, Version: int(ref.Version)})
+		}
+		declared := Schema{At: v.At, Subject: s.Subject, Schema: schema}
+		if v.Unchecked {
+			declared.Suspended = &level
+		}
+		if v.Unchecked && s.Compatibility == "" {
+			r.problems.Add(v.At, "an unchecked version needs the compatibility of its subject, which is set again after it")
+		}
+		r.Schemas = append(r.Schemas, declared)
+	}
+}

@@ -1,0 +1,302 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sr"
+)
+
+// batchSize is the largest number of topics, ACLs or quotas in one request.
+const batchSize = 1000
+
+// Cluster sends the requests of this package. A request that fails yields an [ops.Error] or [Problems].
+type Cluster struct {
+	Admin    *ops.Admin
+	Registry *sr.Client    // may be nil if no schemas are declared or to be exported
+	Timeout  time.Duration // for one request to the registry, and for the wait until brokers show the changes
+}
+
+// State is what a cluster has, as far as a plan or an export needs it.
+type State struct {
+	Settings    map[string]*string // for all brokers; nil if brokers hide the value
+	Topics      map[string]*TopicState
+	Credentials map[Login]int32 // the iterations
+	ACLs        map[acl.Binding]bool
+	Quotas      map[QuotaKey]float64
+	Levels      map[string]sr.CompatibilityLevel // of the subjects that have their own
+	Registered  map[*Schema]bool                 // the declared schemas that the registry has
+	Versions    []sr.SubjectSchema               // only for an export
+	Unchecked   map[SubjectVersion]bool          // the Versions that their subject's level would refuse
+	Warnings    []string                         // what the cluster has and a file cannot express
+
+	HasNoAuthorizer bool
+}
+
+// TopicState is a topic of a cluster.
+type TopicState struct {
+	ID         [16]byte
+	Partitions int32
+	Replicas   int16
+	Config     map[string]string // its own settings
+	Retention  map[string]string // the effective values of retentionKeys
+	IsEmpty    bool              // known to have no records; only read for the topics that a plan deletes
+}
+
+// SubjectVersion names one version of a subject.
+type SubjectVersion struct {
+	Subject string
+	Version int
+}
+
+func (t *TopicState) effective(key string) string { return t.Retention[key] }
+
+// parts selects what readState reads. A user needs no rights for the rest.
+type parts struct {
+	topic                         func(name string) bool
+	settings, users, acls, quotas bool
+}
+
+// State reads what [NewPlan] needs for the same arguments.
+func (c *Cluster) State(ctx context.Context, d *Declaration, o Options) (*State, error) {
+	declared := d.topicNames()
+	changesRetention := slices.ContainsFunc(slices.Collect(maps.Keys(d.Settings)), func(key string) bool { return retentionDefaults[key] != "" })
+	prunes := len(o.Prune) > 0
+	s, err := c.readState(ctx, parts{
+		topic:    func(name string) bool { return declared[name] || o.Prune.has(name) || changesRetention },
+		settings: len(d.Settings) > 0,
+		users:    len(d.Credentials) > 0 || prunes,
+		acls:     len(d.ACLs) > 0 || prunes,
+		quotas:   len(d.Quotas) > 0 || prunes,
+	})
+	if err != nil {
+		return nil, err
+	}
+	doomed := map[string]*TopicState{}
+	for name, t := range s.Topics {
+		if o.Prune.has(name) && !declared[name] {
+			doomed[name] = t
+		}
+	}
+	for name := range c.emptyTopics(ctx, doomed) {
+		s.Topics[name].IsEmpty = true
+	}
+	return s, c.readDeclaredSchemas(ctx, d, s)
+}
+
+func (d *Declaration) topicNames() map[string]bool {
+	names := make(map[string]bool, len(d.Topics))
+	for _, t := range d.Topics {
+		names[t.Name] = true
+	}
+	return names
+}
+
+// isStreamsTopic reports whether a declared Streams application creates the topic for itself. The names of the topics of a
+// foreign-key join end in -topic.
+func (d *Declaration) isStreamsTopic(name string) bool {
+	hasSuffix := func(suffix string) bool { return strings.HasSuffix(name, suffix) }
+	return slices.ContainsFunc([]string{"-changelog", "-repartition", "-topic"}, hasSuffix) &&
+		slices.ContainsFunc(d.ApplicationIDs, func(id string) bool { return strings.HasPrefix(name, id+"-") })
+}
+
+// readState asks the broker with the newest metadata, so that it sees the effect of the previous command.
+func (c *Cluster) readState(ctx context.Context, p parts) (*State, error) {
+	a, err := c.Admin.Newest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := &State{Settings: map[string]*string{}, Topics: map[string]*TopicState{}, Credentials: map[Login]int32{}, ACLs: map[acl.Binding]bool{},
+		Quotas: map[QuotaKey]float64{}, Levels: map[string]sr.CompatibilityLevel{}, Registered: map[*Schema]bool{},
+		Unchecked: map[SubjectVersion]bool{}}
+	err = s.readTopics(ctx, a, p.topic)
+	if err == nil && p.settings {
+		err = s.readSettings(ctx, a)
+	}
+	if err == nil && p.users {
+		err = s.readUsers(ctx, a)
+	}
+	if err == nil && p.acls {
+		err = s.readACLs(ctx, a)
+	}
+	if err == nil && p.quotas {
+		err = s.readQuotas(ctx, a)
+	}
+	return s, err
+}
+
+func (s *State) readTopics(ctx context.Context, a *ops.Admin, isWanted func(string) bool) error {
+	m, err := a.AllTopics(ctx)
+	if err != nil {
+		return err
+	}
+	leaving := leavingReplicas(ctx, a)
+	for _, t := range m.Topics {
+		name := *t.Topic
+		if isOwnTopic(name) || t.IsInternal || !isWanted(name) {
+			continue
+		}
+		state := &TopicState{ID: t.TopicID, Partitions: int32(len(t.Partitions)), Config: map[string]string{}, Retention: map[string]string{}}
+		for i, p := range t.Partitions {
+			replicas := int16(len(p.Replicas) - leaving[protocol.TopicPartition{Topic: name, Partition: p.Partition}])
+			if i == 0 || replicas < state.Replicas {
+				state.Replicas = replicas
+			}
+		}
+		s.Topics[name] = state
+	}
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(s.Topics)), batchSize) {
+		resources, err := describeConfigs(ctx, a, kmsg.ConfigResourceTypeTopic, names)
+		if err != nil {
+			return err
+		}
+		for _, r := range resources {
+			t := s.Topics[r.ResourceName]
+			for _, c := range r.Configs {
+				if t == nil || c.Value == nil {
+					continue
+				}
+				if c.Source == kmsg.ConfigSourceDynamicTopicConfig && !isOperational(c.Name) || isEncryption(c.Name, *c.Value) {
+					t.Config[c.Name] = *c.Value
+				}
+				if slices.Contains(retentionKeys, c.Name) {
+					t.Retention[c.Name] = *c.Value
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// isEncryption reports whether a setting encrypts a topic. It then counts as the topic's own even if it is the cluster's default,
+// because it cannot be taken back, and an exported topic must not be in clear elsewhere.
+func isEncryption(key, value string) bool {
+	return key == metadata.EncryptionKey && metadata.IsTrue(value)
+}
+
+// leavingReplicas returns how many replicas a running reassignment removes from each partition. They do not count for the
+// replication factor. It returns none if the cluster does not tell, because a team may have rights only on its topics.
+func leavingReplicas(ctx context.Context, a *ops.Admin) map[protocol.TopicPartition]int {
+	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	req.TimeoutMillis = a.TimeoutMs
+	resp, err := ops.Request[*kmsg.ListPartitionReassignmentsResponse](ctx, a, req)
+	if err != nil {
+		return nil
+	}
+	leaving := map[protocol.TopicPartition]int{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			leaving[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = len(p.RemovingReplicas)
+		}
+	}
+	return leaving
+}
+
+func describeConfigs(ctx context.Context, a *ops.Admin, kind kmsg.ConfigResourceType, names []string) ([]kmsg.DescribeConfigsResponseResource, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for _, name := range names {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
+	}
+	resp, err := ops.Request[*kmsg.DescribeConfigsResponse](ctx, a, req)
+	if err != nil {
+		return nil, &ops.Error{Op: "cannot read settings", Err: err}
+	}
+	return resp.Resources, ops.ConfigsError(resp.Resources)
+}
+
+func (s *State) readSettings(ctx context.Context, a *ops.Admin) error {
+	resources, err := describeConfigs(ctx, a, kmsg.ConfigResourceTypeBroker, []string{""})
+	for _, r := range resources {
+		for _, c := range r.Configs {
+			if c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig && !isOperational(c.Name) {
+				s.Settings[c.Name] = c.Value
+			}
+		}
+	}
+	return err
+}
+
+func (s *State) readUsers(ctx context.Context, a *ops.Admin) error {
+	credentials, err := a.ScramUsers(ctx)
+	for _, c := range credentials {
+		s.Credentials[Login{c.User, ops.ParseScramMechanism(c.Mechanism)}] = c.Iterations
+	}
+	return err
+}
+
+func (s *State) readACLs(ctx context.Context, a *ops.Admin) error {
+	everything := acl.Everything
+	bindings, err := a.DescribeACLs(ctx, &everything)
+	if s.HasNoAuthorizer = errors.Is(err, kerr.SecurityDisabled); s.HasNoAuthorizer {
+		return nil
+	}
+	for _, b := range bindings {
+		s.ACLs[b] = true
+	}
+	return err
+}
+
+func (s *State) readQuotas(ctx context.Context, a *ops.Admin) error {
+	entries, err := a.Quotas(ctx, nil, false)
+	for _, entry := range entries {
+		var e Entity
+		for _, part := range entry.Entity {
+			e.set(part.Type, part.Name)
+		}
+		if len(e.Parts()) != len(entry.Entity) {
+			s.Warnings = append(s.Warnings, "the quotas of an entity with an empty name are left out")
+			continue
+		}
+		for _, v := range entry.Values {
+			s.Quotas[QuotaKey{e, v.Key}] = v.Value
+		}
+	}
+	return err
+}
+
+// emptyTopics returns those of the topics that have no records. A topic with a partition that does not answer is not empty.
+func (c *Cluster) emptyTopics(ctx context.Context, topics map[string]*TopicState) map[string]bool {
+	empty := map[string]bool{}
+	var partitions []protocol.TopicPartition
+	for name, t := range topics {
+		empty[name] = true
+		for p := range t.Partitions {
+			partitions = append(partitions, protocol.TopicPartition{Topic: name, Partition: p})
+		}
+	}
+	starts := ops.ListOffsets(ctx, c.Admin.AsClient(), partitions, ops.EarliestOffset)
+	for p, end := range ops.ListOffsets(ctx, c.Admin.AsClient(), partitions, ops.LatestOffset) {
+		if start := starts[p]; start.Err != nil || end.Err != nil || start.Offset != end.Offset {
+			delete(empty, p.Topic)
+		}
+	}
+	return empty
+}
+
+// Prefixes selects entries by the beginning of their names. No prefix is empty.
+type Prefixes []string
+
+func (ps Prefixes) has(name string) bool {
+	return slices.ContainsFunc(ps, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// hasACL selects an ACL by its resource and not by its principal: a team decides who may use its topics.
+func (ps Prefixes) hasACL(b *acl.Binding) bool {
+	isNamed := b.ResourceType == acl.TopicResource || b.ResourceType == acl.GroupResource || b.ResourceType == acl.TransactionalIDResource
+	return isNamed && ps.has(b.ResourceName)
+}
+
+// hasEntity selects an entity by its user or, if it is only a client id, by that.
+func (ps Prefixes) hasEntity(e Entity) bool {
+	return ps.has(e.User) || e == Entity{ClientID: e.ClientID} && ps.has(e.ClientID)
+}

@@ -1,0 +1,227 @@
+package mirrorctl
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Client controls one mirror of a cluster.
+type Client struct {
+	Kafka   *kgo.Client
+	Name    string
+	Timeout time.Duration // of a request
+	Wait    time.Duration // how long a step is tried again
+	// Waiting is told from time to time why a step has not succeeded yet. It may be nil.
+	Waiting func(reason error)
+}
+
+// eachBroker calls f for all live brokers at once, and merges what they return.
+func (c *Client) eachBroker(ctx context.Context, f func(ctx context.Context, id int32) ([]Report, error)) ([]Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c.Kafka)
+	if err != nil {
+		return nil, err
+	}
+	if len(m.Brokers) == 0 {
+		return nil, kerr.BrokerNotAvailable
+	}
+	reports, errs := make([][]Report, len(m.Brokers)), make([]error, len(m.Brokers))
+	var asking sync.WaitGroup
+	for i, b := range m.Brokers {
+		asking.Go(func() { reports[i], errs[i] = f(ctx, b.NodeID) })
+	}
+	asking.Wait()
+	return Merge(slices.Concat(reports...)), cmp.Or(errs...)
+}
+
+// Status returns all mirrors. The partitions of a broker that does not answer are missing.
+func (c *Client) Status(ctx context.Context) ([]Report, error) {
+	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) ([]Report, error) { return Ask(ctx, c.Kafka.Broker(int(id)), id) })
+	if len(all) > 0 {
+		return all, nil
+	}
+	return nil, err
+}
+
+// Send sends a command to one broker.
+func (c *Client) Send(ctx context.Context, command Command) (Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	return c.send(ctx, c.Kafka, command)
+}
+
+func (c *Client) send(ctx context.Context, to kmsg.Requestor, command Command) (r Report, err error) {
+	command.Mirror.Name = c.Name
+	encoded, _ := json.Marshal(command) // no field can fail
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker}
+	set := func(name, value string) {
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
+	}
+	for _, piece := range protocol.SplitDocument(string(encoded)) {
+		set(metadata.MirrorCommandPrefix+strconv.Itoa(len(resource.Configs)), piece)
+	}
+	for key, value := range command.Mirror.Client {
+		set(metadata.MirrorClientPrefix+key, value)
+	}
+	req := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: command.ValidateOnly || command.OnlyReads(), Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
+	resp, err := req.RequestWith(ctx, to)
+	if err != nil {
+		return r, err
+	}
+	if len(resp.Resources) == 0 || resp.Resources[0].ErrorMessage == nil {
+		return r, errors.New("the broker has not understood the command")
+	}
+	answer := resp.Resources[0]
+	if answer.ErrorCode == kerr.InvalidRequest.Code {
+		return r, errors.New(*answer.ErrorMessage)
+	}
+	if answer.ErrorCode != 0 {
+		return r, fmt.Errorf("mirrors need Alter and AlterConfigs on the cluster: %w", kerr.ErrorForCode(answer.ErrorCode))
+	}
+	var result []byte
+	for _, piece := range resp.Resources {
+		if piece.ErrorMessage != nil {
+			result = append(result, *piece.ErrorMessage...)
+		}
+	}
+	err = json.Unmarshal(result, &r)
+	return r, err
+}
+
+// commandFor returns a command for topics. If value is not nil, it gives the number for each partition.
+func commandFor(op metadata.MirrorOp, topics []Topic, value func(Partition) int64) (c Command) {
+	c.Op = op
+	for _, t := range topics {
+		change := metadata.MirrorTopicChange{Name: t.Name, Version: t.Version, Values: map[int32]int64{}}
+		for _, p := range t.Led {
+			if value != nil {
+				change.Values[p.Partition] = value(p)
+			}
+		}
+		c.Topics = append(c.Topics, change)
+	}
+	return c
+}
+
+// change sends a change of topics to the controller, unless there are none.
+func (c *Client) change(ctx context.Context, command Command) (err error) {
+	if len(command.Topics) > 0 {
+		_, err = c.Send(ctx, command)
+	}
+	return err
+}
+
+// step has all brokers carry out a step, unless it has no topics. It fails unless they have covered all partitions and groups.
+func (c *Client) step(ctx context.Context, command Command) (Report, error) {
+	if len(command.Topics) == 0 {
+		return Report{}, nil
+	}
+	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) ([]Report, error) {
+		r, err := c.send(ctx, c.Kafka.Broker(int(id)), command)
+		return []Report{r}, err
+	})
+	if err != nil {
+		return Report{}, err
+	}
+	for _, t := range all[0].TopicStates {
+		if !t.isComplete() {
+			return all[0], fmt.Errorf("%s: %s", t.Name, t.partitionProblem())
+		}
+	}
+	if len(all[0].Coordinated) < all[0].Coordinators {
+		return all[0], errors.New("some groups have no coordinator")
+	}
+	return all[0], nil
+}
+
+// finalError is an error that another try does not mend.
+type finalError struct{ error }
+
+// retry calls f until it succeeds, or c.Wait has passed.
+func (c *Client) retry(ctx context.Context, f func() error) error {
+	began, told := time.Now(), time.Now()
+	for pause := 20 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		err := f()
+		if _, isFinal := errors.AsType[finalError](err); err == nil || isFinal || errors.Is(err, kerr.ClusterAuthorizationFailed) || time.Since(began) >= c.Wait {
+			return err
+		}
+		if c.Waiting != nil && time.Since(told) > 5*time.Second {
+			told = time.Now()
+			c.Waiting(err)
+		}
+		if sleep(ctx, pause) != nil {
+			return err
+		}
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err()
+}
+
+// list returns the mirror with the topics that match the patterns, or with all if there is no pattern.
+func (c *Client) list(ctx context.Context, patterns []string) (Report, error) {
+	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) ([]Report, error) {
+		r, err := c.send(ctx, c.Kafka.Broker(int(id)), commandFor(List, nil, nil))
+		return []Report{r}, err
+	})
+	if err != nil {
+		return Report{}, err
+	}
+	r := all[0]
+	for _, pattern := range patterns {
+		if !slices.ContainsFunc(r.TopicStates, func(t Topic) bool { return Matches([]string{pattern}, t.Name) }) {
+			return r, finalError{fmt.Errorf("the mirror has no topic '%s'", pattern)}
+		}
+	}
+	r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t Topic) bool { return len(patterns) > 0 && !Matches(patterns, t.Name) })
+	return r, nil
+}
+
+// in returns the topics that are in one of the states.
+func (r Report) in(states ...metadata.MirrorState) []Topic {
+	return slices.DeleteFunc(slices.Clone(r.TopicStates), func(t Topic) bool { return !slices.Contains(states, t.State) })
+}
+
+func (r Report) firstProblem() error {
+	for _, t := range r.TopicStates {
+		if problem := t.partitionProblem(); problem != "" {
+			return fmt.Errorf("%s: %s", t.Name, problem)
+		}
+	}
+	return nil
+}
+
+// AwaitTopics waits until the source's topics exist here, with its partitions and settings.
+func (c *Client) AwaitTopics(ctx context.Context, patterns []string) error {
+	return c.retry(ctx, func() error { return c.sync(ctx, patterns) })
+}
+
+func (c *Client) sync(ctx context.Context, patterns []string) error {
+	r, err := c.Send(ctx, commandFor(Sync, nil, nil))
+	for name, reason := range r.Skipped {
+		if len(patterns) == 0 || Matches(patterns, name) {
+			return fmt.Errorf("%s is not copied: %s", name, reason)
+		}
+	}
+	return err
+}

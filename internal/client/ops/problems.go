@@ -1,0 +1,101 @@
+package ops
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+)
+
+// Kinds of problems that only a client derives.
+const (
+	kindVoter       = "voter"
+	kindUnderMinISR = "under-min-isr"
+)
+
+// Symptoms is what a client can see of a cluster's problems without the brokers' lists of incidents.
+type Symptoms struct {
+	NoQuorum     bool
+	Down         []int32 // brokers that are fenced or do not answer
+	VotersBehind []int32
+	// A partition is counted once, in the first of these that fits.
+	Leaderless  PartitionTally
+	Offline     PartitionTally
+	UnderMinISR PartitionTally
+	Behind      PartitionTally
+}
+
+// Symptoms returns the symptoms in the state.
+func (s *State) Symptoms() (seen Symptoms) {
+	for _, b := range s.Brokers {
+		if !b.Live {
+			seen.Down = append(seen.Down, b.ID)
+		}
+	}
+	seen.NoQuorum = s.Quorum != nil && s.Quorum.Leader < 0
+	if s.Quorum != nil && !seen.NoQuorum {
+		for _, v := range s.Quorum.Voters {
+			if !v.InSync {
+				seen.VotersBehind = append(seen.VotersBehind, v.ID)
+			}
+		}
+	}
+	for i := range s.Partitions {
+		switch p := &s.Partitions[i]; {
+		case p.Leader < 0:
+			seen.Leaderless.Add(p)
+		case p.Offline:
+			seen.Offline.Add(p)
+		case len(p.ISR) < p.MinISR:
+			seen.UnderMinISR.Add(p)
+		case !p.Moving && len(Without(p.Replicas, p.ISR)) > 0:
+			seen.Behind.Add(p)
+		}
+	}
+	return seen
+}
+
+// Problems returns the incidents that the brokers have reported, and one for each symptom that these do not cover, in the
+// order of [incident.Compare].
+//
+// A symptom is not covered if the brokers are Apache Kafka's, if the user may not ask for incidents or may not see the topic
+// that one names, or if the cluster has not noticed yet that a broker is dead.
+func Problems(reported []incident.Incident, seen Symptoms) []incident.Incident {
+	all := slices.Clone(reported)
+	add := func(key, cause, do string) {
+		if !slices.ContainsFunc(reported, func(i incident.Incident) bool { return i.Key == key }) {
+			all = append(all, incident.Incident{Key: key, Cause: cause, Do: do})
+		}
+	}
+	addTally := func(key string, t PartitionTally, problem, do string) {
+		for _, line := range t.AppendLine(nil, problem) {
+			add(key, line, do)
+		}
+	}
+	if seen.NoQuorum {
+		add(incident.KindQuorum, "What the brokers say of brokers and partitions may be old: the metadata quorum has no leader", "start the controllers")
+	}
+	for _, id := range seen.Down {
+		add(fmt.Sprint(incident.KindBroker, " ", id), fmt.Sprintf("Broker %d is down or does not answer", id), "start it; its log says why it stopped")
+	}
+	for _, id := range seen.VotersBehind {
+		add(fmt.Sprint(kindVoter, " ", id), fmt.Sprintf("Voter %d of the metadata quorum is down or lagging", id), "start it, or wait until it has caught up")
+	}
+	const listBehind = "start the brokers that are down; `barnabas topic describe --under-replicated` lists the partitions"
+	addTally(incident.KindLeaderless, seen.Leaderless, "Partitions without a leader", "start the brokers that have the replicas; `barnabas topic describe --unavailable` lists them")
+	addTally(incident.KindOffline, seen.Offline, "Partitions that are offline, because the leader's disk failed or was replaced", "read the log of the leader")
+	addTally(kindUnderMinISR, seen.UnderMinISR, "Partitions with fewer replicas in sync than min.insync.replicas", listBehind)
+	addTally(incident.KindBehind, seen.Behind, "Partitions with replicas that are not in sync", listBehind)
+	slices.SortStableFunc(all, incident.Compare)
+	return all
+}
+
+// IsAboutAvailability reports whether a problem is about a node or a replica that is missing. A restart or a move causes such
+// problems, so a command that waits for the cluster waits for their end. The others need an operator.
+func IsAboutAvailability(problem incident.Incident) bool {
+	switch problem.Kind() {
+	case incident.KindQuorum, incident.KindBroker, incident.KindLeaderless, incident.KindOffline, incident.KindBehind, kindVoter, kindUnderMinISR:
+		return true
+	}
+	return false
+}

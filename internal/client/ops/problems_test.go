@@ -1,0 +1,24 @@
+package ops
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+)
+
+func TestSymptomsAddOnlyWhatTheBrokersHaveNotReported(t *testing.T) {
+	s := State{
+		Quorum:     &Quorum{Leader: -1},
+		Brokers:    []Broker{{ID: 1, Live: true}, {ID: 2}, {ID: 3}},
+		Partitions: []Partition{{Topic: "orders", Leader: -1}},
+	}
+	var headlines []string
+	for _, p := range Problems([]incident.Incident{{Key: "broker 2", Cause: "Broker 2 is gone"}}, s.Symptoms()) {
+		headlines = append(headlines, p.Headline())
+	}
+	want := []string{"What the brokers say of brokers and partitions may be old", "Broker 2 is gone", "Broker 3 is down or does not answer", "Partitions without a leader"}
+	if !slices.Equal(headlines, want) {
+		t.Errorf("got %q, want %q", headlines, want)
+	}
+}

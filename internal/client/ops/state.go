@@ -1,0 +1,296 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// State is a snapshot of a cluster's brokers, partitions and metadata quorum.
+type State struct {
+	ID         string
+	Brokers    []Broker    // sorted by id
+	Partitions []Partition // Invariant: sorted by topic and number; Find relies on it
+	Quorum     *Quorum     // nil if the cluster keeps its metadata in ZooKeeper
+	Drained    []int32     // brokers emptied by `cluster drain`; they get replicas only if a command names them
+	// DrainedKnown is false if the list of drained brokers could not be read, for example because this user is not
+	// authorized.
+	DrainedKnown     bool
+	ReassignmentRate int64               // bytes per second that each broker may copy; 0 if there is no limit, or it is not known
+	Incidents        []incident.Incident // what the brokers report; see Problems
+}
+
+// Broker is a broker as an operator sees it.
+type Broker struct {
+	ID      int32
+	Rack    string
+	Address string // "" if the broker appears only in replica lists
+	Live    bool   // the broker is not fenced and answers requests
+}
+
+// Partition is the state of a partition that is needed to plan reassignments.
+type Partition struct {
+	Topic     string
+	Partition int32
+	Leader    int32   // -1 if there is no leader
+	Replicas  []int32 // during a reassignment, the target replicas
+	ISR       []int32
+	Moving    bool    // the partition is being reassigned
+	Origin    []int32 // during a reassignment, the original replicas
+	Offline   bool    // the leader cannot access the partition's log; see FindOffline
+	MinISR    int     // min.insync.replicas, or the number of replicas if that is less
+	Size      int64   // size of the largest replica in bytes; 0 until SetSizes is called
+	Load      int64   // bytes written to the partition in the last loadWindow; 0 until SetLoads is called
+}
+
+// Name returns the partition's topic and number.
+func (p *Partition) Name() protocol.TopicPartition {
+	return protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+}
+
+// Quorum describes the Raft quorum that stores the metadata.
+type Quorum struct {
+	Leader int32 // -1 if there is no leader
+	Voters []Voter
+	// Observers has the directory ids of the nodes that copy the metadata and do not vote, by node id.
+	Observers map[int32][16]byte
+}
+
+// Voter is a node that votes in the metadata quorum.
+type Voter struct {
+	ID          int32
+	DirectoryID [16]byte
+	InSync      bool // the voter has caught up with the metadata log within the last voterLag
+}
+
+// voterLag is how long a voter counts as in sync after it last had the whole log. Apache's voters fetch twice a second.
+const voterLag = 5 * time.Second
+
+// BrokerTimeout is the timeout for requests to a broker that may be down.
+const BrokerTimeout = 3 * time.Second
+
+// Index returns the position of a partition in s.Partitions, and whether the partition exists.
+func (s *State) Index(name protocol.TopicPartition) (i int, known bool) {
+	return slices.BinarySearchFunc(s.Partitions, name, func(p Partition, name protocol.TopicPartition) int { return compareTopicPartitions(p.Name(), name) })
+}
+
+// Find returns a partition, and whether it exists.
+func (s *State) Find(topic string, partition int32) (*Partition, bool) {
+	i, known := s.Index(protocol.TopicPartition{Topic: topic, Partition: partition})
+	if !known {
+		return nil, false
+	}
+	return &s.Partitions[i], true
+}
+
+// Broker returns the broker with the given id, or nil if there is none.
+func (s *State) Broker(id int32) *Broker {
+	for i := range s.Brokers {
+		if s.Brokers[i].ID == id {
+			return &s.Brokers[i]
+		}
+	}
+	return nil
+}
+
+// IsLive reports whether a broker is unfenced and answers requests.
+func (s *State) IsLive(id int32) bool {
+	b := s.Broker(id)
+	return b != nil && b.Live
+}
+
+// State reads the State from the broker that has the newest metadata.
+func (c *Cluster) State(ctx context.Context) (*State, error) {
+	s := &State{}
+	var err error
+	if s.Quorum, err = c.quorum(ctx); err != nil {
+		return nil, wrapError(err, "cannot read the state of the metadata quorum")
+	}
+	var newest kmsg.Requestor
+	if s.Brokers, newest, err = c.listAndProbeBrokers(ctx, s.Quorum); err != nil {
+		return nil, err
+	}
+	s.Incidents = c.Incidents(ctx, s.Brokers)
+	if s.ID, s.Partitions, err = c.partitions(ctx, newest); err != nil {
+		return nil, err
+	}
+	if err := s.readMoveSettings(ctx, newest); err != nil {
+		return nil, err
+	}
+	for i := range s.Partitions {
+		for _, id := range s.Partitions[i].Replicas {
+			if s.Broker(id) == nil {
+				s.Brokers = append(s.Brokers, Broker{ID: id})
+			}
+		}
+	}
+	slices.SortFunc(s.Brokers, func(a, b Broker) int { return int(a.ID) - int(b.ID) })
+	return s, nil
+}
+
+// FindOffline sets Offline for the partitions whose leader cannot serve them, because the disk is lost or has failed. It asks
+// only live leaders. If one of them fails, the answers of the others are still used.
+func (c *Cluster) FindOffline(ctx context.Context, s *State) error {
+	var names []protocol.TopicPartition
+	for i := range s.Partitions {
+		if p := &s.Partitions[i]; s.IsLive(p.Leader) {
+			names = append(names, p.Name())
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	offsets := ListOffsets(ctx, c.client, names, LatestOffset)
+	for i := range s.Partitions {
+		p := &s.Partitions[i]
+		p.Offline = errors.Is(offsets[p.Name()].Err, kerr.KafkaStorageError)
+	}
+	if err := offsets.unreachableError(); err != nil {
+		return wrapError(err, "cannot list offsets")
+	}
+	return nil
+}
+
+// quorum returns the state of the metadata quorum, or nil if the cluster does not support DescribeQuorum.
+func (c *Cluster) quorum(ctx context.Context) (*Quorum, error) {
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	if served, err := c.servesAPI(ctx, req.Key()); err != nil || !served {
+		return nil, err
+	}
+	topic := kmsg.NewDescribeQuorumRequestTopic()
+	topic.Topic = "__cluster_metadata"
+	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
+	req.Topics = append(req.Topics, topic)
+	shards := c.client.RequestSharded(ctx, req)
+	if len(shards) == 0 {
+		return nil, errNoAnswer
+	}
+	resp, _ := shards[0].Resp.(*kmsg.DescribeQuorumResponse)
+	err := shards[0].Err
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	} else if lacksAPI(ctx, c.client, shards[0].Meta.NodeID, req.Key()) {
+		// On ZooKeeper our brokers list the API and Apache Kafka's do not, and the two requests may reach one of each.
+		err = kerr.UnsupportedVersion
+	}
+	if errors.Is(err, kerr.UnsupportedVersion) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	q := &Quorum{Leader: -1}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return nil, err
+			}
+			q.Leader, q.Observers = p.LeaderID, map[int32][16]byte{}
+			for _, o := range p.Observers {
+				q.Observers[o.ReplicaID] = o.ReplicaDirectoryID
+			}
+			now := int64(-1)
+			for _, v := range p.CurrentVoters {
+				if v.ReplicaID == p.LeaderID {
+					now = v.LastCaughtUpTimestamp
+				}
+			}
+			for _, v := range p.CurrentVoters {
+				q.Voters = append(q.Voters, Voter{ID: v.ReplicaID, DirectoryID: v.ReplicaDirectoryID,
+					InSync: v.ReplicaID == p.LeaderID || v.LastCaughtUpTimestamp >= 0 && now-v.LastCaughtUpTimestamp < voterLag.Milliseconds()})
+			}
+		}
+	}
+	return q, nil
+}
+
+// servesAPI reports whether the cluster supports the API with the given key.
+func (c *Cluster) servesAPI(ctx context.Context, key int16) (bool, error) {
+	resp, err := request[*kmsg.ApiVersionsResponse](ctx, c.client, APIVersionsRequest())
+	if err != nil {
+		return false, err
+	}
+	return hasAPI(resp, key), nil
+}
+
+// APIVersionsRequest returns an ApiVersions request that names this program.
+func APIVersionsRequest() *kmsg.ApiVersionsRequest {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = "barnabas", "cli"
+	return req
+}
+
+// partitions reads all partitions.
+func (c *Cluster) partitions(ctx context.Context, newest kmsg.Requestor) (clusterID string, all []Partition, err error) {
+	// Reassignments are listed before and after the topics. With only one listing, a reassignment that starts or ends
+	// between the two requests could be missed, and its partition would seem to have both the old and the new replicas
+	// permanently.
+	targets, err := c.reassignments(ctx, newest)
+	if err != nil {
+		return "", nil, wrapError(err, "cannot list reassignments")
+	}
+	m, err := allTopics(ctx, newest)
+	if err != nil {
+		return "", nil, err
+	}
+	if m.ClusterID != nil {
+		clusterID = *m.ClusterID
+	}
+	var names []string
+	for _, t := range m.Topics {
+		names = append(names, *t.Topic)
+	}
+	minISR, err := MinISRs(ctx, newest, names)
+	if err != nil {
+		return "", nil, err
+	}
+	later, err := c.reassignments(ctx, newest)
+	if err != nil {
+		return "", nil, wrapError(err, "cannot list reassignments")
+	}
+	maps.Copy(targets, later)
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			out := Partition{Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR}
+			if target, ok := targets[protocol.TopicPartition{Topic: *t.Topic, Partition: p.Partition}]; ok {
+				out.Moving, out.Replicas, out.Origin = true, target.target, target.origin
+			}
+			out.MinISR = min(minISR[*t.Topic], len(out.Replicas))
+			all = append(all, out)
+		}
+	}
+	slices.SortFunc(all, func(a, b Partition) int { return compareTopicPartitions(a.Name(), b.Name()) })
+	return clusterID, all, nil
+}
+
+// Without returns the elements of the first list that are not in the second.
+func Without(ids, out []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(out, id) })
+}
+
+// Role returns the role of a node in the metadata quorum: leader, voter, or behind for a voter that is not in sync. It
+// returns "" if the node does not vote or q is nil.
+func (q *Quorum) Role(id int32) string {
+	if q == nil {
+		return ""
+	}
+	for _, v := range q.Voters {
+		switch {
+		case v.ID != id:
+		case id == q.Leader:
+			return "leader"
+		case v.InSync:
+			return "voter"
+		default:
+			return "behind"
+		}
+	}
+	return ""
+}

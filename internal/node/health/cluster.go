@@ -1,0 +1,192 @@
+package health
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+const (
+	// restartPatience is how long a broker that was shut down may be absent before that is logged. A restart takes less.
+	restartPatience = 5 * time.Minute
+	// electionPatience is how long there may be no controller before that is logged. An election takes less.
+	electionPatience = 5 * time.Second
+	// The clocks of two nodes may differ by up to mostSkew before that is logged. They are compared every clockInterval.
+	mostSkew      = 30 * time.Second
+	clockInterval = time.Minute
+)
+
+// imageFindings caches the problems found in a metadata image, so that it is not scanned again until the metadata changes.
+type imageFindings struct {
+	image *metadata.Image
+	found []finding
+}
+
+func (w *Watch) checkMetadataImage() []finding {
+	image := w.Store.Image()
+	last := w.lastImage.Load()
+	if last == nil || last.image != image {
+		last = &imageFindings{image, slices.Concat(findMetadataProblems(image), findTopicsWithoutKey(image))}
+		w.lastImage.Store(last)
+	}
+	return last.found
+}
+
+// logControllerMove logs once that another node has become the controller. That is an event, and no incident.
+func (w *Watch) logControllerMove() {
+	id := w.Store.Image().ControllerID()
+	if id < 0 || id == w.controller {
+		return
+	}
+	if w.controller >= 0 {
+		w.log(slog.LevelInfo, fmt.Sprintf("The controller has moved from node %d to node %d, because node %d was stopped or did not answer in time", w.controller, id, w.controller),
+			"do", "nothing, unless it moves often; `barnabas cluster status` shows all nodes")
+	}
+	w.controller = id
+}
+
+// findMetadataProblems finds brokers that host replicas but are down, and partitions that lack a leader or an in-sync replica.
+func findMetadataProblems(image *metadata.Image) (found []finding) {
+	missing := map[int32]int{} // the number of replicas on each broker that is down
+	leaderless := 0
+	var topic string // these three variables describe the first partition without a leader
+	var partition int
+	var waitsFor []int32
+	behind := 0
+	var firstBehind protocol.TopicPartition
+	for t := range image.Topics() {
+		for i, p := range t.Partitions {
+			for _, id := range p.Replicas {
+				if !image.IsAlive(id) {
+					missing[id]++
+				}
+			}
+			if p.Leader == metadata.NoLeader {
+				if leaderless++; leaderless == 1 || t.Name < topic {
+					topic, partition, waitsFor = t.Name, i, p.ISR
+				}
+			} else if len(p.ISR) < len(p.Replicas) && !p.IsReassigning() {
+				if behind++; behind == 1 || t.Name < firstBehind.Topic {
+					firstBehind = protocol.TopicPartition{Topic: t.Name, Partition: int32(i)}
+				}
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(missing)) {
+		f := finding{key: fmt.Sprint(incident.KindBroker, " ", id), over: fmt.Sprintf("Broker %d is back, or has no replicas any more", id),
+			cause: fmt.Sprintf("Broker %d is gone; partitions that lack a replica as a result: %d", id, missing[id]),
+			do:    fmt.Sprintf("start it; if it is lost for good, `barnabas cluster drain %d --execute` copies its partitions to the others", id)}
+		if b := image.Broker(id); b != nil && b.InControlledShutdown {
+			f.cause, f.patience = fmt.Sprintf("Broker %d was shut down and is not back; partitions that lack a replica as a result: %d", id, missing[id]), restartPatience
+		}
+		found = append(found, f)
+	}
+	if behind > 0 {
+		found = append(found, finding{key: incident.KindBehind, names: []acl.Resource{acl.Topic(firstBehind.Topic)}, patience: restartPatience,
+			over:  "All replicas are in sync again",
+			cause: fmt.Sprintf("Partitions with replicas that are not in sync: %d, such as %s-%d", behind, firstBehind.Topic, firstBehind.Partition),
+			do:    "nothing, if all brokers run and their disks have room; `barnabas topic describe --under-replicated` lists the partitions"})
+	}
+	if leaderless > 0 {
+		found = append(found, finding{key: incident.KindLeaderless, names: []acl.Resource{acl.Topic(topic)}, over: "All partitions have a leader again",
+			cause: fmt.Sprintf("Partitions without a leader, which clients cannot use: %d. %s-%d waits for its in-sync replicas, on brokers %v", leaderless, topic, partition, waitsFor),
+			do: fmt.Sprintf("start one of these brokers, or repair its disk; `barnabas cluster status` lists all such partitions. "+
+				"Only if these replicas are lost for good: `%s`", commandLineForTopic("cluster elect --unclean", topic))})
+	}
+	return found
+}
+
+// findTopicsWithoutKey finds the topics that take no records because their settings ask for encryption in a cluster without a key.
+func findTopicsWithoutKey(image *metadata.Image) []finding {
+	count := 0
+	for t := range image.Topics() {
+		if image.LacksKey(t) {
+			count++
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	return []finding{{key: "keyless", over: "No topic waits for a key any more",
+		cause: fmt.Sprintf("Topics that take no records, because they must be encrypted and the cluster has no key: %d", count),
+		do: "start all nodes with barnabas.encryption.key.file, and see `barnabas key status`; " +
+			"or accept records in clear with `barnabas config set cluster barnabas.encryption=false`, and likewise for a topic that sets it"}}
+}
+
+// checkQuorum finds that the node is cut off from the metadata. All stores have the same kind of incident for that.
+func (w *Watch) checkQuorum() []finding {
+	if !metadata.IsCutOff(w.Store) {
+		return nil
+	}
+	if _, ok := w.Store.(metadata.ZooKeeperStore); ok {
+		return w.markAsThisBroker([]finding{{key: incident.KindQuorum, patience: electionPatience, over: "ZooKeeper is reached again",
+			cause: fmt.Sprintf("ZooKeeper is not reached, so the ACLs, users and partitions that broker %d knows may be old: "+
+				"a right that was revoked still holds there", w.NodeID),
+			do: "start ZooKeeper, or repair the network to it; to end a revoked right at once, stop this broker"}})
+	}
+	return []finding{{key: incident.KindQuorum, patience: electionPatience, over: "The metadata quorum has a leader again",
+		cause: fmt.Sprintf("The metadata quorum is lost, so what node %d says of brokers, partitions, ACLs and users may be old: it reaches too few controllers. "+
+			"A right that was revoked may still hold there. "+
+			"While the metadata quorum has no leader, partition leaders cannot be elected and topics cannot be changed", w.NodeID),
+		do: "start the other controllers; `barnabas doctor server.properties` says why they are not reached. If most are lost for good: `barnabas cluster recover DIR`"}}
+}
+
+// checkZnodes finds znodes with rights that cannot be used. Their paths have names that clients chose, so only the store's own
+// log lines give them.
+func (w *Watch) checkZnodes() []finding {
+	store, ok := w.Store.(metadata.ZooKeeperStore)
+	if !ok {
+		return nil
+	}
+	count := len(store.ZooKeeperStatus().Unreadable)
+	if count == 0 {
+		return nil
+	}
+	return []finding{{key: incident.KindUnreadable, over: "All znodes with ACLs, users and quotas can be read again",
+		cause: fmt.Sprintf("Znodes with ACLs, users or quotas cannot be read, and grant no right: %d", count),
+		do:    `repair or delete them in ZooKeeper; the broker's log names each in a line with "grants no right"`}}
+}
+
+// clockState holds the result of the last comparison with the controller's clock.
+type clockState struct {
+	compared time.Time
+	found    []finding
+}
+
+// checkClockSkew compares this machine's clock with the controller's. The controller's LastCaughtUp timestamp is its current
+// time, because the leader is always caught up with the metadata log.
+func (w *Watch) checkClockSkew(now func() time.Time) []finding {
+	store, ok := w.Store.(metadata.QuorumStore)
+	before := now()
+	if !ok || before.Sub(w.clock.compared) < clockInterval {
+		return w.clock.found
+	}
+	q := store.Quorum()
+	after := now()
+	w.clock.compared = after
+	i := slices.IndexFunc(q.Voters, func(v metadata.QuorumReplica) bool { return v.NodeID == q.LeaderID })
+	if i < 0 || q.Voters[i].LastCaughtUp < 0 {
+		return w.clock.found // the controller did not answer
+	}
+	// The controller read its clock at some time in the interval [before, after].
+	theirs := time.UnixMilli(q.Voters[i].LastCaughtUp)
+	skew, direction := before.Sub(theirs), "ahead of"
+	if skew < 0 {
+		skew, direction = theirs.Sub(after), "behind"
+	}
+	w.clock.found = nil
+	if skew > mostSkew {
+		w.clock.found = []finding{{key: "clock", over: "The clocks of this machine and of the controller agree again",
+			cause: fmt.Sprintf("The clock of this machine is %v %s that of the controller, node %d: records, certificates and tokens expire at wrong times",
+				skew.Round(time.Second), direction, q.LeaderID),
+			do: "run `timedatectl` on both machines, and `sudo timedatectl set-ntp true` on the one that is wrong"}}
+	}
+	return w.clock.found
+}

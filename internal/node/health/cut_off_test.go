@@ -1,0 +1,50 @@
+package health
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+type zooKeeperStore struct {
+	metadata.Store
+	status metadata.ZooKeeperStatus
+}
+
+func (s zooKeeperStore) ZooKeeperStatus() metadata.ZooKeeperStatus { return s.status }
+
+type quorumStore struct {
+	metadata.QuorumStore
+	leader int32
+}
+
+func (s quorumStore) LocalQuorum() metadata.Quorum { return metadata.Quorum{LeaderID: s.leader} }
+
+func TestNodeThatIsCutOffSaysThatItsRightsAreOld(t *testing.T) {
+	for _, store := range []metadata.Store{zooKeeperStore{}, quorumStore{leader: -1}} {
+		found := New(Sources{NodeID: 2, Store: store}).checkQuorum()
+		if len(found) != 1 {
+			t.Fatalf("%T: %+v", store, found)
+		}
+		// Only the headline reaches /readyz.
+		if i := found[0].incident(time.Now()); i.Kind() != incident.KindQuorum || !strings.Contains(i.Headline(), "ACLs") {
+			t.Errorf("%T: %+v", store, i)
+		}
+	}
+	for _, store := range []metadata.Store{zooKeeperStore{status: metadata.ZooKeeperStatus{IsConnected: true}}, quorumStore{leader: 1}} {
+		if w := New(Sources{Store: store}); len(w.checkQuorum())+len(w.checkZnodes()) > 0 {
+			t.Errorf("%T has an incident", store)
+		}
+	}
+}
+
+func TestUnreadableZnodesAreCountedAndNotNamed(t *testing.T) {
+	store := zooKeeperStore{status: metadata.ZooKeeperStatus{Unreadable: []string{"/kafka-acl/Topic/secret"}}}
+	found := New(Sources{Store: store}).checkZnodes()
+	if len(found) != 1 || strings.Contains(found[0].cause+found[0].do, "secret") {
+		t.Errorf("%+v", found)
+	}
+}

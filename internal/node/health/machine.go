@@ -1,0 +1,114 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/log"
+)
+
+func (w *Watch) checkDirs() (found []finding) {
+	for _, d := range w.Dirs() {
+		switch {
+		case d.Err != nil:
+			found = append(found, finding{key: incident.KindFailed + " " + d.Path, over: "Data directory " + d.Path + " is online again",
+				cause: fmt.Sprintf("Data directory %s has failed, and its partitions are not served here: %v", d.Path, d.Err),
+				do:    "repair or replace the disk, and restart the broker when `barnabas cluster can-restart " + fmt.Sprint(w.NodeID) + "` allows it"})
+		case d.Full != nil:
+			f := finding{key: incident.KindFull + " " + d.Path, linger: time.Minute, over: "The disk of " + d.Path + " has room again",
+				cause: fmt.Sprintf("The disk of %s is full, and records for its partitions are refused", d.Path),
+				do:    "`barnabas cluster log-dirs` shows the largest partitions; `barnabas topic delete-records TOPIC --before-time -24h` makes room at once"}
+			if full, ok := errors.AsType[*log.DiskFullError](d.Full); ok && full.NeededInodes > 0 {
+				f.cause += fmt.Sprintf(": only %d inodes are free", full.FreeInodes)
+				f.do = freeInodesAdvice
+			}
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+const freeInodesAdvice = "each segment takes four inodes; `du --inodes` in the directory finds the partitions with the most, " +
+	"`barnabas topic delete-records TOPIC --before-time -24h` frees them, and a higher segment.ms or segment.bytes makes fewer"
+
+// nearlyFullPercent is the usage from which a disk gets a notice.
+const nearlyFullPercent = 85
+
+func (w *Watch) checkDiskSpace() (found []finding) {
+	for _, d := range w.Dirs() {
+		if d.Err != nil || d.Full != nil || d.Total <= 0 {
+			continue
+		}
+		if used := (d.Total - d.Usable) * 100 / d.Total; used >= nearlyFullPercent {
+			found = append(found, finding{key: incident.KindSpace + " " + d.Path,
+				cause: fmt.Sprintf("The disk of %s is %d %% full, with %d MiB free", d.Path, used, d.Usable>>20),
+				do:    "`barnabas cluster log-dirs --partitions` shows the sizes; `barnabas config set topic TOPIC retention.ms=1d` keeps records for a shorter time"})
+		} else if d.Inodes > 0 && d.FreeInodes <= d.Inodes/100*(100-nearlyFullPercent) {
+			found = append(found, finding{key: incident.KindSpace + " " + d.Path, do: freeInodesAdvice,
+				cause: fmt.Sprintf("The disk of %s has only %d of its %d inodes free", d.Path, d.FreeInodes, d.Inodes)})
+		}
+	}
+	return found
+}
+
+// checkSavedTails finds the data directories in which followers have saved committed records. It gives a pattern for the paths,
+// because they name topics.
+func (w *Watch) checkSavedTails() (found []finding) {
+	if w.SavedTails == nil {
+		return nil
+	}
+	counts := map[string]int{}
+	for _, path := range w.SavedTails() {
+		counts[filepath.Dir(path)]++
+	}
+	for _, dir := range slices.Sorted(maps.Keys(counts)) {
+		found = append(found, finding{key: incident.KindSaved + " " + dir,
+			cause: fmt.Sprintf("Committed records were given up because a new leader lacked them. Directories with copies, named %s: %d",
+				filepath.Join(dir, "*.saved*-stray"), counts[dir]),
+			do: "`barnabas kafka-dump-log.sh --print-data-log --files FILE` shows the records; delete the directories when they are no longer needed"})
+	}
+	return found
+}
+
+func (w *Watch) checkOffline() []finding {
+	offline := w.OfflineReplicas()
+	if offline == 0 {
+		return nil
+	}
+	return []finding{{key: incident.KindOffline, over: "No partition is offline on this broker any more",
+		cause: fmt.Sprintf("Partitions that are offline because their logs cannot be read or written: %d", offline),
+		do:    "earlier lines of the broker's log name them and the error; repair the files or the disk, and restart the broker"}}
+}
+
+// expiryNotice is how long before a certificate expires the warnings begin.
+const expiryNotice = 14 * 24 * time.Hour
+
+// Certificate is a certificate that a listener presents to its clients, or one in that certificate's chain.
+type Certificate struct {
+	Listener, Subject string
+	NotAfter          time.Time
+}
+
+// checkCertificates finds the certificate that expires first.
+func (w *Watch) checkCertificates(now time.Time) []finding {
+	var first *Certificate
+	for _, c := range w.Certificates() {
+		if first == nil || c.NotAfter.Before(first.NotAfter) {
+			first = &c
+		}
+	}
+	if first == nil || first.NotAfter.Sub(now) > expiryNotice {
+		return nil
+	}
+	which, end := fmt.Sprintf("The certificate %s of listener %s", first.Subject, first.Listener), first.NotAfter.UTC().Format(time.RFC3339)
+	const do = "replace the file of ssl.keystore.location, which needs no restart; if `barnabas cert server HOST` created the old certificate, run it again"
+	if now.Before(first.NotAfter) {
+		return []finding{{key: "certificate expires", daily: true, cause: which + " expires at " + end, do: do, over: "The certificate that was to expire soon is replaced, or has expired"}}
+	}
+	return []finding{{key: incident.KindExpired + " certificate", cause: which + " has expired at " + end + ", and clients refuse it", do: do, over: "The expired certificate is replaced"}}
+}

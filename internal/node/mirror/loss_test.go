@@ -1,0 +1,115 @@
+package mirror_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+func (s *site) set(key, value string) {
+	must(0, must(s.admin.AlterTopicConfigs(s.t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, "orders"))[0].Err)
+}
+
+func TestPromotionDoesNotOpenALogThatHasLostItsTail(t *testing.T) {
+	source, target := startPair(t)
+	source.write("a", "b", "not on the disk")
+	target.run(createLine(source, "orders"))
+	target.awaitEqual(source)
+	first := metadata.MirrorChange{Op: metadata.PromoteTopics,
+		Topics: []metadata.MirrorTopicChange{{Name: "orders", Version: target.topic("orders").Mirror.Version, Values: map[int32]int64{0: 3}}}}
+	must((&mirrorctl.Client{Kafka: target.client, Name: "m", Timeout: time.Minute}).Send(t.Context(), mirrorctl.Command{MirrorChange: first}))
+	l := logOf(target.Broker)
+	target.await("the stop", func() bool { return l.LeaderEpoch() >= 1000 })
+	must(0, l.BecomeFollower(l.LeaderEpoch()))
+	must(l.TruncateTo(2, l.LeaderEpoch())) // as a power cut does
+	target.Restart()
+
+	target.refuses("mirror promote m --still 0s -x", "has lost the offsets 2 to 2")
+	target.run("mirror recopy m -x --save-to " + t.TempDir())
+	target.run("mirror promote m --still 0s -x")
+	target.awaitEqual(source)
+}
+
+// Rules 4 and 6.
+func TestOnlyAnOwnRetentionDeletesWhatTheSourceKeeps(t *testing.T) {
+	source, target := startPair(t)
+	source.write("kept")
+	target.run(createLine(source, "orders"))
+	target.awaitEqual(source)
+	target.pause()
+	source.set("retention.ms", "-1")
+	target.Advance(8 * 24 * time.Hour)
+	start := func() int64 {
+		must(logOf(target.Broker).DeleteOldSegments())
+		return logOf(target.Broker).LogStartOffset()
+	}
+	equal(t, "start with an outdated setting", start(), 0)
+
+	stop := metadata.MirrorChange{Op: metadata.FailTopics, Topics: []metadata.MirrorTopicChange{{Name: "orders", Version: target.topic("orders").Mirror.Version}}}
+	must((&mirrorctl.Client{Kafka: target.client, Name: "m", Timeout: time.Minute}).Send(t.Context(), mirrorctl.Command{MirrorChange: stop}))
+	target.set("retention.ms", "1000")
+	equal(t, "start of a failed topic", start(), 0)
+	target.run("mirror recopy m -x --save-to " + t.TempDir())
+	target.await("the own retention", func() bool { return start() == 1 })
+	target.run("mirror resume m")
+	contains(t, target.run("mirror promote m"), "only the source has the offsets 0 to 0")
+}
+
+func TestRecordsThatTheSourceDeletesLeaveTheDisk(t *testing.T) {
+	source, target := startPair(t)
+	source.write("a")
+	target.run(createLine(source, "orders"))
+	target.awaitEqual(source)
+	source.deleteRecords(1)
+	target.await("the deletion", func() bool {
+		must(logOf(target.Broker).DeleteOldSegments())
+		return logOf(target.Broker).Size() == 0
+	})
+	source.write("b")
+	target.run("mirror promote m --still 0s -x")
+}
+
+func TestMirrorInTheOtherDirectionDoesNotRewindGroups(t *testing.T) {
+	old, next := startPair(t)
+	old.write(strings.Repeat("a", 1000), "b", "c")
+	old.commit("g", 3)
+	next.run(createLine(old, "orders"))
+	next.run("mirror promote m --still 0s -x")
+	must(old.admin.DeleteTopic(t.Context(), "orders"))
+	old.run(createLine(next, "orders --rate 1"))
+	old.await("the lowered offset", func() bool { return old.committed("g") == 1 || next.committed("g") != 3 })
+	for round := range int64(2) {
+		old.commit("rounds", round+1)
+		next.await("a round", func() bool { return next.committed("rounds") == round+1 })
+	}
+	equal(t, "offset at the site that takes the writes", next.committed("g"), 3)
+}
+
+func TestSiteThatTookOverLastDoesNotBecomeTheCopy(t *testing.T) {
+	east, west := startPair(t)
+	east.write("a")
+	west.run(createLine(east, "orders"))
+	west.run("mirror promote m --still 0s -x")
+	west.run("mirror delete m")
+	east.run(createLine(west, "orders --reverse --save-to "+t.TempDir()))
+	east.run("mirror promote m --still 0s -x")
+	east.run("mirror delete m")
+	east.refuses(createLine(west, "orders --reverse --save-to "+t.TempDir()), "has the newer records")
+	west.run(createLine(east, "orders --reverse --save-to "+t.TempDir()))
+}
+
+func TestRecordInANewPartitionOfAPromotedSourceIsAnIncident(t *testing.T) {
+	source, target := startPair(t)
+	target.run(createLine(source, "orders --rate 1MB"))
+	contains(t, target.run(createLine(source, "orders --replace")), "no longer limited")
+	target.run("mirror promote m --still 0s -x")
+	must(source.admin.CreatePartitions(t.Context(), 1, "orders"))
+	must(source.connect().ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1}).First())
+	target.await("the late record", func() bool { return strings.Contains(target.topic("orders").Mirror.Reason, "in partition 1") })
+}

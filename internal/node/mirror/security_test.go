@@ -1,0 +1,170 @@
+package mirror_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+var withACLs = []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true"}
+
+const anonymous = "User:ANONYMOUS"
+
+func (s *site) allow(principal string, kind acl.ResourceType, pattern string, operations ...acl.Operation) {
+	b := acl.Binding{ResourceType: kind, ResourceName: pattern, PatternType: acl.Literal, Principal: principal, Host: "*", Permission: acl.Allow}
+	if prefix, ok := strings.CutSuffix(pattern, "*"); ok && prefix != "" {
+		b.ResourceName, b.PatternType = prefix, acl.Prefixed
+	}
+	for _, b.Operation = range operations {
+		must(0, must(inspect.Store(s.Broker).CreateACLs(s.t.Context(), []metadata.ACL{metadata.NewACL(b)}))[0])
+	}
+}
+
+func TestMirrorsNeedBothRightsOnTheCluster(t *testing.T) {
+	for _, only := range []acl.Operation{acl.Alter, acl.AlterConfigs} {
+		t.Run(only.String(), func(t *testing.T) {
+			source, target := startPair(t, withACLs...)
+			target.allow(anonymous, acl.ClusterResource, "kafka-cluster", only, acl.DescribeConfigs)
+			target.refuses(createLine(source, "orders"), "CLUSTER_AUTHORIZATION_FAILED")
+			target.refuses("mirror create m orders --from "+source.Bootstrap(), "CLUSTER_AUTHORIZATION_FAILED")
+		})
+	}
+}
+
+// Rule 20.
+func TestRightsAreCheckedAndACLsFollow(t *testing.T) {
+	t.Parallel()
+	source, target := startSite(t, withACLs...), startSite(t, withACLs...)
+	source.CreateTopics(brokertest.Topic{Name: "orders"})
+	source.allow("User:app", acl.GroupResource, "*", acl.Read)
+	source.allow("User:app", acl.TopicResource, "ord*", acl.Write)
+	create := createLine(source, "orders --acls --group *")
+	target.refuses(create, "lacks Describe on the groups")
+	source.allow(anonymous, acl.GroupResource, "*", acl.Describe)
+	for _, lacking := range []acl.Operation{acl.Describe, acl.DescribeConfigs, acl.Read} {
+		target.refuses(create, map[acl.Operation]string{acl.Describe: "has Describe", acl.DescribeConfigs: "needs DescribeConfigs", acl.Read: "lacks Read"}[lacking])
+		source.allow(anonymous, acl.TopicResource, "orders", lacking)
+	}
+	target.allow("User:own", acl.TopicResource, "orders", acl.Read)
+	target.run(create)
+	namesOf := func(principal string) (names string) {
+		for a := range inspect.Store(target.Broker).Image().ACLs() {
+			if a.Principal == principal {
+				names += a.ResourceName
+			}
+		}
+		return names
+	}
+	target.await("the ACL", func() bool { return namesOf("User:app") == "orders" })
+	must(source.admin.DeleteACLs(t.Context(), kadm.NewACLs().Topics().ResourcePatternType(kadm.ACLPatternAny).Operations().Allow("User:app").AllowHosts()))
+	target.await("its removal", func() bool { return namesOf("User:app") == "" })
+	equal(t, "own ACL", namesOf("User:own"), "orders")
+}
+
+func TestEncryptedTopicAndLoginStaySecret(t *testing.T) {
+	t.Parallel()
+	dir, data := t.TempDir(), t.TempDir()
+	key, login := filepath.Join(dir, "key"), filepath.Join(dir, "login")
+	must(keys.CreateFile(key))
+	source := startSite(t, "barnabas.encryption.key.file="+key)
+	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1, Configs: map[string]string{metadata.EncryptionKey: "true"}})
+	source.write("top-secret")
+	startSite(t).refuses(createLine(source, "orders"), "Encryption needs a key")
+
+	target := startSite(t, "barnabas.encryption.key.file="+key, "log.dirs="+filepath.Join(data, "logs"), "barnabas.audit.log.file="+filepath.Join(data, "audit"))
+	must(0, os.WriteFile(login, []byte("sasl.oauthbearer.token.endpoint.url=file://"+key), 0o600))
+	target.refuses(createLine(source, "orders --from-config "+login), "a file of the broker")
+	must(0, os.WriteFile(login, []byte("ssl.key.password=top-secret"), 0o600))
+	target.run(createLine(source, "orders --from-config "+login))
+	target.awaitEqual(source)
+	target.Restart()
+	source.write("top-secret")
+	target.awaitEqual(source)
+	target.refuses("mirror recopy m orders -x --save-to "+dir, "--save-in-clear")
+	shown := target.run("mirror describe -o json")
+	target.Stop()
+	contains(t, filesIn(data), metadata.MirrorCommandPrefix)
+	equal(t, "a secret is in clear", strings.Contains(shown+filesIn(data), "top-secret"), false)
+}
+
+func TestSchemasKeepTheirIDs(t *testing.T) {
+	t.Parallel()
+	start := func() (*site, *sr.Client, string) {
+		address := fmt.Sprint("127.0.0.1:", must(peers.FreePorts(1))[0])
+		return startSite(t, "barnabas.http.listeners=HTTP://"+address), must(sr.NewClient(sr.URLs(address))), "http://" + address
+	}
+	source, registry, from := start()
+	must(registry.CreateSchema(t.Context(), "other", sr.Schema{Schema: `"int"`}))
+	id := must(registry.CreateSchema(t.Context(), "orders-value", sr.Schema{Schema: `"string"`})).ID
+	for _, line := range []string{createLine(source, "_schemas"), "mirror schemas orders* -x --from-registry " + from} {
+		target, registry, _ := start()
+		target.run(line)
+		target.await("the schema", func() bool {
+			s, _ := registry.SchemaByID(t.Context(), id)
+			return s.Schema == `"string"`
+		})
+		if target.topic("_schemas").IsMirror() {
+			_, err := registry.CreateSchema(t.Context(), "new", sr.Schema{Schema: `"long"`})
+			contains(t, fmt.Sprint(err), "read-only")
+		}
+	}
+}
+
+func TestACLsOfGroupsAreNotCopiedByDefault(t *testing.T) {
+	source, target := startPair(t, withACLs...)
+	target.refuses(createLine(source, "orders --acls"), "--acls needs --group or --no-groups")
+}
+
+// startWithACLs starts a mirror of orders and of all groups, with their ACLs.
+func startWithACLs(t *testing.T, groups ...string) (source, target *site) {
+	t.Parallel()
+	source, target = startSite(t, withACLs...), startSite(t, withACLs...)
+	source.CreateTopics(brokertest.Topic{Name: "orders"})
+	target.run(createLine(source, "orders --acls --group *"))
+	for _, name := range groups {
+		source.commit(name, 0)
+	}
+	source.allow(anonymous, acl.GroupResource, "*", acl.Read)
+	return source, target
+}
+
+func TestGroupWithoutNameDoesNotHoldUpACLs(t *testing.T) {
+	_, target := startWithACLs(t, "", "named")
+	target.await("the ACL", func() bool { return len(slices.Collect(inspect.Store(target.Broker).Image().ACLs())) == 1 })
+}
+
+func TestExpandedACLsAreBoundedInBytes(t *testing.T) {
+	var groups []string
+	for n := range 40 {
+		groups = append(groups, fmt.Sprint(n))
+	}
+	source, target := startWithACLs(t, groups...)
+	target.pause()
+	for n := range 10 {
+		source.allow(fmt.Sprint("User:", n, strings.Repeat("x", 30_000)), acl.GroupResource, "*", acl.Read, acl.Describe, acl.Delete)
+	}
+	target.run("mirror resume m")
+	target.awaitIncident("larger than 16 MiB")
+}
+
+func TestStatusHidesNames(t *testing.T) {
+	source, target := startPair(t, withACLs...)
+	target.run(createLine(source, "orders --exclude orders-eu --group billing"))
+	target.allow("User:other", acl.TopicResource, "orders*", acl.All)
+	target.allow("User:other", acl.GroupResource, "billing", acl.All)
+	shown := target.run("mirror describe -o json")
+	equal(t, "a name is shown", strings.Contains(shown, "orders") || strings.Contains(shown, "billing"), false)
+}

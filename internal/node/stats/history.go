@@ -1,0 +1,160 @@
+package stats
+
+import (
+	"math/bits"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
+)
+
+const (
+	// Samples is the number of samples that the history keeps of each metric.
+	Samples = 180
+
+	// Limits on the number of time series for group lag and for topics. They are soft limits: package places keeps a
+	// reserve of the same size, so that one group or topic cannot crowd out the others. The total can reach twice these
+	// numbers.
+	lagSeries   = 6000
+	topicSeries = 3000
+
+	// MaxBytes is an upper bound on the memory of the history and the refusals, not counting the names of groups and
+	// topics.
+	MaxBytes = 10 << 20
+)
+
+// Metric identifies one of the metrics that are sampled.
+type Metric uint8
+
+// The metrics that are recorded. Rates are per minute, so that those of slow topics do not round to zero.
+const (
+	BytesIn         Metric = iota // bytes written to a topic per minute
+	BytesOut                      // bytes read from a topic per minute
+	RecordsIn                     // records written to a topic per minute
+	UnderReplicated               // partitions of a topic that have no leader, or a replica that is not in sync
+	Lag                           // records of a partition that a group has not committed
+	DiskUsed                      // usage of the broker's fullest disk, in percent
+	liveBrokers                   // brokers that are not fenced; see Answer.LiveBrokers
+	figures
+)
+
+// seriesKey identifies a series. A key without a topic refers to the whole broker: either to its disks, or to the sum of all
+// series that the history had no room for.
+type seriesKey struct {
+	figure       Metric
+	partition    int32 // set only if figure is Lag
+	group, topic string
+}
+
+// reading is the value of a series in one sample.
+type reading struct {
+	seriesKey
+	value int64 // negative if unknown; the previous value is then repeated
+}
+
+// seriesBuffer is a time series, stored in a ring buffer. The value of sample n is at index n % Samples.
+type seriesBuffer struct {
+	values [Samples]float16
+	used   int // number of the last sample whose value was above zero
+}
+
+// float16 is a non-negative number in 16 bits: a 5-bit exponent and an 11-bit mantissa. It is exact below 2,048. Larger
+// numbers, up to 2^42, are rounded down by at most 0.1 %.
+type float16 uint16
+
+func toFloat16(n int64) float16 {
+	n = min(n, 1<<42-1)
+	shift := max(0, bits.Len64(uint64(n))-11)
+	return float16(int64(shift)<<11 | n>>shift)
+}
+
+func (s float16) value() int64 { return int64(s&(1<<11-1)) << (s >> 11) }
+
+// history holds the most recent samples of every series. A series exists only while one of its values is above zero, so
+// topics without traffic and groups without lag cost nothing.
+type history struct {
+	mu     sync.RWMutex
+	series map[seriesKey]*seriesBuffer
+	count  int                     // samples taken so far
+	newest time.Time               // when the last sample was taken
+	lags   limit.FairShare[string] // counts and limits the lag series of each group
+	topics limit.FairShare[string] // counts and limits the other series of each topic
+}
+
+func newHistory() *history {
+	h := &history{series: map[seriesKey]*seriesBuffer{}}
+	h.lags.Max, h.topics.Max = lagSeries, topicSeries
+	return h
+}
+
+// seriesLimitAndOwner returns the table that limits the number of series of k's kind, and the owner that the series counts against. k
+// must have a topic.
+func (h *history) seriesLimitAndOwner(k seriesKey) (*limit.FairShare[string], string) {
+	if k.figure == Lag {
+		return &h.lags, k.group
+	}
+	return &h.topics, k.topic
+}
+
+// add adds a sample to the history. A series without a reading in the sample gets the value zero.
+func (h *history) add(sample []reading) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for k, s := range h.series {
+		if s.values[h.count%Samples] = 0; h.count-s.used >= Samples {
+			delete(h.series, k)
+			if k.topic != "" {
+				table, owner := h.seriesLimitAndOwner(k)
+				table.Add(owner, -1)
+			}
+		}
+	}
+	var rest [figures]int64
+	for _, r := range sample {
+		if !h.putLocked(r) {
+			rest[r.figure] += r.value
+		}
+	}
+	for f, sum := range rest {
+		h.putLocked(reading{seriesKey{figure: Metric(f)}, sum})
+	}
+	h.count++
+	h.newest = time.Now()
+}
+
+// putLocked stores a value of the sample that is being added. It returns false if there is no room for a new series.
+func (h *history) putLocked(r reading) bool {
+	s := h.series[r.seriesKey]
+	if s != nil && r.value < 0 {
+		r.value = s.values[(h.count-1)%Samples].value()
+	}
+	if r.value <= 0 {
+		return true
+	}
+	if s == nil {
+		if table, owner := h.seriesLimitAndOwner(r.seriesKey); r.topic != "" && (len(r.group) > maxNameBytes || !table.Take(owner)) {
+			return false
+		}
+		s = new(seriesBuffer)
+		h.series[r.seriesKey] = s
+	}
+	s.values[h.count%Samples], s.used = toFloat16(r.value), h.count
+	return true
+}
+
+// Series holds the most recent samples of one metric, newest first.
+type Series []int64
+
+// zeroCurveLocked returns a curve that has one zero for each sample in the history.
+func (h *history) zeroCurveLocked() Series { return make(Series, min(h.count, Samples)) }
+
+// addToCurveLocked adds the values of a series to a curve, which may be shorter than the history.
+func (h *history) addToCurveLocked(c Series, s *seriesBuffer) {
+	at := h.count % Samples
+	for age := range c {
+		if at--; at < 0 {
+			at = Samples - 1
+		}
+		c[age] += s.values[at].value()
+	}
+}

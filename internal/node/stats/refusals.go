@@ -1,0 +1,132 @@
+package stats
+
+import (
+	"container/list"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
+)
+
+const (
+	// refusalLifetime is how long a refusal is kept after it last happened.
+	refusalLifetime = time.Hour
+	// maxRefusals is the number of distinct refusals kept for a client when it is the only one. The limit for all clients
+	// together is twice as high.
+	maxRefusals = 256
+)
+
+// Refusal is an action that a client has been denied, once or repeatedly.
+type Refusal struct {
+	Principal auth.Principal
+	Host      netip.Addr
+	Operation acl.Operation
+	Resource  acl.Resource
+	API       string // API of the most recent denied request
+	Count     int64
+	Last      time.Time
+	DryRun    bool // the most recent denial was only reported, not enforced
+
+	// The fields below are set only in an Answer. They reflect the current ACLs.
+	Allowed bool         // the action is allowed now
+	Denial  *acl.Binding // the ACL that denies it, if there is one
+	NoACL   bool         // no ACL can allow the action: it requires the cluster secret
+}
+
+// refusalKey is the key under which repeated refusals are merged.
+type refusalKey struct {
+	principal auth.Principal
+	host      netip.Addr
+	operation acl.Operation
+	resource  acl.Resource
+}
+
+// refusalLog holds the refusals of the last hour. When a client has used up its share, a new refusal replaces that client's
+// own oldest one, so it cannot evict the refusals of other clients. The zero value is ready to use.
+type refusalLog struct {
+	mu       sync.Mutex
+	byKey    map[refusalKey]*list.Element
+	byClient map[limit.Client]*list.List // each list holds *Refusal, oldest first, and is never empty
+	places   limit.FairShare[limit.Client]
+	swept    time.Time
+}
+
+// RecordRefusal records a refusal, unless a name in it is very long or the resource's name is not valid UTF-8. It keeps no
+// reference to the resource's name.
+func (r *Recorder) RecordRefusal(a acl.Action, d acl.Decision) {
+	r.refusals.add(a, d.DryRun, time.Now())
+}
+
+func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
+	if len(a.Resource.Name) > maxNameBytes || len(a.Principal.Type)+len(a.Principal.Name) > maxNameBytes || !utf8.ValidString(a.Resource.Name) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byKey == nil {
+		t.byKey, t.byClient, t.places.Max = map[refusalKey]*list.Element{}, map[limit.Client]*list.List{}, maxRefusals
+	}
+	if now.Sub(t.swept) > time.Minute {
+		t.sweepLocked(now)
+	}
+	who := limit.ByPrincipalAndNetwork(a.Principal, a.Host)
+	e := t.byKey[refusalKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}]
+	if e == nil {
+		if own := t.byClient[who]; !t.places.HasRoom(who, 1) {
+			if own == nil {
+				return
+			}
+			t.removeLocked(who, own.Front())
+		}
+		t.places.Add(who, 1)
+		if t.byClient[who] == nil {
+			t.byClient[who] = list.New()
+		}
+		a.Resource.Name = strings.Clone(a.Resource.Name)
+		e = t.byClient[who].PushBack(&Refusal{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Resource: a.Resource})
+		t.byKey[refusalKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}] = e
+	}
+	t.byClient[who].MoveToBack(e)
+	f := e.Value.(*Refusal)
+	f.Principal = a.Principal // with the groups of the most recent login
+	f.API = a.API
+	f.Count = f.Count + 1
+	f.Last = now
+	f.DryRun = dryRun
+}
+
+func (t *refusalLog) removeLocked(who limit.Client, e *list.Element) {
+	own := t.byClient[who]
+	f := own.Remove(e).(*Refusal)
+	delete(t.byKey, refusalKey{f.Principal.WithoutGroups(), f.Host, f.Operation, f.Resource})
+	t.places.Add(who, -1)
+	if own.Len() == 0 {
+		delete(t.byClient, who)
+	}
+}
+
+// sweepLocked removes the refusals that are too old.
+func (t *refusalLog) sweepLocked(now time.Time) {
+	t.swept = now
+	for who, own := range t.byClient {
+		for e := own.Front(); e != nil && now.Sub(e.Value.(*Refusal).Last) > refusalLifetime; e = own.Front() {
+			t.removeLocked(who, e)
+		}
+	}
+}
+
+// all returns copies of the refusals, in no order.
+func (t *refusalLog) all(now time.Time) (found []Refusal) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sweepLocked(now)
+	for _, e := range t.byKey {
+		found = append(found, *e.Value.(*Refusal))
+	}
+	return found
+}

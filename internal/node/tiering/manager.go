@@ -1,0 +1,238 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// Options of a Manager. All are required but Rand, OperatorKeys and Store, and Metadata if there is no Store.
+type Options struct {
+	NodeID int32
+	// Store is nil on a broker that has none. Such a broker still knows the offsets of the copies, so it gives no wrong answers.
+	Store        objectstore.Store
+	Metadata     metadata.TieringCommands
+	OperatorKeys *keys.Source // nil on a node without a key
+	Logs         *log.Manager
+	Settings     func() Settings // the present ones
+	Logger       *slog.Logger
+	Now          func() time.Time
+	Rand         func() uint64 // rand.Uint64 if it is nil
+}
+
+// Settings are the broker's settings for tiered storage; see docs/reference/config.md.
+type Settings struct {
+	TaskInterval, CopyInterval, VerifyDelay           time.Duration
+	CheckpointInterval, SnapshotInterval, DeleteDelay time.Duration
+	CopyRate, FetchRate                               int64 // bytes a second; 0 is no limit
+	CopyThreads, ReaderThreads                        int
+	DeleteOlderGenerations                            bool
+	CacheBytes                                        int64
+}
+
+// Manager is the tiered storage of one broker. Its methods may be called from any goroutine, unless they say otherwise.
+type Manager struct {
+	Copies, Fetches, Deletes Traffic
+
+	opts    Options
+	started time.Time
+	image   atomic.Pointer[metadata.Image]
+	// untieredVersion is that of an image without a tiered topic, so that an idle broker does not search again.
+	untieredVersion atomic.Int64
+
+	cancel  context.CancelFunc
+	ctx     context.Context // of the background work, which reads start too
+	running sync.WaitGroup
+
+	keyChanged chan struct{} // wakes the task that writes checkpoints; has room for one
+
+	leaderships map[metadata.PartitionID]*leadership // used only by CopyOnce
+	writers     sync.Pool                            // of *objectWriter
+	copyPace    pacer
+
+	blocks, indexes *cache
+	readers         chan struct{} // has an element for each download under way
+	fetchPace       pacer
+
+	mu       sync.Mutex
+	failures map[string]Failure
+}
+
+// Traffic counts one kind of requests to the store.
+type Traffic struct{ Requests, Errors, Bytes atomic.Int64 }
+
+func (t *Traffic) count(size int64, err error) {
+	if t.Requests.Add(1); err != nil {
+		t.Errors.Add(1)
+	} else {
+		t.Bytes.Add(size)
+	}
+}
+
+// ErrNoStore is the result of all work on a broker that has no store.
+var ErrNoStore = errors.New("this broker has no object store: set barnabas.remote.storage.url")
+
+// New returns a manager, and connects the logs to it. It starts no goroutine. The caller passes each image to Apply.
+func New(opts Options) *Manager {
+	if opts.Rand == nil {
+		opts.Rand = rand.Uint64
+	}
+	s := opts.Settings()
+	m := &Manager{opts: opts, started: opts.Now(), failures: map[string]Failure{}, readers: make(chan struct{}, max(1, s.ReaderThreads))}
+	m.keyChanged = make(chan struct{}, 1)
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.indexes = newCache(s.CacheBytes/16, m.running.Go)
+	m.blocks = newCache(s.CacheBytes-s.CacheBytes/16, m.running.Go)
+	m.image.Store(metadata.EmptyImage())
+	opts.Logs.SetRemote(m)
+	return m
+}
+
+// Apply takes a new image. It must come before the logs get their roles from that image.
+func (m *Manager) Apply(_ *metadata.Delta, image *metadata.Image) {
+	if old := m.image.Swap(image); old.OperatorKey() == image.OperatorKey() {
+		return
+	}
+	// A restore needs the old key until the store has a checkpoint with the new one.
+	select {
+	case m.keyChanged <- struct{}{}:
+	default:
+	}
+}
+
+// Start begins the background work, once the broker serves.
+func (m *Manager) Start() {
+	if m.opts.Store == nil {
+		return
+	}
+	s := m.opts.Settings()
+	select {
+	case <-m.keyChanged: // the first checkpoint follows anyway
+	default:
+	}
+	m.repeat("copy", s.TaskInterval, nil, m.CopyOnce)
+	m.repeat("copy of compacted topics", s.SnapshotInterval, nil, m.CopyWholeOnce)
+	m.repeat("checkpoint", s.CheckpointInterval, m.keyChanged, m.CheckpointOnce)
+	m.repeat("deletion", s.TaskInterval, nil, m.SweepOnce)
+}
+
+// Close ends the background work and waits for it. No read may be under way or follow.
+func (m *Manager) Close() {
+	m.cancel()
+	m.running.Wait()
+}
+
+// repeat calls step in the background until Close. It pauses for interval unless step has more to do. wake ends a pause, and may
+// be nil.
+func (m *Manager) repeat(task string, interval time.Duration, wake <-chan struct{}, step func(context.Context) (more bool, err error)) {
+	m.running.Go(func() {
+		for m.ctx.Err() == nil {
+			more, err := step(m.ctx)
+			m.report(task, err)
+			if more {
+				continue
+			}
+			pause := interval
+			if err != nil {
+				pause = min(interval, m.opts.Settings().TaskInterval)
+			}
+			select {
+			case <-m.ctx.Done():
+			case <-wake:
+			case <-time.After(pause):
+			}
+		}
+	})
+}
+
+// Failure is a task whose last run has failed.
+type Failure struct {
+	Task        string    // such as "copy" or "read"
+	Since, Last time.Time // the first and the last of the failures in a row
+	Err         error     // the last one
+}
+
+// Failures returns the tasks that fail, in no order.
+func (m *Manager) Failures() (all []Failure) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, f := range m.failures {
+		all = append(all, f)
+	}
+	return all
+}
+
+// report notes the result of a task, and logs the first failure in a row.
+func (m *Manager) report(task string, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err == nil || m.ctx.Err() != nil {
+		delete(m.failures, task)
+		return
+	}
+	f, isKnown := m.failures[task]
+	isKnown = isKnown && !f.isStale(m.opts.Now())
+	if f.Task, f.Last, f.Err = task, m.opts.Now(), err; !isKnown {
+		f.Since = f.Last
+		m.opts.Logger.Warn("Work with the object store has failed, and will be tried again", "task", task, "err", err)
+	}
+	m.failures[task] = f
+}
+
+func idOf(l *log.Log) metadata.PartitionID {
+	return metadata.PartitionID{TopicID: l.TopicID(), Partition: l.Partition().Partition}
+}
+
+// remoteLog returns the remote log of a tiered partition, and an empty one for any other.
+func (m *Manager) remoteLog(p metadata.PartitionID) metadata.RemoteLog {
+	if l := m.image.Load().RemoteLog(p); !l.IsWhole {
+		return l
+	}
+	return metadata.RemoteLog{PartitionID: p}
+}
+
+// pacer keeps transfers below a rate.
+type pacer struct {
+	mu   sync.Mutex
+	last time.Time
+	owed float64 // bytes that were let through ahead of the rate, at the time last
+}
+
+// wait returns when a transfer of size bytes may begin. It asks for the rate again while it waits, because an operator may raise it.
+func (p *pacer) wait(ctx context.Context, size int64, rate func() int64) error {
+	for {
+		pause := p.take(size, float64(rate()))
+		if pause == 0 || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		sleep(ctx, pause)
+	}
+}
+
+func (p *pacer) take(size int64, rate float64) (pause time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	p.owed, p.last = p.owed-now.Sub(p.last).Seconds()*rate, now
+	if rate > 0 && p.owed > rate/10 {
+		return time.Duration(min(1, p.owed/rate) * float64(time.Second))
+	}
+	p.owed = max(0, min(p.owed, rate)) + float64(size)
+	return 0
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}

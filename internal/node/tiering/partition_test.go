@@ -1,0 +1,228 @@
+package tiering
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/testkit/crashfs"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/controller"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// tieredPartition is the leader of one tiered partition, with a real controller and a store in memory.
+type tieredPartition struct {
+	*Manager
+	t       *testing.T
+	objects *objectMap
+	decider *controller.Controller
+	empty   *metadata.Image // with the operator's key
+	config  *log.Config
+	log     *log.Log
+	now     time.Time
+}
+
+var ordersID = metadata.PartitionID{TopicID: protocol.UUID{1}}
+
+func newTieredPartition(t *testing.T, hasKey bool) *tieredPartition {
+	p := &tieredPartition{t: t, objects: &objectMap{all: map[string][]byte{}}, decider: controller.New(controller.Options{}), now: time.Unix(1_800_000_000, 0)}
+	p.config = log.DefaultConfig()
+	p.config.RemoteStorage, p.config.RetentionAge, p.config.LocalRetentionAge, p.config.LocalRetentionSize = true, -1, -1, 0
+	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{"/data"}, ClusterID: "c", NoBackground: true,
+		FS: crashfs.New(crashfs.PerDirectory), Config: p.config, Now: func() time.Time { return p.now }})
+	p.must(err)
+	p.Manager = New(Options{Store: p.objects, Metadata: p, Logs: logs, Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return p.now },
+		Settings: func() Settings {
+			return Settings{CopyInterval: time.Minute, VerifyDelay: time.Minute, DeleteDelay: time.Hour, ReaderThreads: 4, CacheBytes: 16 << 20}
+		}})
+	t.Cleanup(p.Close)
+	if p.empty = metadata.EmptyImage(); hasKey {
+		file := filepath.Join(t.TempDir(), "key")
+		_, err := keys.CreateFile(file)
+		p.must(err)
+		source, err := keys.OpenSource(t.Context(), file, "")
+		p.must(err)
+		p.empty, p.opts.OperatorKeys = metadata.EmptyImageWith(source), source
+		p.Apply(nil, p.empty)
+		p.record(p.image.Load().RotationRecords(source.Known()[0], keys.New())...)
+	}
+	p.record(&metadata.ClusterIDRecord{ClusterID: "c"}, &metadata.BrokerRecord{}, &metadata.TopicRecord{Name: "orders", ID: ordersID.TopicID},
+		&metadata.PartitionsRecord{TopicID: ordersID.TopicID, Partitions: []*metadata.Partition{{Replicas: []int32{0}, ISR: []int32{0}}}})
+	p.setTiered("true")
+	p.log, err = logs.Create(protocol.TopicPartition{Topic: "orders"}, ordersID.TopicID, p.config, "")
+	p.must(err)
+	p.elect()
+	return p
+}
+
+func (p *tieredPartition) must(err error) {
+	p.t.Helper()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// record applies records, and then replaces the image with what a start reads from its snapshot.
+func (p *tieredPartition) record(records ...metadata.Record) {
+	image := p.image.Load()
+	image.SealSecrets(records)
+	draft := metadata.NewDraft(image)
+	for _, r := range records {
+		p.must(draft.Apply(r))
+	}
+	image, _ = draft.Finish(image.Version() + 1)
+	draft = metadata.NewDraft(p.empty)
+	for r := range image.Records() {
+		r, _, err := metadata.ParseRecord(metadata.AppendRecord(nil, r))
+		p.must(errors.Join(err, draft.Apply(r)))
+	}
+	image, _ = draft.Finish(image.Version())
+	p.Apply(nil, image)
+}
+
+func (p *tieredPartition) ChangeRemoteLogs(_ context.Context, changes []metadata.RemoteLogChange) ([]error, error) {
+	records, results := p.decider.ChangeRemoteLogs(p.image.Load(), changes)
+	p.record(records...)
+	return results, nil
+}
+
+func (p *tieredPartition) CreateObjectKey(_ context.Context, topic protocol.UUID) error {
+	records, err := p.decider.CreateObjectKey(p.image.Load(), topic)
+	p.record(records...)
+	return err
+}
+
+func (p *tieredPartition) ChangeBucket(_ context.Context, next metadata.Bucket) error {
+	records, err := p.decider.ChangeBucket(p.image.Load(), next)
+	p.record(records...)
+	return err
+}
+
+func (p *tieredPartition) setTiered(value string) {
+	p.record(&metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.TopicResource, Name: "orders"}, Name: metadata.RemoteStorageKey, Value: &value})
+}
+
+func (p *tieredPartition) elect() {
+	p.record(&metadata.PartitionChangeRecord{TopicID: ordersID.TopicID, Leader: new(int32(0))})
+	_, err := p.log.BecomeLeader(p.image.Load().Topic("orders").Partitions[0].LeaderEpoch)
+	p.must(err)
+}
+
+// produce appends and commits batches of one record, whose value is "secret" repeated to about size bytes.
+func (p *tieredPartition) produce(count, size int) {
+	for range count {
+		p.append(protocol.BatchOptions{}, protocol.Record{Timestamp: p.now.UnixMilli(), Value: bytes.Repeat([]byte("secret"), size/6)})
+	}
+}
+
+func (p *tieredPartition) append(opts protocol.BatchOptions, records ...protocol.Record) log.AppendInfo {
+	batch, err := protocol.AppendBatch(nil, opts, records...)
+	p.must(err)
+	info, err := p.log.Append(batch, log.AppendOptions{LeaderEpoch: p.log.LeaderEpoch(), RequestVersion: 9})
+	p.must(err)
+	p.log.RaiseHighWatermark(p.log.LogEndOffset(), p.log.LeaderEpoch())
+	return info
+}
+
+// passMinute lets the copier and the retention run once.
+func (p *tieredPartition) passMinute() error {
+	p.now = p.now.Add(time.Minute)
+	_, err := p.CopyOnce(p.t.Context())
+	_, deleteErr := p.log.DeleteOldSegments()
+	return errors.Join(err, deleteErr)
+}
+
+// offload moves all records to the store.
+func (p *tieredPartition) offload() {
+	p.t.Helper()
+	for i := 0; p.log.LogStartOffset() < p.log.LogEndOffset(); i++ {
+		if p.must(p.passMinute()); i == 20 {
+			p.t.Fatalf("the log still starts at %d of %d", p.log.LogStartOffset(), p.log.LogEndOffset())
+		}
+	}
+}
+
+// readAll returns what a consumer gets from the earliest offset on.
+func (p *tieredPartition) readAll(maxBytes int) (all []byte, _ error) {
+	for offset := p.log.EarliestOffset(); offset < p.log.HighWatermark(); {
+		data, err := p.log.ReadForClient(offset, maxBytes, log.UpToHighWatermark, true, "reader")
+		if log.AwaitPending(p.t.Context(), err) {
+			continue
+		}
+		if err != nil {
+			return all, err
+		}
+		all, err = data.Region.AppendOpened(all)
+		data.Region.Release()
+		p.must(err)
+		offset = data.NextOffset
+	}
+	return all, nil
+}
+
+func (p *tieredPartition) search(timestamp int64) log.TimestampOffset {
+	for {
+		if found, err := p.log.OffsetForClient(timestamp, log.UpToHighWatermark, "reader"); !log.AwaitPending(p.t.Context(), err) {
+			p.must(err)
+			return found
+		}
+	}
+}
+
+// objectMap is a store in memory.
+type objectMap struct {
+	mu       sync.Mutex
+	all      map[string][]byte
+	err      error  // of all calls
+	afterPut func() // may be nil
+}
+
+func (s *objectMap) Put(_ context.Context, key string, body []byte) error {
+	if s.afterPut != nil && strings.HasPrefix(key, dataPrefix) {
+		defer s.afterPut()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all[key] = slices.Clone(body)
+	return s.err
+}
+
+func (s *objectMap) Read(_ context.Context, key string, pos int64, dst []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.all[key] == nil {
+		return objectstore.ErrNotFound
+	}
+	_, err := bytes.NewReader(s.all[key]).ReadAt(dst, pos)
+	return errors.Join(err, s.err)
+}
+
+func (s *objectMap) List(_ context.Context, prefix string) (listed []objectstore.Object, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(s.all)) {
+		if strings.HasPrefix(key, prefix) {
+			listed = append(listed, objectstore.Object{Key: key, Size: int64(len(s.all[key]))})
+		}
+	}
+	return listed, s.err
+}
+
+func (s *objectMap) Delete(_ context.Context, key string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.all, key)
+	return s.err
+}

@@ -1,0 +1,166 @@
+package console
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/node/stats"
+)
+
+const (
+	// The page marks a certificate that expires within expiresSoon.
+	expiresSoon = 30 * 24 * time.Hour
+
+	certificatesOnPage = 50 // a trust store may have hundreds
+)
+
+// brokersPage lists the brokers with their disks, listeners and certificates.
+type brokersPage struct {
+	Cluster      *clusterInfo
+	Rows         []brokerRow
+	Disks        []disk
+	Certificates []certificate // sorted by expiry, earliest first
+	More         int           // certificates that are not shown
+	Quorum       *quorum
+	Hidden       []displayedError
+}
+
+type brokerRow struct {
+	brokerInfo
+	stats.Load        // counts only the topics that the user may see
+	Bytes      int64  // total size of the broker's replicas; -1 if unknown
+	Version    string // the broker's program version; empty if unknown
+	Listeners  []stats.Listener
+}
+
+// quorum describes the metadata quorum: its leader and its voters.
+type quorum struct {
+	Leader int32
+	Voters []voter
+}
+
+type voter struct {
+	ID   int32
+	Lag  int64 // number of metadata records by which it trails the most advanced voter
+	Lead bool
+}
+
+func (v *pageRequest) brokersPage() error {
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	own, err := v.queryLocalStats(stats.Question{Census: true})
+	if err != nil {
+		return err
+	}
+	v.askIncidents(info) // finds the brokers that do not answer
+	p := &brokersPage{Cluster: info}
+	answers := v.queryStats(info, stats.Question{Broker: true, Size: true})
+	for _, b := range info.Brokers {
+		row := brokerRow{brokerInfo: b, Bytes: -1}
+		if load := own.Census.Brokers[b.ID]; load != nil {
+			row.Load = *load
+		}
+		if a := answers[b.ID]; a != nil {
+			row.Bytes, row.Version, row.Listeners = a.Bytes, a.Version, a.Listeners
+		}
+		p.Rows = append(p.Rows, row)
+	}
+	if p.Disks, err = v.disks(info); err != nil {
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+	}
+	p.Certificates = answers.certificates(time.Now())
+	p.More = max(0, len(p.Certificates)-certificatesOnPage)
+	p.Certificates = p.Certificates[:len(p.Certificates)-p.More]
+	p.Quorum = v.quorum()
+	return v.showPage("brokers", "Brokers", "brokers", p)
+}
+
+// certificate is a certificate that listeners present or trust. Certificates with the same subject and expiry count as one.
+type certificate struct {
+	Subject   string
+	NotAfter  time.Time
+	Brokers   []int32 // sorted, as are Listeners and Roles
+	Listeners []string
+	Roles     []string
+	Left      time.Duration // negative: it has expired
+}
+
+// Soon reports whether it is time to renew the certificate.
+func (c certificate) Soon() bool { return c.Left < expiresSoon }
+
+// When says when the certificate expires.
+func (c certificate) When() string {
+	switch {
+	case c.Left < 0:
+		return "has expired"
+	case c.Left < 24*time.Hour:
+		return "expires within a day"
+	}
+	return "expires in " + ops.FormatCount(int(c.Left/(24*time.Hour)), "day")
+}
+
+// certificates returns the certificates of all brokers, sorted by expiry, earliest first.
+func (all brokerStats) certificates(now time.Time) (found []certificate) {
+	type identity struct {
+		subject string
+		expiry  int64
+	}
+	index := map[identity]int{}
+	for id, a := range all {
+		for _, l := range a.Listeners {
+			for _, c := range l.Certificates {
+				key := identity{c.Subject, c.NotAfter.Unix()}
+				if _, known := index[key]; !known {
+					index[key] = len(found)
+					found = append(found, certificate{Subject: c.Subject, NotAfter: c.NotAfter, Left: c.NotAfter.Sub(now)})
+				}
+				row := &found[index[key]]
+				row.Brokers = insertOnce(row.Brokers, id)
+				row.Listeners = insertOnce(row.Listeners, l.Name)
+				row.Roles = insertOnce(row.Roles, c.Role)
+			}
+		}
+	}
+	slices.SortFunc(found, func(a, b certificate) int {
+		return cmp.Or(cmp.Compare(a.Left, b.Left), strings.Compare(a.Subject, b.Subject))
+	})
+	return found
+}
+
+// insertOnce adds a value to a sorted list, unless the list has it.
+func insertOnce[T cmp.Ordered](sorted []T, value T) []T {
+	if at, has := slices.BinarySearch(sorted, value); !has {
+		return slices.Insert(sorted, at, value)
+	}
+	return sorted
+}
+
+// quorum returns the state of the metadata quorum, or nil if there is no quorum or the user may not see it.
+func (v *pageRequest) quorum() *quorum {
+	req := withLatestVersion(kmsg.NewPtrDescribeQuorumRequest())
+	topic := kmsg.NewDescribeQuorumRequestTopic()
+	topic.Topic = "__cluster_metadata"
+	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
+	req.Topics = append(req.Topics, topic)
+	resp, err := sendRequest[*kmsg.DescribeQuorumResponse](v.cluster, anyBroker, req)
+	if err != nil || resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		return nil
+	}
+	p := &resp.Topics[0].Partitions[0]
+	q := &quorum{Leader: p.LeaderID}
+	end := int64(0)
+	for _, r := range p.CurrentVoters {
+		end = max(end, r.LogEndOffset)
+	}
+	for _, r := range p.CurrentVoters {
+		q.Voters = append(q.Voters, voter{r.ReplicaID, end - r.LogEndOffset, r.ReplicaID == p.LeaderID})
+	}
+	return q
+}

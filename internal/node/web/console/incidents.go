@@ -1,0 +1,83 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/protocol/fault"
+)
+
+// brokerRequestor sends requests to one broker.
+type brokerRequestor struct {
+	cluster *cluster
+	id      int32
+}
+
+// Request implements kmsg.Requestor.
+func (r brokerRequestor) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return sendRequest[kmsg.Response](r.cluster, r.id, req)
+}
+
+// askIncidents returns the open incidents of all brokers, and whether a broker has refused to show them to the user.
+//
+// It also sets Away for the brokers that do not answer. The metadata does not show that: a dead broker is fenced only after
+// some seconds, and never while the quorum is lost.
+func (c *cluster) askIncidents(info *clusterInfo) (open []incident.Incident, refused bool) {
+	// A machine that is switched off must not use up the time of the page. A broker may take two seconds for its list.
+	ctx, cancel := context.WithTimeout(c.ctx, 2*ops.BrokerTimeout)
+	defer cancel()
+	bounded := &cluster{ctx: ctx, options: c.options, who: c.who, conns: map[int32]*brokerConn{}}
+	defer bounded.close()
+
+	lists := make([][]incident.Incident, len(info.Brokers))
+	errs := make([]error, len(info.Brokers))
+	var asking sync.WaitGroup
+	for i, b := range info.Brokers {
+		if !b.Away {
+			asking.Go(func() {
+				defer fault.Recover(&errs[i])
+				lists[i], errs[i] = incident.Ask(ctx, brokerRequestor{bounded, b.ID}, b.ID)
+			})
+		}
+	}
+	asking.Wait()
+
+	answers := map[int32][]incident.Incident{}
+	for i := range info.Brokers {
+		var code *kerr.Error
+		switch b := &info.Brokers[i]; {
+		case b.Away:
+		case errs[i] == nil:
+			answers[b.ID] = lists[i]
+		case errors.As(errs[i], &code):
+			refused = refused || code == kerr.ClusterAuthorizationFailed
+		default:
+			b.Away = true
+		}
+	}
+	return incident.Merge(answers), refused
+}
+
+// problemOfIncident returns an incident as the overview shows it.
+func problemOfIncident(i incident.Incident) clusterProblem {
+	p := clusterProblem{Text: toSentence(i.Text()), Help: toSentence(i.Do), Link: "/brokers"}
+	switch i.Kind() {
+	case incident.KindQuorum, incident.KindBroker, incident.KindOffline, incident.KindFailed, incident.KindFull, incident.KindExpired:
+		p.Severe = true
+	case incident.KindLeaderless:
+		p.Severe, p.Link = true, "/topics?only=trouble"
+	case incident.KindMirror:
+		p.Link = "/mirrors"
+	case incident.KindBehind:
+		p.Link = "/topics?only=trouble"
+	case incident.KindStuck, incident.KindHanging:
+		p.Link = "/groups"
+	}
+	return p
+}

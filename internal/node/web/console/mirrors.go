@@ -1,0 +1,65 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/protocol/fault"
+)
+
+// mirrorTopicsOnPage limits the rows of one mirror. Topics with problems come first, then those with the most lag.
+const mirrorTopicsOnPage = 500
+
+// mirrorSection is one mirror on the page.
+type mirrorSection struct {
+	mirrorctl.Report
+	More int
+}
+
+func (v *pageRequest) mirrorsPage() error {
+	req := withLatestVersion(kmsg.NewPtrMetadataRequest())
+	req.Topics = []kmsg.MetadataRequestTopic{}
+	m, err := sendRequest[*kmsg.MetadataResponse](v.cluster, anyBroker, req)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(v.cluster.ctx, ops.BrokerTimeout)
+	defer cancel()
+	bounded := &cluster{ctx: ctx, options: v.cluster.options, who: v.cluster.who, conns: map[int32]*brokerConn{}}
+	defer bounded.close()
+	reports, errs := make([][]mirrorctl.Report, len(m.Brokers)), make([]error, len(m.Brokers))
+	var asking sync.WaitGroup
+	for i, b := range m.Brokers {
+		asking.Go(func() {
+			defer fault.Recover(&errs[i])
+			reports[i], errs[i] = mirrorctl.Ask(ctx, brokerRequestor{bounded, b.NodeID}, b.NodeID)
+		})
+	}
+	asking.Wait()
+	if code, ok := errors.AsType[*kerr.Error](errors.Join(errs...)); ok {
+		return responseError(code.Code, nil, acl.DescribeConfigs, acl.Cluster())
+	}
+	if err := cmp.Or(errs...); err != nil && !slices.Contains(errs, nil) {
+		return err
+	}
+	var sections []mirrorSection
+	for _, r := range mirrorctl.Merge(slices.Concat(reports...)) {
+		slices.SortStableFunc(r.TopicStates, func(a, b mirrorctl.Topic) int {
+			return cmp.Or(strings.Compare(b.Problem(), a.Problem()), cmp.Compare(b.Lag(), a.Lag()))
+		})
+		more := max(0, len(r.TopicStates)-mirrorTopicsOnPage)
+		r.TopicStates = r.TopicStates[:len(r.TopicStates)-more]
+		sections = append(sections, mirrorSection{r, more})
+	}
+	return v.showPage("mirrors", "Mirrors", "mirrors", sections)
+}

@@ -1,0 +1,206 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/protocol/fault"
+)
+
+// opsClient implements ops.Client on the connections of one page request. It therefore has the bounds of the page: its
+// deadline, one request at a time to each broker, and no retries. The contexts that its methods get are not used.
+type opsClient struct {
+	cluster *cluster
+	topics  map[string]*topicMetadata // the topics whose leaders have been looked up
+}
+
+// newOpsClient returns a client for one operation of package ops. It looks up the leaders of each topic once, and is not safe
+// for concurrent use.
+func (c *cluster) newOpsClient() *opsClient {
+	return &opsClient{cluster: c, topics: map[string]*topicMetadata{}}
+}
+
+// Request implements ops.Client.
+func (c *opsClient) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return c.RequestBroker(ctx, anyBroker, req)
+}
+
+// RequestBroker implements ops.Client.
+func (c *opsClient) RequestBroker(_ context.Context, id int32, req kmsg.Request) (kmsg.Response, error) {
+	switch req.(type) {
+	case *kmsg.OffsetFetchRequest, *kmsg.OffsetCommitRequest:
+		req.SetVersion(9) // later versions name topics by id
+	case *kmsg.ListOffsetsRequest:
+		req.SetVersion(7)
+	default:
+		req = withLatestVersion(req)
+	}
+	return sendRequest[kmsg.Response](c.cluster, id, req)
+}
+
+// RequestSharded implements ops.Client for the requests about groups and offsets.
+func (c *opsClient) RequestSharded(ctx context.Context, req kmsg.Request) []kgo.ResponseShard {
+	shards, err := c.split(req)
+	if err != nil {
+		return []kgo.ResponseShard{{Req: req, Err: err}}
+	}
+	var wg sync.WaitGroup
+	for i := range shards {
+		if s := &shards[i]; s.Err == nil {
+			wg.Go(func() {
+				defer fault.Recover(&s.Err)
+				s.Resp, s.Err = c.RequestBroker(ctx, s.Meta.NodeID, s.Req)
+			})
+		}
+	}
+	wg.Wait()
+	return shards
+}
+
+// split returns the parts of a request. Each has the broker that must answer it, or the reason why there is none.
+func (c *opsClient) split(req kmsg.Request) ([]kgo.ResponseShard, error) {
+	switch req := req.(type) {
+	case *kmsg.ListOffsetsRequest:
+		return c.splitByLeader(req)
+	case *kmsg.OffsetCommitRequest:
+		return splitByCoordinator(c.cluster, []string{req.Group}, func(id string) string { return id },
+			func([]string) kmsg.Request { return req })
+	case *kmsg.DescribeGroupsRequest:
+		return splitByCoordinator(c.cluster, req.Groups, func(id string) string { return id },
+			func(ids []string) kmsg.Request { return &kmsg.DescribeGroupsRequest{Groups: ids} })
+	case *kmsg.OffsetFetchRequest:
+		return splitByCoordinator(c.cluster, req.Groups, func(g kmsg.OffsetFetchRequestGroup) string { return g.Group },
+			func(groups []kmsg.OffsetFetchRequestGroup) kmsg.Request {
+				return &kmsg.OffsetFetchRequest{Groups: groups}
+			})
+	case *kmsg.DescribeShareGroupOffsetsRequest:
+		return splitByCoordinator(c.cluster, req.Groups, func(g kmsg.DescribeShareGroupOffsetsRequestGroup) string { return g.GroupID },
+			func(groups []kmsg.DescribeShareGroupOffsetsRequestGroup) kmsg.Request {
+				return &kmsg.DescribeShareGroupOffsetsRequest{Groups: groups}
+			})
+	}
+	return nil, fmt.Errorf("the console cannot split a %s request among brokers", kmsg.NameForKey(req.Key()))
+}
+
+// splitByCoordinator makes one request for each coordinator from the entries of its groups.
+func splitByCoordinator[G any](c *cluster, groups []G, idOf func(G) string, requestFor func([]G) kmsg.Request) ([]kgo.ResponseShard, error) {
+	req := withLatestVersion(kmsg.NewPtrFindCoordinatorRequest())
+	byID := map[string]G{}
+	for _, g := range groups {
+		byID[idOf(g)] = g
+		req.CoordinatorKeys = append(req.CoordinatorKeys, idOf(g))
+	}
+	resp, err := sendRequest[*kmsg.FindCoordinatorResponse](c, anyBroker, req)
+	if err != nil {
+		return nil, err
+	}
+	var shards []kgo.ResponseShard
+	byCoordinator := map[int32][]G{}
+	for _, co := range resp.Coordinators {
+		if err := kerr.ErrorForCode(co.ErrorCode); err != nil {
+			shards = append(shards, kgo.ResponseShard{Req: requestFor([]G{byID[co.Key]}), Err: err})
+			continue
+		}
+		byCoordinator[co.NodeID] = append(byCoordinator[co.NodeID], byID[co.Key])
+	}
+	for id, groups := range byCoordinator {
+		shards = append(shards, kgo.ResponseShard{Meta: kgo.BrokerMetadata{NodeID: id}, Req: requestFor(groups)})
+	}
+	return shards, nil
+}
+
+// splitByLeader makes one request for each leader, and one for each error that keeps partitions from having a leader.
+func (c *opsClient) splitByLeader(req *kmsg.ListOffsetsRequest) ([]kgo.ResponseShard, error) {
+	var unknown []string
+	for _, t := range req.Topics {
+		if c.topics[t.Topic] == nil {
+			unknown = append(unknown, t.Topic)
+		}
+	}
+	found, err := c.cluster.topics(unknown)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(c.topics, found)
+
+	type destination struct {
+		leader int32
+		err    error
+	}
+	parts := map[destination]*kmsg.ListOffsetsRequest{}
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			var to destination
+			to.leader, to.err = c.topics[t.Topic].leader(p.Partition)
+			if parts[to] == nil {
+				parts[to] = &kmsg.ListOffsetsRequest{ReplicaID: req.ReplicaID, IsolationLevel: req.IsolationLevel}
+			}
+			part := parts[to]
+			if n := len(part.Topics); n == 0 || part.Topics[n-1].Topic != t.Topic {
+				part.Topics = append(part.Topics, kmsg.ListOffsetsRequestTopic{Topic: t.Topic})
+			}
+			last := &part.Topics[len(part.Topics)-1]
+			last.Partitions = append(last.Partitions, p)
+		}
+	}
+	var shards []kgo.ResponseShard
+	for to, part := range parts {
+		shards = append(shards, kgo.ResponseShard{Meta: kgo.BrokerMetadata{NodeID: to.leader}, Req: part, Err: to.err})
+	}
+	return shards, nil
+}
+
+// errNoLeader is the error of a partition that has no leader in the metadata.
+var errNoLeader = fmt.Errorf("there is no leader: %w", kerr.LeaderNotAvailable)
+
+// leader returns the leader of a partition. t may be nil.
+func (t *topicMetadata) leader(partition int32) (int32, error) {
+	if t == nil {
+		return -1, kerr.UnknownTopicOrPartition
+	}
+	if t.err != nil {
+		return -1, t.err
+	}
+	i, found := slices.BinarySearchFunc(t.partitions, partition, func(p kmsg.MetadataResponseTopicPartition, n int32) int { return cmp.Compare(p.Partition, n) })
+	switch {
+	case !found:
+		return -1, kerr.UnknownTopicOrPartition
+	case t.partitions[i].Leader < 0:
+		return -1, errNoLeader
+	}
+	return t.partitions[i].Leader, nil
+}
+
+// groupError converts the first error of an operation of package ops on a group into the errors that pages explain. For an
+// authorization failure it names the missing right: op on the group, or on the topic that failed.
+func groupError(err error, op acl.Operation, group string) error {
+	var failed *ops.Error
+	var code *kerr.Error
+	switch {
+	case !errors.As(err, &failed):
+		return err
+	case failed.Err == nil:
+		return inputError(failed.Error())
+	case errors.Is(failed, errNoLeader):
+		return inputError(failed.Op + " now, because there is no leader: try again later")
+	case !errors.As(failed, &code):
+		return failed.Err
+	case code != kerr.TopicAuthorizationFailed:
+		return responseError(code.Code, nil, op, acl.Group(group))
+	case failed.Topic == "": // the broker does not say which of the group's topics is hidden
+		return protocol.ErrTopicAuthorizationFailed
+	}
+	return responseError(code.Code, nil, op, acl.Topic(failed.Topic))
+}

@@ -1,0 +1,154 @@
+package console
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// clusterProblem is a current problem of the cluster, with advice on how to fix it.
+type clusterProblem struct {
+	Severe  bool   // clients are refused or records are at risk
+	Text    string // a sentence that says what is wrong
+	Help    string // a sentence that says what to do
+	Command string // a command that shows details or fixes the problem
+	Link    string // URL of the page that shows the problem
+}
+
+// overviewPage is the data for the overview page: the state of the cluster, limited to what the user may see.
+type overviewPage struct {
+	Cluster    *clusterInfo
+	Troubles   []clusterProblem
+	Live       int
+	Topics     int
+	Partitions int
+	Groups     int              // -1: not known
+	Behind     []stats.GroupLag // the groups with the most lag in the last sample
+	Disks      []disk
+	Charts     []chart          // empty until the brokers have taken their first sample of the metrics
+	Incomplete bool             // some data is missing from the charts because a broker's metric history was full
+	Hidden     []displayedError // one error for each part of the page that the user may not see
+}
+
+// groupsOnOverview is the number of groups that the overview names as furthest behind.
+const groupsOnOverview = 5
+
+// disk is a data directory of a broker.
+type disk struct {
+	Broker      int32
+	Dir         string
+	Total, Free int64 // bytes; -1: not known
+	Err         string
+}
+
+// Used returns the part of the disk in use, in percent.
+func (d *disk) Used() int {
+	if d.Total <= 0 {
+		return 0
+	}
+	return int((d.Total - d.Free) * 100 / d.Total)
+}
+
+func (v *pageRequest) overviewPage() error {
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	o := &overviewPage{Cluster: info, Groups: -1}
+	if err := v.findProblems(o); err != nil {
+		return err
+	}
+	disks, err := v.disks(info)
+	if o.Disks = disks; isDenied(err) {
+		o.Hidden = append(o.Hidden, *v.toDisplayedError(err))
+	} else if err != nil {
+		o.Troubles = append(o.Troubles, clusterProblem{false, "The disks of some brokers are not known.", toSentence(err.Error()), "barnabas cluster status", "/brokers"})
+	}
+	if groups, err := v.listGroups(info); err == nil {
+		o.Groups = len(groups)
+	}
+	answers := v.queryStats(info, stats.Question{Totals: true, Broker: true, Lags: groupsOnOverview})
+	o.Behind, _ = pageOf(answers.groupLags(), 0, groupsOnOverview)
+	o.Charts, o.Incomplete = answers.charts(), answers.incomplete()
+	slices.SortStableFunc(o.Troubles, func(a, b clusterProblem) int {
+		switch {
+		case a.Severe == b.Severe:
+			return 0
+		case a.Severe:
+			return -1
+		}
+		return 1
+	})
+	return v.showPage("overview", "Overview", "overview", o)
+}
+
+// findProblems adds the open incidents to o, and counts the brokers, topics and partitions. A user who may not see an incident
+// still gets its symptoms in the topics that the user may see.
+func (v *pageRequest) findProblems(o *overviewPage) error {
+	a, err := v.queryLocalStats(stats.Question{Census: true})
+	if err != nil {
+		return err
+	}
+	o.Topics, o.Partitions = a.Census.Topics, a.Census.Partitions
+	reported, refused := v.askIncidents(o.Cluster)
+	if refused {
+		o.Hidden = append(o.Hidden, *v.toDisplayedError(&deniedError{acl.DescribeConfigs, acl.Cluster()}))
+	}
+	tallyOf := func(c stats.ProblemCount) ops.PartitionTally {
+		return ops.TallyOf(c.Count, c.First.Topic, c.First.Partition)
+	}
+	seen := ops.Symptoms{NoQuorum: v.options.IsQuorumLost(), Leaderless: tallyOf(a.Census.Leaderless), Behind: tallyOf(a.Census.Behind)}
+	for _, b := range o.Cluster.Brokers {
+		if b.Away {
+			seen.Down = append(seen.Down, b.ID)
+		} else {
+			o.Live++
+		}
+	}
+	for _, problem := range ops.Problems(reported, seen) {
+		o.Troubles = append(o.Troubles, problemOfIncident(problem))
+	}
+	return nil
+}
+
+// disks asks all brokers for their data directories.
+func (c *cluster) disks(info *clusterInfo) (all []disk, err error) {
+	err = c.logDirs(info, []kmsg.DescribeLogDirsRequestTopic{}, func(id int32, dir *kmsg.DescribeLogDirsResponseDir) {
+		d := disk{Broker: id, Dir: dir.Dir, Total: dir.TotalBytes, Free: dir.UsableBytes}
+		if dir.ErrorCode != 0 {
+			d.Err = protocol.ErrorCode(dir.ErrorCode).Error()
+		}
+		all = append(all, d)
+	})
+	slices.SortFunc(all, func(a, b disk) int {
+		return cmp.Or(cmp.Compare(a.Broker, b.Broker), strings.Compare(a.Dir, b.Dir))
+	})
+	return all, err
+}
+
+// logDirs asks all brokers for their data directories, including the replicas of the given topics. It calls take for each
+// directory; the calls never overlap.
+func (c *cluster) logDirs(info *clusterInfo, topics []kmsg.DescribeLogDirsRequestTopic, take func(broker int32, dir *kmsg.DescribeLogDirsResponseDir)) error {
+	req := withLatestVersion(kmsg.NewPtrDescribeLogDirsRequest())
+	req.Topics = topics
+	err := requestBrokersConcurrently(c, requestPerLiveBroker(info, req), func(id int32, resp *kmsg.DescribeLogDirsResponse) error {
+		if err := responseError(resp.ErrorCode, nil, acl.Describe, acl.Cluster()); err != nil {
+			return err
+		}
+		for i := range resp.Dirs {
+			take(id, &resp.Dirs[i])
+		}
+		return nil
+	})
+	if isDenied(err) {
+		return &deniedError{acl.Describe, acl.Cluster()} // report the denial once, not once per broker
+	}
+	return err
+}

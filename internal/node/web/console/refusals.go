@@ -1,0 +1,214 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/node/stats"
+)
+
+const refusalsOnPage = 200
+
+// refusalsPage lists the requests that authorization denied in the last hour.
+type refusalsPage struct {
+	Find   string
+	Rows   []refusalRow // the newest first
+	Total  int          // number of refusals that match Find
+	Silent []int32      // brokers that did not answer
+}
+
+type refusalRow struct {
+	stats.Refusal
+	Broker int32
+}
+
+// denialRemedy tells an administrator how to allow an action that was denied.
+type denialRemedy struct {
+	Text    string
+	Command string // may be empty
+	Link    string // URL of the form that does the same as Command; may be empty
+}
+
+// remedyFor returns the remedy for a denied action: to delete the Deny ACL (the argument denial) if there is one, and
+// otherwise to add an Allow ACL.
+func remedyFor(a acl.Action, denial *acl.Binding) *denialRemedy {
+	if denial != nil {
+		return &denialRemedy{"Delete the denial", denial.DeleteCommand(), deleteACLLink(denial)}
+	}
+	// A client chooses these names. It must not be able to trick an administrator into allowing every resource or every
+	// user.
+	if strings.TrimSpace(a.Resource.Name) == acl.Wildcard || strings.TrimSpace(a.Principal.Name) == acl.Wildcard {
+		return &denialRemedy{Text: "No ACL can allow just this request: in an ACL, * matches every name."}
+	}
+	r, who := &denialRemedy{Text: "Allow it", Command: a.GrantCommand(acl.Decision{})}, a.Principal.String()
+	if a.IsProducerIDRequest() {
+		r.Text = "Allow it to write to its topic"
+		a.Operation, a.Resource = acl.Write, acl.Resource{Type: acl.TopicResource} // the form asks for the name
+	}
+	if plain := func(s string) bool { return s == strings.TrimSpace(escapeUnprintable(s)) }; plain(who) && plain(a.Resource.Name) && slices.Contains(formTypes, a.Resource.Type) {
+		r.Link = "/security/allow?" + queryOf("principal", who, "operation", a.Operation.Name(), "type", a.Resource.Type.Name(), "name", a.Resource.Name)
+	}
+	return r
+}
+
+// Remedy returns what would allow the refused action, or nil if the action is allowed now.
+func (r *refusalRow) Remedy() *denialRemedy {
+	switch {
+	case r.Allowed:
+		return nil
+	case r.NoACL:
+		return &denialRemedy{Text: "Only nodes with the cluster's secret may do this."}
+	}
+	return remedyFor(acl.Action{Principal: r.Principal, Operation: r.Operation, Resource: r.Resource, API: r.API}, r.Denial)
+}
+
+// What returns the resource in words.
+func (r *refusalRow) What() string { return resourceText(r.Resource) }
+
+func (v *pageRequest) refusalsPage() error {
+	if !v.who.May(acl.Describe, acl.Cluster()) { // the recorders would return an empty list instead of an error
+		return &deniedError{acl.Describe, acl.Cluster()}
+	}
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	p := &refusalsPage{Find: v.trimmedFormValue("find")}
+	find, answers := strings.ToLower(p.Find), v.queryStats(info, stats.Question{Refusals: true})
+	for _, b := range info.Brokers {
+		if answers[b.ID] == nil {
+			p.Silent = append(p.Silent, b.ID)
+			continue
+		}
+		for _, f := range answers[b.ID].Refusals {
+			if strings.Contains(strings.ToLower(f.Principal.String()+" "+f.Resource.Name+" "+f.Operation.Name()), find) {
+				p.Rows = append(p.Rows, refusalRow{f, b.ID})
+			}
+		}
+	}
+	slices.SortFunc(p.Rows, func(a, b refusalRow) int { return b.Last.Compare(a.Last) })
+	p.Total, p.Rows = len(p.Rows), p.Rows[:min(len(p.Rows), refusalsOnPage)]
+	return v.showPage("refusals", "Refusals", "security", p)
+}
+
+// explainAccessPage says whether a principal may do something, and why.
+type explainAccessPage struct {
+	Principal, Operation, Type, Name, Host string
+	MemberOf                               string // the groups of a login, separated by |
+	Operations, Types                      []string
+
+	Verdict string // empty until the form has been submitted
+	Allowed bool
+	ACLs    []evaluatedACLRow // the ACLs that cover the resource
+	More    int               // number of further ACLs that are not shown
+	Remedy  *denialRemedy
+	Note    string
+	Command string
+	Failure *displayedError
+}
+
+type evaluatedACLRow struct {
+	aclRow
+	Decides bool
+	Why     string // why the ACL does not apply; empty if it does
+}
+
+func (v *pageRequest) serveExplainAccess() error {
+	p := &explainAccessPage{Principal: v.trimmedFormValue("principal"), Operation: cmp.Or(v.trimmedFormValue("operation"), "Read"), Type: cmp.Or(v.trimmedFormValue("type"), "Topic"),
+		Name: v.trimmedFormValue("name"), Host: v.trimmedFormValue("host"), MemberOf: v.trimmedFormValue("groups")}
+	p.Operations, p.Types = aclFormChoices(acl.Read)
+	if p.Principal != "" {
+		p.Failure = v.toDisplayedError(v.explainAccess(p))
+	}
+	return v.showPage("explain", "Why is it refused?", "security", p)
+}
+
+// action parses the form's fields into the action to be authorized.
+func (p *explainAccessPage) action() (a acl.Action, err error) {
+	kind, name, _ := strings.Cut(p.Principal, ":")
+	a = acl.Action{Principal: auth.Principal{Type: kind, Name: name}, Operation: acl.ParseOperation(p.Operation), Resource: acl.Resource{Type: acl.ParseResourceType(p.Type), Name: p.Name}}
+	if a.Resource.Type == acl.ClusterResource {
+		a.Resource = acl.Cluster()
+	}
+	if p.Host != "" {
+		if a.Host, err = netip.ParseAddr(p.Host); err != nil {
+			return a, inputError(fmt.Sprintf("%q is not an IP address", p.Host))
+		}
+	}
+	var groups []string
+	for group := range strings.SplitSeq(p.MemberOf, "|") {
+		if group = strings.TrimSpace(group); group != "" {
+			groups = append(groups, group)
+		}
+	}
+	if a.Principal, err = a.Principal.WithGroups(groups); err != nil {
+		return a, inputError(err.Error())
+	}
+	switch {
+	case kind == "" || name == "":
+		return a, inputError(fmt.Sprintf("%q is not a principal such as User:alice", p.Principal))
+	case !slices.Contains(formTypes, a.Resource.Type) || a.Resource.Name == "":
+		return a, inputError("no resource is specified")
+	case !slices.Contains(a.Resource.Type.Operations(), a.Operation):
+		return a, inputError(fmt.Sprintf("the operation %s does not apply to %s", p.Operation, resourceText(a.Resource)))
+	}
+	return a, nil
+}
+
+// explainAccess answers the form's question from the ACLs, as barnabas acl explain does. No Kafka request reveals super.users, the
+// groups of principals or allow.everyone.if.no.acl.found. To keep them confidential, decide uses these settings only for a
+// user who may change all ACLs anyway.
+func (v *pageRequest) explainAccess(p *explainAccessPage) error {
+	a, err := p.action()
+	if err != nil {
+		return err
+	}
+	covering, err := v.acls(acl.Filter{ResourceType: a.Resource.Type, ResourceName: &a.Resource.Name, PatternType: acl.MatchPattern})
+	if err != nil {
+		return err
+	}
+	options := acl.Options{ProtectedTopics: v.who.Context.Config().Broker().Authorization.ProtectedTopics}
+	if own := v.who.Context.ACLs; own != nil && v.who.MayQuietly(acl.Alter, acl.Cluster()) {
+		options = own.Options()
+		options.Groups = own.Groups()
+	} else {
+		p.Note = "This is what the ACLs say. Super users, groups of principals and allow.everyone.if.no.acl.found are taken into account only if you have Alter on the cluster."
+	}
+	authorizer := acl.NewStandardAuthorizer(options)
+	authorizer.Swap(acl.NewSnapshot(func(yield func(acl.Binding) bool) {
+		for i := 0; i < len(covering) && yield(covering[i].Binding); i++ {
+		}
+	}))
+	x, verb := authorizer.Explain(a), "may"
+	if p.Allowed = !x.Decision.Refused(); !p.Allowed {
+		verb, p.Remedy = "may not", remedyFor(a, x.Decision.Binding)
+	}
+	if x.Decision.DryRun {
+		p.Note = "barnabas.acl.dry.run is on: the broker reports this refusal, and lets the request pass."
+	}
+	p.Verdict = fmt.Sprintf("%s %s %s on %s: %s.", a.Principal, verb, a.Operation.Name(), resourceText(a.Resource), x.Decision.Why())
+	for _, c := range x.ACLs {
+		p.ACLs = append(p.ACLs, evaluatedACLRow{aclRow{*c.Binding}, c.Binding == x.Decision.Binding, c.Why})
+	}
+	slices.SortStableFunc(p.ACLs, func(a, b evaluatedACLRow) int { return cmp.Compare(min(len(a.Why), 1), min(len(b.Why), 1)) })
+	p.More = max(0, len(p.ACLs)-aclsOnPage)
+	p.ACLs = p.ACLs[:len(p.ACLs)-p.More]
+	resource := strings.ReplaceAll(resourceWord(a.Resource.Type), " ", "-") + ":" + a.Resource.Name
+	if a.Resource.Type == acl.ClusterResource {
+		resource = "cluster"
+	}
+	var words []string
+	if p.Host != "" {
+		words = append(words, "--host", p.Host)
+	}
+	for _, group := range a.Principal.GroupNames() {
+		words = append(words, "--member-of", group)
+	}
+	p.Command = commandLineWithArgs("acl explain", []string{a.Principal.String(), a.Operation.Name(), resource}, words...)
+	return nil
+}

@@ -1,0 +1,205 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+)
+
+// configResource identifies a resource that has settings: a topic, a broker, or all brokers.
+type configResource struct {
+	kind   kmsg.ConfigResourceType
+	name   string
+	broker int32             // the broker to send the requests to
+	own    kmsg.ConfigSource // the config source of settings made on this very resource
+	guard  acl.Resource
+}
+
+func topicConfigResource(name string) configResource {
+	return configResource{kmsg.ConfigResourceTypeTopic, name, anyBroker, kmsg.ConfigSourceDynamicTopicConfig, acl.Topic(name)}
+}
+
+type settingRow struct {
+	Name, Value, Source string
+	Changed             bool // set on this topic or broker itself
+	Fixed               bool // only a restart changes it
+	Secret              bool // Value is not the value
+}
+
+// sources names where the value of a setting comes from.
+var sources = map[kmsg.ConfigSource]string{
+	kmsg.ConfigSourceDynamicTopicConfig:         "this topic",
+	kmsg.ConfigSourceDynamicBrokerConfig:        "this broker (dynamic)",
+	kmsg.ConfigSourceDynamicDefaultBrokerConfig: "all brokers",
+	kmsg.ConfigSourceStaticBrokerConfig:         "the broker's file",
+	kmsg.ConfigSourceDefaultConfig:              "default",
+}
+
+// settings returns the settings of a resource. Those with default values are included only if all is true. Settings made on
+// the resource itself come first.
+func (v *pageRequest) settings(of configResource, all bool) (rows []settingRow, err error) {
+	req := withLatestVersion(kmsg.NewPtrDescribeConfigsRequest())
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: of.kind, ResourceName: of.name}}
+	resp, err := sendRequest[*kmsg.DescribeConfigsResponse](v.cluster, of.broker, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Resources {
+		if err := responseError(r.ErrorCode, r.ErrorMessage, acl.DescribeConfigs, of.guard); err != nil {
+			return nil, err
+		}
+		for _, c := range r.Configs {
+			row := settingRow{c.Name, text(c.Value), sources[c.Source], c.Source == of.own, c.ReadOnly, c.IsSensitive}
+			if c.IsSensitive {
+				row.Value = "(secret)"
+			}
+			if all || c.Source != kmsg.ConfigSourceDefaultConfig {
+				rows = append(rows, row)
+			}
+		}
+	}
+	slices.SortFunc(rows, func(a, b settingRow) int {
+		if a.Changed != b.Changed {
+			if a.Changed {
+				return -1
+			}
+			return 1
+		}
+		return strings.Compare(a.Name, b.Name)
+	})
+	return rows, nil
+}
+
+// parseSettingLine parses a name=value line of a settings form.
+func parseSettingLine(line string) (name string, value *string, err error) {
+	name, text, ok := strings.Cut(line, "=")
+	if !ok {
+		return "", nil, inputError(fmt.Sprintf("write settings as name=value, one per line, not as %s", line))
+	}
+	return strings.TrimSpace(name), kmsg.StringPtr(strings.TrimSpace(text)), nil
+}
+
+// parseSetting is parseSettingLine for a setting of a topic or a broker. It converts a value with a unit, such as 7d.
+func parseSetting(line string) (name string, value *string, err error) {
+	if name, value, err = parseSettingLine(line); err != nil {
+		return "", nil, err
+	}
+	if *value, err = ops.ConvertToSettingUnit(name, *value); err != nil {
+		return "", nil, inputError("cannot set " + err.Error())
+	}
+	return name, value, nil
+}
+
+// settingLines returns the lines of a settings field in the form that a command takes, without spaces around the equals
+// sign.
+func settingLines(text string) []string {
+	all := formLines(text)
+	for i, line := range all {
+		if name, value, err := parseSettingLine(line); err == nil {
+			all[i] = name + "=" + *value
+		}
+	}
+	return all
+}
+
+func (v *pageRequest) topicSettings() error {
+	c, t, err := v.topicChangeForm("Change settings", "/settings")
+	if err != nil {
+		return err
+	}
+	return v.serveSettings(c, topicConfigResource(t.name), "retention.ms=7d", func(set, reset []string) string {
+		var options []string
+		for _, line := range set {
+			options = append(options, "-c", line)
+		}
+		for _, name := range reset {
+			options = append(options, "-d", name)
+		}
+		return commandLineWithArg("topic alter", t.name, options...)
+	})
+}
+
+// brokerSettings serves the settings of one broker, or with the name "all" those that all brokers have in common.
+func (v *pageRequest) brokerSettings() error {
+	name := v.r.PathValue("broker")
+	of, words := configResource{kmsg.ConfigResourceTypeBroker, "", anyBroker, kmsg.ConfigSourceDynamicDefaultBrokerConfig, acl.Cluster()}, []string{"cluster"}
+	c := &changeForm{Title: "Settings of all brokers", Button: "Change settings", Section: "brokers", Back: "/brokers", BackText: "Brokers"}
+	if name != "all" {
+		info, err := v.describe()
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(info.Brokers, func(b brokerInfo) bool { return strconv.Itoa(int(b.ID)) == name })
+		if i < 0 {
+			return inputError("the URL does not specify a broker")
+		}
+		of.name, of.broker, of.own = name, info.Brokers[i].ID, kmsg.ConfigSourceDynamicBrokerConfig
+		c.Title, words = "Settings of broker "+name, []string{"broker", name}
+	}
+	c.Action = "/brokers/" + name + "/settings"
+	c.done = c.Action
+	return v.serveSettings(c, of, "log.retention.ms=7d", func(set, reset []string) string {
+		var commands []string
+		if len(set) > 0 {
+			commands = append(commands, commandLineWithArgs("config set", slices.Concat(words, set)))
+		}
+		if len(reset) > 0 {
+			commands = append(commands, commandLineWithArgs("config delete", slices.Concat(words, reset)))
+		}
+		return strings.Join(commands, " && ")
+	})
+}
+
+// serveSettings completes and serves a form that sets some settings and resets others.
+func (v *pageRequest) serveSettings(c *changeForm, of configResource, example string, command func(set, reset []string) string) error {
+	c.Fields = []formField{
+		{Name: "set", Label: "Set", Value: normalizeLineEnds(v.r.PostFormValue("set")), Kind: "lines", Help: "One per line, such as " + example + ". The others stay as they are."},
+		{Name: "reset", Label: "Reset to the default", Value: normalizeLineEnds(v.r.PostFormValue("reset")), Kind: "lines", Help: "Names, one per line."},
+	}
+	set, reset := settingLines(c.Fields[0].Value), formLines(c.Fields[1].Value)
+	if c.Command = command(set, reset); len(set)+len(reset) == 0 {
+		c.Command = command([]string{"KEY=VALUE"}, nil)
+	}
+	if v.serveCommandIfRequested(c.Command) {
+		return nil
+	}
+	c.run = func() error { return v.alterSettings(of, set, reset) }
+	c.ShowsSettings, c.All = true, v.trimmedFormValue("settings") == "all"
+	var err error
+	if c.Settings, err = v.settings(of, c.All); err != nil {
+		c.Hidden = append(c.Hidden, *v.toDisplayedError(err))
+	}
+	return v.serveChange(c)
+}
+
+func (v *pageRequest) alterSettings(of configResource, set, reset []string) error {
+	if len(set)+len(reset) == 0 {
+		return inputError("no setting is specified")
+	}
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: of.kind, ResourceName: of.name}
+	for _, line := range set {
+		name, value, err := parseSetting(line)
+		if err != nil {
+			return err
+		}
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: kmsg.IncrementalAlterConfigOpSet, Value: value})
+	}
+	for _, name := range reset {
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete})
+	}
+	req := withLatestVersion(kmsg.NewPtrIncrementalAlterConfigsRequest())
+	req.Resources = append(req.Resources, resource)
+	resp, err := sendRequest[*kmsg.IncrementalAlterConfigsResponse](v.cluster, of.broker, req)
+	if err != nil {
+		return err
+	}
+	return singleResultError(resp.Resources, func(r kmsg.IncrementalAlterConfigsResponseResource) error {
+		return responseError(r.ErrorCode, r.ErrorMessage, acl.AlterConfigs, of.guard)
+	})
+}

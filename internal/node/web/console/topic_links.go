@@ -1,0 +1,67 @@
+package console
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// topicLinks are the groups, schemas and ACLs that belong to a topic, as far as the person may see them.
+type topicLinks struct {
+	Groups     []groupRow // with their lag in this topic
+	MoreGroups bool
+	SomeSilent bool // a broker has not named its groups
+	Schemas    []subjectRow
+	ShowsACLs  bool // the cluster has an authorizer, and the person may describe ACLs
+	ACLs       []aclGroup
+	MoreACLs   int
+}
+
+// aclsOfTopic is the number of ACLs that the page of a topic lists.
+const aclsOfTopic = 100
+
+// addReaders adds the groups that the brokers have named as readers of the topic.
+func (v *pageRequest) addReaders(info *clusterInfo, p *topicPage, answers brokerStats) {
+	var ids []string
+	for _, a := range answers {
+		ids = append(ids, a.Readers...)
+	}
+	p.SomeSilent = len(answers) < len(requestPerLiveBroker(info, &stats.Question{}))
+	if len(ids) == 0 {
+		return
+	}
+	slices.Sort(ids)
+	all, err := v.listGroups(info)
+	if err != nil {
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+	}
+	all = slices.DeleteFunc(all, func(g groupRow) bool {
+		_, reads := slices.BinarySearch(ids, g.ID)
+		return !reads
+	})
+	p.Groups, p.MoreGroups = all[:min(len(all), groupsOnPage)], len(all) > groupsOnPage
+	v.fillLags(p.Groups, p.Name)
+}
+
+// addTopicSchemas adds the newest schemas of the topic's keys and values.
+func (v *pageRequest) addTopicSchemas(p *topicPage) {
+	var err error
+	if p.Schemas, err = v.newestSchemas(p.Name+"-key", p.Name+"-value"); err != nil {
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+	}
+}
+
+// addTopicACLs adds the ACLs that cover the topic: by its name, by a prefix, or as one of all topics.
+func (v *pageRequest) addTopicACLs(p *topicPage) {
+	f := acl.Everything
+	f.ResourceType, f.ResourceName, f.PatternType = acl.TopicResource, &p.Name, acl.MatchPattern
+	rows, err := v.acls(f)
+	if err != nil && !errors.Is(err, protocol.ErrSecurityDisabled) {
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+	}
+	p.ShowsACLs, p.MoreACLs = err == nil, max(0, len(rows)-aclsOfTopic)
+	p.ACLs = groupACLs(rows[:len(rows)-p.MoreACLs])
+}

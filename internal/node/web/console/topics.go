@@ -1,0 +1,429 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+const (
+	topicsOnPage     = stats.MaxFound - 1
+	partitionsOnPage = 200
+)
+
+// topicRow is a topic in the list.
+type topicRow struct {
+	Name       string
+	Internal   bool
+	Partitions int
+	Replicas   int // replication factor
+	Leaderless int
+	Behind     int // number of under-replicated partitions
+	Bytes      int64
+	Rate       int64   // records written per minute; -1: not known
+	held       []int32 // the topic's partition numbers, used to request their sizes
+}
+
+// topicsPage is one page of the list of topics.
+type topicsPage struct {
+	Find  string
+	Only  string // "trouble", "internal" or ""
+	Order tableOrder
+	Later bool   // this is not the first page
+	Next  string // the address of the next page; empty: there is none
+	Rows  []topicRow
+	Sizes bool // the user may see the sizes
+	Notes []string
+}
+
+func (v *pageRequest) topicsPage() error {
+	order, err := v.readOrder("name", string(stats.ByPartitions), string(stats.ByReplicas), string(stats.ByRate), string(stats.BySize))
+	if err != nil {
+		return err
+	}
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	p := &topicsPage{Find: v.trimmedFormValue("find"), Only: v.trimmedFormValue("only"), Order: order}
+	search := stats.Search{Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}
+	var names []string
+	if order.String() == "name" {
+		names, err = v.topicsByName(p, search)
+	} else {
+		names, err = v.topicsInOrder(p, search, info)
+	}
+	if err != nil {
+		return err
+	}
+	err = v.walkTopics(slices.Sorted(slices.Values(names)), func(t *kmsg.DescribeTopicPartitionsResponseTopic) {
+		if n := len(p.Rows); n == 0 || p.Rows[n-1].Name != *t.Topic {
+			p.Rows = append(p.Rows, topicRow{Name: *t.Topic, Internal: t.IsInternal, Rate: -1})
+		}
+		p.Rows[len(p.Rows)-1].add(t)
+	})
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(p.Rows, func(a, b topicRow) int { return slices.Index(names, a.Name) - slices.Index(names, b.Name) })
+	p.Sizes = v.fillSizes(info, p.Rows) == nil
+	v.fillRates(info, p.Rows)
+	return v.showPage("topics", "Topics", "topics", p)
+}
+
+// topicsByName returns the topics of a page in the default order. Its cost does not grow with the number of topics.
+func (v *pageRequest) topicsByName(p *topicsPage, search stats.Search) ([]string, error) {
+	search.From = v.trimmedFormValue("from")
+	p.Later = search.From != ""
+	own, err := v.queryLocalStats(stats.Question{Search: &search})
+	if err != nil {
+		return nil, err
+	}
+	if len(own.Found) <= topicsOnPage {
+		return own.Found, nil
+	}
+	p.Next = "?" + queryOf("find", p.Find, "only", p.Only, "from", own.Found[topicsOnPage])
+	return own.Found[:topicsOnPage], nil
+}
+
+// topicsInOrder returns the topics of a page in any other order. It asks the brokers for one figure of each topic.
+func (v *pageRequest) topicsInOrder(p *topicsPage, search stats.Search, info *clusterInfo) ([]string, error) {
+	// Every topic has partitions and replicas, so this answer has all names.
+	by := stats.Measure(p.Order.Column)
+	if search.Measure = stats.ByPartitions; by == stats.ByReplicas {
+		search.Measure = by
+	}
+	own, err := v.queryLocalStats(stats.Question{Search: &search})
+	if err != nil {
+		return nil, err
+	}
+	names, values := slices.Sorted(maps.Keys(own.Measures)), own.Measures
+	if len(names) == stats.MaxMeasured {
+		p.Notes = append(p.Notes, fmt.Sprintf("Only the first %s topics by name are sorted. Search for a part of a name.", numberText(len(names))))
+	}
+	if by == stats.ByRate || by == stats.BySize {
+		search.Measure, values = by, map[string]int64{}
+		answers := v.queryStats(info, stats.Question{Search: &search})
+		if local := answers[v.options.NodeID]; local != nil && local.Measures == nil {
+			return nil, &deniedError{acl.Describe, acl.Cluster()}
+		}
+		for _, a := range answers {
+			for name, n := range a.Measures {
+				values[name] += n
+			}
+		}
+		if len(answers) < len(info.Brokers) {
+			p.Notes = append(p.Notes, "Not all brokers have answered. The order follows the figures of the others.")
+		}
+	}
+	sortRows(p.Order, names, func(a, b string) int {
+		if p.Order.Column == "name" {
+			return strings.Compare(a, b)
+		}
+		return cmp.Compare(values[a], values[b])
+	})
+	skip, _ := strconv.Atoi(v.trimmedFormValue("skip"))
+	names, next := pageOf(names, skip, topicsOnPage)
+	if p.Later = skip > 0; next > 0 {
+		p.Next = "?" + queryOf("find", p.Find, "only", p.Only, "sort", p.Order.String(), "skip", strconv.Itoa(next))
+	}
+	return names, nil
+}
+
+func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic) {
+	t.Partitions += len(part.Partitions)
+	for _, p := range part.Partitions {
+		t.Replicas = max(t.Replicas, len(p.Replicas))
+		switch {
+		case p.LeaderID < 0:
+			t.Leaderless++
+		case len(p.ISR) < len(p.Replicas):
+			t.Behind++
+		}
+		t.held = append(t.held, p.Partition)
+	}
+}
+
+// fillRates sets each row's Rate to the topic's write rate in the most recent sample, summed over the brokers.
+func (v *pageRequest) fillRates(info *clusterInfo, rows []topicRow) {
+	var q stats.Question
+	for i := range rows {
+		q.Rates = append(q.Rates, rows[i].Name)
+	}
+	all := v.queryStats(info, q)
+	for i := range rows {
+		for _, a := range all {
+			if a.Rates != nil {
+				rows[i].Rate = max(rows[i].Rate, 0) + a.Rates[rows[i].Name]
+			}
+		}
+		if rows[i].Rate == 0 && all.incomplete() {
+			rows[i].Rate = -1
+		}
+	}
+}
+
+// fillSizes sets each row's Bytes to the total size of all replicas of the topic.
+func (v *pageRequest) fillSizes(info *clusterInfo, rows []topicRow) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	index := map[string]*topicRow{}
+	var asked []kmsg.DescribeLogDirsRequestTopic
+	for i := range rows {
+		index[rows[i].Name] = &rows[i]
+		asked = append(asked, kmsg.DescribeLogDirsRequestTopic{Topic: rows[i].Name, Partitions: rows[i].held})
+	}
+	return v.logDirs(info, asked, func(_ int32, dir *kmsg.DescribeLogDirsResponseDir) {
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if row := index[t.Topic]; row != nil {
+					row.Bytes += p.Size
+				}
+			}
+		}
+	})
+}
+
+// topicPage is the data for the page about one topic.
+type topicPage struct {
+	Name       string
+	Internal   bool
+	Count      int // number of partitions
+	Replicas   int
+	Records    int64 // end offset minus start offset, summed over the partitions shown
+	Bytes      int64 // -1: not known
+	Partitions []partitionRow
+	Previous   string // first partition of the previous page; empty if there is none
+	Next       string
+	Charts     []chart
+	Incomplete bool // see overviewPage.Incomplete
+	Settings   []settingRow
+	All        bool // settings with their default value are shown too
+	Hidden     []displayedError
+	Order      tableOrder // of the partitions of this page
+	topicLinks
+
+	RemoteBytes   int64
+	CheckpointAge string // empty unless the topic is tiered
+}
+
+type partitionRow struct {
+	Partition  int32
+	Leader     int32
+	Replicas   []int32
+	ISR        []int32
+	Start, End int64 // -1: not known
+	Bytes      int64 // size of the leader's replica; -1 if unknown
+}
+
+// figure returns the value of a column.
+func (p *partitionRow) figure(column string) int64 {
+	switch column {
+	case "leader":
+		return int64(p.Leader)
+	case "start":
+		return p.Start
+	case "end":
+		return p.End
+	case "size":
+		return p.Bytes
+	}
+	return int64(p.Partition)
+}
+
+// Missing returns the replicas that are not in sync.
+func (p *partitionRow) Missing() []int32 {
+	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.ISR, id) })
+}
+
+func (v *pageRequest) serveTopic() error {
+	t, err := v.cluster.topic(v.r.PathValue("topic"))
+	if err != nil {
+		return err
+	}
+	p := &topicPage{Name: t.name, Internal: t.internal, Count: len(t.partitions), Bytes: -1, All: v.trimmedFormValue("settings") == "all"}
+	if p.Order, err = v.readOrder("partition", "leader", "start", "end", "size"); err != nil {
+		return err
+	}
+	from, _ := strconv.Atoi(v.trimmedFormValue("from"))
+	from = min(max(from, 0), len(t.partitions))
+	to := min(from+partitionsOnPage, len(t.partitions))
+	if from > 0 {
+		p.Previous = strconv.Itoa(max(0, from-partitionsOnPage))
+	}
+	if to < len(t.partitions) {
+		p.Next = strconv.Itoa(to)
+	}
+	t.partitions = t.partitions[from:to]
+	for _, part := range t.partitions {
+		p.Replicas = max(p.Replicas, len(part.Replicas))
+		p.Partitions = append(p.Partitions, partitionRow{part.Partition, part.Leader, part.Replicas, part.ISR, -1, -1, -1})
+	}
+	if err := v.addOffsets(p, t); err != nil {
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+	}
+	info, err := v.describe()
+	if err != nil {
+		return err
+	}
+	answers := v.queryStats(info, stats.Question{Topic: t.name, Readers: t.name})
+	p.Charts, p.Incomplete = answers.charts(), answers.incomplete()
+	if err = v.addSizes(info, p); err != nil {
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+	}
+	if !isDenied(err) { // ACLs need the same right as sizes
+		v.addTopicACLs(p)
+	}
+	v.addReaders(info, p, answers)
+	v.addTopicSchemas(p)
+	sortRows(p.Order, p.Partitions, func(a, b partitionRow) int { return cmp.Compare(a.figure(p.Order.Column), b.figure(p.Order.Column)) })
+	if p.Settings, err = v.settings(topicConfigResource(t.name), p.All); err != nil {
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+	}
+	if err := v.addRemoteSummary(p); err != nil {
+		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))
+	}
+	return v.showPage("topic", t.name, "topics", p)
+}
+
+func (v *pageRequest) addOffsets(p *topicPage, t *topicMetadata) error {
+	asked := map[string]*topicMetadata{t.name: t}
+	start, err := v.offsets(asked, allPartitions, atStart)
+	if err != nil {
+		return err
+	}
+	end, err := v.offsets(asked, allPartitions, atEnd)
+	for i := range p.Partitions {
+		row := &p.Partitions[i]
+		key := protocol.TopicPartition{Topic: t.name, Partition: row.Partition}
+		first, known := start[key]
+		last, ended := end[key]
+		if known && ended {
+			row.Start, row.End = first, last
+			p.Records += last - first
+		}
+	}
+	return err
+}
+
+func (v *pageRequest) addSizes(info *clusterInfo, p *topicPage) error {
+	index := map[int32]*partitionRow{}
+	topic := kmsg.DescribeLogDirsRequestTopic{Topic: p.Name}
+	for i := range p.Partitions {
+		index[p.Partitions[i].Partition] = &p.Partitions[i]
+		topic.Partitions = append(topic.Partitions, p.Partitions[i].Partition)
+	}
+	total := int64(0)
+	err := v.logDirs(info, []kmsg.DescribeLogDirsRequestTopic{topic}, func(broker int32, dir *kmsg.DescribeLogDirsResponseDir) {
+		for _, t := range dir.Topics {
+			for _, replica := range t.Partitions {
+				total += replica.Size
+				if row := index[replica.Partition]; row != nil && row.Leader == broker {
+					row.Bytes = replica.Size
+				}
+			}
+		}
+	})
+	if isDenied(err) {
+		return err
+	}
+	p.Bytes = total
+	return err
+}
+
+// newTopicForm is the form that creates a topic.
+type newTopicForm struct {
+	Name       string
+	Partitions string
+	Replicas   string
+	Settings   string // key=value, one a line
+	Command    string
+	Failure    *displayedError
+}
+
+func (v *pageRequest) showNewTopicForm() error {
+	f := v.readNewTopicForm()
+	return v.showPage("new-topic", "New topic", "topics", f)
+}
+
+func (v *pageRequest) readNewTopicForm() *newTopicForm {
+	f := &newTopicForm{Name: v.trimmedFormValue("name"), Partitions: v.trimmedFormValue("partitions"), Replicas: v.trimmedFormValue("replicas"), Settings: normalizeLineEnds(v.r.FormValue("settings"))}
+	var words []string
+	if f.Partitions != "" {
+		words = append(words, "-p", f.Partitions)
+	}
+	if f.Replicas != "" {
+		words = append(words, "-r", f.Replicas)
+	}
+	for _, line := range settingLines(f.Settings) {
+		words = append(words, "-c", line)
+	}
+	f.Command = commandLineWithArg("topic create", cmp.Or(f.Name, "NAME"), words...)
+	return f
+}
+
+// normalizeLineEnds converts the CR LF line ends that browsers send in form fields to LF.
+func normalizeLineEnds(s string) string { return strings.ReplaceAll(s, "\r\n", "\n") }
+
+func (v *pageRequest) submitNewTopicForm() error {
+	f := v.readNewTopicForm()
+	if v.serveCommandIfRequested(f.Command) {
+		return nil
+	}
+	if err := v.createTopic(f); err != nil {
+		f.Failure = v.toDisplayedError(err)
+		return v.showPage("new-topic", "New topic", "topics", f)
+	}
+	return v.seeOther("/topics/" + f.Name)
+}
+
+func (v *pageRequest) createTopic(f *newTopicForm) error {
+	t := kmsg.NewCreateTopicsRequestTopic()
+	t.Topic, t.NumPartitions, t.ReplicationFactor = f.Name, -1, -1
+	if f.Name == "" {
+		return inputError("the topic needs a name")
+	}
+	if f.Partitions != "" {
+		n, err := strconv.ParseInt(f.Partitions, 10, 32)
+		if err != nil || n < 1 {
+			return inputError(fmt.Sprintf("%s is not a valid number of partitions", f.Partitions))
+		}
+		t.NumPartitions = int32(n)
+	}
+	if f.Replicas != "" {
+		n, err := strconv.ParseInt(f.Replicas, 10, 16)
+		if err != nil || n < 1 {
+			return inputError(fmt.Sprintf("%s is not a valid number of replicas", f.Replicas))
+		}
+		t.ReplicationFactor = int16(n)
+	}
+	for _, line := range formLines(f.Settings) {
+		name, value, err := parseSetting(line)
+		if err != nil {
+			return err
+		}
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: value})
+	}
+	req := withLatestVersion(kmsg.NewPtrCreateTopicsRequest())
+	req.Topics, req.TimeoutMillis = []kmsg.CreateTopicsRequestTopic{t}, changeTimeoutMs
+	resp, err := sendRequest[*kmsg.CreateTopicsResponse](v.cluster, anyBroker, req)
+	if err != nil {
+		return err
+	}
+	for _, answer := range resp.Topics {
+		if err := responseError(answer.ErrorCode, answer.ErrorMessage, acl.Create, acl.Topic(f.Name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,187 @@
+package rest
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
+)
+
+const (
+	// clientID is the client id under which quotas and the audit record know this API.
+	clientID = "barnabas-rest"
+	// idleClient is how long a Kafka client must be unused before it can be closed. No timer closes it; see closeIdle.
+	idleClient = time.Minute
+	// maxClients limits the Kafka clients that one principal can have at a time, one for each address and set of groups; see
+	// package places.
+	maxClients = 64
+	// maxDialing limits the connections that are being opened to one broker. Until such a connection has named its caller,
+	// it counts for this broker's address in max.connections.per.ip.
+	maxDialing = 4
+)
+
+// callerIdentity identifies the caller for which a Kafka client sends requests. ACLs and quotas can depend on every field.
+type callerIdentity struct {
+	principal auth.Principal
+	host      netip.Addr
+	listener  string
+}
+
+func identityOf(who *request.Caller) callerIdentity {
+	return callerIdentity{who.Principal, who.Host, who.Listener}
+}
+
+// clientCache holds one Kafka client for each recent caller.
+type clientCache struct {
+	mu     sync.Mutex
+	of     map[callerIdentity]*callerClient
+	places limit.FairShare[limit.Client] // counts the clients by request.Caller.Client
+	closed bool
+}
+
+// callerClient is the Kafka client of a caller.
+type callerClient struct {
+	*kgo.Client
+	owner limit.Client
+	users int       // the number of requests that are using the client
+	used  time.Time // when the last request finished with it
+	// topics has the topics that the client has produced to, as they were then. The client would notice a change late or
+	// never, so a new client replaces it.
+	topics    map[string]topicShape
+	isRemoved bool // the client is no longer in the cache, and its last user closes it
+}
+
+func (c *clientCache) init() {
+	c.of, c.places.Max = map[callerIdentity]*callerClient{}, maxClients
+}
+
+// clientOptions returns the options that all Kafka clients of a caller share, followed by the extra ones given.
+func (h *Handler) clientOptions(who *request.Caller, more ...kgo.Opt) []kgo.Opt {
+	caller := *who // copied, because the client outlives the HTTP request
+	return append([]kgo.Opt{
+		kgo.SeedBrokers(Self), kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.MetadataMinAge(100 * time.Millisecond),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+			release, err := h.dialing.acquire(ctx, address)
+			if err != nil {
+				return nil, err
+			}
+			defer release()
+			return h.opts.Dial(ctx, &caller, address)
+		}),
+	}, more...)
+}
+
+// acquireKafkaClient returns the caller's Kafka client, and a function to call when the request has finished using it.
+// A request that produces passes its topic, and others the zero value.
+func (c *apiRequest) acquireKafkaClient(topic topicShape) (cl *kgo.Client, done func(), err error) {
+	all, id := &c.h.clients, identityOf(c.who)
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	found := all.of[id]
+	if found != nil && topic.name != "" {
+		if known, ok := found.topics[topic.name]; ok && known != topic {
+			all.remove(id)
+			found = nil
+		}
+	}
+	if found == nil {
+		owner := c.who.Client()
+		all.closeIdle(owner)
+		if all.closed || !all.places.Take(owner) {
+			return nil, nil, errorf(http.StatusServiceUnavailable, "Too many concurrent users")
+		}
+		// No delivery timeout is set; the request's context limits how long a record may take. A delivery timeout would be
+		// measured from the record's timestamp, and so would reject records with old timestamps.
+		created, err := kgo.NewClient(c.h.clientOptions(c.who, kgo.RecordPartitioner(partitioner{}), kgo.ProducerLinger(time.Millisecond),
+			kgo.UnknownTopicRetries(3), kgo.ProducerBatchCompression(kgo.NoCompression()), maxBatchBytesOption(c.who.Context))...)
+		if err != nil {
+			all.places.Add(owner, -1)
+			return nil, nil, err
+		}
+		found = &callerClient{Client: created, owner: owner, topics: map[string]topicShape{}}
+		all.of[id] = found
+	}
+	if topic.name != "" {
+		found.topics[topic.name] = topic
+	}
+	found.users++
+	return found.Client, func() {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		found.users--
+		found.used = time.Now()
+		all.closeIfUnused(found)
+	}, nil
+}
+
+// closeIdle runs before a client is created for an owner. It closes the clients that have been unused for longer than
+// idleClient, and unused clients of that owner for as long as it has no room. The caller holds the lock.
+func (c *clientCache) closeIdle(owner limit.Client) {
+	for id, cl := range c.of {
+		isInTheWay := cl.owner == owner && !c.places.HasRoom(owner, 1)
+		if cl.users == 0 && (isInTheWay || time.Since(cl.used) > idleClient) {
+			c.remove(id)
+		}
+	}
+}
+
+func (c *clientCache) remove(id callerIdentity) {
+	c.of[id].isRemoved = true
+	c.closeIfUnused(c.of[id])
+	delete(c.of, id)
+}
+
+// closeIfUnused closes a removed client that has no users. The caller holds the lock.
+func (c *clientCache) closeIfUnused(cl *callerClient) {
+	if cl.isRemoved && cl.users == 0 {
+		go cl.Close() // in a goroutine, because Close waits for the client's connections
+		c.places.Add(cl.owner, -1)
+	}
+}
+
+func (c *clientCache) closeAll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	for id := range c.of {
+		c.remove(id)
+	}
+}
+
+// partitioner chooses the partition of a record that names none, as Java's producer does.
+type partitioner struct{}
+
+// ForTopic implements [kgo.Partitioner].
+func (partitioner) ForTopic(topic string) kgo.TopicPartitioner {
+	return topicPartitioner{kgo.StickyKeyPartitioner(nil).ForTopic(topic)}
+}
+
+type topicPartitioner struct{ kgo.TopicPartitioner }
+
+// RequiresConsistency implements [kgo.TopicPartitioner].
+func (p topicPartitioner) RequiresConsistency(r *kgo.Record) bool {
+	return r.Partition >= 0 || p.TopicPartitioner.RequiresConsistency(r)
+}
+
+// Partition implements [kgo.TopicPartitioner].
+func (p topicPartitioner) Partition(r *kgo.Record, n int) int {
+	if r.Partition >= 0 {
+		return int(r.Partition)
+	}
+	return p.TopicPartitioner.Partition(r, n)
+}
+
+// OnNewBatch implements [kgo.TopicPartitionerOnNewBatch]: records without a key change their partition with each batch.
+func (p topicPartitioner) OnNewBatch() {
+	if inner, ok := p.TopicPartitioner.(kgo.TopicPartitionerOnNewBatch); ok {
+		inner.OnNewBatch()
+	}
+}

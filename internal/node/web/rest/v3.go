@@ -1,0 +1,213 @@
+package rest
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/node/web"
+)
+
+// routesV3 returns the endpoints of v3 by route; see [routesV2]. Each kind of resource has one [lister], which serves its lists
+// and its single resources.
+func routesV3() map[string]endpoint {
+	const (
+		cluster   = " /v3/clusters/{cluster}"
+		topic     = cluster + "/topics/{topic}"
+		partition = topic + "/partitions/{partition}"
+		broker    = cluster + "/brokers/{broker}"
+		group     = cluster + "/consumer-groups/{group}"
+		consumer  = group + "/consumers/{consumer}"
+		aclFilter = "?resource_type&resource_name&pattern_type&principal&host&operation&permission"
+	)
+	routes := map[string]endpoint{
+		"GET /v3/clusters": listOf(clustersV3),
+		"GET" + cluster:    oneOf(clustersV3),
+
+		"GET" + cluster + "/brokers":           listOf(brokersV3),
+		"GET" + broker:                         oneOf(brokersV3),
+		"GET" + broker + "/partition-replicas": listOf(replicasV3),
+		"GET" + cluster + "/brokers/-/configs": listOf(brokerConfigs.lister()),
+
+		"GET" + cluster + "/topics?includeAuthorizedOperations": listOf(topicsV3),
+		"GET" + topic + "?include_authorized_operations":        oneOf(topicsV3),
+		"POST" + cluster + "/topics":                            withBody((*apiRequest).createTopicV3),
+		"PATCH" + topic:                                         withBody((*apiRequest).addPartitionsV3),
+		"DELETE" + topic:                                        withoutBody((*apiRequest).deleteTopicV3),
+		"POST" + topic + "/records":                             {(*apiRequest).produceV3},
+		"GET" + cluster + "/topics/-/configs":                   listOf(topicConfigs.lister()),
+
+		"GET" + topic + "/partitions":                           listOf(partitionsV3),
+		"GET" + partition:                                       oneOf(partitionsV3),
+		"GET" + partition + "/offset?offset_type":               oneOf(offsetsV3),
+		"GET" + partition + "/replicas":                         listOf(replicasV3),
+		"GET" + partition + "/replicas/{broker}":                oneOf(replicasV3),
+		"GET" + partition + "/reassignment":                     oneOf(reassignmentsV3),
+		"GET" + topic + "/partitions/-/reassignment":            listOf(reassignmentsV3),
+		"GET" + cluster + "/topics/-/partitions/-/reassignment": listOf(reassignmentsV3),
+
+		"GET" + cluster + "/consumer-groups": listOf(groupsV3),
+		"GET" + group:                        oneOf(groupsV3),
+		"GET" + group + "/consumers":         listOf(consumersV3),
+		"GET" + consumer:                     oneOf(consumersV3),
+		"GET" + consumer + "/assignments":    listOf(assignmentsV3),
+		"GET" + consumer + "/assignments/{topic}/partitions/{partition}": oneOf(assignmentsV3),
+		"GET" + group + "/lags":                                listOf(lagsV3),
+		"GET" + group + "/lags/{topic}/partitions/{partition}": oneOf(lagsV3),
+		"GET" + group + "/lag-summary":                         oneOf(lagSummaryV3),
+
+		"GET" + cluster + "/acls" + aclFilter:    listOf(aclsV3),
+		"DELETE" + cluster + "/acls" + aclFilter: withoutBody((*apiRequest).deleteACLsV3),
+		"POST" + cluster + "/acls":               withBody((*apiRequest).createACLV3),
+		"POST" + cluster + "/acls:batch":         withBody((*apiRequest).createACLsV3),
+	}
+	for path, scope := range map[string]configScope{topic + "/configs": topicConfigs, broker + "/configs": brokerConfigs, cluster + "/broker-configs": clusterConfigs} {
+		routes["GET"+path] = listOf(scope.lister())
+		routes["GET"+path+"/{name}"] = oneOf(scope.lister())
+		routes["PUT"+path+"/{name}"] = withBody(scope.set)
+		routes["DELETE"+path+"/{name}"] = withoutBody(scope.reset)
+		routes["POST"+path+":alter"] = withBody(scope.alterMany)
+	}
+	return routes
+}
+
+// fields are the fields of a resource in JSON.
+type fields map[string]any
+
+// link is the value of a field that points to another resource: its path below the cluster.
+type link string
+
+// lister finds the resources of one kind that the caller may see. It uses the values in the path to ask for less, and a value that
+// the route lacks means all. It passes each resource to emit, with its path below the cluster.
+type lister struct {
+	kind string
+	find func(q query, emit func(path string, f fields)) error
+}
+
+// query is a request of v3, with an admin client that has the caller's rights.
+type query struct {
+	*apiRequest
+	ctx   context.Context
+	admin *ops.Admin
+}
+
+func (c *apiRequest) withQuery(f func(query) (any, error)) (any, error) {
+	return withAdminClient(c, func(ctx context.Context, a *ops.Admin) (any, error) { return f(query{c, ctx, a}) })
+}
+
+// listOf returns an endpoint for all that a lister finds. A list can be long, so each resource is written when it is found. After
+// an error in the middle, the JSON lacks its end.
+func listOf(l lister) endpoint {
+	return withoutBody(func(c *apiRequest) (any, error) {
+		return c.withQuery(func(q query) (any, error) {
+			links, e, count := c.newLinker(), json.NewEncoder(c.w), 0
+			e.SetEscapeHTML(false)
+			begin := func() {
+				self, _ := json.Marshal(links.base + c.URL.RequestURI())
+				c.w.Header().Set("Content-Type", "application/json")
+				io.WriteString(c.w, `{"kind":"`+l.kind+`List","metadata":{"self":`+string(self)+`,"next":null},"data":[`)
+			}
+			err := l.find(q, func(path string, f fields) {
+				if count++; count == 1 {
+					begin()
+				} else {
+					io.WriteString(c.w, ",")
+				}
+				e.Encode(links.resource(l.kind, path, f))
+			})
+			if count == 0 && err != nil {
+				return nil, err
+			}
+			if count == 0 {
+				begin()
+			}
+			if err == nil {
+				io.WriteString(c.w, "]}\n")
+			}
+			return answered, nil
+		})
+	})
+}
+
+// oneOf returns an endpoint for the resource of a lister that has the path of the request.
+func oneOf(l lister) endpoint {
+	return withoutBody(func(c *apiRequest) (any, error) {
+		return c.withQuery(func(q query) (found any, err error) {
+			var segments []any
+			for _, escaped := range strings.Split(c.URL.EscapedPath(), "/")[4:] { // those after /v3/clusters/ID
+				segment, _ := url.PathUnescape(escaped)
+				segments = append(segments, segment)
+			}
+			wanted := pathOf(segments...)
+			err = l.find(q, func(path string, f fields) {
+				if path == wanted {
+					found = c.newLinker().resource(l.kind, path, f)
+				}
+			})
+			if err == nil && found == nil {
+				err = errorf(http.StatusNotFound, "%s %.500s cannot be found.", strings.TrimPrefix(l.kind, "Kafka"), wanted)
+			}
+			return found, err
+		})
+	})
+}
+
+// linker completes resources for the response to one request.
+type linker struct {
+	base    string // the URL of the listener
+	cluster string // the id
+}
+
+func (c *apiRequest) newLinker() linker {
+	base, _ := web.BaseURL(c.Request)
+	return linker{base.String(), c.who.Context.Image().ClusterID()}
+}
+
+func (l linker) url(path string) string { return l.base + pathOf("v3", "clusters", l.cluster) + path }
+
+// resource adds what every resource has to its fields, and turns its links into URLs.
+func (l linker) resource(kind, path string, f fields) fields {
+	for name, value := range f {
+		if to, ok := value.(link); ok {
+			f[name] = fields{"related": l.url(string(to))}
+		}
+	}
+	metadata := fields{"self": l.url(path)}
+	if !strings.Contains(path, "?") { // an ACL has no name
+		metadata["resource_name"] = resourceName(l.cluster, path)
+	}
+	f["kind"], f["metadata"], f["cluster_id"] = kind, metadata, l.cluster
+	return f
+}
+
+// resourceName returns Confluent's name for the resource at a path: crn:///kafka=ID/topic=a/partition=0 for /topics/a/partitions/0.
+func resourceName(cluster, path string) string {
+	name := "crn:///kafka=" + cluster
+	for segments := strings.Split(path, "/")[1:]; len(segments) > 0; segments = segments[2:] {
+		if len(segments) == 1 {
+			return name + "/" + segments[0]
+		}
+		name += "/" + strings.TrimSuffix(segments[0], "s") + "=" + segments[1]
+	}
+	return name
+}
+
+// checkPathClusterID returns an error if the path names another cluster.
+func (c *apiRequest) checkPathClusterID() error {
+	if id := c.PathValue("cluster"); id != "" && id != c.who.Context.Image().ClusterID() {
+		return errorf(http.StatusNotFound, "Cluster %.100s cannot be found.", id)
+	}
+	return nil
+}
+
+// nullIfEmpty returns a value for a field that is null if the text is empty.
+func nullIfEmpty(text string) any {
+	if text == "" {
+		return nil
+	}
+	return text
+}
