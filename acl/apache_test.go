@@ -114,7 +114,8 @@ func compare(t *testing.T, lines []string, want []byte) {
 	wrong := 0
 	for i := range got {
 		if got[i] != want[i] {
-			if wrong++; wrong > 5 {
+			wrong++
+			if wrong > 5 {
 				continue
 			}
 			begin := at[i]

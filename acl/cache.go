@@ -77,7 +77,7 @@ func (c *Cache) slotsForHash(hash uint64) []cachedDecision {
 }
 
 func (c *Cache) put(hash uint64, e cachedDecision) {
-	if len(c.slots) == 0 || c.missed >= len(c.slots) && len(c.slots) < cacheMax {
+	if len(c.slots) == 0 || (c.missed >= len(c.slots) && len(c.slots) < cacheMax) {
 		c.slots = make([]cachedDecision, max(cacheMin, 2*len(c.slots)))
 		c.missed = 0
 	}

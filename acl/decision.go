@@ -207,7 +207,7 @@ func ShellQuote(word string) string {
 		switch {
 		case !strconv.IsPrint(c) || c == '\ufffd':
 			control = true
-		case c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.ContainsRune("._-:/=,@+", c):
+		case (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || strings.ContainsRune("._-:/=,@+", c):
 		default:
 			plain = false
 		}

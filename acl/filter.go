@@ -35,10 +35,10 @@ func (f *Filter) Validate() error {
 // Matches reports whether the filter selects b. User:* in a filter is not a wildcard: it selects only ACLs whose principal
 // is literally User:*.
 func (f *Filter) Matches(b *Binding) bool {
-	if f.ResourceType != AnyResource && f.ResourceType != b.ResourceType ||
-		f.Principal != nil && *f.Principal != b.Principal || f.Host != nil && *f.Host != b.Host ||
-		f.Operation != AnyOperation && f.Operation != b.Operation ||
-		f.Permission != AnyPermission && f.Permission != b.Permission {
+	if (f.ResourceType != AnyResource && f.ResourceType != b.ResourceType) ||
+		(f.Principal != nil && *f.Principal != b.Principal) || (f.Host != nil && *f.Host != b.Host) ||
+		(f.Operation != AnyOperation && f.Operation != b.Operation) ||
+		(f.Permission != AnyPermission && f.Permission != b.Permission) {
 		return false
 	}
 	if f.PatternType != AnyPattern && f.PatternType != MatchPattern && f.PatternType != b.PatternType {

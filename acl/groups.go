@@ -51,7 +51,8 @@ func (q *accessQuery) anyGroup(matches func(group auth.Principal) bool) bool {
 	}
 	for rest := q.loginGroups; rest != ""; {
 		group := auth.Principal{Type: GroupPrincipalType}
-		if group.Name, rest, _ = strings.Cut(rest, auth.GroupSeparator); matches(group) {
+		group.Name, rest, _ = strings.Cut(rest, auth.GroupSeparator)
+		if matches(group) {
 			return true
 		}
 	}

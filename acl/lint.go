@@ -131,8 +131,8 @@ func (s *Snapshot) findShadowing(b *Binding) *Binding {
 func (c *Binding) includes(b *Binding) bool {
 	wide, _ := parseHost(c.Host)
 	narrow, _ := parseHost(b.Host)
-	if c.Principal != b.Principal && c.Principal != WildcardPrincipal || c.Host != b.Host && !wide.includes(&narrow) ||
-		c.Operation != b.Operation && c.Operation != All {
+	if (c.Principal != b.Principal && c.Principal != WildcardPrincipal) || (c.Host != b.Host && !wide.includes(&narrow)) ||
+		(c.Operation != b.Operation && c.Operation != All) {
 		return false
 	}
 	if b.PatternType == Literal && b.ResourceName == Wildcard {
@@ -141,7 +141,7 @@ func (c *Binding) includes(b *Binding) bool {
 	if c.PatternType == Prefixed {
 		return true // c's name is a prefix of b's name, so c covers b whether b is literal or prefixed
 	}
-	return c.ResourceName == Wildcard || b.PatternType == Literal && b.ResourceName == c.ResourceName
+	return c.ResourceName == Wildcard || (b.PatternType == Literal && b.ResourceName == c.ResourceName)
 }
 
 func (s *Snapshot) deniesDescribe(b *Binding) bool {

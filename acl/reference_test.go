@@ -50,8 +50,8 @@ func (m *reference) matches(b *Binding, who auth.Principal, host netip.Addr, op 
 	if !implied || b.Permission != Allow {
 		return false
 	}
-	return op == Describe && slices.Contains([]Operation{Read, Write, Delete, Alter}, b.Operation) ||
-		op == DescribeConfigs && b.Operation == AlterConfigs
+	return (op == Describe && slices.Contains([]Operation{Read, Write, Delete, Alter}, b.Operation)) ||
+		(op == DescribeConfigs && b.Operation == AlterConfigs)
 }
 
 func (m *reference) authorize(who auth.Principal, host netip.Addr, op Operation, r Resource) bool {
@@ -73,7 +73,7 @@ func (m *reference) authorize(who auth.Principal, host netip.Addr, op Operation,
 		}
 		allowed = true
 	}
-	return allowed || !found && m.opts.AllowEveryoneIfNoACLFound
+	return allowed || (!found && m.opts.AllowEveryoneIfNoACLFound)
 }
 
 func (m *reference) authorizeAny(who auth.Principal, host netip.Addr, op Operation, t ResourceType) bool {
@@ -215,7 +215,7 @@ func TestIndexDecidesAsTheReferenceDoes(t *testing.T) {
 		// Nothing is left of an index whose ACLs are all gone.
 		empty := a.Snapshot().Apply(nil, slices.Collect(maps.Keys(have)))
 		for i := range empty.types {
-			if x := &empty.types[i]; empty.Len() != 0 || x.wildcard != nil || x.root != nil && (len(x.root.children) > 0 || x.root.literal != nil || x.root.prefixed != nil) {
+			if x := &empty.types[i]; empty.Len() != 0 || x.wildcard != nil || (x.root != nil && (len(x.root.children) > 0 || x.root.literal != nil || x.root.prefixed != nil)) {
 				t.Fatalf("an index without ACLs has %d, %+v", empty.Len(), x)
 			}
 		}

@@ -92,7 +92,7 @@ func (s *Snapshot) Len() int { return s.count }
 
 // addOrRemove adds or removes one ACL. No other goroutine may see s yet.
 func (s *Snapshot) addOrRemove(ed *editID, b Binding, remove bool) {
-	if b.ResourceType <= AnyResource || b.ResourceType >= resourceTypeCount || b.PatternType != Literal && b.PatternType != Prefixed {
+	if b.ResourceType <= AnyResource || b.ResourceType >= resourceTypeCount || (b.PatternType != Literal && b.PatternType != Prefixed) {
 		return
 	}
 	t := &s.types[b.ResourceType]
@@ -460,7 +460,7 @@ func (x *typeIndex) findUndeniedAllow(q *accessQuery, who auth.Principal) *index
 		if !r.host.matches(q.host) {
 			continue
 		}
-		if r.PatternType == Literal && r.ResourceName == Wildcard || !x.isCoveredByDeny(q, &r.Binding) {
+		if (r.PatternType == Literal && r.ResourceName == Wildcard) || !x.isCoveredByDeny(q, &r.Binding) {
 			return r
 		}
 	}

@@ -341,7 +341,8 @@ func (g *Gate) handleToken(frame []byte) Verdict {
 // stepExchange passes a token to the exchange. If that completes a re-authentication, it checks that the
 // connection may change to the new identity.
 func (g *Gate) stepExchange(token []byte) (Step, error) {
-	if g.rounds++; g.rounds > maxRounds {
+	g.rounds++
+	if g.rounds > maxRounds {
 		return Step{}, &Failure{Reason: fmt.Errorf("the SASL exchange has more than %d tokens", maxRounds)}
 	}
 	if len(token) > g.mechanism.MaxTokenBytes() {

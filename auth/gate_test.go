@@ -499,7 +499,8 @@ func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
 		for range 1 + rng.IntN(12) {
 			f := randomFrame(rng)
 			if rng.IntN(10) == 0 && g.state == expectToken && g.mechanism.Name() == "PLAIN" {
-				if f = []byte(rightToken); g.framed {
+				f = []byte(rightToken)
+				if g.framed {
 					f = tokenFrame(1, rightToken)
 				}
 			}

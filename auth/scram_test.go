@@ -221,7 +221,7 @@ func TestScramFinalMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 		step, err = e.Step(clientFinal(ScramSHA256, "pässword,=", bare, string(step.Token), tt.change))
-		if (err == nil) != tt.ok || tt.ok && step.Done.Principal != User("alice") {
+		if (err == nil) != tt.ok || (tt.ok && step.Done.Principal != User("alice")) {
 			t.Errorf("%s: %+v, %v", tt.name, step, err)
 		}
 	}
@@ -310,7 +310,7 @@ func TestScramFirstMessages(t *testing.T) {
 		{"", false},
 	} {
 		step, err := m.Start(Peer{}).Step([]byte(tt.message))
-		if (err == nil) != tt.ok || tt.ok && !strings.HasPrefix(string(step.Token), "r=abc") {
+		if (err == nil) != tt.ok || (tt.ok && !strings.HasPrefix(string(step.Token), "r=abc")) {
 			t.Errorf("%q: %q, %v", tt.message, step.Token, err)
 		}
 	}

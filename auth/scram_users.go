@@ -110,7 +110,7 @@ func parseScramUser(entry string) (ScramUser, error) {
 		return ScramUser{}, errors.New("there is no name")
 	case len(values) > 0:
 		return ScramUser{}, fmt.Errorf("user %q: unknown field; the fields are name, password, iterations, salt and saltedpassword", u.Name)
-	case hasPassword == hasSalted || hasPassword && password == "":
+	case hasPassword == hasSalted || (hasPassword && password == ""):
 		return ScramUser{}, fmt.Errorf("user %q needs one of password and saltedpassword", u.Name)
 	case hasSalted && !hasSalt:
 		return ScramUser{}, fmt.Errorf("user %q: saltedpassword needs its salt", u.Name)

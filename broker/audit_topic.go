@@ -58,7 +58,7 @@ func (b *Broker) warnOfUnauditedTopics(d *metadata.Delta) {
 func (b *Broker) ensureAuditTopic(ctx context.Context, name string) error {
 	for {
 		err := b.admin.EnsureTopic(ctx, name)
-		if !b.opts.Clustered || !errors.Is(err, protocol.ErrInvalidReplicationFactor) && !errors.Is(err, protocol.ErrLeaderNotAvailable) {
+		if !b.opts.Clustered || (!errors.Is(err, protocol.ErrInvalidReplicationFactor) && !errors.Is(err, protocol.ErrLeaderNotAvailable)) {
 			return err
 		}
 		select {

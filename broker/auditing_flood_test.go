@@ -23,7 +23,7 @@ func TestClientWithoutRightsCannotFillTheAuditLog(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption, "barnabas.audit.log.file="+path)
 	w, most := dial(t, b), map[string]int{}
 	for key := range refusals {
-		if !admin.IsAdministrative(key) && key != protocol.KeyWriteTxnMarkers || kmsg.RequestForKey(key) == nil {
+		if (!admin.IsAdministrative(key) && key != protocol.KeyWriteTxnMarkers) || kmsg.RequestForKey(key) == nil {
 			continue
 		}
 		empty, began := kmsg.RequestForKey(key), time.Now()
@@ -72,7 +72,7 @@ func TestBeginningsOfRefusedRequestsAreBounded(t *testing.T) {
 				begun++
 			}
 		}
-		if begun != answered || hasRight && begun != times || !hasRight && begun > auditAllowance(began) {
+		if begun != answered || (hasRight && begun != times) || (!hasRight && begun > auditAllowance(began)) {
 			t.Errorf("with the right %v: %d requests are answered, and %d beginnings recorded", hasRight, answered, begun)
 		}
 	}

@@ -297,7 +297,7 @@ func notifyCoordinatorOfLeader(c topicCoordinator, partition, before int32, now 
 func (b *Broker) applyBrokerConfig(d *metadata.Delta, image *metadata.Image) {
 	changed := false
 	for _, r := range d.Configs {
-		changed = changed || d.ReconfiguresBrokers(r) && (r.Name == "" || r.Name == b.nodeName())
+		changed = changed || (d.ReconfiguresBrokers(r) && (r.Name == "" || r.Name == b.nodeName()))
 	}
 	if !changed {
 		return

@@ -158,7 +158,7 @@ func TestMetadataReportsDeletedTopicBeforeRecreatingIt(t *testing.T) {
 		if first.ErrorCode != 0 || third.ErrorCode != 0 || len(third.Partitions) != 1 {
 			t.Errorf("v%d: first %+v, third %+v", version, first, third)
 		}
-		if version == 0 && (second.ErrorCode != 0 || len(second.Partitions) != 1) || version > 0 && (second.ErrorCode != 3 || len(second.Partitions) != 0) {
+		if (version == 0 && (second.ErrorCode != 0 || len(second.Partitions) != 1)) || (version > 0 && (second.ErrorCode != 3 || len(second.Partitions) != 0)) {
 			t.Errorf("v%d: after the deletion: %+v", version, second)
 		}
 	}

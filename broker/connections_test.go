@@ -34,7 +34,8 @@ func TestABurstOfConnectionsIsServedWhole(t *testing.T) {
 			bad := 0
 			for err := range failed {
 				if err != nil {
-					if bad++; bad < 5 {
+					bad++
+					if bad < 5 {
 						t.Error(err)
 					}
 				}

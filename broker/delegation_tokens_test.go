@@ -227,7 +227,7 @@ func TestASessionByTokenLastsAsLongAsTheTokenDid(t *testing.T) {
 		if resp.ErrorCode != 0 {
 			t.Fatalf("%+v", resp)
 		}
-		if resp.SessionLifetimeMillis > 600000 || len(resp.SASLAuthBytes) < 60 && resp.SessionLifetimeMillis < 500000 {
+		if resp.SessionLifetimeMillis > 600000 || (len(resp.SASLAuthBytes) < 60 && resp.SessionLifetimeMillis < 500000) {
 			t.Errorf("the session lasts %d ms", resp.SessionLifetimeMillis)
 		}
 		done, next, err = session.Challenge(resp.SASLAuthBytes)

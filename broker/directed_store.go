@@ -95,7 +95,7 @@ func (b *Broker) applyControllerCommands(image *metadata.Image, asked []metadata
 		if errs[i] != nil {
 			continue
 		}
-		leads = leads || c.State != nil && c.State.Leader == b.NodeID && c.State.LeaderEpoch != before[i] && len(c.State.Replicas) > 1
+		leads = leads || (c.State != nil && c.State.Leader == b.NodeID && c.State.LeaderEpoch != before[i] && len(c.State.Replicas) > 1)
 		switch coordinator := b.coordinatorOf(c.Topic); {
 		case coordinator == nil:
 		case c.State == nil:
@@ -135,7 +135,7 @@ func (b *Broker) rejectStaleCommand(c *metadata.ReplicaCommand) (leaderEpoch int
 		return leaderEpoch, nil
 	}
 	role := p.Role()
-	if c.State != nil && (c.State.LeaderEpoch < role.LeaderEpoch || c.State.LeaderEpoch == role.LeaderEpoch && c.State.PartitionEpoch <= role.PartitionEpoch) {
+	if c.State != nil && (c.State.LeaderEpoch < role.LeaderEpoch || (c.State.LeaderEpoch == role.LeaderEpoch && c.State.PartitionEpoch <= role.PartitionEpoch)) {
 		return role.LeaderEpoch, protocol.ErrStaleControllerEpoch
 	}
 	return role.LeaderEpoch, nil

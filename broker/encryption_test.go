@@ -117,7 +117,7 @@ func TestFetchWithoutMemoryToDecryptIsNeverEmpty(t *testing.T) {
 		p.FetchOffset, p.PartitionMaxBytes = int64(offset), 10<<20
 		req.Topics = []kmsg.FetchRequestTopic{{Topic: "jobs", Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 		got := dial(t, b).call(req).(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		if got.ErrorCode != int16(want) || want == protocol.None && len(got.RecordBatches)/100_000 != 1 {
+		if got.ErrorCode != int16(want) || (want == protocol.None && len(got.RecordBatches)/100_000 != 1) {
 			t.Errorf("offset %d: error %d, %d bytes", offset, got.ErrorCode, len(got.RecordBatches))
 		}
 	}

@@ -100,7 +100,8 @@ func TestOtherBrokerRecordsListenerAndAddressOfHTTPClient(t *testing.T) {
 			t.Fatal(err)
 		}
 		body, _ := io.ReadAll(answer.Body)
-		if answer.Body.Close(); answer.StatusCode != http.StatusForbidden {
+		answer.Body.Close()
+		if answer.StatusCode != http.StatusForbidden {
 			t.Fatalf("status %d: %s", answer.StatusCode, body)
 		}
 	}

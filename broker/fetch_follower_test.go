@@ -384,7 +384,7 @@ func TestFollowerOfATopicThatTheLeaderHearsOfLater(t *testing.T) {
 	resp := request(topicNamed("replicated"), topicNamed("later"))
 	refused := false
 	for _, topic := range resp.Topics {
-		refused = refused || topic.Topic == "later" && topic.Partitions[0].ErrorCode != 0
+		refused = refused || (topic.Topic == "later" && topic.Partitions[0].ErrorCode != 0)
 	}
 	if !refused {
 		t.Fatalf("%+v", resp.Topics)

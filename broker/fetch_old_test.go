@@ -41,7 +41,7 @@ func TestOldFetchesGetPastWhatConversionLeavesNothingOf(t *testing.T) {
 	for version := range int16(4) {
 		for _, most := range []int32{40, 100, 500} {
 			code, records := fetch(version, most)
-			if code != protocol.None || len(records) < int(most) || version < 3 && len(records) != int(most) {
+			if code != protocol.None || len(records) < int(most) || (version < 3 && len(records) != int(most)) {
 				t.Errorf("v%d, up to %d bytes: %v, %d bytes", version, most, code, len(records))
 				continue
 			}

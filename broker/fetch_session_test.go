@@ -65,7 +65,8 @@ func (c *sessionClient) answer() []kmsg.FetchResponseTopicPartition {
 	if err != nil || resp.ErrorCode != 0 {
 		c.t.Fatalf("fetch: %v, error %d", err, resp.ErrorCode)
 	}
-	if c.id = resp.SessionID; len(resp.Topics) == 0 {
+	c.id = resp.SessionID
+	if len(resp.Topics) == 0 {
 		return nil
 	}
 	return resp.Topics[0].Partitions
@@ -222,10 +223,12 @@ func (m *sessionModel) expect(all []kmsg.FetchResponseTopicPartition) (want []km
 		if told, ok := m.told[p.Partition]; !ok || told != offsets || p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
 			want = append(want, p)
 		}
-		if m.told[p.Partition] = offsets; p.ErrorCode != 0 {
+		m.told[p.Partition] = offsets
+		if p.ErrorCode != 0 {
 			delete(m.told, p.Partition)
 		}
-		if i := m.index(p.Partition); len(p.RecordBatches) > 0 {
+		i := m.index(p.Partition)
+		if len(p.RecordBatches) > 0 {
 			moved := m.asked[i]
 			m.asked = append(slices.Delete(m.asked, i, i+1), moved)
 		}

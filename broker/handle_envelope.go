@@ -35,7 +35,7 @@ func (h *handlers) handleEnvelope(r *network.Request) {
 	switch l := h.Config().Broker().Listeners.InterBroker(); {
 	case r.Session.TokenID != "" || r.Session.IsRepresented():
 		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
-	case l == nil || r.Session.Listener.Name() != l.Name || !h.Authorize(r, acl.ClusterAction, acl.Cluster()) || !h.ByProof && !h.isSuperUser(r):
+	case l == nil || r.Session.Listener.Name() != l.Name || !h.Authorize(r, acl.ClusterAction, acl.Cluster()) || (!h.ByProof && !h.isSuperUser(r)):
 		resp.ErrorCode = int16(protocol.ErrClusterAuthorizationFailed)
 	case err != nil || who.Principal.Type == request.NodePrincipal.Type:
 		resp.ErrorCode = int16(protocol.ErrInvalidRequest)

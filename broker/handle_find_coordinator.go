@@ -99,7 +99,7 @@ func (h *handlers) findCoordinator(r *network.Request, kind int8, key string) km
 	partition := coordinator.PartitionOf(key, int32(len(topic.Partitions)))
 	p := topic.Partition(partition)
 	broker, replica := image.Broker(p.Leader), h.Replicas.Get(name, partition)
-	if broker == nil || broker.Fenced || replica != nil && replica.Err() != nil && p.Leader == h.NodeID {
+	if broker == nil || broker.Fenced || (replica != nil && replica.Err() != nil && p.Leader == h.NodeID) {
 		return fail(protocol.ErrCoordinatorNotAvailable, "")
 	}
 	e, ok := broker.Endpoint(r.Session.Listener.Endpoints())

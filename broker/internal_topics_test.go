@@ -119,7 +119,7 @@ func TestInternalTopicsOfASingleNode(t *testing.T) {
 				t.Errorf("%v, want %v", got, tt.want)
 			}
 			for _, name := range coordinatorTopics {
-				if topic := inspect.Store(b).Image().Topic(name); (topic != nil) != (tt.want == protocol.None) || topic != nil && len(topic.Partitions[0].Replicas) != 1 {
+				if topic := inspect.Store(b).Image().Topic(name); (topic != nil) != (tt.want == protocol.None) || (topic != nil && len(topic.Partitions[0].Replicas) != 1) {
 					t.Errorf("%s: %+v", name, topic)
 				}
 			}

@@ -57,7 +57,7 @@ Client { };
 			}
 			err = client.Ping(t.Context())
 			client.Close()
-			if tried == password && err != nil || tried != password && !errors.Is(err, kerr.SaslAuthenticationFailed) {
+			if (tried == password && err != nil) || (tried != password && !errors.Is(err, kerr.SaslAuthenticationFailed)) {
 				t.Errorf("%s with %s: %v", listener, tried, err)
 			}
 		}

@@ -98,7 +98,8 @@ func (l *endOffsetCache) fillHighWatermarks(b *Broker, ends map[protocol.TopicPa
 				if err == nil {
 					found[tp] = end
 				}
-				if left--; left == 0 {
+				left--
+				if left == 0 {
 					l.releaseLeaderSlot(leader)
 					all.Done()
 				}
@@ -137,7 +138,8 @@ func (l *endOffsetCache) tryAcquireLeaderSlot(leader int32) bool {
 func (l *endOffsetCache) releaseLeaderSlot(leader int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.waiting[leader]--; l.waiting[leader] == 0 {
+	l.waiting[leader]--
+	if l.waiting[leader] == 0 {
 		delete(l.waiting, leader)
 	}
 }

@@ -103,7 +103,7 @@ func locksWithoutDefer(body ast.Node) (found bool) {
 				continue
 			}
 			sel, ok := call.Fun.(*ast.SelectorExpr)
-			if !ok || sel.Sel.Name != "Lock" && sel.Sel.Name != "RLock" {
+			if !ok || (sel.Sel.Name != "Lock" && sel.Sel.Name != "RLock") {
 				continue
 			}
 			if i+1 < len(list) {

@@ -328,7 +328,7 @@ func TestIncompleteTLSStopsTheStart(t *testing.T) {
 		}
 		warned := false
 		for _, n := range c.Notes() {
-			warned = warned || n.Warn() && n.Nearest == meant
+			warned = warned || (n.Warn() && n.Nearest == meant)
 		}
 		if !warned {
 			t.Errorf("%s passes without a word: %v", misspelt, c.Notes())

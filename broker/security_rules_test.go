@@ -70,7 +70,7 @@ func TestFetchAsReplicaNeedsClusterAction(t *testing.T) {
 			if code == 0 {
 				code = protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode)
 			}
-			if (replica < 0) != (code == 0) || replica >= 0 && code != protocol.ErrTopicAuthorizationFailed {
+			if (replica < 0) != (code == 0) || (replica >= 0 && code != protocol.ErrTopicAuthorizationFailed) {
 				t.Errorf("version %d as replica %d: %v", version, replica, code)
 			}
 		}

@@ -69,7 +69,8 @@ func TestShareGroupOfARealClient(t *testing.T) {
 	for len(got) < 95 {
 		select {
 		case v := <-seen:
-			if got[v]++; got[v] > 1 || len(v) == 1 && v < "5" {
+			got[v]++
+			if got[v] > 1 || (len(v) == 1 && v < "5") {
 				t.Errorf("record %s came %d times", v, got[v])
 			}
 		case <-ctx.Done():

@@ -48,7 +48,7 @@ func TestApacheRefusesAPrincipalWithoutACLsAsWeDo(t *testing.T) {
 	defer func() { t.Logf("%d requests asked", asked) }()
 	for _, api := range dialApache(t).call(versions).(*kmsg.ApiVersionsResponse).ApiKeys {
 		want := refusals[api.ApiKey]
-		if want == nil || api.ApiKey >= protocol.KeyCreateDelegationToken && api.ApiKey <= protocol.KeyDescribeDelegationToken {
+		if want == nil || (api.ApiKey >= protocol.KeyCreateDelegationToken && api.ApiKey <= protocol.KeyDescribeDelegationToken) {
 			continue // any authenticated client may use tokens; delegation_tokens_apache_test.go compares them
 		}
 		if api.ApiKey == protocol.KeyConsumerGroupHeartbeat || api.ApiKey == protocol.KeyConsumerGroupDescribe {
@@ -79,7 +79,7 @@ func TestApacheRefusesAPrincipalWithoutACLsAsWeDo(t *testing.T) {
 			errorCodes(reflect.ValueOf(resp).Elem(), seen)
 			delete(seen, protocol.None)
 			code := want(version)
-			if code == protocol.None && len(seen) > 0 || code != protocol.None && (seen[code] == 0 || len(seen) > 1) {
+			if (code == protocol.None && len(seen) > 0) || (code != protocol.None && (seen[code] == 0 || len(seen) > 1)) {
 				t.Errorf("%s v%d: Apache gives %v, we expect %v", protocol.APIName(api.ApiKey), version, seen, code)
 			}
 		}

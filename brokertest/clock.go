@@ -55,7 +55,11 @@ func (c *cluster) advanceClock(d time.Duration) (err error) {
 		logs, settings := inspect.Broker(b).Parts().Logs, inspect.Broker(b).Config().Broker()
 		defer moved.OnAdvance(settings.Log.RetentionCheckInterval, logs.RunRetention)()
 		defer moved.OnAdvance(settings.Log.ProducerIDExpirationCheckInterval, logs.RunProducerExpiration)()
-		defer moved.OnAdvance(settings.Cleaner.Backoff, func() { failed = cmp.Or(failed, logs.RunCompaction(context.Background())) })()
+		compact := func() {
+			err := logs.RunCompaction(context.Background())
+			failed = cmp.Or(failed, err)
+		}
+		defer moved.OnAdvance(settings.Cleaner.Backoff, compact)()
 	}
 	settle()
 	moved.Advance(d, settle)

@@ -77,7 +77,8 @@ func (c *cluster) open(dir string, count int, options []string) (err error) {
 		if err != nil || n < 1 || n > maxBrokers {
 			return fmt.Errorf("%s: the number of brokers must be 1 to %d", options[i], maxBrokers)
 		}
-		if options = slices.Delete(slices.Clone(options), i, i+1); n > 1 {
+		options = slices.Delete(slices.Clone(options), i, i+1)
+		if n > 1 {
 			count = n
 		}
 	}

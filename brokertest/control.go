@@ -137,7 +137,7 @@ func isLoopback(host string) bool {
 		host = h
 	}
 	addr, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	return err == nil && addr.Unmap().IsLoopback() || strings.EqualFold(host, "localhost")
+	return (err == nil && addr.Unmap().IsLoopback()) || strings.EqualFold(host, "localhost")
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {

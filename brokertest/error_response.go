@@ -19,7 +19,7 @@ func errorResponse(req kmsg.Request, code protocol.ErrorCode) kmsg.Response {
 	to, from := reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem()
 	atTop := false
 	for _, f := range schema.Lookup(req.Key()).Response.Fields {
-		atTop = atTop || f.Name == "ErrorCode" && f.Versions.Contain(req.GetVersion())
+		atTop = atTop || (f.Name == "ErrorCode" && f.Versions.Contain(req.GetVersion()))
 	}
 	if !atTop || hasTopAndResourceErrors(req) {
 		fillErrors(to, from, code)

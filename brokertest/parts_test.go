@@ -39,7 +39,8 @@ func TestBytesOfHalfAndSlowAnswers(t *testing.T) {
 		conn.SetDeadline(time.Now().Add(2 * time.Minute))
 		for range 3 {
 			size, _ := io.ReadAll(io.LimitReader(conn, 4))
-			if answers = append(answers, size...); len(size) == 4 {
+			answers = append(answers, size...)
+			if len(size) == 4 {
 				body, _ := io.ReadAll(io.LimitReader(conn, int64(binary.BigEndian.Uint32(size))))
 				answers = append(answers, body...)
 			}

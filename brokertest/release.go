@@ -64,7 +64,7 @@ func expandReleaseOption(options []string) (*apacheRelease, []string, error) {
 }
 
 func (r *apacheRelease) isAtLeast(major, minor int) bool {
-	return r.major > major || r.major == major && r.minor >= minor
+	return r.major > major || (r.major == major && r.minor >= minor)
 }
 
 // lowest holds the minimum version of each API since Kafka 4.0 (KIP-896), for the APIs where it is not 0.

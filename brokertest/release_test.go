@@ -150,7 +150,8 @@ func TestRequestsAreRecorded(t *testing.T) {
 	if last.Rule != 0 || last.Answer == "" || strings.Contains(last.Answer, "ErrorCode") {
 		t.Errorf("the request that was served: %v", last)
 	}
-	if b.Reset(); len(b.Requests()) > 0 {
+	b.Reset()
+	if len(b.Requests()) > 0 {
 		t.Errorf("a reset leaves requests: %v", b.Requests())
 	}
 }

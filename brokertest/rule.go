@@ -347,17 +347,17 @@ func (rs *rules) match(r *network.Request, message kmsg.Request) (rule *activeRu
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for _, a := range rs.list {
-		if a.key >= 0 && a.key != r.Key || a.Rule.ClientID != "" && a.Rule.ClientID != r.ClientID ||
-			a.Rule.Count > 0 && a.Applied >= a.Rule.Count || a.Rule.Error != "" && noErrorResponse[r.Key] {
+		if (a.key >= 0 && a.key != r.Key) || (a.Rule.ClientID != "" && a.Rule.ClientID != r.ClientID) ||
+			(a.Rule.Count > 0 && a.Applied >= a.Rule.Count) || (a.Rule.Error != "" && noErrorResponse[r.Key]) {
 			continue
 		}
-		if a.Rule.Broker != 0 && a.Rule.Broker != receivingBrokerID(r) || a.Rule.Principal != "" && a.Rule.Principal != r.Session.Principal.String() {
+		if (a.Rule.Broker != 0 && a.Rule.Broker != receivingBrokerID(r)) || (a.Rule.Principal != "" && a.Rule.Principal != r.Session.Principal.String()) {
 			continue
 		}
 		if a.Rule.Group != "" && !slices.Contains(named().groups, a.Rule.Group) {
 			continue
 		}
-		if inSession && (a.Rule.Topic != "" || a.Rule.Error != "" && !isFetchSessionError(a.code)) {
+		if inSession && (a.Rule.Topic != "" || (a.Rule.Error != "" && !isFetchSessionError(a.code))) {
 			return nil, true
 		}
 		if a.Rule.Topic != "" {

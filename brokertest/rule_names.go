@@ -22,7 +22,7 @@ const (
 
 // holdsStructs reports whether a field of a kmsg request is a struct or a list of structs.
 func holdsStructs(t reflect.Type) bool {
-	return t.Kind() == reflect.Struct || t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct
+	return t.Kind() == reflect.Struct || (t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct)
 }
 
 // nameKindOf returns what a field of a kmsg request names. The field does not hold structs.
@@ -44,7 +44,7 @@ func hasField(t reflect.Type, kind nameKind) bool {
 		t = t.Elem()
 	}
 	for field := range t.Fields() {
-		if holdsStructs(field.Type) && hasField(field.Type, kind) || !holdsStructs(field.Type) && nameKindOf(field) == kind {
+		if (holdsStructs(field.Type) && hasField(field.Type, kind)) || (!holdsStructs(field.Type) && nameKindOf(field) == kind) {
 			return true
 		}
 	}

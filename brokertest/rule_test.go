@@ -139,7 +139,7 @@ func TestRuleForATopicAppliesToRunningConsumer(t *testing.T) {
 	b.AddRule(brokertest.Rule{API: "Fetch", Topic: "orders", Error: "KAFKA_STORAGE_ERROR", Count: 2})
 	for b.Rules()[0].Applied < 2 {
 		cl.PollFetches(t.Context()).EachError(func(topic string, _ int32, err error) {
-			if topic != "orders" && topic != "others" || !errors.Is(err, kerr.KafkaStorageError) { // one request is for both
+			if (topic != "orders" && topic != "others") || !errors.Is(err, kerr.KafkaStorageError) { // one request is for both
 				t.Errorf("%s: %v", topic, err)
 			}
 		})

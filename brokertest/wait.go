@@ -56,7 +56,7 @@ func (c *Condition) UnmarshalJSON(b []byte) error {
 
 func (c Condition) check() error {
 	switch {
-	case c.Records < 0 || c.Members < 0 || c.Lag != nil && *c.Lag < 0 || c.Timeout < 0:
+	case c.Records < 0 || c.Members < 0 || (c.Lag != nil && *c.Lag < 0) || c.Timeout < 0:
 		return errors.New("the numbers of a condition must not be negative")
 	case c.Records > 0 && c.Topic == "":
 		return errors.New("records needs a topic")

@@ -113,7 +113,7 @@ func TestPrometheusReadsTheBroker(t *testing.T) {
 	}
 	for _, r := range answer.Data.Groups[0].Rules {
 		// Other programs write to this machine's disk, and a few seconds of it are taken for a day.
-		if r.Health != "ok" || r.State != "inactive" && (r.Name != "BarnabasDiskFillsUp" || r.State != "pending") {
+		if r.Health != "ok" || (r.State != "inactive" && (r.Name != "BarnabasDiskFillsUp" || r.State != "pending")) {
 			t.Errorf("alert %s is %s, %s %s", r.Name, r.State, r.Health, r.LastError)
 		}
 	}

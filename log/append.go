@@ -221,7 +221,7 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedBatc
 	set := replicatedBatchesSummary{firstOffset: -1, lastOffset: -1, maxTimestamp: noTimestamp, lastEpoch: -1}
 	for pos := 0; pos < len(records); {
 		h, err := parseBatchHeader(records[pos:], int64(pos))
-		if errors.Is(err, protocol.ErrBatchTruncated) || err == nil && h.end() > int64(len(records)) {
+		if errors.Is(err, protocol.ErrBatchTruncated) || (err == nil && h.end() > int64(len(records))) {
 			break
 		}
 		if err == nil && h.epoch > leaderEpoch && leaderEpoch != noLeaderEpoch {

@@ -210,7 +210,8 @@ func TestGroupTellsWhichOfItsAppendsWereWritten(t *testing.T) {
 		if op != "write" || !strings.HasSuffix(name, logSuffix) {
 			return nil
 		}
-		if writes++; writes > 1 {
+		writes++
+		if writes > 1 {
 			return syscall.ENOSPC
 		}
 		return nil

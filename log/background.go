@@ -181,7 +181,8 @@ func (m *Manager) RunProgress() (changed int) {
 			if l.snapshotDue() {
 				l.takeProducerSnapshot()
 			}
-			err = cmp.Or(err, l.writeEpochsIfLagging())
+			epochsErr := l.writeEpochsIfLagging()
+			err = cmp.Or(err, epochsErr)
 		}
 		switch {
 		case err != nil:

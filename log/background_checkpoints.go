@@ -93,7 +93,7 @@ func (c *checkpoint) entries() (entries []PartitionOffset) {
 	entries = make([]PartitionOffset, 0, max(0, d.logCount.Load())+1)
 	for future, logs := range []map[protocol.TopicPartition]*Log{m.logs, m.futures} {
 		for tp, l := range logs {
-			if !isHere(l) || future == 1 && isHere(m.logs[tp]) {
+			if !isHere(l) || (future == 1 && isHere(m.logs[tp])) {
 				continue
 			}
 			if offset, needed := c.offsetOf(l); needed {
@@ -102,7 +102,7 @@ func (c *checkpoint) entries() (entries []PartitionOffset) {
 		}
 	}
 	for tp, failure := range m.broken {
-		if offset, ok := failure.offsets[c]; (ok || c == d.recoveryPoints && failure.gapsBelow > 0) && failure.Dir == d.path && m.logs[tp] == nil {
+		if offset, ok := failure.offsets[c]; (ok || (c == d.recoveryPoints && failure.gapsBelow > 0)) && failure.Dir == d.path && m.logs[tp] == nil {
 			add(tp, offset, failure.gapsBelow)
 		}
 	}

@@ -34,7 +34,8 @@ func BenchmarkAppend(b *testing.B) {
 				if _, err := appendAsLeader(l, batch, AppendOptions{RequestVersion: 9}); err != nil {
 					b.Fatal(err)
 				}
-				if n += len(batch); n > 256<<20 {
+				n += len(batch)
+				if n > 256<<20 {
 					b.StopTimer()
 					l.RaiseHighWatermark(l.LogEndOffset(), l.LeaderEpoch())
 					l.DeleteOldSegments()

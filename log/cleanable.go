@@ -230,7 +230,8 @@ func (c *cleanedSegment) Discard() error {
 	}
 	err := c.file.Close()
 	c.file = nil
-	return cmp.Or(c.remove(cleanedSuffix), err)
+	removeErr := c.remove(cleanedSuffix)
+	return cmp.Or(removeErr, err)
 }
 
 // ReplaceSegments replaces the old segments with the sealed segment that compaction has made from them. The names of the files

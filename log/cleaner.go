@@ -485,7 +485,8 @@ func (c *Cleaner) Resume(tp protocol.TopicPartition) {
 	if s == nil || s.pauses == 0 {
 		panic("log: compaction was resumed more often than paused")
 	}
-	if s.pauses--; s.pauses == 0 && !s.busy {
+	s.pauses--
+	if s.pauses == 0 && !s.busy {
 		delete(c.partitions, tp)
 	}
 }

@@ -30,7 +30,7 @@ func (l *logToClean) dirtyRatio() float64 {
 }
 
 func (l *logToClean) isDue() bool {
-	return l.overdueMs > 0 && l.cleanableBytes > 0 || l.dirtyRatio() > l.config.MinDirtyRatio
+	return (l.overdueMs > 0 && l.cleanableBytes > 0) || l.dirtyRatio() > l.config.MinDirtyRatio
 }
 
 // findCleanable determines which part of a log can be compacted. That part starts at the checkpoint, or at the log start offset

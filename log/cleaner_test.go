@@ -396,7 +396,8 @@ func TestPauseStopsAPassAndKeepsTheCheckpoint(t *testing.T) {
 	c := newTestCleaner(t, CleanerOptions{Dirs: []string{dir}}, l)
 	reads, paused := 0, make(chan struct{})
 	l.onRead = func() {
-		if reads++; reads == 20 {
+		reads++
+		if reads == 20 {
 			go func() { c.Pause(l.partition); close(paused) }()
 			for !pauseAsked(c, l.partition) {
 				time.Sleep(time.Millisecond)

@@ -41,7 +41,7 @@ func TestLeftoverOfFailedCompactionCostsNoSegment(t *testing.T) {
 	}
 	full := false
 	fsys.set(func(op, name string) error {
-		if full = full || op == "write" && strings.HasSuffix(name, cleanedSuffix); full && op != "open" {
+		if full = full || (op == "write" && strings.HasSuffix(name, cleanedSuffix)); full && op != "open" {
 			return syscall.ENOSPC // file systems that copy on write need room to remove a file
 		}
 		return nil

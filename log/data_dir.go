@@ -120,7 +120,7 @@ func (d *dataDir) fail(op string, err error) error {
 // warnRateLimited logs an error that left the directory in service, at most once a minute.
 func (d *dataDir) warnRateLimited(op string, err error) {
 	now := d.manager.nowMs()
-	if last := d.warnedMs.Load(); last != 0 && now-last < 60_000 || !d.warnedMs.CompareAndSwap(last, now) {
+	if last := d.warnedMs.Load(); (last != 0 && now-last < 60_000) || !d.warnedMs.CompareAndSwap(last, now) {
 		return
 	}
 	d.manager.opts.Logger.Warn("An operation failed in a data directory and will be retried", "dir", d.path, "operation", op, "err", err)

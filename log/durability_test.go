@@ -213,7 +213,7 @@ func TestTopicIDIsWrittenAgainAfterFailedSync(t *testing.T) {
 	disk, failed := twoDisks(), false
 	m := testManager(t, "/a", func(o *ManagerOptions) {
 		o.FS = crashfs.WithFaults(disk, func(op crashfs.Op) error {
-			if op.Kind == crashfs.Sync && filepath.Base(op.Path) == PartitionMetadataName || failed && op.Kind == crashfs.Remove {
+			if (op.Kind == crashfs.Sync && filepath.Base(op.Path) == PartitionMetadataName) || (failed && op.Kind == crashfs.Remove) {
 				failed = true
 				return crashfs.Midway(syscall.EIO)
 			}

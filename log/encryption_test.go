@@ -107,7 +107,8 @@ func TestChangedBitOfEncryptedLogIsNeverServed(t *testing.T) {
 		for i := range 16 * size {
 			changed := slices.Clone(stored)
 			batch := changed[start : start+size]
-			if batch[i/16] ^= 1 << (i % 8); i&8 != 0 {
+			batch[i/16] ^= 1 << (i % 8)
+			if i&8 != 0 {
 				binary.BigEndian.PutUint32(batch[17:], protocol.BatchCRC(batch))
 			}
 			if bytes.Equal(changed, stored) {

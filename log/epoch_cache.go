@@ -162,7 +162,7 @@ func (c *LeaderEpochCache) assign(e EpochEntry) bool {
 // noteRecovered records the leader epoch of a batch that recovery has found in the log. If the cache has a different epoch for the
 // batch's offset, the entries at and after that offset are out of date and are removed.
 func (c *LeaderEpochCache) noteRecovered(epoch int32, baseOffset int64) {
-	if latest, ok := c.Latest(); epoch < 0 || ok && latest.Epoch == epoch && latest.StartOffset <= baseOffset {
+	if latest, ok := c.Latest(); epoch < 0 || (ok && latest.Epoch == epoch && latest.StartOffset <= baseOffset) {
 		return
 	}
 	if c.EpochForOffset(baseOffset) == epoch {
@@ -285,7 +285,7 @@ func (c *LeaderEpochCache) TruncateFromStart(startOffset int64) bool {
 	for below < len(entries) && entries[below].StartOffset <= startOffset {
 		below++
 	}
-	if below == 0 || below == 1 && entries[0].StartOffset == startOffset {
+	if below == 0 || (below == 1 && entries[0].StartOffset == startOffset) {
 		return false
 	}
 	kept := slices.Clone(entries[below-1:])

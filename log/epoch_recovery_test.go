@@ -24,7 +24,8 @@ func TestLeaderEpochsSurviveAKill(t *testing.T) {
 			for range 10 + r.IntN(100) {
 				switch r.IntN(10) {
 				case 0, 1:
-					if leaderEpoch++; r.IntN(3) > 0 {
+					leaderEpoch++
+					if r.IntN(3) > 0 {
 						if _, err := l.BecomeLeader(leaderEpoch); err != nil {
 							t.Fatal(err)
 						}

@@ -122,7 +122,8 @@ func (p *process) retry(part *partitionModel, what string, do func() error) bool
 		if p.diskFailed && try == 30 {
 			p.die("gives up")
 		}
-		if time.Sleep(time.Second); !p.concurrent {
+		time.Sleep(time.Second)
+		if !p.concurrent {
 			p.m.RunUrgent()
 		}
 	}
@@ -153,7 +154,8 @@ func (p *process) step(i int) {
 		p.commit(part, l, to)
 	case n < 70 && p.has["flush"]:
 		p.tracef("%v flush at %d", part.tp, end)
-		if written := part.written; l.Flush() == nil {
+		written := part.written
+		if l.Flush() == nil {
 			part.durable = max(part.durable, written)
 			p.checkSynced("a flush", since, l.Dir())
 		}
@@ -184,7 +186,8 @@ func (p *process) step(i int) {
 func (p *process) deleteRecords(part *partitionModel, l *Log) {
 	start, since := l.LogStartOffset(), p.disk.Seq()
 	to := start + p.r.Int64N(max(0, l.HighWatermark()-start)+1)
-	if _, whole := part.below(to); !p.has["inbatch"] {
+	_, whole := part.below(to)
+	if !p.has["inbatch"] {
 		to = whole
 	}
 	part.maxStart = max(part.maxStart, to)
@@ -221,7 +224,8 @@ func (p *process) append(part *partitionModel, l *Log) {
 			return err
 		}
 		opts, sent := AppendOptions{RequestVersion: 11, LeaderEpoch: part.epoch}, bytes.Clone(raw)
-		if binary.BigEndian.PutUint64(sent, 0); b.marker {
+		binary.BigEndian.PutUint64(sent, 0)
+		if b.marker {
 			opts.Origin = OriginCoordinator
 		}
 		info, err := l.Append(sent, opts)
@@ -288,7 +292,8 @@ func (p *process) truncate(part *partitionModel, l *Log) {
 		part.unclean++
 		defer func() { part.unclean++ }()
 	}
-	if part.truncations++; to < l.LogStartOffset() {
+	part.truncations++
+	if to < l.LogStartOffset() {
 		last = 0
 	}
 	part.written, part.durable, part.minStart, part.end = min(part.written, last), min(part.durable, last), 0, max(part.end, to)

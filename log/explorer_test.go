@@ -262,7 +262,7 @@ func (p *process) fail(part *partitionModel, v *violation) {
 // checkSynced asserts the rule that only an append may be lazy, for an operation that has just returned (see unsyncedBy).
 // It cannot tell whose changes it sees if other goroutines run, or after an injected error.
 func (p *process) checkSynced(operation string, since int, dir string) {
-	if p.concurrent && !p.isCopy || !p.failUntil.IsZero() {
+	if (p.concurrent && !p.isCopy) || !p.failUntil.IsZero() {
 		return
 	}
 	if changes := unsyncedBy(p.disk, since, dir); len(changes) > 0 {
@@ -281,7 +281,8 @@ func (p *process) crash(power bool, r *rand.Rand) *machine {
 	for _, part := range p.parts {
 		c := part.clone()
 		c.truncations, c.unclean = 0, 0
-		if s.parts = append(s.parts, c); power || p.diskFailed {
+		s.parts = append(s.parts, c)
+		if power || p.diskFailed {
 			c.written = c.durable
 		}
 	}
@@ -294,7 +295,8 @@ func (p *process) die(how string) {
 	}
 	power := p.has["power"] && p.r.IntN(2) == 0
 	p.tracef("== %s, power cut: %v", how, power)
-	if p.next = p.crash(power, p.r); p.m != nil {
+	p.next = p.crash(power, p.r)
+	if p.m != nil {
 		p.m.cancel()
 	}
 }
@@ -308,7 +310,8 @@ func (p *process) before(op crashfs.Op) error {
 		if strings.HasSuffix(op.To, logSuffix+swapSuffix) && p.r.IntN(3) == 0 {
 			p.aimFaults(12)
 		}
-		if p.changes++; p.changes >= p.dieAt {
+		p.changes++
+		if p.changes >= p.dieAt {
 			p.die(fmt.Sprint("dies before ", op.Kind, " ", op.Path))
 		} else if *exploreEvery > 0 && !p.diskFailed {
 			p.checkCrashesBefore(op)
@@ -336,7 +339,8 @@ func (p *process) checkCrashesBefore(op crashfs.Op) {
 	for _, power := range []bool{false, true} {
 		n := len(p.trace)
 		p.tracef("== dies before %s %s, power cut: %v", op.Kind, op.Path, power)
-		if p.checkCopy(*p.crash(power, r), r); p.violation != nil {
+		p.checkCopy(*p.crash(power, r), r)
+		if p.violation != nil {
 			p.next = &p.machine
 			return
 		}
@@ -371,7 +375,8 @@ func (p *process) inject(op crashfs.Op) error {
 // aimFaults often moves the death of the process, or its injected error, into the next changes of the disk. Rare operations
 // call it.
 func (p *process) aimFaults(changes int) {
-	switch at := p.changes + 1 + p.r.IntN(changes); {
+	at := p.changes + 1 + p.r.IntN(changes)
+	switch {
 	case p.diskFailed || p.has["long"] || p.r.IntN(6) > 0:
 	case p.failWith != nil && p.failUntil.IsZero():
 		p.failAt, p.dieAt = at-1, max(p.dieAt, at+30)
@@ -411,7 +416,8 @@ func (p *process) options() ManagerOptions {
 func (p *process) run() {
 	p.starts++
 	if p.concurrent && !p.isCopy { // a check in this process would race with retention
-		if p.checkCopy(*p.crash(false, p.r), p.r); p.violation != nil {
+		p.checkCopy(*p.crash(false, p.r), p.r)
+		if p.violation != nil {
 			p.next = &p.machine
 			return
 		}
@@ -465,7 +471,8 @@ func (p *process) work() {
 		return
 	}
 	for ; steps > 0 && p.isRunning(); steps-- {
-		switch i, n := p.r.IntN(len(p.parts)), p.r.IntN(10); {
+		i, n := p.r.IntN(len(p.parts)), p.r.IntN(10)
+		switch {
 		case n < 2, n < 5 && p.has["long"]:
 			p.background()
 		case n == 5:

@@ -202,7 +202,8 @@ func TestFailureIsMarkedBeforeItCanBeSeen(t *testing.T) {
 	m := testManager(t, "", func(o *ManagerOptions) { o.Dirs, o.FS = []string{"/data"}, fsys })
 	manager.Store(m)
 	m.FailDir("/data", syscall.EIO)
-	if manager.Store(nil); seenBefore.Load() {
+	manager.Store(nil)
+	if seenBefore.Load() {
 		t.Error("the failure was counted before the progress file had its mark")
 	}
 	if mark := contentOf(t, fsys, "/data/"+progressName); !strings.HasPrefix(string(mark), progressFailed) {

@@ -50,7 +50,8 @@ func (f *faultyFS) before(op crashfs.Op) error {
 		return errNoPower
 	}
 	if op.Kind == crashfs.Open || op.Kind == crashfs.Create {
-		if f.opens++; f.openErr != nil && f.opens >= f.openAt && f.opens < f.openEnd && strings.HasPrefix(op.Path, f.failIn) {
+		f.opens++
+		if f.openErr != nil && f.opens >= f.openAt && f.opens < f.openEnd && strings.HasPrefix(op.Path, f.failIn) {
 			return f.openErr
 		}
 	}
@@ -95,7 +96,7 @@ func (f *faultyFS) failOpensAfter(n, count int, err error) {
 func (f *faultyFS) repair() (failed bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	failed = f.failAt > 0 && f.changes >= f.failAt || f.openErr != nil && f.opens >= f.openAt
+	failed = (f.failAt > 0 && f.changes >= f.failAt) || (f.openErr != nil && f.opens >= f.openAt)
 	f.failAt, f.openErr = 0, nil
 	return failed
 }

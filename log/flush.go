@@ -75,7 +75,8 @@ func (l *Log) beginFlushLocked(from, to int64) flush {
 		}
 		f.segments = append(f.segments, s)
 		if o := s.open.Load(); o != nil {
-			f.unwritten = cmp.Or(f.unwritten, o.writeIndexes())
+			indexErr := o.writeIndexes()
+			f.unwritten = cmp.Or(f.unwritten, indexErr)
 		}
 	}
 	if l.producers != nil {
@@ -107,7 +108,8 @@ func (l *Log) syncFiles(f *flush) error {
 	if err := l.syncLogDir(); err != nil {
 		return err
 	}
-	f.unwritten = cmp.Or(f.unwritten, l.writeEpochs(true))
+	epochsErr := l.writeEpochs(true)
+	f.unwritten = cmp.Or(f.unwritten, epochsErr)
 	return nil
 }
 
@@ -176,17 +178,20 @@ func (d *dataDir) flushInactiveLogs(ctx context.Context, logs []*Log, sharedFrom
 		defer l.mu.Unlock()
 		f := flushes[l]
 		*f = l.beginFlushLocked(l.recoveryPoint.Load(), l.LogEndOffset())
-		f.unwritten = cmp.Or(f.unwritten, l.writeEpochs(false))
+		epochsErr := l.writeEpochs(false)
+		f.unwritten = cmp.Or(f.unwritten, epochsErr)
 		return nil
 	})
-	if err = cmp.Or(err, syncAll()); err != nil {
+	syncErr := syncAll()
+	if err = cmp.Or(err, syncErr); err != nil {
 		return err
 	}
 	for _, l := range logs {
 		l.mu.Lock()
 		unwritten := l.endFlushLocked(flushes[l])
 		l.mu.Unlock()
-		err = cmp.Or(err, failed(l, unwritten))
+		failure := failed(l, unwritten)
+		err = cmp.Or(err, failure)
 	}
 	return err
 }

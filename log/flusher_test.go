@@ -25,7 +25,8 @@ func TestRolledSegmentsAreFlushedWhileThereAreAlwaysWaiters(t *testing.T) {
 	round, over := 0, make(chan bool)
 	var next func(error)
 	next = func(err error) {
-		if round++; err != nil || rolled.RecoveryPoint() > 0 || round == rounds {
+		round++
+		if err != nil || rolled.RecoveryPoint() > 0 || round == rounds {
 			over <- rolled.RecoveryPoint() > 0
 			return
 		}

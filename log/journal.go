@@ -121,7 +121,7 @@ func (j *journal) writableFileLocked(must bool) (*journalFile, error) {
 			inUse++
 		}
 	}
-	if j.closed || inUse > journalMaxFiles && !must {
+	if j.closed || (inUse > journalMaxFiles && !must) {
 		return nil, nil
 	}
 	if j.current != nil && j.current.size < j.fileSize {

@@ -88,7 +88,7 @@ func (r *logLoad) restoreFromJournal(s *segment, next, limit int64) (restored bo
 			if h.lastOffset < next {
 				continue
 			}
-			if h.lastOffset >= limit || h.magic >= 2 && h.baseOffset < next {
+			if h.lastOffset >= limit || (h.magic >= 2 && h.baseOffset < next) {
 				return restored, nil
 			}
 			if o == nil {

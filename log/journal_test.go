@@ -256,7 +256,8 @@ func TestFullDiskAddsNoFilesToTheJournal(t *testing.T) {
 			t.Fatal(cut, err)
 		}
 	}
-	if fsys.repair(); len(j.files) > journalMaxFiles+1 {
+	fsys.repair()
+	if len(j.files) > journalMaxFiles+1 {
 		t.Errorf("the journal has %d files", len(j.files))
 	}
 	if cut, err := truncateTo(logs[0], 3); !cut || err != nil {

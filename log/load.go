@@ -267,7 +267,7 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 	}
 	for _, f := range files {
 		base, suffix, ok := parseSegmentName(f.Name())
-		if !ok || suffix != indexSuffix && suffix != timeIndexSuffix && suffix != TxnIndexSuffix {
+		if !ok || (suffix != indexSuffix && suffix != timeIndexSuffix && suffix != TxnIndexSuffix) {
 			continue
 		}
 		s := bySegment[base]
@@ -395,9 +395,11 @@ func (r *logLoad) rewriteAfterFailedSync() error {
 		info, err := f.Stat()
 		if err == nil {
 			_, err = io.Copy(io.NewOffsetWriter(f, 0), io.NewSectionReader(f, 0, info.Size()))
-			err = cmp.Or(err, fsys.SetModTime(path, info.ModTime()))
+			timeErr := fsys.SetModTime(path, info.ModTime())
+			err = cmp.Or(err, timeErr)
 		}
-		if err := cmp.Or(err, f.Close()); err != nil {
+		closeErr := f.Close()
+		if err := cmp.Or(err, closeErr); err != nil {
 			return err
 		}
 	}

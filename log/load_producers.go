@@ -100,7 +100,7 @@ func (r *logLoad) dropSuspectTxnEntries(s *segment, end int64, markers bool) err
 // loadProducers loads the state of producers as of the end of the log.
 func (r *logLoad) loadProducers(end int64) error {
 	l := r.log
-	if len(r.snapshots) == 0 && (end == 0 || r.clean && !r.recovered) {
+	if len(r.snapshots) == 0 && (end == 0 || (r.clean && !r.recovered)) {
 		return nil // as in Apache Kafka: no snapshot after a clean shutdown means no producers
 	}
 	p := NewProducerStateManager(l.partition, r.dir, l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)

@@ -50,7 +50,7 @@ func (r *logLoad) recoverSegments() (int64, error) {
 			l.manager.opts.Logger.Info("Restored records from the journal", "partition", l.partition, "baseOffset", s.baseOffset, "nextOffset", next)
 		}
 		end = next
-		if !last && (cut > 0 && !r.overlapped || r.hasLostBatches(s, next, limit)) {
+		if !last && ((cut > 0 && !r.overlapped) || r.hasLostBatches(s, next, limit)) {
 			l.manager.opts.Logger.Warn("A log segment is damaged or was lost, the segments after it are dropped",
 				"partition", l.partition, "baseOffset", s.baseOffset, "offset", next, "segments", len(r.segments)-i-1)
 			if err := r.deleteSegmentsLater(r.segments[i+1:]); err != nil {
@@ -84,7 +84,7 @@ func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err erro
 		return end, true, nil
 	case err == nil:
 		// A recovery point that another program has written, or that is missing, may be below the end.
-		return end, s.size.Load() == 0 || end > r.recoveryPoint && r.gapsBelow < 0 && s.canHoldOffset(end-1), nil
+		return end, s.size.Load() == 0 || (end > r.recoveryPoint && r.gapsBelow < 0 && s.canHoldOffset(end-1)), nil
 	case !isCorruptBatch(err):
 		return 0, false, err
 	}
@@ -97,11 +97,11 @@ func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err erro
 // offset next. After a power cut, an unsynced file can be short or empty even though the following file exists, because
 // file systems write names and contents at different times.
 func (r *logLoad) hasLostBatches(s *segment, end, next int64) bool {
-	if end >= next || next <= max(r.recoveryPoint, r.gapsBelow) || !r.lostMemory && !r.failed {
+	if end >= next || next <= max(r.recoveryPoint, r.gapsBelow) || (!r.lostMemory && !r.failed) {
 		return false
 	}
 	// If it is unknown which gaps are losses, an empty segment counts as one unless compaction may have left it.
-	return r.gapsBelow >= 0 || s.size.Load() == 0 && !r.compacted && !r.log.config.Load().Compact
+	return r.gapsBelow >= 0 || (s.size.Load() == 0 && !r.compacted && !r.log.config.Load().Compact)
 }
 
 // isDamagedOnlyInMiddle reports whether the last segment is damaged only in its middle: valid batches follow the damage, and the

@@ -353,7 +353,7 @@ func TestATornTailIsCutOffAtEveryByte(t *testing.T) {
 			m := testManager(t, dir, nil)
 			l := m.Get(testPartition)
 			// Base offset and leader epoch are not covered by the checksum.
-			free := garbled && (cut-whole < 8 || cut-whole >= 12 && cut-whole < 16)
+			free := garbled && (cut-whole < 8 || (cut-whole >= 12 && cut-whole < 16))
 			if l.LogEndOffset() != 4 && !free {
 				t.Fatalf("cut at %d (garbled %v): log ends at %d", cut-whole, garbled, l.LogEndOffset())
 			}

@@ -153,7 +153,8 @@ func (l *Log) close() error {
 	defer l.mu.Unlock()
 	var err error
 	for _, s := range *l.segments.Load() {
-		err = cmp.Or(err, l.closeSegmentLocked(s))
+		closeErr := l.closeSegmentLocked(s)
+		err = cmp.Or(err, closeErr)
 	}
 	if err != nil {
 		return l.fail("close", err)

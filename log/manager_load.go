@@ -311,7 +311,7 @@ func (r *logLoad) discardStaleProgressNote() *logLoad {
 		return r
 	}
 	id, err := ReadPartitionMetadata(r.log.fs(), r.dir)
-	if r.note.base < 0 || err == nil && id != r.note.topicID {
+	if r.note.base < 0 || (err == nil && id != r.note.topicID) {
 		r.note = nil
 	}
 	return r

@@ -30,7 +30,7 @@ func (m *Manager) chooseDirForNewLog(hint string) (*dataDir, error) {
 		}), nil
 	}
 	for _, d := range m.dirs {
-		if d.path == hint || !d.id.IsZero() && d.id.String() == hint {
+		if d.path == hint || (!d.id.IsZero() && d.id.String() == hint) {
 			return d, d.err()
 		}
 	}
@@ -80,13 +80,15 @@ func (m *Manager) createAll(specs []NewLog) (first error) {
 		}
 		seen[spec.Partition] = true
 		l, err := m.beginCreation(spec)
-		if first = cmp.Or(first, err); err == nil {
+		first = cmp.Or(first, err)
+		if err == nil {
 			d := l.location.Load().dir
 			created[d] = append(created[d], l)
 		}
 	}
 	for _, d := range m.dirs {
-		first = cmp.Or(first, d.commitCreation(created[d]))
+		commitErr := d.commitCreation(created[d])
+		first = cmp.Or(first, commitErr)
 	}
 	return first
 }
@@ -315,7 +317,8 @@ func (m *Manager) closeAndRenameLogs(suffix string, logs ...*Log) (first error) 
 		err := l.retireLocked(suffix)
 		l.mu.Unlock()
 		d.flusher.notifyWaiters(l, ErrClosed)
-		if first = cmp.Or(first, err); err == nil {
+		first = cmp.Or(first, err)
+		if err == nil {
 			renamed[d] = append(renamed[d], l)
 		} else {
 			d.hasAbandonedLog.Store(true)
@@ -326,7 +329,8 @@ func (m *Manager) closeAndRenameLogs(suffix string, logs ...*Log) (first error) 
 			continue
 		}
 		if err := retryOnShortage(func() error { return m.opts.FS.SyncDir(d.path) }); err != nil {
-			first = cmp.Or(first, d.fail("sync the new names of logs", err))
+			failure := d.fail("sync the new names of logs", err)
+			first = cmp.Or(first, failure)
 		} else if suffix == deleteSuffix {
 			for _, l := range renamed[d] {
 				d.deletions.add(deletion{due: m.opts.Now().Add(l.config.Load().FileDeleteDelay), log: l})

@@ -226,7 +226,7 @@ func parseJavaProperties(b []byte) (map[string]string, error) {
 func cutLogicalLine(text string) (line, rest string) {
 	line, rest, _ = strings.Cut(text, "\n")
 	line = strings.TrimLeft(line, " \t\f")
-	if line != "" && (line[0] == '#' || line[0] == '!') || !isContinued(line) {
+	if (line != "" && (line[0] == '#' || line[0] == '!')) || !isContinued(line) {
 		return line, rest
 	}
 	var whole strings.Builder

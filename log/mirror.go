@@ -25,7 +25,7 @@ func (c Copied) allowsGap(h *protocol.RecordBatch, p *pendingProducer) bool {
 	}
 	last, ok := p.known.lastBatch()
 	ahead := decrementSequence(h.BaseSequence, last.lastSequence)
-	return ok && last.lastOffset < c.End && (h.ProducerEpoch > p.knownEpoch || ahead > 0 && ahead < 1<<30)
+	return ok && last.lastOffset < c.End && (h.ProducerEpoch > p.knownEpoch || (ahead > 0 && ahead < 1<<30))
 }
 
 // AppendMirrored is [Log.AppendAsFollower] for whole batches of magic 2 from another cluster. It seals them if the topic is
@@ -47,10 +47,12 @@ func (l *Log) AppendMirrored(batches []byte, leaderEpoch int32) error {
 			if err != nil || h.Size() > len(batches)-taken || h.LeaderEpoch >= leaderEpoch {
 				return protocol.ErrCorruptMessage
 			}
-			if stored += int64(h.Size()) + protocol.SealOverhead; taken > 0 && (stored > cfg.SegmentSize || h.LastOffset()-end > math.MaxInt32) {
+			stored += int64(h.Size()) + protocol.SealOverhead
+			if taken > 0 && (stored > cfg.SegmentSize || h.LastOffset()-end > math.MaxInt32) {
 				break
 			}
-			if batch := batches[taken : taken+h.Size()]; sealed != nil {
+			batch := batches[taken : taken+h.Size()]
+			if sealed != nil {
 				if err := protocol.CheckCRC(batch); err != nil { // sealing replaces the checksum
 					return err
 				}

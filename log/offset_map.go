@@ -93,7 +93,8 @@ func (p *offsetMapPart) find(hash keyHash) *offsetMapSlot {
 		if slot.offsetPlusOne == 0 || slot.hash == hash {
 			return slot
 		}
-		if i++; i == uint64(len(p.slots)) {
+		i++
+		if i == uint64(len(p.slots)) {
 			i = 0
 		}
 	}

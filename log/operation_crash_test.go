@@ -162,7 +162,7 @@ func appendNumber(l *Log) (AppendInfo, error) {
 // checkNumbers reads the log, in which every record's value is its offset. The records from
 // one offset up to another must be there, as far as the log does not begin later.
 func checkNumbers(l *Log, from, to int64) error {
-	if start := l.LogStartOffset(); from > 0 && start > from || from == 0 && start > 0 {
+	if start := l.LogStartOffset(); (from > 0 && start > from) || (from == 0 && start > 0) {
 		return fmt.Errorf("the log begins at %d", start)
 	}
 	if end := l.LogEndOffset(); end < to {
@@ -189,7 +189,8 @@ func checkNumbers(l *Log, from, to int64) error {
 			}
 			for _, r := range records {
 				var value int64
-				if fmt.Sscan(string(r.Value), &value); value != r.Offset || r.Offset > next {
+				fmt.Sscan(string(r.Value), &value)
+				if value != r.Offset || r.Offset > next {
 					return fmt.Errorf("at offset %d is the record %.20q, wanted offset %d", r.Offset, r.Value, next)
 				}
 				next = r.Offset + 1

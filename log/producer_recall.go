@@ -57,7 +57,8 @@ func (l *Log) scanTail(segments segmentList, below, size int64, see func(h *prot
 			}
 		}
 		spans = append(spans, span{segments[i], start, end})
-		if size -= end - start; size <= 0 || i == 0 {
+		size -= end - start
+		if size <= 0 || i == 0 {
 			break
 		}
 		i--

@@ -134,7 +134,8 @@ func writeWholeFile(fsys FS, path string, data []byte, sync bool) error {
 	if _, err = f.WriteAt(data, 0); err == nil && sync {
 		err = syncFile(f)
 	}
-	return cmp.Or(err, f.Close())
+	closeErr := f.Close()
+	return cmp.Or(err, closeErr)
 }
 
 // TakeSnapshot writes a snapshot at the current end offset, unless the last snapshot is already there. It does not sync

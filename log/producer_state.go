@@ -222,7 +222,7 @@ func (m *ProducerStateManager) SetDir(dir string) { m.dir = dir }
 
 // IsEmpty reports whether no producer is known and no transaction marker is still waiting to be replicated.
 func (m *ProducerStateManager) IsEmpty() bool {
-	return m.table == nil || len(m.table.producers) == 0 && len(m.table.unreplicated) == 0
+	return m.table == nil || (len(m.table.producers) == 0 && len(m.table.unreplicated) == 0)
 }
 
 // ProducerCount is the number of producer ids remembered.
@@ -389,7 +389,7 @@ func (m *ProducerStateManager) checkSequence(h *protocol.RecordBatch, p *pending
 	} else if h.ProducerEpoch == p.knownEpoch {
 		last = p.lastSequence
 	}
-	if p.knownEpoch == -1 || int64(h.BaseSequence) == int64(last)+1 || h.BaseSequence == 0 && last == 1<<31-1 {
+	if p.knownEpoch == -1 || int64(h.BaseSequence) == int64(last)+1 || (h.BaseSequence == 0 && last == 1<<31-1) {
 		return nil
 	}
 	return protocol.Errorf(protocol.ErrOutOfOrderSequenceNumber,
@@ -443,10 +443,11 @@ func (m *ProducerStateManager) Commit(endOffset int64, index AbortedTxnAppender)
 	var err error
 	for _, txn := range t.completed {
 		if txn.Aborted && index != nil {
-			err = cmp.Or(err, index.AppendAbortedTxn(AbortedTxn{
+			appendErr := index.AppendAbortedTxn(AbortedTxn{
 				ProducerID: txn.ProducerID, FirstOffset: txn.FirstOffset, LastOffset: txn.LastOffset,
 				LastStableOffset: t.lastStableOffset(txn),
-			}))
+			})
+			err = cmp.Or(err, appendErr)
 		}
 		t.markTxnUnreplicated(txn)
 	}
@@ -514,7 +515,7 @@ func (t *producerTable) markTxnUnreplicated(txn CompletedTxn) {
 func (m *ProducerStateManager) FirstUnstableOffset() (int64, bool) {
 	t := m.table
 	switch {
-	case t == nil || len(t.ongoing) == 0 && len(t.unreplicated) == 0:
+	case t == nil || (len(t.ongoing) == 0 && len(t.unreplicated) == 0):
 		return 0, false
 	case len(t.ongoing) == 0:
 		return t.unreplicated[0].firstOffset, true

@@ -84,7 +84,7 @@ func (l *Log) read(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (Fet
 	case UpToLastStable:
 		limit = min(data.LastStableOffset, end)
 	}
-	if offset >= limit || maxBytes <= 0 && !minOneBatch {
+	if offset >= limit || (maxBytes <= 0 && !minOneBatch) {
 		return data, nil
 	}
 	limitSegment := len(segments) - 1

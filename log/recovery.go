@@ -98,7 +98,9 @@ func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, 
 	x.maybeAppendTimeEntry(s)
 	o.indexes.Store(x)
 	if r.indexedTrusted {
-		err = cmp.Or(x.times.write(), syncIfExists(l.fs(), s.path(r.dir, timeIndexSuffix)))
+		writeErr := x.times.write()
+		syncErr := syncIfExists(l.fs(), s.path(r.dir, timeIndexSuffix))
+		err = cmp.Or(writeErr, syncErr)
 	}
 	if err == nil {
 		err = o.writeIndexes()
@@ -148,7 +150,9 @@ func (r *segmentRecovery) keepValidIndexEntries() (*activeIndexes, error) {
 
 // discardIndexes empties both indexes, the offset index first.
 func (r *segmentRecovery) discardIndexes(x *activeIndexes) error {
-	if err := cmp.Or(x.offsets.truncate(0), syncIfExists(r.log.fs(), r.segment.path(r.dir, indexSuffix))); err != nil {
+	truncateErr := x.offsets.truncate(0)
+	syncErr := syncIfExists(r.log.fs(), r.segment.path(r.dir, indexSuffix))
+	if err := cmp.Or(truncateErr, syncErr); err != nil {
 		return err
 	}
 	r.resetMaxTimestamp(x)
@@ -229,7 +233,7 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 			lastIndexed = h.pos
 			r.indexedTrusted = r.indexedTrusted || h.lastOffset < r.trustedOffset
 		}
-		r.markers = r.markers || h.magic >= 2 && scan.batch.IsControl()
+		r.markers = r.markers || (h.magic >= 2 && scan.batch.IsControl())
 		epochs.noteRecovered(r.epochOf(&h), h.baseOffset)
 		end, nextOffset = h.end(), h.lastOffset+1
 	}

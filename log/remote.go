@@ -159,7 +159,7 @@ func (l *Log) readBlock(block *RemoteBlock, data *FetchData, maxBytes int64, upT
 		}
 		if h.lastOffset < data.FirstOffset {
 			from = h.end()
-		} else if h.baseOffset >= limit || h.end()-from > maxBytes && (to > from || !minOneBatch) {
+		} else if h.baseOffset >= limit || (h.end()-from > maxBytes && (to > from || !minOneBatch)) {
 			break
 		} else {
 			data.NextOffset = h.lastOffset + 1
@@ -250,7 +250,7 @@ func (l *Log) epochsWithRemote() *LeaderEpochCache {
 // of a copy is used twice, and an empty replica does not take the history with it.
 func (l *Log) continueRemote(leaderEpoch int32) error {
 	store, remote := l.remotePart()
-	if remote.End <= l.LogStartOffset() || leaderEpoch < l.LeaderEpoch() || leaderEpoch == l.LeaderEpoch() && l.leading.Load() {
+	if remote.End <= l.LogStartOffset() || leaderEpoch < l.LeaderEpoch() || (leaderEpoch == l.LeaderEpoch() && l.leading.Load()) {
 		return nil
 	}
 	if remote.End <= l.LogEndOffset() {

@@ -9,7 +9,7 @@ func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (Timest
 	local, err := l.OffsetForTimestamp(timestamp, upTo)
 	localStart := l.LogStartOffset()
 	store, remote := l.remotePart()
-	if err != nil || remote.End == 0 && !l.Config().RemoteStorage {
+	if err != nil || (remote.End == 0 && !l.Config().RemoteStorage) {
 		return local, err
 	}
 	at := func(offset int64) (TimestampOffset, error) {
@@ -36,7 +36,8 @@ func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (Timest
 		return local, nil
 	}
 	var found TimestampOffset
-	if s := (remoteSearch{l, store, earliest, localStart, reader}); timestamp == TimestampMax {
+	s := (remoteSearch{l, store, earliest, localStart, reader})
+	if timestamp == TimestampMax {
 		found, err = s.recordWithMaxTimestamp(max(local.Timestamp, 0))
 	} else {
 		found, err = s.firstRecordFrom(timestamp)
@@ -62,7 +63,7 @@ func (s remoteSearch) firstRecordFrom(timestamp int64) (TimestampOffset, error) 
 			return noTimestampOffset, err
 		}
 		found, err := s.log.searchBlock(block, timestamp, from)
-		if err != nil || found.Offset >= 0 && found.Offset < s.end {
+		if err != nil || (found.Offset >= 0 && found.Offset < s.end) {
 			return found, err
 		}
 		from = block.EndOffset

@@ -131,7 +131,7 @@ func (l *Log) countOldestLocked(old func(s *segment, next int64, last bool) (boo
 		if !last {
 			next = segments[i+1].baseOffset
 		}
-		if highWatermark < next || last && s.size.Load() == 0 {
+		if highWatermark < next || (last && s.size.Load() == 0) {
 			break
 		}
 		ok, err := old(s, next, last)
@@ -210,7 +210,9 @@ func (l *Log) syncSnapshotsLocked(producers *ProducerStateManager, segments segm
 func (l *Log) rebuildSnapshotLocked(producers *ProducerStateManager, offset int64) error {
 	past := NewProducerStateManager(l.partition, l.Dir(), l.fs(), l.manager.opts.ProducerState, l.manager.opts.Logger)
 	past.SetSnapshots(slices.DeleteFunc(producers.Snapshots(), func(at int64) bool { return at >= offset }))
-	if err := cmp.Or(l.reloadProducersLocked(past, offset), l.flushPendingTxnsLocked()); err != nil {
+	reloadErr := l.reloadProducersLocked(past, offset)
+	flushErr := l.flushPendingTxnsLocked()
+	if err := cmp.Or(reloadErr, flushErr); err != nil {
 		return err
 	}
 	producers.addSnapshot(offset)
@@ -227,7 +229,7 @@ func (l *Log) deleteOldestLocked(segments segmentList, producers *ProducerStateM
 			continue
 		}
 		_, statErr := l.fs().Stat(segments[i].path(l.Dir(), logSuffix))
-		if isDiskError(err) || statErr != nil && !isNotExist(statErr) {
+		if isDiskError(err) || (statErr != nil && !isNotExist(statErr)) {
 			return i, err
 		}
 		l.location.Load().dir.warnRateLimited("delete a segment of "+l.partition.String(), err)

@@ -60,7 +60,7 @@ func TestLogAcceptsOnlyWhatFitsItsRole(t *testing.T) {
 				if epoch == role.epoch {
 					continue
 				}
-				if end := l.LogEndOffset(); !errors.Is(do(epoch), ErrStaleLeaderEpoch) && i < len(role.accepts) || l.LogEndOffset() != end {
+				if end := l.LogEndOffset(); (!errors.Is(do(epoch), ErrStaleLeaderEpoch) && i < len(role.accepts)) || l.LogEndOffset() != end {
 					t.Errorf("%s: operation %d was accepted for epoch %d", role.name, i, epoch)
 				}
 			}
@@ -175,7 +175,7 @@ func TestFollowerFindsWhereItsLogParts(t *testing.T) {
 		follower.highWatermark.Store(4)
 		for step := 0; ; step++ {
 			epoch, end := leader.EndOffsetFor(cache.LatestEpoch(), tt.leaderEnd)
-			if epoch == cache.LatestEpoch() && end >= follower.LogEndOffset() || step == 10 {
+			if (epoch == cache.LatestEpoch() && end >= follower.LogEndOffset()) || step == 10 {
 				break
 			}
 			to := follower.DivergingOffset(epoch, end)

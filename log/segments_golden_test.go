@@ -171,7 +171,8 @@ func (r *segmentsReplay) configure(key, value string) {
 	case "segment.ms":
 		r.config.SegmentAge = time.Duration(r.number(value)) * time.Millisecond
 	case "retention.ms":
-		if r.config.RetentionAge = time.Duration(r.number(value)) * time.Millisecond; r.number(value) < 0 {
+		r.config.RetentionAge = time.Duration(r.number(value)) * time.Millisecond
+		if r.number(value) < 0 {
 			r.config.RetentionAge = -1
 		}
 	case "retention.bytes":

@@ -442,7 +442,7 @@ func validIndexPrefix(fsys FS, path string, entrySize int, fits func(indexEntry)
 		e := parseIndexEntry(b, entrySize)
 		if n := len(entries); n > 0 {
 			last := entries[n-1]
-			if e.key <= last.key || e.value < last.value || entrySize == offsetEntrySize && e.value == last.value {
+			if e.key <= last.key || e.value < last.value || (entrySize == offsetEntrySize && e.value == last.value) {
 				break
 			}
 		}

@@ -53,7 +53,8 @@ func mergeSegments(t *testing.T, fsys *faultyFS, segments segmentList, indexed b
 	for _, suffix := range []string{logSuffix, TxnIndexSuffix, indexSuffix, timeIndexSuffix} {
 		var merged []byte
 		for i, s := range segments[:len(segments)-1] {
-			if b, _ := readFile(fsys, s.path(dir, suffix), 1<<20); i == 0 || suffix == logSuffix || suffix == TxnIndexSuffix {
+			b, _ := readFile(fsys, s.path(dir, suffix), 1<<20)
+			if i == 0 || suffix == logSuffix || suffix == TxnIndexSuffix {
 				merged = append(merged, b...)
 			}
 			err = errors.Join(err, removeIfExists(fsys, s.path(dir, suffix)))
@@ -83,7 +84,8 @@ func interruptSplit(t *testing.T, first *faultyFS, check func(label string, l *L
 			if m, err := OpenManager(t.Context(), options); err == nil {
 				kill(m)
 			}
-			if died = fsys.revive(); powerCut {
+			died = fsys.revive()
+			if powerCut {
 				options.FS, options.BootID = fsys.cutPower(random), "3"
 			}
 			l := testManager(t, "", func(o *ManagerOptions) { *o = options }).Get(testPartition)

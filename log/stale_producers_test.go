@@ -65,7 +65,8 @@ func TestTransactionReopenedByTruncationOutlastsKill(t *testing.T) {
 	m.RunProgress()
 	kill(m)
 	l = testManager(t, dir, nil).Get(testPartition)
-	if l.RaiseHighWatermark(2, noLeaderEpoch); l.LastStableOffset() != 0 {
+	l.RaiseHighWatermark(2, noLeaderEpoch)
+	if l.LastStableOffset() != 0 {
 		t.Errorf("the last stable offset is %d, behind an open transaction", l.LastStableOffset())
 	}
 }

@@ -98,7 +98,7 @@ func TestKillAtTheEndOfAMoveKeepsTheStartOffset(t *testing.T) {
 		m.SwapFuture(testPartition, func(*Log) {})
 		for start := range 2 {
 			kill(m)
-			died = fsys.revive() || start > 0 && died
+			died = fsys.revive() || (start > 0 && died)
 			m = open()
 			if got := m.Get(testPartition).LogStartOffset(); got != 2 {
 				t.Errorf("change %d, start %d: the log starts at %d", change, start, got)

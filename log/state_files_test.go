@@ -179,7 +179,7 @@ func TestCheckpointErrorsNameTheLine(t *testing.T) {
 		{"0\n1\n\x00\x00\x00\x00", "does not have 3 fields"},
 	} {
 		_, err := ParseOffsetCheckpoint([]byte(tt.file))
-		if (err == nil) != (tt.want == "") || err != nil && (!strings.Contains(err.Error(), tt.want) || !errors.Is(err, ErrCorruptCheckpoint)) {
+		if (err == nil) != (tt.want == "") || (err != nil && (!strings.Contains(err.Error(), tt.want) || !errors.Is(err, ErrCorruptCheckpoint))) {
 			t.Errorf("%q: %v, want %q", tt.file, err, tt.want)
 		}
 	}
@@ -272,7 +272,7 @@ func TestMetaPropertiesErrors(t *testing.T) {
 		{"cluster.id=\\u12", "escape"},
 	} {
 		_, err := ParseMetaProperties([]byte(tt.file))
-		if (err == nil) != (tt.want == "") || err != nil && (!strings.Contains(err.Error(), tt.want) || !errors.Is(err, ErrMetaProperties)) {
+		if (err == nil) != (tt.want == "") || (err != nil && (!strings.Contains(err.Error(), tt.want) || !errors.Is(err, ErrMetaProperties))) {
 			t.Errorf("%q: %v, want %q", tt.file, err, tt.want)
 		}
 	}
@@ -299,7 +299,7 @@ func TestPartitionMetadataErrors(t *testing.T) {
 		{"version: 0\ntopic_id: A", "line 2"},
 	} {
 		_, err := ParsePartitionMetadata([]byte(tt.file))
-		if (err == nil) != (tt.want == "") || err != nil && (!strings.Contains(err.Error(), tt.want) || !errors.Is(err, ErrPartitionMetadata)) {
+		if (err == nil) != (tt.want == "") || (err != nil && (!strings.Contains(err.Error(), tt.want) || !errors.Is(err, ErrPartitionMetadata))) {
 			t.Errorf("%q: %v, want %q", tt.file, err, tt.want)
 		}
 	}

@@ -24,7 +24,8 @@ func TestReadAtTheTailFindsItsBatchesWithoutTheFile(t *testing.T) {
 	for i := range 100 {
 		batches = append(batches, testBatch(t, 1+r.IntN(3), 1+r.IntN(150), 1))
 		mustAppend(t, l, batches[i]) // it writes the offsets into the batch
-		if ends = append(ends, l.LogEndOffset()); i < 10 {
+		ends = append(ends, l.LogEndOffset())
+		if i < 10 {
 			continue
 		}
 		to := i + 1 - r.IntN(2)
@@ -64,11 +65,12 @@ func TestTailCopyHasWhatTheFileHas(t *testing.T) {
 		}
 		from := max(0, len(file)-1-r.IntN(10_000))
 		to := from + 1 + r.IntN(len(file)-from)
-		if got, ok := tail.appendRange(nil, int64(from), int64(to-from)); ok && !bytes.Equal(got, file[from:to]) || cap(tail.buf) > tailCopyBytes {
+		if got, ok := tail.appendRange(nil, int64(from), int64(to-from)); (ok && !bytes.Equal(got, file[from:to])) || cap(tail.buf) > tailCopyBytes {
 			t.Fatalf("bytes %d to %d of %d differ, or the copy has grown to %d bytes", from, to, len(file), cap(tail.buf))
 		}
 	}
-	if tail.free(); tail.count.Load() != 0 {
+	tail.free()
+	if tail.count.Load() != 0 {
 		t.Errorf("%d copies are counted", tail.count.Load())
 	}
 }

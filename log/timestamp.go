@@ -87,7 +87,7 @@ func (l *Log) recordWithMaxTimestamp(segments segmentList) (TimestampOffset, err
 func (l *Log) firstRecordFromTimestamp(segments segmentList, timestamp int64) (TimestampOffset, error) {
 	start := l.logStartOffset.Load()
 	for i, s := range segments {
-		if s.size.Load() == 0 || i+1 < len(segments) && segments[i+1].baseOffset <= start {
+		if s.size.Load() == 0 || (i+1 < len(segments) && segments[i+1].baseOffset <= start) {
 			continue
 		}
 		t, err := l.maxTimestampOf(s)

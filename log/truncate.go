@@ -371,7 +371,9 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 		}
 		// The old files are gone for good before the new segment comes. Otherwise a start could apply a snapshot at offset to
 		// that segment, or find the old segments and a checkpoint that no longer has their log start offset.
-		if err := cmp.Or(producers.TruncateFullyAndStartAt(offset), l.syncLogDir()); err != nil {
+		truncateErr := producers.TruncateFullyAndStartAt(offset)
+		syncErr := l.syncLogDir()
+		if err := cmp.Or(truncateErr, syncErr); err != nil {
 			return err
 		}
 		s, err := l.newSegmentLocked(l.config.Load(), offset, l.manager.nowMs())

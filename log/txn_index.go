@@ -158,7 +158,8 @@ func (x *TransactionIndex) eachInFile(path string, size int64, fn func(AbortedTx
 				return nil
 			}
 		}
-		if position += int64(whole); n < len(b) || position == size {
+		position += int64(whole)
+		if n < len(b) || position == size {
 			return nil
 		}
 	}

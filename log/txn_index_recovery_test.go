@@ -250,7 +250,8 @@ func TestSecondCrashHidesNoAbortedTransaction(t *testing.T) {
 			if m, err := OpenManager(t.Context(), options(fsys, boot)); err == nil {
 				kill(m)
 			}
-			if died = fsys.revive(); power {
+			died = fsys.revive()
+			if power {
 				fsys, boot = fsys.cutPower(r), "3"
 			}
 			wantAborted(t, fmt.Sprintf("change %d, power cut %v", change, power), open(fsys, boot).Get(testPartition), txns)

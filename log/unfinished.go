@@ -60,7 +60,7 @@ func (l *Log) retryUnfinished() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	dir := l.location.Load().dir
-	if l.closed.Load() || dir.err() != nil || l.failure.Load() != nil && l.rest == nil {
+	if l.closed.Load() || dir.err() != nil || (l.failure.Load() != nil && l.rest == nil) {
 		return
 	}
 	if err := l.flushPendingTxnsLocked(); err != nil {

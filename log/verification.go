@@ -71,7 +71,7 @@ func (l *Log) NoteRefused(producerID int64, epoch int16, sequence int32) {
 }
 
 func (l *Log) noteFirstSequenceLocked(producerID int64, s firstSequence) {
-	if old, ok := l.firstSequences[producerID]; ok && (old.epoch > s.epoch || old.epoch == s.epoch && old.sequence <= s.sequence) {
+	if old, ok := l.firstSequences[producerID]; ok && (old.epoch > s.epoch || (old.epoch == s.epoch && old.sequence <= s.sequence)) {
 		return
 	}
 	if l.firstSequences == nil {
@@ -149,7 +149,7 @@ func (l *Log) checkTransactionLocked(producers *ProducerStateManager, h *protoco
 		return protocol.Errorf(protocol.ErrInvalidProducerEpoch,
 			"Epoch %d of the marker for producer %d is not above that of its open transaction in %v", h.ProducerEpoch, h.ProducerID, l.partition)
 	}
-	if opts.Verification != nil || len(l.firstSequences) > 0 && !h.IsTransactional() {
+	if opts.Verification != nil || (len(l.firstSequences) > 0 && !h.IsTransactional()) {
 		return l.checkFirstSequenceLocked(producers, h)
 	}
 	return nil

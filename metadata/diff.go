@@ -178,7 +178,7 @@ func (d *Delta) compareBroker(id int32) {
 }
 
 func (d *Delta) compareACL(old, acl *ACL) {
-	if old == acl || old != nil && acl != nil && *old == *acl {
+	if old == acl || (old != nil && acl != nil && *old == *acl) {
 		return
 	}
 	if old != nil {

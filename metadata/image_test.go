@@ -129,7 +129,7 @@ func checkImage(m *Image, model map[string]int) error {
 	}
 	last, count, partitions := "", 0, 0
 	for topic := range m.Topics() {
-		if topic.Name <= last && last != "" || model[topic.Name] != len(topic.Partitions) || m.Topic(topic.Name) != topic ||
+		if (topic.Name <= last && last != "") || model[topic.Name] != len(topic.Partitions) || m.Topic(topic.Name) != topic ||
 			m.TopicByID(topic.ID) != topic || m.TopicBytes([]byte(topic.Name)) != topic {
 			return fmt.Errorf("topic %q is not right", topic.Name)
 		}

@@ -82,7 +82,8 @@ func (c *codec) stringMap(v *map[string]string) {
 	codeList(c, &names, 2, func(name *string) {
 		c.string(name)
 		value := (*v)[*name]
-		if c.string(&value); c.reads {
+		c.string(&value)
+		if c.reads {
 			if *v == nil {
 				*v = map[string]string{}
 			}

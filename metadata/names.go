@@ -16,7 +16,7 @@ func InvalidTopicName(name string) string {
 	}
 	for i := range len(name) {
 		c := name[i]
-		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '_' || c == '-') {
+		if !(('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || c == '.' || c == '_' || c == '-') {
 			return "'" + name + "' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
 		}
 	}

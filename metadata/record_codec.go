@@ -187,7 +187,8 @@ func (c *codec) bool(v *bool) {
 	if *v {
 		b = 1
 	}
-	if codeByte(c, &b, 2); c.reads {
+	codeByte(c, &b, 2)
+	if c.reads {
 		*v = b == 1
 	}
 }
@@ -202,14 +203,16 @@ func (c *codec) optionalBool(v **bool) {
 	default:
 		b = 1
 	}
-	if codeByte(c, &b, 3); c.reads && b > 0 {
+	codeByte(c, &b, 3)
+	if c.reads && b > 0 {
 		is := b == 2
 		*v = &is
 	}
 }
 
 func (c *codec) string(v *string) {
-	if n := c.count(len(*v), 1); c.reads {
+	n := c.count(len(*v), 1)
+	if c.reads {
 		*v = string(c.take(n))
 	} else {
 		c.buf = append(c.buf, *v...)
@@ -217,7 +220,8 @@ func (c *codec) string(v *string) {
 }
 
 func (c *codec) bytes(v *[]byte) {
-	if n := c.count(len(*v), 1); c.reads {
+	n := c.count(len(*v), 1)
+	if c.reads {
 		*v = append([]byte{}, c.take(n)...)
 	} else {
 		c.buf = append(c.buf, *v...)
@@ -242,7 +246,8 @@ func (c *codec) float(v *float64) {
 
 // brokerIDs encodes or decodes a list of broker ids. A decoded list is never nil.
 func (c *codec) brokerIDs(v *[]int32) {
-	if n := c.count(len(*v), 1); c.reads {
+	n := c.count(len(*v), 1)
+	if c.reads {
 		*v = make([]int32, n)
 	}
 	for i := range *v {
@@ -252,7 +257,8 @@ func (c *codec) brokerIDs(v *[]int32) {
 
 // uuids encodes or decodes a list of UUIDs. A decoded list is never nil.
 func (c *codec) uuids(v *[]protocol.UUID) {
-	if n := c.count(len(*v), len(protocol.UUID{})); c.reads {
+	n := c.count(len(*v), len(protocol.UUID{}))
+	if c.reads {
 		*v = make([]protocol.UUID, n)
 	}
 	for i := range *v {
@@ -274,7 +280,8 @@ func codeList[T any](c *codec, v *[]T, size int, field func(*T)) {
 // codeOptional encodes or decodes a value that may be nil.
 func codeOptional[T any](c *codec, v **T, field func(*T)) {
 	there := *v != nil
-	if c.bool(&there); there {
+	c.bool(&there)
+	if there {
 		field(derefOrNew(c, v))
 	}
 }

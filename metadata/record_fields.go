@@ -157,7 +157,8 @@ func (p *Partition) codeFields(c *codec, previous *Partition) {
 	case !has(partitionSameAsPrevious):
 		c.brokerIDs(&p.Replicas)
 		if has(partitionHasDirectories) {
-			if c.uuids(&p.Directories); len(p.Directories) == 0 {
+			c.uuids(&p.Directories)
+			if len(p.Directories) == 0 {
 				c.fail()
 			}
 		}
@@ -259,12 +260,14 @@ func (r *ConfigRecord) codeFields(c *codec) {
 
 func (r *QuotaRecord) codeFields(c *codec) {
 	for _, part := range []*QuotaName{&r.Entity.User, &r.Entity.ClientID, &r.Entity.IP} {
-		if c.bool(&part.Set); part.Set {
+		c.bool(&part.Set)
+		if part.Set {
 			c.string(&part.Name)
 		}
 	}
 	c.string(&r.Key)
-	if c.bool(&r.Remove); !r.Remove {
+	c.bool(&r.Remove)
+	if !r.Remove {
 		c.float(&r.Value)
 	}
 }

@@ -132,7 +132,7 @@ func (l RemoteLog) Merge(r *RemoteLogRecord) (*RemoteLog, error) {
 	l.VerifiedOffset = min(l.VerifiedOffset, l.EndOffset())
 	l.Epochs = slices.DeleteFunc(slices.Clone(l.Epochs), func(e EpochStart) bool { return kept == 0 || e.StartOffset >= l.EndOffset() })
 	for _, c := range r.Copies {
-		if c == nil || c.EndOffset <= c.BaseOffset || c.IndexPos < 0 || c.ObjectSize <= c.IndexPos || len(l.Copies) > 0 && c.BaseOffset < l.EndOffset() {
+		if c == nil || c.EndOffset <= c.BaseOffset || c.IndexPos < 0 || c.ObjectSize <= c.IndexPos || (len(l.Copies) > 0 && c.BaseOffset < l.EndOffset()) {
 			return nil, fmt.Errorf("%w: the copy %+v after offset %d", ErrRecordDoesNotFit, c, l.EndOffset())
 		}
 		l.Copies = append(l.Copies, new(*c))
@@ -241,7 +241,7 @@ func (d *Draft) removeRemoteLogs(t *Topic) {
 
 func (d *Draft) setObjectKey(r *ObjectKeyRecord) error {
 	t := d.writableTopic(r.TopicID)
-	if t == nil || t.ObjectKey != nil && t.ObjectKey.ID() != r.Key.ID() {
+	if t == nil || (t.ObjectKey != nil && t.ObjectKey.ID() != r.Key.ID()) {
 		return fmt.Errorf("topic %s does not exist, or has another key", r.TopicID)
 	}
 	t.ObjectKey = new(r.Key)

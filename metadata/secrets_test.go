@@ -83,7 +83,8 @@ func TestSecretsSurviveRotationAndAreNeverStoredInClear(t *testing.T) {
 	if NewDraft(m).Apply(replacing[0]) == nil {
 		t.Error("a topic's key can be stored in clear")
 	}
-	if m.SealSecrets(replacing); NewDraft(m).Apply(replacing[0]) == nil {
+	m.SealSecrets(replacing)
+	if NewDraft(m).Apply(replacing[0]) == nil {
 		t.Error("a topic can lose a key")
 	}
 }

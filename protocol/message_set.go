@@ -59,7 +59,7 @@ func ParseBatch(b []byte) (RecordBatch, error) {
 	if size < messageOverhead(magic) {
 		return RecordBatch{}, fmt.Errorf("%w: %d", ErrBatchLength, size-BatchLogOverhead)
 	}
-	if len(b) < messageOverheadV0 || magic == 1 && len(b) < messageKeyPosV1 {
+	if len(b) < messageOverheadV0 || (magic == 1 && len(b) < messageKeyPosV1) {
 		return RecordBatch{}, ErrBatchTruncated
 	}
 	h := RecordBatch{

@@ -136,7 +136,8 @@ func newDecodeBudget(memoryMax int) decodeBudget {
 
 func (m *decodeBudget) take(n int) bool {
 	if m.limited {
-		if m.left -= n; m.left < 0 {
+		m.left -= n
+		if m.left < 0 {
 			m.spent = true
 		}
 	}

@@ -333,7 +333,8 @@ func TestWalkEndsWithTheCallersError(t *testing.T) {
 	h, _ := ParseRecordBatch(b)
 	enough, count := errors.New("enough"), 0
 	err := WalkRecords(b, &h, nil, func(*Record) error {
-		if count++; count == 3 {
+		count++
+		if count == 3 {
 			return enough
 		}
 		return nil

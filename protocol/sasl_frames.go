@@ -22,7 +22,8 @@ func (r *SASLHandshakeRequest) Decode(version int16, body []byte) (err error) {
 		return fmt.Errorf("decode SaslHandshake v%d request: %w", version, ErrUnsupportedVersion)
 	}
 	b := NewReader(body)
-	if r.Mechanism = b.String(false); b.err != nil {
+	r.Mechanism = b.String(false)
+	if b.err != nil {
 		return fmt.Errorf("decode SaslHandshake v%d request at byte %d: %w", version, b.at, b.err)
 	}
 	return nil

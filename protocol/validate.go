@@ -166,7 +166,7 @@ func (v *Validator) validate(records []byte, s *ValidateSettings, r *ValidateRes
 	if err := checkHeader(&set.first, s); err != nil {
 		return err
 	}
-	inPlace := set.codec == v.targetCodec || set.codec == CodecNone && set.first.IsControl()
+	inPlace := set.codec == v.targetCodec || (set.codec == CodecNone && set.first.IsControl())
 	if !inPlace {
 		return v.rebuildBatch(records[:set.size], &set, s, r)
 	}
@@ -393,7 +393,7 @@ func validateReplicated(records []byte, r *ValidateResult) error {
 		if err := CheckCRC(batch[:h.Size()]); err != nil {
 			return Errorf(ErrCorruptMessage, "%v", err)
 		}
-		if size > 0 && h.LastOffset() <= r.LastOffset || h.LastOffset() < h.BaseOffset {
+		if (size > 0 && h.LastOffset() <= r.LastOffset) || h.LastOffset() < h.BaseOffset {
 			return Errorf(ErrUnknownServerError, "out of order offsets: %d after %d", h.LastOffset(), r.LastOffset)
 		}
 		if size == 0 {

@@ -283,7 +283,8 @@ func (c *testConnection) Fetch(ctx context.Context, r *kmsg.FetchRequest) (*kmsg
 	}
 	deadline := time.Now().Add(time.Duration(r.MaxWaitMillis) * time.Millisecond)
 	topic := kmsg.NewFetchResponseTopic()
-	if topic.TopicID = (protocol.UUID{1}); r.Version <= fetchVersionByNames {
+	topic.TopicID = (protocol.UUID{1})
+	if r.Version <= fetchVersionByNames {
 		topic.Topic, topic.TopicID = testTopic.Topic, protocol.UUID{}
 	}
 	for n, asked := range c.asked {
@@ -355,8 +356,10 @@ func (c *testConnection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsReque
 	p := c.cluster.partitionOf(c.to)
 	if l, _, err := p.Leader(asked.CurrentLeaderEpoch); err != nil {
 		answer.ErrorCode = int16(protocol.ErrNotLeaderOrFollower)
-	} else if answer.Offset = l.LogEndOffset(); asked.Timestamp == log.TimestampEarliest {
+	} else if asked.Timestamp == log.TimestampEarliest {
 		answer.Offset = l.LogStartOffset()
+	} else {
+		answer.Offset = l.LogEndOffset()
 	}
 	topic.Partitions = append(topic.Partitions, answer)
 	response.Topics = append(response.Topics, topic)

@@ -52,7 +52,8 @@ const minPurgeCount = 64
 func (c *commitList) noteGaveUp() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.gaveUp++; c.gaveUp < max(minPurgeCount, len(c.waiting)/2) {
+	c.gaveUp++
+	if c.gaveUp < max(minPurgeCount, len(c.waiting)/2) {
 		return
 	}
 	c.waiting = slices.DeleteFunc(c.waiting, func(w commitWaiter) bool { return w.gaveUp != nil && w.gaveUp.Load() })

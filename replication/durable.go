@@ -27,7 +27,7 @@ func (p *Partition) mustSyncBeforeAck(l *log.Log, a Acknowledgement) bool {
 		return true
 	}
 	durable := max(c.Durable, a.MinDurability)
-	return durable == log.DurableOn || durable == log.DurableAuto && len(p.role.Load().ISR) < 2
+	return durable == log.DurableOn || (durable == log.DurableAuto && len(p.role.Load().ISR) < 2)
 }
 
 // mustSyncBeforeFetch reports whether the follower's log l has unsynced records that the next fetch must not report.

@@ -301,7 +301,8 @@ func (f *fetcher) buildRequest(now time.Time) (r *kmsg.FetchRequest, until time.
 	opts := &f.manager.opts
 	r.ReplicaState.ID, r.ReplicaState.Epoch = opts.BrokerID, opts.BrokerEpoch()
 	r.MaxBytes, r.MinBytes = opts.FetchMaxBytes, opts.FetchMinBytes
-	if f.paced, f.stepBytes = f.isPaced(now), 0; f.paced {
+	f.paced, f.stepBytes = f.isPaced(now), 0
+	if f.paced {
 		r.MaxBytes = f.pace.maxBytes(r.MaxBytes)
 	}
 	if f.source.CatchUp {
@@ -593,7 +594,8 @@ func (f *fetcher) handleOffsetOutOfRange(ctx context.Context, p *followedPartiti
 // such errors, fetches stop sending the last fetched epoch. Only committed records are certain to match, so the log is
 // then compared with the leader's, starting at the high watermark.
 func (f *fetcher) handleUnknownEpoch(p *followedPartition) error {
-	if p.inRangeErrors++; p.inRangeErrors < 3 || p.noEpochs {
+	p.inRangeErrors++
+	if p.inRangeErrors < 3 || p.noEpochs {
 		return nil // retry first: the leader's log may have grown since the error
 	}
 	p.noEpochs = true

@@ -110,7 +110,7 @@ func (fs *fetcherSet) fetcherLocked(source Source) *fetcher {
 // OFFSET_OUT_OF_RANGE, which comes without a high watermark.
 func (f *fetcher) belongsInOtherFetcher(p *followedPartition, answer *kmsg.FetchResponseTopicPartition) bool {
 	l, err := p.Log()
-	if err != nil || answer.ErrorCode != 0 || p.compared >= 0 || p.noEpochs && !f.source.CatchUp {
+	if err != nil || answer.ErrorCode != 0 || p.compared >= 0 || (p.noEpochs && !f.source.CatchUp) {
 		return false
 	}
 	if l.LogEndOffset() >= answer.HighWatermark {

@@ -142,7 +142,8 @@ func (s *followSession) handleResponse(r *kmsg.FetchResponse) bool {
 		return true
 	}
 	s.id = r.SessionID
-	if s.epoch++; s.epoch <= 0 {
+	s.epoch++
+	if s.epoch <= 0 {
 		s.epoch = 1
 	}
 	return true

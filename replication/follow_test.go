@@ -132,7 +132,8 @@ type offsetsConnection struct {
 
 func (c *offsetsConnection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsRequest) (*kmsg.ListOffsetsResponse, error) {
 	response, topic, answer := kmsg.NewPtrListOffsetsResponse(), kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
-	if answer.Offset = c.end; r.Topics[0].Partitions[0].Timestamp == log.TimestampEarliest {
+	answer.Offset = c.end
+	if r.Topics[0].Partitions[0].Timestamp == log.TimestampEarliest {
 		answer.Offset = c.start
 		close(c.asked)
 		<-c.wait
@@ -480,7 +481,8 @@ type rangeConnection struct {
 
 func (c rangeConnection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsRequest) (*kmsg.ListOffsetsResponse, error) {
 	response, topic, answer := kmsg.NewPtrListOffsetsResponse(), kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
-	if answer.Offset = c.end; r.Topics[0].Partitions[0].Timestamp == log.TimestampEarliest {
+	answer.Offset = c.end
+	if r.Topics[0].Partitions[0].Timestamp == log.TimestampEarliest {
 		answer.Offset = c.start
 	}
 	topic.Partitions = append(topic.Partitions, answer)

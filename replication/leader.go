@@ -214,7 +214,7 @@ func (f *follower) noteFetch(e *event) {
 // hasKeptUp reports whether the follower has the whole log, or was caught up within the last maxLag and still seems to be
 // running (see seemsDead).
 func (l *leader) hasKeptUp(f *follower, now time.Time) bool {
-	return f.provenOffset == l.logEnd || now.Sub(f.caughtUpAt) <= l.maxLag && !l.seemsDead(f, now)
+	return f.provenOffset == l.logEnd || (now.Sub(f.caughtUpAt) <= l.maxLag && !l.seemsDead(f, now))
 }
 
 // reconnectTimeout is how long writers wait for a follower that has closed its connection. A follower that has only lost the

@@ -442,7 +442,7 @@ func (m *Manager) stopPartition(p *Partition, c *Command) {
 // the broker was down when the topic was deleted.
 func (m *Manager) deleteUnhosted(c *Command) error {
 	l := m.opts.Logs.Get(c.TopicPartition)
-	if c.Action != StopAndDelete || l == nil || l.TopicID() != c.TopicID && !c.TopicID.IsZero() {
+	if c.Action != StopAndDelete || l == nil || (l.TopicID() != c.TopicID && !c.TopicID.IsZero()) {
 		return nil
 	}
 	return m.opts.Logs.Delete(c.TopicPartition)

@@ -471,10 +471,10 @@ func (p *Partition) whenSynced(l *log.Log, a Acknowledgement, done func(error)) 
 // CanAcknowledge reports whether When would call done at once and without an error.
 func (p *Partition) CanAcknowledge(a Acknowledgement) bool {
 	l, err := p.Log()
-	if err != nil || l.DurableOffset() < a.Offset && p.mustSyncBeforeAck(l, a) {
+	if err != nil || (l.DurableOffset() < a.Offset && p.mustSyncBeforeAck(l, a)) {
 		return false
 	}
-	return !a.Replicated || l.HighWatermark() >= a.Offset && p.leadsIn(a.LeaderEpoch)
+	return !a.Replicated || (l.HighWatermark() >= a.Offset && p.leadsIn(a.LeaderEpoch))
 }
 
 // leadsIn reports whether this broker leads the partition in a leader epoch. If it does, values that the caller has just

@@ -181,7 +181,8 @@ func (c *testCluster) checkTransactions() {
 			read.Region.Release()
 			_, is := aborted[h.ProducerID]
 			if told := slices.ContainsFunc(read.AbortedTransactions, func(a log.AbortedTransaction) bool { return a.ProducerID == h.ProducerID }); told != is {
-				if wrong++; wrong == 1 {
+				wrong++
+				if wrong == 1 {
 					t.Errorf("broker %d: the transaction of producer %d at %d is aborted=%v, but readers get %v: %v", id, h.ProducerID, h.BaseOffset, is, told, read.AbortedTransactions)
 				}
 			}

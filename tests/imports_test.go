@@ -1,5 +1,5 @@
-// Package tests holds what concerns the repository as a whole: the direction of imports, what is public, and the length of
-// functions.
+// Package tests holds what concerns the repository as a whole: the direction of imports, what is public, the length of
+// functions, and the forms of code that hide an effect.
 package tests
 
 import (

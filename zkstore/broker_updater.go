@@ -88,7 +88,8 @@ func (d *brokerUpdater) run(ctx context.Context) {
 			err = d.send(ctx, conn, delta, deletions)
 		}
 		if err != nil {
-			if failures++; failures&(failures-1) == 0 && ctx.Err() == nil {
+			failures++
+			if failures&(failures-1) == 0 && ctx.Err() == nil {
 				d.store.logger.Warn("The controller's requests to a broker are failing", "broker", d.broker.ID, "failures", failures, "err", err)
 			}
 			if conn != nil {

@@ -367,7 +367,7 @@ func (c *cluster) setISR(topic string, isr ...int32) {
 		change.ISR = append(change.ISR, metadata.ISRMember{Broker: id, Epoch: -1})
 	}
 	results, err := c.stores[1].AlterPartition(context.Background(), metadata.AlterPartition{Broker: p.Leader, Epoch: image.Broker(p.Leader).Epoch, Partitions: []metadata.ISRChange{change}})
-	if err != nil || results[0].Err != nil && results[0].Err != protocol.ErrNewLeaderElected {
+	if err != nil || (results[0].Err != nil && results[0].Err != protocol.ErrNewLeaderElected) {
 		c.Fatal(err, results)
 	}
 }

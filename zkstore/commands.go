@@ -217,7 +217,7 @@ func alterConfigs[T any](all []T, check func(*T) (metadata.ConfigResource, error
 // checkResourceStorable returns an error if the settings of this kind of resource cannot be stored in ZooKeeper. Resources that are
 // invalid for other reasons are left for the controller to refuse.
 func checkResourceStorable(r metadata.ConfigResource) error {
-	if r.Name == "" || r.Type != metadata.GroupResource && r.Type != metadata.ClientMetricsResource {
+	if r.Name == "" || (r.Type != metadata.GroupResource && r.Type != metadata.ClientMetricsResource) {
 		return nil
 	}
 	return protocol.Errorf(protocol.ErrUnsupportedVersion, "Settings of %s are not supported with metadata in ZooKeeper.", r)

@@ -186,7 +186,7 @@ func (c *connection) authenticate() error {
 		if finished {
 			return nil
 		}
-		if finished, token, err = exchange.Challenge(challenge); err != nil || finished && len(token) == 0 {
+		if finished, token, err = exchange.Challenge(challenge); err != nil || (finished && len(token) == 0) {
 			return err
 		}
 	}

@@ -35,7 +35,7 @@ func (s *Store) consumerOffset(ctx context.Context, path string) (int64, error) 
 		data, _, err = session.conn.Get(session.chroot + path)
 		return err
 	})
-	if errors.Is(err, zk.ErrNoNode) || err == nil && len(data) == 0 {
+	if errors.Is(err, zk.ErrNoNode) || (err == nil && len(data) == 0) {
 		return -1, protocol.ErrUnknownTopicOrPartition
 	}
 	if err != nil {

@@ -49,7 +49,7 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 				return err
 			}
 			delete(all, s.opts.NodeID)
-			if s.nonBarnabasBrokerID(all) >= 0 || len(all) > 0 && s.registration == nil {
+			if s.nonBarnabasBrokerID(all) >= 0 || (len(all) > 0 && s.registration == nil) {
 				return s.beginFollowing(metadata.NoLeader, isNewSession)
 			}
 			epoch, err := s.tryBecomeController()
@@ -147,7 +147,7 @@ func (s *Store) resign() error {
 
 // ownsController reports whether the znode /controller, with the given stat, belongs to this session or the previous one.
 func (s *Store) ownsController(stat *zk.Stat) bool {
-	return stat != nil && stat.EphemeralOwner == s.session.conn.SessionID() || s.ownedByPreviousSession(stat)
+	return (stat != nil && stat.EphemeralOwner == s.session.conn.SessionID()) || s.ownedByPreviousSession(stat)
 }
 
 // startAsController makes this broker act as the controller. It reloads the image from ZooKeeper and completes what the previous

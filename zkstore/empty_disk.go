@@ -70,7 +70,8 @@ func (s *Store) isInReplicatedISR(clusterID string) (inISR bool, err error) {
 				if p.PartitionEpoch < 0 || len(p.Replicas) == 1 || !p.InISR(s.opts.NodeID) {
 					continue // never online, no other copy to protect, or this broker is not in the ISR
 				}
-				if inISR = true; !slices.ContainsFunc(p.ISR, isRegistered) {
+				inISR = true
+				if !slices.ContainsFunc(p.ISR, isRegistered) {
 					return true, &EmptyDiskError{clusterID, protocol.TopicPartition{Topic: topic, Partition: int32(i)}, p.Replicas, p.ISR}
 				}
 			}

@@ -38,7 +38,8 @@ func (s *Store) watchLoop() {
 				failures = 0
 				continue
 			}
-			if failures++; failures&(failures-1) == 0 {
+			failures++
+			if failures&(failures-1) == 0 {
 				s.logger.Error("Cannot apply a change from ZooKeeper, will try again", "failures", failures, "err", err)
 			}
 			session.watches.cluster.requeue(changed, retryPause(failures))
@@ -174,7 +175,7 @@ func (s *Store) handleBrokerChange(ctx context.Context) error {
 	}
 	for _, b := range s.Image().Brokers() {
 		now, ok := all[b.ID]
-		if b.ID == s.opts.NodeID || ok && now.Epoch <= b.Epoch {
+		if b.ID == s.opts.NodeID || (ok && now.Epoch <= b.Epoch) {
 			continue
 		}
 		s.logger.Info("A broker has gone", "broker", b.ID)
@@ -186,7 +187,7 @@ func (s *Store) handleBrokerChange(ctx context.Context) error {
 	}
 	for id, now := range all {
 		known := s.Image().Broker(id)
-		if id == s.opts.NodeID || known != nil && slices.Equal(known.Endpoints, now.Endpoints) && known.Rack == now.Rack {
+		if id == s.opts.NodeID || (known != nil && slices.Equal(known.Endpoints, now.Endpoints) && known.Rack == now.Rack) {
 			continue
 		}
 		s.registered = max(s.registered, now.Epoch)

@@ -110,7 +110,8 @@ func (m *Metadata) readState(r *reader) error {
 	}
 	for _, path := range []string{reassignPath, migrationPath} {
 		data, _, failed := r.session.get(path)
-		if err = errors.Join(err, failed); data != nil {
+		err = errors.Join(err, failed)
+		if data != nil {
 			m.Unfinished = append(m.Unfinished, fmt.Sprintf("there is a znode %s", path))
 		}
 	}

@@ -208,7 +208,8 @@ func (s *Store) handleLeaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 		answered := kmsg.LeaderAndISRResponseTopic{TopicID: t.TopicID}
 		for _, p := range t.PartitionStates {
 			out := kmsg.LeaderAndISRResponseTopicPartition{Topic: t.Topic, Partition: p.Partition, ErrorCode: int16(errs[at])}
-			if at++; r.Version >= 5 {
+			at++
+			if r.Version >= 5 {
 				answered.Partitions = append(answered.Partitions, out)
 			} else {
 				resp.Partitions = append(resp.Partitions, out)
@@ -495,7 +496,7 @@ func (s *Store) applyTopicState(draft *metadata.Draft, image *metadata.Image, t 
 		}
 	}
 	for _, p := range t.PartitionStates {
-		if old := known.Partition(p.Partition); old != nil && (old.LeaderEpoch > p.LeaderEpoch || old.LeaderEpoch == p.LeaderEpoch && old.PartitionEpoch > p.ZKVersion) {
+		if old := known.Partition(p.Partition); old != nil && (old.LeaderEpoch > p.LeaderEpoch || (old.LeaderEpoch == p.LeaderEpoch && old.PartitionEpoch > p.ZKVersion)) {
 			continue
 		}
 		state := normalizePartitionState(&metadata.Partition{Replicas: p.Replicas, ISR: p.ISR, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.ZKVersion})

@@ -347,7 +347,7 @@ func TestParseKeySet(t *testing.T) {
 		{"too long", string(jwks(all...)) + strings.Repeat(" ", keySetMaxBytes), -1},
 	} {
 		set, err := ParseKeySet([]byte(tt.text))
-		if tt.keys < 0 && err == nil || tt.keys >= 0 && (err != nil || len(set.keys) != tt.keys) {
+		if (tt.keys < 0 && err == nil) || (tt.keys >= 0 && (err != nil || len(set.keys) != tt.keys)) {
 			t.Errorf("%s: %+v, %v", tt.name, set, err)
 		}
 	}
@@ -371,7 +371,7 @@ func TestUnsecured(t *testing.T) {
 		{make(`{"alg":"none"}`, fmt.Sprintf(`{"sub":"alice","exp":%d}`, now+1)) + "eA", false},
 	} {
 		got, err := u.ValidateBearer(tt.token)
-		if (err == nil) != tt.ok || tt.ok && got.Principal != "alice" {
+		if (err == nil) != tt.ok || (tt.ok && got.Principal != "alice") {
 			t.Errorf("%s: %+v, %v", tt.token, got, err)
 		}
 	}

@@ -17,7 +17,7 @@ func addGroups(token auth.BearerToken, claims map[string]any, names []string, sc
 		}
 		// OpenID Connect Core 1.0, section 5.6.2. Microsoft Entra ID does this for a user with many groups.
 		elsewhere, _ := claims["_claim_names"].(map[string]any)
-		if elsewhere[name] != nil || name == "groups" && claims["hasgroups"] != nil && claims[name] == nil {
+		if elsewhere[name] != nil || (name == "groups" && claims["hasgroups"] != nil && claims[name] == nil) {
 			return auth.BearerToken{}, fmt.Errorf("the issuer has left the %s claim out of the token; the user may have too many groups", name)
 		}
 		groups, err := parseStringList(findClaim(claims, name))

@@ -48,7 +48,7 @@ func NewLogin(setting func(key string) string, module map[string]string) (*Login
 		return l, err
 	}
 	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "file" && (u.Scheme != "https" && u.Scheme != "http" || u.Host == "") {
+	if err != nil || (u.Scheme != "file" && ((u.Scheme != "https" && u.Scheme != "http") || u.Host == "")) {
 		return nil, errors.New(endpointKey + " must be an https, http or file URL")
 	}
 	isFile := u.Scheme == "file"
@@ -126,7 +126,8 @@ func (l *Login) unsecuredToken() (string, error) {
 		case prefix + "NumberClaim":
 			claims[name], err = strconv.ParseFloat(value, 64)
 		case prefix + "ListClaim": // the first character is the separator
-			if claims[name] = []string{}; len(value) > 1 {
+			claims[name] = []string{}
+			if len(value) > 1 {
 				claims[name] = strings.Split(value[1:], value[:1])
 			}
 		case prefix + "LifetimeSeconds":

@@ -27,7 +27,7 @@ type Unsecured struct {
 // ValidateBearer reads a token.
 func (u Unsecured) ValidateBearer(text string) (auth.BearerToken, error) {
 	t, err := parseToken(text, []jose.SignatureAlgorithm{"none"})
-	if _, signed := errors.AsType[algorithmError](err); signed || err == nil && len(t.jws.Signatures[0].Signature) > 0 {
+	if _, signed := errors.AsType[algorithmError](err); signed || (err == nil && len(t.jws.Signatures[0].Signature) > 0) {
 		return auth.BearerToken{}, errors.New("the token is signed, but no key is configured to verify it")
 	}
 	if err != nil {
@@ -47,7 +47,7 @@ func (u Unsecured) ValidateBearer(text string) (auth.BearerToken, error) {
 		u.Now = time.Now
 	}
 	now := u.Now()
-	if issued, ok, err := parseNumericDate(claims, "iat"); err != nil || ok && issued.After(now.Add(u.ClockSkew)) {
+	if issued, ok, err := parseNumericDate(claims, "iat"); err != nil || (ok && issued.After(now.Add(u.ClockSkew))) {
 		return auth.BearerToken{}, errors.New("the token is from the future")
 	}
 	token, err := checkTimeClaims(claims, u.PrincipalClaim, u.ScopeClaim, now, u.ClockSkew, false)

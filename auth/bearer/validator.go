@@ -144,7 +144,7 @@ func checkTimeClaims(claims map[string]any, subClaim, scopeClaim string, now tim
 		return auth.BearerToken{}, errors.New("the token's exp claim is missing or invalid")
 	}
 	issued, hasIssued, err := parseNumericDate(claims, "iat")
-	if err != nil || needIssuedAt && !hasIssued {
+	if err != nil || (needIssuedAt && !hasIssued) {
 		return auth.BearerToken{}, errors.New("the token's iat claim is invalid")
 	}
 	notBefore, hasNotBefore, err := parseNumericDate(claims, "nbf")

@@ -232,7 +232,7 @@ func clientName(ticket *messages.EncTicketPart) (Name, error) {
 	if len(parts) == 2 {
 		n.Host = parts[1]
 	}
-	if !isValidComponent(n.Service) || !isValidComponent(n.Realm) || len(parts) == 2 && !isValidComponent(n.Host) {
+	if !isValidComponent(n.Service) || !isValidComponent(n.Realm) || (len(parts) == 2 && !isValidComponent(n.Host)) {
 		return Name{}, fmt.Errorf("the client's name %.100q in realm %.100q is malformed", parts, n.Realm)
 	}
 	return n, nil

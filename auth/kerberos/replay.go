@@ -78,7 +78,7 @@ func (c *ReplayCache) checkAndRemember(from Name, ciphertext []byte, now time.Ti
 		}
 		shard.sweep = at + int64(keep)/16
 	}
-	if free := 2*c.limit - len(shard.seen); free <= 0 || free <= c.limit && shard.of[client] >= max(1, free/8) {
+	if free := 2*c.limit - len(shard.seen); free <= 0 || (free <= c.limit && shard.of[client] >= max(1, free/8)) {
 		return replayFull
 	}
 	shard.seen[key] = replayEntry{at + int64(keep), client}
@@ -89,7 +89,8 @@ func (c *ReplayCache) checkAndRemember(from Name, ciphertext []byte, now time.Ti
 func (s *replayShard) removeExpired(key [16]byte) {
 	client := s.seen[key].client
 	delete(s.seen, key)
-	if s.of[client]--; s.of[client] == 0 {
+	s.of[client]--
+	if s.of[client] == 0 {
 		delete(s.of, client)
 	}
 }

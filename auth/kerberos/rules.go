@@ -22,7 +22,7 @@ type Name struct {
 func ParseName(s string) (Name, error) {
 	name, realm, ok := strings.Cut(s, "@")
 	service, host, two := strings.Cut(name, "/")
-	if !ok || !isValidComponent(service) || !isValidComponent(realm) || two && !isValidComponent(host) {
+	if !ok || !isValidComponent(service) || !isValidComponent(realm) || (two && !isValidComponent(host)) {
 		return Name{}, fmt.Errorf("%.200q is not a Kerberos principal of the form service[/host]@REALM", s)
 	}
 	return Name{service, host, realm}, nil

@@ -141,7 +141,8 @@ func TestBadRevocationListStopsTheStartAndUndoesNothing(t *testing.T) {
 			f.set("a", good)
 			f.set("b", empty)
 			s := mustServer(t, o)
-			if f.set("a", content); content == nil {
+			f.set("a", content)
+			if content == nil {
 				delete(f.content, "a")
 			}
 			f.set("b", orPanic(ca.Revoke(second.Leaf)))

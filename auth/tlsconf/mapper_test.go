@@ -107,7 +107,7 @@ func TestOddNamesAreRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if name, err := m.Map(tt.dn); (err == nil) != tt.ok || err == nil && name != tt.dn {
+		if name, err := m.Map(tt.dn); (err == nil) != tt.ok || (err == nil && name != tt.dn) {
 			t.Errorf("%s makes %q of %q, %v", tt.rules, name, tt.dn, err)
 		}
 	}

@@ -169,7 +169,7 @@ func derivePBKDF2(kdf pkix.AlgorithmIdentifier, password string, size int) ([]by
 	if size == 0 {
 		size = p.KeySize
 	}
-	if p.Iterations < 1 || p.Iterations > maxIterations || size < 1 || size > 1024 || p.KeySize != 0 && p.KeySize != size {
+	if p.Iterations < 1 || p.Iterations > maxIterations || size < 1 || size > 1024 || (p.KeySize != 0 && p.KeySize != size) {
 		return nil, errors.New("the PBKDF2 iteration count or key size is out of range")
 	}
 	if err := cmp.Or(checkFIPSHash("PBKDF2", prf), fips.CheckSalt(p.Salt), fips.CheckKey("a key", size)); err != nil {

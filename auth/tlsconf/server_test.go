@@ -270,7 +270,7 @@ func TestOptionsThatAreWrong(t *testing.T) {
 		o := good
 		tt.change(&o)
 		_, err := NewServer(o)
-		if tt.part == "" && err != nil || tt.part != "" && (err == nil || !strings.Contains(err.Error(), tt.part)) {
+		if (tt.part == "" && err != nil) || (tt.part != "" && (err == nil || !strings.Contains(err.Error(), tt.part))) {
 			t.Errorf("%s: %v", tt.name, err)
 		}
 	}
@@ -506,7 +506,8 @@ func TestAChangeBehindTheReadingIsSeenByTheNextLook(t *testing.T) {
 	o.ReadFile = func(name string) ([]byte, error) {
 		data, err := f.read(name)
 		if name == "trust" {
-			if reads++; reads == changeAt {
+			reads++
+			if reads == changeAt {
 				f.set("trust", next.Certificate())
 			}
 		}

@@ -116,7 +116,7 @@ func TestKeysInPEM(t *testing.T) {
 		{"oldway.key.pem", "keypassword", false},
 	} {
 		s, err := storeFromPEM(slices.Concat(read(t, tt.file), chain), passwords("", tt.password))
-		if (err == nil) != tt.ok || tt.ok && len(s.Keys) != 1 {
+		if (err == nil) != tt.ok || (tt.ok && len(s.Keys) != 1) {
 			t.Errorf("%s: %+v, %v", tt.file, s, err)
 		}
 	}

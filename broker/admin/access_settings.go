@@ -30,7 +30,7 @@ func (h *Handlers) authorizeEndOfAudit(r *network.Request, resource metadata.Con
 	if c.Name != metadata.AuditAccessKey || !metadata.IsTrue(h.Image().Config(resource.Type, resource.Name)[c.Name]) {
 		return nil
 	}
-	if c.Op == metadata.ConfigSet && metadata.IsTrue(deref(c.Value)) || h.Authorize(r, acl.Alter, acl.Cluster()) {
+	if (c.Op == metadata.ConfigSet && metadata.IsTrue(deref(c.Value))) || h.Authorize(r, acl.Alter, acl.Cluster()) {
 		return nil
 	}
 	return protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "A request that turns off %s needs Alter on the cluster.", c.Name)

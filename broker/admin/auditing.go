@@ -34,7 +34,7 @@ func IsAdministrative(key int16) bool { return administrative[key] }
 // isAdministrative reports whether a request changes the cluster on behalf of an administrator. WriteTxnMarkers counts
 // only if it does not come from another broker: brokers send it whenever a producer ends a transaction.
 func (h *Handlers) isAdministrative(r *network.Request) bool {
-	return administrative[r.Key] || r.Key == protocol.KeyWriteTxnMarkers && !h.isFromOtherBroker(r)
+	return administrative[r.Key] || (r.Key == protocol.KeyWriteTxnMarkers && !h.isFromOtherBroker(r))
 }
 
 // isFromOtherBroker reports whether a request comes from another broker. Without a cluster secret, other brokers are recognized by

@@ -33,7 +33,7 @@ func (h *Handlers) HandleDescribeCluster(r *network.Request) {
 	resp.ClusterID, resp.ControllerID = image.ClusterID(), h.controllerID(image)
 	for _, broker := range image.Brokers() {
 		e, ok := broker.Endpoint(r.Session.Listener.Endpoints())
-		if !ok || broker.Fenced && !(r.Version >= 2 && req.IncludeFencedBrokers) {
+		if !ok || (broker.Fenced && !(r.Version >= 2 && req.IncludeFencedBrokers)) {
 			continue
 		}
 		out := kmsg.NewDescribeClusterResponseBroker()
@@ -75,7 +75,7 @@ func (h *Handlers) HandleDescribeTopicPartitions(r *network.Request) {
 	first := int32(0)
 	if c := req.Cursor; c != nil {
 		i, found := slices.BinarySearch(names, c.Topic)
-		if c.Partition < 0 || !found && !all {
+		if c.Partition < 0 || (!found && !all) {
 			refuseInvalidCursor(r, req)
 			return
 		}
@@ -91,7 +91,7 @@ func (h *Handlers) HandleDescribeTopicPartitions(r *network.Request) {
 		topic := image.Topic(name)
 		from := first
 		first = 0 // the cursor's partition applies only to the first topic, even if that does not exist
-		if all && !h.Decide(r, acl.Describe, acl.Topic(name)).Allowed || !all && !h.Authorize(r, acl.Describe, acl.Topic(name)) {
+		if (all && !h.Decide(r, acl.Describe, acl.Topic(name)).Allowed) || (!all && !h.Authorize(r, acl.Describe, acl.Topic(name))) {
 			if !all {
 				out.ErrorCode = int16(protocol.ErrTopicAuthorizationFailed)
 				resp.Topics = append(resp.Topics, out)

@@ -61,7 +61,7 @@ func (h *Handlers) HandleDescribeConfigs(r *network.Request) {
 			out.Configs, err = h.describeConfig(r, image, metadata.ResourceType(asked.ResourceType), asked.ResourceName, asked.ConfigNames)
 		}
 		out.ErrorCode, out.ErrorMessage = request.Explain(err)
-		if err == nil || request.MessageOf(err) == nil && request.CodeOf(err) == protocol.ErrUnknownTopicOrPartition {
+		if err == nil || (request.MessageOf(err) == nil && request.CodeOf(err) == protocol.ErrUnknownTopicOrPartition) {
 			out.ErrorMessage = new(string)
 		}
 		for i := range out.Configs {
@@ -313,7 +313,10 @@ func (h *Handlers) HandleAlterConfigs(r *network.Request) {
 		for _, e := range asked.Configs {
 			a.Entries = append(a.Entries, metadata.ConfigEntry{Name: e.Name, Value: e.Value})
 		}
-		if refused[i] = cmp.Or(h.checkReplacement(r, a), keepUsedSeeds(h.Image(), &a), keepAuditHeads(h.Image(), &a)); refused[i] == nil {
+		invalid := h.checkReplacement(r, a)
+		seedsErr := keepUsedSeeds(h.Image(), &a)
+		headsErr := keepAuditHeads(h.Image(), &a)
+		if refused[i] = cmp.Or(invalid, seedsErr, headsErr); refused[i] == nil {
 			c.Replacements = append(c.Replacements, a)
 		}
 	}

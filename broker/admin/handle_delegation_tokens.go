@@ -192,7 +192,8 @@ func (room *tokenLimits) reserve(image func() *metadata.Image, t *metadata.Deleg
 	return func() {
 		room.mu.Lock()
 		defer room.mu.Unlock()
-		if room.pending[requester] -= size; room.pending[requester] == 0 {
+		room.pending[requester] -= size
+		if room.pending[requester] == 0 {
 			delete(room.pending, requester)
 		}
 	}, true
@@ -355,7 +356,7 @@ func (h *Handlers) describeTokens(r *network.Request, owners []kmsg.DescribeDele
 			// could use it to log in as the owner until the token expires, which may be after the dry run.
 			h.Authorize(r, acl.Describe, acl.DelegationToken(t.ID))
 		}
-		tells := own || granted && !h.opts.Tokens.HideHMAC
+		tells := own || (granted && !h.opts.Tokens.HideHMAC)
 		if !own && tells && h.Audit.Enabled() {
 			e := request.Event(r, audit.Administration, audit.Succeeded)
 			e.Changes = []audit.Change{{Resource: "DelegationToken:" + t.ID, What: "tell its secret, owner=" + t.Owner}}

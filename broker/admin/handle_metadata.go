@@ -24,7 +24,7 @@ func (h *Handlers) HandleMetadata(r *network.Request) {
 	resp := kmsg.NewPtrMetadataResponse()
 	for _, t := range req.Topics {
 		noName := t.Topic == nil
-		if r.Version < 12 && (noName || r.Version >= 10 && t.TopicID != [16]byte{}) {
+		if r.Version < 12 && (noName || (r.Version >= 10 && t.TopicID != [16]byte{})) {
 			h.replyMetadataError(r, protocol.ErrInvalidRequest, req)
 			return
 		}
@@ -34,7 +34,7 @@ func (h *Handlers) HandleMetadata(r *network.Request) {
 		}
 	}
 	image := h.Image()
-	all := req.Topics == nil || r.Version == 0 && len(req.Topics) == 0
+	all := req.Topics == nil || (r.Version == 0 && len(req.Topics) == 0)
 	switch {
 	case all:
 		for t := range image.Topics() {

@@ -30,13 +30,15 @@ func (h *Handlers) HandleDescribeUserSCRAMCredentials(r *network.Request) {
 	var users []string
 	named := map[string]int{}
 	for _, u := range req.Users {
-		if named[u.Name]++; named[u.Name] == 1 {
+		named[u.Name]++
+		if named[u.Name] == 1 {
 			users = append(users, u.Name)
 		}
 	}
 	if len(req.Users) == 0 {
 		for c := range image.ScramCredentials() {
-			if named[c.User]++; named[c.User] == 1 {
+			named[c.User]++
+			if named[c.User] == 1 {
 				users = append(users, c.User)
 			}
 		}

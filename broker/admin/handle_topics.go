@@ -41,7 +41,8 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 		}
 		switch {
 		case t.Topic == "__cluster_metadata":
-			if names[t.Topic]--; names[t.Topic] > 0 {
+			names[t.Topic]--
+			if names[t.Topic] > 0 {
 				continue // a repeated name gets only one entry in the answer
 			}
 			refuse(protocol.ErrInvalidRequest, "Creation of internal topic __cluster_metadata is prohibited.")

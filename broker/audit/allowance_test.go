@@ -91,12 +91,14 @@ func TestLoginsFromManyAddressesAreBounded(t *testing.T) {
 		l.RecordAsync(e)
 	}
 	e.Principal = "User:bob"
-	if l.RecordAsync(e); len(m.lines) != mostLines+allowanceEvents+1 {
+	l.RecordAsync(e)
+	if len(m.lines) != mostLines+allowanceEvents+1 {
 		t.Errorf("%d lines", len(m.lines))
 	}
 	l.Summarize()
 	now = now.Add(time.Hour)
-	if l.RecordAsync(e); len(l.allowances) != 1 || l.places.Len() != 1 {
+	l.RecordAsync(e)
+	if len(l.allowances) != 1 || l.places.Len() != 1 {
 		t.Errorf("%d allowances are remembered, %d places", len(l.allowances), l.places.Len())
 	}
 }

@@ -190,7 +190,8 @@ func TestFloodFromOneNetworkHidesNoOtherEvents(t *testing.T) {
 	}
 	for _, peer := range []string{"10.0.0.1", "10.0.0.2", "2001:db8:0:1::1", "2001:db8:0:1::2"} {
 		before := len(m.lines)
-		if l.Record(Event{Kind: Authentication, Outcome: Failed, Peer: peer, Mechanism: "PLAIN"}); len(m.lines) != before+1 {
+		l.Record(Event{Kind: Authentication, Outcome: Failed, Peer: peer, Mechanism: "PLAIN"})
+		if len(m.lines) != before+1 {
 			t.Errorf("the login from %s is not on record", peer)
 		}
 	}

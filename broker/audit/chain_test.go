@@ -151,7 +151,8 @@ func TestThousandRandomChangesAreFound(t *testing.T) {
 			lines[i], lines[i+1] = lines[i+1], lines[i]
 			kind, entry = "removed", first.Seq+int64(i)
 		}
-		if c.replace(path, lines...); lines == nil {
+		c.replace(path, lines...)
+		if lines == nil {
 			must(t, os.Remove(path))
 		}
 		if faults := c.verify().Faults; len(faults) == 0 || faults[0].Entry != entry || faults[0].Kind != kind {
@@ -246,7 +247,8 @@ func TestChainDeletesFilesOnlyAfterNote(t *testing.T) {
 	c := newTestChain(t, 16<<10)
 	c.writeAndNote(1)
 	c.write(100)
-	if c.noteErr = errors.New("no controller"); c.file.note(t.Context()) == nil || c.wantFaults().First != 1 {
+	c.noteErr = errors.New("no controller")
+	if c.file.note(t.Context()) == nil || c.wantFaults().First != 1 {
 		t.Fatal("files were deleted without a note")
 	}
 	c.noteErr = nil
@@ -267,7 +269,7 @@ func TestFileWithoutKeyKeepsItsBound(t *testing.T) {
 	defer sink.Close()
 	for n := range 200 {
 		sink.Write(bytes.Repeat([]byte("x"), 99), func(err error) { must(t, err) })
-		if size := sizeOfDir(t, dir); size > 8000 || n > 80 && size < 6000 {
+		if size := sizeOfDir(t, dir); size > 8000 || (n > 80 && size < 6000) {
 			t.Fatalf("the files have %d bytes", size)
 		}
 	}
@@ -300,7 +302,8 @@ func TestHugeChangeIsSplitIntoReadableLines(t *testing.T) {
 	must(t, err)
 	found := 0
 	for _, line := range lines {
-		if found += bytes.Count(line, []byte(`\`)); len(line) > entryMaxBytes {
+		found += bytes.Count(line, []byte(`\`))
+		if len(line) > entryMaxBytes {
 			t.Errorf("a line has %d bytes", len(line))
 		}
 	}

@@ -116,7 +116,7 @@ func (l *Log) RecordAsync(e Event) {
 func (l *Log) writeRateLimited(e Event, stored func(error)) {
 	e.Time, e.Node = l.opts.Now(), l.opts.Node
 	e.ClientID = e.ClientID[:min(len(e.ClientID), maxClientIDBytes)]
-	if (e.NoRight || e.Kind == Authentication && e.Outcome == Succeeded) && !l.isWithinAllowance(&e) {
+	if (e.NoRight || (e.Kind == Authentication && e.Outcome == Succeeded)) && !l.isWithinAllowance(&e) {
 		switch {
 		case e.Outcome == Begun:
 			stored(ErrTooMany) // stop the request: if the client gained a permission now, its change would go unrecorded
@@ -127,7 +127,7 @@ func (l *Log) writeRateLimited(e Event, stored func(error)) {
 		}
 		return
 	}
-	if e.Kind == Authorization || e.Kind == Authentication && e.Outcome == Failed {
+	if e.Kind == Authorization || (e.Kind == Authentication && e.Outcome == Failed) {
 		// The reason of a failed authentication contains the user name that was tried. Passing it as the variant gets
 		// attempts with different user names written too.
 		skipped, ok := l.repeats.AllowVariant(e.Principal+" "+networkOf(e.Peer), fmt.Sprint(e.Kind, " ", e.API, " ", e.Operation, " ", e.Mechanism), e.Peer+" "+e.Resource, e.Reason, e.Time)
@@ -232,7 +232,8 @@ func appendHugeEventLines(e Event, lines [][]byte) ([][]byte, error) {
 		n := min(len(rest), entryMaxBytes/8) // JSON needs up to six bytes for one
 		change.What, rest = rest[:n], rest[n:]
 		line, err := json.Marshal(&e)
-		if lines = append(lines, line); err != nil || rest == "" {
+		lines = append(lines, line)
+		if err != nil || rest == "" {
 			return lines, err
 		}
 	}

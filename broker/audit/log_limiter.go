@@ -155,7 +155,7 @@ func (r *LogLimiter) AllowVariant(client, kind, detail, variant string, now time
 // it is kept for 60 times as long.
 func (r *LogLimiter) dropExpiredLocked(now time.Time) {
 	for l, e := range r.seen {
-		if e.skipped == 0 && now.Sub(e.last) >= r.Every || now.Sub(e.last) >= 60*r.Every {
+		if (e.skipped == 0 && now.Sub(e.last) >= r.Every) || now.Sub(e.last) >= 60*r.Every {
 			delete(r.seen, l)
 			if l.detail != other {
 				r.places.Add(l.client, -1)

@@ -42,7 +42,7 @@ func linesOf(f *os.File) iter.Seq2[fileLine, error] {
 			}
 			l.number++
 			l.isTorn = err == io.EOF
-			if l.isTorn && len(l.text) == 0 || !yield(l, nil) || l.isTorn {
+			if (l.isTorn && len(l.text) == 0) || !yield(l, nil) || l.isTorn {
 				return
 			}
 			l.text = l.text[:0]

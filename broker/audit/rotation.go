@@ -72,7 +72,8 @@ func removeOldPlainFiles(path string, maxBytes int64) error {
 	files, err := listRotated(path + plainInfix)
 	size := fileBytesFor(maxBytes)
 	for i, file := range slices.Backward(files) {
-		if size += file.info.Size(); size > maxBytes {
+		size += file.info.Size()
+		if size > maxBytes {
 			return removeFiles(files[:i+1])
 		}
 	}

@@ -85,7 +85,7 @@ func (v *verifier) visit(line fileLine) error {
 // isUnfinishedEntry reports whether a write of the next entry can have left the text. A power cut can leave zeros.
 func (v *verifier) isUnfinishedEntry(text []byte, isGenuine bool) bool {
 	text, prefix := bytes.TrimRight(text, "\x00"), entryPrefix(v.Last+1)
-	return v.Last >= v.head.Last && (bytes.HasPrefix(prefix, text) || bytes.HasPrefix(text, prefix) && (isGenuine || !json.Valid(text)))
+	return v.Last >= v.head.Last && (bytes.HasPrefix(prefix, text) || (bytes.HasPrefix(text, prefix) && (isGenuine || !json.Valid(text))))
 }
 
 func (v *verifier) noteStray(detail string) {
@@ -139,7 +139,8 @@ func (v *verifier) faultHere(entry int64, kind, detail string) Fault {
 }
 
 func (v *verifier) add(f Fault) {
-	if v.FaultCount++; v.FaultCount <= maxFaults {
+	v.FaultCount++
+	if v.FaultCount <= maxFaults {
 		v.Faults = append(v.Faults, f)
 	}
 }

@@ -133,7 +133,8 @@ func (r *Runtime[M, W]) endLoad(keys int, err error) {
 		r.news.partitions++
 		r.news.keys += keys
 	}
-	if r.loading--; r.loading == 0 {
+	r.loading--
+	if r.loading == 0 {
 		close(r.loaded)
 		news, r.news = r.news, news
 	}

@@ -237,10 +237,12 @@ func (p *Partition[M, W]) takeNextBatchLocked(maxBytes int) (Append, error) {
 	for _, w := range p.queue {
 		_, bytes := w.Size()
 		alone := w.Transaction() != nil
-		if size += bytes; n > 0 && (alone || size > maxBytes) {
+		size += bytes
+		if n > 0 && (alone || size > maxBytes) {
 			break
 		}
-		if n++; alone {
+		n++
+		if alone {
 			break
 		}
 	}

@@ -152,7 +152,7 @@ func (r *Runtime[M, W]) BecomeLeader(partition, leaderEpoch int32) {
 func (r *Runtime[M, W]) Resign(partition, leaderEpoch int32) {
 	r.mu.Lock()
 	p := r.partitions[partition]
-	if p == nil || leaderEpoch >= 0 && leaderEpoch < p.LeaderEpoch() {
+	if p == nil || (leaderEpoch >= 0 && leaderEpoch < p.LeaderEpoch()) {
 		r.mu.Unlock()
 		return
 	}

@@ -59,7 +59,8 @@ func (s *topic) Append(a Append, done func(int64, error)) {
 func (s *topic) end(err error) {
 	s.mu.Lock()
 	done := s.pending
-	if s.pending = nil; done == nil {
+	s.pending = nil
+	if done == nil {
 		s.mu.Unlock()
 		return
 	}
@@ -305,7 +306,8 @@ func TestRequestReturnsWhileOthersWrite(t *testing.T) {
 	writes, ended := 0, make(chan struct{})
 	var next func(error)
 	next = func(error) {
-		if writes++; returned.Load() || writes == most {
+		writes++
+		if returned.Load() || writes == most {
 			close(ended)
 			return
 		}

@@ -87,5 +87,5 @@ func Advice(differences []Difference) string {
 }
 
 func isSpecial(c rune) bool {
-	return !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == ',' || c == '-')
+	return !(('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || c == ',' || c == '-')
 }

@@ -162,7 +162,8 @@ func newCluster(t *testing.T, own string, brokers int32) *cluster {
 		Ask: func(_ context.Context, id int32) (Settings, error) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if c.asked.Add(1); c.settings[id] == nil {
+			c.asked.Add(1)
+			if c.settings[id] == nil {
 				return nil, errors.New("refused")
 			}
 			return c.settings[id], nil

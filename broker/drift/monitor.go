@@ -98,7 +98,7 @@ func (m *Monitor) Report() *Report { return m.report.Load() }
 func (m *Monitor) Apply(d *metadata.Delta, image *metadata.Image) {
 	m.image.Store(image)
 	reconfigured := slices.ContainsFunc(d.Configs, d.ReconfiguresBrokers)
-	if !m.opts.Clustered || !reconfigured && slices.Equal(d.Before.Brokers(), image.Brokers()) {
+	if !m.opts.Clustered || (!reconfigured && slices.Equal(d.Before.Brokers(), image.Brokers())) {
 		return
 	}
 	m.update(func() { m.reconfigured = m.reconfigured || reconfigured })
@@ -193,12 +193,13 @@ func (m *Monitor) fetchPeerSettings(ctx context.Context, all bool) (reconfigured
 	var asking sync.WaitGroup
 	for _, b := range m.image.Load().Brokers() {
 		p := known[b.ID]
-		if b.ID == m.opts.NodeID || b.Fenced || !all && !reconfigured && p.registration == b {
+		if b.ID == m.opts.NodeID || b.Fenced || (!all && !reconfigured && p.registration == b) {
 			continue
 		}
 		asking.Go(func() {
 			settings, err := m.opts.Ask(ctx, b.ID)
-			if p.err = err; err == nil {
+			p.err = err
+			if err == nil {
 				p.settings, p.registration = settings, b
 			}
 			m.mu.Lock()
@@ -235,7 +236,8 @@ func (m *Monitor) compareLocked(image *metadata.Image) *Report {
 	r := &Report{Unheard: map[int32]error{}}
 	for _, b := range image.Brokers() {
 		if p := m.peers[b.ID]; b.ID != m.opts.NodeID && !b.Fenced && p.registration != b {
-			if r.Unheard[b.ID] = p.err; p.err == nil {
+			r.Unheard[b.ID] = p.err
+			if p.err == nil {
 				r.Unheard[b.ID] = errNotAsked
 			}
 		}

@@ -137,7 +137,7 @@ func settingsFromEntries(entries []config.Entry) Settings {
 	for _, key := range switchKeys {
 		if e, ok := d[key]; ok {
 			text := "not set"
-			if e.IsSensitive && e.Source != kmsg.ConfigSourceDefaultConfig || d.text(key) != "" {
+			if (e.IsSensitive && e.Source != kmsg.ConfigSourceDefaultConfig) || d.text(key) != "" {
 				text = "set"
 			}
 			s[key] = Value{Text: text, Written: key + " " + text, Source: e.Source}

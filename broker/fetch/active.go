@@ -133,8 +133,8 @@ func (f *fetch) updateActive() (urgent bool) {
 			continue
 		}
 		if p.highWatermark != res.out.HighWatermark || p.logStartOffset != res.out.LogStartOffset {
-			needsHighWatermark := s.feed.WakesForHighWatermark || p.highWatermark == notTold || f.replica && res.source != nil && res.source.IsAtMinISR()
-			urgent = urgent || f.replica && (needsHighWatermark || p.logStartOffset != res.out.LogStartOffset)
+			needsHighWatermark := s.feed.WakesForHighWatermark || p.highWatermark == notTold || (f.replica && res.source != nil && res.source.IsAtMinISR())
+			urgent = urgent || (f.replica && (needsHighWatermark || p.logStartOffset != res.out.LogStartOffset))
 		} else if res.isAtEnd && mayRest {
 			p.isActive = false
 		}

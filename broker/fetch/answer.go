@@ -45,7 +45,8 @@ func (f *fetch) reply() {
 		f.replyThrottled()
 		return
 	}
-	if bytes := f.answerPartitions(); f.replica {
+	bytes := f.answerPartitions()
+	if f.replica {
 		f.h.Metrics.ReplicationBytesOut.Add(bytes)
 	} else {
 		f.h.Metrics.BytesOut.Add(bytes)

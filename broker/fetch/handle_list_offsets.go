@@ -93,7 +93,8 @@ type pendingSearch struct {
 
 // setSearchError completes the answer for a partition, and reports whether its search waits for the object store.
 func setSearchError(out *kmsg.ListOffsetsResponseTopicPartition, err error) (isPending bool) {
-	if out.ErrorCode = request.ErrorCode(err); err != nil {
+	out.ErrorCode = request.ErrorCode(err)
+	if err != nil {
 		out.Offset, out.Timestamp, out.LeaderEpoch = -1, -1, -1
 		out.OldStyleOffsets = []int64{}
 	}

@@ -29,7 +29,7 @@ func (f *fetch) readAllPartitions() bool {
 	f.held.Store(false)
 	f.r.Scratch, f.starved, f.lentBytes = f.r.Scratch[:0], false, 0
 	image := f.h.Image()
-	enough := len(f.partitions) == 0 && (f.session == nil || f.full && !f.hasFollowerSession())
+	enough := len(f.partitions) == 0 && (f.session == nil || (f.full && !f.hasFollowerSession()))
 	left, got, found := f.maxBytes, int64(0), int64(0)
 	isPending := false
 	for i := range f.partitions {
@@ -66,7 +66,7 @@ func (f *fetch) readAllPartitions() bool {
 	if f.starved {
 		f.noteNoConversionMemory()
 	}
-	return enough || got >= f.minBytes || f.starved && got > 0
+	return enough || got >= f.minBytes || (f.starved && got > 0)
 }
 
 // readPartition reads one partition. The result refers to a region of the log file, and only small or converted records
@@ -118,7 +118,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	}
 	// With a hard limit (v0–v2) the first batch is still read whole. After conversion it is cut at the limit, and the cut
 	// message tells the client to ask for more.
-	data, err := f.readLog(l, p, res, most, minOneBatch || f.hardLimit && most > 0)
+	data, err := f.readLog(l, p, res, most, minOneBatch || (f.hardLimit && most > 0))
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	if res.region.Size() > 0 && res.region.Size() < inlineRegion && (f.replica || len(f.r.Scratch) < maxInline) {
 		return f.copyRegion(res)
 	}
-	if res.region.IsEncrypted() && !f.replica || data.IsRemote && !f.lendBlock(res) {
+	if (res.region.IsEncrypted() && !f.replica) || (data.IsRemote && !f.lendBlock(res)) {
 		return f.copyLargeRegion(l, p, res, minOneBatch)
 	}
 	return nil
@@ -191,7 +191,7 @@ func (f *fetch) setAbortedTransactions(out *protocol.FetchResponsePartition, abo
 // authorizeAndFindPartition authorizes and finds a partition, in that order.
 func (f *fetch) authorizeAndFindPartition(image *metadata.Image, p *fetchPartition) (*replication.Partition, error) {
 	name := p.name
-	if f.session != nil && f.session.usesIDs || f.r.Version >= 13 {
+	if (f.session != nil && f.session.usesIDs) || f.r.Version >= 13 {
 		// A topic id stays bound to the name that it had when the client first requested it. If the topic is deleted later,
 		// the error comes from looking up that name: the name no longer exists, or it now has another id.
 		if topic := image.TopicByID(p.key.id); topic != nil {
@@ -234,7 +234,8 @@ func (f *fetch) copyRegion(res *fetchResult) (err error) {
 	}
 	res.region.Release()
 	res.to = len(f.r.Scratch)
-	if res.out.RecordsSize = res.to - res.from; res.to > res.from {
+	res.out.RecordsSize = res.to - res.from
+	if res.to > res.from {
 		return nil
 	}
 	return err

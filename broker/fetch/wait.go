@@ -22,7 +22,7 @@ func (f *fetch) tryCompleteLocked() bool {
 	for !f.ended {
 		f.selectPartitions()
 		enough := f.readAllPartitions()
-		if urgent := f.updateActive(); enough || urgent || f.late.Load() || f.hasFollowerSession() && f.mustEndFollowerWait() || !f.tryBeginWait() {
+		if urgent := f.updateActive(); enough || urgent || f.late.Load() || (f.hasFollowerSession() && f.mustEndFollowerWait()) || !f.tryBeginWait() {
 			f.ended = true
 			return true
 		}
@@ -147,7 +147,7 @@ func (f *fetch) availableBytes() int64 {
 	var sum int64
 	for i := range f.partitions {
 		p, hosted := &f.partitions[i], f.results[i].source
-		if hosted == nil || f.results[i].pending != nil || f.session != nil && f.results[i].isAtEnd { // the feed counts what has come since
+		if hosted == nil || f.results[i].pending != nil || (f.session != nil && f.results[i].isAtEnd) { // the feed counts what has come since
 			continue
 		}
 		if l, err := hosted.Log(); err == nil {

@@ -76,7 +76,8 @@ func TestLeaveAfterLoadAsksForNewTargets(t *testing.T) {
 		if group, targets := s.storedEpoch(keyConsumerGroup), s.storedEpoch(keyConsumerTargetEpoch); group <= targets {
 			t.Errorf("the group is in epoch %d, and the targets are of epoch %d", group, targets)
 		}
-		if s.finishChange(a); len(a.owned) != 2 {
+		s.finishChange(a)
+		if len(a.owned) != 2 {
 			t.Errorf("the other member has %v", a.owned)
 		}
 	})

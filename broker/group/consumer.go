@@ -202,7 +202,8 @@ func (cg *consumerGroup) refreshSubscribedTopics(topics Topics) (changed bool) {
 		addExistingTopics(now, m.subscribedTopics(), topics)
 	}
 	changed = !maps.Equal(cg.topics, now)
-	if cg.topics = now; complete { // if matching is incomplete, the next heartbeat repeats the lookup
+	cg.topics = now
+	if complete { // if matching is incomplete, the next heartbeat repeats the lookup
 		cg.topicsVersion = topics.Version()
 	}
 	return changed

@@ -92,7 +92,7 @@ func (c *core) consumerHeartbeatAnswer(e *consumerHeartbeatEvent) (*kmsg.Consume
 		if req.MemberEpoch != epochJoin && c.mayComeFromSource(req.Group) {
 			return nil, nil, protocol.Errorf(protocol.ErrUnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, req.Group)
 		}
-		if req.MemberEpoch != epochJoin || c.shares[req.Group] != nil || g != nil && g.streams != nil && len(g.streams.members) > 0 {
+		if req.MemberEpoch != epochJoin || c.shares[req.Group] != nil || (g != nil && g.streams != nil && len(g.streams.members) > 0) {
 			return nil, nil, protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a consumer group.", req.Group)
 		}
 	}
@@ -125,7 +125,7 @@ func (c *core) consumerHeartbeatAnswer(e *consumerHeartbeatEvent) (*kmsg.Consume
 // of a new member. librdkafka 2.15 does this if it unsubscribes while it is revoking partitions. It treats INVALID_REQUEST
 // as fatal, whereas after UNKNOWN_MEMBER_ID it joins as a new member.
 func (g *group) isIncompleteRejoin(req *kmsg.ConsumerGroupHeartbeatRequest) bool {
-	if g.consumer == nil || req.MemberEpoch != epochJoin || req.RebalanceTimeoutMillis != -1 && req.Topics != nil {
+	if g.consumer == nil || req.MemberEpoch != epochJoin || (req.RebalanceTimeoutMillis != -1 && req.Topics != nil) {
 		return false
 	}
 	_, hasLeft := g.consumer.left[req.MemberID]

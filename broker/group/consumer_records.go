@@ -271,7 +271,8 @@ func (l *loader) loadConsumerRecord(r *loadedRecord) error {
 		m.rebalanceTimeoutMs = r.Int32()
 		m.assignor, _ = readNullable(&r.Reader, true)
 		m.classic = readClassicMemberState(&r.Reader)
-		if m.regexp = nil; m.pattern != "" {
+		m.regexp = nil
+		if m.pattern != "" {
 			m.regexp, _ = pattern.Compile(m.pattern) // it compiled when it was written
 		}
 	case keyConsumerTargetOfMember:

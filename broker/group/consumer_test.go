@@ -77,7 +77,8 @@ func (s *consumers) save(writes []*write, step func(any)) {
 		}
 		for _, r := range w.records {
 			s.order = slices.DeleteFunc(s.order, func(k string) bool { return k == string(r.key) })
-			if delete(s.log, string(r.key)); r.value != nil {
+			delete(s.log, string(r.key))
+			if r.value != nil {
 				s.log[string(r.key)], s.times[string(r.key)] = r, w.timestampMs
 				s.order = append(s.order, string(r.key))
 			}
@@ -524,7 +525,8 @@ func TestMemberThatLeftUnwrittenStaysAway(t *testing.T) {
 		req.MemberID = "other"
 		leave(s, event)
 		s.step(deleteGroupEvent{groupID: "g", done: func(protocol.ErrorCode) {}})
-		if s.reload(); s.core.groups["g"] != nil {
+		s.reload()
+		if s.core.groups["g"] != nil {
 			t.Error("the group is back after its deletion")
 		}
 	})
@@ -599,7 +601,8 @@ func TestStaticMemberThatLeftGivesUpPartitions(t *testing.T) {
 	left := *a
 	left.epoch = epochStaticLeave
 	s.beat(&left)
-	if s.finishChange(b); len(b.owned) != 2 {
+	s.finishChange(b)
+	if len(b.owned) != 2 {
 		t.Errorf("the other member has %d partitions, want 2", len(b.owned))
 	}
 	s.reload()
@@ -610,7 +613,8 @@ func TestMemberBecomesStatic(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"clicks": 4})
 	s.finishChange(&client{id: "a", names: []string{"clicks"}})
 	a := &client{id: "a", names: []string{"clicks"}, instanceID: ptr("i")}
-	if s.finishChange(a); len(a.owned) != 4 {
+	s.finishChange(a)
+	if len(a.owned) != 4 {
 		t.Errorf("the member has %d of 4 partitions", len(a.owned))
 	}
 }

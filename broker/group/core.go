@@ -248,7 +248,8 @@ func (c *core) writeParts(w *write) {
 	begin := 0
 	for i, r := range w.records {
 		bytes := coordinator.RecordBytes(r.key, r.value)
-		if size += bytes; size > maxPartBytes && i > begin {
+		size += bytes
+		if size > maxPartBytes && i > begin {
 			c.write(&write{records: w.records[begin:i], finish: func(_ *core, code protocol.ErrorCode) {
 				if wasAppendedToLog(failed) && code != protocol.None {
 					failed = code

@@ -16,7 +16,8 @@ func TestRequestComesBeforeTheTimer(t *testing.T) {
 		"classic": func(t *testing.T) *sharers {
 			s, m := newSharers(t, jobs), &classicClient{names: []string{"jobs"}, joins: true}
 			for s.turn(m); m.joins || m.syncs || m.waits; s.turn(m) {
-				if g := s.core.groups["g"]; m.waits {
+				g := s.core.groups["g"]
+				if m.waits {
 					s.nowMs = g.armedMs
 					s.step(tickEvent{groupID: "g", atMs: g.armedMs})
 				}

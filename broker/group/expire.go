@@ -67,11 +67,11 @@ func (c *core) expiredOffsets(g *group) []partitionKey {
 	}
 	var expired []partitionKey
 	for p, o := range g.offsets {
-		if onlyUnsubscribed && g.isSubscribedTo(p.topic) || g.hasPendingOffset(p) {
+		if (onlyUnsubscribed && g.isSubscribedTo(p.topic)) || g.hasPendingOffset(p) {
 			continue
 		}
 		if o.expireTimestampMs == mirroredExpiry {
-			if c.cfg.IsMirrored != nil && c.cfg.IsMirrored(p.topic) || c.now.wallMs-o.commitTimestampMs < retentionMs {
+			if (c.cfg.IsMirrored != nil && c.cfg.IsMirrored(p.topic)) || c.now.wallMs-o.commitTimestampMs < retentionMs {
 				continue
 			}
 			o.expireTimestampMs = -1
@@ -83,8 +83,8 @@ func (c *core) expiredOffsets(g *group) []partitionKey {
 				since = max(since, o.commitTimestampMs)
 			}
 		}
-		if o.expireTimestampMs >= 0 && c.now.wallMs >= o.expireTimestampMs ||
-			o.expireTimestampMs < 0 && c.now.wallMs-since >= retentionMs {
+		if (o.expireTimestampMs >= 0 && c.now.wallMs >= o.expireTimestampMs) ||
+			(o.expireTimestampMs < 0 && c.now.wallMs-since >= retentionMs) {
 			expired = append(expired, p)
 		}
 	}

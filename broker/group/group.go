@@ -310,7 +310,8 @@ func (g *group) setPendingSync(m *member) {
 func (g *group) clearPendingSync(m *member) {
 	if m.pendingSync {
 		m.pendingSync = false
-		if g.pendingSyncs--; g.pendingSyncs == 0 {
+		g.pendingSyncs--
+		if g.pendingSyncs == 0 {
 			g.syncDeadlineMs = 0
 		}
 	}

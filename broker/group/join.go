@@ -48,7 +48,7 @@ func (r *joinResult) response(version int16) *kmsg.JoinGroupResponse {
 	if r.protocolType != "" {
 		resp.ProtocolType = &r.protocolType
 	}
-	if r.hasProtocol && r.protocol != "" || version < 7 { // before v7 null is not allowed; later, Apache Kafka sends null for ""
+	if (r.hasProtocol && r.protocol != "") || version < 7 { // before v7 null is not allowed; later, Apache Kafka sends null for ""
 		resp.Protocol = &r.protocol
 	}
 	return resp
@@ -180,7 +180,7 @@ func (c *core) hasRoomFor(g *group, memberID string) bool {
 	m := g.member(memberID)
 	switch g.state {
 	case statePreparingRebalance:
-		return m != nil && m.join != nil || g.awaitingJoin < c.cfg.MaxSize
+		return (m != nil && m.join != nil) || g.awaitingJoin < c.cfg.MaxSize
 	case stateCompletingRebalance, stateStable:
 		return m != nil || len(g.members) < c.cfg.MaxSize
 	}

@@ -215,7 +215,7 @@ func (g *group) restore(rec *groupRecord) {
 	g.stateTimestampMs = rec.stateTimestampMs
 	for i := range rec.members {
 		r := &rec.members[i]
-		if r.memberID == "" || g.member(r.memberID) != nil || r.isStatic && g.static[r.instanceID] != nil {
+		if r.memberID == "" || g.member(r.memberID) != nil || (r.isStatic && g.static[r.instanceID] != nil) {
 			continue // skip members without an id and duplicates; the first is kept
 		}
 		g.add(&member{

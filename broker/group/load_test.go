@@ -37,7 +37,7 @@ func TestLoadOfAnOffsetAndItsTombstoneInOneBatch(t *testing.T) {
 				t.Fatal(err, l.failure)
 			}
 			o, exists := l.core.getOrCreate("g").offsets[partitionKey{topic: "orders", partition: 0}]
-			if exists != c.exists || exists && o.offset != 7 {
+			if exists != c.exists || (exists && o.offset != 7) {
 				t.Errorf("%+v, exists: %v", o, exists)
 			}
 		})

@@ -326,7 +326,7 @@ func (r *memberTable[U, S, M]) reconcile(m M, owned S, mayHave func(U) bool) boo
 	}
 	// Everything that the member has is in its target. It now takes the free units of the target and enters the group epoch.
 	waits := a.target.grantFreeUnits(keep, func(u U, exclusive bool) bool {
-		if owner, taken := r.owners[u]; exclusive && taken && owner != m || mayHave != nil && !mayHave(u) {
+		if owner, taken := r.owners[u]; (exclusive && taken && owner != m) || (mayHave != nil && !mayHave(u)) {
 			return false
 		}
 		if exclusive {
@@ -458,9 +458,9 @@ func (r *memberTable[U, S, M]) checkCommit(e *commitEvent, unitOf func(*partitio
 	switch {
 	case !e.transactional && a.classic == nil && e.version < 9:
 		return protocol.ErrUnsupportedVersion
-	case e.generation == a.epoch || e.generation < a.epoch && a.ownedAllSinceEpoch(e.offsets, unitOf, e.generation):
+	case e.generation == a.epoch || (e.generation < a.epoch && a.ownedAllSinceEpoch(e.offsets, unitOf, e.generation)):
 		return protocol.None
-	case a.classic != nil || e.transactional && e.version < 6: // these clients do not know STALE_MEMBER_EPOCH
+	case a.classic != nil || (e.transactional && e.version < 6): // these clients do not know STALE_MEMBER_EPOCH
 		return protocol.ErrIllegalGeneration
 	}
 	return protocol.ErrStaleMemberEpoch

@@ -50,7 +50,8 @@ func (s *Stats) add(o *Stats) {
 func (c *core) addGauges(s *Stats) {
 	s.Groups += len(c.groups) + len(c.shares)
 	for _, sg := range c.shares {
-		if s.Members += len(sg.members); len(sg.members) > 0 {
+		s.Members += len(sg.members)
+		if len(sg.members) > 0 {
 			s.GroupsStable++
 		} else {
 			s.GroupsEmpty++

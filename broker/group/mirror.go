@@ -68,7 +68,7 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 			continue
 		case o.IsLimit:
 			next = old.offsetAndMetadata
-		case !g.isUnused() || g.hasPendingOffset(key) || g.pendingCommits[key] > 0 || exists && !isCopy && old.commitTimestampMs >= o.SinceMs:
+		case !g.isUnused() || g.hasPendingOffset(key) || g.pendingCommits[key] > 0 || (exists && !isCopy && old.commitTimestampMs >= o.SinceMs):
 			inUse = true
 			continue
 		case isCopy && o.OnlyForward && old.offset > o.Offset:

@@ -205,7 +205,7 @@ func (c *core) downgradeToClassicGroup(g *group) []record {
 // the epoch that the member had when the group changed from the consumer to the classic protocol. That epoch is valid until
 // the member joins again or the next generation begins.
 func (g *group) isValidGeneration(m *member, generation int32) bool {
-	return generation == g.generation || m.formerEpoch != 0 && generation == m.formerEpoch
+	return generation == g.generation || (m.formerEpoch != 0 && generation == m.formerEpoch)
 }
 
 // classicProtocolFits reports whether a classic member with these protocols can be in the group: all other classic

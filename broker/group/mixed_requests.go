@@ -165,7 +165,7 @@ func (c *core) classicHeartbeatConsumerGroup(g *group, req *kmsg.HeartbeatReques
 		return protocol.ErrIllegalGeneration
 	}
 	c.extendConsumerSession(g, m)
-	if m.epoch < cg.epoch || m.state == memberMustRevoke || m.state == memberWaits && !cg.awaitsRevocationByOthers(m) {
+	if m.epoch < cg.epoch || m.state == memberMustRevoke || (m.state == memberWaits && !cg.awaitsRevocationByOthers(m)) {
 		c.startRejoinDeadline(m)
 		code = protocol.ErrRebalanceInProgress
 	}

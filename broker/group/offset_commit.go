@@ -99,7 +99,7 @@ func (c *core) commit(e commitEvent) {
 
 // unknownTopicCode returns the error for topics that do not exist. The newest versions name topics by id.
 func (e *commitEvent) unknownTopicCode() protocol.ErrorCode {
-	if e.transactional && e.version >= 6 || !e.transactional && e.version >= 10 {
+	if (e.transactional && e.version >= 6) || (!e.transactional && e.version >= 10) {
 		return protocol.ErrUnknownTopicID
 	}
 	return protocol.ErrUnknownTopicOrPartition
@@ -108,7 +108,7 @@ func (e *commitEvent) unknownTopicCode() protocol.ErrorCode {
 // unknownGroupCommitCode returns the error for a commit with a generation to a group that does not exist, as Apache
 // Kafka 4.x does.
 func unknownGroupCommitCode(e *commitEvent) protocol.ErrorCode {
-	if e.transactional && e.version >= 6 || !e.transactional && e.version >= 9 {
+	if (e.transactional && e.version >= 6) || (!e.transactional && e.version >= 9) {
 		return protocol.ErrGroupIDNotFound
 	}
 	return protocol.ErrIllegalGeneration
@@ -150,7 +150,7 @@ func (c *core) rejectOversizedMetadata(offsets []partitionOffset) {
 			continue
 		}
 		if len(metadata) > maxStringBytes ||
-			len(metadata) > c.cfg.OffsetMetadataMaxBytes && utf16Length(metadata) > c.cfg.OffsetMetadataMaxBytes {
+			(len(metadata) > c.cfg.OffsetMetadataMaxBytes && utf16Length(metadata) > c.cfg.OffsetMetadataMaxBytes) {
 			o.code = protocol.ErrOffsetMetadataTooLarge
 		}
 	}
@@ -224,7 +224,8 @@ func (c *core) commitNonTransactional(g *group, w *write, e *commitEvent) {
 			if o.code != protocol.None {
 				continue
 			}
-			if g.pendingCommits[o.partition]--; g.pendingCommits[o.partition] <= 0 {
+			g.pendingCommits[o.partition]--
+			if g.pendingCommits[o.partition] <= 0 {
 				delete(g.pendingCommits, o.partition)
 			}
 			if wasAppendedToLog(code) {

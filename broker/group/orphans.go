@@ -50,7 +50,7 @@ func (c *core) onTopicsDeleted(e topicsDeletedEvent) {
 	for id, g := range c.groups {
 		remove := g.filterOffsetPartitions(func(p partitionKey) bool {
 			o, ok := g.offsets[p]
-			if !contains(e.names, p.topic) || ok && !e.coversOffset(p, &o.offsetAndMetadata) {
+			if !contains(e.names, p.topic) || (ok && !e.coversOffset(p, &o.offsetAndMetadata)) {
 				return false
 			}
 			// A tombstone would also delete the transaction's offset for the new topic. In that case only mark the old

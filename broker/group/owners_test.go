@@ -217,7 +217,7 @@ func (o *owners) run() {
 			m = o.clients[o.rng.IntN(len(o.clients))]
 		}
 		switch n := o.rng.IntN(100); {
-		case m == nil || n < 2 && len(o.clients) < 8:
+		case m == nil || (n < 2 && len(o.clients) < 8):
 			o.join()
 		case n < 3: // it vanishes
 			o.drop(m)
@@ -314,7 +314,8 @@ func TestUnheardPartitionsGoToOthers(t *testing.T) {
 			t.Fatalf("the answer is %+v, want no partitions", resp)
 		}
 		heir := &client{id: "heir", names: []string{"b"}}
-		if s.beat(heir); len(heir.owned) != 2 {
+		s.beat(heir)
+		if len(heir.owned) != 2 {
 			t.Errorf("begins anew %v: another member has %d of 2 partitions", anew, len(heir.owned))
 		}
 	}

@@ -131,7 +131,7 @@ func (g *group) electJoinedLeader() bool {
 // removeUnsyncedMembers removes the members that joined but never asked for their assignment.
 func (c *core) removeUnsyncedMembers(g *group) {
 	g.syncDeadlineMs = 0
-	if g.state != stateCompletingRebalance && g.state != stateStable || g.pendingSyncs == 0 {
+	if (g.state != stateCompletingRebalance && g.state != stateStable) || g.pendingSyncs == 0 {
 		return
 	}
 	for _, m := range g.members {

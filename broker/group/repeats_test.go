@@ -76,7 +76,7 @@ func TestNamingAgainAndAgainDoesNotMakeTheAnswerLarge(t *testing.T) {
 						size += len(*p.Metadata)
 					}
 				}
-				if i < 10 && refused || i == times-1 && !refused {
+				if (i < 10 && refused) || (i == times-1 && !refused) {
 					t.Errorf("%s: group %d refused: %v", what, i, refused)
 				}
 			}

@@ -53,7 +53,7 @@ func (c *core) shareGroupHeartbeat(e shareHeartbeat) {
 	}
 	sg := c.shares[e.req.GroupID]
 	switch {
-	case c.groups[e.req.GroupID] != nil || sg == nil && e.req.MemberEpoch != epochJoin:
+	case c.groups[e.req.GroupID] != nil || (sg == nil && e.req.MemberEpoch != epochJoin):
 		refuse(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a share group.", e.req.GroupID))
 		return
 	case sg != nil && sg.work != nil && sg.work.remove:

@@ -143,7 +143,8 @@ func (sg *shareGroup) readInitialized(r *protocol.Reader) error {
 		for range r.ArrayLength(true, 19) {
 			id, name := r.UUID(), intern(string(r.String(true)))
 			for range r.ArrayLength(true, 4) {
-				if n := r.Int32(); counts {
+				n := r.Int32()
+				if counts {
 					initialized[topicPartition{id, n}], names[id] = struct{}{}, name
 				}
 			}

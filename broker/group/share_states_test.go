@@ -76,7 +76,8 @@ func TestShareMembersGetNoPartitionWithoutState(t *testing.T) {
 					outcome = errors.New("not answered")
 					if whole {
 						k.step(deleteGroupEvent{groupID: "g", done: func(c protocol.ErrorCode) {
-							if outcome = nil; c != protocol.None {
+							outcome = nil
+							if c != protocol.None {
 								outcome = c
 							}
 						}})
@@ -90,12 +91,16 @@ func TestShareMembersGetNoPartitionWithoutState(t *testing.T) {
 				if crash {
 					k.work(k.sharers.work[0], 1)
 					k.crash()
-				} else if k.workAll(1); outcome == nil {
-					t.Errorf("whole group %v: the removal is said to have succeeded", whole)
+				} else {
+					k.workAll(1)
+					if outcome == nil {
+						t.Errorf("whole group %v: the removal is said to have succeeded", whole)
+					}
 				}
 				if again {
 					remove()
-					if k.workAll(100); outcome != nil || len(k.states) > 0 || whole && k.core.shares["g"] != nil {
+					k.workAll(100)
+					if outcome != nil || len(k.states) > 0 || (whole && k.core.shares["g"] != nil) {
 						t.Errorf("whole group %v, crash %v: the second removal is answered %v and leaves %d states", whole, crash, outcome, len(k.states))
 					}
 				}
@@ -177,7 +182,8 @@ func TestShareStatesOfASuccessorHaveAHigherEpoch(t *testing.T) {
 			k.beat(a)
 			before := k.core.shares["g"].allRecords()
 			k.step(deleteGroupEvent{groupID: "g", done: func(protocol.ErrorCode) {}})
-			if k.workAll(100); crash {
+			k.workAll(100)
+			if crash {
 				k.core = newCore(k.core.cfg, protocol.NewUUID, &Stats{})
 				l := &loader{core: k.core}
 				for _, r := range append(before, newShareGroup("g").tombstones()...) {

@@ -84,7 +84,8 @@ type shareAnswer struct {
 
 func (s *sharers) beat(m *client) *kmsg.ShareGroupHeartbeatResponse {
 	answer := s.send(m)
-	if s.finishWork(); answer.ShareGroupHeartbeatResponse == nil {
+	s.finishWork()
+	if answer.ShareGroupHeartbeatResponse == nil {
 		s.t.Fatal("a heartbeat has no answer")
 	}
 	return answer.ShareGroupHeartbeatResponse
@@ -101,12 +102,14 @@ func TestShareGroupWaitsForStates(t *testing.T) {
 		t.Errorf("the first answers have %d and %d partitions, epoch %d", len(a.owned), len(b.owned), a.epoch)
 	}
 	c := &client{id: "c", names: []string{"jobs"}}
-	if s.beat(c); len(c.owned) != 1 {
+	s.beat(c)
+	if len(c.owned) != 1 {
 		t.Errorf("the third member of two partitions has %d", len(c.owned))
 	}
 	var code protocol.ErrorCode = -1
 	remove := func() { s.step(deleteGroupEvent{groupID: "g", done: func(c protocol.ErrorCode) { code = c }}) }
-	if remove(); code != protocol.ErrNonEmptyGroup {
+	remove()
+	if code != protocol.ErrNonEmptyGroup {
 		t.Errorf("the deletion of a group with members: %v", code)
 	}
 	for _, m := range []*client{a, b, c} {
@@ -114,10 +117,12 @@ func TestShareGroupWaitsForStates(t *testing.T) {
 		s.beat(m)
 	}
 	code = -1
-	if remove(); code != -1 || len(s.work) != 1 || !s.work[0].remove {
+	remove()
+	if code != -1 || len(s.work) != 1 || !s.work[0].remove {
 		t.Fatalf("%v before the states were deleted", code)
 	}
-	if s.finishWork(); code != protocol.None || len(s.log) != 0 {
+	s.finishWork()
+	if code != protocol.None || len(s.log) != 0 {
 		t.Errorf("%v, %d records are left", code, len(s.log))
 	}
 }
@@ -205,7 +210,8 @@ func TestShareGroupSimulation(t *testing.T) {
 		}
 		read := partitionSet{}
 		for _, m := range members {
-			if maps.Copy(read, m.owned); len(m.owned) == 0 {
+			maps.Copy(read, m.owned)
+			if len(m.owned) == 0 {
 				t.Errorf("round %d: %s has no partition", round, m.id)
 			}
 		}
@@ -271,17 +277,21 @@ func TestShareGroupForgetsDeletedTopics(t *testing.T) {
 	id, _ := s.topics.Topic("jobs")
 	s.topics = fixedTopics{2, map[string]int32{"tasks": 1}}
 	s.step(topicsDeletedEvent{names: map[string]struct{}{"jobs": {}}, ids: map[protocol.UUID]struct{}{id: {}}})
-	if s.reload(); len(s.core.shares["g"].initialized) != 1 {
+	s.reload()
+	if len(s.core.shares["g"].initialized) != 1 {
 		t.Errorf("the group still has %v", s.core.shares["g"].initializedPartitions())
 	}
-	if s.beat(m); len(m.owned) != 1 {
+	s.beat(m)
+	if len(m.owned) != 1 {
 		t.Errorf("the member still has %v", m.owned)
 	}
 	s.topics = fixedTopics{3, map[string]int32{"jobs": 2, "tasks": 1}}
-	if s.send(m); len(s.work) != 1 || len(s.work[0].partitions) != 2 {
+	s.send(m)
+	if len(s.work) != 1 || len(s.work[0].partitions) != 2 {
 		t.Errorf("work for the new topic: %+v", s.work)
 	}
-	if s.finishWork(); len(m.owned) != 3 {
+	s.finishWork()
+	if len(m.owned) != 3 {
 		t.Errorf("the member has %v", m.owned)
 	}
 }
@@ -292,11 +302,13 @@ func TestNewShareGroupIsWrittenAfterAFailure(t *testing.T) {
 	s := newSharers(t, map[string]int32{"jobs": 2})
 	m := &client{id: "a", names: []string{"jobs"}}
 	for _, fails := range []bool{true, false} {
-		if s.fails = fails; s.beat(m).ErrorCode != 0 != fails {
+		s.fails = fails
+		if s.beat(m).ErrorCode != 0 != fails {
 			t.Fatalf("writes fail: %v, the member has the epoch %d", fails, m.epoch)
 		}
 	}
-	if s.reload(); s.core.shares["g"] == nil || len(s.core.shares["g"].initialized) != 2 {
+	s.reload()
+	if s.core.shares["g"] == nil || len(s.core.shares["g"].initialized) != 2 {
 		t.Errorf("the next coordinator has %+v", s.core.shares["g"])
 	}
 }
@@ -312,7 +324,8 @@ func TestShareGroupDeletionIsRepeated(t *testing.T) {
 		s.fails = fails
 		var code protocol.ErrorCode = -1
 		s.step(deleteGroupEvent{groupID: "g", done: func(c protocol.ErrorCode) { code = c }})
-		if s.finishWork(); code == protocol.None == fails || code == protocol.ErrGroupIDNotFound {
+		s.finishWork()
+		if code == protocol.None == fails || code == protocol.ErrGroupIDNotFound {
 			t.Errorf("writes fail: %v, the deletion is answered %v", fails, code)
 		}
 	}
@@ -335,7 +348,8 @@ func TestShareGroupForgetsTopicsDeletedWhileItWaits(t *testing.T) {
 		begin(s, id)
 		s.core.deleted.add(id)
 		s.step(topicsDeletedEvent{names: map[string]struct{}{"jobs": {}}, ids: map[protocol.UUID]struct{}{id: {}}})
-		if s.finishWork(); len(s.core.shares["g"].initialized) != 0 {
+		s.finishWork()
+		if len(s.core.shares["g"].initialized) != 0 {
 			t.Errorf("%s: the group has %v", name, s.core.shares["g"].initializedPartitions())
 		}
 	}
@@ -356,7 +370,8 @@ func TestShareGroupWithAnOfflinePartitionIsStable(t *testing.T) {
 	for _, m := range members {
 		s.beat(m)
 	}
-	if s.beat(members[0]); len(members[0].owned)+len(members[1].owned) != 3 {
+	s.beat(members[0])
+	if len(members[0].owned)+len(members[1].owned) != 3 {
 		t.Errorf("the members have %v and %v of three partitions", members[0].owned, members[1].owned)
 	}
 }

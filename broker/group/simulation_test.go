@@ -259,7 +259,7 @@ func (s *simulation) write() {
 // take takes up to n writes from the queue that can stand in one batch.
 func (s *simulation) take(n int) []*write {
 	taken := 0
-	for taken < min(n, len(s.queue)) && (taken == 0 || !s.queue[0].transactional && !s.queue[taken].transactional) {
+	for taken < min(n, len(s.queue)) && (taken == 0 || (!s.queue[0].transactional && !s.queue[taken].transactional)) {
 		s.queue[taken].submitted = true
 		taken++
 	}
@@ -442,7 +442,7 @@ func (s *simulation) checkGroup(g *group) {
 	if next := g.nextDeadline(); next != 0 {
 		covered := false
 		for _, w := range s.wakes {
-			covered = covered || w.groupID == g.id && w.atMs == g.armedMs && w.atMs <= next
+			covered = covered || (w.groupID == g.id && w.atMs == g.armedMs && w.atMs <= next)
 		}
 		if !covered {
 			s.fatalf("%s: deadline %d has no wake (armed %d)", g.id, next, g.armedMs)

@@ -70,7 +70,8 @@ func (c *core) updateTopologyDescription(e streamsDescriptionEvent) {
 
 // describeTopology adds the topology description to the response and returns its approximate size.
 func (sg *streamsGroup) describeTopology(out *kmsg.StreamsGroupDescribeResponseGroup) (size int) {
-	if out.TopologyDescriptionStatus = descriptionNotStored; sg.description == nil {
+	out.TopologyDescriptionStatus = descriptionNotStored
+	if sg.description == nil {
 		return 0
 	}
 	out.TopologyDescriptionStatus = descriptionAvailable

@@ -103,7 +103,7 @@ func (c *core) streamsHeartbeatAnswer(e *streamsHeartbeatEvent) (*kmsg.StreamsGr
 		if req.MemberEpoch != epochJoin && c.mayComeFromSource(req.Group) {
 			return nil, nil, protocol.Errorf(protocol.ErrUnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, req.Group)
 		}
-		if req.MemberEpoch != epochJoin || c.shares[req.Group] != nil || g != nil && g.state != stateEmpty {
+		if req.MemberEpoch != epochJoin || c.shares[req.Group] != nil || (g != nil && g.state != stateEmpty) {
 			return nil, nil, protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a streams group.", req.Group)
 		}
 	}
@@ -280,7 +280,7 @@ func (c *core) reconcileStreamsAndAnswer(g *group, m *streamsMember, e *streamsH
 	if moved || joining {
 		records = append(records, g.streamsCurrentAssignmentRecord(m))
 	}
-	if changed && !m.assigned.isEmpty() || !before.equal(m.assigned) {
+	if (changed && !m.assigned.isEmpty()) || !before.equal(m.assigned) {
 		sg.endpointEpoch++
 	}
 	if e.req.ShutdownApplication && sg.shutdownBy == "" {
@@ -309,7 +309,7 @@ func (c *core) reconcileStreamsAndAnswer(g *group, m *streamsMember, e *streamsH
 		}
 		resp.HeartbeatIntervalMillis = min(resp.HeartbeatIntervalMillis, soon)
 	}
-	if joining || owned.isKnown() && (e.req.RebalanceTimeoutMillis != -1 || !owned.equal(m.assigned)) || e.req.MemberEpoch != epoch || !before.equal(m.assigned) {
+	if joining || (owned.isKnown() && (e.req.RebalanceTimeoutMillis != -1 || !owned.equal(m.assigned))) || e.req.MemberEpoch != epoch || !before.equal(m.assigned) {
 		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = taskIDs(m.assigned.active), taskIDs(m.assigned.standby), []kmsg.TaskIDs{}
 	}
 	resp.EndpointInformationEpoch = sg.endpointEpoch
@@ -325,7 +325,7 @@ const streamsImpatienceMs = 500
 // planTasks plans the tasks again after the topics or the number of standbys have changed.
 func (sg *streamsGroup) planTasks(topics Topics, standbys int) {
 	sg.plan, sg.topicsVersion, sg.standbys = planTopology(sg.topology, topics), topics.Version(), standbys
-	sg.outdated = sg.outdated || sg.plan.isReady() && !sg.targetsMatchPlan()
+	sg.outdated = sg.outdated || (sg.plan.isReady() && !sg.targetsMatchPlan())
 }
 
 // targetsMatchPlan reports whether the targets contain exactly the tasks of the plan, with as many standbys as the number

@@ -317,7 +317,8 @@ func (m *streamsMember) load(r *protocol.Reader) {
 	m.clientID, m.clientHost = intern(string(r.String(true))), intern(string(r.String(true)))
 	m.rebalanceTimeoutMs, m.topologyEpoch = r.Int32(), r.Int32()
 	m.processID = string(r.String(true))
-	if m.endpoint = nil; r.Int8() == 1 {
+	m.endpoint = nil
+	if r.Int8() == 1 {
 		m.endpoint = &streamsEndpoint{string(r.String(true)), uint16(r.Int16())}
 		r.SkipTags()
 	}

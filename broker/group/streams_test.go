@@ -72,7 +72,8 @@ func (s *consumers) beatStreams(m *instance) *kmsg.StreamsGroupHeartbeatResponse
 	if resp.ErrorCode != 0 {
 		return resp
 	}
-	if m.endpointEpoch = resp.EndpointInformationEpoch; resp.PartitionsByUserEndpoint != nil {
+	m.endpointEpoch = resp.EndpointInformationEpoch
+	if resp.PartitionsByUserEndpoint != nil {
 		m.endpoints = resp.PartitionsByUserEndpoint
 	}
 	m.epoch, m.status = resp.MemberEpoch, nil
@@ -166,7 +167,8 @@ func TestStreamsGroupSharesTasks(t *testing.T) {
 	if s.topics.counts["again"] != 2 || s.topics.counts["counts"] != 2 {
 		t.Errorf("internal topics have the partitions %v", s.topics.counts)
 	}
-	if s.beatStreams(a); !slices.Equal(a.status, []int8{streamsAssignmentDelayed}) {
+	s.beatStreams(a)
+	if !slices.Equal(a.status, []int8{streamsAssignmentDelayed}) {
 		t.Errorf("before the delay is over the status is %v", a.status)
 	}
 	if active, _ := s.settleStreams(a); active != 4 || len(a.status) != 0 {
@@ -180,12 +182,14 @@ func TestStreamsGroupSharesTasks(t *testing.T) {
 	}
 	s.reloadStreams()
 	epoch := a.epoch
-	if s.settleStreams(a, b); a.epoch != epoch {
+	s.settleStreams(a, b)
+	if a.epoch != epoch {
 		t.Error("a load moves tasks")
 	}
 	b.epoch = epochLeave
 	s.beatStreams(b)
-	if s.settleStreams(a); len(a.tasks.active) != 4 {
+	s.settleStreams(a)
+	if len(a.tasks.active) != 4 {
 		t.Errorf("the last member has %v", a.tasks.active)
 	}
 	if c := s.core.groups["g"].state; c != stateStable {
@@ -234,7 +238,8 @@ func TestTasksOfStaticStreamsMemberThatLeaves(t *testing.T) {
 	if resp := s.beatStreams(a); resp.ErrorCode != 0 {
 		t.Fatal(resp.ErrorCode)
 	}
-	if s.beatStreams(b); len(b.tasks.active) != 2 {
+	s.beatStreams(b)
+	if len(b.tasks.active) != 2 {
 		t.Errorf("the other member has %v, want the 2 tasks that were to be given up", b.tasks.active)
 	}
 	s.reloadStreams()
@@ -256,7 +261,8 @@ func TestStreamsApplicationStartsAfterShutdown(t *testing.T) {
 	s.core.groups["g"].streams.shutdownBy = "a"
 	s.core.noteMembers("g")
 	for _, m := range members {
-		if s.beatStreams(m); !slices.Equal(m.status, []int8{streamsShutdown}) {
+		s.beatStreams(m)
+		if !slices.Equal(m.status, []int8{streamsShutdown}) {
 			t.Fatalf("%s has the status %v", m.id, m.status)
 		}
 		m.epoch = epochStaticLeave
@@ -265,7 +271,8 @@ func TestStreamsApplicationStartsAfterShutdown(t *testing.T) {
 	for _, m := range members {
 		next := newInstance("next-"+m.id, m.process)
 		next.instanceID = m.instanceID
-		if s.beatStreams(next); len(next.status) != 0 {
+		s.beatStreams(next)
+		if len(next.status) != 0 {
 			t.Errorf("%s is started again and has the status %v", m.id, next.status)
 		}
 	}
@@ -323,7 +330,7 @@ func TestStreamsTopologyNeedsItsTopics(t *testing.T) {
 		{"a join of topics of two sizes", joined, map[string]int32{"a": 2, "b": 3}, streamsWronglyPartitioned, nil},
 	} {
 		p := planTopology(newStreamsTopology(tt.topology), fixedTopics{1, tt.counts})
-		if p.status != tt.status || tt.tasks != nil && fmt.Sprint(p.tasks) != fmt.Sprint(tt.tasks) {
+		if p.status != tt.status || (tt.tasks != nil && fmt.Sprint(p.tasks) != fmt.Sprint(tt.tasks)) {
 			t.Errorf("%s: status %d (%s), tasks %v", tt.what, p.status, p.detail, p.tasks)
 		}
 	}
@@ -361,7 +368,7 @@ func TestStreamsTasksAreCountedBeforeTheyAreMade(t *testing.T) {
 		{"a topic 2000 times", topology(1, 2000, true), true},
 	} {
 		p := planTopology(newStreamsTopology(tt.topology), fixedTopics{1, counts})
-		if p.isReady() != tt.fits || !tt.fits && (p.tasks != nil || p.status != streamsWronglyPartitioned) {
+		if p.isReady() != tt.fits || (!tt.fits && (p.tasks != nil || p.status != streamsWronglyPartitioned)) {
 			t.Errorf("%s: status %d %q, %d subtopologies have tasks", tt.what, p.status, p.detail, len(p.tasks))
 		}
 	}
@@ -546,7 +553,8 @@ func TestStandbysAreSetWhileTheApplicationRuns(t *testing.T) {
 	a, b := newInstance("a", "one"), newInstance("b", "two")
 	s.settleStreams(a, b)
 	for i, reload := range []bool{false, true} { // true: the setting of all groups, which needs a restart
-		if settings.StreamsStandbys = 1 - i; reload {
+		settings.StreamsStandbys = 1 - i
+		if reload {
 			s.reloadStreams()
 		}
 		if _, standby := s.settleStreams(a, b); standby != 2*settings.StreamsStandbys {
@@ -588,7 +596,8 @@ func TestStreamsMembersAreAskedForTagsAndDescription(t *testing.T) {
 		t.Error("asked for again")
 	}
 	out := kmsg.NewStreamsGroupDescribeResponseGroup()
-	if s.core.groups["g"].streams.describeTopology(&out); out.TopologyDescriptionStatus != descriptionAvailable || out.TopologyDescription == nil {
+	s.core.groups["g"].streams.describeTopology(&out)
+	if out.TopologyDescriptionStatus != descriptionAvailable || out.TopologyDescription == nil {
 		t.Errorf("%+v", out)
 	}
 	a.epoch = epochLeave
@@ -640,7 +649,8 @@ func TestUnheardTasksGoToOthers(t *testing.T) {
 		}
 		m.tells = false
 	}
-	if s.beatStreams(heir); len(heir.tasks.active) != 2 {
+	s.beatStreams(heir)
+	if len(heir.tasks.active) != 2 {
 		t.Errorf("another member has %v, want the 2 tasks that are left", heir.tasks)
 	}
 }
@@ -654,7 +664,8 @@ func TestMissedTasksAreSentAgain(t *testing.T) {
 	if missed := s.missStreams(m); len(missed.tasks.active) != 2 || missed.epoch != m.epoch {
 		t.Fatalf("the member is to have %v in epoch %d, want 2 tasks in epoch %d", missed.tasks, missed.epoch, m.epoch)
 	}
-	if s.beatStreams(m); len(m.tasks.active) != 2 {
+	s.beatStreams(m)
+	if len(m.tasks.active) != 2 {
 		t.Errorf("the member has %v, want 2 tasks", m.tasks)
 	}
 }

@@ -45,7 +45,8 @@ func TestPatternsAreMatchedInSteps(t *testing.T) {
 	for found := (patternMatch{}); !found.complete; rounds++ {
 		var used int
 		found, used = match(names, all/10)
-		if total += used; used > all/10+all/50 {
+		total += used
+		if used > all/10+all/50 {
 			t.Errorf("one request takes %d steps, and %d are allowed", used, all/10)
 		}
 	}

@@ -80,7 +80,8 @@ func TestFailedWriteIsMadeUpFor(t *testing.T) {
 			s.fails = true
 			beat(0, true)
 			s.fails = false
-			if rounds(1); code != 0 {
+			rounds(1)
+			if code != 0 {
 				t.Errorf("heartbeats are still answered %d", code)
 			}
 			for key := range s.log {

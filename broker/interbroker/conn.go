@@ -236,7 +236,8 @@ func (r *reusedBuffer) take(size int) []byte {
 	if r == nil {
 		return nil
 	}
-	if r.unused++; size >= largeFrameBytes {
+	r.unused++
+	if size >= largeFrameBytes {
 		r.unused = 0
 	}
 	if r.unused > maxUnusedFrames && cap(r.b) > 2*largeFrameBytes {

@@ -123,7 +123,7 @@ func TestSecretIsChangedNodeByNode(t *testing.T) {
 			if err == nil {
 				conn.Close()
 			}
-			if apart := from != to && from != "both" && to != "both"; apart != errors.Is(err, errOtherSecret) || !apart && err != nil {
+			if apart := from != to && from != "both" && to != "both"; apart != errors.Is(err, errOtherSecret) || (!apart && err != nil) {
 				t.Errorf("%s to %s: %v", from, to, err)
 			}
 		}

@@ -321,7 +321,7 @@ func (n *Network) answerOpenStream(s *stream, frame []byte) (net.Conn, string, e
 	if err == nil && h.Key == protocol.KeyAPIVersions {
 		return nil, who, answerVersions(s.Conn, &h)
 	}
-	if err != nil && !errors.Is(err, protocol.ErrUnknownAPI) || h.Key != openStreamKey {
+	if (err != nil && !errors.Is(err, protocol.ErrUnknownAPI)) || h.Key != openStreamKey {
 		return nil, who, fmt.Errorf("only other nodes of the cluster are served here (request with key %d)", h.Key)
 	}
 	// A node that knows the cluster secret is not passed to Authorize, neither now nor later in Recheck.

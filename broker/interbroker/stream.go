@@ -51,7 +51,9 @@ func (n *Network) registerStream(s *stream) error {
 		s.renewAt, s.expiry = time.Now().Add(left/100*85), time.AfterFunc(left, s.closeSocket)
 	}
 	n.mu.Unlock()
-	return cmp.Or(s.certificate.Err(), s.password.Err(), n.authorize(s))
+	invalid := cmp.Or(s.certificate.Err(), s.password.Err())
+	denied := n.authorize(s)
+	return cmp.Or(invalid, denied)
 }
 
 func (n *Network) authorize(s *stream) error {

@@ -42,7 +42,8 @@ type laggingStore struct {
 }
 
 func (s *laggingStore) Heartbeat(context.Context, metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
-	if s.failures--; s.failures >= 0 {
+	s.failures--
+	if s.failures >= 0 {
 		return metadata.BrokerHeartbeatResult{}, protocol.ErrRequestTimedOut
 	}
 	s.image = s.current

@@ -44,7 +44,7 @@ func (n *Node) Register(ctx context.Context) error {
 			}
 			return nil
 		}
-		if !n.opts.Clustered || !errors.Is(err, protocol.ErrDuplicateBrokerRegistration) && !errors.Is(err, protocol.ErrRequestTimedOut) {
+		if !n.opts.Clustered || (!errors.Is(err, protocol.ErrDuplicateBrokerRegistration) && !errors.Is(err, protocol.ErrRequestTimedOut)) {
 			return fmt.Errorf("register broker %d: %w", n.NodeID, err)
 		}
 		if failing.IsDue() {
@@ -197,7 +197,7 @@ func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartb
 	h.FailedReplicas = failedReplicas(n.Replicas, func(p *replication.Partition, dir string) bool {
 		id, isOffline := offline[dir]
 		known := n.Image().Partition(p.TopicPartition)
-		return isOffline && (n.opts.Directed || known != nil && known.Directory(n.NodeID) == id)
+		return isOffline && (n.opts.Directed || (known != nil && known.Directory(n.NodeID) == id))
 	})
 	h.RecoveredReplicas = n.Replicas.Recoveries()
 	change(&h)
@@ -221,7 +221,8 @@ func (n *Node) Unfence(ctx context.Context) error {
 		}
 		if errors.Is(err, protocol.ErrStaleBrokerEpoch) {
 			stale := n.Epoch()
-			if n.repairRegistration(ctx); n.Epoch() == stale {
+			n.repairRegistration(ctx)
+			if n.Epoch() == stale {
 				return fmt.Errorf("another process has registered as broker %d: %w", n.NodeID, err)
 			}
 		}

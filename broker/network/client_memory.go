@@ -54,7 +54,8 @@ func (c *Conn) releaseMemoryAccount() {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if entry.connections--; entry.connections == 0 {
+	entry.connections--
+	if entry.connections == 0 {
 		delete(all.of, entry.key)
 	}
 }

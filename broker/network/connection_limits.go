@@ -234,7 +234,8 @@ func (l *connectionLimits) moveToClientAddress(listener string, broker, client n
 	}
 	own.represented++
 	l.perIP[client]++
-	if l.perIP[broker]--; l.perIP[broker] == 0 {
+	l.perIP[broker]--
+	if l.perIP[broker] == 0 {
 		delete(l.perIP, broker)
 	}
 	return nil
@@ -255,7 +256,8 @@ func (l *connectionLimits) maxConnections() int { return min(l.settings.MaxConne
 func (l *connectionLimits) release(listener string, ip netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.perIP[ip]--; l.perIP[ip] == 0 {
+	l.perIP[ip]--
+	if l.perIP[ip] == 0 {
 		delete(l.perIP, ip)
 	}
 	l.listeners[listener].count--

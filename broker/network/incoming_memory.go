@@ -76,7 +76,7 @@ func (c *Conn) reserveIncomingMemory(size int) error {
 	if size <= largeRequest {
 		l = mediumLane
 	}
-	if c.arrival.size > 0 || l == mediumLane && !s.arrivals.limited {
+	if c.arrival.size > 0 || (l == mediumLane && !s.arrivals.limited) {
 		return nil
 	}
 	key := int16(binary.BigEndian.Uint16(c.buf[c.start+4:]))

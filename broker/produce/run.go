@@ -84,7 +84,7 @@ func (t *cachedPartition) partitionOf(h *Handlers, image *metadata.Image, topic 
 // joinRun adds a request to the connection's run, which Flush appends later. It reports false if the request has to be
 // handled on its own.
 func (c *Connection) joinRun(p *produce) bool {
-	if c.run == nil && !c.conn.HasNextRequest() || len(p.req.Topics) != 1 || len(p.req.Topics[0].Partitions) != 1 {
+	if (c.run == nil && !c.conn.HasNextRequest()) || len(p.req.Topics) != 1 || len(p.req.Topics[0].Partitions) != 1 {
 		return false
 	}
 	if p.req.Acks != 1 && p.req.Acks != -1 {
@@ -114,7 +114,7 @@ func (c *Connection) joinRun(p *produce) bool {
 		return false
 	}
 	partition := c.target.partitionOf(h, image, topic, asked.Partitions[0].Index)
-	if partition == nil || r.Version >= 13 && !partition.IsOf(topic.ID) || c.target.checks != (schemaChecks{}) {
+	if partition == nil || (r.Version >= 13 && !partition.IsOf(topic.ID)) || c.target.checks != (schemaChecks{}) {
 		return false
 	}
 	if c.target.isAudited && h.AuditAccess(r, image, acl.Write, topic.Name) != nil {

@@ -90,7 +90,8 @@ func (p *produce) checkSchemaIDs(checks schemaChecks, partition *replication.Par
 	err = forEachRecord(records, limits, func(r *protocol.Record) error {
 		for _, part := range parts {
 			if part.of(r) != nil {
-				if part.unknown[part.schemaID(r)] = true; len(part.unknown) > maxSchemaIDs {
+				part.unknown[part.schemaID(r)] = true
+				if len(part.unknown) > maxSchemaIDs {
 					return fmt.Errorf("they refer to more than %d schemas", maxSchemaIDs)
 				}
 			}
@@ -144,7 +145,8 @@ func (part *keysOrValues) unknownSchemaError(subject string, records []byte, lim
 	err := forEachRecord(records, limits, func(r *protocol.Record) error {
 		index++
 		data := part.of(r)
-		if id := part.schemaID(r); data != nil && len(refused.Records) < maxNamedRecords {
+		id := part.schemaID(r)
+		if data != nil && len(refused.Records) < maxNamedRecords {
 			if id == (schemaid.Name{}) {
 				refused.Records = append(refused.Records, protocol.RecordError{BatchIndex: index,
 					Message: fmt.Sprintf("The %s does not begin with the id of a schema, and no header names one", part.name)})
@@ -167,7 +169,7 @@ func (part *keysOrValues) unknownSchemaError(subject string, records []byte, lim
 func forEachRecord(records []byte, limits *log.Config, fn func(*protocol.Record) error) error {
 	for len(records) > 0 {
 		h, err := protocol.ParseBatch(records)
-		if err != nil || h.Size() > len(records) || h.Magic >= 2 && protocol.CheckBatchCRC(records[:h.Size()]) != nil {
+		if err != nil || h.Size() > len(records) || (h.Magic >= 2 && protocol.CheckBatchCRC(records[:h.Size()]) != nil) {
 			return protocol.Errorf(protocol.ErrCorruptMessage, "A batch is damaged or incomplete")
 		}
 		if int64(h.Size()) > int64(limits.MaxMessageSize) {

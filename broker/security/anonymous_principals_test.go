@@ -16,7 +16,7 @@ func TestLongestPrefixDecidesPrincipal(t *testing.T) {
 		"10.9.9.9": "User:all", "10.1.9.9": "User:some", "10.1.2.3": "Service:one", "fd12::1": "User:six", "11.0.0.1": "", "::1": "",
 	} {
 		p, ok := m.find(netip.MustParseAddr(ip))
-		if ok != (want != "") || ok && p.String() != want {
+		if ok != (want != "") || (ok && p.String() != want) {
 			t.Errorf("%s: %v %v, want %q", ip, p, ok, want)
 		}
 	}

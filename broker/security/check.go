@@ -54,7 +54,8 @@ func CheckListener(ctx context.Context, c *config.Config, l config.Listener, off
 		m := MechanismCheck{Name: name}
 		var made preparedMechanism
 		if made, m.Err = manager.newMechanism(c, l.Name, name, file); m.Err == nil && made.check != nil {
-			if m.Skipped = offline; !offline {
+			m.Skipped = offline
+			if !offline {
 				m.Err = made.check(ctx)
 			}
 		}

@@ -72,7 +72,7 @@ func TestAudienceAndIssuerMustBeConfigured(t *testing.T) {
 		{[]string{allow + "audience=true", allow + "issuer=true"}, ""},
 	} {
 		got := mechanismError(t, "OAUTHBEARER", nil, append(tt.settings, bearerLogin, "sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:1/keys")...)
-		if tt.missing == "" && got != "" || !strings.Contains(got, tt.missing) {
+		if (tt.missing == "" && got != "") || !strings.Contains(got, tt.missing) {
 			t.Errorf("%v: %q", tt.settings, got)
 		}
 		if tt.missing != "" && (!strings.Contains(got, expected+tt.missing) || !strings.Contains(got, allow+tt.missing+"=true")) {

@@ -31,7 +31,7 @@ var unsecuredBearerHandlers = map[string]bool{
 // newMechanism makes one mechanism of a listener. It does not use the network.
 func (m *Manager) newMechanism(c *config.Config, listener, name string, file config.JAASFile) (preparedMechanism, error) {
 	class, _ := c.ListenerValue(listener, name, "sasl.server.callback.handler.class")
-	if class != "" && (name != auth.MechanismOAuthBearer || !bearerHandlers[class] && !unsecuredBearerHandlers[class]) {
+	if class != "" && (name != auth.MechanismOAuthBearer || (!bearerHandlers[class] && !unsecuredBearerHandlers[class])) {
 		return preparedMechanism{}, fmt.Errorf("sasl.server.callback.handler.class=%s of mechanism %s is a Java class, which cannot run here", class, name)
 	}
 	switch name {

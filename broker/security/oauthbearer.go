@@ -39,7 +39,7 @@ func (m *Manager) newBearer(c *config.Config, listener, class string, file confi
 	if unsecuredBearerHandlers[class] && !allowed {
 		return preparedMechanism{}, fmt.Errorf("sasl.server.callback.handler.class=%s accepts unsigned tokens, with which a client can be any user. "+allowUnsecured, class)
 	}
-	if unsecuredBearerHandlers[class] || class == "" && url == "" && allowed {
+	if unsecuredBearerHandlers[class] || (class == "" && url == "" && allowed) {
 		return m.unsecuredBearer(listener, options, config.SplitCSV(groupClaims))
 	}
 	if url == "" {

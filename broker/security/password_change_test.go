@@ -23,7 +23,7 @@ func TestPasswordChangeDuringLogin(t *testing.T) {
 		exchange := m.Start(auth.Peer{})
 		set("new")
 		step, err := exchange.Step([]byte("\x00alice\x00old"))
-		if errors.Is(err, errPasswordChanged) != binds || !binds && step.Done.Validity != nil {
+		if errors.Is(err, errPasswordChanged) != binds || (!binds && step.Done.Validity != nil) {
 			t.Errorf("bound: %t, result: %+v, %v", binds, step.Done, err)
 		}
 	}

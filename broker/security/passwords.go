@@ -74,7 +74,7 @@ func (p *Passwords) Check(ctx context.Context, peer auth.Peer, user, password st
 			return Login{who.Principal, isValid}, false, nil
 		}
 		var f *auth.Failure
-		temporary = temporary || errors.Is(err, errTooManyLogins) || errors.As(err, &f) && f.Retriable
+		temporary = temporary || errors.Is(err, errTooManyLogins) || (errors.As(err, &f) && f.Retriable)
 		reasons = append(reasons, err)
 	}
 	return Login{}, temporary, errors.Join(reasons...)

@@ -42,7 +42,7 @@ func countIterations(image *metadata.Image) *countedIterations {
 	out := &countedIterations{version: image.Version(), most: map[metadata.ScramMechanism]int32{}}
 	for k, n := range users {
 		best := kind{k.mechanism, out.most[k.mechanism]}
-		if n > users[best] || n == users[best] && k.iterations > best.iterations {
+		if n > users[best] || (n == users[best] && k.iterations > best.iterations) {
 			out.most[k.mechanism] = k.iterations
 		}
 	}

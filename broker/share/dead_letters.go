@@ -263,7 +263,7 @@ func (w *deadLetterWriter) buildDeadLetters(d *locks.DeadLetters, batch []byte, 
 func (h *Handlers) produceWithRetry(ctx context.Context, to protocol.TopicPartition, batch []byte) error {
 	for {
 		err := h.produceToLeader(ctx, to, batch)
-		if code := request.CodeOf(err); err == nil || !code.Retriable() && code != protocol.ErrUnknownServerError {
+		if code := request.CodeOf(err); err == nil || (!code.Retriable() && code != protocol.ErrUnknownServerError) {
 			return err
 		}
 		select {

@@ -228,7 +228,9 @@ func (f *shareFetch) findAuthorizedPartition(key sharestate.Key) (*sharedPartiti
 	}
 	select {
 	case <-p.ready:
-		return p, cmp.Or(p.unusableError(), f.h.AuditAccess(f.r, f.h.Image(), acl.Read, topic.Name))
+		unusable := p.unusableError()
+		auditErr := f.h.AuditAccess(f.r, f.h.Image(), acl.Read, topic.Name)
+		return p, cmp.Or(unusable, auditErr)
 	case <-f.closed:
 		return nil, protocol.ErrNetworkException
 	}

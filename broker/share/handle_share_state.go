@@ -90,7 +90,8 @@ func (h *Handlers) HandleReadShareGroupState(r *network.Request) {
 		for j, p := range t.Partitions {
 			out[j].Partition = p.Partition
 			s.do(shareStateCall{api: r.Key, epoch: p.LeaderEpoch}, t.TopicID, p.Partition, func(a shareStateAnswer, err error) {
-				if out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err); err != nil {
+				out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
+				if err != nil {
 					return
 				}
 				out[j].StateEpoch, out[j].StartOffset = a.state.Epoch, a.state.StartOffset

@@ -121,7 +121,8 @@ func (p *sharedPartition) load() {
 	loaded := func(state locks.State, err error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.err = err; err == nil {
+		p.err = err
+		if err == nil {
 			p.epoch, p.core = state.Epoch, locks.NewPartition(state)
 		}
 		close(p.ready)
@@ -137,7 +138,8 @@ func (p *sharedPartition) load() {
 			return
 		}
 		p.h.shareResetOffset(p.key.Group, l.Partition(), func(offset int64, err error) {
-			if state.StartOffset = offset; err != nil {
+			state.StartOffset = offset
+			if err != nil {
 				loaded(state, err)
 				return
 			}
@@ -264,7 +266,8 @@ type shareWrite struct {
 func (p *sharedPartition) storePendingChanges() {
 	p.mu.Lock()
 	writes := p.unsaved
-	if p.unsaved = nil; len(writes) == 0 {
+	p.unsaved = nil
+	if len(writes) == 0 {
 		p.storing = false
 		p.mu.Unlock()
 		p.dropIdle()
@@ -315,11 +318,12 @@ func (p *sharedPartition) storeUpdate(update sharestate.Update, writes []shareWr
 // armExpiryTimerLocked sets the timer to the time at which the next record lock expires.
 func (p *sharedPartition) armExpiryTimerLocked() {
 	at := p.core.Deadline()
-	if at == 0 || p.timerMs != 0 && p.timerMs <= at {
+	if at == 0 || (p.timerMs != 0 && p.timerMs <= at) {
 		return
 	}
 	d := time.Duration(at-p.h.nowMs()) * time.Millisecond
-	if p.timerMs = at; p.timer == nil {
+	p.timerMs = at
+	if p.timer == nil {
 		p.timer = p.h.Clock.AfterFunc(d, p.expireLocks)
 	} else {
 		p.timer.Reset(d)

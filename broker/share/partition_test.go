@@ -54,7 +54,8 @@ func TestSharedPartitionStaysUntilItIsStored(t *testing.T) {
 	if h.shared.partitions[key] != p {
 		t.Error("the partition was forgotten while its state was being stored")
 	}
-	if p.storePendingChanges(); len(h.shared.partitions) != 0 { // nothing is left to store
+	p.storePendingChanges()
+	if len(h.shared.partitions) != 0 { // nothing is left to store
 		t.Error("the partition is kept for ever")
 	}
 }

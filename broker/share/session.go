@@ -119,7 +119,8 @@ func (s *sharedPartitions) addToSessionLocked(session *shareSession, add []share
 // onRemovedFromSessionLocked updates the counts after a partition has been removed from a session.
 func (s *sharedPartitions) onRemovedFromSessionLocked(session *shareSession, key sharestate.Key) {
 	s.held.Add(session.client, -1)
-	if s.readers[key]--; s.readers[key] <= 0 {
+	s.readers[key]--
+	if s.readers[key] <= 0 {
 		delete(s.readers, key)
 		s.dropIdleLocked(key)
 	}
@@ -147,7 +148,7 @@ func (s *sharedPartitions) openNewSession(r *sessionRequest) ([]sharestate.Key, 
 	if old == nil {
 		s.places.Max = s.h.Config().Broker().Group.ShareMaxSessions
 	}
-	if old == nil && !s.places.HasRoom(r.client, 1) || !s.hasRoomLocked(r.client, has, r.add) {
+	if (old == nil && !s.places.HasRoom(r.client, 1)) || !s.hasRoomLocked(r.client, has, r.add) {
 		s.mu.Unlock()
 		return nil, protocol.ErrShareSessionLimitReached
 	}

@@ -40,12 +40,14 @@ func TestShareStatesAreFoundByTheirPartition(t *testing.T) {
 	} {
 		calls = append(calls, shareStateCall{api: protocol.KeyReadShareGroupState, key: sharestate.Key{Group: "g", Topic: tt.topic, Partition: tt.partition},
 			done: func(got shareStateAnswer, err error) {
-				if answered++; got.state.StartOffset != tt.start || !errors.Is(err, tt.err) {
+				answered++
+				if got.state.StartOffset != tt.start || !errors.Is(err, tt.err) {
 					t.Errorf("topic %d, partition %d: start offset %d, %v; want %d, %v", tt.topic[0], tt.partition, got.state.StartOffset, err, tt.start, tt.err)
 				}
 			}})
 	}
-	if answerShareStates(calls, response, nil); answered != len(calls) {
+	answerShareStates(calls, response, nil)
+	if answered != len(calls) {
 		t.Errorf("%d of %d calls are answered", answered, len(calls))
 	}
 }

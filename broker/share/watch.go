@@ -53,7 +53,7 @@ func newSessionWatch(group string) *sessionWatch {
 // those that have nothing, and moves those that return records to the end of w.order.
 func (w *sessionWatch) selectActive(keys []sharestate.Key, view fetchView) []*watchedPartition {
 	w.active = slices.DeleteFunc(w.active, func(p *watchedPartition) bool { return !p.isActive })
-	if len(keys) != len(w.keys) || len(keys) > 0 && &keys[0] != &w.keys[0] {
+	if len(keys) != len(w.keys) || (len(keys) > 0 && &keys[0] != &w.keys[0]) {
 		w.setKeys(keys)
 	}
 	w.taken = w.feed.Take(w.taken[:0])

@@ -174,7 +174,7 @@ func (m *Manager) Subscription(id protocol.UUID, client Client) (Subscription, e
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	asked := id
-	for id.IsZero() || asked.IsZero() && m.instances[id] != nil {
+	for id.IsZero() || (asked.IsZero() && m.instances[id] != nil) {
 		id = protocol.NewUUID()
 	}
 	c, now := m.instanceLocked(id, client), m.now()

@@ -34,7 +34,8 @@ func TestStalledPipeReaderBlocksNoWriter(t *testing.T) {
 		if errors.Is(err, errPipeStalled) {
 			break
 		}
-		if taken++; err != nil || taken > 1000 {
+		taken++
+		if err != nil || taken > 1000 {
 			t.Fatal(taken, err)
 		}
 	}

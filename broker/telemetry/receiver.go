@@ -98,7 +98,8 @@ func (r logReceiver) receive(id protocol.UUID, client Client, terminating bool, 
 	var names []string
 	count := 0
 	err := walkMetricNames(metrics, func(name []byte) {
-		if count++; count <= loggedMetrics {
+		count++
+		if count <= loggedMetrics {
 			names = append(names, string(name))
 		}
 	})

@@ -76,7 +76,8 @@ func (m *Monitor) admitGroupLocked(groupID string, isNew bool, storedBytes int64
 				return err
 			}
 		}
-		if more := before.offsetBytes + since.offsetBytes + storedBytes; storedBytes > 0 {
+		more := before.offsetBytes + since.offsetBytes + storedBytes
+		if storedBytes > 0 {
 			if err := t.CheckOffsets(m.stored[t.Prefix]+more, m.stored[t.Prefix+offsetsSuffix]+more); err != nil {
 				return err
 			}

@@ -53,7 +53,7 @@ func (c *core) addPartitions(e addPartitionsEvent) {
 		// batches.
 		c.verifyPartitions(t, &e)
 		return
-	case t.writing || t.state.isPrepared() && t.isNextProducerEpoch(e.producerID, e.producerEpoch):
+	case t.writing || (t.state.isPrepared() && t.isNextProducerEpoch(e.producerID, e.producerEpoch)):
 		// The producer's id and epoch cannot be checked yet: they may become current only when the pending write or the
 		// previous transaction completes.
 		if e.patient {

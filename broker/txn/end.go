@@ -54,10 +54,10 @@ func (c *core) endWithoutEpochBump(t *transaction, e *endTxnEvent, answer func(p
 func (c *core) endWithEpochBump(t *transaction, e *endTxnEvent, answer func(producerResult)) {
 	isCurrent := e.producerID == t.producerID && e.producerEpoch == t.epoch
 	isRepeated := e.producerEpoch >= 0 && e.producerEpoch == t.lastEpoch &&
-		(e.producerID == t.producerID || e.producerID == t.previousProducerID && e.producerEpoch == lastEpoch)
+		(e.producerID == t.producerID || (e.producerID == t.previousProducerID && e.producerEpoch == lastEpoch))
 	// The EndTxn response carries the new epoch and is sent before all markers are written, so the producer may already be
 	// using that epoch.
-	isNext := isCurrent || t.nextProducerID != noID && e.producerID == t.nextProducerID && e.producerEpoch == 0
+	isNext := isCurrent || (t.nextProducerID != noID && e.producerID == t.nextProducerID && e.producerEpoch == 0)
 	switch {
 	// The producer already ends its next transaction, while the markers of this one are outstanding.
 	case t.state.isPrepared() && isNext:
@@ -134,7 +134,8 @@ func (c *core) prepareEnd(t *transaction, e *endTxnEvent, answer func(producerRe
 		}
 		next.raiseEpoch()
 		next.lastEpoch = t.epoch
-		if result.producerEpoch = next.epoch; next.nextProducerID != noID {
+		result.producerEpoch = next.epoch
+		if next.nextProducerID != noID {
 			result.producerID, result.producerEpoch = next.nextProducerID, 0
 		}
 	}
@@ -269,7 +270,7 @@ func (c *core) abortIfOngoing(t *transaction) {
 // expireIDs removes the transactional ids that have been unused for longer than transactional.id.expiration.ms.
 func (c *core) expireIDs() {
 	for _, t := range c.transactions {
-		if t.writing || t.state != Empty && !t.state.isCompleted() || c.nowMs-t.lastUpdateMs <= c.cfg.IDExpiration.Milliseconds() {
+		if t.writing || (t.state != Empty && !t.state.isCompleted()) || c.nowMs-t.lastUpdateMs <= c.cfg.IDExpiration.Milliseconds() {
 			continue
 		}
 		t.writing = true

@@ -426,7 +426,8 @@ func (h *Handlers) HandleDescribeTransactions(r *network.Request) {
 			continue
 		}
 		d, code := h.coordinator.Describe(id)
-		if out.ErrorCode = int16(code); code == protocol.None {
+		out.ErrorCode = int16(code)
+		if code == protocol.None {
 			out.State, out.TimeoutMillis, out.StartTimestamp = d.State.String(), d.TimeoutMs, d.StartMs
 			out.ProducerID, out.ProducerEpoch = d.Producer.ID, d.Producer.Epoch
 			for _, t := range d.Topics {

@@ -78,7 +78,7 @@ func (c *core) initProducerID(e initProducerIDEvent) {
 // hasProducer reports whether this id and epoch belong to the producer that has the transactional id now, or that had
 // it until its epochs ran out.
 func (t *transaction) hasProducer(producerID int64, epoch int16) bool {
-	return producerID == t.producerID || producerID == t.previousProducerID && epoch >= lastEpoch && epoch == t.lastEpoch
+	return producerID == t.producerID || (producerID == t.previousProducerID && epoch >= lastEpoch && epoch == t.lastEpoch)
 }
 
 // assignProducerEpoch gives the producer its epoch. It must be called only while no transaction is open.

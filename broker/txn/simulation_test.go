@@ -173,7 +173,7 @@ func (s *simulation) fail() {
 // mark writes a marker, as the leader of a partition does: one of an epoch that has passed,
 // or under which records of a later transaction may stand, is refused.
 func (s *simulation) mark(p *simulatedPartition, m Marker) bool {
-	if m.ProducerEpoch < p.epoch[m.ProducerID] || m.ProducerEpoch == p.epoch[m.ProducerID] && len(p.open[m.ProducerID]) > 0 && m.ProducerEpoch > 0 {
+	if m.ProducerEpoch < p.epoch[m.ProducerID] || (m.ProducerEpoch == p.epoch[m.ProducerID] && len(p.open[m.ProducerID]) > 0 && m.ProducerEpoch > 0) {
 		return false
 	}
 	p.epoch[m.ProducerID] = m.ProducerEpoch

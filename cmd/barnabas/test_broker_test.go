@@ -112,7 +112,8 @@ func TestTestBrokerRunsACluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		text, _ := io.ReadAll(answer.Body)
-		if answer.Body.Close(); answer.StatusCode >= http.StatusMultipleChoices {
+		answer.Body.Close()
+		if answer.StatusCode >= http.StatusMultipleChoices {
 			t.Errorf("%s: %s", request[0], text)
 		}
 	}

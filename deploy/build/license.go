@@ -77,7 +77,8 @@ func findLicenses(files map[string]string, dir, program, system string) error {
 				return err
 			}
 			for _, e := range entries {
-				if path := filepath.Join(folder, e.Name()); !e.IsDir() && licenseName.MatchString(e.Name()) {
+				path := filepath.Join(folder, e.Name())
+				if !e.IsDir() && licenseName.MatchString(e.Name()) {
 					files[module+filepath.ToSlash(path[len(root):])], hasLicense = path, true
 				}
 			}

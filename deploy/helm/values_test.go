@@ -86,7 +86,7 @@ func TestEachBrokerHasAnOutsideAddress(t *testing.T) {
 			name := fmt.Sprint("barnabas-external-", i)
 			spec := objects["Service/"+name].(*corev1.Service).Spec
 			if spec.Selector["statefulset.kubernetes.io/pod-name"] != fmt.Sprint("barnabas-", i) || objects[c.route+"/"+name] == nil ||
-				spec.Type == corev1.ServiceTypeNodePort && int(spec.Ports[0].NodePort) != 30093+i {
+				(spec.Type == corev1.ServiceTypeNodePort && int(spec.Ports[0].NodePort) != 30093+i) {
 				t.Errorf("%s: %s is %+v", c.external, name, spec)
 			}
 		}

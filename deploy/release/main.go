@@ -64,7 +64,8 @@ func run(o options) error {
 		return err
 	}
 	for _, r := range released { // of other versions
-		if old, _ := filepath.Glob(filepath.Join(o.out, r.pattern)); r.ours {
+		old, _ := filepath.Glob(filepath.Join(o.out, r.pattern))
+		if r.ours {
 			for _, path := range old {
 				if err := os.Remove(path); err != nil {
 					return err

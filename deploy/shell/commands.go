@@ -158,7 +158,8 @@ func cut(args []string) (func(string) (string, bool), []string, error) {
 			if len(args[i]) > 2 {
 				return args[i][2:]
 			}
-			if i++; i < len(args) {
+			i++
+			if i < len(args) {
 				return args[i]
 			}
 			return ""
@@ -227,7 +228,7 @@ func sedScript(args []string) (func(string) (string, bool), []string, error) {
 		return func(line string) (string, bool) { return line, !re.MatchString(line) }, args[1:], nil
 	}
 	parts := strings.Split(script, script[1:2])
-	if script[0] != 's' || len(parts) != 4 || parts[3] != "" && parts[3] != "g" {
+	if script[0] != 's' || len(parts) != 4 || (parts[3] != "" && parts[3] != "g") {
 		return nil, nil, usage
 	}
 	re, err := regexp.Compile(parts[1])

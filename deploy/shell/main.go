@@ -72,7 +72,8 @@ func run(ctx context.Context, name string, args []string) error {
 				return err
 			}
 			for _, s := range statements {
-				if err := runner.Run(ctx, s); runner.Exited() {
+				err := runner.Run(ctx, s)
+				if runner.Exited() {
 					return err
 				}
 			}

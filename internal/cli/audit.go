@@ -121,7 +121,7 @@ func (v *auditVerification) print(e *env, report audit.Report, head audit.Head) 
 	if err := e.reportDone(result, lines...); err != nil {
 		return err
 	}
-	if report.FaultCount > 0 || v.noHead && report.Last == 0 {
+	if report.FaultCount > 0 || (v.noHead && report.Last == 0) {
 		return fmt.Errorf("the audit log is not intact (faults: %d)", max(1, report.FaultCount))
 	}
 	return nil

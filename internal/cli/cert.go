@@ -70,7 +70,8 @@ func (d *certDir) write(name string, data []byte, secret bool) error {
 	}
 	d.wrote = append(d.wrote, d.path(name))
 	_, err = f.Write(data)
-	if closeErr := f.Close(); err == nil {
+	closeErr := f.Close()
+	if err == nil {
 		err = closeErr
 	}
 	return err

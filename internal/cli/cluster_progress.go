@@ -34,7 +34,8 @@ func (p *progressEstimator) isDue(now time.Time) bool { return now.Sub(p.last) >
 
 // line returns a progress message. The first call only records the starting point, and returns "".
 func (p *progressEstimator) line(now time.Time, partitions int, left int64) string {
-	if p.last = now; p.began.IsZero() {
+	p.last = now
+	if p.began.IsZero() {
 		p.began, p.firstLeft = now, left
 		return ""
 	}

@@ -54,7 +54,8 @@ run it with --rejoin before you start them again.`,
 				err = store.Forget()
 			default:
 				err = store.Recover()
-				err = cmp.Or(err, store.Close())
+				closeErr := store.Close()
+				err = cmp.Or(err, closeErr)
 			}
 			if err != nil {
 				return &session.Failure{What: "cannot change the metadata of this node", Cause: err}

@@ -117,7 +117,8 @@ func (e *env) removeNode(id int32, earlier []int32, execute bool, wait time.Dura
 		if err == nil && execute {
 			err = a.removeVoterAndBroker(ctx, &plan)
 		}
-		if running = nil; errors.Is(err, errRuns) {
+		running = nil
+		if errors.Is(err, errRuns) {
 			running = err
 			return false, nil
 		}
@@ -137,7 +138,7 @@ func (p *removePlan) writeTo(w io.Writer) error {
 	if p.Done {
 		broker, vote = "broker %d is unregistered\n", "node %d leaves the metadata quorum: %s left, of which %d must be running\n"
 	}
-	if p.Registered || !p.Votes && (p.drained || p.directory != [16]byte{}) {
+	if p.Registered || (!p.Votes && (p.drained || p.directory != [16]byte{})) {
 		fmt.Fprintf(w, broker, p.Broker)
 	}
 	switch {

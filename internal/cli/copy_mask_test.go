@@ -56,7 +56,8 @@ func TestCopyChecksTheMasksOfAllTopicsFirst(t *testing.T) {
 	// What is kept of one topic opens neither its keys and headers nor another topic.
 	copyBoth(0, "--keep", "orders:value.id")
 	copied := to.run(0, "consume", "orders", "returns", "--from-beginning", "--exit", "-o", "json")
-	if to.expect(`\"id\":7`, copied); strings.Contains(copied, "@x") {
+	to.expect(`\"id\":7`, copied)
+	if strings.Contains(copied, "@x") {
 		t.Errorf("the copy has:\n%s", copied)
 	}
 }

@@ -101,7 +101,7 @@ func (a *admin) describeGroups(ctx context.Context, names []string) (all []ops.G
 // group only if it finds none: the group may not exist, or it may be a share group.
 func (a *admin) committedOffsets(ctx context.Context, name string) ([]ops.GroupOffset, error) {
 	offsets, _, err := a.GroupOffsets(ctx, &ops.Group{ID: name})
-	if len(offsets) > 0 || err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+	if len(offsets) > 0 || (err != nil && !errors.Is(err, kerr.GroupIDNotFound)) {
 		return offsets, err
 	}
 	d, err := a.DescribeGroup(ctx, name)

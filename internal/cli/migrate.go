@@ -43,7 +43,7 @@ next step; see 'barnabas migrate --help'.`,
 					return err
 				}
 				p := m.Plan(files)
-				if err := e.show(p, func(w io.Writer) error { return writeMigrationPlan(w, p) }); err != nil || len(p.Obstacles) == 0 && p.Next.Go {
+				if err := e.show(p, func(w io.Writer) error { return writeMigrationPlan(w, p) }); err != nil || (len(p.Obstacles) == 0 && p.Next.Go) {
 					return err
 				}
 				return session.ErrFound

@@ -144,7 +144,7 @@ func (c *mirrorCreateFlags) parse(topics []string) (err error) {
 
 func parseMirrorRate(text string) (int64, error) {
 	rate, err := ops.ParseQuotaValue("mirror_byte_rate", text)
-	if err != nil || rate != 0 && !(rate >= 1 && rate < 1<<62) {
+	if err != nil || (rate != 0 && !(rate >= 1 && rate < 1<<62)) {
 		return 0, cmdline.Usagef("%q is no rate, such as 50MB", text)
 	}
 	return int64(rate), nil

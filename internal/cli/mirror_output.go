@@ -22,7 +22,7 @@ func (e *env) showMirrorResult(r mirrorctl.Report, write func(io.Writer, mirrorc
 	if !executed {
 		defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 	}
-	return cmp.Or(failure, e.show(r, func(w io.Writer) error {
+	showErr := e.show(r, func(w io.Writer) error {
 		b := bufio.NewWriter(w)
 		write(b, r)
 		writeMirrorNotes(b, r, r.Notes)
@@ -30,7 +30,8 @@ func (e *env) showMirrorResult(r mirrorctl.Report, write func(io.Writer, mirrorc
 			fmt.Fprintln(b, done)
 		}
 		return b.Flush()
-	}))
+	})
+	return cmp.Or(failure, showErr)
 }
 
 func writeMirrorNotes(w io.Writer, r mirrorctl.Report, notes []string) {

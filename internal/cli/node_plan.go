@@ -77,7 +77,7 @@ func parsePlannedHosts(hosts, racks []string) ([]plannedNode, error) {
 			return nil, cmdline.Usagef("%s: nodes use this port and the two after it, and the console has port %d", text, consolePort)
 		}
 		address, err := netip.ParseAddr(n.Host)
-		if err != nil && !hostName().MatchString(n.Host) || address.Zone() != "" {
+		if (err != nil && !hostName().MatchString(n.Host)) || address.Zone() != "" {
 			return nil, cmdline.Usagef("%q is not a host name or address", text)
 		}
 		if err == nil && address.IsUnspecified() {

@@ -303,10 +303,10 @@ func (a *admin) registryURLs(ctx context.Context, encrypted bool) (urls []string
 				for _, l := range cmdline.SplitList(*s.Value) {
 					scheme, address, _ := strings.Cut(l, "://")
 					host, port, err := net.SplitHostPort(address)
-					if err != nil || encrypted && scheme != "HTTPS" {
+					if err != nil || (encrypted && scheme != "HTTPS") {
 						continue
 					}
-					if at, err := netip.ParseAddr(host); host == "" || err == nil && at.IsUnspecified() {
+					if at, err := netip.ParseAddr(host); host == "" || (err == nil && at.IsUnspecified()) {
 						host = b.Host
 					}
 					urls = append(urls, strings.ToLower(scheme)+"://"+net.JoinHostPort(host, port))

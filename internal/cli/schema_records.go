@@ -54,7 +54,7 @@ func (s *schemaDecoder) decode(r *kgo.Record, part serde.Part) (text json.RawMes
 		return text, part.Schema, nil
 	}
 	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
-	if _, unreachable := errors.AsType[*url.Error](err); unreachable || isRefusal && (refusal.StatusCode == http.StatusUnauthorized || refusal.StatusCode >= 500) {
+	if _, unreachable := errors.AsType[*url.Error](err); unreachable || (isRefusal && (refusal.StatusCode == http.StatusUnauthorized || refusal.StatusCode >= 500)) {
 		if s.url != "" {
 			return nil, name, session.WrapFailure(err, "cannot read schema %s", part.Schema)
 		}
@@ -127,7 +127,7 @@ func (w *schemaEncoder) addFlags(f *cmdline.FlagSet) {
 
 // fetchSchemas fetches the schemas that the flags name from the registry.
 func (w *schemaEncoder) fetchSchemas(e *env, topic string) error {
-	if w.valueSchema == "" && w.message != "" || w.valueSchema == "" && w.keySchema == "" && w.url != "" {
+	if (w.valueSchema == "" && w.message != "") || (w.valueSchema == "" && w.keySchema == "" && w.url != "") {
 		return cmdline.Usagef("--message and --registry need a schema: --value-schema latest, for example")
 	}
 	if w.valueSchema == "" && w.keySchema == "" {
@@ -172,7 +172,7 @@ func (w *schemaEncoder) Encode(r *kgo.Record) (err error) {
 
 // TakeJSON copies the keyJson and valueJson fields of an input line into r, for the parts that have a schema.
 func (w *schemaEncoder) TakeJSON(r *kgo.Record, j *records.JSON) error {
-	if w.keys == nil && j.KeyJSON != nil && j.Key == nil || w.values == nil && j.ValueJSON != nil && j.Value == nil {
+	if (w.keys == nil && j.KeyJSON != nil && j.Key == nil) || (w.values == nil && j.ValueJSON != nil && j.Value == nil) {
 		return errors.New("keyJson needs --key-schema, and valueJson needs --value-schema")
 	}
 	if w.keys != nil && j.KeyJSON != nil {

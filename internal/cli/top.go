@@ -234,7 +234,8 @@ func (e *env) showTop(s *topSample, once bool) error {
 func truncateToScreen(text string, lines, columns int) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
-		if lines--; lines < 0 {
+		lines--
+		if lines < 0 {
 			break
 		}
 		line = strings.TrimSuffix(line, "\n")

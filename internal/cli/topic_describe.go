@@ -29,7 +29,7 @@ func topicDescribeCommand() *command {
 				}
 				if underReplicated || unavailable {
 					all = filterPartitions(all, func(p *ops.PartitionDescription) bool {
-						return underReplicated && len(p.ISR) < len(p.Replicas) || unavailable && p.Leader < 0
+						return (underReplicated && len(p.ISR) < len(p.Replicas)) || (unavailable && p.Leader < 0)
 					})
 				}
 				parts := make([]func(io.Writer) error, len(all))

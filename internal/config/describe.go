@@ -229,7 +229,7 @@ func (c *Config) DescribeGroup(own map[string]string, names []string) []Entry {
 	entries := make([]Entry, 0, len(Keys(ScopeGroup)))
 	for _, k := range Keys(ScopeGroup) {
 		v, set := own[k.Name]
-		if k.Internal && !set || !isRequested(names, k.Name) {
+		if (k.Internal && !set) || !isRequested(names, k.Name) {
 			continue
 		}
 		e := k.entryWithoutValue()

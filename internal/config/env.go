@@ -103,7 +103,7 @@ var serviceVariable = sync.OnceValue(func() *regexp.Regexp {
 func isServiceVariable(name, value string) bool {
 	protocol, _, isURL := strings.Cut(value, "://")
 	return serviceVariable().MatchString(name) ||
-		strings.HasSuffix(name, "_PORT") && isURL && slices.Contains([]string{"tcp", "udp", "sctp"}, protocol)
+		(strings.HasSuffix(name, "_PORT") && isURL && slices.Contains([]string{"tcp", "udp", "sctp"}, protocol))
 }
 
 // environmentKey returns the key that a variable sets, or "".

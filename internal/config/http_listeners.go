@@ -52,7 +52,7 @@ func (c *Config) httpListener(key, name string, fail func(key, format string, ar
 		return nil
 	case len(entries) == 0:
 		return nil
-	case len(entries) > 1 || entries[0].name != "HTTP" && entries[0].name != "HTTPS":
+	case len(entries) > 1 || (entries[0].name != "HTTP" && entries[0].name != "HTTPS"):
 		fail(key, "want one address, HTTP://host:port or HTTPS://host:port")
 		return nil
 	}
@@ -90,7 +90,7 @@ func (c *Config) HTTPTokenListener(http Listener) string {
 func (c *Config) loginListener(http Listener, hasMechanism func(Listener) bool) string {
 	named := strings.ToUpper(c.text(loginListenerKey))
 	for _, l := range c.broker.Listeners {
-		if hasMechanism(l) && (l.Name == named || named == "" && !c.isStricterThanHTTP(l, http)) {
+		if hasMechanism(l) && (l.Name == named || (named == "" && !c.isStricterThanHTTP(l, http))) {
 			return l.Name
 		}
 	}
@@ -112,7 +112,7 @@ func (c *Config) isStricterThanHTTP(kafka, http Listener) bool {
 // RequiresCertificate reports whether TLS clients of a listener must send a certificate. As on Apache Kafka, a SASL
 // listener asks for one only if ssl.client.auth is set with the listener's prefix.
 func (c *Config) RequiresCertificate(l Listener) bool {
-	if !l.Protocol.TLS() || l.Protocol.SASL() && !c.IsSet("listener.name."+strings.ToLower(l.Name)+".ssl.client.auth") {
+	if !l.Protocol.TLS() || (l.Protocol.SASL() && !c.IsSet("listener.name."+strings.ToLower(l.Name)+".ssl.client.auth")) {
 		return false
 	}
 	value, _ := c.ListenerValue(l.Name, "", "ssl.client.auth")
@@ -139,7 +139,7 @@ func (c *Config) checkLoginListener(fail func(key, format string, args ...any)) 
 	if name == "" || !slices.ContainsFunc(listeners, func(l Listener) bool { return !l.Controller }) {
 		return
 	}
-	if l := listeners.Find(name); l == nil || !c.servesPasswordMechanism(*l) && !c.servesOAuthBearer(*l) {
+	if l := listeners.Find(name); l == nil || (!c.servesPasswordMechanism(*l) && !c.servesOAuthBearer(*l)) {
 		fail(loginListenerKey, "%s is not a listener of the broker with the mechanism PLAIN, SCRAM or OAUTHBEARER", name)
 	}
 }
@@ -164,5 +164,5 @@ func IsProtectedURL(text string) bool {
 		return false
 	}
 	address, _ := netip.ParseAddr(u.Hostname())
-	return u.Scheme == "https" || u.Scheme == "http" && (u.Hostname() == "localhost" || address.IsLoopback())
+	return u.Scheme == "https" || (u.Scheme == "http" && (u.Hostname() == "localhost" || address.IsLoopback()))
 }

@@ -103,7 +103,7 @@ func (l *loader) setContainerListeners() {
 	}
 	advertised, isAdvertised := l.c.static["advertised.listeners"]
 	switch {
-	case l.o.File != "" && advertised.File != FromEnvironment || isMostlyBitnami(keyVariables(l.o.Environ)):
+	case (l.o.File != "" && advertised.File != FromEnvironment) || isMostlyBitnami(keyVariables(l.o.Environ)):
 		// The broker's defaults apply.
 	case isAdvertised:
 		// The images of Apache and Confluent listen on the advertised names and ports.

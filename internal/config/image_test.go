@@ -71,7 +71,7 @@ func (s composeShape) check(t *testing.T) {
 			warnings += n.String() + "\n"
 		}
 	}
-	if !strings.Contains(warnings, s.warning) || s.warning == "" && warnings != "" {
+	if !strings.Contains(warnings, s.warning) || (s.warning == "" && warnings != "") {
 		t.Errorf("the warnings are %q, want %q", warnings, s.warning)
 	}
 	if logged := fmt.Sprint(warnings, c.Print(false)); strings.Contains(logged, "s3cret") {

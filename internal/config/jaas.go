@@ -76,7 +76,8 @@ func ParseJAASFile(data []byte, property func(name string) (string, bool)) (JAAS
 			return nil, p.fail("section " + name + " is there twice")
 		}
 		seen[name] = true
-		if p.next(); !p.atPunctuation('{') {
+		p.next()
+		if !p.atPunctuation('{') {
 			return nil, p.fail("expected { after section " + name)
 		}
 		p.next()
@@ -87,7 +88,8 @@ func ParseJAASFile(data []byte, property func(name string) (string, bool)) (JAAS
 			}
 			file[name] = append(file[name], e)
 		}
-		if p.next(); !p.atPunctuation(';') {
+		p.next()
+		if !p.atPunctuation(';') {
 			return nil, p.fail("expected ; after } of section " + name)
 		}
 		p.next()
@@ -152,7 +154,8 @@ func (p *jaasParser) parseOption() (JAASOption, error) {
 		return JAASOption{}, p.fail("expected the name of an option, or ; at the end of the entry")
 	}
 	o := JAASOption{Name: p.token.text}
-	if p.next(); !p.atPunctuation('=') {
+	p.next()
+	if !p.atPunctuation('=') {
 		// Do not quote the word: it may be part of a password.
 		return JAASOption{}, p.fail("expected = after the name of an option: put values with spaces in double quotes")
 	}

@@ -57,7 +57,7 @@ func writeTables(b *strings.Builder, scope Scope) {
 	bySection := make(map[string][]*Key)
 	for _, k := range Keys(scope) {
 		// Internal keys are left out, except for Barnabas's own topic keys: those are hidden from clients, but documented.
-		if !k.Internal || scope == ScopeTopic && k.Release == ReleaseOwned {
+		if !k.Internal || (scope == ScopeTopic && k.Release == ReleaseOwned) {
 			bySection[k.Section] = append(bySection[k.Section], k)
 		}
 	}

@@ -107,7 +107,7 @@ func (c *Config) reportControllerWeaknesses(add func(local bool, key, format str
 	const key = "barnabas.cluster.secret"
 	m := &c.broker.Metadata
 	i := slices.IndexFunc(c.broker.Listeners, func(l Listener) bool { return l.Controller })
-	if m.Secret != "" || c.broker.ZooKeeper.Connect != "" || i < 0 && !m.NoController {
+	if m.Secret != "" || c.broker.ZooKeeper.Connect != "" || (i < 0 && !m.NoController) {
 		return
 	}
 	l := &Listener{Name: m.ControllerListener, Protocol: m.ControllerProtocol} // the remote controllers' listener
@@ -245,7 +245,7 @@ func (c *Config) reportBearerWeaknesses(l *Listener, at string, add func(key, fo
 // isLoopback reports whether only this machine can reach a host.
 func isLoopback(host string) bool {
 	a, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	return err == nil && a.Unmap().IsLoopback() || host == "localhost"
+	return (err == nil && a.Unmap().IsLoopback()) || host == "localhost"
 }
 
 // CheckProfile returns why security.profile=strict forbids the settings. It returns nil if the settings have no weaknesses,

@@ -99,7 +99,7 @@ func TestStrictProfileCoversControllers(t *testing.T) {
 		overrides := append([]string{"process.roles=broker,controller", "node.id=1", "controller.listener.names=CONTROLLER", "listeners=SSL://:9093,CONTROLLER://:9095",
 			"listener.security.protocol.map=SSL:SSL,CONTROLLER:" + tt.protocol}, tt.overrides...)
 		list := weaknesses(t, overrides...)
-		if tt.text == "" && len(list) > 0 || tt.text != "" && (len(list) != 1 || !strings.Contains(list[0].Text, tt.text)) {
+		if (tt.text == "" && len(list) > 0) || (tt.text != "" && (len(list) != 1 || !strings.Contains(list[0].Text, tt.text))) {
 			t.Errorf("%s: %+v, want %q", tt.name, list, tt.text)
 		}
 		_, err := Load(Options{Overrides: append(append(slices.Clone(safe), overrides...), "security.profile=strict"), SecureListeners: true})

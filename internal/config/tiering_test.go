@@ -60,7 +60,7 @@ func TestTieredTopicsAreValidated(t *testing.T) {
 		{metadata.SchemasTopic, "", on, "internal topic"},
 	} {
 		err := schema.Validate(metadata.ConfigResource{Type: metadata.TopicResource, Name: tt.topic}, settingsOf(tt.next), settingsOf(tt.old))
-		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%+v: %v", tt, err)
 		}
 	}

@@ -64,7 +64,7 @@ func TestControllerListenerAuditsLoginsAndRefusals(t *testing.T) {
 			events := eventsAtController(t, path)
 			denials, logins := map[string]int{}, map[string]int{}
 			for _, e := range events {
-				if e.Peer != "127.0.0.1" || e.Node != 1 || e.Reason == "" && e.Outcome != audit.Succeeded {
+				if e.Peer != "127.0.0.1" || e.Node != 1 || (e.Reason == "" && e.Outcome != audit.Succeeded) {
 					t.Errorf("incomplete event %+v", e)
 				}
 				if e.Kind == audit.Authentication && e.Outcome == audit.Succeeded && e.Mechanism == "PLAIN" {

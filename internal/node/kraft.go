@@ -120,7 +120,8 @@ func checkNoApacheBrokerRuns(ctx context.Context, records []metadata.Record, sel
 			}
 		})
 	}
-	if asking.Wait(); len(running) == 0 {
+	asking.Wait()
+	if len(running) == 0 {
 		return ctx.Err()
 	}
 	slices.Sort(running)

@@ -154,7 +154,7 @@ func wantOffsets(t *testing.T, a clients, want ...int64) {
 	}
 	for partition, offset := range want {
 		got, _ := ends.Lookup("t", int32(partition))
-		if (offset < 0) != (got.Err != nil) || offset >= 0 && got.Offset != offset {
+		if (offset < 0) != (got.Err != nil) || (offset >= 0 && got.Offset != offset) {
 			t.Errorf("partition %d ends at %d, %v; want %d (-1: offline)", partition, got.Offset, got.Err, offset)
 		}
 	}

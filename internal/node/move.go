@@ -176,7 +176,8 @@ func (a *apacheControllers) awaitMoveAt(ctx context.Context, address string, see
 		if forming == wasForming && time.Since(logged) < moveLogInterval {
 			continue
 		}
-		if logged, wasForming = time.Now(), forming; forming {
+		logged, wasForming = time.Now(), forming
+		if forming {
 			logger.Info("A Barnabas has replaced a controller of Apache Kafka, and waits for the other controllers", "controller", address)
 		} else {
 			logger.Error("This broker does not follow the Barnabas that has replaced a controller of Apache Kafka", "controller", address, "err", err)

@@ -38,7 +38,7 @@ func TestBrokerFollowsOnlyControllersThatHaveWhatItHasSeen(t *testing.T) {
 		{"empty directories", raftstore.Peer{ClusterID: "ours", InCluster: true}, "without the metadata log"},
 		{"no cluster yet", raftstore.Peer{ClusterID: "ours", Importing: true}, "waits for the other controllers"},
 	} {
-		if err := seen.check(test.peer); (err == nil) != (test.refusal == "") || err != nil && !strings.Contains(err.Error(), test.refusal) {
+		if err := seen.check(test.peer); (err == nil) != (test.refusal == "") || (err != nil && !strings.Contains(err.Error(), test.refusal)) {
 			t.Errorf("%s: %v", test.name, err)
 		}
 	}

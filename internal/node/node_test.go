@@ -178,7 +178,7 @@ func TestOneOfSeveralApacheControllersDoesNotStartAlone(t *testing.T) {
 		if err == nil {
 			err = s.Close(context.Background())
 		}
-		if reason == "" && err != nil || reason != "" && (err == nil || !strings.Contains(err.Error(), reason)) {
+		if (reason == "" && err != nil) || (reason != "" && (err == nil || !strings.Contains(err.Error(), reason))) {
 			t.Errorf("voters %s: %v", voters, err)
 		}
 	}

@@ -55,7 +55,7 @@ func (r *Restore) CheckEmpty() error {
 			return err
 		}
 		for _, e := range entries {
-			if name := e.Name(); name == log.MetaPropertiesName || e.IsDir() && name != restoreDirName && name != "lost+found" {
+			if name := e.Name(); name == log.MetaPropertiesName || (e.IsDir() && name != restoreDirName && name != "lost+found") {
 				return fmt.Errorf("%s is not empty, it has %s: a restore overwrites nothing. Stop all nodes and move their data away, or start this node if it is restored already", dir, name)
 			}
 		}

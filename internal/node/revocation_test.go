@@ -191,7 +191,8 @@ func TestRevocationOnEveryListener(t *testing.T) {
 	n.revoke("crl", stolen.Leaf)
 	n.revoke("crl of the dialer", n.own.Leaf)
 	for err := error(nil); err == nil || hasConsumer() || hasSession(); time.Sleep(20 * time.Millisecond) {
-		if _, err = busy.Request(t.Context(), kmsg.NewPtrMetadataRequest()); time.Since(began) > time.Minute {
+		_, err = busy.Request(t.Context(), kmsg.NewPtrMetadataRequest())
+		if time.Since(began) > time.Minute {
 			t.Fatalf("busy connection: %v, consumer %t, session %t", err, hasConsumer(), hasSession())
 		}
 	}

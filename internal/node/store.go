@@ -148,7 +148,7 @@ func checkNoLocalMetadata(b *config.Broker) error {
 	}
 	for _, dir := range append(slices.Clone(b.LogDirs), b.MetadataLogDir) {
 		p, err := log.ReadMetaProperties(log.OS{}, dir)
-		if hasStore(dir) || err == nil && p.MetadataDir != "" {
+		if hasStore(dir) || (err == nil && p.MetadataDir != "") {
 			return fmt.Errorf("zookeeper.connect is set, but the metadata of this broker is in an embedded store, as %s says: moving it to ZooKeeper is not supported yet", dir)
 		}
 		if err == nil && p.Version == 1 { // a KRaft directory; Apache Kafka refuses this too

@@ -69,7 +69,7 @@ func readMetadataCopy(dirs []string) (*Copy, error) {
 	for i, dir := range dirs {
 		path := filepath.Join(dir, copyName)
 		data, err := os.ReadFile(path)
-		if errors.Is(err, fs.ErrNotExist) || err != nil && i > 0 {
+		if errors.Is(err, fs.ErrNotExist) || (err != nil && i > 0) {
 			continue
 		}
 		if err != nil {
@@ -123,7 +123,7 @@ func (c *Copy) checkNotStale(logs *log.Manager) error {
 	for l := range logs.Logs() {
 		tp := l.Partition()
 		p := image.Partition(tp)
-		if p == nil || !l.TopicID().IsZero() && l.TopicID() != image.Topic(tp.Topic).ID || l.LatestEpoch() >= p.LeaderEpoch {
+		if p == nil || (!l.TopicID().IsZero() && l.TopicID() != image.Topic(tp.Topic).ID) || l.LatestEpoch() >= p.LeaderEpoch {
 			return fmt.Errorf("%s is older than the data: partition %s has changed since, or is no longer part of the cluster. Nothing has been touched. "+
 				"Delete the copy with barnabas migrate cancel, set zookeeper.connect again, and make a new copy when all brokers have stopped", c.Path, tp)
 		}

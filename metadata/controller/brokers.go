@@ -378,7 +378,7 @@ func (c *Controller) FenceStale(m *metadata.Image) []metadata.Record {
 	now := c.opts.Now()
 	for _, b := range m.Brokers() {
 		s := c.sessions[b.ID]
-		if b.ID == c.opts.LocalBroker || s != nil && now.Sub(s.lastHeard) < c.opts.SessionTimeout {
+		if b.ID == c.opts.LocalBroker || (s != nil && now.Sub(s.lastHeard) < c.opts.SessionTimeout) {
 			continue
 		}
 		wasEarly := c.IsFencedEarly(b.ID)

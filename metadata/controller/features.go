@@ -98,7 +98,7 @@ func unsupportedLevelReason(kind, id string, ranges []metadata.FeatureRange, u m
 		if f.Name != u.Name {
 			continue
 		}
-		if u.Level == 0 && f.Min <= 1 || f.Min <= u.Level && u.Level <= f.Max {
+		if (u.Level == 0 && f.Min <= 1) || (f.Min <= u.Level && u.Level <= f.Max) {
 			return ""
 		}
 		return fmt.Sprintf("%s %s only supports versions %d-%d", kind, id, f.Min, f.Max)

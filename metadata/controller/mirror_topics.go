@@ -40,7 +40,8 @@ func (d *mirrorDecision) changeTopics(op metadata.MirrorOp, topics []metadata.Mi
 		default:
 			made, results[i] = d.changeTopic(op, t, change)
 		}
-		if seen[name] = true; results[i] == nil {
+		seen[name] = true
+		if results[i] == nil {
 			records = append(records, made...)
 		}
 	}
@@ -51,7 +52,8 @@ func (d *mirrorDecision) changeTopics(op metadata.MirrorOp, topics []metadata.Mi
 func (d *mirrorDecision) passBarrier() error {
 	for _, b := range d.m.Brokers() {
 		version := int64(0)
-		if s := d.c.sessions[b.ID]; b.ID == d.c.opts.LocalBroker {
+		s := d.c.sessions[b.ID]
+		if b.ID == d.c.opts.LocalBroker {
 			version = d.m.Version()
 		} else if s != nil && !b.Fenced {
 			version = max(0, s.imageVersion)
@@ -166,7 +168,7 @@ func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic, ch
 	next := *t.Mirror
 	next.Partitions = slices.Clone(next.Partitions)
 	for n, value := range change.Values {
-		if n < 0 || int(n) >= len(next.Partitions) || value < 0 || op == metadata.RaiseEpochs && value > maxSourceEpoch {
+		if n < 0 || int(n) >= len(next.Partitions) || value < 0 || (op == metadata.RaiseEpochs && value > maxSourceEpoch) {
 			return nil, invalidRequest("The value %d for partition %d of '%s' is out of range.", value, n, t.Name)
 		}
 	}

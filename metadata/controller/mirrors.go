@@ -133,7 +133,7 @@ func (d *mirrorDecision) syncACLs(wanted []metadata.ACL) ([]metadata.Record, err
 	isOutside := func(a metadata.ACL) bool {
 		t := d.m.Topic(a.ResourceName)
 		isCopied := a.ResourceType == acl.TopicResource && t.BelongsTo(d.mirror.Name) && t.IsMirror()
-		return a.PatternType != acl.Literal || a.ResourceName == acl.Wildcard || !isCopied && a.ResourceType != acl.GroupResource
+		return a.PatternType != acl.Literal || a.ResourceName == acl.Wildcard || (!isCopied && a.ResourceType != acl.GroupResource)
 	}
 	wanted = slices.DeleteFunc(slices.Clone(wanted), isOutside)
 	records, results := d.c.CreateACLs(d.m, wanted)

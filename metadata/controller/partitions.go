@@ -104,7 +104,7 @@ func (c *Controller) checkISRChange(m *metadata.Image, t *metadata.Topic, leader
 		return protocol.ErrInvalidRequest
 	}
 	for _, member := range change.ISR {
-		if !isActive(m, member.Broker) || member.Epoch != -1 && member.Epoch != m.Broker(member.Broker).Epoch {
+		if !isActive(m, member.Broker) || (member.Epoch != -1 && member.Epoch != m.Broker(member.Broker).Epoch) {
 			return protocol.ErrIneligibleReplica
 		}
 		// The leader may have proposed this follower before it learned that the follower's replica had failed.
@@ -172,7 +172,7 @@ func (c *Controller) electLeader(m *metadata.Image, topic string, number int32, 
 	if p == nil {
 		return nil, protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "No such partition as %s-%d", topic, number)
 	}
-	if kind == metadata.ElectPreferred && p.Leader == p.Replicas[0] || kind == metadata.ElectUnclean && p.Leader != metadata.NoLeader {
+	if (kind == metadata.ElectPreferred && p.Leader == p.Replicas[0]) || (kind == metadata.ElectUnclean && p.Leader != metadata.NoLeader) {
 		return nil, protocol.ErrElectionNotNeeded
 	}
 	b := c.newPartitionChange(m, t, number)

@@ -14,7 +14,8 @@ func (c *Controller) ChangeRemoteLogs(m *metadata.Image, changes []metadata.Remo
 			err = protocol.ErrInvalidRequest
 		}
 		seen[change.PartitionID] = true
-		if results = append(results, err); err == nil {
+		results = append(results, err)
+		if err == nil {
 			records = append(records, &change.RemoteLogRecord)
 		}
 	}
@@ -24,7 +25,7 @@ func (c *Controller) ChangeRemoteLogs(m *metadata.Image, changes []metadata.Remo
 func checkRemoteLogChange(m *metadata.Image, change *metadata.RemoteLogChange) error {
 	t, l := m.TopicByID(change.TopicID), m.RemoteLog(change.PartitionID)
 	onlyStart := !change.IsWhole && change.Replaces == 0 && len(change.Copies) == 0 && change.VerifiedOffset == 0
-	isOfWhole := change.IsWhole || l.IsWhole && !onlyStart
+	isOfWhole := change.IsWhole || (l.IsWhole && !onlyStart)
 	switch p := t.Partition(change.Partition); {
 	case p == nil:
 		return protocol.ErrUnknownTopicOrPartition

@@ -79,7 +79,7 @@ func TestBrokerIsNeededWhileOthersAreBehind(t *testing.T) {
 		{"waiting would not help", []int32{1, 2}, []int32{1, 2}, 2, 0, false},
 	} {
 		image := newStopCluster(t, tt.replicas, tt.isr, tt.away).image
-		if reason := ReasonToDelayStop(image, 1, nil, func(string) int { return tt.minISR }); (reason != "") != tt.needed || tt.needed && !strings.Contains(reason, "orders-0") {
+		if reason := ReasonToDelayStop(image, 1, nil, func(string) int { return tt.minISR }); (reason != "") != tt.needed || (tt.needed && !strings.Contains(reason, "orders-0")) {
 			t.Errorf("%s: %q", tt.name, reason)
 		}
 	}
@@ -111,7 +111,8 @@ func TestSecondBrokerWaitsWhileTheFirstStops(t *testing.T) {
 	leader := func() int32 { return c.image.Topic("orders").Partitions[0].Leader }
 	c.expectMayStop(1, true)
 	c.expectMayStop(2, false)
-	if c.heartbeat(metadata.BrokerHeartbeat{ID: 1}); leader() != 1 {
+	c.heartbeat(metadata.BrokerHeartbeat{ID: 1})
+	if leader() != 1 {
 		t.Fatal("broker 1 has lost the leadership before its followers could copy the last records")
 	}
 

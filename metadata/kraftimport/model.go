@@ -83,7 +83,8 @@ func (m *clusterModel) apply(record kraftlog.Record) error {
 	case *metadata.ProducerIDsRecord:
 		m.nextID = max(m.nextID, r.Next)
 	case *metadata.FeatureRecord:
-		if m.features[r.Name] = r.Level; r.Level == 0 {
+		m.features[r.Name] = r.Level
+		if r.Level == 0 {
 			delete(m.features, r.Name)
 		}
 	default:

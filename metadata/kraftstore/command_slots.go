@@ -84,7 +84,8 @@ func (t *commandSlots) adjustCommandCount(from limit.Client, n int) chan struct{
 		s = &slotShare{slots: make(chan struct{}, maxSenderCommands)}
 		t.shares[from] = s
 	}
-	if s.commands += n; s.commands == 0 {
+	s.commands += n
+	if s.commands == 0 {
 		delete(t.shares, from)
 	}
 	return s.slots

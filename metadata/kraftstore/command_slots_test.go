@@ -75,7 +75,8 @@ func TestSlowCommandsOfOneClientDoNotDelayOthers(t *testing.T) {
 			t.Errorf("the broker's own command: %v, %v", out, err)
 		}
 		close(answer)
-		if waiting.Wait(); len(s.turns.shares)+len(s.turns.all) > 0 {
+		waiting.Wait()
+		if len(s.turns.shares)+len(s.turns.all) > 0 {
 			t.Errorf("%d shares and %d slots are left", len(s.turns.shares), len(s.turns.all))
 		}
 	})

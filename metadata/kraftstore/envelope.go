@@ -110,7 +110,7 @@ func (f forwardedRequest) decodeResponse(data []byte) (kmsg.Response, error) {
 	if answer.IsFlexible() {
 		header++ // the number of tags
 	}
-	if len(data) < header || answer.IsFlexible() && data[4] != 0 {
+	if len(data) < header || (answer.IsFlexible() && data[4] != 0) {
 		return nil, errors.New("the header of the response is invalid")
 	}
 	if _, err := schema.CheckResponse(f.Key(), f.GetVersion(), data[header:]); err != nil {

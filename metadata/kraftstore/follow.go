@@ -58,7 +58,8 @@ func (f *logFollower) run(ctx context.Context) {
 		if served {
 			failures, since = 0, time.Now()
 		}
-		if failures++; err != nil && failures&(failures-1) == 0 && time.Since(since) > time.Second && ctx.Err() == nil {
+		failures++
+		if err != nil && failures&(failures-1) == 0 && time.Since(since) > time.Second && ctx.Err() == nil {
 			f.logger.Warn("No active controller is found", "asked", address, "attempts", failures, "err", err)
 		}
 		select {
@@ -177,7 +178,7 @@ func (f *logFollower) readSnapshot(ctx context.Context, conn Conn, end position,
 		if p.ErrorCode != 0 { // the snapshot may have been replaced by a newer one
 			return fmt.Errorf("fetch a snapshot of the metadata: %w", protocol.ErrorCode(p.ErrorCode))
 		}
-		if p.Position != at || len(p.Bytes) == 0 && at < p.Size {
+		if p.Position != at || (len(p.Bytes) == 0 && at < p.Size) {
 			return errAnswer
 		}
 		if err := s.add(p.Bytes); err != nil {

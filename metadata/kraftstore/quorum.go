@@ -87,7 +87,7 @@ func (q *controllerTracker) isActive() bool {
 func (q *controllerTracker) noteLeader(id, epoch int32, endpoints []kmsg.FetchResponseBroker) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if epoch < q.epoch || epoch == q.epoch && q.leaderID >= 0 && q.leaderID != id {
+	if epoch < q.epoch || (epoch == q.epoch && q.leaderID >= 0 && q.leaderID != id) {
 		return // this controller has not seen the newer epoch and still reports the previous leader
 	}
 	address := ""
@@ -243,7 +243,7 @@ const maxBroken = maxIdle + 6
 func (q *controllerTracker) askController(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
 	_, ofClient := r.(forwardedRequest)
 	for broken := 0; ; {
-		if ctx.Err() != nil || ofClient && broken == maxBroken {
+		if ctx.Err() != nil || (ofClient && broken == maxBroken) {
 			return nil, mayRepeat, protocol.ErrRequestTimedOut
 		}
 		c, err := q.connect(ctx)
@@ -328,7 +328,7 @@ func isNotControllerResponse(answer kmsg.Response) bool {
 	case *kmsg.RemoveRaftVoterResponse:
 		return r.ErrorCode == code
 	case *kmsg.DescribeQuorumResponse:
-		return r.ErrorCode == code || len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && r.Topics[0].Partitions[0].ErrorCode == int16(protocol.ErrNotLeaderOrFollower)
+		return r.ErrorCode == code || (len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && r.Topics[0].Partitions[0].ErrorCode == int16(protocol.ErrNotLeaderOrFollower))
 	}
 	return false
 }

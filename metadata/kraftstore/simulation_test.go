@@ -118,7 +118,7 @@ func (l *quorumLog) cut(offset int64) {
 // serve lets a replica fetch from a leader, whose answer has up to a number of batches.
 func (l *quorumLog) serve(r *replica, most int) (*replica, error) {
 	at := r.position()
-	if l.start.offset > 0 && (at.offset < l.start.offset || at.offset == l.start.offset && at.epoch != l.start.epoch || at.epoch < l.start.epoch) {
+	if l.start.offset > 0 && (at.offset < l.start.offset || (at.offset == l.start.offset && at.epoch != l.start.epoch) || at.epoch < l.start.epoch) {
 		s, err := r.beginSnapshot(l.start)
 		if err != nil {
 			return nil, err
@@ -175,7 +175,7 @@ func simulate(t *testing.T, random *rand.Rand) error {
 			}
 			votes := 0
 			for _, other := range logs {
-				if end, theirs := l.end(), other.end(); end.epoch > theirs.epoch || end.epoch == theirs.epoch && end.offset >= theirs.offset {
+				if end, theirs := l.end(), other.end(); end.epoch > theirs.epoch || (end.epoch == theirs.epoch && end.offset >= theirs.offset) {
 					votes++
 				}
 			}
@@ -215,7 +215,7 @@ func simulate(t *testing.T, random *rand.Rand) error {
 				return err
 			}
 			r = next
-			if got, want := r.image.Config(metadata.GroupResource, "state")["last"], committed[r.start.offset]; got != want || r.start.offset > 0 && want == "" {
+			if got, want := r.image.Config(metadata.GroupResource, "state")["last"], committed[r.start.offset]; got != want || (r.start.offset > 0 && want == "") {
 				return fmt.Errorf("the image at %d has %q, not %q", r.start.offset, got, want)
 			}
 		}

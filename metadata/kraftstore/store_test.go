@@ -219,7 +219,8 @@ func (c *conn) fetch(ctx context.Context, r *kmsg.FetchRequest) (kmsg.Response, 
 	for {
 		c.mu.Lock()
 		out := kmsg.NewFetchResponseTopicPartition()
-		if out.HighWatermark = c.end(); c.newLeader > 0 {
+		out.HighWatermark = c.end()
+		if c.newLeader > 0 {
 			out.HighWatermark = -1
 			if r.ReplicaState.ID < 0 { // the broker has asked because of a command
 				c.newLeader--

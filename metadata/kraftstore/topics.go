@@ -175,7 +175,7 @@ func sortAsAsked(results []metadata.DeleteTopicResult, refs []metadata.TopicRef)
 	position := func(r metadata.DeleteTopicResult) int {
 		at := len(refs)
 		for _, ref := range []metadata.TopicRef{{Name: r.Name}, {ID: r.ID}, {Name: r.Name, ID: r.ID}} {
-			if i, asked := first[ref]; asked && (ref != metadata.TopicRef{} || r.Name == "" && r.ID.IsZero()) {
+			if i, asked := first[ref]; asked && (ref != metadata.TopicRef{} || (r.Name == "" && r.ID.IsZero())) {
 				at = min(at, i)
 			}
 		}
@@ -336,7 +336,7 @@ func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.Alt
 func (s *Store) ListPartitionReassignments(ctx context.Context, partitions []protocol.TopicPartition) ([]metadata.ReassignmentState, error) {
 	active, cancel := s.quorum.contextWhileActive(ctx)
 	defer cancel()
-	if err := s.catchUpForClient(active); err != nil && (ctx.Err() != nil || active.Err() == nil && s.quorum.isActive()) {
+	if err := s.catchUpForClient(active); err != nil && (ctx.Err() != nil || (active.Err() == nil && s.quorum.isActive())) {
 		return nil, err
 	}
 	return controller.ListPartitionReassignments(s.Image(), partitions), nil

@@ -480,7 +480,8 @@ func TestControllersMeetAfterAllHaveMoved(t *testing.T) {
 			}
 			var voters []Voter
 			for _, v := range opts[0].Voters {
-				if v.Address = "moved-" + v.Address; !withIDs {
+				v.Address = "moved-" + v.Address
+				if !withIDs {
 					v.NodeID = -1
 				}
 				voters = append(voters, v)

@@ -103,7 +103,7 @@ func (s *Store) checkForCrash(suspect raft.ServerID) {
 	if len(witnesses) == 0 {
 		return
 	}
-	if leader == suspect && (!mayCampaign(s.servers(), own, witnesses) || !s.campaign(term)) || broker == nil {
+	if (leader == suspect && (!mayCampaign(s.servers(), own, witnesses) || !s.campaign(term))) || broker == nil {
 		return
 	}
 	for ctx.Err() == nil && s.raft.State() != raft.Follower {
@@ -161,7 +161,7 @@ func serveProbe(ctx context.Context, s *Store, _ string, body []byte) ([]byte, e
 func (s *Store) findWitnesses(ctx context.Context, suspect raft.ServerID, all bool) (witnesses []probeResult) {
 	ctx, cancel := context.WithTimeout(ctx, s.opts.HeartbeatTimeout/2) // then Raft's own election is as fast
 	defer cancel()
-	asked := slices.DeleteFunc(s.otherServers(), func(server raft.Server) bool { return server.ID == suspect || all && server.Suffrage != raft.Voter })
+	asked := slices.DeleteFunc(s.otherServers(), func(server raft.Server) bool { return server.ID == suspect || (all && server.Suffrage != raft.Voter) })
 	slices.SortStableFunc(asked, func(a, b raft.Server) int { return cmp.Compare(a.Suffrage, b.Suffrage) })
 	asked = asked[:min(len(asked), maxWitnesses)]
 	name := string(suspect)
@@ -179,7 +179,8 @@ func (s *Store) findWitnesses(ctx context.Context, suspect raft.ServerID, all bo
 	}
 	for range asked {
 		if result := <-results; result.IsRefused {
-			if witnesses = append(witnesses, result); !all {
+			witnesses = append(witnesses, result)
+			if !all {
 				break
 			}
 		}

@@ -70,12 +70,14 @@ func openCrashCluster(t *testing.T) *crashCluster {
 		}
 		wg.Go(func() {
 			s, err := Open(t.Context(), o)
-			if c.stores[i] = s; err != nil {
+			c.stores[i] = s
+			if err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	if wg.Wait(); t.Failed() {
+	wg.Wait()
+	if t.Failed() {
 		t.FailNow()
 	}
 	t.Cleanup(func() {

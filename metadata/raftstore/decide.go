@@ -353,7 +353,8 @@ func (s *Store) decideOne(b *commandBatch, r *request) {
 
 // recycleEncodeBuffer keeps a buffer for the next records to be encoded, unless it has become large.
 func (s *Store) recycleEncodeBuffer(buffer []byte) {
-	if s.scratch = buffer; cap(buffer) > 1<<20 {
+	s.scratch = buffer
+	if cap(buffer) > 1<<20 {
 		s.scratch = nil
 	}
 }

@@ -44,7 +44,8 @@ func chooseFounder(known []bootstrapCandidate) (int32, error) {
 			here = append(here, c.node)
 		}
 	}
-	if slices.Sort(here); len(voters) > 0 && 2*len(here) <= len(voters) {
+	slices.Sort(here)
+	if len(voters) > 0 && 2*len(here) <= len(voters) {
 		return 0, fmt.Errorf("the metadata of the old cluster was kept by the nodes %d, and only %d of them are here with their copies: "+
 			"most of them are needed, or changes may be lost. Name all of them as controllers, and start them with their old data directories", voters, here)
 	}

@@ -52,7 +52,7 @@ func TestRotationNeedsTheKeyOnEveryNode(t *testing.T) {
 	rotate := func(want string) {
 		eventually(t, "the answer "+want, func() bool {
 			err := stores[1].RotateKey(t.Context(), metadata.KeyRotation{OperatorKey: next.String()})
-			return err == nil && want == "" || err != nil && want != "" && strings.Contains(err.Error(), want)
+			return (err == nil && want == "") || (err != nil && want != "" && strings.Contains(err.Error(), want))
 		})
 	}
 

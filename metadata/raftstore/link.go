@@ -270,7 +270,7 @@ func (l *nodeConnections) dial(ctx context.Context, kind uint8, to raft.ServerAd
 		if err == nil {
 			l.noteAddress(name, w.Name, address)
 		}
-		if err == nil || w.Name != "" && w.Name == name { // the right node answered, so a refusal is final
+		if err == nil || (w.Name != "" && w.Name == name) { // the right node answered, so a refusal is final
 			break
 		}
 	}

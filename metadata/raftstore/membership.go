@@ -87,7 +87,7 @@ func (s *Store) probeVotersForCluster(ctx context.Context) (voters []raft.Server
 			continue
 		}
 		node, _ := parseServerID(raft.ServerID(w.Name))
-		if v.NodeID >= 0 && node != v.NodeID || node == s.opts.NodeID {
+		if (v.NodeID >= 0 && node != v.NodeID) || node == s.opts.NodeID {
 			return nil, nil, fmt.Errorf("the node at %s has id %d, which is not what the configuration says", v.Address, node)
 		}
 		known = append(known, bootstrapCandidate{node, w.Inherited})
@@ -314,7 +314,7 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 	defer s.admitting.Unlock()
 	id := raft.ServerID(r.Name)
 	node, _ := parseServerID(id)
-	if node < 0 || r.Address == "" && r.Votes {
+	if node < 0 || (r.Address == "" && r.Votes) {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "%q at %q is not a valid node.", r.Name, r.Address)
 	}
 	if err := s.drainIfRemoved(ctx, node, r); err != nil {
@@ -423,7 +423,7 @@ func (s *Store) removeNodeAsLeader(ctx context.Context, r removeNodeRequest) err
 	for _, server := range s.servers() {
 		node, directory := parseServerID(server.ID)
 		names = append(names, formatReplicaKey(node, directory))
-		if node != r.Node || !r.Directory.IsZero() && directory != r.Directory {
+		if node != r.Node || (!r.Directory.IsZero() && directory != r.Directory) {
 			continue
 		}
 		if server.ID == s.serverID() {

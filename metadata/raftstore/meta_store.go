@@ -109,7 +109,7 @@ func (s *metaStore) repairAfterCrashLocked(dir string) error {
 		return err
 	}
 	state, changed, err := finishSealingTail(dir, state, s.recordedLastIndexLocked())
-	if err != nil || !changed && !indexed {
+	if err != nil || (!changed && !indexed) {
 		return err
 	}
 	return s.writeLocked(metaContent{State: state, Stable: s.content.Stable})

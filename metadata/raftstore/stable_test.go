@@ -16,7 +16,8 @@ type brokenStable struct {
 }
 
 func (s *brokenStable) SetUint64(key []byte, value uint64) error {
-	if s.left--; s.left < 0 {
+	s.left--
+	if s.left < 0 {
 		return errDisk
 	}
 	return s.StableStore.SetUint64(key, value)

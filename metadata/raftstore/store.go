@@ -311,8 +311,8 @@ func (s *Store) createTransport(logger *raftLogger) {
 	})
 	s.transport = &retryingTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.recordResponse, leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
 		node := s.running.Load()
-		return node == nil || node.State() == raft.Leader && node.CurrentTerm() == term &&
-			slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return server.ID == follower && server.Address == at })
+		return node == nil || (node.State() == raft.Leader && node.CurrentTerm() == term &&
+			slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return server.ID == follower && server.Address == at }))
 	}}
 }
 
@@ -397,7 +397,7 @@ func (s *Store) removeReplacedLog(snapshots raft.SnapshotStore) error {
 func (s *Store) noteLastIndex() error {
 	last := s.raft.CommitIndex()
 	b, err := s.log.Get(lastIndexKey)
-	if err != nil || len(b) == 8 && binary.BigEndian.Uint64(b) >= last {
+	if err != nil || (len(b) == 8 && binary.BigEndian.Uint64(b) >= last) {
 		return err
 	}
 	return s.log.Set(lastIndexKey, binary.BigEndian.AppendUint64(nil, last))

@@ -105,8 +105,8 @@ func (s *Store) isForming() bool {
 		}
 		w, err := s.sendHello(s.links.ctx, v.Address)
 		var dialed *net.OpError
-		isAway := errors.As(err, &dialed) && dialed.Op == "dial" || errors.Is(err, syscall.ECONNREFUSED)
-		if err != nil && !isAway || w.InCluster {
+		isAway := (errors.As(err, &dialed) && dialed.Op == "dial") || errors.Is(err, syscall.ECONNREFUSED)
+		if (err != nil && !isAway) || w.InCluster {
 			return false
 		}
 	}

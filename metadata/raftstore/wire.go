@@ -159,7 +159,8 @@ func (d *decoder) length(size uintptr) (n int, isNil bool, err error) {
 	if x > uint64(len(d.src)) { // every element takes a byte or more
 		return 0, false, errBadMessage
 	}
-	if d.budget -= int(x) * int(size); d.budget < 0 {
+	d.budget -= int(x) * int(size)
+	if d.budget < 0 {
 		return 0, false, fmt.Errorf("%w: it would take too much memory", errBadMessage)
 	}
 	return int(x), false, nil
@@ -207,7 +208,8 @@ func (d *decoder) value(v reflect.Value) error {
 		if err != nil || x == 0 {
 			return err
 		}
-		if d.budget -= int(v.Type().Elem().Size()); d.budget < 0 {
+		d.budget -= int(v.Type().Elem().Size())
+		if d.budget < 0 {
 			return fmt.Errorf("%w: it would take too much memory", errBadMessage)
 		}
 		v.Set(reflect.New(v.Type().Elem()))

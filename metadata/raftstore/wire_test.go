@@ -66,7 +66,8 @@ func fill(r *rand.Rand, v reflect.Value) {
 			fill(r, v.Field(i)) // panics on fields that are not exported, which do not travel
 		}
 	case reflect.Interface:
-		if errs := []error{nil, protocol.ErrUnknownTopicOrPartition, protocol.Errorf(protocol.ErrInvalidConfig, "why")}; true {
+		errs := []error{nil, protocol.ErrUnknownTopicOrPartition, protocol.Errorf(protocol.ErrInvalidConfig, "why")}
+		if true {
 			if err := errs[r.IntN(3)]; err != nil {
 				v.Set(reflect.ValueOf(err))
 			}

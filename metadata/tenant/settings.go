@@ -97,7 +97,8 @@ func (t *Tenant) checkLocked(settings Settings, topic string, before, after Laye
 		for _, key := range settings.KeysThatSet(locked) {
 			was, knewIt := settings.TopicValue(key, before)
 			value, known := settings.TopicValue(key, after)
-			switch rule := lockedRule + "=" + locked; {
+			rule := lockedRule + "=" + locked
+			switch {
 			case known != knewIt:
 				return t.refuseByRule(rule, "topic '%s' may not change %s", topic, key)
 			case value != was:

@@ -63,7 +63,8 @@ func runFranzGo(ctx context.Context, l load, begin, end func()) (loadResult, err
 			options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}))
 		}
 		work := f.consume
-		switch group := fmt.Sprint(l.topic, "-", i); {
+		group := fmt.Sprint(l.topic, "-", i)
+		switch {
 		case i >= l.groups:
 			options = append(options, kgo.DefaultProduceTopic(l.topic), kgo.ProducerLinger(l.linger), kgo.ProducerBatchCompression(codec))
 			work = func(ctx context.Context, c *kgo.Client) { f.produce(ctx, c, events, i) }
@@ -90,7 +91,8 @@ func runFranzGo(ctx context.Context, l load, begin, end func()) (loadResult, err
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r := loadResult{acknowledged: f.acknowledged.Load(), read: f.read.Load()}
-	if slices.Sort(f.latencies); len(f.latencies) > 0 {
+	slices.Sort(f.latencies)
+	if len(f.latencies) > 0 {
 		r.p50, r.p99 = f.latencies[len(f.latencies)/2], f.latencies[len(f.latencies)*99/100]
 	}
 	return r, nil

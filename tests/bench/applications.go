@@ -130,7 +130,7 @@ func (a application) run(ctx context.Context, b *clusterBench) error {
 	if err = errors.Join(err, firstErr, lastErr); err != nil {
 		return err
 	}
-	if r.acknowledged == 0 || a.groups > 0 && r.read == 0 {
+	if r.acknowledged == 0 || (a.groups > 0 && r.read == 0) {
 		return fmt.Errorf("%d records were acknowledged and %d read", r.acknowledged, r.read)
 	}
 	if due := float64(a.rate) * l.measure.Seconds(); float64(r.acknowledged) < 0.9*due {

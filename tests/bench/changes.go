@@ -120,7 +120,8 @@ func (b *clusterBench) grow(ctx context.Context) error {
 	}
 	const id = clusterSize + 1
 	fourth, err := b.start(id, ports[0], peers.BrokerNode(id, ports[0], b.brokers[0].Options.Config["controller.quorum.voters"]))
-	if b.brokers = append(b.brokers, fourth); err != nil {
+	b.brokers = append(b.brokers, fourth)
+	if err != nil {
 		return err
 	}
 	cluster := func(args ...string) error {

@@ -438,7 +438,8 @@ func (b *clusterBench) writer(ctx context.Context, name string, partitions int) 
 				mu.Lock()
 				defer mu.Unlock()
 				took := time.Since(start)
-				if err = errors.Join(err, e); first == 0 {
+				err = errors.Join(err, e)
+				if first == 0 {
 					first = took
 				}
 				last = max(last, took)
@@ -483,7 +484,7 @@ func runClusters(cache *peers.Cache, o options, t *table) {
 			// run runs scenarios on a new cluster.
 			run := func(scenarios []clusterScenario, fillBytes int64) {
 				scenarios = slices.DeleteFunc(slices.Clone(scenarios), func(s clusterScenario) bool {
-					return !o.wants(s.name) || isFloor(kind) && (s.name != "produce" || o.zookeeper)
+					return !o.wants(s.name) || (isFloor(kind) && (s.name != "produce" || o.zookeeper))
 				})
 				if len(scenarios) == 0 {
 					return

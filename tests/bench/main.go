@@ -215,7 +215,7 @@ func runBrokers(cache *peers.Cache, o options, t *table) {
 			fmt.Fprintf(os.Stderr, "round %d: %s\n", round+1, name)
 			b.prepare()
 			for _, s := range scenarios {
-				if !o.wants(s.name) || isFloor(b.kind) && !s.floor || s.once && round > 0 {
+				if !o.wants(s.name) || (isFloor(b.kind) && !s.floor) || (s.once && round > 0) {
 					continue
 				}
 				start := time.Now()

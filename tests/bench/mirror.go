@@ -164,7 +164,8 @@ func (b *mirrorBench) measureLoad(ctx context.Context, producer *kgo.Client) err
 			}
 		})
 	}, func() { copied, used = count()-copied, b.processorTime()-used })
-	if probing.Wait(); err != nil || probeErr != nil || copied <= 0 {
+	probing.Wait()
+	if err != nil || probeErr != nil || copied <= 0 {
 		return cmp.Or(err, probeErr, errors.New("no record was copied"))
 	}
 	slices.Sort(delays)

@@ -73,7 +73,9 @@ func (b *clusterBench) startSteady(topics []string) (*steadyLoad, error) {
 		defer clients[1].Close()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		err := cmp.Or(clients[0].Flush(ctx), clients[1].Flush(ctx))
+		firstErr := clients[0].Flush(ctx)
+		secondErr := clients[1].Flush(ctx)
+		err := cmp.Or(firstErr, secondErr)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if err = cmp.Or(l.err, err); err != nil {
@@ -96,7 +98,8 @@ func (l *steadyLoad) send(client *kgo.Client, r *kgo.Record, small bool) {
 		took := time.Since(sent)
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.err = cmp.Or(l.err, err); p == nil {
+		l.err = cmp.Or(l.err, err)
+		if p == nil {
 			return
 		}
 		if small {

@@ -56,7 +56,7 @@ func runTiering(cache *peers.Cache, o options, t *table) {
 	for round := range o.rounds {
 		for _, kind := range o.kindsInRound(round) {
 			for _, s := range tieringScenarios {
-				if !o.wants(s.name) || isFloor(kind) || s.size > 1 && (kind.IsApache() || kind == s3Barnabas) {
+				if !o.wants(s.name) || isFloor(kind) || (s.size > 1 && (kind.IsApache() || kind == s3Barnabas)) {
 					continue
 				}
 				fmt.Fprintf(os.Stderr, "round %d: %s\n", round+1, kind)

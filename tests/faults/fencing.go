@@ -45,11 +45,12 @@ func (w fencingWatch) check(lasted time.Duration) error {
 			return err
 		}
 		logged, err := io.ReadAll(io.NewSectionReader(f, before.logged, 1<<40))
-		if f.Close(); err != nil {
+		f.Close()
+		if err != nil {
 			return err
 		}
 		for line := range bytes.Lines(logged) {
-			if bytes.Contains(line, []byte("refuses new ones")) || lasted < shortSilence && bytes.Contains(line, []byte("because its session has timed out")) {
+			if bytes.Contains(line, []byte("refuses new ones")) || (lasted < shortSilence && bytes.Contains(line, []byte("because its session has timed out"))) {
 				return fmt.Errorf("no process has ended, and the fault lasted %v, but node %d says: %s", lasted, n.ID, line)
 			}
 		}

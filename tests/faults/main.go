@@ -194,7 +194,7 @@ func (s *settings) run() error {
 	if s.move {
 		s.prepareMove()
 	}
-	s.Planned = s.replace && s.Controllers > 0 || s.maxWait > 0
+	s.Planned = (s.replace && s.Controllers > 0) || s.maxWait > 0
 	if s.Planned && s.apache != "" && !s.move {
 		s.Config = map[string]string{"replica.fetch.backoff.ms": "100"} // as docs/guides/migrate-from-kraft.md advises
 	}

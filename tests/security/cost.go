@@ -186,7 +186,7 @@ func (c *cost) acls(ctx context.Context) error {
 			fmt.Sprintf("%.1f %% (%.1f to %.1f)", 100*ns[0]/whole, 100*ns[1]/whole, 100*ns[2]/whole), show("with"), show("again"))
 		low, _ := bounds(ratios[l.name+"with"])
 		_, chance := bounds(ratios[l.name+"again"])
-		if ns[0]/whole > aclTarget || low-1 > aclTarget && low > chance {
+		if ns[0]/whole > aclTarget || (low-1 > aclTarget && low > chance) {
 			failed = true
 		}
 	}

@@ -52,7 +52,7 @@ func (m *matrix) clients(table []*row) {
 	m.cells = map[string]map[string]string{}
 	all := peers.All()
 	for _, c := range clientNames {
-		if !m.wantClient(c.name) || m.short && !c.short {
+		if !m.wantClient(c.name) || (m.short && !c.short) {
 			continue
 		}
 		i := slices.IndexFunc(all, func(p *peers.Peer) bool { return p.Name == c.name })

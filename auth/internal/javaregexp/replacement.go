@@ -84,7 +84,8 @@ func (with Replacement) expand(b *strings.Builder, s string, at []int) {
 	for _, p := range with.parts {
 		if p.group < 0 {
 			b.WriteString(p.literal)
-		} else if from, to := at[2*p.group], at[2*p.group+1]; from >= 0 {
+		} else if from := at[2*p.group]; from >= 0 {
+			to := at[2*p.group+1]
 			b.WriteString(s[from:to])
 		}
 	}

@@ -76,7 +76,8 @@ func translatePOSIXClass(s string, inClass bool) (class string, length int) {
 	for _, name := range []string{"Digit", "Punct", "Cntrl"} {
 		for escape, open := range map[string]string{`\p{`: "[:", `\P{`: "[:^"} {
 			if written := escape + name + "}"; strings.HasPrefix(s, written) {
-				if class = open + strings.ToLower(name) + ":]"; !inClass {
+				class = open + strings.ToLower(name) + ":]"
+				if !inClass {
 					class = "[" + class + "]"
 				}
 				return class, len(written)

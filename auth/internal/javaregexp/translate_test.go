@@ -52,7 +52,8 @@ func TestNoMatchIsOtherThanJavas(t *testing.T) {
 		got := refused
 		r, err := Compile(tt.pattern)
 		if err == nil && r.Check(tt.text) == nil {
-			if got = ""; r.MatchesAll(tt.text) != tt.matches {
+			got = ""
+			if r.MatchesAll(tt.text) != tt.matches {
 				t.Errorf("%s matches %q: %v, not so in Java", tt.pattern, tt.text, !tt.matches)
 			}
 		}

@@ -233,7 +233,7 @@ func (p *Partition) newWrite(batches []Batch) *Write {
 	finished := int64(0)
 	for i := range p.spans {
 		s := &p.spans[i]
-		if s.state.isFinal() || s.write != 0 && s.next.isFinal() {
+		if s.state.isFinal() || (s.write != 0 && s.next.isFinal()) {
 			finished += s.count()
 		}
 	}

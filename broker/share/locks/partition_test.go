@@ -270,7 +270,7 @@ func (m *lockModel) acknowledge(member string) {
 	mine, below := true, a.First < m.p.StartOffset()
 	for i := a.First; i <= a.Last; i++ {
 		a.Types = append(a.Types, int8(r.IntN(5)))
-		mine = mine && (i < m.p.StartOffset() || m.log[i].state == Acquired && m.log[i].holder == member)
+		mine = mine && (i < m.p.StartOffset() || (m.log[i].state == Acquired && m.log[i].holder == member))
 	}
 	w, err := m.p.Acknowledge(member, m.nowMs, []Acknowledgement{a}, m.limits)
 	if (err == nil) != mine {
@@ -313,7 +313,7 @@ func (m *lockModel) checkSpans() {
 	at := m.p.StartOffset()
 	for i := range m.p.spans {
 		s := &m.p.spans[i]
-		if s.first != at || s.last < s.first || i > 0 && m.p.spans[i-1].canJoin(s) {
+		if s.first != at || s.last < s.first || (i > 0 && m.p.spans[i-1].canJoin(s)) {
 			t.Fatalf("spans from %d: %+v", m.p.StartOffset(), m.p.spans)
 		}
 		at = s.last + 1

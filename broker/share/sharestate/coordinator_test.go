@@ -37,7 +37,8 @@ func (m *memory) Append(a coordinator.Append, done func(int64, error)) {
 	batch := slices.Clone(a.Batch)
 	m.mu.Lock()
 	fails, first := m.fails, m.next
-	if m.fails = false; !fails {
+	m.fails = false
+	if !fails {
 		binary.BigEndian.PutUint64(batch, uint64(first))
 		h, err := protocol.ParseBatch(batch)
 		if err != nil {

@@ -126,7 +126,8 @@ func (m stateTable) write(k Key, u *Update, nowMs int64) (*record, error) {
 func (m stateTable) applyAndBuildRecord(k Key, u *Update, nowMs int64) record {
 	s := m[k]
 	s.applyUpdate(u)
-	if s.updates++; s.updates > snapshotEvery {
+	s.updates++
+	if s.updates > snapshotEvery {
 		s.updates = 0
 		s.snapshotEpoch++
 		return s.snapshotRecord(k, nowMs)

@@ -160,7 +160,8 @@ func Merge(lists map[int32][]Incident) (merged []Incident) {
 			if kind := i.Kind(); kind == KindBroker || kind == KindLeaderless || kind == KindBehind {
 				needed = len(lists)
 			}
-			if reports[same]++; reports[same] == needed {
+			reports[same]++
+			if reports[same] == needed {
 				merged = append(merged, i)
 			}
 		}

@@ -28,7 +28,8 @@ func (p *FairShare[Key]) Add(client Key, n int) {
 		p.of = map[Key]int{}
 	}
 	p.taken += n
-	if p.of[client] += n; p.of[client] == 0 {
+	p.of[client] += n
+	if p.of[client] == 0 {
 		delete(p.of, client)
 	}
 }

@@ -15,10 +15,10 @@ func TestPlatformAnswers(t *testing.T) {
 	if total, usable, err := platform.DiskSpace(dir); err != nil || usable > total || total <= 0 {
 		t.Errorf("disk space: %d of %d, %v", usable, total, err)
 	}
-	if current, most, err := platform.OpenFileLimit(); err == nil && (current == 0 || current > most) || err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if current, most, err := platform.OpenFileLimit(); (err == nil && (current == 0 || current > most)) || (err != nil && !errors.Is(err, errors.ErrUnsupported)) {
 		t.Errorf("open files: %d of %d, %v", current, most, err)
 	}
-	if memory, err := platform.Memory(); err == nil && memory < 1<<20 || err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if memory, err := platform.Memory(); (err == nil && memory < 1<<20) || (err != nil && !errors.Is(err, errors.ErrUnsupported)) {
 		t.Errorf("memory: %d, %v", memory, err)
 	}
 	if used, err := platform.ProcessorTime(); err != nil || used < 0 {

@@ -174,7 +174,8 @@ func TestInterruptedRestoreLosesAndDoublesNoRecord(t *testing.T) {
 		plan, err := PlanRestore(t.Context(), target, dir, RestoreOptions{})
 		must(t, err)
 		_, err = plan.Execute(t.Context())
-		if isDone = err == nil; runs > 12 {
+		isDone = err == nil
+		if runs > 12 {
 			t.Fatal(err)
 		}
 	}

@@ -53,7 +53,7 @@ func (t *transfer) raiseLimits(defaults map[string]string) error {
 	t.settings[maxMessageBytes] = cmp.Or(t.settings[maxMessageBytes], strconv.Itoa(records.DefaultBatchBytes))
 	for _, l := range t.summary.neededLimits(time.Now()) {
 		value, err := strconv.ParseInt(t.settings[l.key], 10, 64)
-		if err != nil || l.key != maxMessageBytes && t.targetReplacesTimestamps() {
+		if err != nil || (l.key != maxMessageBytes && t.targetReplacesTimestamps()) {
 			continue // the target has no such limit
 		}
 		if coming, err := strconv.ParseInt(defaults[l.defaultKey], 10, 64); err == nil && t.Settings[l.key] == "" && value != l.raised {

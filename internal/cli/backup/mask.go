@@ -169,7 +169,7 @@ func (m *masker) isMasked(rules []*ruleUse, field string) bool {
 			kept = kept || r.keeps
 		}
 	}
-	return masked || m.masksRest && !kept
+	return masked || (m.masksRest && !kept)
 }
 
 func (m *masker) maskHeaders(headers []kgo.RecordHeader) {

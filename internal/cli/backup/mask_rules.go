@@ -81,7 +81,7 @@ func (r *maskRule) covers(field, folded string) bool {
 		name, field = r.folded, folded
 	}
 	rest, ok := strings.CutPrefix(field, name)
-	return ok && (r.field == "" || rest == "" || rest[0] == '.' && r.part != "header")
+	return ok && (r.field == "" || rest == "" || (rest[0] == '.' && r.part != "header"))
 }
 
 func (r *maskRule) appliesTo(topic string) bool {

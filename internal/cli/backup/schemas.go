@@ -101,7 +101,8 @@ func (s *schemaIDs) sorted() []serde.Name {
 func idsWithoutSchema(ids []serde.Name, schemas []Schema) []serde.Name {
 	known := map[serde.Name]bool{}
 	for _, s := range schemas {
-		if known[serde.Name{GUID: s.GUID}] = true; subjectContextPrefix(s.Subject) == "" {
+		known[serde.Name{GUID: s.GUID}] = true
+		if subjectContextPrefix(s.Subject) == "" {
 			known[serde.Name{ID: s.ID}] = true
 		}
 	}
@@ -129,7 +130,8 @@ func (c *Cluster) exportSchemas(ctx context.Context, topic string, ids []serde.N
 	}
 	e := &schemaExporter{source: c, seen: map[sr.SubjectVersion]bool{}}
 	registry, err := c.Registry()
-	if e.registry = registry; registry != nil {
+	e.registry = registry
+	if registry != nil {
 		err = e.addTopic(ctx, topic, ids)
 	}
 	if err != nil {
@@ -433,7 +435,9 @@ func (c *Cluster) importSchema(ctx context.Context, registry *sr.Client, s *Sche
 		err = checkGUID(ctx, registry, s)
 	}
 	if before.Err != nil { // the subject had no mode of its own
-		return cmp.Or(err, registry.ResetMode(ctx, s.Subject)[0].Err)
+		reset := registry.ResetMode(ctx, s.Subject)
+		return cmp.Or(err, reset[0].Err)
 	}
-	return cmp.Or(err, registry.SetMode(sr.WithParams(ctx, sr.Force), before.Mode, s.Subject)[0].Err)
+	restored := registry.SetMode(sr.WithParams(ctx, sr.Force), before.Mode, s.Subject)
+	return cmp.Or(err, restored[0].Err)
 }

@@ -22,7 +22,7 @@ func TestMomentReadsTheFormsThatPeopleWrite(t *testing.T) {
 		{"tomorrow", ""}, {"", ""}, {"-", ""}, {"-5", ""}, {"2026-13-01", ""},
 	} {
 		got, err := ParseMoment(tt.text, now)
-		if (err != nil) != (tt.want == "") || err == nil && got.UTC().Format(time.RFC3339Nano) != tt.want {
+		if (err != nil) != (tt.want == "") || (err == nil && got.UTC().Format(time.RFC3339Nano) != tt.want) {
 			t.Errorf("%q is %v, %v, not %s", tt.text, got.UTC().Format(time.RFC3339Nano), err, tt.want)
 		}
 	}

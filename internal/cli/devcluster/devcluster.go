@@ -86,7 +86,8 @@ func (c *cluster) run(ctx context.Context) (err error) {
 	}
 	c.printUsage()
 	for left := c.nodes; left > 0; left-- {
-		if id := <-ended; ctx.Err() == nil {
+		id := <-ended
+		if ctx.Err() == nil {
 			fmt.Fprintf(c.stdout, "Broker %d has exited. Start it again: %s start %s\n", id, c.program, c.configFile(id))
 		}
 	}

@@ -354,7 +354,7 @@ func TestControllersAreLookedFor(t *testing.T) {
 			if tt.more != "" {
 				more = append(more[:len(more):len(more)], tt.more)
 			}
-			if r := newPatient(t).examine(t, s, more...); !r.find(tt.status, tt.says) || tt.status == OK && r.Count(Problem)+r.Count(Warning) > 0 {
+			if r := newPatient(t).examine(t, s, more...); !r.find(tt.status, tt.says) || (tt.status == OK && r.Count(Problem)+r.Count(Warning) > 0) {
 				t.Errorf("%+v", r.Checks)
 			}
 		})

@@ -98,7 +98,7 @@ func (x *examination) checkPortBindable(ctx context.Context, l config.Listener) 
 
 // localAddress returns an address at which this machine reaches a listener.
 func localAddress(l config.Listener) string {
-	if a, err := netip.ParseAddr(l.Host); l.Host == "" || err == nil && a.IsUnspecified() {
+	if a, err := netip.ParseAddr(l.Host); l.Host == "" || (err == nil && a.IsUnspecified()) {
 		l.Host = "localhost"
 	}
 	return bindAddress(l)
@@ -141,7 +141,7 @@ func (x *examination) checkAdvertisedAddress(ctx context.Context, l config.Liste
 
 func isLoopback(host string) bool {
 	a, err := netip.ParseAddr(host)
-	return err == nil && a.IsLoopback() || host == "localhost"
+	return (err == nil && a.IsLoopback()) || host == "localhost"
 }
 
 // soon is how long before a certificate expires the report warns of it.
@@ -174,7 +174,8 @@ func (x *examination) checkCertificate(l config.Listener, s *tlsconf.Server) {
 		x.add("certificate", Problem, "Check this machine's clock.", "listener %s: the certificate is not valid before %s", l.Name, leaf.NotBefore.Format(time.RFC3339))
 	}
 	x.checkChain(l, config.Certificates[0].Certificate)
-	if host, _ := x.advertisedAddress(l); l.Advertised {
+	host, _ := x.advertisedAddress(l)
+	if l.Advertised {
 		if err := leaf.VerifyHostname(host); err != nil {
 			do := "Get a certificate for the host that advertised.listeners names: barnabas cert server, for tests."
 			if len(leaf.DNSNames)+len(leaf.IPAddresses) == 0 {
@@ -250,7 +251,7 @@ func (x *examination) reportClientSettings(l config.Listener) {
 	fmt.Fprintf(&p, "bootstrap.servers=%s\nsecurity.protocol=%s\n", c.Address, c.SecurityProtocol)
 	if l.Protocol.TLS() {
 		c.Certificate, _ = x.c.ListenerValue(l.Name, "", "ssl.client.auth")
-		if c.Certificate == "" || l.Protocol.SASL() && !x.c.IsSet("listener.name."+strings.ToLower(l.Name)+".ssl.client.auth") {
+		if c.Certificate == "" || (l.Protocol.SASL() && !x.c.IsSet("listener.name."+strings.ToLower(l.Name)+".ssl.client.auth")) {
 			c.Certificate = "none"
 		}
 		p.WriteString("ssl.truststore.type=PEM\nssl.truststore.location=<the authority's certificate>\n")

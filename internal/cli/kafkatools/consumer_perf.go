@@ -213,7 +213,7 @@ func (p *consumerPerf) run(cl *kgo.Client) error {
 // y, M, d, H, m, s and S are supported.
 func javaDateFormatter(format string) (func(time.Time) string, error) {
 	if i := strings.IndexFunc(format, func(c rune) bool {
-		return c == '\'' || (c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z') && !strings.ContainsRune("yMdHmsS", c)
+		return c == '\'' || (((c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z')) && !strings.ContainsRune("yMdHmsS", c))
 	}); i >= 0 {
 		return nil, &cmdline.UsageError{Message: fmt.Sprintf("--date-format takes the letters y, M, d, H, m, s and S, not %q", format[i])}
 	}
@@ -227,7 +227,8 @@ func javaDateFormatter(format string) (func(time.Time) string, error) {
 			value := 0
 			switch format[i] {
 			case 'y':
-				if value = t.Year(); n == 2 {
+				value = t.Year()
+				if n == 2 {
 					value %= 100
 				}
 			case 'M':

@@ -77,7 +77,8 @@ func (f *toolFlags) parse(args []string) (positional []string, err error) {
 		}
 		d.Given = true
 		if d.Placeholder != "" && !has {
-			if i++; i == len(args) {
+			i++
+			if i == len(args) {
 				return nil, fmt.Errorf("%s needs a value: %s", arg, d.Placeholder)
 			}
 			value = args[i]

@@ -265,7 +265,8 @@ func (o *producerPerf) run(e *env, cl *kgo.Client) error {
 		}
 	}
 	err := commit()
-	if flushErr := cl.Flush(e.Ctx); err == nil && e.Ctx.Err() == nil {
+	flushErr := cl.Flush(e.Ctx)
+	if err == nil && e.Ctx.Err() == nil {
 		err = flushErr
 	}
 	s.printTotal()

@@ -33,7 +33,7 @@ func (t *quotaTarget) check() error {
 	}
 	slice := slices.Clone(t.types)
 	slices.Sort(slice)
-	if len(slices.Compact(slice)) != len(t.types) || len(t.types) > 1 && slices.Contains(t.types, "ips") {
+	if len(slices.Compact(slice)) != len(t.types) || (len(t.types) > 1 && slices.Contains(t.types, "ips")) {
 		return &cmdline.UsageError{Message: "Give each entity type only once, and do not combine ips with another type"}
 	}
 	if len(t.names) > len(t.types) {

@@ -193,8 +193,8 @@ func (e *env) kafkaDescribeTopics(ctx context.Context, a *admin, names []string,
 		}
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if partial && !(o.underReplicated && len(p.ISR) < len(p.Replicas) || o.unavailable && p.Leader < 0 ||
-				o.underMin && len(p.ISR) < minISR[t.Name] || o.atMin && len(p.ISR) == minISR[t.Name]) {
+			if partial && !((o.underReplicated && len(p.ISR) < len(p.Replicas)) || (o.unavailable && p.Leader < 0) ||
+				(o.underMin && len(p.ISR) < minISR[t.Name]) || (o.atMin && len(p.ISR) == minISR[t.Name])) {
 				continue
 			}
 			leader := "none"

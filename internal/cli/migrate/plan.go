@@ -57,7 +57,8 @@ func describeMigrationPlan(ctx context.Context, m *zkstore.Metadata, isListening
 				}
 			}
 			if len(p.ISR) < len(p.Replicas) {
-				if behind++; behind == 1 {
+				behind++
+				if behind == 1 {
 					firstBehind = fmt.Sprintf("%s-%d, in sync %v of %v", t.Name, i, p.ISR, p.Replicas)
 				}
 			}

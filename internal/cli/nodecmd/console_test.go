@@ -25,7 +25,8 @@ func TestConsoleIsOnWithoutAConfiguration(t *testing.T) {
 		{"a setting", config.Options{Overrides: []string{"a=b"}}, "127.0.0.1:0", []string{"a=b"}},
 		{"a port in use", config.Options{}, taken.Addr().String(), nil},
 	} {
-		if enableDefaultConsole(&tt.options, tt.address); !slices.Equal(tt.options.Overrides, tt.want) {
+		enableDefaultConsole(&tt.options, tt.address)
+		if !slices.Equal(tt.options.Overrides, tt.want) {
 			t.Errorf("%s: %v", tt.name, tt.options.Overrides)
 		}
 	}

@@ -50,7 +50,7 @@ func TestContainerFindsTheVolumeOfOtherImages(t *testing.T) {
 		if got != in(tt.want) {
 			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
 		}
-		if unused := unusedDataDirs(volumes, []string{got}); tt.unused == "" && unused != nil || tt.unused != "" && !slices.Equal(unused, []string{in(tt.unused)}) {
+		if unused := unusedDataDirs(volumes, []string{got}); (tt.unused == "" && unused != nil) || (tt.unused != "" && !slices.Equal(unused, []string{in(tt.unused)})) {
 			t.Errorf("%s: unused are %v", tt.name, unused)
 		}
 	}

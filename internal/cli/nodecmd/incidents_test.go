@@ -103,7 +103,8 @@ func startWatched(t *testing.T, nodes ...*watched) {
 			}
 		})
 	}
-	if starting.Wait(); t.Failed() {
+	starting.Wait()
+	if t.Failed() {
 		t.FailNow()
 	}
 }
@@ -300,7 +301,8 @@ func TestLogNamesAFloodOfConnections(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if opened++; opened > 50 {
+				opened++
+				if opened > 50 {
 					conn.Close()
 				} else {
 					t.Cleanup(func() { conn.Close() })

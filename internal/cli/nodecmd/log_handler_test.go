@@ -36,7 +36,7 @@ func TestLogRecordIsOneLine(t *testing.T) {
 				}
 				for _, c := range line {
 					// slog's JSON handler leaves some control characters beyond ASCII: programs read it.
-					if c < ' ' || c == '\u2028' || format == "kafka" && (c >= 0x7f && c < 0xa0 || c == '\u202e') {
+					if c < ' ' || c == '\u2028' || (format == "kafka" && ((c >= 0x7f && c < 0xa0) || c == '\u202e')) {
 						t.Errorf("%s, %s of %q has %U: %q", format, name, text, c, line)
 						break
 					}

@@ -83,7 +83,8 @@ func (s *site) must(err error) {
 func (s *site) await(what string, isDone func() bool) {
 	s.t.Helper()
 	for i := 0; !isDone(); i++ {
-		if time.Sleep(50 * time.Millisecond); i == 2400 {
+		time.Sleep(50 * time.Millisecond)
+		if i == 2400 {
 			s.t.Fatal("still waiting for ", what)
 		}
 	}
@@ -237,7 +238,8 @@ func TestClusterComesBackFromItsStore(t *testing.T) {
 		t.Run(fmt.Sprint("key=", hasKey), func(t *testing.T) {
 			store, key := t.TempDir(), filepath.Join(t.TempDir(), "key")
 			shared := "barnabas.remote.storage.url=file://" + store + "\n"
-			if keys.CreateFile(key); hasKey {
+			keys.CreateFile(key)
+			if hasKey {
 				shared += "barnabas.encryption=true\nbarnabas.encryption.key.file=" + key
 			}
 			old, restored := newSite(t, shared), newSite(t, shared)
@@ -251,7 +253,8 @@ func TestClusterComesBackFromItsStore(t *testing.T) {
 				t.Fatalf("over the data of a node: %s", out)
 			}
 			out, code := restored.restore("--execute", "--take-over")
-			if t.Log(out); code != 0 || strings.Contains(out, "MISSING") == hasKey {
+			t.Log(out)
+			if code != 0 || strings.Contains(out, "MISSING") == hasKey {
 				t.FailNow()
 			}
 			if out, code := newSite(t, shared).restore("--execute"); code == 0 || !strings.Contains(out, "a restore has been made") {
@@ -280,7 +283,7 @@ func (s *site) checkRecords(plan string, acknowledged [3][]time.Time) {
 		values := s.values("orders", int32(p))
 		s.t.Logf("orders-%d has %d of %d records", p, len(values), len(times))
 		for offset, at := range times {
-			if offset < len(values) && values[offset] != fmt.Sprint(offset) || offset >= len(values) && at.Before(bound) {
+			if (offset < len(values) && values[offset] != fmt.Sprint(offset)) || (offset >= len(values) && at.Before(bound)) {
 				s.t.Fatalf("offset %d from %v is wrong or missing", offset, at)
 			}
 		}

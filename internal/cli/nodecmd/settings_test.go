@@ -88,7 +88,8 @@ func TestBrokerThatLacksTheRetentionOfOthersDeletesNothing(t *testing.T) {
 	odd.says(`WARN Settings of broker 3 differ.*log.retention.hours=168.* do=.*config set cluster`)
 	report := doctor.Examine(t.Context(), doctor.Options{System: systemWith(first), Load: config.Options{Overrides: odd.options, SecureListeners: true}})
 	var text strings.Builder
-	if report.WriteTo(&text); !strings.Contains(text.String(), "warning  settings      broker 3: "+difference) {
+	report.WriteTo(&text)
+	if !strings.Contains(text.String(), "warning  settings      broker 3: "+difference) {
 		t.Errorf("doctor says:\n%s", &text)
 	}
 	first.command(0, "config set cluster barnabas.balance=auto")

@@ -120,7 +120,7 @@ func (d decider) rightsOn(resource acl.Resource) (rights []Right) {
 				rights = append(rights, right)
 			}
 		}
-		othersMay = othersMay || i == 0 && len(rights) > 0
+		othersMay = othersMay || (i == 0 && len(rights) > 0)
 	}
 	return rights
 }
@@ -137,7 +137,7 @@ func (d decider) right(principal, host string, address netip.Addr, resource acl.
 	}
 	for _, op := range operations {
 		decision := d.Authorize(auth.ParsePrincipal(principal), address, op, resource)
-		if !decision.Allowed || op == acl.ClusterAction && d.settings.BrokersProveSecret {
+		if !decision.Allowed || (op == acl.ClusterAction && d.settings.BrokersProveSecret) {
 			continue
 		}
 		through := "ACL"

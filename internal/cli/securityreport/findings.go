@@ -189,7 +189,7 @@ func (r *Report) checkPasswords(c *cluster) {
 	reported, untimed := map[string]bool{}, 0
 	for _, p := range r.Passwords {
 		switch {
-		case p.Mechanism == auth.MechanismPlain || p.Set.IsZero() && !keepsTimes:
+		case p.Mechanism == auth.MechanismPlain || (p.Set.IsZero() && !keepsTimes):
 			untimed++
 		case p.Set.Before(r.after(-r.Limits.PasswordDays)) && !reported[p.User]:
 			reported[p.User] = true

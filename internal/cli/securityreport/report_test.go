@@ -147,7 +147,8 @@ func TestReportOfAClusterWithAStoppedBroker(t *testing.T) {
 
 func TestRevokedCertificateOfABrokerIsAFinding(t *testing.T) {
 	r := &Report{Brokers: []facts.Summary{{Listeners: []facts.Listener{{Name: "A"}, {Name: "B", Revoked: true}}}}}
-	if r.checkCertificates(); len(r.Findings) != 1 {
+	r.checkCertificates()
+	if len(r.Findings) != 1 {
 		t.Error(r.Findings)
 	}
 }

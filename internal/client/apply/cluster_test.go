@@ -294,7 +294,8 @@ quotas: [{user: shop.old, limits: {request_percentage: 1}}]`)
 			b.Reset()
 			ctx, kill := context.WithCancel(t.Context())
 			k := &killer{kill: kill}
-			if k.httpRequests.Store(int64(answered)); !part.inRegistry {
+			k.httpRequests.Store(int64(answered))
+			if !part.inRegistry {
 				barnabas(t, b, 0, "apply", "--execute", "-f", old)
 				if answered > 0 {
 					b.AddRule(brokertest.Rule{ClientID: "victim", Count: answered, Delay: time.Nanosecond})

@@ -123,7 +123,7 @@ func (d *decoder) decode(n *yaml.Node, v reflect.Value, name string, tag reflect
 		switch {
 		case allowed != "" && !slices.Contains(strings.Split(allowed, "|"), n.Value):
 			d.fail(n, "%s must be one of %s", name, strings.ReplaceAll(allowed, "|", ", "))
-		case n.ShortTag() != "!!str" && n.ShortTag() != "!!timestamp" || n.Value == "":
+		case (n.ShortTag() != "!!str" && n.ShortTag() != "!!timestamp") || n.Value == "":
 			d.fail(n, "%s must be a text that is not empty", name)
 		case len(n.Value) > maxNameBytes && tag.Get("long") == "":
 			d.fail(n, "%s must have at most %d bytes", name, maxNameBytes)
@@ -167,7 +167,7 @@ func fieldsOf(t reflect.Type) map[string]reflect.StructField {
 
 // mayBeNull reports whether a field may be written without a value, such as a list whose entries are all comments.
 func mayBeNull(f reflect.StructField) bool {
-	isSection := f.Type.Kind() == reflect.Map || f.Type.Kind() == reflect.Slice && f.Type.Elem().Kind() == reflect.Struct
+	isSection := f.Type.Kind() == reflect.Map || (f.Type.Kind() == reflect.Slice && f.Type.Elem().Kind() == reflect.Struct)
 	return isSection && f.Tag.Get("required") == ""
 }
 
@@ -208,7 +208,8 @@ func (d *decoder) decodeStruct(n *yaml.Node, v reflect.Value, name string) {
 			missing = append(missing, key)
 		}
 	}
-	if slices.Sort(missing); len(missing) > 0 && n.Kind == yaml.MappingNode {
+	slices.Sort(missing)
+	if len(missing) > 0 && n.Kind == yaml.MappingNode {
 		d.fail(n, "%s needs %s", name, strings.Join(missing, " and "))
 	}
 }

@@ -30,7 +30,8 @@ func (p *Plan) batches() iter.Seq[[]Change] {
 		for rest := p.Changes; len(rest) > 0; {
 			n, records := 1, rest[0].records()
 			for ; n < min(len(rest), batchSize) && rest[n].step == rest[0].step; n++ {
-				if records += rest[n].records(); records > maxBatchRecords {
+				records += rest[n].records()
+				if records > maxBatchRecords {
 					break
 				}
 			}

@@ -63,7 +63,9 @@ func Export(s *State) (files []File, warnings []string, err error) {
 		var text bytes.Buffer
 		encoder := yaml.NewEncoder(&text)
 		encoder.SetIndent(2)
-		if err := cmp.Or(encoder.Encode(part.doc), encoder.Close()); err != nil {
+		encodeErr := encoder.Encode(part.doc)
+		closeErr := encoder.Close()
+		if err := cmp.Or(encodeErr, closeErr); err != nil {
 			return nil, nil, fmt.Errorf("write the %s: %w", part.name, err)
 		}
 		if text.String() == "{}\n" {
@@ -119,7 +121,7 @@ func exportUsers(s *State) (users []userEntry) {
 
 func passwordVariable(user string) string {
 	return "PASSWORD_" + strings.Map(func(r rune) rune {
-		if 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
+		if ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') {
 			return r
 		}
 		return '_'
@@ -132,7 +134,8 @@ func exportACLs(s *State) (entries []aclEntry) {
 	operations := map[acl.Binding][]string{}
 	for _, b := range slices.SortedFunc(maps.Keys(s.ACLs), compareACLs) {
 		name := b.Operation.Name()
-		if b.Operation = 0; operations[b] == nil {
+		b.Operation = 0
+		if operations[b] == nil {
 			resources = append(resources, b)
 		}
 		operations[b] = append(operations[b], name)

@@ -177,7 +177,7 @@ func IsSameValue(a, b string) bool {
 		x, errX := strconv.ParseFloat(a, 64)
 		y, errY := strconv.ParseFloat(b, 64)
 		isBool := strings.EqualFold(a, "true") || strings.EqualFold(a, "false")
-		return a == b || errX == nil && errY == nil && x == y || isBool && strings.EqualFold(a, b)
+		return a == b || (errX == nil && errY == nil && x == y) || (isBool && strings.EqualFold(a, b))
 	})
 }
 
@@ -356,7 +356,8 @@ func (p *planner) planACLs() {
 	}
 	declared := make(map[acl.Binding]bool, len(p.declared.ACLs))
 	for _, a := range p.declared.ACLs {
-		if declared[a.Binding] = true; p.state.ACLs[a.Binding] {
+		declared[a.Binding] = true
+		if p.state.ACLs[a.Binding] {
 			continue
 		}
 		c := Change{Action: Create, Kind: "acl", Name: ops.FormatACL(&a.Binding), step: createAllow, at: a.At, acl: a.Binding}

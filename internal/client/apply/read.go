@@ -270,7 +270,8 @@ func (r *reader) addTopic(t Topic) {
 		r.problems.Add(t.At, "topic %s belongs to the brokers, and cannot be declared", t.Name)
 	case r.isFirst(t.At, "topic "+t.Name):
 		// Brokers refuse the second of two such topics, but only once the first exists.
-		if same := strings.ReplaceAll(t.Name, ".", "_"); metadata.HasCollisionCharacters(t.Name) {
+		same := strings.ReplaceAll(t.Name, ".", "_")
+		if metadata.HasCollisionCharacters(t.Name) {
 			r.isFirst(t.At, "a topic whose name differs from "+same+" only in . and _")
 		}
 		r.Topics = append(r.Topics, t)
@@ -316,7 +317,8 @@ func (r *reader) checkUserName(at Position, name string) {
 
 // addACL adds an ACL, unless it is there: presets overlap. It reports whether the ACL is valid.
 func (r *reader) addACL(at Position, b acl.Binding) bool {
-	if r.aclCount++; r.aclCount > maxACLs {
+	r.aclCount++
+	if r.aclCount > maxACLs {
 		r.problems.Add(at, "the files have more than %d ACLs", maxACLs)
 		return false
 	}
@@ -384,7 +386,8 @@ func (r *reader) addSubject(s subjectEntry) {
 		if v.File != "" {
 			data, err := auth.ReadFile(beside(v.At, v.File), maxFileBytes)
 			r.schemaBytes += len(data)
-			if v.Text = string(data); err != nil {
+			v.Text = string(data)
+			if err != nil {
 				r.problems.Add(v.At, "cannot read %s: %v", v.File, withoutPath(err))
 			}
 		}

@@ -186,10 +186,12 @@ func schemaOf(t reflect.Type, tag reflect.StructTag) map[string]any {
 		properties, required := map[string]any{}, []string{}
 		for name, f := range fieldsOf(t) {
 			s := schemaOf(f.Type, f.Tag)
-			if s["description"] = f.Tag.Get("doc"); mayBeNull(f) {
+			s["description"] = f.Tag.Get("doc")
+			if mayBeNull(f) {
 				s["type"] = []any{s["type"], "null"}
 			}
-			if properties[name] = s; f.Tag.Get("required") != "" {
+			properties[name] = s
+			if f.Tag.Get("required") != "" {
 				required = append(required, name)
 			}
 		}
@@ -221,7 +223,8 @@ func TestPublishedSchemaIsWhatIsRead(t *testing.T) {
 	schema := schemaOf(reflect.TypeFor[document](), "")
 	schema["$schema"], schema["title"] = "http://json-schema.org/draft-07/schema#", "A file for barnabas apply"
 	want, err := json.MarshalIndent(schema, "", "  ")
-	if want = append(want, '\n'); err == nil && *update {
+	want = append(want, '\n')
+	if err == nil && *update {
 		err = os.WriteFile(path, want, 0o644)
 	}
 	if published, _ := os.ReadFile(path); err != nil || string(published) != string(want) {

@@ -162,7 +162,8 @@ func (r *run) validateSchemas(ctx context.Context, p *Plan) error {
 			break
 		}
 		followsChange := changed[c.Name]
-		if changed[c.Name] = true; c.step == setLevel {
+		changed[c.Name] = true
+		if c.step == setLevel {
 			continue
 		}
 		if slices.ContainsFunc(c.schema.Schema.References, func(ref sr.SchemaReference) bool { return changed[ref.Subject] }) {

@@ -166,7 +166,7 @@ func (s *State) readTopics(ctx context.Context, a *ops.Admin, isWanted func(stri
 				if t == nil || c.Value == nil {
 					continue
 				}
-				if c.Source == kmsg.ConfigSourceDynamicTopicConfig && !isOperational(c.Name) || isEncryption(c.Name, *c.Value) {
+				if (c.Source == kmsg.ConfigSourceDynamicTopicConfig && !isOperational(c.Name)) || isEncryption(c.Name, *c.Value) {
 					t.Config[c.Name] = *c.Value
 				}
 				if slices.Contains(retentionKeys, c.Name) {
@@ -298,5 +298,5 @@ func (ps Prefixes) hasACL(b *acl.Binding) bool {
 
 // hasEntity selects an entity by its user or, if it is only a client id, by that.
 func (ps Prefixes) hasEntity(e Entity) bool {
-	return ps.has(e.User) || e == Entity{ClientID: e.ClientID} && ps.has(e.ClientID)
+	return ps.has(e.User) || (e == Entity{ClientID: e.ClientID} && ps.has(e.ClientID))
 }

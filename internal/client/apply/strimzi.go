@@ -105,7 +105,8 @@ func childText(n *yaml.Node, path ...string) string {
 func (r *reader) readKubernetesObject(d *decoder, n *yaml.Node, mayBeList bool) {
 	at, kind, version, name := d.at(n), childText(n, "kind"), childText(n, "apiVersion"), childText(n, "metadata", "name")
 	isOurs := kind == "KafkaTopic" || kind == "KafkaUser"
-	switch items := child(n, "items"); {
+	items := child(n, "items")
+	switch {
 	case kind == "" || version == "":
 		r.problems.Add(at, "a Kubernetes object needs kind and apiVersion")
 	case strings.HasSuffix(kind, "List"):

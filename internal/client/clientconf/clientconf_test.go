@@ -87,7 +87,7 @@ func TestBearerTokensComeFromFileOrEndpoint(t *testing.T) {
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// As it stands by default, by form encoding where the properties ask for RFC 6749's way.
-		if id, secret, _ := r.BasicAuth(); id == "you+me" && secret == "=/" || id == "you%2Bme" && secret == "%3D%2F" {
+		if id, secret, _ := r.BasicAuth(); (id == "you+me" && secret == "=/") || (id == "you%2Bme" && secret == "%3D%2F") {
 			fmt.Fprintf(w, `{"access_token":"for.%s.x"}`, id)
 			return
 		} else if id != "me" || secret != "hush-hush" || r.FormValue("grant_type") != "client_credentials" || r.FormValue("scope") != "kafka" {

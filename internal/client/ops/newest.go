@@ -120,7 +120,7 @@ func (c *Cluster) fetchMetadataVersions(ctx context.Context, brokers []kmsg.Desc
 func brokerWithNewestMetadata(versions map[int32]int64) int32 {
 	newest := int32(-1)
 	for id, version := range versions {
-		if version >= 0 && (newest < 0 || version > versions[newest] || version == versions[newest] && id < newest) {
+		if version >= 0 && (newest < 0 || version > versions[newest] || (version == versions[newest] && id < newest)) {
 			newest = id
 		}
 	}

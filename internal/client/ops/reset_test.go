@@ -56,7 +56,8 @@ func TestLagIncludesDeletedRecordsAndUnreadDoesNot(t *testing.T) {
 		{committed: 15, reported: 2, lag: 2, unread: 2},
 	} {
 		p := Position{Committed: tt.committed, Lag: tt.reported, Unread: -1}
-		if p.setLag(ListedOffset{Offset: 10}, ListedOffset{Offset: 20}); p.Lag != tt.lag || p.Unread != tt.unread {
+		p.setLag(ListedOffset{Offset: 10}, ListedOffset{Offset: 20})
+		if p.Lag != tt.lag || p.Unread != tt.unread {
 			t.Errorf("%+v: lag %d, unread %d", tt, p.Lag, p.Unread)
 		}
 	}

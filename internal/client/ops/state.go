@@ -204,7 +204,7 @@ func (c *Cluster) quorum(ctx context.Context) (*Quorum, error) {
 			}
 			for _, v := range p.CurrentVoters {
 				q.Voters = append(q.Voters, Voter{ID: v.ReplicaID, DirectoryID: v.ReplicaDirectoryID,
-					InSync: v.ReplicaID == p.LeaderID || v.LastCaughtUpTimestamp >= 0 && now-v.LastCaughtUpTimestamp < voterLag.Milliseconds()})
+					InSync: v.ReplicaID == p.LeaderID || (v.LastCaughtUpTimestamp >= 0 && now-v.LastCaughtUpTimestamp < voterLag.Milliseconds())})
 			}
 		}
 	}

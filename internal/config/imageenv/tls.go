@@ -32,7 +32,7 @@ func (t *translation) mapSecretsDir() {
 		{"KAFKA_SSL_TRUSTSTORE_CREDENTIALS", "ssl.truststore.password", replacesTrustStore},
 	} {
 		file := path.Join(secretsDir, t.values[m.variable])
-		if t.values[m.variable] == "" || !m.replaces && (t.setting(m.key) != "" || !t.exists(file)) {
+		if t.values[m.variable] == "" || (!m.replaces && (t.setting(m.key) != "" || !t.exists(file))) {
 			continue
 		}
 		t.use(m.variable)
@@ -57,7 +57,8 @@ func (t *translation) mapBitnamiTLS() {
 	if !t.hasTLS() || t.ServerProperties != "" {
 		return
 	}
-	format := cmp.Or(t.use("KAFKA_TLS_TYPE"), "JKS")
+	givenFormat := t.use("KAFKA_TLS_TYPE")
+	format := cmp.Or(givenFormat, "JKS")
 	if format != "JKS" && format != "PEM" {
 		t.refuse("KAFKA_TLS_TYPE", "must be JKS or PEM")
 		return
@@ -72,14 +73,17 @@ func (t *translation) mapBitnamiTLS() {
 	switch {
 	case keyStore == "" || t.setting("ssl.keystore.location") != "" || t.setting("ssl.keystore.key") != "":
 	case format == "PEM":
-		key := cmp.Or(t.findBitnami("certs/kafka.keystore.key"), path.Join(path.Dir(keyStore), "kafka.keystore.key"))
+		mountedKey := t.findBitnami("certs/kafka.keystore.key")
+		key := cmp.Or(mountedKey, path.Join(path.Dir(keyStore), "kafka.keystore.key"))
 		t.setDefault("ssl.keystore.key", t.read(key, key))
 		t.setDefault("ssl.keystore.certificate.chain", t.read(keyStore, keyStore))
 	default:
 		t.setDefault("ssl.keystore.location", keyStore)
 	}
 	if t.setting("ssl.truststore.location") == "" && t.setting("ssl.truststore.certificates") == "" {
-		t.setDefault("ssl.truststore.location", cmp.Or(t.use("KAFKA_TLS_TRUSTSTORE_FILE"), t.findBitnami("certs/kafka.truststore."+strings.ToLower(format))))
+		given := t.use("KAFKA_TLS_TRUSTSTORE_FILE")
+		mounted := t.findBitnami("certs/kafka.truststore." + strings.ToLower(format))
+		t.setDefault("ssl.truststore.location", cmp.Or(given, mounted))
 	}
 	password := t.use("KAFKA_CERTIFICATE_PASSWORD")
 	t.setDefault("ssl.key.password", password)

@@ -90,7 +90,7 @@ func listenerKey(listener, key string) string {
 // mapAliases maps Bitnami's older names for keys. The other images ignore them, so they need a sign of Bitnami's image:
 // a data directory that a forgotten variable selects would look like lost records.
 func (t *translation) mapAliases() {
-	if t.FileOnly || !t.hasBitnamiKey() && t.values["ALLOW_PLAINTEXT_LISTENER"] == "" {
+	if t.FileOnly || (!t.hasBitnamiKey() && t.values["ALLOW_PLAINTEXT_LISTENER"] == "") {
 		return
 	}
 	for variable, key := range map[string]string{
@@ -140,7 +140,7 @@ func (t *translation) isAlone() bool {
 func (t *translation) lowerReplicationFactors() {
 	isWurstmeister := t.values["KAFKA_ADVERTISED_HOST_NAME"]+t.values["KAFKA_CREATE_TOPICS"] != ""
 	isBitnami := t.in.MostlyBitnami || t.values["ALLOW_PLAINTEXT_LISTENER"] != ""
-	if t.ServerProperties != "" || t.setting("zookeeper.connect") == "" || !isWurstmeister && !isBitnami {
+	if t.ServerProperties != "" || t.setting("zookeeper.connect") == "" || (!isWurstmeister && !isBitnami) {
 		return
 	}
 	for _, key := range []string{"offsets.topic.replication.factor", "transaction.state.log.replication.factor"} {
@@ -163,7 +163,7 @@ func (t *translation) followCopiedFiles() {
 		}
 	}
 	if name, isBelow := strings.CutPrefix(t.in.JAASFile, bitnamiConfigDir+"/"); isBelow {
-		if file := t.findBitnami(name); file != "" || name == bitnamiJAASFile && t.bitnami {
+		if file := t.findBitnami(name); file != "" || (name == bitnamiJAASFile && t.bitnami) {
 			t.out.JAASFile = file // if there is none, older versions of the script write one from the variables for users
 		}
 	}
@@ -194,7 +194,7 @@ func (t *translation) mapTopics() {
 // mapApplyDir adds the image's directory for declarations to barnabas.apply.files, if it is mounted.
 func (t *translation) mapApplyDir() {
 	const key, dir = "barnabas.apply.files", "/etc/barnabas/apply.d"
-	if entries, err := t.files.ReadDir(dir); len(entries) > 0 || err != nil && !isMissing(err) {
+	if entries, err := t.files.ReadDir(dir); len(entries) > 0 || (err != nil && !isMissing(err)) {
 		t.out.Settings[key] = strings.TrimPrefix(t.setting(key)+","+dir, ",")
 	}
 }

@@ -161,7 +161,8 @@ func (t *translation) setJAAS(l Listener, mechanism string, isOfNodes bool, user
 		case password == "" && !isConfigured:
 			t.refuseDefaultPassword(prefix + "PASSWORD")
 		case password != "" && (!isConfigured || isSCRAM(mechanism)):
-			node = t.newUser(prefix+"PASSWORD", cmp.Or(t.use(prefix+"USER"), name), t.use(prefix+"PASSWORD"))
+			givenName := t.use(prefix + "USER")
+			node = t.newUser(prefix+"PASSWORD", cmp.Or(givenName, name), t.use(prefix+"PASSWORD"))
 		}
 	}
 	if isConfigured {

@@ -25,7 +25,8 @@ func TestPageListsEachVariable(t *testing.T) {
 		}
 	}
 	for _, v := range Variables() {
-		if v.Reason = ""; listed[v.Name] != v {
+		v.Reason = ""
+		if listed[v.Name] != v {
 			t.Errorf("the page has %+v, and the code %+v", listed[v.Name], v)
 		}
 		delete(listed, v.Name)

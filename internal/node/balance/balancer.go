@@ -49,7 +49,8 @@ func (b *Balancer) Run(ctx context.Context) {
 			return
 		case <-time.After(pause):
 		}
-		if pause = idleInterval; b.Step(ctx, time.Now()) {
+		pause = idleInterval
+		if b.Step(ctx, time.Now()) {
 			pause = busyInterval
 		}
 	}
@@ -128,7 +129,8 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 	}
 	next := nextMoves(s, moves, room)
 	if len(next) == 0 && copying >= 0 {
-		if p := &s.Partitions[copying]; b.plan.noteReplacementWaiting(now) {
+		p := &s.Partitions[copying]
+		if b.plan.noteReplacementWaiting(now) {
 			b.Logger.Warn("Lost brokers are not replaced yet, because other reassignments are still running", "gone", ops.FormatIDs(gone), "waiting", len(moves),
 				"topic", p.Topic, "partition", p.Partition, "do", fmt.Sprintf("`barnabas config set cluster %s=0` lifts a limit on their rate; "+
 					"`barnabas cluster reassign %s:%d --cancel --execute` stops this one", ops.ReassignmentRateKey, p.Topic, p.Partition))
@@ -137,7 +139,8 @@ func (b *Balancer) step(ctx context.Context, cluster *ops.Cluster, now time.Time
 	}
 	b.plan.heldSince = time.Time{}
 	if len(next) == 0 {
-		if b.plan.moves = nil; len(moves) > 0 {
+		b.plan.moves = nil
+		if len(moves) > 0 {
 			return false, errors.New("the destination brokers have too little disk space, or a broker does not report its disks")
 		}
 		return false, nil

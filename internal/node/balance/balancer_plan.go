@@ -47,7 +47,8 @@ func (p *autoPlanner) trackDownBrokers(s *ops.State, now time.Time, replaceAfter
 		if !known {
 			since = now
 		}
-		if down[b.ID] = since; now.Sub(since) >= replaceAfter {
+		down[b.ID] = since
+		if now.Sub(since) >= replaceAfter {
 			gone = append(gone, b.ID)
 		}
 	}

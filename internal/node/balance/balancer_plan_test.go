@@ -86,7 +86,8 @@ func TestCopyCountsThoughAnotherReplicaIsAway(t *testing.T) {
 	if !isCopying(s, p) {
 		t.Error("broker 4 copies, and that does not count")
 	}
-	if p.ISR = []int32{1, 4}; isCopying(s, p) {
+	p.ISR = []int32{1, 4}
+	if isCopying(s, p) {
 		t.Error("a reassignment that only waits for broker 3 counts as a copy")
 	}
 }

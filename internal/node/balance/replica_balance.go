@@ -163,7 +163,8 @@ func (b *replicaBalancer) evenTopicOnce(topic int, counts map[int32]int, average
 					}
 					continue
 				}
-				if found++; best < 0 || abs(b.plan.partitions[i].Size-average) < abs(b.plan.partitions[best].Size-average) {
+				found++
+				if best < 0 || abs(b.plan.partitions[i].Size-average) < abs(b.plan.partitions[best].Size-average) {
 					best = i
 				}
 			}
@@ -285,7 +286,7 @@ func (b *replicaBalancer) evenCountsOnce(next map[[2]int32]int) bool {
 				next[pair] = i + 1
 				counts, size := b.counts[b.topicOf[i]], b.plan.partitions[i].Size
 				if counts[from] > counts[to] && b.mayMove(i, from, to) &&
-					(b.bytes[to]+size <= b.bytes[from] || b.bytes[to]+size <= b.mean+b.slack && b.bytes[from]-size >= b.mean-b.slack) {
+					(b.bytes[to]+size <= b.bytes[from] || (b.bytes[to]+size <= b.mean+b.slack && b.bytes[from]-size >= b.mean-b.slack)) {
 					b.move(i, from, to)
 					return true
 				}
@@ -321,7 +322,7 @@ func (p *Plan) BalanceLeaders() {
 				return cmp.Or(cmp.Compare(inTopic[a], inTopic[b]), cmp.Compare(p.preferred[a], p.preferred[b]))
 			})
 			// The outer loop terminates: each change makes this topic or the totals more even, and makes no topic less even.
-			if d := inTopic[first] - inTopic[least]; d > 1 || d == 1 && p.preferred[first]-p.preferred[least] > 1 {
+			if d := inTopic[first] - inTopic[least]; d > 1 || (d == 1 && p.preferred[first]-p.preferred[least] > 1) {
 				inTopic[first]--
 				inTopic[least]++
 				p.setPreferredLeader(t, least)

@@ -76,7 +76,7 @@ func (b *loadBalancer) swapBestPair(busy []int, from, to int32, leastGain int64)
 			if gain <= best {
 				continue
 			}
-			topicsStayEven := partitions[i].Topic == partitions[j].Topic || b.count(i, from) > b.count(i, to) && b.count(j, to) > b.count(j, from)
+			topicsStayEven := partitions[i].Topic == partitions[j].Topic || (b.count(i, from) > b.count(i, to) && b.count(j, to) > b.count(j, from))
 			if topicsStayEven && (b.allows == nil || b.allows(i, j, from, to)) {
 				given, taken, best = i, j, gain
 			}

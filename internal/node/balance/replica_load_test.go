@@ -116,7 +116,8 @@ func TestBalancePrefersNoDrainedOrAbsentLeader(t *testing.T) {
 		partitions = append(partitions, ops.Partition{Topic: "orders", Partition: i, Replicas: []int32{0, 1, 2, 3}})
 	}
 	p := NewPlan([]ops.Broker{{ID: 0, Live: true}, {ID: 1, Live: true}, {ID: 2, Live: true}, {ID: 3}}, partitions, 2)
-	if p.BalanceLeaders(); !maps.Equal(p.preferred, map[int32]int{0: 4, 1: 4}) {
+	p.BalanceLeaders()
+	if !maps.Equal(p.preferred, map[int32]int{0: 4, 1: 4}) {
 		t.Errorf("the preferred leaders are %v", p.preferred)
 	}
 }

@@ -191,7 +191,7 @@ func (p *Plan) remove(t *ops.Partition, id int32) {
 func (p *Plan) DrainLeaders(id int32) (left []*ops.Partition) {
 	for i := range p.partitions {
 		t := &p.partitions[i]
-		if len(t.Replicas) == 0 || t.Leader != id && t.Replicas[0] != id {
+		if len(t.Replicas) == 0 || (t.Leader != id && t.Replicas[0] != id) {
 			continue
 		}
 		if t.Replicas[0] != id && slices.Contains(t.ISR, t.Replicas[0]) {

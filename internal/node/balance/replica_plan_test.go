@@ -44,7 +44,7 @@ func TestReplicaPlanOfRandomClusters(t *testing.T) {
 		check("drain", p)
 
 		p = NewPlan(brokers, partitions, drained)
-		if left := p.DrainLeaders(drained); p.preferred[drained] != len(left) || factor > 1 && len(left) > 0 {
+		if left := p.DrainLeaders(drained); p.preferred[drained] != len(left) || (factor > 1 && len(left) > 0) {
 			t.Fatalf("seed %d: broker %d is still preferred %d times", seed, drained, p.preferred[drained])
 		}
 		check("drain --leaders", p)
@@ -117,7 +117,8 @@ func TestBalanceSpreadsOverRacksAgain(t *testing.T) {
 			}
 		}
 		again := NewPlan(brokers, p.partitions)
-		if again.BalanceReplicas(); len(again.Moves()) > 0 {
+		again.BalanceReplicas()
+		if len(again.Moves()) > 0 {
 			t.Errorf("%d brokers: the next plan moves %+v", len(brokers), again.Moves())
 		}
 	}
@@ -181,7 +182,8 @@ func TestBalanceGivesNewBrokerItsShareOfBytes(t *testing.T) {
 		}
 		// A few sizes need many exchanges.
 		share := float64(copied) / float64(total)
-		if allCopied += share; share > 0.65 {
+		allCopied += share
+		if share > 0.65 {
 			t.Errorf("seed %d, round %d: %.2f of the data is copied", seed, round, share)
 		}
 

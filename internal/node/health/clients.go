@@ -88,7 +88,8 @@ func (w *Watch) checkStalledGroups(now time.Time) []finding {
 		key := maphash.Comparable(r.seed, Position{Group: p.Group, Topic: p.Topic, Partition: p.Partition, Committed: p.Committed})
 		behind[key] = struct{}{}
 		if _, ok := r.behind[key]; ok {
-			if stuck++; p.End-p.Committed > worst.End-worst.Committed {
+			stuck++
+			if p.End-p.Committed > worst.End-worst.Committed {
 				worst = p
 			}
 		}

@@ -69,11 +69,13 @@ func findMetadataProblems(image *metadata.Image) (found []finding) {
 				}
 			}
 			if p.Leader == metadata.NoLeader {
-				if leaderless++; leaderless == 1 || t.Name < topic {
+				leaderless++
+				if leaderless == 1 || t.Name < topic {
 					topic, partition, waitsFor = t.Name, i, p.ISR
 				}
 			} else if len(p.ISR) < len(p.Replicas) && !p.IsReassigning() {
-				if behind++; behind == 1 || t.Name < firstBehind.Topic {
+				behind++
+				if behind == 1 || t.Name < firstBehind.Topic {
 					firstBehind = protocol.TopicPartition{Topic: t.Name, Partition: int32(i)}
 				}
 			}

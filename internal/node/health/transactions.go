@@ -32,7 +32,8 @@ func (w *Watch) checkHangingTransactions(now time.Time) []finding {
 	open := map[hanging.Transaction]bool{}
 	var candidates []hanging.Transaction
 	for _, t := range w.OpenTransactions() {
-		if open[t] = true; s.open[t] {
+		open[t] = true
+		if s.open[t] {
 			candidates = append(candidates, t)
 		}
 	}

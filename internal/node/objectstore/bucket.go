@@ -44,7 +44,7 @@ func openBucket(o Options, name, prefix string) (Store, error) {
 		ContinueHeaderThresholdBytes: -1,
 	}
 	if o.Endpoint != "" {
-		if u := parseURL(o.Endpoint); u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
+		if u := parseURL(o.Endpoint); (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" {
 			return nil, errors.New(keyPrefix + "endpoint must be https://host or https://host:port")
 		}
 		options.BaseEndpoint, options.UsePathStyle = &o.Endpoint, true

@@ -46,7 +46,8 @@ func TestOpenNamesTheWrongSetting(t *testing.T) {
 		{URL: "s3://bucket", CredentialsFile: "missing"}:  "open missing",
 	} {
 		_, err := Open(o)
-		if wantFailure(t, err, want); strings.Contains(fmt.Sprint(err), "hush") {
+		wantFailure(t, err, want)
+		if strings.Contains(fmt.Sprint(err), "hush") {
 			t.Errorf("a secret is shown: %v", err)
 		}
 	}

@@ -25,7 +25,9 @@ func Check(ctx context.Context, s Store) error {
 	if err := s.Put(ctx, key, body); err != nil {
 		return err
 	}
-	if err := cmp.Or(checkObject(ctx, s, key, body), s.Delete(ctx, key)); err != nil {
+	checkErr := checkObject(ctx, s, key, body)
+	deleteErr := s.Delete(ctx, key)
+	if err := cmp.Or(checkErr, deleteErr); err != nil {
 		return err
 	}
 	switch err := s.Read(ctx, key, 0, body); {

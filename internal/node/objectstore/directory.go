@@ -81,7 +81,8 @@ func writeSynced(root *os.Root, name string, body []byte) error {
 		err = platform.SyncData(f)
 	}
 	platform.Uncache(f, 0, int64(len(body)))
-	return cmp.Or(err, f.Close())
+	closeErr := f.Close()
+	return cmp.Or(err, closeErr)
 }
 
 // moveIntoFolder tries again if Delete or List removes a new folder while it is still empty.

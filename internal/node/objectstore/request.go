@@ -109,7 +109,8 @@ type progressReader struct {
 // Read implements io.Reader.
 func (r *progressReader) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p[:min(len(p), 4*progressSize)]) // the reader of a chunked body returns only when p is full
-	if r.unreported += n; r.unreported >= progressSize {
+	r.unreported += n
+	if r.unreported >= progressSize {
 		r.unreported = 0
 		r.onProgress()
 	}

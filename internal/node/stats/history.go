@@ -101,7 +101,8 @@ func (h *history) add(sample []reading) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for k, s := range h.series {
-		if s.values[h.count%Samples] = 0; h.count-s.used >= Samples {
+		s.values[h.count%Samples] = 0
+		if h.count-s.used >= Samples {
 			delete(h.series, k)
 			if k.topic != "" {
 				table, owner := h.seriesLimitAndOwner(k)
@@ -152,7 +153,8 @@ func (h *history) zeroCurveLocked() Series { return make(Series, min(h.count, Sa
 func (h *history) addToCurveLocked(c Series, s *seriesBuffer) {
 	at := h.count % Samples
 	for age := range c {
-		if at--; at < 0 {
+		at--
+		if at < 0 {
 			at = Samples - 1
 		}
 		c[age] += s.values[at].value()

@@ -119,7 +119,7 @@ func (h *history) groupLags(most int, may accessCheck) (all []GroupLag) {
 		g := byGroup[k.group]
 		g.Group = k.group
 		g.Lag += lag
-		if lag > largest[k.group] || lag == largest[k.group] && k.topic < g.Topic {
+		if lag > largest[k.group] || (lag == largest[k.group] && k.topic < g.Topic) {
 			g.Topic, largest[k.group] = k.topic, lag
 		}
 		byGroup[k.group] = g

@@ -27,7 +27,7 @@ func lag(group, topic string, partition int, value int64) reading {
 
 func TestSmallNumbersAreClose(t *testing.T) {
 	for n := int64(0); n < 1<<42; n += 1 + n/97 {
-		if got := toFloat16(n).value(); got > n || n-got > n/1000 || n < 2048 && got != n || toFloat16(n+1) < toFloat16(n) {
+		if got := toFloat16(n).value(); got > n || n-got > n/1000 || (n < 2048 && got != n) || toFloat16(n+1) < toFloat16(n) {
 			t.Fatalf("%d is kept as %d", n, got)
 		}
 	}

@@ -77,7 +77,8 @@ func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
 	who := limit.ByPrincipalAndNetwork(a.Principal, a.Host)
 	e := t.byKey[refusalKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}]
 	if e == nil {
-		if own := t.byClient[who]; !t.places.HasRoom(who, 1) {
+		own := t.byClient[who]
+		if !t.places.HasRoom(who, 1) {
 			if own == nil {
 				return
 			}

@@ -26,7 +26,8 @@ type ProblemCount struct {
 }
 
 func (t *ProblemCount) add(topic string, partition int) {
-	if t.Count++; t.Count == 1 {
+	t.Count++
+	if t.Count == 1 {
 		t.First = protocol.TopicPartition{Topic: topic, Partition: int32(partition)}
 	}
 }
@@ -59,8 +60,11 @@ func countTopics(image *metadata.Image, may accessCheck) *TopicCounts {
 		for n, p := range t.Partitions {
 			if isLeaderless(image, p) {
 				c.Leaderless.add(t.Name, n)
-			} else if load(p.Leader).Leads++; len(p.ISR) < len(p.Replicas) {
-				c.Behind.add(t.Name, n)
+			} else {
+				load(p.Leader).Leads++
+				if len(p.ISR) < len(p.Replicas) {
+					c.Behind.add(t.Name, n)
+				}
 			}
 			for _, id := range p.Replicas {
 				load(id).Replicas++

@@ -87,7 +87,8 @@ func (g *loginLimiter) debt(key loginAttemptKey, now time.Time) time.Duration {
 }
 
 func (g *loginLimiter) addDebt(key loginAttemptKey, d time.Duration, now time.Time) {
-	if d += g.debt(key, now); d <= 0 {
+	d += g.debt(key, now)
+	if d <= 0 {
 		delete(g.until, key)
 		return
 	}

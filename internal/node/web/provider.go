@@ -74,7 +74,8 @@ func (p *Provider) endpoints() (*endpoints, error) {
 	defer p.mu.Unlock()
 	if time.Now().After(p.until) {
 		p.known, p.err = p.discover()
-		if p.until = time.Now().Add(discoveryLifetime); p.err != nil {
+		p.until = time.Now().Add(discoveryLifetime)
+		if p.err != nil {
 			p.until = time.Now().Add(discoveryPause)
 		}
 	}

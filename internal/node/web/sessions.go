@@ -103,7 +103,8 @@ func (s *sessionTable) removeLocked(e *list.Element) {
 	gone := s.byUse.Remove(e).(*session)
 	delete(s.byKey, gone.key)
 	who := gone.Principal.WithoutGroups()
-	if s.counts[who]--; s.counts[who] == 0 {
+	s.counts[who]--
+	if s.counts[who] == 0 {
 		delete(s.counts, who)
 	}
 }

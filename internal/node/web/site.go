@@ -98,7 +98,9 @@ func (s *Server) serveSite(w http.ResponseWriter, r *http.Request) {
 		}
 		site.Refuse(w, r, f.status, f.message)
 	}
-	if f := cmp.Or(s.checkOriginAndHost(r), s.setClientAddress(r, c)); f != nil {
+	badOrigin := s.checkOriginAndHost(r)
+	badAddress := s.setClientAddress(r, c)
+	if f := cmp.Or(badOrigin, badAddress); f != nil {
 		refuse(f)
 		return
 	}
@@ -279,7 +281,8 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request, c *connection, be
 // beginSession answers a successful login. It gives the browser a new cookie, because an attacker may have planted the old
 // one (session fixation). If the browser has sent a certificate, the session ends when that is revoked.
 func (s *Server) beginSession(w http.ResponseWriter, r *http.Request, before sessionKey, who security.Login, next string) {
-	if certificate, isValid := CertificateValidity(r), who.IsValid; certificate != nil {
+	certificate, isValid := CertificateValidity(r), who.IsValid
+	if certificate != nil {
 		who.IsValid = func() bool { return certificate() == nil && isValid() }
 	}
 	s.sessions.remove(before)

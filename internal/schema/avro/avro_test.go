@@ -87,7 +87,7 @@ func TestTextIsOneForAllSpellings(t *testing.T) {
 func TestFloatDefaultMayBeInQuotes(t *testing.T) {
 	for given, want := range map[string]string{`"NaN"`: `"NaN"`, `"-Infinity"`: `"-Infinity"`, `"2"`: `2.0`, `"many"`: ""} {
 		s, err := Parse(`{"type":"record","name":"R","fields":[{"name":"f","type":"double","default":` + given + `}]}`)
-		if (err != nil) != (want == "") || err == nil && !strings.HasSuffix(s.Text(false), `"default":`+want+`}]}`) {
+		if (err != nil) != (want == "") || (err == nil && !strings.HasSuffix(s.Text(false), `"default":`+want+`}]}`)) {
 			t.Errorf("%s: %v", given, err)
 		}
 	}

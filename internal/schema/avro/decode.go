@@ -61,7 +61,8 @@ func (d *decoder) take(size int64) (b []byte) {
 }
 
 func (d *decoder) value(n *node, depth int) error {
-	if d.values++; d.values > document.MaxDataValues || depth > document.MaxDepth || d.out.Len() > d.maxBytes {
+	d.values++
+	if d.values > document.MaxDataValues || depth > document.MaxDepth || d.out.Len() > d.maxBytes {
 		return document.ErrDataTooLarge
 	}
 	switch n.kind {

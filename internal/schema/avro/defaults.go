@@ -14,7 +14,8 @@ import (
 // The work is limited to one check for each byte of the limit. A default of a union is tried with each branch, whose records
 // can contain unions again, so the work could grow exponentially.
 func (p *parser) isValidDefault(n *node, v *document.Value) (bool, error) {
-	if p.defaultChecks++; p.defaultChecks > p.options.Limit() {
+	p.defaultChecks++
+	if p.defaultChecks > p.options.Limit() {
 		return false, errors.New("the defaults of the schema are too complex")
 	}
 	switch n.kind {
@@ -24,7 +25,7 @@ func (p *parser) isValidDefault(n *node, v *document.Value) (bool, error) {
 		return v.Kind == document.Boolean, nil
 	case kindInt, kindLong:
 		i, err := strconv.ParseInt(v.Text, 10, 64)
-		return v.Kind == document.Number && err == nil && (n.kind == kindLong || i >= math.MinInt32 && i <= math.MaxInt32), nil
+		return v.Kind == document.Number && err == nil && (n.kind == kindLong || (i >= math.MinInt32 && i <= math.MaxInt32)), nil
 	case kindFloat, kindDouble:
 		return v.Kind == document.Number, nil
 	case kindBytes, kindString, kindEnum, kindFixed:
@@ -69,7 +70,7 @@ func (p *parser) isValidDefault(n *node, v *document.Value) (bool, error) {
 // readFloatText reports whether the field is a float or a double whose default is a number in quotes, which Avro's library
 // accepts. "NaN" and the infinities stay strings, and other defaults become numbers.
 func (f *field) readFloatText() bool {
-	if f.initial.Kind != document.Text || f.of.kind != kindFloat && f.of.kind != kindDouble {
+	if f.initial.Kind != document.Text || (f.of.kind != kindFloat && f.of.kind != kindDouble) {
 		return false
 	}
 	if isFloat(f.initial) {

@@ -40,7 +40,8 @@ func (e *encoder) text(s string) {
 }
 
 func (e *encoder) value(n *node, v *document.Value, depth int) error {
-	if e.steps += 1 + len(v.Text)/32; e.steps > maxEncodeSteps || depth > 2*document.MaxDepth || len(e.out) > document.MaxDataBytes {
+	e.steps += 1 + len(v.Text)/32
+	if e.steps > maxEncodeSteps || depth > 2*document.MaxDepth || len(e.out) > document.MaxDataBytes {
 		return document.ErrDataTooLarge
 	}
 	switch k := n.kind; {
@@ -107,7 +108,7 @@ func (e *encoder) encodeSimple(n *node, v *document.Value) bool {
 }
 
 func isFloat(v *document.Value) bool {
-	return v.Kind == document.Number || v.Kind == document.Text && (v.Text == "NaN" || v.Text == "Infinity" || v.Text == "-Infinity")
+	return v.Kind == document.Number || (v.Kind == document.Text && (v.Text == "NaN" || v.Text == "Infinity" || v.Text == "-Infinity"))
 }
 
 func (e *encoder) encodeUnion(n *node, v *document.Value, depth int) error {
@@ -153,7 +154,8 @@ func (e *encoder) record(n *node, v *document.Value, depth int) error {
 		f := &n.fields[i]
 		e.steps += len(f.name) / 32
 		given := v.Get(f.name)
-		if e.inDefault = was || given == nil; given == nil {
+		e.inDefault = was || given == nil
+		if given == nil {
 			given = f.initial
 		}
 		if given == nil {

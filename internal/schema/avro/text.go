@@ -74,7 +74,7 @@ func (w *textWriter) write(n *node, space string) {
 }
 
 func (w *textWriter) writeNamed(n *node, space string) {
-	if w.written[n] || n.imported && !w.resolve {
+	if w.written[n] || (n.imported && !w.resolve) {
 		w.text(n.relativeTo(space))
 		return
 	}

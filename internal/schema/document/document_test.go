@@ -18,7 +18,8 @@ func FuzzParse(f *testing.F) {
 		AppendText(&ours, text)
 		e := json.NewEncoder(&theirs)
 		e.SetEscapeHTML(false)
-		if e.Encode(text); ours.String()+"\n" != theirs.String() {
+		e.Encode(text)
+		if ours.String()+"\n" != theirs.String() {
 			t.Errorf("written as %s, want %s", &ours, &theirs)
 		}
 		v, err := Parse(text, Options{}.NewBudget())
@@ -27,7 +28,8 @@ func FuzzParse(f *testing.F) {
 		}
 		decode := func(text string) (v any) {
 			d := json.NewDecoder(strings.NewReader(text))
-			if d.UseNumber(); !json.Valid([]byte(text)) || d.Decode(&v) != nil {
+			d.UseNumber()
+			if !json.Valid([]byte(text)) || d.Decode(&v) != nil {
 				t.Fatalf("%q is not JSON", text)
 			}
 			return v

@@ -58,7 +58,8 @@ func (o Options) NewBudget() *Budget { return &Budget{memoryPerByte * o.Limit()}
 
 // Spend counts bytes before they are allocated. It returns ErrTooDense once the budget is used up.
 func (b *Budget) Spend(bytes int) error {
-	if b.left -= bytes; b.left < 0 {
+	b.left -= bytes
+	if b.left < 0 {
 		return ErrTooDense
 	}
 	return nil

@@ -48,7 +48,8 @@ type reader struct {
 func (r *reader) read(data []byte) (Value, error) {
 	if !jsontext.Value(data).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) {
 		// Unmarshal provides a descriptive error
-		return Value{}, cmp.Or(json.Unmarshal(data, new(json.RawMessage)), io.ErrUnexpectedEOF)
+		err := json.Unmarshal(data, new(json.RawMessage))
+		return Value{}, cmp.Or(err, io.ErrUnexpectedEOF)
 	}
 	if err := r.countItems(); err != nil {
 		return Value{}, err
@@ -72,7 +73,8 @@ func (r *reader) countItems() error {
 			return fmt.Errorf("values are nested more than %d levels deep", MaxDepth)
 		case len(open) > 0 && (c == ',' || r.sizes[open[len(open)-1]] == 0):
 			r.sizes[open[len(open)-1]]++
-			if values++; r.budget == nil && values > MaxDataValues {
+			values++
+			if r.budget == nil && values > MaxDataValues {
 				return fmt.Errorf("more than %d values", MaxDataValues)
 			}
 		}
@@ -162,7 +164,8 @@ func (r *reader) readContainer(kind Kind) (Value, error) {
 	r.pos++
 	for range size {
 		var key string
-		if r.peekToken(); kind == Object {
+		r.peekToken()
+		if kind == Object {
 			key = r.readString()
 		}
 		item, err := r.value()

@@ -21,13 +21,13 @@ func (c *comparison) meetsObject(reader, writer *node, at *document.Place) bool 
 	}
 	all = c.meetsRequired(reader, writer, at) && all
 	for _, name := range reader.propertyNames {
-		if !c.Step(1) || !all && c.IsTrying() {
+		if !c.Step(1) || (!all && c.IsTrying()) {
 			return false
 		}
 		all = c.readsProperty(reader, writer, name, at) && all
 	}
 	for _, name := range writer.propertyNames {
-		if !c.Step(1) || !all && c.IsTrying() {
+		if !c.Step(1) || (!all && c.IsTrying()) {
 			return false
 		}
 		if reader.properties[name] == nil {
@@ -56,7 +56,7 @@ func (c *comparison) meetsRequired(reader, writer *node, at *document.Place) boo
 
 // hasDefaultValue reports whether the schema, or the one that it refers to, has a default.
 func (n *node) hasDefaultValue() bool {
-	return n.hasDefault || len(n.all) == 1 && n.all[0].hasDefault
+	return n.hasDefault || (len(n.all) == 1 && n.all[0].hasDefault)
 }
 
 // readsProperty compares a property that one of the schemas names. It falls under its own schema and under each pattern that
@@ -125,7 +125,7 @@ func (c *comparison) readsOwnProperty(schema, writer *node, name string, at *doc
 func (c *comparison) readsUnnamedProperties(reader, writer *node, at *document.Place) bool {
 	all := true
 	for _, expression := range reader.patternNames {
-		if !c.Step(1) || !all && c.IsTrying() {
+		if !c.Step(1) || (!all && c.IsTrying()) {
 			return false
 		}
 		schema, here := reader.patterns[expression], &document.Place{In: at, Field: expression}
@@ -141,7 +141,7 @@ func (c *comparison) readsUnnamedProperties(reader, writer *node, at *document.P
 		}
 	}
 	for _, expression := range writer.patternNames {
-		if !c.Step(1) || !all && c.IsTrying() {
+		if !c.Step(1) || (!all && c.IsTrying()) {
 			return false
 		}
 		if reader.patterns[expression] == nil {

@@ -223,7 +223,8 @@ func (c *comparison) haveCounterparts(readers, writers []*node, at *document.Pla
 			if visited[r] == round || !c.canRead(readers[r], writers[w], at) {
 				continue
 			}
-			if visited[r] = round; owner[r] == 0 || assign(owner[r]-1, round, depth+1) {
+			visited[r] = round
+			if owner[r] == 0 || assign(owner[r]-1, round, depth+1) {
 				owner[r] = w + 1
 				return true
 			}
@@ -297,7 +298,7 @@ func (c *comparison) meetsTypes(reader, writer *node, at *document.Place) bool {
 }
 
 func (c *comparison) meetsNot(reader, writer *node, at *document.Place) bool {
-	if reader.not == nil || writer.not != nil && c.Try(func() bool { return c.canRead(writer.not, reader.not, at) }) {
+	if reader.not == nil || (writer.not != nil && c.Try(func() bool { return c.canRead(writer.not, reader.not, at) })) {
 		return true
 	}
 	return c.Fail(at, "NOT_TYPE_EXTENDED: the reader's schema in \"not\" excludes more than the writer's")
@@ -306,12 +307,12 @@ func (c *comparison) meetsNot(reader, writer *node, at *document.Place) bool {
 // meetsConditional compares if, then and else.
 func (c *comparison) meetsConditional(reader, writer *node, at *document.Place) bool {
 	r, w := reader.rare(), writer.rare()
-	if r.when == nil || r.then == nil && r.otherwise == nil {
+	if r.when == nil || (r.then == nil && r.otherwise == nil) {
 		return true
 	}
-	return w.when != nil && c.Try(func() bool {
+	return (w.when != nil && c.Try(func() bool {
 		return c.areEquivalent(r.when, w.when, at) && c.canRead(r.then, w.then, at) && c.canRead(r.otherwise, w.otherwise, at)
-	}) || c.Fail(at, "CONDITION_CHANGED: the reader has another \"if\", or its \"then\" or \"else\" accepts less")
+	})) || c.Fail(at, "CONDITION_CHANGED: the reader has another \"if\", or its \"then\" or \"else\" accepts less")
 }
 
 func (c *comparison) areEquivalent(a, b *node, at *document.Place) bool {
@@ -331,11 +332,11 @@ func (n *node) enumHasOnlyTypes(accepted typeSet) bool {
 
 // withinUpperBound reports whether the writer's bound keeps all values within the reader's.
 func withinUpperBound(reader, writer *float64) bool {
-	return reader == nil || writer != nil && *writer <= *reader
+	return reader == nil || (writer != nil && *writer <= *reader)
 }
 
 func withinLowerBound(reader, writer *float64) bool {
-	return reader == nil || writer != nil && *writer >= *reader
+	return reader == nil || (writer != nil && *writer >= *reader)
 }
 
 func (c *comparison) meetsEnum(reader, writer *node, at *document.Place) bool {
@@ -359,12 +360,12 @@ func (c *comparison) meetsNumbers(reader, writer *node, at *document.Place) bool
 		return true
 	}
 	all := true
-	if !withinUpperBound(reader.maximum, writer.maximum) && !withinUpperBound(reader.maximum, writer.below) ||
-		!withinUpperBound(reader.below, writer.below) && (writer.maximum == nil || *writer.maximum >= *reader.below) {
+	if (!withinUpperBound(reader.maximum, writer.maximum) && !withinUpperBound(reader.maximum, writer.below)) ||
+		(!withinUpperBound(reader.below, writer.below) && (writer.maximum == nil || *writer.maximum >= *reader.below)) {
 		all = c.Fail(at, "MAXIMUM_DECREASED: the reader's maximum is lower than the writer's")
 	}
-	if !withinLowerBound(reader.minimum, writer.minimum) && !withinLowerBound(reader.minimum, writer.above) ||
-		!withinLowerBound(reader.above, writer.above) && (writer.minimum == nil || *writer.minimum <= *reader.above) {
+	if (!withinLowerBound(reader.minimum, writer.minimum) && !withinLowerBound(reader.minimum, writer.above)) ||
+		(!withinLowerBound(reader.above, writer.above) && (writer.minimum == nil || *writer.minimum <= *reader.above)) {
 		all = c.Fail(at, "MINIMUM_INCREASED: the reader's minimum is higher than the writer's")
 	}
 	if reader.multipleOf != nil && (writer.multipleOf == nil || !isMultiple(*writer.multipleOf, *reader.multipleOf)) {
@@ -443,11 +444,11 @@ func (c *comparison) meetsContains(reader, writer *node, at *document.Place) boo
 		return true
 	}
 	// For a minimum the reader must count each item that the writer counts, and for a maximum no other.
-	hasEnough := r.leastContained() <= 0 || w.contains != nil && w.leastContained() >= r.leastContained() &&
-		c.Try(func() bool { return c.canRead(r.contains, w.contains, at) })
-	hasFewEnough := r.maxContains == nil || w.contains != nil && withinUpperBound(r.maxContains, w.maxContains) &&
-		c.Try(func() bool { return c.canRead(w.contains, r.contains, at) })
-	return hasEnough && hasFewEnough || c.Fail(at, "CONTAINS_NARROWED: the reader's contains, minContains or maxContains accepts fewer arrays")
+	hasEnough := r.leastContained() <= 0 || (w.contains != nil && w.leastContained() >= r.leastContained() &&
+		c.Try(func() bool { return c.canRead(r.contains, w.contains, at) }))
+	hasFewEnough := r.maxContains == nil || (w.contains != nil && withinUpperBound(r.maxContains, w.maxContains) &&
+		c.Try(func() bool { return c.canRead(w.contains, r.contains, at) }))
+	return (hasEnough && hasFewEnough) || c.Fail(at, "CONTAINS_NARROWED: the reader's contains, minContains or maxContains accepts fewer arrays")
 }
 
 func (m *rareKeywords) leastContained() float64 {

@@ -237,7 +237,7 @@ func typesOf(value string) typeSet {
 func (k *keywordReader) bound(inclusive, exclusive string) (with, without *float64) {
 	with = k.number(inclusive)
 	switch v := k.l.v.Get(exclusive); {
-	case v == nil || v.Kind == document.Boolean && v.Text == "false":
+	case v == nil || (v.Kind == document.Boolean && v.Text == "false"):
 		return with, nil
 	case v.Kind == document.Boolean:
 		return nil, with

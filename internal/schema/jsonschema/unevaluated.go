@@ -70,7 +70,7 @@ func evaluationOf(n *node, kind memberKind, isOutermost bool) evaluation {
 	for i, part := range parts {
 		m := part.rare()
 		rest := [...]*node{ofObjects: part.additional, ofArrays: part.items}[kind]
-		e.isTotal = e.isTotal || rest != nil || m.unevaluated[kind] != nil && (i > 0 || !isOutermost)
+		e.isTotal = e.isTotal || rest != nil || (m.unevaluated[kind] != nil && (i > 0 || !isOutermost))
 		e.isUnknown = e.isUnknown || m.address != ""
 		if kind == ofObjects {
 			for _, name := range part.propertyNames {
@@ -179,7 +179,7 @@ func (c *comparison) evaluatesAll(reader, writer *node, kind memberKind, around 
 	if !c.Step(stepsPerPair*(r.size+w.size)) || len(around) == maxConjuncts {
 		return false
 	}
-	if r.isTotal || w.isTotal || w.isUnknown && !r.isUnknown {
+	if r.isTotal || w.isTotal || (w.isUnknown && !r.isUnknown) {
 		return r.isTotal
 	}
 	around = append(slices.Clip(around), r.members)

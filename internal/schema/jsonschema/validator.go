@@ -66,7 +66,8 @@ func (c *Validator) Validate(v *document.Value) error {
 // spend charges steps to the work budget. It reports false if the validation must stop, because the budget is used up or a
 // fatal error occurred.
 func (c *Validator) spend(steps int) bool {
-	if c.steps -= steps; c.steps < 0 && c.fatal == nil {
+	c.steps -= steps
+	if c.steps < 0 && c.fatal == nil {
 		c.fatal = document.ErrDataTooLarge
 	}
 	return c.fatal == nil
@@ -167,7 +168,7 @@ func (c *Validator) isAmong(values map[string]bool, v *document.Value) bool {
 	number, _ := strconv.ParseFloat(v.Text, 64)
 	// Compare numerically, so that 1.0 equals 1. Above 2^53 that is unsafe, because a float64 cannot tell integers apart.
 	for text := range values {
-		if other, err := strconv.ParseFloat(text, 64); !c.spend(valueSteps+len(text)) || err == nil && other == number && math.Abs(number) < 1<<53 {
+		if other, err := strconv.ParseFloat(text, 64); !c.spend(valueSteps+len(text)) || (err == nil && other == number && math.Abs(number) < 1<<53) {
 			return true
 		}
 	}
@@ -175,7 +176,7 @@ func (c *Validator) isAmong(values map[string]bool, v *document.Value) bool {
 }
 
 func isOutOfBounds(size int, least, most *float64) bool {
-	return least != nil && float64(size) < *least || most != nil && float64(size) > *most
+	return (least != nil && float64(size) < *least) || (most != nil && float64(size) > *most)
 }
 
 func (n *node) checkNumber(text string) error {
@@ -257,7 +258,8 @@ func (c *Validator) checkArray(n *node, v *document.Value, depth int) error {
 			return document.InField(strconv.Itoa(i), err)
 		}
 		if n.uniqueItems {
-			if seen[c.canonicalKey(item)] = true; len(seen) <= i {
+			seen[c.canonicalKey(item)] = true
+			if len(seen) <= i {
 				return keywordViolation("uniqueItems")
 			}
 		}
@@ -265,7 +267,7 @@ func (c *Validator) checkArray(n *node, v *document.Value, depth int) error {
 			contained++
 		}
 	}
-	if m := n.more; m != nil && m.contains != nil && (contained == 0 && m.minContains == nil || isOutOfBounds(contained, m.minContains, m.maxContains)) {
+	if m := n.more; m != nil && m.contains != nil && ((contained == 0 && m.minContains == nil) || isOutOfBounds(contained, m.minContains, m.maxContains)) {
 		return keywordViolation("contains")
 	}
 	return nil

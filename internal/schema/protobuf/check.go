@@ -41,7 +41,8 @@ func (c *checker) fail(in *definition, format string, names ...string) {
 	for _, name := range names {
 		args = append(args, document.Truncate(name))
 	}
-	if c.err = fmt.Errorf(format, args...); in.kind != kindFile {
+	c.err = fmt.Errorf(format, args...)
+	if in.kind != kindFile {
 		c.err = fmt.Errorf("%.300s: %w", in.fullName(), c.err)
 	}
 }

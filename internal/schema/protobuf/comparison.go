@@ -42,7 +42,8 @@ const (
 
 // fail records a problem with a message of the writer, or with one of its fields.
 func (c *comparison) fail(in *definition, fieldName, format string, names ...string) {
-	if c.failures++; c.failures > maxFailures {
+	c.failures++
+	if c.failures > maxFailures {
 		return
 	}
 	at := placeOf(in)
@@ -181,7 +182,7 @@ func (c *comparison) compareField(reader, writer *field, inWriter *definition) {
 // registry, a field may get a label or lose it. Two of these changes are refused here, because they break the reader: it
 // skips a packed list, and it fails without a required field.
 func readsLabel(reader, writer *field) bool {
-	if writer.isRepeated() && !reader.isRepeated() || reader.isRequired() && !writer.isRequired() {
+	if (writer.isRepeated() && !reader.isRepeated()) || (reader.isRequired() && !writer.isRequired()) {
 		return false
 	}
 	return reader.label == writer.label || reader.label == noLabel || writer.label == noLabel

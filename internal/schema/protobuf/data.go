@@ -70,7 +70,8 @@ func (d *dataTypes) readMessageType(data []byte) (md protoreflect.MessageDescrip
 	if size <= 0 || in.Len() == 0 {
 		return nil, nil
 	}
-	if data = data[size:]; count == 0 {
+	data = data[size:]
+	if count == 0 {
 		return in.Get(0), data
 	}
 	for range count {
@@ -139,7 +140,8 @@ const messageSteps = 4
 // fitsJSONParseLimit reports whether a JSON value is small enough to pass to the library. The library parses the content of a
 // google.protobuf.Any once more for each enclosing Any; the parameter times is the resulting multiplier.
 func fitsJSONParseLimit(v *document.Value, depth, times int, steps *int) bool {
-	if *steps += times * (1 + len(v.Text)/128); v.Kind == document.Object {
+	*steps += times * (1 + len(v.Text)/128)
+	if v.Kind == document.Object {
 		*steps += messageSteps
 		if v.Get("@type") != nil {
 			times++
@@ -175,7 +177,8 @@ func (w *costEstimator) measureMessage(md protoreflect.MessageDescriptor, data [
 	fields, names := md.Fields(), 0
 	for i := range fields.Len() {
 		fd := fields.Get(i)
-		if names += len(fd.JSONName()); fd.Enum() != nil {
+		names += len(fd.JSONName())
+		if fd.Enum() != nil {
 			names += len(fd.Enum().Values().Get(0).Name())
 		}
 	}
@@ -197,7 +200,8 @@ func (w *costEstimator) measureMessage(md protoreflect.MessageDescriptor, data [
 		data = data[tagSize+size:]
 		switch wire {
 		case protowire.BytesType:
-			if value, _ = protowire.ConsumeBytes(value); number == 1 {
+			value, _ = protowire.ConsumeBytes(value)
+			if number == 1 {
 				typeURL = value
 			} else if number == 2 {
 				packed = value
@@ -220,7 +224,7 @@ func (w *costEstimator) measureMessage(md protoreflect.MessageDescriptor, data [
 			return err
 		}
 	}
-	if md.FullName() != "google.protobuf.Any" || typeURL == nil && packed == nil {
+	if md.FullName() != "google.protobuf.Any" || (typeURL == nil && packed == nil) {
 		return nil
 	}
 	return w.measureAny(typeURL, packed, depth)

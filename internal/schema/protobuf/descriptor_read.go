@@ -48,7 +48,8 @@ type wireValue struct {
 
 // consumeValue reads a value that is not a group. The size is negative if the data is malformed.
 func consumeValue(wire protowire.Type, data []byte) (v wireValue, size int) {
-	switch v.wire, size = wire, -1; wire {
+	v.wire, size = wire, -1
+	switch wire {
 	case protowire.VarintType:
 		v.number, size = protowire.ConsumeVarint(data)
 	case protowire.Fixed32Type:
@@ -72,7 +73,8 @@ func wireFields(data []byte, malformed func()) iter.Seq2[protowire.Number, wireV
 				malformed()
 				return
 			}
-			if data = data[tagSize+size:]; !yield(number, v) {
+			data = data[tagSize+size:]
+			if !yield(number, v) {
 				return
 			}
 		}
@@ -106,7 +108,7 @@ func readDescriptor(name string, data []byte, budget *document.Budget) (*file, e
 		}
 	}
 	f.hasNoText = f.syntax == editions // Confluent's clients for Java read an edition only as a descriptor
-	isKnown := f.syntax == "" || f.syntax == proto2 || f.syntax == proto3 || f.syntax == editions && edition == uint64(descriptorpb.Edition_EDITION_2023)
+	isKnown := f.syntax == "" || f.syntax == proto2 || f.syntax == proto3 || (f.syntax == editions && edition == uint64(descriptorpb.Edition_EDITION_2023))
 	if r.err == nil && !isKnown {
 		return nil, fmt.Errorf("%.200s: the syntax or edition of the descriptor is not supported", name)
 	}
@@ -125,8 +127,10 @@ func readDescriptor(name string, data []byte, budget *document.Budget) (*file, e
 		case tagFilePublic, tagFileWeak:
 			if v.wire != protowire.VarintType || v.number >= uint64(len(f.imports)) {
 				r.malformed()
-			} else if f.imports[v.number].modifier = "weak"; number == tagFilePublic {
+			} else if number == tagFilePublic {
 				f.imports[v.number].modifier = "public"
+			} else {
+				f.imports[v.number].modifier = "weak"
 			}
 		}
 	}
@@ -225,7 +229,7 @@ func (r *descriptorReader) readMessage(in *definition, data []byte, depth int) {
 		case number == tagMessageOptions:
 			r.keepOptions(&m.options, "MessageOptions", v)
 			for number, v := range wireFields(v.bytes, func() {}) {
-				m.isMapEntry = m.isMapEntry || number == tagMapEntry && v.number != 0
+				m.isMapEntry = m.isMapEntry || (number == tagMapEntry && v.number != 0)
 			}
 		}
 	}

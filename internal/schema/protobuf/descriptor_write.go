@@ -59,7 +59,8 @@ func (w *descriptorWriter) isWrapped(d *definition) bool {
 }
 
 func (w *descriptorWriter) appendTypeName(dst []byte, d *definition) []byte {
-	if dst = d.appendFullName(dst); w.isWrapped(d) {
+	dst = d.appendFullName(dst)
+	if w.isWrapped(d) {
 		dst = append(dst, "."+wrappedEnum...)
 	}
 	return dst
@@ -103,7 +104,8 @@ func (w *descriptorWriter) writeOptions(number protowire.Number, message string,
 		return
 	}
 	before, start := len(w.data), w.begin(number)
-	if w.writeOptionFields(options, m, scope); len(w.data) == start {
+	w.writeOptionFields(options, m, scope)
+	if len(w.data) == start {
 		w.data = w.data[:before]
 	} else {
 		w.end(start)
@@ -250,7 +252,8 @@ func (w *descriptorWriter) writeFields(m *definition) {
 	nextIndex, sharesJSONName := int32(len(indexes)), w.sharedJSONNames(m)
 	for _, f := range m.fields {
 		start := w.begin(tagMessageField)
-		if w.writeField(f, m); sharesJSONName[f] {
+		w.writeField(f, m)
+		if sharesJSONName[f] {
 			w.writeString(tagFieldJSONName, f.name)
 		}
 		if f.oneof != nil {
@@ -359,7 +362,7 @@ func (w *descriptorWriter) writeReserved(d *definition, rangeTag, nameTag protow
 func (w *descriptorWriter) enumValues(e *definition) []*field {
 	zero := slices.IndexFunc(e.fields, func(f *field) bool { return f.number == 0 })
 	switch isClosed := w.file.syntax != proto3 && w.file.syntax != editions; {
-	case zero == 0 || isClosed && len(e.fields) > 0 || zero < 0 && !w.forData:
+	case zero == 0 || (isClosed && len(e.fields) > 0) || (zero < 0 && !w.forData):
 		return e.fields
 	case zero < 0:
 		return append([]*field{{name: "_0"}}, e.fields...)

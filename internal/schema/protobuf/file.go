@@ -362,5 +362,5 @@ func (d *definition) hasName(name string) bool {
 			return false
 		}
 	}
-	return strings.TrimPrefix(name, ".") == d.file.pkg || name != "" && strings.HasSuffix(d.file.pkg, "."+name)
+	return strings.TrimPrefix(name, ".") == d.file.pkg || (name != "" && strings.HasSuffix(d.file.pkg, "."+name))
 }

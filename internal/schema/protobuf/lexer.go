@@ -45,7 +45,7 @@ func (l *lexer) failExpected(what string) {
 }
 
 func isIdentifierByte(c byte) bool {
-	return c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+	return c == '_' || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
 }
 
 func isWordByte(c byte) bool { return isIdentifierByte(c) || c == '.' || c == '-' || c == '+' }
@@ -86,7 +86,7 @@ func (l *lexer) next() string {
 func (l *lexer) skipSpace() {
 	for l.pos < len(l.text) {
 		switch rest := l.text[l.pos:]; {
-		case rest[0] == ' ' || '\t' <= rest[0] && rest[0] <= '\r':
+		case rest[0] == ' ' || ('\t' <= rest[0] && rest[0] <= '\r'):
 			l.pos++
 		case strings.HasPrefix(rest, "//"):
 			line, _, _ := strings.Cut(rest, "\n")
@@ -252,7 +252,7 @@ func appendEscaped(dst []byte, text string, keepsUTF8 bool) []byte {
 		c := text[i]
 		if known := strings.IndexByte(escapedBytes, c); known >= 0 {
 			dst = append(dst, '\\', escapeLetters[known])
-		} else if c < ' ' || c > '~' && !keepsUTF8 {
+		} else if c < ' ' || (c > '~' && !keepsUTF8) {
 			dst = append(dst, '\\', '0'+c>>6, '0'+c>>3&7, '0'+c&7)
 		} else {
 			dst = append(dst, c)

@@ -82,7 +82,8 @@ func (t *symbols) fullNamesSize(f *file) (size int) {
 		addOptions(d.options, d)
 		var last *oneof
 		for _, x := range d.fields {
-			if addOptions(x.options, d); x.isMap() {
+			addOptions(x.options, d)
+			if x.isMap() {
 				size += d.fullNameSize()
 			}
 			if x.oneof != nil && x.oneof != last && !f.isDescriptor { // a descriptor has counted the full names of its options

@@ -126,7 +126,8 @@ func (p *parser) parseValue(o *option) {
 		p.enter()
 		for o.kind = valueList; p.until("]"); p.accept(",") {
 			item := p.newOption("", false)
-			if p.parseValue(item); item.kind == valueList {
+			p.parseValue(item)
+			if item.kind == valueList {
 				p.fail("a list cannot contain a list")
 			}
 			o.items = append(o.items, item)
@@ -144,7 +145,8 @@ func (p *parser) parseMessageValue(o *option, closing string) {
 		item := p.newOption("", p.accept("["))
 		item.name = p.word("the name of a field")
 		if item.isExtension {
-			if item.name = strings.TrimPrefix(p.dottedName(item.name), "."); p.accept("/") { // the type of an Any
+			item.name = strings.TrimPrefix(p.dottedName(item.name), ".")
+			if p.accept("/") { // the type of an Any
 				item.name += "/" + p.word("a type")
 			}
 			p.expect("]")
@@ -262,7 +264,7 @@ func mergeLists(run []*option) *option {
 // normalizeOptions returns options sorted by name, with the full names of extensions. The parts of a message that were set
 // one by one are joined. An option that is not declared keeps its name and its parts.
 func (t *symbols) normalizeOptions(options []*option, scope *definition) (normal []*option) {
-	if len(options) == 0 || len(options) == 1 && !options[0].isExtension && options[0].isScalar() {
+	if len(options) == 0 || (len(options) == 1 && !options[0].isExtension && options[0].isScalar()) {
 		return options
 	}
 	options = slices.Clone(options)

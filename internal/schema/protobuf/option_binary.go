@@ -148,7 +148,8 @@ func (d *optionDecoder) appendValue(options []*option, o option, f *field, in *f
 		o.text = formatScalar(f.typ.name, v.number)
 	}
 	// Two bytes can stand for a long name.
-	d.err = cmp.Or(d.err, d.budget.Spend(optionBytes+nameFactor*(len(o.name)+len(o.text))))
+	overBudget := d.budget.Spend(optionBytes + nameFactor*(len(o.name)+len(o.text)))
+	d.err = cmp.Or(d.err, overBudget)
 	return append(options, new(o))
 }
 
@@ -253,7 +254,8 @@ func (w *descriptorWriter) writeOptionValue(o *option, f *field, scope *definiti
 		if !ok {
 			return
 		}
-		switch w.data = protowire.AppendTag(w.data, number, typ.wire); typ.wire {
+		w.data = protowire.AppendTag(w.data, number, typ.wire)
+		switch typ.wire {
 		case protowire.Fixed32Type:
 			w.data = protowire.AppendFixed32(w.data, uint32(n))
 		case protowire.Fixed64Type:

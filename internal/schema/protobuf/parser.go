@@ -32,7 +32,8 @@ func (p *parser) spend(bytes int) {
 
 // enter begins a level of nesting. The caller ends it with leave.
 func (p *parser) enter() {
-	if p.depth++; p.depth > 2*maxNesting {
+	p.depth++
+	if p.depth > 2*maxNesting {
 		p.fail("brackets are nested more than %d levels deep", 2*maxNesting)
 	}
 }
@@ -115,7 +116,8 @@ func (p *parser) addDefinition(in *definition, kind definitionKind, name string)
 }
 
 func (p *parser) parseMessageBody(m *definition) {
-	if p.enter(); p.depth > maxNesting {
+	p.enter()
+	if p.depth > maxNesting {
 		p.fail("messages are nested more than %d levels deep", maxNesting)
 	}
 	defer p.leave()
@@ -133,7 +135,7 @@ func (p *parser) parseMessageBody(m *definition) {
 		}
 	}
 	m.options = slices.DeleteFunc(m.options, func(o *option) bool {
-		m.isMapEntry = m.isMapEntry || o.is("map_entry") && o.text == "true"
+		m.isMapEntry = m.isMapEntry || (o.is("map_entry") && o.text == "true")
 		return o.is("map_entry")
 	})
 	m.finish()
@@ -180,7 +182,8 @@ func (p *parser) parseOneof(m *definition) {
 			p.parseOptionStatement(&o.options)
 		default:
 			f := p.parseField(m)
-			if f.oneof = o; f.label != noLabel || f.isMap() {
+			f.oneof = o
+			if f.label != noLabel || f.isMap() {
 				p.fail("the field %.100s is in a oneof, so it cannot have a label or be a map", f.name)
 			}
 			m.fields = append(m.fields, f)

@@ -91,7 +91,8 @@ func ordered[T any](p *printer, list []T, compare func(a, b T) int) []T {
 }
 
 func (p *printer) printFile(f *file) {
-	if p.file = f; f.syntax == editions {
+	p.file = f
+	if f.syntax == editions {
 		p.endLine(`edition = "2023";`)
 	} else {
 		p.endLine(`syntax = "`, cmp.Or(f.syntax, proto2), `";`)
@@ -110,7 +111,8 @@ func (p *printer) printFile(f *file) {
 		if i > 0 && imported == imports[i-1] {
 			continue
 		}
-		if p.write("import "); imported.modifier != "" {
+		p.write("import ")
+		if imported.modifier != "" {
 			p.write(imported.modifier, " ")
 		}
 		p.writeString(imported.path)
@@ -132,7 +134,7 @@ func (p *printer) explicitEntries(m *definition) (explicit map[*field]*definitio
 	follows := false
 	for _, d := range slices.Backward(m.types) {
 		if d.entryOf == nil {
-			follows = follows || d.kind == kindMessage && !d.isGroup
+			follows = follows || (d.kind == kindMessage && !d.isGroup)
 		} else if follows && !p.normalize {
 			if explicit == nil {
 				explicit = map[*field]*definition{}
@@ -223,7 +225,8 @@ func (p *printer) printField(f *field, in, entry *definition) {
 	}
 	p.write(" = ")
 	p.writeNumber(f.number)
-	if p.writeOptionList(f.options, in, f.name); f.isGroup {
+	p.writeOptionList(f.options, in, f.name)
+	if f.isGroup {
 		p.openBlock()
 		p.printMessageBody(f.typ.target)
 	} else {
@@ -236,7 +239,8 @@ func compareRanges(a, b numberRange) int {
 }
 
 func (p *printer) writeRange(r numberRange, highest int32) {
-	switch p.writeNumber(r.first); r.last {
+	p.writeNumber(r.first)
+	switch r.last {
 	case r.first:
 	case highest:
 		p.write(" to max")
@@ -254,7 +258,8 @@ func (p *printer) printReserved(d *definition, highest int32) {
 		p.endLine(";")
 	}
 	for _, name := range ordered(p, d.reservedNames, strings.Compare) {
-		if p.write("reserved "); p.file.syntax == editions && isIdentifier(name) {
+		p.write("reserved ")
+		if p.file.syntax == editions && isIdentifier(name) {
 			p.write(name)
 		} else {
 			p.writeString(name)
@@ -344,7 +349,8 @@ func (p *printer) printService(s *service) {
 }
 
 func (p *printer) writeMethodType(t typeName, streams bool) {
-	if p.write(" ("); streams {
+	p.write(" (")
+	if streams {
 		p.write("stream ")
 	}
 	p.writeType(t)
@@ -404,7 +410,8 @@ func (p *printer) writeItems(opening string, items []*option, writeItem func(*op
 	p.endLine(opening)
 	p.depth++
 	for i, item := range items {
-		if writeItem(item); i < len(items)-1 {
+		writeItem(item)
+		if i < len(items)-1 {
 			p.write(",")
 		}
 		p.endLine()

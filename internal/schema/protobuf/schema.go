@@ -101,7 +101,7 @@ func parseFile(name, text string, budget *document.Budget) (*file, error) {
 // A descriptor becomes a text, which all clients can read. It stays a descriptor if it has groups, an edition, or options
 // that are not declared.
 func (s *Schema) Text(normalize bool) string {
-	if s.file.hasNoText || !normalize && !s.file.isDescriptor {
+	if s.file.hasNoText || (!normalize && !s.file.isDescriptor) {
 		return s.text
 	}
 	return s.print(printer{normalize: normalize})
@@ -130,7 +130,8 @@ func (s *Schema) Serialized() (string, error) {
 		return s.text, nil
 	}
 	var c checker
-	if c.checkTypeNames(s.file); c.err != nil {
+	c.checkTypeNames(s.file)
+	if c.err != nil {
 		return "", c.err
 	}
 	w := newDescriptorWriter(s.file, s.symbols)

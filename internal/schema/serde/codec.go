@@ -142,7 +142,8 @@ func (c *Codec) Encode(text []byte, message string) (data []byte, err error) {
 func (c *Codec) Replace(part Part, text []byte) ([]byte, error) {
 	inHeader := idBytes
 	if c.Type == sr.TypeProtobuf {
-		if inHeader++; !bytes.HasPrefix(part.body(true), []byte{0}) {
+		inHeader++
+		if !bytes.HasPrefix(part.body(true), []byte{0}) {
 			return nil, errors.New("only the first message of a Protobuf schema can be replaced")
 		}
 	}

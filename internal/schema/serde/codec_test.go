@@ -169,7 +169,8 @@ func TestLargeSchemaIsNotHeldBetweenConversions(t *testing.T) {
 		if text, err := c.Decode(Prefixed([]byte(header+"\x02")), MaxBytes); string(text) != "1" {
 			t.Errorf("%s, %v", text, err)
 		}
-		if runtime.GC(); c.held != nil || c.cached.Value() != nil {
+		runtime.GC()
+		if c.held != nil || c.cached.Value() != nil {
 			t.Error("the parsed schema is still in memory")
 		}
 	}
@@ -183,7 +184,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, c := range codecs {
 			text, err := c.Decode(Prefixed(append([]byte(header), data...)), MaxBytes)
-			if err != nil || c.Type == sr.TypeProtobuf && data[0] != 0 {
+			if err != nil || (c.Type == sr.TypeProtobuf && data[0] != 0) {
 				continue
 			}
 			written, err := c.Encode(text, "")

@@ -86,7 +86,8 @@ func (s *Schemas) codec(ctx context.Context, name Name) (*Codec, error) {
 		err = l.add(ctx, schema.References)
 	}
 	var k cacheEntry
-	if k.err = err; err == nil {
+	k.err = err
+	if err == nil {
 		k.codec, k.err = newCodec(name.ID, schema, l.imports)
 	}
 	if k.err != nil {
@@ -100,7 +101,8 @@ func (s *Schemas) codec(ctx context.Context, name Name) (*Codec, error) {
 		size /= 20 // only its text is kept
 	}
 	size += entryBytes
-	if s.size += size; s.size > maxKeptBytes {
+	s.size += size
+	if s.size > maxKeptBytes {
 		clear(s.known)
 		s.size = size
 	}
@@ -144,7 +146,8 @@ func (l *importLoader) add(ctx context.Context, references []sr.SchemaReference)
 		if err != nil {
 			return err
 		}
-		if l.size += len(found.Schema.Schema); l.size > document.HighestMaxBytes || len(l.seen) > document.MaxImports {
+		l.size += len(found.Schema.Schema)
+		if l.size > document.HighestMaxBytes || len(l.seen) > document.MaxImports {
 			return errors.New("the schemas that it refers to are too many or too large")
 		}
 		if err := l.add(InContextOf(ctx, r.Subject), found.References); err != nil {

@@ -98,7 +98,7 @@ func (c *powerCut) survivingNode(name string, n *node) *node {
 	next.names = maps.Clone(n.syncedNames)
 	kept := chooseKeptCount(r, len(n.renames))
 	for i, x := range n.renames {
-		if c.order == PerMount && x.seq <= c.committed[n.mount] || c.order == PerDirectory && i < kept {
+		if (c.order == PerMount && x.seq <= c.committed[n.mount]) || (c.order == PerDirectory && i < kept) {
 			x.apply(next.names)
 		}
 	}

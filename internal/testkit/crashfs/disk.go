@@ -132,7 +132,8 @@ func (d *Disk) find(name string) (dir, n *node) {
 		if n == nil || n.names == nil {
 			return nil, nil
 		}
-		if dir = n; part != "" {
+		dir = n
+		if part != "" {
 			n = n.names[part]
 		}
 	}

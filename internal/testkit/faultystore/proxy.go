@@ -142,7 +142,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	keepsHalf := r.Method == http.MethodPut && p.draw(KeepHalf)
-	if keepsHalf || r.Method == http.MethodPut && p.draw(AckHalf) {
+	if keepsHalf || (r.Method == http.MethodPut && p.draw(AckHalf)) {
 		body = body[:len(body)/2]
 	}
 	resp, answer, err := p.forward(r, body)
@@ -156,7 +156,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 	maps.Copy(w.Header(), resp.Header)
 	w.WriteHeader(resp.StatusCode)
 	hangs := r.Method == http.MethodGet && p.draw(HangInBody)
-	if hangs || r.Method == http.MethodGet && p.draw(CutBody) {
+	if hangs || (r.Method == http.MethodGet && p.draw(CutBody)) {
 		w.Write(answer[:len(answer)/2])
 		http.NewResponseController(w).Flush()
 		if hangs {
@@ -175,7 +175,7 @@ func (p *Proxy) forward(r *http.Request, body []byte) (resp *http.Response, answ
 	if err != nil {
 		return nil, nil, err
 	}
-	if int64(len(body)) < r.ContentLength || r.Header.Get("Range") != "" && p.draw(IgnoreRange) {
+	if int64(len(body)) < r.ContentLength || (r.Header.Get("Range") != "" && p.draw(IgnoreRange)) {
 		if err := p.store.Sign(out); err != nil {
 			return nil, nil, err
 		}
@@ -202,7 +202,7 @@ func (p *Proxy) distortList(page []byte, isLate, isUnsorted bool) []byte {
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.written, func(_ string, at time.Time) bool { return time.Since(at) > p.opts.Lateness })
 	first := bytes.Index(page, []byte("<Contents>"))
-	if first < 0 || !isLate && !isUnsorted {
+	if first < 0 || (!isLate && !isUnsorted) {
 		return page
 	}
 	var entries [][]byte

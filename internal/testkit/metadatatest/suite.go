@@ -230,7 +230,7 @@ func subscribers(t *testing.T, e *env) {
 			t.Error("two calls at once")
 		}
 		defer inside.Add(-1)
-		if last != nil && d.Before != last || d.After != m {
+		if (last != nil && d.Before != last) || d.After != m {
 			t.Error("a delta is not between the images of two calls")
 		}
 		for _, topic := range d.TopicsCreated {
@@ -289,7 +289,7 @@ func readYourWrites(t *testing.T, e *env) {
 				// find the topic too.
 				name := fmt.Sprintf("topic-%d-%d", worker/2, i)
 				out, err := e.CreateTopics(e.ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}})
-				if err != nil || out[0].Err != nil && !errors.Is(out[0].Err, protocol.ErrTopicAlreadyExists) {
+				if err != nil || (out[0].Err != nil && !errors.Is(out[0].Err, protocol.ErrTopicAlreadyExists)) {
 					t.Error(err, out)
 				}
 				topic := e.Image().Topic(name)

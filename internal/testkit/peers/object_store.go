@@ -205,7 +205,8 @@ func (s *ObjectStore) send(method, path string) error {
 		return err
 	}
 	defer resp.Body.Close()
-	if text, _ := io.ReadAll(resp.Body); resp.StatusCode >= 300 {
+	text, _ := io.ReadAll(resp.Body)
+	if resp.StatusCode >= 300 {
 		return fmt.Errorf("%s %s: %s: %s", method, r.URL, resp.Status, text)
 	}
 	return nil

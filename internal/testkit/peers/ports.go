@@ -26,7 +26,8 @@ func holdPorts(count int) ([]*heldPort, error) {
 	var held []*heldPort
 	number := 20000 + (os.Getpid()*37+int(time.Now().UnixNano()/1000))%10000
 	for tried := 0; len(held) < count; tried++ {
-		if number++; number >= 32000 {
+		number++
+		if number >= 32000 {
 			number = 20000
 		}
 		p, err := holdPort(number)

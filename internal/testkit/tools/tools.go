@@ -169,7 +169,7 @@ func find(names []string) (missing []tool) {
 		if len(names) > 0 && !slices.Contains(names, t.name) {
 			continue
 		}
-		if t.installed == nil && !program(t.name) || t.installed != nil && !t.installed() {
+		if (t.installed == nil && !program(t.name)) || (t.installed != nil && !t.installed()) {
 			missing = append(missing, t)
 		}
 	}

@@ -121,7 +121,7 @@ var versionScripts = []script{
 			sorted = sorted && n > last
 			last = n
 			r, ok := t.target.ranges[int16(n)]
-			if n == 18 || t.target.kind.IsApache4() && n == 0 {
+			if n == 18 || (t.target.kind.IsApache4() && n == 0) {
 				continue // changed by newTarget
 			}
 			agrees = agrees && ok && int64(r[0]) == key.Get("MinVersion") && int64(r[1]) == key.Get("MaxVersion")

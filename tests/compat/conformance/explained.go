@@ -30,7 +30,7 @@ func explain(d difference) string {
 		if e.inCluster && !wideTopics {
 			continue
 		}
-		if (e.peer == "" || e.peer == d.Peer || e.peer == peers.Apache43 && d.Peer.IsApache4()) && (e.script == "" || matches("(?:"+e.script+")( v[0-9]+)?", d.Script)) && (e.event == 0 || e.event == d.Event) && matches(e.path, d.Path) && matches(e.asked, d.Asked) &&
+		if (e.peer == "" || e.peer == d.Peer || (e.peer == peers.Apache43 && d.Peer.IsApache4())) && (e.script == "" || matches("(?:"+e.script+")( v[0-9]+)?", d.Script)) && (e.event == 0 || e.event == d.Event) && matches(e.path, d.Path) && matches(e.asked, d.Asked) &&
 			matches(e.theirs, d.Theirs) && matches(e.ours, d.Ours) {
 			return e.why
 		}

@@ -78,7 +78,7 @@ func (t *T) prepare(key int16) {
 	}
 	t.real = append(t.real, standInPrefix, t.prefix)
 	t.ids.noSharedQuotas = key == 48
-	if key < 8 || key > 16 && key != 42 && key != 47 {
+	if key < 8 || (key > 16 && key != 42 && key != 47) {
 		return
 	}
 	t.offsetsTopic()

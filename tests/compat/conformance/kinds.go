@@ -44,7 +44,8 @@ func (m *maker) exchange() exchange {
 	n := m.rand.IntN(100)
 	k := &kinds[0]
 	for i := range kinds {
-		if n -= kinds[i].share; n < 0 {
+		n -= kinds[i].share
+		if n < 0 {
 			k = &kinds[i]
 			break
 		}

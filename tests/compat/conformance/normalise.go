@@ -93,7 +93,7 @@ func (s *symbols) value(key int16, field string, v any) any {
 		}
 		return out
 	case wire.List:
-		if key == 18 && (len(v) > 1 || len(v) == 1 && field == "SupportedFeatures") {
+		if key == 18 && (len(v) > 1 || (len(v) == 1 && field == "SupportedFeatures")) {
 			return wire.Raw("<" + field + ">") // see apiversions.go
 		}
 		out := wire.List{}
@@ -139,7 +139,7 @@ func (s *symbols) foreign(v any) bool {
 			return true // of DescribeLogDirs: its size depends on all scripts
 		}
 		for _, f := range v.Fields {
-			if name, ok := f.Value.(string); ok && (s.foreign(name) || s.noSharedQuotas && f.Name == "EntityName" && isSharedName(name)) {
+			if name, ok := f.Value.(string); ok && (s.foreign(name) || (s.noSharedQuotas && f.Name == "EntityName" && isSharedName(name))) {
 				return true
 			}
 			if entity, ok := f.Value.(wire.List); ok && f.Name == "Entity" && slices.ContainsFunc(entity, s.foreign) {

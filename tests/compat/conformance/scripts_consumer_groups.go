@@ -93,7 +93,8 @@ func (t *T) balance(members ...*consumerMember) {
 func (m *consumerMember) awaitTopics(count int) {
 	m.t.quiet(func() {
 		for range 1000 {
-			if m.do(m.confirm()); len(m.assigned) == count {
+			m.do(m.confirm())
+			if len(m.assigned) == count {
 				m.do(m.confirm())
 				return
 			}

@@ -139,7 +139,8 @@ func (s *shrinker) playAgain(kinds []peers.Kind, playings []playing, seen map[pe
 		var events map[peers.Kind][]event
 		same := true
 		for range 2 {
-			if s.number++; s.number > 9999 {
+			s.number++
+			if s.number > 9999 {
 				return
 			}
 			events = s.playOn(p)

@@ -48,7 +48,7 @@ func (m *maker) fields(fields []schema.Field, in string) *wire.Struct {
 		if !f.Versions.Contain(m.version) {
 			continue
 		}
-		if f.Tagged.Contain(m.version) && m.rand.IntN(8) > 0 || skippedFields[f.Name] {
+		if (f.Tagged.Contain(m.version) && m.rand.IntN(8) > 0) || skippedFields[f.Name] {
 			continue
 		}
 		s.Fields = append(s.Fields, wire.Field{Name: f.Name, Value: m.field(f, in)})
@@ -81,7 +81,7 @@ func (m *maker) harmless(s *wire.Struct, in string) {
 	case 8, 11:
 		// A group that all scripts see is not made.
 		if group, ok := s.Get("GroupId").(string); ok && in == "" && !strings.HasPrefix(group, standInPrefix) {
-			if generation, ok := s.Get("GenerationIdOrMemberEpoch").(int64); group != "" || m.api.Key == 8 && (!ok || generation < 0) {
+			if generation, ok := s.Get("GenerationIdOrMemberEpoch").(int64); group != "" || (m.api.Key == 8 && (!ok || generation < 0)) {
 				s.Set("GroupId", m.name(group))
 			}
 		}
@@ -422,7 +422,7 @@ func (m *maker) str(f *schema.Field, in string) any {
 	case "ProtocolName":
 		return pick(m, "range", "x", "")
 	}
-	if key == 51 && f.Name == "Name" || key == 50 && f.Name == "Name" {
+	if (key == 51 && f.Name == "Name") || (key == 50 && f.Name == "Name") {
 		return pick(m, m.name("user"), m.name("other"), m.name("third"), "")
 	}
 	switch {

@@ -42,7 +42,8 @@ func (d *differ) note(kind, name, difference string) {
 		return
 	}
 	c.different++
-	if d.shown++; d.shown <= 60 {
+	d.shown++
+	if d.shown <= 60 {
 		fmt.Printf("DIFFERENT %s: %s: %.600s\n", kind, name, difference)
 	}
 }

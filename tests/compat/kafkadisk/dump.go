@@ -59,7 +59,7 @@ func (r *runner) dump(dataDir string, before *state) error {
 		for i, p := range t.partitions {
 			at := fmt.Sprintf("%s-%d", name, i)
 			// Records below the log start may still lie in its segment.
-			if !strings.HasPrefix(name, "__") && (found[at] < len(p.records) || p.start == 0 && found[at] != len(p.records)) {
+			if !strings.HasPrefix(name, "__") && (found[at] < len(p.records) || (p.start == 0 && found[at] != len(p.records))) {
 				wrong = append(wrong, fmt.Errorf("%s: %d records in the files, a consumer read %d", at, found[at], len(p.records)))
 			}
 		}

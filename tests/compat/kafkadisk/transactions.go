@@ -157,7 +157,8 @@ func expectCommitted(ctx context.Context, admin *kadm.Client, addr string, offse
 			return fmt.Errorf("read up to offset %d, with %q so far: %w", end.Offset, got, err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			if next = r.Offset + 1; !r.Attrs.IsControl() {
+			next = r.Offset + 1
+			if !r.Attrs.IsControl() {
 				got = append(got, string(r.Value))
 			}
 		})

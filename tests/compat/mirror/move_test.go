@@ -66,7 +66,8 @@ func move(t *testing.T, kind peers.Kind, how string) {
 	program := must(cache.Barnabas())
 	run := func(args ...string) {
 		out, err := exec.Command(program, append([]string{"mirror", args[0], "old", "-b", target.Addr, "--timeout", "1m"}, args[1:]...)...).CombinedOutput()
-		if t.Logf("mirror %s:\n%s", args[0], out); err != nil {
+		t.Logf("mirror %s:\n%s", args[0], out)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -85,7 +85,8 @@ func load(t *testing.T, url, format string, body []byte, d time.Duration) int64 
 			}
 		})
 	}
-	if all.Wait(); written.Load() == 0 {
+	all.Wait()
+	if written.Load() == 0 {
 		t.FailNow()
 	}
 	return written.Load()
@@ -124,7 +125,8 @@ func TestSpeedOfREST(t *testing.T) {
 			ends, err := admin.ListEndOffsets(t.Context(), topic)
 			check(t, err)
 			count += warm
-			if ends.Each(func(o kadm.ListedOffset) { count -= o.Offset }); count != 0 {
+			ends.Each(func(o kadm.ListedOffset) { count -= o.Offset })
+			if count != 0 {
 				t.Errorf("%s lacks %d records", topic, count)
 			}
 			_, err = admin.DeleteTopic(t.Context(), topic)

@@ -129,7 +129,8 @@ func (g *jsonGenerator) change(s keywords, depth int) {
 		if name == "enum" || name == "required" || name == "type" {
 			break
 		}
-		if inner = oneOf(g, v...); g.IntN(3) == 0 {
+		inner = oneOf(g, v...)
+		if g.IntN(3) == 0 {
 			s[name] = append(v, g.schema(1))
 			return
 		}
@@ -144,7 +145,8 @@ func (g *jsonGenerator) change(s keywords, depth int) {
 				return
 			}
 			key := oneOf(g, slices.Sorted(maps.Keys(v))...)
-			if inner = v[key]; g.IntN(3) == 0 {
+			inner = v[key]
+			if g.IntN(3) == 0 {
 				delete(v, key)
 				return
 			}
@@ -181,7 +183,8 @@ func (g *jsonGenerator) pair(t *testing.T) (before, after string) {
 	defined := keywords{"type": oneOf(g, jsonTypes...)}
 	g.setKeyword(defined, 1)
 	s := keywords{"$schema": "http://json-schema.org/draft-07/schema#", "definitions": keywords{"d": defined}}
-	if g.mayRefer = true; g.isModern {
+	g.mayRefer = true
+	if g.isModern {
 		s["$schema"] = "https://json-schema.org/draft/2020-12/schema"
 	}
 	if kind := oneOf(g, "object", "object", "object", "array", ""); kind != "" {
@@ -216,7 +219,7 @@ type jsonPair struct {
 // isDocumentedException reports whether a change could rely on one of the two assumptions that docs/guides/schemas.md names.
 func (p jsonPair) isDocumentedException() bool {
 	both := p.Before + p.After
-	return strings.Contains(both, `"oneOf"`) || strings.Contains(both, `"default"`) && strings.Contains(both, `"required"`)
+	return strings.Contains(both, `"oneOf"`) || (strings.Contains(both, `"default"`) && strings.Contains(both, `"required"`))
 }
 
 func generateJSONPairs(t *testing.T, count int) (pairs []jsonPair, data []string) {
@@ -305,7 +308,8 @@ func TestGeneratedJSONPairs(t *testing.T) {
 		if answers[i] != "-" && p.isDocumentedException() {
 			documented++
 		} else if answers[i] != "-" {
-			if broken++; broken <= 5 {
+			broken++
+			if broken <= 5 {
 				t.Errorf("accepted, but %s becomes invalid:\n%s\n%s", answers[i], p.Before, p.After)
 			}
 		}

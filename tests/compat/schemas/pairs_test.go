@@ -97,7 +97,8 @@ func (g *generator) change(s *shape, isOutermost bool) {
 	case n == 1 && !isOutermost:
 		*s = shape{kind: "union", parts: []part{{of: &shape{kind: "null"}}, {of: new(*s)}}}
 	case n == 2 && s.name != "":
-		if s.alias = ""; g.IntN(2) == 0 {
+		s.alias = ""
+		if g.IntN(2) == 0 {
 			s.alias = s.name
 		}
 		s.name = g.name("N")
@@ -138,7 +139,8 @@ func (s *shape) fullName() string { return strings.TrimPrefix(s.space+"."+s.name
 func (g *generator) schema(s, root *shape) any {
 	out := map[string]any{"type": s.kind}
 	if s.name != "" {
-		if out["name"], out["namespace"] = s.name, s.space; s.alias != "" {
+		out["name"], out["namespace"] = s.name, s.space
+		if s.alias != "" {
 			out["aliases"] = []string{s.alias}
 		}
 	}
@@ -171,7 +173,8 @@ func (g *generator) schema(s, root *shape) any {
 	case "fixed":
 		out["size"] = s.size
 	case "enum":
-		if out["symbols"] = s.symbols; s.symbolDefault {
+		out["symbols"] = s.symbols
+		if s.symbolDefault {
 			out["default"] = s.symbols[0]
 		}
 	}

@@ -63,7 +63,7 @@ func fillMessage(r *rand.Rand, m protoreflect.Message, depth int) {
 	fields := m.Descriptor().Fields()
 	for _, i := range r.Perm(fields.Len()) {
 		switch fd := fields.Get(i); {
-		case fd.Cardinality() != protoreflect.Required && (r.IntN(5) == 0 || fd.Message() != nil && depth == 0):
+		case fd.Cardinality() != protoreflect.Required && (r.IntN(5) == 0 || (fd.Message() != nil && depth == 0)):
 		case fd.IsMap():
 			entries := m.Mutable(fd).Map()
 			entries.Set(sampleValue(r, fd.MapKey(), nil, 0).MapKey(), sampleValue(r, fd.MapValue(), entries.NewValue, depth))

@@ -183,7 +183,8 @@ func TestOutsideOpenTelemetryHistory(t *testing.T) {
 				t.Fatalf("the compiler refuses %s of %s", name, openTelemetryReleases[i])
 			}
 			before, existed := last[name]
-			if last[name] = now; !existed {
+			last[name] = now
+			if !existed {
 				continue
 			}
 			for _, pair := range [][2]protoVersion{{now, before}, {before, now}} {
@@ -199,7 +200,8 @@ func TestOutsideOpenTelemetryHistory(t *testing.T) {
 			}
 		}
 	}
-	if t.Logf("%d changes are accepted and %d refused", accepted, refused); refused == 0 {
+	t.Logf("%d changes are accepted and %d refused", accepted, refused)
+	if refused == 0 {
 		t.Error("no change is refused")
 	}
 }

@@ -68,7 +68,8 @@ func (g *generator) changeProto(m *protoModel) {
 	in := g.IntN(len(m.types))
 	typ := &m.types[in]
 	i := g.IntN(len(typ.fields))
-	switch f := &typ.fields[i]; g.IntN(14) {
+	f := &typ.fields[i]
+	switch g.IntN(14) {
 	case 0:
 		*f = g.protoField(m, in, f.number)
 	case 1, 2:

@@ -172,7 +172,7 @@ func (j *job) junit(ctx context.Context, lane int, name, wanted string, classes 
 	}
 	syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 	results, err := parseReport(report, j.kind.IsApache())
-	if err != nil || len(results) == 0 && exit != nil && exit.ExitCode() != 1 {
+	if err != nil || (len(results) == 0 && exit != nil && exit.ExitCode() != 1) {
 		return nil, fmt.Errorf("no report of %s (%v), see %s", name, errors.Join(err, exit), log.Name())
 	}
 	return results, os.RemoveAll(filepath.Join(dir, "tmp"))

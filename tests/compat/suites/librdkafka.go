@@ -176,7 +176,8 @@ func librdkafkaTests(path string) ([]string, error) {
 	}
 	var names []string
 	for _, m := range librdkafkaTest.FindAllStringSubmatch(string(data), -1) {
-		if name, flags := m[1], m[2]; !leftOut.MatchString(flags) {
+		name, flags := m[1], m[2]
+		if !leftOut.MatchString(flags) {
 			names = append(names, name)
 		}
 	}

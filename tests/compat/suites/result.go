@@ -53,7 +53,7 @@ func (o *outcome) complete(notRun map[string]bool, wanted *regexp.Regexp) {
 		}
 		unlisted := slices.DeleteFunc(slices.Clone(r.failures), func(name string) bool { _, ok := o.list[name]; return ok })
 		_, whole := o.list[r.name]
-		if whole || len(unlisted) == 0 && len(r.failures) > 0 {
+		if whole || (len(unlisted) == 0 && len(r.failures) > 0) {
 			r.status, r.reason = listed, strings.Join(reasons, "; ")
 		} else if len(r.failures) > 0 {
 			r.reason = strings.TrimSuffix("failed: "+strings.Join(unlisted, ", ")+": "+r.reason, ": ")

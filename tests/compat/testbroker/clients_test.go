@@ -41,7 +41,8 @@ func runTests(t *testing.T, folder string, env []string, command string) {
 		t.Fatal(err)
 	}
 	out, err := shell(t, dir, env, command)
-	if t.Log(out); err != nil {
+	t.Log(out)
+	if err != nil {
 		t.Error(err)
 	}
 }

@@ -26,7 +26,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "kubernetes: -only does not know", *only)
 		os.Exit(2)
 	}
-	if missing := exec.Command("micromamba", "--version").Run(); os.Geteuid() != 0 || missing != nil && *node == "" {
+	if missing := exec.Command("micromamba", "--version").Run(); os.Geteuid() != 0 || (missing != nil && *node == "") {
 		fmt.Println("skipped: a Kubernetes node needs root and micromamba")
 	} else if err := run(*node, *only, *from); err != nil {
 		fmt.Fprintln(os.Stderr, "kubernetes:", err)
@@ -83,7 +83,8 @@ func run(node, only, from string) (err error) {
 		default:
 			now, err = t.outside(cache, waysIn[kind], blocks(string(page), "sh outside"))
 		}
-		if noticed = errors.Join(noticed, now); err != nil {
+		noticed = errors.Join(noticed, now)
+		if err != nil {
 			break
 		}
 	}

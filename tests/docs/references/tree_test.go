@@ -106,7 +106,7 @@ func (tr *tree) addFile(name, content string) error {
 
 func (tr *tree) addWords(text string) {
 	separates := func(r rune) bool {
-		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '_' || r == '.')
+		return !(('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') || r == '_' || r == '.')
 	}
 	for dotted := range strings.FieldsFuncSeq(text, separates) {
 		tr.words[strings.Trim(dotted, ".")] = true

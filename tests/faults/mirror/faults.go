@@ -52,15 +52,18 @@ func (h *harness) kill(s *site, nodes ...*cluster.Node) error {
 // cutLink lets the source fall silent, and then resets all connections of the target.
 func (h *harness) cutLink() (err error) {
 	for _, n := range h.source.Nodes() {
-		err = cmp.Or(err, n.Signal(syscall.SIGSTOP))
+		stopErr := n.Signal(syscall.SIGSTOP)
+		err = cmp.Or(err, stopErr)
 	}
 	h.pause()
 	for _, n := range h.target.Nodes() {
-		err = cmp.Or(err, n.CutConnections())
+		cutErr := n.CutConnections()
+		err = cmp.Or(err, cutErr)
 	}
 	h.pause()
 	for _, n := range h.source.Nodes() {
-		err = cmp.Or(err, n.Signal(syscall.SIGCONT))
+		continueErr := n.Signal(syscall.SIGCONT)
+		err = cmp.Or(err, continueErr)
 	}
 	h.pause()
 	return err
@@ -98,7 +101,8 @@ func (h *harness) electUncleanly() error {
 		return err
 	})
 	defer h.pause()
-	return cmp.Or(err, s.StartNodes(others...))
+	startErr := s.StartNodes(others...)
+	return cmp.Or(err, startErr)
 }
 
 func (h *harness) failOver() error {
@@ -118,7 +122,10 @@ func (h *harness) failOver() error {
 		victim.Kill()
 		restarted <- victim.Start()
 	})
-	if err := cmp.Or(h.interruptAndRepeat("failover", "-x"), <-restarted, h.source.StartNodes(h.source.Nodes()...)); err != nil {
+	failoverErr := h.interruptAndRepeat("failover", "-x")
+	restartErr := <-restarted
+	startErr := h.source.StartNodes(h.source.Nodes()...)
+	if err := cmp.Or(failoverErr, restartErr, startErr); err != nil {
 		return err
 	}
 	return h.reverse()
@@ -137,7 +144,10 @@ func (h *harness) promote() error {
 }
 
 func (h *harness) reverse() error {
-	if err := cmp.Or(h.target.WaitForTransactions(), h.source.WaitForReplicas(), h.target.WaitForReplicas()); err != nil {
+	transactionsErr := h.target.WaitForTransactions()
+	sourceErr := h.source.WaitForReplicas()
+	targetErr := h.target.WaitForReplicas()
+	if err := cmp.Or(transactionsErr, sourceErr, targetErr); err != nil {
 		return err
 	}
 	h.source, h.target = h.target, h.source
@@ -183,10 +193,13 @@ func (l *load) produce(ctx context.Context, s *site, transactional ...kgo.Opt) {
 		context.AfterFunc(ctx, closeClient)
 		for i := 0; err == nil && ctx.Err() == nil; i++ {
 			if len(transactional) > 0 && i%5 == 0 {
-				err = cmp.Or(client.EndTransaction(ctx, i%15 != 0), client.BeginTransaction())
+				endErr := client.EndTransaction(ctx, i%15 != 0)
+				beginErr := client.BeginTransaction()
+				err = cmp.Or(endErr, beginErr)
 			}
 			r := &kgo.Record{Topic: topic, Partition: int32(i % partitions), Value: fmt.Appendf(nil, "<%d.%d>", l.round, l.sent.Add(1))}
-			if err = cmp.Or(err, client.ProduceSync(ctx, r).FirstErr()); err == nil {
+			produceErr := client.ProduceSync(ctx, r).FirstErr()
+			if err = cmp.Or(err, produceErr); err == nil {
 				l.mu.Lock()
 				l.acknowledged = append(l.acknowledged, r.Value)
 				l.mu.Unlock()

@@ -92,7 +92,9 @@ func (h *harness) run(duration time.Duration, only string) error {
 		}
 		defer s.client.Close()
 	}
-	if err := cmp.Or(h.source.CreateTopic(topic, partitions, nil), h.create()); err != nil {
+	topicErr := h.source.CreateTopic(topic, partitions, nil)
+	mirrorErr := h.create()
+	if err := cmp.Or(topicErr, mirrorErr); err != nil {
 		return err
 	}
 	chosen := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !strings.Contains(f.name, only) })
@@ -109,7 +111,8 @@ func (h *harness) run(duration time.Duration, only string) error {
 		h.load.start(h.source)
 		h.pause()
 		err := f.cause(h)
-		if h.load.stop(); err == nil {
+		h.load.stop()
+		if err == nil {
 			err = h.check()
 		}
 		if err != nil {
@@ -161,7 +164,7 @@ func (h *harness) read(ctx context.Context, s *site) (logs [partitions][]byte, e
 	for p := range int32(partitions) {
 		for i, n := range s.Nodes() {
 			replica, err := batches.Read(ctx, s.client, n.ID, topics[topic], p, h.starts[p])
-			if err != nil || i > 0 && !bytes.Equal(replica, logs[p]) {
+			if err != nil || (i > 0 && !bytes.Equal(replica, logs[p])) {
 				return logs, fmt.Errorf("partition %d in %s has %d bytes on broker %d, and %d others before: %v", p, s.Dir, len(replica), n.ID, len(logs[p]), err)
 			}
 			logs[p] = replica
@@ -171,7 +174,9 @@ func (h *harness) read(ctx context.Context, s *site) (logs [partitions][]byte, e
 }
 
 func (h *harness) check() error {
-	if err := cmp.Or(h.source.WaitForReplicas(), h.target.WaitForReplicas()); err != nil {
+	sourceErr := h.source.WaitForReplicas()
+	targetErr := h.target.WaitForReplicas()
+	if err := cmp.Or(sourceErr, targetErr); err != nil {
 		return err
 	}
 	var logs [partitions][]byte
@@ -193,7 +198,8 @@ func (h *harness) check() error {
 		case strings.Contains(state, " failed "):
 			fmt.Println("   the mirror has reported the difference")
 			held = append(held, copied[:]...)
-			return cmp.Or(h.interruptAndRepeat("recopy", "--save-to", h.saved, "-x"), errors.New("it has just been repaired"))
+			repairErr := h.interruptAndRepeat("recopy", "--save-to", h.saved, "-x")
+			return cmp.Or(repairErr, errors.New("it has just been repaired"))
 		}
 		if logs, err = h.read(ctx, h.source); err == nil && !reflect.DeepEqual(logs, copied) {
 			err = errors.New("the target differs from the source, and does not say so")
@@ -233,7 +239,7 @@ func (h *harness) checkRecords(inLogs, held []byte) error {
 		case count == 1:
 		case count == 0 && bytes.Contains(saved, value) && !h.load.mustStay[string(value)]:
 			givenUp++
-		case !h.mayDiverge || count == 0 && bytes.Contains(held, value):
+		case !h.mayDiverge || (count == 0 && bytes.Contains(held, value)):
 			return fmt.Errorf("the acknowledged record %s is %d times in the log", value, count)
 		}
 	}

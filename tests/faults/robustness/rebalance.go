@@ -186,7 +186,7 @@ func groupsAreEmpty(addr, scenario string, groups int) error {
 		}
 		left := ""
 		for _, g := range resp.Groups {
-			if g.ErrorCode != 0 || g.State != "Empty" && g.State != "Dead" {
+			if g.ErrorCode != 0 || (g.State != "Empty" && g.State != "Dead") {
 				left = fmt.Sprintf("group %q is %q with %d members, error %d", g.Group, g.State, len(g.Members), g.ErrorCode)
 			}
 		}

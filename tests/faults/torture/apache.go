@@ -29,7 +29,7 @@ func (r *runner) compareWithApache(count int) error {
 	random := rand.New(rand.NewSource(r.seed))
 	kinds := slices.DeleteFunc(pairs(r.seed, ""), func(p pair) bool {
 		return !slices.Contains([]string{"active .log", "older .log", ".index", ".timeindex", ".snapshot", "leader-epoch-checkpoint"}, p.file) ||
-			slices.Contains(nameDamages, p.damage) && p.damage != "missing"
+			(slices.Contains(nameDamages, p.damage) && p.damage != "missing")
 	})
 	next := 0
 	for done, round := 0, 0; done < count; round++ {
@@ -319,7 +319,7 @@ func settledView(addr string, tps []protocol.TopicPartition) (*view, error) {
 				waiting = waiting || p.isSettling()
 			}
 		}
-		if err == nil && !waiting || time.Now().After(deadline) {
+		if (err == nil && !waiting) || time.Now().After(deadline) {
 			return v, err
 		}
 	}

@@ -287,7 +287,7 @@ func (c *caseRun) judgeDamaged(tp protocol.TopicPartition, before, now *served, 
 		if was := t.records[offset]; was != text {
 			// Without its last records a coordinator finishes what it was doing once more.
 			again := isInternal(tp) && was == "" && offset >= from
-			if again || c.damage.foreign || c.damage.swapped && known(t, text) {
+			if again || c.damage.foreign || (c.damage.swapped && known(t, text)) {
 				c.outcome(outChanged)
 				continue
 			}
@@ -323,7 +323,7 @@ func (c *caseRun) judgeDamaged(tp protocol.TopicPartition, before, now *served, 
 	case lost != never:
 		c.outcome(outTailCut)
 		// After a kill nothing may know that there was a file or, without our own, what was in it.
-		unknown := c.damage.damage == "missing" || !c.noted && (c.damage.damage == "empty" || c.damage.damage == "truncate")
+		unknown := c.damage.damage == "missing" || (!c.noted && (c.damage.damage == "empty" || c.damage.damage == "truncate"))
 		if !c.loggedFor(tp.String()) && (c.scene.clean || !unknown) {
 			return errors.New("its tail was cut, and no line in the log names it")
 		}
@@ -369,7 +369,7 @@ func (c *caseRun) appendSome(addr string, v *view) (*view, error) {
 	for _, tp := range c.scene.partitions() {
 		p := v.partitions[tp]
 		_, damaged := c.damage.from[tp]
-		if p.code != 0 || isInternal(tp) || !damaged && !healthy {
+		if p.code != 0 || isInternal(tp) || (!damaged && !healthy) {
 			continue
 		}
 		if !damaged {

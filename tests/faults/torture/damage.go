@@ -198,7 +198,7 @@ func (d *damage) onLog(s *scene, dir string, random *rand.Rand) error {
 	var candidates []protocol.TopicPartition
 	for _, tp := range s.partitions() {
 		segments := s.truth[tp].segments
-		if n := len(segments); n > 1 || wantActive && n > 0 && segments[0].size > 0 {
+		if n := len(segments); n > 1 || (wantActive && n > 0 && segments[0].size > 0) {
 			candidates = append(candidates, tp)
 		}
 	}
@@ -314,7 +314,7 @@ func (d *damage) onPartitionFile(s *scene, dir string, random *rand.Rand) error 
 			return err
 		}
 		for _, e := range entries {
-			if e.Name() == d.file || filepath.Ext(e.Name()) == d.file && d.file[0] == '.' {
+			if e.Name() == d.file || (filepath.Ext(e.Name()) == d.file && d.file[0] == '.') {
 				places = append(places, place{tp, filepath.Join(s.truth[tp].dir, e.Name())})
 			}
 		}

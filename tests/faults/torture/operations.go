@@ -137,7 +137,7 @@ func (c *systemCase) runOperation(random *rand.Rand) error {
 		if err := c.appendToAll(1); err != nil {
 			return err
 		}
-		if err = c.healthy(); err == nil && (c.refused == "" || d.what == "error=EIO") || time.Now().After(end) {
+		if err = c.healthy(); (err == nil && (c.refused == "" || d.what == "error=EIO")) || time.Now().After(end) {
 			return err
 		}
 	}

@@ -288,7 +288,7 @@ func (c *systemCase) check(v *view) error {
 			}
 		}
 		for offset, text := range before.records {
-			if got, served := now.records[offset]; got != text && (served || offset >= now.start && newest[keyOf(text)] <= offset) {
+			if got, served := now.records[offset]; got != text && (served || (offset >= now.start && newest[keyOf(text)] <= offset)) {
 				return fmt.Errorf("%v: offset %d is served as %.200q, was %.200q", tp, offset, got, text)
 			}
 		}

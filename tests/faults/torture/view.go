@@ -67,7 +67,7 @@ func readView(addr string, partitions []protocol.TopicPartition) (*view, error) 
 func (v *view) untilLoaded(ask func() (protocol.ErrorCode, error)) (protocol.ErrorCode, error) {
 	offline := false
 	for tp, p := range v.partitions {
-		offline = offline || isInternal(tp) && p.code != 0
+		offline = offline || (isInternal(tp) && p.code != 0)
 	}
 	for deadline := time.Now().Add(patience); ; time.Sleep(2 * time.Millisecond) {
 		code, err := ask()

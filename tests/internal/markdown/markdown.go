@@ -46,7 +46,7 @@ func Blocks(page string) (blocks []Block) {
 		kind, end := kindOf(lines[i]), i+1
 		trimmed := strings.TrimSpace(lines[i])
 		if trimmed != "" {
-			inList = listMarker.MatchString(lines[i]) || inList && lines[i][0] == ' '
+			inList = listMarker.MatchString(lines[i]) || (inList && lines[i][0] == ' ')
 		}
 		switch {
 		case i == 0 && trimmed == "---":

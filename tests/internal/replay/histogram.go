@@ -42,7 +42,8 @@ func (h *Histogram) Max() time.Duration { return h.max }
 func (h *Histogram) Quantile(q float64) time.Duration {
 	rank := int64(q * float64(h.total))
 	for i, n := range h.counts {
-		if rank -= n; rank < 0 {
+		rank -= n
+		if rank < 0 {
 			return min(upperEnd(i), h.max)
 		}
 	}

@@ -176,7 +176,7 @@ func (c *loadConn) run(ctx context.Context, load Load, bytes *atomic.Int64) erro
 		c.stats.Bytes += int64(answers * c.size)
 		flying -= answers
 		total := bytes.Add(int64(answers * c.size))
-		if answers == 0 || ctx.Err() != nil || load.MaxBytes > 0 && total >= load.MaxBytes {
+		if answers == 0 || ctx.Err() != nil || (load.MaxBytes > 0 && total >= load.MaxBytes) {
 			continue
 		}
 		// The slots of sent that just became free are the ones before next.
@@ -244,7 +244,8 @@ func Paced(ctx context.Context, load Load) (Stats, error) {
 				if err == nil {
 					err = c.check(append(binary.BigEndian.AppendUint32(nil, uint32(len(answer))), answer...))
 				}
-				if errs[i] = err; err != nil {
+				errs[i] = err
+				if err != nil {
 					return
 				}
 				stats[i].Latency.Add(time.Since(due(n)))

@@ -85,7 +85,7 @@ func (o *Options) checkFlagConflicts() error {
 		return bad("With --producer you must specify a --topic")
 	case o.idempotent && !o.Producer:
 		return bad("The --idempotent option is only available if --producer is set")
-	case o.Consumer && (len(o.topics) == 0 || len(o.groups) == 0 || !o.Producer && (o.cluster || len(o.transactionalIDs) > 0)):
+	case o.Consumer && (len(o.topics) == 0 || len(o.groups) == 0 || (!o.Producer && (o.cluster || len(o.transactionalIDs) > 0))):
 		return bad("With --consumer you must specify a --topic and a --group and no --cluster or --transactional-id option should be specified.")
 	}
 	return nil

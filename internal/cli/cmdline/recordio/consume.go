@@ -188,7 +188,8 @@ func (c *consumer) printRanges() error {
 	err := records.Read(ctx, c.cl, c.ranges, options, func(batch []*kgo.Record) error {
 		idle.Stop()
 		defer idle.Reset(wait)
-		if printErr = c.printRecords(batch); c.read == c.o.Max {
+		printErr = c.printRecords(batch)
+		if c.read == c.o.Max {
 			stop()
 		}
 		return printErr

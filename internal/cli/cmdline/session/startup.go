@@ -42,7 +42,7 @@ func (e *Env) startupOptions(c *clientconf.Client) []kgo.Opt {
 	e.firstConnect.Do(func() { e.firstConnectAt = time.Now() })
 	mayBeStarting := func() bool {
 		waited := time.Since(e.firstConnectAt)
-		return waited < min(startupGrace, e.Timeout/2) || waited < startupLimit && platform.HasYoungProcess("start", startupLimit)
+		return waited < min(startupGrace, e.Timeout/2) || (waited < startupLimit && platform.HasYoungProcess("start", startupLimit))
 	}
 	return []kgo.Opt{kgo.DialTLSConfig(nil), kgo.Dialer(retryWhileRefused(dial, servers[0], mayBeStarting))}
 }
@@ -71,5 +71,5 @@ func isLoopback(server string) bool {
 		return false
 	}
 	address, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && address.IsLoopback()
+	return host == "localhost" || (err == nil && address.IsLoopback())
 }

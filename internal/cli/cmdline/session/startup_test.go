@@ -24,7 +24,8 @@ func TestRefusedConnectionIsRepeatedWhileABrokerMayBeStarting(t *testing.T) {
 	} {
 		dials := 0
 		dial := func(context.Context, string, string) (net.Conn, error) {
-			if dials++; dials <= tt.refusals {
+			dials++
+			if dials <= tt.refusals {
 				return nil, platform.ErrConnectionRefused
 			}
 			return nil, nil

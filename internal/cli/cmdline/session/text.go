@@ -9,7 +9,7 @@ import (
 // EscapeControls escapes the control characters in s, so that s cannot manipulate a terminal.
 func EscapeControls(s string) string {
 	for _, r := range s {
-		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == utf8.RuneError {
+		if r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) || r == utf8.RuneError {
 			quoted := strconv.Quote(s)
 			return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
 		}

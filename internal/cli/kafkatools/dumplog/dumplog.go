@@ -250,7 +250,7 @@ func (o *dumper) printRecord(h *protocol.RecordBatch, r *protocol.Record) {
 		return len(b)
 	}
 	showsData := o.PrintData && !h.IsControl()
-	if !o.SkipMetadata || showsData && (r.Key != nil || r.Value != nil) {
+	if !o.SkipMetadata || (showsData && (r.Key != nil || r.Value != nil)) {
 		o.out.WriteByte('|')
 	}
 	if !o.SkipMetadata {

@@ -80,7 +80,8 @@ func parse(args []string) (o options, err error) {
 			return o, fmt.Errorf("%s is not supported", name)
 		}
 		if !joined {
-			if i++; i == len(args) {
+			i++
+			if i == len(args) {
 				return o, fmt.Errorf("%s needs a value", name)
 			}
 			value = args[i]

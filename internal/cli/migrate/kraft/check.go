@@ -55,7 +55,8 @@ func (m *Migration) CheckBroker(id int32, o StepOptions) Verdict {
 			v.Reasons = append(v.Reasons, fmt.Sprintf("broker %d has a log of topic %s, which this user cannot describe: an empty disk could lose its only replica", id, topic))
 		}
 	}
-	if outage := ops.CheckRestart(m.State, id).Outage; o.AllowUnavailable {
+	outage := ops.CheckRestart(m.State, id).Outage
+	if o.AllowUnavailable {
 		v.Notes = append(v.Notes, outage...)
 	} else {
 		for _, line := range outage {

@@ -70,7 +70,7 @@ func uncomparableControllerSettings(files []SettingsFile) []string {
 // listenersDifferFromFile reports whether a described setting opens or protects listeners, and was changed while the broker
 // ran. Barnabas ignores such a change, so it would open a listener again that the operator has removed.
 func listenersDifferFromFile(c *kmsg.DescribeConfigsResponseResourceConfig) bool {
-	if c.Name != "listeners" && c.Name != "listener.security.protocol.map" || c.Source != kmsg.ConfigSourceDynamicBrokerConfig {
+	if (c.Name != "listeners" && c.Name != "listener.security.protocol.map") || c.Source != kmsg.ConfigSourceDynamicBrokerConfig {
 		return false
 	}
 	return !slices.ContainsFunc(c.ConfigSynonyms, func(s kmsg.DescribeConfigsResponseResourceConfigConfigSynonym) bool {

@@ -103,14 +103,15 @@ func (n *Node) readSettings(ctx context.Context, broker kmsg.Requestor, id int32
 	n.Settings = map[string]string{}
 	for _, r := range resources {
 		for _, c := range r.Configs {
-			n.IsOurs = n.IsOurs || c.Name == ownKey && c.Value != nil
+			n.IsOurs = n.IsOurs || (c.Name == ownKey && c.Value != nil)
 			if listenersDifferFromFile(&c) {
 				n.NotInFile = append(n.NotInFile, c.Name)
 			}
 			if c.Source == kmsg.ConfigSourceDefaultConfig {
 				continue
 			}
-			if n.Settings[c.Name] = ""; c.Value != nil {
+			n.Settings[c.Name] = ""
+			if c.Value != nil {
 				n.Settings[c.Name] = *c.Value
 			}
 		}

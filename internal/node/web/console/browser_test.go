@@ -177,7 +177,8 @@ func browseAndResetOffsets(t *testing.T, alice *tab) {
 	alice.dark(true)
 	dark := alice.run(background)
 	alice.picture("records-dark")
-	if alice.dark(false); alice.run(background) == dark {
+	alice.dark(false)
+	if alice.run(background) == dark {
 		t.Errorf("the page is %s in dark and in light", dark)
 	}
 	alice.visit("/groups")

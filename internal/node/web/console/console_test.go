@@ -60,7 +60,8 @@ func logIn(t *testing.T, b *brokertest.Broker, user, password string) *person {
 	t.Helper()
 	p := visitor(t, b)
 	p.get("/login")
-	if p.post("/login", "user", user, "password", password); p.status != http.StatusOK {
+	p.post("/login", "user", user, "password", password)
+	if p.status != http.StatusOK {
 		t.Fatalf("login of %s: status %d\n%s", user, p.status, p.page)
 	}
 	return p
@@ -364,7 +365,8 @@ func TestConsoleReadsFromEveryBroker(t *testing.T) {
 	for _, b := range brokers {
 		p := visitor(t, b)
 		for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // the other broker learns of the ACLs later
-			if p.get("/topics/t/records"); p.status == 200 && strings.Contains(p.page, "from 0.") && strings.Contains(p.page, "from 1.") {
+			p.get("/topics/t/records")
+			if p.status == 200 && strings.Contains(p.page, "from 0.") && strings.Contains(p.page, "from 1.") {
 				break
 			}
 			if time.Now().After(end) {

@@ -22,7 +22,7 @@ func TestContentIsShownAsWhatItIs(t *testing.T) {
 		{"an emoji of several", "👩\u200d🚀", "text", "👩\u200d🚀", "", false},
 	} {
 		c := formatForDisplay([]byte(tt.content), 63, true)
-		if c.Form != tt.form || c.Text != tt.text || c.Cut != tt.cut || tt.short != "" && c.Short != tt.short {
+		if c.Form != tt.form || c.Text != tt.text || c.Cut != tt.cut || (tt.short != "" && c.Short != tt.short) {
 			t.Errorf("%s: %+v", tt.name, c)
 		}
 	}

@@ -120,7 +120,7 @@ func (v *pageRequest) fillLags(rows []groupRow, topic string) {
 	client := v.newOpsClient()
 	offsets := ops.FetchOffsets(v.cluster.ctx, client, groups...)
 	for i, g := range offsets {
-		g.Positions = slices.DeleteFunc(g.Positions, func(o ops.Position) bool { return o.Committed < 0 || topic != "" && o.Topic != topic })
+		g.Positions = slices.DeleteFunc(g.Positions, func(o ops.Position) bool { return o.Committed < 0 || (topic != "" && o.Topic != topic) })
 		var topics []string
 		for _, o := range g.Positions {
 			topics = append(topics, o.Topic)
@@ -130,7 +130,8 @@ func (v *pageRequest) fillLags(rows []groupRow, topic string) {
 	}
 	err := ops.ReadLag(v.cluster.ctx, client, offsets...)
 	for i, g := range offsets {
-		if rows[i].Lag = -1; err == nil && g.Err == nil {
+		rows[i].Lag = -1
+		if err == nil && g.Err == nil {
 			rows[i].Lag = lagOf(g)
 		}
 	}

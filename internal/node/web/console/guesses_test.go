@@ -55,7 +55,8 @@ func TestGuessesOnHalfClosedConnectionsCount(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if response.Body.Close(); response.StatusCode != http.StatusTooManyRequests {
+			response.Body.Close()
+			if response.StatusCode != http.StatusTooManyRequests {
 				checked++
 			}
 		}

@@ -55,7 +55,8 @@ func TestLargeCluster(t *testing.T) {
 	p := visitor(t, b)
 	lag := fmt.Sprintf("Lag <strong>%d<", len(records))
 	for end := time.Now().Add(5 * time.Minute); !strings.Contains(strings.ReplaceAll(p.page, "\u202f", ""), lag); p.get("/") {
-		if time.Sleep(5 * time.Second); time.Now().After(end) {
+		time.Sleep(5 * time.Second)
+		if time.Now().After(end) {
 			t.Fatalf("the history does not have the lag:\n%s", p.page)
 		}
 	}
@@ -64,7 +65,8 @@ func TestLargeCluster(t *testing.T) {
 		"/topics/topic-00001/settings", "/groups", "/group?id=topic-00001", "/brokers", "/brokers/all/settings", "/security", "/security/refusals",
 		"/topics?sort=-size", "/topics?sort=-rate", "/topics?sort=-replicas", "/groups?sort=-lag", "/schemas", "/quotas", "/moves"} {
 		used := measure(p, path)
-		if slowest = max(slowest, used); path == "/" {
+		slowest = max(slowest, used)
+		if path == "/" {
 			overview = used
 		}
 	}

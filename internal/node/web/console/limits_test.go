@@ -71,7 +71,8 @@ func TestConnectionsOfOneClientAreLimited(t *testing.T) {
 	}
 	first.Close()
 	for end := time.Now().Add(patience); !served; _, served = connect() {
-		if time.Sleep(100 * time.Millisecond); time.Now().After(end) {
+		time.Sleep(100 * time.Millisecond)
+		if time.Now().After(end) {
 			t.Fatal("a closed connection keeps its place")
 		}
 	}

@@ -104,7 +104,8 @@ func TestRecordIsWrittenWithItsSchemas(t *testing.T) {
 	// Clients hash the encoded key.
 	partition := kgo.StickyKeyPartitioner(nil).ForTopic("payments").Partition(&kgo.Record{Key: []byte("\x00\x00\x00\x00\x01\x36")}, 7)
 	alice.wants("a record", 200, fmt.Sprintf("partition %d, offset 0", partition), "--key-schema latest --value-schema latest")
-	if alice.get(fmt.Sprintf("/topics/payments/records/%d/0/value", partition)); alice.page != "\x00\x00\x00\x00\x02\x06\x02\x06tip" {
+	alice.get(fmt.Sprintf("/topics/payments/records/%d/0/value", partition))
+	if alice.page != "\x00\x00\x00\x00\x02\x06\x02\x06tip" {
 		t.Errorf("the value is %q", alice.page)
 	}
 	alice.get("/topics/payments/records?where=note%3Dtip")

@@ -66,7 +66,8 @@ func (v *pageRequest) overviewPage() error {
 		return err
 	}
 	disks, err := v.disks(info)
-	if o.Disks = disks; isDenied(err) {
+	o.Disks = disks
+	if isDenied(err) {
 		o.Hidden = append(o.Hidden, *v.toDisplayedError(err))
 	} else if err != nil {
 		o.Troubles = append(o.Troubles, clusterProblem{false, "The disks of some brokers are not known.", toSentence(err.Error()), "barnabas cluster status", "/brokers"})

@@ -198,7 +198,8 @@ func TestLoginAtAProvider(t *testing.T) {
 		ends := time.Now().Add(lifetime).Unix()
 		issuer.change(nil, claims{"exp": ends}, false)
 		p := newVisitor()
-		if p.get(p.callback()); p.status != 200 && time.Now().Unix() >= ends {
+		p.get(p.callback())
+		if p.status != 200 && time.Now().Unix() >= ends {
 			continue
 		}
 		p.wants("a short token", 200)

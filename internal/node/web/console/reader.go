@@ -119,7 +119,7 @@ func (r *reader) scanBatches(b []byte, from, to int64) (next int64, err error) {
 	next = from
 	for len(b) > 0 {
 		h, err := protocol.ParseBatch(b)
-		if errors.Is(err, protocol.ErrBatchTruncated) || err == nil && h.Size() > len(b) {
+		if errors.Is(err, protocol.ErrBatchTruncated) || (err == nil && h.Size() > len(b)) {
 			return next, nil
 		}
 		if err != nil {
@@ -140,7 +140,8 @@ func (r *reader) scanBatches(b []byte, from, to int64) (next int64, err error) {
 }
 
 func (r *reader) examineRecord(record *protocol.Record, from, to int64) error {
-	if *r.budget -= int(record.SizeBytes); record.Offset >= to || *r.budget <= 0 {
+	*r.budget -= int(record.SizeBytes)
+	if record.Offset >= to || *r.budget <= 0 {
 		return errEnough
 	}
 	if record.Offset < from {

@@ -85,7 +85,8 @@ func TestHistoryIsOfAllBrokers(t *testing.T) {
 	for _, b := range brokers {
 		p := visitor(t, b)
 		for end := time.Now().Add(patience); !strings.Contains(p.page, "Records written <strong>") || strings.Contains(p.page, "Records written: 0/s now, at most 0/s"); p.get("/topics/a") {
-			if produce(t, c, &kgo.Record{Topic: "a"}); time.Now().After(end) {
+			produce(t, c, &kgo.Record{Topic: "a"})
+			if time.Now().After(end) {
 				t.Fatalf("the topic has no rate:\n%s", p.page)
 			}
 		}

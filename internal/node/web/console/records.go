@@ -72,7 +72,8 @@ func (r *activeReads) begin(who auth.Principal) (end func(), err error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.all--
-		if r.of[who]--; r.of[who] == 0 {
+		r.of[who]--
+		if r.of[who] == 0 {
 			delete(r.of, who)
 		}
 	}, nil
@@ -274,7 +275,8 @@ func (v *pageRequest) offsetRanges(p *recordsPage) (all []offsetRange, err error
 			s.last = min(max(offset, start), end)
 		case "time":
 			first, some := at[key]
-			if s.first = first; !some {
+			s.first = first
+			if !some {
 				s.first = end
 			}
 		}
@@ -347,7 +349,7 @@ func (v *pageRequest) readPageRecords(p *recordsPage, all []offsetRange) error {
 	// hasMore reports whether older records of a partition may belong on the page. That can be true even if the page is
 	// full, because other partitions may have filled it with records that are older still.
 	hasMore := func(s offsetRange) bool {
-		return s.last > s.start && (len(rows) < p.Limit || p.Partition == "" && s.oldestMs > rows[len(rows)-1].Time.UnixMilli())
+		return s.last > s.start && (len(rows) < p.Limit || (p.Partition == "" && s.oldestMs > rows[len(rows)-1].Time.UnixMilli()))
 	}
 	for round := 0; ; round++ {
 		for i := range all {
@@ -380,7 +382,7 @@ func (v *pageRequest) readPageRecords(p *recordsPage, all []offsetRange) error {
 			rows = rows[:min(len(rows), p.Limit)]
 		}
 		more := backward && slices.ContainsFunc(all, hasMore)
-		if !more || round == maxFurther || p.Live && p.Searches() || budget <= 0 {
+		if !more || round == maxFurther || (p.Live && p.Searches()) || budget <= 0 {
 			if more && (p.Searches() || p.Partition == "") {
 				p.Notes = append(p.Notes, "Older records have not been searched.")
 			}

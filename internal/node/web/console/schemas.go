@@ -43,7 +43,7 @@ func (d *decoder) decode(part serde.Part, maxBytes int) ([]byte, *serde.Codec, e
 		}
 		d.schemas, d.until, d.asked = serde.NewSchemas(client), time.Now().Add(decodeTimeout), map[serde.Name]bool{}
 	}
-	if !d.asked[part.Schema] && len(d.asked) == maxSchemas || time.Now().After(d.until) {
+	if (!d.asked[part.Schema] && len(d.asked) == maxSchemas) || time.Now().After(d.until) {
 		d.spent = true
 		return nil, nil, errSpent
 	}

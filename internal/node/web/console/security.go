@@ -179,7 +179,8 @@ func (v *pageRequest) readAddACLForm() (*addACLPage, []acl.Binding) {
 	} else if p.Prefixed {
 		b.PatternType = acl.Prefixed
 	}
-	if p.Group = v.trimmedFormValue("group"); p.Operation == "producer" || p.Operation == "consumer" {
+	p.Group = v.trimmedFormValue("group")
+	if p.Operation == "producer" || p.Operation == "consumer" {
 		return p, p.expandPreset(b)
 	}
 	p.Command = b.CreateCommand()

@@ -163,7 +163,8 @@ func (v *pageRequest) serveSettings(c *changeForm, of configResource, example st
 		{Name: "reset", Label: "Reset to the default", Value: normalizeLineEnds(v.r.PostFormValue("reset")), Kind: "lines", Help: "Names, one per line."},
 	}
 	set, reset := settingLines(c.Fields[0].Value), formLines(c.Fields[1].Value)
-	if c.Command = command(set, reset); len(set)+len(reset) == 0 {
+	c.Command = command(set, reset)
+	if len(set)+len(reset) == 0 {
 		c.Command = command([]string{"KEY=VALUE"}, nil)
 	}
 	if v.serveCommandIfRequested(c.Command) {

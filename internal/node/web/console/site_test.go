@@ -207,7 +207,8 @@ func TestOtherSitesCannotUseTheConsole(t *testing.T) {
 		}
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		for name, value := range tt.headers {
-			if r.Header.Set(name, value); name == "Host" {
+			r.Header.Set(name, value)
+			if name == "Host" {
 				r.Host = value
 			}
 		}

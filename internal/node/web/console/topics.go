@@ -99,7 +99,8 @@ func (v *pageRequest) topicsByName(p *topicsPage, search stats.Search) ([]string
 func (v *pageRequest) topicsInOrder(p *topicsPage, search stats.Search, info *clusterInfo) ([]string, error) {
 	// Every topic has partitions and replicas, so this answer has all names.
 	by := stats.Measure(p.Order.Column)
-	if search.Measure = stats.ByPartitions; by == stats.ByReplicas {
+	search.Measure = stats.ByPartitions
+	if by == stats.ByReplicas {
 		search.Measure = by
 	}
 	own, err := v.queryLocalStats(stats.Question{Search: &search})
@@ -133,7 +134,8 @@ func (v *pageRequest) topicsInOrder(p *topicsPage, search stats.Search, info *cl
 	})
 	skip, _ := strconv.Atoi(v.trimmedFormValue("skip"))
 	names, next := pageOf(names, skip, topicsOnPage)
-	if p.Later = skip > 0; next > 0 {
+	p.Later = skip > 0
+	if next > 0 {
 		p.Next = "?" + queryOf("find", p.Find, "only", p.Only, "sort", p.Order.String(), "skip", strconv.Itoa(next))
 	}
 	return names, nil

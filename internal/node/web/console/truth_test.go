@@ -51,7 +51,8 @@ func TestCommandsAndFormsMeanWhatWasEntered(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			p := *alice
-			if p.t = t; tt.fields == nil {
+			p.t = t
+			if tt.fields == nil {
 				p.get(tt.path)
 			} else {
 				p.post(tt.path, tt.fields...)

@@ -53,7 +53,7 @@ func (v *pageRequest) readSchemaChoices(p *producePage) {
 				c.Newest = &found[i]
 			}
 		}
-		c.Use = v.r.PostFormValue(field) != "" || v.r.Method != http.MethodPost && c.Newest != nil
+		c.Use = v.r.PostFormValue(field) != "" || (v.r.Method != http.MethodPost && c.Newest != nil)
 	}
 }
 
@@ -118,8 +118,10 @@ func (v *pageRequest) readProduceForm() (*producePage, *topicMetadata, error) {
 	if p.KeySchema.Use && p.Key != "" {
 		words = append(words, "--key-schema", "latest")
 	}
-	if p.Message = v.trimmedFormValue("message"); p.ValueSchema.Use && !p.Delete {
-		if words = append(words, "--value-schema", "latest"); p.Message != "" {
+	p.Message = v.trimmedFormValue("message")
+	if p.ValueSchema.Use && !p.Delete {
+		words = append(words, "--value-schema", "latest")
+		if p.Message != "" {
 			words = append(words, "--message", p.Message)
 		}
 	}

@@ -70,7 +70,7 @@ func (l *evictingListener) connectionToEvictLocked() (surplus *connection) {
 		if c.requests > 0 {
 			continue
 		}
-		if surplus == nil || of[c.client] > of[surplus.client] || of[c.client] == of[surplus.client] && c.idleSince.Before(surplus.idleSince) {
+		if surplus == nil || of[c.client] > of[surplus.client] || (of[c.client] == of[surplus.client] && c.idleSince.Before(surplus.idleSince)) {
 			surplus = c
 		}
 	}

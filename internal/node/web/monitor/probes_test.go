@@ -20,7 +20,7 @@ func TestOtherMachinesGetOnlyProbes(t *testing.T) {
 			r, w := httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, nil), httptest.NewRecorder()
 			r.RemoteAddr = from
 			s.server.Handler.ServeHTTP(w, r)
-			if (w.Code == http.StatusOK) != (isLocal || isProbe) || !isLocal && strings.Contains(w.Body.String(), "disk") {
+			if (w.Code == http.StatusOK) != (isLocal || isProbe) || (!isLocal && strings.Contains(w.Body.String(), "disk")) {
 				t.Errorf("%s from %s: %d %s", path, from, w.Code, w.Body)
 			}
 		}

@@ -163,7 +163,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			http.Error(w, "this path is turned off by barnabas.admin.debug.enable=false", http.StatusForbidden)
 			return
 		}
-		if (!isRemotelyAccessiblePath(r.URL.Path) || s.probesOnly && !isProbe(r.URL.Path)) && !isLocal(r) {
+		if (!isRemotelyAccessiblePath(r.URL.Path) || (s.probesOnly && !isProbe(r.URL.Path))) && !isLocal(r) {
 			http.Error(w, "this path is served only to the local machine: connect to localhost there, for example through ssh or kubectl port-forward", http.StatusForbidden)
 			return
 		}
@@ -220,7 +220,7 @@ func (s *Server) isKnownHostHeader(r *http.Request) bool {
 		return ok && local.AddrPort().Addr().Unmap() == addr.Unmap().WithZone("")
 	}
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
-	if host == "localhost" || s.host != "" && host == strings.ToLower(s.host) {
+	if host == "localhost" || (s.host != "" && host == strings.ToLower(s.host)) {
 		return true
 	}
 	own, err := os.Hostname()

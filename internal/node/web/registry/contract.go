@@ -79,8 +79,13 @@ func (c Contract) validate() error {
 	}
 	const migrationModes, dataModes = "UPGRADE DOWNGRADE UPDOWN", "WRITE READ WRITEREAD"
 	names := map[string]bool{}
-	return cmp.Or(validateRules(set.MigrationRules, migrationModes, names), validateRules(set.DomainRules, dataModes, names),
-		validateRules(set.EncodingRules, dataModes, names))
+	if err := validateRules(set.MigrationRules, migrationModes, names); err != nil {
+		return err
+	}
+	if err := validateRules(set.DomainRules, dataModes, names); err != nil {
+		return err
+	}
+	return validateRules(set.EncodingRules, dataModes, names)
 }
 
 var ruleName = regexp.MustCompile(`^[\pL_][\pL\p{Nd}_-]*$`)

@@ -140,14 +140,15 @@ func TestCostOfHostileSchemas(t *testing.T) {
 			fits := false
 			next := submittedSchema{kind: kind}
 			measure(0, func() { fits = next.read(text, nil, true) == nil })
-			if accepted = accepted && fits; fits {
+			accepted = accepted && fits
+			if fits {
 				largest = n
 				measure(1, func() { Full.compare(next, &Version{Schema: &Schema{Type: kind, Text: text}}, nil) })
 			}
 		}
 		t.Logf("%-24s accepted at %6d; read: %3d ms, %2d MB; compared: %3d ms, %2d MB", name, largest,
 			worst[0].time.Milliseconds(), worst[0].bytes>>20, worst[1].time.Milliseconds(), worst[1].bytes>>20)
-		if largest == 0 || max(worst[0].bytes, worst[1].bytes) > mostBytes || *timed && max(worst[0].time, worst[1].time) > mostTime {
+		if largest == 0 || max(worst[0].bytes, worst[1].bytes) > mostBytes || (*timed && max(worst[0].time, worst[1].time) > mostTime) {
 			t.Errorf("%s costs too much, or is never accepted", name)
 		}
 	}

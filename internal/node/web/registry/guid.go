@@ -55,7 +55,8 @@ func digestSchema(text string, references []Reference, c Contract) GUID {
 			write(r.Name, r.Doc, r.Kind, r.Mode, r.Type)
 			write(sortedSet(r.Tags)...)
 			writeMap(r.Params)
-			if write(r.Expr, r.OnSuccess, r.OnFailure); r.Disabled {
+			write(r.Expr, r.OnSuccess, r.OnFailure)
+			if r.Disabled {
 				write(present)
 			}
 		}

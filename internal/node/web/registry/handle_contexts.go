@@ -101,7 +101,7 @@ func (c *apiRequest) listContexts() (any, error) {
 	shown, seesAll := map[string]bool{"": true}, c.who.MayQuietly(acl.Describe, acl.Cluster())
 	err := c.withFreshState(func(s *State) error {
 		for context := range s.contexts {
-			shown[context] = shown[context] || seesAll && s.hasContext(context)
+			shown[context] = shown[context] || (seesAll && s.hasContext(context))
 		}
 		for subject := range s.subjects {
 			context := contextOf(subject)

@@ -88,7 +88,7 @@ func (c *apiRequest) readSchemaBody() (s submittedSchema, err error) {
 	if err := c.withFreshState(func(state *State) error { previous = state.latestVersion(c.subject); return nil }); err != nil {
 		return s, err
 	}
-	if previous == nil || !registers || s.id != 0 || len(s.references) > 0 || body.Type != "" && body.Type != previous.Schema.Type {
+	if previous == nil || !registers || s.id != 0 || len(s.references) > 0 || (body.Type != "" && body.Type != previous.Schema.Type) {
 		return s, errorf(codeInvalidSchema, "Empty schema")
 	}
 	s.kind, s.text, s.references = previous.Schema.Type, previous.Schema.Text, slices.Clone(previous.Schema.References)
@@ -127,7 +127,8 @@ func (c *apiRequest) readSubmittedSchema() (s submittedSchema, err error) {
 		}
 		err = errorf(codeInvalidSchema, "Invalid schema of type %s, details: %.1000s", s.kind, err)
 		if !s.options.Lenient {
-			if s.options.Lenient = true; s.read(text, imports, normalize) == nil {
+			s.options.Lenient = true
+			if s.read(text, imports, normalize) == nil {
 				s.invalid, err = err, nil
 			}
 		}

@@ -41,7 +41,7 @@ func (c *apiRequest) listSubjects() (any, error) {
 	var names []string
 	err := c.withFreshState(func(s *State) error {
 		names = slices.DeleteFunc(s.Subjects(deleted), func(name string) bool {
-			return !selects(name) || only && len(s.Versions(name, false)) > 0 || !mayReadSubject(c.who, name)
+			return !selects(name) || (only && len(s.Versions(name, false)) > 0) || !mayReadSubject(c.who, name)
 		})
 		return nil
 	})
@@ -81,7 +81,7 @@ func (c *apiRequest) findRequestedVersion(deleted bool) (v *Version, err error) 
 	readable := mayReadSubject(c.who, c.subject)
 	err = c.withFreshState(func(s *State) error {
 		v, err = s.Version(c.subject, number, deleted)
-		readable = readable || err == nil && s.isUsedBy(v, c.mayRead)
+		readable = readable || (err == nil && s.isUsedBy(v, c.mayRead))
 		return err
 	})
 	if !readable { // deny in the same way whether or not the version exists
@@ -188,7 +188,7 @@ func (c *apiRequest) listSchemas() (any, error) {
 			}
 		}
 		for _, name := range s.Subjects(deleted) {
-			if !selects(name) && list.aliases[name] == nil || !c.mayRead(name) {
+			if (!selects(name) && list.aliases[name] == nil) || !c.mayRead(name) {
 				continue
 			}
 			versions := s.Versions(name, deleted)
@@ -237,13 +237,15 @@ func (c *apiRequest) schemaInPath() (*Schema, error) {
 		isOwn = len(found) == 1 && found[0].Context == context
 		isCertain = isOwn && (!searches || found[0].subjects[subject])
 	}
-	if c.h.store.View(look); isCertain {
+	c.h.store.View(look)
+	if isCertain {
 		return found[0], nil
 	}
 	if err := c.refresh(); err != nil && !isOwn { // if the topic is unreadable, a match in the requested context will do
 		return nil, err
 	}
-	switch c.h.store.View(look); len(found) {
+	c.h.store.View(look)
+	switch len(found) {
 	case 0:
 		return c.denyHiddenSchema(id, subject)
 	case 1:

@@ -38,7 +38,8 @@ func removeKnown[ID comparable](ctx context.Context, s *Store, subject string, i
 		s.readToEnd(brief) // on failure, use the last known State
 		cancel()
 	}
-	if removeKnownSchemaIDs(s, subject, ids, idOf); len(ids) == 0 {
+	removeKnownSchemaIDs(s, subject, ids, idOf)
+	if len(ids) == 0 {
 		return nil
 	}
 	for {
@@ -61,7 +62,8 @@ func removeKnownSchemaIDs[ID comparable](s *Store, subject string, ids map[ID]bo
 	}
 	s.mu.RUnlock()
 	for _, v := range slices.Backward(versions) {
-		if delete(ids, idOf(v.Schema)); len(ids) == 0 {
+		delete(ids, idOf(v.Schema))
+		if len(ids) == 0 {
 			break
 		}
 	}

@@ -73,7 +73,8 @@ func (t *changingTopic) Read(_ context.Context, from int64) (all []byte, end int
 	t.passTime()
 	for n, b := range t.batches[:t.known] {
 		if h := t.header(n); h.LastOffset() >= from {
-			if all = append(all, b...); t.random.IntN(2) == 0 {
+			all = append(all, b...)
+			if t.random.IntN(2) == 0 {
 				break
 			}
 		}
@@ -120,7 +121,8 @@ func (t *changingTopic) Append(ctx context.Context, batch []byte) error {
 		t.mu.Unlock()
 		time.Sleep(time.Millisecond)
 		t.mu.Lock()
-		if t.passTime(); t.epoch != epoch {
+		t.passTime()
+		if t.epoch != epoch {
 			return protocol.ErrNotLeaderOrFollower
 		}
 		err = ctx.Err()
@@ -229,7 +231,7 @@ func (c *historyClient) step() {
 		id, err := c.store.register(c.t.Context(), workLimiter{}, subject, parsed(c.t, text))
 		c.history.mu.Lock()
 		defer c.history.mu.Unlock()
-		if have := c.history.texts[id]; err != nil || have != "" && have != text {
+		if have := c.history.texts[id]; err != nil || (have != "" && have != text) {
 			c.t.Errorf("seed %d: %s gets the id %d of %s, %v", c.seed, text, id, have, err)
 		}
 		c.history.texts[id] = text

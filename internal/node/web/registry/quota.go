@@ -26,7 +26,8 @@ func (m *workMeter) set(works bool) (worked bool) {
 	if worked = !m.since.IsZero(); worked {
 		m.used += now.Sub(m.since)
 	}
-	if m.since = (time.Time{}); works {
+	m.since = (time.Time{})
+	if works {
 		m.since = now
 	}
 	return worked

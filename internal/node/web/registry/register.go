@@ -68,12 +68,13 @@ func (s *State) comparisonFor(subject string, given Contract, earlier []*Version
 	settings, contract := s.Settings(subject), s.completeContract(subject, given)
 	c := comparison{level: settings.Level, validateFields: isTrue(settings.ValidateFields)}
 	if c.validateFields {
-		if c.reserved = contract.reservedFields(); len(earlier) > 0 {
+		c.reserved = contract.reservedFields()
+		if len(earlier) > 0 {
 			c.wasReserved = earlier[len(earlier)-1].Schema.reservedFields()
 		}
 	}
 	for _, v := range slices.Backward(earlier) {
-		if c.level == None || len(c.versions) > 0 && !c.level.isTransitive() {
+		if c.level == None || (len(c.versions) > 0 && !c.level.isTransitive()) {
 			break
 		}
 		if settings.Group == "" || v.Schema.property(settings.Group) == contract.property(settings.Group) {

@@ -402,7 +402,7 @@ func persist(t testing.TB, request func() error) error {
 	var refused *sr.ResponseError
 	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		err := request()
-		if err == nil || errors.As(err, &refused) && refused.StatusCode < 500 || t.Context().Err() != nil || time.Now().After(deadline) {
+		if err == nil || (errors.As(err, &refused) && refused.StatusCode < 500) || t.Context().Err() != nil || time.Now().After(deadline) {
 			return err
 		}
 	}
@@ -500,7 +500,8 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.Header.Set(tt.header, tt.value); tt.header == "Host" {
+		r.Header.Set(tt.header, tt.value)
+		if tt.header == "Host" {
 			r.Host = tt.value
 		}
 		response, err := http.DefaultClient.Do(r)

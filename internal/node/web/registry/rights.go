@@ -57,7 +57,7 @@ func (c *apiRequest) mayRead(subject string) bool { return mayReadSubject(c.who,
 // subject's topic. Subjects without a topic are for super users only.
 func authorizeSubject(c *request.Caller, op acl.Operation, subject string) error {
 	topic, ok := aclTopicOfSubject(c, subject)
-	if ok && c.May(op, acl.Resource{Type: acl.TopicResource, Name: topic}) || !ok && c.MayAsSuper(op, "Subject:"+subject) {
+	if (ok && c.May(op, acl.Resource{Type: acl.TopicResource, Name: topic})) || (!ok && c.MayAsSuper(op, "Subject:"+subject)) {
 		return nil
 	}
 	return errorf(codeForbidden, "User is denied operation %s on Subject: %s", op.Name(), subject)
@@ -122,5 +122,5 @@ func (c *apiRequest) authorizeContextCreation() error {
 // refusal.
 func mayWrite(c *request.Caller, subject string) bool {
 	topic, ok := aclTopicOfSubject(c, subject)
-	return ok && c.MayQuietly(acl.Write, acl.Resource{Type: acl.TopicResource, Name: topic}) || c.IsSuper()
+	return (ok && c.MayQuietly(acl.Write, acl.Resource{Type: acl.TopicResource, Name: topic})) || c.IsSuper()
 }

@@ -44,7 +44,7 @@ func matches(answer, want string) bool {
 	status, body, _ := strings.Cut(want, " ")
 	rest, ok := strings.CutPrefix(answer, status+" ")
 	return strings.HasPrefix(answer, want) ||
-		ok && json.Unmarshal([]byte(rest), &got) == nil && json.Unmarshal([]byte(body), &wanted) == nil && hasFields(got, wanted)
+		(ok && json.Unmarshal([]byte(rest), &got) == nil && json.Unmarshal([]byte(body), &wanted) == nil && hasFields(got, wanted))
 }
 
 func hasFields(got, want any) bool {

@@ -64,7 +64,8 @@ func TestHalfClosedConnectionDoesNotSkipTheQuota(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if response.Body.Close(); response.StatusCode != http.StatusOK {
+		response.Body.Close()
+		if response.StatusCode != http.StatusOK {
 			return
 		}
 	}

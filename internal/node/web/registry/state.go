@@ -153,7 +153,8 @@ func (s *State) uncountVersion(v *Version) {
 	s.size -= v.size
 	for _, r := range qualifyReferences(schema.Context, schema.References) {
 		to, by := versionKey{r.Subject, r.Version}, versionKey{v.Subject, v.Number}
-		if s.users[to][by]--; s.users[to][by] == 0 {
+		s.users[to][by]--
+		if s.users[to][by] == 0 {
 			delete(s.users[to], by)
 		}
 		if len(s.users[to]) == 0 {
@@ -195,7 +196,8 @@ func (s *State) unmarkGone(schema *Schema) {
 	s.goneSize -= schema.size
 	for _, r := range qualifyReferences(schema.Context, schema.References) {
 		to := versionKey{r.Subject, r.Version}
-		if delete(s.goneUsers[to], schema); len(s.goneUsers[to]) == 0 {
+		delete(s.goneUsers[to], schema)
+		if len(s.goneUsers[to]) == 0 {
 			delete(s.goneUsers, to)
 		}
 	}

@@ -91,7 +91,8 @@ func (s *State) checkTopicMemoryShare(isOfTopic func(subject string) bool) error
 			continue
 		}
 		for _, v := range versions {
-			if size += v.size; !counted[v.Schema] {
+			size += v.size
+			if !counted[v.Schema] {
 				counted[v.Schema] = true
 				size += v.Schema.size
 			}
@@ -244,7 +245,8 @@ func (s *State) planAddVersion(subject string, number, id int, given submittedSc
 	}
 	key, size := mustEncode(schemaKey{"SCHEMA", subject, number, 1}), own+len(given.text)
 	for _, v := range s.subjects[subject] {
-		if size += v.size + len(v.Schema.Text); v.Number == number {
+		size += v.size + len(v.Schema.Text)
+		if v.Number == number {
 			key = v.key // restoring a deleted version: reuse its key, which another registry may have encoded differently
 		}
 	}
@@ -317,7 +319,8 @@ func (s *State) deletionRecords(versions []*Version) (records []record) {
 	removed, retired := map[*Schema]int{}, 0
 	for _, v := range slices.Backward(versions) { // a version may refer to an earlier one
 		records = append(records, record{key: v.key})
-		if removed[v.Schema]++; removed[v.Schema] == v.Schema.versions {
+		removed[v.Schema]++
+		if removed[v.Schema] == v.Schema.versions {
 			retired = max(retired, v.Schema.ID)
 		}
 	}

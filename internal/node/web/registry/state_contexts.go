@@ -104,7 +104,8 @@ func (s *State) inheritIDs(earlier *State, isLost bool) {
 	for context, old := range earlier.contexts {
 		sp := s.ensureIDSpace(context)
 		sp.maxID = max(sp.maxID, old.maxID)
-		if sp.retireUpTo(old.maxRetired); isLost {
+		sp.retireUpTo(old.maxRetired)
+		if isLost {
 			sp.retireUpTo(old.maxID)
 		}
 	}
@@ -177,7 +178,7 @@ func (s *State) readableSchemas(id int, subject string, searches bool, sees func
 	if own != nil && own.isVisibleToCaller(subject, sees) {
 		found = append(found, own)
 	}
-	if !searches || own != nil && own.subjects[subject] {
+	if !searches || (own != nil && own.subjects[subject]) {
 		return found
 	}
 	for context, sp := range s.contexts {

@@ -27,7 +27,8 @@ func TestIDNeverMeansTwoSchemas(t *testing.T) {
 		write := func(records []record, err error) bool {
 			do(t, s, records, nil)
 			for _, r := range records {
-				if topic = slices.DeleteFunc(topic, func(old record) bool { return string(old.key) == string(r.key) }); r.value != nil {
+				topic = slices.DeleteFunc(topic, func(old record) bool { return string(old.key) == string(r.key) })
+				if r.value != nil {
 					topic = append(topic, r)
 				}
 			}
@@ -45,7 +46,8 @@ func TestIDNeverMeansTwoSchemas(t *testing.T) {
 				id = n
 			case 1, 2:
 				given.id, given.number = 1+random.IntN(12), random.IntN(4)
-				if write(s.planSetMode(subject, modeImport, true)); write(s.planImportVersion(subject, given)) {
+				write(s.planSetMode(subject, modeImport, true))
+				if write(s.planImportVersion(subject, given)) {
 					id = given.id
 					imported++
 				}
@@ -64,7 +66,7 @@ func TestIDNeverMeansTwoSchemas(t *testing.T) {
 				continue
 			}
 			name := fmt.Sprint(context, id)
-			if before, ok := meant[name]; ok && before != given.text || s.idSpaceOf(context).schemas[id].Text != given.text {
+			if before, ok := meant[name]; (ok && before != given.text) || s.idSpaceOf(context).schemas[id].Text != given.text {
 				t.Fatalf("seed %d: the id %s was %s, and is given to %s", seed, name, before, given.text)
 			}
 			meant[name] = given.text

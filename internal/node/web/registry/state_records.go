@@ -128,7 +128,7 @@ func (s *State) applySchema(subject string, number int, key, value []byte, timeM
 	sp := s.ensureIDSpace(context)
 	schema := sp.schemas[v.ID]
 	if schema == nil || schema.Text != v.Schema || schema.Type != cmp.Or(v.SchemaType, typeAvro) ||
-		v.MD5 == nil && !schema.Contract.equal(v.Contract) ||
+		(v.MD5 == nil && !schema.Contract.equal(v.Contract)) ||
 		!slices.Equal(qualifyReferences(context, schema.References), qualifyReferences(context, v.References)) {
 		if schema != nil { // another registry has reassigned the id
 			s.removeSchema(schema)

@@ -45,7 +45,8 @@ func (s *State) imports(context string, references []Reference) (list []document
 			if err != nil || r.Version < 1 {
 				return referenceNotFound(r)
 			}
-			if size += len(v.Schema.Text); size > document.HighestMaxBytes || len(seen) > maxImports {
+			size += len(v.Schema.Text)
+			if size > document.HighestMaxBytes || len(seen) > maxImports {
 				return errorf(codeSchemaTooLarge, "The referenced schemas exceed the limit of %d bytes or %d schemas", document.HighestMaxBytes, maxImports)
 			}
 			if err := add(qualifyReferences(v.Schema.Context, v.Schema.References)); err != nil {

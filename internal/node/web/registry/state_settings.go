@@ -175,7 +175,7 @@ func (s *State) planSetMode(subject, name string, hasTopic bool) ([]record, erro
 // context's subjects.
 func (s *State) modeRemovals(subject string, recursive bool) (records []record) {
 	for name, m := range s.modes {
-		if name == subject || recursive && contextOf(name) == subject {
+		if name == subject || (recursive && contextOf(name) == subject) {
 			records = append(records, record{key: m.key})
 		}
 	}

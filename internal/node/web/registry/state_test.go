@@ -251,7 +251,7 @@ func TestSchemasAreEncodedOneByOne(t *testing.T) {
 		var b bytes.Buffer
 		schemaList{versions: s.Versions("t-value", false)[:count]}.writeTo(&b)
 		var got []schemaAnswer
-		if err := json.Unmarshal(b.Bytes(), &got); err != nil || got == nil || len(got) != count || count > 0 && got[count-1].Version != count {
+		if err := json.Unmarshal(b.Bytes(), &got); err != nil || got == nil || len(got) != count || (count > 0 && got[count-1].Version != count) {
 			t.Errorf("%d versions: %v, %s", count, err, &b)
 		}
 	}

@@ -336,7 +336,8 @@ func (s *Store) applyRecords(records []protocol.Record) {
 	}
 	for _, r := range records {
 		if err := state.apply(r.Key, r.Value, r.Timestamp); err != nil {
-			if s.skipped++; s.skipped <= 10 {
+			s.skipped++
+			if s.skipped <= 10 {
 				s.logger.Warn("skipping a record of the schemas topic", "offset", r.Offset, "err", err)
 			}
 		}
@@ -409,7 +410,8 @@ func (s *Store) prepareBatch(ctx context.Context, decide func(*State) ([]record,
 	defer func() { <-s.turn }()
 	defer func() {
 		// Register the batches now, because another request may read them from the topic before the next call of begin.
-		if s.written = nil; !over {
+		s.written = nil
+		if !over {
 			s.written = []*pendingWrite{sent.change, sent.fence}
 		}
 	}()

@@ -35,7 +35,7 @@ func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
 	large := protocol.Record{Value: make([]byte, 14<<20)}
 	for i := range 4 {
 		a := newAccount()
-		if p := fetchInto(t, a, protocol.CodecLZ4, large); (p.Err == nil) != (i < 3) || p.Err != nil && len(p.Records) > 0 {
+		if p := fetchInto(t, a, protocol.CodecLZ4, large); (p.Err == nil) != (i < 3) || (p.Err != nil && len(p.Records) > 0) {
 			t.Fatalf("instance %d: %d records, %v", i, len(p.Records), p.Err)
 		}
 		a.chargePolled()
@@ -56,7 +56,8 @@ func TestInstancesOfAUserShareTheirMemory(t *testing.T) {
 		many[i].Offset = int64(i)
 	}
 	last := newAccount()
-	if fetchInto(t, last, protocol.CodecNone, many...); !last.isOver {
+	fetchInto(t, last, protocol.CodecNone, many...)
+	if !last.isOver {
 		t.Fatal("the instance goes on")
 	}
 	<-ended

@@ -182,7 +182,8 @@ func (m *groupModel) handOver(p *modelPartition, to string) {
 	if p.owner != "" && m.autoCommit {
 		p.committed = []int64{p.position}
 	}
-	switch p.owner = to; {
+	p.owner = to
+	switch {
 	case p.committed[0] >= 0:
 		p.position = p.committed[0]
 	case m.members[to]:
@@ -203,7 +204,7 @@ func (m *groupModel) awaitBalance() {
 			}
 			sizes, total = append(sizes, len(own)), total+len(own)
 		}
-		if len(sizes) == 0 || len(owners) == modelPartitions && total == modelPartitions && slices.Max(sizes)-slices.Min(sizes) <= 1 {
+		if len(sizes) == 0 || (len(owners) == modelPartitions && total == modelPartitions && slices.Max(sizes)-slices.Min(sizes) <= 1) {
 			m.t.Log("owners", owners)
 			for p := range m.partitions {
 				m.handOver(&m.partitions[p], owners[int64(p)])
@@ -307,7 +308,7 @@ func (m *groupModel) step(n int) {
 	}
 	member, partition, dice := members[m.random.IntN(len(members))], m.random.Int64N(modelPartitions), m.random.IntN(20)
 	switch p := &m.partitions[partition]; {
-	case n%12 == 11 && m.subscribes && (len(members) == 1 || len(members) == 2 && dice < 10): // a rebalance takes seconds
+	case n%12 == 11 && m.subscribes && (len(members) == 1 || (len(members) == 2 && dice < 10)): // a rebalance takes seconds
 		m.join()
 	case n%12 == 11:
 		m.leave(member)

@@ -107,7 +107,8 @@ func (i *consumerInstance) seek(ctx context.Context, targets []seekTarget) error
 		if _, ok := to[p]; ok {
 			return errorf(codeUnprocessable, "The request names the partition %s twice", p)
 		}
-		if to[p] = positionAt(t.value); t.isLookUp {
+		to[p] = positionAt(t.value)
+		if t.isLookUp {
 			byTime[t.value] = append(byTime[t.value], p)
 		}
 	}

@@ -86,7 +86,8 @@ type assignment struct {
 func (c *apiRequest) assignPartitions(req assignment) (any, error) {
 	topics := map[string]bool{}
 	for _, p := range req.Partitions {
-		if topics[p.Topic] = true; p.Topic == "" || p.Partition < 0 {
+		topics[p.Topic] = true
+		if p.Topic == "" || p.Partition < 0 {
 			return nil, errorf(codeUnprocessable, "A partition must have a topic, and a number that is not negative")
 		}
 	}

@@ -92,7 +92,8 @@ func (s consumerSettings) startPositions(ctx context.Context, client *kgo.Client
 		}
 	}
 	for p, listed := range ops.ListOffsets(ctx, ops.NewClient(client), missing, s.reset) {
-		if starts[p] = positionAt(unknownOffset); listed.Err == nil {
+		starts[p] = positionAt(unknownOffset)
+		if listed.Err == nil {
 			starts[p] = positionAt(listed.Offset)
 		}
 	}
@@ -127,7 +128,8 @@ func (r *reader) onAssigned(ctx context.Context, added map[string]map[int32]kgo.
 
 // onRevoked runs before the group gives partitions to other members.
 func (r *reader) onRevoked(ctx context.Context, client *kgo.Client, revoked map[string][]int32) {
-	if <-r.started; len(revoked) > 0 {
+	<-r.started
+	if len(revoked) > 0 {
 		r.autoCommitNow(ctx)
 	}
 	r.onLost(ctx, client, revoked)
@@ -177,7 +179,8 @@ func (r *reader) awaitFetching(ctx context.Context, partitions positions) error 
 			if _, isFetched := fetching[p.Topic][p.Partition]; isFetched || !isOwn {
 				continue
 			}
-			if isReady = false; at.Offset == unknownOffset {
+			isReady = false
+			if at.Offset == unknownOffset {
 				return errorf(codeIllegalState, "The instance has no position in %s yet: read from it first", p)
 			}
 		}
@@ -193,7 +196,7 @@ func (r *reader) correctPosition(ctx context.Context, f kgo.FetchError) error {
 	p := protocol.TopicPartition{Topic: f.Topic, Partition: f.Partition}
 	at, isOwn := r.positions.all()[p]
 	if loss, ok := errors.AsType[*kgo.ErrDataLoss](f.Err); ok {
-		if !isOwn || at.Offset <= loss.ResetTo && len(r.positions.unsent()) == 0 {
+		if !isOwn || (at.Offset <= loss.ResetTo && len(r.positions.unsent()) == 0) {
 			return nil
 		}
 		return r.seek(ctx, positions{p: positionAt(min(max(at.Offset, 0), loss.ResetTo))})
@@ -211,7 +214,8 @@ func (r *reader) correctPosition(ctx context.Context, f kgo.FetchError) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backgroundPatience)
 	defer cancel()
-	return cmp.Or(r.seek(ctx, positions{p: at}), listed.Err)
+	seekErr := r.seek(ctx, positions{p: at})
+	return cmp.Or(seekErr, listed.Err)
 }
 
 // commit commits the offsets that a function returns. For a member of a group, it calls that function again when no rebalance can

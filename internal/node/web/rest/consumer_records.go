@@ -103,7 +103,8 @@ func (r *reader) awaitRecords(ctx context.Context, wait time.Duration, minBytes 
 		hasRoom := len(records) == 0 || r.account.chargePolled()
 		var failure error
 		for _, f := range failures {
-			failure = cmp.Or(failure, r.fetchError(ctx, f))
+			fetchErr := r.fetchError(ctx, f)
+			failure = cmp.Or(failure, fetchErr)
 		}
 		for n := 0; n < len(records) && size < minBytes; n++ {
 			size += len(records[n].Key) + len(records[n].Value)
@@ -192,7 +193,8 @@ func (r *reader) sendRecords(c *apiRequest, most int) (any, error) {
 			}
 			return nil, conversionError(record, clientError(err))
 		}
-		if size += len(record.Key) + len(record.Value); r.format.hasSchemas() {
+		size += len(record.Key) + len(record.Value)
+		if r.format.hasSchemas() {
 			size += max(0, len(key)+len(value)-len(record.Key)-len(record.Value)) // the JSON can be much longer
 		}
 		out = append(out, recordV2{record.Topic, key, value, record.Partition, record.Offset})

@@ -45,7 +45,8 @@ func TestOneUserLeavesConversionSlotsToOthers(t *testing.T) {
 		}
 		synctest.Wait()
 		began := time.Now()
-		if convert("alice", 0); time.Since(began) > 0 {
+		convert("alice", 0)
+		if time.Since(began) > 0 {
 			t.Errorf("another user has waited %v", time.Since(began))
 		}
 		requests.Wait()
@@ -57,7 +58,8 @@ func TestConversionsCountForTheQuota(t *testing.T) {
 		convert := converter(t, map[metadata.QuotaEntity]map[string]float64{{User: metadata.QuotaName{Set: true, Name: "bob"}}: {"request_percentage": 1}})
 		convert("bob", time.Second)
 		began := time.Now()
-		if convert("bob", 0); time.Since(began) == 0 {
+		convert("bob", 0)
+		if time.Since(began) == 0 {
 			t.Error("a user that is over its quota has not waited")
 		}
 	})

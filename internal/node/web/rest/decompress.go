@@ -34,15 +34,17 @@ func (a *memoryAccount) Decompress(src []byte, codec kgo.CompressionCodecType) (
 	}
 	most := batchMemory
 	for !a.tryCharge(most) {
-		if most /= 2; most <= len(src) {
+		most /= 2
+		if most <= len(src) {
 			return nil, errNoMemory
 		}
 	}
 	records, err := compress.AppendDecompress(nil, int8(codec), src, most)
 	a.tryCharge(-most)
 	memory, isCut := decompressedBatchMemory(records), errors.Is(err, compress.ErrTooLarge)
-	switch a.decompressed.Add(memory); {
-	case memory > batchMemory || isCut && most == batchMemory:
+	a.decompressed.Add(memory)
+	switch {
+	case memory > batchMemory || (isCut && most == batchMemory):
 		return nil, errLargeBatch
 	case err != nil && !isCut:
 		return nil, err

@@ -57,7 +57,7 @@ func (f embeddedFormat) decode(text json.RawMessage) ([]byte, error) {
 	switch {
 	case isNull(text):
 		return nil, nil
-	case f == formatJSON && (text[0] == '"' || !has(' ') && !has('\n') && !has('\t') && !has('\r')):
+	case f == formatJSON && (text[0] == '"' || (!has(' ') && !has('\n') && !has('\t') && !has('\r'))):
 		return text, nil
 	case f == formatJSON:
 		compact := jsontext.Value(text)

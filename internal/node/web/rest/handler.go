@@ -235,7 +235,8 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 	status := http.StatusOK
 	switch {
 	case err != nil:
-		if body, status = err, err.Code; status >= 10000 {
+		body, status = err, err.Code
+		if status >= 10000 {
 			status /= 100
 		}
 	case body == noContent{}:
@@ -246,7 +247,8 @@ func respond(w http.ResponseWriter, r *http.Request, body any, err *Error) {
 		if created.location != "" {
 			w.Header().Set("Location", created.location)
 		}
-		if body, status = created.body, http.StatusCreated; body == nil {
+		body, status = created.body, http.StatusCreated
+		if body == nil {
 			w.WriteHeader(status)
 			return
 		}

@@ -83,7 +83,8 @@ func TestInstanceLendsNoRightsToAnotherAddress(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if answer.Body.Close(); answer.StatusCode != tt.want {
+		answer.Body.Close()
+		if answer.StatusCode != tt.want {
 			t.Errorf("%+v: status %d", tt, answer.StatusCode)
 		}
 	}

@@ -148,7 +148,8 @@ func (c *apiRequest) keyAndValueConverters(req *produceRequest, f embeddedFormat
 	of := func(name string, choice schemaChoice, code int) keyOrValueConverter {
 		p := keyOrValueConverter{format: f, schemas: s, missing: errorf(code, "The request has neither %[1]s_schema nor %[1]s_schema_id", name)}
 		if err == nil && choice != (schemaChoice{}) {
-			if choice.Subject = c.PathValue("topic") + "-" + name; choice.Text != "" {
+			choice.Subject = c.PathValue("topic") + "-" + name
+			if choice.Text != "" {
 				choice.format = f // as in Confluent's API, the schema of an id may have any type
 			}
 			found := s.choose(choice)

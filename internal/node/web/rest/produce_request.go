@@ -35,7 +35,8 @@ var bodies = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 const maxKeptBodyBytes = 1 << 20
 
 func releaseBody(body *bytes.Buffer) {
-	if body.Reset(); body.Cap() <= maxKeptBodyBytes {
+	body.Reset()
+	if body.Cap() <= maxKeptBodyBytes {
 		bodies.Put(body)
 	}
 }

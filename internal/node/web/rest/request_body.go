@@ -37,7 +37,8 @@ type selfReader interface{ readFrom(*requestReader) error }
 
 // decode reads one JSON value into the struct that target points to. An empty text counts as {}. The error is an [Error].
 func (r *requestReader) decode(text []byte, target any) error {
-	if r.text = text; len(bytes.TrimSpace(text)) == 0 {
+	r.text = text
+	if len(bytes.TrimSpace(text)) == 0 {
 		r.text = []byte("{}")
 	}
 	// Duplicate names are the client's affair in its keys and values. In the fields of a request, readStruct refuses them.

@@ -44,7 +44,8 @@ func (s *keyedSemaphore) addUsers(key any, n int) *semaphore {
 		own = &semaphore{taken: make(chan struct{}, s.size)}
 		s.of[key] = own
 	}
-	if own.users += n; own.users == 0 {
+	own.users += n
+	if own.users == 0 {
 		delete(s.of, key)
 	}
 	return own

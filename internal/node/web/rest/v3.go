@@ -112,7 +112,8 @@ func listOf(l lister) endpoint {
 				io.WriteString(c.w, `{"kind":"`+l.kind+`List","metadata":{"self":`+string(self)+`,"next":null},"data":[`)
 			}
 			err := l.find(q, func(path string, f fields) {
-				if count++; count == 1 {
+				count++
+				if count == 1 {
 					begin()
 				} else {
 					io.WriteString(c.w, ",")

@@ -164,7 +164,8 @@ var lagSummaryV3 = lister{"KafkaConsumerGroupLagSummary", func(q query, emit fun
 	}
 	worst, total := lags[0], int64(0)
 	for _, l := range lags {
-		if total += l.Lag; l.Lag > worst.Lag {
+		total += l.Lag
+		if l.Lag > worst.Lag {
 			worst = l
 		}
 	}

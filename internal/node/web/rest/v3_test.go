@@ -31,7 +31,8 @@ func TestLinksOfV3LeadSomewhere(t *testing.T) {
 	for queue := []string{admin.url + "/v3/clusters"}; len(queue) > 0; queue = queue[1:] {
 		url := strings.ReplaceAll(queue[0], `\u0026`, "&")
 		owner, _, isSetting := strings.Cut(url, "configs/")
-		if settings[owner]++; seen[url] || isSetting && settings[owner] > 2 || strings.Contains(url, "/topics/__") {
+		settings[owner]++
+		if seen[url] || (isSetting && settings[owner] > 2) || strings.Contains(url, "/topics/__") {
 			continue
 		}
 		seen[url] = true

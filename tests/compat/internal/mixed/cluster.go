@@ -95,7 +95,7 @@ func (c *Cluster) CreateTopic(name string, replicas ...[]int32) {
 			return false
 		}
 		err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
-		return err == nil || unanswered && err == kerr.TopicAlreadyExists
+		return err == nil || (unanswered && err == kerr.TopicAlreadyExists)
 	})
 	metadata := kmsg.NewPtrMetadataRequest()
 	metadata.Version, metadata.Topics = 5, []kmsg.MetadataRequestTopic{{Topic: &name}}
@@ -177,7 +177,8 @@ func (c *Cluster) WaitForISR(topic string, partitions int32, isr ...int32) {
 		for try := 0; ; try++ {
 			p, ok := c.Partition(topic, n)
 			slices.Sort(p.ISR)
-			if last = p; ok && slices.Equal(p.ISR, isr) {
+			last = p
+			if ok && slices.Equal(p.ISR, isr) {
 				break
 			}
 			if try == 400 {

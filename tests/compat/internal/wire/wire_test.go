@@ -76,7 +76,7 @@ func randomStruct(r *rand.Rand, fields []schema.Field, version int16) *wire.Stru
 	s := &wire.Struct{}
 	for i := range fields {
 		f := &fields[i]
-		if !f.Versions.Contain(version) || f.Tagged.Contain(version) && r.IntN(2) == 0 {
+		if !f.Versions.Contain(version) || (f.Tagged.Contain(version) && r.IntN(2) == 0) {
 			continue
 		}
 		nullable := f.Nullable.Contain(version)

@@ -350,7 +350,8 @@ func (c *Cluster) CompareReplicas(topics map[string]int) error {
 				if r.size == 0 {
 					continue // with more brokers than replicas, some have none
 				}
-				if holders++; holder == nil {
+				holders++
+				if holder == nil {
 					first, holder = r, n
 				}
 				if r != first {

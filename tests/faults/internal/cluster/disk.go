@@ -169,7 +169,8 @@ func setImmutable(f *os.File, on bool) error {
 	if err != nil {
 		return err
 	}
-	if flags &^= immutable; on {
+	flags &^= immutable
+	if on {
 		flags |= immutable
 	}
 	return unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags))

@@ -167,7 +167,7 @@ func (n *Node) Start() error {
 		// Not "ip netns exec", which would keep the disks of other nodes mounted.
 		options.Wrap = []string{"nsenter", fmt.Sprint("--net=/run/netns/node", n.ID)}
 	}
-	if n.cluster.Machines || n.cluster.Planned && n.cluster.Brokers > 1 {
+	if n.cluster.Machines || (n.cluster.Planned && n.cluster.Brokers > 1) {
 		if err := n.cache.ForLongRun(n.Kind, &options); err != nil {
 			return err
 		}

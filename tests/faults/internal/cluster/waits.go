@@ -114,7 +114,8 @@ func (one wait) explain(notes []note) string {
 	counts := map[string]int{}
 	for _, n := range notes {
 		if after := n.at.Sub(one.began); after >= 0 && after <= one.took {
-			if counts[n.text]++; counts[n.text] == 1 {
+			counts[n.text]++
+			if counts[n.text] == 1 {
 				first = append(first, n)
 			}
 		}
@@ -164,7 +165,7 @@ func (c watched) OnProduceBatchWritten(broker kgo.BrokerMetadata, topic string, 
 
 // OnBrokerE2E implements kgo.HookBrokerE2E.
 func (c watched) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
-	if took := e.DurationE2E(); e.Err() != nil || took > slowRequest && key != kmsg.Fetch.Int16() {
+	if took := e.DurationE2E(); e.Err() != nil || (took > slowRequest && key != kmsg.Fetch.Int16()) {
 		c.waits.addNote(c.name, fmt.Sprintf("%s to broker %s (port %d) took %v, error: %v", kmsg.NameForKey(key), kgo.NodeName(broker.NodeID), broker.Port,
 			took.Round(10*time.Millisecond), e.Err()))
 	}

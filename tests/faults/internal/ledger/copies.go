@@ -129,7 +129,7 @@ func (l *Copies) one(session *kgo.GroupTransactSession, commit bool) error {
 	polling, cancel := context.WithTimeout(l.copying, 10*time.Second)
 	defer cancel()
 	fetches := session.PollFetches(polling)
-	if err := fetches.Err0(); err != nil && !errors.Is(err, context.DeadlineExceeded) || fetches.IsClientClosed() {
+	if err := fetches.Err0(); (err != nil && !errors.Is(err, context.DeadlineExceeded)) || fetches.IsClientClosed() {
 		return err
 	}
 	if fetches.NumRecords() == 0 {

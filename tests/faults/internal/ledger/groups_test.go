@@ -27,7 +27,8 @@ func TestMembersFindsBrokenPromises(t *testing.T) {
 		l.own("a", []int32{0})
 		l.noteCommit(l.read("a", at(0)), errors.New("no answer"))
 		l.noteCommit(l.read("a", at(1)), nil)
-		if test.then(l); (c.Err() != nil) != test.broken {
+		test.then(l)
+		if (c.Err() != nil) != test.broken {
 			t.Errorf("%s: %v", name, c.Err())
 		}
 	}
@@ -42,10 +43,12 @@ func TestSharesFindsDeliveryAfterAcceptance(t *testing.T) {
 	before, after := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	accept(false, before)
 	accept(true, after)
-	if accept(true, before); c.Err() != nil {
+	accept(true, before)
+	if c.Err() != nil {
 		t.Fatal(c.Err())
 	}
-	if accept(true, after); c.Err() == nil {
+	accept(true, after)
+	if c.Err() == nil {
 		t.Error("a record is delivered again, and the ledger holds")
 	}
 }

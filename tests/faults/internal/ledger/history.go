@@ -119,7 +119,8 @@ func (l *History) readSample(ctx context.Context) error {
 	}
 	listed, _ := l.c.Admin.ListOffsetsAfterMilli(ctx, l.record(partition, next).Timestamp.UnixMilli()-1, history)
 	if found, ok := listed.Lookup(history, partition); ok && found.Err == nil {
-		if l.searches.Add(1); found.Offset != next {
+		l.searches.Add(1)
+		if found.Offset != next {
 			return fmt.Errorf("%s-%d: the search for the time of offset %d finds %d; the local start was %d", history, partition, next, found.Offset, localStart)
 		}
 	}
@@ -138,7 +139,8 @@ func (l *History) readSample(ctx context.Context) error {
 			if err := l.compare(r, next); err != nil {
 				return err
 			}
-			if next++; r.Offset < localStart {
+			next++
+			if r.Offset < localStart {
 				l.remoteRecords.Add(1)
 			}
 		}

@@ -71,7 +71,7 @@ func (l *Offsets) Check() error {
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if got, ok := offsets.Lookup(committedGroup, 0); !ok || got.Err == nil && got.At < committed && !l.uncertain[got.At] {
+		if got, ok := offsets.Lookup(committedGroup, 0); !ok || (got.Err == nil && got.At < committed && !l.uncertain[got.At]) {
 			l.c.Fail(fmt.Errorf("the offset of the group is %d (there: %v), and %d was acknowledged", got.At, ok, committed))
 		} else {
 			return got.Err

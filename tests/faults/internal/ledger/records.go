@@ -359,7 +359,8 @@ func (l *Records) ReadAgain() error {
 		}
 	}
 	err := readTopics(l.c, l.names(), func(r *kgo.Record) error {
-		if t := again[r.Topic][r.Partition]; r.Offset < byName[r.Topic].tracks[r.Partition].position {
+		t := again[r.Topic][r.Partition]
+		if r.Offset < byName[r.Topic].tracks[r.Partition].position {
 			return t.read(r)
 		}
 		return nil

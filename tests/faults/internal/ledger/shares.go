@@ -180,7 +180,7 @@ func (m *shareMember) polled() time.Time {
 
 // earlier returns the earlier of two times, of which a zero one does not count.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a

@@ -257,7 +257,8 @@ func (l *Transactions) read(ctx context.Context, done func() bool) error {
 				l.c.Fail(fmt.Errorf("%s comes after %d", name, last[producer][r.Partition]))
 			}
 			last[producer][r.Partition] = number
-			if tx.seen[r.Partition]++; int(tx.seen[r.Partition]) > recordsOf(int(number)) {
+			tx.seen[r.Partition]++
+			if int(tx.seen[r.Partition]) > recordsOf(int(number)) {
 				l.c.Fail(fmt.Errorf("%s can be read twice", name))
 			}
 		})
@@ -328,7 +329,7 @@ func (l *Transactions) check() {
 		for number, tx := range list {
 			state, first := tx.state.Load(), tx.seen[0]
 			for partition, seen := range tx.seen {
-				if seen != first || seen != 0 && int(seen) != recordsOf(number) || seen == 0 && state == committed {
+				if seen != first || (seen != 0 && int(seen) != recordsOf(number)) || (seen == 0 && state == committed) {
 					l.c.Fail(fmt.Errorf("transaction %d of producer %d, state %d: %d of %d records can be read in partition %d, %d in partition 0",
 						number, producer, state, seen, recordsOf(number), partition, first))
 				}

@@ -312,7 +312,7 @@ func (k *checker) acknowledge(b *broker, p *replication.Partition, sent *batch, 
 	copies := 0
 	for i := range h.replicas {
 		// A follower that has lost its copy since it proved to have it counts: it will be taken out of the ISR.
-		if records := h.replicas[i].records; k.cluster.brokers[i].lossy || int64(len(records)) > info.LastOffset && records[info.LastOffset] == h.committed[info.LastOffset] {
+		if records := h.replicas[i].records; k.cluster.brokers[i].lossy || (int64(len(records)) > info.LastOffset && records[info.LastOffset] == h.committed[info.LastOffset]) {
 			copies++
 		}
 	}
@@ -344,7 +344,7 @@ func (k *checker) read(b *broker, p *replication.Partition, offset int64, record
 	}
 	h := k.histories[p.Partition]
 	for i, r := range k.identify(h, records, offset, nil) {
-		if at := offset + int64(i); at >= int64(len(h.committed)) || h.committed[at] != r && at >= h.deletable {
+		if at := offset + int64(i); at >= int64(len(h.committed)) || (h.committed[at] != r && at >= h.deletable) {
 			k.fail("broker %d lets a consumer read record %x at offset %d of partition %d, which is not committed", b.id, r, at, h.partition)
 		}
 	}

@@ -144,7 +144,7 @@ func (p *producer) send(b *batch) {
 }
 
 func (p *producer) retry(b *batch) {
-	if !p.idempotent && b.attempts >= maxAttempts || b.topics != p.cluster.topics && !b.isMarker {
+	if (!p.idempotent && b.attempts >= maxAttempts) || (b.topics != p.cluster.topics && !b.isMarker) {
 		p.sending = nil
 		p.after(0, p.produce)
 		return

@@ -178,7 +178,8 @@ func (c *Cluster) run() {
 		b.start()
 	}
 	for !c.allServe() {
-		if w.run(100 * time.Millisecond); w.now > startTime {
+		w.run(100 * time.Millisecond)
+		if w.now > startTime {
 			w.fail("the brokers do not start")
 		}
 	}

@@ -18,7 +18,7 @@ func (k *checker) checkNewReplicas(h *history) {
 	}
 	for _, b := range k.cluster.brokers {
 		isFirstJoin := p.InISR(b.id) && !h.hasJoined[b.index]
-		h.hasJoined[b.index] = p.InISR(b.id) || p.HasReplica(b.id) && h.hasJoined[b.index]
+		h.hasJoined[b.index] = p.InISR(b.id) || (p.HasReplica(b.id) && h.hasJoined[b.index])
 		if !isFirstJoin || k.cluster.logConfig.Durable == log.DurableOff || !b.up || !b.subscribed {
 			continue
 		}

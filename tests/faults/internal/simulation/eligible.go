@@ -64,7 +64,8 @@ func (f *faults) cutPowerOfLastReplica() bool {
 		return false
 	}
 	for _, id := range p.ISR {
-		if b := c.broker(id); id != p.Leader {
+		b := c.broker(id)
+		if id != p.Leader {
 			b.world.logf("broker %d is told to stop", b.id)
 			b.stopping, b.disturbed = true, b.world.now
 			b.handOver()

@@ -22,7 +22,7 @@ type event struct {
 	run   func()
 }
 
-func (e *event) isBefore(f *event) bool { return e.at < f.at || e.at == f.at && e.order < f.order }
+func (e *event) isBefore(f *event) bool { return e.at < f.at || (e.at == f.at && e.order < f.order) }
 
 // after has something happen later.
 func (w *world) after(d time.Duration, run func()) {

@@ -224,7 +224,7 @@ func (c *Cluster) mayLosePower(b *broker) bool {
 }
 
 func (c *Cluster) isDurable() bool {
-	return c.logConfig.Durable == log.DurableOn || c.logConfig.Durable == log.DurableAuto && len(c.brokers) == 1
+	return c.logConfig.Durable == log.DurableOn || (c.logConfig.Durable == log.DurableAuto && len(c.brokers) == 1)
 }
 
 // isWell says whether a broker has worked without a fault for a while, and is connected to all.

@@ -303,7 +303,8 @@ func (b *broker) read(f *followerFetch) (response *kmsg.FetchResponse, enough bo
 		answer := kmsg.NewFetchResponseTopicPartition()
 		answer.Partition, answer.HighWatermark, answer.LogStartOffset = p.asked.Partition, -1, -1
 		err := b.readPartition(f, p, &answer, left)
-		if code := codeOf(err); err != nil {
+		code := codeOf(err)
+		if err != nil {
 			answer.ErrorCode = int16(code)
 			enough = enough || code != protocol.ErrUnknownLeaderEpoch || b.world.now-f.received >= earlyHold
 		} else if len(answer.RecordBatches) > 0 || answer.DivergingEpoch.EndOffset >= 0 || p.highWatermark < 0 || answer.LogStartOffset != p.logStart {

@@ -107,7 +107,7 @@ func (m *mirrored) checkCommitted(h *history, from int64) {
 	source := m.records[h.partition]
 	for offset := from; offset < int64(len(h.committed)) && m.cluster.topics == 0; offset++ {
 		r := h.committed[offset]
-		if offset < int64(len(source)) && r != source[offset] || offset >= int64(len(source)) && r.leaderEpoch() <= m.epoch {
+		if (offset < int64(len(source)) && r != source[offset]) || (offset >= int64(len(source)) && r.leaderEpoch() <= m.epoch) {
 			m.cluster.world.fail("partition %d has record %x at offset %d, which does not follow its source", h.partition, r, offset)
 		}
 	}

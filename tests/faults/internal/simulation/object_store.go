@@ -40,7 +40,7 @@ func (s *objectStore) request(ctx context.Context, name string, serve func() err
 	_, err := callOutside(ctx, name, func(h *host, answer func(struct{}, error)) {
 		delay := func() time.Duration {
 			isRestore := h.index < 0 // its writes are often slow enough for a whole sweep of the old cluster
-			if isRestore && strings.HasPrefix(name, "put") && h.world.chance(2) || h.world.chance(8) && s.fails("hangs") {
+			if (isRestore && strings.HasPrefix(name, "put") && h.world.chance(2)) || (h.world.chance(8) && s.fails("hangs")) {
 				return h.world.between(0, 10*time.Second)
 			}
 			return h.world.between(0, 10*time.Millisecond)
@@ -50,7 +50,8 @@ func (s *objectStore) request(ctx context.Context, name string, serve func() err
 			if !s.fails("refuses") {
 				err = serve()
 			}
-			if h.world.logf("host %d: %s: %v", h.index+1, name, err); s.fails("loses an answer") {
+			h.world.logf("host %d: %s: %v", h.index+1, name, err)
+			if s.fails("loses an answer") {
 				err = errNoAnswer
 			}
 			h.world.after(delay(), func() { answer(struct{}{}, err) })
@@ -71,7 +72,8 @@ func (s *objectStore) Put(ctx context.Context, key string, body []byte) error {
 		if s.fails("lists late") {
 			o.listedAt = w.now + w.between(0, storeLateness)
 		}
-		if s.objects[key] = o; strings.HasPrefix(key, "v1/data/") && s.fails("loses an object") {
+		s.objects[key] = o
+		if strings.HasPrefix(key, "v1/data/") && s.fails("loses an object") {
 			w.after(w.between(0, storeLateness), func() { delete(s.objects, key) })
 		}
 		return nil

@@ -60,7 +60,7 @@ var plantedBugs = []plantedBug{
 	{"takes an ISR that rests on an older one", "metadata/controller/partitions.go", "case change.PartitionEpoch < p.PartitionEpoch:", "case change.PartitionEpoch < p.PartitionEpoch && !BUG:"},
 	{"elects without a new leader epoch", "metadata/draft.go", "		next.LeaderEpoch++\n", "		if !BUG {\n			next.LeaderEpoch++\n		}\n"},
 	{"lets two brokers stop that count on each other", "metadata/controller/stop.go", "func(id int32) bool { return isActive(m, id) })", "func(id int32) bool { return BUG || isActive(m, id) })"},
-	{"fences no broker", "metadata/controller/brokers.go", "s != nil && now.Sub(s.lastHeard) < c.opts.SessionTimeout {", "s != nil && now.Sub(s.lastHeard) < c.opts.SessionTimeout || BUG {"},
+	{"fences no broker", "metadata/controller/brokers.go", "now.Sub(s.lastHeard) < c.opts.SessionTimeout) {", "now.Sub(s.lastHeard) < c.opts.SessionTimeout) || BUG {"},
 
 	// Several data directories.
 	{"keeps leaders on a broken disk", "metadata/controller/brokers.go", "		records = c.removeFailedDirectories(m, b, h.OfflineDirs)\n",
@@ -177,7 +177,7 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 		}
 		run := exec.Command(program, "-test.run", "TestUntilViolation", "-test.v", "-seeds", fmt.Sprint(most))
 		for kind, step := range map[string]int{"tiering": tieredEvery, "mirror": mirroredEvery} {
-			if strings.HasPrefix(bug.name, kind) || i == 0 && strings.HasPrefix(*onlyBug, kind) {
+			if strings.HasPrefix(bug.name, kind) || (i == 0 && strings.HasPrefix(*onlyBug, kind)) {
 				run.Args = append(run.Args, "-step", fmt.Sprint(step))
 			}
 		}

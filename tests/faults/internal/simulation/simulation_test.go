@@ -26,7 +26,8 @@ func simulate(t *testing.T, seed uint64, trace func(line string)) (r Result) {
 func TestClusterKeepsItsPromises(t *testing.T) {
 	if *oneSeed != 0 {
 		r := simulate(t, *oneSeed, func(line string) { fmt.Println(line) })
-		if t.Logf("%+v", r); r.Violation != "" {
+		t.Logf("%+v", r)
+		if r.Violation != "" {
 			t.Error(r.Violation)
 		}
 		return

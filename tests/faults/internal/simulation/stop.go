@@ -47,7 +47,7 @@ func (b *broker) requestStop(deadline time.Duration) {
 		return records, result, err
 	}, func(r metadata.BrokerHeartbeatResult, err error) {
 		b.world.logf("broker %d asks whether it may stop: %+v, %v", b.id, r, err)
-		if err == nil && r.MayStop || b.world.now >= deadline {
+		if (err == nil && r.MayStop) || b.world.now >= deadline {
 			b.handOver()
 			return
 		}
