@@ -68,8 +68,8 @@ type Options struct {
 	// RemoteFailures and WriteRemoteMetrics report on tiered storage; see health.Sources. They may be nil.
 	RemoteFailures     func() map[string]string
 	WriteRemoteMetrics func(w *exposition.Writer, byTopic bool)
-	// CheckpointKey asks the object store for the key of its newest checkpoint. It may be nil.
-	CheckpointKey func(ctx context.Context) *metadata.CheckpointKey
+	// MetadataSnapshotKey asks the object store for the key of its newest metadata snapshot. It may be nil.
+	MetadataSnapshotKey func(ctx context.Context) *metadata.MetadataSnapshotKey
 	// NextStart has the reasons why the node could not start again. It may be nil.
 	NextStart *health.NextStart
 	// StopWaitOver is closed when a stop must no longer wait for the controller's permission. It may be nil.

@@ -111,7 +111,7 @@ func SupportedFeatures() []metadata.FeatureRange {
 	}
 }
 
-// handleSASLHandshake, key 17, v0-v1. It only gets handshakes that do not belong to an authentication; package server
+// handleSASLHandshake, key 17, v0-v1. It only gets handshakes that do not belong to an authentication; package network
 // handles the others before they get here. As on Apache, the answer is ILLEGAL_SASL_STATE, and the connection stays open.
 func (h *handlers) handleSASLHandshake(r *network.Request) {
 	var req protocol.SASLHandshakeRequest

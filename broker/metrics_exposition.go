@@ -309,7 +309,7 @@ var logMetrics = []struct {
 	value      func(*log.Log) int64
 }{
 	{"kafka_log_log_size", "Bytes of the log.", (*log.Log).Size},
-	{"kafka_log_log_logstartoffset", "First offset that can be read.", (*log.Log).LogStartOffset},
+	{"kafka_log_log_logstartoffset", "First offset that can be read.", (*log.Log).LocalStartOffset},
 	{"kafka_log_log_logendoffset", "Offset that the next record will get.", (*log.Log).LogEndOffset},
 	{"kafka_log_log_numlogsegments", "Segments of the log.", func(l *log.Log) int64 { return int64(l.SegmentCount()) }},
 	{"barnabas_log_high_watermark", "First offset that is not known to be on every in-sync replica.", (*log.Log).HighWatermark},

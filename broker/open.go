@@ -177,7 +177,7 @@ func (b *Broker) buildControlPath() (err error) {
 		Reports:     b.pseudoConfigEntries,
 		Mirrors:     b.mirrorCommands(),
 
-		CheckpointKey: b.opts.CheckpointKey,
+		MetadataSnapshotKey: b.opts.MetadataSnapshotKey,
 	})
 	b.drift = b.newDriftMonitor()
 	b.tenants = tenants.New(b.Context)

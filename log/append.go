@@ -193,7 +193,7 @@ func (l *Log) AppendFetched(records []byte, sourceStart int64, leaderEpoch int32
 	if first, parseErr := parseBatchHeader(records, 0); parseErr != nil || first.lastOffset < early.LogEnd {
 		return info, err // the first batch is unreadable or entirely below the log end offset
 	}
-	if early.First < sourceStart || l.LogStartOffset() == l.LogEndOffset() {
+	if early.First < sourceStart || l.LocalStartOffset() == l.LogEndOffset() {
 		err = l.TruncateFullyAndStartAt(early.First, leaderEpoch)
 	} else {
 		_, err = l.TruncateTo(early.First, leaderEpoch)

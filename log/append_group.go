@@ -167,7 +167,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 	if w.gathered == 0 && w.segment.size.Load() == 0 {
 		a.Info.Overhead = newSegmentFootprint(producers)
 	}
-	producers.copied = a.Options.Copied
+	producers.mirrored = a.Options.Mirrored
 	duplicate, isDuplicate, err := producers.Prepare(a.Options.Origin, &r.Header, r.Batches)
 	if err != nil {
 		return err

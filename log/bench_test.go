@@ -61,7 +61,7 @@ func BenchmarkRead(b *testing.B) {
 			b.ReportAllocs()
 			offset := int64(0)
 			for b.Loop() {
-				data, err := l.Read(offset, maxBytes, UpToHighWatermark, true)
+				data, err := l.ReadLocal(offset, maxBytes, UpToHighWatermark, true)
 				if err != nil {
 					b.Fatal(err)
 				}

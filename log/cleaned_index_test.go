@@ -43,7 +43,7 @@ func TestACompactedSegmentForgetsTheIndexOfItsPredecessor(t *testing.T) {
 	}
 	fsys.before = func(from, to string) {
 		if strings.HasSuffix(to, indexSuffix+deletedSuffix) && filepath.Base(from) == segmentName(0, indexSuffix) {
-			data, err := l.Read(1, 1, UpToLogEnd, true)
+			data, err := l.ReadLocal(1, 1, UpToLogEnd, true)
 			if err != nil {
 				t.Error(err)
 			}

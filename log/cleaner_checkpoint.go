@@ -52,7 +52,7 @@ func (m *Manager) correctCleanerCheckpoint(d *dataDir) {
 				delete(offsets, tp)
 				changed = true
 			case offset > l.LogEndOffset():
-				offsets[tp], changed = l.LogStartOffset(), true
+				offsets[tp], changed = l.LocalStartOffset(), true
 			}
 		}
 		return changed

@@ -12,7 +12,7 @@ type CleanableLog interface {
 	DataDir() string // the data directory, which holds the cleaner's checkpoint file
 	Config() *Config
 
-	LogStartOffset() int64
+	LocalStartOffset() int64
 	LogEndOffset() int64
 	LastStableOffset() int64
 

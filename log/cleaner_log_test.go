@@ -49,7 +49,7 @@ type memorySegment struct {
 func (l *memoryLog) Partition() protocol.TopicPartition           { return l.partition }
 func (l *memoryLog) DataDir() string                              { return l.dir }
 func (l *memoryLog) Config() *Config                              { return l.config }
-func (l *memoryLog) LogStartOffset() int64                        { return l.logStart }
+func (l *memoryLog) LocalStartOffset() int64                      { return l.logStart }
 func (l *memoryLog) LogEndOffset() int64                          { return l.logEnd }
 func (l *memoryLog) LastStableOffset() int64                      { return l.lastStable }
 func (l *memoryLog) LastRecordsOfProducers() map[int64]LastRecord { return l.lastRecords }

@@ -38,7 +38,7 @@ func (l *logToClean) isDue() bool {
 // and the first segment with a record younger than min.compaction.lag.ms.
 func findCleanable(log CleanableLog, checkpoint int64, hasCheckpoint bool, nowMs int64) (*logToClean, error) {
 	l := &logToClean{log: log, config: log.Config(), partition: log.Partition()}
-	logStartOffset := log.LogStartOffset()
+	logStartOffset := log.LocalStartOffset()
 	l.firstDirtyOffset = logStartOffset
 	if hasCheckpoint {
 		l.firstDirtyOffset = checkpoint

@@ -76,12 +76,12 @@ func (c *compactionCrash) check(l *Log, when string) {
 	}
 	got := map[string]string{}
 	lastOffset := int64(-1)
-	for next := l.LogStartOffset(); next < l.LogEndOffset(); {
-		data, err := l.Read(next, 1<<20, UpToLogEnd, true)
+	for next := l.LocalStartOffset(); next < l.LogEndOffset(); {
+		data, err := l.ReadLocal(next, 1<<20, UpToLogEnd, true)
 		if err != nil {
 			c.t.Fatalf("%s: %s: read at %d: %v", c.label, when, next, err)
 		}
-		b, err := data.Region.AppendTo(nil)
+		b, err := data.Region.AppendStored(nil)
 		data.Region.Release()
 		if err != nil {
 			c.t.Fatalf("%s: %s: read at %d: %v", c.label, when, next, err)

@@ -49,7 +49,7 @@ func TestReadersNeverSeeHalfOfAnything(t *testing.T) {
 			_, err = l.DeleteOldSegments()
 			m.RunDeletions()
 		case 1:
-			_, err = truncateTo(l, max(l.LogStartOffset(), l.LogEndOffset()-int64(r.IntN(20))))
+			_, err = truncateTo(l, max(l.LocalStartOffset(), l.LogEndOffset()-int64(r.IntN(20))))
 		case 2:
 			err = l.Flush()
 		case 3:
@@ -75,7 +75,7 @@ func TestReadersNeverSeeHalfOfAnything(t *testing.T) {
 	})
 	for range 3 {
 		loop(func(r *rand.Rand) {
-			start := l.LogStartOffset()
+			start := l.LocalStartOffset()
 			offset := start + r.Int64N(max(1, l.LogEndOffset()-start))
 			checkRead(t, l, offset, 1+r.IntN(30_000), UpTo(r.IntN(3)), r.IntN(2) == 0)
 			if _, err := l.OffsetForTimestamp(time.Now().UnixMilli()-r.Int64N(100), UpToLogEnd); err != nil {
@@ -93,7 +93,7 @@ func TestReadersNeverSeeHalfOfAnything(t *testing.T) {
 // checkRead reads once and checks that what came is whole batches in order.
 func checkRead(t *testing.T, l *Log, offset int64, maxBytes int, upTo UpTo, minOne bool) {
 	truncations := l.truncations.Load()
-	data, err := l.Read(offset, maxBytes, upTo, minOne)
+	data, err := l.ReadLocal(offset, maxBytes, upTo, minOne)
 	if err != nil {
 		if !errors.Is(err, protocol.ErrOffsetOutOfRange) {
 			t.Errorf("read at %d: %v", offset, err)
@@ -101,7 +101,7 @@ func checkRead(t *testing.T, l *Log, offset int64, maxBytes int, upTo UpTo, minO
 		return
 	}
 	defer data.Region.Release()
-	b, err := data.Region.AppendTo(nil)
+	b, err := data.Region.AppendStored(nil)
 	if l.truncations.Load() != truncations {
 		return // the region may have been cut off or written over
 	}

@@ -40,7 +40,7 @@ func TestAnIOErrorTakesItsDirectoryOffline(t *testing.T) {
 	if !errors.As(err, &storage) || storage.Dir != "/bad" || !errors.Is(err, protocol.ErrKafkaStorageError) {
 		t.Fatalf("append to a failing disk: %v", err)
 	}
-	if _, err := bad.Read(0, 100, UpToLogEnd, true); !errors.Is(err, protocol.ErrKafkaStorageError) {
+	if _, err := bad.ReadLocal(0, 100, UpToLogEnd, true); !errors.Is(err, protocol.ErrKafkaStorageError) {
 		t.Errorf("read from an offline directory: %v", err)
 	}
 	if bad.LogEndOffset() != 1 {

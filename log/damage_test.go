@@ -138,7 +138,7 @@ func TestAnErrorOfOneFileTakesOnlyItsPartitionOffline(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := m.Get(testPartition)
-	if _, err := l.Read(0, 100, UpToLogEnd, true); !errors.Is(err, protocol.ErrKafkaStorageError) {
+	if _, err := l.ReadLocal(0, 100, UpToLogEnd, true); !errors.Is(err, protocol.ErrKafkaStorageError) {
 		t.Errorf("a read of a log whose files are gone: %v", err)
 	}
 	if _, err := appendAsLeader(l, testBatch(t, 1, 10, 1000), AppendOptions{RequestVersion: 9}); !errors.Is(err, protocol.ErrKafkaStorageError) {
@@ -211,7 +211,7 @@ func TestAWrongIndexHidesNoRecords(t *testing.T) {
 		l := m.Get(testPartition)
 		l.RaiseHighWatermark(30, l.LeaderEpoch())
 		for offset := range int64(30) {
-			data, err := l.Read(offset, 1, UpToHighWatermark, true)
+			data, err := l.ReadLocal(offset, 1, UpToHighWatermark, true)
 			if err != nil {
 				t.Errorf("%s: read at %d: %v", change.name, offset, err)
 				continue
@@ -327,7 +327,7 @@ func TestWhatCouldNotBeLoadedIsRecoveredLater(t *testing.T) {
 	}
 	m = testManager(t, dir, nil)
 	l := m.Get(testPartition)
-	if l == nil || l.LogStartOffset() != 4 || l.LogEndOffset() != 30 {
+	if l == nil || l.LocalStartOffset() != 4 || l.LogEndOffset() != 30 {
 		t.Errorf("the log after its repair: %v", l)
 	}
 }

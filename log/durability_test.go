@@ -160,7 +160,7 @@ func TestManyLogsShareTheirSyncs(t *testing.T) {
 		appendNumbersUpTo(t, l, 2)
 		changes = append(changes, StartChange{Log: l, Offset: 1})
 	}
-	wantSyncs("DeleteRecords", 2, func() { RaiseLogStartOffsets(changes) })
+	wantSyncs("DeleteRecords", 2, func() { RaiseLocalStartOffsets(changes) })
 	kill(m)
 	wantSyncs("a start after a kill", 9, func() { m = open() })
 	wantSyncs("a shutdown", 9, func() { noError(t, m.Close(context.Background())) })
@@ -173,8 +173,8 @@ func TestDeletedRecordsStayDeletedAfterPowerCut(t *testing.T) {
 	_, l := startOn(t, disk, "boot-1")
 	appendNumbersUpTo(t, l, 3)
 	noError(t, l.Flush(), errorOf(l.DeleteRecordsTo(2)))
-	if _, l = startOn(t, disk.Synced(), "boot-2"); l.LogStartOffset() != 2 {
-		t.Errorf("the log starts at %d, want 2", l.LogStartOffset())
+	if _, l = startOn(t, disk.Synced(), "boot-2"); l.LocalStartOffset() != 2 {
+		t.Errorf("the log starts at %d, want 2", l.LocalStartOffset())
 	}
 }
 
@@ -183,7 +183,7 @@ func TestDeletedAbortedRecordsStayAbortedWithoutTheCheckpoint(t *testing.T) {
 	disk := twoDisks()
 	m, l := startOn(t, disk, "boot-1")
 	appendCommitted(t, l, transactionalBatch(t, 0, 7, 0), transactionalBatch(t, 1, 8, 0), markerAt(2, 8, true), transactionalBatch(t, 3, 9, 0))
-	noError(t, errorOf(l.RaiseLogStartOffset(1)), errorOf(truncateTo(l, 3)))
+	noError(t, errorOf(l.RaiseLocalStartOffset(1)), errorOf(truncateTo(l, 3)))
 	appendCommitted(t, l, markerAt(3, 7, false))
 	noError(t, m.Close(context.Background()), disk.Remove("/a/"+LogStartCheckpointName))
 	_, l = startOn(t, disk, "boot-1")
@@ -302,8 +302,8 @@ func TestOldLogOfMoveStaysDeletedAfterPowerCut(t *testing.T) {
 	m, l := startOn(t, disk, "boot-1")
 	appendNumbersUpTo(t, l, 4)
 	noError(t, l.Flush(), errorOf(finishMove(t, m)), truncateFullyAndStartAt(m.Get(testPartition), 100))
-	if _, l = startOn(t, disk.Synced(), "boot-2"); l.LogStartOffset() != 100 {
-		t.Errorf("the log in %s starts at %d, want 100", l.DataDir(), l.LogStartOffset())
+	if _, l = startOn(t, disk.Synced(), "boot-2"); l.LocalStartOffset() != 100 {
+		t.Errorf("the log in %s starts at %d, want 100", l.DataDir(), l.LocalStartOffset())
 	}
 }
 

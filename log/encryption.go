@@ -88,11 +88,11 @@ func (l *Log) checkHasKey(batch []byte) error {
 // IsEncrypted reports whether the region may hold sealed batches. Only replicas may then get its bytes as they are.
 func (r *Region) IsEncrypted() bool { return r.encrypted != nil }
 
-// AppendOpened appends the batches of the region to dst as clients get them. It needs no more capacity than AppendTo. If the
+// AppendOpened appends the batches of the region to dst as clients get them. It needs no more capacity than AppendStored. If the
 // region is encrypted, it stops before the first batch that is not authentic or not whole, and returns the earlier ones together
 // with a [CorruptBatchError].
 func (r *Region) AppendOpened(dst []byte) ([]byte, error) {
-	stored, err := r.AppendTo(dst)
+	stored, err := r.AppendStored(dst)
 	if err != nil || r.encrypted == nil {
 		return stored, err
 	}

@@ -21,7 +21,7 @@ func encryptedConfig() *Config {
 // consume reads as a consumer does, one batch at a time, until the end or an error.
 func consume(l *Log) (batches []byte, err error) {
 	for offset := int64(0); offset < l.LogEndOffset(); {
-		data, err := l.Read(offset, 1, UpToLogEnd, true)
+		data, err := l.ReadLocal(offset, 1, UpToLogEnd, true)
 		if err != nil || data.Region.Size() == 0 {
 			return batches, err
 		}

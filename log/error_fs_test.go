@@ -297,16 +297,16 @@ func TestFilesThatCannotBeRemovedTakeNothingOffline(t *testing.T) {
 	first := segmentName(0, logSuffix)
 	held(first)
 	inService("with the first segment held")
-	if l.LogStartOffset() == 0 {
+	if l.LocalStartOffset() == 0 {
 		t.Error("retention did not move the log's start")
 	}
 	held(first + deletedSuffix)
 	inService("with the first segment renamed, but not removed")
-	start := l.LogStartOffset()
+	start := l.LocalStartOffset()
 	m.RunStartCheckpoint()
 	kill(m)
 	m = open()
-	if l = m.Get(testPartition); l == nil || l.LogStartOffset() != start {
+	if l = m.Get(testPartition); l == nil || l.LocalStartOffset() != start {
 		t.Fatalf("after a start: %v", l)
 	}
 	l.SetConfig(cfg)

@@ -30,7 +30,7 @@ func (p *process) resume(part *partitionModel) *violation {
 	if l.TopicID() != part.id || l.Err() != nil {
 		return violationf("a log is gone or offline after a start", "topic id %v: %v", l.TopicID(), l.Err())
 	}
-	p.tracef("%v is %d..%d in %s", part.tp, l.LogStartOffset(), l.LogEndOffset(), l.Dir())
+	p.tracef("%v is %d..%d in %s", part.tp, l.LocalStartOffset(), l.LogEndOffset(), l.Dir())
 	p.checkCheckpoints(part, l)
 	lost, f := part.adopt(l)
 	if f != nil {
@@ -86,7 +86,7 @@ func (p *process) checkCheckpoints(part *partitionModel, l *Log) {
 	if p.concurrent || !d.claimed.Load() {
 		return
 	}
-	limits := map[string]int64{RecoveryPointCheckpointName: l.RecoveryPoint(), LogStartCheckpointName: l.LogStartOffset()}
+	limits := map[string]int64{RecoveryPointCheckpointName: l.RecoveryPoint(), LogStartCheckpointName: l.LocalStartOffset()}
 	if p.failUntil.IsZero() { // after an error, these two are corrected later
 		limits[HighWatermarkCheckpointName], limits[CleanerOffsetCheckpointName] = l.HighWatermark(), l.LogEndOffset()
 	}
@@ -184,7 +184,7 @@ func (p *process) step(i int) {
 }
 
 func (p *process) deleteRecords(part *partitionModel, l *Log) {
-	start, since := l.LogStartOffset(), p.disk.Seq()
+	start, since := l.LocalStartOffset(), p.disk.Seq()
 	to := start + p.r.Int64N(max(0, l.HighWatermark()-start)+1)
 	_, whole := part.below(to)
 	if !p.has["inbatch"] {
@@ -207,7 +207,7 @@ func (p *process) append(part *partitionModel, l *Log) {
 	var raw []byte
 	var b *modelBatch
 	for ; count > 0 && len(raw) < 250; count-- {
-		b = part.next(p.r, end, max(l.LogStartOffset(), part.maxStart), p.has["txn"], &p.serial)
+		b = part.next(p.r, end, max(l.LocalStartOffset(), part.maxStart), p.has["txn"], &p.serial)
 		part.batches, raw, end = append(part.batches, b), append(raw, b.raw...), b.last+1
 		p.tracef("%v append %d..%d epoch %d leader %v producer %d sequence %d txn %v marker %v commit %v", part.tp, b.base, b.last, b.epoch, leads, b.producer, b.sequence, b.txn, b.marker, b.commit)
 	}
@@ -293,14 +293,14 @@ func (p *process) truncate(part *partitionModel, l *Log) {
 		defer func() { part.unclean++ }()
 	}
 	part.truncations++
-	if to < l.LogStartOffset() {
+	if to < l.LocalStartOffset() {
 		last = 0
 	}
 	part.written, part.durable, part.minStart, part.end = min(part.written, last), min(part.durable, last), 0, max(part.end, to)
 	for _, offset := range part.waiting {
 		*offset = min(*offset, last)
 	}
-	if fully || to < max(part.maxStart, l.LogStartOffset()) {
+	if fully || to < max(part.maxStart, l.LocalStartOffset()) {
 		part.maxStart = max(part.maxStart, part.end)
 	}
 	if p.retry(part, "truncate", func() (err error) {
@@ -317,7 +317,7 @@ func (p *process) truncate(part *partitionModel, l *Log) {
 		if fully {
 			part.committed = to
 		}
-		part.maxStart = max(part.maxStart, min(l.LogStartOffset(), to))
+		part.maxStart = max(part.maxStart, min(l.LocalStartOffset(), to))
 		if to != end {
 			_, part.written = part.below(to)
 			part.durable = part.written
@@ -364,7 +364,7 @@ func (p *process) read(i int) {
 	if l == nil {
 		return
 	}
-	at := max(l.LogStartOffset(), l.LastStableOffset()-p.r.Int64N(30))
+	at := max(l.LocalStartOffset(), l.LastStableOffset()-p.r.Int64N(30))
 	served, data, err := fetchBatches(l, at, 1+p.r.IntN(1000), UpToLastStable)
 	if unclean != part.unclean || unclean%2 == 1 || part.deleting {
 		return
@@ -439,19 +439,19 @@ func copyToFuture(current, future *Log) (more bool, err error) {
 	if err := future.TruncateDiverging(current); err != nil {
 		return false, err
 	}
-	if start := current.LogStartOffset(); future.LogEndOffset() < start {
+	if start := current.LocalStartOffset(); future.LogEndOffset() < start {
 		if err := future.TruncateFullyAndStartAt(start, future.LeaderEpoch()); err != nil {
 			return false, err
 		}
 	}
 	var b []byte
-	data, err := current.Read(future.LogEndOffset(), int(current.Config().SegmentSize), UpToLogEnd, true)
+	data, err := current.ReadLocal(future.LogEndOffset(), int(current.Config().SegmentSize), UpToLogEnd, true)
 	var outside *OffsetOutOfRangeError
 	if errors.As(err, &outside) && outside.Asked < outside.LogStart {
 		return copyToFuture(current, future)
 	}
 	if err == nil {
-		b, err = data.Region.AppendTo(nil)
+		b, err = data.Region.AppendStored(nil)
 		data.Region.Release()
 	}
 	if current.Truncations() != truncations {

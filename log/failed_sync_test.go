@@ -104,12 +104,12 @@ func TestStartAfterAFailedSyncChecksTheLog(t *testing.T) {
 // checkBatches reads the log and verifies the checksum of every batch.
 func checkBatches(t *testing.T, l *Log) {
 	t.Helper()
-	for next := l.LogStartOffset(); next < l.LogEndOffset(); {
-		data, err := l.Read(next, 1<<20, UpToLogEnd, true)
+	for next := l.LocalStartOffset(); next < l.LogEndOffset(); {
+		data, err := l.ReadLocal(next, 1<<20, UpToLogEnd, true)
 		if err != nil {
 			t.Fatalf("read at %d of a log that ends at %d: %v", next, l.LogEndOffset(), err)
 		}
-		b, err := data.Region.AppendTo(nil)
+		b, err := data.Region.AppendStored(nil)
 		data.Region.Release()
 		for len(b) > 0 && err == nil {
 			var h protocol.RecordBatch

@@ -40,7 +40,7 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 			check := func(when string) {
 				t.Helper()
 				l.setHighWatermark(l.LogEndOffset())
-				data, err := l.Read(0, 1<<20, UpToLastStable, true)
+				data, err := l.ReadLocal(0, 1<<20, UpToLastStable, true)
 				if err != nil {
 					t.Fatalf("%s: %v", when, err)
 				}
@@ -107,7 +107,7 @@ func TestAbortsSurviveAKillAfterAStartOnAFullDisk(t *testing.T) {
 	fsys.set(nil)
 	_, l = open("second")
 	l.setHighWatermark(l.LogEndOffset())
-	data, err := l.Read(0, 1<<20, UpToLastStable, true)
+	data, err := l.ReadLocal(0, 1<<20, UpToLastStable, true)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,7 +47,7 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 	if err := m.createDir(future, current.TopicID()); err != nil {
 		return nil, err
 	}
-	if start := current.LogStartOffset(); start > 0 {
+	if start := current.LocalStartOffset(); start > 0 {
 		if err := future.RestartCopyOf(current, start); err != nil {
 			future.undoCreation() // otherwise the next start would resume a move that has been refused
 			return nil, err
@@ -86,7 +86,7 @@ func (m *Manager) Futures() iter.Seq[*Log] { return slices.Values(m.listLogs(m.f
 // returns the future log's end offset.
 func (l *Log) divergesAt(current *Log) int64 {
 	last := l.LatestEpoch()
-	if last < 0 || l.LogEndOffset() == l.LogStartOffset() {
+	if last < 0 || l.LogEndOffset() == l.LocalStartOffset() {
 		return l.LogEndOffset()
 	}
 	epoch, end := current.EndOffsetForEpoch(last)
@@ -107,9 +107,9 @@ func (l *Log) TruncateDiverging(current *Log) (err error) {
 	truncations := current.Truncations()
 	unknown := truncations != l.comparedAt.Load() && l.LatestEpoch() < 0
 	for err == nil {
-		start, offset := current.LogStartOffset(), min(l.divergesAt(current), current.LogEndOffset())
+		start, offset := current.LocalStartOffset(), min(l.divergesAt(current), current.LogEndOffset())
 		switch {
-		case start < l.LogStartOffset(), !l.isEmpty() && (unknown || offset <= start):
+		case start < l.LocalStartOffset(), !l.isEmpty() && (unknown || offset <= start):
 			err = l.RestartCopyOf(current, start)
 		case offset < l.LogEndOffset():
 			_, err = l.TruncateTo(offset, l.LeaderEpoch())
@@ -203,10 +203,10 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 // prepareSwap checks that the future log l has the same batches as the current log, which no longer changes. Then it does
 // step 1 of [Manager.SwapFuture].
 func (l *Log) prepareSwap(current *Log) error {
-	start, end := current.LogStartOffset(), current.LogEndOffset()
-	if l.LogStartOffset() > start || l.LogEndOffset() != end {
+	start, end := current.LocalStartOffset(), current.LogEndOffset()
+	if l.LocalStartOffset() > start || l.LogEndOffset() != end {
 		return fmt.Errorf("swap the logs of %v: the future log has the offsets %d to %d, the current log %d to %d",
-			l.partition, l.LogStartOffset(), l.LogEndOffset(), start, end)
+			l.partition, l.LocalStartOffset(), l.LogEndOffset(), start, end)
 	}
 	if offset := l.divergesAt(current); offset < end {
 		return fmt.Errorf("swap the logs of %v: the future log has different records from offset %d on", l.partition, offset)
@@ -215,7 +215,7 @@ func (l *Log) prepareSwap(current *Log) error {
 		return err
 	}
 	l.setHighWatermark(current.HighWatermark())
-	if _, err := l.RaiseLogStartOffset(start); err != nil {
+	if _, err := l.RaiseLocalStartOffset(start); err != nil {
 		return err
 	}
 	if err := l.Flush(); err != nil {

@@ -102,11 +102,11 @@ func TestALogIsDeletedWhoseMoveGoesToADirectoryThatFailed(t *testing.T) {
 // copyNext copies the next batches of a log to the future log that will replace it.
 func copyNext(t *testing.T, current, future *Log, maxBytes int) {
 	t.Helper()
-	data, err := current.Read(future.LogEndOffset(), maxBytes, UpToLogEnd, true)
+	data, err := current.ReadLocal(future.LogEndOffset(), maxBytes, UpToLogEnd, true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := data.Region.AppendTo(nil)
+	b, err := data.Region.AppendStored(nil)
 	data.Region.Release()
 	if err == nil {
 		_, err = future.AppendAsFollower(b, future.LeaderEpoch())
@@ -434,11 +434,11 @@ func TestCopyGoesOnWithABatchInWhichTheLogBegins(t *testing.T) {
 				if future.LogEndOffset() == l.LogEndOffset() {
 					return
 				}
-				data, err := l.Read(future.LogEndOffset(), 1000, UpToLogEnd, true)
+				data, err := l.ReadLocal(future.LogEndOffset(), 1000, UpToLogEnd, true)
 				if err != nil {
 					t.Fatal(err)
 				}
-				b, err := data.Region.AppendTo(nil)
+				b, err := data.Region.AppendStored(nil)
 				data.Region.Release()
 				if err != nil {
 					t.Fatal(err)
@@ -466,8 +466,8 @@ func TestCopyGoesOnWithABatchInWhichTheLogBegins(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if next.LogStartOffset() != 17 || next.LogEndOffset() != 25 || next.SegmentCount() != 1 {
-			t.Errorf("the log is %d..%d", next.LogStartOffset(), next.LogEndOffset())
+		if next.LocalStartOffset() != 17 || next.LogEndOffset() != 25 || next.SegmentCount() != 1 {
+			t.Errorf("the log is %d..%d", next.LocalStartOffset(), next.LogEndOffset())
 		}
 		wantRange(t, readAll(t, next, 1<<20), 17, 25)
 	}

@@ -28,12 +28,12 @@ func appendAt(t *testing.T, l *Log, offset int64, count int) {
 // baseOffsets are the offsets of a log's batches.
 func baseOffsets(t *testing.T, l *Log) (offsets []int64) {
 	t.Helper()
-	for next := l.LogStartOffset(); next < l.LogEndOffset(); {
-		data, err := l.Read(next, 1<<20, UpToLogEnd, true)
+	for next := l.LocalStartOffset(); next < l.LogEndOffset(); {
+		data, err := l.ReadLocal(next, 1<<20, UpToLogEnd, true)
 		if err != nil {
 			t.Fatal(err)
 		}
-		b, err := data.Region.AppendTo(nil)
+		b, err := data.Region.AppendStored(nil)
 		data.Region.Release()
 		if err != nil {
 			t.Fatal(err)

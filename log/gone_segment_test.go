@@ -10,7 +10,7 @@ import (
 func TestReadersWaitForTheSegmentThatReplacesAGoneOne(t *testing.T) {
 	for name, read := range map[string]func(*Log) error{
 		"read": func(l *Log) error {
-			data, err := l.Read(0, 1000, UpToLogEnd, true)
+			data, err := l.ReadLocal(0, 1000, UpToLogEnd, true)
 			data.Region.Release()
 			return err
 		},
@@ -74,11 +74,11 @@ func (l *staleLog) CleanableSegments() []CleanableSegment {
 	return l.Log.CleanableSegments()
 }
 
-func (l *staleLog) LogStartOffset() int64 {
+func (l *staleLog) LocalStartOffset() int64 {
 	if stale := l.stale; stale != nil {
 		return stale[0].BaseOffset()
 	}
-	return l.Log.LogStartOffset()
+	return l.Log.LocalStartOffset()
 }
 
 func TestALogWhoseSegmentsWentMeanwhileIsStillCompactedLater(t *testing.T) {

@@ -46,8 +46,8 @@ type AppendOptions struct {
 	// higher epoch than the transaction's batches.
 	TransactionVersion int16
 
-	// Copied changes the checks of producers whose last batches a mirror has copied.
-	Copied Copied
+	// Mirrored changes the checks of producers whose last batches a mirror has copied.
+	Mirrored MirroredRange
 }
 
 // AppendInfo says what an append did.
@@ -72,12 +72,12 @@ type AbortedTransaction struct {
 	FirstOffset int64
 }
 
-// FetchData is the result of [Log.Read]. The receiver must release Region.
+// FetchData is the result of a read, such as [Log.ReadLocal]. The receiver must release Region.
 type FetchData struct {
 	Region              Region
 	FirstOffset         int64 // the offset asked for
 	NextOffset          int64 // one past the last record in the region; FirstOffset if the region is empty
-	LogStartOffset      int64
+	LogStartOffset      int64 // the local start offset, except from [Log.ReadForClient]
 	HighWatermark       int64
 	LastStableOffset    int64
 	FirstBatchTooBig    bool // the region is a piece of the first batch, which exceeds maxBytes
@@ -319,8 +319,9 @@ func (l *Log) takeOffline(failure *StorageError) error {
 	return failure
 }
 
-// LogStartOffset is the first offset still readable.
-func (l *Log) LogStartOffset() int64 { return l.logStartOffset.Load() }
+// LocalStartOffset is the first offset that this replica has on its disk: Kafka's local log start offset (KIP-405). A tiered
+// partition has older records in the object store, so clients are told [Log.EarliestOffset].
+func (l *Log) LocalStartOffset() int64 { return l.logStartOffset.Load() }
 
 // HighWatermark is the first offset not known to be on every in-sync replica.
 func (l *Log) HighWatermark() int64 { return l.highWatermark.Load() }

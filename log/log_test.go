@@ -152,12 +152,12 @@ func mustAppend(t testing.TB, l *Log, batch []byte) AppendInfo {
 func readAll(t testing.TB, l *Log, maxBytes int) []int64 {
 	t.Helper()
 	var offsets []int64
-	for next := l.LogStartOffset(); next < l.LogEndOffset(); {
-		data, err := l.Read(next, maxBytes, UpToLogEnd, true)
+	for next := l.LocalStartOffset(); next < l.LogEndOffset(); {
+		data, err := l.ReadLocal(next, maxBytes, UpToLogEnd, true)
 		if err != nil {
 			t.Fatal(err)
 		}
-		b, err := data.Region.AppendTo(nil)
+		b, err := data.Region.AppendStored(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -243,7 +243,7 @@ func TestSegmentsRollAndAreDeletedByRetention(t *testing.T) {
 		mustAppend(t, l, testBatch(t, 2, 500, clock.now.UnixMilli()))
 	}
 	before := l.SegmentCount()
-	old, err := l.Read(0, 1<<20, UpToHighWatermark, true)
+	old, err := l.ReadLocal(0, 1<<20, UpToHighWatermark, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -254,7 +254,7 @@ func TestSegmentsRollAndAreDeletedByRetention(t *testing.T) {
 	if size := l.Size(); size > 10_000+4096 || size < 10_000 {
 		t.Errorf("size is %d after retention", size)
 	}
-	if _, err := l.Read(0, 1, UpToHighWatermark, true); !errors.Is(err, protocol.ErrOffsetOutOfRange) {
+	if _, err := l.ReadLocal(0, 1, UpToHighWatermark, true); !errors.Is(err, protocol.ErrOffsetOutOfRange) {
 		t.Errorf("reading a deleted offset: %v", err)
 	}
 	clock.advance(2 * time.Minute)
@@ -262,16 +262,16 @@ func TestSegmentsRollAndAreDeletedByRetention(t *testing.T) {
 	if left, _ := filepath.Glob(filepath.Join(dir, "t-0", "*.deleted")); len(left) > 0 {
 		t.Errorf("files left: %v", left)
 	}
-	if b, err := old.Region.AppendTo(nil); err != nil || protocol.CheckCRC(b[:mustSize(t, b)]) != nil {
+	if b, err := old.Region.AppendStored(nil); err != nil || protocol.CheckCRC(b[:mustSize(t, b)]) != nil {
 		t.Errorf("a region of a deleted segment cannot be read: %v", err)
 	}
 	old.Region.Release()
-	wantRange(t, readAll(t, l, 1<<20), l.LogStartOffset(), l.LogEndOffset())
+	wantRange(t, readAll(t, l, 1<<20), l.LocalStartOffset(), l.LogEndOffset())
 
 	clock.advance(8 * 24 * time.Hour)
 	l.DeleteOldSegments()
-	if l.LogStartOffset() != l.LogEndOffset() || l.SegmentCount() != 1 || l.Size() != 0 {
-		t.Errorf("after retention.ms: start %d, end %d, %d segments", l.LogStartOffset(), l.LogEndOffset(), l.SegmentCount())
+	if l.LocalStartOffset() != l.LogEndOffset() || l.SegmentCount() != 1 || l.Size() != 0 {
+		t.Errorf("after retention.ms: start %d, end %d, %d segments", l.LocalStartOffset(), l.LogEndOffset(), l.SegmentCount())
 	}
 	mustAppend(t, l, testBatch(t, 1, 10, clock.now.UnixMilli()))
 	wantRange(t, readAll(t, l, 1<<20), 80, 81)

@@ -58,7 +58,7 @@ func TestPowerCutLeavesNoHole(t *testing.T) {
 			}
 			if tt.dropped {
 				mustAppend(t, l, testBatch(t, 1, 100, 1000))
-				if data, err := l.Read(want, 1000, UpToLogEnd, true); err != nil || data.Region.Size() == 0 {
+				if data, err := l.ReadLocal(want, 1000, UpToLogEnd, true); err != nil || data.Region.Size() == 0 {
 					t.Errorf("%d bytes, %v", data.Region.Size(), err)
 				} else {
 					data.Region.Release()

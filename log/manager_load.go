@@ -277,7 +277,7 @@ func (r *dirLoad) loadOne(name string) {
 		return
 	}
 	if load.recovered && !r.clean {
-		m.opts.Logger.Info("Recovered log", "partition", tp, "dir", d.path, "logStartOffset", l.LogStartOffset(), "logEndOffset", l.LogEndOffset(), "segments", l.SegmentCount())
+		m.opts.Logger.Info("Recovered log", "partition", tp, "dir", d.path, "logStartOffset", l.LocalStartOffset(), "logEndOffset", l.LogEndOffset(), "segments", l.SegmentCount())
 	}
 	r.addLoaded(l, !r.clean || load.recovered || load.tidied)
 }

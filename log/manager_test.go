@@ -37,7 +37,7 @@ func TestAppendAndReadAllocateNothing(t *testing.T) {
 	}
 	offset := l.LogEndOffset() - 10
 	if n := testing.AllocsPerRun(2000, func() {
-		data, err := l.Read(offset, 1<<20, UpToHighWatermark, true)
+		data, err := l.ReadLocal(offset, 1<<20, UpToHighWatermark, true)
 		if err != nil || data.Region.Size() == 0 {
 			t.Fatal(err)
 		}
@@ -105,7 +105,7 @@ func TestReadCommittedStopsAtOpenTransactionsAndNamesAborted(t *testing.T) {
 	if l.LastStableOffset() != 1 {
 		t.Errorf("last stable offset %d with a transaction open from 1", l.LastStableOffset())
 	}
-	read, err := l.Read(0, 1<<20, UpToLastStable, true)
+	read, err := l.ReadLocal(0, 1<<20, UpToLastStable, true)
 	if err != nil || read.NextOffset != 1 {
 		t.Fatalf("read committed up to %d, %v", read.NextOffset, err)
 	}
@@ -129,7 +129,7 @@ func TestReadCommittedStopsAtOpenTransactionsAndNamesAborted(t *testing.T) {
 	}
 	m = testManager(t, dir, nil)
 	l = m.Get(testPartition)
-	read, err = l.Read(0, 1<<20, UpToLastStable, true)
+	read, err = l.ReadLocal(0, 1<<20, UpToLastStable, true)
 	if err != nil || len(read.AbortedTransactions) != 1 {
 		t.Errorf("aborted transactions after a start: %v, %v", read.AbortedTransactions, err)
 	}
@@ -176,8 +176,8 @@ func TestADeletedTopicLeavesNothingToItsSuccessor(t *testing.T) {
 	os.Mkdir(filepath.Join(dir, "lost+found"), 0o755)
 	m = testManager(t, dir, func(o *ManagerOptions) { o.Now = clock.Now })
 	next = m.Get(testPartition)
-	if next.LogStartOffset() != 0 || next.LogEndOffset() != 1 || next.TopicID() != (protocol.UUID{9}) {
-		t.Errorf("the new log is from %d to %d, id %v", next.LogStartOffset(), next.LogEndOffset(), next.TopicID())
+	if next.LocalStartOffset() != 0 || next.LogEndOffset() != 1 || next.TopicID() != (protocol.UUID{9}) {
+		t.Errorf("the new log is from %d to %d, id %v", next.LocalStartOffset(), next.LogEndOffset(), next.TopicID())
 	}
 	m.RunDeletions()
 	left, _ := os.ReadDir(dir)
@@ -228,8 +228,8 @@ func TestADeletedTopicLeavesNothingToItsSuccessorAfterAKill(t *testing.T) {
 	kill(m)
 	recoveryPoints, _ := m.dirs[0].recoveryPoints.Read()
 	next := testManager(t, dir, nil).Get(testPartition)
-	if next.LogStartOffset() != 0 || next.LogEndOffset() != 1 || recoveryPoints[testPartition] != 0 {
-		t.Errorf("the new log is from %d to %d, recovery points %v", next.LogStartOffset(), next.LogEndOffset(), recoveryPoints)
+	if next.LocalStartOffset() != 0 || next.LogEndOffset() != 1 || recoveryPoints[testPartition] != 0 {
+		t.Errorf("the new log is from %d to %d, recovery points %v", next.LocalStartOffset(), next.LogEndOffset(), recoveryPoints)
 	}
 }
 
@@ -249,8 +249,8 @@ func TestALogThatRetentionHasEmptiedEndsWhereItDid(t *testing.T) {
 		m.RunRetention()
 		m.RunDeletions()
 		m.RunStartCheckpoint()
-		if l.LogStartOffset() != 6 {
-			t.Fatalf("retention left what is from %d on", l.LogStartOffset())
+		if l.LocalStartOffset() != 6 {
+			t.Fatalf("retention left what is from %d on", l.LocalStartOffset())
 		}
 		if clean {
 			if err := m.Close(context.Background()); err != nil {
@@ -260,8 +260,8 @@ func TestALogThatRetentionHasEmptiedEndsWhereItDid(t *testing.T) {
 			kill(m)
 		}
 		l = open().Get(testPartition)
-		if l.LogStartOffset() != 6 || l.LogEndOffset() != 6 {
-			t.Errorf("clean %v: the log is from %d to %d", clean, l.LogStartOffset(), l.LogEndOffset())
+		if l.LocalStartOffset() != 6 || l.LogEndOffset() != 6 {
+			t.Errorf("clean %v: the log is from %d to %d", clean, l.LocalStartOffset(), l.LogEndOffset())
 		}
 		if info := mustAppend(t, l, testBatch(t, 1, 100, 1)); info.FirstOffset != 6 {
 			t.Errorf("clean %v: the next record is %d", clean, info.FirstOffset)
@@ -448,9 +448,9 @@ func TestAnIndexThatPointsNowhereCannotHideRecords(t *testing.T) {
 	m = testManager(t, dir, nil)
 	l = m.Get(testPartition)
 	for offset := range int64(120) {
-		data, err := l.Read(offset, 500, UpToLogEnd, true)
+		data, err := l.ReadLocal(offset, 500, UpToLogEnd, true)
 		if err == nil {
-			b, _ := data.Region.AppendTo(nil)
+			b, _ := data.Region.AppendStored(nil)
 			data.Region.Release()
 			if h, perr := protocol.ParseRecordBatch(b); perr != nil || h.LastOffset() < offset || h.BaseOffset > offset {
 				t.Fatalf("read at %d returned something else: %v", offset, perr)

@@ -6,20 +6,20 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Copied describes the part of a log that a mirror has copied from another cluster. The zero value means none.
-type Copied struct {
+// MirroredRange describes the part of a log that a mirror has copied from another cluster. The zero value means none.
+type MirroredRange struct {
 	End   int64 // the offset after the last copied batch
 	Lossy bool  // the source may have had later batches
 }
 
 // isOtherProducer reports whether a batch has the producer id and the sequences of the copied batch b, and is still no retry of it.
 // This cluster may have handed out the same id before it had a mirror. A timestamp that the broker sets tells nothing.
-func (c Copied) isOtherProducer(b batchMetadata, h *protocol.RecordBatch) bool {
+func (c MirroredRange) isOtherProducer(b batchMetadata, h *protocol.RecordBatch) bool {
 	return b.lastOffset < c.End && h.TimestampType() == protocol.CreateTime && b.timestamp != h.MaxTimestamp
 }
 
 // allowsGap reports whether a producer's first batch after a failover skips only sequences that the source may have had.
-func (c Copied) allowsGap(h *protocol.RecordBatch, p *pendingProducer) bool {
+func (c MirroredRange) allowsGap(h *protocol.RecordBatch, p *pendingProducer) bool {
 	if !c.Lossy || p.known == nil || h.IsTransactional() || p.next.batchCount > 0 {
 		return false
 	}

@@ -50,7 +50,7 @@ func TestReadOfRenamedLogHidesNoAbortedTransaction(t *testing.T) {
 		l.RaiseHighWatermark(2, noLeaderEpoch)
 		copyAll(t, m, dirs[1])
 		reading = true
-		read, err := l.Read(0, 1<<20, UpToLastStable, true)
+		read, err := l.ReadLocal(0, 1<<20, UpToLastStable, true)
 		if !errors.Is(err, ErrClosed) || read.Region.Size() > 0 {
 			t.Errorf("%s: %d bytes with the aborted transactions %v, and %v", name, read.Region.Size(), read.AbortedTransactions, err)
 		}
@@ -155,7 +155,7 @@ func TestDeletionOfRecordsDuringSwapIsNotLost(t *testing.T) {
 	if _, err := m.SwapFuture(testPartition, func(*Log) { _, deletion = l.DeleteRecordsTo(2) }); err != nil {
 		t.Fatal(err)
 	}
-	if !errors.Is(deletion, protocol.ErrNotLeaderOrFollower) && future.LogStartOffset() != 2 {
-		t.Errorf("the deletion returned %v, and the log begins at %d", deletion, future.LogStartOffset())
+	if !errors.Is(deletion, protocol.ErrNotLeaderOrFollower) && future.LocalStartOffset() != 2 {
+		t.Errorf("the deletion returned %v, and the log begins at %d", deletion, future.LocalStartOffset())
 	}
 }

@@ -41,14 +41,14 @@ func TestAReadWithoutADescriptorTakesNothingOffline(t *testing.T) {
 	m = open()
 	l = m.Get(testPartition)
 	full.Store(true)
-	if _, err := l.Read(0, 100, UpToLogEnd, true); !errors.Is(err, protocol.ErrKafkaStorageError) {
+	if _, err := l.ReadLocal(0, 100, UpToLogEnd, true); !errors.Is(err, protocol.ErrKafkaStorageError) {
 		t.Errorf("a read: %v", err)
 	}
 	if _, err := l.OffsetForTimestamp(1000, UpToLogEnd); !errors.Is(err, protocol.ErrKafkaStorageError) {
 		t.Errorf("a search: %v", err)
 	}
 	full.Store(false)
-	data, err := l.Read(0, 100, UpToLogEnd, true)
+	data, err := l.ReadLocal(0, 100, UpToLogEnd, true)
 	data.Region.Release()
 	if err != nil || l.Err() != nil || m.Dirs()[0].Err != nil {
 		t.Errorf("afterwards: %v, %v, %v", err, l.Err(), m.Dirs()[0].Err)

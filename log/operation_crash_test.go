@@ -58,8 +58,8 @@ var diskOperations = []struct {
 		for err == nil && future.LogEndOffset() < l.LogEndOffset() {
 			var data FetchData
 			var b []byte
-			if data, err = l.Read(future.LogEndOffset(), 500, UpToLogEnd, true); err == nil {
-				b, err = data.Region.AppendTo(nil)
+			if data, err = l.ReadLocal(future.LogEndOffset(), 500, UpToLogEnd, true); err == nil {
+				b, err = data.Region.AppendStored(nil)
 				data.Region.Release()
 			}
 			if err == nil {
@@ -103,7 +103,7 @@ func TestOperationsAreKilledAtEveryDiskOperation(t *testing.T) {
 						t.Fatalf("killed at change %d: the partition is not served: %v", n, m.Broken())
 					}
 					if err := checkNumbers(l, tt.from, tt.kept); err != nil {
-						t.Fatalf("killed at change %d: log %d..%d in %s: %v", n, l.LogStartOffset(), l.LogEndOffset(), l.Dir(), err)
+						t.Fatalf("killed at change %d: log %d..%d in %s: %v", n, l.LocalStartOffset(), l.LogEndOffset(), l.Dir(), err)
 					}
 					end := l.LogEndOffset()
 					if info, err := appendNumber(l); err != nil || info.FirstOffset != end {
@@ -162,19 +162,19 @@ func appendNumber(l *Log) (AppendInfo, error) {
 // checkNumbers reads the log, in which every record's value is its offset. The records from
 // one offset up to another must be there, as far as the log does not begin later.
 func checkNumbers(l *Log, from, to int64) error {
-	if start := l.LogStartOffset(); (from > 0 && start > from) || (from == 0 && start > 0) {
+	if start := l.LocalStartOffset(); (from > 0 && start > from) || (from == 0 && start > 0) {
 		return fmt.Errorf("the log begins at %d", start)
 	}
 	if end := l.LogEndOffset(); end < to {
 		return fmt.Errorf("the log ends before %d", to)
 	}
-	next := l.LogStartOffset()
+	next := l.LocalStartOffset()
 	for next < l.LogEndOffset() {
-		data, err := l.Read(next, 1<<20, UpToLogEnd, true)
+		data, err := l.ReadLocal(next, 1<<20, UpToLogEnd, true)
 		if err != nil {
 			return fmt.Errorf("read at %d: %w", next, err)
 		}
-		b, err := data.Region.AppendTo(nil)
+		b, err := data.Region.AppendStored(nil)
 		data.Region.Release()
 		if err != nil {
 			return err

@@ -94,7 +94,7 @@ func appendAndCheck(l *Log, from, to int64) error {
 		return fmt.Errorf("append at %d: %+v, %w", end, info, err)
 	}
 	if err := checkNumbers(l, from, end+1); err != nil {
-		return fmt.Errorf("log %d..%d in %s: %w", l.LogStartOffset(), l.LogEndOffset(), l.Dir(), err)
+		return fmt.Errorf("log %d..%d in %s: %w", l.LocalStartOffset(), l.LogEndOffset(), l.Dir(), err)
 	}
 	return nil
 }

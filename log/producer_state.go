@@ -80,7 +80,7 @@ type ProducerStateManager struct {
 	snapshots          []int64        // offsets of the snapshot files, ascending
 	endOffset          int64          // one past the last offset that the state reflects
 	lastSnapshotOffset int64
-	copied             Copied // from the options of the latest append
+	mirrored           MirroredRange // from the options of the latest append
 }
 
 // producerTable is separate from the manager, so that partitions without producers need no memory for it.
@@ -244,7 +244,7 @@ func (m *ProducerStateManager) FindDuplicate(h *protocol.RecordBatch) (Duplicate
 	}
 	for i := range int(p.batchCount) {
 		b := p.batch(i)
-		if b.lastSequence == h.LastSequence() && b.firstSequence() == h.BaseSequence && !m.copied.isOtherProducer(b, h) {
+		if b.lastSequence == h.LastSequence() && b.firstSequence() == h.BaseSequence && !m.mirrored.isOtherProducer(b, h) {
 			return DuplicateBatch{FirstOffset: b.firstOffset(), LastOffset: b.lastOffset, Timestamp: b.timestamp}, true
 		}
 	}
@@ -339,7 +339,7 @@ func (m *ProducerStateManager) prepareData(origin AppendOrigin, h *protocol.Reco
 		return err
 	}
 	if origin == OriginClient {
-		if err := m.checkSequence(h, p); err != nil && !m.copied.allowsGap(h, p) {
+		if err := m.checkSequence(h, p); err != nil && !m.mirrored.allowsGap(h, p) {
 			return err
 		}
 	}

@@ -6,14 +6,15 @@ import (
 	"os"
 )
 
-// Read returns whole batches, starting with the one that contains offset. It returns at most about maxBytes, and stops at
-// the limit that upTo selects. If the first batch is larger than maxBytes, Read returns all of it when minOneBatch is set,
+// ReadLocal returns whole batches, starting with the one that contains offset. It returns at most about maxBytes, and stops at
+// the limit that upTo selects. If the first batch is larger than maxBytes, it returns all of it when minOneBatch is set,
 // and otherwise only its first maxBytes bytes, which is what old consumers expect. Aborted transactions are looked up only
 // for UpToLastStable.
 //
 // If offset is between the limit and the log end offset, inclusive, the returned region is empty. If offset is above the
-// log end offset or below the log start offset, the error is an [OffsetOutOfRangeError].
-func (l *Log) Read(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (FetchData, error) {
+// log end offset or below [Log.LocalStartOffset], the error is an [OffsetOutOfRangeError]. [Log.ReadForClient] also reads
+// the object store.
+func (l *Log) ReadLocal(offset int64, maxBytes int, upTo UpTo, minOneBatch bool) (FetchData, error) {
 	for {
 		seen := l.captureReaderView()
 		data, err := l.read(offset, maxBytes, upTo, minOneBatch)

@@ -36,8 +36,9 @@ func (r *Region) ReadAt(p []byte, off int64) (int, error) {
 	return r.file.readRange(p, r.pos, r.size, off)
 }
 
-// AppendTo appends the stored bytes of the region to dst. A caller that needs the records uses [Region.AppendOpened].
-func (r *Region) AppendTo(dst []byte) ([]byte, error) {
+// AppendStored appends the bytes of the region to dst as they are stored: for an encrypted topic they are ciphertext. A caller
+// that needs the records uses [Region.AppendOpened].
+func (r *Region) AppendStored(dst []byte) ([]byte, error) {
 	return r.file.appendRange(dst, r.pos, r.size)
 }
 

@@ -11,17 +11,17 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// The log of a tiered partition (KIP-405) has only the newer records, and [Log.LogStartOffset] is where they begin. Replication
+// The log of a tiered partition (KIP-405) has only the newer records, and [Log.LocalStartOffset] is where they begin. Replication
 // knows nothing else: followers follow that offset, so a new replica copies only the local part. The methods in this file put the
-// copies in the object store in front of the log, for clients.
+// remote segments in front of the log, for clients. Elsewhere in this package, "log start offset" means the local one.
 
 // Remote is the object store as the logs see it. No method blocks, and all may be called with a log's lock held.
 type Remote interface {
 	// Offsets returns zeros for a partition that is not tiered.
 	Offsets(l *Log) RemoteOffsets
-	// Epochs returns the leader epochs of the copies in a new slice.
+	// Epochs returns the leader epochs of the remote segments in a new slice.
 	Epochs(l *Log) []EpochEntry
-	// MaxTimestamp returns the largest timestamp of the copies, or -1. It may be that of a deleted record.
+	// MaxTimestamp returns the largest timestamp of the remote segments, or -1. It may be that of a deleted record.
 	MaxTimestamp(l *Log) int64
 	// Block returns the first block that ends above offset and has a timestamp of at least minTimestamp, or nil if there is none.
 	// The error may be a [PendingError]. The memory for the download is counted for reader, a principal.
@@ -38,7 +38,7 @@ type RemoteOffsets struct {
 	End      int64
 }
 
-// RemoteBlock is some whole batches of a copy, as the leader had stored them. It is valid until Release.
+// RemoteBlock is some whole batches of a remote segment, as the leader had stored them. It is valid until Release.
 type RemoteBlock struct {
 	Object    string
 	Batches   []byte
@@ -81,7 +81,7 @@ func (l *Log) WakeReaders() {
 	}
 }
 
-// remotePart returns zero offsets, and maybe no Remote, if the partition has never had a copy or a deletion as a tiered one.
+// remotePart returns zero offsets, and maybe no Remote, if the partition has never had a remote segment or a deletion as a tiered one.
 func (l *Log) remotePart() (Remote, RemoteOffsets) {
 	if r := l.manager.remote.Load(); r != nil {
 		return *r, (*r).Offsets(l)
@@ -89,9 +89,9 @@ func (l *Log) remotePart() (Remote, RemoteOffsets) {
 	return nil, RemoteOffsets{}
 }
 
-// EarliestOffset is the log start offset that clients see. It differs from [Log.LogStartOffset] only for a tiered partition.
+// EarliestOffset is the log start offset that clients see. It differs from [Log.LocalStartOffset] only for a tiered partition.
 func (l *Log) EarliestOffset() int64 {
-	local := l.LogStartOffset() // first: records have their copy before they leave the log
+	local := l.LocalStartOffset() // first: records are in a remote segment before they leave the log
 	_, remote := l.remotePart()
 	return remote.earliest(local)
 }
@@ -103,19 +103,19 @@ func (o RemoteOffsets) earliest(localStart int64) int64 {
 	return max(o.Start, localStart)
 }
 
-// ReadForFollower is [Log.Read] up to the log end. Below the local part it answers OFFSET_MOVED_TO_TIERED_STORAGE.
+// ReadForFollower is [Log.ReadLocal] up to the log end. Below the local part it answers OFFSET_MOVED_TO_TIERED_STORAGE.
 func (l *Log) ReadForFollower(offset int64, maxBytes int, minOneBatch bool) (FetchData, error) {
-	data, err := l.Read(offset, maxBytes, UpToLogEnd, minOneBatch)
+	data, err := l.ReadLocal(offset, maxBytes, UpToLogEnd, minOneBatch)
 	if err != nil && offset < data.LogStartOffset && offset >= l.EarliestOffset() {
 		err = protocol.ErrOffsetMovedToTieredStorage
 	}
 	return data, err
 }
 
-// ReadForClient is [Log.Read] for all offsets from [Log.EarliestOffset] on. With a [PendingError], the offsets of the result are
+// ReadForClient is [Log.ReadLocal] for all offsets from [Log.EarliestOffset] on. With a [PendingError], the offsets of the result are
 // valid. The argument reader names the principal.
 func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch bool, reader string) (FetchData, error) {
-	data, err := l.Read(offset, maxBytes, upTo, minOneBatch)
+	data, err := l.ReadLocal(offset, maxBytes, upTo, minOneBatch)
 	localStart := data.LogStartOffset
 	store, remote := l.remotePart()
 	data.LogStartOffset = remote.earliest(localStart)
@@ -128,7 +128,7 @@ func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch b
 	case offset >= localStart:
 		return data, err
 	case offset >= remote.End && !l.leading.Load() && (remote.End > 0 || l.Config().RemoteStorage):
-		return data, protocol.ErrNotLeaderOrFollower // the leader has made a copy of which this broker has yet to learn
+		return data, protocol.ErrNotLeaderOrFollower // the leader has made a remote segment of which this broker has yet to learn
 	case offset < data.LogStartOffset:
 		return data, err
 	case offset >= remote.End: // the log had lost these records before they could be copied
@@ -225,7 +225,7 @@ func (f blockFile) Close() error {
 	return nil
 }
 
-// epochsWithRemote returns the leader epochs of the copies, followed by those of the log.
+// epochsWithRemote returns the leader epochs of the remote segments, followed by those of the log.
 func (l *Log) epochsWithRemote() *LeaderEpochCache {
 	all := new(LeaderEpochCache)
 	var local []EpochEntry
@@ -246,11 +246,11 @@ func (l *Log) epochsWithRemote() *LeaderEpochCache {
 }
 
 // continueRemote prepares a log that is about to lead. If the log lacks records that were copied, or has others at their offsets,
-// it begins again where the copies end. That happens after an unclean election, a power cut or the loss of a disk. So no offset
-// of a copy is used twice, and an empty replica does not take the history with it.
+// it begins again where the remote segments end. That happens after an unclean election, a power cut or the loss of a disk. So no offset
+// of a remote segment is used twice, and an empty replica does not take the history with it.
 func (l *Log) continueRemote(leaderEpoch int32) error {
 	store, remote := l.remotePart()
-	if remote.End <= l.LogStartOffset() || leaderEpoch < l.LeaderEpoch() || (leaderEpoch == l.LeaderEpoch() && l.leading.Load()) {
+	if remote.End <= l.LocalStartOffset() || leaderEpoch < l.LeaderEpoch() || (leaderEpoch == l.LeaderEpoch() && l.leading.Load()) {
 		return nil
 	}
 	if remote.End <= l.LogEndOffset() {
@@ -276,12 +276,12 @@ func (l *Log) hasOtherEpochAt(offset int64, epoch int32) (bool, error) {
 	if l.EpochForOffset(offset) == epoch {
 		return false, nil
 	}
-	data, err := l.Read(offset, headerPeekSize, UpToLogEnd, false)
+	data, err := l.ReadLocal(offset, headerPeekSize, UpToLogEnd, false)
 	defer data.Region.Release()
 	if err != nil || data.Region.Size() == 0 {
 		return false, err
 	}
-	b, err := data.Region.AppendTo(nil)
+	b, err := data.Region.AppendStored(nil)
 	if err != nil {
 		return false, err
 	}

@@ -7,7 +7,7 @@ import "github.com/barnabas-broker/barnabas/protocol"
 func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (TimestampOffset, error) {
 	// The log comes first: records that leave it during the search are then below localStart.
 	local, err := l.OffsetForTimestamp(timestamp, upTo)
-	localStart := l.LogStartOffset()
+	localStart := l.LocalStartOffset()
 	store, remote := l.remotePart()
 	if err != nil || (remote.End == 0 && !l.Config().RemoteStorage) {
 		return local, err
@@ -48,7 +48,7 @@ func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (Timest
 	return found, err
 }
 
-// remoteSearch searches the copies for a record at an offset from start to below end.
+// remoteSearch searches the remote segments for a record at an offset from start to below end.
 type remoteSearch struct {
 	log        *Log
 	store      Remote
@@ -88,7 +88,7 @@ func (s remoteSearch) recordWithMaxTimestamp(least int64) (TimestampOffset, erro
 	return s.firstRecordFrom(max(least, largest))
 }
 
-// maxTimestampFrom returns the largest timestamp of the copies from an offset in block on. It releases the block.
+// maxTimestampFrom returns the largest timestamp of the remote segments from an offset in block on. It releases the block.
 func (l *Log) maxTimestampFrom(block *RemoteBlock, from int64) (largest int64, err error) {
 	o, largest := l.openBlock(block), block.LaterTimestamp
 	defer o.file.release()

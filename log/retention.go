@@ -13,13 +13,13 @@ import (
 // it also deletes those that exceed retention.bytes or retention.ms. It never deletes records at or above the high
 // watermark. It returns the number of segments deleted, when no crash can bring them back.
 //
-// In a tiered partition, only the leader deletes records, by local.retention.*, and only those with a verified copy.
+// In a tiered partition, only the leader deletes records, by local.retention.*, and only those in a verified remote segment.
 func (l *Log) DeleteOldSegments() (int, error) {
 	l.mu.Lock()
-	start := l.LogStartOffset()
+	start := l.LocalStartOffset()
 	n, err := l.deleteOldSegmentsLocked()
 	l.mu.Unlock()
-	if l.LogStartOffset() > start {
+	if l.LocalStartOffset() > start {
 		l.WakeReaders()
 	}
 	if err == nil && n > 0 {
@@ -105,7 +105,7 @@ func (l *Log) expiredOffsetLocked(age time.Duration, size int64) (offset int64, 
 	left := l.Size()
 	_, err = l.countOldestLocked(func(s *segment, next int64, _ bool) (bool, error) {
 		left -= s.size.Load()
-		if next > l.LogStartOffset() && (size < 0 || left < size) {
+		if next > l.LocalStartOffset() && (size < 0 || left < size) {
 			if age < 0 || age == Forever {
 				return false, nil
 			}

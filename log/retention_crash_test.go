@@ -44,7 +44,7 @@ func TestProducerOutlivesItsSegmentsAndAPowerCut(t *testing.T) {
 				for seed := range uint64(8) {
 					m, l = startOn(t, fsys.cutPower(rand.New(rand.NewPCG(uint64(n), seed))), "boot-2")
 					if known := l.ActiveProducers(); len(known) != 1 {
-						t.Fatalf("power cut %d at change %d: the log is %d..%d and knows %v", seed, n, l.LogStartOffset(), l.LogEndOffset(), known)
+						t.Fatalf("power cut %d at change %d: the log is %d..%d and knows %v", seed, n, l.LocalStartOffset(), l.LogEndOffset(), known)
 					}
 					kill(m)
 				}

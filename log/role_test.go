@@ -128,12 +128,12 @@ func TestAppendsAndRoleChangesExcludeEachOther(t *testing.T) {
 // batches.
 func checkEpochOrder(l *Log) (batches int, err error) {
 	last := int32(-1)
-	for next := l.LogStartOffset(); next < l.LogEndOffset(); {
-		data, err := l.Read(next, 1<<20, UpToLogEnd, true)
+	for next := l.LocalStartOffset(); next < l.LogEndOffset(); {
+		data, err := l.ReadLocal(next, 1<<20, UpToLogEnd, true)
 		if err != nil {
 			return batches, err
 		}
-		b, err := data.Region.AppendTo(nil)
+		b, err := data.Region.AppendStored(nil)
 		data.Region.Release()
 		for len(b) > 0 && err == nil {
 			var h protocol.RecordBatch

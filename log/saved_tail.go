@@ -27,7 +27,7 @@ const (
 // there are no such batches. A repeated call for the same records finds the earlier copy. No other goroutine may append to the log
 // or truncate it during the call. An error leaves no copy, and a failed write does not take the log out of service.
 func (l *Log) SaveTail(offset int64) (path string, err error) {
-	from, end := max(offset, l.LogStartOffset()), l.LogEndOffset()
+	from, end := max(offset, l.LocalStartOffset()), l.LogEndOffset()
 	if from >= end {
 		return "", nil
 	}
@@ -95,11 +95,11 @@ func (l *Log) copyTail(target string, from, end int64) (err error) {
 func (l *Log) copyBatches(f File, from, end int64) error {
 	var batches []byte
 	for pos := int64(0); from < end; pos += int64(len(batches)) {
-		data, err := l.Read(from, savedTailChunk, UpToLogEnd, true)
+		data, err := l.ReadLocal(from, savedTailChunk, UpToLogEnd, true)
 		if err != nil {
 			return err
 		}
-		batches, err = data.Region.AppendTo(batches[:0])
+		batches, err = data.Region.AppendStored(batches[:0])
 		data.Region.Release()
 		if err != nil || len(batches) == 0 { // a compacted log can end in a gap
 			return err

@@ -20,7 +20,7 @@ func (l *Log) SegmentOffsetsBefore(timestamp int64, maxCount int, upTo UpTo) ([]
 	type place struct{ offset, time int64 }
 	places := make([]place, 0, len(segments)+1)
 	if earliest := l.EarliestOffset(); earliest < start {
-		places = append(places, place{earliest, 0}) // the copies in the object store count as one old segment
+		places = append(places, place{earliest, 0}) // the remote segments count as one old segment
 	}
 	for _, s := range segments {
 		modified := l.manager.nowMs()

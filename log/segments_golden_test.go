@@ -212,8 +212,8 @@ func (r *segmentsReplay) lead(coordinator bool, epoch int32, records []byte) str
 // close shuts down cleanly, compares the files, and starts again.
 func (r *segmentsReplay) close(name string, start, end int64) {
 	r.must(r.m.Close(context.Background()))
-	if r.log.LogStartOffset() != start || r.log.LogEndOffset() != end {
-		r.t.Fatalf("line %d: log from %d to %d, Apache's from %d to %d", r.line, r.log.LogStartOffset(), r.log.LogEndOffset(), start, end)
+	if r.log.LocalStartOffset() != start || r.log.LogEndOffset() != end {
+		r.t.Fatalf("line %d: log from %d to %d, Apache's from %d to %d", r.line, r.log.LocalStartOffset(), r.log.LogEndOffset(), start, end)
 	}
 	want := make(map[string]bool)
 	files, err := fs.ReadDir(r.golden, name)

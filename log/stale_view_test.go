@@ -100,7 +100,7 @@ func TestKillAtTheEndOfAMoveKeepsTheStartOffset(t *testing.T) {
 			kill(m)
 			died = fsys.revive() || (start > 0 && died)
 			m = open()
-			if got := m.Get(testPartition).LogStartOffset(); got != 2 {
+			if got := m.Get(testPartition).LocalStartOffset(); got != 2 {
 				t.Errorf("change %d, start %d: the log starts at %d", change, start, got)
 			}
 		}

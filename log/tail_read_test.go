@@ -32,11 +32,11 @@ func TestReadAtTheTailFindsItsBatchesWithoutTheFile(t *testing.T) {
 		from := to - 1 - r.IntN(5)
 		l.setHighWatermark(ends[to])
 		reads = 0
-		data, err := l.Read(ends[from], 1<<20, UpToHighWatermark, true)
+		data, err := l.ReadLocal(ends[from], 1<<20, UpToHighWatermark, true)
 		if size := l.BytesFrom(ends[from], UpToHighWatermark); err != nil || reads > 0 || size != data.Region.Size() || data.NextOffset != ends[to] {
 			t.Fatalf("batches %d to %d: %d reads of files, %d bytes of %d, up to %d: %v", from, to, reads, data.Region.Size(), size, data.NextOffset, err)
 		}
-		if got, _ := data.Region.AppendTo(nil); !bytes.Equal(got, bytes.Join(batches[from:to], nil)) {
+		if got, _ := data.Region.AppendStored(nil); !bytes.Equal(got, bytes.Join(batches[from:to], nil)) {
 			t.Fatalf("batches %d to %d: other bytes were read", from, to)
 		}
 		if i > 30 && reads > 0 {

@@ -122,7 +122,7 @@ func (h *shortageHistory) check(when string) {
 		h.t.Fatalf("%s, %s: the log ends at %d, the last stable offset is %d, want %d; %v", h.label, when, l.LogEndOffset(), l.LastStableOffset(), h.end, l.Err())
 	}
 	for at := int64(0); at < h.end; at += 2 {
-		read, err := l.Read(at, 1, UpToLastStable, true)
+		read, err := l.ReadLocal(at, 1, UpToLastStable, true)
 		if err != nil {
 			h.t.Fatal(err)
 		}

@@ -395,35 +395,35 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 	})
 }
 
-// DeleteRecordsTo is [Log.RaiseLogStartOffset] for a client's request. An offset of -1 means the high watermark. It returns
+// DeleteRecordsTo is [Log.RaiseLocalStartOffset] for a client's request. An offset of -1 means the high watermark. It returns
 // the log start offset.
 func (l *Log) DeleteRecordsTo(offset int64) (int64, error) {
 	if offset == -1 {
 		offset = l.HighWatermark()
 	}
-	_, err := l.RaiseLogStartOffset(offset)
-	return l.LogStartOffset(), err
+	_, err := l.RaiseLocalStartOffset(offset)
+	return l.LocalStartOffset(), err
 }
 
-// RaiseLogStartOffset raises the log start offset as [RaiseLogStartOffsets] does, and reports whether it has changed.
-func (l *Log) RaiseLogStartOffset(offset int64) (bool, error) {
-	before, change := l.LogStartOffset(), []StartChange{{Log: l, Offset: offset}}
-	RaiseLogStartOffsets(change)
-	return l.LogStartOffset() > before, change[0].Err
+// RaiseLocalStartOffset raises the local start offset as [RaiseLocalStartOffsets] does, and reports whether it has changed.
+func (l *Log) RaiseLocalStartOffset(offset int64) (bool, error) {
+	before, change := l.LocalStartOffset(), []StartChange{{Log: l, Offset: offset}}
+	RaiseLocalStartOffsets(change)
+	return l.LocalStartOffset() > before, change[0].Err
 }
 
-// StartChange is a new log start offset for [RaiseLogStartOffsets], which sets Err.
+// StartChange is a new log start offset for [RaiseLocalStartOffsets], which sets Err.
 type StartChange struct {
 	Log    *Log
 	Offset int64 // at most the high watermark
 	Err    error // [ErrStaleLeaderEpoch] while another log is replacing this one
 }
 
-// RaiseLogStartOffsets raises the start offsets of logs, and returns when they are on the disk. The logs of a data directory
+// RaiseLocalStartOffsets raises the start offsets of logs, and returns when they are on the disk. The logs of a data directory
 // share one write of its checkpoint. The segments that lie wholly below the offsets are removed in the background.
 //
 // If the disk is too full for the checkpoint, the change has an error but takes effect, so that retention can make room.
-func RaiseLogStartOffsets(changes []StartChange) {
+func RaiseLocalStartOffsets(changes []StartChange) {
 	for i := range changes {
 		changes[i].Err = changes[i].Log.raiseLogStart(changes[i].Offset)
 	}

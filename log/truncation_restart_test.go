@@ -29,8 +29,8 @@ func TestStartOffsetStaysLoweredAfterKill(t *testing.T) {
 			}
 			mustAppend(t, l, testBatch(t, 3, 10, 1))
 			kill(m)
-			if l = testManager(t, dir, nil).Get(testPartition); l.LogStartOffset() > 2 || l.LogEndOffset() != 5 {
-				t.Errorf("the log has the offsets from %d to %d", l.LogStartOffset(), l.LogEndOffset())
+			if l = testManager(t, dir, nil).Get(testPartition); l.LocalStartOffset() > 2 || l.LogEndOffset() != 5 {
+				t.Errorf("the log has the offsets from %d to %d", l.LocalStartOffset(), l.LogEndOffset())
 			}
 		})
 	}
@@ -80,7 +80,7 @@ func TestReadDuringTruncationTakesNothingOffline(t *testing.T) {
 		case op == "truncate" && state.CompareAndSwap(truncating, reading):
 			l.segments.Load().active().open.Load().indexes.Load().offsets.cache.reset() // the truncation has filled it
 			go func() {
-				data, err := l.Read(1, 1000, UpToLogEnd, true)
+				data, err := l.ReadLocal(1, 1000, UpToLogEnd, true)
 				data.Region.Release()
 				read <- err
 			}()

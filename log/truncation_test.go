@@ -94,7 +94,7 @@ func TestPowerCutBringsBackNothingThatWasCutOff(t *testing.T) {
 		info, err := appendAsLeader(l, idempotentBatch(t, 7, sequence), AppendOptions{RequestVersion: 9})
 		if err != nil || info.Duplicate || info.FirstOffset != end {
 			t.Fatalf("seed %d: a log up to %d was cut at %d; after the power cut it is %d..%d, and what was cut off, sent again, comes to %+v, %v",
-				seed, 22, to, l.LogStartOffset(), end, info, err)
+				seed, 22, to, l.LocalStartOffset(), end, info, err)
 		}
 	}
 }

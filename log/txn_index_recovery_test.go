@@ -89,16 +89,16 @@ func wantAborted(t *testing.T, label string, l *Log, txns []endedTxn) {
 	t.Helper()
 	l.setHighWatermark(l.LogEndOffset())
 	for _, x := range txns {
-		if x.marker >= l.LogEndOffset() || x.first < l.LogStartOffset() {
+		if x.marker >= l.LogEndOffset() || x.first < l.LocalStartOffset() {
 			continue
 		}
-		data, err := l.Read(x.first, 1, UpToLastStable, true)
+		data, err := l.ReadLocal(x.first, 1, UpToLastStable, true)
 		if err != nil {
 			t.Fatalf("%s: %v", label, err)
 		}
 		data.Region.Release()
 		if told := slices.Contains(data.AbortedTransactions, AbortedTransaction{x.producer, x.first}); told != x.aborted {
-			t.Errorf("%s: transaction %+v, log %d..%d: readers are told of %v", label, x, l.LogStartOffset(), l.LogEndOffset(), data.AbortedTransactions)
+			t.Errorf("%s: transaction %+v, log %d..%d: readers are told of %v", label, x, l.LocalStartOffset(), l.LogEndOffset(), data.AbortedTransactions)
 			return
 		}
 	}
@@ -198,11 +198,11 @@ func TestCompactionKeepsCommittedValuesWithoutTheTransactionIndex(t *testing.T) 
 			if _, err := m.Cleaner().CleanOnce(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			read, err := l.Read(0, 1<<20, UpToLastStable, true)
+			read, err := l.ReadLocal(0, 1<<20, UpToLastStable, true)
 			if err != nil {
 				t.Fatal(err)
 			}
-			b, err := read.Region.AppendTo(nil)
+			b, err := read.Region.AppendStored(nil)
 			read.Region.Release()
 			if err != nil {
 				t.Fatal(err)

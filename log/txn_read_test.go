@@ -48,7 +48,7 @@ func TestAFollowerNamesTheNextAbortedTransactionOfAProducer(t *testing.T) {
 		}
 	}
 	l.RaiseHighWatermark(l.LogEndOffset(), 0)
-	read, err := l.Read(2, len(first), UpToLastStable, true)
+	read, err := l.ReadLocal(2, len(first), UpToLastStable, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestTruncationKeepsLaterAbortedTransactionsFindable(t *testing.T) {
 	l.RaiseHighWatermark(l.LogEndOffset(), 1)
 	check := func(when string) {
 		t.Helper()
-		read, err := l.Read(2, 1, UpToLastStable, true)
+		read, err := l.ReadLocal(2, 1, UpToLastStable, true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -115,7 +115,7 @@ func TestReadersOfTheNewestCommittedRecordsAreToldOfAbortedOnes(t *testing.T) {
 			for !stop.Load() {
 				end := l.LogEndOffset()
 				offset := end - end%2 // of the data of the newest transaction
-				read, err := l.Read(offset, 1, UpToLastStable, true)
+				read, err := l.ReadLocal(offset, 1, UpToLastStable, true)
 				if err != nil {
 					t.Error(err)
 					return
@@ -218,7 +218,7 @@ func TestReadDuringTruncationHidesNoAbortedTransaction(t *testing.T) {
 	}
 	l.RaiseHighWatermark(2, noLeaderEpoch)
 	reading = true
-	read, err := l.Read(0, 1, UpToLastStable, true)
+	read, err := l.ReadLocal(0, 1, UpToLastStable, true)
 	if err != nil || reading || read.Region.Size() > 0 {
 		t.Errorf("%d bytes with the aborted transactions %v, and %v", read.Region.Size(), read.AbortedTransactions, err)
 	}

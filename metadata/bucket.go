@@ -6,29 +6,30 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Bucket is the cluster's hold on its object store. It is zero until the cluster has claimed one. Package tiering has the rules.
-type Bucket struct {
+// BucketOwnership says which cluster owns the object store, and how far garbage collection (GC) has come. It is zero until
+// the cluster has claimed an object store. Package tiering has the rules.
+type BucketOwnership struct {
 	Revision int64 // rises by one with each change
 
 	Generation int32         // rises with each takeover
 	Claim      int64         // random; it tells two clusters of one generation apart
-	Claimer    int32         // the one broker that may write the first claim, because the brokers may have different stores
-	IsClaimed  bool          // the store has had the claim
+	Claimer    int32         // the one broker that may write the first claim, because the brokers may have different object stores
+	IsClaimed  bool          // the claim was written to the object store
 	Recovery   protocol.UUID // of the image when the generation began
-	Restored   string        // the key of the checkpoint with which a restored cluster has begun
+	Restored   string        // the key of the metadata snapshot with which a restored cluster has begun
 
-	Round        int64  // rises with each sweep
-	Floor        int64  // the controller refuses the copies of earlier rounds
-	Mark         string // the key of the checkpoint by which the next sweep deletes
-	MarkMs       int64  // a time at which the store had it
-	CheckpointMs int64  // when the newest checkpoint was made
+	Round              int64  // rises with each garbage collection
+	Floor              int64  // the controller refuses remote segments whose upload began in an earlier round
+	GCSnapshot         string // the key of the metadata snapshot by which the next GC decides
+	GCSnapshotMs       int64  // a time at which the object store had that snapshot
+	MetadataSnapshotMs int64  // when the newest metadata snapshot was made
 }
 
-// BucketRecord replaces the [Bucket].
-type BucketRecord struct{ Bucket }
+// BucketOwnershipRecord replaces the [BucketOwnership].
+type BucketOwnershipRecord struct{ BucketOwnership }
 
-// Bucket returns the cluster's hold on its object store.
-func (m *Image) Bucket() Bucket { return m.bucket }
+// BucketOwnership returns what the cluster knows of its claim to the object store.
+func (m *Image) BucketOwnership() BucketOwnership { return m.bucket }
 
 // RecordsWithoutSecrets is [Image.Records] without credentials, tokens, and the broker settings for which isSecret is true.
 func (m *Image) RecordsWithoutSecrets(isSecret func(brokerSetting string) bool) iter.Seq[Record] {

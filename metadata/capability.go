@@ -58,8 +58,8 @@ func (NoCapabilities) CreateObjectKey(context.Context, protocol.UUID) error {
 	return missingCapability[TieredStorage]
 }
 
-// ChangeBucket implements [Store].
-func (NoCapabilities) ChangeBucket(context.Context, Bucket) error {
+// ChangeBucketOwnership implements [Store].
+func (NoCapabilities) ChangeBucketOwnership(context.Context, BucketOwnership) error {
 	return missingCapability[TieredStorage]
 }
 

@@ -98,8 +98,8 @@ func (d *Draft) Apply(r Record) error {
 		return d.addPartitions(r)
 	case *PartitionChangeRecord:
 		return d.changePartition(r)
-	case *BucketRecord:
-		d.next.bucket = r.Bucket
+	case *BucketOwnershipRecord:
+		d.next.bucket = r.BucketOwnership
 	case *RemoteLogRecord:
 		return d.changeRemoteLog(r)
 	case *ConfigRecord:

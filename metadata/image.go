@@ -35,7 +35,7 @@ type Image struct {
 	features        map[string]int16
 	mirrors         []*Mirror // ascending by name
 	remoteLogs      persistentMap[PartitionID, RemoteLog]
-	bucket          Bucket
+	bucket          BucketOwnership
 
 	// See secrets.go.
 	operatorKeys *keys.Source // of this node

@@ -66,12 +66,13 @@ type KeyRotation struct {
 type KeyStatus struct {
 	InUse string     `json:"inUse"` // an id; empty if the cluster has no key
 	Nodes []NodeKeys `json:"nodes"`
-	// Checkpoint is nil if the cluster has no key or no object store. The broker that answers a client fills it in.
-	Checkpoint *CheckpointKey `json:"checkpoint,omitempty"`
+	// MetadataSnapshot is nil if the cluster has no key or no object store. The broker that answers a client fills it in.
+	MetadataSnapshot *MetadataSnapshotKey `json:"checkpoint,omitempty"`
 }
 
-// CheckpointKey names the operator's key of the newest checkpoint in the object store, without which there is no restore.
-type CheckpointKey struct {
+// MetadataSnapshotKey names the operator's key of the newest metadata snapshot in the object store. A restore needs
+// that key.
+type MetadataSnapshotKey struct {
 	Key     string `json:"key"`               // an id
 	Problem string `json:"problem,omitempty"` // why there is none
 }

@@ -64,7 +64,7 @@ type TopicMirror struct {
 
 // PartitionMirror is a partition's part of a [TopicMirror].
 type PartitionMirror struct {
-	CurrentMs int64 // the copy has all that the source had at this time; kept up only for compacted topics
+	CurrentMs int64 // the mirror topic has all that the source had at this time; kept up only for compacted topics
 	OwnEpoch  int32 // from MirrorStopping on: the first leader epoch in which this cluster writes
 	End       int64 // in MirrorStopped: the offset after the last copied batch; during a promotion: the source's end
 }
@@ -86,8 +86,8 @@ type ReplicaMirror struct {
 	Planned bool
 }
 
-// Copies reports whether the log takes only batches of the source.
-func (m ReplicaMirror) Copies() bool { return m.State == Mirroring || m.State == MirrorFailed }
+// IsReadOnly reports whether the log takes only batches of the source.
+func (m ReplicaMirror) IsReadOnly() bool { return m.State == Mirroring || m.State == MirrorFailed }
 
 func (m *TopicMirror) ofReplica(partition int32) ReplicaMirror {
 	if m == nil || int(partition) >= len(m.Partitions) {

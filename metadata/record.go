@@ -208,4 +208,4 @@ func (*SealedRecord) recordType() RecordType                { return typeSealed 
 func (*TopicKeysRecord) recordType() RecordType             { return typeTopicKeys }
 func (*RemoteLogRecord) recordType() RecordType             { return typeRemoteLog }
 func (*ObjectKeyRecord) recordType() RecordType             { return typeObjectKey }
-func (*BucketRecord) recordType() RecordType                { return typeBucket }
+func (*BucketOwnershipRecord) recordType() RecordType       { return typeBucket }

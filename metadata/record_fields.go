@@ -30,7 +30,7 @@ var newRecords = [...]func() Record{
 	typeTopicKeys:       func() Record { return new(TopicKeysRecord) },
 	typeRemoteLog:       func() Record { return new(RemoteLogRecord) },
 	typeObjectKey:       func() Record { return new(ObjectKeyRecord) },
-	typeBucket:          func() Record { return new(BucketRecord) },
+	typeBucket:          func() Record { return new(BucketOwnershipRecord) },
 	typeMirror:          func() Record { return new(MirrorRecord) },
 	typeRemoveMirror:    func() Record { return new(RemoveMirrorRecord) },
 	typeTopicMirror:     func() Record { return new(TopicMirrorRecord) },
@@ -357,7 +357,7 @@ func (r *RemoteLogRecord) codeFields(c *codec) {
 	codeInteger(c, &r.Partition)
 	c.bool(&r.IsWhole)
 	codeInteger(c, &r.Replaces)
-	codeList(c, &r.Copies, 11, func(v **Copy) {
+	codeList(c, &r.Segments, 11, func(v **RemoteSegment) {
 		o := derefOrNew(c, v)
 		codeInteger(c, &o.ID.Generation)
 		for _, field := range [...]*int64{&o.ID.Round, &o.ID.Random, &o.BaseOffset, &o.EndOffset, &o.MaxTimestamp, &o.TimeMs, &o.CompleteMs, &o.Size, &o.IndexPos, &o.ObjectSize} {
@@ -373,14 +373,14 @@ func (r *RemoteLogRecord) codeFields(c *codec) {
 	codeInteger(c, &r.VerifiedOffset)
 }
 
-func (r *BucketRecord) codeFields(c *codec) {
+func (r *BucketOwnershipRecord) codeFields(c *codec) {
 	codeInteger(c, &r.Generation)
-	for _, field := range [...]*int64{&r.Revision, &r.Claim, &r.Round, &r.Floor, &r.MarkMs, &r.CheckpointMs} {
+	for _, field := range [...]*int64{&r.Revision, &r.Claim, &r.Round, &r.Floor, &r.GCSnapshotMs, &r.MetadataSnapshotMs} {
 		codeInteger(c, field)
 	}
 	codeInteger(c, &r.Claimer)
 	c.bool(&r.IsClaimed)
 	c.uuid(&r.Recovery)
 	c.string(&r.Restored)
-	c.string(&r.Mark)
+	c.string(&r.GCSnapshot)
 }

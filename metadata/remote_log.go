@@ -14,14 +14,14 @@ import (
 // RemoteStorageKey is the setting that makes a topic tiered. A change of its value removes the topic's remote logs.
 const RemoteStorageKey = "remote.storage.enable"
 
-// TieringCommands change the list of copies in an object store. They need the capability [TieredStorage].
+// TieringCommands change the lists of remote segments. They need the capability [TieredStorage].
 type TieringCommands interface {
 	// ChangeRemoteLogs is a command, see [Store]. It returns a result for each change.
 	ChangeRemoteLogs(ctx context.Context, changes []RemoteLogChange) ([]error, error)
 	// CreateObjectKey is a command that gives a topic its ObjectKey, unless it has one.
 	CreateObjectKey(ctx context.Context, topic protocol.UUID) error
-	// ChangeBucket is a command. It fails with INVALID_UPDATE_VERSION unless next has the revision after the present one.
-	ChangeBucket(ctx context.Context, next Bucket) error
+	// ChangeBucketOwnership is a command. It fails with INVALID_UPDATE_VERSION unless next has the revision after the present one.
+	ChangeBucketOwnership(ctx context.Context, next BucketOwnership) error
 }
 
 // PartitionID names a partition by the id of its topic.
@@ -32,13 +32,14 @@ type PartitionID struct {
 
 // ObjectID tells one upload from all others.
 type ObjectID struct {
-	Generation int32 // of the [Bucket] when the upload began
+	Generation int32 // of the [BucketOwnership] when the upload began
 	Round      int64 // likewise
 	Random     int64
 }
 
-// Copy is one object with batches of a partition. It is immutable.
-type Copy struct {
+// RemoteSegment is one object with batches of a partition (KIP-405). It need not begin or end where a local segment does.
+// It is immutable.
+type RemoteSegment struct {
 	ID                    ObjectID
 	BaseOffset, EndOffset int64 // EndOffset is one past its last batch
 	MaxTimestamp          int64 // of its records; -1 if they have none
@@ -59,47 +60,47 @@ type EpochStart struct {
 //
 //	StartOffset <= VerifiedOffset <= EndOffset()
 //
-// The copies are in the order of their offsets, do not overlap, and end above StartOffset. They have only records below the last
+// The segments are in the order of their offsets, do not overlap, and end above StartOffset. They have only records below the last
 // stable offset, and are the truth about them: a new leader whose log differs continues at EndOffset.
 type RemoteLog struct {
 	PartitionID
-	// IsWhole marks the copy of a topic that is not tiered. It is replaced as a whole, and only a restore reads it.
+	// IsWhole marks a partition that is not tiered. Its segments are replaced as a whole, and only a restore reads them.
 	IsWhole        bool
 	StartOffset    int64 // the log start offset that clients see
-	VerifiedOffset int64 // the copies below it were read back some time after their upload, so their local files may go
-	Size           int64 // of the batches of all copies
-	Copies         []*Copy
+	VerifiedOffset int64 // the segments below it were read back some time after their upload, so their local files may go
+	Size           int64 // of the batches of all segments
+	Segments       []*RemoteSegment
 	Epochs         []EpochStart
 }
 
 // EndOffset returns the first offset that has yet to be copied.
 func (l *RemoteLog) EndOffset() int64 {
-	if len(l.Copies) == 0 {
+	if len(l.Segments) == 0 {
 		return l.StartOffset
 	}
-	return l.Copies[len(l.Copies)-1].EndOffset
+	return l.Segments[len(l.Segments)-1].EndOffset
 }
 
-// LastID returns the id of the newest copy, or the zero id.
+// LastID returns the id of the newest segment, or the zero id.
 func (l *RemoteLog) LastID() ObjectID {
-	if len(l.Copies) == 0 {
+	if len(l.Segments) == 0 {
 		return ObjectID{}
 	}
-	return l.Copies[len(l.Copies)-1].ID
+	return l.Segments[len(l.Segments)-1].ID
 }
 
-// CopiesFrom returns the copies that end above offset.
-func (l *RemoteLog) CopiesFrom(offset int64) []*Copy {
-	return l.Copies[sort.Search(len(l.Copies), func(i int) bool { return l.Copies[i].EndOffset > offset }):]
+// SegmentsFrom returns the segments that end above offset.
+func (l *RemoteLog) SegmentsFrom(offset int64) []*RemoteSegment {
+	return l.Segments[sort.Search(len(l.Segments), func(i int) bool { return l.Segments[i].EndOffset > offset }):]
 }
 
 // RemoteLogRecord creates or changes a [RemoteLog], in the order of its fields. A zero field changes nothing.
 type RemoteLogRecord struct {
 	PartitionID
-	IsWhole        bool  // the record replaces the remote log; without copies it removes it
-	Replaces       int32 // the number of newest copies that are removed
-	Copies         []*Copy
-	Epochs         []EpochStart // of Copies
+	IsWhole        bool  // the record replaces the remote log; without segments it removes it
+	Replaces       int32 // the number of newest segments that are removed
+	Segments       []*RemoteSegment
+	Epochs         []EpochStart // of Segments
 	StartOffset    int64        // only ever raised
 	VerifiedOffset int64        // likewise
 }
@@ -123,19 +124,20 @@ func (l RemoteLog) Merge(r *RemoteLogRecord) (*RemoteLog, error) {
 	if r.IsWhole {
 		l = RemoteLog{PartitionID: l.PartitionID, IsWhole: true}
 	}
-	kept := len(l.Copies) - int(r.Replaces)
+	kept := len(l.Segments) - int(r.Replaces)
 	if r.Replaces < 0 || kept < 0 {
-		return nil, fmt.Errorf("%w: %d of %d copies are replaced", ErrRecordDoesNotFit, r.Replaces, len(l.Copies))
+		return nil, fmt.Errorf("%w: %d of %d copies are replaced", ErrRecordDoesNotFit, r.Replaces, len(l.Segments))
 	}
-	l.Size += sizeOf(r.Copies) - sizeOf(l.Copies[kept:])
-	l.Copies = l.Copies[:kept:kept]
+	l.Size += sizeOf(r.Segments) - sizeOf(l.Segments[kept:])
+	l.Segments = l.Segments[:kept:kept]
 	l.VerifiedOffset = min(l.VerifiedOffset, l.EndOffset())
 	l.Epochs = slices.DeleteFunc(slices.Clone(l.Epochs), func(e EpochStart) bool { return kept == 0 || e.StartOffset >= l.EndOffset() })
-	for _, c := range r.Copies {
-		if c == nil || c.EndOffset <= c.BaseOffset || c.IndexPos < 0 || c.ObjectSize <= c.IndexPos || (len(l.Copies) > 0 && c.BaseOffset < l.EndOffset()) {
+	for _, c := range r.Segments {
+		isWellFormed := c != nil && c.BaseOffset < c.EndOffset && 0 <= c.IndexPos && c.IndexPos < c.ObjectSize
+		if !isWellFormed || (len(l.Segments) > 0 && c.BaseOffset < l.EndOffset()) {
 			return nil, fmt.Errorf("%w: the copy %+v after offset %d", ErrRecordDoesNotFit, c, l.EndOffset())
 		}
-		l.Copies = append(l.Copies, new(*c))
+		l.Segments = append(l.Segments, new(*c))
 	}
 	for _, e := range r.Epochs {
 		if n := len(l.Epochs); n == 0 || e.Epoch != l.Epochs[n-1].Epoch {
@@ -149,20 +151,20 @@ func (l RemoteLog) Merge(r *RemoteLogRecord) (*RemoteLog, error) {
 
 func (l *RemoteLog) raiseStart(offset int64) {
 	l.StartOffset = max(l.StartOffset, offset)
-	left := l.CopiesFrom(l.StartOffset)
-	l.Size -= sizeOf(l.Copies[:len(l.Copies)-len(left)])
+	left := l.SegmentsFrom(l.StartOffset)
+	l.Size -= sizeOf(l.Segments[:len(l.Segments)-len(left)])
 	if len(left) == 0 {
-		l.Copies, l.Epochs = nil, nil
+		l.Segments, l.Epochs = nil, nil
 		return
 	}
-	l.Copies, l.StartOffset = left, max(l.StartOffset, left[0].BaseOffset)
+	l.Segments, l.StartOffset = left, max(l.StartOffset, left[0].BaseOffset)
 	for len(l.Epochs) > 1 && l.Epochs[1].StartOffset <= l.StartOffset {
 		l.Epochs = l.Epochs[1:]
 	}
 }
 
-func sizeOf(copies []*Copy) (size int64) {
-	for _, c := range copies {
+func sizeOf(segments []*RemoteSegment) (size int64) {
+	for _, c := range segments {
 		if c != nil {
 			size += c.Size
 		}
@@ -186,11 +188,11 @@ func (m *Image) RemoteLog(id PartitionID) RemoteLog {
 // RemoteLogs yields all remote logs in no order.
 func (m *Image) RemoteLogs() iter.Seq[*RemoteLog] { return m.remoteLogs.all() }
 
-// copiesPerRecord bounds the size of one record of a snapshot.
-const copiesPerRecord = 10_000
+// segmentsPerRecord bounds the size of one record of a snapshot.
+const segmentsPerRecord = 10_000
 
 func (m *Image) remoteLogRecords(yield func(Record) bool) bool {
-	if m.bucket != (Bucket{}) && !yield(&BucketRecord{m.bucket}) {
+	if m.bucket != (BucketOwnership{}) && !yield(&BucketOwnershipRecord{m.bucket}) {
 		return false
 	}
 	if m.remoteLogs.count == 0 {
@@ -203,8 +205,8 @@ func (m *Image) remoteLogRecords(yield func(Record) bool) bool {
 				continue
 			}
 			isWhole := l.IsWhole
-			for chunk := range slices.Chunk(l.Copies, copiesPerRecord) {
-				if !yield(&RemoteLogRecord{PartitionID: l.PartitionID, IsWhole: isWhole, Copies: chunk}) {
+			for chunk := range slices.Chunk(l.Segments, segmentsPerRecord) {
+				if !yield(&RemoteLogRecord{PartitionID: l.PartitionID, IsWhole: isWhole, Segments: chunk}) {
 					return false
 				}
 				isWhole = false
@@ -224,7 +226,7 @@ func (d *Draft) changeRemoteLog(r *RemoteLogRecord) error {
 	l, err := d.next.RemoteLog(r.PartitionID).Merge(r)
 	switch {
 	case err != nil:
-	case l.IsWhole && len(l.Copies) == 0:
+	case l.IsWhole && len(l.Segments) == 0:
 		d.next.remoteLogs.remove(r.PartitionID, d.token)
 	default:
 		d.next.remoteLogs.put(l, d.token)
@@ -232,7 +234,7 @@ func (d *Draft) changeRemoteLog(r *RemoteLogRecord) error {
 	return err
 }
 
-// removeRemoteLogs leaves the objects of a topic, which may be nil, without an owner. The next sweep deletes them.
+// removeRemoteLogs leaves the objects of a topic, which may be nil, without an owner. The garbage collection deletes them.
 func (d *Draft) removeRemoteLogs(t *Topic) {
 	for n := 0; t != nil && d.next.remoteLogs.count > 0 && n < len(t.Partitions); n++ {
 		d.next.remoteLogs.remove(PartitionID{t.ID, int32(n)}, d.token)

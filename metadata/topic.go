@@ -25,9 +25,9 @@ type Topic struct {
 	Cipher *keys.Cipher
 	// SealedOnly is true if the topic has been encrypted since its creation.
 	SealedOnly bool
-	// Mirror is nil unless the topic is or was a copy of a topic of another cluster.
+	// Mirror is nil unless the topic mirrors or has mirrored a topic of another cluster.
 	Mirror *TopicMirror
-	// ObjectKey seals its copies in the object store. It is nil until a cluster with a key makes the first copy.
+	// ObjectKey seals its remote segments. It is nil until a cluster with a key uploads the first one.
 	ObjectKey *keys.Key
 }
 

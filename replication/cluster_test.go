@@ -207,7 +207,7 @@ func (c *testCluster) loseTail(id int32) {
 		c.t.Fatal(err)
 	}
 	defer logs.Close(context.Background())
-	if l := logs.Get(testTopic); l != nil && l.LogEndOffset() > l.LogStartOffset() {
+	if l := logs.Get(testTopic); l != nil && l.LogEndOffset() > l.LocalStartOffset() {
 		all := batches(c.t, l)
 		if _, err := l.TruncateTo(all[c.intN(len(all))].BaseOffset, l.LeaderEpoch()); err != nil {
 			c.t.Fatal(err)
@@ -322,7 +322,7 @@ func (c *testConnection) read(r *kmsg.FetchRequest, asked *kmsg.FetchRequestTopi
 			answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset = diverging.Epoch, diverging.EndOffset
 			return nil
 		}
-		data, err := l.Read(asked.FetchOffset, int(asked.PartitionMaxBytes), log.UpToLogEnd, true)
+		data, err := l.ReadLocal(asked.FetchOffset, int(asked.PartitionMaxBytes), log.UpToLogEnd, true)
 		if err != nil {
 			var outside *log.OffsetOutOfRangeError
 			if errors.As(err, &outside) {
@@ -331,14 +331,14 @@ func (c *testConnection) read(r *kmsg.FetchRequest, asked *kmsg.FetchRequestTopi
 			return err
 		}
 		defer data.Region.Release()
-		answer.RecordBatches, err = data.Region.AppendTo(nil)
+		answer.RecordBatches, err = data.Region.AppendStored(nil)
 		if err != nil {
 			return err
 		}
 		err = p.NoteFetch(role.LeaderEpoch, FollowerFetch{
 			Broker: c.from, BrokerEpoch: r.ReplicaState.Epoch, Offset: asked.FetchOffset, LogStartOffset: asked.LogStartOffset,
 		})
-		answer.HighWatermark, answer.LogStartOffset = l.HighWatermark(), l.LogStartOffset()
+		answer.HighWatermark, answer.LogStartOffset = l.HighWatermark(), l.LocalStartOffset()
 		return err
 	}()
 	if err != nil {
@@ -357,7 +357,7 @@ func (c *testConnection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsReque
 	if l, _, err := p.Leader(asked.CurrentLeaderEpoch); err != nil {
 		answer.ErrorCode = int16(protocol.ErrNotLeaderOrFollower)
 	} else if asked.Timestamp == log.TimestampEarliest {
-		answer.Offset = l.LogStartOffset()
+		answer.Offset = l.LocalStartOffset()
 	} else {
 		answer.Offset = l.LogEndOffset()
 	}
@@ -484,11 +484,11 @@ func (c *testCluster) check(acknowledged map[int64]string) {
 func allBytes(t *testing.T, l *log.Log) []byte {
 	all := []byte{}
 	for next := int64(0); next < l.LogEndOffset(); {
-		data, err := l.Read(next, 1<<20, log.UpToLogEnd, true)
+		data, err := l.ReadLocal(next, 1<<20, log.UpToLogEnd, true)
 		if err != nil {
 			t.Fatal(err)
 		}
-		all, err = data.Region.AppendTo(all)
+		all, err = data.Region.AppendStored(all)
 		data.Region.Release()
 		if err != nil {
 			t.Fatal(err)

@@ -82,11 +82,11 @@ func skipMatchingBatches(l *log.Log, from int64, batches []byte) (rest []byte, n
 			return nil, from, nil
 		}
 		if len(own) == 0 { // on the first iteration, and at each segment boundary of this log
-			read, err := l.Read(from, len(batches), log.UpToLogEnd, true)
+			read, err := l.ReadLocal(from, len(batches), log.UpToLogEnd, true)
 			if err != nil {
 				return batches, from, err
 			}
-			own, err = read.Region.AppendTo(nil)
+			own, err = read.Region.AppendStored(nil)
 			read.Region.Release()
 			if err != nil {
 				return batches, from, err

@@ -37,11 +37,11 @@ func TestFollowerCopiesABatchInWhichTheLeadersLogBegins(t *testing.T) {
 				appendTo(t, old, "on both")
 			}
 			oldLog, _ := old.Log()
-			data, err := oldLog.Read(0, 1<<20, log.UpToLogEnd, true)
+			data, err := oldLog.ReadLocal(0, 1<<20, log.UpToLogEnd, true)
 			if err != nil {
 				t.Fatal(err)
 			}
-			both, err := data.Region.AppendTo(nil)
+			both, err := data.Region.AppendStored(nil)
 			data.Region.Release()
 			if err != nil {
 				t.Fatal(err)
@@ -68,9 +68,9 @@ func TestFollowerCopiesABatchInWhichTheLeadersLogBegins(t *testing.T) {
 			}
 
 			mustApply(t, follows, command(1, 2, 1, 1, 1))
-			for deadline := time.Now().Add(time.Minute); oldLog.LogEndOffset() != leader.LogEndOffset() || oldLog.LogStartOffset() != leader.LogStartOffset(); time.Sleep(time.Millisecond) {
+			for deadline := time.Now().Add(time.Minute); oldLog.LogEndOffset() != leader.LogEndOffset() || oldLog.LocalStartOffset() != leader.LocalStartOffset(); time.Sleep(time.Millisecond) {
 				if time.Now().After(deadline) {
-					t.Fatalf("after a minute the follower's log is %d..%d, the leader's %d..%d", oldLog.LogStartOffset(), oldLog.LogEndOffset(), leader.LogStartOffset(), leader.LogEndOffset())
+					t.Fatalf("after a minute the follower's log is %d..%d, the leader's %d..%d", oldLog.LocalStartOffset(), oldLog.LogEndOffset(), leader.LocalStartOffset(), leader.LogEndOffset())
 				}
 			}
 		})

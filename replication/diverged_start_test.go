@@ -60,8 +60,8 @@ func TestFollowerDropsProducersThatItCannotCompareWithItsLeader(t *testing.T) {
 				f.getsAnswer(diverging)
 			}
 			f.getsAnswer(answer(2, 2))
-			if known := l.ActiveProducers(); (len(known) > 0) != tt.compared || l.LogStartOffset() != 2 || l.LogEndOffset() != 2 {
-				t.Errorf("the log is %d..%d and knows %+v", l.LogStartOffset(), l.LogEndOffset(), known)
+			if known := l.ActiveProducers(); (len(known) > 0) != tt.compared || l.LocalStartOffset() != 2 || l.LogEndOffset() != 2 {
+				t.Errorf("the log is %d..%d and knows %+v", l.LocalStartOffset(), l.LogEndOffset(), known)
 			}
 		})
 	}

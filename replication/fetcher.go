@@ -326,7 +326,7 @@ func (f *fetcher) detectLogStartChanges(now time.Time) {
 	}
 	f.startsSeen = now
 	for _, p := range f.partitions {
-		if l, err := p.Log(); err == nil && l.LogStartOffset() != p.logStart {
+		if l, err := p.Log(); err == nil && l.LocalStartOffset() != p.logStart {
 			f.markDirty(p)
 		}
 	}
@@ -375,7 +375,7 @@ func (f *fetcher) stateOf(p *followedPartition, now time.Time) fetchState {
 	}
 	s.leaderEpoch = p.leaderEpoch
 	s.maxBytes = int32(min(int64(f.manager.opts.FetchPartitionMaxBytes), l.Config().SegmentSize)) // the log rejects larger appends
-	s.offset, s.lastEpoch, s.logStart = l.LogEndOffset(), l.LatestEpoch(), l.LogStartOffset()
+	s.offset, s.lastEpoch, s.logStart = l.LogEndOffset(), l.LatestEpoch(), l.LocalStartOffset()
 	p.logStart = s.logStart
 	if p.noEpochs {
 		s.lastEpoch = -1
@@ -478,13 +478,13 @@ func (f *fetcher) raiseLogStarts(response *kmsg.FetchResponse) {
 			if err != nil {
 				continue
 			}
-			if start := min(answer.LogStartOffset, l.HighWatermark()); start > l.LogStartOffset() {
+			if start := min(answer.LogStartOffset, l.HighWatermark()); start > l.LocalStartOffset() {
 				changes = append(changes, log.StartChange{Log: l, Offset: start})
 				defer p.Wake()
 			}
 		}
 	}
-	log.RaiseLogStartOffsets(changes)
+	log.RaiseLocalStartOffsets(changes)
 }
 
 // handlePartition processes the response for one partition. After an error the connection must be closed.
@@ -557,7 +557,7 @@ func (p *followedPartition) cannotBeCompared(answer *kmsg.FetchResponseTopicPart
 		return false
 	}
 	l, err := p.Log()
-	return err == nil && l.LogEndOffset() == answer.LogStartOffset && l.LogStartOffset() < answer.LogStartOffset && l.LatestEpoch() != p.leaderEpoch
+	return err == nil && l.LogEndOffset() == answer.LogStartOffset && l.LocalStartOffset() < answer.LogStartOffset && l.LatestEpoch() != p.leaderEpoch
 }
 
 // handleOffsetOutOfRange handles OFFSET_OUT_OF_RANGE. If the follower has more records than the leader, as after an unclean election,

@@ -28,8 +28,8 @@ func (p *Partition) appendFetched(leaderEpoch int32, answer *kmsg.FetchResponseT
 	if l.RaiseHighWatermark(answer.HighWatermark, leaderEpoch) {
 		p.wakeFollowerConsumers(l, highWatermark, lastStable)
 	}
-	if start := min(answer.LogStartOffset, l.HighWatermark()); start > l.LogStartOffset() {
-		_, err = l.RaiseLogStartOffset(start)
+	if start := min(answer.LogStartOffset, l.HighWatermark()); start > l.LocalStartOffset() {
+		_, err = l.RaiseLocalStartOffset(start)
 		p.Wake()
 	}
 	return err
@@ -89,7 +89,7 @@ func (p *Partition) truncateDiverging(leaderEpoch, epoch int32, endOffset int64)
 //
 // The follower of a mirror saves nothing. Its leader removes committed records only on an operator's command, which saves them.
 func (p *Partition) truncateFollowerLog(l *log.Log, to int64, leaderEpoch int32) error {
-	if highWatermark := l.HighWatermark(); to < highWatermark && !p.Role().Mirror.Copies() {
+	if highWatermark := l.HighWatermark(); to < highWatermark && !p.Role().Mirror.IsReadOnly() {
 		if l.LeaderEpoch() != leaderEpoch {
 			return log.ErrStaleLeaderEpoch
 		}

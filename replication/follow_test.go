@@ -390,7 +390,7 @@ func TestFollowerReportsItsLogStartOffset(t *testing.T) {
 	if r := exchange(nil); len(r.Topics) != 0 {
 		t.Fatalf("the follower names a quiet partition: %+v", r.Topics)
 	}
-	if _, err := l.RaiseLogStartOffset(1); err != nil {
+	if _, err := l.RaiseLocalStartOffset(1); err != nil {
 		t.Fatal(err)
 	}
 	if r := exchange(nil); len(r.Topics) != 1 || r.Topics[0].Partitions[0].LogStartOffset != 1 {

@@ -15,11 +15,11 @@ import (
 
 // beginLogEpoch gives the log its role, and returns its end offset.
 func beginLogEpoch(l *log.Log, role *Role, leads bool) (int64, error) {
-	if leads && !role.Mirror.Copies() {
+	if leads && !role.Mirror.IsReadOnly() {
 		return l.BecomeLeader(role.LeaderEpoch)
 	}
 	err := l.BecomeFollower(role.LeaderEpoch)
-	if err == nil && role.Mirror.Copies() && l.LogStartOffset() < l.LogEndOffset() {
+	if err == nil && role.Mirror.IsReadOnly() && l.LocalStartOffset() < l.LogEndOffset() {
 		_, err = l.TruncateTo(math.MaxInt64, role.LeaderEpoch) // removes an own epoch without batches, from before a reversal
 	}
 	return l.LogEndOffset(), err
@@ -28,7 +28,7 @@ func beginLogEpoch(l *log.Log, role *Role, leads bool) (int64, error) {
 // checkWritable refuses the appends that the state of a mirror does not allow.
 func (r *Role) checkWritable(origin log.AppendOrigin) error {
 	switch {
-	case r.Mirror.Copies():
+	case r.Mirror.IsReadOnly():
 		return metadata.ErrMirrorTopic
 	case r.Mirror.State == metadata.MirrorStopping && origin == log.OriginClient:
 		return protocol.Errorf(protocol.ErrNotEnoughReplicas, "The topic is a mirror that is being made writable.") // producers retry
@@ -36,8 +36,8 @@ func (r *Role) checkWritable(origin log.AppendOrigin) error {
 	return nil
 }
 
-func (r *Role) copied() log.Copied {
-	return log.Copied{End: r.Mirror.End, Lossy: r.Mirror.End > 0 && !r.Mirror.Planned}
+func (r *Role) mirroredRange() log.MirroredRange {
+	return log.MirroredRange{End: r.Mirror.End, Lossy: r.Mirror.End > 0 && !r.Mirror.Planned}
 }
 
 // withMirrorLog calls change with the log, if this broker leads a mirror partition in leaderEpoch.
@@ -48,7 +48,7 @@ func (p *Partition) withMirrorLog(leaderEpoch int32, change func(*log.Log) error
 	if err != nil {
 		return err
 	}
-	if !role.Mirror.Copies() || p.handsOver.Load() {
+	if !role.Mirror.IsReadOnly() || p.handsOver.Load() {
 		return protocol.ErrNotLeaderOrFollower
 	}
 	return change(l)

@@ -236,7 +236,7 @@ func (p *Partition) append(records []byte, requiredAcks int16, opts log.AppendOp
 	if err := p.mayAppend(role, requiredAcks, opts.Origin); err != nil {
 		return log.AppendInfo{}, err
 	}
-	opts.LeaderEpoch, opts.Copied = role.LeaderEpoch, role.copied()
+	opts.LeaderEpoch, opts.Mirrored = role.LeaderEpoch, role.mirroredRange()
 	return l.Append(records, opts)
 }
 
@@ -275,7 +275,7 @@ func (p *Partition) appendGroup(group []log.GroupAppend, requiredAcks int16) err
 	}
 	for i := range group {
 		group[i].Options.LeaderEpoch = role.LeaderEpoch
-		group[i].Options.Copied = role.copied()
+		group[i].Options.Mirrored = role.mirroredRange()
 	}
 	l.AppendGroup(group)
 	return nil

@@ -175,12 +175,12 @@ func TestAppendsExcludeRoleChanges(t *testing.T) {
 func batches(t testing.TB, l *log.Log) []protocol.RecordBatch {
 	t.Helper()
 	var all []protocol.RecordBatch
-	for next := l.LogStartOffset(); next < l.LogEndOffset(); {
-		data, err := l.Read(next, 1<<20, log.UpToLogEnd, true)
+	for next := l.LocalStartOffset(); next < l.LogEndOffset(); {
+		data, err := l.ReadLocal(next, 1<<20, log.UpToLogEnd, true)
 		if err != nil {
 			t.Fatal(err)
 		}
-		b, err := data.Region.AppendTo(nil)
+		b, err := data.Region.AppendStored(nil)
 		data.Region.Release()
 		if err != nil {
 			t.Fatal(err)
@@ -357,11 +357,11 @@ func TestWriterWaitsForTheLogThatTookOver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, err := before.Read(0, 1<<20, log.UpToLogEnd, true)
+	data, err := before.ReadLocal(0, 1<<20, log.UpToLogEnd, true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	records, err := data.Region.AppendTo(nil)
+	records, err := data.Region.AppendStored(nil)
 	data.Region.Release()
 	if err != nil {
 		t.Fatal(err)

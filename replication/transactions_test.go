@@ -91,8 +91,8 @@ func replicateTransactions(t *testing.T, seed uint64) {
 			time.Sleep(300 * time.Millisecond)
 			for id := int32(1); id <= 3; id++ {
 				if p := c.partitionOf(id); p != nil {
-					if l, _, err := p.Leader(-1); err == nil && l.HighWatermark() > l.LogStartOffset() {
-						l.DeleteRecordsTo(l.LogStartOffset() + int64(c.intN(int(l.HighWatermark()-l.LogStartOffset()+1))))
+					if l, _, err := p.Leader(-1); err == nil && l.HighWatermark() > l.LocalStartOffset() {
+						l.DeleteRecordsTo(l.LocalStartOffset() + int64(c.intN(int(l.HighWatermark()-l.LocalStartOffset()+1))))
 					}
 				}
 			}
@@ -133,17 +133,17 @@ func (c *testCluster) checkTransactions() {
 		}
 		ends[id] = l.LogEndOffset()
 		if l.LogEndOffset() != ends[1] || l.HighWatermark() != l.LogEndOffset() || l.LastStableOffset() != l.LogEndOffset() {
-			t.Errorf("broker %d: log %d..%d, high watermark %d, last stable offset %d; broker 1 ends at %d", id, l.LogStartOffset(), l.LogEndOffset(), l.HighWatermark(), l.LastStableOffset(), ends[1])
+			t.Errorf("broker %d: log %d..%d, high watermark %d, last stable offset %d; broker 1 ends at %d", id, l.LocalStartOffset(), l.LogEndOffset(), l.HighWatermark(), l.LastStableOffset(), ends[1])
 			continue
 		}
 		data, aborted := map[int64]int64{}, map[int64]int64{} // first offset by producer
 		var batches []protocol.RecordBatch
-		for next := l.LogStartOffset(); next < l.LogEndOffset(); {
-			read, err := l.Read(next, 1<<20, log.UpToLogEnd, true)
+		for next := l.LocalStartOffset(); next < l.LogEndOffset(); {
+			read, err := l.ReadLocal(next, 1<<20, log.UpToLogEnd, true)
 			if err != nil {
 				t.Fatal(err)
 			}
-			b, err := read.Region.AppendTo(nil)
+			b, err := read.Region.AppendStored(nil)
 			read.Region.Release()
 			if err != nil {
 				t.Fatal(err)
@@ -171,10 +171,10 @@ func (c *testCluster) checkTransactions() {
 		}
 		wrong := 0
 		for _, h := range batches {
-			if !h.HasProducerID() || h.IsControl() || h.BaseOffset < l.LogStartOffset() {
+			if !h.HasProducerID() || h.IsControl() || h.BaseOffset < l.LocalStartOffset() {
 				continue
 			}
-			read, err := l.Read(h.BaseOffset, 1, log.UpToLastStable, true)
+			read, err := l.ReadLocal(h.BaseOffset, 1, log.UpToLastStable, true)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -28,11 +28,11 @@ func Transport(login map[string]string) (http.RoundTripper, error) {
 	data := []byte(text)
 	if location != "" {
 		var err error
-		if data, err = tlsconf.ReadStore(location); err != nil {
+		if data, err = tlsconf.ReadKeyStore(location); err != nil {
 			return nil, fmt.Errorf("ssl.truststore.location in the login module of OAUTHBEARER: %w", err)
 		}
 	}
-	store, err := tlsconf.ParseStore(data, tlsconf.Passwords{Store: auth.NewSecret(login["ssl.truststore.password"])})
+	store, err := tlsconf.ParseKeyStore(data, tlsconf.Passwords{Store: auth.NewSecret(login["ssl.truststore.password"])})
 	if err != nil {
 		return nil, fmt.Errorf("ssl.truststore in the login module of OAUTHBEARER: %w", err)
 	}

@@ -54,7 +54,7 @@ func subjectOfUnreadableCert(der []byte) string {
 
 // addTrusted adds a trusted certificate. If err is not nil, the certificate could not be parsed, and addTrusted only records
 // that in s.Skipped.
-func (s *Store) addTrusted(alias string, c *x509.Certificate, err error) {
+func (s *KeyStore) addTrusted(alias string, c *x509.Certificate, err error) {
 	if err != nil {
 		s.Skipped = append(s.Skipped, fmt.Sprintf("certificate %q %v; clients that it has signed are refused", alias, err))
 		return
@@ -63,7 +63,7 @@ func (s *Store) addTrusted(alias string, c *x509.Certificate, err error) {
 }
 
 // warnings returns warnings about the content of a trust store.
-func (s *Store) warnings() (list []string) {
+func (s *KeyStore) warnings() (list []string) {
 	for _, skipped := range s.Skipped {
 		list = append(list, "the trust store's "+skipped)
 	}
@@ -77,7 +77,7 @@ func (s *Store) warnings() (list []string) {
 }
 
 // noTrustedCertsError is the error of a trust store without a certificate that can be used.
-func noTrustedCertsError(s *Store) error {
+func noTrustedCertsError(s *KeyStore) error {
 	if len(s.Skipped) > 0 {
 		return fmt.Errorf("the trust store holds no trusted certificate that can be used: %s", strings.Join(s.Skipped, "; "))
 	}

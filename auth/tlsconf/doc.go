@@ -1,4 +1,4 @@
-// Package tlsconf builds TLS settings from Kafka's ssl.* configuration. Its main types are the [Store], which is a key or
+// Package tlsconf builds TLS settings from Kafka's ssl.* configuration. Its main types are the [KeyStore], which is a key or
 // trust store in any format, the [Server], which holds a listener's settings and reloads them when its files change, and the
 // [Mapper], which derives a user name from a certificate's subject.
 //

@@ -34,7 +34,7 @@ var errTruncated = errors.New("the store is truncated")
 // An entry is a tag, an alias and a time, followed by a key with its chain (tag 1) or one trusted certificate (tag 2). The
 // SHA-1 covers the password, the string "Mighty Aphrodite" and all preceding bytes of the file. As in Java, it is not
 // checked if there is no password.
-func parseJKS(data []byte, passwords Passwords) (*Store, error) {
+func parseJKS(data []byte, passwords Passwords) (*KeyStore, error) {
 	if err := fips.Refuse("JKS, which uses SHA-1,"); err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func parseJKS(data []byte, passwords Passwords) (*Store, error) {
 	if r.version != 1 && r.version != 2 {
 		return nil, fmt.Errorf("JKS version %d", r.version)
 	}
-	out := &Store{Format: JKS}
+	out := &KeyStore{Format: JKS}
 	for range r.uint32() {
 		tag, alias := r.uint32(), r.text()
 		r.bytes(8) // creation time

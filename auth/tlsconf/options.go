@@ -43,7 +43,7 @@ type Options struct {
 	AllowDNChanges  bool
 	AllowSANChanges bool
 
-	// ReadFile defaults to ReadStore.
+	// ReadFile defaults to ReadKeyStore.
 	ReadFile func(path string) ([]byte, error)
 }
 
@@ -78,7 +78,7 @@ func ReadListenerOptions(value func(key string) string) Options {
 }
 
 // readKeystore reads the key store, from wherever it is.
-func (o *Options) readKeystore() (*Store, error) {
+func (o *Options) readKeystore() (*KeyStore, error) {
 	inline := !o.KeystoreKey.IsEmpty() || !o.KeystoreCertificateChain.IsEmpty()
 	pem := o.KeystoreType == string(PEM)
 	switch {
@@ -110,7 +110,7 @@ func (o *Options) readKeystore() (*Store, error) {
 }
 
 // readTruststore reads the trust store; a nil result means that the system's CAs are used.
-func (o *Options) readTruststore() (*Store, error) {
+func (o *Options) readTruststore() (*KeyStore, error) {
 	inline := !o.TruststoreCertificates.IsEmpty()
 	pem := o.TruststoreType == string(PEM)
 	switch {
@@ -131,7 +131,7 @@ func (o *Options) readTruststore() (*Store, error) {
 }
 
 // requireTrustedCertificates returns an error for a store that cannot serve as a trust store.
-func requireTrustedCertificates(s *Store, err error) (*Store, error) {
+func requireTrustedCertificates(s *KeyStore, err error) (*KeyStore, error) {
 	if err == nil {
 		err = s.CheckTrust()
 	}
@@ -139,12 +139,12 @@ func requireTrustedCertificates(s *Store, err error) (*Store, error) {
 }
 
 // readStore reads the store that is configured by the settings <prefix>.type and <prefix>.location.
-func (o *Options) readStore(prefix, kind, path string, passwords Passwords) (*Store, error) {
+func (o *Options) readStore(prefix, kind, path string, passwords Passwords) (*KeyStore, error) {
 	data, err := o.read(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s.location: %w", prefix, err)
 	}
-	s, err := ParseStore(data, passwords)
+	s, err := ParseKeyStore(data, passwords)
 	switch {
 	case err != nil && !isSupportedStoreType(kind):
 		return nil, fmt.Errorf("%s.location %s: %w; %s.type=%s is a format of a Java provider: convert the store with keytool -importkeystore -deststoretype PKCS12",
@@ -164,7 +164,7 @@ func (o *Options) read(path string) ([]byte, error) {
 	if o.ReadFile != nil {
 		return o.ReadFile(path)
 	}
-	return ReadStore(path)
+	return ReadKeyStore(path)
 }
 
 func clientAuthOf(value string) (tls.ClientAuthType, error) {

@@ -77,12 +77,12 @@ func parsePEM(text []byte, passwords Passwords) (*pemContent, error) {
 }
 
 // storeFromPEM builds a store from PEM text that holds either a key with its chain, or trusted certificates.
-func storeFromPEM(text []byte, passwords Passwords) (*Store, error) {
+func storeFromPEM(text []byte, passwords Passwords) (*KeyStore, error) {
 	content, err := parsePEM(text, passwords)
 	if err != nil {
 		return nil, err
 	}
-	out := &Store{Format: PEM, hasRevocationList: content.hasRevocationList}
+	out := &KeyStore{Format: PEM, hasRevocationList: content.hasRevocationList}
 	switch {
 	case len(content.keys) > 1:
 		return nil, fmt.Errorf("PEM: %d private keys, only one is allowed", len(content.keys))

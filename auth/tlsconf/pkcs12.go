@@ -71,7 +71,7 @@ type bagAttribute struct {
 
 // parsePKCS12 reads a PKCS#12 store, with any number of keys and of trusted certificates.
 // Without a password its integrity is not checked, as in Java.
-func parsePKCS12(data []byte, passwords Passwords) (*Store, error) {
+func parsePKCS12(data []byte, passwords Passwords) (*KeyStore, error) {
 	var p pfx
 	if err := unmarshal(data, &p); err != nil {
 		return nil, fmt.Errorf("PKCS#12: %w", err)
@@ -92,7 +92,7 @@ func parsePKCS12(data []byte, passwords Passwords) (*Store, error) {
 	if err := unmarshal(safe, &contents); err != nil {
 		return nil, fmt.Errorf("PKCS#12: %w", err)
 	}
-	r := &pkcs12Reader{passwords: passwords, out: Store{Format: PKCS12}}
+	r := &pkcs12Reader{passwords: passwords, out: KeyStore{Format: PKCS12}}
 	for _, c := range contents {
 		if err := r.readContentInfo(c); err != nil {
 			return nil, err
@@ -147,7 +147,7 @@ func (m *macData) check(data []byte, password string) error {
 // pkcs12Reader collects the keys and certificates of a store. PKCS#12 calls each such entry a bag.
 type pkcs12Reader struct {
 	passwords Passwords
-	out       Store // the result so far; keys are added at the end
+	out       KeyStore // the result so far; keys are added at the end
 	keys      []bagKey
 	certs     []bagCert // all readable certificates, trusted or not
 }
@@ -264,7 +264,7 @@ func (b *safeBag) attributes() (alias string, id []byte, trusted bool) {
 }
 
 // buildStore matches each key with its certificate, by id or else by public key, and builds its chain by following the issuers.
-func (r *pkcs12Reader) buildStore() (*Store, error) {
+func (r *pkcs12Reader) buildStore() (*KeyStore, error) {
 	out := &r.out
 	for _, k := range r.keys {
 		var leaf *x509.Certificate

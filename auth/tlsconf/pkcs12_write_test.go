@@ -29,15 +29,15 @@ func TestStoresOfTheDevCAAreReadByUsKeytoolAndOpenSSL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := ParseStore(keys, Passwords{Store: auth.NewSecret(password)})
+	s, err := ParseKeyStore(keys, Passwords{Store: auth.NewSecret(password)})
 	if err != nil || len(s.Keys) != 1 || s.Keys[0].Alias != "alice" || len(s.Keys[0].Chain) != 2 {
 		t.Errorf("key store: %+v, %v", s, err)
 	}
-	s, err = ParseStore(trust, Passwords{Store: auth.NewSecret(password)})
+	s, err = ParseKeyStore(trust, Passwords{Store: auth.NewSecret(password)})
 	if err != nil || len(s.Trusted) != 1 || s.Trusted[0].Alias != "ca" {
 		t.Errorf("trust store: %+v, %v", s, err)
 	}
-	if _, err := ParseStore(keys, Passwords{Store: auth.NewSecret("guess")}); err == nil {
+	if _, err := ParseKeyStore(keys, Passwords{Store: auth.NewSecret("guess")}); err == nil {
 		t.Error("a wrong password opens the store")
 	}
 	const plain = "changeit" // keytool's environment may not know the other letters

@@ -40,8 +40,8 @@ func (p Passwords) key() string {
 	return p.Key.Reveal()
 }
 
-// Store is a key store, a trust store, or both.
-type Store struct {
+// KeyStore has keys, trusted certificates, or both. As in Java, a trust store is a KeyStore too.
+type KeyStore struct {
 	Format  Format
 	Keys    []KeyEntry // ordered by alias
 	Trusted []TrustedCertificate
@@ -64,12 +64,12 @@ type TrustedCertificate struct {
 	Certificate *x509.Certificate
 }
 
-// ReadStore returns the bytes of a store in a file, for ParseStore.
-func ReadStore(path string) ([]byte, error) { return auth.ReadFile(path, storeMaxBytes) }
+// ReadKeyStore returns the bytes of a store in a file, for ParseKeyStore.
+func ReadKeyStore(path string) ([]byte, error) { return auth.ReadFile(path, storeMaxBytes) }
 
-// ParseStore reads a store, recognised by its first bytes.
-func ParseStore(data []byte, passwords Passwords) (*Store, error) {
-	var s *Store
+// ParseKeyStore reads a store, recognised by its first bytes.
+func ParseKeyStore(data []byte, passwords Passwords) (*KeyStore, error) {
+	var s *KeyStore
 	var err error
 	switch {
 	case len(data) > storeMaxBytes:
@@ -96,7 +96,7 @@ func ParseStore(data []byte, passwords Passwords) (*Store, error) {
 }
 
 // CheckTrust returns an error if the store cannot serve as a trust store: it trusts no certificate, or it revokes some.
-func (s *Store) CheckTrust() error {
+func (s *KeyStore) CheckTrust() error {
 	switch {
 	case s.hasRevocationList:
 		return errors.New("the trust store has a certificate revocation list; Barnabas does not read lists there, so revoked certificates would be accepted. Remove it from the store; listeners take lists from barnabas.tls.crl.files")
@@ -107,7 +107,7 @@ func (s *Store) CheckTrust() error {
 }
 
 // addKey adds a key. If the key cannot be used, it notes the reason in Skipped instead.
-func (s *Store) addKey(alias string, der []byte, chain []*x509.Certificate) {
+func (s *KeyStore) addKey(alias string, der []byte, chain []*x509.Certificate) {
 	key, err := parsePrivateKey(der)
 	switch {
 	case err != nil:

@@ -38,7 +38,7 @@ func passwords(store, key string) Passwords {
 }
 
 // shown lists a store's content: keys with the names in their chains, then the trusted.
-func shown(s *Store) string {
+func shown(s *KeyStore) string {
 	var out []string
 	for _, k := range s.Keys {
 		text := k.Alias + ":"
@@ -84,7 +84,7 @@ func TestStoresOfKeytoolAndOpenSSL(t *testing.T) {
 		{"rsa.key.pem", passwords("", ""), ""},
 		{"make.sh", passwords("", ""), ""},
 	} {
-		s, err := ParseStore(read(t, tt.file), tt.passwords)
+		s, err := ParseKeyStore(read(t, tt.file), tt.passwords)
 		switch {
 		case tt.want == "" && err == nil:
 			t.Errorf("%s was accepted: %s", tt.file, shown(s))
@@ -139,7 +139,7 @@ func TestKeysInPEM(t *testing.T) {
 }
 
 func TestJCEKSIsNamed(t *testing.T) {
-	if _, err := ParseStore([]byte{0xce, 0xce, 0xce, 0xce, 0, 0, 0, 2}, Passwords{}); err == nil || !strings.Contains(err.Error(), "JCEKS") {
+	if _, err := ParseKeyStore([]byte{0xce, 0xce, 0xce, 0xce, 0, 0, 0, 2}, Passwords{}); err == nil || !strings.Contains(err.Error(), "JCEKS") {
 		t.Fatal(err)
 	}
 }
@@ -151,7 +151,7 @@ func FuzzParseStore(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		defer fuzzcost.Bound(t, len(data), 64)()
 		for _, p := range []Passwords{{}, passwords("password", "keypassword")} {
-			if s, err := ParseStore(data, p); err == nil {
+			if s, err := ParseKeyStore(data, p); err == nil {
 				for _, k := range s.Keys {
 					if len(k.Chain) == 0 || k.Key == nil {
 						t.Fatalf("%+v", k)

@@ -49,8 +49,8 @@ func (h *Handlers) describeKeys(r *network.Request) ([]config.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	if status.InUse != "" && h.opts.CheckpointKey != nil {
-		status.Checkpoint = h.opts.CheckpointKey(r.Context())
+	if status.InUse != "" && h.opts.MetadataSnapshotKey != nil {
+		status.MetadataSnapshot = h.opts.MetadataSnapshotKey(r.Context())
 	}
 	value, _ := json.Marshal(status) // no field can fail
 	return protocol.DocumentEntries(metadata.KeyStatusName, string(value)), nil

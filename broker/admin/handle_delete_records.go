@@ -105,7 +105,7 @@ func (h *Handlers) deleteRemoteRecords(ctx context.Context, deletions []*recordD
 	if len(changes) == 0 {
 		return deletions
 	}
-	results, err := h.Metadata.ChangeRemoteLogs(ctx, changes) // other stores refuse: their copies are those of Apache Kafka's plugin
+	results, err := h.Metadata.ChangeRemoteLogs(ctx, changes) // other stores refuse: their remote segments are those of Apache Kafka's plugin
 	if err != nil {
 		results = make([]error, len(changes))
 	}
@@ -122,7 +122,7 @@ func deleteRecords(deletions []*recordDeletion) (done []*recordDeletion) {
 	for i, d := range deletions {
 		changes[i] = log.StartChange{Log: d.log, Offset: d.offset}
 	}
-	log.RaiseLogStartOffsets(changes)
+	log.RaiseLocalStartOffsets(changes)
 	for i, d := range deletions {
 		d.partition.Wake() // waiting consumers may be below the new log start offset, and followers have to delete the records too
 		if err := changes[i].Err; err != nil {

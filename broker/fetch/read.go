@@ -228,7 +228,7 @@ func (f *fetch) topicIsZstd(l *log.Log) bool {
 func (f *fetch) copyRegion(res *fetchResult) (err error) {
 	res.from = len(f.r.Scratch)
 	if f.replica {
-		f.r.Scratch, err = res.region.AppendTo(f.r.Scratch)
+		f.r.Scratch, err = res.region.AppendStored(f.r.Scratch)
 	} else {
 		f.r.Scratch, err = res.region.AppendOpened(f.r.Scratch)
 	}

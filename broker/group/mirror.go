@@ -10,7 +10,7 @@ import (
 // mirroredExpiry is the expiry time that marks an offset as copied by a mirror. Any commit of a client replaces the mark.
 const mirroredExpiry = math.MaxInt64 - 1279
 
-// mirroredRefresh is the age at which an unchanged copy is written again, so that its retention begins when the mirror ends.
+// mirroredRefresh is the age at which an unchanged mirrored offset is written again, so that its retention begins when the mirror ends.
 const mirroredRefresh = time.Hour
 
 // MirroredOffset is an offset for [Coordinator.CommitMirrored].
@@ -21,9 +21,10 @@ type MirroredOffset struct {
 	Metadata string
 	// SinceMs is when the topic became a mirror. An offset that a client has committed here since then is not replaced.
 	SinceMs int64
-	// IsLimit means that Offset is no copy, but the end of the log. A higher committed offset is lowered to it, in any group.
+	// IsLimit means that Offset is not the source's, but the end of the log. A higher committed offset is lowered to it, in any group.
 	IsLimit bool
-	// OnlyForward keeps a higher copy. After a promotion the source may mirror this cluster, and have offsets that it has lowered.
+	// OnlyForward keeps a higher mirrored offset. After a promotion the source may mirror this cluster, and have offsets
+	// that it has lowered.
 	OnlyForward bool
 }
 
@@ -90,7 +91,7 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 	}
 	c.deleted.markRefused(commit.offsets, protocol.ErrUnknownTopicID)
 	c.rejectOversizedMetadata(commit.offsets)
-	more := c.admitCommit(g, &commit) // the copies have no owner until a client uses the group
+	more := c.admitCommit(g, &commit) // mirrored offsets have no owner until a client uses the group
 	w := c.offsetWrite(e.groupID, keyOffsetCommit, commit.offsets)
 	if len(w.records) == 0 {
 		c.reply(commit.done)

@@ -252,19 +252,19 @@ func copyNextBatches(current, future *log.Log, buf []byte) ([]byte, error) {
 	if err := future.TruncateDiverging(current); err != nil {
 		return buf, err
 	}
-	if start := current.LogStartOffset(); future.LogEndOffset() < start {
+	if start := current.LocalStartOffset(); future.LogEndOffset() < start {
 		if err := future.RestartCopyOf(current, start); err != nil {
 			return buf, err
 		}
 	}
 	size := min(copyChunk, current.Config().SegmentSize) // one append must fit into a segment
-	data, err := current.Read(future.LogEndOffset(), int(size), log.UpToLogEnd, true)
+	data, err := current.ReadLocal(future.LogEndOffset(), int(size), log.UpToLogEnd, true)
 	var outside *log.OffsetOutOfRangeError
 	if errors.As(err, &outside) && outside.Asked < outside.LogStart {
 		return copyNextBatches(current, future, buf) // the log start offset has moved up since it was read
 	}
 	if err == nil {
-		buf, err = data.Region.AppendTo(buf)
+		buf, err = data.Region.AppendStored(buf)
 		data.Region.Release()
 	}
 	if current.Truncations() != truncations {

@@ -19,8 +19,8 @@ import (
 // filesWatchInterval is how often TLS files and keytabs are checked for changes.
 const filesWatchInterval = 10 * time.Second
 
-// Store is what this package needs of the metadata store.
-type Store interface {
+// MetadataStore is what this package needs of the metadata store.
+type MetadataStore interface {
 	Image() *metadata.Image
 	RemoveDelegationToken(ctx context.Context, id string) error
 }
@@ -29,7 +29,7 @@ type Store interface {
 type Options struct {
 	NodeID int32
 	Config *config.Config // the configuration at startup
-	Store  Store
+	Store  MetadataStore
 	Logger *slog.Logger
 	Clock  *clock.Clock // expires tokens and SASL sessions; default: the system clock
 	// ScramPepper helps to hide which SCRAM users exist. For an unknown user the broker sends a fake salt, which it derives

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-type storeWithoutUsers struct{ Store }
+type storeWithoutUsers struct{ MetadataStore }
 
 func (storeWithoutUsers) Image() *metadata.Image { return metadata.EmptyImage() }
 

@@ -378,7 +378,7 @@ func (p *sharedPartition) addAvailableBytes(sum, maxBytes int64, settings *confi
 		return log.EnoughBytes
 	case !ok:
 		return sum
-	case from < l.LogStartOffset() || from > l.LogEndOffset():
+	case from < l.LocalStartOffset() || from > l.LogEndOffset():
 		return log.EnoughBytes
 	}
 	return request.AddReadableBytes(sum, l, from, shareReadsUpTo(settings), maxBytes)

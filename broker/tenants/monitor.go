@@ -189,7 +189,7 @@ func (m *Monitor) keepPeers(ids []int32) {
 	}
 }
 
-// ledBytes returns the footprint of the partitions that this broker leads, times their replicas, plus their tiered copies. The sizes of
+// ledBytes returns the footprint of the partitions that this broker leads, times their replicas, plus their remote segments. The sizes of
 // followers are not used, so that a reassignment or a broker that is down does not change the figure of a tenant.
 func (m *Monitor) ledBytes() bytesByPrefix {
 	rules, stored := m.currentRules(), bytesByPrefix{}
@@ -216,7 +216,7 @@ func (m *Monitor) ledBytesOf(topic *metadata.Topic) (size int64) {
 			continue
 		}
 		if remote := m.broker.Image().RemoteLog(metadata.PartitionID{TopicID: topic.ID, Partition: int32(i)}); !remote.IsWhole {
-			size += remote.Size + int64(len(remote.Copies))*log.SegmentOverhead
+			size += remote.Size + int64(len(remote.Segments))*log.SegmentOverhead
 		}
 		if hosted := m.broker.Replicas.Get(topic.Name, int32(i)); hosted != nil {
 			if plog, err := hosted.Log(); err == nil {

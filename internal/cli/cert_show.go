@@ -18,7 +18,7 @@ func readCertificates(path, password string) ([]certificateRow, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := tlsconf.ParseStore(data, tlsconf.Passwords{Store: auth.NewSecret(password), Key: auth.NewSecret(password)})
+	s, err := tlsconf.ParseKeyStore(data, tlsconf.Passwords{Store: auth.NewSecret(password), Key: auth.NewSecret(password)})
 	if err != nil {
 		return nil, err
 	}

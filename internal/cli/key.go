@@ -78,7 +78,7 @@ func writeKeyStatus(w io.Writer, status metadata.KeyStatus) error {
 		t.addRow(formatNumber(n.Node), cmp.Or(n.Problem, strings.Join(n.Keys, ", ")))
 	}
 	fmt.Fprintln(w, "key in use:", cmp.Or(status.InUse, "none"))
-	if c := status.Checkpoint; c != nil {
+	if c := status.MetadataSnapshot; c != nil {
 		fmt.Fprintln(w, "key of the object store:", cmp.Or(c.Key, "not known"))
 	}
 	return t.writeTo(w)
@@ -95,7 +95,7 @@ func checkAllHaveKey(status metadata.KeyStatus) error {
 				Advice: "If that key is lost, stop no node: see \"The key is lost\" in docs/guides/encryption.md."}
 		}
 	}
-	if c := status.Checkpoint; c != nil && c.Key != status.InUse {
+	if c := status.MetadataSnapshot; c != nil && c.Key != status.InUse {
 		return &session.Failure{What: "the object store cannot be restored with the key in use",
 			Why:    cmp.Or(c.Problem, "its newest checkpoint needs the key "+c.Key),
 			Advice: "Keep the older keys, and try again in a moment. `barnabas cluster status` shows whether tiered storage fails."}

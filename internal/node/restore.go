@@ -42,7 +42,7 @@ func NewRestore(ctx context.Context, c *config.Config) (r *Restore, err error) {
 	if r.OperatorKeys, err = readOperatorKeys(ctx, c, StoreEmbedded); err != nil {
 		return nil, err
 	}
-	r.Store, err = openObjectStore(b, StoreEmbedded)
+	r.ObjectStore, err = openObjectStore(b, StoreEmbedded)
 	return r, err
 }
 

@@ -60,7 +60,7 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 	// imported from KRaft, or none. It may be needed even if the store's directory exists, because an earlier start may have
 	// ended before it stored anything.
 	apache := sync.OnceValues(func() (*kraftimport.Metadata, error) { return readKRaft(filepath.Dir(dir)) })
-	copied, err := readMetadataCopy(append([]string{filepath.Dir(dir)}, b.LogDirs...))
+	copied, err := readZooKeeperSnapshot(append([]string{filepath.Dir(dir)}, b.LogDirs...))
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 			logger.Warn("Cannot keep Apache Kafka from starting on this directory again: disable its service", "err", err)
 		}
 	}
-	if copied != nil { // the copy is in the store now, and must not seed another cluster
+	if copied != nil { // the snapshot is in the store now, and must not seed another cluster
 		if err := os.Remove(copied.Path); err != nil {
 			logger.Warn("The copy of the metadata in ZooKeeper cannot be removed", "err", err)
 		}
@@ -140,7 +140,7 @@ func (n *Node) openEmbedded(ctx context.Context, c *config.Config, options rafts
 // store or in Apache Kafka's metadata log, or is about to move to an embedded store. Using ZooKeeper would silently abandon
 // that metadata.
 func checkNoLocalMetadata(b *config.Broker) error {
-	if copied, err := readMetadataCopy(append([]string{b.MetadataLogDir}, b.LogDirs...)); err != nil {
+	if copied, err := readZooKeeperSnapshot(append([]string{b.MetadataLogDir}, b.LogDirs...)); err != nil {
 		return err
 	} else if copied != nil {
 		return fmt.Errorf("zookeeper.connect is set, but %s says that the cluster is leaving ZooKeeper: remove zookeeper.connect, "+

@@ -39,12 +39,13 @@ func ReadConsumerOffsets(ctx context.Context, c *config.Config) (map[string]map[
 	return zkstore.ReadConsumerOffsets(ctx, options)
 }
 
-// Copy is the metadata of a cluster that is leaving ZooKeeper. It is kept in a file that seeds the embedded store:
+// ZooKeeperSnapshot is the metadata of a cluster that is leaving ZooKeeper. `barnabas migrate copy` writes it to a file that
+// seeds the embedded store:
 //
 //	magic, CRC-32C of the rest (4 bytes), time, controller epoch (8 bytes each), records
 //
 // The first record has the id of the cluster.
-type Copy struct {
+type ZooKeeperSnapshot struct {
 	Path            string
 	TimeMs          int64 // when ZooKeeper was read
 	ControllerEpoch int32
@@ -53,21 +54,23 @@ type Copy struct {
 }
 
 const (
-	copyName  = "copy-of-zookeeper"
-	copyMagic = "barnabas copy of zookeeper 1\n"
+	zooKeeperSnapshotName  = "copy-of-zookeeper"
+	zooKeeperSnapshotMagic = "barnabas copy of zookeeper 1\n"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// CopyPath returns the path of the file that holds a broker's Copy.
-func CopyPath(c *config.Config) string { return filepath.Join(c.Broker().MetadataLogDir, copyName) }
+// ZooKeeperSnapshotPath returns the path of the file that holds a broker's [ZooKeeperSnapshot].
+func ZooKeeperSnapshotPath(c *config.Config) string {
+	return filepath.Join(c.Broker().MetadataLogDir, zooKeeperSnapshotName)
+}
 
-// readMetadataCopy returns the copy from the first of these directories that has one, or nil if none has. dirs[0] is the metadata
-// directory and must be readable. Read errors in the other directories are ignored, because a failed data directory does not
-// stop the broker.
-func readMetadataCopy(dirs []string) (*Copy, error) {
+// readZooKeeperSnapshot returns the snapshot from the first of these directories that has one, or nil if none has. dirs[0] is
+// the metadata directory and must be readable. Read errors in the other directories are ignored, because a failed data
+// directory does not stop the broker.
+func readZooKeeperSnapshot(dirs []string) (*ZooKeeperSnapshot, error) {
 	for i, dir := range dirs {
-		path := filepath.Join(dir, copyName)
+		path := filepath.Join(dir, zooKeeperSnapshotName)
 		data, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) || (err != nil && i > 0) {
 			continue
@@ -75,7 +78,7 @@ func readMetadataCopy(dirs []string) (*Copy, error) {
 		if err != nil {
 			return nil, err
 		}
-		out, err := parseCopy(data)
+		out, err := parseZooKeeperSnapshot(data)
 		if err != nil {
 			return nil, fmt.Errorf("%s, the copy of the metadata in ZooKeeper, is damaged: %w", path, err)
 		}
@@ -85,8 +88,8 @@ func readMetadataCopy(dirs []string) (*Copy, error) {
 	return nil, nil
 }
 
-func parseCopy(data []byte) (*Copy, error) {
-	body, ok := bytes.CutPrefix(data, []byte(copyMagic))
+func parseZooKeeperSnapshot(data []byte) (*ZooKeeperSnapshot, error) {
+	body, ok := bytes.CutPrefix(data, []byte(zooKeeperSnapshotMagic))
 	if !ok || len(body) < 20 {
 		return nil, errors.New("it has another format")
 	}
@@ -104,12 +107,12 @@ func parseCopy(data []byte) (*Copy, error) {
 	if !ok {
 		return nil, errors.New("it names no cluster")
 	}
-	return &Copy{TimeMs: int64(binary.BigEndian.Uint64(body[4:])), ControllerEpoch: int32(binary.BigEndian.Uint64(body[12:])), ClusterID: id.ClusterID, Records: records[1:]}, nil
+	return &ZooKeeperSnapshot{TimeMs: int64(binary.BigEndian.Uint64(body[4:])), ControllerEpoch: int32(binary.BigEndian.Uint64(body[12:])), ClusterID: id.ClusterID, Records: records[1:]}, nil
 }
 
-// checkNotStale returns an error if the data directories are newer than the copy. That happens if the cluster kept running on
-// ZooKeeper after the copy was made, so that the directories now have newer leader epochs or different topics.
-func (c *Copy) checkNotStale(logs *log.Manager) error {
+// checkNotStale returns an error if the data directories are newer than the snapshot. That happens if the cluster kept running on
+// ZooKeeper after the snapshot was made, so that the directories now have newer leader epochs or different topics.
+func (c *ZooKeeperSnapshot) checkNotStale(logs *log.Manager) error {
 	if id := logs.ClusterID(); id != "" && id != c.ClusterID {
 		return fmt.Errorf("%s has the metadata of cluster %s, and the data directories belong to cluster %s", c.Path, c.ClusterID, id)
 	}
@@ -155,9 +158,9 @@ func lockDirs(b *config.Broker) (unlock func(), err error) {
 	return unlock, nil
 }
 
-// WriteCopy saves the metadata of a cluster whose brokers have all stopped, so that this broker's embedded store can start
-// from it. It replaces an earlier copy.
-func WriteCopy(c *config.Config, m *zkstore.Metadata, timeMs int64) (path string, err error) {
+// WriteZooKeeperSnapshot saves the metadata of a cluster whose brokers have all stopped, so that this broker's embedded store
+// can start from it. It replaces an earlier snapshot.
+func WriteZooKeeperSnapshot(c *config.Config, m *zkstore.Metadata, timeMs int64) (path string, err error) {
 	b := c.Broker()
 	unlock, err := lockDirs(b)
 	if err != nil {
@@ -173,12 +176,12 @@ func WriteCopy(c *config.Config, m *zkstore.Metadata, timeMs int64) (path string
 	body := binary.BigEndian.AppendUint64(nil, uint64(timeMs))
 	body = binary.BigEndian.AppendUint64(body, uint64(m.ControllerEpoch))
 	body = metadata.AppendRecords(body, records)
-	data := binary.BigEndian.AppendUint32([]byte(copyMagic), crc32.Checksum(body, castagnoli))
-	path = CopyPath(c)
+	data := binary.BigEndian.AppendUint32([]byte(zooKeeperSnapshotMagic), crc32.Checksum(body, castagnoli))
+	path = ZooKeeperSnapshotPath(c)
 	if err := writeDurably(path, append(data, body...)); err != nil {
 		return "", err
 	}
-	back, err := readMetadataCopy([]string{filepath.Dir(path)})
+	back, err := readZooKeeperSnapshot([]string{filepath.Dir(path)})
 	if err == nil && len(back.Records) != len(records)-1 {
 		err = fmt.Errorf("it has %d records instead of %d", len(back.Records), len(records)-1)
 	}
@@ -208,8 +211,8 @@ func writeDurably(path string, data []byte) error {
 	return platform.SyncDir(filepath.Dir(path))
 }
 
-// RemoveCopy undoes WriteCopy, unless the broker has already started from the copy.
-func RemoveCopy(c *config.Config) (path string, err error) {
+// RemoveZooKeeperSnapshot undoes [WriteZooKeeperSnapshot], unless the broker has already started from the snapshot.
+func RemoveZooKeeperSnapshot(c *config.Config) (path string, err error) {
 	b := c.Broker()
 	unlock, err := lockDirs(b)
 	if err != nil {
@@ -222,7 +225,7 @@ func RemoveCopy(c *config.Config) (path string, err error) {
 			return "", fmt.Errorf("this broker has been started without ZooKeeper, and has its own metadata in %s since: there is no way back", dir)
 		}
 	}
-	found, err := readMetadataCopy(dirs)
+	found, err := readZooKeeperSnapshot(dirs)
 	if err != nil || found == nil {
 		return "", err
 	}

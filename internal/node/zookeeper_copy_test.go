@@ -26,14 +26,14 @@ func TestDamagedCopyOfZooKeeperIsRefused(t *testing.T) {
 		}
 	}
 	image, _ := draft.Finish(1)
-	path, err := WriteCopy(c, &zkstore.Metadata{Image: image, ControllerEpoch: 3}, 1000)
+	path, err := WriteZooKeeperSnapshot(c, &zkstore.Metadata{Image: image, ControllerEpoch: 3}, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
 		t.Errorf("others can read the copy: %+v, %v", info, err)
 	}
-	copied, err := readMetadataCopy([]string{filepath.Join(dir, "none"), dir})
+	copied, err := readZooKeeperSnapshot([]string{filepath.Join(dir, "none"), dir})
 	if err != nil || copied.ClusterID != "cluster" || copied.ControllerEpoch != 3 || copied.TimeMs != 1000 || len(copied.Records) != 2 {
 		t.Fatalf("%+v, %v", copied, err)
 	}
@@ -47,14 +47,14 @@ func TestDamagedCopyOfZooKeeperIsRefused(t *testing.T) {
 	for i := range data {
 		damaged := bytes.Clone(data)
 		damaged[i] ^= 0x10
-		if _, err := parseCopy(damaged); err == nil {
+		if _, err := parseZooKeeperSnapshot(damaged); err == nil {
 			t.Errorf("a copy with damage at byte %d is read", i)
 		}
-		if _, err := parseCopy(data[:i]); err == nil {
+		if _, err := parseZooKeeperSnapshot(data[:i]); err == nil {
 			t.Errorf("the first %d bytes are read", i)
 		}
 	}
-	if removed, err := RemoveCopy(c); err != nil || removed != path {
+	if removed, err := RemoveZooKeeperSnapshot(c); err != nil || removed != path {
 		t.Errorf("%q, %v", removed, err)
 	}
 }

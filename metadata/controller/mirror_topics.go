@@ -240,7 +240,7 @@ func raiseEpochs(t *metadata.Topic, sourceEpochs map[int32]int64) (records []met
 	return records
 }
 
-// dropTopic deletes a topic, and keeps its own settings for the next copy.
+// dropTopic deletes a topic, and keeps its own settings for the mirror topic that replaces it.
 func (d *mirrorDecision) dropTopic(t *metadata.Topic) []metadata.Record {
 	kept := map[string]string{}
 	maps.Copy(kept, d.mirror.Kept)

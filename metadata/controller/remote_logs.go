@@ -24,7 +24,7 @@ func (c *Controller) ChangeRemoteLogs(m *metadata.Image, changes []metadata.Remo
 
 func checkRemoteLogChange(m *metadata.Image, change *metadata.RemoteLogChange) error {
 	t, l := m.TopicByID(change.TopicID), m.RemoteLog(change.PartitionID)
-	onlyStart := !change.IsWhole && change.Replaces == 0 && len(change.Copies) == 0 && change.VerifiedOffset == 0
+	onlyStart := !change.IsWhole && change.Replaces == 0 && len(change.Segments) == 0 && change.VerifiedOffset == 0
 	isOfWhole := change.IsWhole || (l.IsWhole && !onlyStart)
 	switch p := t.Partition(change.Partition); {
 	case p == nil:
@@ -37,8 +37,8 @@ func checkRemoteLogChange(m *metadata.Image, change *metadata.RemoteLogChange) e
 	if _, err := l.Merge(&change.RemoteLogRecord); err != nil {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "%v", err)
 	}
-	for _, c := range change.Copies {
-		if bucket := m.Bucket(); c.ID.Generation != bucket.Generation || c.ID.Round < bucket.Floor {
+	for _, c := range change.Segments {
+		if bucket := m.BucketOwnership(); c.ID.Generation != bucket.Generation || c.ID.Round < bucket.Floor {
 			return protocol.Errorf(protocol.ErrRequestTimedOut, "The copy has taken longer than barnabas.remote.storage.delete.delay.ms, so a sweep may have deleted it.")
 		}
 	}
@@ -58,10 +58,10 @@ func (c *Controller) CreateObjectKey(m *metadata.Image, topic protocol.UUID) ([]
 	return []metadata.Record{&metadata.ObjectKeyRecord{TopicID: topic, Key: c.opts.NewKey()}}, nil
 }
 
-// ChangeBucket replaces the cluster's hold on its object store, if next was made from the present one.
-func (c *Controller) ChangeBucket(m *metadata.Image, next metadata.Bucket) ([]metadata.Record, error) {
-	if next.Revision != m.Bucket().Revision+1 {
+// ChangeBucketOwnership replaces the [metadata.BucketOwnership], if next was made from the present one.
+func (c *Controller) ChangeBucketOwnership(m *metadata.Image, next metadata.BucketOwnership) ([]metadata.Record, error) {
+	if next.Revision != m.BucketOwnership().Revision+1 {
 		return nil, protocol.ErrInvalidUpdateVersion
 	}
-	return []metadata.Record{&metadata.BucketRecord{Bucket: next}}, nil
+	return []metadata.Record{&metadata.BucketOwnershipRecord{BucketOwnership: next}}, nil
 }

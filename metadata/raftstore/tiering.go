@@ -18,9 +18,9 @@ var (
 			r, err := c.CreateObjectKey(m, in)
 			return r, noResult{}, err
 		}}
-	changeBucketCommand = &command[metadata.Bucket, noResult]{25, false,
-		func(c *decider, m *image, _ int64, in metadata.Bucket) (records, noResult, error) {
-			r, err := c.ChangeBucket(m, in)
+	changeBucketCommand = &command[metadata.BucketOwnership, noResult]{25, false,
+		func(c *decider, m *image, _ int64, in metadata.BucketOwnership) (records, noResult, error) {
+			r, err := c.ChangeBucketOwnership(m, in)
 			return r, noResult{}, err
 		}}
 )
@@ -36,8 +36,8 @@ func (s *Store) CreateObjectKey(ctx context.Context, topic protocol.UUID) error 
 	return err
 }
 
-// ChangeBucket implements metadata.TieringCommands.
-func (s *Store) ChangeBucket(ctx context.Context, next metadata.Bucket) error {
+// ChangeBucketOwnership implements metadata.TieringCommands.
+func (s *Store) ChangeBucketOwnership(ctx context.Context, next metadata.BucketOwnership) error {
 	_, err := changeBucketCommand.run(ctx, s, next)
 	return err
 }

@@ -206,10 +206,10 @@ func (s *Store) CreateObjectKey(ctx context.Context, topic protocol.UUID) error 
 	})
 }
 
-// ChangeBucket implements metadata.Store.
-func (s *Store) ChangeBucket(ctx context.Context, next metadata.Bucket) error {
+// ChangeBucketOwnership implements metadata.Store.
+func (s *Store) ChangeBucketOwnership(ctx context.Context, next metadata.BucketOwnership) error {
 	return s.runWithoutResult(ctx, func(ctx context.Context, store metadata.QuorumStore) error {
-		return store.ChangeBucket(ctx, next)
+		return store.ChangeBucketOwnership(ctx, next)
 	})
 }
 

@@ -163,7 +163,7 @@ func (s *Store) contextUntilRetired(ctx context.Context) (context.Context, conte
 	return ctx, func() { stop(); cancel() }
 }
 
-// runWithoutResult is run for a command that returns only an error.
+// runWithoutResult is runOnOneStore for a command that returns only an error.
 func (s *Store) runWithoutResult(ctx context.Context, command func(context.Context, metadata.QuorumStore) error) error {
 	_, err := runOnOneStore(ctx, s, func(ctx context.Context, store metadata.QuorumStore) (struct{}, error) {
 		return struct{}{}, command(ctx, store)

@@ -57,7 +57,7 @@ func (s Storage) Load(ctx context.Context, partition int32, fn func(batch []byte
 	if err != nil {
 		return err
 	}
-	return l.EachBatch(l.LogStartOffset(), func(batch []byte) error {
+	return l.EachBatch(l.LocalStartOffset(), func(batch []byte) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

@@ -49,7 +49,7 @@ func wantRefusal(t *testing.T, name string, err error) {
 func TestOldStoresAreRefusedByName(t *testing.T) {
 	fipstest.Run(t, func() {
 		parse := func(file, password string) error {
-			return errorOf(tlsconf.ParseStore(must(os.ReadFile(stores+file)), tlsconf.Passwords{Store: auth.NewSecret(password), Key: auth.NewSecret(password)}))
+			return errorOf(tlsconf.ParseKeyStore(must(os.ReadFile(stores+file)), tlsconf.Passwords{Store: auth.NewSecret(password), Key: auth.NewSecret(password)}))
 		}
 		for file, name := range map[string]string{
 			"true.jks": "JKS", "trust.jks": "JKS", "legacy.p12": "SHA-1", "legacy2.p12": "SHA-1", "oldjava.p12": "SHA-1",

@@ -102,7 +102,7 @@ func (c *command) copy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	path, err := node.WriteCopy(c.config, m, time.Now().UnixMilli())
+	path, err := node.WriteZooKeeperSnapshot(c.config, m, time.Now().UnixMilli())
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (c *command) copy(ctx context.Context) error {
 		}
 	}
 	if err != nil {
-		_, removing := node.RemoveCopy(c.config)
+		_, removing := node.RemoveZooKeeperSnapshot(c.config)
 		return errors.Join(err, removing)
 	}
 	fmt.Fprintf(c.stdout, "%s\nCopied to %s.\n\nNext, when this is done on all brokers: in every server.properties remove zookeeper.connect, and in a cluster\n"+
@@ -142,7 +142,7 @@ func (c *command) readStoppedCluster(ctx context.Context) (*zkstore.Metadata, er
 }
 
 func (c *command) cancel(context.Context) error {
-	path, err := node.RemoveCopy(c.config)
+	path, err := node.RemoveZooKeeperSnapshot(c.config)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// silentCheckpoints is how many checkpoints a cluster must have missed before a restore takes it for dead.
+// silentCheckpoints is how many metadata snapshots a cluster must have missed before a restore takes it for dead.
 const silentCheckpoints = 3
 
 type restoreFlags struct {
@@ -113,8 +113,8 @@ func writeContents(w io.Writer, c *tiering.Contents) {
 		var size int64
 		var times []int64
 		for n, p := range t.Partitions {
-			if l := image.RemoteLog(metadata.PartitionID{TopicID: t.ID, Partition: int32(n)}); len(l.Copies) > 0 {
-				size, times = size+l.Size, append(times, l.Copies[len(l.Copies)-1].CompleteMs)
+			if l := image.RemoteLog(metadata.PartitionID{TopicID: t.ID, Partition: int32(n)}); len(l.Segments) > 0 {
+				size, times = size+l.Size, append(times, l.Segments[len(l.Segments)-1].CompleteMs)
 			}
 			for _, id := range p.Replicas {
 				brokers[id] = true
@@ -132,7 +132,7 @@ func writeContents(w io.Writer, c *tiering.Contents) {
 	fmt.Fprintf(w, "Committed offsets are lowered to what is there, and open transactions are aborted.\nThe brokers need the ids %v.\n", slices.Sorted(maps.Keys(brokers)))
 }
 
-// describeBound says what a topic gets back, from the times up to which the copies of its partitions are complete.
+// describeBound says what a topic gets back, from the times up to which the remote logs of its partitions are complete.
 func describeBound(times []int64, missing []string) string {
 	switch {
 	case len(missing) > 0:

@@ -310,9 +310,9 @@ func (s *site) checkOldClusterDeletesNothing(old *site) {
 	old.start()
 	_, err := kadm.NewClient(old.client()).DeleteTopic(s.t.Context(), "orders")
 	s.must(err)
-	before, round := old.image().Bucket(), s.image().Bucket().Round
-	s.await("three sweeps", func() bool { return s.image().Bucket().Round >= round+3 })
-	if out, _ := s.restore(); strings.Contains(out, "lacks") || !strings.Contains(out, "\norders") || old.image().Bucket() != before {
+	before, round := old.image().BucketOwnership(), s.image().BucketOwnership().Round
+	s.await("three sweeps", func() bool { return s.image().BucketOwnership().Round >= round+3 })
+	if out, _ := s.restore(); strings.Contains(out, "lacks") || !strings.Contains(out, "\norders") || old.image().BucketOwnership() != before {
 		s.t.Errorf("the old cluster has worked in the store: %s", out)
 	}
 }

@@ -162,7 +162,7 @@ func TestLogKeepsItsRecordsWhileTheStartWaitsForAController(t *testing.T) {
 		t.Fatal("the node has started without a majority")
 	}
 	startWatched(t, nodes...)
-	if start := n.logOf("ledger").LogStartOffset(); start != 0 {
+	if start := n.logOf("ledger").LocalStartOffset(); start != 0 {
 		t.Errorf("the log of a topic with retention.ms=-1 starts at offset %d", start)
 	}
 }

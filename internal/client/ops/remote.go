@@ -29,12 +29,12 @@ func RemoteSummaries(resources []kmsg.DescribeConfigsResponseResource) map[strin
 	return all
 }
 
-// FormatCheckpointAge returns a text such as "12s ago".
-func FormatCheckpointAge(s *metadata.RemoteSummary) string {
-	if s.CheckpointMs == 0 {
+// FormatMetadataSnapshotAge returns a text such as "12s ago".
+func FormatMetadataSnapshotAge(s *metadata.RemoteSummary) string {
+	if s.MetadataSnapshotMs == 0 {
 		return "none yet"
 	}
-	return max(0, time.Since(time.UnixMilli(s.CheckpointMs))).Round(time.Second).String() + " ago"
+	return max(0, time.Since(time.UnixMilli(s.MetadataSnapshotMs))).Round(time.Second).String() + " ago"
 }
 
 func (a *Admin) addRemoteSummaries(ctx context.Context, topics []TopicDescription) error {

@@ -96,7 +96,7 @@ func (l *link) eachLed(image *metadata.Image, r mirrorctl.Report, f func(*metada
 			t, p := image.Topic(topic.Name), &topic.Led[i]
 			plog, err := l.leaderLogOf(t, p.Partition)
 			if err == nil {
-				p.Start, p.HighWatermark, p.End = plog.LogStartOffset(), plog.HighWatermark(), plog.LogEndOffset()
+				p.Start, p.HighWatermark, p.End = plog.LocalStartOffset(), plog.HighWatermark(), plog.LogEndOffset()
 				err = f(t, plog, p)
 			}
 			if err != nil {

@@ -20,7 +20,7 @@ const (
 
 // localLog is the log of a mirror partition at its leader, in one leader epoch.
 type localLog interface {
-	LogStartOffset() int64
+	LocalStartOffset() int64
 	HighWatermark() int64
 	LogEndOffset() int64
 	LatestEpoch() int32 // of the last batch that the log has had; -1 if it has had none
@@ -72,7 +72,7 @@ type copier struct {
 
 // position returns the offset and the last epoch for the next fetch.
 func (c *copier) position(l localLog) (offset int64, lastEpoch int32) {
-	if offset = l.LogEndOffset(); !c.compared && offset > l.LogStartOffset() {
+	if offset = l.LogEndOffset(); !c.compared && offset > l.LocalStartOffset() {
 		offset--
 	}
 	return offset, l.LatestEpoch()
@@ -90,7 +90,7 @@ func (c *copier) step(l localLog, source sourceLog, a *kmsg.FetchResponseTopicPa
 			a.DivergingEpoch.Epoch, a.DivergingEpoch.EndOffset, l.LogEndOffset())
 	}
 	c.sourceEnd = a.HighWatermark
-	if !c.compared && l.LogEndOffset() > l.LogStartOffset() {
+	if !c.compared && l.LogEndOffset() > l.LocalStartOffset() {
 		c.sourceStart = a.LogStartOffset
 		if len(a.RecordBatches) == 0 && a.HighWatermark < l.LogEndOffset() {
 			return checkLastRecord(l, source)
@@ -122,7 +122,7 @@ func (c *copier) confirm(l localLog, atMs int64) error {
 		c.currentMs = max(c.currentMs, c.goalMs)
 		c.goal, c.goalMs = c.sourceEnd, atMs
 	}
-	if start := min(c.sourceStart, l.HighWatermark()); start > l.LogStartOffset() {
+	if start := min(c.sourceStart, l.HighWatermark()); start > l.LocalStartOffset() {
 		return l.raiseStart(start)
 	}
 	return nil
@@ -244,7 +244,7 @@ func (c *copier) checkTombstones(source sourceLog, offset, nowMs int64) error {
 
 // planCut finds out what a log has to give up in order to follow the source again.
 func planCut(l localLog, source sourceLog, isCompacted bool) (mirrorctl.Cut, error) {
-	start, common := l.LogStartOffset(), l.LogEndOffset()
+	start, common := l.LocalStartOffset(), l.LogEndOffset()
 	sourceStart, _, err := source.bounds()
 	if err != nil {
 		return mirrorctl.Cut{}, err

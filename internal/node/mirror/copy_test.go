@@ -260,7 +260,7 @@ func TestTieredSourceIsCopiedWhole(t *testing.T) {
 	source.await("the deletion of the local segment", func() bool {
 		source.write("later")
 		must(logOf(source.Broker).DeleteOldSegments())
-		return logOf(source.Broker).LogStartOffset() > 0
+		return logOf(source.Broker).LocalStartOffset() > 0
 	})
 	contains(t, target.run(createLine(source, "orders")), "remote.storage.enable")
 	target.run("mirror promote m --still 0s -x")

@@ -29,14 +29,14 @@ func (s *Service) leaderLogOf(t *metadata.Topic, n int32) (*leaderLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	if plog.LogStartOffset() < plog.LogEndOffset() && plog.LatestEpoch() < 0 { // the copier would take the log for an empty one
+	if plog.LocalStartOffset() < plog.LogEndOffset() && plog.LatestEpoch() < 0 { // the copier would take the log for an empty one
 		return nil, errors.New("the log has records without leader epochs")
 	}
 	return &leaderLog{Log: plog, partition: p, epoch: role.LeaderEpoch}, plog.Err()
 }
 
 func (l *leaderLog) lastBatch() (protocol.RecordBatch, bool, error) {
-	data, err := l.Read(l.LogEndOffset()-1, 1, log.UpToLogEnd, true)
+	data, err := l.ReadLocal(l.LogEndOffset()-1, 1, log.UpToLogEnd, true)
 	if err != nil {
 		return protocol.RecordBatch{}, false, err
 	}
@@ -66,7 +66,7 @@ func (l *leaderLog) restartAt(offset int64) error {
 
 func (l *leaderLog) raiseStart(offset int64) error {
 	defer l.partition.Wake()
-	_, err := l.RaiseLogStartOffset(offset)
+	_, err := l.RaiseLocalStartOffset(offset)
 	return err
 }
 

@@ -47,7 +47,7 @@ func TestOnlyAnOwnRetentionDeletesWhatTheSourceKeeps(t *testing.T) {
 	target.Advance(8 * 24 * time.Hour)
 	start := func() int64 {
 		must(logOf(target.Broker).DeleteOldSegments())
-		return logOf(target.Broker).LogStartOffset()
+		return logOf(target.Broker).LocalStartOffset()
 	}
 	equal(t, "start with an outdated setting", start(), 0)
 

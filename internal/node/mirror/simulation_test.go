@@ -39,7 +39,7 @@ type modelLog struct {
 	compacted  bool
 }
 
-func (m *modelLog) LogStartOffset() int64                    { return m.start }
+func (m *modelLog) LocalStartOffset() int64                  { return m.start }
 func (m *modelLog) HighWatermark() int64                     { return m.end }
 func (m *modelLog) LogEndOffset() int64                      { return m.end }
 func (m *modelLog) LatestEpoch() int32                       { return m.epochs.LatestEpoch() }

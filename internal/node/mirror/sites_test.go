@@ -184,7 +184,7 @@ func contentOf(b *brokertest.Broker) string {
 	if l == nil {
 		return ""
 	}
-	content := fmt.Append(nil, l.TopicID(), l.LogStartOffset(), l.HighWatermark(), l.LogEndOffset())
+	content := fmt.Append(nil, l.TopicID(), l.LocalStartOffset(), l.HighWatermark(), l.LogEndOffset())
 	l.EachBatch(0, func(batch []byte) error {
 		content = append(content, batch...)
 		return nil

@@ -51,7 +51,7 @@ func (l *link) partitionState(t *metadata.Topic, n int32, p *partition, minAge t
 	state := mirrorctl.Partition{Partition: n, Leader: l.NodeID, SourceEnd: -1}
 	plog, err := l.leaderLogOf(t, n)
 	if err == nil {
-		state.Start, state.HighWatermark, state.End = plog.LogStartOffset(), plog.HighWatermark(), plog.LogEndOffset()
+		state.Start, state.HighWatermark, state.End = plog.LocalStartOffset(), plog.HighWatermark(), plog.LogEndOffset()
 	}
 	if p != nil {
 		last := p.load()

@@ -63,7 +63,7 @@ func checkpointCipher(name string, ring ...keys.Key) *keys.Cipher {
 
 // write puts the checkpoint into the store, and returns its key. Without the cluster's key it leaves out all secrets.
 func (c checkpoint) write(ctx context.Context, store objectstore.Store, operatorKeys *keys.Source, random uint64) (string, error) {
-	b := c.image.Bucket()
+	b := c.image.BucketOwnership()
 	f := framer{name: fmt.Sprintf(checkpointFormat, b.Generation, c.image.Version(), b.Revision, b.Claim, random)}
 	form, records := byte(clearCheckpoint), c.image.RecordsWithoutSecrets(config.IsSensitiveKey)
 	if id := c.image.OperatorKey(); id != "" {
@@ -158,11 +158,11 @@ func (m *Manager) readOwnCheckpoint(ctx context.Context, listed []checkpointName
 // keyReadTimeout leaves time for the answer to `barnabas key status` while the store does not answer.
 const keyReadTimeout = 5 * time.Second
 
-// CheckpointKey asks the store which operator's key a restore would need now. It returns nil if the cluster uses no store.
-func (m *Manager) CheckpointKey(ctx context.Context) *metadata.CheckpointKey {
+// MetadataSnapshotKey asks the store which operator's key a restore would need now. It returns nil if the cluster uses no store.
+func (m *Manager) MetadataSnapshotKey(ctx context.Context) *metadata.MetadataSnapshotKey {
 	if m.opts.Store == nil {
 		for range m.image.Load().RemoteLogs() {
-			return &metadata.CheckpointKey{Problem: ErrNoStore.Error()}
+			return &metadata.MetadataSnapshotKey{Problem: ErrNoStore.Error()}
 		}
 		return nil
 	}
@@ -170,9 +170,9 @@ func (m *Manager) CheckpointKey(ctx context.Context) *metadata.CheckpointKey {
 	defer cancel()
 	id, err := m.readNewestCheckpointKey(ctx)
 	if err != nil {
-		return &metadata.CheckpointKey{Problem: config.HideURLSecrets(err.Error())}
+		return &metadata.MetadataSnapshotKey{Problem: config.HideURLSecrets(err.Error())}
 	}
-	return &metadata.CheckpointKey{Key: id.String()}
+	return &metadata.MetadataSnapshotKey{Key: id.String()}
 }
 
 // readNewestCheckpointKey reads only the start of the cluster's newest checkpoint.
@@ -181,7 +181,7 @@ func (m *Manager) readNewestCheckpointKey(ctx context.Context) (keys.ID, error) 
 	if err != nil {
 		return keys.ID{}, err
 	}
-	b := m.image.Load().Bucket()
+	b := m.image.Load().BucketOwnership()
 	listed = slices.DeleteFunc(listed, func(n checkpointName) bool { return !n.isOf(b) })
 	if len(listed) == 0 {
 		return keys.ID{}, errors.New("it has no checkpoint of this cluster yet")
@@ -210,14 +210,16 @@ func (m *Manager) checkIsNewest(ctx context.Context) ([]checkpointName, error) {
 	}
 	listed, err := listCheckpoints(ctx, m.opts.Store)
 	image := m.image.Load()
-	if slices.ContainsFunc(listed, func(n checkpointName) bool { return n.isOf(image.Bucket()) && n.revision > image.Bucket().Revision }) {
+	if slices.ContainsFunc(listed, func(n checkpointName) bool {
+		return n.isOf(image.BucketOwnership()) && n.revision > image.BucketOwnership().Revision
+	}) {
 		return nil, errStaleMetadata
 	}
 	return listed, err
 }
 
-// CheckpointOnce writes a checkpoint, if this broker is the one to do so. It never has more to do.
-func (m *Manager) CheckpointOnce(ctx context.Context) (more bool, err error) {
+// WriteMetadataSnapshot writes a metadata snapshot, if this broker is the one to do so. The result more is always false.
+func (m *Manager) WriteMetadataSnapshot(ctx context.Context) (more bool, err error) {
 	if !m.isKeeper() {
 		return false, nil
 	}
@@ -231,9 +233,9 @@ func (m *Manager) CheckpointOnce(ctx context.Context) (more bool, err error) {
 // the newest metadata.
 func (m *Manager) writeCheckpoint(ctx context.Context, isMark bool) error {
 	now := m.opts.Now()
-	err := m.changeBucket(ctx, func(b *metadata.Bucket) {
-		if isMark && b.Mark != "" { // one round for each mark, so that an upload has the whole delay
-			b.Floor, b.Round, b.Mark = b.Round, b.Round+1, ""
+	err := m.changeBucket(ctx, func(b *metadata.BucketOwnership) {
+		if isMark && b.GCSnapshot != "" { // one round for each mark, so that an upload has the whole delay
+			b.Floor, b.Round, b.GCSnapshot = b.Round, b.Round+1, ""
 		}
 	})
 	if err != nil {
@@ -243,9 +245,9 @@ func (m *Manager) writeCheckpoint(ctx context.Context, isMark bool) error {
 	if err != nil {
 		return err
 	}
-	return m.changeBucket(ctx, func(b *metadata.Bucket) {
-		if b.CheckpointMs = now.UnixMilli(); isMark {
-			b.Mark, b.MarkMs = key, m.opts.Now().UnixMilli()
+	return m.changeBucket(ctx, func(b *metadata.BucketOwnership) {
+		if b.MetadataSnapshotMs = now.UnixMilli(); isMark {
+			b.GCSnapshot, b.GCSnapshotMs = key, m.opts.Now().UnixMilli()
 		}
 	})
 }

@@ -118,8 +118,8 @@ func (m *Manager) trackLeaderships(led []ledPartition) {
 		if l == nil || l.leaderEpoch != p.leaderEpoch {
 			remote := m.remoteLog(p.id)
 			l = &leadership{leaderEpoch: p.leaderEpoch, firstCopy: remote.EndOffset(), last: m.opts.Now()}
-			if n := len(remote.Copies); n > 0 {
-				l.last = time.UnixMilli(remote.Copies[n-1].TimeMs)
+			if n := len(remote.Segments); n > 0 {
+				l.last = time.UnixMilli(remote.Segments[n-1].TimeMs)
 			}
 		}
 		all[p.id] = l
@@ -149,14 +149,14 @@ func (m *Manager) expire(ctx context.Context, led []ledPartition) (err error) {
 	var starts []log.StartChange
 	for _, p := range led {
 		start := min(m.remoteLog(p.id).StartOffset, p.log.HighWatermark())
-		if start > p.log.LogStartOffset() {
+		if start > p.log.LocalStartOffset() {
 			starts = append(starts, log.StartChange{Log: p.log, Offset: start})
 		}
-		if start > p.log.LogStartOffset() || len(changes) > 0 {
+		if start > p.log.LocalStartOffset() || len(changes) > 0 {
 			defer p.log.WakeReaders()
 		}
 	}
-	log.RaiseLogStartOffsets(starts)
+	log.RaiseLocalStartOffsets(starts)
 	return err
 }
 
@@ -164,7 +164,7 @@ func (m *Manager) expire(ctx context.Context, led []ledPartition) (err error) {
 // measured is kept.
 func (m *Manager) retainedOffset(l *log.Log, remote *metadata.RemoteLog) int64 {
 	cfg := l.Config()
-	pendingSize, err := l.SizeFrom(max(remote.EndOffset(), l.LogStartOffset()))
+	pendingSize, err := l.SizeFrom(max(remote.EndOffset(), l.LocalStartOffset()))
 	if err != nil || !cfg.Delete {
 		return 0
 	}
@@ -179,7 +179,7 @@ func (m *Manager) retainedOffset(l *log.Log, remote *metadata.RemoteLog) int64 {
 // verify reads back the copies that are old enough. If the store has lost one, that copy and the later ones are made again.
 func (m *Manager) verify(ctx context.Context, p ledPartition) (err error) {
 	remote, due := m.remoteLog(p.id), m.opts.Now().Add(-m.opts.Settings().VerifyDelay).UnixMilli()
-	waiting := remote.CopiesFrom(remote.VerifiedOffset)
+	waiting := remote.SegmentsFrom(remote.VerifiedOffset)
 	var change metadata.RemoteLogRecord
 	for i, c := range waiting {
 		if c.TimeMs > due {
@@ -189,14 +189,14 @@ func (m *Manager) verify(ctx context.Context, p ledPartition) (err error) {
 		if isLost, err = m.readBack(ctx, p.id, c); err != nil && !isLost {
 			break
 		}
-		if isLost && max(c.BaseOffset, remote.StartOffset) >= p.log.LogStartOffset() {
+		if isLost && max(c.BaseOffset, remote.StartOffset) >= p.log.LocalStartOffset() {
 			m.opts.Logger.Warn("The object store has lost a copy, which will be made again", "partition", p.log.Partition(), "offset", c.BaseOffset, "err", err)
 			change.Replaces = int32(len(waiting) - i)
 			break
 		}
 		if isLost {
 			m.opts.Logger.Error("The object store has lost a copy of records that the leader lacks", "partition", p.log.Partition(), "offset", c.BaseOffset, "err", err)
-			if c.EndOffset <= p.log.LogStartOffset() {
+			if c.EndOffset <= p.log.LocalStartOffset() {
 				change.VerifiedOffset = c.EndOffset // no local file waits for it, and those of later copies must be able to go
 			}
 			break
@@ -210,7 +210,7 @@ func (m *Manager) verify(ctx context.Context, p ledPartition) (err error) {
 }
 
 // readBack reads the last frame of a copy. With an error it reports whether the object is to blame, and not the way to the store.
-func (m *Manager) readBack(ctx context.Context, p metadata.PartitionID, c *metadata.Copy) (isLost bool, err error) {
+func (m *Manager) readBack(ctx context.Context, p metadata.PartitionID, c *metadata.RemoteSegment) (isLost bool, err error) {
 	t := m.image.Load().TopicByID(p.TopicID)
 	if t == nil {
 		return false, protocol.ErrUnknownTopicOrPartition
@@ -233,20 +233,20 @@ func (m *Manager) copyDue(ctx context.Context, p ledPartition) (more bool, err e
 		return false, err
 	}
 	for range objectsPerTurn {
-		localStart := p.log.LogStartOffset()
+		localStart := p.log.LocalStartOffset()
 		remote := m.remoteLog(p.id)
 		from := max(remote.EndOffset(), localStart)
 		if from >= due {
 			return false, nil
 		}
-		if len(remote.Copies) > 0 && from > remote.EndOffset() {
+		if len(remote.Segments) > 0 && from > remote.EndOffset() {
 			m.opts.Logger.Error("Records are neither in the log nor in a known copy, and consumers skip them", "partition", p.log.Partition(), "offset", remote.EndOffset(), "end", from)
 		}
 		// The segment has records without a copy, so it stays on the disk until the merged copy is verified.
 		base, next := p.log.SegmentAround(from)
-		merged := mergedCount(remote.Copies, max(base, localStart, remote.StartOffset, m.leaderships[p.id].firstCopy))
+		merged := mergedCount(remote.Segments, max(base, localStart, remote.StartOffset, m.leaderships[p.id].firstCopy))
 		if merged > 0 {
-			from = remote.Copies[len(remote.Copies)-merged].BaseOffset
+			from = remote.Segments[len(remote.Segments)-merged].BaseOffset
 		}
 		if hasManySmallCopies(&remote) {
 			next = due
@@ -256,10 +256,10 @@ func (m *Manager) copyDue(ctx context.Context, p ledPartition) (more bool, err e
 			return false, err
 		}
 		c.CompleteMs = max(c.CompleteMs, m.leaderships[p.id].completeMs(c.EndOffset))
-		if n := len(remote.Copies); n > 0 {
-			c.CompleteMs = max(c.CompleteMs, remote.Copies[n-1].CompleteMs)
+		if n := len(remote.Segments); n > 0 {
+			c.CompleteMs = max(c.CompleteMs, remote.Segments[n-1].CompleteMs)
 		}
-		if err := m.commit(ctx, p, &remote, metadata.RemoteLogRecord{Replaces: int32(merged), Copies: []*metadata.Copy{c}, Epochs: epochs}); err != nil {
+		if err := m.commit(ctx, p, &remote, metadata.RemoteLogRecord{Replaces: int32(merged), Segments: []*metadata.RemoteSegment{c}, Epochs: epochs}); err != nil {
 			return false, err
 		}
 	}

@@ -51,7 +51,7 @@ func TestClientsGetTheSameAnswersFromCopies(t *testing.T) {
 		if gotFound, gotEnds := answers(); gotFound != found || gotEnds != ends {
 			t.Errorf("%s: searches give\n%v %v, and gave\n%v %v", kind, gotFound, gotEnds, found, ends)
 		}
-		first := p.objects.all[ObjectName(ordersID, p.remoteLog(ordersID).Copies[0])]
+		first := p.objects.all[ObjectName(ordersID, p.remoteLog(ordersID).Segments[0])]
 		if isClear := bytes.Contains(first, []byte("secret")); isClear != (kind == "clear") {
 			t.Errorf("%s: the object is in clear: %v", kind, isClear)
 		}
@@ -63,7 +63,7 @@ func TestNoChangedByteOfAnObjectIsServed(t *testing.T) {
 		p := newTieredPartition(t, hasKey)
 		p.produce(2, 10)
 		p.offload()
-		object := p.objects.all[ObjectName(ordersID, p.remoteLog(ordersID).Copies[0])]
+		object := p.objects.all[ObjectName(ordersID, p.remoteLog(ordersID).Segments[0])]
 		for i := range object {
 			p.blocks, p.indexes = newCache(1<<20, p.running.Go), newCache(1<<20, p.running.Go)
 			object[i]++
@@ -86,10 +86,10 @@ func TestLocalFilesOutliveACopyThatTheStoreLoses(t *testing.T) {
 		p.produce(5, 100)
 		want, _ := p.readAll(1000)
 		p.must(p.passMinute())
-		key := ObjectName(ordersID, p.remoteLog(ordersID).Copies[0])
+		key := ObjectName(ordersID, p.remoteLog(ordersID).Segments[0])
 		p.objects.all[key] = damage(p.objects.all[key])
-		if err := p.passMinute(); err == nil || p.log.LogStartOffset() != 0 {
-			t.Errorf("%s: the log starts at %d, %v", name, p.log.LogStartOffset(), err)
+		if err := p.passMinute(); err == nil || p.log.LocalStartOffset() != 0 {
+			t.Errorf("%s: the log starts at %d, %v", name, p.log.LocalStartOffset(), err)
 		}
 		p.offload()
 		if got, err := p.readAll(1000); !bytes.Equal(got, want) {
@@ -135,7 +135,7 @@ func TestOvertakenUploadIsNoCopy(t *testing.T) {
 		p := newTieredPartition(t, true)
 		p.produce(3, 10)
 		p.objects.afterPut = func() { change(p) }
-		if err := p.passMinute(); err != nil || len(p.remoteLog(ordersID).Copies) > 0 {
+		if err := p.passMinute(); err != nil || len(p.remoteLog(ordersID).Segments) > 0 {
 			t.Errorf("after %s: %+v, %v", name, p.remoteLog(ordersID), err)
 		}
 	}
@@ -165,8 +165,8 @@ func TestQuietPartitionHasFewCopies(t *testing.T) {
 		p.produce(1, 500)
 		p.must(p.passMinute())
 	}
-	if l := p.remoteLog(ordersID); l.EndOffset() != 1000 || len(l.Copies) > 16 || l.Size != p.log.Size() || p.Copies.Bytes.Load() > 8*l.Size {
-		t.Errorf("%d copies up to offset %d have %d of %d bytes, and %d were uploaded", len(l.Copies), l.EndOffset(), l.Size, p.log.Size(), p.Copies.Bytes.Load())
+	if l := p.remoteLog(ordersID); l.EndOffset() != 1000 || len(l.Segments) > 16 || l.Size != p.log.Size() || p.Copies.Bytes.Load() > 8*l.Size {
+		t.Errorf("%d copies up to offset %d have %d of %d bytes, and %d were uploaded", len(l.Segments), l.EndOffset(), l.Size, p.log.Size(), p.Copies.Bytes.Load())
 	}
 }
 
@@ -239,7 +239,7 @@ func TestPacerHoldsItsRate(t *testing.T) {
 func FuzzParseIndex(f *testing.F) {
 	f.Add((&objectIndex{blocks: []blockEntry{{Size: 100, EndOffset: 5}}, aborted: []log.AbortedTxn{{ProducerID: 1}}}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if x, err := parseIndex(b, &metadata.Copy{EndOffset: 5, IndexPos: 100}); err == nil && !bytes.Equal(x.encode(), b) {
+		if x, err := parseIndex(b, &metadata.RemoteSegment{EndOffset: 5, IndexPos: 100}); err == nil && !bytes.Equal(x.encode(), b) {
 			t.Errorf("%+v has another encoding", x)
 		}
 	})

@@ -121,8 +121,8 @@ func (m *Manager) Start() {
 	}
 	m.repeat("copy", s.TaskInterval, nil, m.CopyOnce)
 	m.repeat("copy of compacted topics", s.SnapshotInterval, nil, m.CopyWholeOnce)
-	m.repeat("checkpoint", s.CheckpointInterval, m.keyChanged, m.CheckpointOnce)
-	m.repeat("deletion", s.TaskInterval, nil, m.SweepOnce)
+	m.repeat("checkpoint", s.CheckpointInterval, m.keyChanged, m.WriteMetadataSnapshot)
+	m.repeat("deletion", s.TaskInterval, nil, m.CollectGarbage)
 }
 
 // Close ends the background work and waits for it. No read may be under way or follow.

@@ -45,7 +45,7 @@ func (m *Manager) WriteMetrics(w *exposition.Writer, byTopic bool) {
 	gauge("copylagbytes", "Bytes of those partitions that have yet to be copied. Unlike in Kafka, the active segment counts.", lags)
 
 	w.Gauge("barnabas_tiering_checkpoint_timestamp_seconds", "When the cluster wrote its newest checkpoint to the object store; 0 before the first.")
-	sample(m.image.Load().Bucket().CheckpointMs / 1000)
+	sample(m.image.Load().BucketOwnership().MetadataSnapshotMs / 1000)
 	w.Gauge("barnabas_tiering_failing_tasks", "Kinds of work with the object store that have failed for a minute or longer.", int64(len(m.LastingFailures())))
 }
 
@@ -58,8 +58,8 @@ func (m *Manager) measureLedTopics() (sizes, counts, lags map[string]int64) {
 	for _, p := range m.ledPartitions(true) {
 		topic, remote := p.log.Partition().Topic, m.remoteLog(p.id)
 		sizes[topic] += remote.Size
-		counts[topic] += int64(len(remote.Copies))
-		if lag, err := p.log.SizeFrom(max(remote.EndOffset(), p.log.LogStartOffset())); err == nil && !p.log.Config().RemoteCopyDisabled {
+		counts[topic] += int64(len(remote.Segments))
+		if lag, err := p.log.SizeFrom(max(remote.EndOffset(), p.log.LocalStartOffset())); err == nil && !p.log.Config().RemoteCopyDisabled {
 			lags[topic] += lag
 		}
 	}

@@ -36,7 +36,7 @@ func TestMirrorsAreNotRestored(t *testing.T) {
 		t.Error("a checkpoint in clear has the login")
 	}
 	for _, old := range []*metadata.Image{withoutKey, apply(plain, plain.RotationRecords(key, keys.New())...)} {
-		image, err := Restorer{OperatorKeys: source}.restoredImage(old, metadata.Bucket{Generation: 2})
+		image, err := Restorer{OperatorKeys: source}.restoredImage(old, metadata.BucketOwnership{Generation: 2})
 		if err != nil || len(image.Mirrors()) > 0 || image.Topic("copy").Mirror != nil {
 			t.Errorf("the mirror has come back, or: %v", err)
 		}

@@ -27,7 +27,7 @@ func partitionPrefix(p metadata.PartitionID) string {
 }
 
 // ObjectName returns the key of a copy in the store. All have the same length, and none shows the name of a topic.
-func ObjectName(p metadata.PartitionID, c *metadata.Copy) string {
+func ObjectName(p metadata.PartitionID, c *metadata.RemoteSegment) string {
 	return fmt.Sprintf("%s%016x-%08x-%016x-%016x", partitionPrefix(p), c.BaseOffset, c.ID.Generation, c.ID.Round, uint64(c.ID.Random))
 }
 
@@ -37,7 +37,7 @@ type framer struct {
 	cipher *keys.Cipher // with a key of this object alone; if it is nil, a frame is its content and a CRC-32C
 }
 
-func newFramer(t *metadata.Topic, partition int32, c *metadata.Copy) (framer, error) {
+func newFramer(t *metadata.Topic, partition int32, c *metadata.RemoteSegment) (framer, error) {
 	f := framer{name: ObjectName(metadata.PartitionID{TopicID: t.ID, Partition: partition}, c)}
 	if !c.IsSealed {
 		return f, nil
@@ -104,7 +104,7 @@ func (x *objectIndex) encode() (b []byte) {
 }
 
 // parseIndex decodes the index of c, and checks that its blocks fill the object and end where c ends.
-func parseIndex(b []byte, c *metadata.Copy) (*objectIndex, error) {
+func parseIndex(b []byte, c *metadata.RemoteSegment) (*objectIndex, error) {
 	var h indexHeader
 	n, err := binary.Decode(b, binary.BigEndian, &h)
 	if err != nil || h.Version != indexVersion || (int64(h.Blocks)+int64(h.Aborted))*indexEntrySize != int64(len(b)-n) {

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A claim says which cluster writes to a store. Its key is the generation, [metadata.Bucket.Claim] and a random number. Its
+// A claim says which cluster writes to a store. Its key is the generation, [metadata.BucketOwnership.Claim] and a random number. Its
 // content is the keys of the objects that the generation has inherited, one in each line. No claim is ever deleted.
 const (
 	ownerPrefix = "v1/owner/"
@@ -36,10 +36,12 @@ type claim struct {
 	id         int64
 }
 
-func (c claim) isOf(b metadata.Bucket) bool { return c.generation == b.Generation && c.id == b.Claim }
+func (c claim) isOf(b metadata.BucketOwnership) bool {
+	return c.generation == b.Generation && c.id == b.Claim
+}
 
 // hasRival reports whether another cluster has claimed the generation of b, or a later one.
-func hasRival(claims []claim, b metadata.Bucket) bool {
+func hasRival(claims []claim, b metadata.BucketOwnership) bool {
 	return slices.ContainsFunc(claims, func(c claim) bool { return c.generation >= b.Generation && !c.isOf(b) })
 }
 
@@ -57,10 +59,10 @@ func listClaims(ctx context.Context, store objectstore.Store) (claims []claim, e
 
 // writeClaim claims the generation of b for a cluster with the copies of image, and then looks for a rival. Of two clusters that do
 // so at the same time, at least one sees the other.
-func writeClaim(ctx context.Context, store objectstore.Store, b metadata.Bucket, image *metadata.Image, random uint64) error {
+func writeClaim(ctx context.Context, store objectstore.Store, b metadata.BucketOwnership, image *metadata.Image, random uint64) error {
 	var inherited []string
 	for l := range image.RemoteLogs() {
-		for _, c := range l.Copies {
+		for _, c := range l.Segments {
 			if c.ID.Generation < b.Generation {
 				inherited = append(inherited, ObjectName(l.PartitionID, c))
 			}
@@ -94,7 +96,7 @@ func (m *Manager) checkOwnership(ctx context.Context) error {
 func (m *Manager) tryOwnership(ctx context.Context) error {
 	claims, err := listClaims(ctx, m.opts.Store)
 	image := m.image.Load()
-	b := image.Bucket()
+	b := image.BucketOwnership()
 	isListed := slices.ContainsFunc(claims, func(c claim) bool { return c.isOf(b) })
 	isOfOther := !b.IsClaimed && !isListed && b.Claimer != m.opts.NodeID
 	switch {
@@ -115,9 +117,9 @@ func (m *Manager) tryOwnership(ctx context.Context) error {
 		}
 	case b.Generation == 0 || b.Recovery != image.Recovery() || isOfOther && !image.IsAlive(b.Claimer):
 		// Recovered metadata may have forgotten copies. As objects of an older generation, they are safe from the sweep.
-		b = metadata.Bucket{Revision: b.Revision + 1, Generation: b.Generation + 1, Claim: int64(m.opts.Rand() >> 1), Claimer: m.opts.NodeID,
+		b = metadata.BucketOwnership{Revision: b.Revision + 1, Generation: b.Generation + 1, Claim: int64(m.opts.Rand() >> 1), Claimer: m.opts.NodeID,
 			Recovery: image.Recovery(), Restored: b.Restored}
-		if err := m.opts.Metadata.ChangeBucket(ctx, b); err != nil {
+		if err := m.opts.Metadata.ChangeBucketOwnership(ctx, b); err != nil {
 			return err
 		}
 	case isOfOther:
@@ -129,16 +131,16 @@ func (m *Manager) tryOwnership(ctx context.Context) error {
 		return err
 	}
 	b.Revision, b.IsClaimed = b.Revision+1, true
-	return m.opts.Metadata.ChangeBucket(ctx, b)
+	return m.opts.Metadata.ChangeBucketOwnership(ctx, b)
 }
 
 // changeBucket applies change to the newest state of the bucket.
-func (m *Manager) changeBucket(ctx context.Context, change func(*metadata.Bucket)) error {
+func (m *Manager) changeBucket(ctx context.Context, change func(*metadata.BucketOwnership)) error {
 	for {
-		b := m.image.Load().Bucket()
+		b := m.image.Load().BucketOwnership()
 		change(&b)
 		b.Revision++
-		if err := m.opts.Metadata.ChangeBucket(ctx, b); !errors.Is(err, protocol.ErrInvalidUpdateVersion) {
+		if err := m.opts.Metadata.ChangeBucketOwnership(ctx, b); !errors.Is(err, protocol.ErrInvalidUpdateVersion) {
 			return err
 		}
 	}

@@ -104,8 +104,8 @@ func (p *tieredPartition) CreateObjectKey(_ context.Context, topic protocol.UUID
 	return err
 }
 
-func (p *tieredPartition) ChangeBucket(_ context.Context, next metadata.Bucket) error {
-	records, err := p.decider.ChangeBucket(p.image.Load(), next)
+func (p *tieredPartition) ChangeBucketOwnership(_ context.Context, next metadata.BucketOwnership) error {
+	records, err := p.decider.ChangeBucketOwnership(p.image.Load(), next)
 	p.record(records...)
 	return err
 }
@@ -147,9 +147,9 @@ func (p *tieredPartition) passMinute() error {
 // offload moves all records to the store.
 func (p *tieredPartition) offload() {
 	p.t.Helper()
-	for i := 0; p.log.LogStartOffset() < p.log.LogEndOffset(); i++ {
+	for i := 0; p.log.LocalStartOffset() < p.log.LogEndOffset(); i++ {
 		if p.must(p.passMinute()); i == 20 {
-			p.t.Fatalf("the log still starts at %d of %d", p.log.LogStartOffset(), p.log.LogEndOffset())
+			p.t.Fatalf("the log still starts at %d of %d", p.log.LocalStartOffset(), p.log.LogEndOffset())
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 // batches that have no copy yet.
 func expiredOffset(l *metadata.RemoteLog, age time.Duration, size, pendingSize int64, now time.Time) int64 {
 	offset, left := l.StartOffset, l.Size+pendingSize
-	for _, c := range l.Copies {
+	for _, c := range l.Segments {
 		newest := c.MaxTimestamp
 		if newest < 0 {
 			newest = c.TimeMs
@@ -32,7 +32,7 @@ const minMerged = 8
 // mergedCount returns how many of the newest copies the next one should replace, so that the timer of a quiet partition does not
 // fill the metadata. It takes none that begins below floor. The oldest one must at least double, which bounds how often a batch is
 // uploaded again.
-func mergedCount(copies []*metadata.Copy, floor int64) (count int) {
+func mergedCount(copies []*metadata.RemoteSegment, floor int64) (count int) {
 	var newer int64
 	for n := 1; n <= len(copies); n++ {
 		c := copies[len(copies)-n]
@@ -50,7 +50,7 @@ func mergedCount(copies []*metadata.Copy, floor int64) (count int) {
 // hasManySmallCopies reports whether the next copy should take several segments. A producer can begin a segment with each batch, by
 // its timestamps, and each copy takes room in the metadata of all nodes.
 func hasManySmallCopies(l *metadata.RemoteLog) bool {
-	return len(l.Copies) >= 1000 && l.Size/int64(len(l.Copies)) < blockSize
+	return len(l.Segments) >= 1000 && l.Size/int64(len(l.Segments)) < blockSize
 }
 
 // leadership is what a leader remembers about the copies of one leader epoch.

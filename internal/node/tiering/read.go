@@ -28,18 +28,18 @@ func (m *Manager) Epochs(l *log.Log) (epochs []log.EpochEntry) {
 
 // MaxTimestamp implements [log.Remote].
 func (m *Manager) MaxTimestamp(l *log.Log) int64 {
-	return maxTimestamp(nil, m.remoteLog(idOf(l)).Copies)
+	return maxTimestamp(nil, m.remoteLog(idOf(l)).Segments)
 }
 
 // Block implements [log.Remote].
 func (m *Manager) Block(l *log.Log, offset, minTimestamp int64, reader string) (*log.RemoteBlock, error) {
-	image, localStart := m.image.Load(), l.LogStartOffset()
+	image, localStart := m.image.Load(), l.LocalStartOffset()
 	remote := image.RemoteLog(idOf(l))
 	if remote.IsWhole || offset < remote.StartOffset {
 		return nil, errUnavailable // the records were deleted a moment ago, which the next read says
 	}
 	r := objectReader{m: m, topic: image.TopicByID(remote.TopicID), partition: remote.Partition, reader: reader, wake: l.WakeReaders}
-	copies := remote.CopiesFrom(offset)
+	copies := remote.SegmentsFrom(offset)
 	for i, c := range copies {
 		if c.MaxTimestamp < minTimestamp {
 			continue
@@ -71,7 +71,7 @@ func (m *Manager) Block(l *log.Log, offset, minTimestamp int64, reader string) (
 	return nil, nil
 }
 
-func maxTimestamp(blocks []blockEntry, copies []*metadata.Copy) int64 {
+func maxTimestamp(blocks []blockEntry, copies []*metadata.RemoteSegment) int64 {
 	largest := int64(-1)
 	for _, b := range blocks {
 		largest = max(largest, b.MaxTimestamp)
@@ -92,7 +92,7 @@ type objectReader struct {
 }
 
 // readAhead begins the downloads of the first blocks between two offsets.
-func (r objectReader) readAhead(copies []*metadata.Copy, from, to int64) {
+func (r objectReader) readAhead(copies []*metadata.RemoteSegment, from, to int64) {
 	r.wake = nil
 	left := blocksAhead
 	for _, c := range copies {
@@ -115,7 +115,7 @@ func (r objectReader) readAhead(copies []*metadata.Copy, from, to int64) {
 	}
 }
 
-func (r objectReader) index(c *metadata.Copy) (*objectIndex, error) {
+func (r objectReader) index(c *metadata.RemoteSegment) (*objectIndex, error) {
 	e, err := r.m.indexes.get(r.download(c, c.IndexPos, c.ObjectSize-c.IndexPos))
 	if err != nil {
 		return nil, err
@@ -124,11 +124,11 @@ func (r objectReader) index(c *metadata.Copy) (*objectIndex, error) {
 	return e.index, nil
 }
 
-func (r objectReader) block(c *metadata.Copy, b blockEntry) (*entry, error) {
+func (r objectReader) block(c *metadata.RemoteSegment, b blockEntry) (*entry, error) {
 	return r.m.blocks.get(r.download(c, b.Pos, b.Size))
 }
 
-func (r objectReader) download(c *metadata.Copy, pos, size int64) download {
+func (r objectReader) download(c *metadata.RemoteSegment, pos, size int64) download {
 	return download{id: frameID{c.ID, pos}, size: size, reader: r.reader, wake: r.wake, run: func(buf []byte) (frame, error) {
 		f, err := r.read(c, pos, buf)
 		r.m.Fetches.count(size, err)
@@ -139,7 +139,7 @@ func (r objectReader) download(c *metadata.Copy, pos, size int64) download {
 	}}
 }
 
-func (r objectReader) read(c *metadata.Copy, pos int64, buf []byte) (frame, error) {
+func (r objectReader) read(c *metadata.RemoteSegment, pos int64, buf []byte) (frame, error) {
 	m := r.m
 	if m.opts.Store == nil {
 		return frame{}, ErrNoStore

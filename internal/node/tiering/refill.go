@@ -18,14 +18,14 @@ import (
 // nothing: their leaders continue after the copies.
 func (m *Manager) Refill(ctx context.Context) error {
 	image := m.image.Load()
-	if image.Bucket().Restored == "" || image.Broker(m.opts.NodeID) != nil {
+	if image.BucketOwnership().Restored == "" || image.Broker(m.opts.NodeID) != nil {
 		return nil
 	}
 	waiting := slices.DeleteFunc(slices.Collect(image.RemoteLogs()), func(l *metadata.RemoteLog) bool {
 		// An unclean election may choose any replica, and one that downloads nothing would be the first to register.
 		p := image.TopicByID(l.TopicID).Partition(l.Partition)
 		mayLead := p.InISR(m.opts.NodeID) || p.Leader == metadata.NoLeader && slices.Contains(p.Replicas, m.opts.NodeID)
-		return !l.IsWhole || l.LastID().Generation == image.Bucket().Generation || !mayLead
+		return !l.IsWhole || l.LastID().Generation == image.BucketOwnership().Generation || !mayLead
 	})
 	if len(waiting) == 0 {
 		return nil
@@ -37,8 +37,8 @@ func (m *Manager) Refill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	hadKey := slices.ContainsFunc(waiting, func(l *metadata.RemoteLog) bool { return l.Copies[0].IsSealed })
-	restored, err := m.readOwnCheckpoint(ctx, listed, image.Bucket().Restored, hadKey)
+	hadKey := slices.ContainsFunc(waiting, func(l *metadata.RemoteLog) bool { return l.Segments[0].IsSealed })
+	restored, err := m.readOwnCheckpoint(ctx, listed, image.BucketOwnership().Restored, hadKey)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (r *refill) run(ctx context.Context) error {
 	if err := r.openLog(); err != nil {
 		return err
 	}
-	for _, c := range r.remote.CopiesFrom(r.log.LogEndOffset()) {
+	for _, c := range r.remote.SegmentsFrom(r.log.LogEndOffset()) {
 		if err := r.appendCopy(ctx, c); err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func (r *refill) run(ctx context.Context) error {
 		return err
 	}
 	r.log.RaiseHighWatermark(r.log.LogEndOffset(), epoch)
-	_, err := r.log.RaiseLogStartOffset(r.remote.StartOffset)
+	_, err := r.log.RaiseLocalStartOffset(r.remote.StartOffset)
 	return cmp.Or(err, r.log.BecomeFollower(epoch), r.log.Flush())
 }
 
@@ -97,7 +97,7 @@ func (r *refill) openLog() (err error) {
 	return r.log.TruncateFullyAndStartAt(r.remote.StartOffset, r.log.LeaderEpoch())
 }
 
-func (r *refill) appendCopy(ctx context.Context, c *metadata.Copy) error {
+func (r *refill) appendCopy(ctx context.Context, c *metadata.RemoteSegment) error {
 	f, err := newFramer(r.topic, r.remote.Partition, c)
 	if err != nil {
 		return err

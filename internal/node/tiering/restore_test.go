@@ -24,7 +24,7 @@ func restoreCompacted(t *testing.T, topic string) *tieredPartition {
 	}
 	_, err = p.CopyWholeOnce(t.Context())
 	p.must(err)
-	_, err = p.CheckpointOnce(t.Context())
+	_, err = p.WriteMetadataSnapshot(t.Context())
 	p.must(err)
 	contents, err := p.restorer().TakeOver(t.Context())
 	p.must(err)
@@ -66,7 +66,7 @@ func TestTimeBoundCountsRecordsBehindAnOpenTransaction(t *testing.T) {
 		p.produce(1, 10)
 		written := p.now.UnixMilli()
 		p.must(p.passMinute())
-		copies := p.remoteLog(ordersID).Copies
+		copies := p.remoteLog(ordersID).Segments
 		if got := copies[len(copies)-1].CompleteMs; got > written || producer > 1 && got != written {
 			t.Errorf("the copies are complete up to %d, and the first record that they lack is from %d", got, written)
 		}
@@ -81,7 +81,7 @@ func TestCopyThatIsLostForGoodDoesNotFillTheDisk(t *testing.T) {
 	p := newTieredPartition(t, false)
 	p.produce(3, 10)
 	p.must(p.passMinute())
-	delete(p.objects.all, ObjectName(ordersID, p.remoteLog(ordersID).Copies[0]))
+	delete(p.objects.all, ObjectName(ordersID, p.remoteLog(ordersID).Segments[0]))
 	p.must(p.log.BecomeFollower(p.log.LeaderEpoch()))
 	p.must(p.log.TruncateFullyAndStartAt(0, p.log.LeaderEpoch()))
 	p.elect()
@@ -102,7 +102,7 @@ func TestEmptyLeaderKeepsTheCopyOfACompactedPartition(t *testing.T) {
 	p.must(p.log.TruncateFullyAndStartAt(0, 1))
 	_, err := p.log.BecomeLeader(epochMargin + 1)
 	p.must(err)
-	if _, err = p.CopyWholeOnce(t.Context()); err == nil || len(p.image.Load().RemoteLog(idOf(p.log)).Copies) == 0 {
+	if _, err = p.CopyWholeOnce(t.Context()); err == nil || len(p.image.Load().RemoteLog(idOf(p.log)).Segments) == 0 {
 		t.Errorf("the copy is gone, or nothing is reported: %v", err)
 	}
 }

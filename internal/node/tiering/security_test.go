@@ -37,7 +37,7 @@ func TestClusterWithAKeyDecodesNoCheckpointInClear(t *testing.T) {
 	p := newTieredPartition(t, true)
 	_, err := p.sweep()
 	p.must(err)
-	f := framer{name: p.image.Load().Bucket().Mark}
+	f := framer{name: p.image.Load().BucketOwnership().GCSnapshot}
 	p.objects.all[f.name] = f.appendFrame([]byte{clearCheckpoint}, []byte("the time, and no records"))
 	if _, err := p.restorer().Inspect(t.Context()); err == nil || errors.Is(err, metadata.ErrCorruptRecord) {
 		t.Errorf("the restore: %v", err)
@@ -52,7 +52,7 @@ func TestNodeWithAKeyWritesNothingInClear(t *testing.T) {
 	use := p.giveNodeAKey()
 	p.produce(1, 10)
 	copyErr := p.passMinute()
-	if _, err := p.CheckpointOnce(t.Context()); err == nil || copyErr == nil || len(p.objects.all) > 0 {
+	if _, err := p.WriteMetadataSnapshot(t.Context()); err == nil || copyErr == nil || len(p.objects.all) > 0 {
 		t.Errorf("%d objects, %v, %v", len(p.objects.all), copyErr, err)
 	}
 	use()
@@ -98,7 +98,7 @@ func TestManySmallSegmentsShareObjects(t *testing.T) {
 	p.produce(had, 10)
 	r := &metadata.RemoteLogRecord{PartitionID: ordersID, VerifiedOffset: had}
 	for i := range int64(had) {
-		r.Copies = append(r.Copies, &metadata.Copy{BaseOffset: i, EndOffset: i + 1, Size: 80, ObjectSize: 100})
+		r.Segments = append(r.Segments, &metadata.RemoteSegment{BaseOffset: i, EndOffset: i + 1, Size: 80, ObjectSize: 100})
 	}
 	p.record(r)
 	for range 20 {
@@ -107,7 +107,7 @@ func TestManySmallSegmentsShareObjects(t *testing.T) {
 	p.offload()
 	p.record(&metadata.RemoteLogRecord{PartitionID: ordersID, StartOffset: had})
 	all, err := p.readAll(blockSize)
-	if copies, records := len(p.remoteLog(ordersID).Copies), bytes.Count(all, []byte("secret")); copies > 2 || records != 20 {
+	if copies, records := len(p.remoteLog(ordersID).Segments), bytes.Count(all, []byte("secret")); copies > 2 || records != 20 {
 		t.Errorf("%d copies with %d records, %v", copies, records, err)
 	}
 }
@@ -135,7 +135,7 @@ func TestEverySpellingOfTrueKeepsTheCopies(t *testing.T) {
 	p := newTieredPartition(t, false)
 	p.copyAndCheckpoint()
 	for _, value := range []string{"TRUE", " true\n", "true\x01"} {
-		if p.setTiered(value); !config.IsTiered(map[string]string{config.RemoteTopicKey: value}) || len(p.remoteLog(ordersID).Copies) == 0 {
+		if p.setTiered(value); !config.IsTiered(map[string]string{config.RemoteTopicKey: value}) || len(p.remoteLog(ordersID).Segments) == 0 {
 			t.Errorf("%q ends tiering", value)
 		}
 	}

@@ -15,28 +15,29 @@ import (
 // deletionsPerCheck is how many objects a sweep deletes before it looks for a takeover again.
 const deletionsPerCheck = 1000
 
-// SweepOnce deletes what has had no owner since the mark, if this broker is the one to do so and the mark is old enough. It then
-// sets a new mark. It never has more to do. Nothing else deletes objects.
+// CollectGarbage deletes the objects that neither the last GC snapshot nor the current metadata lists, and then writes a new GC
+// snapshot. Only the broker with the lowest live id runs it, DeleteDelay after that snapshot. The result more is always false.
+// Nothing else deletes objects.
 //
-// The mark is a checkpoint. An object that it does not list, of a round below its floor, can never become a copy, and is in no later
-// checkpoint. The claims are listed well after the mark was written. So a cluster that takes the store over is either seen here, or
-// has seen the mark.
-func (m *Manager) SweepOnce(ctx context.Context) (more bool, err error) {
-	b := m.image.Load().Bucket()
-	if !m.isKeeper() || b.Mark != "" && m.opts.Now().Sub(time.UnixMilli(b.MarkMs)) < m.opts.Settings().DeleteDelay {
+// The GC snapshot is a metadata snapshot. An object's name has the GC round in which its upload began. The controller refuses to
+// commit an object from a round below Floor. So such an object is garbage unless the snapshot lists it. The claims are listed well
+// after the snapshot was written. So a cluster that takes the object store over is either seen here, or has seen the snapshot.
+func (m *Manager) CollectGarbage(ctx context.Context) (more bool, err error) {
+	b := m.image.Load().BucketOwnership()
+	if !m.isKeeper() || b.GCSnapshot != "" && m.opts.Now().Sub(time.UnixMilli(b.GCSnapshotMs)) < m.opts.Settings().DeleteDelay {
 		return false, nil
 	}
 	checkpoints, err := m.checkIsNewest(ctx)
 	if err != nil {
 		return false, err
 	}
-	mark, err := m.readOwnCheckpoint(ctx, checkpoints, b.Mark, m.image.Load().OperatorKey() != "")
+	mark, err := m.readOwnCheckpoint(ctx, checkpoints, b.GCSnapshot, m.image.Load().OperatorKey() != "")
 	switch _, isLocked := errors.AsType[*keys.UnknownKeyError](err); {
 	case isLoss(err), isLocked, errors.Is(err, errInClear): // the next mark does the work
 	case err != nil:
 		return false, err
 	default:
-		garbage, err := m.findGarbage(ctx, mark.image, b.Mark, checkpoints)
+		garbage, err := m.findGarbage(ctx, mark.image, b.GCSnapshot, checkpoints)
 		if err == nil {
 			err = m.deleteAll(ctx, garbage)
 		}
@@ -50,7 +51,7 @@ func (m *Manager) SweepOnce(ctx context.Context) (more bool, err error) {
 // parseObjectName returns the id in a key that [ObjectName] has made.
 func parseObjectName(key string) (id metadata.ObjectID, ok bool) {
 	var p metadata.PartitionID
-	var c metadata.Copy
+	var c metadata.RemoteSegment
 	var topic []byte
 	fmt.Sscanf(key, dataPrefix+"%x/%x/%x-%x-%x-%x", &topic, &p.Partition, &c.BaseOffset, &c.ID.Generation, &c.ID.Round, &c.ID.Random)
 	copy(p.TopicID[:], topic)
@@ -60,9 +61,9 @@ func parseObjectName(key string) (id metadata.ObjectID, ok bool) {
 // findGarbage returns the keys that a mark frees, with the earlier checkpoints first. Of older generations it takes only what the
 // cluster has inherited, unless the operator has said otherwise: the rest may be the only copy of their last records.
 func (m *Manager) findGarbage(ctx context.Context, mark *metadata.Image, markKey string, checkpoints []checkpointName) (garbage []string, err error) {
-	image, b, takesOlder := m.image.Load(), mark.Bucket(), m.opts.Settings().DeleteOlderGenerations
-	b.Floor = min(b.Floor, image.Bucket().Floor)
-	if b.Generation != image.Bucket().Generation {
+	image, b, takesOlder := m.image.Load(), mark.BucketOwnership(), m.opts.Settings().DeleteOlderGenerations
+	b.Floor = min(b.Floor, image.BucketOwnership().Floor)
+	if b.Generation != image.BucketOwnership().Generation {
 		return nil, nil
 	}
 	for _, n := range checkpoints {
@@ -72,7 +73,7 @@ func (m *Manager) findGarbage(ctx context.Context, mark *metadata.Image, markKey
 	}
 	needed := map[metadata.ObjectID]bool{}
 	for _, l := range slices.AppendSeq(slices.Collect(mark.RemoteLogs()), image.RemoteLogs()) {
-		for _, c := range l.Copies {
+		for _, c := range l.Segments {
 			needed[c.ID] = true
 		}
 	}
@@ -98,7 +99,7 @@ func (m *Manager) findGarbage(ctx context.Context, mark *metadata.Image, markKey
 	return garbage, err
 }
 
-func (m *Manager) readInherited(ctx context.Context, b metadata.Bucket) (map[metadata.ObjectID]bool, error) {
+func (m *Manager) readInherited(ctx context.Context, b metadata.BucketOwnership) (map[metadata.ObjectID]bool, error) {
 	if b.Generation == 1 {
 		return nil, nil
 	}

@@ -17,7 +17,7 @@ import (
 func (p *tieredPartition) sweep() (left int, err error) {
 	for range 4 {
 		p.now = p.now.Add(time.Hour)
-		_, err = p.SweepOnce(p.t.Context())
+		_, err = p.CollectGarbage(p.t.Context())
 	}
 	listed, _ := p.objects.List(p.t.Context(), dataPrefix)
 	return len(listed), err
@@ -26,19 +26,19 @@ func (p *tieredPartition) sweep() (left int, err error) {
 func (p *tieredPartition) copyAndCheckpoint() {
 	p.produce(1, 10)
 	p.offload()
-	_, err := p.CheckpointOnce(p.t.Context())
+	_, err := p.WriteMetadataSnapshot(p.t.Context())
 	p.must(err)
 }
 
 func (p *tieredPartition) restorer() Restorer {
-	return Restorer{Store: p.objects, OperatorKeys: p.opts.OperatorKeys, Rand: rand.Uint64}
+	return Restorer{ObjectStore: p.objects, OperatorKeys: p.opts.OperatorKeys, Rand: rand.Uint64}
 }
 
 func TestSweepDeletesOnlyOurObjectsWithoutAnOwner(t *testing.T) {
 	p := newTieredPartition(t, true)
 	p.copyAndCheckpoint()
 	p.copyAndCheckpoint()
-	p.objects.all[ObjectName(ordersID, p.remoteLog(ordersID).Copies[0])+".saved"] = []byte("of a person")
+	p.objects.all[ObjectName(ordersID, p.remoteLog(ordersID).Segments[0])+".saved"] = []byte("of a person")
 	p.record(&metadata.RemoteLogRecord{PartitionID: ordersID, StartOffset: 1})
 	p.produce(1, 10)
 	p.objects.afterPut = p.elect
@@ -104,11 +104,11 @@ func TestRestoreNamesWhatTheStoreHasLost(t *testing.T) {
 	}
 	listed, _ := listCheckpoints(t.Context(), p.objects)
 	p.objects.all[listed[3].Key] = p.objects.all[listed[3].Key][:50]
-	lost := ObjectName(ordersID, p.remoteLog(ordersID).Copies[1])
+	lost := ObjectName(ordersID, p.remoteLog(ordersID).Segments[1])
 	delete(p.objects.all, lost)
 	c, err := p.restorer().Inspect(t.Context())
 	p.must(err)
-	if l := c.Image.RemoteLog(ordersID); len(l.Copies) != 2 || l.EndOffset() != 3 || !slices.Equal(c.Missing["orders"], []string{lost}) {
+	if l := c.Image.RemoteLog(ordersID); len(l.Segments) != 2 || l.EndOffset() != 3 || !slices.Equal(c.Missing["orders"], []string{lost}) {
 		t.Errorf("%+v, missing %v", l, c.Missing)
 	}
 }
@@ -133,8 +133,8 @@ func TestCheckpointShowsNoSecret(t *testing.T) {
 			t.Errorf("with a key %v: settings or users are wrong", p == sealed)
 		}
 	}
-	_, noKey := Restorer{Store: sealed.objects}.Inspect(t.Context())
-	_, inClear := Restorer{Store: plain.objects, OperatorKeys: sealed.opts.OperatorKeys}.Inspect(t.Context())
+	_, noKey := Restorer{ObjectStore: sealed.objects}.Inspect(t.Context())
+	_, inClear := Restorer{ObjectStore: plain.objects, OperatorKeys: sealed.opts.OperatorKeys}.Inspect(t.Context())
 	if noKey == nil || inClear == nil || !strings.Contains(noKey.Error(), "lacks") || !strings.Contains(inClear.Error(), "in clear") {
 		t.Errorf("the wrong keys: %v", errors.Join(noKey, inClear))
 	}
@@ -142,12 +142,12 @@ func TestCheckpointShowsNoSecret(t *testing.T) {
 
 func TestBrokersWithDifferentStoresClaimOnlyOne(t *testing.T) {
 	p := newTieredPartition(t, false)
-	p.record(&metadata.BrokerRecord{Broker: metadata.Broker{ID: 1}}, &metadata.BucketRecord{Bucket: metadata.Bucket{Generation: 1, Claim: 7, Claimer: 1}})
+	p.record(&metadata.BrokerRecord{Broker: metadata.Broker{ID: 1}}, &metadata.BucketOwnershipRecord{BucketOwnership: metadata.BucketOwnership{Generation: 1, Claim: 7, Claimer: 1}})
 	if err := p.checkOwnership(t.Context()); err == nil || len(p.objects.all) > 0 {
 		t.Errorf("while another broker claims its store: %v", err)
 	}
 	p.record(&metadata.BrokerChangeRecord{ID: 1, Fenced: new(true)})
-	if err := p.checkOwnership(t.Context()); err != nil || p.image.Load().Bucket().Claim == 7 {
-		t.Errorf("after that broker has died: %+v, %v", p.image.Load().Bucket(), err)
+	if err := p.checkOwnership(t.Context()); err != nil || p.image.Load().BucketOwnership().Claim == 7 {
+		t.Errorf("after that broker has died: %+v, %v", p.image.Load().BucketOwnership(), err)
 	}
 }

@@ -21,7 +21,7 @@ const (
 
 // Restorer brings the metadata of a cluster back from its object store. All fields but OperatorKeys are required.
 type Restorer struct {
-	Store        objectstore.Store
+	ObjectStore  objectstore.Store
 	OperatorKeys *keys.Source
 	Rand         func() uint64
 }
@@ -36,12 +36,12 @@ type Contents struct {
 
 // Inspect returns what a restore would bring back. It changes nothing.
 func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
-	names, err := listCheckpoints(ctx, r.Store)
+	names, err := listCheckpoints(ctx, r.ObjectStore)
 	if err != nil {
 		return nil, err
 	}
 	for _, n := range slices.Backward(names) {
-		switch c, err := readCheckpoint(ctx, r.Store, r.OperatorKeys, n, r.OperatorKeys != nil); {
+		switch c, err := readCheckpoint(ctx, r.ObjectStore, r.OperatorKeys, n, r.OperatorKeys != nil); {
 		case isLoss(err):
 		case errors.Is(err, errInClear):
 			return nil, fmt.Errorf("%w. If the cluster had a key, remove that object. Only if it had none, restore it without one", err)
@@ -56,7 +56,7 @@ func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
 
 // withoutMissing drops the copies that the store lacks. A partition ends before the first one that was not yet verified.
 func (r Restorer) withoutMissing(ctx context.Context, c checkpoint) (*Contents, error) {
-	listed, err := r.Store.List(ctx, dataPrefix)
+	listed, err := r.ObjectStore.List(ctx, dataPrefix)
 	if err != nil {
 		return nil, err
 	}
@@ -82,12 +82,12 @@ func (r Restorer) withoutMissing(ctx context.Context, c checkpoint) (*Contents, 
 	return contents, nil
 }
 
-func (r Restorer) findCopies(ctx context.Context, l *metadata.RemoteLog, sizes map[string]int64) (kept []*metadata.Copy, missing []string, err error) {
-	for _, c := range l.Copies {
+func (r Restorer) findCopies(ctx context.Context, l *metadata.RemoteLog, sizes map[string]int64) (kept []*metadata.RemoteSegment, missing []string, err error) {
+	for _, c := range l.Segments {
 		key := ObjectName(l.PartitionID, c)
 		size, isListed := sizes[key]
 		if !isListed { // the list may be late
-			if err := r.Store.Read(ctx, key, c.ObjectSize-1, make([]byte, 1)); err == nil {
+			if err := r.ObjectStore.Read(ctx, key, c.ObjectSize-1, make([]byte, 1)); err == nil {
 				size = c.ObjectSize
 			} else if !isLoss(err) {
 				return nil, nil, err
@@ -102,21 +102,21 @@ func (r Restorer) findCopies(ctx context.Context, l *metadata.RemoteLog, sizes m
 	return kept, missing, nil
 }
 
-func keepOnly(l *metadata.RemoteLog, kept []*metadata.Copy) *metadata.RemoteLogRecord {
+func keepOnly(l *metadata.RemoteLog, kept []*metadata.RemoteSegment) *metadata.RemoteLogRecord {
 	epochs := slices.DeleteFunc(slices.Clone(l.Epochs), func(e metadata.EpochStart) bool {
 		return len(kept) == 0 || e.StartOffset >= kept[len(kept)-1].EndOffset
 	})
-	return &metadata.RemoteLogRecord{PartitionID: l.PartitionID, Replaces: int32(len(l.Copies)), Copies: kept, Epochs: epochs, VerifiedOffset: l.VerifiedOffset}
+	return &metadata.RemoteLogRecord{PartitionID: l.PartitionID, Replaces: int32(len(l.Segments)), Segments: kept, Epochs: epochs, VerifiedOffset: l.VerifiedOffset}
 }
 
 // TakeOver claims the store for a new cluster, and returns the metadata with which that begins. The old cluster copies and deletes
 // nothing once it has seen the claim. After an error TakeOver can be called again.
 //
-// It writes its claim before it looks for the checkpoint; see [Manager.SweepOnce].
+// It writes its claim before it looks for the checkpoint; see [Manager.CollectGarbage].
 func (r Restorer) TakeOver(ctx context.Context) (*Contents, error) {
 	b, err := r.nextGeneration(ctx)
 	if err == nil {
-		err = writeClaim(ctx, r.Store, b, metadata.EmptyImage(), r.Rand())
+		err = writeClaim(ctx, r.ObjectStore, b, metadata.EmptyImage(), r.Rand())
 	}
 	if err != nil {
 		return nil, err
@@ -125,30 +125,30 @@ func (r Restorer) TakeOver(ctx context.Context) (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.CheckpointMs = contents.Time.UnixMilli()
+	b.MetadataSnapshotMs = contents.Time.UnixMilli()
 	image, err := r.restoredImage(contents.Image, b)
 	if err == nil {
-		err = writeClaim(ctx, r.Store, b, image, r.Rand())
+		err = writeClaim(ctx, r.ObjectStore, b, image, r.Rand())
 	}
 	if err == nil {
-		b.Restored, err = checkpoint{image, contents.Time}.write(ctx, r.Store, r.OperatorKeys, r.Rand())
+		b.Restored, err = checkpoint{image, contents.Time}.write(ctx, r.ObjectStore, r.OperatorKeys, r.Rand())
 	}
 	if err != nil {
 		return nil, err
 	}
 	draft := metadata.NewDraft(image)
-	err = draft.Apply(&metadata.BucketRecord{Bucket: b})
+	err = draft.Apply(&metadata.BucketOwnershipRecord{BucketOwnership: b})
 	contents.Image, _ = draft.Finish(0)
 	return contents, err
 }
 
-func (r Restorer) nextGeneration(ctx context.Context) (metadata.Bucket, error) {
-	claims, err := listClaims(ctx, r.Store)
-	checkpoints, listErr := listCheckpoints(ctx, r.Store)
+func (r Restorer) nextGeneration(ctx context.Context) (metadata.BucketOwnership, error) {
+	claims, err := listClaims(ctx, r.ObjectStore)
+	checkpoints, listErr := listCheckpoints(ctx, r.ObjectStore)
 	for _, n := range checkpoints {
 		claims = append(claims, n.claim)
 	}
-	b := metadata.Bucket{Generation: 2, Claim: int64(r.Rand() >> 1), IsClaimed: true}
+	b := metadata.BucketOwnership{Generation: 2, Claim: int64(r.Rand() >> 1), IsClaimed: true}
 	for _, c := range claims {
 		b.Generation = max(b.Generation, c.generation+1)
 	}
@@ -157,7 +157,7 @@ func (r Restorer) nextGeneration(ctx context.Context) (metadata.Bucket, error) {
 
 // restoredImage returns the metadata of a new cluster without brokers. It has another id, so the old nodes cannot join it. Each
 // partition waits for its first replica.
-func (r Restorer) restoredImage(old *metadata.Image, b metadata.Bucket) (*metadata.Image, error) {
+func (r Restorer) restoredImage(old *metadata.Image, b metadata.BucketOwnership) (*metadata.Image, error) {
 	draft := metadata.NewDraft(metadata.EmptyImageWith(r.OperatorKeys))
 	for record := range old.Records() {
 		if metadata.IsMirrorRecord(record) {
@@ -181,7 +181,7 @@ func (r Restorer) restoredImage(old *metadata.Image, b metadata.Bucket) (*metada
 	err := errors.Join(
 		draft.Apply(&metadata.ClusterIDRecord{ClusterID: protocol.NewUUID().String()}),
 		draft.Apply(&metadata.ProducerIDsRecord{Broker: metadata.NoLeader, Epoch: -1, Next: old.NextProducerID() + producerIDMargin}),
-		draft.Apply(&metadata.BucketRecord{Bucket: b}))
+		draft.Apply(&metadata.BucketOwnershipRecord{BucketOwnership: b}))
 	image, _ := draft.Finish(0)
 	return image, err
 }

@@ -17,7 +17,7 @@ const uploadTries = 3
 
 // upload writes one object with the batches from offset from on, and reads its index back. The object ends with the block that
 // reaches offset to, or when it is full. The result is nil if there is no such batch. It counts only once it is committed.
-func (m *Manager) upload(ctx context.Context, p ledPartition, from, to int64) (c *metadata.Copy, epochs []metadata.EpochStart, err error) {
+func (m *Manager) upload(ctx context.Context, p ledPartition, from, to int64) (c *metadata.RemoteSegment, epochs []metadata.EpochStart, err error) {
 	w, _ := m.writers.Get().(*objectWriter)
 	if w == nil {
 		w = new(objectWriter)
@@ -49,7 +49,7 @@ func (m *Manager) upload(ctx context.Context, p ledPartition, from, to int64) (c
 }
 
 // newCopy names an object. In a cluster with a key it first gets the topic's key.
-func (m *Manager) newCopy(ctx context.Context, p metadata.PartitionID, from int64) (*metadata.Copy, framer, error) {
+func (m *Manager) newCopy(ctx context.Context, p metadata.PartitionID, from int64) (*metadata.RemoteSegment, framer, error) {
 	image := m.image.Load()
 	if t := image.TopicByID(p.TopicID); t != nil && t.ObjectKey == nil && image.OperatorKey() != "" {
 		if err := m.opts.Metadata.CreateObjectKey(ctx, t.ID); err != nil {
@@ -57,11 +57,11 @@ func (m *Manager) newCopy(ctx context.Context, p metadata.PartitionID, from int6
 		}
 		image = m.image.Load()
 	}
-	t, bucket := image.TopicByID(p.TopicID), image.Bucket()
+	t, bucket := image.TopicByID(p.TopicID), image.BucketOwnership()
 	if t == nil {
 		return nil, framer{}, protocol.ErrUnknownTopicOrPartition
 	}
-	c := &metadata.Copy{
+	c := &metadata.RemoteSegment{
 		ID:         metadata.ObjectID{Generation: bucket.Generation, Round: bucket.Round, Random: int64(m.opts.Rand() >> 1)},
 		BaseOffset: from, EndOffset: from, MaxTimestamp: -1, IsSealed: image.OperatorKey() != "",
 	}
@@ -73,12 +73,12 @@ func (m *Manager) newCopy(ctx context.Context, p metadata.PartitionID, from int6
 type objectWriter struct{ object, block []byte }
 
 // write fills w.object and completes c. It checks each batch, so that a damaged replica does not become the only copy.
-func (w *objectWriter) write(f framer, c *metadata.Copy, l *log.Log, to int64, upTo log.UpTo) (epochs []metadata.EpochStart, err error) {
+func (w *objectWriter) write(f framer, c *metadata.RemoteSegment, l *log.Log, to int64, upTo log.UpTo) (epochs []metadata.EpochStart, err error) {
 	var index objectIndex
 	for w.object = w.object[:0]; c.EndOffset < to && c.Size <= maxObjectSize-blockSize; {
-		data, err := l.Read(c.EndOffset, blockSize, upTo, true)
+		data, err := l.ReadLocal(c.EndOffset, blockSize, upTo, true)
 		if err == nil {
-			w.block, err = data.Region.AppendTo(w.block[:0])
+			w.block, err = data.Region.AppendStored(w.block[:0])
 			data.Region.Release()
 		}
 		if err != nil {
@@ -137,7 +137,7 @@ func readFrame(ctx context.Context, store objectstore.Store, f framer, pos int64
 	return f.open(buf, pos)
 }
 
-func readIndex(ctx context.Context, store objectstore.Store, f framer, c *metadata.Copy) (*objectIndex, error) {
+func readIndex(ctx context.Context, store objectstore.Store, f framer, c *metadata.RemoteSegment) (*objectIndex, error) {
 	content, err := readFrame(ctx, store, f, c.IndexPos, make([]byte, c.ObjectSize-c.IndexPos))
 	if err != nil {
 		return nil, err

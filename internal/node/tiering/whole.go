@@ -33,7 +33,7 @@ func isCopiedWhole(l *log.Log) bool {
 // CopyWholeOnce copies the compacted partitions that this broker leads, if they have changed. It never has more to do.
 func (m *Manager) CopyWholeOnce(ctx context.Context) (more bool, err error) {
 	led := slices.DeleteFunc(m.ledPartitions(false), func(p ledPartition) bool {
-		return len(m.image.Load().RemoteLog(p.id).Copies) == 0 && (!isCopiedWhole(p.log) || p.log.HighWatermark() == p.log.LogStartOffset())
+		return len(m.image.Load().RemoteLog(p.id).Segments) == 0 && (!isCopiedWhole(p.log) || p.log.HighWatermark() == p.log.LocalStartOffset())
 	})
 	if len(led) == 0 {
 		return false, nil
@@ -55,25 +55,25 @@ func (m *Manager) CopyWholeOnce(ctx context.Context) (more bool, err error) {
 
 // isWholeCopyDue reports whether the partition has changed, the cluster has got a key, or the store has lost a part of the copy.
 func (m *Manager) isWholeCopyDue(ctx context.Context, p ledPartition, old *metadata.RemoteLog) (bool, error) {
-	if len(old.Copies) == 0 {
+	if len(old.Segments) == 0 {
 		return true, nil
 	}
-	end, age := old.EndOffset(), m.opts.Now().Sub(time.UnixMilli(old.Copies[len(old.Copies)-1].TimeMs))
+	end, age := old.EndOffset(), m.opts.Now().Sub(time.UnixMilli(old.Segments[len(old.Segments)-1].TimeMs))
 	switch {
 	case p.log.LogEndOffset() < (end+1)/2 && m.opts.Now().Sub(m.started) < lostLogGrace:
 		return false, errLostLog
 	case p.log.HighWatermark() < end && end <= p.log.LogEndOffset():
 		return false, nil // a new leader has yet to learn what is committed
-	case p.log.Partition().Topic == metadata.OffsetsTopic && old.LastID().Generation != m.image.Load().Bucket().Generation:
+	case p.log.Partition().Topic == metadata.OffsetsTopic && old.LastID().Generation != m.image.Load().BucketOwnership().Generation:
 		return true, nil // a restore has lowered commits in the log, and not in its copy
-	case !old.Copies[0].IsSealed && m.image.Load().OperatorKey() != "":
+	case !old.Segments[0].IsSealed && m.image.Load().OperatorKey() != "":
 		return true, nil
-	case p.log.HighWatermark() != end, p.log.LogStartOffset() > old.StartOffset, p.log.Size() < old.Size/2:
+	case p.log.HighWatermark() != end, p.log.LocalStartOffset() > old.StartOffset, p.log.Size() < old.Size/2:
 		return age.Abs() >= time.Duration(old.Size/wholeCopyRate)*time.Second, nil
 	case old.VerifiedOffset == end, age < m.opts.Settings().VerifyDelay:
 		return false, nil
 	}
-	for _, c := range old.Copies {
+	for _, c := range old.Segments {
 		if isLost, err := m.readBack(ctx, p.id, c); err != nil {
 			return isLost, err
 		}
@@ -89,7 +89,7 @@ func (m *Manager) copyWhole(ctx context.Context, p ledPartition, old *metadata.R
 		return min(active, p.log.LastStableOffset())
 	}
 	p.upTo = log.UpToHighWatermark
-	r, from := metadata.RemoteLogRecord{IsWhole: true}, p.log.LogStartOffset()
+	r, from := metadata.RemoteLogRecord{IsWhole: true}, p.log.LocalStartOffset()
 	for seen, catchUps := int64(-1), 0; seen != cleanable(); catchUps++ {
 		if catchUps > maxCatchUps {
 			return errOutrun
@@ -104,7 +104,7 @@ func (m *Manager) copyWhole(ctx context.Context, p ledPartition, old *metadata.R
 				break
 			}
 			c.CompleteMs = began.UnixMilli()
-			r.Copies, from = append(r.Copies, c), c.EndOffset
+			r.Segments, from = append(r.Segments, c), c.EndOffset
 		}
 	}
 	return m.commit(ctx, p, old, r)

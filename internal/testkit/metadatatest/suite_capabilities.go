@@ -31,7 +31,7 @@ func capabilities(t *testing.T, e *env) {
 	_, err = e.ChangeRemoteLogs(e.ctx, nil)
 	expectRefusal(metadata.TieredStorage, err)
 	expectRefusal(metadata.TieredStorage, e.CreateObjectKey(e.ctx, protocol.NewUUID()))
-	expectRefusal(metadata.TieredStorage, e.ChangeBucket(e.ctx, metadata.Bucket{}))
+	expectRefusal(metadata.TieredStorage, e.ChangeBucketOwnership(e.ctx, metadata.BucketOwnership{}))
 	_, err = e.ChangeMirror(e.ctx, metadata.MirrorChange{})
 	expectRefusal(metadata.Mirrors, err)
 }

@@ -20,7 +20,7 @@ func (v *pageRequest) addRemoteSummary(p *topicPage) error {
 		return err
 	}
 	if s := ops.RemoteSummaries(resp.Resources)[p.Name]; s != nil {
-		p.RemoteBytes, p.CheckpointAge = s.SizeBytes, ops.FormatCheckpointAge(s)
+		p.RemoteBytes, p.CheckpointAge = s.SizeBytes, ops.FormatMetadataSnapshotAge(s)
 	}
 	return nil
 }

@@ -157,7 +157,7 @@ func (t *Topic) Read(ctx context.Context, from int64) (batches []byte, end int64
 		return nil, 0, err
 	}
 	if local != nil {
-		found, err := local.Read(max(from, local.LogStartOffset()), readBytes, log.UpToHighWatermark, true)
+		found, err := local.ReadLocal(max(from, local.LocalStartOffset()), readBytes, log.UpToHighWatermark, true)
 		if err != nil {
 			return nil, 0, err
 		}

@@ -125,7 +125,7 @@ func matchObjects(image *metadata.Image, objects []objectstore.Object) error {
 	copies, others := len(sizes), len(objects)-len(sizes)
 	var size, deleted int64
 	for l := range image.RemoteLogs() {
-		for _, c := range l.Copies {
+		for _, c := range l.Segments {
 			name := tiering.ObjectName(l.PartitionID, c)
 			if sizes[name] != c.ObjectSize {
 				return fmt.Errorf("the store has %d of the %d bytes of %s", sizes[name], c.ObjectSize, name)

@@ -142,7 +142,7 @@ func (k *checker) look(b *broker) {
 
 // readLog adds the records of a log from the end of those known. Those that may be deleted count as right.
 func (k *checker) readLog(h *history, l *log.Log, records []recordID) []recordID {
-	start := l.LogStartOffset()
+	start := l.LocalStartOffset()
 	if start > max(h.deletable, h.offloaded) {
 		k.fail("%v begins at offset %d, records below %d may be deleted", l.Partition(), start, max(h.deletable, h.offloaded))
 	}
@@ -150,7 +150,7 @@ func (k *checker) readLog(h *history, l *log.Log, records []recordID) []recordID
 		records = append(records, h.committed[len(records):start]...)
 	}
 	for int64(len(records)) < l.LogEndOffset() {
-		data, err := l.Read(int64(len(records)), 1<<20, log.UpToLogEnd, true)
+		data, err := l.ReadLocal(int64(len(records)), 1<<20, log.UpToLogEnd, true)
 		if err != nil {
 			k.fail("%v cannot be read: %v", l.Partition(), err)
 		}

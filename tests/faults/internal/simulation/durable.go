@@ -26,7 +26,7 @@ func (k *checker) checkNewReplicas(h *history) {
 		if replica == nil || replica.Err() != nil {
 			continue
 		}
-		if l, _ := replica.Log(); max(l.DurableOffset(), l.LogStartOffset()) < int64(len(h.committed)) {
+		if l, _ := replica.Log(); max(l.DurableOffset(), l.LocalStartOffset()) < int64(len(h.committed)) {
 			k.fail("broker %d joins the ISR %v of partition %d with %d of %d committed records on its disk", b.id, p.ISR, h.partition,
 				l.DurableOffset(), len(h.committed))
 		}

@@ -116,7 +116,7 @@ func (c *connection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsRequest) 
 		var l *log.Log
 		if l, _, err = p.Leader(asked.CurrentLeaderEpoch); err == nil {
 			answer.Offset = map[int64]int64{log.TimestampLatest: l.LogEndOffset(), log.TimestampEarliest: l.EarliestOffset(),
-				log.TimestampEarliestLocal: l.LogStartOffset()}[asked.Timestamp]
+				log.TimestampEarliestLocal: l.LocalStartOffset()}[asked.Timestamp]
 			if replication.AsksForProducers(asked) {
 				err = replication.AttachProducers(l, &answer)
 			}
@@ -248,7 +248,7 @@ func (b *broker) stateOf(s *sessionPartition) partitionState {
 	}
 	state := partitionState{leaderEpoch: int64(p.Role().LeaderEpoch)}
 	if l, err := p.Log(); err == nil {
-		state.logEnd, state.highWatermark, state.logStart = l.LogEndOffset(), l.HighWatermark(), l.LogStartOffset()
+		state.logEnd, state.highWatermark, state.logStart = l.LogEndOffset(), l.HighWatermark(), l.LocalStartOffset()
 	}
 	return state
 }
@@ -347,7 +347,7 @@ func (b *broker) readPartition(f *followerFetch, s *sessionPartition, answer *km
 	}
 	if diverging != nil {
 		answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset = diverging.Epoch, diverging.EndOffset
-		answer.HighWatermark, answer.LogStartOffset = l.HighWatermark(), l.LogStartOffset()
+		answer.HighWatermark, answer.LogStartOffset = l.HighWatermark(), l.LocalStartOffset()
 		return nil
 	}
 	data, err := l.ReadForFollower(s.asked.FetchOffset, min(int(s.asked.PartitionMaxBytes), left), left == int(f.request.MaxBytes))
@@ -356,7 +356,7 @@ func (b *broker) readPartition(f *followerFetch, s *sessionPartition, answer *km
 	}
 	defer data.Region.Release()
 	if data.Region.Size() > 0 && !data.FirstBatchTooBig {
-		if answer.RecordBatches, err = data.Region.AppendTo(nil); err != nil {
+		if answer.RecordBatches, err = data.Region.AppendStored(nil); err != nil {
 			return err
 		}
 	}
@@ -365,6 +365,6 @@ func (b *broker) readPartition(f *followerFetch, s *sessionPartition, answer *km
 			Broker: follower, BrokerEpoch: f.request.ReplicaState.Epoch, Offset: s.asked.FetchOffset, LogStartOffset: s.asked.LogStartOffset,
 		})
 	}
-	answer.HighWatermark, answer.LogStartOffset = l.HighWatermark(), l.LogStartOffset()
+	answer.HighWatermark, answer.LogStartOffset = l.HighWatermark(), l.LocalStartOffset()
 	return err
 }

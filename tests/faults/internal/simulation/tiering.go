@@ -48,7 +48,7 @@ func newTiered(c *Cluster) *tiered {
 // takeOver restores the cluster elsewhere while it still runs. It tries until it has succeeded.
 func (t *tiered) takeOver() {
 	w := t.cluster.world
-	restorer := tiering.Restorer{Store: t.store, Rand: rand.NewPCG(w.rand.Uint64(), 0).Uint64}
+	restorer := tiering.Restorer{ObjectStore: t.store, Rand: rand.NewPCG(w.rand.Uint64(), 0).Uint64}
 	var contents *tiering.Contents
 	t.inherited = map[string]bool{}
 	(&host{world: w, index: -1, life: 1, up: true}).startTask(t.ctx, func(ctx context.Context) (err error) {
@@ -78,8 +78,8 @@ func (b *broker) startTiering() {
 	b.tiering = m
 	b.every(time.Second, b.logs.RunRetention)
 	b.repeat(tieringSettings.TaskInterval, m.CopyOnce)
-	b.repeat(tieringSettings.CheckpointInterval, m.CheckpointOnce)
-	b.repeat(tieringSettings.TaskInterval, m.SweepOnce)
+	b.repeat(tieringSettings.CheckpointInterval, m.WriteMetadataSnapshot)
+	b.repeat(tieringSettings.TaskInterval, m.CollectGarbage)
 }
 
 func (b *broker) repeat(interval time.Duration, step func(context.Context) (bool, error)) {
@@ -123,9 +123,9 @@ func (s tieringStore) ChangeRemoteLogs(ctx context.Context, changes []metadata.R
 	})
 }
 
-func (s tieringStore) ChangeBucket(ctx context.Context, next metadata.Bucket) error {
+func (s tieringStore) ChangeBucketOwnership(ctx context.Context, next metadata.BucketOwnership) error {
 	_, err := taskCommand(ctx, s.b, func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, bool, error) {
-		records, err := c.ChangeBucket(m, next)
+		records, err := c.ChangeBucketOwnership(m, next)
 		return records, false, err
 	})
 	return err
@@ -164,7 +164,7 @@ func (c *Cluster) readForClient(l *log.Log, offset int64, upTo log.UpTo) (log.Fe
 func copiesOf(image *metadata.Image) map[string]bool {
 	keys := map[string]bool{}
 	for l := range image.RemoteLogs() {
-		for _, c := range l.Copies {
+		for _, c := range l.Segments {
 			keys[tiering.ObjectName(l.PartitionID, c)] = true
 		}
 	}
@@ -190,10 +190,10 @@ func (t *tiered) checkCopies(h *history) {
 	if l.StartOffset > h.deletable || l.EndOffset() > int64(len(h.committed)) {
 		k.fail("partition %d has copies from %d to %d, and records from %d to %d", h.partition, l.StartOffset, l.EndOffset(), h.deletable, len(h.committed))
 	}
-	for i, c := range l.Copies {
+	for i, c := range l.Segments {
 		key := tiering.ObjectName(l.PartitionID, c)
 		switch {
-		case i > 0 && c.BaseOffset != l.Copies[i-1].EndOffset:
+		case i > 0 && c.BaseOffset != l.Segments[i-1].EndOffset:
 			k.fail("the copies of partition %d have a gap before offset %d", h.partition, c.BaseOffset)
 		case t.deleted[key]:
 			k.fail("the deleted object %s has become a copy", key)
