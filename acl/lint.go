@@ -131,8 +131,10 @@ func (s *Snapshot) findShadowing(b *Binding) *Binding {
 func (c *Binding) includes(b *Binding) bool {
 	wide, _ := parseHost(c.Host)
 	narrow, _ := parseHost(b.Host)
-	if (c.Principal != b.Principal && c.Principal != WildcardPrincipal) || (c.Host != b.Host && !wide.includes(&narrow)) ||
-		(c.Operation != b.Operation && c.Operation != All) {
+	coversPrincipal := c.Principal == b.Principal || c.Principal == WildcardPrincipal
+	coversHost := c.Host == b.Host || wide.includes(&narrow)
+	coversOperation := c.Operation == b.Operation || c.Operation == All
+	if !coversPrincipal || !coversHost || !coversOperation {
 		return false
 	}
 	if b.PatternType == Literal && b.ResourceName == Wildcard {

@@ -95,7 +95,10 @@ func (b *Broker) applyControllerCommands(image *metadata.Image, asked []metadata
 		if errs[i] != nil {
 			continue
 		}
-		leads = leads || (c.State != nil && c.State.Leader == b.NodeID && c.State.LeaderEpoch != before[i] && len(c.State.Replicas) > 1)
+		beginsToLead := c.State != nil && c.State.Leader == b.NodeID && c.State.LeaderEpoch != before[i]
+		if beginsToLead && len(c.State.Replicas) > 1 {
+			leads = true
+		}
 		switch coordinator := b.coordinatorOf(c.Topic); {
 		case coordinator == nil:
 		case c.State == nil:
@@ -135,7 +138,11 @@ func (b *Broker) rejectStaleCommand(c *metadata.ReplicaCommand) (leaderEpoch int
 		return leaderEpoch, nil
 	}
 	role := p.Role()
-	if c.State != nil && (c.State.LeaderEpoch < role.LeaderEpoch || (c.State.LeaderEpoch == role.LeaderEpoch && c.State.PartitionEpoch <= role.PartitionEpoch)) {
+	if c.State == nil {
+		return role.LeaderEpoch, nil
+	}
+	isStaleInEpoch := c.State.LeaderEpoch == role.LeaderEpoch && c.State.PartitionEpoch <= role.PartitionEpoch
+	if c.State.LeaderEpoch < role.LeaderEpoch || isStaleInEpoch {
 		return role.LeaderEpoch, protocol.ErrStaleControllerEpoch
 	}
 	return role.LeaderEpoch, nil

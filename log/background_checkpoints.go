@@ -102,7 +102,9 @@ func (c *checkpoint) entries() (entries []PartitionOffset) {
 		}
 	}
 	for tp, failure := range m.broken {
-		if offset, ok := failure.offsets[c]; (ok || (c == d.recoveryPoints && failure.gapsBelow > 0)) && failure.Dir == d.path && m.logs[tp] == nil {
+		offset, hasOffset := failure.offsets[c]
+		hasEntry := hasOffset || (c == d.recoveryPoints && failure.gapsBelow > 0)
+		if hasEntry && failure.Dir == d.path && m.logs[tp] == nil {
 			add(tp, offset, failure.gapsBelow)
 		}
 	}

@@ -123,7 +123,8 @@ func (p *cleanerPass) mapSegment(segment CleanableSegment, txns *cleanedTransact
 		if err != nil {
 			return err
 		}
-		if !h.IsControl() && !aborted && (h.Magic < 2 || (h.RecordCount > 0 && h.LastOffset() >= p.firstDirtyOffset)) {
+		mayHaveDirtyRecords := h.Magic < 2 || (h.RecordCount > 0 && h.LastOffset() >= p.firstDirtyOffset)
+		if !h.IsControl() && !aborted && mayHaveDirtyRecords {
 			err := protocol.WalkRecords(batch, h, &records, func(r *protocol.Record) error {
 				if r.Key != nil && r.Offset >= p.firstDirtyOffset && !p.offsets.put(r.Key, r.Offset) {
 					return errMapFull
@@ -337,7 +338,8 @@ func (p *cleanerPass) filterBatch(filter *batchFilter, h *protocol.RecordBatch, 
 		return nil, keptBatch{}, false, err
 	}
 	output, kept, ok, err := filter.filter(p.output, h, batch)
-	if err != nil || !ok || cfg.Cipher == nil || h.Magic < 2 || (!protocol.IsSealed(stored) && !p.hasRoomToSeal) {
+	mustSeal := cfg.Cipher != nil && h.Magic >= 2 && (protocol.IsSealed(stored) || p.hasRoomToSeal)
+	if err != nil || !ok || !mustSeal {
 		return output, kept, ok, err
 	}
 	output, survivor := output[:len(p.output)], output[len(p.output):]

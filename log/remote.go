@@ -250,7 +250,8 @@ func (l *Log) epochsWithRemote() *LeaderEpochCache {
 // of a remote segment is used twice, and an empty replica does not take the history with it.
 func (l *Log) continueRemote(leaderEpoch int32) error {
 	store, remote := l.remotePart()
-	if remote.End <= l.LocalStartOffset() || leaderEpoch < l.LeaderEpoch() || (leaderEpoch == l.LeaderEpoch() && l.leading.Load()) {
+	isNewLeadership := leaderEpoch > l.LeaderEpoch() || (leaderEpoch == l.LeaderEpoch() && !l.leading.Load())
+	if remote.End <= l.LocalStartOffset() || !isNewLeadership {
 		return nil
 	}
 	if remote.End <= l.LogEndOffset() {

@@ -283,7 +283,7 @@ func (c *testConnection) Fetch(ctx context.Context, r *kmsg.FetchRequest) (*kmsg
 	}
 	deadline := time.Now().Add(time.Duration(r.MaxWaitMillis) * time.Millisecond)
 	topic := kmsg.NewFetchResponseTopic()
-	topic.TopicID = (protocol.UUID{1})
+	topic.TopicID = protocol.UUID{1}
 	if r.Version <= fetchVersionByNames {
 		topic.Topic, topic.TopicID = testTopic.Topic, protocol.UUID{}
 	}

@@ -496,8 +496,11 @@ func (s *Store) applyTopicState(draft *metadata.Draft, image *metadata.Image, t 
 		}
 	}
 	for _, p := range t.PartitionStates {
-		if old := known.Partition(p.Partition); old != nil && (old.LeaderEpoch > p.LeaderEpoch || (old.LeaderEpoch == p.LeaderEpoch && old.PartitionEpoch > p.ZKVersion)) {
-			continue
+		if old := known.Partition(p.Partition); old != nil {
+			isStaleInEpoch := old.LeaderEpoch == p.LeaderEpoch && old.PartitionEpoch > p.ZKVersion
+			if old.LeaderEpoch > p.LeaderEpoch || isStaleInEpoch {
+				continue
+			}
 		}
 		state := normalizePartitionState(&metadata.Partition{Replicas: p.Replicas, ISR: p.ISR, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.ZKVersion})
 		if err := draft.PutPartition(id, p.Partition, state); err != nil {

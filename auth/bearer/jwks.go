@@ -186,7 +186,9 @@ const maxCandidates = 8
 func (s *KeySet) candidateKeys(t *token, a algorithm) []publicKey {
 	var out []publicKey
 	for _, k := range s.keys {
-		if k.kind != a.kind || (a.curve != "" && k.curve != a.curve) || (k.algorithm != "" && k.algorithm != t.algorithm) {
+		hasOtherCurve := a.curve != "" && k.curve != a.curve
+		hasOtherAlgorithm := k.algorithm != "" && k.algorithm != t.algorithm
+		if k.kind != a.kind || hasOtherCurve || hasOtherAlgorithm {
 			continue
 		}
 		if t.keyID != "" && k.id != t.keyID {

@@ -48,10 +48,11 @@ func NewLogin(setting func(key string) string, module map[string]string) (*Login
 		return l, err
 	}
 	u, err := url.Parse(address)
-	if err != nil || (u.Scheme != "file" && ((u.Scheme != "https" && u.Scheme != "http") || u.Host == "")) {
+	isWeb := err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != ""
+	isFile := err == nil && u.Scheme == "file"
+	if !isWeb && !isFile {
 		return nil, errors.New(endpointKey + " must be an https, http or file URL")
 	}
-	isFile := u.Scheme == "file"
 	switch class := strings.TrimPrefix(setting(retrieverKey), "org.apache.kafka.common.security.oauthbearer."); {
 	case class == "", class == "DefaultJwtRetriever", class == "FileJwtRetriever" && isFile, class == "ClientCredentialsJwtRetriever" && !isFile:
 	default:

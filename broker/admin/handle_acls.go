@@ -73,7 +73,9 @@ func (h *Handlers) HandleCreateACLs(r *network.Request) {
 	req := r.Msg.(*kmsg.CreateACLsRequest)
 	errs := make([]error, len(req.Creations))
 	for i := range req.Creations {
-		if c := &req.Creations[i]; c.ResourceType == 0 || (c.ResourcePatternType == 0 && r.Version > 0) || c.Operation == 0 || c.PermissionType == 0 {
+		c := &req.Creations[i]
+		hasUnknownPattern := c.ResourcePatternType == 0 && r.Version > 0
+		if c.ResourceType == 0 || hasUnknownPattern || c.Operation == 0 || c.PermissionType == 0 {
 			r.HangUp(errors.New("an ACL with a field that is UNKNOWN"))
 			return
 		}
@@ -150,7 +152,9 @@ func (h *Handlers) HandleDeleteACLs(r *network.Request) {
 		r.Reply(resp)
 	}
 	for i := range req.Filters {
-		if f := &req.Filters[i]; f.ResourceType == 0 || (f.ResourcePatternType == 0 && r.Version > 0) || f.Operation == 0 || f.PermissionType == 0 {
+		f := &req.Filters[i]
+		hasUnknownPattern := f.ResourcePatternType == 0 && r.Version > 0
+		if f.ResourceType == 0 || hasUnknownPattern || f.Operation == 0 || f.PermissionType == 0 {
 			r.HangUp(errors.New("a filter of ACLs with a field that is UNKNOWN"))
 			return
 		}

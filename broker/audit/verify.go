@@ -85,7 +85,12 @@ func (v *verifier) visit(line fileLine) error {
 // isUnfinishedEntry reports whether a write of the next entry can have left the text. A power cut can leave zeros.
 func (v *verifier) isUnfinishedEntry(text []byte, isGenuine bool) bool {
 	text, prefix := bytes.TrimRight(text, "\x00"), entryPrefix(v.Last+1)
-	return v.Last >= v.head.Last && (bytes.HasPrefix(prefix, text) || (bytes.HasPrefix(text, prefix) && (isGenuine || !json.Valid(text))))
+	if v.Last < v.head.Last {
+		return false
+	}
+	endsInPrefix := bytes.HasPrefix(prefix, text)
+	endsAfterPrefix := bytes.HasPrefix(text, prefix) && (isGenuine || !json.Valid(text))
+	return endsInPrefix || endsAfterPrefix
 }
 
 func (v *verifier) noteStray(detail string) {

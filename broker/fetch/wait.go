@@ -22,7 +22,9 @@ func (f *fetch) tryCompleteLocked() bool {
 	for !f.ended {
 		f.selectPartitions()
 		enough := f.readAllPartitions()
-		if urgent := f.updateActive(); enough || urgent || f.late.Load() || (f.hasFollowerSession() && f.mustEndFollowerWait()) || !f.tryBeginWait() {
+		urgent := f.updateActive()
+		mustAnswer := enough || urgent || f.late.Load() || (f.hasFollowerSession() && f.mustEndFollowerWait())
+		if mustAnswer || !f.tryBeginWait() {
 			f.ended = true
 			return true
 		}

@@ -92,7 +92,8 @@ func (c *core) consumerHeartbeatAnswer(e *consumerHeartbeatEvent) (*kmsg.Consume
 		if req.MemberEpoch != epochJoin && c.mayComeFromSource(req.Group) {
 			return nil, nil, protocol.Errorf(protocol.ErrUnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, req.Group)
 		}
-		if req.MemberEpoch != epochJoin || c.shares[req.Group] != nil || (g != nil && g.streams != nil && len(g.streams.members) > 0) {
+		hasStreamsMembers := g != nil && g.streams != nil && len(g.streams.members) > 0
+		if req.MemberEpoch != epochJoin || c.shares[req.Group] != nil || hasStreamsMembers {
 			return nil, nil, protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a consumer group.", req.Group)
 		}
 	}

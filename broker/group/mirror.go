@@ -62,19 +62,20 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 		key := partitionKey{topic: o.Topic, partition: o.Partition}
 		old, exists := g.offsets[key]
 		exists = exists && !old.topicGone
-		isCopy := exists && old.expireTimestampMs == mirroredExpiry
+		isMirrored := exists && old.expireTimestampMs == mirroredExpiry
 		next := offsetAndMetadata{metadata: o.Metadata, commitTimestampMs: c.now.wallMs, expireTimestampMs: mirroredExpiry}
+		isCommittedHere := exists && !isMirrored && old.commitTimestampMs >= o.SinceMs
 		switch {
 		case o.IsLimit && (!exists || old.offset <= o.Offset):
 			continue
 		case o.IsLimit:
 			next = old.offsetAndMetadata
-		case !g.isUnused() || g.hasPendingOffset(key) || g.pendingCommits[key] > 0 || (exists && !isCopy && old.commitTimestampMs >= o.SinceMs):
+		case !g.isUnused() || g.hasPendingOffset(key) || g.pendingCommits[key] > 0 || isCommittedHere:
 			inUse = true
 			continue
-		case isCopy && o.OnlyForward && old.offset > o.Offset:
+		case isMirrored && o.OnlyForward && old.offset > o.Offset:
 			continue
-		case isCopy && old.offset == o.Offset && old.metadata == o.Metadata && c.now.wallMs-old.commitTimestampMs < mirroredRefresh.Milliseconds():
+		case isMirrored && old.offset == o.Offset && old.metadata == o.Metadata && c.now.wallMs-old.commitTimestampMs < mirroredRefresh.Milliseconds():
 			continue
 		}
 		next.offset, next.leaderEpoch = o.Offset, -1

@@ -309,7 +309,8 @@ func (c *core) reconcileStreamsAndAnswer(g *group, m *streamsMember, e *streamsH
 		}
 		resp.HeartbeatIntervalMillis = min(resp.HeartbeatIntervalMillis, soon)
 	}
-	if joining || (owned.isKnown() && (e.req.RebalanceTimeoutMillis != -1 || !owned.equal(m.assigned))) || e.req.MemberEpoch != epoch || !before.equal(m.assigned) {
+	memberNeedsTasks := joining || (owned.isKnown() && (e.req.RebalanceTimeoutMillis != -1 || !owned.equal(m.assigned)))
+	if memberNeedsTasks || e.req.MemberEpoch != epoch || !before.equal(m.assigned) {
 		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = taskIDs(m.assigned.active), taskIDs(m.assigned.standby), []kmsg.TaskIDs{}
 	}
 	resp.EndpointInformationEpoch = sg.endpointEpoch

@@ -110,7 +110,10 @@ func configDescribeCommand() *command {
 
 // hasExplicitValue reports whether the setting has an explicit value, not the default.
 func hasExplicitValue(c *kmsg.DescribeConfigsResponseResourceConfig) bool {
-	return (c.Source != kmsg.ConfigSourceDefaultConfig && c.Source != kmsg.ConfigSourceUnknown) || (c.Source == kmsg.ConfigSourceUnknown && !c.IsDefault)
+	if c.Source == kmsg.ConfigSourceUnknown {
+		return !c.IsDefault
+	}
+	return c.Source != kmsg.ConfigSourceDefaultConfig
 }
 
 func writeConfigs(w io.Writer, entries []ops.ConfigEntry, docs bool) error {

@@ -54,7 +54,8 @@ func (s *schemaDecoder) decode(r *kgo.Record, part serde.Part) (text json.RawMes
 		return text, part.Schema, nil
 	}
 	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
-	if _, unreachable := errors.AsType[*url.Error](err); unreachable || (isRefusal && (refusal.StatusCode == http.StatusUnauthorized || refusal.StatusCode >= 500)) {
+	isUnusable := isRefusal && (refusal.StatusCode == http.StatusUnauthorized || refusal.StatusCode >= 500)
+	if _, unreachable := errors.AsType[*url.Error](err); unreachable || isUnusable {
 		if s.url != "" {
 			return nil, name, session.WrapFailure(err, "cannot read schema %s", part.Schema)
 		}

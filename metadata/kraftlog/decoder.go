@@ -61,8 +61,8 @@ func decodeArray[T any](d *decoder, size int, read func() T) []T {
 func (d *decoder) taggedFields(fn func(tag uint32, in *decoder)) {
 	for n := d.TagCount(); n > 0 && !d.failed(); n-- {
 		tag, value := d.Tag()
-		in := (&decoder{Reader: value})
 		if fn != nil && !d.failed() {
+			in := &decoder{Reader: value}
 			fn(tag, in)
 			d.badTag = in.failed()
 		}

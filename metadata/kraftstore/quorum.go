@@ -328,7 +328,9 @@ func isNotControllerResponse(answer kmsg.Response) bool {
 	case *kmsg.RemoveRaftVoterResponse:
 		return r.ErrorCode == code
 	case *kmsg.DescribeQuorumResponse:
-		return r.ErrorCode == code || (len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && r.Topics[0].Partitions[0].ErrorCode == int16(protocol.ErrNotLeaderOrFollower))
+		hasOnePartition := len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1
+		isNotLeader := hasOnePartition && r.Topics[0].Partitions[0].ErrorCode == int16(protocol.ErrNotLeaderOrFollower)
+		return r.ErrorCode == code || isNotLeader
 	}
 	return false
 }

@@ -67,10 +67,8 @@ func fill(r *rand.Rand, v reflect.Value) {
 		}
 	case reflect.Interface:
 		errs := []error{nil, protocol.ErrUnknownTopicOrPartition, protocol.Errorf(protocol.ErrInvalidConfig, "why")}
-		if true {
-			if err := errs[r.IntN(3)]; err != nil {
-				v.Set(reflect.ValueOf(err))
-			}
+		if err := errs[r.IntN(3)]; err != nil {
+			v.Set(reflect.ValueOf(err))
 		}
 	}
 }

@@ -28,7 +28,9 @@ type Batch struct {
 
 // canJoin reports whether two batches can be merged. See offsetSpan.canJoin.
 func (b *Batch) canJoin(next *Batch) bool {
-	return b.Last+1 == next.First && ((b.State.isFinal() && next.State.isFinal()) || (b.State == next.State && b.Deliveries == next.Deliveries))
+	areFinal := b.State.isFinal() && next.State.isFinal()
+	areAlike := b.State == next.State && b.Deliveries == next.Deliveries
+	return b.Last+1 == next.First && (areFinal || areAlike)
 }
 
 // NoOffset is the start offset of a State that has none yet.

@@ -94,7 +94,8 @@ func ParseSize(s string) (int64, bool) {
 		return 0, false
 	}
 	power := strings.IndexByte("bkmgtp", unit[0])
-	if power < 0 || (power == 0 && unit != "b") || (power > 0 && unit[1:] != "" && unit[1:] != "b" && unit[1:] != "ib") {
+	isMultiple := power > 0 && (unit[1:] == "" || unit[1:] == "b" || unit[1:] == "ib")
+	if unit != "b" && !isMultiple {
 		return 0, false
 	}
 	n *= math.Pow(1024, float64(power))

@@ -168,7 +168,9 @@ func (c *Validator) isAmong(values map[string]bool, v *document.Value) bool {
 	number, _ := strconv.ParseFloat(v.Text, 64)
 	// Compare numerically, so that 1.0 equals 1. Above 2^53 that is unsafe, because a float64 cannot tell integers apart.
 	for text := range values {
-		if other, err := strconv.ParseFloat(text, 64); !c.spend(valueSteps+len(text)) || (err == nil && other == number && math.Abs(number) < 1<<53) {
+		other, err := strconv.ParseFloat(text, 64)
+		isEqual := err == nil && other == number && math.Abs(number) < 1<<53
+		if !c.spend(valueSteps+len(text)) || isEqual {
 			return true
 		}
 	}

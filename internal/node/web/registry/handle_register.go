@@ -88,7 +88,8 @@ func (c *apiRequest) readSchemaBody() (s submittedSchema, err error) {
 	if err := c.withFreshState(func(state *State) error { previous = state.latestVersion(c.subject); return nil }); err != nil {
 		return s, err
 	}
-	if previous == nil || !registers || s.id != 0 || len(s.references) > 0 || (body.Type != "" && body.Type != previous.Schema.Type) {
+	hasPreviousOfType := previous != nil && (body.Type == "" || body.Type == previous.Schema.Type)
+	if !hasPreviousOfType || !registers || s.id != 0 || len(s.references) > 0 {
 		return s, errorf(codeInvalidSchema, "Empty schema")
 	}
 	s.kind, s.text, s.references = previous.Schema.Type, previous.Schema.Text, slices.Clone(previous.Schema.References)

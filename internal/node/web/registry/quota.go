@@ -26,7 +26,7 @@ func (m *workMeter) set(works bool) (worked bool) {
 	if worked = !m.since.IsZero(); worked {
 		m.used += now.Sub(m.since)
 	}
-	m.since = (time.Time{})
+	m.since = time.Time{}
 	if works {
 		m.since = now
 	}

@@ -128,7 +128,9 @@ func (s *schemaAccess) versionInSubject(id int, subject string) (int, error) {
 		return 0, err
 	}
 	found, err := s.registry.LookupSchema(ctx, subject, schema)
-	if refusal, ok := errors.AsType[*sr.ResponseError](err); (ok && refusal.StatusCode == http.StatusNotFound) || (err == nil && found.ID != id) {
+	refusal, isRefusal := errors.AsType[*sr.ResponseError](err)
+	isAbsent := isRefusal && refusal.StatusCode == http.StatusNotFound
+	if isAbsent || (err == nil && found.ID != id) {
 		return 0, errorf(codeSchemaNotFound, "The schema %d is not a version of the subject %.300s", id, subject)
 	}
 	return found.Version, err
