@@ -38,7 +38,7 @@ func (l *Log) validateAppend(v *protocol.Validator, a *GroupAppend, cfg *Config,
 
 // emptyAppendInfo returns the AppendInfo for an append that wrote nothing.
 func (l *Log) emptyAppendInfo() AppendInfo {
-	return AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTime: -1, MaxTimestamp: -1, LogStartOffset: l.EarliestOffset(), LeaderEpoch: -1}
+	return AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTime: -1, MaxTimestamp: -1, LogStartOffset: l.LogStartOffset(), LeaderEpoch: -1}
 }
 
 func validateSettings(tp protocol.TopicPartition, cfg *Config, opts *AppendOptions, nowMs int64) protocol.ValidateSettings {

@@ -161,7 +161,7 @@ func (w *groupWriter) append(a *GroupAppend) error {
 		}
 	}
 	a.Info = AppendInfo{
-		FirstOffset: first, LastOffset: r.LastOffset, LogAppendTime: r.LogAppendTimeMs, LogStartOffset: l.EarliestOffset(),
+		FirstOffset: first, LastOffset: r.LastOffset, LogAppendTime: r.LogAppendTimeMs, LogStartOffset: l.LogStartOffset(),
 		MaxTimestamp: r.MaxTimestamp, RecordCount: int(r.RecordCount), Size: len(r.Batches), LeaderEpoch: a.Options.LeaderEpoch,
 	}
 	if w.gathered == 0 && w.segment.size.Load() == 0 {

@@ -320,7 +320,7 @@ func (l *Log) takeOffline(failure *StorageError) error {
 }
 
 // LocalStartOffset is the first offset that this replica has on its disk: Kafka's local log start offset (KIP-405). A tiered
-// partition has older records in the object store, so clients are told [Log.EarliestOffset].
+// partition has older records in the object store, so clients are told [Log.LogStartOffset].
 func (l *Log) LocalStartOffset() int64 { return l.logStartOffset.Load() }
 
 // HighWatermark is the first offset not known to be on every in-sync replica.

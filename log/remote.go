@@ -81,7 +81,8 @@ func (l *Log) WakeReaders() {
 	}
 }
 
-// remotePart returns zero offsets, and maybe no Remote, if the partition has never had a remote segment or a deletion as a tiered one.
+// remotePart returns zero offsets, and maybe no Remote, if the partition has never had a remote segment or a deletion as a
+// tiered one.
 func (l *Log) remotePart() (Remote, RemoteOffsets) {
 	if r := l.manager.remote.Load(); r != nil {
 		return *r, (*r).Offsets(l)
@@ -89,8 +90,9 @@ func (l *Log) remotePart() (Remote, RemoteOffsets) {
 	return nil, RemoteOffsets{}
 }
 
-// EarliestOffset is the log start offset that clients see. It differs from [Log.LocalStartOffset] only for a tiered partition.
-func (l *Log) EarliestOffset() int64 {
+// LogStartOffset is the first offset that clients can read, as in Apache Kafka. It differs from [Log.LocalStartOffset] only for a
+// tiered partition.
+func (l *Log) LogStartOffset() int64 {
 	local := l.LocalStartOffset() // first: records are in a remote segment before they leave the log
 	_, remote := l.remotePart()
 	return remote.earliest(local)
@@ -106,14 +108,14 @@ func (o RemoteOffsets) earliest(localStart int64) int64 {
 // ReadForFollower is [Log.ReadLocal] up to the log end. Below the local part it answers OFFSET_MOVED_TO_TIERED_STORAGE.
 func (l *Log) ReadForFollower(offset int64, maxBytes int, minOneBatch bool) (FetchData, error) {
 	data, err := l.ReadLocal(offset, maxBytes, UpToLogEnd, minOneBatch)
-	if err != nil && offset < data.LogStartOffset && offset >= l.EarliestOffset() {
+	if err != nil && offset < data.LogStartOffset && offset >= l.LogStartOffset() {
 		err = protocol.ErrOffsetMovedToTieredStorage
 	}
 	return data, err
 }
 
-// ReadForClient is [Log.ReadLocal] for all offsets from [Log.EarliestOffset] on. With a [PendingError], the offsets of the result are
-// valid. The argument reader names the principal.
+// ReadForClient is [Log.ReadLocal] for all offsets from [Log.LogStartOffset] on. With a [PendingError], the offsets of the
+// result are valid. The argument reader names the principal.
 func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch bool, reader string) (FetchData, error) {
 	data, err := l.ReadLocal(offset, maxBytes, upTo, minOneBatch)
 	localStart := data.LogStartOffset
@@ -245,9 +247,9 @@ func (l *Log) epochsWithRemote() *LeaderEpochCache {
 	return all
 }
 
-// continueRemote prepares a log that is about to lead. If the log lacks records that were copied, or has others at their offsets,
-// it begins again where the remote segments end. That happens after an unclean election, a power cut or the loss of a disk. So no offset
-// of a remote segment is used twice, and an empty replica does not take the history with it.
+// continueRemote prepares a log that is about to lead. If the log lacks records that were copied, or has others at their
+// offsets, it begins again where the remote segments end. That happens after an unclean election, a power cut or the loss
+// of a disk. So no offset of a remote segment is used twice, and an empty replica does not take the history with it.
 func (l *Log) continueRemote(leaderEpoch int32) error {
 	store, remote := l.remotePart()
 	isNewLeadership := leaderEpoch > l.LeaderEpoch() || (leaderEpoch == l.LeaderEpoch() && !l.leading.Load())

@@ -2,7 +2,7 @@ package log
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// OffsetForClient is [Log.OffsetForTimestamp] for all offsets from [Log.EarliestOffset] on. The error may be a [PendingError]. The
+// OffsetForClient is [Log.OffsetForTimestamp] for all offsets from [Log.LogStartOffset] on. The error may be a [PendingError]. The
 // argument reader names the principal.
 func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (TimestampOffset, error) {
 	// The log comes first: records that leave it during the search are then below localStart.

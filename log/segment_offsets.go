@@ -19,7 +19,7 @@ func (l *Log) SegmentOffsetsBefore(timestamp int64, maxCount int, upTo UpTo) ([]
 	start := l.logStartOffset.Load()
 	type place struct{ offset, time int64 }
 	places := make([]place, 0, len(segments)+1)
-	if earliest := l.EarliestOffset(); earliest < start {
+	if earliest := l.LogStartOffset(); earliest < start {
 		places = append(places, place{earliest, 0}) // the remote segments count as one old segment
 	}
 	for _, s := range segments {

@@ -13,7 +13,7 @@ func (p *Partition) LowWatermark() (int64, error) {
 	if err != nil {
 		return -1, err
 	}
-	low := l.EarliestOffset()
+	low := l.LogStartOffset()
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()
 	if p.leader == nil {

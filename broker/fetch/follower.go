@@ -88,7 +88,7 @@ func (f *fetch) redirectToRackReplica(image *metadata.Image, partition *replicat
 func (f *fetch) setResponseOffsets(out *protocol.FetchResponsePartition, l *log.Log) {
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = l.HighWatermark(), l.LastStableOffset(), l.LocalStartOffset()
 	if !f.replica {
-		out.LogStartOffset = l.EarliestOffset()
+		out.LogStartOffset = l.LogStartOffset()
 	}
 }
 

@@ -10,7 +10,8 @@ import (
 // mirroredExpiry is the expiry time that marks an offset as copied by a mirror. Any commit of a client replaces the mark.
 const mirroredExpiry = math.MaxInt64 - 1279
 
-// mirroredRefresh is the age at which an unchanged mirrored offset is written again, so that its retention begins when the mirror ends.
+// mirroredRefresh is the age at which an unchanged mirrored offset is written again, so that its retention begins when the
+// mirror ends.
 const mirroredRefresh = time.Hour
 
 // MirroredOffset is an offset for [Coordinator.CommitMirrored].

@@ -301,7 +301,7 @@ func (p *produce) onAppended(partition *replication.Partition, info *log.AppendI
 	if err != nil {
 		p.h.Metrics.CountFailedProduce(partition, err)
 		if l, logErr := partition.Log(); logErr == nil && refusedByLog(err) {
-			out.LogStartOffset = l.EarliestOffset()
+			out.LogStartOffset = l.LogStartOffset()
 		}
 		return err
 	}

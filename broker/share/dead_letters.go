@@ -122,7 +122,7 @@ func (w *deadLetterWriter) write(d *locks.DeadLetters) error {
 		if err != nil {
 			return err
 		}
-		at = max(at, l.EarliestOffset())
+		at = max(at, l.LogStartOffset())
 		data, err := l.ReadForClient(at, deadLetterBatchSize, log.UpToHighWatermark, true, "")
 		if log.AwaitPending(w.ctx, err) {
 			continue

@@ -426,7 +426,7 @@ func (p *sharedPartition) acquire(r *network.Request, a locks.Acquisition, maxBy
 		data, err := l.ReadForClient(from, readBytes, upTo, true, r.Session.Principal.Name)
 		if errors.Is(err, protocol.ErrOffsetOutOfRange) {
 			p.adaptToLogBounds(l)
-			if from >= l.EarliestOffset() && from <= l.LogEndOffset() {
+			if from >= l.LogStartOffset() && from <= l.LogEndOffset() {
 				return acquiredRecords{}, nil // not replicated yet
 			}
 			continue
@@ -490,7 +490,7 @@ func (p *sharedPartition) adaptToLogBounds(l *log.Log) {
 		p.rewindStoredState(end)
 		return
 	}
-	p.core.LogStartsAt(l.EarliestOffset())
+	p.core.LogStartsAt(l.LogStartOffset())
 	lost := p.core.EndOffset() > end
 	p.mu.Unlock()
 	if lost {

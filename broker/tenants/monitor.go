@@ -189,8 +189,9 @@ func (m *Monitor) keepPeers(ids []int32) {
 	}
 }
 
-// ledBytes returns the footprint of the partitions that this broker leads, times their replicas, plus their remote segments. The sizes of
-// followers are not used, so that a reassignment or a broker that is down does not change the figure of a tenant.
+// ledBytes returns the footprint of the partitions that this broker leads, times their replicas, plus their remote
+// segments. The sizes of followers are not used, so that a reassignment or a broker that is down does not change the
+// figure of a tenant.
 func (m *Monitor) ledBytes() bytesByPrefix {
 	rules, stored := m.currentRules(), bytesByPrefix{}
 	if len(rules.Tenants) == 0 {

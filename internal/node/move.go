@@ -242,7 +242,8 @@ func (m *migratingStore) followedPosition() followedPosition {
 	return f
 }
 
-// savePosition writes the result of followedPosition to the disk. A failure is not fatal: a broker runs on when one of its disks has failed.
+// savePosition writes the result of followedPosition to the disk. A failure is not fatal: a broker runs on when one of its
+// disks has failed.
 func (m *migratingStore) savePosition() {
 	if err := m.followedPosition().write(m.dir); err != nil {
 		m.logger.Warn("Cannot record how far this broker has followed the metadata log", "err", err)

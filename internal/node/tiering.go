@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 
-// openTiering connects the logs to the remote segments that the metadata lists. It comes before the broker subscribes to the metadata, so
-// that a new leader knows all remote segments of the old one.
+// openTiering connects the logs to the remote segments that the metadata lists. It comes before the broker subscribes to
+// the metadata, so that a new leader knows all remote segments of the old one.
 func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error {
 	if objects != nil && n.operatorKeys == nil && n.store.Image().OperatorKey() == "" {
 		n.logger.Warn("The cluster has no key, so the object store gets records in clear, and no users or other secrets", "do", "barnabas key create FILE")

@@ -151,8 +151,8 @@ func TestRetentionCountsBothPartsAndNeedsNoStore(t *testing.T) {
 	p.produce(4, 1000)
 	for _, kept := range []int64{10, 7, 4, 2, 0} {
 		p.config.RetentionSize = kept * size
-		if p.passMinute(); p.log.EarliestOffset() != 10-kept || p.log.Size() != min(kept, 4)*size {
-			t.Errorf("with room for %d batches the partition starts at %d, and has %d bytes on the disk", kept, p.log.EarliestOffset(), p.log.Size())
+		if p.passMinute(); p.log.LogStartOffset() != 10-kept || p.log.Size() != min(kept, 4)*size {
+			t.Errorf("with room for %d batches the partition starts at %d, and has %d bytes on the disk", kept, p.log.LogStartOffset(), p.log.Size())
 		}
 	}
 }

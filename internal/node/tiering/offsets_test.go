@@ -27,7 +27,7 @@ func TestSearchFindsNoExpiredRecord(t *testing.T) {
 	_, err := p.CopyOnce(t.Context())
 	p.must(err)
 	if got := p.search(log.TimestampMax).Offset; got != -1 {
-		t.Errorf("offset %d, and the log starts at %d", got, p.log.EarliestOffset())
+		t.Errorf("offset %d, and the log starts at %d", got, p.log.LogStartOffset())
 	}
 }
 

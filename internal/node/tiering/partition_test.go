@@ -156,7 +156,7 @@ func (p *tieredPartition) offload() {
 
 // readAll returns what a consumer gets from the earliest offset on.
 func (p *tieredPartition) readAll(maxBytes int) (all []byte, _ error) {
-	for offset := p.log.EarliestOffset(); offset < p.log.HighWatermark(); {
+	for offset := p.log.LogStartOffset(); offset < p.log.HighWatermark(); {
 		data, err := p.log.ReadForClient(offset, maxBytes, log.UpToHighWatermark, true, "reader")
 		if log.AwaitPending(p.t.Context(), err) {
 			continue

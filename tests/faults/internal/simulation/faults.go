@@ -431,10 +431,10 @@ func (f *faults) deleteRecords() bool {
 		return false
 	}
 	l, _, err := p.Leader(-1)
-	if err != nil || l.HighWatermark() <= l.EarliestOffset() {
+	if err != nil || l.HighWatermark() <= l.LogStartOffset() {
 		return false
 	}
-	offset := l.EarliestOffset() + 1 + b.world.rand.Int64N(l.HighWatermark()-l.EarliestOffset())
+	offset := l.LogStartOffset() + 1 + b.world.rand.Int64N(l.HighWatermark()-l.LogStartOffset())
 	h.deletable = max(h.deletable, offset)
 	if f.cluster.tiered != nil {
 		b.deleteRemoteRecords(p, offset)

@@ -115,7 +115,7 @@ func (c *connection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsRequest) 
 	if p := c.to.replicas.Get(r.Topics[0].Topic, asked.Partition); p != nil {
 		var l *log.Log
 		if l, _, err = p.Leader(asked.CurrentLeaderEpoch); err == nil {
-			answer.Offset = map[int64]int64{log.TimestampLatest: l.LogEndOffset(), log.TimestampEarliest: l.EarliestOffset(),
+			answer.Offset = map[int64]int64{log.TimestampLatest: l.LogEndOffset(), log.TimestampEarliest: l.LogStartOffset(),
 				log.TimestampEarliestLocal: l.LocalStartOffset()}[asked.Timestamp]
 			if replication.AsksForProducers(asked) {
 				err = replication.AttachProducers(l, &answer)

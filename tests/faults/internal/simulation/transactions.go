@@ -103,7 +103,7 @@ func (k *checker) checkTransactions(b *broker, p *replication.Partition, l *log.
 	if l.LastStableOffset() != l.HighWatermark() {
 		k.fail("broker %d: partition %d is stable up to offset %d of %d, and no transaction is open", b.id, p.Partition, l.LastStableOffset(), l.HighWatermark())
 	}
-	for offset := l.EarliestOffset(); offset < l.HighWatermark(); {
+	for offset := l.LogStartOffset(); offset < l.HighWatermark(); {
 		data, err := k.cluster.readForClient(l, offset, log.UpToLastStable)
 		if err != nil {
 			k.fail("%v cannot be read from offset %d: %v", l.Partition(), offset, err)
