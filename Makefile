@@ -8,7 +8,7 @@ BIN     ?= bin/barnabas
 
 .NOTPARALLEL: # tests measure, and tools come before what uses them
 
-.PHONY: build run cluster test check clean help help-tests
+.PHONY: build run cluster test test-peers check clean help help-tests
 
 build: ## the one static binary, bin/barnabas
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/barnabas
@@ -19,14 +19,16 @@ run: build ## a broker on port 9092 with data in the default directory
 cluster: build ## three brokers on this machine, until interrupted; it says how to use them
 	./$(BIN) dev-cluster
 
-test: tools check deploy-test interop-short security-short conformance-short diskdiff suites-short faults-short torture-short robustness-short ## all that CI runs; Go, make and git are all it needs
+test: check go-tests ## checks, and all Go tests that need only Go: no root, no other program
 
-check: fmt vet vet-others lint race allocations ## format, vet, lint, tests with the race detector
+test-peers: tools race deploy-test interop-short security-short conformance-short diskdiff suites-short faults-short torture-short robustness-short ## the rest of CI: the race detector, Java, Python, Kerberos, images; installs them as root or by sudo
+
+check: fmt vet vet-others lint ## format, vet, lint
 
 clean: ## removes bin/ and dist/
 	rm -rf bin dist
 
-MAIN := run build cluster test check unit bench release clean help-tests
+MAIN := run build cluster test test-peers check unit bench release clean help-tests
 HELP := awk -F ':.*\#\# ' -v main='$(MAIN)'
 
 help:
@@ -36,7 +38,7 @@ help-tests: ## all other targets, by group
 	@$(HELP) '/^##@/ { print gap substr($$0, 5); gap = "\n" } /^[a-z]/ && NF == 2 && !index(" " main " ", " " $$1 " ") { printf "  %-20s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 ##@ Go code
-.PHONY: tools fmt vet vet-others portable lint vulnerabilities unit race allocations fuzz
+.PHONY: tools fmt vet vet-others portable lint vulnerabilities go-tests unit race fuzz
 
 tools: ## installs every program, header and module that tests use (internal/testkit/tools): from Debian's or Ubuntu's packages, as root or by sudo
 	@$(GO) run ./tests/tools/install
@@ -44,8 +46,9 @@ tools: ## installs every program, header and module that tests use (internal/tes
 fmt: ## fails if a file is not gofmt-clean
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "not gofmt-clean:"; echo "$$out"; exit 1; fi
 
+# The build tag "peers" adds the tests that need other programs, and leaves no file out.
 vet: ## go vet
-	$(GO) vet ./...
+	$(GO) vet -tags peers ./...
 
 vet-others: ## checks that the program and brokertest compile for macOS and Windows too
 	$(GO) run ./tests/tools/othersystems
@@ -54,16 +57,21 @@ portable: ## brokertest with what is written for other systems than Linux, on Li
 	$(GO) test -tags portable -count=1 ./brokertest
 
 lint: ## staticcheck, at the version that go.mod's tool line names
-	$(GO) tool staticcheck ./...
+	$(GO) tool staticcheck -tags peers ./...
 
-# Not a tool of go.mod: the scanner is no part of make test, and needs its database. VULNERABILITIES_FLAGS="-db file:///DIR" names a copy.
+# Not a tool of go.mod: the scanner is no part of the tests, and needs its database. VULNERABILITIES_FLAGS="-db file:///DIR" names a copy.
 GOVULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(VULNERABILITIES_FLAGS)
 
 vulnerabilities: ## govulncheck: known vulnerabilities that the code can reach, also in the shell of the image
 	$(GOVULNCHECK) ./...
 	cd deploy && $(GOVULNCHECK) ./shell
 
-unit: ## tests without the race detector, and the invariants on
+go-tests: ## the tests of make test, each once
+	$(GO) test -vet=off -count=1 ./...
+	cd deploy && $(GO) test -vet=off -count=1 ./...
+	cd deploy/helm && $(GO) test -vet=off -count=1 ./...
+
+unit: ## tests that need only Go, with the invariants on; what has passed and not changed is not run again
 	$(GO) test -tags invariants ./...
 
 # hashicorp/raft 1.7.3 has a data race when the address of a peer changes: updateLastAppended reads the peer's id without the lock under which
@@ -72,14 +80,11 @@ unit: ## tests without the race detector, and the invariants on
 # That could miss a change, but zkstore reads everything again after each lost connection.
 RACE := -race -gcflags=github.com/hashicorp/raft=-race=false -gcflags=github.com/go-zookeeper/zk=-race=false
 
-race: ## tests with the race detector. Up to three failed tests run once more, and are listed as unsteady if they pass then; a data race always fails
+race: ## tests with the race detector, also those that need other programs. Up to three failed tests run once more, and are listed as unsteady if they pass then; a data race always fails
 	@mkdir -p bin && rm -f bin/unsteady-tests
 	$(GO) tool gotestsum --format standard-quiet --hide-summary skipped --rerun-fails=1 --rerun-fails-max-failures=3 --rerun-fails-abort-on-data-race \
-		--rerun-fails-run-root-test --rerun-fails-report bin/unsteady-tests --packages ./... -- $(RACE) -timeout 20m
+		--rerun-fails-run-root-test --rerun-fails-report bin/unsteady-tests --packages ./... -- $(RACE) -tags peers -vet=off -timeout 20m
 	@if [ -s bin/unsteady-tests ]; then echo "unsteady, each is a fault to be found:"; cat bin/unsteady-tests; fi
-
-allocations: ## what must allocate nothing, without the race detector, under which pools forget at random
-	$(GO) test -run Alloc ./...
 
 fuzz: ## each family of decoders for FUZZTIME minutes (default 10); FUZZFLAGS names families
 	./tests/fuzz.sh $(or $(FUZZTIME),10) $(FUZZFLAGS)
@@ -103,7 +108,7 @@ release: ## empties dist/, and writes programs, packages, images, chart and test
 	cd deploy && $(GO) run ./release -version '$(VERSION)' -out ../dist -key '$(abspath $(RELEASE_KEY))' -image '$(IMAGE)'
 
 release-test: ## installs and starts what make release has written, with the same VERSION and IMAGE; needs root and micromamba
-	cd deploy && $(GO) test -count=1 -v -timeout 30m -run '^TestRelease$$' . -release '$(VERSION)' -release.image '$(IMAGE)'
+	cd deploy && $(GO) test -tags peers -count=1 -v -timeout 30m -run '^TestRelease$$' . -release '$(VERSION)' -release.image '$(IMAGE)'
 
 # The test broker for other languages (docs/guides/testing.md). They are for this machine, unless the command line has PLATFORMS=linux/amd64,darwin/arm64
 # or the like. PROGRAM=FILE packs a program that is built already.
@@ -125,7 +130,7 @@ manifests: ## deploy/kubernetes, rendered from the Helm chart
 	cd deploy/helm && $(GO) run .
 
 deploy-test: ## what these write, run on this machine or decoded by Kubernetes' types
-	cd deploy && $(GO) vet ./... && $(GO) test -count=1 ./...
-	cd deploy/helm && $(GO) test -count=1 ./...
+	cd deploy && $(GO) vet -tags peers ./... && $(GO) test -tags peers -count=1 ./...
+	cd deploy/helm && $(GO) test -tags peers -count=1 ./...
 
 include tests/tests.mk

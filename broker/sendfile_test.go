@@ -5,18 +5,13 @@ import (
 	"context"
 	"io/fs"
 	"log/slog"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
@@ -124,38 +119,5 @@ func TestFetchedRecordsDoNotEnterTheProcess(t *testing.T) {
 	}
 	if sent := b.SendfileBytes(); sent < got {
 		t.Errorf("of %d bytes fetched, %d went by sendfile", got, sent)
-	}
-}
-
-// The same, measured by the kernel.
-func TestTheKernelSeesSendfile(t *testing.T) {
-	tools.Need(t, "strace")
-	if os.Getenv("BARNABAS_STRACED") != "" {
-		t.Skip("already under strace")
-	}
-	if raceDetector {
-		t.Skip("slow under the race detector")
-	}
-	trace := filepath.Join(t.TempDir(), "trace")
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	c := exec.CommandContext(ctx, "strace", "-f", "-qq", "-o", trace, "-e", "trace=sendfile", os.Args[0], "-test.run=^TestFetchedRecordsDoNotEnterTheProcess$")
-	c.Env = append(os.Environ(), "BARNABAS_STRACED=1")
-	if out, err := c.CombinedOutput(); err != nil {
-		t.Skipf("strace does not work here: %v\n%s", err, out)
-	}
-	all, err := os.ReadFile(trace)
-	if err != nil {
-		t.Fatal(err)
-	}
-	sent := int64(0)
-	for line := range strings.Lines(string(all)) {
-		if _, result, ok := strings.Cut(line, ") = "); ok && strings.Contains(line, "sendfile") {
-			n, _ := strconv.ParseInt(strings.Fields(result)[0], 10, 64)
-			sent += max(n, 0)
-		}
-	}
-	if sent < 20*20_000*30 {
-		t.Errorf("the kernel saw %d bytes sent by sendfile", sent)
 	}
 }

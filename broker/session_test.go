@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
-	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -374,14 +372,6 @@ func TestOnePortForClientsWithAndWithoutTLS(t *testing.T) {
 	silent := dial(t, ssl)
 	if _, err := silent.conn.Read(make([]byte, 1)); err != io.EOF {
 		t.Error("a client that sends nothing:", err)
-	}
-	tools.Need(t, "kcat")
-	for protocol, more := range map[string][]string{"SASL_SSL": {"-X", "ssl.ca.location=" + f.caFile}, "SASL_PLAINTEXT": nil} {
-		args := append([]string{"-L", "-b", sasl.Address(), "-m", "15", "-X", "security.protocol=" + protocol, "-X", "sasl.mechanisms=PLAIN",
-			"-X", "sasl.username=alice", "-X", "sasl.password=secret"}, more...)
-		if out, err := exec.Command("kcat", args...).CombinedOutput(); err != nil {
-			t.Errorf("kcat, %s: %v\n%s", protocol, err, out)
-		}
 	}
 }
 

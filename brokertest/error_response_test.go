@@ -3,29 +3,20 @@ package brokertest
 import (
 	"bytes"
 	"encoding/hex"
-	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"reflect"
 	"strings"
 	"testing"
 
-	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/protocol"
-	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-var update = flag.String("update", "", "class path of Apache Kafka's Java client 4.4, to write testdata/error_responses.txt with")
 
 const apacheErrorResponses = "testdata/error_responses.txt"
 
 // The file has Apache's responses to requests for COORDINATOR_NOT_AVAILABLE, in each version that Apache Kafka 4.4 reads.
 func TestErrorResponsesAreApaches(t *testing.T) {
-	if *update != "" {
-		writeErrorResponses(t, *update)
-	}
 	file, err := os.ReadFile(apacheErrorResponses)
 	if err != nil {
 		t.Fatal(err)
@@ -83,29 +74,4 @@ func unhex(t testing.TB, s string) []byte {
 		t.Fatal(err)
 	}
 	return b
-}
-
-func writeErrorResponses(t *testing.T, classPath string) {
-	var requests []string
-	for _, api := range schema.All() {
-		m := kmsg.RequestForKey(api.Key)
-		if m == nil || noErrorResponse[api.Key] {
-			continue
-		}
-		for version := api.Min; version <= min(api.Max, m.MaxVersion()); version++ {
-			req := sweep.Request(api.Key, version, "n")
-			req.SetVersion(version)
-			requests = append(requests, fmt.Sprintf("%d %d %x\n", api.Key, version, req.AppendTo(nil)))
-		}
-	}
-	cmd := exec.CommandContext(t.Context(), "java", "-cp", classPath, "testdata/ErrorResponses.java")
-	cmd.Stdin = strings.NewReader(strings.Join(requests, ""))
-	cmd.Stderr = os.Stderr
-	answered, err := cmd.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(apacheErrorResponses, answered, 0o644); err != nil {
-		t.Fatal(err)
-	}
 }

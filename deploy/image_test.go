@@ -1,3 +1,5 @@
+//go:build peers
+
 // Package deploy_test runs what `make image` and `make packages` write, on this machine, without a
 // container daemon and without systemd as process 1.
 package deploy_test

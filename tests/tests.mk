@@ -35,20 +35,20 @@ kafkadisk: ## Apache Kafka's tools and broker over our data directories, and our
 	go run ./tests/compat/kafkadisk $(KAFKADISK_FLAGS)
 
 kraft-store: ## the suite of metadata stores under a controller of Apache Kafka; it prints each exception
-	go test ./tests/compat/kraft -run TestStoreKeepsItsContractUnderApache -count=1 -v -args -contract
+	go test -tags peers ./tests/compat/kraft -run TestStoreKeepsItsContractUnderApache -count=1 -v -args -contract
 
 .PHONY: zookeeper-rights
 zookeeper-rights: ## 20,000 ACLs and 1,000 changes with cut connections and killed brokers; a revocation while 10,000 partitions are deleted
-	go test -count=1 -v -timeout 30m ./zkstore -run 'CachesEqualZooKeeper|DeletionHoldsUpNo' -rights.full
+	go test -tags peers -count=1 -v -timeout 30m ./zkstore -run 'CachesEqualZooKeeper|DeletionHoldsUpNo' -rights.full
 
 zookeeper-upgrade: ## a Barnabas among brokers of Apache Kafka that keep an old inter.broker.protocol.version, until it is raised
-	go test -count=1 -v ./tests/compat/zookeeper -run TopicsWithoutIDs -long
+	go test -tags peers -count=1 -v ./tests/compat/zookeeper -run TopicsWithoutIDs -long
 
 ##@ Real clients and tools
 .PHONY: interop interop-short interop-apache suites suites-encrypted suites-short kraft-suites newclient works-with test-broker-clients minio
 
 minio: ## the suite for object stores against MinIO; needs micromamba
-	go test ./internal/node/objectstore -count=1 -run TestMinIO -v -minio
+	go test -tags peers ./internal/node/objectstore -count=1 -run TestMinIO -v -minio
 
 interop: ## every peer, every codec, against Barnabas
 	go run ./tests/compat/interop $(INTEROP_FLAGS)
@@ -76,10 +76,10 @@ newclient: ## the Java clients of Apache Kafka 4.4.0: their warnings, a change o
 	go run ./tests/compat/newclient
 
 works-with: ## Kafka Connect, MirrorMaker 2, an exporter and a terminal interface; WORKS_WITH_FLAGS="-broker apache-4.4.0" tests the tests
-	go test -count=1 -v -timeout 30m ./tests/compat/interop/workswith -peers $(WORKS_WITH_FLAGS)
+	go test -tags peers -count=1 -v -timeout 30m ./tests/compat/interop/workswith -peers $(WORKS_WITH_FLAGS)
 
-test-broker-clients: ## librdkafka and Apache Kafka's client meet each rule and event of the test broker; go test runs a sample
-	go test -count=1 -v ./tests/compat/testbroker -run PackageWith -timeout 30m -all
+test-broker-clients: ## librdkafka and Apache Kafka's client meet each rule and event of the test broker; make test-peers runs a sample
+	go test -tags peers -count=1 -v ./tests/compat/testbroker -run PackageWith -timeout 30m -all
 
 ##@ Faults
 .PHONY: faults scenarios faults-short soak simulation planted-bugs explore torture torture-short torture-apache robustness robustness-short
@@ -108,7 +108,7 @@ mirror-faults: ## two clusters and a mirror for an hour: kills, unclean election
 	go run ./tests/faults/mirror -d 1h $(MIRROR_FLAGS)
 
 mirror-moves: ## running applications of three clients are switched to a mirror, from Apache Kafka and from Barnabas
-	go test -count=1 -v -timeout 1h ./tests/compat/mirror -sources apache-4.4.0,apache-3.9.2,barnabas
+	go test -tags peers -count=1 -v -timeout 1h ./tests/compat/mirror -sources apache-4.4.0,apache-3.9.2,barnabas
 
 soak: ## the scenario soak: faults of all kinds for two hours, or with SOAK_FLAGS="-d 20m" for less; needs root
 	$(FAULTS) soak $(SOAK_FLAGS)
@@ -177,7 +177,7 @@ memory: ## what each API takes of the heap for requests of up to a megabyte: 64 
 ##@ Schema registry
 .PHONY: schemas schemas-outside schemas-karapace schemas-bench schemas-lookups schemas-cost rest-model rest-stream
 
-SCHEMAS := go test -count=1 -v -timeout 30m
+SCHEMAS := go test -tags peers -count=1 -v -timeout 30m
 # A Python that can import Karapace; tests/compat/schemas/install-karapace.sh makes one.
 KARAPACE ?= $(error KARAPACE is not set; see tests/compat/schemas/install-karapace.sh)
 
@@ -213,7 +213,7 @@ security-walk: ## the walk of docs/guides/security.md with Apache's own tools, a
 	go run ./tests/security/walk
 
 cluster-walk: ## what make cluster starts, used by kcat and a Java consumer group while each broker is killed and started again
-	go test ./tests/faults -run DevCluster -dev-cluster -v
+	go test -tags peers ./tests/faults -run DevCluster -dev-cluster -v
 
 machines: ## docs/guides/cluster.md as written, on machines in network namespaces, while a producer goes on; needs root
 	go run ./tests/docs/machines $(MACHINES_FLAGS)
@@ -223,7 +223,7 @@ kubernetes: ## docs/guides/kubernetes.md as written, on a real Kubernetes node, 
 
 console-pictures: ## the pictures in docs/guides/console.md, by a headless Chromium
 	mkdir -p bin/console docs/images/console
-	go test ./internal/node/web/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
+	go test -tags peers ./internal/node/web/console -run TestBrowser -count=1 -args -pictures "$(CURDIR)/bin/console"
 	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png) docs/images/console/
 
 ##@ Speed

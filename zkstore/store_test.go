@@ -1,3 +1,5 @@
+//go:build peers
+
 package zkstore_test
 
 import (
@@ -29,8 +31,8 @@ var server *peers.ZooKeeper // one for all tests; each has a chroot of its own
 
 func TestMain(m *testing.M) {
 	code := func() int {
-		if !tools.Have("java", "mvn") || fipstest.IsChild() {
-			return m.Run() // the tests skip themselves
+		if fipstest.IsChild() {
+			return m.Run() // its test needs no server
 		}
 		dir, err := os.MkdirTemp("", "zkstore")
 		if err != nil {

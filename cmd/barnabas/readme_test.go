@@ -95,7 +95,7 @@ func TestDocumentedModuleUsesBrokertest(t *testing.T) {
 	}
 	script := strings.ReplaceAll(walk.Parse([]byte(document), "module").Script, "../barnabas", repository)
 	cmd := exec.Command("sh", "-e", "-c", script)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOFLAGS=-trimpath", "GOWORK=off")
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOFLAGS=-trimpath", "GOWORK=off", "CGO_ENABLED=0")
 	out, err := cmd.CombinedOutput()
 	if err != nil || !bytes.Contains(out, []byte("ok  \texample.com/app")) {
 		t.Errorf("%v\n%s", err, out)

@@ -14,14 +14,8 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
-	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/internal/testkit/walk"
 )
-
-func TestTroubleshootingRunsAsWritten(t *testing.T) {
-	tools.Need(t, "curl")
-	runWithOneBroker(t, "troubleshooting.md")
-}
 
 func TestApplyGuideRunsAsWritten(t *testing.T) { runWithOneBroker(t, "apply.md") }
 

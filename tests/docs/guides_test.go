@@ -6,14 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
-
-	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
-
-func TestTenantsPageRunsAsWritten(t *testing.T) {
-	tools.Need(t, "curl")
-	runGuide(t, "tenants.md")
-}
 
 func TestEncryptionPageRunsAsWritten(t *testing.T) { runGuide(t, "encryption.md") }
 

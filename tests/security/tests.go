@@ -21,7 +21,7 @@ import (
 
 const partTests = "go test beside Apache Kafka, kcat and MIT's KDC"
 
-// goTests are the tests that go test skips on a machine without what they need, by package.
+// goTests are the tests of security that need other programs, by package.
 var goTests = []struct {
 	of   string
 	args []string // of the test binary; NEWEST and LISTENER stand for the jars of Apache Kafka 4.4.0 and the broker
@@ -32,7 +32,7 @@ var goTests = []struct {
 	{"./auth/internal/javaregexp", []string{"-test.run", "^TestReplacementIsJavas$"}},
 	{"./auth/kerberos", []string{"-test.run", "^Test(RealKDCAndClients|ReplayedTicketOfARealClient|TicketsOfOtherServices.*|SelfTest|RulesAreKafkas)$"}},
 	{"./auth/tlsconf", []string{"-test.run", "^Test(MapperIsKafkas|OpenSSLClient|FormatDNIsJavas|StoresOfTheDevCA.*)$"}},
-	{"./broker", []string{"-test.run", "^Test(Apache.*|KcatLogsIn|OnePortForClientsWithAndWithoutTLS|AKerberosTicketIsAPrincipal)$",
+	{"./broker", []string{"-test.run", "^Test(Apache.*|KcatLogsIn|KcatUsesOnePortWithAndWithoutTLS|AKerberosTicketIsAPrincipal)$",
 		"-broker.apache", "LISTENER", "-broker.apache.tokens", "LISTENER"}},
 }
 
@@ -61,7 +61,7 @@ func (m *matrix) tests() {
 	defer broker.Close()
 	replace := strings.NewReplacer("NEWEST", newest, "LISTENER", listener)
 	for _, of := range goTests {
-		args := []string{"test", "-count=1", "-json", of.of, "-args"}
+		args := []string{"test", "-tags", "peers", "-count=1", "-json", of.of, "-args"}
 		for _, a := range of.args {
 			args = append(args, replace.Replace(a))
 		}

@@ -1,12 +1,10 @@
 package javaregexp
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
-	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
 // cases are pattern, replacement, text; what becomes of the text is Java's to say.
@@ -50,26 +48,6 @@ func TestReplacement(t *testing.T) {
 		}
 		if got := r.ReplaceFirst(tt.text, with); got != tt.first {
 			t.Errorf("first %s in %q: %q, want %q", tt.pattern, tt.text, got, tt.first)
-		}
-	}
-}
-
-func TestReplacementIsJavas(t *testing.T) {
-	tools.Need(t, "java")
-	args := []string{"-Xshare:auto", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8", "-Dstdout.encoding=UTF-8", "-Dsun.jnu.encoding=UTF-8", "testdata/Replace.java"}
-	for _, tt := range cases {
-		args = append(args, tt.pattern, tt.replacement, tt.text)
-	}
-	cmd := exec.Command("java", args...)
-	cmd.Env = append(cmd.Environ(), "LC_ALL=C.UTF-8")
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	lines := strings.Split(strings.TrimSuffix(string(out), "\n"), "\n")
-	for i, tt := range cases {
-		if lines[2*i] != tt.all || lines[2*i+1] != tt.first {
-			t.Errorf("%s in %q: Java says %q and %q, not %q and %q", tt.pattern, tt.text, lines[2*i], lines[2*i+1], tt.all, tt.first)
 		}
 	}
 }

@@ -1,3 +1,5 @@
+//go:build peers
+
 // Package kerberostest runs MIT Kerberos for a test.
 package kerberostest
 

@@ -123,7 +123,12 @@ func (c *Cache) source(path string) (data []byte, key string, err error) {
 }
 
 // need installs those of the tools that are missing.
-func (c *Cache) need(names ...string) error { return tools.Install(c.Log, names...) }
+func (c *Cache) need(names ...string) error {
+	if err := tools.CheckTag(); err != nil {
+		return err
+	}
+	return tools.Install(c.Log, names...)
+}
 
 // run runs a program to its end and shows its output only when it failed.
 func run(dir, program string, args ...string) error {

@@ -71,6 +71,9 @@ func StartObjectStore(t testing.TB, kind ObjectStoreKind) *ObjectStore {
 
 // StartObjectStore installs a server, starts it in the empty folder dir, and waits until it stores objects.
 func (c *Cache) StartObjectStore(kind ObjectStoreKind, dir string) (_ *ObjectStore, err error) {
+	if err := tools.CheckTag(); err != nil {
+		return nil, err
+	}
 	server, ok := objectServers[kind]
 	if !ok {
 		return nil, fmt.Errorf("unknown S3 server %q", kind)

@@ -1,8 +1,8 @@
 // Package tools has the one list of programs, headers and modules that the tests use beside
 // Go, make and git, and installs them from Debian's or Ubuntu's packages.
 //
-// `make tools` installs all of them. A test that uses one calls [Need] first. The package
-// imports only the standard library, so that it runs on a machine that has nothing yet.
+// `make tools` installs all of them. A test that uses one has the build tag "peers", and calls Need first, which exists only with
+// that tag. The package imports only the standard library, so that it runs on a machine that has nothing yet.
 package tools
 
 import (
@@ -72,22 +72,26 @@ var list = []tool{
 	{"RapidJSON headers", "rapidjson-dev", file("/usr/include/rapidjson/document.h")},
 }
 
-// onRequest are tools that `make test` does not use. [Install] installs them only by their names.
+// onRequest are tools that `make test-peers` does not use. [Install] installs them only by their names.
 var onRequest = []tool{
 	{"qemu-aarch64", "qemu-user", nil}, // starts the programs for arm64 of a release
 }
 
-// Names of tools that are not programs, for [Need].
+// Names of tools that are not programs, for Need.
 const (
 	GSSAPIModule = "Cyrus SASL GSSAPI module" // kcat and librdkafka need it for Kerberos
 )
 
-// Need skips the test if one of the tools is not installed.
-func Need(t testing.TB, names ...string) {
-	t.Helper()
-	if missing := find(names); len(missing) > 0 {
-		t.Skipf("SKIPPED, NOT TESTED: %s not installed; `make tools` installs all that tests use", describe(missing))
+// hasPeersTag is true in a build with the tag "peers".
+var hasPeersTag bool
+
+// CheckTag returns an error in a test that was built without the tag "peers". Code that installs another program calls it first, so that
+// `make test` uses none, even on a machine that has it.
+func CheckTag() error {
+	if testing.Testing() && !hasPeersTag {
+		return errors.New("this test uses another program than Go: its file needs `//go:build peers`, and go test needs `-tags peers`")
 	}
+	return nil
 }
 
 // Have says whether all of the tools are installed.

@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -81,6 +83,30 @@ func TestNoTestLooksForProgramsItself(t *testing.T) {
 		source, err := os.ReadFile(path)
 		if isTest && bytes.Contains(source, []byte("exec.LookPath")) {
 			t.Errorf("%s calls exec.LookPath; use internal/testkit/tools", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// `make test` needs only Go, make, git and a shell.
+func TestOnlyTaggedTestsStartOtherPrograms(t *testing.T) {
+	command := regexp.MustCompile(`exec\.Command(?:Context\([\w.()]+, |\()"([\w.-]+)"`)
+	allowed := []string{"go", "make", "git", "sh", "bash"}
+	err := filepath.WalkDir("../../..", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		source, err := os.ReadFile(path)
+		if bytes.HasPrefix(source, []byte("//go:build peers")) {
+			return err
+		}
+		for _, m := range command.FindAllSubmatch(source, -1) {
+			if !slices.Contains(allowed, string(m[1])) {
+				t.Errorf("%s starts %s, and has no line //go:build peers", path, m[1])
+			}
 		}
 		return err
 	})

@@ -1,3 +1,5 @@
+//go:build peers
+
 // Package kraft_test runs brokers of Barnabas under the controllers of Apache Kafka.
 package kraft_test
 

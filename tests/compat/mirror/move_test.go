@@ -1,3 +1,5 @@
+//go:build peers
+
 // Package mirror_test moves running applications of real clients from Apache Kafka and from Barnabas to a mirror.
 package mirror_test
 

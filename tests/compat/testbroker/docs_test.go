@@ -116,24 +116,7 @@ func TestGoExampleOfTestingRuns(t *testing.T) {
 	e.files["go.sum"] = string(sum)
 	e.files["go.mod"] = strings.Replace(string(mod), "module "+module, "module example.com/orders", 1) +
 		fmt.Sprintf("\nrequire %s v0.0.0\n\nreplace %[1]s => %s\n", module, repository)
-	checkRequestsArePrinted(t, e.run(t, []string{"GOFLAGS=-trimpath -mod=mod", "GOWORK=off"}))
-}
-
-func TestPythonExampleOfTestingRuns(t *testing.T) {
-	t.Parallel()
-	checkRequestsArePrinted(t, exampleOf(t, "Python").run(t, withWheel(t)))
-}
-
-func TestNodeExampleOfTestingRuns(t *testing.T) {
-	t.Parallel()
-	checkRequestsArePrinted(t, exampleOf(t, "Node.js").run(t, withNPMPackage(t)))
-}
-
-func TestJavaExampleOfTestingRuns(t *testing.T) {
-	t.Parallel()
-	e := exampleOf(t, "Java")
-	e.files["pom.xml"] = strings.Replace(e.files["pom.xml"], "0.0.0-SNAPSHOT", version, 1)
-	checkRequestsArePrinted(t, e.run(t, withJar(t)))
+	checkRequestsArePrinted(t, e.run(t, []string{"GOFLAGS=-trimpath -mod=mod", "GOWORK=off", "CGO_ENABLED=0"}))
 }
 
 // The last column of the comparison with other test brokers names tests that exist.

@@ -1,17 +1,14 @@
-// Package testbroker_test builds the packages of the test broker for Python, Node.js and Java, installs them as docs/guides/testing.md says,
-// and runs with them the examples of that page and the tests in the folders python, node and java.
+//go:build peers
+
 package testbroker_test
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
@@ -115,26 +112,3 @@ func withJar(t *testing.T) []string {
 }
 
 func mavenRepository() string { return filepath.Join(cache.Dir, "maven-repository") }
-
-// shell runs commands, and returns what they print.
-func shell(t *testing.T, dir string, env []string, commands string) (string, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-e", "-c", commands)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = dir, append(os.Environ(), env...), 5*time.Second
-	out, err := cmd.CombinedOutput()
-	return string(out), err
-}
-
-func write(t *testing.T, dir string, files map[string]string) {
-	t.Helper()
-	for name, content := range files {
-		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-}

@@ -1,3 +1,5 @@
+//go:build peers
+
 // Package tiering has real clients read a tiered partition across the border between the object store and the disk.
 package tiering
 

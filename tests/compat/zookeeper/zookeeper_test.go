@@ -1,3 +1,5 @@
+//go:build peers
+
 // Package zookeeper_test runs the whole program with its metadata in a real ZooKeeper, beside Apache
 // Kafka's own tools.
 package zookeeper_test

@@ -13,4 +13,10 @@ func main() {
 		fmt.Fprintln(os.Stderr, "make tools:", err)
 		os.Exit(1)
 	}
+	if !tools.HaveMicromamba() {
+		fmt.Fprintln(os.Stderr, "SKIPPED, NOT TESTED: S3 servers and the linters of workflows need micromamba, which is not installed")
+	}
+	if os.Geteuid() != 0 {
+		fmt.Fprintln(os.Stderr, "SKIPPED, NOT TESTED: containers, packages, namespaces and loop devices need root")
+	}
 }

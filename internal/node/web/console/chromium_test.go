@@ -1,3 +1,5 @@
+//go:build peers
+
 package console_test
 
 import (
@@ -15,9 +17,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
-
-// patience is how long a page may take. It is long because test machines can be slow.
-const patience = time.Minute
 
 // browser is a headless Chromium, driven by the DevTools protocol over a pipe.
 type browser struct {

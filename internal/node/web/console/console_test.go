@@ -24,6 +24,9 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
+// patience is how long a page may take. It is long because test machines can be slow.
+const patience = time.Minute
+
 // pictures is where the browser test writes pictures of the pages.
 var pictures = flag.String("pictures", "", "directory for pictures of the pages")
 

@@ -1,3 +1,5 @@
+//go:build peers
+
 package registry_test
 
 import (

@@ -1,18 +1,13 @@
 package rest_test
 
 import (
-	"bufio"
 	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -21,13 +16,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 var (
 	modelSeed  = flag.Uint64("model.seed", 0, "the seed of the model test of consumers; 0 for a random one")
 	modelSteps = flag.Int("model.steps", 50, "the steps of each run of that test")
-	modelJava  = flag.String("model.java", "", "a version of Apache Kafka, whose Java consumer takes the steps of that test too")
 )
 
 const modelPartitions = 4
@@ -88,34 +81,6 @@ func restDriver(c caller, topic string) driver {
 			} else {
 				post("/offsets", `{"offsets":[{%s,"offset":%d}]}`, named(args[0]), args[1])
 			}
-		}
-		return answer
-	}
-}
-
-func javaDriver(t *testing.T, broker, topic string) driver {
-	cache, err := peers.OpenCache(os.Stderr)
-	check(t, err)
-	jars, err := cache.ClientJars(*modelJava)
-	check(t, err)
-	java := exec.CommandContext(t.Context(), "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", filepath.Join(jars, "*"), "testdata/ModelConsumer.java", broker, topic)
-	java.Stderr = os.Stderr
-	in, err := java.StdinPipe()
-	check(t, err)
-	out, err := java.StdoutPipe()
-	check(t, err)
-	check(t, java.Start())
-	t.Cleanup(func() { java.Wait() })
-	lines := bufio.NewScanner(out)
-	return func(member, command string, args ...int64) (answer []int64) {
-		fmt.Fprintln(in, member, command, strings.Trim(fmt.Sprint(args), "[]"))
-		if !lines.Scan() {
-			t.Fatal("the Java program has ended")
-		}
-		for word := range strings.FieldsSeq(lines.Text()) {
-			n, err := strconv.ParseInt(word, 10, 64)
-			check(t, err)
-			answer = append(answer, n)
 		}
 		return answer
 	}
@@ -376,14 +341,5 @@ func TestConsumersCommitAsTheModelSays(t *testing.T) {
 	t.Parallel() // it mostly waits for rebalances
 	runModel(t, func(t *testing.T, b *brokertest.Broker, topic string) driver {
 		return restDriver(caller{t: t, url: "http://" + b.Address("HTTP")}, topic)
-	})
-}
-
-func TestJavaConsumersCommitAsTheModelSays(t *testing.T) {
-	if *modelJava == "" {
-		t.Skip("make rest-model runs it")
-	}
-	runModel(t, func(t *testing.T, b *brokertest.Broker, topic string) driver {
-		return javaDriver(t, b.Address(), topic)
 	})
 }

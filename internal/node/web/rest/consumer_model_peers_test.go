@@ -1,0 +1,57 @@
+//go:build peers
+
+package rest_test
+
+import (
+	"bufio"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+)
+
+var modelJava = flag.String("model.java", "", "a version of Apache Kafka, whose Java consumer takes the steps of that test too")
+
+func javaDriver(t *testing.T, broker, topic string) driver {
+	cache, err := peers.OpenCache(os.Stderr)
+	check(t, err)
+	jars, err := cache.ClientJars(*modelJava)
+	check(t, err)
+	java := exec.CommandContext(t.Context(), "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", filepath.Join(jars, "*"), "testdata/ModelConsumer.java", broker, topic)
+	java.Stderr = os.Stderr
+	in, err := java.StdinPipe()
+	check(t, err)
+	out, err := java.StdoutPipe()
+	check(t, err)
+	check(t, java.Start())
+	t.Cleanup(func() { java.Wait() })
+	lines := bufio.NewScanner(out)
+	return func(member, command string, args ...int64) (answer []int64) {
+		fmt.Fprintln(in, member, command, strings.Trim(fmt.Sprint(args), "[]"))
+		if !lines.Scan() {
+			t.Fatal("the Java program has ended")
+		}
+		for word := range strings.FieldsSeq(lines.Text()) {
+			n, err := strconv.ParseInt(word, 10, 64)
+			check(t, err)
+			answer = append(answer, n)
+		}
+		return answer
+	}
+}
+
+func TestJavaConsumersCommitAsTheModelSays(t *testing.T) {
+	if *modelJava == "" {
+		t.Skip("make rest-model runs it")
+	}
+	runModel(t, func(t *testing.T, b *brokertest.Broker, topic string) driver {
+		return javaDriver(t, b.Address(), topic)
+	})
+}

@@ -1,0 +1,14 @@
+//go:build peers
+
+package docs_test
+
+import (
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
+)
+
+func TestTroubleshootingRunsAsWritten(t *testing.T) {
+	tools.Need(t, "curl")
+	runWithOneBroker(t, "troubleshooting.md")
+}

@@ -1,0 +1,14 @@
+//go:build peers
+
+package docs_test
+
+import (
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
+)
+
+func TestTenantsPageRunsAsWritten(t *testing.T) {
+	tools.Need(t, "curl")
+	runGuide(t, "tenants.md")
+}
