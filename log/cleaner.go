@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -71,8 +72,8 @@ func (o CleanerOptions) withDefaults() CleanerOptions {
 // Any goroutine may call its methods. Memory is bounded by DedupeBufferSize and IOBufferSize, except for batches
 // larger than the latter, and is released after each compaction.
 type Cleaner struct {
-	opts     CleanerOptions // as passed to NewCleaner; the field settings has the current values
-	throttle cleanerThrottle
+	opts    CleanerOptions // as passed to NewCleaner; the field settings has the current values
+	limiter pace.Limiter   // for the bytes that all passes read and write
 
 	mu          sync.Mutex
 	changed     sync.Cond // broadcast when the state of a partition changes
@@ -89,7 +90,7 @@ type cleanerSettings struct {
 	threads           int
 	dedupeBufferSize  int64
 	ioBufferSize      int
-	maxBytesPerSecond float64 // also stored in Cleaner.throttle
+	maxBytesPerSecond float64
 	backoff           time.Duration
 }
 
@@ -146,7 +147,6 @@ func NewCleaner(opts CleanerOptions) (*Cleaner, error) {
 		dirs:        make(map[string]*cleanerDir),
 	}
 	c.changed.L = &c.mu
-	c.throttle.setRate(o.MaxBytesPerSecond)
 	for _, dir := range o.Dirs {
 		d := &cleanerDir{file: NewCheckpointFile(o.FS, filepath.Join(dir, CleanerOffsetCheckpointName))}
 		offsets, err := d.file.Read()
@@ -173,7 +173,6 @@ func (c *Cleaner) Configure(opts CleanerOptions) error {
 	defer c.mu.Unlock()
 	if settings != c.settings {
 		c.settings = settings
-		c.throttle.setRate(settings.maxBytesPerSecond)
 		close(c.altered)
 		c.altered = make(chan struct{})
 	}
@@ -222,18 +221,21 @@ func (c *Cleaner) run(ctx context.Context, backoff time.Duration) {
 			c.opts.Logger.Error("Compaction failed", "err", err)
 		}
 		if !cleaned || err != nil {
-			sleepOrDone(ctx, backoff)
+			pace.Sleep(ctx, backoff)
 		}
 	}
 }
 
-func sleepOrDone(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
+// throttle keeps compaction below log.cleaner.io.max.bytes.per.second.
+func (c *Cleaner) throttle(ctx context.Context, bytes int) error {
+	rate := func() float64 {
+		settings, _ := c.currentSettings()
+		return settings.maxBytesPerSecond
 	}
+	if c.limiter.Pay(ctx, int64(bytes), rate) != nil {
+		return errCleaningAborted
+	}
+	return nil
 }
 
 // CleanOnce is one step of Run. It compacts the dirtiest log, if one is dirty enough, and applies retention to all
@@ -375,7 +377,7 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 		nowMs:                  started.UnixMilli(),
 		offsets:                newOffsetMap(settings.dedupeBufferSize/int64(settings.threads), c.opts.LoadFactor, seed),
 		buffer:                 make([]byte, max(settings.ioBufferSize/settings.threads/2, 1024)),
-		throttle:               func(bytes int) error { return c.throttle.wait(ctx, bytes) },
+		throttle:               func(bytes int) error { return c.throttle(ctx, bytes) },
 		stopped:                func() error { return c.checkStopped(ctx, l.partition) },
 	}
 	next, err := int64(0), l.log.SyncForCompaction(l.firstUncleanableOffset)

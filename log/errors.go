@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -131,16 +132,17 @@ func (e *unfinishedError) Error() string { return "operation abandoned partway: 
 func (e *unfinishedError) Unwrap() error { return e.err }
 
 // retryOnShortage retries an operation that must not be left half done, for as long as it fails for lack of descriptors, memory or
-// disk space. After about two seconds it gives up and returns an unfinishedError.
+// disk space. After about a second it gives up and returns an unfinishedError.
 func retryOnShortage(do func() error) error {
-	for wait := time.Millisecond; ; wait *= 2 {
+	backoff := pace.Backoff{First: time.Millisecond, Max: time.Second}
+	for failures := 1; ; failures++ {
 		err := do()
 		if err == nil || !isResourceShortage(err) {
 			return err
 		}
-		if wait > time.Second {
+		if failures > 10 {
 			return &unfinishedError{err}
 		}
-		time.Sleep(wait)
+		time.Sleep(backoff.After(failures))
 	}
 }

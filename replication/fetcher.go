@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -181,7 +182,7 @@ func (f *fetcher) disconnectAndBackOff(err error) (until time.Time) {
 // backoff returns how long to wait after the given number of consecutive failures. It starts at a few milliseconds,
 // because most errors only mean that one broker learned of a metadata change before the other.
 func (f *fetcher) backoff(failures int) time.Duration {
-	return min(10*time.Millisecond<<min(failures-1, 10), f.manager.opts.FetchBackoff)
+	return pace.Backoff{First: 10 * time.Millisecond, Max: f.manager.opts.FetchBackoff}.After(failures)
 }
 
 // shouldLogFailure reports whether to log a failure, given the number of consecutive failures. The first, second, fourth, eighth

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -69,11 +70,10 @@ func (u *isrUpdates) run(ctx context.Context) {
 			return
 		case <-u.wake:
 		}
-		for backoff := isrRetryBackoff; !u.sendPending(ctx); backoff = min(2*backoff, 20*isrRetryBackoff) {
-			select {
-			case <-ctx.Done():
+		backoff := pace.Backoff{First: isrRetryBackoff, Max: 20 * isrRetryBackoff}
+		for failures := 1; !u.sendPending(ctx); failures++ {
+			if pace.Sleep(ctx, backoff.After(failures)) != nil {
 				return
-			case <-time.After(backoff):
 			}
 		}
 	}

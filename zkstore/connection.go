@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
+
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 // connection is one connection to a ZooKeeper server. It intercepts the server's response to the session request, so that
@@ -39,7 +41,7 @@ const handshakeMaxBytes = 64 << 10
 // far. It is short at first, because a server that is starting accepts connections and never answers on them. It grows,
 // because a busy ensemble needs more time.
 func handshakeTimeout(failures int32) time.Duration {
-	return min(time.Second<<min(failures, 4), 10*time.Second)
+	return pace.Backoff{First: time.Second, Max: 10 * time.Second}.After(1 + int(failures))
 }
 
 // Read implements net.Conn.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 )
@@ -59,7 +60,7 @@ func (s *Store) watchLoop() {
 
 // retryPause returns how long to wait after the given number of failures in a row.
 func retryPause(failures int) time.Duration {
-	return min(100*time.Millisecond<<min(failures-1, 10), 10*time.Second)
+	return pace.Backoff{First: 100 * time.Millisecond, Max: 10 * time.Second}.After(failures)
 }
 
 // renewSession starts a new session after the previous one has expired. It retries until ZooKeeper is reachable.

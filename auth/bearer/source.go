@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 const (
@@ -166,7 +167,8 @@ func (s *KeySource) read(ctx context.Context) ([]byte, error) {
 // Run refreshes the keys until ctx is done: in regular intervals, when a token names an
 // unknown key, and with growing pauses after a failure.
 func (s *KeySource) Run(ctx context.Context) {
-	wait, backoff := s.o.Refresh, s.o.RetryBackoff
+	backoff := pace.Backoff{First: s.o.RetryBackoff, Max: s.o.RetryBackoffMax}
+	wait, failures := s.o.Refresh, 0
 	if s.keys.Load() == nil {
 		wait = 0
 	}
@@ -184,11 +186,12 @@ func (s *KeySource) Run(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
-			s.o.Logger.Warn("the issuer's keys could not be refreshed", "err", err, "retryMs", backoff.Milliseconds(), "fetched", s.FetchedAt())
-			wait, backoff = backoff, min(2*backoff, s.o.RetryBackoffMax)
+			failures++
+			wait = backoff.After(failures)
+			s.o.Logger.Warn("the issuer's keys could not be refreshed", "err", err, "retryMs", wait.Milliseconds(), "fetched", s.FetchedAt())
 			continue
 		}
-		wait, backoff = s.o.Refresh, s.o.RetryBackoff
+		wait, failures = s.o.Refresh, 0
 	}
 }
 

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 const (
@@ -49,7 +51,7 @@ type tokenCache struct {
 	lastRequest time.Time     // when the last request began
 	pending     chan struct{} // closed when the running request ends; nil if none runs
 	err         error         // of the last request
-	pause       time.Duration // after the last request; 0 if it succeeded
+	failures    int           // requests that have failed in a row
 }
 
 func newTokenCache(setting func(key string) string, module map[string]string) (*tokenCache, error) {
@@ -155,12 +157,14 @@ func (c *tokenCache) refresh() {
 	now := time.Now()
 	if err != nil {
 		c.err = fmt.Errorf("request a token: %w", err)
-		c.pause = max(min(cmp.Or(2*c.pause, c.backoff), c.backoffMax), 10*time.Millisecond)
-		c.nextRequest = now.Add(c.pause)
+		const leastPause = 10 * time.Millisecond
+		backoff := pace.Backoff{First: max(c.backoff, leastPause), Max: max(c.backoffMax, leastPause)}
+		c.failures++
+		c.nextRequest = now.Add(backoff.After(c.failures))
 		return
 	}
 	lifetime := max(expiryOf(token).Sub(now), unknownLifetime)
-	c.token, c.expiresAt, c.pause = token, now.Add(lifetime), 0
+	c.token, c.expiresAt, c.failures = token, now.Add(lifetime), 0
 	c.nextRequest = now.Add(c.refreshAfter(lifetime))
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -136,7 +137,8 @@ func (m *Monitor) Run(ctx context.Context) {
 	}
 	m.update(func() { m.running = true })
 	var waiters []chan struct{}
-	all, backoff := true, minPause
+	backoff := pace.Backoff{First: minPause, Max: maxPause}
+	all, disagreements := true, 0
 	for {
 		reconfigured := m.fetchPeerSettings(ctx, all)
 		for _, done := range waiters {
@@ -144,23 +146,22 @@ func (m *Monitor) Run(ctx context.Context) {
 		}
 		pause := idlePause
 		if !m.Report().allBrokersAgree() {
-			pause, backoff = backoff, min(2*backoff, maxPause)
+			disagreements++
+			pause = backoff.After(disagreements)
 		}
 		if reconfigured {
 			pause = min(pause, spreadPause)
 		}
 		// Clients can start rounds through Refresh, so there is a rest after each.
-		select {
-		case <-ctx.Done():
+		if pace.Sleep(ctx, minPause) != nil {
 			return
-		case <-time.After(minPause):
 		}
 		waiters, all = nil, true
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.changed:
-			all, backoff = reconfigured, minPause
+			all, disagreements = reconfigured, 0
 		case done := <-m.refresh:
 			waiters = append(m.takeWaiters(), done)
 		case <-time.After(pause - minPause):

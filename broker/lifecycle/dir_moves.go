@@ -6,8 +6,8 @@ import (
 	"maps"
 	"strings"
 	"sync"
-	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
@@ -23,8 +23,9 @@ import (
 // Invariant: a partition has at most one move. Its goroutine removes its entry from moves only if it has not been cancelled,
 // because after a cancellation the entry and the future log may belong to the next move.
 type dirMoves struct {
-	n     *Node
-	slots chan struct{}
+	n       *Node
+	slots   chan struct{}
+	limiter pace.Limiter
 
 	mu    sync.Mutex
 	moves map[protocol.TopicPartition]context.CancelFunc
@@ -280,22 +281,7 @@ func copyNextBatches(current, future *log.Log, buf []byte) ([]byte, error) {
 	return buf, err
 }
 
-// throttleStep is the interval at which a throttled move re-reads the configured rate.
-const throttleStep = 100 * time.Millisecond
-
-// throttle keeps a move below replica.alter.log.dirs.io.max.bytes.per.second: it waits as long as size bytes take at that
-// rate. It reads the rate again at each step, because the rate can be raised while a move waits.
+// throttle keeps all moves together below replica.alter.log.dirs.io.max.bytes.per.second.
 func (m *dirMoves) throttle(ctx context.Context, size int) {
-	for left := float64(size); left > 0 && ctx.Err() == nil; {
-		rate := m.n.Config().Broker().Replication.AlterLogDirsThrottledRate
-		if rate <= 0 || rate >= 1<<40 {
-			return
-		}
-		wait := min(throttleStep, time.Duration(left/float64(rate)*float64(time.Second))+1)
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
-		left -= float64(rate) * wait.Seconds()
-	}
+	m.limiter.Pay(ctx, int64(size), func() float64 { return float64(m.n.Config().Broker().Replication.AlterLogDirsThrottledRate) })
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/quota"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -31,7 +32,7 @@ type replicationThrottle struct {
 	measure  *quota.ReplicationMeter
 	// reassigned is not nil if barnabas.reassignment.bytes.per.second applies too. That limit applies to every replica that a
 	// reassignment adds. It needs no lists of throttled replicas, which an interrupted admin command would leave behind.
-	reassigned *quota.SmoothLimiter
+	reassigned *pace.Limiter
 }
 
 // SendingThrottle returns the limit on the traffic from this broker to followers.
@@ -42,7 +43,7 @@ func SendingThrottle(c *request.Context) replication.Throttle {
 // CopyingThrottle returns the limit on the traffic that this broker copies as a follower.
 func CopyingThrottle(c *request.Context) replication.Throttle {
 	t := newReplicationThrottle(c, followerThrottledReplicas, func(r *config.Replication) int64 { return r.FollowerThrottledRate })
-	t.reassigned = new(quota.SmoothLimiter)
+	t.reassigned = new(pace.Limiter)
 	return t
 }
 
@@ -76,7 +77,7 @@ func (t *replicationThrottle) Wait(tp protocol.TopicPartition, now time.Time) (w
 		wait = t.measure.Wait(rate, now)
 	}
 	if rate := t.reassignmentRate(tp); rate > 0 {
-		wait = max(wait, t.reassigned.Wait(rate, now))
+		wait = max(wait, t.reassigned.Delay(float64(rate), now))
 	}
 	return wait
 }
@@ -87,7 +88,7 @@ func (t *replicationThrottle) Record(tp protocol.TopicPartition, bytes int64, no
 		t.measure.Record(bytes, now)
 	}
 	if rate := t.reassignmentRate(tp); rate > 0 {
-		t.reassigned.Record(bytes, rate, now)
+		t.reassigned.Record(bytes, float64(rate), now)
 	}
 }
 

@@ -45,36 +45,3 @@ func (c *ReplicationMeter) elapsedMs(now time.Time) int64 {
 	}
 	return now.Sub(c.began).Milliseconds()
 }
-
-// SmoothLimiter limits a rate without bursts. [ReplicationMeter] follows Apache Kafka, where the bytes of ten seconds may come at once. The zero
-// value is ready to use, and its methods may be called from any goroutine. All rates must be positive.
-type SmoothLimiter struct {
-	mu   sync.Mutex
-	owed float64 // bytes that the rate has not paid for yet; slightly negative after a pause
-	at   time.Time
-}
-
-// evenCredit is how much of a pause is made up for afterwards, so that late timers do not lower the rate.
-const evenCredit = 20 * time.Millisecond
-
-// Record counts bytes that were copied.
-func (e *SmoothLimiter) Record(bytes, bytesPerSecond int64, now time.Time) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.refillLocked(float64(bytesPerSecond), now)
-	e.owed += float64(bytes)
-}
-
-// Wait returns how long copying must pause, which is at most an hour, or 0 if it may go on.
-func (e *SmoothLimiter) Wait(bytesPerSecond int64, now time.Time) time.Duration {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.refillLocked(float64(bytesPerSecond), now)
-	return time.Duration(min(max(0, e.owed)/float64(bytesPerSecond), time.Hour.Seconds()) * float64(time.Second))
-}
-
-func (e *SmoothLimiter) refillLocked(rate float64, now time.Time) {
-	if now.After(e.at) {
-		e.owed, e.at = max(e.owed-rate*now.Sub(e.at).Seconds(), -rate*evenCredit.Seconds()), now
-	}
-}

@@ -30,22 +30,3 @@ func TestCopyingComesDownToItsBound(t *testing.T) {
 		t.Errorf("after a minute of silence there are still %v to wait", wait)
 	}
 }
-
-func TestEvenAllowsNoBurstAndFollowsTheRate(t *testing.T) {
-	var e SmoothLimiter
-	began := time.Now()
-	now := began
-	for copied := int64(0); copied < 10e6; copied += 100e3 {
-		now = now.Add(e.Wait(1e6, now))
-		if ahead := float64(copied) - 1e6*now.Sub(began).Seconds(); ahead > 21e3 || ahead < 0 {
-			t.Fatalf("after %v it has copied %d bytes", now.Sub(began), copied)
-		}
-		e.Record(100e3, 1e6, now)
-	}
-	if wait := e.Wait(1, now); wait != time.Hour {
-		t.Errorf("at a byte a second it waits %v", wait)
-	}
-	if wait := e.Wait(1e9, now.Add(time.Millisecond)); wait != 0 {
-		t.Errorf("after the limit was raised it waits %v", wait)
-	}
-}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -133,14 +134,13 @@ func (m *Manager) createSeedCredential(ctx context.Context, store metadata.Store
 // retryCommand calls attempt again while the store has no controller or does not answer in time. Such an attempt may have
 // taken effect, so each one first checks the image.
 func retryCommand(ctx context.Context, attempt func() error) error {
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: time.Second}
+	for failures := 1; ; failures++ {
 		err := attempt()
 		if !errors.Is(err, protocol.ErrNotController) && !errors.Is(err, protocol.ErrRequestTimedOut) && !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if pace.Sleep(ctx, backoff.After(failures)) != nil {
 			return err
 		}
 	}

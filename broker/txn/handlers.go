@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -85,7 +86,8 @@ const awaitImageMaxPause = 50 * time.Millisecond
 // subscriber starts by comparing the whole image. So awaitImage polls, with exponential backoff.
 func (s storage) awaitImage(ctx context.Context, partition int32) error {
 	tp := protocol.TopicPartition{Topic: StateTopic, Partition: partition}
-	for pause := time.Millisecond; ; pause = min(2*pause, awaitImageMaxPause) {
+	backoff := pace.Backoff{First: time.Millisecond, Max: awaitImageMaxPause}
+	for failures := 1; ; failures++ {
 		p := s.Replicas.Get(tp.Topic, tp.Partition)
 		if p == nil {
 			return protocol.ErrNotLeaderOrFollower
@@ -97,10 +99,8 @@ func (s storage) awaitImage(ctx context.Context, partition int32) error {
 		if now := s.Image().Partition(tp); now != nil && now.LeaderEpoch >= role.LeaderEpoch {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause):
+		if err := pace.Sleep(ctx, backoff.After(failures)); err != nil {
+			return err
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftlog"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -62,10 +63,8 @@ func (f *logFollower) run(ctx context.Context) {
 		if err != nil && failures&(failures-1) == 0 && time.Since(since) > time.Second && ctx.Err() == nil {
 			f.logger.Warn("No active controller is found", "asked", address, "attempts", failures, "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(min(retryPause<<min(failures/4, 4), maxSearchPause)):
-		}
+		// The pause doubles only with every fourth attempt, because the attempts go to the controllers in turn.
+		pace.Sleep(ctx, pace.Backoff{First: retryPause, Max: maxSearchPause}.After(1+failures/4))
 	}
 }
 

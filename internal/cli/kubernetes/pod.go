@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 // certificateValidity is that of the authority. Nothing renews the certificate of a running pod, so it must not end sooner.
@@ -131,7 +132,8 @@ func (p Pod) outsideHost(ctx context.Context, api *API, n node, out io.Writer) (
 
 // awaitLoadBalancer returns the names or addresses of a Service's load balancer, at least one.
 func awaitLoadBalancer(ctx context.Context, api *API, name string, out io.Writer) (addresses []string, err error) {
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+	backoff := pace.Backoff{First: 50 * time.Millisecond, Max: 5 * time.Second}
+	for failures := 1; ; failures++ {
 		var service struct {
 			Status struct {
 				LoadBalancer struct {
@@ -151,10 +153,8 @@ func awaitLoadBalancer(ctx context.Context, api *API, name string, out io.Writer
 			return addresses, nil
 		}
 		fmt.Fprintf(out, "the load balancer of the Service %s has no address yet\n", name)
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(pause):
+		if err := pace.Sleep(ctx, backoff.After(failures)); err != nil {
+			return nil, err
 		}
 	}
 }

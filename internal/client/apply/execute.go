@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -144,7 +145,8 @@ func (c *Cluster) passwordMinLength(ctx context.Context, p *Plan) (int, error) {
 func (c *Cluster) Await(ctx context.Context, d *Declaration, o Options) error {
 	o.SetPasswords = nil
 	deadline := time.Now().Add(c.Timeout)
-	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: time.Second}
+	for failures := 1; ; failures++ {
 		// Only a read that begins after the deadline is the last one, because a slow read may show an old state.
 		isLast := time.Now().After(deadline)
 		var p *Plan
@@ -159,10 +161,8 @@ func (c *Cluster) Await(ctx context.Context, d *Declaration, o Options) error {
 		if err == nil || isLast {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(wait):
+		if err := pace.Sleep(ctx, backoff.After(failures)); err != nil {
+			return err
 		}
 	}
 }

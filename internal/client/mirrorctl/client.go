@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -155,7 +156,8 @@ type finalError struct{ error }
 // retry calls f until it succeeds, or c.Wait has passed.
 func (c *Client) retry(ctx context.Context, f func() error) error {
 	began, told := time.Now(), time.Now()
-	for pause := 20 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: time.Second}
+	for failures := 1; ; failures++ {
 		err := f()
 		if _, isFinal := errors.AsType[finalError](err); err == nil || isFinal || errors.Is(err, kerr.ClusterAuthorizationFailed) || time.Since(began) >= c.Wait {
 			return err
@@ -164,18 +166,10 @@ func (c *Client) retry(ctx context.Context, f func() error) error {
 			told = time.Now()
 			c.Waiting(err)
 		}
-		if sleep(ctx, pause) != nil {
+		if pace.Sleep(ctx, backoff.After(failures)) != nil {
 			return err
 		}
 	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
 }
 
 // list returns the mirror with the topics that match the patterns, or with all if there is no pattern.

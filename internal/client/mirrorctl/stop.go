@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -49,7 +50,7 @@ func (c *Client) Promote(ctx context.Context, patterns []string, quiet time.Dura
 		if _, err := c.step(ctx, ends); err != nil {
 			return err
 		}
-		if err := cmp.Or(sleep(ctx, quiet), c.sync(ctx, patterns)); err != nil {
+		if err := cmp.Or(pace.Sleep(ctx, quiet), c.sync(ctx, patterns)); err != nil {
 			return err
 		}
 		if r, err = compare(); err != nil {

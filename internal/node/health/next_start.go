@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 const (
@@ -143,7 +144,7 @@ func (s *NextStart) Recheck(ctx context.Context) error {
 // Log logs the obstacles until ctx ends. It is for a node that is only a controller, which has no [Watch].
 func (s *NextStart) Log(ctx context.Context, logger *slog.Logger) {
 	logged := map[string]time.Time{} // by subject
-	for sleep(ctx, interval) {
+	for pace.Sleep(ctx, interval) == nil {
 		open := map[string]time.Time{}
 		for _, o := range s.Obstacles() {
 			open[o.Subject] = logged[o.Subject]
@@ -197,8 +198,8 @@ func (c *runningCheck) run(ctx context.Context) {
 		if len(found) == 0 {
 			failures, pause = 0, c.Interval
 		} else {
-			pause = min(firstRetry<<min(failures, 8), longestRetry, c.Interval)
 			failures++
+			pause = pace.Backoff{First: firstRetry, Max: min(longestRetry, c.Interval)}.After(failures)
 		}
 		isUnconfirmed := failures > 0 && failures < failuresToReport
 		if !isUnconfirmed || len(requests) > 0 {
@@ -207,7 +208,7 @@ func (c *runningCheck) run(ctx context.Context) {
 		for _, done := range requests {
 			close(done)
 		}
-		sleep(ctx, c.MinPause)
+		pace.Sleep(ctx, c.MinPause)
 	}
 }
 
@@ -244,15 +245,5 @@ func (c *runningCheck) attempt(ctx context.Context) []Obstacle {
 		return found
 	case <-ctx.Done():
 		return hangs
-	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -23,8 +24,10 @@ const (
 	smallAnswerBytes = 256 << 10
 	// confirmInterval is how often quiet partitions are visited.
 	confirmInterval = time.Second
-	maxBackoff      = 2 * time.Second
 )
+
+// fetchBackoff is the pause of a connection or a partition after an error.
+var fetchBackoff = pace.Backoff{First: 50 * time.Millisecond, Max: 2 * time.Second}
 
 // partition is a mirror partition that this broker leads.
 type partition struct {
@@ -125,12 +128,8 @@ func (f *fetcher) run(ctx context.Context) {
 		}
 		f.failures++
 		signal(f.link.stale)
-		sleep(ctx, backoff(f.failures), nil)
+		pace.Sleep(ctx, fetchBackoff.After(f.failures))
 	}
-}
-
-func backoff(failures int) time.Duration {
-	return min(25*time.Millisecond<<min(failures, 10), maxBackoff)
 }
 
 func (f *fetcher) fetchOnOneConnection(ctx context.Context) error {
@@ -160,7 +159,7 @@ func (f *fetcher) fetchOnOneConnection(ctx context.Context) error {
 		if size < smallAnswerBytes {
 			rest = max(rest, fetchInterval-time.Since(sent))
 		}
-		sleep(ctx, rest, nil)
+		pace.Sleep(ctx, rest)
 		f.link.throttle(ctx, size)
 	}
 	return ctx.Err()
@@ -190,7 +189,7 @@ func (f *fetcher) nextRequest(now time.Time) *kmsg.FetchRequest {
 				req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{TopicID: p.topic.ID, Partitions: []int32{p.Partition}})
 			}
 			p.inSession, f.dirty[p] = false, true
-			req.MaxWaitMillis = min(req.MaxWaitMillis, int32(backoff(p.failures).Milliseconds()))
+			req.MaxWaitMillis = min(req.MaxWaitMillis, int32(fetchBackoff.After(p.failures).Milliseconds()))
 			continue
 		}
 		asked := kmsg.NewFetchRequestTopicPartition()
@@ -276,7 +275,7 @@ func (f *fetcher) noteResult(p *fetched, err error) {
 		return
 	}
 	p.failures++
-	p.notBefore, f.dirty[p] = time.Now().Add(backoff(p.failures)), true
+	p.notBefore, f.dirty[p] = time.Now().Add(fetchBackoff.After(p.failures)), true
 	if _, p.stopped = errors.AsType[*divergence](err); p.stopped {
 		signal(f.link.changed)
 	} else {

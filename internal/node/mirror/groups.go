@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -85,7 +86,7 @@ func (s *source) fetchOffsets(ctx context.Context, address string, groups []stri
 
 func (l *link) groupLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		sleep(ctx, l.interval(), nil)
+		pace.Sleep(ctx, l.interval())
 		if v := l.source.view.Load(); v != nil && !l.mirror.Load().Paused {
 			l.note("copy the offsets of groups", l.syncGroups(ctx, v, nil))
 		}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -30,15 +31,14 @@ type link struct {
 	changed chan struct{}                  // wakes assignLoop
 	stale   chan struct{}                  // wakes refreshLoop
 
-	committing sync.Mutex // held from the look at a topic's state to the commit of its offsets
+	committing sync.Mutex   // held from the look at a topic's state to the commit of its offsets
+	limiter    pace.Limiter // for the bytes of all fetchers
 
 	mu         sync.Mutex
 	partitions map[partitionID]*partition // replaced whole, as are the next two
 	skipped    map[string]string          // why topics of the source are not created or updated
 	groups     map[string]mirrorctl.Group
 	failures   map[string]failure // by task
-	owedBytes  float64            // fetched beyond the rate limit, as of owedAt
-	owedAt     time.Time
 }
 
 // failure is the last error of a task, and when the task began to fail.
@@ -126,8 +126,8 @@ func (l *link) refreshLoop(ctx context.Context) {
 				}
 			}
 		}
-		sleep(ctx, min(l.interval(), minRefreshInterval), nil)
-		sleep(ctx, l.interval()-minRefreshInterval, l.stale)
+		pace.Sleep(ctx, min(l.interval(), minRefreshInterval))
+		pace.SleepUnlessWoken(ctx, l.interval()-minRefreshInterval, l.stale)
 	}
 }
 
@@ -163,8 +163,8 @@ func (l *link) assignLoop(ctx context.Context) {
 				l.Logger.Debug("A change of a mirror was not made", "mirror", l.name, "change", op, "err", err)
 			}
 		}
-		sleep(ctx, 10*time.Millisecond, nil) // collects a burst of changes
-		sleep(ctx, 2*l.interval(), l.changed)
+		pace.Sleep(ctx, 10*time.Millisecond) // collects a burst of changes
+		pace.SleepUnlessWoken(ctx, 2*l.interval(), l.changed)
 	}
 	for _, f := range fetchers {
 		f.stop()
@@ -255,20 +255,7 @@ func (l *link) isReplicated(t *metadata.Topic, p *partition, last progress) bool
 	return plog.HighWatermark() >= p.noted.end
 }
 
-// throttle counts fetched bytes, and waits until the rate limit allows more. A new limit applies at once.
+// throttle counts fetched bytes, and waits until the rate limit allows more.
 func (l *link) throttle(ctx context.Context, size int) {
-	for ; ctx.Err() == nil; size = 0 {
-		rate := float64(l.mirror.Load().BytesPerSecond)
-		if rate == 0 {
-			return
-		}
-		l.mu.Lock()
-		l.owedBytes = max(0, l.owedBytes-time.Since(l.owedAt).Seconds()*rate) + float64(size)
-		l.owedAt = time.Now()
-		seconds := l.owedBytes / rate
-		l.mu.Unlock()
-		if sleep(ctx, time.Duration(min(seconds, 1)*float64(time.Second)), nil); seconds <= 1 {
-			return
-		}
-	}
+	l.limiter.Pay(ctx, int64(size), func() float64 { return float64(l.mirror.Load().BytesPerSecond) })
 }

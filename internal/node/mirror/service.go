@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
@@ -134,16 +133,5 @@ func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
-	}
-}
-
-// sleep waits for a time, or until ctx ends or wake is signaled.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
-	if d > 0 {
-		select {
-		case <-ctx.Done():
-		case <-wake:
-		case <-time.After(d):
-		}
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 const (
@@ -48,15 +50,16 @@ func newTransport(caFile string) (*http.Transport, error) {
 
 // retry tries up to three times. The first tries have less patience, because one connection hangs more often than a store.
 func (b *bucket) retry(ctx context.Context, send func(context.Context, *request) error) error {
-	for left, pause := 2, retryPause; ; left, pause = left-1, 2*pause {
+	backoff := pace.Backoff{First: retryPause, Max: time.Second}
+	for try := 1; ; try++ {
+		left := 3 - try
 		err := b.try(ctx, b.stallTimeout>>left, send)
 		if err == nil || left == 0 || isPermanent(err) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause + rand.N(pause)):
+		pause := backoff.After(try)
+		if err := pace.Sleep(ctx, pause+rand.N(pause)); err != nil {
+			return err
 		}
 	}
 }

@@ -223,19 +223,6 @@ func TestEveryDownloadFromASlowStoreIsUsed(t *testing.T) {
 	})
 }
 
-func TestPacerHoldsItsRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var p pacer
-		began := time.Now()
-		for range 11 {
-			p.wait(t.Context(), 5000, func() int64 { return 1000 })
-		}
-		if took := time.Since(began).Round(time.Second); took != 50*time.Second {
-			t.Errorf("the last transfer begins after %v of virtual time", took)
-		}
-	})
-}
-
 func FuzzParseIndex(f *testing.F) {
 	f.Add((&objectIndex{blocks: []blockEntry{{Size: 100, EndOffset: 5}}, aborted: []log.AbortedTxn{{ProducerID: 1}}}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {

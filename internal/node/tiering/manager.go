@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -57,11 +58,11 @@ type Manager struct {
 
 	leaderships map[metadata.PartitionID]*leadership // used only by CopyOnce
 	writers     sync.Pool                            // of *objectWriter
-	copyPace    pacer
+	copyPace    pace.Limiter
 
 	blocks, indexes *cache
 	readers         chan struct{} // has an element for each download under way
-	fetchPace       pacer
+	fetchPace       pace.Limiter
 
 	mu       sync.Mutex
 	failures map[string]Failure
@@ -198,41 +199,4 @@ func (m *Manager) remoteLog(p metadata.PartitionID) metadata.RemoteLog {
 		return l
 	}
 	return metadata.RemoteLog{PartitionID: p}
-}
-
-// pacer keeps transfers below a rate.
-type pacer struct {
-	mu   sync.Mutex
-	last time.Time
-	owed float64 // bytes that were let through ahead of the rate, at the time last
-}
-
-// wait returns when a transfer of size bytes may begin. It asks for the rate again while it waits, because an operator may raise it.
-func (p *pacer) wait(ctx context.Context, size int64, rate func() int64) error {
-	for {
-		pause := p.take(size, float64(rate()))
-		if pause == 0 || ctx.Err() != nil {
-			return ctx.Err()
-		}
-		sleep(ctx, pause)
-	}
-}
-
-func (p *pacer) take(size int64, rate float64) (pause time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	now := time.Now()
-	p.owed, p.last = p.owed-now.Sub(p.last).Seconds()*rate, now
-	if rate > 0 && p.owed > rate/10 {
-		return time.Duration(min(1, p.owed/rate) * float64(time.Second))
-	}
-	p.owed = max(0, min(p.owed, rate)) + float64(size)
-	return 0
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

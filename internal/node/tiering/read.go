@@ -148,7 +148,7 @@ func (r objectReader) read(c *metadata.RemoteSegment, pos int64, buf []byte) (fr
 	defer func() { <-m.readers }()
 	f, err := newFramer(r.topic, r.partition, c)
 	if err == nil {
-		err = m.fetchPace.wait(m.ctx, int64(len(buf)), func() int64 { return m.opts.Settings().FetchRate })
+		err = m.fetchPace.Admit(m.ctx, int64(len(buf)), func() float64 { return float64(m.opts.Settings().FetchRate) })
 	}
 	if err == nil {
 		buf, err = readFrame(m.ctx, m.opts.Store, f, pos, buf)

@@ -32,7 +32,7 @@ func (m *Manager) upload(ctx context.Context, p ledPartition, from, to int64) (c
 		if epochs, err = w.write(f, c, p.log, to, p.upTo); err != nil || c.Size == 0 {
 			return nil, nil, err
 		}
-		if err = m.copyPace.wait(ctx, c.ObjectSize, func() int64 { return m.opts.Settings().CopyRate }); err != nil {
+		if err = m.copyPace.Admit(ctx, c.ObjectSize, func() float64 { return float64(m.opts.Settings().CopyRate) }); err != nil {
 			break
 		}
 		if err = m.opts.Store.Put(ctx, f.name, w.object); err == nil {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 )
 
 const (
@@ -46,7 +48,7 @@ func removeKnown[ID comparable](ctx context.Context, s *Store, subject string, i
 		if err := s.Refresh(ctx); err != nil {
 			return err
 		}
-		if isEmpty := removeKnownSchemaIDs(s, subject, ids, idOf); !isEmpty || time.Since(began) > firstSchemaWait || sleepBeforeRetry(ctx) != nil {
+		if isEmpty := removeKnownSchemaIDs(s, subject, ids, idOf); !isEmpty || time.Since(began) > firstSchemaWait || pace.Sleep(ctx, retryPause) != nil {
 			return nil
 		}
 	}

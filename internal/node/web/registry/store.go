@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -119,7 +120,7 @@ func (s *Store) Refresh(ctx context.Context) error {
 		if err == nil || isNonRetriable(err) {
 			return err
 		}
-		if ended := sleepBeforeRetry(ctx); ended != nil {
+		if ended := pace.Sleep(ctx, retryPause); ended != nil {
 			return errors.Join(err, ended)
 		}
 	}
@@ -238,15 +239,6 @@ func (s *Store) noteDamage(err error) error {
 var errIncomplete = errors.New("the fetch from the schemas topic returned no complete batch")
 
 var errDamaged = errorf(codeStoreFailed, "The topic %s is damaged; the broker's log says more", TopicName)
-
-func sleepBeforeRetry(ctx context.Context) error {
-	select {
-	case <-time.After(retryPause):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
 
 // scheduleReread arranges for the topic to be reread from its beginning. Requests see the old State until the end is reached.
 // isLost means that the topic has lost records; see State.inheritIDs.
@@ -385,7 +377,7 @@ func (s *Store) change(ctx context.Context, decide func(*State) ([]record, error
 				sent.refused++
 			}
 		}
-		if ended := sleepBeforeRetry(ctx); ended != nil {
+		if ended := pace.Sleep(ctx, retryPause); ended != nil {
 			return errors.Join(failed, err, ended)
 		}
 	}
