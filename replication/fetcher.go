@@ -36,9 +36,9 @@ type fetcher struct {
 
 	// The fields below are used only by the fetcher's goroutine.
 	conn       LeaderConnection
-	session    followSession
+	session    FetchSession
 	partitions map[*Partition]*followedPartition
-	byKey      map[followKey]*followedPartition
+	byKey      map[FetchKey]*followedPartition
 	// dirty has the partitions whose state may have changed since the last request, each once. It is no map, because ranging
 	// over a map costs as much as the largest size that it ever had.
 	dirty      []*followedPartition
@@ -78,7 +78,7 @@ type followedPartition struct {
 func newFetcher(m *Manager, source Source) *fetcher {
 	return &fetcher{
 		manager: m, source: source, wake: make(chan struct{}, 1), partitions: map[*Partition]*followedPartition{},
-		byKey: map[followKey]*followedPartition{}, delayed: map[*followedPartition]struct{}{},
+		byKey: map[FetchKey]*followedPartition{}, delayed: map[*followedPartition]struct{}{},
 	}
 }
 
@@ -219,7 +219,7 @@ func (f *fetcher) beginSession() {
 	for p := range f.partitions {
 		usesIDs = usesIDs && !p.TopicID.IsZero()
 	}
-	f.session.restart(usesIDs)
+	f.session.Restart(usesIDs)
 	clear(f.byKey)
 	for _, p := range f.partitions {
 		f.byKey[f.session.keyOf(p.Partition)] = p
@@ -259,7 +259,7 @@ func (f *fetcher) applyQueuedChanges() {
 // buildRequest builds the next request. Its results have the same meaning as those of fetcher.nextRequest. Unlike that method, it does
 // not apply the controller's changes first.
 func (f *fetcher) buildRequest(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
-	if f.session.isNew() {
+	if f.session.IsNew() {
 		f.beginSession()
 	}
 	for p := range f.delayed {
@@ -274,7 +274,7 @@ func (f *fetcher) buildRequest(now time.Time) (r *kmsg.FetchRequest, until time.
 	}
 	f.detectLogStartChanges(now)
 	f.detectFailedLogs()
-	r = f.session.beginRequest()
+	r = f.session.BeginRequest()
 	slices.SortStableFunc(f.dirty, func(a, b *followedPartition) int { return strings.Compare(a.Topic, b.Topic) })
 	for _, p := range f.dirty {
 		p.isDirty = false
@@ -282,7 +282,7 @@ func (f *fetcher) buildRequest(now time.Time) (r *kmsg.FetchRequest, until time.
 		if f.byKey[key] != p {
 			continue // another Partition with the same key has replaced it
 		}
-		f.session.addState(key, f.stateOf(p, now))
+		f.session.Set(key, f.stateOf(p, now))
 		if _, waits := f.delayed[p]; waits && (until.IsZero() || p.notBefore.Before(until)) {
 			until = p.notBefore
 		}
@@ -292,10 +292,10 @@ func (f *fetcher) buildRequest(now time.Time) (r *kmsg.FetchRequest, until time.
 	}
 	clear(f.dirty)
 	f.dirty = f.dirty[:0]
-	if len(f.session.known) == 0 && f.session.isNew() {
+	if len(f.session.known) == 0 && f.session.IsNew() {
 		return nil, until
 	}
-	if f.session.isNew() {
+	if f.session.IsNew() {
 		// A leader without room for a session fills each response in the order of the request. No topic may always come last.
 		rand.Shuffle(len(r.Topics), func(i, j int) { r.Topics[i], r.Topics[j] = r.Topics[j], r.Topics[i] })
 	}
@@ -351,11 +351,11 @@ func (f *fetcher) detectFailedLogs() {
 	}
 }
 
-func (f *fetcher) stateOf(p *followedPartition, now time.Time) fetchState {
-	s := fetchState{topic: p.Topic, topicID: p.TopicID}
+func (f *fetcher) stateOf(p *followedPartition, now time.Time) FetchState {
+	s := FetchState{Topic: p.Topic, TopicID: p.TopicID}
 	l, err := p.Log()
 	if err != nil || p.fenced || p.notBefore.After(now) {
-		s.isNotFetched = true
+		s.IsNotFetched = true
 		return s
 	}
 	// Delay the partition instead of dropping it. Even a failed log may be replaced, by a move to another directory.
@@ -363,27 +363,27 @@ func (f *fetcher) stateOf(p *followedPartition, now time.Time) fetchState {
 		startSync(l) // awaitSynced has not seen a partition that was delayed, or whose role has just changed
 		p.notBefore = now.Add(f.manager.opts.FetchBackoff)
 		f.delayed[p] = struct{}{}
-		s.isNotFetched = true
+		s.IsNotFetched = true
 		return s
 	}
 	if t := f.manager.opts.Throttle; t != nil && p.Lag() > 0 && !p.isJoining(now) {
 		if wait := t.Wait(p.TopicPartition, now); wait > 0 {
 			p.notBefore = now.Add(min(wait, throttledPause))
 			f.delayed[p] = struct{}{}
-			s.isNotFetched = true
+			s.IsNotFetched = true
 			return s
 		}
 	}
-	s.leaderEpoch = p.leaderEpoch
-	s.maxBytes = int32(min(int64(f.manager.opts.FetchPartitionMaxBytes), l.Config().SegmentSize)) // the log rejects larger appends
-	s.offset, s.lastEpoch, s.logStart = l.LogEndOffset(), l.LatestEpoch(), l.LocalStartOffset()
-	p.logStart = s.logStart
+	s.LeaderEpoch = p.leaderEpoch
+	s.MaxBytes = int32(min(int64(f.manager.opts.FetchPartitionMaxBytes), l.Config().SegmentSize)) // the log rejects larger appends
+	s.Offset, s.LastEpoch, s.LogStartOffset = l.LogEndOffset(), l.LatestEpoch(), l.LocalStartOffset()
+	p.logStart = s.LogStartOffset
 	if p.noEpochs {
-		s.lastEpoch = -1
+		s.LastEpoch = -1
 	}
 	if p.compared >= 0 {
-		if p.compared = max(p.compared, s.logStart); p.compared < s.offset {
-			s.offset = p.compared
+		if p.compared = max(p.compared, s.LogStartOffset); p.compared < s.Offset {
+			s.Offset = p.compared
 		} else {
 			p.compared = -1
 		}
@@ -418,26 +418,23 @@ func (f *fetcher) connect(ctx context.Context) error {
 func (f *fetcher) handleResponse(ctx context.Context, response *kmsg.FetchResponse) error {
 	f.failures = 0
 	if f.byNames && f.session.usesIDs {
-		f.session.handleResponse(response) // discard the response: it has topic names, but the session uses ids
+		f.session.HandleResponse(response) // discard the response: it has topic names, but the session uses ids
 		f.beginSession()
 		return nil
 	}
-	if !f.session.handleResponse(response) {
-		if code := protocol.ErrorCode(response.ErrorCode); code != protocol.ErrFetchSessionIDNotFound && code != protocol.ErrInvalidFetchSessionEpoch {
-			return code
-		}
-		return nil
+	if isServed, err := f.session.HandleResponse(response); !isServed {
+		return err
 	}
 	f.raiseLogStarts(response)
 	var misplaced []*followedPartition
 	for i := range response.Topics {
 		topic := &response.Topics[i]
-		key := followKey{name: topic.Topic}
+		key := FetchKey{Topic: topic.Topic}
 		if f.session.usesIDs {
-			key = followKey{id: topic.TopicID}
+			key = FetchKey{TopicID: topic.TopicID}
 		}
 		for j := range topic.Partitions {
-			key.partition = topic.Partitions[j].Partition
+			key.Partition = topic.Partitions[j].Partition
 			if p := f.byKey[key]; p != nil {
 				f.markDirty(p)
 				if err := f.handlePartition(ctx, p, &topic.Partitions[j]); err != nil {
@@ -464,13 +461,13 @@ func (f *fetcher) raiseLogStarts(response *kmsg.FetchResponse) {
 	var changes []log.StartChange
 	for i := range response.Topics {
 		topic := &response.Topics[i]
-		key := followKey{name: topic.Topic}
+		key := FetchKey{Topic: topic.Topic}
 		if f.session.usesIDs {
-			key = followKey{id: topic.TopicID}
+			key = FetchKey{TopicID: topic.TopicID}
 		}
 		for j := range topic.Partitions {
 			answer := &topic.Partitions[j]
-			key.partition = answer.Partition
+			key.Partition = answer.Partition
 			p := f.byKey[key]
 			if p == nil || p.compared >= 0 || answer.ErrorCode != 0 || answer.DivergingEpoch.EndOffset >= 0 || p.cannotBeCompared(answer) {
 				continue

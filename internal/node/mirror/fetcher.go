@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/replication"
 )
 
 const (
@@ -82,9 +83,11 @@ type fetched struct {
 	failures  int // in a row
 	notBefore time.Time
 	stopped   bool // it has diverged
-	inSession bool
-	offset    int64 // the fetch offset that the session has
-	confirmed bool  // the source has answered for it in this session, without an error
+	confirmed bool // the source has answered for it in this session, without an error
+}
+
+func (p *fetched) sessionKey() replication.FetchKey {
+	return replication.FetchKey{TopicID: p.topic.ID, Partition: p.Partition}
 }
 
 // fetcher copies a fixed set of partitions from one broker of the source, in an incremental fetch session. link.assign replaces it
@@ -96,11 +99,11 @@ type fetcher struct {
 	stop     func() // waits for the goroutine
 
 	// Used only by the goroutine.
-	partitions              map[partitionID]*fetched
-	dirty                   map[*fetched]bool // those whose entry in the session may have to change
-	sessionID, sessionEpoch int32
-	confirmedAt             time.Time
-	failures                int
+	partitions  map[partitionID]*fetched
+	dirty       map[*fetched]bool // those whose entry in the session may have to change
+	session     replication.FetchSession
+	confirmedAt time.Time
+	failures    int
 }
 
 func (l *link) startFetcher(ctx context.Context, image *metadata.Image, address string, assigned map[*partition]assignment) *fetcher {
@@ -138,7 +141,7 @@ func (f *fetcher) fetchOnOneConnection(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close()
-	f.sessionEpoch = 0
+	f.session.Restart(true)
 	for _, p := range f.partitions {
 		p.state.compared = false // the source may have been restarted
 	}
@@ -166,67 +169,75 @@ func (f *fetcher) fetchOnOneConnection(ctx context.Context) error {
 }
 
 func (f *fetcher) nextRequest(now time.Time) *kmsg.FetchRequest {
-	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.MinBytes, req.MaxBytes = fetchVersion, -1, 1, fetchMaxBytes
-	req.SessionID, req.SessionEpoch, req.MaxWaitMillis = f.sessionID, f.sessionEpoch, int32(fetchMaxWait.Milliseconds())
+	if f.session.IsNew() {
+		f.session.Restart(true)
+		for _, p := range f.partitions {
+			p.confirmed = false
+			f.dirty[p] = true
+		}
+	}
+	req := f.session.BeginRequest()
+	req.Version, req.ReplicaID = fetchVersion, -1
+	req.MinBytes, req.MaxBytes = 1, fetchMaxBytes
+	req.MaxWaitMillis = int32(fetchMaxWait.Milliseconds())
 	if rate := f.link.mirror.Load().BytesPerSecond; rate > 0 {
 		req.MaxBytes = int32(min(rate/4+1, fetchMaxBytes))
 	}
-	if f.sessionEpoch == 0 {
-		for _, p := range f.partitions {
-			p.inSession, p.confirmed, f.dirty[p] = false, false, true
-		}
+	// The order of a map is random, so no topic always comes last at a source that has no room for a session.
+	byTopic := map[protocol.UUID][]*fetched{}
+	for p := range f.dirty {
+		byTopic[p.topic.ID] = append(byTopic[p.topic.ID], p)
 	}
-	dirty, places := f.dirty, map[protocol.UUID]int{}
-	f.dirty = map[*fetched]bool{}
-	for p := range dirty {
-		l, err := f.link.leaderLogOf(p.topic, p.Partition)
-		if err != nil && !p.stopped {
-			f.noteResult(p, err)
-		}
-		if err != nil || p.stopped || now.Before(p.notBefore) || p.inSession && !p.confirmed && p.failures > 0 {
-			if p.inSession {
-				req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{TopicID: p.topic.ID, Partitions: []int32{p.Partition}})
+	clear(f.dirty)
+	for _, partitions := range byTopic {
+		for _, p := range partitions {
+			state := f.stateOf(p, now)
+			f.session.Set(p.sessionKey(), state)
+			if state.IsNotFetched {
+				f.dirty[p] = true
+				req.MaxWaitMillis = min(req.MaxWaitMillis, int32(fetchBackoff.After(p.failures).Milliseconds()))
 			}
-			p.inSession, f.dirty[p] = false, true
-			req.MaxWaitMillis = min(req.MaxWaitMillis, int32(fetchBackoff.After(p.failures).Milliseconds()))
-			continue
 		}
-		asked := kmsg.NewFetchRequestTopicPartition()
-		asked.Partition, asked.CurrentLeaderEpoch, asked.PartitionMaxBytes = p.Partition, p.assigned.epoch, fetchPartitionMaxBytes
-		asked.FetchOffset, asked.LastFetchedEpoch = p.state.position(l)
-		if _, ok := places[p.topic.ID]; !ok {
-			places[p.topic.ID] = len(req.Topics)
-			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{TopicID: p.topic.ID})
-		}
-		t := &req.Topics[places[p.topic.ID]]
-		t.Partitions = append(t.Partitions, asked)
-		p.inSession, p.offset = true, asked.FetchOffset
 	}
 	return req
 }
 
+// stateOf returns what the next request asks for a partition.
+func (f *fetcher) stateOf(p *fetched, now time.Time) replication.FetchState {
+	l, err := f.link.leaderLogOf(p.topic, p.Partition)
+	if err != nil && !p.stopped {
+		f.noteResult(p, err)
+	}
+	_, isInSession := f.session.Sent(p.sessionKey())
+	hasFailedInSession := isInSession && !p.confirmed && p.failures > 0
+	if err != nil || p.stopped || now.Before(p.notBefore) || hasFailedInSession {
+		return replication.FetchState{TopicID: p.topic.ID, IsNotFetched: true}
+	}
+	state := replication.FetchState{TopicID: p.topic.ID, LeaderEpoch: p.assigned.epoch, LogStartOffset: -1, MaxBytes: fetchPartitionMaxBytes}
+	state.Offset, state.LastEpoch = p.state.position(l)
+	return state
+}
+
 // handleResponse returns the size of the records.
 func (f *fetcher) handleResponse(ctx context.Context, resp *kmsg.FetchResponse, sentMs int64) (size int, err error) {
-	switch code := protocol.ErrorCode(resp.ErrorCode); {
-	case code == protocol.ErrFetchSessionIDNotFound || code == protocol.ErrInvalidFetchSessionEpoch, resp.ThrottleMillis > 0 && len(resp.Topics) == 0 && f.sessionEpoch == 0:
-		f.sessionID, f.sessionEpoch = 0, 0
-		return 0, nil
-	case code != protocol.None:
-		return 0, code
-	case resp.SessionID == 0: // the source has no room for a session
-		f.sessionEpoch = 0
-	default:
-		f.sessionEpoch = max(1, f.sessionEpoch+1)
+	wasNew := f.session.IsNew()
+	if isServed, err := f.session.HandleResponse(resp); !isServed {
+		return 0, err
 	}
-	f.sessionID, f.failures = resp.SessionID, 0
+	if wasNew && resp.ThrottleMillis > 0 && len(resp.Topics) == 0 { // the source has not answered for the partitions
+		f.session.Restart(true)
+		return 0, nil
+	}
+	f.failures = 0
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			a := &t.Partitions[i]
-			if p := f.partitions[partitionID{t.TopicID, a.Partition}]; p != nil && p.inSession && !f.dirty[p] {
+			p := f.partitions[partitionID{t.TopicID, a.Partition}]
+			sent, isInSession := f.session.Sent(replication.FetchKey{TopicID: t.TopicID, Partition: a.Partition})
+			if isInSession && !f.dirty[p] {
 				size += len(a.RecordBatches)
 				f.dirty[p] = true
-				f.noteResult(p, f.step(ctx, p, a, sentMs))
+				f.noteResult(p, f.step(ctx, p, sent.Offset, a, sentMs))
 			}
 		}
 	}
@@ -246,12 +257,12 @@ func (f *fetcher) handleResponse(ctx context.Context, resp *kmsg.FetchResponse, 
 	return size, nil
 }
 
-func (f *fetcher) step(ctx context.Context, p *fetched, a *kmsg.FetchResponseTopicPartition, sentMs int64) error {
+func (f *fetcher) step(ctx context.Context, p *fetched, fetchOffset int64, a *kmsg.FetchResponseTopicPartition, sentMs int64) error {
 	l, err := f.link.leaderLogOf(p.topic, p.Partition)
 	if err != nil {
 		return err
 	}
-	if offset, _ := p.state.position(l); offset != p.offset {
+	if offset, _ := p.state.position(l); offset != fetchOffset {
 		return errors.New("retention has emptied the log during a fetch")
 	}
 	if l.LatestEpoch() > p.assigned.epoch { // a deposed leader proves no loss

@@ -10,19 +10,19 @@ import (
 // The leader may not have had the partition yet: it must hear of it again, though nothing has changed
 // on the follower's side.
 func TestRefusedPartitionIsNamedAgain(t *testing.T) {
-	var s followSession
-	s.restart(true)
-	key := followKey{id: protocol.UUID{1}}
-	state := fetchState{topicID: key.id, maxBytes: 1}
-	request := func(state fetchState) *kmsg.FetchRequest {
-		r := s.beginRequest()
-		s.addState(key, state)
+	var s FetchSession
+	s.Restart(true)
+	key := FetchKey{TopicID: protocol.UUID{1}}
+	state := FetchState{TopicID: key.TopicID, MaxBytes: 1}
+	request := func(state FetchState) *kmsg.FetchRequest {
+		r := s.BeginRequest()
+		s.Set(key, state)
 		return r
 	}
 	if r := request(state); len(r.Topics) != 1 {
 		t.Fatalf("%d topics", len(r.Topics))
 	}
-	s.handleResponse(&kmsg.FetchResponse{SessionID: 1})
+	s.HandleResponse(&kmsg.FetchResponse{SessionID: 1})
 	if r := request(state); len(r.Topics) != 0 {
 		t.Fatalf("%d topics though nothing has changed", len(r.Topics))
 	}
@@ -31,7 +31,7 @@ func TestRefusedPartitionIsNamedAgain(t *testing.T) {
 		t.Errorf("%d topics after a refusal", len(r.Topics))
 	}
 	s.resendPartition(key)
-	if r := request(fetchState{topicID: key.id, isNotFetched: true}); len(r.ForgottenTopics) != 1 {
+	if r := request(FetchState{TopicID: key.TopicID, IsNotFetched: true}); len(r.ForgottenTopics) != 1 {
 		t.Errorf("%d topics leave the session", len(r.ForgottenTopics))
 	}
 }
