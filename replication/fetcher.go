@@ -506,6 +506,8 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, ans
 		err = code
 	case answer.DivergingEpoch.EndOffset >= 0:
 		err = p.truncateDiverging(p.leaderEpoch, answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset)
+	case p.compared < 0 && beginsAfterEpoch(answer.RecordBatches, p.leaderEpoch):
+		err = errLaterEpoch // the log would take nothing, and the next fetch would bring the same
 	case p.cannotBeCompared(answer):
 		err = p.withFollowerLog(func(l *log.Log) error { return l.TruncateFullyAndStartAt(answer.LogStartOffset, p.leaderEpoch) })
 	default:
@@ -544,6 +546,17 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, ans
 		}
 	}
 	return nil
+}
+
+var errLaterEpoch = errors.New("the leader has batches of a later leader epoch than the metadata")
+
+// beginsAfterEpoch reports whether the first batch has a later leader epoch than the given one.
+func beginsAfterEpoch(batches []byte, leaderEpoch int32) bool {
+	if len(batches) == 0 || leaderEpoch < 0 {
+		return false
+	}
+	first, err := protocol.ParseRecordBatch(batches)
+	return err == nil && first.LeaderEpoch > leaderEpoch
 }
 
 // cannotBeCompared reports whether the log ends exactly where the log of a new leader starts. The leader accepts that offset,

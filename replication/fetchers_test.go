@@ -53,9 +53,13 @@ func (f steppedFollower) asks(source Source, want int64) {
 
 // gets answers a fetcher with the record at an offset.
 func (f steppedFollower) gets(source Source, offset, highWatermark int64) {
+	f.getsOfEpoch(source, offset, highWatermark, 0)
+}
+
+func (f steppedFollower) getsOfEpoch(source Source, offset, highWatermark int64, leaderEpoch int32) {
 	response, topic, answer := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
 	answer.RecordBatches, answer.HighWatermark = testBatch(f.t, "a"), highWatermark
-	protocol.SetBatchOffset(answer.RecordBatches, offset, 0)
+	protocol.SetBatchOffset(answer.RecordBatches, offset, leaderEpoch)
 	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, answer)
 	response.Topics = append(response.Topics, topic)
 	f.FetchAnswered(source, response, nil)
@@ -151,4 +155,16 @@ func TestReplicaThatBeginsAnewStaysInTheCatchUpFetcher(t *testing.T) {
 	f.FetchAnswered(catchUpSource, response, nil)
 	f.asks(catchUpSource, 10)
 	f.asks(mainSource, -1)
+}
+
+// A leader has such batches after its metadata was restored from an older copy. It answers each fetch with them at once.
+func TestFollowerPausesAtBatchOfLaterEpoch(t *testing.T) {
+	f := newSteppedFollower(t)
+	now := start
+	f.opts.Now = func() time.Time { return now }
+	f.asks(mainSource, 0)
+	f.getsOfEpoch(mainSource, 0, 0, 7)
+	f.asks(mainSource, -1)
+	now = now.Add(time.Second)
+	f.asks(mainSource, 0)
 }
