@@ -179,7 +179,7 @@ func TestUpdateFeatures(t *testing.T) {
 	}
 }
 
-// A new cluster has the same feature levels as a new cluster of Apache Kafka 4.4.0, for the features that both have.
+// A new cluster has the same feature levels as a new cluster of Apache Kafka 4.4.0, and our own feature.
 func TestNewClusterFeatures(t *testing.T) {
 	resp := dial(t, brokertest.Start(t)).apiVersions(nil, -1)
 	supported, finalized := map[string][2]int16{}, map[string]int16{}
@@ -189,10 +189,10 @@ func TestNewClusterFeatures(t *testing.T) {
 	for _, f := range resp.FinalizedFeatures {
 		finalized[f.Name] = f.MaxVersionLevel
 	}
-	if want := map[string][2]int16{"eligible.leader.replicas.version": {0, 1}, "group.version": {0, 1}, "kraft.version": {0, 1}, "metadata.version": {7, 33}, "share.version": {0, 2}, "streams.version": {0, 1}, "transaction.version": {0, 2}}; !maps.Equal(supported, want) {
+	if want := map[string][2]int16{"barnabas.metadata.version": {1, 1}, "eligible.leader.replicas.version": {0, 1}, "group.version": {0, 1}, "kraft.version": {0, 1}, "metadata.version": {7, 33}, "share.version": {0, 2}, "streams.version": {0, 1}, "transaction.version": {0, 2}}; !maps.Equal(supported, want) {
 		t.Errorf("supported: %v, want %v", supported, want)
 	}
-	if want := map[string]int16{"eligible.leader.replicas.version": 1, "group.version": 1, "metadata.version": 33, "share.version": 2, "streams.version": 1, "transaction.version": 2}; !maps.Equal(finalized, want) {
+	if want := map[string]int16{"barnabas.metadata.version": 1, "eligible.leader.replicas.version": 1, "group.version": 1, "metadata.version": 33, "share.version": 2, "streams.version": 1, "transaction.version": 2}; !maps.Equal(finalized, want) {
 		t.Errorf("finalized: %v, want %v", finalized, want)
 	}
 }

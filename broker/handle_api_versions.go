@@ -52,19 +52,27 @@ func (h *handlers) handleAPIVersions(r *network.Request) {
 const apiVersionsBytes = 1024
 
 // apiVersionsResponse returns the answer that lists the APIs and features of this broker. Nearly every connection begins
-// with this request, so the answer is cached, and the caller must not modify it. Only the finalized features and their
+// with this request, so the answer is cached, and the caller must not modify it. Only the features and their
 // epoch, which is the version of the image, change while the broker runs.
 func (h *handlers) apiVersionsResponse(image *metadata.Image) *protocol.APIVersionsResponse {
 	known := h.apiVersions.Load()
-	if known.FinalizedFeaturesEpoch == image.Version() {
+	// Tools raise each feature that is listed, and Apache Kafka's controllers would refuse the whole request with ours.
+	hasLevels := h.Metadata.Supports(metadata.Levels) == nil
+	listsLevels := len(known.SupportedFeatures) > 0 && known.SupportedFeatures[0].Name == metadata.LevelFeature
+	if known.FinalizedFeaturesEpoch == image.Version() && listsLevels == hasLevels {
 		return known
 	}
-	names := image.Features()
-	resp := &protocol.APIVersionsResponse{APIs: known.APIs, SupportedFeatures: known.SupportedFeatures,
-		FinalizedFeaturesEpoch: image.Version(), FinalizedFeatures: make([]protocol.FinalizedFeature, len(names))}
-	for i, name := range names {
+	resp := &protocol.APIVersionsResponse{APIs: known.APIs, FinalizedFeaturesEpoch: image.Version()}
+	if hasLevels {
+		resp.SupportedFeatures = []protocol.SupportedFeature{
+			{Name: metadata.LevelFeature, Min: int16(metadata.FirstLevel), Max: int16(image.NewestLevel())}}
+	}
+	for _, f := range SupportedFeatures() {
+		resp.SupportedFeatures = append(resp.SupportedFeatures, protocol.SupportedFeature{Name: f.Name, Min: f.Min, Max: f.Max})
+	}
+	for _, name := range image.Features() {
 		level := image.Feature(name)
-		resp.FinalizedFeatures[i] = protocol.FinalizedFeature{Name: name, Min: level, Max: level}
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures, protocol.FinalizedFeature{Name: name, Min: level, Max: level})
 	}
 	h.apiVersions.Store(resp)
 	return resp
@@ -80,14 +88,12 @@ func (h *handlers) supportedVersions() *protocol.APIVersionsResponse {
 		}
 		resp.APIs = append(resp.APIs, protocol.APIVersionRange{Key: a.Key, Min: a.Min, Max: a.Max})
 	}
-	for _, f := range SupportedFeatures() {
-		resp.SupportedFeatures = append(resp.SupportedFeatures, protocol.SupportedFeature{Name: f.Name, Min: f.Min, Max: f.Max})
-	}
 	return resp
 }
 
 // SupportedFeatures returns the features of Kafka that this broker implements, with their levels. A new cluster gets the
-// highest level of each, except for kraft.version; see finalizeFeatures.
+// highest level of each, except for kraft.version; see finalizeFeatures. [metadata.LevelFeature] is not among them: the
+// store takes care of it.
 //
 //   - eligible.leader.replicas.version 1 makes the controller keep eligible leader replicas (KIP-966).
 //   - kraft.version (KIP-853) is listed because kafka-features.sh upgrade --release-version changes all features of a

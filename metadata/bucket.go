@@ -41,7 +41,7 @@ func (m *Image) RecordsWithoutSecrets(isSecret func(brokerSetting string) bool) 
 				isLeftOut = true
 			case *ConfigRecord:
 				// Without the note of used seeds, the users of the nodes' files are created again.
-				isLeftOut = (isLeftOut && (isSecret(r.Name) || r.Name == UsedScramSeedsKey)) || r.Resource.Type == passwordTimeResource
+				isLeftOut = isLeftOut && (isSecret(r.Name) || r.Name == UsedScramSeedsKey)
 			}
 			if !isLeftOut && !yield(r) {
 				return

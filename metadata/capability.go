@@ -16,6 +16,7 @@ const (
 	Mirrors                         // it keeps mirrors of other clusters; see [MirrorCommands]
 	TenantRules                     // its controller checks each change against the rules of package tenant
 	PasswordTimes                   // it keeps the time at which each password was set
+	Levels                          // its cluster's [Level] can be raised
 )
 
 // missingCapability has the refusal for each capability, with the code that the requests for it use.
@@ -25,6 +26,7 @@ var missingCapability = map[Capability]error{
 	Mirrors:       needsOurControllers(protocol.ErrInvalidRequest, "Mirrors need"),
 	TenantRules:   needsOurControllers(protocol.ErrInvalidConfig, "Rules for tenants need"),
 	PasswordTimes: needsOurControllers(protocol.ErrInvalidRequest, "The ages of passwords need"),
+	Levels:        needsOurControllers(protocol.ErrInvalidUpdateVersion, LevelFeature+" needs"),
 }
 
 func needsOurControllers(code protocol.ErrorCode, subject string) error {

@@ -59,8 +59,12 @@ func (d *Draft) sortedEdits() []topicEdit {
 	return edits
 }
 
-// Apply applies a record to the draft. It does not retain the record.
+// Apply applies a record to the draft. It does not retain the record. A record above the [Level] that the earlier
+// records have set is refused as by [Image.RequireLevel].
 func (d *Draft) Apply(r Record) error {
+	if err := d.checkLevel(r); err != nil {
+		return err
+	}
 	if d.next.sealed.count > 0 {
 		if id, _ := secretOf(r); d.next.sealed.get(id) != nil {
 			d.next.sealed.remove(id, d.token)

@@ -36,6 +36,7 @@ type Image struct {
 	mirrors         []*Mirror // ascending by name
 	remoteLogs      persistentMap[PartitionID, RemoteLog]
 	bucket          BucketOwnership
+	newestLevel     Level // of this node
 
 	// See secrets.go.
 	operatorKeys *keys.Source // of this node
@@ -62,6 +63,7 @@ type quotaSet struct {
 func EmptyImage() *Image {
 	return &Image{
 		controllerID:    NoLeader,
+		newestLevel:     NewestLevel,
 		topicsByName:    newPersistentMap(func(t *Topic) string { return t.Name }, hashString),
 		topicsByID:      newPersistentMap(func(t *Topic) protocol.UUID { return t.ID }, hashUUID),
 		topicsColliding: newPersistentMap(func(t *Topic) string { return collisionName(t.Name) }, hashString),

@@ -26,6 +26,10 @@ func (m *Image) Records() iter.Seq[Record] {
 }
 
 func (m *Image) clusterRecords(yield func(Record) bool) bool {
+	// The level comes first: it allows the other records, or tells an older program why it cannot read them.
+	if m.Feature(LevelFeature) != 0 && !yield(LevelRecord(m.Level())) {
+		return false
+	}
 	if m.clusterID != "" && !yield(&ClusterIDRecord{m.clusterID}) {
 		return false
 	}
@@ -36,7 +40,7 @@ func (m *Image) clusterRecords(yield func(Record) bool) bool {
 		return false
 	}
 	for _, name := range m.Features() {
-		if !yield(&FeatureRecord{name, m.features[name]}) {
+		if name != LevelFeature && !yield(&FeatureRecord{name, m.features[name]}) {
 			return false
 		}
 	}

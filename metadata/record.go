@@ -16,7 +16,7 @@ type Record interface {
 // RecordType is the number of a kind of record in its encoding.
 type RecordType uint8
 
-// The kinds of records. Numbers are on disk: never change or reuse one.
+// The kinds of records. Numbers are on disk: never change or reuse one. recordKinds has their levels.
 const (
 	typeNoOp            RecordType = 0
 	typeClusterID       RecordType = 1
@@ -110,7 +110,7 @@ type PartitionChangeRecord struct {
 	Removing    *[]int32
 	Directories []protocol.UUID
 	Recovery    *LeaderRecoveryState
-	// Eligible replaces both lists. Earlier versions of this program cannot read a record that has it.
+	// Eligible replaces both lists.
 	Eligible *EligibleReplicas
 }
 

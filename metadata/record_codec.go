@@ -70,12 +70,14 @@ func ParseRecord(src []byte) (r Record, rest []byte, err error) {
 	if c.failed || size > uint64(len(c.buf)) {
 		return nil, nil, ErrCorruptRecord
 	}
-	if kind >= uint64(len(newRecords)) || version != 0 {
-		return nil, nil, fmt.Errorf("%w: type %d, version %d", ErrRecordVersion, kind, version)
+	isKnown := kind < uint64(len(recordKinds)) && recordKinds[kind].make != nil
+	if !isKnown || version != 0 {
+		return nil, nil, fmt.Errorf("%w: type %d, version %d; a newer version of Barnabas may have written it",
+			ErrRecordVersion, kind, version)
 	}
 	rest = c.buf[size:]
 	c.buf = c.buf[:size]
-	r = newRecords[kind]()
+	r = recordKinds[kind].make()
 	r.codeFields(&c)
 	if c.failed || len(c.buf) != 0 {
 		return nil, nil, fmt.Errorf("%w of type %d", ErrCorruptRecord, kind)

@@ -2,39 +2,46 @@ package metadata
 
 import "github.com/barnabas-broker/barnabas/internal/base/keys"
 
-// newRecords holds a constructor for each record type.
-var newRecords = [...]func() Record{
-	typeNoOp:            func() Record { return new(NoOpRecord) },
-	typeClusterID:       func() Record { return new(ClusterIDRecord) },
-	typeController:      func() Record { return new(ControllerRecord) },
-	typeBroker:          func() Record { return new(BrokerRecord) },
-	typeBrokerChange:    func() Record { return new(BrokerChangeRecord) },
-	typeRemoveBroker:    func() Record { return new(RemoveBrokerRecord) },
-	typeTopic:           func() Record { return new(TopicRecord) },
-	typeRemoveTopic:     func() Record { return new(RemoveTopicRecord) },
-	typePartitions:      func() Record { return new(PartitionsRecord) },
-	typePartitionChange: func() Record { return new(PartitionChangeRecord) },
-	typeConfig:          func() Record { return new(ConfigRecord) },
-	typeQuota:           func() Record { return new(QuotaRecord) },
-	typeScram:           func() Record { return new(ScramCredentialRecord) },
-	typeRemoveScram:     func() Record { return new(RemoveScramCredentialRecord) },
-	typeToken:           func() Record { return new(DelegationTokenRecord) },
-	typeRemoveToken:     func() Record { return new(RemoveDelegationTokenRecord) },
-	typeACL:             func() Record { return new(ACLRecord) },
-	typeRemoveACL:       func() Record { return new(RemoveACLRecord) },
-	typeProducerIDs:     func() Record { return new(ProducerIDsRecord) },
-	typeFeature:         func() Record { return new(FeatureRecord) },
-	typeRecovery:        func() Record { return new(RecoveryRecord) },
-	typeSecretsKey:      func() Record { return new(SecretsKeyRecord) },
-	typeSealed:          func() Record { return new(SealedRecord) },
-	typeTopicKeys:       func() Record { return new(TopicKeysRecord) },
-	typeRemoteLog:       func() Record { return new(RemoteLogRecord) },
-	typeObjectKey:       func() Record { return new(ObjectKeyRecord) },
-	typeBucket:          func() Record { return new(BucketOwnershipRecord) },
-	typeMirror:          func() Record { return new(MirrorRecord) },
-	typeRemoveMirror:    func() Record { return new(RemoveMirrorRecord) },
-	typeTopicMirror:     func() Record { return new(TopicMirrorRecord) },
-	typeLeaderEpoch:     func() Record { return new(LeaderEpochRecord) },
+// recordKind describes a record type.
+type recordKind struct {
+	name  string // in refusals
+	level Level  // the lowest level of a cluster in which the record is written
+	make  func() Record
+}
+
+// recordKinds has all record types. The fields of a type never change: a new field needs a new type, at a new level.
+var recordKinds = [...]recordKind{
+	typeNoOp:            {"NoOp", 1, func() Record { return new(NoOpRecord) }},
+	typeClusterID:       {"ClusterID", 1, func() Record { return new(ClusterIDRecord) }},
+	typeController:      {"Controller", 1, func() Record { return new(ControllerRecord) }},
+	typeBroker:          {"Broker", 1, func() Record { return new(BrokerRecord) }},
+	typeBrokerChange:    {"BrokerChange", 1, func() Record { return new(BrokerChangeRecord) }},
+	typeRemoveBroker:    {"RemoveBroker", 1, func() Record { return new(RemoveBrokerRecord) }},
+	typeTopic:           {"Topic", 1, func() Record { return new(TopicRecord) }},
+	typeRemoveTopic:     {"RemoveTopic", 1, func() Record { return new(RemoveTopicRecord) }},
+	typePartitions:      {"Partitions", 1, func() Record { return new(PartitionsRecord) }},
+	typePartitionChange: {"PartitionChange", 1, func() Record { return new(PartitionChangeRecord) }},
+	typeConfig:          {"Config", 1, func() Record { return new(ConfigRecord) }},
+	typeQuota:           {"Quota", 1, func() Record { return new(QuotaRecord) }},
+	typeScram:           {"Scram", 1, func() Record { return new(ScramCredentialRecord) }},
+	typeRemoveScram:     {"RemoveScram", 1, func() Record { return new(RemoveScramCredentialRecord) }},
+	typeToken:           {"Token", 1, func() Record { return new(DelegationTokenRecord) }},
+	typeRemoveToken:     {"RemoveToken", 1, func() Record { return new(RemoveDelegationTokenRecord) }},
+	typeACL:             {"ACL", 1, func() Record { return new(ACLRecord) }},
+	typeRemoveACL:       {"RemoveACL", 1, func() Record { return new(RemoveACLRecord) }},
+	typeProducerIDs:     {"ProducerIDs", 1, func() Record { return new(ProducerIDsRecord) }},
+	typeFeature:         {"Feature", 1, func() Record { return new(FeatureRecord) }},
+	typeRecovery:        {"Recovery", 1, func() Record { return new(RecoveryRecord) }},
+	typeSecretsKey:      {"SecretsKey", 1, func() Record { return new(SecretsKeyRecord) }},
+	typeSealed:          {"Sealed", 1, func() Record { return new(SealedRecord) }},
+	typeTopicKeys:       {"TopicKeys", 1, func() Record { return new(TopicKeysRecord) }},
+	typeRemoteLog:       {"RemoteLog", 1, func() Record { return new(RemoteLogRecord) }},
+	typeObjectKey:       {"ObjectKey", 1, func() Record { return new(ObjectKeyRecord) }},
+	typeBucket:          {"BucketOwnership", 1, func() Record { return new(BucketOwnershipRecord) }},
+	typeMirror:          {"Mirror", 1, func() Record { return new(MirrorRecord) }},
+	typeRemoveMirror:    {"RemoveMirror", 1, func() Record { return new(RemoveMirrorRecord) }},
+	typeTopicMirror:     {"TopicMirror", 1, func() Record { return new(TopicMirrorRecord) }},
+	typeLeaderEpoch:     {"LeaderEpoch", 1, func() Record { return new(LeaderEpochRecord) }},
 }
 
 // anyByte is the limit for bytes whose values are not checked here.
@@ -279,6 +286,14 @@ func (r *ScramCredentialRecord) codeFields(c *codec) {
 	c.bytes(&r.StoredKey)
 	c.bytes(&r.ServerKey)
 	codeInteger(c, &r.Iterations)
+	// A time that is not known is left out.
+	hasTime := r.SetTimeMs != 0
+	if c.reads {
+		hasTime = len(c.buf) > 0
+	}
+	if hasTime {
+		codeInteger(c, &r.SetTimeMs)
+	}
 }
 
 func (r *RemoveScramCredentialRecord) codeFields(c *codec) {

@@ -196,6 +196,9 @@ func (d *Draft) openAndApply(r *SealedRecord) error {
 	if id, _ := secretOf(opened); id != r.ID {
 		return keys.ErrNotAuthentic
 	}
+	if err := d.checkLevel(opened); err != nil {
+		return err
+	}
 	switch opened := opened.(type) {
 	case *TopicKeysRecord:
 		return d.setTopicKeys(opened)

@@ -1,6 +1,8 @@
 package metadata
 
 import (
+	"time"
+
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -58,6 +60,16 @@ type ScramCredential struct {
 	StoredKey  []byte
 	ServerKey  []byte
 	Iterations int32
+	// SetTimeMs is when the password was set, in milliseconds since 1970. It is 0 if that is not known; see [PasswordTimes].
+	SetTimeMs int64
+}
+
+// SetTime returns SetTimeMs in whole seconds, or the zero time if it is not known.
+func (c *ScramCredential) SetTime() time.Time {
+	if c.SetTimeMs == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(c.SetTimeMs).Truncate(time.Second).UTC()
 }
 
 // UsedScramSeedsKey is a key in the cluster-wide default broker configuration. It lists the entries of barnabas.scram.users

@@ -82,7 +82,7 @@ test-broker-clients: ## librdkafka and Apache Kafka's client meet each rule and 
 	go test -tags peers -count=1 -v ./tests/compat/testbroker -run PackageWith -timeout 30m -all
 
 ##@ Faults
-.PHONY: faults scenarios faults-short soak simulation planted-bugs explore torture torture-short torture-apache robustness robustness-short
+.PHONY: faults scenarios faults-short upgrade soak simulation planted-bugs explore torture torture-short torture-apache robustness robustness-short
 
 # One program has a cluster of any kind fail in every way that is known. Its scenarios are in tests/faults/scenarios.go.
 FAULTS := go run ./tests/faults
@@ -102,6 +102,9 @@ faults-short: ## the scenarios that CI runs
 	$(FAULTS) encryption-short $(FAULTS_FLAGS)
 	$(FAULTS) tiering-short $(FAULTS_FLAGS)
 	go run ./tests/faults/mirror -d 25s
+
+upgrade: ## a build with a planted record of the next level and this tree, or the release FROM=v1.2.3, replace each other under load
+	$(FAULTS) next-level $(if $(FROM),-upgrade-from $(FROM)) $(FAULTS_FLAGS)
 
 .PHONY: mirror-faults mirror-moves bench-mirror
 mirror-faults: ## two clusters and a mirror for an hour: kills, unclean elections, failover, the way back; MIRROR_FLAGS="-d 2m" for less

@@ -29,7 +29,7 @@ var onlyReads = regexp.MustCompile(`^(` + strings.Join([]string{
 	`(cmp|strings|strconv|path|filepath|rand)\.\w+|errors\.New|fmt\.(Errorf|Sprint|Sprintf)`,
 	`context\.Cause|net\.JoinHostPort|os\.Getuid|slog\.New|kerr\.ErrorForCode`,
 	// Functions and methods of any package: checks of values, and look-ups.
-	`(.*\.)?([cC]heck\w*|[vV]alidate\w*|\w*Problem|Err|Error|Get|[gG]etenv|Environment|\w*Value|value|setting|option)`,
+	`(.*\.)?([cC]heck\w*|[vV]alidate\w*|\w*Problem|[eE]rr|Error|Get|[gG]etenv|Environment|\w*Value|value|setting|option)`,
 	`(.*\.)?(JVMProperty|jvmProperties|Config|Broker|LookupBroker|Context|Image|Load|ofTopic|neverMatches)`,
 	// Small functions that compute a name or a default.
 	`beside|defaultDir|feature|forwarded|join|jsonName|listenerKey|ms|tokenPath|unlessMissing|userPath`,

@@ -29,6 +29,7 @@ jobs:
           - explore
           - torture robustness
           - soak
+          - upgrade
           - faults SCENARIO=crash
           - faults SCENARIO=exactly-once
           - faults SCENARIO=zookeeper-soak

@@ -32,7 +32,8 @@ const (
 func (n *Node) Register(ctx context.Context) error {
 	r := n.registration()
 	r.PreviousEpoch = n.previousEpoch()
-	isNewCluster := len(n.Image().Brokers()) == 0 && len(n.Image().Features()) == 0
+	isKafkaFeature := func(name string) bool { return name != metadata.LevelFeature } // the store has finalized that one
+	isNewCluster := len(n.Image().Brokers()) == 0 && !slices.ContainsFunc(n.Image().Features(), isKafkaFeature)
 	var failing request.RetryLog
 	began := time.Now()
 	for {

@@ -82,7 +82,7 @@ func (l *Listener) describe(kind, address string, logins []string, anonymous boo
 func (m *Manager) PasswordFacts() (all []facts.Password) {
 	image := m.opts.Store.Image()
 	for c := range image.ScramCredentials() {
-		all = append(all, facts.Password{User: c.User, Mechanism: auth.ScramHash(c.Mechanism).Mechanism(), Set: image.PasswordTime(c)})
+		all = append(all, facts.Password{User: c.User, Mechanism: auth.ScramHash(c.Mechanism).Mechanism(), Set: c.SetTime()})
 	}
 	for _, l := range m.listeners {
 		if l.gate == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -27,8 +28,9 @@ func clusterFeaturesCommand() *command {
 	return &command{
 		name: "features", args: "[FEATURE=LEVEL...]", maxArgs: -1, summary: "Raise or lower the cluster's features after all nodes have been upgraded",
 		detail: `
-You can downgrade Barnabas to the previous version as long as the feature levels have not been raised. Without
---execute, the command asks the controller to validate the change, and shows which levels cannot be lowered again.
+You can downgrade Barnabas to the previous version as long as the feature levels have not been raised. Raising
+barnabas.metadata.version ends that way back, and needs all nodes to run. Without --execute, the command asks the
+controller to validate the change, and shows which levels cannot be lowered again.
 'barnabas cluster info' lists the current levels.`,
 		flags: func(f *cmdline.FlagSet) {
 			f.Bool(&latest, "latest", 0, "raise each feature to the highest level that all brokers support")
@@ -59,6 +61,11 @@ You can downgrade Barnabas to the previous version as long as the feature levels
 					}
 				}
 				err = e.show(changes, func(w io.Writer) error { return writeFeatureChanges(w, changes) })
+				raisesLevel := slices.ContainsFunc(changes, func(c featureChange) bool { return c.Name == metadata.LevelFeature })
+				if err == nil && raisesLevel {
+					fmt.Fprintf(e.Stderr, "raising %s ends the way back: versions of Barnabas without the new level "+
+						"cannot start in this cluster\n", metadata.LevelFeature)
+				}
 				if err == nil && !execute && len(changes) > 0 {
 					fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
 				}
@@ -130,7 +137,7 @@ func (a *admin) commonFeatures(ctx context.Context) ([]commonFeature, error) {
 }
 
 // effectiveFeatureChanges drops the changes to features that already have the wanted level, and marks which changes are irreversible.
-// Controllers refuse to lower kraft.version. They also refuse to lower metadata.version past a level that changed the
+// Controllers refuse to lower kraft.version and our own feature. They also refuse to lower metadata.version past a level that changed the
 // metadata records, and nearly every level did.
 func effectiveFeatureChanges(features []commonFeature, wanted []featureChange) []featureChange {
 	changes := []featureChange{}
@@ -138,7 +145,7 @@ func effectiveFeatureChanges(features []commonFeature, wanted []featureChange) [
 		if i := slices.IndexFunc(features, func(f commonFeature) bool { return f.Name == c.Name }); i >= 0 {
 			c.From = features[i].Level
 		}
-		c.Reversible = c.Name != "metadata.version" && c.Name != "kraft.version"
+		c.Reversible = !slices.Contains([]string{"metadata.version", "kraft.version", metadata.LevelFeature}, c.Name)
 		if c.From != c.To {
 			changes = append(changes, c)
 		}

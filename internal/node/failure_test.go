@@ -2,14 +2,18 @@ package node
 
 import (
 	"context"
+	"log/slog"
+	"net"
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 
 // A broker that cannot write its metadata reports that to the program that runs it, and can be closed.
@@ -46,6 +50,58 @@ func TestLostMetadataDirectoryIsReported(t *testing.T) {
 		t.Error(err)
 	}
 	s.Close(ctx)
+}
+
+// lineCounter counts the log lines that contain a text.
+type lineCounter struct {
+	text  string
+	count atomic.Int64
+}
+
+func (c *lineCounter) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), c.text) {
+		c.count.Add(1)
+	}
+	return len(line), nil
+}
+
+// A hand-over needs new metadata. A broker that waited for it would serve with old leaders and old ACLs until it gives up.
+func TestBrokerWithFrozenMetadataStopsWithoutHandOver(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	controller := listener.Addr().String()
+	listener.Close()
+	failedHandOvers := &lineCounter{text: "shutting down"}
+	start := func(settings ...string) *Node {
+		c, err := config.Load(config.Options{Overrides: append(settings, "log.dirs="+t.TempDir(), "barnabas.admin.listener=",
+			"controller.listener.names=CONTROLLER", "controller.quorum.voters=1@"+controller,
+			"barnabas.cluster.secret=the secret of the cluster of a test")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n, err := Open(t.Context(), Options{Config: c, NoSync: true, Logger: slog.New(slog.NewTextHandler(failedHandOvers, nil))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { n.Close(context.Background()) })
+		return n
+	}
+	first := start("node.id=1", "process.roles=broker,controller", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://"+controller)
+	second := start("node.id=2", "process.roles=broker", "listeners=PLAINTEXT://127.0.0.1:0")
+	if err := first.store.(*raftstore.Store).Raft().Apply([]byte("an entry of a later version"), 0).Error(); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range []*Node{second, first} {
+		if err := <-n.Failed(); !strings.Contains(err.Error(), "metadata entry") {
+			t.Error(err)
+		}
+		n.Close(t.Context())
+	}
+	if failedHandOvers.count.Load() > 0 {
+		t.Error("a broker has tried to hand over its partitions")
+	}
 }
 
 // A broker without any data directory left ends, as Apache's does.

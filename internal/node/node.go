@@ -79,6 +79,8 @@ type Node struct {
 	// abortStart ends the waits of a start that cannot succeed any more.
 	abortStart context.CancelCauseFunc
 
+	hasStoreFailed atomic.Bool // the image no longer changes
+
 	producerState *log.ProducerStateConfig // read by all logs
 	// serving is nil until the broker serves. Until then, changes of settings are validated against the file.
 	serving atomic.Pointer[broker.Broker]
@@ -200,6 +202,9 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 	}
 	n.closed = true
 	close(n.done)
+	if n.broker != nil && n.hasStoreFailed.Load() {
+		n.broker.Disconnect()
+	}
 	if n.stopAudit != nil {
 		n.stopAudit()
 	}

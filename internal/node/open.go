@@ -150,6 +150,7 @@ func (n *Node) openStore(ctx context.Context, metadataDir string, authorizer acl
 	go func() {
 		select {
 		case err := <-n.store.Failed():
+			n.hasStoreFailed.Store(true)
 			n.fail(err)
 			n.abortStart(err)
 		case <-n.done:

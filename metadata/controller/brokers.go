@@ -86,6 +86,9 @@ func checkDirectories(m *metadata.Image, r *metadata.BrokerRegistration) error {
 // checkFeatures returns an error if the broker does not support a finalized feature level.
 func checkFeatures(m *metadata.Image, r *metadata.BrokerRegistration) error {
 	for _, name := range m.Features() {
+		if name == metadata.LevelFeature {
+			continue // the store has checked it when the broker's node joined
+		}
 		level := m.Feature(name)
 		var supported metadata.FeatureRange
 		for _, f := range r.Features {

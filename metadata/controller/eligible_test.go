@@ -207,7 +207,7 @@ func TestEligibleReplicas(t *testing.T) {
 		},
 		"the feature is switched off": func(w *eligibleWorld) {
 			records, _ := w.c.UpdateFeatures(w.image, []metadata.FeatureUpdate{
-				{Name: metadata.EligibleReplicasFeature, Upgrade: metadata.FeatureUnsafeDowngrade}}, false)
+				{Name: metadata.EligibleReplicasFeature, Upgrade: metadata.FeatureUnsafeDowngrade}}, nil, false)
 			w.apply(records)
 			w.want("1 [1] [] []")
 		},

@@ -9,14 +9,16 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// UpdateFeatures changes finalized feature levels; see metadata.Store. If one update is refused, all are.
-func (c *Controller) UpdateFeatures(m *metadata.Image, updates []metadata.FeatureUpdate, validateOnly bool) ([]metadata.Record, []metadata.FeatureResult) {
+// UpdateFeatures changes finalized feature levels; see metadata.Store. If one update is refused, all are. nodes is
+// needed only for an update of [metadata.LevelFeature].
+func (c *Controller) UpdateFeatures(m *metadata.Image, updates []metadata.FeatureUpdate, nodes []metadata.NodeLevel,
+	validateOnly bool) ([]metadata.Record, []metadata.FeatureResult) {
 	var records []metadata.Record
 	results := make([]metadata.FeatureResult, len(updates))
 	var refused error // the first error, which names its feature; the valid updates get it too
 	for i, u := range updates {
 		results[i].Name = u.Name
-		if reason := c.featureRefusalReason(m, u); reason != "" {
+		if reason := c.featureRefusalReason(m, u, nodes); reason != "" {
 			results[i].Err = protocol.Errorf(protocol.ErrInvalidUpdateVersion, "%s", reason)
 			refused = cmp.Or(refused, results[i].Err)
 			continue
@@ -38,8 +40,8 @@ func (c *Controller) UpdateFeatures(m *metadata.Image, updates []metadata.Featur
 }
 
 // featureRefusalReason returns the reason to refuse an update, or "" if it is allowed.
-func (c *Controller) featureRefusalReason(m *metadata.Image, u metadata.FeatureUpdate) string {
-	if reason := c.invalidLevelReason(m, u); reason != "" {
+func (c *Controller) featureRefusalReason(m *metadata.Image, u metadata.FeatureUpdate, nodes []metadata.NodeLevel) string {
+	if reason := c.invalidLevelReason(m, u, nodes); reason != "" {
 		return fmt.Sprintf("Invalid update version %d for feature %s. %s", u.Level, u.Name, reason)
 	}
 	current := m.Feature(u.Name)
@@ -63,13 +65,15 @@ const (
 // goes below one of them is refused.
 var levelsWithNewRecords = []int16{7, 8, 11, 13, 14, 15, 17, 23, 30, 32, 33}
 
-func (c *Controller) invalidLevelReason(m *metadata.Image, u metadata.FeatureUpdate) string {
+func (c *Controller) invalidLevelReason(m *metadata.Image, u metadata.FeatureUpdate, nodes []metadata.NodeLevel) string {
 	current := m.Feature(u.Name)
 	switch {
 	case u.Upgrade < metadata.FeatureUpgradeOnly || u.Upgrade > metadata.FeatureUnsafeDowngrade:
 		return "The controller does not support the given upgrade type."
 	case u.Level < 0:
 		return "A feature version cannot be less than 0."
+	case u.Name == metadata.LevelFeature:
+		return levelRefusalReason(m, u, nodes)
 	}
 	if u.Level == 0 && current == 0 && !slices.ContainsFunc(c.opts.Features, func(f metadata.FeatureRange) bool { return f.Name == u.Name }) {
 		return fmt.Sprintf("Feature %s not found.", u.Name)

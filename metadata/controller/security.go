@@ -59,7 +59,12 @@ func (c *Controller) AlterUserScramCredentials(m *metadata.Image, deletions []me
 
 // WithPasswordTimes adds the present time to the records of AlterUserScramCredentials, for a store that can keep it.
 func (c *Controller) WithPasswordTimes(records []metadata.Record) []metadata.Record {
-	return metadata.AppendPasswordTimes(records, c.opts.Now())
+	for _, r := range records {
+		if credential, ok := r.(*metadata.ScramCredentialRecord); ok {
+			credential.SetTimeMs = c.opts.Now().UnixMilli()
+		}
+	}
+	return records
 }
 
 func checkScram(user string, mechanism metadata.ScramMechanism) error {

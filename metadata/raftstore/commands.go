@@ -40,6 +40,7 @@ type (
 	updateFeatures struct {
 		Updates      []metadata.FeatureUpdate
 		ValidateOnly bool
+		Nodes        []metadata.NodeLevel // filled in by the leader
 	}
 	alterQuotas struct {
 		Alterations  []metadata.QuotaAlteration
@@ -55,7 +56,7 @@ type (
 	}
 )
 
-// The commands. Each must also be listed in the procedures table, so that other nodes can call it.
+// The commands. Each must also be listed in allCommands, so that other nodes can call it.
 var (
 	createTopicsCommand = &command[metadata.CreateTopics, []metadata.CreateTopicResult]{1, true,
 		func(c *decider, m *image, _ int64, in metadata.CreateTopics) (records, []metadata.CreateTopicResult, error) {
@@ -118,7 +119,7 @@ var (
 		}}
 	updateFeaturesCommand = &command[updateFeatures, []metadata.FeatureResult]{14, true,
 		func(c *decider, m *image, _ int64, in updateFeatures) (records, []metadata.FeatureResult, error) {
-			r, out := c.UpdateFeatures(m, in.Updates, in.ValidateOnly)
+			r, out := c.UpdateFeatures(m, in.Updates, in.Nodes, in.ValidateOnly)
 			return r, out, nil
 		}}
 	alterQuotasCommand = &command[alterQuotas, []metadata.QuotaResult]{15, true,
@@ -244,7 +245,7 @@ func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int
 
 // UpdateFeatures implements metadata.Store.
 func (s *Store) UpdateFeatures(ctx context.Context, updates []metadata.FeatureUpdate, validateOnly bool) ([]metadata.FeatureResult, error) {
-	return updateFeaturesCommand.run(ctx, s, updateFeatures{updates, validateOnly})
+	return updateFeaturesCommand.run(ctx, s, updateFeatures{Updates: updates, ValidateOnly: validateOnly})
 }
 
 // AlterClientQuotas implements metadata.Store.

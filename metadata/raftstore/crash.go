@@ -171,7 +171,7 @@ func (s *Store) findWitnesses(ctx context.Context, suspect raft.ServerID, all bo
 		s.suspects.checks.Go(func() {
 			var result probeResult
 			if reply, err := s.links.call(ctx, server.Address, probeProcedure, body); err != nil || reply.Err != nil || decodeValue(reply.Body, &result) != nil {
-				result = probeResult{} // an older version has no such procedure
+				result = probeResult{}
 			}
 			result.Node = string(server.ID)
 			results <- result

@@ -228,9 +228,10 @@ func (s *Store) initialRecords() ([]metadata.Record, error) {
 	if s.opts.Initial != nil {
 		// Imported metadata gets its key later, when all its brokers are known to be ours.
 		if initial, err := s.opts.Initial(); err != nil || len(initial) > 0 {
-			return append(records, initial...), err
+			return append(records, withLevel(initial)...), err
 		}
 	}
+	records = append(records, metadata.LevelRecord(s.opts.NewestLevel))
 	if ring := s.opts.Controller.OperatorKeys.Known(); len(ring) > 0 {
 		records = append(records, metadata.EmptyImage().RotationRecords(ring[0], keys.New())...)
 	}
@@ -284,7 +285,7 @@ func (s *Store) decideBatch(first *request) {
 	var err error
 	var version uint64
 	if b.count > 0 {
-		if version, err = s.proposeEncoded(b.base, b.count, b.encoded); err == nil {
+		if version, err = s.proposeBatch(b); err == nil {
 			s.logFencingChanges(b.base, s.Image())
 		}
 	}
@@ -329,26 +330,36 @@ func (s *Store) decideOne(b *commandBatch, r *request) {
 		return
 	}
 	b.head.SealSecrets(records)
-	before := len(b.encoded)
+	r.err = s.addToBatch(b, records, maxCommandBytes)
+}
+
+// addToBatch adds the records of one decision to a batch, or returns an error and leaves the batch as it is. Each record that
+// the controller proposes passes here.
+//
+// Every node must be able to apply the records, now and in every replay, so they are applied to a draft first. The draft
+// refuses a record above the cluster's level.
+func (s *Store) addToBatch(b *commandBatch, records []metadata.Record, maxBytes int) error {
+	encoded := b.encoded
 	for _, record := range records {
-		if b.encoded = metadata.AppendRecord(b.encoded, record); len(b.encoded)-before > maxCommandBytes {
-			b.encoded = b.encoded[:before]
-			r.err = errTooLarge
-			return
+		encoded = metadata.AppendRecord(encoded, record)
+		if len(encoded)-len(b.encoded) > maxBytes {
+			return errTooLarge
 		}
 	}
-	// Every node must be able to apply the proposed records, now and in every replay, so apply them to a draft first.
 	draft := metadata.NewDraft(b.head)
 	for _, record := range records {
-		if err := draft.Apply(record); err != nil {
+		err := draft.Apply(record)
+		if aboveLevel, ok := errors.AsType[*protocol.Error](err); ok {
+			return aboveLevel
+		}
+		if err != nil {
 			s.opts.Logger.Error("A record from the controller cannot be applied to the current metadata", "err", err)
-			b.encoded = b.encoded[:before]
-			r.err = protocol.ErrUnknownServerError
-			return
+			return protocol.ErrUnknownServerError
 		}
 	}
-	b.draft = draft
+	b.draft, b.encoded = draft, encoded
 	b.count += len(records)
+	return nil
 }
 
 // recycleEncodeBuffer keeps a buffer for the next records to be encoded, unless it has become large.
@@ -361,23 +372,24 @@ func (s *Store) recycleEncodeBuffer(buffer []byte) {
 
 // propose commits records decided on base and waits until they are applied.
 func (s *Store) propose(base *metadata.Image, records []metadata.Record) error {
-	encoded := s.scratch[:0]
-	for _, r := range records {
-		encoded = metadata.AppendRecord(encoded, r)
+	b := &commandBatch{base: base, head: base, encoded: s.scratch[:0]}
+	if err := s.addToBatch(b, records, maxEntryBytes); err != nil {
+		return err
 	}
-	s.recycleEncodeBuffer(encoded)
-	_, err := s.proposeEncoded(base, len(records), encoded)
+	s.recycleEncodeBuffer(b.encoded)
+	_, err := s.proposeBatch(b)
 	return err
 }
 
-// proposeEncoded is propose for count records that are encoded already. It returns the version of the image that contains
-// the records.
-func (s *Store) proposeEncoded(base *metadata.Image, count int, encoded []byte) (version uint64, err error) {
+// proposeBatch commits the records of a batch as one entry, and waits until they are applied. It returns the version of the
+// image that contains them.
+func (s *Store) proposeBatch(b *commandBatch) (version uint64, err error) {
 	s.request.sequence++
-	e := entry{controllerEpoch: base.ControllerEpoch(), request: s.request}
+	e := entry{controllerEpoch: b.base.ControllerEpoch(), request: s.request}
 	// Raft keeps the bytes, so they must not be in a buffer that is used again.
-	data := binary.AppendUvarint(e.appendHeader(make([]byte, 0, 64+len(encoded))), uint64(count))
-	if data = append(data, encoded...); len(data) > maxEntryBytes {
+	data := binary.AppendUvarint(e.appendHeader(make([]byte, 0, 64+len(b.encoded))), uint64(b.count))
+	data = append(data, b.encoded...)
+	if len(data) > maxEntryBytes {
 		return 0, errTooLarge
 	}
 	future := s.raft.Apply(data, 0)
@@ -459,6 +471,9 @@ func (s *Store) proposeWithoutCommand(records []metadata.Record) bool {
 	err := s.propose(before, records)
 	if err == nil {
 		s.logFencingChanges(before, s.Image())
+	}
+	if refused, ok := errors.AsType[*protocol.Error](err); ok { // no client gets this refusal
+		s.opts.Logger.Error("A decision of the controller is refused", "err", refused)
 	}
 	s.renewSessionsAfterPause(s.now().Sub(began))
 	return err == nil

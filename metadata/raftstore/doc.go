@@ -17,6 +17,7 @@
 // A node that has crashed is replaced without waiting for a timeout (crash.go).
 //
 // An entry carries the controller epoch in which it was decided, and is ignored in any other epoch, so entries that a
-// replaced controller left behind have no effect. If the log cannot be written, the store cannot continue, and
-// [Store.Failed] reports that to the program. entry.go, snapshot.go and meta_store.go describe the bytes on disk.
+// replaced controller left behind have no effect. If the log cannot be written, or an entry cannot be applied,
+// the store cannot continue, and [Store.Failed] reports that to the program. entry.go, snapshot.go and meta_store.go describe
+// the bytes on disk. level.go says how nodes of two releases agree on their formats.
 package raftstore

@@ -87,9 +87,18 @@ func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (o
 	return out, nil
 }
 
+// leaderInput is the input of a command whose decision needs answers of other nodes. The leader gets them before the command
+// is queued, so that the deciding goroutine does not wait.
+type leaderInput interface {
+	completeOnLeader(context.Context, *Store)
+}
+
 // decideHere carries out the command on this node, if it is the leader. The deciding goroutine writes the result to a
 // separate variable, because the caller may already have timed out and returned by then.
 func (c *command[In, Out]) decideHere(ctx context.Context, s *Store, in In) (Out, error) {
+	if incomplete, ok := any(&in).(leaderInput); ok {
+		incomplete.completeOnLeader(ctx, s)
+	}
 	result := new(Out)
 	err := s.run(ctx, c.everywhere, func(d *decider, m *image, version int64) (records, error) {
 		r, out, err := c.decide(d, m, version, in)
@@ -140,21 +149,25 @@ const (
 // values.
 type rpcHandler func(ctx context.Context, s *Store, from string, body []byte) ([]byte, error)
 
+// allCommands are the commands that other nodes can call.
+var allCommands = []interface {
+	procedure() (procedureNumber, rpcHandler)
+}{
+	createTopicsCommand, deleteTopicsCommand, createPartitionsCommand, alterPartitionCommand, electLeadersCommand, reassignCommand,
+	changeMirrorCommand,
+	assignDirsCommand, incrementalAlterConfigsCommand, alterConfigsCommand, registerBrokerCommand, heartbeatCommand,
+	unregisterBrokerCommand, allocateProducerIDsCommand, updateFeaturesCommand, alterQuotasCommand, alterScramCommand,
+	createACLsCommand, deleteACLsCommand, createTokenCommand, setTokenExpiryCommand, removeTokenCommand, rotateKeyCommand,
+	changeRemoteLogsCommand, createObjectKeyCommand, changeBucketCommand,
+}
+
+// procedures has all calls between nodes. testdata/calls.txt pins their bytes.
 var procedures = func() map[procedureNumber]rpcHandler {
 	all := map[procedureNumber]rpcHandler{
 		joinProcedure: serveJoin, serveProcedure: serveWaitForVersion, quorumProcedure: serveQuorum, removeProcedure: serveRemove,
 		probeProcedure: serveProbe, keyStatusProcedure: serveKeyStatus, nodeKeysProcedure: serveNodeKeys,
 	}
-	for _, c := range []interface {
-		procedure() (procedureNumber, rpcHandler)
-	}{
-		createTopicsCommand, deleteTopicsCommand, createPartitionsCommand, alterPartitionCommand, electLeadersCommand, reassignCommand,
-		changeMirrorCommand,
-		assignDirsCommand, incrementalAlterConfigsCommand, alterConfigsCommand, registerBrokerCommand, heartbeatCommand,
-		unregisterBrokerCommand, allocateProducerIDsCommand, updateFeaturesCommand, alterQuotasCommand, alterScramCommand,
-		createACLsCommand, deleteACLsCommand, createTokenCommand, setTokenExpiryCommand, removeTokenCommand, rotateKeyCommand,
-		changeRemoteLogsCommand, createObjectKeyCommand, changeBucketCommand,
-	} {
+	for _, c := range allCommands {
 		number, p := c.procedure()
 		all[number] = p
 	}

@@ -37,20 +37,21 @@ func (s *Store) RequireKey(ctx context.Context) error {
 	}
 	s.machine.mu.Lock()
 	defer s.machine.mu.Unlock()
-	s.machine.onLocked = s.reportFatal
+	s.machine.needsKey = true
 	return s.machine.locked
 }
 
 // mayPublish stops the machine if the image is locked and the node may be serving.
 func (m *stateMachine) mayPublish(image *metadata.Image) bool {
+	locked := image.CheckUnlocked()
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.locked = image.CheckUnlocked(); m.locked == nil || m.onLocked == nil {
-		return true
+	m.locked = locked
+	isFatal := locked != nil && m.needsKey
+	m.mu.Unlock()
+	if isFatal {
+		m.failPermanently(locked)
 	}
-	m.broken = m.locked
-	m.onLocked(m.locked) // does not block
-	return false
+	return !isFatal
 }
 
 // RotateKey implements metadata.KeyCommands.
@@ -120,7 +121,7 @@ func (s *Store) collectKeyStatus(ctx context.Context) metadata.KeyStatus {
 			} else if reply, err := s.links.call(ctx, server.Address, nodeKeysProcedure, body); err != nil {
 				nodes[i].Problem = metadata.NoAnswer
 			} else if reply.Err != nil || decodeValue(reply.Body, &nodes[i]) != nil {
-				nodes[i] = metadata.NodeKeys{Problem: "its version of Barnabas has no encryption"}
+				nodes[i] = metadata.NodeKeys{Problem: "its answer cannot be used"}
 			}
 			nodes[i].Node, _ = parseServerID(server.ID)
 		})

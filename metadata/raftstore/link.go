@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -68,6 +69,8 @@ type helloResponse struct {
 	// Inherited describes metadata from which the node could start a cluster. It is nil if there is none.
 	Inherited *Inherited
 	Origin    *Position // see Store.Origin
+	// NewestLevel is the highest level that the node can read; see level.go.
+	NewestLevel metadata.Level
 }
 
 // nodeAddress joins a node's name and its host and port. Raft uses the result as the node's address. A node whose disk was

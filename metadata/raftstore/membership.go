@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -131,7 +132,8 @@ func (s *Store) sendHello(ctx context.Context, address string) (helloResponse, e
 // selfDescription returns this node's description of itself, for hellos and their answers.
 func (s *Store) selfDescription() helloResponse {
 	image := s.Image()
-	w := helloResponse{Name: string(s.serverID()), ClusterID: image.ClusterID(), Inherited: s.inherited}
+	w := helloResponse{Name: string(s.serverID()), ClusterID: image.ClusterID(), Inherited: s.inherited,
+		NewestLevel: s.opts.NewestLevel}
 	w.InCluster = s.inCluster.Load() || w.ClusterID != ""
 	w.Origin = s.Origin() // read last, because it is set first
 	if w.ClusterID != "" && !image.Recovery().IsZero() {
@@ -175,6 +177,7 @@ type joinRequest struct {
 	Votes   bool
 	// HasMetadata is true if the sender started with Raft state on its disk, so it is or was a member.
 	HasMetadata bool
+	NewestLevel metadata.Level // the highest level that the sender can read
 }
 
 // joinReply answers a joinRequest.
@@ -240,7 +243,8 @@ func (s *Store) isMember() bool {
 }
 
 func (s *Store) askToJoin() error {
-	request := joinRequest{Name: string(s.serverID()), Address: s.opts.Address, Votes: s.opts.Votes, HasMetadata: s.hadState}
+	request := joinRequest{Name: string(s.serverID()), Address: s.opts.Address, Votes: s.opts.Votes, HasMetadata: s.hadState,
+		NewestLevel: s.opts.NewestLevel}
 	ctx, cancel := context.WithTimeout(s.links.ctx, joinTimeout)
 	defer cancel()
 	if s.IsLeader() {
@@ -316,6 +320,9 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 	node, _ := parseServerID(id)
 	if node < 0 || (r.Address == "" && r.Votes) {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "%q at %q is not a valid node.", r.Name, r.Address)
+	}
+	if err := s.checkJoiningLevel(r); err != nil {
+		return err
 	}
 	if err := s.drainIfRemoved(ctx, node, r); err != nil {
 		return err

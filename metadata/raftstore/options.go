@@ -41,6 +41,9 @@ type Options struct {
 	// ContinuesLog is true if Inherited describes a metadata log of Apache Kafka. The image versions and controller epochs of
 	// the new cluster then continue the offsets and epochs of that log; see origin.go.
 	ContinuesLog bool
+	// NewestLevel is the highest level that this node reads, and the level of a cluster that it founds;
+	// [metadata.NewestLevel]. Only tests set it.
+	NewestLevel metadata.Level
 
 	// Controller configures the controller. Its LocalBroker is set to NodeID.
 	Controller controller.Options
@@ -91,6 +94,9 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
+	if o.NewestLevel == 0 {
+		o.NewestLevel = metadata.NewestLevel
+	}
 	if o.HeartbeatTimeout == 0 {
 		o.HeartbeatTimeout = time.Second
 	}

@@ -58,9 +58,12 @@ func OpenStopped(dir string) (*Stopped, error) {
 // Close closes the store.
 func (s *Stopped) Close() error { return errors.Join(s.log.Close(), s.meta.Close()) }
 
+// newStoppedMachine returns a state machine without keys. Its errors are read from [stateMachine.err].
+func newStoppedMachine() *stateMachine { return newMachine(metadata.EmptyImage(), func(error) {}) }
+
 // read restores the newest snapshot, applies the log entries after it, and finds out which node the store belongs to.
 func (s *Stopped) read() error {
-	machine := newMachine(slog.New(slog.DiscardHandler), nil)
+	machine := newStoppedMachine()
 	var servers []raft.Server
 	list, err := s.snapshots.List()
 	if err != nil {
@@ -131,7 +134,7 @@ func (s *Stopped) Recover() error {
 	if err := errors.Join(s.log.Set(lastIndexKey, make([]byte, 8)), s.meta.clearLastIndex()); err != nil {
 		return err
 	}
-	machine := &recoveredMachine{newMachine(slog.New(slog.DiscardHandler), nil), s.NodeID}
+	machine := &recoveredMachine{newStoppedMachine(), s.NodeID}
 	return raft.RecoverCluster(config, machine, s.log, s.log, s.snapshots, transport, voters)
 }
 

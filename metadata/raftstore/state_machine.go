@@ -4,14 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -21,11 +19,11 @@ import (
 //
 // Invariant: the image depends only on the committed entries, so all nodes have the same image at the same version. The
 // version is the Raft index of the last entry that took effect. For this reason a committed entry that cannot be applied
-// stops the machine for good: a node that skipped it would serve other metadata than the rest.
+// stops the machine for good: a node that skipped it would serve other metadata than the rest. The node then ends.
 type stateMachine struct {
 	publisher *metadata.Publisher
-	logger    *slog.Logger
-	empty     *metadata.Image          // with the operator's keys of this node
+	onBroken  func(error)              // called when the machine stops; must not block
+	empty     *metadata.Image          // with the operator's keys and the newest level of this node
 	origin    atomic.Pointer[Position] // see Store.Origin
 
 	// Used only by Raft's goroutine.
@@ -38,8 +36,8 @@ type stateMachine struct {
 	waiters []versionWaiter
 	broken  error // the error that stopped the machine; nil while it runs
 	locked  error // why the newest image is locked, or nil
-	// onLocked is nil while the node replays old entries, whose key may be gone. Afterwards a locked image stops the machine.
-	onLocked func(error)
+	// needsKey is false while the node replays old entries, whose key may be gone. Afterwards a locked image stops the machine.
+	needsKey bool
 }
 
 // versionWaiter waits until an image with at least the given version is published.
@@ -48,9 +46,9 @@ type versionWaiter struct {
 	reached chan struct{}
 }
 
-func newMachine(logger *slog.Logger, operatorKeys *keys.Source) *stateMachine {
-	image := metadata.EmptyImageWith(operatorKeys)
-	return &stateMachine{publisher: metadata.NewPublisher(image), logger: logger, empty: image, image: image, requests: map[int32]requestID{}}
+func newMachine(empty *metadata.Image, onBroken func(error)) *stateMachine {
+	return &stateMachine{publisher: metadata.NewPublisher(empty), onBroken: onBroken, empty: empty, image: empty,
+		requests: map[int32]requestID{}}
 }
 
 // err returns why the machine stopped, nil while it runs.
@@ -146,7 +144,7 @@ func (m *stateMachine) waitForVersion(ctx context.Context, version int64) error 
 func (m *stateMachine) applyEntry(draft *metadata.Draft, log *raft.Log) (applied bool, err error) {
 	e, err := parseEntry(log.Data)
 	if err != nil {
-		return false, m.failPermanently(log.Index, err)
+		return false, m.failPermanently(fmt.Errorf("metadata entry %d: %w", log.Index, err))
 	}
 	if last := m.requests[e.request.node]; last.incarnation == e.request.incarnation && last.sequence >= e.request.sequence {
 		return false, nil // proposed twice, and applied the first time
@@ -156,20 +154,19 @@ func (m *stateMachine) applyEntry(draft *metadata.Draft, log *raft.Log) (applied
 	}
 	for _, r := range e.records {
 		if err := draft.Apply(r); err != nil {
-			return false, m.failPermanently(log.Index, err)
+			return false, m.failPermanently(fmt.Errorf("metadata entry %d: %w", log.Index, err))
 		}
 	}
 	m.requests[e.request.node] = e.request
 	return true, nil
 }
 
-// failPermanently stops the state machine permanently. It is called when a committed entry cannot be applied.
-func (m *stateMachine) failPermanently(index uint64, err error) error {
-	err = fmt.Errorf("metadata entry %d: %w", index, err)
+// failPermanently stops the state machine permanently, and returns err. It is called when committed metadata cannot be applied.
+func (m *stateMachine) failPermanently(err error) error {
 	m.mu.Lock()
 	m.broken = err
 	m.mu.Unlock()
-	m.logger.Error("Metadata can no longer be applied", "index", index, "err", err)
+	m.onBroken(err)
 	return err
 }
 
@@ -185,12 +182,16 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	return s, nil
 }
 
-// Restore implements raft.FSM.
+// Restore implements raft.FSM. Raft has checked the snapshot's checksum, so one that cannot be read stops the machine. Raft
+// alone would go on with an older snapshot, or get the same one from the leader again and again.
 func (m *stateMachine) Restore(src io.ReadCloser) error {
 	defer src.Close()
+	if err := m.err(); err != nil {
+		return err
+	}
 	image, requests, err := readSnapshot(src, m.empty)
 	if err != nil {
-		return fmt.Errorf("restore metadata snapshot: %w", err)
+		return m.failPermanently(fmt.Errorf("restore metadata snapshot: %w", err))
 	}
 	m.requests = requests
 	m.origin.Store(originOf(requests))

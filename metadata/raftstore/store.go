@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -56,7 +57,7 @@ type Store struct {
 	closing   chan struct{}
 	abandoned chan struct{} // closed when Raft has stopped, and the answers that it gave have had time to arrive
 	decided   chan struct{} // closed when the deciding goroutine has ended and all commands are answered
-	failed    chan error    // holds the first failed write of the log
+	failed    chan error    // holds the first fatal error
 	// requests is the queue of the deciding goroutine (see Store.decisionLoop). When it is full, callers wait until their
 	// context ends.
 	requests chan *request
@@ -99,7 +100,6 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	}
 	s := &Store{
 		opts:      opts,
-		machine:   newMachine(opts.Logger, opts.Controller.OperatorKeys),
 		opened:    make(chan struct{}),
 		ready:     make(chan struct{}),
 		closing:   make(chan struct{}),
@@ -109,6 +109,11 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 		requests:  make(chan *request, 256),
 		request:   requestID{node: opts.NodeID, incarnation: rand.Uint64()},
 	}
+	empty := metadata.EmptyImageWith(opts.Controller.OperatorKeys).WithNewestLevel(opts.NewestLevel)
+	s.machine = newMachine(empty, func(err error) {
+		opts.Logger.Error("Metadata can no longer be applied", "err", err)
+		s.reportFatal(err)
+	})
 	opts.Controller.Voters = s.voterIDs
 	s.controller = controller.New(opts.Controller)
 	s.tracker = newApplyTracker(s)
@@ -208,7 +213,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 	// The node has Raft state, has just founded a cluster, or waits to be added to one.
 	s.raft, err = newRaft(config, s.machine, failureReportingLog{s.log, s.meta, s.fail}, &failureReportingStableStore{StableStore: s.log, failed: s.fail}, snapshots, s.transport)
 	if err != nil {
-		return err
+		return cmp.Or(s.machine.err(), err) // Raft does not say why it cannot restore a snapshot
 	}
 	s.running.Store(s.raft)
 	if s.links != nil && existing {
@@ -538,7 +543,8 @@ func (s *Store) reportFatal(err error) {
 
 // Failed returns a channel that receives the first failed write of the log. After that nothing can be changed until the
 // store is opened again, because raft-wal does not know how much of the write is on the disk. It also receives an error if
-// this node lacks the cluster's key.
+// this node lacks the cluster's key, or cannot apply an entry or a snapshot. The image does not change any more after an
+// error, so the node must stop serving.
 func (s *Store) Failed() <-chan error { return s.failed }
 
 // IsLeader reports whether this node is Raft's leader.

@@ -23,7 +23,8 @@ import (
 //	error             varint code, 0 for nil; string message
 //
 // New fields may be added at the end of a struct. A node that does not know them skips them, and a node that does not
-// receive them leaves them zero. The type and the position of a field must never change.
+// receive them leaves them zero. The type and the position of a field must never change. A field or a procedure that the other
+// node must not ignore is used only at a [metadata.Level] that has it.
 
 // maxDecodedBytes bounds what one message may take in memory.
 const maxDecodedBytes = 512 << 20

@@ -2,24 +2,23 @@ package raftstore
 
 import (
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// travellers are the inputs and results of all commands, and the messages around them.
-func travellers() []reflect.Type {
-	types := []reflect.Type{reflect.TypeFor[hello](), reflect.TypeFor[helloResponse](), reflect.TypeFor[callFrame](), reflect.TypeFor[replyFrame](),
-		reflect.TypeFor[joinRequest](), reflect.TypeFor[joinReply](), reflect.TypeFor[metadata.Quorum]()}
-	for _, c := range []any{createTopicsCommand, deleteTopicsCommand, createPartitionsCommand, alterPartitionCommand, electLeadersCommand,
-		reassignCommand, assignDirsCommand, incrementalAlterConfigsCommand, alterConfigsCommand, registerBrokerCommand, heartbeatCommand,
-		unregisterBrokerCommand, allocateProducerIDsCommand, updateFeaturesCommand, alterQuotasCommand, alterScramCommand, createACLsCommand,
-		deleteACLsCommand, createTokenCommand, setTokenExpiryCommand, removeTokenCommand} {
-		decide := reflect.TypeOf(c).Elem().Field(2).Type
-		types = append(types, decide.In(3), decide.Out(1))
+// travellers are the inputs and results of all procedures, and the messages around them.
+func travellers() (types []reflect.Type) {
+	byName := messageTypes()
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		if byName[name] != nil {
+			types = append(types, byName[name])
+		}
 	}
 	return types
 }

@@ -64,6 +64,7 @@ type settings struct {
 	maxWait      time.Duration
 	apache       string
 	upgradeFrom  string
+	nextLevel    bool
 	move         bool
 	keep         bool
 	hold         time.Duration
@@ -102,6 +103,7 @@ func parseFlags(args []string) (*settings, *flag.FlagSet, error) {
 	flags.DurationVar(&s.maxWait, "max-wait", 0, "fail in the end if a producer has waited longer at a step, and explain such waits; 0 is no limit")
 	flags.StringVar(&s.apache, "apache", "", "with -controllers, the version of Apache Kafka that the controllers are of, and with -replace the brokers; apache-4.4.0 with -replace, else the controllers are ours")
 	flags.StringVar(&s.upgradeFrom, "upgrade-from", "", "upgrade brokers of this git revision or program to the program of this tree, one after the other, and back")
+	flags.BoolVar(&s.nextLevel, "next-level", false, "upgrade to this tree with a planted record of the next level, and back, and then raise the level; from this tree, or from -upgrade-from")
 	flags.DurationVar(&cluster.Patience, "patience", cluster.Patience, "how long a wait for the cluster may take")
 	flags.BoolVar(&s.move, "move-controllers", false, "replace the controllers of Apache Kafka by ours while our brokers run under load")
 	flags.BoolVar(&s.DynamicQuorum, "dynamic-quorum", false, "give the controllers of Apache Kafka a dynamic quorum (KIP-853)")
@@ -170,6 +172,11 @@ func exit(err error) {
 
 // run runs what the flags say.
 func (s *settings) run() error {
+	if s.nextLevel {
+		if err := s.prepareNextLevel(); err != nil {
+			return err
+		}
+	}
 	if s.upgradeFrom != "" {
 		cache, err := peers.OpenCache(nil)
 		if err == nil {
@@ -240,6 +247,9 @@ func (s *settings) chooseFaults() (chosen []fault, err error) {
 			s.count = len(chosen)
 		}
 	}()
+	if s.nextLevel {
+		return nextLevelSteps(s.Brokers), nil
+	}
 	if s.replace || s.upgradeFrom != "" {
 		steps := upgrades()
 		if s.replace {
@@ -339,7 +349,10 @@ func (r *run) addLedgers(random *rand.Rand) error {
 	return nil
 }
 
-const insideVariable = "BARNABAS_FAULTS_INSIDE"
+const (
+	insideVariable  = "BARNABAS_FAULTS_INSIDE"
+	programVariable = "BARNABAS_PROGRAM" // see peers.Cache.Barnabas
+)
 
 // enter builds and installs the brokers, and runs this program again in namespaces of its own, which reach no registry.
 func (s *settings) enter() int {
@@ -373,7 +386,7 @@ func (s *settings) enter() int {
 		exit(err)
 	}
 	cmd := exec.Command("unshare", append([]string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation", "private", self}, os.Args[1:]...)...)
-	cmd.Env = append(os.Environ(), insideVariable+"=1", "BARNABAS_PROGRAM="+program)
+	cmd.Env = append(os.Environ(), insideVariable+"=1", programVariable+"="+program)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Run(); err != nil {

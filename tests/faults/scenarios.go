@@ -77,6 +77,9 @@ var scenarios = []scenario{
 	{"upgrade", "three brokers of an earlier revision are upgraded under load, downgraded, and upgraded again", []scenarioRun{
 		{"-upgrade-from " + peers.EarlierRevision, ""},
 	}},
+	{"next-level", "the same with this tree and a build with a planted record of the next level, which is refused until the level is raised", []scenarioRun{
+		{"-next-level", ""},
+	}},
 	{"transactions", "200,000 transactions, a fifth of them aborted, while brokers are killed and producers crash", []scenarioRun{
 		{killing + " -calm 20s -ledgers transactions -producers 24", "-transactions 200000"},
 	}},

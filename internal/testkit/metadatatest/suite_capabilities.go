@@ -10,7 +10,8 @@ import (
 
 // capabilities checks that only the embedded store has them, and that a command fails as Supports has announced.
 func capabilities(t *testing.T, e *env) {
-	all := []metadata.Capability{metadata.Encryption, metadata.TieredStorage, metadata.Mirrors, metadata.TenantRules, metadata.PasswordTimes}
+	all := []metadata.Capability{metadata.Encryption, metadata.TieredStorage, metadata.Mirrors, metadata.TenantRules, metadata.PasswordTimes,
+		metadata.Levels}
 	for _, c := range all {
 		if err := e.Supports(c); (err == nil) != (e.kind == embedded) {
 			t.Errorf("Supports(%d) returns %v", c, err)

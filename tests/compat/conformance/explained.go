@@ -140,6 +140,7 @@ var explanations = []explanation{
 	{script: "(unregisterbroker|sweep: UnregisterBroker|generated: UnregisterBroker).*", path: "ErrorMessage", peer: peers.Apache39, theirs: `""`, ours: `"Broker ID.*`,
 		why: "UnregisterBroker of one that is not there: 4.x says so in words, as we do, 3.9 by its code alone"},
 	{script: "apiversions: the rest of the answer", peer: peers.Apache39, path: "(group|share|streams|transaction|kraft|metadata|eligible.leader.replicas).version", why: "features that are new in 4.x, and ours"},
+	{script: "apiversions: the rest of the answer", path: "barnabas.metadata.version", why: "features that are new in 4.x, and ours"},
 	{script: "sweep: .*", path: ".*ErrorMessage", theirs: `null|""`, ours: `"[^"]*(uthoriz|allowed|needed)[^"]*"`,
 		why: "what a refusal says: Apache nothing, we what is missing"},
 	{script: "sweep: DescribeUserScramCredentials", path: `Results\[0\]`, theirs: `\{User: "", ErrorCode: 31.*`, ours: "not there",

@@ -65,6 +65,7 @@ public final class Cluster implements AutoCloseable {
         ask(admin -> {
             Map<String, FeatureUpdate> off = new HashMap<>();
             admin.describeFeatures().featureMetadata().get().finalizedFeatures().forEach((name, range) -> {
+                if (name.startsWith("barnabas.")) return; // it cannot be turned off
                 if (range.maxVersionLevel() > 0 && unwanted.test(name)) off.put(name, new FeatureUpdate((short) 0, FeatureUpdate.UpgradeType.SAFE_DOWNGRADE));
             });
             return off.isEmpty() ? null : admin.updateFeatures(off, new UpdateFeaturesOptions()).all().get();
