@@ -39,21 +39,18 @@ import (
 
 // Options of a Broker. Config, Logs and Store are required. The caller closes Logs and Store after the broker.
 type Options struct {
-	NodeID    int32
-	HostName  string         // advertised if a listener has no host name
-	Config    *config.Config // the static configuration; dynamic settings come from Store
-	Logs      *log.Manager   // already open
-	Store     metadata.Store // already open
-	Clustered bool           // true unless this broker runs standalone
-	// ApacheControllers is true if the cluster's controllers run Apache Kafka in KRaft mode. Other brokers of the cluster
-	// may then run Apache Kafka too.
-	ApacheControllers bool
-	Authorizer        acl.Authorizer       // if nil, the authorizer that Config specifies is used
-	Version           string               // this program's version, for the log and metrics
-	Logger            *slog.Logger         // if nil, log output is discarded
-	Loggers           *loggers.Registry    // the log levels of Logger and its children; if nil, a new registry is used
-	OnConfig          func(*config.Config) // called when dynamic configuration changed; must not block
-	OnServing         func(*Broker)        // called before the first client is let in
+	NodeID     int32
+	HostName   string               // advertised if a listener has no host name
+	Config     *config.Config       // the static configuration; dynamic settings come from Store
+	Logs       *log.Manager         // already open
+	Store      metadata.Store       // already open
+	Clustered  bool                 // true unless this broker runs standalone
+	Authorizer acl.Authorizer       // if nil, the authorizer that Config specifies is used
+	Version    string               // this program's version, for the log and metrics
+	Logger     *slog.Logger         // if nil, log output is discarded
+	Loggers    *loggers.Registry    // the log levels of Logger and its children; if nil, a new registry is used
+	OnConfig   func(*config.Config) // called when dynamic configuration changed; must not block
+	OnServing  func(*Broker)        // called before the first client is let in
 	// ReservedFiles is how many file descriptors the other parts of the process need, such as HTTP listeners.
 	ReservedFiles int
 	// RemoveKnownSchemas asks the schema registry about the schema ids of produced records; see package produce. It is

@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/txn"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/replication"
 )
@@ -93,7 +94,7 @@ func (b *Broker) buildAPITable() {
 	if b.directed, _ = b.opts.Store.(controllerDirectedStore); b.directed != nil {
 		b.table = controllerDirectedAPITable()
 	}
-	if b.opts.ApacheControllers {
+	if b.opts.Store.Supports(metadata.UnfinalizedGroups) != nil {
 		b.requireFeatures()
 	}
 	if b.opts.Intercept != nil {

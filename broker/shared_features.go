@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -14,7 +15,7 @@ var featureOf = map[int16]string{
 
 // requireFeatures makes the broker reject groups of a newer kind until the cluster has finalized the matching feature. It
 // is for clusters with Apache Kafka controllers, in which the next coordinator may be a broker that does not support such
-// groups. A cluster of only Barnabas nodes serves them at feature level 0 too.
+// groups. A cluster of only Barnabas nodes serves them at feature level 0 too, also right after the move to our controllers.
 func (h *handlers) requireFeatures() {
 	for i := range h.table {
 		feature := featureOf[h.table[i].Key]
@@ -23,7 +24,7 @@ func (h *handlers) requireFeatures() {
 		}
 		handle := h.table[i].handle
 		h.table[i].handle = func(h *handlers, r *network.Request) {
-			if h.Image().Feature(feature) > 0 {
+			if h.Image().Feature(feature) > 0 || h.Metadata.Supports(metadata.UnfinalizedGroups) == nil {
 				handle(h, r)
 				return
 			}

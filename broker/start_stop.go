@@ -49,7 +49,8 @@ func (b *Broker) Start(ctx context.Context) error {
 }
 
 func (b *Broker) register(ctx context.Context) (err error) {
-	if b.opts.ApacheControllers { // they refuse the registration until the session of the previous process has expired
+	// Clients are refused during a long wait. A controller that directs the broker must reach it as soon as it has registered.
+	if b.directed == nil && b.Metadata.Supports(metadata.QuickRegistration) != nil {
 		err = b.Sockets.RefuseDuring(ctx, b.node.Register)
 	} else {
 		err = b.node.Register(ctx)

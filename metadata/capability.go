@@ -2,31 +2,76 @@ package metadata
 
 import (
 	"context"
+	"slices"
 
 	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// StoreKind says what keeps the metadata of a node.
+type StoreKind int
+
+// The kinds of metadata stores.
+const (
+	StoreUndecided StoreKind = iota // a node that starts has not found out yet
+	StoreEmbedded                   // the Raft quorum of Barnabas nodes, or this node alone
+	StoreZooKeeper
+	StoreApache // controllers of Apache Kafka in KRaft mode
 )
 
 // Capability is something that not every [Store] can do. [Store.Supports] says whether a store can do it now.
 type Capability int
 
-// The embedded store has all capabilities. The others have none, because nodes of Apache Kafka can join their clusters.
+// The embedded store has all capabilities. The others lack most, because nodes of Apache Kafka can join their clusters.
 const (
-	Encryption    Capability = iota // it keeps keys for encryption at rest; see [KeyCommands]
-	TieredStorage                   // it keeps the list of remote segments; see [TieringCommands]
-	Mirrors                         // it keeps mirrors of other clusters; see [MirrorCommands]
-	TenantRules                     // its controller checks each change against the rules of package tenant
-	PasswordTimes                   // it keeps the time at which each password was set
-	Levels                          // its cluster's [Level] can be raised
+	Encryption        Capability = iota // it keeps keys for encryption at rest; see [KeyCommands]
+	TieredStorage                       // it keeps the list of remote segments; see [TieringCommands]
+	Mirrors                             // it keeps mirrors of other clusters; see [MirrorCommands]
+	TenantRules                         // its controller checks each change against the rules of package tenant
+	PasswordTimes                       // it keeps the time at which each password was set
+	Levels                              // its cluster's [Level] can be raised
+	NewGroups                           // its cluster can have consumer (KIP-848), share and streams groups
+	UnfinalizedGroups                   // all its brokers serve those groups, also while their features are at level 0
+	GroupSettings                       // it keeps settings of groups and of client metrics
+	OwnTopicSettings                    // it keeps the topic settings that Apache Kafka does not have
+	DrainedPlacement                    // its controller leaves drained brokers out when it places replicas
+	QuickRegistration                   // a restarted broker registers without waiting for the session of its previous process
 )
 
-// missingCapability has the refusal for each capability, with the code that the requests for it use.
-var missingCapability = map[Capability]error{
-	Encryption:    ErrNoKey,
-	TieredStorage: needsOurControllers(protocol.ErrPolicyViolation, "Tiered storage needs"),
-	Mirrors:       needsOurControllers(protocol.ErrInvalidRequest, "Mirrors need"),
-	TenantRules:   needsOurControllers(protocol.ErrInvalidConfig, "Rules for tenants need"),
-	PasswordTimes: needsOurControllers(protocol.ErrInvalidRequest, "The ages of passwords need"),
-	Levels:        needsOurControllers(protocol.ErrInvalidUpdateVersion, LevelFeature+" needs"),
+// AllCapabilities returns each capability once.
+func AllCapabilities() []Capability {
+	all := make([]Capability, len(capabilities))
+	for i := range all {
+		all[i] = Capability(i)
+	}
+	return all
+}
+
+// capabilities says which store can do what. It also writes docs/reference/stores.md.
+var capabilities = [...]struct {
+	title   string      // for the page
+	others  []StoreKind // the stores that have it, beside the embedded one
+	refusal error       // with the code that the requests for it use
+}{
+	Encryption: {"[encryption at rest](../guides/encryption.md)", nil, ErrNoKey},
+	TieredStorage: {"[tiered storage](../guides/tiered-storage.md), and the restore from a bucket", nil,
+		needsOurControllers(protocol.ErrPolicyViolation, "Tiered storage needs")},
+	Mirrors: {"[mirrors](../guides/second-site.md)", nil, needsOurControllers(protocol.ErrInvalidRequest, "Mirrors need")},
+	TenantRules: {"[rules for tenants](../guides/tenants.md)", nil,
+		needsOurControllers(protocol.ErrInvalidConfig, "Rules for tenants need")},
+	PasswordTimes: {"the ages of passwords in the [security report](../guides/security-report.md)", nil,
+		needsOurControllers(protocol.ErrInvalidRequest, "The ages of passwords need")},
+	Levels: {"[formats](stability.md#formats) above level 1", nil,
+		needsOurControllers(protocol.ErrInvalidUpdateVersion, LevelFeature+" needs")},
+	NewGroups: {"consumer (KIP-848), share and streams groups", []StoreKind{StoreApache},
+		protocol.ErrUnsupportedVersion},
+	UnfinalizedGroups: {"those groups before their features are finalized", nil, protocol.ErrUnsupportedVersion},
+	GroupSettings:     {"settings of groups and of client metrics", []StoreKind{StoreApache}, protocol.ErrUnsupportedVersion},
+	OwnTopicSettings: {"topic settings that Apache Kafka does not have", []StoreKind{StoreZooKeeper},
+		protocol.ErrInvalidConfig},
+	DrainedPlacement: {"new partitions leave out drained brokers", []StoreKind{StoreZooKeeper},
+		protocol.ErrUnsupportedVersion},
+	QuickRegistration: {"a broker that was killed registers before its old session has expired", nil,
+		protocol.ErrDuplicateBrokerRegistration},
 }
 
 func needsOurControllers(code protocol.ErrorCode, subject string) error {
@@ -34,38 +79,49 @@ func needsOurControllers(code protocol.ErrorCode, subject string) error {
 		Message: subject + " the controllers of Barnabas, and this cluster has ZooKeeper or Apache Kafka's controllers."}
 }
 
-// NoCapabilities is embedded by a [Store] that has no [Capability]. It refuses each command that needs one.
-type NoCapabilities struct{}
+// Supports is [Store.Supports] for all stores of a kind. [StoreUndecided] refuses nothing.
+func (k StoreKind) Supports(c Capability) error {
+	if k == StoreUndecided || k == StoreEmbedded || slices.Contains(capabilities[c].others, k) {
+		return nil
+	}
+	return capabilities[c].refusal
+}
 
-// Supports implements [Store].
-func (NoCapabilities) Supports(c Capability) error { return missingCapability[c] }
+// UnsupportedCommands is embedded by a [Store] that lacks [Encryption], [TieredStorage] and [Mirrors]. It refuses their commands.
+type UnsupportedCommands struct{}
+
+// RequireKey implements [Store].
+func (UnsupportedCommands) RequireKey(context.Context) error { return capabilities[Encryption].refusal }
+
+// CatchUp implements [Store].
+func (UnsupportedCommands) CatchUp(context.Context) error { return capabilities[TieredStorage].refusal }
 
 // KeyStatus implements [Store].
-func (NoCapabilities) KeyStatus(context.Context) (KeyStatus, error) {
-	return KeyStatus{}, missingCapability[Encryption]
+func (UnsupportedCommands) KeyStatus(context.Context) (KeyStatus, error) {
+	return KeyStatus{}, capabilities[Encryption].refusal
 }
 
 // RotateKey implements [Store].
-func (NoCapabilities) RotateKey(context.Context, KeyRotation) error {
-	return missingCapability[Encryption]
+func (UnsupportedCommands) RotateKey(context.Context, KeyRotation) error {
+	return capabilities[Encryption].refusal
 }
 
 // ChangeRemoteLogs implements [Store].
-func (NoCapabilities) ChangeRemoteLogs(context.Context, []RemoteLogChange) ([]error, error) {
-	return nil, missingCapability[TieredStorage]
+func (UnsupportedCommands) ChangeRemoteLogs(context.Context, []RemoteLogChange) ([]error, error) {
+	return nil, capabilities[TieredStorage].refusal
 }
 
 // CreateObjectKey implements [Store].
-func (NoCapabilities) CreateObjectKey(context.Context, protocol.UUID) error {
-	return missingCapability[TieredStorage]
+func (UnsupportedCommands) CreateObjectKey(context.Context, protocol.UUID) error {
+	return capabilities[TieredStorage].refusal
 }
 
 // ChangeBucketOwnership implements [Store].
-func (NoCapabilities) ChangeBucketOwnership(context.Context, BucketOwnership) error {
-	return missingCapability[TieredStorage]
+func (UnsupportedCommands) ChangeBucketOwnership(context.Context, BucketOwnership) error {
+	return capabilities[TieredStorage].refusal
 }
 
 // ChangeMirror implements [Store].
-func (NoCapabilities) ChangeMirror(context.Context, MirrorChange) ([]error, error) {
-	return nil, missingCapability[Mirrors]
+func (UnsupportedCommands) ChangeMirror(context.Context, MirrorChange) ([]error, error) {
+	return nil, capabilities[Mirrors].refusal
 }

@@ -49,6 +49,8 @@ var ErrRotationIsNoSetting error = &protocol.Error{Code: protocol.ErrInvalidRequ
 
 // KeyCommands change and describe the keys for encryption at rest. They need the capability [Encryption].
 type KeyCommands interface {
+	// RequireKey returns an error if this node lacks the cluster's key. A node calls it before it serves.
+	RequireKey(ctx context.Context) error
 	// KeyStatus makes every node read the operator's keys again.
 	KeyStatus(ctx context.Context) (KeyStatus, error)
 	// RotateKey is a command, see [Store].

@@ -16,6 +16,8 @@ const RemoteStorageKey = "remote.storage.enable"
 
 // TieringCommands change the lists of remote segments. They need the capability [TieredStorage].
 type TieringCommands interface {
+	// CatchUp returns when the image has all that was committed before the call.
+	CatchUp(ctx context.Context) error
 	// ChangeRemoteLogs is a command, see [Store]. It returns a result for each change.
 	ChangeRemoteLogs(ctx context.Context, changes []RemoteLogChange) ([]error, error)
 	// CreateObjectKey is a command that gives a topic its ObjectKey, unless it has one.

@@ -74,7 +74,7 @@ type Conn interface {
 // The image has two parts with a lock each, so that work on topics never holds up a revocation. ACLs, users, quotas and tokens
 // change under rights.mu, and all else under mu. Lock order: mu, rightsFollower.mu, rights.mu, publishing.
 type Store struct {
-	metadata.NoCapabilities
+	metadata.UnsupportedCommands
 
 	// Constant after Open.
 	opts      Options
@@ -186,6 +186,9 @@ func (s *Store) Image() *metadata.Image { return s.publisher.Image() }
 func (s *Store) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel func()) {
 	return s.publisher.Subscribe(fn)
 }
+
+// Supports implements metadata.Store.
+func (s *Store) Supports(c metadata.Capability) error { return metadata.StoreZooKeeper.Supports(c) }
 
 // Failed returns a channel that receives a fatal error. This store never sends one: it waits for ZooKeeper, however long the
 // outage lasts.

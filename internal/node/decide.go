@@ -14,17 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/log"
-)
-
-// StoreKind says what keeps the metadata of a node.
-type StoreKind int
-
-// The kinds of metadata stores.
-const (
-	StoreUndecided StoreKind = iota // see Decisions.Undecided and Decisions.Refusals
-	StoreEmbedded                   // the Raft quorum of Barnabas nodes, or this node alone
-	StoreZooKeeper
-	StoreApache // controllers of Apache Kafka in KRaft mode
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // Asking says how long [Decide] asks the controllers whose they are, if the configuration and the directories leave that open.
@@ -47,7 +37,7 @@ type Refusal struct {
 type Decisions struct {
 	Refusals []Refusal
 	NodeID   int32 // -1 if ZooKeeper will give the node its id
-	Store    StoreKind
+	Store    metadata.StoreKind
 	// Undecided says why the controllers have not told whose they are. A start waits until they do.
 	Undecided error
 	// ControllerListener is the listener to which other nodes connect; nil if the node has none.
@@ -56,7 +46,7 @@ type Decisions struct {
 	ObjectStore objectstore.Store
 
 	metadataDir  string             // empty with ZooKeeper
-	apache       *apacheControllers // nil unless Store is StoreApache
+	apache       *apacheControllers // nil unless Store is metadata.StoreApache
 	authorizer   acl.Authorizer
 	operatorKeys *keys.Source
 	declared     *declared // nil on a node that is only a controller
@@ -132,7 +122,7 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking
 	c := opts.Config
 	b := c.Broker()
 	if b.ZooKeeper.Connect != "" {
-		d.Store = StoreZooKeeper
+		d.Store = metadata.StoreZooKeeper
 		d.refuse("storage", checkNoLocalMetadata(b))
 		return
 	}
@@ -150,12 +140,12 @@ func (d *Decisions) chooseStore(ctx context.Context, opts Options, asking Asking
 	case err != nil:
 		d.refuse("controllers", err)
 	case d.apache != nil:
-		d.Store = StoreApache
+		d.Store = metadata.StoreApache
 		if slices.ContainsFunc(b.Metadata.Controllers, func(v config.Voter) bool { return v.ID == d.NodeID }) {
 			d.refuse("controllers", controllerIDConflictError(d.NodeID))
 		}
 	default:
-		d.Store = StoreEmbedded
+		d.Store = metadata.StoreEmbedded
 		if !moved && !opts.Import {
 			d.refuse("storage", checkApacheDirs(b, d.metadataDir))
 		}

@@ -9,11 +9,10 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 
 // readOperatorKeys returns the node's keys, or nil if it has none. It refuses settings under which nothing would be protected.
-func readOperatorKeys(ctx context.Context, c *config.Config, store StoreKind) (*keys.Source, error) {
+func readOperatorKeys(ctx context.Context, c *config.Config, store metadata.StoreKind) (*keys.Source, error) {
 	b := c.Broker()
 	command, _ := c.Value(keyCommandKey)
 	source, err := keys.OpenSource(ctx, b.Encryption.KeyFile, command)
@@ -22,7 +21,7 @@ func readOperatorKeys(ctx context.Context, c *config.Config, store StoreKind) (*
 		return nil, fmt.Errorf("cannot read the key for encryption: %w", err)
 	case source == nil && b.Encryption.IsDefault:
 		return nil, errors.New("barnabas.encryption=true needs a key: write one with `barnabas key create FILE`, and set barnabas.encryption.key.file")
-	case source != nil && (store == StoreZooKeeper || store == StoreApache):
+	case source != nil && store.Supports(metadata.Encryption) != nil:
 		return nil, errors.New("a cluster with ZooKeeper or with Apache Kafka's controllers cannot be encrypted, because brokers of Apache Kafka can join it: " +
 			"set barnabas.encryption.key.file or barnabas.encryption.key.command after the migration")
 	}
@@ -46,8 +45,8 @@ func resolvedPath(path string) string {
 // startEncryption checks that the node has the cluster's key. It gives the cluster a key if this is the last node to get one, and
 // makes barnabas.encryption=true of the node's file the cluster's default.
 func (n *Node) startEncryption(ctx context.Context) error {
-	store, isEmbedded := n.store.(*raftstore.Store)
-	if !isEmbedded {
+	store := n.store
+	if store.Supports(metadata.Encryption) != nil {
 		return nil
 	}
 	if err := store.RequireKey(ctx); err != nil || n.operatorKeys == nil {

@@ -97,11 +97,11 @@ func (s startChecker) checkKeyCommand(ctx context.Context) []health.Obstacle {
 	if !hasKeyCommand(c) {
 		return nil
 	}
-	return s.checkKey(ctx, c, StoreUndecided)
+	return s.checkKey(ctx, c, metadata.StoreUndecided)
 }
 
 // checkKey reads the keys into a source of their own. The node's source remembers keys that a start would not find.
-func (s startChecker) checkKey(ctx context.Context, c *config.Config, store StoreKind) []health.Obstacle {
+func (s startChecker) checkKey(ctx context.Context, c *config.Config, store metadata.StoreKind) []health.Obstacle {
 	o := health.Obstacle{Subject: keySubject}
 	if s.node.store.Image().OperatorKey() != "" {
 		o.Do = keyAdvice

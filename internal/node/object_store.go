@@ -10,11 +10,11 @@ import (
 )
 
 // openObjectStore returns the store for tiered storage, or nil if the node has none. It does not contact the store.
-func openObjectStore(b *config.Broker, kind StoreKind) (objectstore.Store, error) {
+func openObjectStore(b *config.Broker, kind metadata.StoreKind) (objectstore.Store, error) {
 	switch {
 	case b.RemoteStorageURL == "":
 		return nil, nil
-	case kind == StoreZooKeeper || kind == StoreApache:
+	case kind.Supports(metadata.TieredStorage) != nil:
 		return nil, errors.New("a cluster with ZooKeeper or with Apache Kafka's controllers cannot have tiered storage, " +
 			"because brokers of Apache Kafka cannot read its objects: set " + config.RemoteURLKey + " after the migration")
 	}

@@ -212,7 +212,6 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		Store:               n.store,
 		Authorizer:          decided.authorizer,
 		Clustered:           isClustered,
-		ApacheControllers:   n.apache != nil,
 		Version:             n.opts.Version,
 		Logger:              n.logger,
 		Loggers:             n.opts.Loggers,

@@ -39,10 +39,10 @@ func NewRestore(ctx context.Context, c *config.Config) (r *Restore, err error) {
 		return nil, errors.New("this node does not keep the metadata: restore on a controller")
 	}
 	r = &Restore{config: c, Restorer: tiering.Restorer{Rand: rand.Uint64}}
-	if r.OperatorKeys, err = readOperatorKeys(ctx, c, StoreEmbedded); err != nil {
+	if r.OperatorKeys, err = readOperatorKeys(ctx, c, metadata.StoreEmbedded); err != nil {
 		return nil, err
 	}
-	r.ObjectStore, err = openObjectStore(b, StoreEmbedded)
+	r.ObjectStore, err = openObjectStore(b, metadata.StoreEmbedded)
 	return r, err
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
-	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 
 // openTiering connects the logs to the remote segments that the metadata lists. It comes before the broker subscribes to
@@ -19,11 +18,11 @@ func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error
 	n.tiering = tiering.New(tiering.Options{NodeID: n.NodeID(), Store: objects, Metadata: n.store, Logs: n.logs, Settings: n.tieringSettings,
 		OperatorKeys: n.operatorKeys, Logger: n.namedLogger("tiering"), Now: n.opts.Clock.Now})
 	n.store.Subscribe(n.tiering.Apply)
-	embedded, isEmbedded := n.store.(*raftstore.Store)
-	if !isEmbedded || embedded.Image().BucketOwnership().Restored == "" || embedded.Image().Broker(n.NodeID()) != nil {
+	image := n.store.Image()
+	if image.BucketOwnership().Restored == "" || image.Broker(n.NodeID()) != nil {
 		return nil
 	}
-	err := embedded.CatchUp(ctx)
+	err := n.store.CatchUp(ctx)
 	if err == nil {
 		err = n.tiering.Refill(ctx)
 	}

@@ -43,7 +43,7 @@ type Options struct {
 
 // Store implements [metadata.Store] and [metadata.QuorumStore].
 type Store struct {
-	metadata.NoCapabilities
+	metadata.UnsupportedCommands
 
 	opts      Options
 	logger    *slog.Logger
@@ -115,6 +115,9 @@ func (s *Store) Image() *metadata.Image { return s.publisher.Image() }
 func (s *Store) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel func()) {
 	return s.publisher.Subscribe(fn)
 }
+
+// Supports implements metadata.Store.
+func (s *Store) Supports(c metadata.Capability) error { return metadata.StoreApache.Supports(c) }
 
 // Failed returns a channel that receives a fatal error, for example when the log contains a record that this program does
 // not know.

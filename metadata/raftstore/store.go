@@ -500,8 +500,8 @@ func (s *Store) Subscribe(fn func(*metadata.Delta, *metadata.Image)) (cancel fun
 	return s.machine.publisher.Subscribe(fn)
 }
 
-// Supports implements metadata.Store. This store has every capability.
-func (s *Store) Supports(metadata.Capability) error { return nil }
+// Supports implements metadata.Store.
+func (s *Store) Supports(c metadata.Capability) error { return metadata.StoreEmbedded.Supports(c) }
 
 // Raft returns the Raft node, for inspection.
 func (s *Store) Raft() *raft.Raft { return s.raft }

@@ -219,3 +219,9 @@ func (s *Store) ChangeMirror(ctx context.Context, c metadata.MirrorChange) ([]er
 		return store.ChangeMirror(ctx, c)
 	})
 }
+
+// RequireKey implements metadata.Store.
+func (s *Store) RequireKey(ctx context.Context) error { return s.Current().RequireKey(ctx) }
+
+// CatchUp implements metadata.Store.
+func (s *Store) CatchUp(ctx context.Context) error { return s.Current().CatchUp(ctx) }

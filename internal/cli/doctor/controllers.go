@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // connectTimeout is how long a controller has to answer.
@@ -30,7 +30,7 @@ func (x *examination) checkControllers(ctx context.Context) {
 	for _, v := range b.Metadata.Controllers {
 		x.checkNoControllerAdvertised(net.JoinHostPort(v.Host, strconv.Itoa(v.Port)))
 	}
-	if x.start.Store == node.StoreApache || x.start.Undecided != nil {
+	if x.start.Store == metadata.StoreApache || x.start.Undecided != nil {
 		return // reportStartDecisions has asked the controllers; the checks below speak the protocol between Barnabas nodes
 	}
 	secret, err := interbroker.ClusterSecret(x.c.Broker())

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // Options of an examination.
@@ -119,7 +120,7 @@ func (x *examination) reportStartDecisions(ctx context.Context) {
 	}
 	x.checkKeyFiles()
 	switch {
-	case x.start.Store == node.StoreApache:
+	case x.start.Store == metadata.StoreApache:
 		x.add("controllers", OK, "", "the controllers are Apache Kafka's: this broker joins their cluster, and converts nothing")
 	case x.start.Undecided == nil:
 	case x.o.Offline:

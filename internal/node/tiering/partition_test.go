@@ -34,6 +34,8 @@ type tieredPartition struct {
 	now     time.Time
 }
 
+func (p *tieredPartition) CatchUp(context.Context) error { return nil }
+
 var ordersID = metadata.PartitionID{TopicID: protocol.UUID{1}}
 
 func newTieredPartition(t *testing.T, hasKey bool) *tieredPartition {

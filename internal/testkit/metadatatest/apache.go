@@ -4,13 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // RunUnderApache runs the suite on a store whose controller is Apache Kafka 4.4, with the exceptions of [apacheExceptions]. The
 // controller must have the default number of partitions of [Options], an authorizer, no eligible leader replicas, and sessions
 // that do not expire during a test.
-func RunUnderApache(t *testing.T, open Open) { run(t, open, underApache) }
+func RunUnderApache(t *testing.T, open Open) { run(t, open, metadata.StoreApache) }
 
 // exception is a check that Apache Kafka's controllers do not pass. If they refuse a command in another way, code and text are
 // checked instead of what the suite has. Otherwise the check is left out.
@@ -49,7 +50,7 @@ var apacheExceptions = map[string]exception{
 func (e *env) exception(what string) (exception, bool) {
 	name := strings.TrimSuffix(e.name+": "+what, ": ")
 	x, ok := apacheExceptions[name]
-	if !ok || e.kind != underApache {
+	if !ok || e.kind != metadata.StoreApache {
 		return exception{}, false
 	}
 	e.t.Logf("exception %q: %s", name, x.why)
@@ -65,7 +66,7 @@ func (e *env) applies(what string) bool {
 
 func (e *env) checkExceptionsWereUsed() {
 	for name := range apacheExceptions {
-		if _, used := e.used.Load(name); e.kind == underApache && !used && strings.HasPrefix(name, e.name+": ") {
+		if _, used := e.used.Load(name); e.kind == metadata.StoreApache && !used && strings.HasPrefix(name, e.name+": ") {
 			e.t.Errorf("the exception %q is of no check", name)
 		}
 	}

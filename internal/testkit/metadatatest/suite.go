@@ -28,22 +28,13 @@ type Options struct {
 type Open func(t *testing.T, o Options) metadata.Store
 
 // Run runs the whole suite.
-func Run(t *testing.T, open Open) { run(t, open, embedded) }
+func Run(t *testing.T, open Open) { run(t, open, metadata.StoreEmbedded) }
 
 // RunOnZooKeeper runs the suite without what ZooKeeper has no znodes for: settings of groups and of
 // client metrics, and levels of features. These have to be refused.
-func RunOnZooKeeper(t *testing.T, open Open) { run(t, open, onZooKeeper) }
+func RunOnZooKeeper(t *testing.T, open Open) { run(t, open, metadata.StoreZooKeeper) }
 
-// storeKind says what keeps the metadata of a store.
-type storeKind int
-
-const (
-	embedded storeKind = iota
-	onZooKeeper
-	underApache
-)
-
-func run(t *testing.T, open Open, kind storeKind) {
+func run(t *testing.T, open Open, kind metadata.StoreKind) {
 	tests := []struct {
 		name string
 		run  func(*testing.T, *env)
@@ -94,7 +85,7 @@ type env struct {
 	epochs [10]int64
 
 	name string // of the test
-	kind storeKind
+	kind metadata.StoreKind
 	used sync.Map // the names of the exceptions that were used
 }
 
@@ -136,7 +127,7 @@ func (e *env) broker(id int32) int64 {
 		e.t.Fatalf("register broker %d: %v", id, err)
 	}
 	e.epochs[id] = epoch
-	if e.kind == underApache {
+	if e.kind == metadata.StoreApache {
 		e.unfence(id)
 	}
 	return epoch

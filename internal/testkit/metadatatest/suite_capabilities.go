@@ -8,31 +8,38 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// capabilities checks that only the embedded store has them, and that a command fails as Supports has announced.
-func capabilities(t *testing.T, e *env) {
-	all := []metadata.Capability{metadata.Encryption, metadata.TieredStorage, metadata.Mirrors, metadata.TenantRules, metadata.PasswordTimes,
-		metadata.Levels}
-	for _, c := range all {
-		if err := e.Supports(c); (err == nil) != (e.kind == embedded) {
-			t.Errorf("Supports(%d) returns %v", c, err)
+func capabilities(t *testing.T, e *env) { CheckCapabilities(t, e.Store, e.kind) }
+
+// CheckCapabilities checks that a store has the capabilities of its kind, and that each command that needs one is carried out or
+// refused as Supports has announced. It may change the store's metadata.
+func CheckCapabilities(t *testing.T, store metadata.Store, kind metadata.StoreKind) {
+	t.Helper()
+	for _, c := range metadata.AllCapabilities() {
+		if got, want := store.Supports(c), kind.Supports(c); !errors.Is(got, want) {
+			t.Errorf("Supports(%d) returns %v, want %v", c, got, want)
 		}
 	}
-	if e.kind == embedded {
-		return
-	}
-	expectRefusal := func(c metadata.Capability, err error) {
+	// The commands name things that do not exist, so a store with the capability may refuse them for that reason.
+	check := func(c metadata.Capability, command string, err error) {
 		t.Helper()
-		if !errors.Is(err, e.Supports(c)) {
-			t.Errorf("a command returns %v, and Supports(%d) returns %v", err, c, e.Supports(c))
+		isRefused := errors.Is(err, metadata.StoreApache.Supports(c))
+		if isRefused != (store.Supports(c) != nil) {
+			t.Errorf("%s returns %v, and Supports(%d) returns %v", command, err, c, store.Supports(c))
 		}
 	}
-	_, err := e.KeyStatus(e.ctx)
-	expectRefusal(metadata.Encryption, err)
-	expectRefusal(metadata.Encryption, e.RotateKey(e.ctx, metadata.KeyRotation{}))
-	_, err = e.ChangeRemoteLogs(e.ctx, nil)
-	expectRefusal(metadata.TieredStorage, err)
-	expectRefusal(metadata.TieredStorage, e.CreateObjectKey(e.ctx, protocol.NewUUID()))
-	expectRefusal(metadata.TieredStorage, e.ChangeBucketOwnership(e.ctx, metadata.BucketOwnership{}))
-	_, err = e.ChangeMirror(e.ctx, metadata.MirrorChange{})
-	expectRefusal(metadata.Mirrors, err)
+	ctx := t.Context()
+	check(metadata.Encryption, "RequireKey", store.RequireKey(ctx))
+	_, err := store.KeyStatus(ctx)
+	check(metadata.Encryption, "KeyStatus", err)
+	check(metadata.Encryption, "RotateKey", store.RotateKey(ctx, metadata.KeyRotation{Topic: "unknown"}))
+	check(metadata.TieredStorage, "CatchUp", store.CatchUp(ctx))
+	_, err = store.ChangeRemoteLogs(ctx, nil)
+	check(metadata.TieredStorage, "ChangeRemoteLogs", err)
+	check(metadata.TieredStorage, "CreateObjectKey", store.CreateObjectKey(ctx, protocol.NewUUID()))
+	check(metadata.TieredStorage, "ChangeBucketOwnership", store.ChangeBucketOwnership(ctx, metadata.BucketOwnership{}))
+	_, err = store.ChangeMirror(ctx, metadata.MirrorChange{})
+	check(metadata.Mirrors, "ChangeMirror", err)
+	if hasLevel := store.Image().Feature(metadata.LevelFeature) > 0; hasLevel != (store.Supports(metadata.Levels) == nil) {
+		t.Errorf("the level is finalized: %t; Supports returns %v", hasLevel, store.Supports(metadata.Levels))
+	}
 }

@@ -70,7 +70,7 @@ func incrementalAlterConfigs(t *testing.T, e *env) {
 		{metadata.ConfigResource{Type: metadata.GroupResource, Name: "g"}, protocol.None, ""},
 		{metadata.ConfigResource{Type: metadata.ClientMetricsResource, Name: "m"}, protocol.None, ""},
 	} {
-		if e.kind == onZooKeeper && tt.code == protocol.None && tt.resource.Type != metadata.BrokerResource {
+		if e.Supports(metadata.GroupSettings) != nil && tt.code == protocol.None && tt.resource.Type != metadata.BrokerResource {
 			tt.code, tt.text = protocol.ErrUnsupportedVersion, "ZooKeeper"
 		}
 		key := cmp.Or(map[metadata.ResourceType]string{metadata.TopicResource: "flush.ms", metadata.GroupResource: "consumer.session.timeout.ms",

@@ -151,7 +151,7 @@ func tokens(t *testing.T, e *env) {
 
 func features(t *testing.T, e *env) {
 	e.broker(1)
-	if e.kind == onZooKeeper {
+	if e.kind == metadata.StoreZooKeeper {
 		_, err := e.UpdateFeatures(e.ctx, []metadata.FeatureUpdate{{Name: "transaction.version", Level: 2, Upgrade: metadata.FeatureUpgradeOnly}}, false)
 		e.is("levels of features in ZooKeeper", err, protocol.ErrUnsupportedVersion, "")
 		return

@@ -103,6 +103,9 @@ func (b *broker) repeat(interval time.Duration, step func(context.Context) (bool
 // tieringStore sends the commands of a broker's tasks to the controller.
 type tieringStore struct{ b *broker }
 
+// CatchUp is called only by a node that starts, and not by the tasks that are simulated.
+func (tieringStore) CatchUp(context.Context) error { return nil }
+
 // taskCommand is command for a task. Some commands time out, and reach the controller much later.
 func taskCommand[T any](ctx context.Context, b *broker, decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, T, error)) (T, error) {
 	return callOutside(ctx, "command", func(_ *host, answer func(T, error)) {

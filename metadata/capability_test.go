@@ -1,0 +1,50 @@
+package metadata
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+var update = flag.Bool("update", false, "write docs/reference/stores.md")
+
+const storesPageHead = `# Features and metadata stores
+
+The controllers of Barnabas keep the metadata unless a cluster has [ZooKeeper](../guides/zookeeper.md) or
+[Apache Kafka's controllers](../guides/migrate-from-kraft.md). Nodes of Apache Kafka can join those two, so some
+features are off there. A broker has them as soon as it follows the controllers of Barnabas, but it reads a key and the
+address of an object store only at its start.
+
+| feature | Barnabas | ZooKeeper | Apache Kafka's controllers |
+|---|---|---|---|
+`
+
+func TestStoresDocumentIsCurrent(t *testing.T) {
+	const path = "../docs/reference/stores.md"
+	var page strings.Builder
+	page.WriteString(storesPageHead)
+	for c, row := range capabilities {
+		if row.title == "" || row.refusal == nil {
+			t.Errorf("capability %d has no title or no refusal", c)
+		}
+		fmt.Fprintf(&page, "| %s |", row.title)
+		for _, kind := range []StoreKind{StoreEmbedded, StoreZooKeeper, StoreApache} {
+			if kind.Supports(Capability(c)) == nil {
+				page.WriteString(" yes |")
+			} else {
+				page.WriteString(" no |")
+			}
+		}
+		page.WriteString("\n")
+	}
+	if *update {
+		if err := os.WriteFile(path, []byte(page.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if written, err := os.ReadFile(path); err != nil || string(written) != page.String() {
+		t.Errorf("%s is out of date (%v): run this test with -update", path, err)
+	}
+}
