@@ -137,6 +137,16 @@ func TestDeletedFirstUserStaysDeleted(t *testing.T) {
 	}
 }
 
+// earlierController is a store whose controller does not know the key that lists used seeds.
+type earlierController struct{ metadata.Store }
+
+func (s earlierController) IncrementalAlterConfigs(ctx context.Context, c metadata.IncrementalAlterConfigs) ([]metadata.ConfigResult, error) {
+	if c.Alterations[0].Changes[0].Op == metadata.ConfigAppend {
+		return []metadata.ConfigResult{{Err: protocol.Errorf(protocol.ErrInvalidConfig, "its type is not LIST")}}, nil
+	}
+	return s.Store.IncrementalAlterConfigs(ctx, c)
+}
+
 func TestSeedsInExistingCluster(t *testing.T) {
 	for _, tt := range []struct {
 		name, existing, note string
@@ -154,10 +164,10 @@ func TestSeedsInExistingCluster(t *testing.T) {
 						Iterations: 4096, Salt: []byte("salt"), SaltedPassword: make([]byte, 64)}})
 				}
 				if tt.note != "" {
-					s.AlterConfigs(t.Context(), metadata.AlterConfigs{Replacements: []metadata.ConfigReplacement{{
-						Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Entries: []metadata.ConfigEntry{{Name: metadata.UsedScramSeedsKey, Value: &tt.note}}}}})
+					s.IncrementalAlterConfigs(t.Context(), metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
+						Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Changes: []metadata.ConfigChange{{Name: metadata.UsedScramSeedsKey, Value: &tt.note}}}}})
 				}
-				return s
+				return earlierController{s}
 			}, "barnabas.scram.users=SCRAM-SHA-512=[name=admin,password=first]")
 			if err != nil {
 				t.Fatal(err)

@@ -12,7 +12,7 @@ const AuditAccessKey = "barnabas.audit.access"
 const auditHeadPrefix = "barnabas.audit.head."
 
 // AuditHeadKey returns the key in the cluster-wide default broker configuration under which a node notes the head of its
-// audit log. The key is no setting: only that node writes it, and DescribeConfigs lists it only if it is asked for by name.
+// audit log. See [IsNodeState]. Only that node writes it, and DescribeConfigs lists it only if it is asked for by name.
 func AuditHeadKey(node int32) string { return auditHeadPrefix + strconv.Itoa(int(node)) }
 
 // IsAuditHeadKey reports whether key is the [AuditHeadKey] of some node.

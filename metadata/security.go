@@ -79,8 +79,12 @@ const UsedScramSeedsKey = "barnabas.scram.users.used"
 // UsedApplyEntriesKey is like [UsedScramSeedsKey], for the entries of barnabas.apply.files and KAFKA_CREATE_TOPICS.
 const UsedApplyEntriesKey = "barnabas.apply.used"
 
-// IsUsedSeedsKey reports whether key is [UsedScramSeedsKey] or [UsedApplyEntriesKey].
-func IsUsedSeedsKey(key string) bool { return key == UsedScramSeedsKey || key == UsedApplyEntriesKey }
+// IsNodeState reports whether a key of the cluster-wide default broker configuration is state that nodes keep there, and is
+// not a setting: a list of used entries, or an [AuditHeadKey]. It is kept there because the other stores can keep nothing else.
+// Clients cannot change it, a replacement of the configuration leaves it alone, and it is not copied to files or other clusters.
+func IsNodeState(key string) bool {
+	return key == UsedScramSeedsKey || key == UsedApplyEntriesKey || IsAuditHeadKey(key)
+}
 
 // ScramDeletion removes one credential.
 type ScramDeletion struct {

@@ -18,19 +18,3 @@ func describeAuditHeads(image *metadata.Image, keys []string) (entries []config.
 	}
 	return entries
 }
-
-// keepAuditHeads adds the present heads to a replacement, and returns an error if the replacement names one. Apache Kafka's
-// controllers would delete them otherwise. Ours leave the heads alone, because this broker's image may be old.
-func keepAuditHeads(image *metadata.Image, a *metadata.ConfigReplacement) error {
-	for _, e := range a.Entries {
-		if metadata.IsAuditHeadKey(e.Name) {
-			return usedSeedsError(e.Name)
-		}
-	}
-	for key, value := range image.Config(a.Resource.Type, a.Resource.Name) {
-		if metadata.IsAuditHeadKey(key) {
-			a.Entries = append(a.Entries, metadata.ConfigEntry{Name: key, Value: &value})
-		}
-	}
-	return nil
-}

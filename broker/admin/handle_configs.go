@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -232,7 +231,7 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 		if refused[i] = h.checkAlteration(r, a); refused[i] != nil {
 			continue
 		}
-		if refused[i] = rejectUsedSeedsChange(a); refused[i] == nil {
+		if refused[i] = rejectNodeStateChange(a); refused[i] == nil {
 			c.Alterations = append(c.Alterations, a)
 		}
 	}
@@ -313,10 +312,10 @@ func (h *Handlers) HandleAlterConfigs(r *network.Request) {
 		for _, e := range asked.Configs {
 			a.Entries = append(a.Entries, metadata.ConfigEntry{Name: e.Name, Value: e.Value})
 		}
-		invalid := h.checkReplacement(r, a)
-		seedsErr := keepUsedSeeds(h.Image(), &a)
-		headsErr := keepAuditHeads(h.Image(), &a)
-		if refused[i] = cmp.Or(invalid, seedsErr, headsErr); refused[i] == nil {
+		if refused[i] = h.checkReplacement(r, a); refused[i] != nil {
+			continue
+		}
+		if refused[i] = keepNodeState(h.Image(), &a); refused[i] == nil {
 			c.Replacements = append(c.Replacements, a)
 		}
 	}

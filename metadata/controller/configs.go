@@ -72,8 +72,8 @@ func (c *Controller) alterConfig(m *metadata.Image, tenants *tenant.Checker, res
 			values[change.Name] = *next
 		}
 	}
-	if len(changes) == 1 && metadata.IsAuditHeadKey(changes[0].Name) && resource == (metadata.ConfigResource{Type: metadata.BrokerResource}) {
-		return records, nil // other settings that have become invalid must not hold back the head
+	if len(changes) == 1 && metadata.IsNodeState(changes[0].Name) && resource == (metadata.ConfigResource{Type: metadata.BrokerResource}) {
+		return records, nil // other settings that have become invalid must not hold it back
 	}
 	if err := c.validateConfig(m, resource, values, old); err != nil {
 		return nil, err
@@ -286,8 +286,8 @@ func (c *Controller) replaceConfig(m *metadata.Image, tenants *tenant.Checker, r
 			records = append(records, &metadata.ConfigRecord{Resource: resource, Name: name})
 		}
 	}
-	// A replacement never touches the head of an audit log: its sender may know only an older one.
-	records = slices.DeleteFunc(records, func(r metadata.Record) bool { return metadata.IsAuditHeadKey(r.(*metadata.ConfigRecord).Name) })
+	// A replacement never touches the state of nodes: its sender may know only an older one.
+	records = slices.DeleteFunc(records, func(r metadata.Record) bool { return metadata.IsNodeState(r.(*metadata.ConfigRecord).Name) })
 	if err := c.validateConfig(m, resource, values, old); err != nil {
 		return nil, err
 	}

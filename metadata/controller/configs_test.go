@@ -3,6 +3,8 @@ package controller
 import (
 	"slices"
 	"testing"
+
+	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 func TestAppendAndSubtractListValues(t *testing.T) {
@@ -19,6 +21,21 @@ func TestAppendAndSubtractListValues(t *testing.T) {
 		}
 		if got := subtractEach(slices.Clone(tt.list), tt.change); !slices.Equal(got, tt.subtracted) {
 			t.Errorf("%q without %q is %q", tt.list, tt.change, got)
+		}
+	}
+}
+
+// The broker that sends a replacement may not have seen the newest entries of a list yet.
+func TestReplacementLeavesNodeStateAlone(t *testing.T) {
+	defaults := metadata.ConfigResource{Type: metadata.BrokerResource}
+	for _, key := range []string{metadata.UsedScramSeedsKey, metadata.UsedApplyEntriesKey, metadata.AuditHeadKey(1)} {
+		m := imageAfter(metadata.EmptyImage(), []metadata.Record{&metadata.ConfigRecord{Resource: defaults, Name: key, Value: new("v1,a")}})
+		for _, entries := range [][]metadata.ConfigEntry{nil, {{Name: key, Value: new("v1")}}} {
+			records, results := New(Options{}).AlterConfigs(m, metadata.AlterConfigs{
+				Replacements: []metadata.ConfigReplacement{{Resource: defaults, Entries: entries}}})
+			if len(records) > 0 || results[0].Err != nil {
+				t.Errorf("%s: %d records, %v", key, len(records), results[0].Err)
+			}
 		}
 	}
 }

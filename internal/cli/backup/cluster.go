@@ -146,7 +146,7 @@ func portableSettings(configs []kadm.Config, source kmsg.ConfigSource) (settings
 	for _, c := range configs {
 		switch {
 		case c.Source != source:
-		case c.Key == metadata.DrainedBrokersKey, metadata.IsUsedSeedsKey(c.Key), strings.Contains(c.Key, ".replication.throttled."):
+		case c.Key == metadata.DrainedBrokersKey, metadata.IsNodeState(c.Key), strings.Contains(c.Key, ".replication.throttled."):
 		case c.Value == nil:
 			warnings = append(warnings, c.Key+" is not saved, because brokers do not show its value")
 		default:

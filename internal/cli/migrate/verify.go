@@ -97,8 +97,10 @@ func metadataLines(m *metadata.Image) (lines []string) {
 		}
 	}
 	for _, broker := range m.ConfigNames(metadata.BrokerResource) {
-		for key, value := range metadata.WithoutAuditHeads(m.Config(metadata.BrokerResource, broker)) {
-			add(brokerKeyLine, broker, key, displayValue(key, &value))
+		for key, value := range m.Config(metadata.BrokerResource, broker) {
+			if !metadata.IsNodeState(key) {
+				add(brokerKeyLine, broker, key, displayValue(key, &value))
+			}
 		}
 	}
 	for a := range m.ACLs() {
@@ -186,7 +188,7 @@ func describeRunningBrokers(ctx context.Context, client *kadm.Client) (lines []s
 			source = kmsg.ConfigSourceDynamicDefaultBrokerConfig
 		}
 		for _, c := range r.Configs {
-			if c.Source == source && !metadata.IsUsedSeedsKey(c.Key) { // the first Barnabas broker adds those keys
+			if c.Source == source && !metadata.IsNodeState(c.Key) { // the first Barnabas broker adds those keys
 				add(brokerKeyLine, r.Name, c.Key, displayValue(c.Key, c.Value))
 			}
 		}

@@ -238,7 +238,7 @@ func (r *reader) withoutUnits(values Values) Values {
 
 // isOperational reports whether brokers or the commands that move replicas keep a setting. Files never have such a setting.
 func isOperational(key string) bool {
-	return key == metadata.DrainedBrokersKey || metadata.IsUsedSeedsKey(key) || strings.Contains(key, ".replication.throttled.")
+	return key == metadata.DrainedBrokersKey || metadata.IsNodeState(key) || strings.Contains(key, ".replication.throttled.")
 }
 
 // isOwnTopic reports whether brokers create and need a topic. Files never have such a topic.
