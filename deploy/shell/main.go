@@ -22,6 +22,9 @@ import (
 // stopTimeout is how long a program has to end when the shell is told to stop.
 const stopTimeout = 30 * time.Second
 
+// copyTimeout is how long the copy of a script into the container may take.
+const copyTimeout = 3 * time.Second
+
 func main() {
 	// The shell is often the first process of a container: who stops that means the broker.
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
@@ -60,7 +63,7 @@ func run(ctx context.Context, name string, args []string) error {
 	}
 	runner, err := interp.New(
 		interp.StdIO(os.Stdin, os.Stdout, os.Stderr), interp.Params(append([]string{"--"}, params...)...),
-		interp.ExecHandlers(commands, coreutils.ExecHandler, func(interp.ExecHandlerFunc) interp.ExecHandlerFunc { return interp.DefaultExecHandler(stopTimeout) }),
+		interp.ExecHandlers(awaitCopy, commands, coreutils.ExecHandler, func(interp.ExecHandlerFunc) interp.ExecHandlerFunc { return interp.DefaultExecHandler(stopTimeout) }),
 	)
 	if err != nil {
 		return err
@@ -85,4 +88,24 @@ func run(ctx context.Context, name string, args []string) error {
 		return err
 	}
 	return runner.Run(ctx, program)
+}
+
+// awaitCopy gives a program that is named by its absolute path a few seconds to become executable. Testcontainers runs its start script
+// as soon as the file exists, and Podman sets the mode of a file only after it has written it.
+func awaitCopy(next interp.ExecHandlerFunc) interp.ExecHandlerFunc {
+	return func(ctx context.Context, args []string) error {
+		deadline := time.Now().Add(copyTimeout)
+		for lacksExecuteBits(args[0]) && time.Now().Before(deadline) {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return next(ctx, args)
+	}
+}
+
+func lacksExecuteBits(path string) bool {
+	if !filepath.IsAbs(path) {
+		return false
+	}
+	info, err := os.Stat(path)
+	return err == nil && info.Mode()&0o111 == 0
 }

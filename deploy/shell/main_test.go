@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"mvdan.cc/sh/v3/interp"
 )
@@ -44,6 +45,17 @@ exit $n
 		t.Error("-c does not get its arguments")
 	}
 	if err := run(context.Background(), "mkdir", []string{"by name"}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestScriptRunsWhenItsCopyIsComplete(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "start.sh")
+	if err := os.WriteFile(script, []byte("#!/bin/sh\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	time.AfterFunc(100*time.Millisecond, func() { os.Chmod(script, 0o777) })
+	if err := run(t.Context(), "sh", []string{"-c", script}); err != nil {
 		t.Error(err)
 	}
 }
