@@ -159,7 +159,11 @@ func serveProbe(ctx context.Context, s *Store, _ string, body []byte) ([]byte, e
 // findWitnesses asks other nodes, voters first, and returns those that the suspect refuses too. It returns with the first one, unless
 // all is set.
 func (s *Store) findWitnesses(ctx context.Context, suspect raft.ServerID, all bool) (witnesses []probeResult) {
-	ctx, cancel := context.WithTimeout(ctx, s.opts.HeartbeatTimeout/2) // then Raft's own election is as fast
+	patience := s.opts.RequestTimeout // the leader has no faster way to fence a broker
+	if all {
+		patience = s.raft.ReloadableConfig().HeartbeatTimeout / 2 // then Raft's own election is as fast
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	asked := slices.DeleteFunc(s.otherServers(), func(server raft.Server) bool { return server.ID == suspect || (all && server.Suffrage != raft.Voter) })
 	slices.SortStableFunc(asked, func(a, b raft.Server) int { return cmp.Compare(a.Suffrage, b.Suffrage) })

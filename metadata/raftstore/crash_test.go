@@ -53,6 +53,8 @@ type crashCluster struct {
 	// refuses has a bit for each node that the test lets refuse the probes of one other node: 1 << (4*from + to).
 	refuses atomic.Uint32
 	probes  atomic.Int32
+	// probeTime is how long a probe takes, in nanoseconds.
+	probeTime atomic.Int64
 }
 
 func openCrashCluster(t *testing.T) *crashCluster {
@@ -65,6 +67,7 @@ func openCrashCluster(t *testing.T) *crashCluster {
 		o.Network, o.Controller.SessionTimeout, o.RequestTimeout, o.HeartbeatTimeout = node, time.Hour, time.Minute, time.Second
 		o.IsRefused = func(_ context.Context, address string) bool {
 			defer c.probes.Add(1)
+			time.Sleep(time.Duration(c.probeTime.Load()))
 			to := slices.IndexFunc(opts, func(o Options) bool { return o.Address == address })
 			return c.refuses.Load()&(1<<(4*i+to)) != 0
 		}
@@ -88,6 +91,10 @@ func openCrashCluster(t *testing.T) *crashCluster {
 	})
 	registerAll(t, c.stores)
 	for _, s := range c.stores {
+		// While a log grows, each of two nodes can take the other for the better candidate.
+		if err := s.CatchUp(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		config := s.raft.ReloadableConfig()
 		config.HeartbeatTimeout, config.ElectionTimeout = time.Hour, time.Hour
 		if s.IsLeader() {
@@ -116,7 +123,9 @@ func (c *crashCluster) kill(s *Store) {
 func TestCrashedNodeIsFencedWithoutATimeout(t *testing.T) {
 	for name, isLeader := range map[string]bool{"a follower": false, "the leader": true} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			c := openCrashCluster(t)
+			c.probeTime.Store(int64(600 * time.Millisecond)) // as on a busy machine
 			leader, others := leaderOf(t, c.stores)
 			victim, survivor := others[0], others[1]
 			if isLeader {
