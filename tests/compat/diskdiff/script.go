@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -221,39 +222,62 @@ type partitionLeft struct {
 	segments   []string // base offsets, but for empty segments
 }
 
-// settle reads all topics until nothing changes any more.
+// settle reads all topics until retention and the cleaner have been at work, and nothing changes any more.
 func (s *script) settle(addr, dataDir string) (map[string]*partitionLeft, error) {
 	const quiet = 6
 	var last map[string]*partitionLeft
+	var unsettled error // the last reason to go on
 	for same, tries := 0, 0; same < quiet; tries++ {
 		if tries > 90 {
-			return nil, errors.New("it does not settle")
+			return nil, fmt.Errorf("it does not settle: %w", unsettled)
 		}
 		time.Sleep(time.Second)
-		now := map[string]*partitionLeft{}
-		for name := range s.topics {
-			p, err := readTopic(addr, name)
-			if err != nil {
-				return nil, fmt.Errorf("read %s: %w", name, err)
-			}
-			files, err := filepath.Glob(filepath.Join(dataDir, name+"-0", "*.log"))
-			if err != nil {
-				return nil, err
-			}
-			for _, f := range files {
-				if info, err := os.Stat(f); err == nil && info.Size() > 0 {
-					p.segments = append(p.segments, filepath.Base(f))
-				}
-			}
-			now[name] = p
+		// A read fails while the broker starts, and when retention moves the log start offset past it.
+		now, err := s.readAll(addr, dataDir)
+		if err == nil {
+			err = checkSettled(last, now)
 		}
 		same++
-		for name, p := range now {
-			if q := last[name]; q == nil || q.start != p.start || !slices.Equal(q.records, p.records) || !slices.Equal(q.segments, p.segments) {
-				same = 0
-			}
+		if err != nil {
+			same, unsettled = 0, err
 		}
 		last = now
 	}
 	return last, nil
+}
+
+// checkSettled returns an error for a topic that has changed, or that still waits for retention or the cleaner.
+func checkSettled(last, now map[string]*partitionLeft) error {
+	for name, p := range now {
+		if !reflect.DeepEqual(last[name], p) {
+			return fmt.Errorf("%s changes", name)
+		}
+		mustShrink := strings.HasPrefix(name, "compact") || strings.HasPrefix(name, "by-")
+		if mustShrink && int64(len(p.records)) == p.end {
+			return fmt.Errorf("%s has all its records", name)
+		}
+	}
+	return nil
+}
+
+// readAll returns what is left of each topic.
+func (s *script) readAll(addr, dataDir string) (map[string]*partitionLeft, error) {
+	all := map[string]*partitionLeft{}
+	for name := range s.topics {
+		p, err := readTopic(addr, name)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", name, err)
+		}
+		files, err := filepath.Glob(filepath.Join(dataDir, name+"-0", "*.log"))
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range files {
+			if info, err := os.Stat(f); err == nil && info.Size() > 0 {
+				p.segments = append(p.segments, filepath.Base(f))
+			}
+		}
+		all[name] = p
+	}
+	return all, nil
 }
