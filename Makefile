@@ -80,10 +80,17 @@ unit: ## tests that need only Go, with the invariants on; what has passed and no
 # That could miss a change, but zkstore reads everything again after each lost connection.
 RACE := -race -gcflags=github.com/hashicorp/raft=-race=false -gcflags=github.com/go-zookeeper/zk=-race=false
 
+# The detector has nothing to find where one goroutine runs at a time. make test runs these packages, so they may have no tagged tests.
+# With -short, the tests of random histories take smaller samples than in make test.
+SEQUENTIAL := protocol/schema metadata/controller internal/schema/avro internal/schema/jsonschema internal/schema/protobuf \
+	tests/docs/references tests/faults/internal/simulation
+RACE_PACKAGES = $(filter-out $(addprefix %/barnabas/,$(SEQUENTIAL)),$(shell $(GO) list -tags peers ./...))
+
 race: ## tests with the race detector, also those that need other programs. Up to three failed tests run once more, and are listed as unsteady if they pass then; a data race always fails
+	@! grep -l '^//go:build peers' $(addsuffix /*.go,$(SEQUENTIAL))
 	@mkdir -p bin && rm -f bin/unsteady-tests
-	$(GO) tool gotestsum --format standard-quiet --hide-summary skipped --rerun-fails=1 --rerun-fails-max-failures=3 --rerun-fails-abort-on-data-race \
-		--rerun-fails-run-root-test --rerun-fails-report bin/unsteady-tests --packages ./... -- $(RACE) -tags peers -vet=off -timeout 20m
+	@$(GO) tool gotestsum --format standard-quiet --hide-summary skipped --rerun-fails=1 --rerun-fails-max-failures=3 --rerun-fails-abort-on-data-race \
+		--rerun-fails-run-root-test --rerun-fails-report bin/unsteady-tests --packages '$(RACE_PACKAGES)' -- $(RACE) -tags peers -short -vet=off -timeout 20m
 	@if [ -s bin/unsteady-tests ]; then echo "unsteady, each is a fault to be found:"; cat bin/unsteady-tests; fi
 
 fuzz: ## each family of decoders for FUZZTIME minutes (default 10); FUZZFLAGS names families

@@ -45,7 +45,11 @@ func TestRandomHistoriesKeepAllPromises(t *testing.T) {
 		seed = rand.Uint64N(1 << 40)
 	}
 	t.Logf("the first seed is %d", seed)
-	for ; histories < *exploreCount && failures < 10; seed++ {
+	count := *exploreCount
+	if testing.Short() {
+		count /= 10
+	}
+	for ; histories < count && failures < 10; seed++ {
 		h := newHistory(seed)
 		if !h.matches(*exploreOnly) {
 			continue

@@ -113,9 +113,11 @@ func TestGoExampleOfTestingRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	const module = "github.com/barnabas-broker/barnabas"
+	// go mod tidy gives a replaced module this version. With it, the build shares its cache with TestDocumentedModuleUsesBrokertest.
+	const tidyVersion = "v0.0.0-00010101000000-000000000000"
 	e.files["go.sum"] = string(sum)
 	e.files["go.mod"] = strings.Replace(string(mod), "module "+module, "module example.com/orders", 1) +
-		fmt.Sprintf("\nrequire %s v0.0.0\n\nreplace %[1]s => %s\n", module, repository)
+		fmt.Sprintf("\nrequire %s %s\n\nreplace %[1]s => %[3]s\n", module, tidyVersion, repository)
 	checkRequestsArePrinted(t, e.run(t, []string{"GOFLAGS=-trimpath -mod=mod", "GOWORK=off", "CGO_ENABLED=0"}))
 }
 
