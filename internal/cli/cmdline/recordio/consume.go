@@ -217,6 +217,7 @@ func (c *consumer) poll() error {
 		if o.Max >= 0 {
 			most = int(min(o.Max-c.read, 10_000))
 		}
+		wasAssigned := c.assigned.Load()
 		fetches := c.cl.PollRecords(ctx, most)
 		cancel()
 		if c.e.Ctx.Err() != nil {
@@ -237,13 +238,15 @@ func (c *consumer) poll() error {
 		if o.Group != "" {
 			c.cl.MarkCommitRecords(fetches.Records()...)
 		}
+		// A poll that began before the assignment may have had no time to fetch.
+		wasRebalancing := o.Group != "" && !(wasAssigned && c.assigned.Load())
 		switch {
 		case fetches.NumRecords() > 0:
 			asked = time.Now()
 		case o.Group != "" && !c.assigned.Load() && o.Exit && !c.left.IsZero() && time.Since(c.left) > c.e.Timeout:
 			return session.WrapFailure(c.leftErr, "cannot read as a member of group %s", o.Group)
-		case o.Group != "" && !c.assigned.Load() && o.Wait == 0:
-			asked = time.Now() // the group is still rebalancing
+		case wasRebalancing && o.Wait == 0:
+			asked = time.Now()
 		case idle > 0 && time.Since(asked) >= idle:
 			if o.Max >= 0 && !o.Exit {
 				return &session.IncompleteError{Message: fmt.Sprintf("received %s instead of %d before --wait %v expired", ops.FormatCount(int(c.read), "record"), o.Max, o.Wait)}
