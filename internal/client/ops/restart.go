@@ -80,9 +80,11 @@ func checkRestartVoter(s *State, v *RestartVerdict) {
 	}
 	votes, left := false, 0 // votes is true if the broker is an in-sync voter
 	for _, voter := range s.Quorum.Voters {
+		// A voter counts as in sync for voterLag after its stop. The state of its broker tells of the stop at once.
+		isDown := s.Broker(voter.ID) != nil && !s.IsLive(voter.ID)
 		if voter.ID == v.Broker {
 			votes = voter.InSync
-		} else if voter.InSync {
+		} else if voter.InSync && !isDown {
 			left++
 		}
 	}

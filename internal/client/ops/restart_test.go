@@ -47,6 +47,7 @@ func TestRestartVerdict(t *testing.T) {
 		{name: "a second replica that is behind", broker: 2, reason: "too few", state: ops.State{Brokers: brokers(), Quorum: quorum(),
 			Partitions: []ops.Partition{{Topic: "t", Replicas: []int32{2, 3}, ISR: []int32{2}, MinISR: 2}}}},
 		{name: "a voter is behind", broker: 2, reason: "2 of the 3 voters", state: ops.State{Brokers: brokers(), Quorum: quorum(3)}},
+		{name: "a voter has just stopped", broker: 2, reason: "2 of the 3 voters", state: ops.State{Brokers: brokers(3), Quorum: quorum()}},
 		{name: "the voter that is behind", broker: 3, state: ops.State{Brokers: brokers(), Quorum: quorum(3)}},
 		{name: "no leader of the metadata", broker: 3, reason: "the metadata quorum has no leader", state: ops.State{Brokers: brokers(), Quorum: &ops.Quorum{Leader: -1}}},
 		{name: "one voter", broker: 1, outage: "metadata cannot change", state: ops.State{Brokers: brokers(),
