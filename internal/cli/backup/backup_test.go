@@ -186,7 +186,7 @@ func TestInterruptedRestoreLosesAndDoublesNoRecord(t *testing.T) {
 		}
 		settings, err := c.topicSettings(t.Context(), "orders")
 		must(t, err)
-		offsets, err := c.committedOffsets(t.Context(), "orders")
+		offsets, err := new(offsetReader).read(t.Context(), c, "orders")
 		must(t, err)
 		return fmt.Sprint(offsets, settings, b.String())
 	}
@@ -215,7 +215,7 @@ func TestRestoredGroupSkipsNoRecordsOfOtherProducers(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "at the same time") || len(done.Topics) != 2 {
 		t.Errorf("the restore of %d topics ended with %v", len(done.Topics), err)
 	}
-	offsets, err := target.committedOffsets(t.Context(), "orders")
+	offsets, err := new(offsetReader).read(t.Context(), target, "orders")
 	must(t, err)
 	if !slices.Equal(offsets, []Offset{{Group: "billing"}}) {
 		t.Errorf("offsets %v", offsets)

@@ -83,7 +83,7 @@ func (p *Plan) scanTopicToCopy(ctx context.Context, source *Cluster, topic Topic
 		t.advice = "Delete it there."
 	}
 	if options.Groups {
-		if t.Offsets, err = source.committedOffsets(ctx, t.Name); err != nil {
+		if t.Offsets, err = p.sourceOffsets.read(ctx, source, t.Name); err != nil {
 			return nil, err
 		}
 	}

@@ -18,16 +18,67 @@ type Offset struct {
 	Metadata  string `json:"metadata,omitempty"` // Kafka Streams, for one, keeps its stream time here
 }
 
-// committedOffsets returns the offsets of all groups in a topic. Callers read them before the records, so that a group may
-// read a record twice in the target, but never skips one.
-func (c *Cluster) committedOffsets(ctx context.Context, topic string) (offsets []Offset, err error) {
+func (c *Cluster) listGroups(ctx context.Context) (kadm.ListedGroups, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	groups, err := c.admin().ListGroups(ctx)
-	if err != nil {
-		return nil, wrapError(err, "cannot list groups")
+	return groups, wrapError(err, "cannot list groups")
+}
+
+// offsetReader reads the offsets of all groups in one topic after another. It asks all groups only once, because the work
+// would otherwise grow with the product of topics and groups. So it misses a group that has its first offset in a topic later.
+type offsetReader struct {
+	groupsByTopic map[string][]string // nil before the first read
+}
+
+// read returns the present offsets in a topic. Callers read them before the records, so that a group may read a record twice
+// in the target, but never skips one.
+func (r *offsetReader) read(ctx context.Context, source *Cluster, topic string) (_ []Offset, err error) {
+	if r.groupsByTopic == nil {
+		if r.groupsByTopic, err = source.groupsByTopic(ctx); err != nil {
+			return nil, err
+		}
 	}
+	return source.committedOffsets(ctx, topic, r.groupsByTopic[topic]...)
+}
+
+// groupsByTopic returns the groups that have offsets in each topic.
+func (c *Cluster) groupsByTopic(ctx context.Context) (map[string][]string, error) {
+	groups, err := c.listGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	byTopic := map[string][]string{}
 	for group, answer := range c.admin().FetchManyOffsets(ctx, groups.Groups()...) {
+		if answer.Err != nil && !errors.Is(answer.Err, kerr.GroupIDNotFound) {
+			return nil, wrapError(answer.Err, "cannot read the offsets of group %s", group)
+		}
+		for topic := range answer.Fetched {
+			byTopic[topic] = append(byTopic[topic], group)
+		}
+	}
+	return byTopic, nil
+}
+
+// groupsOf returns the groups that have these offsets, sorted.
+func groupsOf(offsets []Offset) (groups []string) {
+	for _, o := range offsets {
+		groups = append(groups, o.Group)
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// committedOffsets returns the offsets of some groups in a topic.
+func (c *Cluster) committedOffsets(ctx context.Context, topic string, groups ...string) (offsets []Offset, err error) {
+	if len(groups) == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	for group, answer := range c.admin().FetchManyOffsets(ctx, groups...) {
 		if answer.Err != nil && !errors.Is(answer.Err, kerr.GroupIDNotFound) {
 			return nil, wrapError(answer.Err, "cannot read the offsets of group %s", group)
 		}
@@ -47,19 +98,17 @@ func (c *Cluster) committedOffsets(ctx context.Context, topic string) (offsets [
 }
 
 // checkGroupsEmpty returns an error if a group whose offsets are to be committed has members.
-func (c *Cluster) checkGroupsEmpty(ctx context.Context, t *Topic) error {
+func checkGroupsEmpty(t *Topic, listGroups func() (kadm.ListedGroups, error)) error {
 	if len(t.Offsets) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	groups, err := c.admin().ListGroups(ctx)
+	groups, err := listGroups()
 	for _, o := range t.Offsets {
 		if g, known := groups[o.Group]; known && g.State != "Empty" && g.State != "Dead" && g.State != "" {
 			return &Error{What: "cannot set offsets in " + t.Name, Why: "group " + o.Group + " has members", Advice: "Stop the group's consumers first."}
 		}
 	}
-	return wrapError(err, "cannot list groups")
+	return err
 }
 
 // holdAtUnreadRecords changes the positions that would move a group past records that it has not read in this cluster. These
@@ -70,7 +119,7 @@ func (c *Cluster) holdAtUnreadRecords(ctx context.Context, topic string, bases [
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := c.committedOffsets(ctx, topic)
+	offsets, err := c.committedOffsets(ctx, topic, groupsOf(positions)...)
 	if err != nil {
 		return nil, err
 	}
@@ -115,13 +164,7 @@ func (c *Cluster) commitOffsets(ctx context.Context, topic string, offsets []Off
 }
 
 // Groups returns the number of groups that have offsets in the topic.
-func (t *Topic) Groups() int {
-	groups := map[string]bool{}
-	for _, o := range t.Offsets {
-		groups[o.Group] = true
-	}
-	return len(groups)
-}
+func (t *Topic) Groups() int { return len(groupsOf(t.Offsets)) }
 
 // offsetTranslator translates committed offsets of the source into positions among the records that are transferred: a group
 // resumes at the first such record at or after its offset.

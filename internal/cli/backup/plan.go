@@ -7,7 +7,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
@@ -44,6 +47,7 @@ type Plan struct {
 	// checksSchemasLate is set if the first transfer is the registry's own topic. That should bring all schemas with their
 	// ids, so those that the registry lacks are looked for only afterwards.
 	checksSchemasLate bool
+	sourceOffsets     offsetReader // of a copy
 }
 
 // checkAndAddTransfers checks the transfers against the target, and adds them to the plan. With keepSchemas it adds their schemas too.
@@ -58,8 +62,9 @@ func (p *Plan) checkAndAddTransfers(ctx context.Context, transfers []*transfer, 
 		p.checksSchemasLate = keepSchemas && transfers[0].summary.records > 0
 	}
 	p.Topics = []TopicReport{}
+	listGroups := sync.OnceValues(func() (kadm.ListedGroups, error) { return p.target.listGroups(ctx) })
 	for _, t := range transfers {
-		if err := t.checkTargetAccepts(ctx, p.target, there.Topics[t.Name], p.Settings); err != nil {
+		if err := t.checkTargetAccepts(ctx, p.target, there.Topics[t.Name], p.Settings, listGroups); err != nil {
 			return err
 		}
 		switch {

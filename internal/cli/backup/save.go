@@ -34,6 +34,7 @@ type saver struct {
 	source   *Cluster
 	dir      string
 	options  SaveOptions
+	offsets  offsetReader
 	warnings []string
 }
 
@@ -109,7 +110,7 @@ func (s *saver) manifestWithoutRecords(ctx context.Context) (m *Manifest, chosen
 
 // saveTopic writes the file of a topic, and fills in what the manifest says about its records.
 func (s *saver) saveTopic(ctx context.Context, t *Topic, c *keys.Cipher) (err error) {
-	if t.Offsets, err = s.source.committedOffsets(ctx, t.Name); err != nil {
+	if t.Offsets, err = s.offsets.read(ctx, s.source, t.Name); err != nil {
 		return err
 	}
 	ranges, err := s.source.stableOffsetRanges(ctx, t.Name, time.Time{})

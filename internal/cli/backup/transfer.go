@@ -77,7 +77,8 @@ func (t *transfer) cannotWriteError(why string) error {
 
 // checkTargetAccepts returns an error if the target would not take the topic, its records or its offsets. The argument there is the zero
 // value if the target lacks the topic. The plan is to set the given defaults for all brokers first.
-func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, there kadm.TopicDetail, defaults map[string]string) (err error) {
+func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, there kadm.TopicDetail, defaults map[string]string,
+	listGroups func() (kadm.ListedGroups, error)) (err error) {
 	t.exists = there.Topic != ""
 	switch {
 	case !t.exists:
@@ -104,7 +105,7 @@ func (t *transfer) checkTargetAccepts(ctx context.Context, target *Cluster, ther
 	if err := t.raiseLimits(defaults); err != nil {
 		return err
 	}
-	return target.checkGroupsEmpty(ctx, &t.Topic)
+	return checkGroupsEmpty(&t.Topic, listGroups)
 }
 
 func (t *transfer) isCompacted() bool {
