@@ -18,8 +18,15 @@ func groupDescribeCommand() *command {
 		name: "describe", args: "GROUP...", minArgs: 1, maxArgs: -1, summary: "Show a group's state, members, assignments and lag",
 		complete: []string{"group"},
 		run: func(e *env, groups []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				described, err := a.describeGroups(ctx, groups)
+			return e.withAdmin(func(_ context.Context, a *admin) error {
+				var described []ops.GroupDescription
+				err := e.forEachGroup(groups, func(ctx context.Context, name string) error {
+					d, err := a.DescribeGroup(ctx, name)
+					if err == nil {
+						described = append(described, d)
+					}
+					return err
+				})
 				parts := make([]func(io.Writer) error, len(described))
 				for i := range described {
 					parts[i] = func(w io.Writer) error { return writeGroupDescription(w, &described[i]) }
@@ -43,19 +50,18 @@ func groupOffsetsCommand() *command {
 			f.SetCompletion("topic")
 		},
 		run: func(e *env, groups []string) error {
-			return e.withAdmin(func(ctx context.Context, a *admin) error {
+			return e.withAdmin(func(_ context.Context, a *admin) error {
 				type row struct {
 					Group string `json:"group"`
 					ops.GroupOffset
 				}
-				rows, errs := []row{}, []error{}
+				rows := []row{}
 				found := map[string]bool{}
 				t := newTable("GROUP", "TOPIC", ">PARTITION", ">COMMITTED", ">END", ">LAG")
-				for _, group := range groups {
+				err := e.forEachGroup(groups, func(ctx context.Context, group string) error {
 					offsets, err := a.committedOffsets(ctx, group)
 					if err != nil {
-						errs = append(errs, err)
-						continue
+						return err
 					}
 					for _, o := range offsets {
 						if len(topics) > 0 && !slices.Contains(topics, o.Topic) {
@@ -65,36 +71,36 @@ func groupOffsetsCommand() *command {
 						rows = append(rows, row{group, o})
 						t.addRow(group, o.Topic, formatNumber(o.Partition), session.OrDash(o.Committed), session.OrDash(o.End), session.OrDash(o.Lag))
 					}
-				}
+					return nil
+				})
 				missing := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return found[name] })
-				if len(missing) > 0 && len(errs) == 0 {
-					_, err := a.TopicMetadata(ctx, missing...) // fails if one of the topics does not exist
-					errs = append(errs, err)
+				if len(missing) > 0 && err == nil {
+					ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+					defer cancel()
+					_, err = a.TopicMetadata(ctx, missing...) // fails if one of the topics does not exist
 				}
-				if err := errors.Join(errs...); len(rows) == 0 && err != nil {
+				if len(rows) == 0 && err != nil {
 					return err
 				}
-				return errors.Join(append(errs, e.show(rows, t.writeTo))...)
+				return errors.Join(err, e.show(rows, t.writeTo))
 			})
 		},
 	}
 }
 
-// describeGroups describes the named groups, of any type.
-func (a *admin) describeGroups(ctx context.Context, names []string) (all []ops.GroupDescription, err error) {
+// forEachGroup calls fn with each group, and returns the errors of all calls. It ends early if one call uses up --timeout,
+// because the other groups would fail in the same way.
+func (e *env) forEachGroup(names []string, fn func(ctx context.Context, name string) error) error {
 	var errs []error
-	for _, name := range names {
-		d, err := a.DescribeGroup(ctx, name)
-		if err != nil {
-			errs = append(errs, err)
-			if ctx.Err() != nil {
-				break // --timeout has expired, so the other groups would fail in the same way
-			}
-			continue
+	last := e.ForEach(names, func(ctx context.Context, name string) error {
+		err := fn(ctx, name)
+		if ctx.Err() != nil {
+			return err
 		}
-		all = append(all, d)
-	}
-	return all, errors.Join(errs...)
+		errs = append(errs, err)
+		return nil
+	})
+	return errors.Join(append(errs, last)...)
 }
 
 // committedOffsets returns the entries of groupOffsets for the partitions that have a committed offset. It describes the

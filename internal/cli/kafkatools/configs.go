@@ -222,12 +222,9 @@ func (e *env) kafkaDescribeConfigs(ctx context.Context, a *admin, k kafkaEntity,
 			slices.Sort(names)
 		}
 	}
-	for _, name := range names {
-		if err := e.kafkaDescribeEntity(ctx, a, k, name, all); err != nil {
-			return err
-		}
-	}
-	return nil
+	return e.ForEach(names, func(ctx context.Context, name string) error {
+		return e.kafkaDescribeEntity(ctx, a, k, name, all)
+	})
 }
 
 func (e *env) kafkaDescribeEntity(ctx context.Context, a *admin, k kafkaEntity, name string, all bool) error {

@@ -105,13 +105,13 @@ func runKafkaConsumerGroups(e *env, args []string) error {
 		}
 		switch {
 		case o.describe:
-			return e.kafkaDescribeGroups(ctx, a, &o)
+			return e.kafkaDescribeGroups(a, &o)
 		case o.del:
 			return e.kafkaDeleteGroups(ctx, a, &o)
 		case o.delOffsets:
 			return e.kafkaDeleteOffsets(ctx, a, &o)
 		}
-		return e.kafkaResetOffsets(ctx, a, &o)
+		return e.kafkaResetOffsets(a, &o)
 	})
 }
 
@@ -132,15 +132,12 @@ func (e *env) kafkaListGroups(listed []ops.Group, o *consumerGroupsOptions) erro
 	return nil
 }
 
-func (e *env) kafkaDescribeGroups(ctx context.Context, a *admin, o *consumerGroupsOptions) error {
-	for _, name := range o.groups {
+func (e *env) kafkaDescribeGroups(a *admin, o *consumerGroupsOptions) error {
+	return e.ForEach(o.groups, func(ctx context.Context, name string) error {
 		described, err := a.DescribeGroup(ctx, name)
 		// Apache Kafka has other tools for share groups and streams groups.
 		if errors.Is(err, kerr.GroupIDNotFound) || described.GroupType == ops.ShareGroup || described.GroupType == ops.StreamsGroup {
-			if err := e.printGroupsError("Consumer group '%s' does not exist.", name); err != nil {
-				return err
-			}
-			continue
+			return e.printGroupsError("Consumer group '%s' does not exist.", name)
 		}
 		if err != nil {
 			return err
@@ -164,8 +161,8 @@ func (e *env) kafkaDescribeGroups(ctx context.Context, a *admin, o *consumerGrou
 		default:
 			e.printGroupOffsets(d)
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // columnWidth returns the width of a column: the length of its longest cell, but at least 15.
@@ -291,7 +288,7 @@ func (e *env) kafkaDeleteOffsets(ctx context.Context, a *admin, o *consumerGroup
 	return nil
 }
 
-func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *consumerGroupsOptions) error {
+func (e *env) kafkaResetOffsets(a *admin, o *consumerGroupsOptions) error {
 	if o.CountMethods() != 1 {
 		return &cmdline.UsageError{Message: "Option '--reset-offsets' requires one of the following scenarios: --to-offset, --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current"}
 	}
@@ -304,31 +301,28 @@ func (e *env) kafkaResetOffsets(ctx context.Context, a *admin, o *consumerGroups
 	}
 	plan.HasGroups = o.allGroups || len(o.groups) > 1
 	byGroup := map[string][]ops.OffsetChange{}
-	for _, group := range o.groups {
+	err := e.ForEach(o.groups, func(ctx context.Context, group string) error {
 		plan.Group = group
 		g, err := a.GroupToReset(ctx, group)
 		if err != nil {
 			return err
 		}
 		if o.allGroups && g.Type == ops.ShareGroup {
-			continue
+			return nil
 		}
 		if len(g.Members) > 0 {
-			if err := e.printGroupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", group, g.State); err != nil {
-				return err
-			}
-			continue
+			return e.printGroupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", group, g.State)
 		}
-		if byGroup[group], err = planning.PlanReset(ctx, a.Admin, g, o.topics, plan, e.Stdin); err != nil {
-			return err
-		}
+		byGroup[group], err = planning.PlanReset(ctx, a.Admin, g, o.topics, plan, e.Stdin)
+		return err
+	})
+	if err == nil && o.execute {
+		err = e.ForEach(slices.Sorted(maps.Keys(byGroup)), func(ctx context.Context, group string) error {
+			return ops.CommitOffsets(ctx, a.AsClient(), group, byGroup[group])
+		})
 	}
-	if o.execute {
-		for group, moves := range byGroup {
-			if err := ops.CommitOffsets(ctx, a.AsClient(), group, moves); err != nil {
-				return err
-			}
-		}
+	if err != nil {
+		return err
 	}
 	if o.export {
 		return writeOffsetsCSV(e.Stdout, o.groups, byGroup, plan.HasGroups)

@@ -109,6 +109,20 @@ func (e *Env) PollWithAdmin(interval, patience time.Duration, fn func(ctx contex
 	}
 }
 
+// ForEach calls fn with each name, in order, until it returns an error. Each call has all of --timeout, so that a command
+// does not fail only because a cluster has thousands of groups or topics.
+func (e *Env) ForEach(names []string, fn func(ctx context.Context, name string) error) error {
+	for _, name := range names {
+		ctx, cancel := context.WithTimeout(e.Ctx, e.Timeout)
+		err := fn(ctx, name)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // WarnOfEavesdroppers prints a warning before a password-equivalent secret is sent over the network unencrypted.
 func (e *Env) WarnOfEavesdroppers() {
 	if e.Config == nil || e.Config.TLS != nil {
