@@ -269,5 +269,9 @@ bench-test-broker: ## package brokertest beside franz-go's kfake: start, heap, f
 bench-apply: ## a plan of barnabas apply for 5,000 topics and 20,000 ACLs, beside Apache's kafka-topics and kafka-acls
 	go run ./tests/bench/applyplan $(BENCH_FLAGS)
 
+.PHONY: large
+large: ## every command that reads and every page against 10,000 partitions, 5,000 groups and 20,000 ACLs; go test runs a small cluster
+	go test -count=1 -v -timeout 3h ./tests/large -full $(LARGE_FLAGS)
+
 console-large: ## time, memory and processor share of the console with 5,000 topics, 50,000 partitions and 1,000 groups
 	go test ./internal/node/web/console -run TestLargeCluster -count=1 -timeout 30m -v -args -large 5000

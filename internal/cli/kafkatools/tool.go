@@ -45,6 +45,9 @@ func ToolName(program string) string {
 	return strings.TrimSuffix(name, ".sh")
 }
 
+// Names returns the names of the tools that [Run] has, sorted.
+func Names() []string { return slices.Sorted(maps.Keys(kafkaTools())) }
+
 func kafkaTools() map[string]kafkaTool {
 	return map[string]kafkaTool{
 		"kafka-acls":                runKafkaACLs,
@@ -97,7 +100,7 @@ func Run(name string, args []string, s session.Streams) int {
 		return session.ExitError
 	}
 	if tool == nil {
-		fmt.Fprintf(e.Stderr, "%s is not among the Kafka commands that this program has: %s. Apache Kafka's own commands work with Barnabas too\n", name, strings.Join(slices.Sorted(maps.Keys(kafkaTools())), ", "))
+		fmt.Fprintf(e.Stderr, "%s is not among the Kafka commands that this program has: %s. Apache Kafka's own commands work with Barnabas too\n", name, strings.Join(Names(), ", "))
 		return session.ExitError
 	}
 	e.Timeout = 30 * time.Second

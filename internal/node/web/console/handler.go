@@ -10,6 +10,7 @@ import (
 	"html/template"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -70,7 +71,21 @@ func NewHandler(o Options) *Handler {
 			h.pages[strings.TrimSuffix(strings.TrimPrefix(name, "pages/"), ".html")] = template.Must(template.Must(layout.Clone()).ParseFS(files, name))
 		}
 	}
-	for pattern, serve := range map[string]func(*pageRequest) error{
+	for pattern, serve := range pageRoutes() {
+		h.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.newPageRequest(w, r, serve) })
+	}
+	h.routes.HandleFunc("GET /assets/{name}", func(w http.ResponseWriter, r *http.Request) { h.serveAsset(w, r, r.PathValue("name")) })
+	h.routes.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		h.Refuse(w, r, http.StatusNotFound, "there is no such page")
+	})
+	return h
+}
+
+// Patterns returns the routes of all pages and forms, sorted, in the syntax of [http.ServeMux].
+func Patterns() []string { return slices.Sorted(maps.Keys(pageRoutes())) }
+
+func pageRoutes() map[string]func(*pageRequest) error {
+	return map[string]func(*pageRequest) error{
 		"GET /{$}":                    (*pageRequest).overviewPage,
 		"GET /topics":                 (*pageRequest).topicsPage,
 		"GET /topics/{topic}":         (*pageRequest).serveTopic,
@@ -107,14 +122,7 @@ func NewHandler(o Options) *Handler {
 		"/security/new-user":         (*pageRequest).newUser,
 		"/security/password":         (*pageRequest).changePassword,
 		"/security/delete-user":      (*pageRequest).deleteUser,
-	} {
-		h.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { h.newPageRequest(w, r, serve) })
 	}
-	h.routes.HandleFunc("GET /assets/{name}", func(w http.ResponseWriter, r *http.Request) { h.serveAsset(w, r, r.PathValue("name")) })
-	h.routes.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		h.Refuse(w, r, http.StatusNotFound, "there is no such page")
-	})
-	return h
 }
 
 // ServeHTTP implements http.Handler, for people that have logged in.
