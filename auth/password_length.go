@@ -6,12 +6,9 @@ import (
 )
 
 // A tool asks a broker for the minimum length of passwords with a DescribeUserScramCredentials request that names only the
-// user PasswordRuleUser. The response then has the tagged field PasswordRuleTag, one byte with the length. DescribeConfigs
+// user PasswordRuleUser. The response then has the tagged field protocol.TagPasswordRule. DescribeConfigs
 // would not do, because a principal that may set passwords can lack the right to it.
-const (
-	PasswordRuleUser = "barnabas.password.min.length"
-	PasswordRuleTag  = 10_000
-)
+const PasswordRuleUser = "barnabas.password.min.length"
 
 // CheckPasswordLength returns an error if a user's new password has fewer than minLength characters.
 func CheckPasswordLength(user, password string, minLength int) error {

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/share"
 	"github.com/barnabas-broker/barnabas/broker/telemetry"
 	"github.com/barnabas-broker/barnabas/broker/txn"
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,7 +32,7 @@ type handlers struct {
 	shares       *share.Handlers
 	admin        *admin.Handlers
 	telemetry    *telemetry.Manager
-	recorder     *stats.Recorder
+	methods      adminapi.Mux // the handlers of BarnabasAdmin
 	table        []api
 	apis         *apiIndex // the rows of the field table, indexed by API key
 
@@ -169,6 +169,7 @@ func apiTable() []api {
 		{API: network.API{Key: protocol.KeyDeleteShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDeleteShareGroupOffsets(r) }, needs: needs(mayDeleteGroup, mayReadTopic)},
 		{API: network.API{Key: protocol.KeyStreamsGroupTopologyDescriptionUpdate}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupTopologyDescriptionUpdate(r) }, needs: needs(mayReadGroup)},
 		{API: network.API{Key: protocol.KeyUnregisterController}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUnregisterController(r) }, needs: needs(mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyAdmin}, handle: (*handlers).handleAdmin, needs: rightsOfMethods()},
 	}
 	for i := range rows {
 		row := &rows[i]
@@ -182,22 +183,17 @@ func apiTable() []api {
 }
 
 // apiIndex finds the row of an API by key.
-type apiIndex [network.MaxAPIKey]*api
+type apiIndex [network.APISlots]*api
 
 func newAPIIndex(rows []api) *apiIndex {
 	var index apiIndex
 	for i := range rows {
-		index[rows[i].Key] = &rows[i]
+		index[network.Slot(rows[i].Key)] = &rows[i]
 	}
 	return &index
 }
 
-func (x *apiIndex) lookup(key int16) *api {
-	if key < 0 || key >= network.MaxAPIKey {
-		return nil
-	}
-	return x[key]
-}
+func (x *apiIndex) lookup(key int16) *api { return x[network.Slot(key)] }
 
 // interceptAll replaces every handler in the table with the function intercept, which is passed the original handler.
 func (h *handlers) interceptAll(intercept func(r *network.Request, handle func(*network.Request))) {

@@ -23,14 +23,11 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/share/sharestate"
 	"github.com/barnabas-broker/barnabas/broker/tenants"
 	"github.com/barnabas-broker/barnabas/broker/txn"
-	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/base/clock"
-	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/base/schemaid"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/node/health"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
@@ -56,19 +53,6 @@ type Options struct {
 	// RemoveKnownSchemas asks the schema registry about the schema ids of produced records; see package produce. It is
 	// required if a topic validates schemas.
 	RemoveKnownSchemas func(ctx context.Context, subject string, ids map[schemaid.Name]bool) error
-	// Mirrors may be nil.
-	Mirrors Mirrors
-	// OtherListeners returns the listeners of the process that do not speak Kafka's protocol, for statistics. It may be nil.
-	OtherListeners func() []OpenListener
-	// ListenerFacts describes the protection of those listeners, the controller listener and the administration port. It may be nil.
-	ListenerFacts func() []facts.Listener
-	// RemoteFailures and WriteRemoteMetrics report on tiered storage; see health.Sources. They may be nil.
-	RemoteFailures     func() map[string]string
-	WriteRemoteMetrics func(w *exposition.Writer, byTopic bool)
-	// MetadataSnapshotKey asks the object store for the key of its newest metadata snapshot. It may be nil.
-	MetadataSnapshotKey func(ctx context.Context) *metadata.MetadataSnapshotKey
-	// NextStart has the reasons why the node could not start again. It may be nil.
-	NextStart *health.NextStart
 	// StopWaitOver is closed when a stop must no longer wait for the controller's permission. It may be nil.
 	StopWaitOver <-chan struct{}
 	// Intercept is for tests. It gets every request of an authenticated client in place of the API's handler, which it may
@@ -111,7 +95,6 @@ type Broker struct {
 	drift      *drift.Monitor
 	tenants    *tenants.Monitor
 	budget     *limit.Budget // for the state of all coordinators
-	incidents  *health.Watch
 
 	monitors sync.WaitGroup // counts the goroutines that run drift and tenants
 

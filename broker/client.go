@@ -45,7 +45,7 @@ func (c *client) Handle(r *network.Request) {
 		c.produces.Flush()
 	}
 	c.Exempt = false
-	c.h.apis[r.Key].handle(c.h, r)
+	c.h.apis.lookup(r.Key).handle(c.h, r)
 	if !c.Exempt {
 		c.UseTime(c.conn, began)
 	}

@@ -22,14 +22,7 @@ var envelopeAPI = api{
 // Unless the brokers authenticate with a cluster secret, the other broker must also be a super user. Otherwise it could gain
 // rights by naming a client that has more rights than it does. A session of a delegation token is refused, because the
 // new session would outlive the token.
-//
-// If the connection already acts on behalf of a client, an Envelope request that carries data is a query from the web
-// console (see answerConsole).
 func (h *handlers) handleEnvelope(r *network.Request) {
-	if question := r.Msg.(*kmsg.EnvelopeRequest).RequestData; len(question) > 0 && r.Session.IsRepresented() {
-		h.answerConsole(r, question)
-		return
-	}
 	resp := kmsg.NewPtrEnvelopeResponse()
 	who, err := interbroker.ReadEnvelope(r.Msg.(*kmsg.EnvelopeRequest))
 	switch l := h.Config().Broker().Listeners.InterBroker(); {
@@ -51,15 +44,6 @@ func (h *handlers) handleEnvelope(r *network.Request) {
 			return
 		}
 	}
-	r.Reply(resp)
-}
-
-// answerConsole answers a query from the web console. The data comes from this broker's [stats.Recorder], and is limited
-// to what the client may see.
-func (h *handlers) answerConsole(r *network.Request, question []byte) {
-	resp := kmsg.NewPtrEnvelopeResponse()
-	answer, err := h.recorder.Answer(&request.Caller{Context: h.Context, Principal: r.Session.Principal, Host: r.Session.Host}, question)
-	resp.ResponseData, resp.ErrorCode = answer, request.ErrorCode(err)
 	r.Reply(resp)
 }
 

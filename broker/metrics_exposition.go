@@ -33,15 +33,9 @@ func (b *Broker) WriteMetrics(w *exposition.Writer, partitions bool) {
 	b.cluster.Write(w)
 	b.tenants.WriteMetrics(w)
 	b.writeLogMetrics(w)
-	if b.opts.WriteRemoteMetrics != nil {
-		b.opts.WriteRemoteMetrics(w, partitions)
-	}
 	b.writeGroupMetrics(w)
 	b.writeBudgetMetrics(w)
 	b.writeConsumerLagMetrics(w)
-	if b.opts.Mirrors != nil {
-		b.opts.Mirrors.WriteMetrics(w)
-	}
 	if partitions {
 		b.writePartitionMetrics(w)
 	}
@@ -100,7 +94,7 @@ func (b *Broker) writeTrafficMetrics(w *exposition.Writer, topics bool) {
 func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 	used := func(fn func(name string, a *network.APIMetrics)) {
 		for i := range b.table {
-			if a := &b.Sockets.Metrics.APIs[b.table[i].Key]; a.Requests() > 0 {
+			if a := &b.Sockets.Metrics.APIs[network.Slot(b.table[i].Key)]; a.Requests() > 0 {
 				fn(b.table[i].Name, a)
 			}
 		}

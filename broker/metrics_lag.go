@@ -31,7 +31,8 @@ type endOffsetCache struct {
 // writeConsumerLagMetrics writes committed offsets and how far groups are behind, under the names of
 // kafka_exporter, so that dashboards and alerts made for it work.
 func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
-	offsets, ends := b.committedOffsetsAndWatermarks()
+	offsets := b.groups.CommittedOffsets()
+	ends := b.HighWatermarks(offsets)
 	w.Gauge("kafka_consumergroup_current_offset", "Offset that a group has committed, on the broker that coordinates the group.")
 	for i := range offsets {
 		o := &offsets[i]
@@ -46,17 +47,16 @@ func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
 	}
 }
 
-// committedOffsetsAndWatermarks returns the committed offsets of the groups that this broker coordinates, and the high watermarks of their
-// partitions; -1 where the leader does not answer.
-func (b *Broker) committedOffsetsAndWatermarks() ([]group.CommittedOffset, map[protocol.TopicPartition]int64) {
-	offsets, ends := b.groups.CommittedOffsets(), map[protocol.TopicPartition]int64{}
+// HighWatermarks returns the high watermarks of the partitions of committed offsets; -1 where the leader does not answer. It
+// may wait for other brokers. They are read after the offsets: one that was read before the last commit would make the lag
+// appear too small.
+func (b *Broker) HighWatermarks(offsets []group.CommittedOffset) map[protocol.TopicPartition]int64 {
+	ends := map[protocol.TopicPartition]int64{}
 	for i := range offsets {
 		ends[protocol.TopicPartition{Topic: offsets[i].Topic, Partition: offsets[i].Partition}] = -1
 	}
-	// Read the high watermarks after the committed offsets. A high watermark that was read before the last commit would make
-	// the lag appear too small.
 	b.lagEnds.fillHighWatermarks(b, ends)
-	return offsets, ends
+	return ends
 }
 
 // fillHighWatermarks stores in the map ends the high watermark of each partition that is a key of the map. An entry is left unchanged if

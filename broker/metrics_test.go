@@ -52,7 +52,7 @@ func metricsOf(t *testing.T) string {
 		t.Fatal(err)
 	}
 	var w exposition.Writer
-	inspect.Broker(b).WriteMetrics(&w, true)
+	inspect.Node(b).WriteMetrics(&w, true)
 	cl.Close()
 	return string(w.Bytes())
 }
@@ -105,7 +105,7 @@ func TestFetchesOfFollowersAreCountedApart(t *testing.T) {
 		w.call(fetch)
 	}
 	var out exposition.Writer
-	inspect.Broker(b).WriteMetrics(&out, false)
+	inspect.Node(b).WriteMetrics(&out, false)
 	for _, want := range []string{
 		`kafka_network_requestmetrics_requests_total{request="Fetch",version="12"} 3`,
 		`kafka_network_requestmetrics_requests_total{request="FetchConsumer",version="12"} 2`,
@@ -129,7 +129,7 @@ func TestBytesForFollowersAreCountedApart(t *testing.T) {
 	})
 	for _, b := range brokers {
 		var out exposition.Writer
-		inspect.Broker(b).WriteMetrics(&out, false)
+		inspect.Node(b).WriteMetrics(&out, false)
 		for line := range strings.Lines(string(out.Bytes())) {
 			if strings.HasPrefix(line, "kafka_server_brokertopicmetrics_bytesout_total") && !strings.HasSuffix(line, " 0\n") {
 				t.Errorf("without a consumer: %s", line)

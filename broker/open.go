@@ -58,7 +58,7 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 		return nil, err
 	}
 	b.buildCoordinators()
-	b.incidents = b.newHealthWatch()
+	b.registerMethods()
 	b.Replicas = replication.NewManager(b.replicationOptions())
 	return b, nil
 }
@@ -84,8 +84,6 @@ func (b *Broker) buildHandlerContext() {
 	b.ACLs, _ = b.opts.Authorizer.(*acl.StandardAuthorizer)
 	b.Refusals.Every = 10 * time.Second
 	b.Refusals.Most = 1024
-	b.recorder = b.newStatsRecorder()
-	b.OnRefusal = b.recorder.RecordRefusal
 }
 
 // buildAPITable chooses the APIs that the broker serves with its kind of metadata store.
@@ -104,7 +102,7 @@ func (b *Broker) buildAPITable() {
 	b.apis[protocol.KeyEnvelope] = &envelopeAPI
 	for _, a := range b.apis {
 		if a != nil {
-			b.Rights[a.Key] = a.needs
+			b.Rights[network.Slot(a.Key)] = a.needs
 		}
 	}
 }
@@ -175,10 +173,7 @@ func (b *Broker) buildControlPath() (err error) {
 		Tokens:      b.security.Tokens(),
 		MoveReplica: b.node.MoveReplica,
 		WaitLoaded:  b.waitForCoordinator,
-		Reports:     b.pseudoConfigEntries,
-		Mirrors:     b.mirrorCommands(),
-
-		MetadataSnapshotKey: b.opts.MetadataSnapshotKey,
+		Reports:     b.incidentEntries,
 	})
 	b.drift = b.newDriftMonitor()
 	b.tenants = tenants.New(b.Context)

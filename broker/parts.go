@@ -3,23 +3,31 @@ package broker
 import (
 	"context"
 
+	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/security"
 	"github.com/barnabas-broker/barnabas/broker/txn"
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/broker/txn/hanging"
+	"github.com/barnabas-broker/barnabas/internal/base/limit"
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// Parts are the components of a broker that the programs around it use: the node for its HTTP listeners, and package
-// brokertest to trigger events.
+// Parts are the components of a broker that the programs around it use: the node for its services and HTTP listeners, and
+// package brokertest to trigger events.
 type Parts struct {
 	Logs         *log.Manager
 	Groups       *group.Coordinator
 	Transactions *txn.Coordinator
 	Security     *security.Manager
 	Peers        *brokerclient.Pool
-	Stats        *stats.Recorder
+	Drift        *drift.Monitor
+	// Budget returns the use of the memory for groups and transactions.
+	Budget func() limit.Usage
+	// OpenTransactions and FindHanging are the methods of [txn.Handlers].
+	OpenTransactions func() []hanging.Transaction
+	FindHanging      func([]hanging.Transaction) ([]hanging.Found, error)
 	// EnsureTopic creates an internal topic unless it exists.
 	EnsureTopic func(ctx context.Context, name string) error
 	// ReserveProducerIDs is [txn.Handlers.ReserveProducerIDs].
@@ -34,8 +42,26 @@ func (b *Broker) Parts() Parts {
 		Transactions:       b.transactions.Coordinator(),
 		Security:           b.security,
 		Peers:              b.peers,
-		Stats:              b.recorder,
+		Drift:              b.drift,
+		Budget:             b.budgetUsage,
+		OpenTransactions:   b.transactions.OpenTransactions,
+		FindHanging:        b.transactions.FindHanging,
 		EnsureTopic:        b.admin.EnsureTopic,
 		ReserveProducerIDs: b.transactions.ReserveProducerIDs,
 	}
+}
+
+// OpenListener is the state of a listener of any protocol.
+type OpenListener struct {
+	Name        string
+	Connections int
+	Expiries    []tlsconf.Expiry // of its certificates
+}
+
+// OpenListeners returns the state of the listeners for Kafka's clients.
+func (b *Broker) OpenListeners() (all []OpenListener) {
+	for _, l := range b.listeners {
+		all = append(all, OpenListener{Name: l.name, Connections: l.Open(), Expiries: l.security.Expiries()})
+	}
+	return all
 }

@@ -20,7 +20,7 @@ func TestPartitionThatFailsWhileServedIsAProblem(t *testing.T) {
 	dir := t.TempDir()
 	b := brokertest.Start(t, "log.dirs="+dir)
 	createTopic(t, b, "t")
-	if p := inspect.Broker(b).Problems(); len(p) != 0 {
+	if p := inspect.Node(b).Problems(); len(p) != 0 {
 		t.Fatal(p)
 	}
 	path := filepath.Join(dir, "t-0")
@@ -38,7 +38,7 @@ func TestPartitionThatFailsWhileServedIsAProblem(t *testing.T) {
 	if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.ErrKafkaStorageError {
 		t.Fatal(code)
 	}
-	if p := inspect.Broker(b).Incidents().Open(); len(p) != 1 || !strings.Contains(p[0].Cause, "cannot be read or written: 1") {
+	if p := inspect.Node(b).Watch().Open(); len(p) != 1 || !strings.Contains(p[0].Cause, "cannot be read or written: 1") {
 		t.Errorf("problems: %+v", p)
 	}
 	var w exposition.Writer
@@ -92,7 +92,7 @@ func TestStartWithoutTheCoordinatorsPartitions(t *testing.T) {
 	if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.None {
 		t.Error(code)
 	}
-	if p := inspect.Broker(b).Incidents().Open(); len(p) != 1 || !strings.Contains(p[0].Cause, "cannot be read or written: 3") {
+	if p := inspect.Node(b).Watch().Open(); len(p) != 1 || !strings.Contains(p[0].Cause, "cannot be read or written: 3") {
 		t.Errorf("problems: %+v", p)
 	}
 }
@@ -108,7 +108,7 @@ func TestPartitionWithoutADirectoryIsAProblem(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Restart()
-	if p := inspect.Broker(b).Incidents().Open(); len(p) != 1 || !strings.Contains(p[0].Cause, "cannot be read or written: 1") {
+	if p := inspect.Node(b).Watch().Open(); len(p) != 1 || !strings.Contains(p[0].Cause, "cannot be read or written: 1") {
 		t.Errorf("problems: %+v", p)
 	}
 }

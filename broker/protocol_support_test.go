@@ -8,7 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 )
 
@@ -38,7 +41,7 @@ func protocolSupportDocument() []byte {
 	var b bytes.Buffer
 	b.WriteString(`# APIs and versions
 
-<!-- Written by go test ./broker -run Document -update from the table in broker/apis.go. Do not edit. -->
+<!-- Written by go test ./broker -run Document -update from the tables in broker/apis.go and internal/adminapi. Do not edit. -->
 
 What this broker serves, as its own ApiVersions answer says it (` + "`barnabas cluster api-versions`" + ` asks any
 broker). The column "Apache" has the versions that Apache Kafka 3.9 or 4.4 serves, both taken together: it goes down to
@@ -56,7 +59,9 @@ may ask for; which of them it asks for depends on the request.
 			fmt.Fprintf(&b, "| %d | %s | %s | %s | %s |\n", a.Key, a.Name, versionRange(a.Min, a.Max), versionRange(s.Min, s.Max), needsText(a.needs))
 		}
 	}
-	fmt.Fprintf(&b, "\n%d APIs are served.\n\n## Not served\n\nA request with one of these keys closes the connection, as Apache does with keys it does not offer.\n\n", served)
+	fmt.Fprintf(&b, "\n%d APIs of Apache Kafka are served.\n", served)
+	writeOwnAPI(&b)
+	b.WriteString("\n## Not served\n\nA request with one of these keys closes the connection, as Apache does with keys it does not offer.\n\n")
 	directed := newAPIIndex(controllerDirectedAPITable())
 	for _, s := range schema.All() {
 		switch {
@@ -68,6 +73,54 @@ may ask for; which of them it asks for depends on the request.
 		}
 	}
 	return b.Bytes()
+}
+
+// writeOwnAPI writes what Barnabas adds to the protocol.
+func writeOwnAPI(b *bytes.Buffer) {
+	fmt.Fprintf(b, `
+## BarnabasAdmin
+
+All that Kafka has no request for is a method of one API, with the key %d and the version 0. ApiVersions lists it, and
+clients ignore a key that they do not know. It is for the commands and the console of Barnabas: its methods can change
+in any release.
+
+A request has the method's name (a string), a cursor and JSON (both bytes). A response has a throttle time, an error
+code, an error message, the cursor of the next page, and JSON. A page ends after %d MiB. A method that the broker lacks
+gets UNSUPPORTED_ENDPOINT_TYPE.
+
+| method | what it does | needs | shows only with | pages | audited |
+|---|---|---|---|---|---|
+`, protocol.KeyAdmin, adminapi.PageBytes>>20)
+	yes := map[bool]string{true: "yes"}
+	for _, m := range adminapi.Methods() {
+		var needs, filters []string
+		if m.ConsoleOnly {
+			needs = append(needs, "a login at the console")
+		}
+		for _, op := range m.OnCluster {
+			needs = append(needs, fmt.Sprint(op, " ", acl.ClusterResource))
+		}
+		if m.OnTopics != 0 {
+			needs = append(needs, fmt.Sprint(m.OnTopics, " ", acl.TopicResource))
+		}
+		for _, f := range m.Filters {
+			filters = append(filters, fmt.Sprint(f.Operation, " ", f.Resource))
+		}
+		fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s |\n", m.Name, m.Doc, strings.Join(needs, ", "), strings.Join(filters, ", "),
+			yes[m.Paged], yes[m.Audited])
+	}
+	fmt.Fprintf(b, `
+## Tagged fields of Barnabas
+
+Apache Kafka skips them.
+
+| tag | in | what it holds |
+|---:|---|---|
+| %d | the response to DescribeUserScramCredentials | the minimum length of passwords, if a tool asks for it |
+| %d | the principal of an Envelope | the listener at which a user of the console or the REST API has logged in |
+| %d | the partitions of ListOffsets | the state of producers, for a follower that begins after the remote segments |
+| %d | AlterPartition, with ZooKeeper | the question whether a broker may stop, and the reason to wait |
+`, protocol.TagPasswordRule, protocol.TagListener, protocol.TagProducers, protocol.TagStopRequest)
 }
 
 func versionRange(low, high int16) string {

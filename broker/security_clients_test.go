@@ -144,7 +144,7 @@ func TestAnswersHideNamesWithoutDescribe(t *testing.T) {
 		return strings.Contains(string(body), "hidden") || strings.Contains(string(body), "10.9.8.7")
 	}
 	all := func(key, version int16) kmsg.Request {
-		req := kmsg.RequestForKey(key)
+		req := protocol.RequestForKey(key)
 		if d, ok := req.(interface{ Default() }); ok {
 			d.Default()
 		}

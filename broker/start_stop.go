@@ -41,7 +41,6 @@ func (b *Broker) Start(ctx context.Context) error {
 	}
 	b.security.Start()
 	b.Sockets.Serve()
-	b.recorder.Start(b.Ctx)
 	b.monitors.Go(func() { b.drift.Run(b.Ctx) })
 	b.monitors.Go(func() { b.tenants.Run(b.Ctx, b.peers) })
 	b.ready.Store(true)
@@ -127,7 +126,6 @@ func (b *Broker) Disconnect() {
 // and the store.
 func (b *Broker) Close(ctx context.Context) error {
 	b.StopServing(ctx)
-	b.recorder.Close()
 	if b.groups != nil {
 		b.groups.Close()
 	}

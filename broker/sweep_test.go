@@ -24,6 +24,7 @@ const authorizerOption = "authorizer.class.name=org.apache.kafka.metadata.author
 // the answer must have, and no part may have another one. It is None if the answer silently leaves out names, or if the
 // API needs no rights.
 var refusals = map[int16]func(version int16) protocol.ErrorCode{
+	protocol.KeyAdmin:           nil, // each method has rights of its own; see TestEachMethodNeedsEachOfItsRights
 	protocol.KeyProduce:         always(protocol.ErrTopicAuthorizationFailed),
 	protocol.KeyFetch:           always(protocol.ErrTopicAuthorizationFailed),
 	protocol.KeyListOffsets:     always(protocol.ErrTopicAuthorizationFailed),

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
@@ -116,6 +117,7 @@ func waysAroundRules(t *testing.T) []wayAround {
 
 // cannotBreakRules has a reason for each API that checks a right to change a topic and has no request in waysAroundRules.
 var cannotBreakRules = map[int16]string{
+	protocol.KeyAdmin:                 "a new key of a topic changes nothing that a rule limits",
 	protocol.KeyInitProducerID:        "only asks whether the client may write to any topic",
 	protocol.KeyAddPartitionsToTxn:    "writes only to the coordinator's topic",
 	protocol.KeyStreamsGroupHeartbeat: "has no error code for its topics; see TestStreamsGroupCannotCreateTopicsPastARule",
@@ -137,7 +139,7 @@ func TestNoAPIGetsAroundARule(t *testing.T) {
 				sweepWayAround(t, brokers, way, api)
 			}
 		}
-		for _, right := range inspect.Broker(brokers[0]).Rights[api.ApiKey] {
+		for _, right := range inspect.Broker(brokers[0]).Rights[network.Slot(api.ApiKey)] {
 			changes := []acl.Operation{acl.Create, acl.Alter, acl.AlterConfigs, acl.Write}
 			if right.Resource == acl.TopicResource && slices.Contains(changes, right.Operation) && !isSwept && cannotBreakRules[api.ApiKey] == "" {
 				t.Errorf("%s changes topics, and the sweep does not try it", protocol.APIName(api.ApiKey))

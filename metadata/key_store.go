@@ -8,16 +8,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-const (
-	// EncryptionKey is the setting that asks for the encryption of a topic, or of all topics that do not set it. The controller
-	// answers it with a key; [Topic.IsEncrypted] is the result.
-	EncryptionKey = "barnabas.encryption"
-	// RotateKeyName is the name by which IncrementalAlterConfigs asks for a [KeyRotation]. It is not a setting. Its value is "true"
-	// for a topic, and the id of the operator's new key for the defaults of all brokers.
-	RotateKeyName = "barnabas.encryption.rotate"
-	// KeyStatusName is the name by which DescribeConfigs asks a broker for the [KeyStatus] in JSON. It is not a setting.
-	KeyStatusName = "barnabas.encryption.status"
-)
+// EncryptionKey is the setting that asks for the encryption of a topic, or of all topics that do not set it. The controller
+// answers it with a key; [Topic.IsEncrypted] is the result.
+const EncryptionKey = "barnabas.encryption"
 
 // IsTrue reports whether the value of a boolean setting is true. It trims as Java and package config do.
 func IsTrue(value string) bool {
@@ -43,9 +36,6 @@ func (m *Image) LacksKey(t *Topic) bool {
 // ErrNoKey refuses encryption in a cluster that has no key.
 var ErrNoKey error = &protocol.Error{Code: protocol.ErrInvalidConfig, Message: "Encryption needs a key, and the cluster has none: " +
 	"set barnabas.encryption.key.file on all nodes. A cluster with ZooKeeper or with nodes of Apache Kafka cannot have one."}
-
-// ErrRotationIsNoSetting refuses any other use of [RotateKeyName].
-var ErrRotationIsNoSetting error = &protocol.Error{Code: protocol.ErrInvalidRequest, Message: RotateKeyName + " is not a setting: use `barnabas key rotate`."}
 
 // KeyCommands change and describe the keys for encryption at rest. They need the capability [Encryption].
 type KeyCommands interface {

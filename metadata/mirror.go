@@ -113,20 +113,6 @@ func (m *Image) Mirror(name string) *Mirror {
 	return nil
 }
 
-// The names by which tools reach mirrors through the config APIs. They are not settings.
-const (
-	// MirrorStatusName asks DescribeConfigs of a broker for its view of all mirrors.
-	MirrorStatusName = "barnabas.mirrors"
-	// MirrorStateName asks DescribeConfigs of a topic for its MirrorState.
-	MirrorStateName = "barnabas.mirror.state"
-	// MirrorEpochName comes with it: the OwnEpoch of partition 0. Of two sites, the one that took the topic over last has the higher.
-	MirrorEpochName = "barnabas.mirror.epoch"
-	// MirrorCommandPrefix begins the names in IncrementalAlterConfigs whose values are the pieces of a command.
-	MirrorCommandPrefix = "barnabas.mirror.command."
-	// MirrorClientPrefix begins the names in such a request that are properties of Mirror.Client.
-	MirrorClientPrefix = "barnabas.mirror.client."
-)
-
 // ErrMirrorTopic refuses a change that only the source can make.
 var ErrMirrorTopic error = &protocol.Error{Code: protocol.ErrPolicyViolation,
 	Message: "The topic is a mirror, and is read-only until `barnabas mirror promote` or `barnabas mirror failover`."}

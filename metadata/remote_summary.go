@@ -1,9 +1,5 @@
 package metadata
 
-// RemoteSummaryName is the name by which a tool asks DescribeConfigs for the [RemoteSummary] of a tiered topic, as JSON. It is
-// not a setting, and is listed only if it is asked for.
-const RemoteSummaryName = "barnabas.remote.summary"
-
 // RemoteSummary says what the object store has of a topic.
 type RemoteSummary struct {
 	SizeBytes          int64 `json:"sizeBytes"`    // of the batches of all partitions

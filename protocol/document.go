@@ -1,10 +1,6 @@
 package protocol
 
-import (
-	"strings"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
-)
+import "github.com/twmb/franz-go/pkg/kmsg"
 
 // SplitDocument splits a text of any length into pieces that each fit into a string of the protocol. There is at least one
 // piece, and none ends within a character.
@@ -26,15 +22,4 @@ func DocumentEntries(name, document string) []kmsg.DescribeConfigsResponseResour
 			Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigTypeString})
 	}
 	return entries
-}
-
-// JoinDocument reverses [DocumentEntries]. It returns "" if no entry has the name.
-func JoinDocument(name string, entries []kmsg.DescribeConfigsResponseResourceConfig) string {
-	var document strings.Builder
-	for _, e := range entries {
-		if e.Name == name && e.Value != nil {
-			document.WriteString(*e.Value)
-		}
-	}
-	return document.String()
 }

@@ -96,13 +96,14 @@ func TestFitsString(t *testing.T) {
 
 func TestDocumentsOfAnyLength(t *testing.T) {
 	for _, document := range []string{"", "{}", tooLong[1:], tooLong, strings.Repeat("ä€😀", 20_000)} {
-		entries := DocumentEntries("name", document)
-		for _, e := range entries {
+		joined := ""
+		for _, e := range DocumentEntries("name", document) {
+			joined += *e.Value
 			if len(*e.Value) > MaxStringBytes || !utf8.ValidString(*e.Value) {
 				t.Errorf("%d bytes: a piece of %d bytes is too long or invalid", len(document), len(*e.Value))
 			}
 		}
-		if JoinDocument("name", append(entries, DocumentEntries("other", "x")...)) != document {
+		if joined != document {
 			t.Errorf("%d bytes come back changed", len(document))
 		}
 	}

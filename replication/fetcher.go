@@ -633,7 +633,7 @@ func (f *fetcher) askForOffset(ctx context.Context, p *followedPartition, timest
 	asked.Partition, asked.CurrentLeaderEpoch, asked.Timestamp = p.Partition.Partition, p.leaderEpoch, timestamp
 	if timestamp == log.TimestampEarliestLocal {
 		r.Version = 8
-		asked.UnknownTags.Set(producersTag, nil)
+		asked.UnknownTags.Set(protocol.TagProducers, nil)
 	}
 	topic.Partitions = append(topic.Partitions, asked)
 	r.Topics = append(r.Topics, topic)

@@ -4,23 +4,20 @@ import (
 	"context"
 
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// producersTag is a tagged field of ours in the partitions of ListOffsets. It is empty in a request, and has a producer snapshot in
-// the response. Only our brokers host tiered partitions.
-const producersTag = 10_000
-
 // AsksForProducers reports whether a follower needs [AttachProducers] for its answer.
 func AsksForProducers(asked *kmsg.ListOffsetsRequestTopicPartition) (asks bool) {
-	asked.UnknownTags.Each(func(tag uint32, _ []byte) { asks = asks || tag == producersTag })
+	asked.UnknownTags.Each(func(tag uint32, _ []byte) { asks = asks || tag == protocol.TagProducers })
 	return asks
 }
 
 // AttachProducers adds the producers that have no batch at or above the offset of an answer.
 func AttachProducers(l *log.Log, answer *kmsg.ListOffsetsResponseTopicPartition) error {
 	snapshot, err := l.ProducersBelow(answer.Offset)
-	answer.UnknownTags.Set(producersTag, snapshot)
+	answer.UnknownTags.Set(protocol.TagProducers, snapshot)
 	return err
 }
 
@@ -33,7 +30,7 @@ func (f *fetcher) restartAtLocalStart(ctx context.Context, p *followedPartition)
 	}
 	var snapshot []byte
 	found.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == producersTag {
+		if tag == protocol.TagProducers {
 			snapshot = value
 		}
 	})

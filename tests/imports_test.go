@@ -6,10 +6,12 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"maps"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,7 +55,7 @@ var allowed = map[string]string{
 	// The broker.
 	"broker": core + "broker/admin broker/audit broker/coordinator broker/coordinator/internaltopic broker/drift broker/fetch broker/group " +
 		"broker/interbroker broker/interbroker/brokerclient broker/lifecycle broker/network broker/produce broker/quota broker/request " +
-		"broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn",
+		"broker/security broker/share broker/share/sharestate broker/telemetry broker/tenants broker/txn broker/txn/hanging",
 	"broker/admin":                     handler + "broker/audit broker/security",
 	"broker/audit":                     "auth metadata protocol",
 	"broker/coordinator":               "protocol",
@@ -74,7 +76,7 @@ var allowed = map[string]string{
 	"broker/share/locks":      "protocol",
 	"broker/share/sharestate": "protocol broker/coordinator broker/share/locks",
 	"broker/telemetry":        "metadata protocol",
-	"broker/tenants":          "log metadata broker/drift broker/interbroker/brokerclient broker/request",
+	"broker/tenants":          "log metadata broker/interbroker/brokerclient broker/request",
 	"broker/txn": handler + "broker/coordinator broker/coordinator/internaltopic broker/group broker/interbroker/brokerclient " +
 		"broker/txn/hanging",
 	"broker/txn/hanging": "protocol broker/coordinator",
@@ -166,8 +168,7 @@ func TestImportsGoDown(t *testing.T) {
 			continue
 		}
 		for _, imported := range s.ownImports() {
-			isKnown := s.pkg() == "broker" && (imported == "internal/node/health" || imported == "internal/node/stats")
-			if floorOf(imported) < from && !isKnown {
+			if floorOf(imported) < from {
 				t.Errorf("%s imports %s, which stands above it", s.name, imported)
 			}
 		}
@@ -214,6 +215,38 @@ func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
 				t.Errorf("the broker depends on %s, through %s", pkg, by)
 			}
 		}
+	}
+}
+
+// A service attaches to the node, and answers through the table of methods. TestImportsGoDown keeps its package out of the
+// broker. This test keeps out its methods, its types and its commands.
+func TestBrokerNamesNoService(t *testing.T) {
+	ofServices := regexp.MustCompile(`^(tiering|health|statsapi|mirrorapi|mirrorctl)\.|^adminapi\.\w*(Mirror|Statistics|Remote)|` +
+		`^metadata\.Mirror(Change|Op|TopicChange|Commands)$|\.ChangeMirror$`)
+	for _, s := range sources(t) {
+		if s.isTest() || !strings.HasPrefix(s.name, "broker/") {
+			continue
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if selector, ok := n.(*ast.SelectorExpr); ok && ofServices.MatchString(types.ExprString(selector)) {
+				t.Errorf("%s names %s", positions.Position(n.Pos()), types.ExprString(selector))
+			}
+			return true
+		})
+	}
+}
+
+func TestInternalHasEightFolders(t *testing.T) {
+	found := map[string]bool{}
+	for _, s := range sources(t) {
+		if below, ok := strings.CutPrefix(s.name, "internal/"); ok {
+			folder, _, _ := strings.Cut(below, "/")
+			found[folder] = true
+		}
+	}
+	want := []string{"adminapi", "base", "cli", "client", "config", "node", "schema", "testkit"}
+	if have := slices.Sorted(maps.Keys(found)); !slices.Equal(have, want) {
+		t.Errorf("internal has %v, want %v", have, want)
 	}
 }
 

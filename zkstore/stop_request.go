@@ -13,13 +13,6 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// stopRequestTag marks an AlterPartition request without partitions as the question whether its broker may stop. In the
-// response, the same tagged field holds the reason to wait, and is empty if the broker may stop.
-//
-// Kafka has no request for this question, and a controller that does not know it would take a ControlledShutdown request
-// for the shutdown itself. An earlier version of Barnabas skips the tag, changes nothing, and answers without it.
-const stopRequestTag = 10_000
-
 // askToStop asks the controller on another broker whether this broker may stop. The result has no decision if the
 // controller is Apache Kafka's, or is of a version that does not know the question.
 func (s *Store) askToStop(ctx context.Context) (metadata.BrokerHeartbeatResult, error) {
@@ -30,7 +23,7 @@ func (s *Store) askToStop(ctx context.Context) (metadata.BrokerHeartbeatResult, 
 	request := kmsg.NewPtrAlterPartitionRequest()
 	request.Version = 3
 	request.BrokerID, request.BrokerEpoch = s.opts.NodeID, s.epochOfBroker()
-	request.UnknownTags.Set(stopRequestTag, nil)
+	request.UnknownTags.Set(protocol.TagStopRequest, nil)
 	answer, err := s.askController(ctx, request)
 	if err != nil {
 		return result, err
@@ -72,14 +65,14 @@ func (s *Store) answerStopRequest(ctx context.Context, r *kmsg.AlterPartitionReq
 		return c.RequestStop(m, r.BrokerID, r.BrokerEpoch)
 	})
 	resp.ErrorCode = codeOf(err)
-	resp.UnknownTags.Set(stopRequestTag, []byte(reason))
+	resp.UnknownTags.Set(protocol.TagStopRequest, []byte(reason))
 	return resp
 }
 
-// stopRequestField returns the value of the tagged field stopRequestTag, and whether it is present.
+// stopRequestField returns the value of the tagged field protocol.TagStopRequest, and whether it is present.
 func stopRequestField(tags *kmsg.Tags) (value string, ok bool) {
 	tags.Each(func(tag uint32, data []byte) {
-		if tag == stopRequestTag {
+		if tag == protocol.TagStopRequest {
 			value, ok = string(data), true
 		}
 	})

@@ -11,7 +11,6 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -59,7 +58,7 @@ func (h *Handlers) lacksAllMutatingRights(r *network.Request) bool {
 	case protocol.KeyCreateDelegationToken, protocol.KeyRenewDelegationToken, protocol.KeyExpireDelegationToken:
 		return !h.opts.Tokens.Enabled() || !mayManageTokens(r) // a client needs no ACL for its own tokens
 	}
-	for _, right := range h.Rights[r.Key] {
+	for _, right := range h.Rights[network.Slot(r.Key)] {
 		switch op := right.Operation; {
 		case op == acl.Describe, op == acl.DescribeConfigs, op == acl.Read && right.Resource == acl.TopicResource:
 			// Ignore these rights: none of them alone lets a client change anything.
@@ -349,9 +348,6 @@ func stringOrAnyMarker(s *string) string {
 
 // redactedSettingText returns key=value. It hides the value if it could be a secret.
 func redactedSettingText(t kmsg.ConfigResourceType, name string, value *string) string {
-	if strings.HasPrefix(name, metadata.MirrorCommandPrefix) { // the login has names of its own
-		return name + "=" + deref(value)
-	}
 	scope := config.ScopeTopic
 	if t != kmsg.ConfigResourceTypeTopic {
 		scope = config.ScopeBroker

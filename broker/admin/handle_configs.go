@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"encoding/json"
 	"slices"
 	"strconv"
 
@@ -111,15 +110,8 @@ func (h *Handlers) describeConfig(r *network.Request, image *metadata.Image, t m
 		if image.Topic(name) == nil {
 			return nil, protocol.ErrUnknownTopicOrPartition
 		}
-		if slices.Equal(keys, []string{metadata.RemoteSummaryName}) && image.IsTiered(name) {
-			value, err := json.Marshal(image.RemoteSummary(image.Topic(name)))
-			return []config.Entry{{Name: keys[0], Value: new(string(value)), ReadOnly: true, Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigTypeString}}, err
-		}
-		return append(c.DescribeTopic(describedTopicSettings(c, image, name), keys), describeMirrorState(image.Topic(name), keys)...), nil
+		return c.DescribeTopic(describedTopicSettings(c, image, name), keys), nil
 	case metadata.BrokerResource:
-		if slices.Equal(keys, []string{metadata.KeyStatusName}) {
-			return h.describeKeys(r)
-		}
 		if name == "" {
 			return append(c.DescribeBrokerDefault(keys), describeAuditHeads(image, keys)...), nil
 		}
@@ -200,8 +192,7 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	c := metadata.IncrementalAlterConfigs{ValidateOnly: req.ValidateOnly}
 	refused := make([]error, len(req.Resources)) // errors found before the store is asked, by index in the request
-	altered := make([]bool, len(req.Resources))  // true for loggers and keys, which are not part of the command c
-	var mirrorResult string                      // sent in the place of an error message
+	altered := make([]bool, len(req.Resources))  // true for loggers, which are not part of the command c
 	for i, asked := range req.Resources {
 		res := metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName}
 		if hasDuplicateConfigKey(asked.Configs) {
@@ -218,15 +209,6 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 		a := metadata.ConfigAlteration{Resource: res}
 		for _, e := range asked.Configs {
 			a.Changes = append(a.Changes, metadata.ConfigChange{Name: e.Name, Op: metadata.ConfigOp(e.Op), Value: e.Value})
-		}
-		if isMirrorCommand(a) && len(req.Resources) == 1 {
-			altered[i] = true
-			mirrorResult, refused[i] = h.runMirrorCommand(r, a, req.ValidateOnly)
-			continue
-		}
-		if asksForRotation(a) {
-			altered[i], refused[i] = true, h.rotateKey(r, a, req.ValidateOnly)
-			continue
 		}
 		if refused[i] = h.checkAlteration(r, a); refused[i] != nil {
 			continue
@@ -253,10 +235,6 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 			err = alterError(metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName})
 		}
 		out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), alterConfigErrorMessage(err)
-		if mirrorResult != "" {
-			resp.Resources = mirrorResultPieces(out, mirrorResult)
-			break // a command is the only resource of its request
-		}
 		resp.Resources = append(resp.Resources, out)
 	}
 	r.Reply(resp)

@@ -19,7 +19,7 @@ func (h *Handlers) HandleDescribeUserSCRAMCredentials(r *network.Request) {
 	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()
 	resp.Results, resp.ErrorMessage = []kmsg.DescribeUserSCRAMCredentialsResponseResult{}, new(string)
 	if len(req.Users) == 1 && req.Users[0].Name == auth.PasswordRuleUser { // the rule is not a secret
-		resp.UnknownTags.Set(auth.PasswordRuleTag, []byte{byte(h.Config().PasswordMinLength())})
+		resp.UnknownTags.Set(protocol.TagPasswordRule, []byte{byte(h.Config().PasswordMinLength())})
 	}
 	if !h.Authorize(r, acl.Describe, acl.Cluster()) {
 		resp.ErrorCode, resp.ErrorMessage = int16(protocol.ErrClusterAuthorizationFailed), clusterUnauthorizedMessage(acl.Describe)

@@ -28,10 +28,6 @@ type Options struct {
 	WaitLoaded func(ctx context.Context, topic string) error
 	// Reports returns the entries that DescribeConfigs adds to the settings of this broker if they are among the names.
 	Reports func(r *network.Request, names []string) []config.Entry
-	// MetadataSnapshotKey asks the object store for the key of its newest metadata snapshot. It may be nil.
-	MetadataSnapshotKey func(ctx context.Context) *metadata.MetadataSnapshotKey
-	// Mirrors may be nil.
-	Mirrors MirrorCommands
 }
 
 // Handlers serves the APIs of this package.

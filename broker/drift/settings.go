@@ -2,14 +2,17 @@ package drift
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -41,7 +44,7 @@ var brokerKeys = []string{
 var switchKeys = []string{"delegation.token.secret.key", "barnabas.audit.log.file", "barnabas.audit.key.file", "barnabas.tls.crl.files", keyAuthorizer, keyRegistry}
 
 // hiddenKeys are no secrets, but DescribeConfigs lists them only if they are set, and without a value, as Apache Kafka
-// does. Barnabas gives their values to other brokers; see [HiddenName].
+// does. Barnabas gives their values to other brokers; see [adminapi.HiddenSettings].
 var hiddenKeys = []string{"super.users", "allow.everyone.if.no.acl.found"}
 
 // listenerKeys are compared for each listener whose security protocol contains the map's key.
@@ -56,15 +59,19 @@ var listenerKeys = map[string][]string{
 // unorderedKeys are the lists in which the order means nothing, each with its separator.
 var unorderedKeys = map[string]string{keyPolicy: ",", "super.users": ";", "sasl.enabled.mechanisms": ",", "sasl.oauthbearer.expected.audience": ","}
 
-// HiddenName is the name by which a broker asks DescribeConfigs for the entries of [Hidden]. It is not a setting. Brokers
-// of Apache Kafka return nothing for it.
-const HiddenName = "barnabas.hidden.settings"
-
-// Hidden returns the entries, with values, of the compared settings that DescribeConfigs otherwise hides.
-func Hidden(c *config.Config) (entries []config.Entry) {
+// Hidden returns the values of the compared settings that DescribeConfigs hides.
+func Hidden(c *config.Config) (hidden []adminapi.Setting) {
 	for _, key := range hiddenKeys {
 		s, _ := c.Setting(key)
-		entries = append(entries, config.Entry{Name: key, Value: &s.Value, Source: s.Source, ReadOnly: true})
+		hidden = append(hidden, adminapi.Setting{Name: key, Value: s.Value, Source: s.Source})
+	}
+	return hidden
+}
+
+// withHidden appends the hidden settings to the entries of DescribeConfigs.
+func withHidden(entries []config.Entry, hidden []adminapi.Setting) []config.Entry {
+	for _, s := range hidden {
+		entries = append(entries, config.Entry{Name: s.Name, Value: &s.Value, Source: s.Source, ReadOnly: true})
 	}
 	return entries
 }
@@ -82,7 +89,7 @@ type Value struct {
 
 // Of returns the settings of a broker with the configuration c.
 func Of(c *config.Config) Settings {
-	return settingsFromEntries(append(c.DescribeBroker(nil), Hidden(c)...))
+	return settingsFromEntries(withHidden(c.DescribeBroker(nil), Hidden(c)))
 }
 
 // Ask asks a broker for its settings. The connection needs DescribeConfigs on the cluster.
@@ -91,19 +98,21 @@ func Ask(ctx context.Context, broker kmsg.Requestor, id int32) (Settings, error)
 	if err != nil {
 		return nil, err
 	}
-	hidden, err := Describe(ctx, broker, strconv.Itoa(int(id)), HiddenName)
-	if err != nil {
+	// Without the hidden settings, the others are still compared.
+	hidden, err := adminapi.HiddenSettings.Call(ctx, broker, adminapi.None{})
+	areUnknown := errors.Is(err, adminapi.ErrNotSupported) || errors.Is(err, kerr.ClusterAuthorizationFailed)
+	if err != nil && !areUnknown {
 		return nil, err
 	}
-	return settingsFromEntries(append(entries, hidden...)), nil
+	return settingsFromEntries(withHidden(entries, hidden)), nil
 }
 
 // Describe sends DescribeConfigs for one broker resource: a broker's id, or "" for the values that are set for the
-// cluster. Without keys it asks for all.
-func Describe(ctx context.Context, broker kmsg.Requestor, name string, keys ...string) ([]config.Entry, error) {
+// cluster.
+func Describe(ctx context.Context, broker kmsg.Requestor, name string) ([]config.Entry, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.SetVersion(4)
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: name, ConfigNames: keys}}
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: name}}
 	resp, err := req.RequestWith(ctx, broker)
 	switch {
 	case err != nil:

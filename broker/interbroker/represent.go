@@ -27,10 +27,6 @@ type Represented struct {
 	MaxResponse int // the largest response to read, in bytes; 0: maxResponseBytes
 }
 
-// listenerTag is our tagged field of DefaultPrincipalData, a string with Represented.Listener. It is far from the tags that
-// Apache Kafka may assign.
-const listenerTag = 10_000
-
 // versionWithGroups is our version of DefaultPrincipalData for a principal with groups, which follow the name as one
 // string. They are not a tagged field, because a broker that does not know them must refuse the client.
 const versionWithGroups = 10_000
@@ -52,7 +48,7 @@ func (r *Represented) envelopeRequest() *kmsg.EnvelopeRequest {
 	}
 	e.RequestPrincipal = append(e.RequestPrincipal, 0, 1) // no delegation token was used; one tagged field
 	listener := protocol.AppendString(nil, true, r.Listener)
-	e.RequestPrincipal = protocol.AppendUvarint(e.RequestPrincipal, listenerTag)
+	e.RequestPrincipal = protocol.AppendUvarint(e.RequestPrincipal, protocol.TagListener)
 	e.RequestPrincipal = protocol.AppendUvarint(e.RequestPrincipal, uint32(len(listener)))
 	e.RequestPrincipal = append(e.RequestPrincipal, listener...)
 	e.ClientHostAddress = r.Address.Unmap().AsSlice()
@@ -79,7 +75,7 @@ func ReadEnvelope(e *kmsg.EnvelopeRequest) (Represented, error) {
 	byToken := r.Bool()
 	listener := config.ConsoleListener
 	for n := r.TagCount(); n > 0 && r.Err() == nil; n-- {
-		if tag, value := r.Tag(); tag == listenerTag {
+		if tag, value := r.Tag(); tag == protocol.TagListener {
 			listener = string(value.String(true))
 		}
 	}
@@ -140,6 +136,5 @@ func (c *Conn) initForRepresentedClient(ctx context.Context, who Represented) (*
 	if err := c.askVersions(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	c.versions[protocol.KeyEnvelope] = 0 // the console sends Envelope requests, which ApiVersions does not list
 	return c, nil
 }

@@ -30,7 +30,7 @@ func (c *Conn) refusalResponse(frame []byte, v *auth.Verdict) error {
 	if _, err := schema.Check(h.Key, h.Version, body, schema.Limits{MemoryBytes: refusalMemoryBytes}); err != nil {
 		return err
 	}
-	req := kmsg.RequestForKey(h.Key)
+	req := protocol.RequestForKey(h.Key)
 	if req == nil {
 		return errNoRefusalResponse
 	}

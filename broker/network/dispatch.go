@@ -8,7 +8,6 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // dispatch parses one frame, checks it and passes it to the handler. If it returns an error, the connection is closed after
@@ -82,7 +81,7 @@ func (r *Request) decode() (err error) {
 		r.Conn.acquireMemory(memory)
 		r.admitted = memory
 	}
-	r.Msg = kmsg.RequestForKey(r.Key)
+	r.Msg = protocol.RequestForKey(r.Key)
 	if r.Msg == nil {
 		return errors.New("no decoder")
 	}

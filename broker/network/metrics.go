@@ -3,6 +3,8 @@ package network
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // LatencyBuckets are the upper bounds of the request latency histogram.
@@ -13,12 +15,27 @@ var LatencyBuckets = [...]time.Duration{
 	500 * time.Millisecond, time.Second, 5 * time.Second, 30 * time.Second,
 }
 
-// MaxAPIKey is an exclusive upper bound on API keys.
+// MaxAPIKey is an exclusive upper bound on the keys of Kafka's APIs.
 const MaxAPIKey = 128
+
+// APISlots is the length of an array with an element for each API; see [Slot].
+const APISlots = MaxAPIKey + 2
+
+// Slot returns the index of an API key in such an array. Kafka's keys are their own index, and [protocol.KeyAdmin] has the
+// next one. All other keys share the last, whose element must stay empty.
+func Slot(key int16) int {
+	switch {
+	case key >= 0 && key < MaxAPIKey:
+		return int(key)
+	case key == protocol.KeyAdmin:
+		return MaxAPIKey
+	}
+	return APISlots - 1
+}
 
 // Metrics holds the counters of a server. Counters only grow.
 type Metrics struct {
-	APIs [MaxAPIKey]APIMetrics // by key
+	APIs [APISlots]APIMetrics // by Slot
 
 	SendfileBytes      atomic.Int64 // bytes of log files that were sent by sendfile
 	Connections        atomic.Int64 // accepted since the start
@@ -44,7 +61,7 @@ type APIMetrics struct {
 	Buckets  [len(LatencyBuckets) + 1]atomic.Int64
 }
 
-func (m *Metrics) countStart(r *Request) { m.APIs[r.Key].countStart(r.Version) }
+func (m *Metrics) countStart(r *Request) { m.APIs[Slot(r.Key)].countStart(r.Version) }
 
 func (a *APIMetrics) countStart(version int16) {
 	a.Versions[min(int(uint16(version)), versionSlots-1)].Add(1)
@@ -99,7 +116,7 @@ func (f *finishedRequests) flushToMetrics(m *Metrics) {
 	if f.count == 0 {
 		return
 	}
-	for _, a := range [...]*APIMetrics{&m.APIs[f.key], f.countedIn} {
+	for _, a := range [...]*APIMetrics{&m.APIs[Slot(int16(f.key))], f.countedIn} {
 		if a != nil {
 			a.Nanos.Add(f.nanos)
 			a.Buckets[f.bucket].Add(f.count)

@@ -21,9 +21,9 @@ type Right struct {
 	Resource  acl.ResourceType
 }
 
-// Rights lists, by API key, every right that the API's handler may check. A check for any other right is denied, so an
+// Rights lists, by [network.Slot], every right that the API's handler may check. A check for any other right is denied, so an
 // incomplete entry in the table of APIs cannot go unnoticed.
-type Rights [network.MaxAPIKey][]Right
+type Rights [network.APISlots][]Right
 
 // NodePrincipal is the principal of a node that has proved that it knows the cluster's secret. A client can have the same
 // principal only through a delegation token, which decideByClusterSecret checks for.
@@ -81,7 +81,7 @@ func (c *Context) IsProtected(topic string) bool { return c.ACLs != nil && c.ACL
 // IsBetweenNodes reports whether a request counts as traffic between nodes: the API is one that nodes use, and the session
 // has the ClusterAction permission that it requires. It grants nothing and logs nothing. It is safe for concurrent use.
 func (c *Context) IsBetweenNodes(s *network.Session, key int16) bool {
-	if key < 0 || key >= network.MaxAPIKey || !slices.Contains(c.Rights[key], Right{acl.ClusterAction, acl.ClusterResource}) {
+	if !slices.Contains(c.Rights[network.Slot(key)], Right{acl.ClusterAction, acl.ClusterResource}) {
 		return false
 	}
 	if d, decided := c.decideByClusterSecret(&network.Request{Session: s}, acl.ClusterAction); decided {
@@ -103,7 +103,7 @@ func (c *Context) decideByClusterSecret(r *network.Request, op acl.Operation) (d
 }
 
 func (c *Context) isRightListed(r *network.Request, op acl.Operation, t acl.ResourceType) bool {
-	for _, right := range c.Rights[r.Key] {
+	for _, right := range c.Rights[network.Slot(r.Key)] {
 		if right == (Right{op, t}) {
 			return true
 		}

@@ -2,28 +2,23 @@ package tenants
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // interval is the time between two measurements, and how long one waits for another broker.
 const interval = 5 * time.Second
-
-// StoredBytesName is the name by which a broker asks DescribeConfigs for [Monitor.Entries]. It is not a setting.
-const StoredBytesName = "barnabas.tenant.stored.bytes"
 
 // bytesByPrefix is the stored bytes of tenants, by tenant.Tenant.Prefix.
 type bytesByPrefix = map[string]int64
@@ -141,7 +136,7 @@ func (m *Monitor) Measure(ctx context.Context, pool *brokerclient.Pool) {
 	m.beginAdmissions()
 	// All brokers count at nearly the same time, so that a partition whose leader changes is rarely counted twice.
 	written := m.readMeters()
-	stored := m.ledBytes()
+	stored := m.LedBytes()
 	asking, cancel := context.WithTimeout(ctx, interval)
 	defer cancel()
 	var all sync.WaitGroup
@@ -189,10 +184,10 @@ func (m *Monitor) keepPeers(ids []int32) {
 	}
 }
 
-// ledBytes returns the footprint of the partitions that this broker leads, times their replicas, plus their remote
+// LedBytes returns the footprint of the partitions that this broker leads, times their replicas, plus their remote
 // segments. The sizes of followers are not used, so that a reassignment or a broker that is down does not change the
 // figure of a tenant.
-func (m *Monitor) ledBytes() bytesByPrefix {
+func (m *Monitor) LedBytes() bytesByPrefix {
 	rules, stored := m.currentRules(), bytesByPrefix{}
 	if len(rules.Tenants) == 0 {
 		return stored
@@ -228,16 +223,7 @@ func (m *Monitor) ledBytesOf(topic *metadata.Topic) (size int64) {
 	return size
 }
 
-// Entries returns this broker's part of the stored bytes, for another broker. Each entry has the value prefix=bytes.
-func (m *Monitor) Entries() (entries []config.Entry) {
-	for prefix, n := range m.ledBytes() {
-		entries = append(entries, config.Entry{Name: StoredBytesName, Value: new(prefix + "=" + strconv.FormatInt(n, 10)), ReadOnly: true,
-			Source: kmsg.ConfigSourceDefaultConfig, ConfigType: kmsg.ConfigTypeString})
-	}
-	return entries
-}
-
-// ask gets the [Monitor.Entries] of a broker. The connection stays open, because each login costs time and an audit event.
+// ask gets the [Monitor.LedBytes] of a broker. The connection stays open, because each login costs time and an audit event.
 func (p *peer) ask(ctx context.Context, pool *brokerclient.Pool, id int32) error {
 	if p.conn == nil {
 		conn, err := pool.Connect(ctx, id)
@@ -246,18 +232,12 @@ func (p *peer) ask(ctx context.Context, pool *brokerclient.Pool, id int32) error
 		}
 		p.conn = &conn
 	}
-	entries, err := drift.Describe(ctx, p.conn, strconv.Itoa(int(id)), StoredBytesName)
-	if err != nil {
+	stored, err := adminapi.TenantBytes.Call(ctx, p.conn, adminapi.None{})
+	if err != nil && !errors.Is(err, adminapi.ErrNotSupported) { // the partitions that Apache Kafka leads are not counted
 		p.disconnect()
 		return err
 	}
-	p.stored = bytesByPrefix{}
-	for _, e := range entries {
-		if e.Value != nil {
-			prefix, number, _ := strings.Cut(*e.Value, "=")
-			p.stored[prefix], _ = strconv.ParseInt(number, 10, 64)
-		}
-	}
+	p.stored = stored
 	return nil
 }
 

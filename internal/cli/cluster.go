@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/planning"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -277,6 +278,9 @@ func clusterAPIVersionsCommand() *command {
 				t := newTable(">KEY", "API", ">MIN", ">MAX")
 				for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
 					r := row{k.ApiKey, kmsg.NameForKey(k.ApiKey), k.MinVersion, k.MaxVersion}
+					if k.ApiKey == protocol.KeyAdmin {
+						r.Name = protocol.APIName(k.ApiKey)
+					}
 					rows = append(rows, r)
 					t.addRow(formatNumber(r.Key), r.Name, formatNumber(r.Min), formatNumber(r.Max))
 				}

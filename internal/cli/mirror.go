@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
@@ -42,8 +43,8 @@ func addSaveFlags(f *cmdline.FlagSet, o *mirrorctl.SaveOptions) {
 	f.Bool(&o.InClear, "save-in-clear", 0, "save the records of encrypted topics too, although the files are not encrypted")
 }
 
-// withMirror calls fn once the cluster has shown that it has mirrors. Apache Kafka would store a command, with its login, as settings.
-func (e *env) withMirror(verb, name string, wait time.Duration, fn func(*mirrorctl.Client, []mirrorctl.Report) error) error {
+// withMirror calls fn with a client for the mirror of a name, and with its status. Without a name, fn gets the status of all.
+func (e *env) withMirror(verb, name string, wait time.Duration, fn func(*mirrorctl.Client, []mirrorapi.Report) error) error {
 	cl, err := e.Connect()
 	if err != nil {
 		return err
@@ -52,7 +53,7 @@ func (e *env) withMirror(verb, name string, wait time.Duration, fn func(*mirrorc
 	c := &mirrorctl.Client{Kafka: cl, Name: name, Timeout: e.Timeout, Wait: wait,
 		Waiting: func(reason error) { fmt.Fprintln(e.Stderr, "waiting:", session.EscapeControls(reason.Error())) }}
 	all, err := c.Status(e.Ctx)
-	all = slices.DeleteFunc(all, func(r mirrorctl.Report) bool { return name != "" && r.Name != name })
+	all = slices.DeleteFunc(all, func(r mirrorapi.Report) bool { return name != "" && r.Name != name })
 	if err == nil && len(all) == 0 && name != "" && verb != "create" {
 		err = errors.New("it does not exist")
 	}
@@ -109,7 +110,7 @@ All changes of mirrors need Alter, AlterConfigs and DescribeConfigs on this clus
 			if err := c.parse(args[1:]); err != nil {
 				return err
 			}
-			return e.withMirror("create", args[0], c.wait, func(client *mirrorctl.Client, _ []mirrorctl.Report) error { return c.run(e, client) })
+			return e.withMirror("create", args[0], c.wait, func(client *mirrorctl.Client, _ []mirrorapi.Report) error { return c.run(e, client) })
 		},
 	}
 }
@@ -158,7 +159,7 @@ func (c *mirrorCreateFlags) run(e *env, client *mirrorctl.Client) error {
 	if len(r.Skipped) > 0 {
 		err = errors.New("some topics cannot be copied: mend that, or leave them out with --exclude")
 	} else if c.execute && c.command.Reverse {
-		var cut mirrorctl.Report
+		var cut mirrorapi.Report
 		if cut, err = client.Recopy(e.Ctx, nil, c.save); err != nil {
 			err = fmt.Errorf("it exists, and `barnabas mirror recopy` has to finish the way back: %w", err)
 		}
@@ -176,15 +177,15 @@ func mirrorDescribeCommand() *command {
 	return &command{
 		name: "describe", args: "[NAME]", maxArgs: 1, summary: "show the topics, the lag and the groups of one mirror or of all",
 		run: func(e *env, args []string) error {
-			return e.withMirror("describe", strings.Join(args, ""), 0, func(_ *mirrorctl.Client, all []mirrorctl.Report) error {
-				return e.show(append([]mirrorctl.Report{}, all...), func(w io.Writer) error { return writeMirrors(w, all) })
+			return e.withMirror("describe", strings.Join(args, ""), 0, func(_ *mirrorctl.Client, all []mirrorapi.Report) error {
+				return e.show(append([]mirrorapi.Report{}, all...), func(w io.Writer) error { return writeMirrors(w, all) })
 			})
 		},
 	}
 }
 
 func (e *env) changeMirror(op metadata.MirrorOp, m metadata.Mirror, done string) error {
-	return e.withMirror(string(op), m.Name, 0, func(c *mirrorctl.Client, _ []mirrorctl.Report) error {
+	return e.withMirror(string(op), m.Name, 0, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
 		if _, err := c.Send(e.Ctx, mirrorctl.Command{MirrorChange: metadata.MirrorChange{Op: op, Mirror: m}}); err != nil {
 			return err
 		}
@@ -222,7 +223,7 @@ incident. After an interruption, run the command again.`,
 			m.addTo(f)
 		},
 		run: func(e *env, args []string) error {
-			return e.withMirror("promote", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorctl.Report) error {
+			return e.withMirror("promote", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
 				if !m.execute {
 					r, err := c.PlanPromotion(e.Ctx, args[1:])
 					return e.showMirrorResult(r, writePromotion, false, "", err)
@@ -243,7 +244,7 @@ The command aborts open transactions, lowers committed offsets to what this clus
 It does not ask the source. After an interruption, run it again.`,
 		flags: m.addTo,
 		run: func(e *env, args []string) error {
-			return e.withMirror("fail over", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorctl.Report) error {
+			return e.withMirror("fail over", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
 				run := c.PlanFailover
 				if m.execute {
 					run = c.Failover
@@ -272,7 +273,7 @@ again.`,
 			if m.execute && save.Dir == "" {
 				return cmdline.Usagef("--save-to is required: this cluster may hold the only copy of the records")
 			}
-			return e.withMirror("recopy", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorctl.Report) error {
+			return e.withMirror("recopy", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
 				if !m.execute {
 					r, err := c.PlanRecopy(e.Ctx, args[1:])
 					return e.showMirrorResult(r, writeRecopy, false, "", err)
@@ -312,7 +313,7 @@ here. The command copies once: run it again before a promotion. A mirror of the 
 				return err
 			}
 			defer target.Client.Close()
-			schemas, err := target.CopySchemas(e.Ctx, source, func(subject string) bool { return len(args) == 0 || mirrorctl.Matches(args, subject) }, execute)
+			schemas, err := target.CopySchemas(e.Ctx, source, func(subject string) bool { return len(args) == 0 || mirrorapi.Matches(args, subject) }, execute)
 			if err != nil {
 				return backupFailure(err)
 			}

@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
-	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 )
 
 // showMirrorResult prints a plan or a result, also that of a command that has failed halfway, and returns the failure.
-func (e *env) showMirrorResult(r mirrorctl.Report, write func(io.Writer, mirrorctl.Report), executed bool, done string, failure error) error {
+func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrorapi.Report), executed bool, done string, failure error) error {
 	if failure != nil && len(r.TopicStates)+len(r.Notes) == 0 {
 		return failure
 	}
@@ -34,7 +34,7 @@ func (e *env) showMirrorResult(r mirrorctl.Report, write func(io.Writer, mirrorc
 	return cmp.Or(failure, showErr)
 }
 
-func writeMirrorNotes(w io.Writer, r mirrorctl.Report, notes []string) {
+func writeMirrorNotes(w io.Writer, r mirrorapi.Report, notes []string) {
 	for _, name := range slices.Sorted(maps.Keys(r.Skipped)) {
 		fmt.Fprintln(w, session.EscapeControls("cannot copy "+name+": "+r.Skipped[name]))
 	}
@@ -43,7 +43,7 @@ func writeMirrorNotes(w io.Writer, r mirrorctl.Report, notes []string) {
 	}
 }
 
-func writeMirrorCreation(w io.Writer, r mirrorctl.Report) {
+func writeMirrorCreation(w io.Writer, r mirrorapi.Report) {
 	t := newTable("TOPIC", ">PARTITIONS", "")
 	for _, topic := range r.TopicStates {
 		if r.Skipped[topic.Name] == "" {
@@ -54,7 +54,7 @@ func writeMirrorCreation(w io.Writer, r mirrorctl.Report) {
 	fmt.Fprintf(w, "the source is the cluster %s, with %s to copy\n", session.EscapeControls(r.SourceCluster), ops.FormatCount(len(r.GroupStates), "group"))
 }
 
-func writeMirrors(w io.Writer, all []mirrorctl.Report) error {
+func writeMirrors(w io.Writer, all []mirrorapi.Report) error {
 	b := bufio.NewWriter(w)
 	if len(all) == 0 {
 		fmt.Fprintln(b, "there are no mirrors")
@@ -89,7 +89,7 @@ func writeMirrors(w io.Writer, all []mirrorctl.Report) error {
 	return b.Flush()
 }
 
-func writeMirrorGroups(w io.Writer, r mirrorctl.Report) {
+func writeMirrorGroups(w io.Writer, r mirrorapi.Report) {
 	t := newTable("GROUP", "OFFSETS OF", ">READ BEYOND THE COPY", "")
 	for _, g := range r.GroupStates {
 		note := ""
@@ -103,7 +103,7 @@ func writeMirrorGroups(w io.Writer, r mirrorctl.Report) {
 	}
 }
 
-func writePromotion(w io.Writer, r mirrorctl.Report) {
+func writePromotion(w io.Writer, r mirrorapi.Report) {
 	t := newTable("TOPIC", ">PARTITIONS", ">LAG", "COMPARISON")
 	for _, topic := range r.TopicStates {
 		t.addRow(topic.Name, formatNumber(topic.PartitionCount), formatNumber(topic.Lag()), cmp.Or(topic.Problem(), "equal"))
@@ -112,7 +112,7 @@ func writePromotion(w io.Writer, r mirrorctl.Report) {
 	writeMirrorGroups(w, r)
 }
 
-func writeFailover(w io.Writer, r mirrorctl.Report) {
+func writeFailover(w io.Writer, r mirrorapi.Report) {
 	t := newTable("TOPIC", ">PARTITION", ">END", ">KNOWN MISSING", "MAY LACK", "TRANSACTIONS TO ABORT")
 	for _, topic := range r.TopicStates {
 		for _, p := range topic.Led {
@@ -137,7 +137,7 @@ func writeFailover(w io.Writer, r mirrorctl.Report) {
 	writeMirrorGroups(w, r)
 }
 
-func writeRecopy(w io.Writer, r mirrorctl.Report) {
+func writeRecopy(w io.Writer, r mirrorapi.Report) {
 	t := newTable("TOPIC", ">PARTITION", "GIVES UP", "THEN")
 	for _, topic := range r.TopicStates {
 		for _, p := range topic.Led {

@@ -29,7 +29,7 @@ func TestOperatorSeesRemoteBytesAndFailures(t *testing.T) {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatalf("waited in vain for %s; incidents: %q", what, inspect.Broker(b).Problems())
+				t.Fatalf("waited in vain for %s; incidents: %q", what, inspect.Node(b).Problems())
 			}
 		}
 	}
@@ -38,13 +38,13 @@ func TestOperatorSeesRemoteBytesAndFailures(t *testing.T) {
 	for _, sample := range []string{`remotelogsizebytes{topic="old"} 71\n`, `remotecopylagbytes 0\n`, `remotecopybytes_total [1-9]`, stored} {
 		await(sample, func() bool {
 			var w exposition.Writer
-			inspect.Broker(b).WriteMetrics(&w, true)
+			inspect.Node(b).WriteMetrics(&w, true)
 			return regexp.MustCompile(sample).Match(w.Bytes())
 		})
 	}
 
 	hasIncident := func() bool {
-		return slices.ContainsFunc(inspect.Broker(b).Problems(), func(p string) bool { return strings.HasPrefix(p, "Tiered storage fails") })
+		return slices.ContainsFunc(inspect.Node(b).Problems(), func(p string) bool { return strings.HasPrefix(p, "Tiered storage fails") })
 	}
 	if err := os.Rename(store, store+"-away"); err != nil {
 		t.Fatal(err)

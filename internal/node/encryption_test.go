@@ -96,7 +96,7 @@ func TestTopicThatLacksItsKeyTakesNoRecords(t *testing.T) {
 	if err := produceMarker(t, n, "open"); err != nil {
 		t.Error(err)
 	}
-	if problems := strings.Join(n.Broker().Problems(), "\n"); !strings.Contains(problems, "no key") {
+	if problems := strings.Join(n.Problems(), "\n"); !strings.Contains(problems, "no key") {
 		t.Errorf("the incidents are %q", problems)
 	}
 
@@ -107,7 +107,7 @@ func TestTopicThatLacksItsKeyTakesNoRecords(t *testing.T) {
 	if err != nil || results[0].Err != nil {
 		t.Fatal(results, err)
 	}
-	if err := produceMarker(t, n, "cards"); err != nil || len(n.Broker().Problems()) > 0 {
-		t.Errorf("after the setting is turned off: %v, %q", err, n.Broker().Problems())
+	if err := produceMarker(t, n, "cards"); err != nil || len(n.Problems()) > 0 {
+		t.Errorf("after the setting is turned off: %v, %q", err, n.Problems())
 	}
 }

@@ -12,6 +12,15 @@ import (
 // adminListenerKey is the setting with the address of the administration port. An empty value turns the port off.
 const adminListenerKey = "barnabas.admin.listener"
 
+// brokerMonitorSource implements monitor.Broker for a node with a broker. The node has the problems and the metrics.
+type brokerMonitorSource struct{ *Node }
+
+// Ready implements monitor.Broker.
+func (s brokerMonitorSource) Ready() bool { return s.broker.Ready() }
+
+// ReplicasBehind implements monitor.Broker.
+func (s brokerMonitorSource) ReplicasBehind() int { return s.broker.ReplicasBehind() }
+
 // controllerMonitorSource implements monitor.Broker, the source of the administration port's data, for a node that is only a
 // controller.
 type controllerMonitorSource struct {
@@ -70,7 +79,7 @@ func (n *Node) reportOnAdminPort() {
 	switch {
 	case n.adminPort == nil:
 	case n.broker != nil:
-		n.adminPort.SetBroker(n.broker)
+		n.adminPort.SetBroker(brokerMonitorSource{n})
 	default:
 		metrics := broker.NewClusterMetrics(n.NodeID(), n.store)
 		n.stopMetrics = metrics.Close

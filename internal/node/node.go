@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
-	"github.com/barnabas-broker/barnabas/internal/node/mirror"
+	"github.com/barnabas-broker/barnabas/internal/node/stats"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/barnabas-broker/barnabas/internal/node/web/monitor"
 	"github.com/barnabas-broker/barnabas/log"
@@ -46,7 +46,7 @@ type Options struct {
 	FS    log.FS
 	// Ports has the ports on which a test broker listened before; see [broker.Options].
 	Ports map[string]int
-	// ManualChecks is for tests that call the Check method of the broker's incidents themselves.
+	// ManualChecks is for tests that call the Check method of [Node.Watch] themselves.
 	ManualChecks bool
 	// NoSync is for a test broker, whose data need not survive a power failure. The embedded store then does not sync to
 	// disk.
@@ -62,13 +62,17 @@ type Node struct {
 	store     store
 	broker    *broker.Broker
 	http      httpListeners
-	mirrors   mirror.Service
 	adminPort *monitor.Server  // nil if the administration port is off
 	initial   *initialEntries  // nil on a node that is only a controller
 	tiering   *tiering.Manager // nil on a node that is only a controller
 	closed    bool
 	failed    chan error    // receives the first fatal error; has room for one
 	done      chan struct{} // closed by Close
+
+	// These are nil on a node that is only a controller, and do not change once the broker serves.
+	services []Service
+	watch    *health.Watch   // one of the services
+	recorder *stats.Recorder // another
 
 	cluster *quorumLinks       // connections to the other nodes of an embedded store; nil if there are none
 	apache  *apacheControllers // nil unless the controllers are Apache Kafka's

@@ -32,12 +32,3 @@ func checkNoTieredTopics(records []metadata.Record) error {
 	}
 	return nil
 }
-
-// remoteFailures implements broker.Options.RemoteFailures.
-func (n *Node) remoteFailures() map[string]string {
-	byTask := map[string]string{}
-	for _, f := range n.tiering.LastingFailures() {
-		byTask[f.Task] = config.HideURLSecrets(f.Err.Error())
-	}
-	return byTask
-}

@@ -14,7 +14,6 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/internal/node/mirror"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
@@ -205,40 +204,31 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 		return err
 	}
 	n.broker, err = broker.Open(ctx, broker.Options{
-		NodeID:              n.logs.NodeID(),
-		HostName:            host,
-		Config:              n.opts.Config,
-		Logs:                n.logs,
-		Store:               n.store,
-		Authorizer:          decided.authorizer,
-		Clustered:           isClustered,
-		Version:             n.opts.Version,
-		Logger:              n.logger,
-		Loggers:             n.opts.Loggers,
-		OnConfig:            n.applyDynamicLogSettings,
-		OnServing:           beforeServing,
-		ScramPepper:         scramPepper,
-		ReservedFiles:       httpFileDescriptors(b),
-		RemoveKnownSchemas:  n.http.removeKnownSchemas,
-		OtherListeners:      n.http.states,
-		ListenerFacts:       n.listenerFacts,
-		Mirrors:             &n.mirrors,
-		RemoteFailures:      n.remoteFailures,
-		WriteRemoteMetrics:  n.tiering.WriteMetrics,
-		MetadataSnapshotKey: n.tiering.MetadataSnapshotKey,
-		NextStart:           n.nextStart,
-		StopWaitOver:        n.stopWaitOver,
-		Intercept:           n.opts.Intercept,
-		Clock:               n.opts.Clock,
-		Ports:               n.opts.Ports,
+		NodeID:             n.logs.NodeID(),
+		HostName:           host,
+		Config:             n.opts.Config,
+		Logs:               n.logs,
+		Store:              n.store,
+		Authorizer:         decided.authorizer,
+		Clustered:          isClustered,
+		Version:            n.opts.Version,
+		Logger:             n.logger,
+		Loggers:            n.opts.Loggers,
+		OnConfig:           n.applyDynamicLogSettings,
+		OnServing:          beforeServing,
+		ScramPepper:        scramPepper,
+		ReservedFiles:      httpFileDescriptors(b),
+		RemoveKnownSchemas: n.http.removeKnownSchemas,
+		StopWaitOver:       n.stopWaitOver,
+		Intercept:          n.opts.Intercept,
+		Clock:              n.opts.Clock,
+		Ports:              n.opts.Ports,
 	})
 	if err != nil {
 		return err
 	}
-	parts := n.broker.Parts()
-	n.mirrors.Options = mirror.Options{Context: n.broker.Context, Groups: parts.Groups, Peers: parts.Peers, EnsureTopic: parts.EnsureTopic,
-		InCharge: n.hasLowestLiveID, Logger: n.namedLogger("mirror")}
-	if err := n.http.open(ctx, n.broker); err != nil {
+	n.openServices()
+	if err := n.http.open(ctx, n); err != nil {
 		return err
 	}
 	if n.initial, err = n.newInitialEntries(decided.declared); err != nil {
@@ -253,7 +243,6 @@ func (n *Node) startBroker(ctx context.Context, secretsDir string, decided *Deci
 			return err
 		}
 	}
-	n.tiering.Start()
-	n.stopBackground = n.startHealthAndBalancer()
+	n.stopBackground = n.startServices()
 	return nil
 }

@@ -53,16 +53,17 @@ func httpFileDescriptors(c *config.Broker) int {
 }
 
 // open binds the HTTP listeners that are configured, for a broker that is open and has not started.
-func (w *httpListeners) open(ctx context.Context, b *broker.Broker) error {
+func (w *httpListeners) open(ctx context.Context, n *Node) error {
+	b := n.broker
 	w.broker = b
 	w.schemas = registry.NewStore(&registry.Topic{Context: b.Context, Peers: b.Parts().Peers, EnsureTopic: b.Parts().EnsureTopic}, b.Logger)
 	if l := w.opts.Config.Broker().Console; l != nil {
-		if err := w.listenConsole(ctx, *l); err != nil {
+		if err := w.listenConsole(ctx, *l, n); err != nil {
 			return fmt.Errorf("barnabas.console.listener: %w", err)
 		}
 	}
 	if l := w.opts.Config.Broker().Metrics; l != nil {
-		s, err := w.listen(ctx, *l, withMonitoringAccessCheck(monitor.Monitoring(w.opts.Version, b)), nil)
+		s, err := w.listen(ctx, *l, withMonitoringAccessCheck(monitor.Monitoring(w.opts.Version, brokerMonitorSource{n})), nil)
 		if err != nil {
 			return fmt.Errorf("barnabas.metrics.listener: %w", err)
 		}
@@ -92,9 +93,9 @@ func (w *httpListeners) open(ctx context.Context, b *broker.Broker) error {
 }
 
 // listenConsole opens the listener of the console.
-func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener) error {
+func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener, n *Node) error {
 	pages := console.NewHandler(console.Options{NodeID: w.broker.NodeID, Version: w.opts.Version, Logger: w.broker.Logger,
-		Connect: w.connectForConsole, Registry: w.schemaRegistryHandler().Client, IsQuorumLost: w.broker.Incidents().IsQuorumLost})
+		Connect: w.connectForConsole, Registry: w.schemaRegistryHandler().Client, IsQuorumLost: n.watch.IsQuorumLost})
 	provider, err := w.oidcProvider(l)
 	if err != nil {
 		return err
@@ -104,7 +105,7 @@ func (w *httpListeners) listenConsole(ctx context.Context, l config.Listener) er
 		return err
 	}
 	w.servers = append(w.servers, s)
-	w.broker.Parts().Stats.EnableHistory()
+	n.recorder.EnableHistory()
 	return nil
 }
 
@@ -254,7 +255,7 @@ func (w *httpListeners) removeKnownSchemas(ctx context.Context, subject string, 
 	return err
 }
 
-// states implements [broker.Options].OtherListeners.
+// states returns the state of each listener.
 func (w *httpListeners) states() (all []broker.OpenListener) {
 	for _, s := range w.servers {
 		all = append(all, broker.OpenListener{Name: s.Name(), Connections: s.Open(), Expiries: s.Security().Expiries()})

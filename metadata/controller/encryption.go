@@ -18,8 +18,6 @@ const (
 func checkEncryption(m *metadata.Image, r metadata.ConfigResource, values, old map[string]string) error {
 	value := values[metadata.EncryptionKey]
 	switch {
-	case values[metadata.RotateKeyName] != "":
-		return metadata.ErrRotationIsNoSetting
 	case value == old[metadata.EncryptionKey]:
 	case metadata.IsTrue(value) && m.OperatorKey() == "":
 		return metadata.ErrNoKey

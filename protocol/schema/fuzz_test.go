@@ -22,6 +22,9 @@ func fuzzFamily(f *testing.F, keys ...int16) {
 	}
 	f.Fuzz(func(t *testing.T, key, version int16, body []byte) {
 		defer fuzzcost.Bound(t, len(body), 64)()
+		if key == schema.AdminKey { // kmsg does not decode it
+			return
+		}
 		if api := schema.Lookup(key); api != nil {
 			checkThenDecode(t, api, version, body)
 		} else if _, err := schema.Check(key, version, body, schema.Limits{}); err == nil {

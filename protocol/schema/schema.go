@@ -71,13 +71,16 @@ type API struct {
 
 // Lookup returns the API of a key, or nil.
 func Lookup(key int16) *API {
+	if key == AdminKey {
+		return &admin
+	}
 	if key < 0 || int(key) >= len(apis) {
 		return nil
 	}
 	return &apis[key]
 }
 
-// All returns every API in the order of its key.
+// All returns every API of Apache Kafka in the order of its key.
 func All() []API { return apis[:] }
 
 // IsFlexible reports whether a version has compact lengths and tag sections. Versions above Max count as flexible if

@@ -7,15 +7,13 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// Name is the name by which a tool asks for the facts. It is not a setting.
-const Name = "barnabas.security.facts"
-
 // Broker is the answer of one broker.
 type Broker struct {
 	Summary
 	Weaknesses []config.Weakness
-	UnusedACLs []*acl.Binding // have decided no request since Started
-	Passwords  []Password
+	// These two lists grow with the cluster, so a tool fills them in from methods of their own.
+	UnusedACLs []*acl.Binding `json:"-"` // have decided no request since Started
+	Passwords  []Password     `json:"-"`
 	// KeepsPasswordTimes is false if ZooKeeper or controllers of Apache Kafka keep the metadata.
 	KeepsPasswordTimes bool
 	TopicCount         int // includes the topics that the user may not describe

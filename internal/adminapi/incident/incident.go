@@ -1,4 +1,4 @@
-// Package incident defines an open incident, and how a tool gets the incidents of a broker.
+// Package incident defines an open incident. A tool gets those of a broker with adminapi.Incidents.
 //
 // Package health finds the incidents and keeps their list. This package knows nothing of the broker, so that tools can
 // import it.
@@ -6,30 +6,19 @@ package incident
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// ListName is the name by which a tool asks DescribeConfigs for the open incidents of a broker. It is not a setting, and is
+// ListName is the name by which other clients ask DescribeConfigs for the open incidents of a broker. It is not a setting, and is
 // listed only if it is asked for. The answer has one entry for each [Incident], with JSON as its value; a long one continues
 // in the next entries. Every Kafka client can send this request, and brokers of Apache Kafka return nothing for it.
 const ListName = "barnabas.incidents"
-
-// RecheckName beside [ListName] makes the broker check its next start before it answers, which runs its key command. It has no
-// entry of its own.
-const RecheckName = "barnabas.incidents.recheck"
 
 // The kinds of incidents on which tools act.
 const (
@@ -66,6 +55,8 @@ type Incident struct {
 	Since time.Time `json:"since"`
 	// Names are the topics and groups that Cause and Do name. The incident is shown only to a client that may see them all.
 	Names []acl.Resource `json:"-"`
+	// Over is the line that the broker logs when the incident ends.
+	Over string `json:"-"`
 }
 
 // Kind returns the kind of the incident, such as [KindSettings].
@@ -100,43 +91,6 @@ func Compare(a, b Incident) int {
 		return 1
 	}
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a.Key, b.Key))
-}
-
-// Ask asks a broker for its open incidents. The client needs DescribeConfigs on the cluster, and on the topics and groups
-// that an incident names. If the broker refuses, the error is a *kerr.Error.
-func Ask(ctx context.Context, broker kmsg.Requestor, id int32) ([]Incident, error) {
-	return ask(ctx, broker, id, ListName)
-}
-
-// AskAfterRecheck is [Ask] with incidents of [KindStart] that are as of now. It takes as long as the broker's key command.
-func AskAfterRecheck(ctx context.Context, broker kmsg.Requestor, id int32) ([]Incident, error) {
-	return ask(ctx, broker, id, ListName, RecheckName)
-}
-
-func ask(ctx context.Context, broker kmsg.Requestor, id int32, names ...string) ([]Incident, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.SetVersion(4)
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: names}}
-	resp, err := req.RequestWith(ctx, broker)
-	if err != nil {
-		return nil, err
-	}
-	var open []Incident
-	for _, r := range resp.Resources {
-		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
-			return nil, err
-		}
-		// Each incident is a document of its own, so the entries together are a sequence of JSON objects.
-		incidents := json.NewDecoder(strings.NewReader(protocol.JoinDocument(ListName, r.Configs)))
-		for incidents.More() {
-			var i Incident
-			if err := incidents.Decode(&i); err != nil {
-				return nil, fmt.Errorf("read an incident of broker %d: %w", id, err)
-			}
-			open = append(open, i)
-		}
-	}
-	return open, nil
 }
 
 // Merge makes one list of the lists of several brokers, which are given by broker id. An incident that several of them

@@ -49,5 +49,8 @@ func formatAPIVersions(k kmsg.ApiVersionsResponseApiKey) string {
 	if k.MinVersion != k.MaxVersion {
 		versions = fmt.Sprintf("%d to %d", k.MinVersion, k.MaxVersion)
 	}
+	if kmsg.RequestForKey(k.ApiKey) == nil { // such as BarnabasAdmin; Apache Kafka's tool prints it in this way
+		return fmt.Sprintf("UNKNOWN(%d): %s", k.ApiKey, versions)
+	}
 	return fmt.Sprintf("%s(%d): %s [usable: %d]", kmsg.NameForKey(k.ApiKey), k.ApiKey, versions, k.MaxVersion)
 }

@@ -1,6 +1,7 @@
 package nodecmd
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -8,7 +9,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -106,9 +109,16 @@ func TestHangingTransactionIsShownAndEndedOnlyWithRights(t *testing.T) {
 	n.says(`WARN A transaction hangs: producer 9001 .*: 1 `, func() { n.ahead += time.Minute })
 	client := n.client().Broker(int(n.server.NodeID()))
 	isListed := func() bool {
-		open, err := incident.Ask(t.Context(), client, n.server.NodeID())
+		open, err := adminapi.Incidents.All(t.Context(), client, adminapi.None{})
 		if err != nil {
 			t.Fatal(err)
+		}
+		// Other clients get the same list from DescribeConfigs.
+		view, err := (&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(n.server.NodeID()), ConfigNames: []string{incident.ListName},
+		}}}).RequestWith(t.Context(), client)
+		if err != nil || len(view.Resources[0].Configs) != len(open) {
+			t.Fatalf("the method has %d incidents, and DescribeConfigs %+v, %v", len(open), view, err)
 		}
 		return slices.ContainsFunc(open, func(i incident.Incident) bool { return i.Kind() == incident.KindHanging })
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/base/loggers"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node"
@@ -87,7 +88,7 @@ func (n *watched) open(ctx context.Context) error {
 	registry := loggers.New(rootLogLevel("INFO"))
 	n.server, err = node.Open(ctx, node.Options{Config: c, Loggers: registry, Logger: registry.Logger(loggers.Root, newLogHandler(n, "kafka")), FS: &n.disk, ManualChecks: true})
 	if err == nil {
-		n.watch = n.server.Broker().Incidents()
+		n.watch = n.server.Watch()
 		n.check()
 	}
 	return err
@@ -123,7 +124,7 @@ func (n *watched) check() {
 func (n *watched) address() string { return n.server.Broker().Listeners()[0].Address }
 
 func (n *watched) client(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(n.address()))...)
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(n.address()), adminapi.ClientOption())...)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -278,7 +279,7 @@ func TestLogNamesAStuckConsumer(t *testing.T) {
 	n.ahead += 6 * time.Minute
 	n.says(`WARN A consumer is stuck: group "billing" .* offset 2 of orders-0, with 3 records left; .*: 1 .* do=.*barnabas consume orders -p 0 --offset 2 --max 1`)
 	n.command(0, "cluster status --wait 1m", `Broker 1: A consumer is stuck: group "billing"`)
-	if degraded := n.server.Broker().Problems(); !slices.Contains(degraded, "A consumer is stuck") {
+	if degraded := n.server.Problems(); !slices.Contains(degraded, "A consumer is stuck") {
 		t.Errorf("/readyz has %q, and must name no group or topic", degraded)
 	}
 	commitOne()

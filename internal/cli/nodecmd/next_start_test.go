@@ -128,7 +128,7 @@ func TestLostKeyOfACommandIsReportedUntilARotationSavesTheCluster(t *testing.T) 
 
 	n.command(4, "cluster can-restart 1", "the cluster is encrypted with the key")
 	n.says(`WARN.*next start.*barnabas key rotate --execute`)
-	if problems := strings.Join(n.server.Broker().Problems(), "\n"); !strings.Contains(problems, "key") {
+	if problems := strings.Join(n.server.Problems(), "\n"); !strings.Contains(problems, "key") {
 		t.Errorf("/readyz would show %q", problems)
 	}
 	n.command(0, "key rotate --execute")

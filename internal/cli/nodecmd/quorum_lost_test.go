@@ -57,7 +57,7 @@ func TestEveryToolSaysFirstThatTheQuorumIsLost(t *testing.T) {
 			t.Errorf("%s:\n%s", path, page)
 		}
 	}
-	if degraded := left.server.Broker().Problems(); len(degraded) == 0 || !strings.HasPrefix(degraded[0], lost) {
+	if degraded := left.server.Problems(); len(degraded) == 0 || !strings.HasPrefix(degraded[0], lost) {
 		t.Errorf("/readyz has %q", degraded)
 	}
 	var metrics exposition.Writer

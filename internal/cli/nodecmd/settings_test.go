@@ -3,6 +3,7 @@ package nodecmd
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"strconv"
 	"strings"
@@ -10,11 +11,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-broker/barnabas/broker/drift"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
-	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/cli/doctor"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -116,10 +117,10 @@ func TestBrokerThatLacksTheRetentionOfOthersDeletesNothing(t *testing.T) {
 
 	// A client gets the list of incidents, but not the settings that DescribeConfigs hides.
 	client := first.client().Broker(1)
-	if _, err := incident.Ask(t.Context(), client, 1); err != nil {
+	if _, err := adminapi.Incidents.All(t.Context(), client, adminapi.None{}); err != nil {
 		t.Error(err)
 	}
-	if entries, err := drift.Describe(t.Context(), client, "1", drift.HiddenName); len(entries) > 0 || err != nil {
+	if entries, err := adminapi.HiddenSettings.Call(t.Context(), client, adminapi.None{}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		t.Errorf("a client gets %+v, %v", entries, err)
 	}
 }

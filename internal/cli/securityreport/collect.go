@@ -2,21 +2,19 @@ package securityreport
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -155,21 +153,16 @@ func askBroker(ctx context.Context, through *ops.Cluster, b ops.Broker) (*facts.
 	if err != nil {
 		return nil, err
 	}
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(b.ID)), ConfigNames: []string{facts.Name}}}
-	resp, err := req.RequestWith(ctx, broker)
-	if err == nil {
-		err = ops.ConfigsError(resp.Resources)
-	}
-	switch {
-	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return nil, errors.New("this user lacks DescribeConfigs on the cluster")
-	case err != nil:
+	answer, err := adminapi.SecurityFacts.Call(ctx, broker, adminapi.None{})
+	if err != nil {
 		return nil, err
-	case len(resp.Resources) != 1 || protocol.JoinDocument(facts.Name, resp.Resources[0].Configs) == "":
-		return nil, errors.New("this user lacks Describe on the cluster, or the broker is Apache Kafka or an earlier release")
 	}
-	answer := new(facts.Broker)
-	return answer, json.Unmarshal([]byte(protocol.JoinDocument(facts.Name, resp.Resources[0].Configs)), answer)
+	if answer == nil {
+		return nil, errors.New("its answer is empty")
+	}
+	if answer.UnusedACLs, err = adminapi.UnusedACLs.All(ctx, broker, adminapi.None{}); err != nil {
+		return nil, err
+	}
+	answer.Passwords, err = adminapi.Passwords.All(ctx, broker, adminapi.None{})
+	return answer, err
 }

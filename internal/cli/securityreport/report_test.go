@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -122,7 +123,9 @@ func TestReportOfAClusterWithAStoppedBroker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := ops.NewAdmin(client, time.Minute, kgo.NewClient)
+	a := ops.NewAdmin(client, time.Minute, func(options ...kgo.Opt) (*kgo.Client, error) {
+		return kgo.NewClient(append(options, adminapi.ClientOption())...)
+	})
 	defer a.Close()
 	began := time.Now().Truncate(time.Second)
 	if err := a.SetScram(t.Context(), "alice", []ops.ScramUpsertion{{Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "a password of alice"}}, nil); err != nil {

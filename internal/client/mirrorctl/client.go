@@ -3,11 +3,9 @@ package mirrorctl
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -15,14 +13,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Client controls one mirror of a cluster.
 type Client struct {
-	Kafka   *kgo.Client
+	Kafka   *kgo.Client // needs [adminapi.ClientOption]
 	Name    string
 	Timeout time.Duration // of a request
 	Wait    time.Duration // how long a step is tried again
@@ -31,7 +30,7 @@ type Client struct {
 }
 
 // eachBroker calls f for all live brokers at once, and merges what they return.
-func (c *Client) eachBroker(ctx context.Context, f func(ctx context.Context, id int32) ([]Report, error)) ([]Report, error) {
+func (c *Client) eachBroker(ctx context.Context, f func(ctx context.Context, id int32) ([]mirrorapi.Report, error)) ([]mirrorapi.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c.Kafka)
@@ -41,18 +40,20 @@ func (c *Client) eachBroker(ctx context.Context, f func(ctx context.Context, id 
 	if len(m.Brokers) == 0 {
 		return nil, kerr.BrokerNotAvailable
 	}
-	reports, errs := make([][]Report, len(m.Brokers)), make([]error, len(m.Brokers))
+	reports, errs := make([][]mirrorapi.Report, len(m.Brokers)), make([]error, len(m.Brokers))
 	var asking sync.WaitGroup
 	for i, b := range m.Brokers {
 		asking.Go(func() { reports[i], errs[i] = f(ctx, b.NodeID) })
 	}
 	asking.Wait()
-	return Merge(slices.Concat(reports...)), cmp.Or(errs...)
+	return mirrorapi.Merge(slices.Concat(reports...)), cmp.Or(errs...)
 }
 
 // Status returns all mirrors. The partitions of a broker that does not answer are missing.
-func (c *Client) Status(ctx context.Context) ([]Report, error) {
-	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) ([]Report, error) { return Ask(ctx, c.Kafka.Broker(int(id)), id) })
+func (c *Client) Status(ctx context.Context) ([]mirrorapi.Report, error) {
+	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) ([]mirrorapi.Report, error) {
+		return Ask(ctx, c.Kafka.Broker(int(id)))
+	})
 	if len(all) > 0 {
 		return all, nil
 	}
@@ -60,52 +61,23 @@ func (c *Client) Status(ctx context.Context) ([]Report, error) {
 }
 
 // Send sends a command to one broker.
-func (c *Client) Send(ctx context.Context, command Command) (Report, error) {
+func (c *Client) Send(ctx context.Context, command Command) (mirrorapi.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	return c.send(ctx, c.Kafka, command)
 }
 
-func (c *Client) send(ctx context.Context, to kmsg.Requestor, command Command) (r Report, err error) {
+func (c *Client) send(ctx context.Context, to kmsg.Requestor, command Command) (mirrorapi.Report, error) {
 	command.Mirror.Name = c.Name
-	encoded, _ := json.Marshal(command) // no field can fail
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker}
-	set := func(name, value string) {
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
+	r, err := command.call(ctx, to)
+	if refusal, ok := errors.AsType[*adminapi.Error](err); ok && refusal.Code == kerr.InvalidRequest {
+		return r, errors.New(refusal.Message) // all failures of a command have this code, so it says nothing
 	}
-	for _, piece := range protocol.SplitDocument(string(encoded)) {
-		set(metadata.MirrorCommandPrefix+strconv.Itoa(len(resource.Configs)), piece)
-	}
-	for key, value := range command.Mirror.Client {
-		set(metadata.MirrorClientPrefix+key, value)
-	}
-	req := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: command.ValidateOnly || command.OnlyReads(), Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
-	resp, err := req.RequestWith(ctx, to)
-	if err != nil {
-		return r, err
-	}
-	if len(resp.Resources) == 0 || resp.Resources[0].ErrorMessage == nil {
-		return r, errors.New("the broker has not understood the command")
-	}
-	answer := resp.Resources[0]
-	if answer.ErrorCode == kerr.InvalidRequest.Code {
-		return r, errors.New(*answer.ErrorMessage)
-	}
-	if answer.ErrorCode != 0 {
-		return r, fmt.Errorf("mirrors need Alter and AlterConfigs on the cluster: %w", kerr.ErrorForCode(answer.ErrorCode))
-	}
-	var result []byte
-	for _, piece := range resp.Resources {
-		if piece.ErrorMessage != nil {
-			result = append(result, *piece.ErrorMessage...)
-		}
-	}
-	err = json.Unmarshal(result, &r)
 	return r, err
 }
 
 // commandFor returns a command for topics. If value is not nil, it gives the number for each partition.
-func commandFor(op metadata.MirrorOp, topics []Topic, value func(Partition) int64) (c Command) {
+func commandFor(op metadata.MirrorOp, topics []mirrorapi.Topic, value func(mirrorapi.Partition) int64) (c Command) {
 	c.Op = op
 	for _, t := range topics {
 		change := metadata.MirrorTopicChange{Name: t.Name, Version: t.Version, Values: map[int32]int64{}}
@@ -128,20 +100,26 @@ func (c *Client) change(ctx context.Context, command Command) (err error) {
 }
 
 // step has all brokers carry out a step, unless it has no topics. It fails unless they have covered all partitions and groups.
-func (c *Client) step(ctx context.Context, command Command) (Report, error) {
+func (c *Client) step(ctx context.Context, command Command) (mirrorapi.Report, error) {
 	if len(command.Topics) == 0 {
-		return Report{}, nil
+		return mirrorapi.Report{}, nil
 	}
-	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) ([]Report, error) {
-		r, err := c.send(ctx, c.Kafka.Broker(int(id)), command)
-		return []Report{r}, err
+	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) (reports []mirrorapi.Report, err error) {
+		for _, page := range command.pages() {
+			r, err := c.send(ctx, c.Kafka.Broker(int(id)), page)
+			if err != nil {
+				return nil, err
+			}
+			reports = append(reports, r)
+		}
+		return reports, nil
 	})
 	if err != nil {
-		return Report{}, err
+		return mirrorapi.Report{}, err
 	}
 	for _, t := range all[0].TopicStates {
-		if !t.isComplete() {
-			return all[0], fmt.Errorf("%s: %s", t.Name, t.partitionProblem())
+		if !t.IsComplete() {
+			return all[0], fmt.Errorf("%s: %s", t.Name, t.PartitionProblem())
 		}
 	}
 	if len(all[0].Coordinated) < all[0].Coordinators {
@@ -173,36 +151,22 @@ func (c *Client) retry(ctx context.Context, f func() error) error {
 }
 
 // list returns the mirror with the topics that match the patterns, or with all if there is no pattern.
-func (c *Client) list(ctx context.Context, patterns []string) (Report, error) {
-	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) ([]Report, error) {
+func (c *Client) list(ctx context.Context, patterns []string) (mirrorapi.Report, error) {
+	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) ([]mirrorapi.Report, error) {
 		r, err := c.send(ctx, c.Kafka.Broker(int(id)), commandFor(List, nil, nil))
-		return []Report{r}, err
+		return []mirrorapi.Report{r}, err
 	})
 	if err != nil {
-		return Report{}, err
+		return mirrorapi.Report{}, err
 	}
 	r := all[0]
 	for _, pattern := range patterns {
-		if !slices.ContainsFunc(r.TopicStates, func(t Topic) bool { return Matches([]string{pattern}, t.Name) }) {
+		if !slices.ContainsFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return mirrorapi.Matches([]string{pattern}, t.Name) }) {
 			return r, finalError{fmt.Errorf("the mirror has no topic '%s'", pattern)}
 		}
 	}
-	r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t Topic) bool { return len(patterns) > 0 && !Matches(patterns, t.Name) })
+	r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return len(patterns) > 0 && !mirrorapi.Matches(patterns, t.Name) })
 	return r, nil
-}
-
-// in returns the topics that are in one of the states.
-func (r Report) in(states ...metadata.MirrorState) []Topic {
-	return slices.DeleteFunc(slices.Clone(r.TopicStates), func(t Topic) bool { return !slices.Contains(states, t.State) })
-}
-
-func (r Report) firstProblem() error {
-	for _, t := range r.TopicStates {
-		if problem := t.partitionProblem(); problem != "" {
-			return fmt.Errorf("%s: %s", t.Name, problem)
-		}
-	}
-	return nil
 }
 
 // AwaitTopics waits until the source's topics exist here, with its partitions and settings.
@@ -213,7 +177,7 @@ func (c *Client) AwaitTopics(ctx context.Context, patterns []string) error {
 func (c *Client) sync(ctx context.Context, patterns []string) error {
 	r, err := c.Send(ctx, commandFor(Sync, nil, nil))
 	for name, reason := range r.Skipped {
-		if len(patterns) == 0 || Matches(patterns, name) {
+		if len(patterns) == 0 || mirrorapi.Matches(patterns, name) {
 			return fmt.Errorf("%s is not copied: %s", name, reason)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -19,14 +20,14 @@ import (
 
 // PlanRecopy says what topics must give up in order to follow the source again: those that match the patterns, or else all that
 // have failed.
-func (c *Client) PlanRecopy(ctx context.Context, patterns []string) (Report, error) {
+func (c *Client) PlanRecopy(ctx context.Context, patterns []string) (mirrorapi.Report, error) {
 	r, err := c.list(ctx, patterns)
 	if err != nil {
 		return r, err
 	}
-	topics := r.in(metadata.MirrorFailed)
+	topics := r.In(metadata.MirrorFailed)
 	if len(patterns) > 0 {
-		if topics = append(topics, r.in(metadata.Mirroring)...); len(topics) < len(r.TopicStates) {
+		if topics = append(topics, r.In(metadata.Mirroring)...); len(topics) < len(r.TopicStates) {
 			return r, finalError{errors.New("some of these topics are no mirrors any more")}
 		}
 	}
@@ -34,7 +35,7 @@ func (c *Client) PlanRecopy(ctx context.Context, patterns []string) (Report, err
 	r.TopicStates, r.GroupStates = planned.TopicStates, nil
 	for i := range r.TopicStates {
 		t := &r.TopicStates[i]
-		t.Anew = slices.ContainsFunc(t.Led, func(p Partition) bool { return p.Cut.Anew })
+		t.Anew = slices.ContainsFunc(t.Led, func(p mirrorapi.Partition) bool { return p.Cut.Anew })
 		for n := range t.Led {
 			t.Led[n].Cut.Anew = t.Anew
 		}
@@ -49,7 +50,7 @@ type SaveOptions struct {
 }
 
 // Recopy carries out what PlanRecopy says. It removes no record before that is in a file and on the disk.
-func (c *Client) Recopy(ctx context.Context, patterns []string, o SaveOptions) (result Report, err error) {
+func (c *Client) Recopy(ctx context.Context, patterns []string, o SaveOptions) (result mirrorapi.Report, err error) {
 	var notes []string
 	saved := map[string]bool{}
 	err = c.retry(ctx, func() error {
@@ -57,10 +58,10 @@ func (c *Client) Recopy(ctx context.Context, patterns []string, o SaveOptions) (
 		if err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(r.TopicStates, func(t Topic) bool { return t.Encrypted }); i >= 0 && !o.InClear {
+		if i := slices.IndexFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return t.Encrypted }); i >= 0 && !o.InClear {
 			return finalError{fmt.Errorf("%s is encrypted, and the files would not be: add --save-in-clear", r.TopicStates[i].Name)}
 		}
-		if stop := commandFor(metadata.FailTopics, r.in(metadata.Mirroring), nil); len(stop.Topics) > 0 {
+		if stop := commandFor(metadata.FailTopics, r.In(metadata.Mirroring), nil); len(stop.Topics) > 0 {
 			for i := range stop.Topics {
 				stop.Topics[i].Reason = "`barnabas mirror recopy` has stopped it"
 			}
@@ -89,15 +90,15 @@ func (c *Client) Recopy(ctx context.Context, patterns []string, o SaveOptions) (
 	return result, err
 }
 
-func (c *Client) giveUp(ctx context.Context, topics []Topic) (notes []string, err error) {
-	var dropped, kept []Topic
-	cuts := map[string]map[int32]Cut{}
+func (c *Client) giveUp(ctx context.Context, topics []mirrorapi.Topic) (notes []string, err error) {
+	var dropped, kept []mirrorapi.Topic
+	cuts := map[string]map[int32]mirrorapi.Cut{}
 	for _, t := range topics {
 		if t.Anew {
 			dropped = append(dropped, t)
 			continue
 		}
-		kept, cuts[t.Name] = append(kept, t), map[int32]Cut{}
+		kept, cuts[t.Name] = append(kept, t), map[int32]mirrorapi.Cut{}
 		for _, p := range t.Led {
 			if p.Cut.Empty || p.Cut.Offset < p.End {
 				cuts[t.Name][p.Partition] = p.Cut
@@ -109,7 +110,7 @@ func (c *Client) giveUp(ctx context.Context, topics []Topic) (notes []string, er
 	if _, err := c.step(ctx, cut); err != nil {
 		return nil, err
 	}
-	groups, err := c.step(ctx, commandFor(LowerOffsets, kept, func(p Partition) int64 { return p.Cut.Offset }))
+	groups, err := c.step(ctx, commandFor(LowerOffsets, kept, func(p mirrorapi.Partition) int64 { return p.Cut.Offset }))
 	if err != nil {
 		return groups.Notes, err
 	}
@@ -117,7 +118,7 @@ func (c *Client) giveUp(ctx context.Context, topics []Topic) (notes []string, er
 }
 
 // save writes the batches that a partition gives up to a new file, in the format of a log segment.
-func (c *Client) save(ctx context.Context, dir string, t Topic, p Partition) (name string, err error) {
+func (c *Client) save(ctx context.Context, dir string, t mirrorapi.Topic, p mirrorapi.Partition) (name string, err error) {
 	id, err := protocol.ParseUUID(t.ID)
 	if err != nil || metadata.InvalidTopicName(t.Name) != "" {
 		return "", finalError{errors.New("the topic has an invalid name or id")}
@@ -155,7 +156,7 @@ func (c *Client) save(ctx context.Context, dir string, t Topic, p Partition) (na
 }
 
 // fetch returns at least one whole batch, and the offset after the last.
-func (c *Client) fetch(ctx context.Context, topic protocol.UUID, p Partition, offset int64) (batches []byte, next int64, err error) {
+func (c *Client) fetch(ctx context.Context, topic protocol.UUID, p mirrorapi.Partition, offset int64) (batches []byte, next int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	req, asked := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()

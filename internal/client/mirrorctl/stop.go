@@ -9,12 +9,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // PlanPromotion compares the topics that match the patterns, or all, with the source.
-func (c *Client) PlanPromotion(ctx context.Context, patterns []string) (Report, error) {
+func (c *Client) PlanPromotion(ctx context.Context, patterns []string) (mirrorapi.Report, error) {
 	r, err := c.list(ctx, patterns)
 	if err != nil {
 		return r, err
@@ -29,16 +30,16 @@ func (c *Client) PlanPromotion(ctx context.Context, patterns []string) (Report, 
 			return r, finalError{errors.New("the mirror is paused: use `barnabas mirror resume`")}
 		}
 	}
-	compared, err := c.step(ctx, commandFor(Compare, r.in(metadata.Mirroring), nil))
-	r.TopicStates, r.Notes = append(compared.TopicStates, r.in(metadata.MirrorStopping)...), compared.Notes
+	compared, err := c.step(ctx, commandFor(Compare, r.In(metadata.Mirroring), nil))
+	r.TopicStates, r.Notes = append(compared.TopicStates, r.In(metadata.MirrorStopping)...), compared.Notes
 	return r, err
 }
 
 // Promote waits until the topics are equal to the source's and have not changed for the time quiet. It then makes them writable.
-func (c *Client) Promote(ctx context.Context, patterns []string, quiet time.Duration) (r Report, err error) {
-	compare := func() (Report, error) {
+func (c *Client) Promote(ctx context.Context, patterns []string, quiet time.Duration) (r mirrorapi.Report, err error) {
+	compare := func() (mirrorapi.Report, error) {
 		r, err := c.PlanPromotion(ctx, patterns)
-		return r, cmp.Or(err, r.firstProblem())
+		return r, cmp.Or(err, r.FirstProblem())
 	}
 	err = c.retry(ctx, func() error {
 		before, err := compare()
@@ -46,7 +47,7 @@ func (c *Client) Promote(ctx context.Context, patterns []string, quiet time.Dura
 			return err
 		}
 		// The offsets are copied once before the stop, so that a lack of rights shows while the topics still follow the source.
-		ends := commandFor(CopyOffsets, before.in(metadata.Mirroring), endOf)
+		ends := commandFor(CopyOffsets, before.In(metadata.Mirroring), endOf)
 		if _, err := c.step(ctx, ends); err != nil {
 			return err
 		}
@@ -56,10 +57,10 @@ func (c *Client) Promote(ctx context.Context, patterns []string, quiet time.Dura
 		if r, err = compare(); err != nil {
 			return err
 		}
-		if !reflect.DeepEqual(ends, commandFor(CopyOffsets, r.in(metadata.Mirroring), endOf)) {
+		if !reflect.DeepEqual(ends, commandFor(CopyOffsets, r.In(metadata.Mirroring), endOf)) {
 			return errors.New("the source still takes records")
 		}
-		return c.change(ctx, commandFor(metadata.PromoteTopics, r.in(metadata.Mirroring), endOf))
+		return c.change(ctx, commandFor(metadata.PromoteTopics, r.In(metadata.Mirroring), endOf))
 	})
 	if err == nil {
 		err = c.retry(ctx, func() error { return c.closeIfAll(ctx, patterns) })
@@ -70,25 +71,25 @@ func (c *Client) Promote(ctx context.Context, patterns []string, quiet time.Dura
 	return r, err
 }
 
-func differs(t Topic) error {
+func differs(t mirrorapi.Topic) error {
 	return finalError{fmt.Errorf("%s differs from the source (%s): use `barnabas mirror recopy` or `barnabas mirror failover`", t.Name, t.Reason)}
 }
 
-func endOf(p Partition) int64 { return p.End }
+func endOf(p mirrorapi.Partition) int64 { return p.End }
 
 // PlanFailover says what the topics have, and which transactions are open. It does not ask the source.
-func (c *Client) PlanFailover(ctx context.Context, patterns []string) (Report, error) {
+func (c *Client) PlanFailover(ctx context.Context, patterns []string) (mirrorapi.Report, error) {
 	r, err := c.list(ctx, patterns)
 	if err != nil {
 		return r, err
 	}
-	inspected, err := c.step(ctx, commandFor(Inspect, r.in(metadata.Mirroring, metadata.MirrorFailed, metadata.MirrorStopping), nil))
+	inspected, err := c.step(ctx, commandFor(Inspect, r.In(metadata.Mirroring, metadata.MirrorFailed, metadata.MirrorStopping), nil))
 	r.TopicStates = inspected.TopicStates
 	return r, err
 }
 
 // Failover makes the topics writable as they are. The report has the transactions that it has aborted.
-func (c *Client) Failover(ctx context.Context, patterns []string) (r Report, err error) {
+func (c *Client) Failover(ctx context.Context, patterns []string) (r mirrorapi.Report, err error) {
 	err = c.retry(ctx, func() error {
 		if err := c.closeIfAll(ctx, patterns); err != nil {
 			return err
@@ -96,7 +97,7 @@ func (c *Client) Failover(ctx context.Context, patterns []string) (r Report, err
 		if r, err = c.list(ctx, patterns); err != nil {
 			return err
 		}
-		topics := slices.DeleteFunc(r.TopicStates, func(t Topic) bool {
+		topics := slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool {
 			return t.State == metadata.MirrorStopped || t.State == metadata.MirrorStopping && !t.Planned
 		})
 		if err := c.change(ctx, commandFor(metadata.FailOverTopics, topics, nil)); err != nil {
@@ -119,13 +120,13 @@ func (c *Client) closeIfAll(ctx context.Context, patterns []string) (err error) 
 }
 
 // open makes stopping topics writable, once no transaction is open in them and no committed offset lies beyond their copied batches.
-func (c *Client) open(ctx context.Context, patterns []string, offsetsStep metadata.MirrorOp, result *Report) error {
+func (c *Client) open(ctx context.Context, patterns []string, offsetsStep metadata.MirrorOp, result *mirrorapi.Report) error {
 	r, err := c.list(ctx, patterns)
 	if err != nil {
 		return err
 	}
-	settled, err := c.step(ctx, commandFor(Settle, r.in(metadata.MirrorStopping), nil))
-	if err = cmp.Or(err, settled.firstProblem()); err != nil {
+	settled, err := c.step(ctx, commandFor(Settle, r.In(metadata.MirrorStopping), nil))
+	if err = cmp.Or(err, settled.FirstProblem()); err != nil {
 		return err
 	}
 	groups, err := c.step(ctx, commandFor(offsetsStep, settled.TopicStates, endOf))
@@ -133,18 +134,22 @@ func (c *Client) open(ctx context.Context, patterns []string, offsetsStep metada
 		return err
 	}
 	if offsetsStep == CopyOffsets {
-		result.GroupStates = groups.GroupStates
+		copied, err := c.list(ctx, nil)
+		if err != nil {
+			return err
+		}
+		result.GroupStates = copied.GroupStates
 	}
 	if err := c.change(ctx, commandFor(metadata.OpenTopics, settled.TopicStates, endOf)); err != nil {
 		return err
 	}
-	if failed := r.in(metadata.MirrorFailed); len(failed) > 0 {
+	if failed := r.In(metadata.MirrorFailed); len(failed) > 0 {
 		if offsetsStep == CopyOffsets {
 			result.TopicStates = failed // the result of the comparison no longer holds
 		}
 		return differs(failed[0])
 	}
-	if late := r.in(metadata.Mirroring); len(late) > 0 {
+	if late := r.In(metadata.Mirroring); len(late) > 0 {
 		return finalError{fmt.Errorf("%s was created while the command ran, and is still a mirror: run the command again", late[0].Name)}
 	}
 	return nil

@@ -2,46 +2,32 @@ package ops
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-var errNoKeyStatus = errors.New("the broker has no encryption at rest")
-
 // KeyStatus asks which of the operator's keys the cluster uses, and which its nodes have.
-func (a *Admin) KeyStatus(ctx context.Context) (status metadata.KeyStatus, err error) {
-	const what = "cannot list the keys"
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ConfigNames: []string{metadata.KeyStatusName}}}
-	resp, err := Request[*kmsg.DescribeConfigsResponse](ctx, a, req)
-	if err != nil {
-		return status, wrapError(err, what)
-	}
-	for _, r := range resp.Resources {
-		if err := Refused(r.ErrorCode, r.ErrorMessage, what); err != nil {
-			return status, err
-		}
-		if document := protocol.JoinDocument(metadata.KeyStatusName, r.Configs); document != "" {
-			if err := json.Unmarshal([]byte(document), &status); err != nil {
-				return status, wrapError(err, what)
-			}
-			return status, nil
-		}
-	}
-	return status, wrapError(errNoKeyStatus, what)
+func (a *Admin) KeyStatus(ctx context.Context) (metadata.KeyStatus, error) {
+	status, err := adminapi.KeyStatus.Call(ctx, a.target, adminapi.None{})
+	return status, wrapCallError(err, "cannot list the keys")
 }
 
 // RotateKey replaces the operator's key or the key of a topic.
-func (a *Admin) RotateKey(ctx context.Context, r metadata.KeyRotation) error {
-	kind, value := kmsg.ConfigResourceTypeBroker, r.OperatorKey
-	if r.Topic != "" {
-		kind, value = kmsg.ConfigResourceTypeTopic, "true"
+func (a *Admin) RotateKey(ctx context.Context, r metadata.KeyRotation) (err error) {
+	if r.Topic == "" {
+		_, err = adminapi.RotateOperatorKey.Call(ctx, a.target, adminapi.OperatorKeyRotation{Key: r.OperatorKey, ValidateOnly: r.ValidateOnly})
+	} else {
+		_, err = adminapi.RotateTopicKey.Call(ctx, a.target, adminapi.TopicKeyRotation{Topic: r.Topic, ValidateOnly: r.ValidateOnly})
 	}
-	_, err := a.AlterConfigs(ctx, kind, []string{r.Topic}, []ConfigChange{{Key: metadata.RotateKeyName, Value: &value}}, r.ValidateOnly)
-	return err
+	return wrapCallError(err, "cannot rotate the key")
+}
+
+// wrapCallError is wrapError for a method of package adminapi. It keeps the broker's own message as the reason.
+func wrapCallError(err error, what string) error {
+	if refusal, ok := errors.AsType[*adminapi.Error](err); ok {
+		return Refused(refusal.Code.Code, &refusal.Message, "%s", what)
+	}
+	return wrapError(err, "%s", what)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -76,7 +77,7 @@ func (a *Admin) PasswordMinLength(ctx context.Context) (minLength int, err error
 		return 0, wrapError(err, "cannot ask for the minimum length of passwords")
 	}
 	resp.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == auth.PasswordRuleTag && len(value) == 1 {
+		if tag == protocol.TagPasswordRule && len(value) == 1 {
 			minLength = int(value[0])
 		}
 	})

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 )
 
 // Client sends Kafka requests on behalf of one user. It chooses the version of each request. See [NewClient].
@@ -37,6 +39,7 @@ func (c kgoClient) RequestBroker(ctx context.Context, id int32, req kmsg.Request
 func ClientOptions(timeout time.Duration) []kgo.Opt {
 	return []kgo.Opt{
 		kgo.ClientID("barnabas"),
+		adminapi.ClientOption(),
 		kgo.DisableClientMetrics(),
 		kgo.DialTimeout(timeout),
 		kgo.RetryTimeout(timeout),

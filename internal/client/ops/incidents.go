@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 )
 
@@ -25,7 +26,7 @@ func (c *Cluster) Incidents(ctx context.Context, brokers []Broker) []incident.In
 			if err != nil {
 				return
 			}
-			if open, err := incident.Ask(ctx, broker, b.ID); err == nil {
+			if open, err := adminapi.Incidents.All(ctx, broker, adminapi.None{}); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				answers[b.ID] = open

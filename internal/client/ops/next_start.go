@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
@@ -41,7 +42,14 @@ func (a *Admin) askBrokerForStartProblems(ctx context.Context, b *Broker) (probl
 	if err != nil {
 		return nil, err
 	}
-	open, err := incident.AskAfterRecheck(ctx, broker, b.ID)
+	_, err = adminapi.CheckNextStart.Call(ctx, broker, adminapi.None{})
+	if errors.Is(err, adminapi.ErrNotSupported) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	open, err := adminapi.Incidents.All(ctx, broker, adminapi.None{})
 	for _, i := range open {
 		if i.Kind() == incident.KindStart {
 			problems = append(problems, i.Cause+"; "+i.Do)
@@ -53,7 +61,7 @@ func (a *Admin) askBrokerForStartProblems(ctx context.Context, b *Broker) (probl
 // askControllerForStartProblems asks through a broker, because tools do not reach a node that is only a controller.
 func (a *Admin) askControllerForStartProblems(ctx context.Context, id int32) ([]string, error) {
 	status, err := a.KeyStatus(ctx)
-	if errors.Is(err, errNoKeyStatus) || errors.Is(err, kerr.InvalidConfig) { // the controllers are Apache Kafka's
+	if errors.Is(err, adminapi.ErrNotSupported) || errors.Is(err, kerr.InvalidConfig) { // the controllers are Apache Kafka's
 		return nil, nil
 	}
 	i := slices.IndexFunc(status.Nodes, func(n metadata.NodeKeys) bool { return n.Node == id })

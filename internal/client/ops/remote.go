@@ -2,31 +2,28 @@ package ops
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// RemoteSummaryResource asks DescribeConfigs what the object store has of a topic.
-func RemoteSummaryResource(topic string) kmsg.DescribeConfigsRequestResource {
-	return kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{metadata.RemoteSummaryName}}
-}
-
-// RemoteSummaries returns the answers to [RemoteSummaryResource] by topic. Apache Kafka gives none.
-func RemoteSummaries(resources []kmsg.DescribeConfigsResponseResource) map[string]*metadata.RemoteSummary {
+// RemoteSummaries returns what the object store has of tiered topics, by name. Apache Kafka gives none.
+func RemoteSummaries(ctx context.Context, broker kmsg.Requestor, topics []string) (map[string]*metadata.RemoteSummary, error) {
 	all := map[string]*metadata.RemoteSummary{}
-	for _, r := range resources {
-		for _, c := range r.Configs {
-			var s metadata.RemoteSummary
-			if c.Name == metadata.RemoteSummaryName && c.Value != nil && json.Unmarshal([]byte(*c.Value), &s) == nil {
-				all[r.ResourceName] = &s
-			}
+	for names := range slices.Chunk(topics, adminapi.MaxTopics) {
+		summaries, err := adminapi.RemoteSummaries.Call(ctx, broker, adminapi.Topics{Names: names})
+		if err != nil && !errors.Is(err, adminapi.ErrNotSupported) {
+			return all, wrapCallError(err, "cannot read what the object store has")
 		}
+		maps.Copy(all, summaries)
 	}
-	return all
+	return all, nil
 }
 
 // FormatMetadataSnapshotAge returns a text such as "12s ago".
@@ -38,17 +35,13 @@ func FormatMetadataSnapshotAge(s *metadata.RemoteSummary) string {
 }
 
 func (a *Admin) addRemoteSummaries(ctx context.Context, topics []TopicDescription) error {
-	req := kmsg.NewPtrDescribeConfigsRequest()
+	var tiered []string
 	for _, t := range topics {
 		if metadata.IsTrue(t.Configs[metadata.RemoteStorageKey]) {
-			req.Resources = append(req.Resources, RemoteSummaryResource(t.Name))
+			tiered = append(tiered, t.Name)
 		}
 	}
-	if len(req.Resources) == 0 {
-		return nil
-	}
-	described, err := a.DescribeConfigs(ctx, req)
-	summaries := RemoteSummaries(described)
+	summaries, err := RemoteSummaries(ctx, a.target, tiered)
 	for i := range topics {
 		topics[i].Remote = summaries[topics[i].Name]
 	}

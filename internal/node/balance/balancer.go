@@ -8,6 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/internal/config"
@@ -55,6 +58,15 @@ func (b *Balancer) Run(ctx context.Context) {
 		}
 	}
 }
+
+// Register adds no method: the balancer uses Kafka's APIs, and a setting controls it.
+func (b *Balancer) Register(*adminapi.Mux) {}
+
+// Incidents returns nothing: a step that fails is logged, and tried again.
+func (b *Balancer) Incidents() []incident.Incident { return nil }
+
+// WriteMetrics writes nothing: the broker has the metrics of reassignments.
+func (b *Balancer) WriteMetrics(*exposition.Writer, bool) {}
 
 // Step reads the state of the cluster once and starts the next reassignments. It reports whether there is more to do. Errors
 // are logged.

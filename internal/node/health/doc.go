@@ -6,7 +6,7 @@
 // while the incident lasts, and logs its end. It changes nothing. docs/guides/troubleshooting.md lists the lines.
 //
 // The watch also keeps the list of open incidents. /readyz, the console, `cluster status` and `top` show that list; they
-// get it with incident.Ask.
+// get it with adminapi.Incidents.
 //
 // [NextStart] runs the checks of what a restart would need, which read files and run commands, apart from the watch.
 package health

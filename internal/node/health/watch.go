@@ -28,7 +28,7 @@ const (
 )
 
 // Sources give a [Watch] access to the state of the broker. All fields are required unless they say otherwise. Any goroutine may call Dirs,
-// OfflineReplicas, Certificates, RemoteFailures and Settings.
+// OfflineReplicas, Certificates, Settings and RefreshSettings.
 type Sources struct {
 	NodeID       int32
 	Store        metadata.Store
@@ -41,18 +41,18 @@ type Sources struct {
 	SavedTails func() []string
 	// Positions returns the committed offsets in the topics that groups are reading. It may wait for other brokers.
 	Positions func() []Position
-	// Mirrors returns the incidents of mirrors. It may be nil, and any goroutine may call it.
-	Mirrors func() []incident.Incident
+	// Services returns the incidents of the node's services. It may be nil, and any goroutine may call it.
+	Services func() []incident.Incident
 	// Budget returns the use of the memory for groups and transactions. It may be nil, and any goroutine may call it.
 	Budget func() limit.Usage
 	// Settings returns the last comparison of the brokers' settings.
 	Settings func() *drift.Report
+	// RefreshSettings compares them again, and waits for the result until ctx ends.
+	RefreshSettings func(ctx context.Context)
 	// OpenTransactions returns the open transactions of the partitions that this broker leads. FindHanging asks the
 	// coordinators about some of them, and may wait for other brokers.
 	OpenTransactions func() []hanging.Transaction
 	FindHanging      func([]hanging.Transaction) ([]hanging.Found, error)
-	// RemoteFailures returns the last error of each task of tiered storage that keeps failing. It may be nil.
-	RemoteFailures func() map[string]string
 	// NextStart has the reasons why the node could not start again. It may be nil.
 	NextStart *NextStart
 	// Lines returns how many lines the process has logged.

@@ -3,55 +3,23 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// operatorOps are the changes that a tool may send to the controller as they are.
-var operatorOps = []metadata.MirrorOp{metadata.DeleteMirror, metadata.PauseMirror, metadata.ResumeMirror, metadata.ThrottleMirror, metadata.CloseMirror,
-	metadata.FailTopics, metadata.RestartTopics, metadata.DropTopics, metadata.PromoteTopics, metadata.FailOverTopics, metadata.OpenTopics}
-
-// Command implements broker.Mirrors. The command is a [mirrorctl.Command], and the result a [mirrorctl.Report].
-func (s *Service) Command(ctx context.Context, command string, client map[string]string, validateOnly bool) (string, error) {
-	var c mirrorctl.Command
-	var r mirrorctl.Report
-	err := json.Unmarshal([]byte(command), &c)
-	c.ValidateOnly, c.Mirror.Client = validateOnly, client
-	if err == nil {
-		err = s.Metadata.Supports(metadata.Mirrors)
-	}
-	switch {
-	case err != nil:
-	case c.Op == metadata.PutMirror:
-		r, err = s.create(ctx, c)
-	case slices.Contains(operatorOps, c.Op):
-		err = firstRefusal(s.change(ctx, c.MirrorChange))
-	default:
-		r, err = s.runStep(ctx, c)
-	}
-	if err != nil { // a code of the source must not pass for one of this cluster
-		return "", protocol.Errorf(protocol.ErrInvalidRequest, "%s", describe(err))
-	}
-	result, err := json.Marshal(r)
-	return string(result), err
-}
-
 // runStep carries out this broker's part of a step.
-func (s *Service) runStep(ctx context.Context, c mirrorctl.Command) (r mirrorctl.Report, err error) {
+func (s *Service) runStep(ctx context.Context, c mirrorctl.Command) (r mirrorapi.Report, err error) {
 	image, l := s.Image(), s.linkOf(c.Mirror.Name)
 	if l == nil || image.Mirror(l.name) == nil {
 		return r, fmt.Errorf("there is no mirror '%s'", c.Mirror.Name)
-	}
-	if c.ValidateOnly && !c.OnlyReads() {
-		return r, fmt.Errorf("the step '%s' has no dry run", c.Op)
 	}
 	values := map[string]map[int32]int64{}
 	for _, asked := range c.Topics {
@@ -68,7 +36,7 @@ func (s *Service) runStep(ctx context.Context, c mirrorctl.Command) (r mirrorctl
 	}
 	r = l.report(image, 0)
 	if len(values) > 0 {
-		r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorctl.Topic) bool { _, ok := values[t.Name]; return !ok })
+		r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { _, ok := values[t.Name]; return !ok })
 	}
 	switch c.Op {
 	case mirrorctl.List:
@@ -82,7 +50,7 @@ func (s *Service) runStep(ctx context.Context, c mirrorctl.Command) (r mirrorctl
 	case mirrorctl.CopyOffsets, mirrorctl.LowerOffsets:
 		err = l.stepGroups(ctx, image, v, values, &r)
 	default:
-		err = l.eachLed(image, r, func(t *metadata.Topic, plog *leaderLog, p *mirrorctl.Partition) error {
+		err = l.eachLed(image, r, func(t *metadata.Topic, plog *leaderLog, p *mirrorapi.Partition) error {
 			return l.stepPartition(ctx, c, v, t, plog, p)
 		})
 	}
@@ -90,7 +58,7 @@ func (s *Service) runStep(ctx context.Context, c mirrorctl.Command) (r mirrorctl
 }
 
 // eachLed calls f for the partitions of a report.
-func (l *link) eachLed(image *metadata.Image, r mirrorctl.Report, f func(*metadata.Topic, *leaderLog, *mirrorctl.Partition) error) error {
+func (l *link) eachLed(image *metadata.Image, r mirrorapi.Report, f func(*metadata.Topic, *leaderLog, *mirrorapi.Partition) error) error {
 	for _, topic := range r.TopicStates {
 		for i := range topic.Led {
 			t, p := image.Topic(topic.Name), &topic.Led[i]
@@ -107,11 +75,11 @@ func (l *link) eachLed(image *metadata.Image, r mirrorctl.Report, f func(*metada
 	return nil
 }
 
-func (l *link) stepPartition(ctx context.Context, c mirrorctl.Command, v *view, t *metadata.Topic, plog *leaderLog, p *mirrorctl.Partition) error {
+func (l *link) stepPartition(ctx context.Context, c mirrorctl.Command, v *view, t *metadata.Topic, plog *leaderLog, p *mirrorapi.Partition) error {
 	switch state := t.Mirror.State; {
 	case c.Op == mirrorctl.Inspect:
 		for _, open := range plog.openTransactions() {
-			p.Open = append(p.Open, mirrorctl.Transaction{ProducerID: open.ProducerID, FirstOffset: open.TxnStartOffset})
+			p.Open = append(p.Open, mirrorapi.Transaction{ProducerID: open.ProducerID, FirstOffset: open.TxnStartOffset})
 		}
 		return nil
 	case c.Op == mirrorctl.Settle && state == metadata.MirrorStopping:
@@ -154,9 +122,9 @@ func (l *link) stepPartition(ctx context.Context, c mirrorctl.Command, v *view, 
 }
 
 // compare asks the source for its offsets now, and sets the Problem of each partition that cannot be promoted yet.
-func (l *link) compare(ctx context.Context, image *metadata.Image, v *view, r *mirrorctl.Report) error {
+func (l *link) compare(ctx context.Context, image *metadata.Image, v *view, r *mirrorapi.Report) error {
 	leaders := map[protocol.TopicPartition]leader{}
-	err := l.eachLed(image, *r, func(t *metadata.Topic, plog *leaderLog, p *mirrorctl.Partition) (err error) {
+	err := l.eachLed(image, *r, func(t *metadata.Topic, plog *leaderLog, p *mirrorapi.Partition) (err error) {
 		leaders[plog.Partition()], err = v.leaderOf(t, p.Partition)
 		return err
 	})
@@ -172,7 +140,7 @@ func (l *link) compare(ctx context.Context, image *metadata.Image, v *view, r *m
 	l.mu.Lock()
 	partitions := l.partitions
 	l.mu.Unlock()
-	return l.eachLed(image, *r, func(t *metadata.Topic, plog *leaderLog, p *mirrorctl.Partition) error {
+	return l.eachLed(image, *r, func(t *metadata.Topic, plog *leaderLog, p *mirrorapi.Partition) error {
 		tp, copied := plog.Partition(), partitions[partitionID{t.ID, p.Partition}]
 		if start := starts[tp].Offset; start < p.Start {
 			r.Notes = append(r.Notes, fmt.Sprintf("only the source has the offsets %d to %d of %v: this cluster has deleted them", start, p.Start-1, tp))
@@ -194,13 +162,12 @@ func (l *link) compare(ctx context.Context, image *metadata.Image, v *view, r *m
 }
 
 // stepGroups copies offsets if v is not nil, and lowers them. It reports the partitions of __consumer_offsets for which it has done so.
-func (l *link) stepGroups(ctx context.Context, image *metadata.Image, v *view, ends map[string]map[int32]int64, r *mirrorctl.Report) (err error) {
+func (l *link) stepGroups(ctx context.Context, image *metadata.Image, v *view, ends map[string]map[int32]int64, r *mirrorapi.Report) (err error) {
 	loaded := l.Groups.LoadedPartitions()
 	if v != nil {
 		if err := l.syncGroups(ctx, v, ends); err != nil {
 			return fmt.Errorf("cannot copy the offsets of groups: %w", err)
 		}
-		r.GroupStates = l.report(image, 0).GroupStates
 	}
 	r.Notes, err = l.lowerOffsets(image, ends)
 	if t := l.Image().Topic(group.OffsetsTopic); t != nil {

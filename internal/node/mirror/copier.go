@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -243,22 +243,22 @@ func (c *copier) checkTombstones(source sourceLog, offset, nowMs int64) error {
 }
 
 // planCut finds out what a log has to give up in order to follow the source again.
-func planCut(l localLog, source sourceLog, isCompacted bool) (mirrorctl.Cut, error) {
+func planCut(l localLog, source sourceLog, isCompacted bool) (mirrorapi.Cut, error) {
 	start, common := l.LocalStartOffset(), l.LogEndOffset()
 	sourceStart, _, err := source.bounds()
 	if err != nil {
-		return mirrorctl.Cut{}, err
+		return mirrorapi.Cut{}, err
 	}
 	for epoch := l.LatestEpoch(); epoch >= 0; {
 		theirs, theirEnd, err := source.endOfEpoch(epoch)
 		if err != nil || theirs < 0 || theirs > epoch || theirEnd < 0 {
-			return mirrorctl.Cut{Anew: true}, err
+			return mirrorapi.Cut{Anew: true}, err
 		}
 		ours, ourEnd := l.EndOffsetForEpoch(theirs)
 		if ours == theirs && theirEnd < ourEnd {
 			// If the source still writes in this epoch, a replica that misses the cut could not tell its batches from the new ones.
 			if _, end, err := source.endOfEpoch(theirs + 1); err != nil || end < 0 {
-				return mirrorctl.Cut{Anew: true}, err
+				return mirrorapi.Cut{Anew: true}, err
 			}
 		}
 		if common = min(common, theirEnd, ourEnd); ours == theirs {
@@ -268,9 +268,9 @@ func planCut(l localLog, source sourceLog, isCompacted bool) (mirrorctl.Cut, err
 	}
 	switch {
 	case isCompacted && common < l.LogEndOffset():
-		return mirrorctl.Cut{Anew: true}, nil // the records that are given up may have replaced earlier ones
+		return mirrorapi.Cut{Anew: true}, nil // the records that are given up may have replaced earlier ones
 	case common <= max(start, sourceStart):
-		return mirrorctl.Cut{Offset: max(common, sourceStart), Empty: true}, nil
+		return mirrorapi.Cut{Offset: max(common, sourceStart), Empty: true}, nil
 	}
-	return mirrorctl.Cut{Offset: common}, nil
+	return mirrorapi.Cut{Offset: common}, nil
 }

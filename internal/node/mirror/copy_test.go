@@ -124,7 +124,7 @@ func TestLagIsReportedUnderARateLimit(t *testing.T) {
 	target.run(createLine(source, "orders --rate 1"))
 	target.await("the lag", func() bool {
 		var w exposition.Writer
-		inspect.Broker(target.Broker).WriteMetrics(&w, false)
+		inspect.Node(target.Broker).WriteMetrics(&w, false)
 		return bytes.Contains(w.Bytes(), []byte(`barnabas_mirror_lag_records{mirror="m",topic="orders"} 2`))
 	})
 	target.refuses("mirror promote m --wait 1ms -x", "the source has the offsets 0 to 3, and the copy 0 to 1")

@@ -12,12 +12,13 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // create checks a mirror against its source and this cluster. It creates the mirror unless that is a dry run or a topic cannot be copied.
-func (s *Service) create(ctx context.Context, c mirrorctl.Command) (r mirrorctl.Report, err error) {
+func (s *Service) create(ctx context.Context, c mirrorctl.Command) (r mirrorapi.Report, err error) {
 	image, m := s.Image(), &c.Mirror
 	if image.Mirror(m.Name) != nil && !c.Replace {
 		return r, fmt.Errorf("the mirror '%s' exists: add --replace to change it", m.Name)
@@ -38,7 +39,7 @@ func (s *Service) create(ctx context.Context, c mirrorctl.Command) (r mirrorctl.
 		return r, fmt.Errorf("broker %d cannot reach the source: %w", s.NodeID, err)
 	}
 	m.SourceCluster = v.clusterID
-	r = mirrorctl.Report{Mirror: *m, Skipped: map[string]string{}, Notes: replacementNotes(image.Mirror(m.Name), m)}
+	r = mirrorapi.Report{Mirror: *m, Skipped: map[string]string{}, Notes: replacementNotes(image.Mirror(m.Name), m)}
 	if err := s.checkGroupsAndACLs(ctx, from, v, &r); err != nil {
 		return r, err
 	}
@@ -81,7 +82,7 @@ func replacementNotes(old, next *metadata.Mirror) (notes []string) {
 	return notes
 }
 
-func (s *Service) checkGroupsAndACLs(ctx context.Context, from *source, v *view, r *mirrorctl.Report) error {
+func (s *Service) checkGroupsAndACLs(ctx context.Context, from *source, v *view, r *mirrorapi.Report) error {
 	for _, pattern := range slices.Concat(r.Topics, r.Groups) {
 		if _, err := path.Match(pattern, ""); err != nil {
 			return fmt.Errorf("'%s' is not a valid pattern", pattern)
@@ -95,7 +96,7 @@ func (s *Service) checkGroupsAndACLs(ctx context.Context, from *source, v *view,
 		if groups[name].isShare {
 			r.Notes = append(r.Notes, "the state of the share group "+name+" is not copied")
 		} else {
-			r.GroupStates = append(r.GroupStates, mirrorctl.Group{Name: name})
+			r.GroupStates = append(r.GroupStates, mirrorapi.Group{Name: name})
 		}
 	}
 	if !r.ACLs {
@@ -112,17 +113,19 @@ func (s *Service) checkGroupsAndACLs(ctx context.Context, from *source, v *view,
 }
 
 // checkTopics returns the topics to create or keep, and those of this cluster that become mirrors. It adds the others to r.Skipped.
-func (s *Service) checkTopics(ctx context.Context, from *source, v *view, c mirrorctl.Command, r *mirrorctl.Report) (synced, reversed []metadata.MirrorTopicChange, err error) {
+func (s *Service) checkTopics(ctx context.Context, from *source, v *view, c mirrorctl.Command, r *mirrorapi.Report) (synced, reversed []metadata.MirrorTopicChange, err error) {
 	image, names := s.Image(), chooseTopics(&r.Mirror, v)
 	for _, pattern := range r.Topics {
-		if !strings.HasPrefix(pattern, "!") && !slices.ContainsFunc(names, func(name string) bool { return mirrorctl.Matches([]string{pattern}, name) }) {
+		if !strings.HasPrefix(pattern, "!") && !slices.ContainsFunc(names, func(name string) bool { return mirrorapi.Matches([]string{pattern}, name) }) {
 			return nil, nil, fmt.Errorf("the source has no topic '%s' on which the mirror's user has Describe", pattern)
 		}
 	}
 	descriptions, err := from.describeTopics(ctx, v.from, names)
-	var states map[string]described
+	var states map[string]mirrorapi.TopicState
 	if err == nil && c.Reverse {
-		states, err = from.describeTopics(ctx, v.from, names, metadata.MirrorStateName)
+		// A topic without a description is skipped below. The lack of a right on it would fail the call for all topics.
+		readable := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return descriptions[name].err != nil })
+		states, err = from.topicStates(ctx, v.from, readable)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -130,7 +133,7 @@ func (s *Service) checkTopics(ctx context.Context, from *source, v *view, c mirr
 	for _, name := range names {
 		t, rights := image.Topic(name), v.topics[name].AuthorizedOperations
 		change, err := s.topicChange(v, name, descriptions[name])
-		state := mirrorctl.Topic{Name: name, PartitionCount: int(change.Partitions)}
+		state := mirrorapi.Topic{Name: name, PartitionCount: int(change.Partitions)}
 		switch {
 		case err != nil:
 			r.Skipped[name] = describe(err)
@@ -140,9 +143,9 @@ func (s *Service) checkTopics(ctx context.Context, from *source, v *view, c mirr
 			synced = append(synced, change)
 		case !c.Reverse:
 			r.Skipped[name] = "this cluster has the same topic, and takes writes for it: --reverse makes it the copy"
-		case states[name].state != metadata.MirrorStopped:
+		case states[name].State != metadata.MirrorStopped:
 			r.Skipped[name] = "the source has not promoted it or failed it over"
-		case t.Mirror != nil && int(t.Mirror.Partitions[0].OwnEpoch) > states[name].ownEpoch:
+		case t.Mirror != nil && t.Mirror.Partitions[0].OwnEpoch > states[name].OwnEpoch:
 			r.Skipped[name] = "this cluster has taken it over after the source, and has the newer records: run the command against the other site"
 		case metadata.IsTrue(image.Config(metadata.TopicResource, name)["remote.storage.enable"]):
 			r.Skipped[name] = "it is tiered here, and records in the object store cannot be truncated"

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
-	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -41,7 +41,7 @@ func (s *source) listGroups(ctx context.Context, v *view, patterns []string) (gr
 		}
 		failure = cmp.Or(failure, errorOf(resp.ErrorCode))
 		for _, g := range resp.Groups {
-			if mirrorctl.Matches(patterns, g.Group) {
+			if mirrorapi.Matches(patterns, g.Group) {
 				groups[g.Group] = sourceGroup{address, g.ProtocolType == "share"}
 			}
 		}
@@ -159,12 +159,12 @@ func (l *link) commit(ctx context.Context, before *metadata.Image, offsets map[s
 
 	l.committing.Lock()
 	defer l.committing.Unlock()
-	reports := map[string]mirrorctl.Group{}
+	reports := map[string]mirrorapi.Group{}
 	if !isAll {
 		maps.Copy(reports, l.groups) // written only with both locks held
 	}
 	for name, list := range offsets {
-		image, report, kept := l.Image(), mirrorctl.Group{Name: name, CopiedMs: l.nowMs()}, list[:0]
+		image, report, kept := l.Image(), mirrorapi.Group{Name: name, CopiedMs: l.nowMs()}, list[:0]
 		for _, o := range list {
 			t := before.Topic(o.Topic)
 			end, ok := ends[o.TopicPartition]

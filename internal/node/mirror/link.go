@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
-	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -37,7 +37,7 @@ type link struct {
 	mu         sync.Mutex
 	partitions map[partitionID]*partition // replaced whole, as are the next two
 	skipped    map[string]string          // why topics of the source are not created or updated
-	groups     map[string]mirrorctl.Group
+	groups     map[string]mirrorapi.Group
 	failures   map[string]failure // by task
 }
 

@@ -96,7 +96,7 @@ func TestEncryptedTopicAndLoginStaySecret(t *testing.T) {
 	target.refuses("mirror recopy m orders -x --save-to "+dir, "--save-in-clear")
 	shown := target.run("mirror describe -o json")
 	target.Stop()
-	contains(t, filesIn(data), metadata.MirrorCommandPrefix)
+	contains(t, filesIn(data), "mirror.put ssl.key.password=[redacted]")
 	equal(t, "a secret is in clear", strings.Contains(shown+filesIn(data), "top-secret"), false)
 }
 

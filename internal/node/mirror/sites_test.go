@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/cli"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
@@ -68,7 +69,7 @@ func contains(t *testing.T, text, want string) {
 }
 
 func (s *site) connect(options ...kgo.Opt) *kgo.Client {
-	client := must(kgo.NewClient(append(options, kgo.SeedBrokers(s.Addresses()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	client := must(kgo.NewClient(append(options, kgo.SeedBrokers(s.Addresses()...), adminapi.ClientOption(), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.MetadataMinAge(10*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))...))
 	s.t.Cleanup(client.Close)
 	return client
@@ -111,7 +112,7 @@ func (s *site) await(what string, reached func() bool) {
 
 func (s *site) awaitIncident(text string) {
 	s.t.Helper()
-	s.await(text, func() bool { return strings.Contains(fmt.Sprint(inspect.Broker(s.Broker).Incidents().Open()), text) })
+	s.await(text, func() bool { return strings.Contains(fmt.Sprint(inspect.Node(s.Broker).Watch().Open()), text) })
 }
 
 // pause returns when no fetcher runs any more.

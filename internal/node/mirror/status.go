@@ -2,7 +2,7 @@ package mirror
 
 import (
 	"cmp"
-	"encoding/json"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
-	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -20,8 +21,8 @@ import (
 func (l *link) patience() time.Duration { return min(3*l.interval(), 15*time.Second) }
 
 // report returns this broker's view of a mirror. Errors that are younger than minAge are left out.
-func (l *link) report(image *metadata.Image, minAge time.Duration) mirrorctl.Report {
-	r := mirrorctl.Report{Mirror: *image.Mirror(l.name)}
+func (l *link) report(image *metadata.Image, minAge time.Duration) mirrorapi.Report {
+	r := mirrorapi.Report{Mirror: *image.Mirror(l.name)}
 	topics := topicsOf(image, l.name)
 	needsSource := !r.Paused && (!r.Closed || slices.ContainsFunc(topics, (*metadata.Topic).IsMirror))
 	l.mu.Lock()
@@ -35,7 +36,7 @@ func (l *link) report(image *metadata.Image, minAge time.Duration) mirrorctl.Rep
 	l.mu.Unlock()
 	slices.Sort(r.Problems)
 	for _, t := range topics {
-		topic := mirrorctl.Topic{Name: t.Name, ID: t.ID.String(), TopicMirror: *t.Mirror, PartitionCount: len(t.Partitions), Encrypted: t.IsEncrypted()}
+		topic := mirrorapi.Topic{Name: t.Name, ID: t.ID.String(), TopicMirror: *t.Mirror, PartitionCount: len(t.Partitions), Encrypted: t.IsEncrypted()}
 		for _, n := range l.ledPartitions(t) {
 			if t.IsMirror() {
 				topic.Led = append(topic.Led, l.partitionState(t, n, partitions[partitionID{t.ID, n}], minAge))
@@ -47,8 +48,8 @@ func (l *link) report(image *metadata.Image, minAge time.Duration) mirrorctl.Rep
 }
 
 // partitionState describes a partition that this broker leads. p is nil if it has only just begun to.
-func (l *link) partitionState(t *metadata.Topic, n int32, p *partition, minAge time.Duration) mirrorctl.Partition {
-	state := mirrorctl.Partition{Partition: n, Leader: l.NodeID, SourceEnd: -1}
+func (l *link) partitionState(t *metadata.Topic, n int32, p *partition, minAge time.Duration) mirrorapi.Partition {
+	state := mirrorapi.Partition{Partition: n, Leader: l.NodeID, SourceEnd: -1}
 	plog, err := l.leaderLogOf(t, n)
 	if err == nil {
 		state.Start, state.HighWatermark, state.End = plog.LocalStartOffset(), plog.HighWatermark(), plog.LogEndOffset()
@@ -65,11 +66,11 @@ func (l *link) partitionState(t *metadata.Topic, n int32, p *partition, minAge t
 	return state
 }
 
-func (s *Service) reports(patient bool) (all []mirrorctl.Report) {
+func (s *Service) reports(patient bool) (all []mirrorapi.Report) {
 	image := s.Image()
 	for _, m := range image.Mirrors() {
 		if l := s.linkOf(m.Name); l == nil {
-			all = append(all, mirrorctl.Report{Mirror: *m})
+			all = append(all, mirrorapi.Report{Mirror: *m})
 		} else if patient {
 			all = append(all, l.report(image, l.patience()))
 		} else {
@@ -79,8 +80,9 @@ func (s *Service) reports(patient bool) (all []mirrorctl.Report) {
 	return all
 }
 
-// Status implements broker.Mirrors.
-func (s *Service) Status(isHidden func(acl.Resource) bool) string {
+// status returns this broker's view of all mirrors, without the topics and groups that the caller may not see.
+func (s *Service) status(_ context.Context, may adminapi.Filter, _ adminapi.None) ([]mirrorapi.Part, error) {
+	isHidden := func(name acl.Resource) bool { return !may(acl.DescribeConfigs, name) }
 	shown := func(patterns []string, resource func(string) acl.Resource) []string {
 		return slices.DeleteFunc(slices.Clone(patterns), func(p string) bool { return p != "*" && isHidden(resource(strings.TrimPrefix(p, "!"))) })
 	}
@@ -88,15 +90,14 @@ func (s *Service) Status(isHidden func(acl.Resource) bool) string {
 	for i := range all {
 		r := &all[i]
 		r.Topics, r.Deleted, r.Groups = shown(r.Topics, acl.Topic), shown(r.Deleted, acl.Topic), shown(r.Groups, acl.Group)
-		r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorctl.Topic) bool { return isHidden(acl.Topic(t.Name)) })
-		r.GroupStates = slices.DeleteFunc(r.GroupStates, func(g mirrorctl.Group) bool { return isHidden(acl.Group(g.Name)) })
+		r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return isHidden(acl.Topic(t.Name)) })
+		r.GroupStates = slices.DeleteFunc(r.GroupStates, func(g mirrorapi.Group) bool { return isHidden(acl.Group(g.Name)) })
 		maps.DeleteFunc(r.Skipped, func(name, _ string) bool { return isHidden(acl.Topic(name)) })
 	}
-	status, _ := json.Marshal(all) // no field can fail
-	return string(status)
+	return mirrorapi.Split(all...), nil
 }
 
-// Incidents implements broker.Mirrors.
+// Incidents returns the mirrors that have stopped, or cannot copy.
 func (s *Service) Incidents() (open []incident.Incident) {
 	for _, r := range s.reports(true) {
 		stalled := incident.Incident{Key: incident.KindMirror + " " + r.Name, Broker: &s.NodeID, Do: "see `barnabas mirror describe " + r.Name + "`"}
@@ -130,13 +131,16 @@ func (s *Service) Incidents() (open []incident.Incident) {
 			open = append(open, stalled)
 		}
 	}
+	for i := range open {
+		open[i].Over = "An incident of a mirror is over: " + open[i].Key
+	}
 	return open
 }
 
-// WriteMetrics implements broker.Mirrors.
-func (s *Service) WriteMetrics(w *exposition.Writer) {
+// WriteMetrics writes the lag and the problems of mirrors. The lag is always by topic.
+func (s *Service) WriteMetrics(w *exposition.Writer, _ bool) {
 	reports := s.reports(true)
-	byTopic := func(name, help string, value func(mirrorctl.Topic) float64) {
+	byTopic := func(name, help string, value func(mirrorapi.Topic) float64) {
 		w.Gauge(name, help)
 		for _, r := range reports {
 			for _, t := range r.TopicStates {
@@ -147,12 +151,12 @@ func (s *Service) WriteMetrics(w *exposition.Writer) {
 		}
 	}
 	byTopic("barnabas_mirror_lag_records", "Offsets that the source was last seen to have and that cannot be read here, in the mirror partitions that this broker leads.",
-		func(t mirrorctl.Topic) float64 { return float64(t.Lag()) })
+		func(t mirrorapi.Topic) float64 { return float64(t.Lag()) })
 	byTopic("barnabas_mirror_lag_seconds", "Time since these partitions were last known to have all records of the source. It grows while the source does not answer.",
-		func(t mirrorctl.Topic) float64 { return t.LagTime().Seconds() })
+		func(t mirrorapi.Topic) float64 { return t.LagTime().Seconds() })
 	w.Gauge("barnabas_mirror_problems", "Topics of a mirror that differ from the source, and tasks of it that keep failing on this broker.")
 	for _, r := range reports {
-		differing := slices.DeleteFunc(r.TopicStates, func(t mirrorctl.Topic) bool { return t.Reason == "" })
+		differing := slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return t.Reason == "" })
 		w.Int(int64(len(differing)+len(r.Problems)), "mirror", r.Name)
 	}
 }

@@ -80,7 +80,7 @@ func TestInterruptedFailoverAbortsTransactionsAndLowersOffsets(t *testing.T) {
 	equal(t, "last stable offset", logOf(target.Broker).LastStableOffset(), 3)
 	equal(t, "aborted transactions", len(must(logOf(target.Broker).AbortedTxnsIn(0, 3))), 1)
 	target.run("mirror failover m -x")
-	equal(t, "incidents", fmt.Sprint(inspect.Broker(target.Broker).Incidents().Open()), "[]")
+	equal(t, "incidents", fmt.Sprint(inspect.Node(target.Broker).Watch().Open()), "[]")
 }
 
 // Rules 17 and 19.

@@ -8,13 +8,13 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -35,9 +35,37 @@ var (
 type described struct {
 	settings map[string]string
 	left     []string // the topic's own keys that are not copied
-	state    metadata.MirrorState
-	ownEpoch int // see metadata.MirrorEpochName
 	err      error
+}
+
+// topicStates asks whether the source has taken topics over. Apache Kafka has no such states.
+func (s *source) topicStates(ctx context.Context, address string, names []string) (map[string]mirrorapi.TopicState, error) {
+	all := map[string]mirrorapi.TopicState{}
+	for part := range slices.Chunk(names, adminapi.MaxTopics) {
+		states, err := adminapi.MirrorTopicStates.Call(ctx, sourceBroker{s, address}, adminapi.Topics{Names: part})
+		if err != nil && !errors.Is(err, adminapi.ErrNotSupported) {
+			return nil, err
+		}
+		for _, name := range part {
+			all[name] = states[name]
+		}
+	}
+	return all, nil
+}
+
+// sourceBroker calls methods of package adminapi at a broker of the source.
+type sourceBroker struct {
+	source  *source
+	address string
+}
+
+// Request implements kmsg.Requestor. The source is not trusted, so the JSON of its answer must be short.
+func (b sourceBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	resp, err := ask[*protocol.AdminResponse](ctx, b.source, b.address, req)
+	if err == nil && len(resp.Body) > adminapi.PageBytes {
+		return nil, errors.New("the answer of the source is too long")
+	}
+	return resp, err
 }
 
 // describeTopics asks for the given keys, or for all.
@@ -57,10 +85,6 @@ func (s *source) describeTopics(ctx context.Context, address string, names []str
 			d := described{settings: map[string]string{}, err: errorOf(r.ErrorCode)}
 			for _, c := range r.Configs {
 				switch value, isOwn := text(c.Value), c.Source == kmsg.ConfigSourceDynamicTopicConfig; {
-				case c.Name == metadata.MirrorStateName:
-					d.state = metadata.MirrorState(value)
-				case c.Name == metadata.MirrorEpochName:
-					d.ownEpoch, _ = strconv.Atoi(value)
 				case c.Value == nil:
 				case len(value) > 100 && slices.Contains(slices.Concat(effectiveKeys, ownKeys, protectionKeys), c.Name):
 					d.err = fmt.Errorf("the value of %s is too long", c.Name)
@@ -79,7 +103,7 @@ func (s *source) describeTopics(ctx context.Context, address string, names []str
 // selects reports whether a mirror's patterns select a topic. A name that begins with an underscore or a dot must be
 // given in full, because such topics hold the state of other programs.
 func selects(m *metadata.Mirror, name string) bool {
-	return mirrorctl.Matches(m.Topics, name) && (name[0] != '_' && name[0] != '.' || slices.Contains(m.Topics, name))
+	return mirrorapi.Matches(m.Topics, name) && (name[0] != '_' && name[0] != '.' || slices.Contains(m.Topics, name))
 }
 
 func chooseTopics(m *metadata.Mirror, v *view) (names []string) {

@@ -2,8 +2,8 @@
 // metrics of the last few hours, authorization failures (refusals) of the last hour, and the broker's version, connections
 // and certificates. It also counts and searches topics, and has the figures by which topics and groups are sorted.
 //
-// Every broker has a [Recorder]. The console of any broker sends it a [Question] on behalf of a user, and gets an [Answer]
-// that contains only what this user may see at that moment. The required rights are:
+// Every broker has a [Recorder]. The console of any broker sends it a [statsapi.Question] on behalf of a user, and gets an
+// answer that contains only what this user may see at that moment. The required rights are:
 //
 //	a topic and its metrics  Describe on the topic
 //	lag in a partition       Describe on the group and on the topic

@@ -5,13 +5,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
 const (
-	// Samples is the number of samples that the history keeps of each metric.
-	Samples = 180
-
 	// Limits on the number of time series for group lag and for topics. They are soft limits: package places keeps a
 	// reserve of the same size, so that one group or topic cannot crowd out the others. The total can reach twice these
 	// numbers.
@@ -23,25 +21,16 @@ const (
 	MaxBytes = 10 << 20
 )
 
-// Metric identifies one of the metrics that are sampled.
-type Metric uint8
-
-// The metrics that are recorded. Rates are per minute, so that those of slow topics do not round to zero.
 const (
-	BytesIn         Metric = iota // bytes written to a topic per minute
-	BytesOut                      // bytes read from a topic per minute
-	RecordsIn                     // records written to a topic per minute
-	UnderReplicated               // partitions of a topic that have no leader, or a replica that is not in sync
-	Lag                           // records of a partition that a group has not committed
-	DiskUsed                      // usage of the broker's fullest disk, in percent
-	liveBrokers                   // brokers that are not fenced; see Answer.LiveBrokers
-	figures
+	// liveBrokers follows the metrics of Answer.Curves. It counts the brokers that are not fenced; see Answer.LiveBrokers.
+	liveBrokers = statsapi.DiskUsed + 1
+	figures     = liveBrokers + 1
 )
 
 // seriesKey identifies a series. A key without a topic refers to the whole broker: either to its disks, or to the sum of all
 // series that the history had no room for.
 type seriesKey struct {
-	figure       Metric
+	figure       statsapi.Metric
 	partition    int32 // set only if figure is Lag
 	group, topic string
 }
@@ -54,7 +43,7 @@ type reading struct {
 
 // seriesBuffer is a time series, stored in a ring buffer. The value of sample n is at index n % Samples.
 type seriesBuffer struct {
-	values [Samples]float16
+	values [statsapi.Samples]float16
 	used   int // number of the last sample whose value was above zero
 }
 
@@ -90,7 +79,7 @@ func newHistory() *history {
 // seriesLimitAndOwner returns the table that limits the number of series of k's kind, and the owner that the series counts against. k
 // must have a topic.
 func (h *history) seriesLimitAndOwner(k seriesKey) (*limit.FairShare[string], string) {
-	if k.figure == Lag {
+	if k.figure == statsapi.Lag {
 		return &h.lags, k.group
 	}
 	return &h.topics, k.topic
@@ -101,8 +90,8 @@ func (h *history) add(sample []reading) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for k, s := range h.series {
-		s.values[h.count%Samples] = 0
-		if h.count-s.used >= Samples {
+		s.values[h.count%statsapi.Samples] = 0
+		if h.count-s.used >= statsapi.Samples {
 			delete(h.series, k)
 			if k.topic != "" {
 				table, owner := h.seriesLimitAndOwner(k)
@@ -117,7 +106,7 @@ func (h *history) add(sample []reading) {
 		}
 	}
 	for f, sum := range rest {
-		h.putLocked(reading{seriesKey{figure: Metric(f)}, sum})
+		h.putLocked(reading{seriesKey{figure: statsapi.Metric(f)}, sum})
 	}
 	h.count++
 	h.newest = time.Now()
@@ -127,7 +116,7 @@ func (h *history) add(sample []reading) {
 func (h *history) putLocked(r reading) bool {
 	s := h.series[r.seriesKey]
 	if s != nil && r.value < 0 {
-		r.value = s.values[(h.count-1)%Samples].value()
+		r.value = s.values[(h.count-1)%statsapi.Samples].value()
 	}
 	if r.value <= 0 {
 		return true
@@ -139,23 +128,22 @@ func (h *history) putLocked(r reading) bool {
 		s = new(seriesBuffer)
 		h.series[r.seriesKey] = s
 	}
-	s.values[h.count%Samples], s.used = toFloat16(r.value), h.count
+	s.values[h.count%statsapi.Samples], s.used = toFloat16(r.value), h.count
 	return true
 }
 
-// Series holds the most recent samples of one metric, newest first.
-type Series []int64
-
 // zeroCurveLocked returns a curve that has one zero for each sample in the history.
-func (h *history) zeroCurveLocked() Series { return make(Series, min(h.count, Samples)) }
+func (h *history) zeroCurveLocked() statsapi.Series {
+	return make(statsapi.Series, min(h.count, statsapi.Samples))
+}
 
 // addToCurveLocked adds the values of a series to a curve, which may be shorter than the history.
-func (h *history) addToCurveLocked(c Series, s *seriesBuffer) {
-	at := h.count % Samples
+func (h *history) addToCurveLocked(c statsapi.Series, s *seriesBuffer) {
+	at := h.count % statsapi.Samples
 	for age := range c {
 		at--
 		if at < 0 {
-			at = Samples - 1
+			at = statsapi.Samples - 1
 		}
 		c[age] += s.values[at].value()
 	}

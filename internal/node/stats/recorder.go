@@ -6,6 +6,10 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
@@ -26,7 +30,7 @@ type Options struct {
 	// Readers returns the groups that this broker coordinates and that have a committed offset in a topic. It may repeat them.
 	Readers func(topic string) []string
 	// Listeners returns the state of the broker's listeners.
-	Listeners func() []Listener
+	Listeners func() []statsapi.Listener
 }
 
 // Recorder records one broker's metric history and its authorization failures (refusals).
@@ -37,42 +41,40 @@ type Recorder struct {
 
 	wanted chan struct{} // closed by EnableHistory
 	begin  sync.Once
-	stop   context.CancelFunc
-	done   sync.WaitGroup
 }
 
-// New returns a recorder. It records refusals immediately, but takes samples only after both Start and EnableHistory have been
+// New returns a recorder. It records refusals immediately, but takes samples only after both Run and EnableHistory have been
 // called.
 func New(o Options) *Recorder {
-	return &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{}), stop: func() {}}
+	return &Recorder{opts: o, history: newHistory(), wanted: make(chan struct{})}
 }
 
-// EnableHistory turns on the recording of the history. A broker with a console calls it at startup. On other brokers the first call
-// of Answer does, so a cluster without a console does no sampling.
+// EnableHistory turns on the recording of the history. A broker with a console calls it at startup. On other brokers the first
+// question does, so a cluster without a console does no sampling.
 func (r *Recorder) EnableHistory() { r.begin.Do(func() { close(r.wanted) }) }
 
-// Start starts the goroutine that takes samples. The broker must already be serving requests.
-func (r *Recorder) Start(ctx context.Context) {
-	ctx, r.stop = context.WithCancel(ctx)
-	r.done.Go(func() {
-		select {
-		case <-r.wanted:
-		case <-ctx.Done():
-			return
-		}
-		if err := r.run(ctx); err != nil {
-			r.opts.Context.Logger.Error("the console has stopped recording its history", "err", err)
-		}
-	})
+// Run takes samples until ctx ends. The broker must already be serving requests.
+func (r *Recorder) Run(ctx context.Context) {
+	select {
+	case <-r.wanted:
+	case <-ctx.Done():
+		return
+	}
+	if err := r.takeSamples(ctx); err != nil {
+		r.opts.Context.Logger.Error("the console has stopped recording its history", "err", err)
+	}
 }
 
-// Close stops the sampling and waits for a sample in progress. It must not be called concurrently with Start.
-func (r *Recorder) Close() {
-	r.stop()
-	r.done.Wait()
-}
+// Register adds the method that answers the console's questions.
+func (r *Recorder) Register(mux *adminapi.Mux) { adminapi.Handle(mux, adminapi.Statistics, r.answer) }
 
-func (r *Recorder) run(ctx context.Context) (err error) {
+// Incidents returns nothing: clients do not depend on the recorder.
+func (r *Recorder) Incidents() []incident.Incident { return nil }
+
+// WriteMetrics writes nothing: the broker has the metrics of which the recorder takes samples.
+func (r *Recorder) WriteMetrics(*exposition.Writer, bool) {}
+
+func (r *Recorder) takeSamples(ctx context.Context) (err error) {
 	defer fault.Recover(&err)
 	tick := time.NewTicker(r.opts.Interval)
 	defer tick.Stop()
@@ -90,14 +92,15 @@ func (r *Recorder) run(ctx context.Context) (err error) {
 }
 
 // trafficCounters holds a topic's BytesIn, BytesOut and RecordsIn totals since this broker started to host a replica of it.
-type trafficCounters [RecordsIn + 1]int64
+type trafficCounters [statsapi.RecordsIn + 1]int64
 
 // traffic returns the counters of the topics that have had traffic.
 func (r *Recorder) traffic() map[string]trafficCounters {
 	all := map[string]trafficCounters{}
 	for p := range r.opts.Context.Replicas.All() {
 		t := p.Traffic // shared by all replicas of the topic
-		if c := (trafficCounters{BytesIn: t.BytesIn.Load(), BytesOut: t.BytesOut.Load(), RecordsIn: t.MessagesIn.Load()}); c != (trafficCounters{}) {
+		c := trafficCounters{statsapi.BytesIn: t.BytesIn.Load(), statsapi.BytesOut: t.BytesOut.Load(), statsapi.RecordsIn: t.MessagesIn.Load()}
+		if c != (trafficCounters{}) {
 			all[p.Topic] = c
 		}
 	}
@@ -113,7 +116,7 @@ func rates(before, now map[string]trafficCounters, passed time.Duration) (sample
 			}
 			if n > 0 {
 				perMinute := float64(n) / max(passed, time.Millisecond).Minutes()
-				sample = append(sample, reading{seriesKey{figure: Metric(f), topic: topic}, max(1, int64(perMinute+0.5))})
+				sample = append(sample, reading{seriesKey{figure: statsapi.Metric(f), topic: topic}, max(1, int64(perMinute+0.5))})
 			}
 		}
 	}
@@ -131,12 +134,12 @@ func (r *Recorder) appendGaugeReadings(sample []reading) []reading {
 			}
 		}
 		if behind > 0 {
-			sample = append(sample, reading{seriesKey{figure: UnderReplicated, topic: t.Name}, behind})
+			sample = append(sample, reading{seriesKey{figure: statsapi.UnderReplicated, topic: t.Name}, behind})
 		}
 	}
 	r.opts.Lags(func(group string, tp protocol.TopicPartition, lag int64) {
 		if lag != 0 {
-			sample = append(sample, reading{seriesKey{Lag, tp.Partition, group, tp.Topic}, lag})
+			sample = append(sample, reading{seriesKey{statsapi.Lag, tp.Partition, group, tp.Topic}, lag})
 		}
 	})
 	live := int64(0)
@@ -152,5 +155,5 @@ func (r *Recorder) appendGaugeReadings(sample []reading) []reading {
 			fullest = max(fullest, (d.Total-d.Usable)*100/d.Total)
 		}
 	}
-	return append(sample, reading{seriesKey{figure: DiskUsed}, fullest})
+	return append(sample, reading{seriesKey{figure: statsapi.DiskUsed}, fullest})
 }

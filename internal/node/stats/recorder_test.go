@@ -11,18 +11,19 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 )
 
 func everything(acl.Operation, acl.Resource) bool { return true }
 
-func ask(h *history, q Question, may accessCheck) *Answer {
-	a := new(Answer)
+func ask(h *history, q statsapi.Question, may accessCheck) *statsapi.Answer {
+	a := new(statsapi.Answer)
 	h.addToAnswer(a, &q, may)
 	return a
 }
 
 func lag(group, topic string, partition int, value int64) reading {
-	return reading{seriesKey{Lag, int32(partition), group, topic}, value}
+	return reading{seriesKey{statsapi.Lag, int32(partition), group, topic}, value}
 }
 
 func TestSmallNumbersAreClose(t *testing.T) {
@@ -41,13 +42,13 @@ func TestHistoryIsARing(t *testing.T) {
 	h.add([]reading{lag("g", "t", 0, 5)})
 	h.add([]reading{lag("g", "t", 0, -1), lag("g", "t", 1, -1)}) // the leader does not answer
 	h.add(nil)
-	if got := ask(h, Question{Group: "g"}, everything); !slices.Equal(got.Curves[Lag], Series{0, 5, 5}) || len(got.Partitions) != 1 {
+	if got := ask(h, statsapi.Question{Group: "g"}, everything); !slices.Equal(got.Curves[statsapi.Lag], statsapi.Series{0, 5, 5}) || len(got.Partitions) != 1 {
 		t.Errorf("%+v", got)
 	}
-	for n := range int64(Samples) {
+	for n := range int64(statsapi.Samples) {
 		h.add([]reading{lag("other", "t", 0, n+1)})
 	}
-	if c := ask(h, Question{Totals: true}, everything).Curves[Lag]; len(c) != Samples || c[0] != Samples || c[Samples-1] != 1 {
+	if c := ask(h, statsapi.Question{Totals: true}, everything).Curves[statsapi.Lag]; len(c) != statsapi.Samples || c[0] != statsapi.Samples || c[statsapi.Samples-1] != 1 {
 		t.Errorf("%v", c)
 	}
 	if len(h.series) != 1 || h.lags.Len() != 1 {
@@ -58,21 +59,21 @@ func TestHistoryIsARing(t *testing.T) {
 func TestAnswersLeaveOutWhatIsHidden(t *testing.T) {
 	h := newHistory()
 	h.add([]reading{lag("open", "open", 0, 1), lag("open", "hidden", 0, 10), lag("hidden", "open", 0, 100), lag(strings.Repeat("x", 600), "open", 0, 1000),
-		{seriesKey{figure: RecordsIn, topic: "open"}, 2}, {seriesKey{figure: RecordsIn, topic: "hidden"}, 20}, {seriesKey{figure: DiskUsed}, 50}})
+		{seriesKey{figure: statsapi.RecordsIn, topic: "open"}, 2}, {seriesKey{figure: statsapi.RecordsIn, topic: "hidden"}, 20}, {seriesKey{figure: statsapi.DiskUsed}, 50}})
 	open := func(_ acl.Operation, r acl.Resource) bool { return r.Name == "open" }
-	if c := ask(h, Question{Totals: true}, open).Curves; c[Lag][0] != 1 || c[RecordsIn][0] != 2 || c[DiskUsed] != nil {
+	if c := ask(h, statsapi.Question{Totals: true}, open).Curves; c[statsapi.Lag][0] != 1 || c[statsapi.RecordsIn][0] != 2 || c[statsapi.DiskUsed] != nil {
 		t.Errorf("the totals are %v", c)
 	}
-	if c := ask(h, Question{Totals: true}, everything).Curves; c[Lag][0] != 1111 || c[RecordsIn][0] != 22 || c[DiskUsed][0] != 50 {
+	if c := ask(h, statsapi.Question{Totals: true}, everything).Curves; c[statsapi.Lag][0] != 1111 || c[statsapi.RecordsIn][0] != 22 || c[statsapi.DiskUsed][0] != 50 {
 		t.Errorf("the totals with all rights are %v", c)
 	}
-	if a := ask(h, Question{Group: "open"}, open); a.Curves[Lag][0] != 1 || len(a.Partitions) != 1 || !a.Incomplete {
+	if a := ask(h, statsapi.Question{Group: "open"}, open); a.Curves[statsapi.Lag][0] != 1 || len(a.Partitions) != 1 || !a.Incomplete {
 		t.Errorf("a group: %+v", a)
 	}
-	if a := ask(h, Question{Group: "hidden"}, open); a.Curves[Lag][0] != 0 || a.Partitions != nil {
+	if a := ask(h, statsapi.Question{Group: "hidden"}, open); a.Curves[statsapi.Lag][0] != 0 || a.Partitions != nil {
 		t.Errorf("a hidden group: %+v", a)
 	}
-	if a := ask(h, Question{Topic: "hidden", Rates: []string{"hidden", "open"}}, open); a.Curves[RecordsIn][0] != 0 || len(a.Rates) != 1 {
+	if a := ask(h, statsapi.Question{Topic: "hidden", Rates: []string{"hidden", "open"}}, open); a.Curves[statsapi.RecordsIn][0] != 0 || len(a.Rates) != 1 {
 		t.Errorf("a hidden topic: %+v", a)
 	}
 }
@@ -91,7 +92,9 @@ func TestClientCannotPushOutRefusalsOfOthers(t *testing.T) {
 	}
 	table.add(action("carl", "orders"), false, now.Add(time.Minute))
 	has := func(at time.Duration, user, topic string, count int64) bool {
-		return slices.ContainsFunc(table.all(now.Add(at)), func(f Refusal) bool { return f.Principal.Name == user && f.Resource.Name == topic && f.Count == count })
+		return slices.ContainsFunc(table.all(now.Add(at)), func(f statsapi.Refusal) bool {
+			return f.Principal.Name == user && f.Resource.Name == topic && f.Count == count
+		})
 	}
 	if !has(time.Hour, "bob", "orders", 2) || !has(time.Hour, "carl", "orders", 1) || !has(time.Hour, "flood", "9999", 1) {
 		t.Error("a refusal is missing")
@@ -105,7 +108,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	var sample []reading
 	for n := range 20_000 {
 		name := fmt.Sprint(n)
-		sample = append(sample, lag(name, name, 0, 1), reading{seriesKey{figure: BytesIn, topic: name}, 1})
+		sample = append(sample, lag(name, name, 0, 1), reading{seriesKey{figure: statsapi.BytesIn, topic: name}, 1})
 	}
 	heap := func() int64 {
 		runtime.GC()
@@ -124,7 +127,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	if grown > MaxBytes {
 		t.Errorf("that is more than %d KiB", MaxBytes>>10)
 	}
-	if c := ask(r.history, Question{Totals: true}, everything).Curves; c[Lag][0] < 19_980 {
+	if c := ask(r.history, statsapi.Question{Totals: true}, everything).Curves; c[statsapi.Lag][0] < 19_980 {
 		t.Errorf("the total lacks the series without a place: %v", c)
 	}
 	runtime.KeepAlive(sample)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
@@ -20,23 +21,6 @@ const (
 	// together is twice as high.
 	maxRefusals = 256
 )
-
-// Refusal is an action that a client has been denied, once or repeatedly.
-type Refusal struct {
-	Principal auth.Principal
-	Host      netip.Addr
-	Operation acl.Operation
-	Resource  acl.Resource
-	API       string // API of the most recent denied request
-	Count     int64
-	Last      time.Time
-	DryRun    bool // the most recent denial was only reported, not enforced
-
-	// The fields below are set only in an Answer. They reflect the current ACLs.
-	Allowed bool         // the action is allowed now
-	Denial  *acl.Binding // the ACL that denies it, if there is one
-	NoACL   bool         // no ACL can allow the action: it requires the cluster secret
-}
 
 // refusalKey is the key under which repeated refusals are merged.
 type refusalKey struct {
@@ -89,11 +73,11 @@ func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
 			t.byClient[who] = list.New()
 		}
 		a.Resource.Name = strings.Clone(a.Resource.Name)
-		e = t.byClient[who].PushBack(&Refusal{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Resource: a.Resource})
+		e = t.byClient[who].PushBack(&statsapi.Refusal{Principal: a.Principal, Host: a.Host, Operation: a.Operation, Resource: a.Resource})
 		t.byKey[refusalKey{a.Principal.WithoutGroups(), a.Host, a.Operation, a.Resource}] = e
 	}
 	t.byClient[who].MoveToBack(e)
-	f := e.Value.(*Refusal)
+	f := e.Value.(*statsapi.Refusal)
 	f.Principal = a.Principal // with the groups of the most recent login
 	f.API = a.API
 	f.Count = f.Count + 1
@@ -103,7 +87,7 @@ func (t *refusalLog) add(a acl.Action, dryRun bool, now time.Time) {
 
 func (t *refusalLog) removeLocked(who limit.Client, e *list.Element) {
 	own := t.byClient[who]
-	f := own.Remove(e).(*Refusal)
+	f := own.Remove(e).(*statsapi.Refusal)
 	delete(t.byKey, refusalKey{f.Principal.WithoutGroups(), f.Host, f.Operation, f.Resource})
 	t.places.Add(who, -1)
 	if own.Len() == 0 {
@@ -115,19 +99,19 @@ func (t *refusalLog) removeLocked(who limit.Client, e *list.Element) {
 func (t *refusalLog) sweepLocked(now time.Time) {
 	t.swept = now
 	for who, own := range t.byClient {
-		for e := own.Front(); e != nil && now.Sub(e.Value.(*Refusal).Last) > refusalLifetime; e = own.Front() {
+		for e := own.Front(); e != nil && now.Sub(e.Value.(*statsapi.Refusal).Last) > refusalLifetime; e = own.Front() {
 			t.removeLocked(who, e)
 		}
 	}
 }
 
 // all returns copies of the refusals, in no order.
-func (t *refusalLog) all(now time.Time) (found []Refusal) {
+func (t *refusalLog) all(now time.Time) (found []statsapi.Refusal) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sweepLocked(now)
 	for _, e := range t.byKey {
-		found = append(found, *e.Value.(*Refusal))
+		found = append(found, *e.Value.(*statsapi.Refusal))
 	}
 	return found
 }

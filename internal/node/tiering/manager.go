@@ -51,7 +51,7 @@ type Manager struct {
 	untieredVersion atomic.Int64
 
 	cancel  context.CancelFunc
-	ctx     context.Context // of the background work, which reads start too
+	ctx     context.Context // of the downloads that reads start
 	running sync.WaitGroup
 
 	keyChanged chan struct{} // wakes the task that writes checkpoints; has room for one
@@ -110,8 +110,8 @@ func (m *Manager) Apply(_ *metadata.Delta, image *metadata.Image) {
 	}
 }
 
-// Start begins the background work, once the broker serves.
-func (m *Manager) Start() {
+// Run does the background work until ctx ends. The broker must be serving.
+func (m *Manager) Run(ctx context.Context) {
 	if m.opts.Store == nil {
 		return
 	}
@@ -120,39 +120,44 @@ func (m *Manager) Start() {
 	case <-m.keyChanged: // the first checkpoint follows anyway
 	default:
 	}
-	m.repeat("copy", s.TaskInterval, nil, m.CopyOnce)
-	m.repeat("copy of compacted topics", s.SnapshotInterval, nil, m.CopyWholeOnce)
-	m.repeat("checkpoint", s.CheckpointInterval, m.keyChanged, m.WriteMetadataSnapshot)
-	m.repeat("deletion", s.TaskInterval, nil, m.CollectGarbage)
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { m.repeat(ctx, "copy", s.TaskInterval, nil, m.CopyOnce) })
+	tasks.Go(func() { m.repeat(ctx, "copy of compacted topics", s.SnapshotInterval, nil, m.CopyWholeOnce) })
+	tasks.Go(func() { m.repeat(ctx, "checkpoint", s.CheckpointInterval, m.keyChanged, m.WriteMetadataSnapshot) })
+	tasks.Go(func() { m.repeat(ctx, "deletion", s.TaskInterval, nil, m.CollectGarbage) })
 }
 
-// Close ends the background work and waits for it. No read may be under way or follow.
+// Close ends the downloads that reads have started, and waits for them. Run must have returned, and no read may be under way or
+// follow.
 func (m *Manager) Close() {
 	m.cancel()
 	m.running.Wait()
 }
 
-// repeat calls step in the background until Close. It pauses for interval unless step has more to do. wake ends a pause, and may
-// be nil.
-func (m *Manager) repeat(task string, interval time.Duration, wake <-chan struct{}, step func(context.Context) (more bool, err error)) {
-	m.running.Go(func() {
-		for m.ctx.Err() == nil {
-			more, err := step(m.ctx)
-			m.report(task, err)
-			if more {
-				continue
-			}
-			pause := interval
-			if err != nil {
-				pause = min(interval, m.opts.Settings().TaskInterval)
-			}
-			select {
-			case <-m.ctx.Done():
-			case <-wake:
-			case <-time.After(pause):
-			}
+// repeat calls step until ctx ends. It pauses for interval unless step has more to do. wake ends a pause, and may be nil.
+func (m *Manager) repeat(ctx context.Context, task string, interval time.Duration, wake <-chan struct{},
+	step func(context.Context) (more bool, err error)) {
+	for {
+		more, err := step(ctx)
+		if ctx.Err() != nil {
+			return
 		}
-	})
+		m.report(task, err)
+		if more {
+			continue
+		}
+		pause := interval
+		if err != nil {
+			pause = min(interval, m.opts.Settings().TaskInterval)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-wake:
+		case <-time.After(pause):
+		}
+	}
 }
 
 // Failure is a task whose last run has failed.

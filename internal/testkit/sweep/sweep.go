@@ -5,12 +5,14 @@ import (
 	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // Request returns a request that names something in every field that can hold a name. The sweep tests send it for
 // every API, as principals with different rights.
 func Request(key, version int16, name string) kmsg.Request {
-	req := kmsg.RequestForKey(key)
+	req := protocol.RequestForKey(key)
 	req.SetVersion(version)
 	fillNames(reflect.ValueOf(req).Elem(), name)
 	switch r := req.(type) {

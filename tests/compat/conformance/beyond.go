@@ -64,6 +64,9 @@ func (g *generated) beyond(t *T) {
 		if i >= 10 {
 			key = pick(&maker{rand: random}, -1, math.MinInt16, math.MaxInt16, -key, int16(random.UintN(30000))+200)
 		}
+		if key == schema.AdminKey {
+			key++
+		}
 		ask(sprintf("no API, key %d", key), key, int16(random.IntN(5)))
 	}
 }

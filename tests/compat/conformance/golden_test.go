@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/protocol/schema"
 )
 
 // What once differed from Apache, made as small as it gets, is answered as Apache answered
@@ -58,7 +59,8 @@ func TestEveryAPIServedIsGenerated(t *testing.T) {
 		t.Fatal(err)
 	}
 	for key := range target.ranges {
-		if !slices.Contains(generatedKeys, key) && !slices.Contains(scriptedKeys, key) {
+		isAsked := slices.Contains(generatedKeys, key) || slices.Contains(scriptedKeys, key)
+		if !isAsked && key != schema.AdminKey { // Apache Kafka has nothing to compare that one with
 			t.Errorf("%s is not generated", lookup(key).Name)
 		}
 	}

@@ -36,7 +36,7 @@ type sweepCase struct {
 }
 
 func (s sweepCase) String() string {
-	return fmt.Sprintf("%s v%d %s %s: %s", s.key.Name(), s.version, s.script.variant, strings.Join(s.path, "."), s.limit)
+	return fmt.Sprintf("%s v%d %s %s: %s", protocol.APIName(int16(s.key)), s.version, s.script.variant, strings.Join(s.path, "."), s.limit)
 }
 
 // casesOf returns the cases of one version of an API. The first of each script is plain.
@@ -48,7 +48,7 @@ func casesOf(key kmsg.Key, version int16) (cases []sweepCase) {
 			}
 		}
 		add(nil, plain, fullClient, closeClient)
-		walkFields(reflect.TypeOf(key.Request()), nil, func(path []string, isList bool) {
+		walkFields(reflect.TypeOf(protocol.RequestForKey(int16(key))), nil, func(path []string, isList bool) {
 			switch {
 			case !isInVersion(key, version, path, isList):
 			case isList:

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -179,9 +181,12 @@ func scriptsOf(key kmsg.Key) []script {
 
 // request returns a request that a super user can send with success.
 func (c *conversation) request(key kmsg.Key, version int16) kmsg.Request {
-	req := key.Request()
+	req := protocol.RequestForKey(int16(key))
 	c.fill(reflect.ValueOf(req).Elem(), "")
 	req.SetVersion(version)
+	if call, ok := req.(*protocol.AdminRequest); ok { // TestMethodsWithLongStrings has the strings inside its JSON
+		*call = *sweep.MethodRequest(adminapi.RemoteSummaries.Info, sharedTopic)
+	}
 	c.adjustRecordsAndTopics(req)
 	c.adjustGroups(req)
 	c.adjustSecurity(req)

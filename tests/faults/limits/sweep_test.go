@@ -27,7 +27,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
@@ -147,7 +149,7 @@ func (b *target) send(conn net.Conn, what string, key kmsg.Key, version int16, f
 			return nil
 		}
 		body = body[4+schema.Lookup(int16(key)).ResponseHeaderVersion(version):]
-		resp := key.Response()
+		resp := protocol.RequestForKey(int16(key)).ResponseKind()
 		resp.SetVersion(version)
 		if _, err := schema.CheckResponse(int16(key), version, body); err != nil || resp.ReadFrom(body) != nil {
 			b.t.Fatalf("%s: the response is malformed: %v", what, err)
@@ -395,6 +397,22 @@ func TestLongGroupNameAndAppendedSetting(t *testing.T) {
 	b.describeAll()
 }
 
+func TestMethodsWithLongStrings(t *testing.T) {
+	b := startTarget(t)
+	for _, user := range []string{superUser, prefixUser} {
+		conn := b.connect(user)
+		for _, m := range adminapi.Methods() {
+			for _, name := range []string{lengthen(prefix), lengthen(prefix) + "a"} {
+				if firstError(reflect.ValueOf(b.must(conn, sweep.MethodRequest(m, name)))) == protocol.ErrUnknownServerError {
+					t.Errorf("%s as %s: UNKNOWN_SERVER_ERROR", m.Name, user)
+				}
+			}
+		}
+		conn.Close()
+	}
+	b.describeAll()
+}
+
 func TestSampleAtTheLimits(t *testing.T) {
 	if *seed == 0 {
 		*seed = rand.Uint64()
@@ -416,7 +434,7 @@ func TestAllAtTheLimits(t *testing.T) {
 			counts.cases.Load(), counts.succeeded.Load(), counts.refused.Load(), counts.closed.Load(), counts.describes.Load())
 	})
 	for _, key := range keys {
-		t.Run(key.Name(), func(t *testing.T) {
+		t.Run(protocol.APIName(int16(key)), func(t *testing.T) {
 			t.Parallel()
 			b := startTarget(t)
 			b.sweep(b.cases(key))

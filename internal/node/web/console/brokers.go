@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
 )
 
 const (
@@ -32,10 +32,10 @@ type brokersPage struct {
 
 type brokerRow struct {
 	brokerInfo
-	stats.Load        // counts only the topics that the user may see
-	Bytes      int64  // total size of the broker's replicas; -1 if unknown
-	Version    string // the broker's program version; empty if unknown
-	Listeners  []stats.Listener
+	statsapi.Load        // counts only the topics that the user may see
+	Bytes         int64  // total size of the broker's replicas; -1 if unknown
+	Version       string // the broker's program version; empty if unknown
+	Listeners     []statsapi.Listener
 }
 
 // quorum describes the metadata quorum: its leader and its voters.
@@ -55,13 +55,13 @@ func (v *pageRequest) brokersPage() error {
 	if err != nil {
 		return err
 	}
-	own, err := v.queryLocalStats(stats.Question{Census: true})
+	own, err := v.queryLocalStats(statsapi.Question{Census: true})
 	if err != nil {
 		return err
 	}
 	v.askIncidents(info) // finds the brokers that do not answer
 	p := &brokersPage{Cluster: info}
-	answers := v.queryStats(info, stats.Question{Broker: true, Size: true})
+	answers := v.queryStats(info, statsapi.Question{Broker: true, Size: true})
 	for _, b := range info.Brokers {
 		row := brokerRow{brokerInfo: b, Bytes: -1}
 		if load := own.Census.Brokers[b.ID]; load != nil {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
 )
 
 // timeline says when the samples of a curve were taken. The age of a sample is its index in the curve.
@@ -36,7 +36,7 @@ type chart struct {
 	// SVG path data. Line and Area cover the complete samples, Gaps the others, and Least those of the others that are above zero.
 	Line, Area, Gaps, Least string
 
-	curve stats.Series
+	curve statsapi.Series
 	times timeline
 	text  func(int64) string
 }
@@ -44,7 +44,7 @@ type chart struct {
 const chartHeight = 100
 
 // chartOf draws a non-empty curve. The upper edge of the chart is the larger of the curve's maximum and the argument top.
-func chartOf(title string, c stats.Series, top int64, times timeline, text func(int64) string) chart {
+func chartOf(title string, c statsapi.Series, top int64, times timeline, text func(int64) string) chart {
 	peak, last := slices.Max(c), len(c)-1
 	out := chart{Title: title, Peak: text(peak), Span: spanText(time.Duration(len(c)) * times.step), Width: max(1, last), Height: chartHeight,
 		curve: c, times: times, text: text}

@@ -85,7 +85,8 @@ func sendRequest[R kmsg.Response](c *cluster, broker int32, req kmsg.Request) (n
 	}
 	resp, err := l.conn.Request(c.ctx, req)
 	if err != nil {
-		l.conn = nil // the next request opens a new connection
+		l.conn.Close() // it is still open if the broker lacks the API
+		l.conn = nil   // the next request opens a new connection
 		return none, fmt.Errorf("broker %d: %w", broker, err)
 	}
 	return resp.(R), nil

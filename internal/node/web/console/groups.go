@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
 )
 
 // groupsOnPage is the number of groups listed on one page. It is small because the page computes the lag of each group.
@@ -82,7 +82,7 @@ func (v *pageRequest) groupsPage() error {
 	// page, and their present lag sorts them.
 	if p.Sampled = p.Order.Column == "lag" && len(all) > groupsOnPage; p.Sampled {
 		sampled := map[string]int64{}
-		for _, g := range v.queryStats(info, stats.Question{Lags: stats.MaxLags}).groupLags() {
+		for _, g := range v.queryStats(info, statsapi.Question{Lags: statsapi.MaxLags}).groupLags() {
 			sampled[g.Group] = g.Lag
 		}
 		for i := range all {
@@ -226,7 +226,7 @@ func (v *pageRequest) showGroup(p *groupPage) error {
 	if err != nil {
 		return err
 	}
-	answers := v.queryStats(info, stats.Question{Group: p.ID})
+	answers := v.queryStats(info, statsapi.Question{Group: p.ID})
 	p.Charts, p.Incomplete, p.Live = answers.charts(), answers.incomplete(), v.r.Method == http.MethodGet
 	lags, times := answers.lagCurves(), answers.timeline()
 	for i := range p.Positions {

@@ -5,17 +5,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 )
 
 func TestChartsJoinTheBrokers(t *testing.T) {
 	if charts := (brokerStats{1: {Interval: time.Minute}}).charts(); charts != nil {
 		t.Errorf("charts before the first sample: %v", charts)
 	}
-	type curves = map[stats.Metric]stats.Series
+	type curves = map[statsapi.Metric]statsapi.Series
 	charts := brokerStats{
-		1: {Interval: time.Minute, Curves: curves{stats.BytesIn: {60 << 10, 0, 0, 0}, stats.UnderReplicated: {0, 7}, stats.RecordsIn: {1}}},
-		2: {Interval: 30 * time.Second, Curves: curves{stats.BytesIn: {60 << 10, 5, 0}, stats.UnderReplicated: {0, 0, 7}}},
+		1: {Interval: time.Minute, Curves: curves{statsapi.BytesIn: {60 << 10, 0, 0, 0}, statsapi.UnderReplicated: {0, 7}, statsapi.RecordsIn: {1}}},
+		2: {Interval: 30 * time.Second, Curves: curves{statsapi.BytesIn: {60 << 10, 5, 0}, statsapi.UnderReplicated: {0, 0, 7}}},
 	}.charts()
 	if c := charts[0]; c.Now != "2.0 KiB/s" || c.Span != "last 4 minutes" || c.Line != "M0 99L2 99L3 1" {
 		t.Errorf("%+v", c)
@@ -29,9 +29,9 @@ func TestChartsJoinTheBrokers(t *testing.T) {
 }
 
 func TestLostHistoryIsAGap(t *testing.T) {
-	answer := func(lag, live stats.Series) *stats.Answer {
-		return &stats.Answer{Interval: time.Minute, Newest: time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC), LiveBrokers: live,
-			Curves: map[stats.Metric]stats.Series{stats.Lag: lag}}
+	answer := func(lag, live statsapi.Series) *statsapi.Answer {
+		return &statsapi.Answer{Interval: time.Minute, Newest: time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC), LiveBrokers: live,
+			Curves: map[statsapi.Metric]statsapi.Series{statsapi.Lag: lag}}
 	}
 	for _, tt := range []struct {
 		name    string
@@ -39,11 +39,11 @@ func TestLostHistoryIsAGap(t *testing.T) {
 		samples string
 		line    string
 	}{
-		{"broker 2 has restarted", brokerStats{1: answer(stats.Series{0, 0, 0, 5}, stats.Series{2, 2, 2, 2}), 2: answer(stats.Series{1700, 1700}, stats.Series{2, 2})},
+		{"broker 2 has restarted", brokerStats{1: answer(statsapi.Series{0, 0, 0, 5}, statsapi.Series{2, 2, 2, 2}), 2: answer(statsapi.Series{1700, 1700}, statsapi.Series{2, 2})},
 			"11:57 UTC: at least 5|11:58 UTC: not known|11:59 UTC: 1700|12:00 UTC: 1700", "M2 1L3 1"},
-		{"broker 2 is down, and broker 1 has its groups", brokerStats{1: answer(stats.Series{1700, 1700, 0}, stats.Series{1, 1, 2})},
+		{"broker 2 is down, and broker 1 has its groups", brokerStats{1: answer(statsapi.Series{1700, 1700, 0}, statsapi.Series{1, 1, 2})},
 			"11:58 UTC: not known|11:59 UTC: 1700|12:00 UTC: 1700", "M1 1L2 1"},
-		{"broker 2 is new", brokerStats{1: answer(stats.Series{7, 7, 7}, stats.Series{2, 1, 1}), 2: answer(stats.Series{0}, stats.Series{2})},
+		{"broker 2 is new", brokerStats{1: answer(statsapi.Series{7, 7, 7}, statsapi.Series{2, 1, 1}), 2: answer(statsapi.Series{0}, statsapi.Series{2})},
 			"11:58 UTC: 7|11:59 UTC: 7|12:00 UTC: 7", "M0 1L2 1"},
 	} {
 		if c := tt.all.charts()[0]; c.Samples() != tt.samples || c.Line != tt.line {
@@ -53,10 +53,10 @@ func TestLostHistoryIsAGap(t *testing.T) {
 }
 
 func TestCertificateIsListedOnce(t *testing.T) {
-	listener := func(name, role string) stats.Listener {
-		return stats.Listener{Name: name, Certificates: []stats.Certificate{{Role: role, Subject: "CN=ca", NotAfter: time.Unix(9, 0)}}}
+	listener := func(name, role string) statsapi.Listener {
+		return statsapi.Listener{Name: name, Certificates: []statsapi.Certificate{{Role: role, Subject: "CN=ca", NotAfter: time.Unix(9, 0)}}}
 	}
-	both := &stats.Answer{Listeners: []stats.Listener{listener("B", "trusted"), listener("A", "chain")}}
+	both := &statsapi.Answer{Listeners: []statsapi.Listener{listener("B", "trusted"), listener("A", "chain")}}
 	found := brokerStats{1: both, 2: both}.certificates(time.Unix(0, 0))
 	if len(found) != 1 || fmt.Sprint(found[0].Brokers, found[0].Listeners, found[0].Roles) != "[1 2] [A B] [chain trusted]" {
 		t.Errorf("%+v", found)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
@@ -42,7 +43,7 @@ func (c *cluster) askIncidents(info *clusterInfo) (open []incident.Incident, ref
 		if !b.Away {
 			asking.Go(func() {
 				defer fault.Recover(&errs[i])
-				lists[i], errs[i] = incident.Ask(ctx, brokerRequestor{bounded, b.ID}, b.ID)
+				lists[i], errs[i] = adminapi.Incidents.All(ctx, brokerRequestor{bounded, b.ID}, adminapi.None{})
 			})
 		}
 	}
@@ -53,7 +54,7 @@ func (c *cluster) askIncidents(info *clusterInfo) (open []incident.Incident, ref
 		var code *kerr.Error
 		switch b := &info.Brokers[i]; {
 		case b.Away:
-		case errs[i] == nil:
+		case errs[i] == nil, errors.Is(errs[i], adminapi.ErrNotSupported):
 			answers[b.ID] = lists[i]
 		case errors.As(errs[i], &code):
 			refused = refused || code == kerr.ClusterAuthorizationFailed

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
 	"github.com/barnabas-broker/barnabas/protocol/fault"
@@ -22,7 +23,7 @@ const mirrorTopicsOnPage = 500
 
 // mirrorSection is one mirror on the page.
 type mirrorSection struct {
-	mirrorctl.Report
+	mirrorapi.Report
 	More int
 }
 
@@ -37,12 +38,12 @@ func (v *pageRequest) mirrorsPage() error {
 	defer cancel()
 	bounded := &cluster{ctx: ctx, options: v.cluster.options, who: v.cluster.who, conns: map[int32]*brokerConn{}}
 	defer bounded.close()
-	reports, errs := make([][]mirrorctl.Report, len(m.Brokers)), make([]error, len(m.Brokers))
+	reports, errs := make([][]mirrorapi.Report, len(m.Brokers)), make([]error, len(m.Brokers))
 	var asking sync.WaitGroup
 	for i, b := range m.Brokers {
 		asking.Go(func() {
 			defer fault.Recover(&errs[i])
-			reports[i], errs[i] = mirrorctl.Ask(ctx, brokerRequestor{bounded, b.NodeID}, b.NodeID)
+			reports[i], errs[i] = mirrorctl.Ask(ctx, brokerRequestor{bounded, b.NodeID})
 		})
 	}
 	asking.Wait()
@@ -53,8 +54,8 @@ func (v *pageRequest) mirrorsPage() error {
 		return err
 	}
 	var sections []mirrorSection
-	for _, r := range mirrorctl.Merge(slices.Concat(reports...)) {
-		slices.SortStableFunc(r.TopicStates, func(a, b mirrorctl.Topic) int {
+	for _, r := range mirrorapi.Merge(slices.Concat(reports...)) {
+		slices.SortStableFunc(r.TopicStates, func(a, b mirrorapi.Topic) int {
 			return cmp.Or(strings.Compare(b.Problem(), a.Problem()), cmp.Compare(b.Lag(), a.Lag()))
 		})
 		more := max(0, len(r.TopicStates)-mirrorTopicsOnPage)

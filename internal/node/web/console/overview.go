@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -29,8 +29,8 @@ type overviewPage struct {
 	Live       int
 	Topics     int
 	Partitions int
-	Groups     int              // -1: not known
-	Behind     []stats.GroupLag // the groups with the most lag in the last sample
+	Groups     int                 // -1: not known
+	Behind     []statsapi.GroupLag // the groups with the most lag in the last sample
 	Disks      []disk
 	Charts     []chart          // empty until the brokers have taken their first sample of the metrics
 	Incomplete bool             // some data is missing from the charts because a broker's metric history was full
@@ -75,7 +75,7 @@ func (v *pageRequest) overviewPage() error {
 	if groups, err := v.listGroups(info); err == nil {
 		o.Groups = len(groups)
 	}
-	answers := v.queryStats(info, stats.Question{Totals: true, Broker: true, Lags: groupsOnOverview})
+	answers := v.queryStats(info, statsapi.Question{Totals: true, Broker: true, Lags: groupsOnOverview})
 	o.Behind, _ = pageOf(answers.groupLags(), 0, groupsOnOverview)
 	o.Charts, o.Incomplete = answers.charts(), answers.incomplete()
 	slices.SortStableFunc(o.Troubles, func(a, b clusterProblem) int {
@@ -93,7 +93,7 @@ func (v *pageRequest) overviewPage() error {
 // findProblems adds the open incidents to o, and counts the brokers, topics and partitions. A user who may not see an incident
 // still gets its symptoms in the topics that the user may see.
 func (v *pageRequest) findProblems(o *overviewPage) error {
-	a, err := v.queryLocalStats(stats.Question{Census: true})
+	a, err := v.queryLocalStats(statsapi.Question{Census: true})
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (v *pageRequest) findProblems(o *overviewPage) error {
 	if refused {
 		o.Hidden = append(o.Hidden, *v.toDisplayedError(&deniedError{acl.DescribeConfigs, acl.Cluster()}))
 	}
-	tallyOf := func(c stats.ProblemCount) ops.PartitionTally {
+	tallyOf := func(c statsapi.ProblemCount) ops.PartitionTally {
 		return ops.TallyOf(c.Count, c.First.Topic, c.First.Partition)
 	}
 	seen := ops.Symptoms{NoQuorum: v.options.IsQuorumLost(), Leaderless: tallyOf(a.Census.Leaderless), Behind: tallyOf(a.Census.Behind)}

@@ -13,14 +13,15 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/brokertest"
-	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 )
 
 const fastHistory = "barnabas.console.history.interval.ms=200"
@@ -151,8 +152,8 @@ func TestKafkaClientCannotAskTheRecorder(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	resp, err := c.Request(ctx, &kmsg.EnvelopeRequest{RequestData: []byte(`{"Broker":true}`)})
-	if answer, _ := resp.(*kmsg.EnvelopeResponse); err != nil || protocol.ErrorCode(answer.ErrorCode) == protocol.None || len(answer.ResponseData) > 0 {
+	resp, err := adminapi.Statistics.Call(ctx, c, statsapi.Question{Broker: true})
+	if !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		t.Errorf("%+v, %v", resp, err)
 	}
 }

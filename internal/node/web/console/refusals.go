@@ -9,7 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 )
 
 const refusalsOnPage = 200
@@ -23,7 +23,7 @@ type refusalsPage struct {
 }
 
 type refusalRow struct {
-	stats.Refusal
+	statsapi.Refusal
 	Broker int32
 }
 
@@ -79,7 +79,7 @@ func (v *pageRequest) refusalsPage() error {
 		return err
 	}
 	p := &refusalsPage{Find: v.trimmedFormValue("find")}
-	find, answers := strings.ToLower(p.Find), v.queryStats(info, stats.Question{Refusals: true})
+	find, answers := strings.ToLower(p.Find), v.queryStats(info, statsapi.Question{Refusals: true})
 	for _, b := range info.Brokers {
 		if answers[b.ID] == nil {
 			p.Silent = append(p.Silent, b.ID)

@@ -6,11 +6,11 @@ import (
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/auth"
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 )
 
 func TestRefusedProducerIsOfferedWriteOnATopic(t *testing.T) {
-	row := refusalRow{Refusal: stats.Refusal{Principal: auth.User("shop"), Operation: acl.IdempotentWrite, Resource: acl.Cluster(), API: "InitProducerId"}}
+	row := refusalRow{Refusal: statsapi.Refusal{Principal: auth.User("shop"), Operation: acl.IdempotentWrite, Resource: acl.Cluster(), API: "InitProducerId"}}
 	r := row.Remedy()
 	if !strings.HasSuffix(r.Command, "--operation Write --topic TOPIC") || !strings.Contains(r.Link, "operation=Write") || !strings.Contains(r.Link, "type=Topic") {
 		t.Errorf("%+v", r)

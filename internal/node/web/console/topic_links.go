@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -29,7 +29,7 @@ func (v *pageRequest) addReaders(info *clusterInfo, p *topicPage, answers broker
 	for _, a := range answers {
 		ids = append(ids, a.Readers...)
 	}
-	p.SomeSilent = len(answers) < len(requestPerLiveBroker(info, &stats.Question{}))
+	p.SomeSilent = len(answers) < len(requestPerLiveBroker(info, &statsapi.Question{}))
 	if len(ids) == 0 {
 		return
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-broker/barnabas/acl"
-	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const (
-	topicsOnPage     = stats.MaxFound - 1
+	topicsOnPage     = statsapi.MaxFound - 1
 	partitionsOnPage = 200
 )
 
@@ -46,7 +46,7 @@ type topicsPage struct {
 }
 
 func (v *pageRequest) topicsPage() error {
-	order, err := v.readOrder("name", string(stats.ByPartitions), string(stats.ByReplicas), string(stats.ByRate), string(stats.BySize))
+	order, err := v.readOrder("name", string(statsapi.ByPartitions), string(statsapi.ByReplicas), string(statsapi.ByRate), string(statsapi.BySize))
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (v *pageRequest) topicsPage() error {
 		return err
 	}
 	p := &topicsPage{Find: v.trimmedFormValue("find"), Only: v.trimmedFormValue("only"), Order: order}
-	search := stats.Search{Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}
+	search := statsapi.Search{Part: p.Find, Trouble: p.Only == "trouble", Internal: p.Only == "internal"}
 	var names []string
 	if order.String() == "name" {
 		names, err = v.topicsByName(p, search)
@@ -81,10 +81,10 @@ func (v *pageRequest) topicsPage() error {
 }
 
 // topicsByName returns the topics of a page in the default order. Its cost does not grow with the number of topics.
-func (v *pageRequest) topicsByName(p *topicsPage, search stats.Search) ([]string, error) {
+func (v *pageRequest) topicsByName(p *topicsPage, search statsapi.Search) ([]string, error) {
 	search.From = v.trimmedFormValue("from")
 	p.Later = search.From != ""
-	own, err := v.queryLocalStats(stats.Question{Search: &search})
+	own, err := v.queryLocalStats(statsapi.Question{Search: &search})
 	if err != nil {
 		return nil, err
 	}
@@ -96,24 +96,24 @@ func (v *pageRequest) topicsByName(p *topicsPage, search stats.Search) ([]string
 }
 
 // topicsInOrder returns the topics of a page in any other order. It asks the brokers for one figure of each topic.
-func (v *pageRequest) topicsInOrder(p *topicsPage, search stats.Search, info *clusterInfo) ([]string, error) {
+func (v *pageRequest) topicsInOrder(p *topicsPage, search statsapi.Search, info *clusterInfo) ([]string, error) {
 	// Every topic has partitions and replicas, so this answer has all names.
-	by := stats.Measure(p.Order.Column)
-	search.Measure = stats.ByPartitions
-	if by == stats.ByReplicas {
+	by := statsapi.Measure(p.Order.Column)
+	search.Measure = statsapi.ByPartitions
+	if by == statsapi.ByReplicas {
 		search.Measure = by
 	}
-	own, err := v.queryLocalStats(stats.Question{Search: &search})
+	own, err := v.queryLocalStats(statsapi.Question{Search: &search})
 	if err != nil {
 		return nil, err
 	}
 	names, values := slices.Sorted(maps.Keys(own.Measures)), own.Measures
-	if len(names) == stats.MaxMeasured {
+	if len(names) == statsapi.MaxMeasured {
 		p.Notes = append(p.Notes, fmt.Sprintf("Only the first %s topics by name are sorted. Search for a part of a name.", numberText(len(names))))
 	}
-	if by == stats.ByRate || by == stats.BySize {
+	if by == statsapi.ByRate || by == statsapi.BySize {
 		search.Measure, values = by, map[string]int64{}
-		answers := v.queryStats(info, stats.Question{Search: &search})
+		answers := v.queryStats(info, statsapi.Question{Search: &search})
 		if local := answers[v.options.NodeID]; local != nil && local.Measures == nil {
 			return nil, &deniedError{acl.Describe, acl.Cluster()}
 		}
@@ -157,7 +157,7 @@ func (t *topicRow) add(part *kmsg.DescribeTopicPartitionsResponseTopic) {
 
 // fillRates sets each row's Rate to the topic's write rate in the most recent sample, summed over the brokers.
 func (v *pageRequest) fillRates(info *clusterInfo, rows []topicRow) {
-	var q stats.Question
+	var q statsapi.Question
 	for i := range rows {
 		q.Rates = append(q.Rates, rows[i].Name)
 	}
@@ -278,7 +278,7 @@ func (v *pageRequest) serveTopic() error {
 	if err != nil {
 		return err
 	}
-	answers := v.queryStats(info, stats.Question{Topic: t.name, Readers: t.name})
+	answers := v.queryStats(info, statsapi.Question{Topic: t.name, Readers: t.name})
 	p.Charts, p.Incomplete = answers.charts(), answers.incomplete()
 	if err = v.addSizes(info, p); err != nil {
 		p.Hidden = append(p.Hidden, *v.toDisplayedError(err))

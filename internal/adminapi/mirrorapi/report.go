@@ -1,56 +1,17 @@
-// Package mirrorctl is the operator's side of mirrors: what brokers report, and the steps of a promotion, a failover and a new copy.
-// It prints nothing.
-//
-// Each step can be repeated, and names the version of the topics' state on which it is based. So a command can be run again after an
-// interruption, and two commands cannot mix their steps.
-package mirrorctl
+// Package mirrorapi has the requests that control mirrors, and what brokers report of them.
+package mirrorapi
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
-
-// The steps that each broker carries out for the partitions that it leads, or the groups that it coordinates.
-const (
-	List         metadata.MirrorOp = "list"
-	Sync         metadata.MirrorOp = "sync"    // copies topics, settings and ACLs now; one broker is enough
-	Inspect      metadata.MirrorOp = "inspect" // lists open transactions
-	Compare      metadata.MirrorOp = "compare" // says why partitions cannot be promoted
-	Settle       metadata.MirrorOp = "settle"  // aborts open transactions, and says where the copied batches end
-	CopyOffsets  metadata.MirrorOp = "copy-offsets"
-	LowerOffsets metadata.MirrorOp = "lower-offsets"
-	PlanCuts     metadata.MirrorOp = "plan-cuts"
-	ApplyCuts    metadata.MirrorOp = "apply-cuts"
-)
-
-// Command is a step, or a change for the controller.
-type Command struct {
-	metadata.MirrorChange
-	Replace bool                     `json:"replace,omitempty"` // the mirror may exist
-	Reverse bool                     `json:"reverse,omitempty"` // writable topics with the source's ids become mirrors
-	InClear bool                     `json:"inClear,omitempty"` // encrypted ones too; see SaveOptions
-	Cuts    map[string]map[int32]Cut `json:"cuts,omitempty"`
-}
-
-// OnlyReads reports whether the command is a step that changes nothing.
-func (c *Command) OnlyReads() bool {
-	return c.Op == List || c.Op == Inspect || c.Op == Compare || c.Op == PlanCuts
-}
 
 // Report is the state of a mirror, as one broker or all of them see it.
 type Report struct {
@@ -138,11 +99,11 @@ func (t Topic) LagTime() (lag time.Duration) {
 
 // HasLag reports whether the lag of all partitions is known.
 func (t Topic) HasLag() bool {
-	return t.isComplete() && !slices.ContainsFunc(t.Led, func(p Partition) bool { return p.SourceEnd < 0 })
+	return t.IsComplete() && !slices.ContainsFunc(t.Led, func(p Partition) bool { return p.SourceEnd < 0 })
 }
 
-// isComplete reports whether exactly one leader has answered for each partition.
-func (t Topic) isComplete() bool {
+// IsComplete reports whether exactly one leader has answered for each partition.
+func (t Topic) IsComplete() bool {
 	for i, p := range t.Led {
 		if int(p.Partition) != i {
 			return false
@@ -152,10 +113,11 @@ func (t Topic) isComplete() bool {
 }
 
 // Problem says what is wrong with the topic, or returns "".
-func (t Topic) Problem() string { return cmp.Or(t.Reason, t.partitionProblem()) }
+func (t Topic) Problem() string { return cmp.Or(t.Reason, t.PartitionProblem()) }
 
-func (t Topic) partitionProblem() string {
-	if t.State != metadata.MirrorStopped && !t.isComplete() {
+// PartitionProblem says what is wrong with a partition of the topic, or returns "".
+func (t Topic) PartitionProblem() string {
+	if t.State != metadata.MirrorStopped && !t.IsComplete() {
 		return "a partition has no leader that answers"
 	}
 	for _, p := range t.Led {
@@ -164,6 +126,21 @@ func (t Topic) partitionProblem() string {
 		}
 	}
 	return ""
+}
+
+// In returns the topics that are in one of the states.
+func (r Report) In(states ...metadata.MirrorState) []Topic {
+	return slices.DeleteFunc(slices.Clone(r.TopicStates), func(t Topic) bool { return !slices.Contains(states, t.State) })
+}
+
+// FirstProblem returns the first problem of a partition, or nil.
+func (r Report) FirstProblem() error {
+	for _, t := range r.TopicStates {
+		if problem := t.PartitionProblem(); problem != "" {
+			return fmt.Errorf("%s: %s", t.Name, problem)
+		}
+	}
+	return nil
 }
 
 // Matches reports whether a name matches one of the patterns, and none of those that begin with "!".
@@ -178,27 +155,6 @@ func Matches(patterns []string, name string) (matches bool) {
 		}
 	}
 	return matches
-}
-
-// Ask asks a broker for its view of all mirrors. It needs DescribeConfigs on the cluster, and shows the topics and groups on which the
-// client has that right too.
-func Ask(ctx context.Context, broker kmsg.Requestor, id int32) (all []Report, err error) {
-	req := &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: []string{metadata.MirrorStatusName}}}}
-	resp, err := req.RequestWith(ctx, broker)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range resp.Resources {
-		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
-			return nil, err
-		}
-		if document := protocol.JoinDocument(metadata.MirrorStatusName, r.Configs); document != "" {
-			err := json.Unmarshal([]byte(document), &all)
-			return all, err
-		}
-	}
-	return nil, errors.New("the broker does not have the mirrors of Barnabas")
 }
 
 // Merge makes one report for each mirror from those of several brokers.

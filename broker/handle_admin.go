@@ -1,0 +1,120 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/broker/audit"
+	"github.com/barnabas-broker/barnabas/broker/drift"
+	"github.com/barnabas-broker/barnabas/broker/network"
+	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// Methods returns the handlers of BarnabasAdmin. The parts around the broker add theirs between Open and Start.
+func (b *Broker) Methods() *adminapi.Mux { return &b.methods }
+
+// registerMethods adds the methods that the broker answers itself.
+func (b *Broker) registerMethods() {
+	adminapi.Handle(&b.methods, adminapi.HiddenSettings, withoutRequest(func() []adminapi.Setting { return drift.Hidden(b.Config()) }))
+	adminapi.Handle(&b.methods, adminapi.TenantBytes, withoutRequest(b.tenants.LedBytes))
+	adminapi.HandlePaged(&b.methods, adminapi.UnusedACLs, withoutRequest(b.UnusedACLs))
+	adminapi.HandlePaged(&b.methods, adminapi.Passwords, withoutRequest(b.security.PasswordFacts))
+}
+
+func withoutRequest[Out any](answer func() Out) adminapi.Handler[adminapi.None, Out] {
+	return func(context.Context, adminapi.Filter, adminapi.None) (Out, error) { return answer(), nil }
+}
+
+// rightsOfMethods returns every right that a method may check. The [adminapi.Mux] keeps each method to its own.
+func rightsOfMethods() (rights []request.Right) {
+	add := func(op acl.Operation, resource acl.ResourceType) {
+		if right := newRight(op, resource); op != 0 && !slices.Contains(rights, right) {
+			rights = append(rights, right)
+		}
+	}
+	for _, m := range adminapi.Methods() {
+		for _, op := range m.OnCluster {
+			add(op, acl.ClusterResource)
+		}
+		add(m.OnTopics, acl.TopicResource)
+		for _, f := range m.Filters {
+			add(f.Operation, f.Resource)
+		}
+	}
+	return rights
+}
+
+// handleAdmin, key 20000, v0: a method of package adminapi, whose table has the rights that it needs.
+func (h *handlers) handleAdmin(r *network.Request) {
+	req, caller := r.Msg.(*protocol.AdminRequest), &methodCaller{h: h, r: r}
+	resp, err := h.methods.Serve(request.OnBehalfOf(r.Context(), r), caller, req)
+	if caller.auditErr != nil {
+		r.HangUp(caller.auditErr)
+		return
+	}
+	if err != nil {
+		resp = new(protocol.AdminResponse)
+		resp.ErrorCode, resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
+	}
+	if request.CodeOf(err) == protocol.ErrUnknownServerError {
+		h.Logger.Warn("a method of BarnabasAdmin has failed", "method", req.Method, "err", err)
+	}
+	r.Charge(len(resp.Body))
+	r.Reply(resp)
+}
+
+// methodCaller is the client of a request, as an [adminapi.Caller].
+type methodCaller struct {
+	h        *handlers
+	r        *network.Request
+	auditErr error // why a change could not be recorded beforehand
+}
+
+// Authorize implements [adminapi.Caller].
+func (c *methodCaller) Authorize(op acl.Operation, resource acl.Resource) bool {
+	return c.h.Authorize(c.r, op, resource)
+}
+
+// MayQuietly implements [adminapi.Caller].
+func (c *methodCaller) MayQuietly(op acl.Operation, resource acl.Resource) bool {
+	return c.h.Decide(c.r, op, resource).Allowed
+}
+
+// IsConsole implements [adminapi.Caller].
+func (c *methodCaller) IsConsole() bool { return c.r.Session.IsRepresented() }
+
+// Audit implements [adminapi.Caller]. Of an error it records only the code, because the text may quote the request.
+func (c *methodCaller) Audit(changes []adminapi.Change, act func() error) error {
+	if !c.h.Audit.Enabled() {
+		return act()
+	}
+	event := func(outcome audit.Outcome) audit.Event {
+		e := request.Event(c.r, audit.Administration, outcome)
+		for _, change := range changes {
+			e.Changes = append(e.Changes, audit.Change{Resource: change.Resource, What: change.What})
+		}
+		return e
+	}
+	if c.h.Audit.FailClosed() {
+		if c.auditErr = c.h.Audit.Record(event(audit.Begun)); c.auditErr != nil {
+			return c.auditErr
+		}
+	}
+	err := act()
+	e := event(audit.Succeeded)
+	if err != nil {
+		e.Outcome, e.Reason = audit.Failed, request.CodeOf(err).Error()
+	}
+	c.h.Audit.RecordAsync(e)
+	return err
+}
+
+// Request implements [kmsg.Requestor]. It calls a method of this broker with the rights of the client.
+func (c *methodCaller) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return c.h.methods.Serve(ctx, c, req.(*protocol.AdminRequest))
+}

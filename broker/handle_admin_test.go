@@ -1,0 +1,120 @@
+package broker_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+func callMethod(t *testing.T, b *brokertest.Broker, m *adminapi.Info, name string) *protocol.AdminResponse {
+	t.Helper()
+	return sweepCall(t, b, sweep.MethodRequest(m, name)).(*protocol.AdminResponse)
+}
+
+func isRefusal(resp *protocol.AdminResponse) bool {
+	code := protocol.ErrorCode(resp.ErrorCode)
+	return (code == protocol.ErrClusterAuthorizationFailed || code == protocol.ErrTopicAuthorizationFailed) && len(resp.Body) == 0
+}
+
+// checkMethodIsRefused also checks that the call has no effect, and does not tell whether a name exists.
+func checkMethodIsRefused(t *testing.T, b *brokertest.Broker, m *adminapi.Info, lacking string) {
+	t.Helper()
+	store := inspect.Store(b)
+	before := store.Image().Version()
+	hidden, missing := callMethod(t, b, m, hiddenName), callMethod(t, b, m, missingName)
+	if !isRefusal(hidden) || !bytes.Equal(hidden.AppendTo(nil), missing.AppendTo(nil)) {
+		t.Errorf("%s without %s: %+v; for a missing name: %+v", m.Name, lacking, hidden, missing)
+	}
+	if after := store.Image().Version(); after != before {
+		t.Errorf("%s without %s: the metadata went from version %d to %d", m.Name, lacking, before, after)
+	}
+}
+
+func TestEachMethodNeedsEachOfItsRights(t *testing.T) {
+	b := brokertest.Start(t, authorizerOption)
+	store := inspect.Store(b)
+	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}}})
+	if err != nil || made[0].Err != nil {
+		t.Fatal(err, made)
+	}
+	for _, m := range adminapi.Methods() {
+		checkMethodIsRefused(t, b, m, "any right")
+	}
+
+	// With all rights, each method has a handler. Only the console's is still refused.
+	names := map[acl.ResourceType]string{acl.ClusterResource: acl.Cluster().Name, acl.TopicResource: "*"}
+	for kind, name := range names {
+		allowAnonymous(t, store, kind, name, acl.All)
+	}
+	for _, m := range adminapi.Methods() {
+		resp := callMethod(t, b, m, hiddenName)
+		if isRefusal(resp) != m.ConsoleOnly || protocol.ErrorCode(resp.ErrorCode) == protocol.ErrUnsupportedEndpointType {
+			t.Errorf("%s with all rights: %+v", m.Name, resp)
+		}
+	}
+
+	// A denial of one right is enough.
+	needing := map[adminapi.Right][]*adminapi.Info{}
+	for _, m := range adminapi.Methods() {
+		add := func(right adminapi.Right) { needing[right] = append(needing[right], m) }
+		for _, op := range m.OnCluster {
+			add(adminapi.Right{Operation: op, Resource: acl.ClusterResource})
+		}
+		if m.OnTopics != 0 {
+			add(adminapi.Right{Operation: m.OnTopics, Resource: acl.TopicResource})
+		}
+	}
+	for right, methods := range needing {
+		b := brokertest.Start(t, authorizerOption)
+		for kind, name := range names {
+			allowAnonymous(t, inspect.Store(b), kind, name, acl.All)
+		}
+		denial := metadata.ACL{ResourceType: right.Resource, ResourceName: names[right.Resource], PatternType: acl.Literal,
+			Principal: "User:ANONYMOUS", Host: "*", Operation: right.Operation, Permission: acl.Deny}
+		if errs, err := inspect.Store(b).CreateACLs(t.Context(), []metadata.ACL{denial}); err != nil || errs[0] != nil {
+			t.Fatal(err, errs)
+		}
+		for _, m := range methods {
+			checkMethodIsRefused(t, b, m, fmt.Sprint(right))
+		}
+		b.Stop()
+	}
+}
+
+func TestAuditedMethodsAreRecordedBeforeAndAfter(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.log")
+	b := brokertest.Start(t, "barnabas.audit.log.file="+path, "barnabas.audit.fail.closed=true")
+	for _, m := range adminapi.Methods() {
+		callMethod(t, b, m, missingName)
+	}
+	b.Stop()
+	written, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range adminapi.Methods() {
+		events, want := 0, 0
+		for line := range strings.Lines(string(written)) {
+			if strings.Contains(line, `"what":"`+m.Name+` `) || strings.Contains(line, `"what":"`+m.Name+`"`) {
+				events++
+			}
+		}
+		if m.Audited {
+			want = 2
+		}
+		if events != want {
+			t.Errorf("%s has %d events, want %d", m.Name, events, want)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package adminapi
+
+import (
+	"reflect"
+
+	"github.com/barnabas-broker/barnabas/acl"
+)
+
+// Limits of a call.
+const (
+	// MaxRequestBytes bounds the JSON of a request, unless its method has a limit of its own.
+	MaxRequestBytes = 256 << 10
+	// MaxTopics is how many topics a request may name if its method needs a right on each.
+	MaxTopics = 500
+	// PageBytes is the size at which a page ends. The item that reaches it is the last one of the page.
+	PageBytes = 1 << 20
+	// maxAnswerBytes bounds the JSON that a client decodes.
+	maxAnswerBytes = 64 << 20
+)
+
+// Right is an operation on a type of resource.
+type Right struct {
+	Operation acl.Operation
+	Resource  acl.ResourceType
+}
+
+// Info is a row of the table without its Go types. It never changes.
+type Info struct {
+	Name string
+	Doc  string // what the method does, for the reference
+
+	// A caller needs all that these three fields ask for. A method that asks for nothing is refused to all callers.
+	OnCluster   []acl.Operation
+	OnTopics    acl.Operation // on each topic that the request names; 0 for none
+	ConsoleOnly bool          // the connection must be one that a broker has opened for a user of its HTTP listeners
+
+	// Filters lists the rights by which the handler leaves names out of its answer. A check for any other right is denied.
+	Filters []Right
+	// MaxBytes replaces MaxRequestBytes if it is not 0. Only callers with the rights of OnCluster get their JSON decoded.
+	MaxBytes int
+
+	// These follow from the rest of the row.
+	In, Out reflect.Type // of a paged method, Out is the type of an item
+	Paged   bool
+	Audited bool
+}
+
+// Change is what the audit log records of a request.
+type Change struct{ Resource, What string }
+
+// None is the request or the answer of a method that has none.
+type None struct{}
+
+// Method is a method whose answer comes in one piece.
+type Method[In, Out any] struct {
+	*Info
+	// audit returns what a request asks for, without its secrets. It is nil if the method is not audited.
+	audit func(In) []Change
+}
+
+// Paged is a method whose answer is a list that grows with the cluster. The broker runs the handler once for each page, so
+// the handler must have no effect that may not be repeated.
+type Paged[In, Item any] struct {
+	method Method[In, Item]
+	// key orders the items. A page begins after the key of the last item of the page before.
+	key func(Item) string
+}
+
+// topicNamer is the request of a method with Info.OnTopics.
+type topicNamer interface{ namedTopics() []string }
+
+func newMethod[In, Out any](info Info, audit func(In) []Change) Method[In, Out] {
+	info.In, info.Out = reflect.TypeFor[In](), reflect.TypeFor[Out]()
+	info.Audited = audit != nil
+	return Method[In, Out]{&info, audit}
+}
+
+func newPaged[In, Item any](info Info, audit func(In) []Change, key func(Item) string) Paged[In, Item] {
+	info.Paged = true
+	return Paged[In, Item]{newMethod[In, Item](info, audit), key}
+}
+
+// Info returns the method's row.
+func (p Paged[In, Item]) Info() *Info { return p.method.Info }

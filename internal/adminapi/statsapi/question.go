@@ -1,0 +1,96 @@
+// Package statsapi has the questions that the console asks a broker, and their answers. Package stats records what they
+// show, and describes the rights that each part needs.
+package statsapi
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// MaxPartitions is the maximum number of partitions whose lag an Answer reports for a group. The partitions with the
+// highest lag are chosen.
+const MaxPartitions = 200
+
+// Question selects the parts of an Answer to return. The comment on each field names the Answer fields that it selects.
+// Questions and answers are sent between brokers as JSON.
+type Question struct {
+	Broker   bool     `json:",omitempty"` // Version and Listeners
+	Size     bool     `json:",omitempty"` // Bytes
+	Refusals bool     `json:",omitempty"`
+	Totals   bool     `json:",omitempty"` // Curves of all topics and groups together
+	Topic    string   `json:",omitempty"` // Curves of this topic
+	Group    string   `json:",omitempty"` // Curves and Partitions of this group
+	Rates    []string `json:",omitempty"` // Rates of these topics
+	Census   bool     `json:",omitempty"`
+	Search   *Search  `json:",omitempty"` // Found, or Measures if Search.Measure is set
+	Readers  string   `json:",omitempty"` // Readers of this topic
+	Lags     int      `json:",omitempty"` // Lags of at most this many groups
+}
+
+// Answer is what one broker has recorded, limited to what the requesting user may see.
+type Answer struct {
+	Version   string
+	Listeners []Listener
+	Bytes     int64 // total size of the broker's replicas; -1 if not requested or not permitted
+	Refusals  []Refusal
+	Census    *TopicCounts
+	Found     []string // names of the topics that Question.Search found
+	// Measures has the figure that Search.Measure names, by topic. Topics whose figure is zero are left out. It is nil if the
+	// user may not see the figure.
+	Measures map[string]int64
+	Readers  []string   // groups with a committed offset in the topic, sorted; at most MaxReaders
+	Lags     []GroupLag // the groups with the most lag in the last sample, highest first
+
+	Interval time.Duration // time between two consecutive samples of a curve
+	Newest   time.Time     // when the last sample was taken
+	Curves   map[Metric]Series
+	// LiveBrokers is the number of unfenced brokers at each sample. If fewer brokers still have that sample, a sum of their
+	// curves lacks a part.
+	LiveBrokers Series
+	Partitions  []PartitionLag   // omits partitions that have had no lag
+	Rates       map[string]int64 // RecordsIn of the last sample, by topic; nil before the first sample
+	// Incomplete is set if the history was too full to record some time series. A missing series then does not imply that
+	// its values were zero.
+	Incomplete bool
+}
+
+// Listener is the state of a listener.
+type Listener struct {
+	Name         string
+	Connections  int
+	Certificates []Certificate
+}
+
+// Certificate is a certificate that a listener presents or trusts.
+type Certificate struct {
+	Role     string // "key" (the listener's own certificate), "chain" or "trusted"
+	Subject  string
+	NotAfter time.Time
+}
+
+// PartitionLag is the lag of a group in one partition.
+type PartitionLag struct {
+	protocol.TopicPartition
+	Curve Series
+}
+
+// Refusal is an action that a client has been denied, once or repeatedly.
+type Refusal struct {
+	Principal auth.Principal
+	Host      netip.Addr
+	Operation acl.Operation
+	Resource  acl.Resource
+	API       string // API of the most recent denied request
+	Count     int64
+	Last      time.Time
+	DryRun    bool // the most recent denial was only reported, not enforced
+
+	// The fields below are set only in an Answer. They reflect the current ACLs.
+	Allowed bool         // the action is allowed now
+	Denial  *acl.Binding // the ACL that denies it, if there is one
+	NoACL   bool         // no ACL can allow the action: it requires the cluster secret
+}

@@ -1,0 +1,172 @@
+package adminapi
+
+import (
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// Methods returns the rows of all methods. A [Mux] takes no other.
+func Methods() []*Info {
+	return []*Info{
+		Incidents.Info(), CheckNextStart.Info, Statistics.Info, HiddenSettings.Info, TenantBytes.Info, RemoteSummaries.Info,
+		SecurityFacts.Info, UnusedACLs.Info(), Passwords.Info(),
+		KeyStatus.Info, RotateOperatorKey.Info, RotateTopicKey.Info,
+		MirrorStatus.Info(), MirrorTopicStates.Info, CheckMirror.Info(), PutMirror.Info, DeleteMirror.Info, PauseMirror.Info,
+		ResumeMirror.Info, ThrottleMirror.Info, CloseMirror.Info, ListMirror.Info(), SyncMirror.Info(),
+		InspectMirror.Info, CompareMirror.Info, PlanMirrorCuts.Info, SettleMirror.Info, ApplyMirrorCuts.Info,
+		CopyMirrorOffsets.Info, LowerMirrorOffsets.Info,
+		FailMirrorTopics.Info, RestartMirrorTopics.Info, DropMirrorTopics.Info, PromoteMirrorTopics.Info,
+		FailOverMirrorTopics.Info, OpenMirrorTopics.Info,
+	}
+}
+
+func all(operations ...acl.Operation) []acl.Operation { return operations }
+
+// byDescribeConfigs leaves out the topics and groups on which the caller lacks DescribeConfigs.
+var byDescribeConfigs = []Right{{acl.DescribeConfigs, acl.TopicResource}, {acl.DescribeConfigs, acl.GroupResource}}
+
+// The state of a broker.
+var (
+	Incidents = newPaged[None](Info{
+		Name: "incidents.list", Doc: "the broker's open incidents",
+		OnCluster: all(acl.DescribeConfigs), Filters: byDescribeConfigs,
+	}, nil, func(i incident.Incident) string { return i.Key })
+
+	CheckNextStart = newMethod[None, None](Info{
+		Name: "incidents.check-start", Doc: "checks now whether the node could start again, which runs its key command",
+		OnCluster: all(acl.DescribeConfigs),
+	}, nil)
+
+	Statistics = newMethod[statsapi.Question, *statsapi.Answer](Info{
+		Name: "statistics.query", Doc: "the charts, refusals and lists of the console, each of a bounded length",
+		ConsoleOnly: true,
+		Filters: []Right{
+			{acl.Describe, acl.ClusterResource}, {acl.Describe, acl.TopicResource}, {acl.Describe, acl.GroupResource},
+			{acl.Describe, acl.TransactionalIDResource}, {acl.Describe, acl.DelegationTokenResource},
+			{acl.Describe, acl.UserResource},
+		},
+	}, nil)
+
+	HiddenSettings = newMethod[None, []Setting](Info{
+		Name: "settings.hidden", Doc: "the settings that brokers compare, and whose values DescribeConfigs hides",
+		OnCluster: all(acl.DescribeConfigs, acl.ClusterAction),
+	}, nil)
+
+	TenantBytes = newMethod[None, map[string]int64](Info{
+		Name: "tenants.stored-bytes", Doc: "the stored bytes of the partitions that the broker leads, by the prefix of a tenant",
+		OnCluster: all(acl.DescribeConfigs),
+	}, nil)
+
+	RemoteSummaries = newMethod[Topics, map[string]*metadata.RemoteSummary](Info{
+		Name: "remote.summaries", Doc: "what the object store has of tiered topics",
+		OnTopics: acl.DescribeConfigs,
+	}, nil)
+)
+
+// The security report. Its facts name ACLs and users, so they also need Describe.
+var (
+	SecurityFacts = newMethod[None, *facts.Broker](Info{
+		Name: "security.facts", Doc: "the broker's listeners, certificates, authorizer and weak settings",
+		OnCluster: all(acl.DescribeConfigs, acl.Describe),
+	}, nil)
+
+	UnusedACLs = newPaged[None](Info{
+		Name: "security.unused-acls", Doc: "the ACLs that have decided no request since the broker's start",
+		OnCluster: all(acl.DescribeConfigs, acl.Describe),
+	}, nil, (*acl.Binding).String)
+
+	Passwords = newPaged[None](Info{
+		Name: "security.passwords", Doc: "the users that have a password, and when it was set",
+		OnCluster: all(acl.DescribeConfigs, acl.Describe),
+	}, nil, func(p facts.Password) string { return p.User })
+)
+
+// Encryption at rest. All three need Alter on the cluster: the status makes every node run its key command, and the keys of
+// all topics must fit into the one entry that replaces the operator's key.
+var (
+	KeyStatus = newMethod[None, metadata.KeyStatus](Info{
+		Name: "key.status", Doc: "the operator's key in use, and the keys that each node has",
+		OnCluster: all(acl.DescribeConfigs, acl.Alter),
+	}, nil)
+
+	RotateOperatorKey = newMethod[OperatorKeyRotation, None](Info{
+		Name: "key.rotate", Doc: "moves the cluster to another operator's key",
+		OnCluster: all(acl.AlterConfigs, acl.Alter),
+	}, OperatorKeyRotation.changes)
+
+	RotateTopicKey = newMethod[TopicKeyRotation, None](Info{
+		Name: "key.rotate-topic", Doc: "gives a topic a new key",
+		OnCluster: all(acl.Alter), OnTopics: acl.AlterConfigs,
+	}, TopicKeyRotation.changes)
+)
+
+// mirrorRow returns the row of a command of `barnabas mirror`. A mirror makes brokers connect to any address, and creates
+// topics, offsets and ACLs. So it needs Alter on the cluster, with which a principal can grant itself every right. A request
+// can have an offset for each partition of the mirror.
+func mirrorRow(name, doc string) Info {
+	return Info{Name: "mirror." + name, Doc: doc, OnCluster: all(acl.AlterConfigs, acl.Alter), MaxBytes: 16 << 20}
+}
+
+func mirrorChange(name, doc string) Method[mirrorapi.Name, None] {
+	return newMethod[mirrorapi.Name, None](mirrorRow(name, doc), auditMirrorName)
+}
+
+func mirrorTopicChange(name, doc string) Method[mirrorapi.Topics, None] {
+	return newMethod[mirrorapi.Topics, None](mirrorRow(name, doc), auditMirrorTopics)
+}
+
+func mirrorStep(name, doc string, audit func(mirrorapi.Topics) []Change) Method[mirrorapi.Topics, mirrorapi.Report] {
+	return newMethod[mirrorapi.Topics, mirrorapi.Report](mirrorRow(name, doc), audit)
+}
+
+// Whole mirrors. Any broker can answer, except that the first and ListMirror have only the partitions that it leads.
+var (
+	MirrorStatus = newPaged[None](Info{
+		Name: "mirror.status", Doc: "the broker's view of all mirrors",
+		OnCluster: all(acl.DescribeConfigs), Filters: byDescribeConfigs,
+	}, nil, mirrorapi.Part.Key)
+
+	MirrorTopicStates = newMethod[Topics, map[string]mirrorapi.TopicState](Info{
+		Name: "mirror.topic-states", Doc: "tells another site whether this one has taken topics over",
+		OnTopics: acl.DescribeConfigs,
+	}, nil)
+
+	CheckMirror = newPaged(mirrorRow("check", "asks the source what a mirror would copy"), auditMirrorDefinition, mirrorapi.Part.Key)
+	PutMirror   = newMethod[mirrorapi.Definition, None](mirrorRow("put", "creates or replaces a mirror"), auditMirrorDefinition)
+
+	DeleteMirror   = mirrorChange("delete", "deletes a mirror")
+	PauseMirror    = mirrorChange("pause", "pauses a mirror")
+	ResumeMirror   = mirrorChange("resume", "resumes a mirror")
+	CloseMirror    = mirrorChange("close", "makes a mirror take no new topics")
+	ThrottleMirror = newMethod[mirrorapi.Rate, None](mirrorRow("throttle", "limits the rate of a mirror"), auditMirrorRate)
+
+	ListMirror = newPaged[mirrorapi.Name](mirrorRow("list", "the broker's view of one mirror, with all names"), nil, mirrorapi.Part.Key)
+	SyncMirror = newPaged(mirrorRow("sync", "copies topics, settings and ACLs now, and lists the topics that it skips"),
+		auditMirrorName, mirrorapi.Part.Key)
+)
+
+// The steps that each broker carries out for the partitions that it leads, or the groups that it coordinates. An answer has
+// only the topics that the request names.
+var (
+	InspectMirror      = mirrorStep("inspect", "lists open transactions", nil)
+	CompareMirror      = mirrorStep("compare", "says why partitions cannot be promoted", nil)
+	PlanMirrorCuts     = mirrorStep("plan-cuts", "says what partitions must give up to follow the source again", nil)
+	SettleMirror       = mirrorStep("settle", "aborts open transactions, and says where the copied batches end", auditMirrorTopics)
+	CopyMirrorOffsets  = mirrorStep("copy-offsets", "copies the offsets of groups now, and lowers them", auditMirrorTopics)
+	LowerMirrorOffsets = mirrorStep("lower-offsets", "lowers committed offsets that lie beyond the copied batches", auditMirrorTopics)
+	ApplyMirrorCuts    = newMethod[mirrorapi.Cuts, mirrorapi.Report](mirrorRow("apply-cuts", "truncates failed topics"), auditMirrorCuts)
+)
+
+// The changes of the state of mirror topics; see [metadata.MirrorState].
+var (
+	FailMirrorTopics     = mirrorTopicChange("fail", "stops the copying of topics")
+	RestartMirrorTopics  = mirrorTopicChange("restart", "makes failed topics copy again")
+	DropMirrorTopics     = mirrorTopicChange("drop", "deletes failed topics, so that they are copied anew")
+	PromoteMirrorTopics  = mirrorTopicChange("promote", "begins the promotion of topics")
+	FailOverMirrorTopics = mirrorTopicChange("failover", "begins the failover of topics")
+	OpenMirrorTopics     = mirrorTopicChange("open", "makes stopping topics writable")
+)

@@ -1,0 +1,23 @@
+package cli_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+)
+
+func TestCommandsThatNeedAMethodSaySoToApacheKafka(t *testing.T) {
+	o := newOperator(t, []*brokertest.Broker{brokertest.Start(t, "as=3.9")})
+	for line, code := range map[string]int{
+		"key status": 1, "key rotate": 1, "key rotate --topic t -x": 1, "security report": 4,
+		"mirror describe": 1, "mirror create m t --from 127.0.0.1:1 -x": 1, "mirror pause m": 1, "mirror resume m": 1,
+		"mirror delete m": 1, "mirror throttle m 1MB": 1, "mirror promote m": 1, "mirror failover m": 1, "mirror recopy m": 1,
+	} {
+		if out := o.run(code, strings.Fields(line)...); !strings.Contains(out, adminapi.ErrNotSupported.Error()) {
+			t.Errorf("%s:\n%s", line, out)
+		}
+	}
+	o.run(0, "cluster", "status") // it does without the incidents
+}

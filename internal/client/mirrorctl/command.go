@@ -1,0 +1,140 @@
+// Package mirrorctl is the operator's side of mirrors: their commands, and the steps of a promotion, a failover and a new copy.
+// It prints nothing.
+//
+// Each step can be repeated, and names the version of the topics' state on which it is based. So a command can be run again after an
+// interruption, and two commands cannot mix their steps.
+package mirrorctl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// The steps that each broker carries out for the partitions that it leads, or the groups that it coordinates.
+const (
+	List         metadata.MirrorOp = "list"
+	Sync         metadata.MirrorOp = "sync"    // copies topics, settings and ACLs now; one broker is enough
+	Inspect      metadata.MirrorOp = "inspect" // lists open transactions
+	Compare      metadata.MirrorOp = "compare" // says why partitions cannot be promoted
+	Settle       metadata.MirrorOp = "settle"  // aborts open transactions, and says where the copied batches end
+	CopyOffsets  metadata.MirrorOp = "copy-offsets"
+	LowerOffsets metadata.MirrorOp = "lower-offsets"
+	PlanCuts     metadata.MirrorOp = "plan-cuts"
+	ApplyCuts    metadata.MirrorOp = "apply-cuts"
+)
+
+// Command is a step, or a change for the controller.
+type Command struct {
+	metadata.MirrorChange
+	Replace bool // the mirror may exist
+	Reverse bool // writable topics with the source's ids become mirrors
+	InClear bool // encrypted ones too; see SaveOptions
+	Cuts    map[string]map[int32]mirrorapi.Cut
+}
+
+// The methods of the commands, by the type of their requests. They never change. The other commands have types of their own.
+var (
+	MirrorChanges = map[metadata.MirrorOp]adminapi.Method[mirrorapi.Name, adminapi.None]{
+		metadata.DeleteMirror: adminapi.DeleteMirror,
+		metadata.PauseMirror:  adminapi.PauseMirror,
+		metadata.ResumeMirror: adminapi.ResumeMirror,
+		metadata.CloseMirror:  adminapi.CloseMirror,
+	}
+	TopicChanges = map[metadata.MirrorOp]adminapi.Method[mirrorapi.Topics, adminapi.None]{
+		metadata.FailTopics:     adminapi.FailMirrorTopics,
+		metadata.RestartTopics:  adminapi.RestartMirrorTopics,
+		metadata.DropTopics:     adminapi.DropMirrorTopics,
+		metadata.PromoteTopics:  adminapi.PromoteMirrorTopics,
+		metadata.FailOverTopics: adminapi.FailOverMirrorTopics,
+		metadata.OpenTopics:     adminapi.OpenMirrorTopics,
+	}
+	Steps = map[metadata.MirrorOp]adminapi.Method[mirrorapi.Topics, mirrorapi.Report]{
+		Inspect:      adminapi.InspectMirror,
+		Compare:      adminapi.CompareMirror,
+		PlanCuts:     adminapi.PlanMirrorCuts,
+		Settle:       adminapi.SettleMirror,
+		CopyOffsets:  adminapi.CopyMirrorOffsets,
+		LowerOffsets: adminapi.LowerMirrorOffsets,
+	}
+)
+
+// call calls the method of the command.
+func (c Command) call(ctx context.Context, to kmsg.Requestor) (r mirrorapi.Report, err error) {
+	name, topics := mirrorapi.Name{Mirror: c.Mirror.Name}, mirrorapi.Topics{Mirror: c.Mirror.Name, Topics: c.Topics}
+	switch {
+	case c.Op == metadata.PutMirror:
+		return c.put(ctx, to)
+	case c.ValidateOnly:
+		return r, fmt.Errorf("the command '%s' has no dry run", c.Op)
+	case c.Op == List:
+		return oneReport(adminapi.ListMirror.All(ctx, to, name))
+	case c.Op == Sync:
+		return oneReport(adminapi.SyncMirror.All(ctx, to, name))
+	case c.Op == ApplyCuts:
+		return adminapi.ApplyMirrorCuts.Call(ctx, to, mirrorapi.Cuts{Topics: topics, Cuts: c.Cuts})
+	case Steps[c.Op].Info != nil:
+		return Steps[c.Op].Call(ctx, to, topics)
+	case c.Op == metadata.ThrottleMirror:
+		_, err = adminapi.ThrottleMirror.Call(ctx, to, mirrorapi.Rate{Mirror: c.Mirror.Name, BytesPerSecond: c.Mirror.BytesPerSecond})
+	case MirrorChanges[c.Op].Info != nil:
+		_, err = MirrorChanges[c.Op].Call(ctx, to, name)
+	case TopicChanges[c.Op].Info != nil:
+		_, err = TopicChanges[c.Op].Call(ctx, to, topics)
+	default:
+		err = fmt.Errorf("there is no command '%s'", c.Op)
+	}
+	return r, err
+}
+
+// put returns what the mirror would copy. It creates the mirror unless that is a dry run or a topic cannot be copied.
+func (c Command) put(ctx context.Context, to kmsg.Requestor) (mirrorapi.Report, error) {
+	d := mirrorapi.Definition{Mirror: c.Mirror, Login: c.Mirror.Client, Replace: c.Replace, Reverse: c.Reverse, InClear: c.InClear}
+	r, err := oneReport(adminapi.CheckMirror.All(ctx, to, d))
+	if err != nil || c.ValidateOnly || len(r.Skipped) > 0 {
+		return r, err
+	}
+	_, err = adminapi.PutMirror.Call(ctx, to, d)
+	return r, err
+}
+
+func oneReport(parts []mirrorapi.Part, err error) (mirrorapi.Report, error) {
+	if err != nil {
+		return mirrorapi.Report{}, err
+	}
+	reports := mirrorapi.Join(parts)
+	if len(reports) != 1 {
+		return mirrorapi.Report{}, fmt.Errorf("the broker has answered for %d mirrors instead of one", len(reports))
+	}
+	return reports[0], nil
+}
+
+// pages splits a step into commands of at most [adminapi.MaxTopics] topics, so that each answer is short. The steps for
+// offsets stay whole, because the offsets of a group are changed together.
+func (c Command) pages() (pages []Command) {
+	if c.Op == CopyOffsets || c.Op == LowerOffsets {
+		return []Command{c}
+	}
+	for topics := range slices.Chunk(c.Topics, adminapi.MaxTopics) {
+		page := c
+		page.Topics, page.Cuts = topics, map[string]map[int32]mirrorapi.Cut{}
+		for _, t := range topics {
+			page.Cuts[t.Name] = c.Cuts[t.Name]
+		}
+		pages = append(pages, page)
+	}
+	return pages
+}
+
+// Ask asks a broker for its view of all mirrors. It needs DescribeConfigs on the cluster, and shows the topics and groups on which the
+// client has that right too.
+func Ask(ctx context.Context, broker kmsg.Requestor) ([]mirrorapi.Report, error) {
+	parts, err := adminapi.MirrorStatus.All(ctx, broker, adminapi.None{})
+	return mirrorapi.Join(parts), err
+}

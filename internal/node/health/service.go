@@ -1,0 +1,50 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+)
+
+// refreshPatience is how long a request for the open incidents waits for the settings of other brokers.
+const refreshPatience = 2 * time.Second
+
+// Register adds the methods that list the incidents and check the next start.
+func (w *Watch) Register(mux *adminapi.Mux) {
+	adminapi.HandlePaged(mux, adminapi.Incidents, w.list)
+	adminapi.Handle(mux, adminapi.CheckNextStart, func(ctx context.Context, _ adminapi.Filter, in adminapi.None) (adminapi.None, error) {
+		return in, w.NextStart.Recheck(ctx)
+	})
+}
+
+// list returns the open incidents and the notices, without those that name what the caller may not see.
+func (w *Watch) list(ctx context.Context, may adminapi.Filter, _ adminapi.None) ([]incident.Incident, error) {
+	ctx, cancel := context.WithTimeout(ctx, refreshPatience)
+	defer cancel()
+	w.RefreshSettings(ctx)
+	isHidden := func(name acl.Resource) bool { return !may(acl.DescribeConfigs, name) }
+	all := append(w.Open(), w.Notices()...)
+	return slices.DeleteFunc(all, func(i incident.Incident) bool { return slices.ContainsFunc(i.Names, isHidden) }), nil
+}
+
+// Incidents returns nothing, because the watch is what collects the incidents of all services. [Watch.Open] has its list.
+func (w *Watch) Incidents() []incident.Incident { return nil }
+
+// WriteMetrics writes nothing: the parts that an incident concerns have the metrics.
+func (w *Watch) WriteMetrics(*exposition.Writer, bool) {}
+
+// checkServices returns what the node's services have found themselves.
+func (w *Watch) checkServices() (found []finding) {
+	if w.Services == nil {
+		return nil
+	}
+	for _, i := range w.Services() {
+		found = append(found, finding{key: i.Key, cause: i.Cause, do: i.Do, broker: i.Broker, names: i.Names, over: i.Over})
+	}
+	return found
+}

@@ -1,0 +1,58 @@
+package node
+
+import (
+	"context"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/facts"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// registerMethods adds the methods whose answers come from several parts of the node.
+func (n *Node) registerMethods(mux *adminapi.Mux) {
+	adminapi.Handle(mux, adminapi.SecurityFacts, n.securityFacts)
+	adminapi.Handle(mux, adminapi.KeyStatus, n.keyStatus)
+	adminapi.Handle(mux, adminapi.RotateOperatorKey,
+		func(ctx context.Context, _ adminapi.Filter, in adminapi.OperatorKeyRotation) (adminapi.None, error) {
+			return adminapi.None{}, n.rotateKey(ctx, metadata.KeyRotation{OperatorKey: in.Key, ValidateOnly: in.ValidateOnly})
+		})
+	adminapi.Handle(mux, adminapi.RotateTopicKey,
+		func(ctx context.Context, _ adminapi.Filter, in adminapi.TopicKeyRotation) (adminapi.None, error) {
+			return adminapi.None{}, n.rotateKey(ctx, metadata.KeyRotation{Topic: in.Topic, ValidateOnly: in.ValidateOnly})
+		})
+}
+
+func (n *Node) keyStatus(ctx context.Context, _ adminapi.Filter, _ adminapi.None) (metadata.KeyStatus, error) {
+	status, err := n.store.KeyStatus(ctx)
+	if err == nil && status.InUse != "" {
+		status.MetadataSnapshot = n.tiering.MetadataSnapshotKey(ctx)
+	}
+	return status, err
+}
+
+func (n *Node) rotateKey(ctx context.Context, r metadata.KeyRotation) error {
+	if err := n.store.Supports(metadata.Encryption); err != nil {
+		return err
+	}
+	return n.store.RotateKey(ctx, r)
+}
+
+func (n *Node) securityFacts(context.Context, adminapi.Filter, adminapi.None) (*facts.Broker, error) {
+	f := n.broker.SecurityFacts()
+	f.Listeners = append(f.Listeners, n.listenerFacts()...)
+	return f, nil
+}
+
+// listenerFacts describes the protection of the controller listener, the HTTP listeners and the administration port.
+func (n *Node) listenerFacts() (all []facts.Listener) {
+	if n.cluster != nil && n.cluster.facts != nil {
+		all = append(all, n.cluster.facts())
+	}
+	for _, s := range n.http.servers {
+		all = append(all, s.Facts())
+	}
+	if n.adminPort != nil {
+		all = append(all, facts.Listener{Name: "administration port", Kind: "HTTP", Address: n.adminPort.Address(), Encryption: "none", Logins: []string{"none"}})
+	}
+	return all
+}

@@ -1,0 +1,110 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/broker"
+	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/statsapi"
+	"github.com/barnabas-broker/barnabas/internal/node/health"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// This file has what the watch for incidents and the console's recorder read from the broker.
+
+func (n *Node) newWatch() *health.Watch {
+	parts := n.broker.Parts()
+	return health.New(health.Sources{
+		NodeID:           n.NodeID(),
+		Store:            n.store,
+		Dirs:             n.logs.Dirs,
+		SavedTails:       n.logs.SavedTails,
+		Connections:      n.broker.Sockets.Pressure,
+		Settings:         parts.Drift.Report,
+		RefreshSettings:  parts.Drift.Refresh,
+		OpenTransactions: parts.OpenTransactions,
+		FindHanging:      parts.FindHanging,
+		Budget:           parts.Budget,
+		OfflineReplicas:  n.countOfflineReplicas,
+		Certificates:     n.ownCertificates,
+		Positions:        n.groupPositions,
+		Services:         n.serviceIncidents,
+		NextStart:        n.nextStart,
+		Lines:            n.opts.Loggers.Lines,
+		Logger:           n.namedLogger("incident"),
+	})
+}
+
+func (n *Node) countOfflineReplicas() (offline int) {
+	for p := range n.broker.Replicas.All() {
+		if p.Role() != nil && p.Err() != nil {
+			offline++
+		}
+	}
+	return offline
+}
+
+// allListeners returns the listeners for Kafka's clients and for HTTP.
+func (n *Node) allListeners() []broker.OpenListener {
+	return append(n.broker.OpenListeners(), n.http.states()...)
+}
+
+// ownCertificates leaves out the trust stores, which often contain old CA certificates that no client uses.
+func (n *Node) ownCertificates() (all []health.Certificate) {
+	for _, l := range n.allListeners() {
+		for _, e := range l.Expiries {
+			if e.Role != "trusted" {
+				all = append(all, health.Certificate{Listener: l.Name, Subject: e.Subject, NotAfter: e.NotAfter})
+			}
+		}
+	}
+	return all
+}
+
+// groupPositions implements [health.Sources].Positions.
+func (n *Node) groupPositions() (all []health.Position) {
+	offsets := slices.DeleteFunc(n.broker.Parts().Groups.CommittedOffsets(), func(o group.CommittedOffset) bool { return !o.Subscribed })
+	ends := n.broker.HighWatermarks(offsets)
+	for _, o := range offsets {
+		end := ends[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}]
+		all = append(all, health.Position{Group: o.Group, Topic: o.Topic, Partition: o.Partition, Committed: o.Offset, End: end})
+	}
+	return all
+}
+
+// eachLag implements [stats.Options].Lags. It calls the function each for every committed offset, with the group's lag on
+// that partition, or with -1 if the high watermark is unknown.
+func (n *Node) eachLag(each func(group string, partition protocol.TopicPartition, lag int64)) {
+	offsets := n.broker.Parts().Groups.CommittedOffsets()
+	ends := n.broker.HighWatermarks(offsets)
+	for i := range offsets {
+		o := &offsets[i]
+		tp, lag := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}, int64(-1)
+		if end := ends[tp]; end >= 0 {
+			lag = max(0, end-o.Offset)
+		}
+		each(o.Group, tp, lag)
+	}
+}
+
+// readersOf implements [stats.Options].Readers.
+func (n *Node) readersOf(topic string) (groups []string) {
+	for _, o := range n.broker.Parts().Groups.CommittedOffsets() {
+		if o.Topic == topic {
+			groups = append(groups, o.Group)
+		}
+	}
+	return groups
+}
+
+// listenerStates implements [stats.Options].Listeners.
+func (n *Node) listenerStates() (all []statsapi.Listener) {
+	for _, open := range n.allListeners() {
+		l := statsapi.Listener{Name: open.Name, Connections: open.Connections}
+		for _, e := range open.Expiries {
+			l.Certificates = append(l.Certificates, statsapi.Certificate{Role: e.Role, Subject: e.Subject, NotAfter: e.NotAfter})
+		}
+		all = append(all, l)
+	}
+	return all
+}

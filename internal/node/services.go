@@ -1,0 +1,107 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/incident"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/node/balance"
+	"github.com/barnabas-broker/barnabas/internal/node/health"
+	"github.com/barnabas-broker/barnabas/internal/node/mirror"
+	"github.com/barnabas-broker/barnabas/internal/node/stats"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// Service is a feature that runs beside the broker: tiered storage, mirrors, the balancer, the watch for incidents, or the
+// console's statistics. The broker knows none of them. Any goroutine may call Incidents and WriteMetrics once the broker serves,
+// also before Run and after it.
+type Service interface {
+	// Run does the background work until ctx ends, and returns when none is left. The broker serves all that time.
+	Run(ctx context.Context)
+	// Register adds the handlers of the service's methods. It is called once, before the broker starts.
+	Register(*adminapi.Mux)
+	// Incidents returns what is wrong now. It does no I/O. The watch logs and lists them.
+	Incidents() []incident.Incident
+	// WriteMetrics writes the service's metrics. byTopic adds those of each topic.
+	WriteMetrics(w *exposition.Writer, byTopic bool)
+}
+
+// openServices builds the services of a broker that is open and has not started. Tiered storage is open already, because it
+// must follow the metadata before the broker does.
+func (n *Node) openServices() {
+	b, parts := n.broker, n.broker.Parts()
+	mirrors := &mirror.Service{Options: mirror.Options{Context: b.Context, Groups: parts.Groups, Peers: parts.Peers,
+		EnsureTopic: parts.EnsureTopic, InCharge: n.hasLowestLiveID, Logger: n.namedLogger("mirror")}}
+	n.watch = n.newWatch()
+	n.recorder = stats.New(stats.Options{Context: b.Context, Version: n.opts.Version, Logs: n.logs,
+		Interval: n.opts.Config.Broker().ConsoleHistoryInterval, Lags: n.eachLag, Readers: n.readersOf, Listeners: n.listenerStates})
+	b.OnRefusal = n.recorder.RecordRefusal
+
+	n.services = []Service{n.tiering, mirrors, n.newBalancer(), n.watch, n.recorder}
+	for _, s := range n.services {
+		s.Register(b.Methods())
+	}
+	n.registerMethods(b.Methods())
+}
+
+// startServices runs the services of a broker that serves, and creates its initial entries. The returned function stops that
+// work and waits for it.
+func (n *Node) startServices() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	for _, s := range n.services {
+		if s != Service(n.watch) || !n.opts.ManualChecks {
+			running.Go(func() { s.Run(ctx) })
+		}
+	}
+	running.Go(func() { n.initial.createInBackground(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// Watch returns the watch for incidents, or nil on a node that is only a controller.
+func (n *Node) Watch() *health.Watch { return n.watch }
+
+// Problems returns the headlines of the broker's open incidents, for /readyz. Its readers have not shown any right on topics,
+// groups or settings.
+func (n *Node) Problems() (headlines []string) {
+	for _, i := range n.watch.Open() {
+		headlines = append(headlines, i.Headline())
+	}
+	return headlines
+}
+
+// WriteMetrics writes the metrics of the broker and of the services. byTopic adds those of each topic and partition.
+func (n *Node) WriteMetrics(w *exposition.Writer, byTopic bool) {
+	n.broker.WriteMetrics(w, byTopic)
+	for _, s := range n.services {
+		s.WriteMetrics(w, byTopic)
+	}
+}
+
+func (n *Node) serviceIncidents() (all []incident.Incident) {
+	for _, s := range n.services {
+		all = append(all, s.Incidents()...)
+	}
+	return all
+}
+
+func (n *Node) newBalancer() *balance.Balancer {
+	balancer := &balance.Balancer{Config: n.broker.Config, Logger: n.namedLogger("balance"), InCharge: n.hasLowestLiveID}
+	for _, l := range n.broker.Listeners() {
+		if l.InterBroker {
+			balancer.Address = l.Advertised
+		}
+	}
+	return balancer
+}
+
+// hasLowestLiveID reports whether no unfenced broker has a lower id than this one.
+func (n *Node) hasLowestLiveID() bool {
+	return !slices.ContainsFunc(n.store.Image().Brokers(), func(other *metadata.Broker) bool { return !other.Fenced && other.ID < n.NodeID() })
+}

@@ -1,0 +1,21 @@
+package protocol
+
+// The tagged fields that Barnabas adds to Kafka's messages. Their numbers are far from those that Apache Kafka assigns, and
+// it skips them. docs/reference/protocol-support.md lists them.
+const (
+	// TagPasswordRule is in the response to DescribeUserScramCredentials for auth.PasswordRuleUser. It is one byte with the
+	// minimum length of passwords.
+	TagPasswordRule = 10_000
+	// TagListener is in the DefaultPrincipalData of an Envelope. It is a string with the listener at which the represented
+	// client has logged in.
+	TagListener = 10_000
+	// TagProducers is in the partitions of ListOffsets. It is empty in a request, and has a producer snapshot in the response.
+	// Only our brokers host tiered partitions.
+	TagProducers = 10_000
+	// TagStopRequest marks an AlterPartition request without partitions as the question whether its broker may stop. In the
+	// response it holds the reason to wait, and is empty if the broker may stop.
+	//
+	// Kafka has no request for this question, and a controller that does not know it would take a ControlledShutdown request
+	// for the shutdown itself. An earlier version of Barnabas skips the tag, changes nothing, and answers without it.
+	TagStopRequest = 10_000
+)
