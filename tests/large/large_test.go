@@ -113,8 +113,10 @@ func TestToolsAnswerCompletely(t *testing.T) {
 	beside.Go(func() { t.Run("node", func(t *testing.T) { c.runCommands(t, c.nodeCommands()) }) })
 	t.Run("pages", func(t *testing.T) { c.loadPages(t, c.visits()) })
 	t.Run("commands", func(t *testing.T) { c.runCommands(t, c.readingCommands()) })
+	t.Run("methods", c.callMethods)
 	beside.Wait()
 	t.Run("changes", func(t *testing.T) { c.runCommands(t, c.changingCommands()) })
+	c.checkMethodsWereCalled(t)
 	c.checkBrokers(t)
 
 	// The lists of problems are longest when a broker is down.

@@ -1,0 +1,142 @@
+package large
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// call is a method that the test calls at each broker. The checks get the answers of all brokers, as JSON.
+type call struct {
+	method *adminapi.Info
+	send   func(context.Context, kmsg.Requestor) (any, error)
+	checks []check
+}
+
+func single[In, Out any](m adminapi.Method[In, Out], in In, checks ...check) call {
+	return call{m.Info, func(ctx context.Context, b kmsg.Requestor) (any, error) { return m.Call(ctx, b, in) }, checks}
+}
+
+func paged[In, Item any](m adminapi.Paged[In, Item], in In, checks ...check) call {
+	return call{m.Info(), func(ctx context.Context, b kmsg.Requestor) (any, error) { return m.All(ctx, b, in) }, checks}
+}
+
+// forTopics calls a method as often as it takes to name all topics.
+func forTopics[Out any](m adminapi.Method[adminapi.Topics, Out], topics []string, checks ...check) call {
+	send := func(ctx context.Context, b kmsg.Requestor) (any, error) {
+		var answers []Out
+		for part := range slices.Chunk(topics, adminapi.MaxTopics) {
+			answer, err := m.Call(ctx, b, adminapi.Topics{Names: part})
+			if err != nil {
+				return nil, err
+			}
+			answers = append(answers, answer)
+		}
+		return answers, nil
+	}
+	return call{m.Info, send, checks}
+}
+
+// mirrorStep calls a step for all topics of a family, in their present state.
+func mirrorStep(m adminapi.Method[mirrorapi.Topics, mirrorapi.Report], topics family, checks ...check) call {
+	send := func(ctx context.Context, b kmsg.Requestor) (any, error) {
+		parts, err := adminapi.ListMirror.All(ctx, b, mirrorapi.Name{Mirror: mirrorName})
+		if err != nil {
+			return nil, err
+		}
+		in := mirrorapi.Topics{Mirror: mirrorName}
+		for _, part := range parts {
+			if topic := part.Topic; topic != nil && strings.HasPrefix(topic.Name, topics.prefix) {
+				in.Topics = append(in.Topics, metadata.MirrorTopicChange{Name: topic.Name, Version: topic.Version})
+			}
+		}
+		return m.Call(ctx, b, in)
+	}
+	return call{m.Info, send, checks}
+}
+
+// calls has the methods that change nothing.
+func (c *cluster) calls() []call {
+	none, mirror := adminapi.None{}, mirrorapi.Name{Mirror: mirrorName}
+	const ledPartition = `"highWatermark"`
+	mirroredPartitions := c.mirrored.count * c.partitionsEach
+	wholeMirror := []check{all(c.mirrored, c.failed, c.mirroredGroups), times(ledPartition, mirroredPartitions+c.failed.count)}
+	second := mirrorapi.Definition{Mirror: metadata.Mirror{Name: "second", From: c.sourceAddress,
+		Topics: []string{c.unmirrored.prefix + "*"}, ReplicationFactor: -1, RefreshMs: time.Minute.Milliseconds()}}
+	return []call{
+		paged(adminapi.Incidents, none, all(c.failed)),
+		single(adminapi.CheckNextStart, none),
+		single(adminapi.HiddenSettings, none),
+		single(adminapi.TenantBytes, none, times(c.topics.prefix, brokerCount)),
+		forTopics(adminapi.RemoteSummaries, c.topics.names(), times(c.topics.prefix, brokerCount*c.tiered)),
+		single(adminapi.SecurityFacts, none, has("CLIENTS")),
+		paged(adminapi.UnusedACLs, none, each(c.principals, brokerCount*aclsEach)),
+		paged(adminapi.Passwords, none, each(c.principals.first(c.users), brokerCount)),
+		single(adminapi.KeyStatus, none),
+		paged(adminapi.MirrorStatus, none, wholeMirror...),
+		paged(adminapi.ListMirror, mirror, wholeMirror...),
+		forTopics(adminapi.MirrorTopicStates, slices.Concat(c.topics.names(), c.mirrored.names()), each(c.mirrored, brokerCount)),
+		paged(adminapi.CheckMirror, second, each(c.unmirrored, brokerCount)),
+		mirrorStep(adminapi.InspectMirror, c.mirrored, times(ledPartition, mirroredPartitions)),
+		mirrorStep(adminapi.CompareMirror, c.mirrored, times(ledPartition, mirroredPartitions)),
+		mirrorStep(adminapi.PlanMirrorCuts, c.failed, times(ledPartition, c.failed.count)),
+	}
+}
+
+func (c *cluster) callMethods(t *testing.T) {
+	client := c.connect(t, adminapi.ClientOption())
+	for _, call := range c.calls() {
+		t.Run(call.method.Name, func(t *testing.T) {
+			began, before := time.Now(), c.processorTime()
+			var answers []any
+			for id := 1; id <= brokerCount; id++ {
+				answer, err := call.send(t.Context(), client.Broker(id))
+				must(t, err)
+				answers = append(answers, answer)
+			}
+			text, err := json.Marshal(answers)
+			must(t, err)
+			t.Logf("%d bytes in %.1f s; processor: brokers %v", len(text), time.Since(began).Seconds(), c.processorTime()-before)
+			c.keep(t, text)
+			if err := checkAll(text, call.checks); err != nil {
+				t.Errorf("%v\nthe answers begin with\n%s", err, excerpt(text))
+			}
+		})
+	}
+}
+
+// checkMethodsWereCalled fails for each method that is not in calls, and that no command has called either. The audit logs
+// tell what the commands have called.
+func (c *cluster) checkMethodsWereCalled(t *testing.T) {
+	var audited []byte
+	for id := 1; id <= brokerCount; id++ {
+		entries, err := os.ReadFile(c.path(fmt.Sprintf("audit-%d.log", id)))
+		must(t, err)
+		audited = append(audited, entries...)
+	}
+	var existing, tested []string
+	for _, method := range adminapi.Methods() {
+		existing = append(existing, method.Name)
+		if has(`"%s[" ]`, regexp.QuoteMeta(method.Name))(audited) == nil {
+			tested = append(tested, method.Name)
+		}
+	}
+	for _, call := range c.calls() {
+		tested = append(tested, call.method.Name)
+	}
+	checkCoverage(t, existing, tested, map[string]string{
+		adminapi.Statistics.Name: "only the console may call it, and its pages do",
+	})
+}
