@@ -14,7 +14,7 @@ func TestChangesOfTheClusterAreAdministrative(t *testing.T) {
 		protocol.KeyMetadata:              "topics made on demand have events of their own",
 		protocol.KeyStreamsGroupHeartbeat: "so have internal topics",
 		protocol.KeyWriteTxnMarkers:       "see isAdministrative",
-		protocol.KeyDescribeConfigs:       "the status of keys needs Alter because it runs the key command, and changes nothing",
+		protocol.KeyAdmin:                 "the table of its methods says which are audited",
 	}
 	for _, row := range apiTable() {
 		for _, n := range row.needs {

@@ -119,7 +119,7 @@ func apiTable() []api {
 		{API: network.API{Key: protocol.KeyDescribeACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeACLs(r) }, needs: needs(mayDescribeCluster)},
 		{API: network.API{Key: protocol.KeyCreateACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleCreateACLs(r) }, needs: needs(mayAlterCluster)},
 		{API: network.API{Key: protocol.KeyDeleteACLs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDeleteACLs(r) }, needs: needs(mayAlterCluster)},
-		{API: network.API{Key: protocol.KeyDescribeConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeConfigs(r) }, needs: needs(mayDescribeTopicConfigs, mayDescribeClusterConfigs, mayDescribeGroupConfigs, mayAlterCluster)},
+		{API: network.API{Key: protocol.KeyDescribeConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeConfigs(r) }, needs: needs(mayDescribeTopicConfigs, mayDescribeClusterConfigs, mayDescribeGroupConfigs)},
 		{API: network.API{Key: protocol.KeyAlterConfigs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterConfigs(r) }, needs: needs(mayAlterTopicConfigs, mayAlterClusterConfigs, mayAlterGroupConfigs, mayAlterCluster)},
 		{API: network.API{Key: protocol.KeyAlterReplicaLogDirs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleAlterReplicaLogDirs(r) }, needs: needs(mayAlterCluster)},
 		{API: network.API{Key: protocol.KeyDescribeLogDirs}, handle: func(h *handlers, r *network.Request) { h.admin.HandleDescribeLogDirs(r) }, needs: needs(mayDescribeCluster)},
