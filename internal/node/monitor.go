@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/node/health"
@@ -21,6 +22,9 @@ func (s brokerMonitorSource) Ready() bool { return s.broker.Ready() }
 // ReplicasBehind implements monitor.Broker.
 func (s brokerMonitorSource) ReplicasBehind() int { return s.broker.ReplicasBehind() }
 
+// UnusedACLs implements monitor.Broker.
+func (s brokerMonitorSource) UnusedACLs() []*acl.Binding { return s.broker.UnusedACLs() }
+
 // controllerMonitorSource implements monitor.Broker, the source of the administration port's data, for a node that is only a
 // controller.
 type controllerMonitorSource struct {
@@ -33,6 +37,9 @@ func (c controllerMonitorSource) Ready() bool { return c.HasLeader() }
 
 // ReplicasBehind implements monitor.Broker.
 func (c controllerMonitorSource) ReplicasBehind() int { return 0 }
+
+// UnusedACLs implements monitor.Broker.
+func (c controllerMonitorSource) UnusedACLs() []*acl.Binding { return nil }
 
 // Problems implements monitor.Broker.
 func (c controllerMonitorSource) Problems() (headlines []string) {

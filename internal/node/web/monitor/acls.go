@@ -3,15 +3,7 @@ package monitor
 import (
 	"encoding/json"
 	"net/http"
-
-	"github.com/barnabas-broker/barnabas/acl"
 )
-
-// ACLUser is a Broker that tracks which ACLs have been used in an authorization decision.
-type ACLUser interface {
-	// UnusedACLs returns the ACLs that have not decided any request since the broker loaded them.
-	UnusedACLs() []*acl.Binding
-}
 
 // unusedACL is the JSON form of an ACL. Its values are spelled as in Kafka's command-line tools.
 type unusedACL struct {
@@ -32,10 +24,8 @@ func (s *Server) unusedACLs(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	list := []unusedACL{}
-	if user, ok := (*b).(ACLUser); ok {
-		for _, a := range user.UnusedACLs() {
-			list = append(list, unusedACL{a.ResourceType.Name(), a.ResourceName, a.PatternType.Name(), a.Principal, a.Permission.Name(), a.Operation.Name(), a.Host})
-		}
+	for _, a := range (*b).UnusedACLs() {
+		list = append(list, unusedACL{a.ResourceType.Name(), a.ResourceName, a.PatternType.Name(), a.Principal, a.Permission.Name(), a.Operation.Name(), a.Host})
 	}
 	w.Header().Set("Content-Type", "application/json")
 	json.NewEncoder(w).Encode(list)

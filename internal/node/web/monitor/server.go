@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 )
 
@@ -33,6 +34,8 @@ type Broker interface {
 	ReplicasBehind() int
 	// Problems returns what is wrong although clients are served, one line for each problem.
 	Problems() []string
+	// UnusedACLs returns the ACLs that have not decided any request since the broker loaded them.
+	UnusedACLs() []*acl.Binding
 	// WriteMetrics writes the broker's metrics; partitions adds those of each topic and partition.
 	WriteMetrics(w *exposition.Writer, partitions bool)
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 )
 
@@ -23,7 +24,8 @@ type fakeBroker struct {
 
 func (b *fakeBroker) Ready() bool { return b.ready.Load() }
 
-func (b *fakeBroker) ReplicasBehind() int { return int(b.behind.Load()) }
+func (b *fakeBroker) UnusedACLs() []*acl.Binding { return nil }
+func (b *fakeBroker) ReplicasBehind() int        { return int(b.behind.Load()) }
 
 func (b *fakeBroker) Problems() []string { return []string{"the disk is full"} }
 
