@@ -28,7 +28,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const stores = "../../auth/tlsconf/testdata/"
+const stores = "../../../auth/tlsconf/testdata/"
 
 func must[T any](v T, err error) T {
 	if err != nil {
