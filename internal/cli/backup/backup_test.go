@@ -171,6 +171,7 @@ func TestInterruptedRestoreLosesAndDoublesNoRecord(t *testing.T) {
 	broker.AddRule(brokertest.Rule{API: "OffsetCommit", Count: 1, Error: "GROUP_AUTHORIZATION_FAILED"})
 	runs := 0
 	for isDone := false; !isDone; runs++ {
+		target = connect(t, broker) // as a new process, it has no cached metadata
 		plan, err := PlanRestore(t.Context(), target, dir, RestoreOptions{})
 		must(t, err)
 		_, err = plan.Execute(t.Context())

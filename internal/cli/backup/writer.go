@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/client/records"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 //
 // Invariant: whenever it stops, each partition has a prefix of the records that it was given, which a restore needs to
 // resume. The client library fails all buffered records of a partition with a refused batch, but would write later ones. So
-// the writer sends only in flush, and is not used after an error.
+// the library sees answers only in flush, and the writer is not used after an error.
 type writer struct {
 	client     *kgo.Client
 	topic      string
@@ -35,6 +36,7 @@ type writer struct {
 
 	bufferedBytes, bufferedRecords int
 	unanswered                     sync.WaitGroup
+	answers                        *answerGate
 
 	// Written by the client's callbacks, which run one at a time. Read only while no record is unanswered.
 	err           error           // the first refusal
@@ -43,18 +45,34 @@ type writer struct {
 	isInterleaved bool            // another producer has written before or between the records
 }
 
+// answerGate keeps the answers to Produce requests from the client library while it is locked. Manual flushing is not enough:
+// just after a flush, the library may send the next record at once.
+type answerGate struct{ sync.RWMutex }
+
+// OnBrokerRead implements [kgo.HookBrokerRead]. The library calls it before it looks at an answer.
+func (g *answerGate) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == protocol.KeyProduce {
+		g.RLock()
+		defer g.RUnlock()
+	}
+}
+
 func newWriter(target *Cluster, topic string, batchLimit int32) (*writer, error) {
+	answers := new(answerGate)
+	answers.Lock()
 	client, err := kgo.NewClient(append(slices.Clone(target.Client.Opts()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytes(batchLimit),
 		kgo.ManualFlushing(),
+		kgo.WithHooks(answers),
 		kgo.MaxBufferedRecords(flushRecords+1),
 		kgo.UnknownTopicRetries(40), // the leader may not know a new topic yet
 	)...)
 	if err != nil {
 		return nil, wrapError(err, "cannot write to %s", topic)
 	}
-	return &writer{client: client, topic: topic, batchLimit: int(batchLimit), timeout: max(target.Timeout, flushTimeout), contiguousEnd: map[int32]int64{}}, nil
+	return &writer{client: client, topic: topic, batchLimit: int(batchLimit), timeout: max(target.Timeout, flushTimeout),
+		answers: answers, contiguousEnd: map[int32]int64{}}, nil
 }
 
 // write buffers a record, and flushes if the buffer is full.
@@ -68,7 +86,9 @@ func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 	w.client.Produce(context.Background(), &kgo.Record{Topic: w.topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}, w.onAcknowledged)
 	w.bufferedBytes += size
 	w.bufferedRecords++
-	if w.bufferedBytes < flushBytes && w.bufferedRecords < flushRecords {
+	// The first record goes alone. Until the library knows the topic, it holds records aside, and buffers them during the flush.
+	isFirst := w.acknowledged == 0
+	if !isFirst && w.bufferedBytes < flushBytes && w.bufferedRecords < flushRecords {
 		return nil
 	}
 	return w.flush(ctx)
@@ -95,6 +115,8 @@ func (w *writer) onAcknowledged(r *kgo.Record, err error) {
 func (w *writer) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
+	w.answers.Unlock()
+	defer w.answers.Lock()
 	if err := w.client.Flush(ctx); err != nil {
 		return w.wrapWriteError(err)
 	}
@@ -110,6 +132,8 @@ func (w *writer) wrapWriteError(err error) error {
 
 // close drops the records that are not sent yet. No record is unanswered afterwards.
 func (w *writer) close() {
+	w.answers.Unlock()
+	defer w.answers.Lock()
 	w.client.Close()
 	w.unanswered.Wait()
 }
