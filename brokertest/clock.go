@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/txn"
@@ -41,6 +42,9 @@ func (c *cluster) advanceClock(d time.Duration) (err error) {
 	if d < 0 || d > maxAhead-time.Until(moved.Now()) {
 		return errors.New("the clock can only move forward, by at most 100 years")
 	}
+	if err := c.awaitRetentionSettings(context.Background()); err != nil {
+		return err
+	}
 	settle := func() {
 		if err == nil {
 			ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
@@ -64,6 +68,27 @@ func (c *cluster) advanceClock(d time.Duration) (err error) {
 	settle()
 	moved.Advance(d, settle)
 	return errors.Join(err, failed, awaitMetadata(context.Background(), c.runningBrokers()))
+}
+
+// awaitRetentionSettings waits until the running brokers have compared their settings. Until then a broker of a new cluster deletes
+// nothing, and Advance would skip its retention. A broker that is stopped cannot answer, and is not waited for.
+func (c *cluster) awaitRetentionSettings(ctx context.Context) error {
+	running := c.runningBrokers()
+	for _, b := range running {
+		err := retryUntilOK(ctx, func() error {
+			report := inspect.Broker(b).Parts().Drift.Report()
+			lacksAnswer := slices.ContainsFunc(running, func(other *Broker) bool { return report.Unheard[other.id()] != nil })
+			if report.Waiting && (lacksAnswer || len(report.Unheard) == 0) {
+				return fmt.Errorf("broker %d has yet to compare its settings with the others", b.id())
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		inspect.Broker(b).Replicas.Reconfigure() // the broker does this a moment after it has published its report
+	}
+	return nil
 }
 
 // waitForCoordinators waits until the coordinators have finished their pending writes, including the markers of aborted transactions.
