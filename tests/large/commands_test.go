@@ -244,6 +244,9 @@ func (c *cluster) changingCommands() []commandLine {
 	mirrored, failed := c.mirrored.prefix+"*", c.failed.prefix+"*"
 	const execute = " --execute --wait 10m"
 	return []commandLine{
+		// These commit more offsets than fit into one batch of __consumer_offsets.
+		command("group reset-offsets --all-topics --to-earliest --execute", each(c.topics, c.partitionsEach)).with(c.groups.name(0)),
+		command("consume --from-beginning --exit -g all", times(recordValue, recordsEach*c.partitions())).with(c.topics.names()...),
 		command("mirror pause "+mirrorName, has("paused")),
 		command("mirror resume "+mirrorName, has("resumed")),
 		command("mirror throttle "+mirrorName+" 100MB", has("set the rate")),

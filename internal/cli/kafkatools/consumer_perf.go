@@ -206,7 +206,8 @@ func (p *consumerPerf) run(cl *kgo.Client) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.e.Ctx), p.e.Timeout)
 	defer cancel()
-	return session.WrapFailure(cl.CommitUncommittedOffsets(ctx), "cannot commit offsets")
+	group, _ := cl.OptValue(kgo.ConsumerGroup).(string)
+	return session.WrapFailure(recordio.CommitAsMember(ctx, cl, group, cl.UncommittedOffsets()), "cannot commit offsets")
 }
 
 // javaDateFormatter returns a function that formats times with a pattern of Java's SimpleDateFormat. Only the numeric pattern letters

@@ -121,11 +121,42 @@ func (r *Reset) newOffset(p Position, atTime int64) (OffsetChange, error) {
 }
 
 // CommitOffsets commits new offsets without joining the group. The coordinator rejects such a commit while the group has
-// members. The error joins one [Error] for each partition that failed; the other offsets are committed.
+// members. The error joins one [Error] for each partition that failed; the other offsets are committed. Offsets that do not fit into
+// one commit take several; see [SplitCommit].
 func CommitOffsets(ctx context.Context, client Client, group string, changes []OffsetChange) error {
-	if len(changes) == 0 {
-		return nil
+	var errs []error
+	for _, part := range SplitCommit(group, changes) {
+		errs = append(errs, commitOnce(ctx, client, group, part))
 	}
+	return errors.Join(errs...)
+}
+
+const (
+	// maxCommitBytes is a little less than the default max.message.bytes of __consumer_offsets.
+	maxCommitBytes = 1_000_000
+	// offsetRecordBytes is at least the size of an offset's record without the two names. It has room for a member id as metadata.
+	offsetRecordBytes = 160
+)
+
+// SplitCommit divides offsets into parts that a coordinator takes. It writes a commit as one batch, and refuses a larger one with
+// INVALID_COMMIT_OFFSET_SIZE. A part has 1,500 to 6,000 offsets, depending on the lengths of the names.
+func SplitCommit(group string, changes []OffsetChange) (parts [][]OffsetChange) {
+	first, size := 0, 0
+	for i, c := range changes {
+		bytes := len(group) + len(c.Topic) + offsetRecordBytes
+		if size+bytes > maxCommitBytes {
+			parts = append(parts, changes[first:i])
+			first, size = i, 0
+		}
+		size += bytes
+	}
+	if first < len(changes) {
+		parts = append(parts, changes[first:])
+	}
+	return parts
+}
+
+func commitOnce(ctx context.Context, client Client, group string, changes []OffsetChange) error {
 	byTopic := map[string][]kmsg.OffsetCommitRequestTopicPartition{}
 	results := map[protocol.TopicPartition]error{}
 	for _, c := range changes {

@@ -322,7 +322,7 @@ func Consume(e *session.Env, o ConsumeOptions, write func([]byte, *kgo.Record) (
 	if err == nil && o.Group != "" {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(e.Ctx), e.Timeout)
 		defer cancel()
-		err = session.WrapFailure(c.cl.CommitMarkedOffsets(ctx), "cannot commit offsets of group %s", o.Group)
+		err = session.WrapFailure(CommitAsMember(ctx, c.cl, o.Group, c.cl.MarkedOffsets()), "cannot commit offsets of group %s", o.Group)
 	}
 	return c.read, errors.Join(append(c.unread, err, c.out.Flush())...)
 }
