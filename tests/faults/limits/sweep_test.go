@@ -274,7 +274,8 @@ func (b *target) sweep(cases []sweepCase) {
 	b.broker.Restart()
 	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
 		after := b.listStored()
-		lost := slices.DeleteFunc(slices.Clone(before), func(s stored) bool { return !s.isWritten || slices.Contains(after, s) })
+		// Sessions end in the meantime, so a group may have another state.
+		lost := slices.DeleteFunc(slices.Clone(before), func(s stored) bool { return !s.isWritten || slices.ContainsFunc(after, s.isSame) })
 		if len(lost) == 0 {
 			break
 		}
@@ -290,6 +291,10 @@ type stored struct {
 	kind, name   string
 	resourceType int8
 	isWritten    bool // false for a classic group that may be only in memory
+}
+
+func (s stored) isSame(other stored) bool {
+	return s.kind == other.kind && s.name == other.name && s.resourceType == other.resourceType
 }
 
 func (b *target) listStored() (list []stored) {
