@@ -76,7 +76,11 @@ func TestUnreadAnswersLeaveMemoryToOtherPrincipals(t *testing.T) {
 			for host := range 60 {
 				beginAnswer(attachFrom(t, b, fmt.Sprint("idle", host%c.principals), host), fetchOfBytes("small", 0, 4<<20))
 			}
+			server := inspect.Broker(b).Server()
+			ofIdle := server.Converted()
 			for topic, want := range map[string]int{"small": c.want, "large": 1_500_000} {
+				// The broker frees the memory of an answer a moment after its client has read it.
+				eventually(t, func() bool { return server.Converted() <= ofIdle })
 				w := attachFrom(t, b, "reader of "+topic, 100)
 				got := w.call(fetchOfBytes(topic, 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 				if got.ErrorCode != 0 || len(got.RecordBatches) < want {
