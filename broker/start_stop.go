@@ -113,13 +113,12 @@ func (b *Broker) StopServing(ctx context.Context) {
 }
 
 // Disconnect is StopServing for a broker whose metadata no longer changes. Its leaderships and ACLs may be out of date, so it
-// closes all connections at once. The controller elects other leaders as after a crash.
+// closes all connections at once, also while StopServing is under way. The controller elects other leaders as after a crash.
 func (b *Broker) Disconnect() {
-	b.stopServing.Do(func() {
-		b.ready.Store(false)
-		b.Sockets.CloseListeners()
-		b.Sockets.CloseConnections("", nil)
-	})
+	b.ready.Store(false)
+	b.Sockets.CloseListeners()
+	b.Sockets.CloseConnections("", nil)
+	b.stopServing.Do(func() {}) // no hand-over follows
 }
 
 // Close calls StopServing, and then closes the coordinators, the connections and the partitions. The caller closes the logs

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -96,6 +97,12 @@ func TestBrokerWithFrozenMetadataStopsWithoutHandOver(t *testing.T) {
 	for _, n := range []*Node{second, first} {
 		if err := <-n.Failed(); !strings.Contains(err.Error(), "metadata entry") {
 			t.Error(err)
+		}
+		// It stops serving by itself, because its program may be in the middle of a long clean stop.
+		for deadline := time.Now().Add(time.Minute); !n.broker.Sockets.Closing(); time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatal("the broker goes on serving")
+			}
 		}
 		n.Close(t.Context())
 	}

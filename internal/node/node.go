@@ -83,7 +83,8 @@ type Node struct {
 	// abortStart ends the waits of a start that cannot succeed any more.
 	abortStart context.CancelCauseFunc
 
-	hasStoreFailed atomic.Bool // the image no longer changes
+	storeFailed  chan struct{} // is closed when the metadata no longer changes
+	storeClosing chan struct{} // is closed when the broker no longer needs the store
 
 	producerState *log.ProducerStateConfig // read by all logs
 	// serving is nil until the broker serves. Until then, changes of settings are validated against the file.
@@ -206,8 +207,12 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 	}
 	n.closed = true
 	close(n.done)
-	if n.broker != nil && n.hasStoreFailed.Load() {
-		n.broker.Disconnect()
+	select {
+	case <-n.storeFailed:
+		if n.broker != nil {
+			n.broker.Disconnect()
+		}
+	default:
 	}
 	if n.stopAudit != nil {
 		n.stopAudit()
@@ -235,6 +240,7 @@ func (n *Node) close(ctx context.Context, closeLogs func() error) error {
 		}
 		errs = append(errs, closeLogs())
 	}
+	close(n.storeClosing)
 	if n.store != nil {
 		errs = append(errs, n.store.Close())
 	}

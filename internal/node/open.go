@@ -32,7 +32,8 @@ func open(ctx context.Context, opts Options, withAdminPort bool) (_ *Node, err e
 	if opts.Loggers == nil {
 		opts.Loggers = loggers.New(slog.LevelInfo)
 	}
-	n := &Node{opts: opts, logger: opts.Logger, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{})}
+	n := &Node{opts: opts, logger: opts.Logger, producerState: &log.ProducerStateConfig{}, failed: make(chan error, 1), done: make(chan struct{}),
+		storeFailed: make(chan struct{}), storeClosing: make(chan struct{})}
 	n.nextStart, n.stopWaitOver = n.newNextStart(), make(chan struct{})
 	n.applyDynamicLogSettings(opts.Config)
 	outer := ctx
@@ -149,10 +150,13 @@ func (n *Node) openStore(ctx context.Context, metadataDir string, authorizer acl
 	go func() {
 		select {
 		case err := <-n.store.Failed():
-			n.hasStoreFailed.Store(true)
+			close(n.storeFailed)
+			if b := n.serving.Load(); b != nil {
+				defer b.Disconnect() // the node may be waiting for the end of a clean stop, and no longer watch Failed
+			}
 			n.fail(err)
 			n.abortStart(err)
-		case <-n.done:
+		case <-n.storeClosing:
 			n.abortStart(nil) // releases the context
 		}
 	}()

@@ -64,7 +64,14 @@ func Run(ctx context.Context, o Options) error {
 	}
 	notifySystemd("STOPPING=1") // only updates the status that systemd shows
 	logger.Info(name + " shutting down")
-	if err := errors.Join(failure, n.shutDown(failure != nil)); err != nil {
+	closeErr := n.shutDown(failure != nil)
+	if failure == nil {
+		select {
+		case failure = <-n.Failed(): // during the stop
+		default:
+		}
+	}
+	if err := errors.Join(failure, closeErr); err != nil {
 		return err
 	}
 	logger.Info("shut down completed")
@@ -82,6 +89,7 @@ func (n *Node) shutDown(hasFailed bool) error {
 	go func() {
 		select {
 		case <-n.opts.Hurry:
+		case <-n.storeFailed:
 		case <-waiting.Done():
 		}
 		endWait()

@@ -88,16 +88,17 @@ func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (o
 }
 
 // leaderInput is the input of a command whose decision needs answers of other nodes. The leader gets them before the command
-// is queued, so that the deciding goroutine does not wait.
+// is queued, so that the deciding goroutine does not wait. It calls done when the command has ended.
 type leaderInput interface {
-	completeOnLeader(context.Context, *Store)
+	completeOnLeader(context.Context, *Store) (done func())
 }
 
 // decideHere carries out the command on this node, if it is the leader. The deciding goroutine writes the result to a
 // separate variable, because the caller may already have timed out and returned by then.
 func (c *command[In, Out]) decideHere(ctx context.Context, s *Store, in In) (Out, error) {
 	if incomplete, ok := any(&in).(leaderInput); ok {
-		incomplete.completeOnLeader(ctx, s)
+		done := incomplete.completeOnLeader(ctx, s)
+		defer done()
 	}
 	result := new(Out)
 	err := s.run(ctx, c.everywhere, func(d *decider, m *image, version int64) (records, error) {

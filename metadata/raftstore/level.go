@@ -13,13 +13,17 @@ import (
 // admits no node that cannot read the cluster's level, and asks all members before it raises the level. A node that is
 // downgraded between its answer and the entry ends when it gets that entry.
 
-// completeOnLeader implements leaderInput. It asks the nodes for their levels if the update needs them.
-func (u *updateFeatures) completeOnLeader(ctx context.Context, s *Store) {
+// completeOnLeader implements leaderInput. It asks the nodes for their levels if the update needs them. No node joins
+// until the update has ended, because it would be admitted at the old level.
+func (u *updateFeatures) completeOnLeader(ctx context.Context, s *Store) (done func()) {
 	u.Nodes = nil
 	namesLevel := func(update metadata.FeatureUpdate) bool { return update.Name == metadata.LevelFeature }
-	if slices.ContainsFunc(u.Updates, namesLevel) {
-		u.Nodes = s.askForLevels(ctx)
+	if !slices.ContainsFunc(u.Updates, namesLevel) {
+		return func() {}
 	}
+	s.admitting.Lock()
+	u.Nodes = s.askForLevels(ctx)
+	return s.admitting.Unlock
 }
 
 // askForLevels asks all members of the cluster at the same time.

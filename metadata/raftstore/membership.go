@@ -217,6 +217,9 @@ func (s *Store) join() {
 				s.opts.Logger.Error("The cluster refuses to let this node join", "err", refused)
 			}
 			s.finishStart(refused) // makes Open fail, if it has not returned yet
+			if refused.Code == protocol.ErrUnsupportedVersion {
+				s.reportFatal(refused) // a node that was removed gets no entry that would end it
+			}
 		}
 		select {
 		case <-s.closing:
