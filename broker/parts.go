@@ -22,6 +22,7 @@ type Parts struct {
 	Transactions *txn.Coordinator
 	Security     *security.Manager
 	Peers        *brokerclient.Pool
+	Offsets      *brokerclient.OffsetSearcher
 	Drift        *drift.Monitor
 	// Budget returns the use of the memory for groups and transactions.
 	Budget func() limit.Usage
@@ -42,6 +43,7 @@ func (b *Broker) Parts() Parts {
 		Transactions:       b.transactions.Coordinator(),
 		Security:           b.security,
 		Peers:              b.peers,
+		Offsets:            b.offsets,
 		Drift:              b.drift,
 		Budget:             b.budgetUsage,
 		OpenTransactions:   b.transactions.OpenTransactions,

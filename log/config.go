@@ -45,6 +45,7 @@ type Config struct {
 
 	RemoteStorage      bool          // remote.storage.enable, even if this broker has no object store
 	RemoteCopyDisabled bool          // remote.log.copy.disable: remote records stay readable, and no more are copied
+	BackupDisabled     bool          // barnabas.remote.backup is false: the object store gets nothing of a compacted topic
 	LocalRetentionAge  time.Duration // local.retention.ms; RetentionAge for -2 and with RemoteCopyDisabled; -1 keeps for ever
 	LocalRetentionSize int64         // local.retention.bytes; likewise
 	// Records may be copied when either lag is reached: their age, or the size of the log after them. So 0 in one field means

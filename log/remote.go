@@ -24,7 +24,8 @@ type Remote interface {
 	// MaxTimestamp returns the largest timestamp of the remote segments, or -1. It may be that of a deleted record.
 	MaxTimestamp(l *Log) int64
 	// Block returns the first block that ends above offset and has a timestamp of at least minTimestamp, or nil if there is none.
-	// The error may be a [PendingError]. The memory for the download is counted for reader, a principal.
+	// The error is a [PendingError] or [ErrRemoteUnavailable], also for lost records before that block. The memory for the
+	// download is counted for reader, a principal.
 	Block(l *Log, offset, minTimestamp int64, reader string) (*RemoteBlock, error)
 }
 
@@ -33,9 +34,12 @@ const AnyTimestamp = math.MinInt64
 
 // RemoteOffsets says which records of a partition are in the object store: those from Start to below End.
 type RemoteOffsets struct {
-	Start    int64 // the records below it are deleted
-	Verified int64 // the log need not keep the records below it
-	End      int64
+	// Exists says that Start is the log start offset. Until the leader has set it, that is the local start offset.
+	Exists bool
+	Start  int64 // the records below it are deleted
+	End    int64
+	// Next is End, or the end of the lost offsets after it that an operator has accepted. No new record may get a lower offset.
+	Next int64
 }
 
 // RemoteBlock is some whole batches of a remote segment, as the leader had stored them. It is valid until Release.
@@ -46,8 +50,18 @@ type RemoteBlock struct {
 	Aborted   []AbortedTxn // at least those that overlap the batches
 	// LaterTimestamp is the largest timestamp of all later blocks, or -1. It is not set for [AnyTimestamp].
 	LaterTimestamp int64
-	Release        func()
+	// NextOffset is set by a read for a consumer, before Release. The consumer will come back for that offset.
+	NextOffset int64
+	Release    func()
 }
+
+// ErrRemoteUnavailable is what clients get if the object store fails, or has lost the records. They retry it, and learn nothing
+// about the store.
+var ErrRemoteUnavailable error = &protocol.Error{Code: protocol.ErrKafkaStorageError, Message: "The records are in the object store, which cannot be read now."}
+
+// ErrGapBeforeLog is an [ErrRemoteUnavailable] of [Remote.Block]: it has found no block, and records are missing just before the
+// local part.
+var ErrGapBeforeLog = fmt.Errorf("%w", ErrRemoteUnavailable)
 
 // PendingError says that records are on their way from the object store. The caller asks again when Ready is closed.
 type PendingError struct{ Ready <-chan struct{} }
@@ -99,10 +113,10 @@ func (l *Log) LogStartOffset() int64 {
 }
 
 func (o RemoteOffsets) earliest(localStart int64) int64 {
-	if o.End > o.Start {
+	if o.Exists {
 		return o.Start
 	}
-	return max(o.Start, localStart)
+	return localStart
 }
 
 // ReadForFollower is [Log.ReadLocal] up to the log end. Below the local part it answers OFFSET_MOVED_TO_TIERED_STORAGE.
@@ -133,14 +147,15 @@ func (l *Log) ReadForClient(offset int64, maxBytes int, upTo UpTo, minOneBatch b
 		return data, protocol.ErrNotLeaderOrFollower // the leader has made a remote segment of which this broker has yet to learn
 	case offset < data.LogStartOffset:
 		return data, err
-	case offset >= remote.End: // the log had lost these records before they could be copied
-		return l.ReadForClient(localStart, maxBytes, upTo, minOneBatch, reader)
 	case maxBytes <= 0 && !minOneBatch:
 		return data, nil
 	}
 	block, err := store.Block(l, offset, AnyTimestamp, reader)
-	if block == nil {
+	if err != nil {
 		return data, err
+	}
+	if block == nil { // an operator has given up the records from offset to the local part
+		return l.ReadForClient(localStart, maxBytes, upTo, minOneBatch, reader)
 	}
 	err = l.readBlock(block, &data, int64(maxBytes), upTo, minOneBatch)
 	return data, err
@@ -168,6 +183,7 @@ func (l *Log) readBlock(block *RemoteBlock, data *FetchData, maxBytes int64, upT
 		}
 		to = h.end()
 	}
+	block.NextOffset = max(data.FirstOffset, data.NextOffset)
 	if to == from {
 		return o.file.release()
 	}
@@ -253,12 +269,12 @@ func (l *Log) epochsWithRemote() *LeaderEpochCache {
 func (l *Log) continueRemote(leaderEpoch int32) error {
 	store, remote := l.remotePart()
 	isNewLeadership := leaderEpoch > l.LeaderEpoch() || (leaderEpoch == l.LeaderEpoch() && !l.leading.Load())
-	if remote.End <= l.LocalStartOffset() || !isNewLeadership {
+	if remote.Next <= l.LocalStartOffset() || !isNewLeadership {
 		return nil
 	}
-	if remote.End <= l.LogEndOffset() {
+	if remote.Next <= l.LogEndOffset() {
 		epochs := store.Epochs(l)
-		if len(epochs) == 0 {
+		if len(epochs) == 0 || remote.End <= l.LocalStartOffset() {
 			return nil
 		}
 		if differs, err := l.hasOtherEpochAt(remote.End-1, epochs[len(epochs)-1].Epoch); !differs {
@@ -266,11 +282,11 @@ func (l *Log) continueRemote(leaderEpoch int32) error {
 		}
 	}
 	l.manager.opts.Logger.Warn("The log of the new leader begins again after the records in the object store, as is normal after a restore",
-		"partition", l.partition, "logEndOffset", l.LogEndOffset(), "offset", remote.End)
+		"partition", l.partition, "logEndOffset", l.LogEndOffset(), "offset", remote.Next)
 	if err := l.BecomeFollower(leaderEpoch); err != nil {
 		return err
 	}
-	return l.TruncateFullyAndStartAt(remote.End, leaderEpoch)
+	return l.TruncateFullyAndStartAt(remote.Next, leaderEpoch)
 }
 
 // hasOtherEpochAt reports whether the log has a batch at offset whose leader epoch is not the given one. Only the batch itself

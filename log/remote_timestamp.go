@@ -42,6 +42,9 @@ func (l *Log) OffsetForClient(timestamp int64, upTo UpTo, reader string) (Timest
 	} else {
 		found, err = s.firstRecordFrom(timestamp)
 	}
+	if err == ErrGapBeforeLog && local.Offset != localStart {
+		return local, nil // the first local record is too old already, so the missing ones before it count as too old
+	}
 	if found.Offset < 0 {
 		return local, err
 	}

@@ -13,11 +13,30 @@ import (
 // it also deletes those that exceed retention.bytes or retention.ms. It never deletes records at or above the high
 // watermark. It returns the number of segments deleted, when no crash can bring them back.
 //
-// In a tiered partition, only the leader deletes records, by local.retention.*, and only those in a verified remote segment.
-func (l *Log) DeleteOldSegments() (int, error) {
+// A tiered partition has no retention here: see [Log.DeleteLocalSegments].
+func (l *Log) DeleteOldSegments() (int, error) { return l.deleteSegments(l.deleteOldSegmentsLocked) }
+
+// DeleteLocalSegments deletes the segments of a tiered partition that lie entirely below offset, if the log leads in leaderEpoch.
+// The caller has just seen their records in the object store. The results are those of [Log.DeleteOldSegments].
+func (l *Log) DeleteLocalSegments(offset int64, leaderEpoch int32) (int, error) {
+	return l.deleteSegments(func() (int, error) {
+		isLeader := l.leading.Load() && l.leaderEpoch.Load() == leaderEpoch
+		if err := l.Err(); err != nil || !isLeader || !l.Config().RemoteStorage {
+			return 0, err
+		}
+		return l.deleteBelowLocked(offset)
+	})
+}
+
+func (l *Log) deleteBelowLocked(offset int64) (int, error) {
+	return l.deleteWhileLocked("local retention", func(_ *segment, next int64, _ bool) (bool, error) { return next <= offset, nil })
+}
+
+// deleteSegments calls deleteLocked with the lock held, and makes its deletions durable.
+func (l *Log) deleteSegments(deleteLocked func() (int, error)) (int, error) {
 	l.mu.Lock()
 	start := l.LocalStartOffset()
-	n, err := l.deleteOldSegmentsLocked()
+	n, err := deleteLocked()
 	l.mu.Unlock()
 	if l.LocalStartOffset() > start {
 		l.WakeReaders()
@@ -51,14 +70,7 @@ func (l *Log) deleteOldSegmentsLocked() (int, error) {
 	cfg := l.config.Load()
 	start := l.logStartOffset.Load()
 	if _, remote := l.remotePart(); cfg.RemoteStorage || remote.End > 0 {
-		if cfg.RemoteStorage && l.leading.Load() {
-			expired, err := l.expiredOffsetLocked(cfg.LocalRetentionAge, cfg.LocalRetentionSize)
-			if err != nil {
-				return 0, err
-			}
-			start = max(start, min(expired, remote.Verified))
-		}
-		return l.deleteWhileLocked("local retention", func(_ *segment, next int64, _ bool) (bool, error) { return next <= start, nil })
+		return l.deleteBelowLocked(start)
 	}
 	deleted, err := l.deleteWhileLocked("log start offset breach", func(s *segment, next int64, last bool) (bool, error) {
 		return (!last || cfg.Mirror) && next <= start, nil // a mirror may have no retention that deletes the last one
@@ -93,15 +105,28 @@ func (l *Log) deleteOldSegmentsLocked() (int, error) {
 // ExpiredOffset returns the end of the segments that a retention by this age and size would delete, or 0 if there are none. A
 // negative limit is none.
 func (l *Log) ExpiredOffset(age time.Duration, size int64) (int64, error) {
+	return l.expiredOffset(age, size, l.retentionTimestampLocked)
+}
+
+// LocallyExpiredOffset is [Log.ExpiredOffset] for limits that lose no record, such as local.retention.ms. If a segment has a
+// timestamp in the future, its age counts from its last change (KAFKA-20609). So a producer's clock cannot fill the disk.
+func (l *Log) LocallyExpiredOffset(age time.Duration, size int64) (int64, error) {
+	return l.expiredOffset(age, size, func(s *segment) (int64, error) {
+		t, err := l.retentionTimestampLocked(s)
+		if err != nil || t <= l.manager.nowMs() {
+			return t, err
+		}
+		return l.lastModified(s)
+	})
+}
+
+// expiredOffset calls timeOf with the lock held.
+func (l *Log) expiredOffset(age time.Duration, size int64, timeOf func(*segment) (int64, error)) (offset int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.Err(); err != nil {
 		return 0, err
 	}
-	return l.expiredOffsetLocked(age, size)
-}
-
-func (l *Log) expiredOffsetLocked(age time.Duration, size int64) (offset int64, err error) {
 	left := l.Size()
 	_, err = l.countOldestLocked(func(s *segment, next int64, _ bool) (bool, error) {
 		left -= s.size.Load()
@@ -109,7 +134,7 @@ func (l *Log) expiredOffsetLocked(age time.Duration, size int64) (offset int64, 
 			if age < 0 || age == Forever {
 				return false, nil
 			}
-			if t, err := l.retentionTimestampLocked(s); err != nil || t >= l.manager.nowMs()-age.Milliseconds() {
+			if t, err := timeOf(s); err != nil || t >= l.manager.nowMs()-age.Milliseconds() {
 				return false, err
 			}
 		}

@@ -103,7 +103,7 @@ func (d *Draft) Apply(r Record) error {
 	case *PartitionChangeRecord:
 		return d.changePartition(r)
 	case *BucketOwnershipRecord:
-		d.next.bucket = r.BucketOwnership
+		d.setBucket(r.BucketOwnership)
 	case *RemoteLogRecord:
 		return d.changeRemoteLog(r)
 	case *ConfigRecord:

@@ -370,32 +370,47 @@ func (r *ObjectKeyRecord) codeFields(c *codec) {
 func (r *RemoteLogRecord) codeFields(c *codec) {
 	c.uuid(&r.TopicID)
 	codeInteger(c, &r.Partition)
-	c.bool(&r.IsWhole)
-	codeInteger(c, &r.Replaces)
-	codeList(c, &r.Segments, 11, func(v **RemoteSegment) {
-		o := derefOrNew(c, v)
-		codeInteger(c, &o.ID.Generation)
-		for _, field := range [...]*int64{&o.ID.Round, &o.ID.Random, &o.BaseOffset, &o.EndOffset, &o.MaxTimestamp, &o.TimeMs, &o.CompleteMs, &o.Size, &o.IndexPos, &o.ObjectSize} {
-			codeInteger(c, field)
-		}
-		c.bool(&o.IsSealed)
+	codeOptional(c, &r.Backup, func(b *Backup) {
+		codeInteger(c, &b.TimeMs)
+		codeInteger(c, &b.Generation)
+		c.bool(&b.IsSealed)
 	})
+	codeRemoteObjects(c, &r.Objects)
 	codeList(c, &r.Epochs, 2, func(e *EpochStart) {
 		codeInteger(c, &e.Epoch)
 		codeInteger(c, &e.StartOffset)
 	})
+	codeInteger(c, &r.CompleteMs)
 	codeInteger(c, &r.StartOffset)
-	codeInteger(c, &r.VerifiedOffset)
+	codeInteger(c, &r.StableOffset)
+	codeOptional(c, &r.Lost, c.offsetRanges)
+	c.offsetRanges(&r.Accepted)
+}
+
+func (c *codec) offsetRanges(v *[]OffsetRange) {
+	codeList(c, v, 2, func(r *OffsetRange) {
+		codeInteger(c, &r.From)
+		codeInteger(c, &r.To)
+	})
 }
 
 func (r *BucketOwnershipRecord) codeFields(c *codec) {
-	codeInteger(c, &r.Generation)
-	for _, field := range [...]*int64{&r.Revision, &r.Claim, &r.Round, &r.Floor, &r.GCSnapshotMs, &r.MetadataSnapshotMs} {
+	for _, field := range [...]*int64{&r.Revision, &r.Claim, &r.Round, &r.Floor, &r.GCSnapshotMs} {
 		codeInteger(c, field)
 	}
+	codeList(c, &r.Tokens, 1, func(token *int64) { codeInteger(c, token) })
+	codeInteger(c, &r.State)
+	codeInteger(c, &r.Generation)
+	codeList(c, &r.Ancestors, 2, func(o *BucketOwner) {
+		codeInteger(c, &o.Generation)
+		codeInteger(c, &o.Claim)
+	})
 	codeInteger(c, &r.Claimer)
-	c.bool(&r.IsClaimed)
 	c.uuid(&r.Recovery)
-	c.string(&r.Restored)
-	c.string(&r.GCSnapshot)
+	for _, ref := range [...]*SnapshotRef{&r.Newest, &r.Restored, &r.Predecessor, &r.GCSnapshot} {
+		c.string(&ref.Key)
+		codeInteger(c, &ref.Size)
+		codeInteger(c, &ref.Version)
+		codeInteger(c, &ref.TimeMs)
+	}
 }

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -14,7 +15,7 @@ import (
 // RemoteStorageKey is the setting that makes a topic tiered. A change of its value removes the topic's remote logs.
 const RemoteStorageKey = "remote.storage.enable"
 
-// TieringCommands change the lists of remote segments. They need the capability [TieredStorage].
+// TieringCommands change the remote logs. They need the capability [TieredStorage].
 type TieringCommands interface {
 	// CatchUp returns when the image has all that was committed before the call.
 	CatchUp(ctx context.Context) error
@@ -32,87 +33,116 @@ type PartitionID struct {
 	Partition int32
 }
 
-// ObjectID tells one upload from all others.
-type ObjectID struct {
-	Generation int32 // of the [BucketOwnership] when the upload began
-	Round      int64 // likewise
-	Random     int64
-}
-
-// RemoteSegment is one object with batches of a partition (KIP-405). It need not begin or end where a local segment does.
-// It is immutable.
-type RemoteSegment struct {
-	ID                    ObjectID
-	BaseOffset, EndOffset int64 // EndOffset is one past its last batch
-	MaxTimestamp          int64 // of its records; -1 if they have none
-	TimeMs                int64 // when it was written
-	CompleteMs            int64 // all records below the high watermark of this time lie below EndOffset; 0 if no such time is known
-	Size                  int64 // of its batches
-	IndexPos, ObjectSize  int64 // the index is the end of the object
-	IsSealed              bool  // with the topic's ObjectKey
-}
-
 // EpochStart is the first offset of a leader epoch.
 type EpochStart struct {
 	Epoch       int32
 	StartOffset int64
 }
 
-// RemoteLog is the part of a partition that is in the object store. It is immutable. At all times
+// keptEpochs bounds [RemoteLog.Epochs]. Clients treat an epoch that is no longer known like one of expired records.
+const keptEpochs = 64
+
+// OffsetRange is the offsets from From to below To.
+type OffsetRange struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// RemoteLog is the part of a partition that is in the object store. It is immutable.
 //
-//	StartOffset <= VerifiedOffset <= EndOffset()
+// Invariant: the objects are in the order of their offsets, do not overlap, and end above StartOffset. Offsets from
+// there on that neither they nor the leader's log have are lost. Those of a tiered partition have only records below the last stable offset, and are the truth
+// about them: a new leader whose log differs continues at EndOffset.
 //
-// The segments are in the order of their offsets, do not overlap, and end above StartOffset. They have only records below the last
-// stable offset, and are the truth about them: a new leader whose log differs continues at EndOffset.
+// The leader keeps the list short. It merges small remote segments, and moves older entries into manifests.
 type RemoteLog struct {
 	PartitionID
-	// IsWhole marks a partition that is not tiered. Its segments are replaced as a whole, and only a restore reads them.
-	IsWhole        bool
-	StartOffset    int64 // the log start offset that clients see
-	VerifiedOffset int64 // the segments below it were read back some time after their upload, so their local files may go
-	Size           int64 // of the batches of all segments
-	Segments       []*RemoteSegment
-	Epochs         []EpochStart
+	// Exists is false until the first record for the partition. Until then the start offset is that of the leader's log.
+	Exists      bool
+	Backup      *Backup // nil for a tiered partition
+	StartOffset int64   // the log start offset that clients see
+	CompleteMs  int64   // all records that were committed at this time lie below EndOffset; 0 if no such time is known
+	// StableOffset is set only in a backup, which also has open transactions. Those below this offset have their marker in it.
+	StableOffset int64
+	Objects      []*RemoteObject
+	Epochs       []EpochStart
+
+	// Lost has the offsets that the leader has found neither in the store nor on its disk. Consumers stop before them.
+	// Accepted has those that an operator has given up. Consumers pass over them. Both are sorted.
+	Lost, Accepted []OffsetRange
 }
 
-// EndOffset returns the first offset that has yet to be copied.
+// Backup marks the remote log of a partition that is not tiered, which only a restore reads. It describes the last
+// full backup. Newer records are appended to that.
+type Backup struct {
+	TimeMs     int64
+	Generation int32 // of the [BucketOwnership]
+	IsSealed   bool
+}
+
+// EndOffset returns the first offset that has yet to be uploaded.
 func (l *RemoteLog) EndOffset() int64 {
-	if len(l.Segments) == 0 {
+	if len(l.Objects) == 0 {
 		return l.StartOffset
 	}
-	return l.Segments[len(l.Segments)-1].EndOffset
+	return l.Objects[len(l.Objects)-1].EndOffset
 }
 
-// LastID returns the id of the newest segment, or the zero id.
-func (l *RemoteLog) LastID() ObjectID {
-	if len(l.Segments) == 0 {
-		return ObjectID{}
+// NextOffset returns the first offset after the objects, and after the accepted losses that follow them.
+func (l *RemoteLog) NextOffset() int64 { return l.SkipAccepted(l.EndOffset()) }
+
+// Size returns the bytes of the batches in all objects.
+func (l *RemoteLog) Size() (size int64) {
+	for _, o := range l.Objects {
+		size += o.Size
 	}
-	return l.Segments[len(l.Segments)-1].ID
+	return size
 }
 
-// SegmentsFrom returns the segments that end above offset.
-func (l *RemoteLog) SegmentsFrom(offset int64) []*RemoteSegment {
-	return l.Segments[sort.Search(len(l.Segments), func(i int) bool { return l.Segments[i].EndOffset > offset }):]
+// ObjectsFrom returns the objects that end above offset.
+func (l *RemoteLog) ObjectsFrom(offset int64) []*RemoteObject {
+	return l.Objects[sort.Search(len(l.Objects), func(i int) bool { return l.Objects[i].EndOffset > offset }):]
 }
 
-// RemoteLogRecord creates or changes a [RemoteLog], in the order of its fields. A zero field changes nothing.
+// ObjectsIn returns the objects that have an offset from from to below to.
+func (l *RemoteLog) ObjectsIn(from, to int64) []*RemoteObject {
+	objects := l.ObjectsFrom(from)
+	return objects[:sort.Search(len(objects), func(i int) bool { return objects[i].BaseOffset >= to })]
+}
+
+// SkipAccepted returns the first offset from offset on whose loss has not been accepted.
+func (l *RemoteLog) SkipAccepted(offset int64) int64 {
+	for _, r := range l.Accepted {
+		if r.From <= offset {
+			offset = max(offset, r.To)
+		}
+	}
+	return offset
+}
+
+// RemoteLogRecord creates or changes a [RemoteLog]. A zero field changes nothing.
 type RemoteLogRecord struct {
 	PartitionID
-	IsWhole        bool  // the record replaces the remote log; without segments it removes it
-	Replaces       int32 // the number of newest segments that are removed
-	Segments       []*RemoteSegment
-	Epochs         []EpochStart // of Segments
-	StartOffset    int64        // only ever raised
-	VerifiedOffset int64        // likewise
+	Backup *Backup // the record replaces the remote log; without objects it removes it
+	// Objects replace all objects from the base offset of the first to the end offset of the last.
+	Objects      []*RemoteObject
+	Epochs       []EpochStart   // are added
+	CompleteMs   int64          // is only ever raised
+	StartOffset  int64          // likewise
+	StableOffset int64          // likewise
+	Lost         *[]OffsetRange // replaces the list
+	Accepted     []OffsetRange  // are added, and are no longer lost
 }
 
-// RemoteLogChange is what the leader of a partition asks of the controller.
+// RemoteLogChange is what the leader of a partition asks of the controller. Its conditions refuse a change of the
+// objects that arrives late or twice.
 type RemoteLogChange struct {
 	RemoteLogRecord
 	LeaderEpoch int32
-	// LastID must be that of the remote log, unless only StartOffset changes. A change that arrives late or twice is thus refused.
-	LastID ObjectID
+	// Replaces has the ids of the objects that are replaced. The first ones may have expired since.
+	Replaces []ObjectID
+	// PreviousEnd must be the end offset of the remote log, if objects are appended or the record has a Backup.
+	PreviousEnd int64
 }
 
 // ObjectKeyRecord gives a topic its ObjectKey. It can be applied only from inside a [SealedRecord].
@@ -123,55 +153,82 @@ type ObjectKeyRecord struct {
 
 // Merge returns the remote log as it is after the change r, or [ErrRecordDoesNotFit].
 func (l RemoteLog) Merge(r *RemoteLogRecord) (*RemoteLog, error) {
-	if r.IsWhole {
-		l = RemoteLog{PartitionID: l.PartitionID, IsWhole: true}
+	if r.Backup != nil {
+		l = RemoteLog{PartitionID: l.PartitionID, Backup: new(*r.Backup)}
 	}
-	kept := len(l.Segments) - int(r.Replaces)
-	if r.Replaces < 0 || kept < 0 {
-		return nil, fmt.Errorf("%w: %d of %d copies are replaced", ErrRecordDoesNotFit, r.Replaces, len(l.Segments))
+	l.Exists = true
+	l.StartOffset = max(l.StartOffset, r.StartOffset)
+	if err := l.replaceObjects(r.Objects); err != nil {
+		return nil, err
 	}
-	l.Size += sizeOf(r.Segments) - sizeOf(l.Segments[kept:])
-	l.Segments = l.Segments[:kept:kept]
-	l.VerifiedOffset = min(l.VerifiedOffset, l.EndOffset())
-	l.Epochs = slices.DeleteFunc(slices.Clone(l.Epochs), func(e EpochStart) bool { return kept == 0 || e.StartOffset >= l.EndOffset() })
-	for _, c := range r.Segments {
-		isWellFormed := c != nil && c.BaseOffset < c.EndOffset && 0 <= c.IndexPos && c.IndexPos < c.ObjectSize
-		if !isWellFormed || (len(l.Segments) > 0 && c.BaseOffset < l.EndOffset()) {
-			return nil, fmt.Errorf("%w: the copy %+v after offset %d", ErrRecordDoesNotFit, c, l.EndOffset())
-		}
-		l.Segments = append(l.Segments, new(*c))
+	l.addEpochs(r.Epochs)
+	l.CompleteMs = max(l.CompleteMs, r.CompleteMs)
+	l.StableOffset = max(l.StableOffset, r.StableOffset)
+	l.dropExpired()
+	if r.Lost != nil {
+		l.Lost = *r.Lost
 	}
-	for _, e := range r.Epochs {
-		if n := len(l.Epochs); n == 0 || e.Epoch != l.Epochs[n-1].Epoch {
-			l.Epochs = append(l.Epochs, e)
-		}
-	}
-	l.raiseStart(r.StartOffset)
-	l.VerifiedOffset = min(max(l.VerifiedOffset, r.VerifiedOffset, l.StartOffset), l.EndOffset())
+	l.Accepted = joinRanges(slices.Concat(l.Accepted, r.Accepted), l.StartOffset)
+	l.Lost = slices.DeleteFunc(joinRanges(slices.Clone(l.Lost), l.StartOffset), func(lost OffsetRange) bool {
+		return l.SkipAccepted(lost.From) >= lost.To
+	})
 	return &l, nil
 }
 
-func (l *RemoteLog) raiseStart(offset int64) {
-	l.StartOffset = max(l.StartOffset, offset)
-	left := l.SegmentsFrom(l.StartOffset)
-	l.Size -= sizeOf(l.Segments[:len(l.Segments)-len(left)])
-	if len(left) == 0 {
-		l.Segments, l.Epochs = nil, nil
+func (l *RemoteLog) replaceObjects(objects []*RemoteObject) error {
+	if err := CheckRemoteObjects(objects); err != nil || len(objects) == 0 {
+		return err
+	}
+	from, to := objects[0].BaseOffset, objects[len(objects)-1].EndOffset
+	replaced := l.ObjectsIn(from, to)
+	for _, o := range replaced {
+		if max(o.BaseOffset, l.StartOffset) < from || o.EndOffset > to {
+			return fmt.Errorf("%w: the offsets from %d to %d are a part of the object %+v", ErrRecordDoesNotFit, from, to, o)
+		}
+	}
+	first := len(l.Objects) - len(l.ObjectsFrom(from))
+	l.Objects = slices.Concat(l.Objects[:first], objects, l.Objects[first+len(replaced):])
+	return nil
+}
+
+func (l *RemoteLog) addEpochs(added []EpochStart) {
+	if len(added) == 0 {
 		return
 	}
-	l.Segments, l.StartOffset = left, max(l.StartOffset, left[0].BaseOffset)
+	all := slices.Concat(l.Epochs, added)
+	slices.SortStableFunc(all, func(a, b EpochStart) int { return cmp.Compare(a.StartOffset, b.StartOffset) })
+	all = slices.CompactFunc(all, func(a, b EpochStart) bool { return a.Epoch == b.Epoch })
+	l.Epochs = all[max(0, len(all)-keptEpochs):]
+}
+
+// dropExpired removes what lies below the start offset.
+func (l *RemoteLog) dropExpired() {
+	left := l.ObjectsFrom(l.StartOffset)
+	if len(left) == 0 {
+		l.Objects, l.Epochs = nil, nil
+		return
+	}
+	l.Objects = left
 	for len(l.Epochs) > 1 && l.Epochs[1].StartOffset <= l.StartOffset {
 		l.Epochs = l.Epochs[1:]
 	}
 }
 
-func sizeOf(segments []*RemoteSegment) (size int64) {
-	for _, c := range segments {
-		if c != nil {
-			size += c.Size
+// joinRanges sorts ranges in place, and returns them without the offsets below start. Ranges that touch become one.
+func joinRanges(ranges []OffsetRange, start int64) (joined []OffsetRange) {
+	slices.SortFunc(ranges, func(a, b OffsetRange) int { return cmp.Compare(a.From, b.From) })
+	for _, r := range ranges {
+		r.From = max(r.From, start)
+		last := len(joined) - 1
+		switch {
+		case r.From >= r.To:
+		case last >= 0 && r.From <= joined[last].To:
+			joined[last].To = max(joined[last].To, r.To)
+		default:
+			joined = append(joined, r)
 		}
 	}
-	return size
+	return joined
 }
 
 // IsTiered reports whether a topic has remote.storage.enable=true.
@@ -190,11 +247,18 @@ func (m *Image) RemoteLog(id PartitionID) RemoteLog {
 // RemoteLogs yields all remote logs in no order.
 func (m *Image) RemoteLogs() iter.Seq[*RemoteLog] { return m.remoteLogs.all() }
 
-// segmentsPerRecord bounds the size of one record of a snapshot.
-const segmentsPerRecord = 10_000
+// Record returns the record that creates the remote log.
+func (l *RemoteLog) Record() *RemoteLogRecord {
+	r := &RemoteLogRecord{PartitionID: l.PartitionID, Backup: l.Backup, Objects: l.Objects, Epochs: l.Epochs,
+		CompleteMs: l.CompleteMs, StartOffset: l.StartOffset, StableOffset: l.StableOffset, Accepted: l.Accepted}
+	if len(l.Lost) > 0 {
+		r.Lost = new(l.Lost)
+	}
+	return r
+}
 
 func (m *Image) remoteLogRecords(yield func(Record) bool) bool {
-	if m.bucket != (BucketOwnership{}) && !yield(&BucketOwnershipRecord{m.bucket}) {
+	if m.bucket.Revision != 0 && !yield(&BucketOwnershipRecord{m.bucket}) {
 		return false
 	}
 	if m.remoteLogs.count == 0 {
@@ -202,18 +266,7 @@ func (m *Image) remoteLogRecords(yield func(Record) bool) bool {
 	}
 	for t := range m.Topics() {
 		for n := range t.Partitions {
-			l := m.remoteLogs.get(PartitionID{t.ID, int32(n)})
-			if l == nil {
-				continue
-			}
-			isWhole := l.IsWhole
-			for chunk := range slices.Chunk(l.Segments, segmentsPerRecord) {
-				if !yield(&RemoteLogRecord{PartitionID: l.PartitionID, IsWhole: isWhole, Segments: chunk}) {
-					return false
-				}
-				isWhole = false
-			}
-			if !yield(&RemoteLogRecord{PartitionID: l.PartitionID, Epochs: l.Epochs, StartOffset: l.StartOffset, VerifiedOffset: l.VerifiedOffset}) {
+			if l := m.remoteLogs.get(PartitionID{t.ID, int32(n)}); l != nil && !yield(l.Record()) {
 				return false
 			}
 		}
@@ -228,12 +281,23 @@ func (d *Draft) changeRemoteLog(r *RemoteLogRecord) error {
 	l, err := d.next.RemoteLog(r.PartitionID).Merge(r)
 	switch {
 	case err != nil:
-	case l.IsWhole && len(l.Segments) == 0:
+	case l.Backup != nil && len(l.Objects) == 0:
 		d.next.remoteLogs.remove(r.PartitionID, d.token)
 	default:
 		d.next.remoteLogs.put(l, d.token)
 	}
 	return err
+}
+
+// setBucket replaces the ownership. A cluster that leaves its object store forgets all that it has there.
+func (d *Draft) setBucket(b BucketOwnership) {
+	d.next.bucket = b
+	if b.State != BucketLeft {
+		return
+	}
+	for _, l := range slices.Collect(d.next.RemoteLogs()) {
+		d.next.remoteLogs.remove(l.PartitionID, d.token)
+	}
 }
 
 // removeRemoteLogs leaves the objects of a topic, which may be nil, without an owner. The garbage collection deletes them.

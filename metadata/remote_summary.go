@@ -8,9 +8,10 @@ type RemoteSummary struct {
 
 // RemoteSummary returns the summary of a topic.
 func (m *Image) RemoteSummary(t *Topic) RemoteSummary {
-	s := RemoteSummary{MetadataSnapshotMs: m.BucketOwnership().MetadataSnapshotMs}
+	s := RemoteSummary{MetadataSnapshotMs: m.BucketOwnership().Newest.TimeMs}
 	for n := range t.Partitions {
-		s.SizeBytes += m.RemoteLog(PartitionID{t.ID, int32(n)}).Size
+		l := m.RemoteLog(PartitionID{t.ID, int32(n)})
+		s.SizeBytes += l.Size()
 	}
 	return s
 }

@@ -119,6 +119,10 @@ soak: ## the scenario soak: faults of all kinds for two hours, or with SOAK_FLAG
 simulation: ## a few hundred simulated histories of a cluster with faults; SIMULATION_FLAGS="-seeds 10000" runs more
 	go test -count=1 -timeout 10h ./tests/faults/internal/simulation $(SIMULATION_FLAGS)
 
+.PHONY: tiering-year
+tiering-year: ## a year with 100 TB in an object store that only counts: memory, checkpoint, sweep, restore and requests
+	go test -count=1 -v -timeout 1h ./internal/node/tiering -run 'Year|OfAMonth' -year
+
 planted-bugs: ## bugs planted in a copy of the code, and whether the simulation catches them
 	go test -count=1 -v -timeout 10h -run PlantedBugs ./tests/faults/internal/simulation -planted .
 	go test -count=1 -v -run PlantedBugs ./internal/node/mirror -planted

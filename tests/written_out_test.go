@@ -20,7 +20,7 @@ const (
 )
 
 // notWrittenOut has the folders that still have such forms.
-var notWrittenOut = []string{"internal/node/tiering/", "internal/node/mirror/", "internal/client/mirrorctl/"}
+var notWrittenOut = []string{"internal/node/mirror/", "internal/client/mirrorctl/"}
 
 // onlyReads matches the functions that may be called in the arguments of cmp.Or. The test has no types, so it goes by names.
 var onlyReads = regexp.MustCompile(`^(` + strings.Join([]string{

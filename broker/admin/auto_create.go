@@ -25,7 +25,7 @@ func (h *Handlers) autoCreateTopics(ctx context.Context, names []string) map[str
 	for _, name := range names {
 		if !seen[name] {
 			seen[name] = true
-			c.Topics = append(c.Topics, h.autoCreatedTopicSpec(name))
+			c.Topics = append(c.Topics, h.Config().WithTieringDefault(h.autoCreatedTopicSpec(name)))
 		}
 	}
 	failed := map[string]protocol.ErrorCode{}

@@ -99,7 +99,8 @@ func (h *Handlers) deleteRemoteRecords(ctx context.Context, deletions []*recordD
 		id := metadata.PartitionID{TopicID: d.partition.TopicID, Partition: d.partition.Partition}
 		if d.log.Config().RemoteStorage && d.offset > h.Image().RemoteLog(id).StartOffset {
 			tiered = append(tiered, d)
-			changes = append(changes, metadata.RemoteLogChange{LeaderEpoch: d.leaderEpoch, RemoteLogRecord: metadata.RemoteLogRecord{PartitionID: id, StartOffset: d.offset}})
+			r := metadata.RemoteLogRecord{PartitionID: id, StartOffset: max(d.offset, d.log.LogStartOffset())} // it may create the remote log
+			changes = append(changes, metadata.RemoteLogChange{LeaderEpoch: d.leaderEpoch, RemoteLogRecord: r})
 		}
 	}
 	if len(changes) == 0 {

@@ -51,7 +51,7 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 		case (!onCluster || h.IsProtected(t.Topic)) && !h.Authorize(r, acl.Create, acl.Topic(t.Topic)):
 			refuse(protocol.ErrTopicAuthorizationFailed, "Authorization failed.")
 		default:
-			n := topicSpecFromRequest(t)
+			n := h.Config().WithTieringDefault(topicSpecFromRequest(t))
 			if h.Image().Topic(t.Topic) == nil { // only a topic that does not exist yet counts against the quota
 				if err := h.chargeMutationQuota(r, request.StrictCreateTopics, req.ValidateOnly, h.PartitionsOf(&n)); err != nil {
 					refuse(request.CodeOf(err), *request.MessageOf(err))

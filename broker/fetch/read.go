@@ -42,6 +42,10 @@ func (f *fetch) readAllPartitions() bool {
 			err = f.readPartition(image, &f.partitions[i], res, left, got == 0 && !f.hardLimit)
 		}
 		switch {
+		case errors.Is(err, log.ErrRemoteUnavailable):
+			// The error waits like an empty answer. Consumers ask again at once, and the store needs time to come back.
+			f.failPartition(&f.partitions[i], res, err)
+			isPending = true
 		case err != nil:
 			f.failPartition(&f.partitions[i], res, err)
 			enough = enough || !f.shouldDelayFollowerError(err)

@@ -211,8 +211,10 @@ func (m *Monitor) ledBytesOf(topic *metadata.Topic) (size int64) {
 		if p.Leader != m.broker.NodeID {
 			continue
 		}
-		if remote := m.broker.Image().RemoteLog(metadata.PartitionID{TopicID: topic.ID, Partition: int32(i)}); !remote.IsWhole {
-			size += remote.Size + int64(len(remote.Segments))*log.SegmentOverhead
+		if remote := m.broker.Image().RemoteLog(metadata.PartitionID{TopicID: topic.ID, Partition: int32(i)}); remote.Backup == nil {
+			for _, o := range remote.Objects {
+				size += o.Size + o.Count*log.SegmentOverhead
+			}
 		}
 		if hosted := m.broker.Replicas.Get(topic.Name, int32(i)); hosted != nil {
 			if plog, err := hosted.Log(); err == nil {

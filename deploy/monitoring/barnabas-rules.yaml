@@ -95,6 +95,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot use the object store: disks can fill, and consumers of old records wait."
+      - alert: BarnabasTieredRecordsAreLost
+        expr: barnabas_tiering_topics_with_losses > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Consumers stop before records that the object store has lost: see `barnabas remote status`."
       - alert: BarnabasCheckpointIsOld
         expr: time() - max(barnabas_tiering_checkpoint_timestamp_seconds) > 3600
         for: 10m

@@ -13,6 +13,7 @@ import (
 func Methods() []*Info {
 	return []*Info{
 		Incidents.Info(), CheckNextStart.Info, Statistics.Info, HiddenSettings.Info, TenantBytes.Info, RemoteSummaries.Info,
+		RemoteStatus.Info, RemoteLosses.Info(), TakeOverRemoteStore.Info, LeaveRemoteStore.Info, AcceptRemoteLoss.Info,
 		SecurityFacts.Info, UnusedACLs.Info(), Passwords.Info(),
 		KeyStatus.Info, RotateOperatorKey.Info, RotateTopicKey.Info,
 		MirrorStatus.Info(), MirrorTopicStates.Info, CheckMirror.Info(), PutMirror.Info, DeleteMirror.Info, PauseMirror.Info,
@@ -65,6 +66,34 @@ var (
 		Name: "remote.summaries", Doc: "what the object store has of tiered topics",
 		OnTopics: acl.DescribeConfigs,
 	}, nil)
+)
+
+// The object store. Who owns it decides whose records are deleted, so a change needs Alter on the cluster.
+var (
+	RemoteStatus = newMethod[None, RemoteStoreStatus](Info{
+		Name: "remote.status", Doc: "asks the broker's object store which cluster owns it",
+		OnCluster: all(acl.DescribeConfigs),
+	}, nil)
+
+	RemoteLosses = newPaged[None](Info{
+		Name: "remote.losses", Doc: "the offsets that are neither in the object store nor on a disk",
+		OnCluster: all(acl.DescribeConfigs), Filters: []Right{{acl.DescribeConfigs, acl.TopicResource}},
+	}, nil, RemoteLoss.key)
+
+	TakeOverRemoteStore = newMethod[RemoteTakeOver, None](Info{
+		Name: "remote.take-over", Doc: "makes the cluster the owner of the broker's object store",
+		OnCluster: all(acl.AlterConfigs, acl.Alter),
+	}, RemoteTakeOver.changes)
+
+	LeaveRemoteStore = newMethod[RemoteLeave, None](Info{
+		Name: "remote.leave", Doc: "ends the cluster's use of its object store",
+		OnCluster: all(acl.AlterConfigs, acl.Alter),
+	}, RemoteLeave.changes)
+
+	AcceptRemoteLoss = newMethod[RemoteLoss, None](Info{
+		Name: "remote.accept-loss", Doc: "lets consumers pass over lost offsets",
+		OnCluster: all(acl.Alter), OnTopics: acl.Delete,
+	}, RemoteLoss.changes)
 )
 
 // The security report. Its facts name ACLs and users, so they also need Describe.

@@ -12,7 +12,7 @@ import (
 func rootCommand() *command {
 	return &command{name: "barnabas", sub: []*command{
 		topicCommand(), groupCommand(), configCommand(), produceCommand(), consumeCommand(), copyCommand(), backupCommand(), restoreCommand(), schemaCommand(), clusterCommand(), topCommand(),
-		aclCommand(), userCommand(), quotaCommand(), tokenCommand(), certCommand(), keyCommand(), mirrorCommand(), auditCommand(), securityCommand(), applyCommand(), exportCommand(),
+		aclCommand(), userCommand(), quotaCommand(), tokenCommand(), certCommand(), keyCommand(), mirrorCommand(), remoteCommand(), auditCommand(), securityCommand(), applyCommand(), exportCommand(),
 	}}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 
@@ -85,12 +86,16 @@ type recovery struct {
 	Leads   int     `json:"leads"`
 	Waiting int     `json:"waiting"`
 	WaitFor []int32 `json:"waitFor"`
-	Rejoin  bool    `json:"rejoin"`
-	Done    bool    `json:"done"`
+	// HasObjectStore says that the cluster has claimed an object store, which it then has to take over.
+	HasObjectStore bool `json:"hasObjectStore"`
+	Rejoin         bool `json:"rejoin"`
+	Done           bool `json:"done"`
 }
 
 func recoveryOf(s *raftstore.Stopped) *recovery {
 	r := &recovery{Node: s.NodeID, ClusterID: s.Image.ClusterID(), Term: s.Term, Entry: s.Index, Voters: s.Voters, Topics: s.Image.TopicCount(), WaitFor: []int32{}}
+	state := s.Image.BucketOwnership().State
+	r.HasObjectStore = state == metadata.BucketClaimed || state == metadata.BucketClaiming
 	if !s.Newest.IsZero() {
 		newest := s.Newest.UTC()
 		r.Newest = &newest
@@ -129,8 +134,11 @@ func (r *recovery) writeTo(w io.Writer) error {
 What may be lost, if other nodes had newer metadata:
 - topics, settings, ACLs, users and tokens made or changed since; anything deleted since then reappears
 - encryption that was turned on since, keys that topics got since, and the records that these keys have encrypted
-- records of tiered topics that were copied since and have left the disks; `+"`barnabas cluster restore`"+` would keep them
 - records of partitions in which this node had fallen behind since: it may lead them without having everything
 `)
+	if r.HasObjectStore {
+		_, err = fmt.Fprint(w, "\nThe recovered cluster only reads its object store, so a drill is safe beside the real cluster. Unless this is\n"+
+			"a drill, start it and run `barnabas remote take-over`. That also finds the tiered records that were uploaded since.\n")
+	}
 	return err
 }

@@ -75,7 +75,7 @@ func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
 		return err
 	}
 	if r := t.Remote; r != nil {
-		fmt.Fprintf(w, "  %s in the object store (other sizes are local); newest checkpoint: %s\n", formatSize(r.SizeBytes), ops.FormatMetadataSnapshotAge(r))
+		fmt.Fprintf(w, "  %s in the object store (other sizes are local); newest checkpoint: %s\n", formatSize(r.SizeBytes), ops.FormatMetadataSnapshotAge(r.MetadataSnapshotMs))
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
 		fmt.Fprintf(w, "  %s=%s\n", key, ops.WithReadableUnit(key, session.EscapeControls(t.Configs[key])))

@@ -13,6 +13,10 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/protocol"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 )
 
 func TestOperatorSeesRemoteBytesAndFailures(t *testing.T) {
@@ -59,4 +63,69 @@ func TestOperatorSeesRemoteBytesAndFailures(t *testing.T) {
 	b.Stop()
 	b = brokertest.Start(t, data)
 	await("the incident of a broker without a store", hasIncident)
+}
+
+// startTiered starts a broker whose tiered records leave the disk at once.
+func startTiered(t *testing.T, options ...string) *brokertest.Broker {
+	const key = "barnabas.remote.storage."
+	return brokertest.Start(t, append(options, key+"new.topics=true", key+"copy.interval.ms=1", key+"checkpoint.interval.ms=50",
+		key+"verify.delay.ms=20", "remote.log.manager.task.interval.ms=20", "log.local.retention.bytes=0")...)
+}
+
+func awaitOffload(t *testing.T, b *brokertest.Broker, topic string) {
+	t.Helper()
+	l := inspect.Broker(b).Parts().Logs.Get(protocol.TopicPartition{Topic: topic})
+	for deadline := time.Now().Add(time.Minute); l.Size() > 0; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("the records stay on the disk; incidents: %q", inspect.Node(b).Problems())
+		}
+	}
+}
+
+func TestOperatorReplacesALostStore(t *testing.T) {
+	data := "log.dirs=" + t.TempDir()
+	b := startTiered(t, data, "barnabas.remote.storage.url=file://"+t.TempDir())
+	o := newOperator(t, []*brokertest.Broker{b})
+	o.run(0, "topic", "create", "old", "-p", "1")
+	o.run(0, "topic", "create", "state", "-p", "1", "-c", "cleanup.policy=compact")
+	o.run(0, "produce", "old", "one")
+	awaitOffload(t, b, "old")
+	o.expect("state: owned", o.run(0, "remote", "status"))
+	o.expect("topics are tiered", o.run(1, "remote", "leave", "-x"))
+	b.Stop()
+
+	b = startTiered(t, data, "barnabas.remote.storage.url=file://"+t.TempDir())
+	o = newOperator(t, []*brokertest.Broker{b})
+	o.run(0, "produce", "old", "two")
+	o.expect("state: other-store", o.run(1, "remote", "status"))
+	o.expect("takes the empty store", o.run(0, "remote", "take-over"))
+	o.expect("state: other-store", o.run(1, "remote", "status"))
+	o.run(0, "remote", "take-over", "-x")
+	o.expect("owns the store already", o.run(0, "remote", "take-over", "-x"))
+	awaitOffload(t, b, "old")
+	o.await(`would pass over:\n.*\nold +0 +0 +(0)`, "remote", "accept-loss", "old")
+	o.expect("consumers stop before lost records", o.run(1, "remote", "status"))
+
+	// The error waits, although the consumer has asked for no wait.
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.MaxVersions(kversion.V2_8_0()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	fetch, began := kmsg.NewPtrFetchRequest(), time.Now()
+	partition := kmsg.NewFetchRequestTopicPartition()
+	partition.PartitionMaxBytes = 1000
+	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: "old", Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	resp, err := fetch.RequestWith(t.Context(), client.SeedBrokers()[0])
+	if err != nil || resp.Topics[0].Partitions[0].ErrorCode != int16(protocol.ErrKafkaStorageError) || time.Since(began) < 400*time.Millisecond {
+		t.Errorf("after %v: %+v, %v", time.Since(began), resp, err)
+	}
+
+	o.run(0, "remote", "accept-loss", "old", "-x")
+	if out := o.run(0, "consume", "old", "--from-beginning", "--exit"); !strings.HasPrefix(out, "two") {
+		t.Errorf("a consumer gets %q", out)
+	}
+	o.run(0, "topic", "delete", "old")
+	o.run(0, "remote", "leave", "-x")
+	o.expect("state: left", o.run(0, "remote", "status"))
 }

@@ -23,6 +23,7 @@ const (
 const (
 	remoteEndpointKey  = "barnabas.remote.storage.endpoint"
 	remotePathStyleKey = "barnabas.remote.storage.path.style"
+	remoteNewTopicsKey = "barnabas.remote.storage.new.topics"
 	sameAsTotal        = -2 // in local.retention.*
 	defaultCopyThreads = 10
 )
@@ -34,12 +35,17 @@ type Tiering struct {
 	RemoteRegion          string `key:"barnabas.remote.storage.region"`
 	RemoteCAFile          string `key:"barnabas.remote.storage.ca.file"`
 	RemoteCredentialsFile string `key:"barnabas.remote.storage.credentials.file"`
+	RemoteEncryption      string `key:"barnabas.remote.storage.sse"`
+	RemoteKMSKeyID        string `key:"barnabas.remote.storage.sse.kms.key.id"`
+	RemoteStorageClass    string `key:"barnabas.remote.storage.class"`
+	RemoteNewTopics       bool   `key:"barnabas.remote.storage.new.topics"`
 	RemotePathStyle       *bool  // barnabas.remote.storage.path.style; nil: not set
 
 	RemoteCopyInterval       time.Duration `key:"barnabas.remote.storage.copy.interval.ms"`
 	RemoteCheckpointInterval time.Duration `key:"barnabas.remote.storage.checkpoint.interval.ms"`
 	RemoteSnapshotInterval   time.Duration `key:"barnabas.remote.storage.snapshot.interval.ms"`
 	RemoteVerifyDelay        time.Duration `key:"barnabas.remote.storage.verify.delay.ms"`
+	RemoteCheckInterval      time.Duration `key:"barnabas.remote.storage.check.interval.ms"`
 	RemoteDeleteDelay        time.Duration `key:"barnabas.remote.storage.delete.delay.ms"`
 	RemoteDeleteOlder        bool          `key:"barnabas.remote.storage.delete.older.generations"`
 	RemoteCacheBytes         int64         `key:"barnabas.remote.storage.cache.bytes"`
@@ -66,6 +72,8 @@ func (c *Config) completeTiering(t *Tiering) {
 // checkTiering checks that the keys agree on whether there is a store. Package objectstore checks the store's own settings.
 func (l *loader) checkTiering() {
 	switch hasStore, isEnabled := l.c.text(RemoteURLKey) != "", l.c.boolValue(RemoteSystemKey); {
+	case l.c.boolValue(remoteNewTopicsKey) && !hasStore:
+		l.failKey(remoteNewTopicsKey, "needs %s", RemoteURLKey)
 	case isEnabled && !hasStore:
 		l.failKey(RemoteSystemKey, "needs %s, which takes the place of Apache Kafka's plugins; see docs/reference/object-stores.md", RemoteURLKey)
 	case hasStore && !isEnabled:
@@ -83,6 +91,7 @@ func (c *Config) reportStoreWeaknesses(add func(local bool, key, format string, 
 // the URL must still know that a topic has remote records.
 func (t topicView) tiering(cfg *log.Config) {
 	cfg.RemoteStorage, cfg.RemoteCopyDisabled = t.boolValue(RemoteTopicKey), t.boolValue("remote.log.copy.disable")
+	cfg.BackupDisabled = !t.boolValue("barnabas.remote.backup")
 	cfg.Compact = cfg.Compact && !cfg.RemoteStorage // the broker's default can change after the topic was checked
 	age := func(ms int64) time.Duration { return max(durationOf(ms, time.Millisecond), -1) }
 	cfg.LocalRetentionAge, cfg.LocalRetentionSize = age(t.localRetention("ms")), t.localRetention("bytes")
@@ -170,6 +179,27 @@ func (c *Config) validateTieringChange(topic string, values, old map[string]stri
 			"If you want to disable remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
 	}
 	return nil
+}
+
+// WithTieringDefault returns the settings of a topic that a client creates, after barnabas.remote.storage.new.topics. The topic gets
+// the key as its own, so a later change of the broker's setting deletes nothing.
+func (c *Config) WithTieringDefault(t metadata.NewTopic) metadata.NewTopic {
+	if !c.broker.RemoteNewTopics || metadata.IsInternal(t.Name) || t.Name == metadata.SchemasTopic {
+		return t
+	}
+	overrides := map[string]string{}
+	for _, entry := range t.Configs {
+		if entry.Name == RemoteTopicKey {
+			return t
+		}
+		if entry.Value != nil {
+			overrides[entry.Name] = *entry.Value
+		}
+	}
+	if !c.Topic(overrides).Compact {
+		t.Configs = append(slices.Clip(t.Configs), metadata.ConfigEntry{Name: RemoteTopicKey, Value: new("true")})
+	}
+	return t
 }
 
 // IsTiered reports whether a topic with these overrides has remote.storage.enable. No broker key gives it a default.

@@ -24,7 +24,7 @@ func TestURLAloneEnablesTiering(t *testing.T) {
 	if e := c.DescribeBroker([]string{RemoteSystemKey})[0]; *e.Value != "true" {
 		t.Error(line(e))
 	}
-	if b := c.Broker(); b.RemoteCopyThreads != 10 || b.RemoteDeleteDelay != time.Hour || b.RemotePathStyle != nil {
+	if b := c.Broker(); b.RemoteCopyThreads != 10 || b.RemoteDeleteDelay != 24*time.Hour || b.RemotePathStyle != nil {
 		t.Errorf("%+v", b.Tiering)
 	}
 	for text, want := range map[string]string{

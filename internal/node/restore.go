@@ -38,7 +38,7 @@ func NewRestore(ctx context.Context, c *config.Config) (r *Restore, err error) {
 	case b.ZooKeeper.Connect != "", b.Metadata.NoController:
 		return nil, errors.New("this node does not keep the metadata: restore on a controller")
 	}
-	r = &Restore{config: c, Restorer: tiering.Restorer{Rand: rand.Uint64}}
+	r = &Restore{config: c, Restorer: tiering.Restorer{Rand: rand.Uint64, Threads: b.RemoteReaderThreads}}
 	if r.OperatorKeys, err = readOperatorKeys(ctx, c, metadata.StoreEmbedded); err != nil {
 		return nil, err
 	}
@@ -66,6 +66,16 @@ func (r *Restore) CheckEmpty() error {
 // Execute takes the object store over, and creates the node's metadata store with the node as its only voter. The other nodes join
 // it with empty directories. After an error Execute can be called again.
 func (r *Restore) Execute(ctx context.Context) (*tiering.Contents, error) {
+	return r.create(ctx, r.TakeOver)
+}
+
+// ExecuteReadOnly is Execute for a drill: the new cluster begins with the result of Inspect, and never writes to the store.
+func (r *Restore) ExecuteReadOnly(ctx context.Context, inspected *tiering.Contents) (*tiering.Contents, error) {
+	return r.create(ctx, func(ctx context.Context) (*tiering.Contents, error) { return r.ForDrill(ctx, inspected) })
+}
+
+// create checks that the directory can be written before it calls restore.
+func (r *Restore) create(ctx context.Context, restore func(context.Context) (*tiering.Contents, error)) (*tiering.Contents, error) {
 	b := r.config.Broker()
 	dir := filepath.Join(b.MetadataLogDir, restoreDirName)
 	if err := r.CheckEmpty(); err != nil {
@@ -74,7 +84,7 @@ func (r *Restore) Execute(ctx context.Context) (*tiering.Contents, error) {
 	if err := errors.Join(os.MkdirAll(b.MetadataLogDir, 0o755), os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
 		return nil, err
 	}
-	contents, err := r.TakeOver(ctx)
+	contents, err := restore(ctx)
 	if err != nil {
 		return nil, err
 	}

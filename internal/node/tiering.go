@@ -3,10 +3,14 @@ package node
 import (
 	"context"
 	"fmt"
+	"maps"
 
+	"github.com/barnabas-broker/barnabas/broker/interbroker/brokerclient"
 	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // openTiering connects the logs to the remote segments that the metadata lists. It comes before the broker subscribes to
@@ -15,11 +19,11 @@ func (n *Node) openTiering(ctx context.Context, objects objectstore.Store) error
 	if objects != nil && n.operatorKeys == nil && n.store.Image().OperatorKey() == "" {
 		n.logger.Warn("The cluster has no key, so the object store gets records in clear, and no users or other secrets", "do", "barnabas key create FILE")
 	}
-	n.tiering = tiering.New(tiering.Options{NodeID: n.NodeID(), Store: objects, Metadata: n.store, Logs: n.logs, Settings: n.tieringSettings,
+	n.tiering = tiering.New(tiering.Options{NodeID: n.NodeID(), Store: objects, Metadata: n.store, Cluster: tieringCluster{n}, Logs: n.logs, Settings: n.tieringSettings,
 		OperatorKeys: n.operatorKeys, Logger: n.namedLogger("tiering"), Now: n.opts.Clock.Now})
 	n.store.Subscribe(n.tiering.Apply)
 	image := n.store.Image()
-	if image.BucketOwnership().Restored == "" || image.Broker(n.NodeID()) != nil {
+	if !image.BucketOwnership().IsRestored() || image.Broker(n.NodeID()) != nil {
 		return nil
 	}
 	err := n.store.CatchUp(ctx)
@@ -36,10 +40,56 @@ func (n *Node) tieringSettings() tiering.Settings {
 	b := n.currentConfig().Broker()
 	return tiering.Settings{
 		TaskInterval: b.RemoteTaskInterval, CopyInterval: b.RemoteCopyInterval, VerifyDelay: b.RemoteVerifyDelay,
-		CheckpointInterval: b.RemoteCheckpointInterval, SnapshotInterval: b.RemoteSnapshotInterval, DeleteDelay: b.RemoteDeleteDelay,
-		CopyRate: b.RemoteCopyRate, FetchRate: b.RemoteFetchRate, CopyThreads: b.RemoteCopyThreads, ReaderThreads: b.RemoteReaderThreads,
+		CheckpointInterval: b.RemoteCheckpointInterval, BackupInterval: b.RemoteSnapshotInterval, DeleteDelay: b.RemoteDeleteDelay,
+		CheckInterval: b.RemoteCheckInterval,
+		CopyRate:      b.RemoteCopyRate, FetchRate: b.RemoteFetchRate, CopyThreads: b.RemoteCopyThreads, ReaderThreads: b.RemoteReaderThreads,
 		CacheBytes: b.RemoteCacheBytes, DeleteOlderGenerations: b.RemoteDeleteOlder,
 	}
+}
+
+// tieringCluster implements [tiering.Cluster] for a broker that serves.
+type tieringCluster struct{ n *Node }
+
+func (c tieringCluster) TopicConfig(overrides map[string]string) *log.Config {
+	return c.n.currentConfig().Topic(overrides)
+}
+
+func (c tieringCluster) HighWatermarks(ctx context.Context, partitions []protocol.TopicPartition) (map[protocol.TopicPartition]int64, error) {
+	ends, err := c.listOffsets(ctx, partitions, log.TimestampLatest)
+	if err != nil {
+		return nil, err
+	}
+	starts, err := c.listOffsets(ctx, partitions, log.TimestampEarliest)
+	maps.DeleteFunc(ends, func(p protocol.TopicPartition, end int64) bool { return end <= starts[p] })
+	return ends, err
+}
+
+// listOffsets asks the leaders for the offsets at a special timestamp. The first failure ends it.
+func (c tieringCluster) listOffsets(ctx context.Context, partitions []protocol.TopicPartition, timestamp int64) (map[protocol.TopicPartition]int64, error) {
+	type answer struct {
+		partition protocol.TopicPartition
+		offset    int64
+		err       error
+	}
+	answers := make(chan answer, len(partitions))
+	searcher := c.n.broker.Parts().Offsets
+	for _, p := range partitions {
+		done := func(offset int64, err error) { answers <- answer{p, offset, err} }
+		searcher.Search(brokerclient.OffsetSearch{Partition: p, Timestamp: timestamp, Done: done})
+	}
+	offsets := make(map[protocol.TopicPartition]int64, len(partitions))
+	for range partitions {
+		select {
+		case a := <-answers:
+			if a.err != nil {
+				return nil, a.err
+			}
+			offsets[a.partition] = a.offset
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return offsets, nil
 }
 
 // currentConfig returns the configuration with the dynamic settings, or the file's until the broker serves.

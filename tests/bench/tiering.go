@@ -241,7 +241,7 @@ func (b *tieringBench) download(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	objects, err := store.List(ctx, "")
+	objects, err := objectstore.List(ctx, store, "")
 	if err != nil {
 		return 0, err
 	}

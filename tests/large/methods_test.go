@@ -81,6 +81,8 @@ func (c *cluster) calls() []call {
 		single(adminapi.HiddenSettings, none),
 		single(adminapi.TenantBytes, none, times(c.topics.prefix, brokerCount)),
 		forTopics(adminapi.RemoteSummaries, c.topics.names(), times(c.topics.prefix, brokerCount*c.tiered)),
+		single(adminapi.RemoteStatus, none, times(`"owned"`, brokerCount)),
+		paged(adminapi.RemoteLosses, none),
 		single(adminapi.SecurityFacts, none, has("CLIENTS")),
 		paged(adminapi.UnusedACLs, none, each(c.principals, brokerCount*aclsEach)),
 		paged(adminapi.Passwords, none, each(c.principals.first(c.users), brokerCount)),
@@ -137,6 +139,7 @@ func (c *cluster) checkMethodsWereCalled(t *testing.T) {
 		tested = append(tested, call.method.Name)
 	}
 	checkCoverage(t, existing, tested, map[string]string{
-		adminapi.Statistics.Name: "only the console may call it, and its pages do",
+		adminapi.Statistics.Name:       "only the console may call it, and its pages do",
+		adminapi.AcceptRemoteLoss.Name: "it only writes, one range of offsets",
 	})
 }

@@ -170,7 +170,7 @@ func TestKeyStatusWaitsForACheckpointWithTheNewKey(t *testing.T) {
 	n := newWatched(t, "barnabas.encryption.key.file="+f.newKey("key"), "barnabas.remote.storage.url=file://"+store,
 		"barnabas.remote.storage.checkpoint.interval.ms=3600000")
 	startWatched(t, n)
-	hasMark := func() bool { return n.server.Store().Image().BucketOwnership().GCSnapshot != "" }
+	hasMark := func() bool { return n.server.Store().Image().BucketOwnership().GCSnapshot.Key != "" }
 	await(t, "the first sweep has ended", hasMark)
 	n.command(0, "key status")
 	rotate := func() {

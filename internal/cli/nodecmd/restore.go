@@ -21,12 +21,13 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// silentCheckpoints is how many metadata snapshots a cluster must have missed before a restore takes it for dead.
-const silentCheckpoints = 3
+// maxFallback is how far a restore goes back by itself, to a metadata snapshot that is complete.
+const maxFallback = time.Hour
 
 type restoreFlags struct {
 	configFlags
-	execute, takeOver, acceptMissing bool
+	execute, takeOver, acceptMissing, readOnly bool
+	before                                     string
 }
 
 func restoreCommand(s cli.Streams) *cobra.Command {
@@ -35,7 +36,8 @@ func restoreCommand(s cli.Streams) *cobra.Command {
 		Use: "restore [server.properties]", Short: "bring a cluster back from its object store, after all its disks are lost",
 		Long: `
 Run it for one stopped controller with empty data directories. Then start all nodes, with the ids that they had and
-with empty directories. Without --execute, the command only shows what the store has, and is safe beside a running cluster.`,
+with empty directories. It takes the newest checkpoint whose objects are all in the store. Without --execute, the command
+only shows what the store has, and is safe beside a running cluster. So is a drill with --read-only.`,
 		Args:        cli.ArgCount(0, 1),
 		Annotations: map[string]string{cli.ParentCommand: "cluster"},
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -56,7 +58,10 @@ with empty directories. Without --execute, the command only shows what the store
 	f.addTo(cmd.Flags())
 	cmd.Flags().BoolVarP(&f.execute, "execute", "x", false, "make the change; without it the command only shows what it would do")
 	cmd.Flags().BoolVar(&f.takeOver, "take-over", false, "restore although the store's cluster may still run; it copies nothing afterwards")
-	cmd.Flags().BoolVar(&f.acceptMissing, "accept-missing", false, "restore although the store has lost objects")
+	cmd.Flags().BoolVar(&f.acceptMissing, "accept-missing", false, "take the newest checkpoint, although the store lacks some of its objects")
+	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "for a drill: the new cluster reads the store, and never takes or changes it")
+	cmd.Flags().StringVar(&f.before, "before", "", "take a checkpoint from before a `TIME` such as 2026-12-28T14:30:00Z, as after a deletion by mistake")
+	cmd.MarkFlagsMutuallyExclusive("read-only", "take-over")
 	return cmd
 }
 
@@ -65,18 +70,33 @@ func (f *restoreFlags) run(ctx context.Context, c *config.Config, s cli.Streams)
 	if err != nil {
 		return err
 	}
+	r.AcceptMissing = f.acceptMissing
+	if f.before != "" {
+		if r.Before, err = time.Parse(time.RFC3339, f.before); err != nil {
+			return fmt.Errorf("--before needs a time such as 2026-12-28T14:30:00Z, not %q", f.before)
+		}
+	}
 	contents, err := r.Inspect(ctx)
 	if err != nil {
 		return err
 	}
 	writeContents(s.Stdout, contents)
 	obstacles := []error{r.CheckEmpty()}
-	if left := silentCheckpoints*c.Broker().RemoteCheckpointInterval - time.Since(contents.Time); left > 0 && !f.takeOver {
+	mayDisplace := f.takeOver || f.readOnly
+	if left := tiering.SilentCheckpoints*c.Broker().RemoteCheckpointInterval - time.Since(contents.Newest); left > 0 && !mayDisplace {
 		obstacles = append(obstacles, fmt.Errorf("the cluster may still run: stop it and wait %v, or add --take-over", left.Round(time.Second)))
 	}
-	if len(contents.Image.Brokers()) == 0 && !f.takeOver {
+	if contents.IsUnstarted && !mayDisplace {
 		obstacles = append(obstacles, errors.New("a restore has been made, and its cluster has not started: start that node, and this one with empty directories. "+
 			"If that restore was interrupted or its disk is lost, add --take-over"))
+	}
+	if contents.IsDisputed && !mayDisplace {
+		obstacles = append(obstacles, errors.New("two clusters from the same disks have written checkpoints, and both may still run: "+
+			"check that this one is right, or choose another with --before; then add --take-over"))
+	}
+	if contents.IncompleteTime.Sub(contents.Time) > maxFallback {
+		obstacles = append(obstacles, fmt.Errorf("the newest complete checkpoint is much older than the others: put the objects back, "+
+			"add --accept-missing, or choose it with --before %s", formatTime(contents.Time.Add(time.Second))))
 	}
 	if len(contents.Missing) > 0 && !f.acceptMissing {
 		obstacles = append(obstacles, errors.New("objects are missing: put them back, or add --accept-missing"))
@@ -91,7 +111,12 @@ func (f *restoreFlags) run(ctx context.Context, c *config.Config, s cli.Streams)
 	if err := owner.SwitchToOwner(c.Broker().MetadataLogDir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	restored, err := r.Execute(ctx)
+	var restored *tiering.Contents
+	if f.readOnly {
+		restored, err = r.ExecuteReadOnly(ctx, contents)
+	} else {
+		restored, err = r.Execute(ctx)
+	}
 	if err != nil {
 		return fmt.Errorf("%w; the command can be run again", err)
 	}
@@ -105,7 +130,12 @@ func (f *restoreFlags) run(ctx context.Context, c *config.Config, s cli.Streams)
 
 func writeContents(w io.Writer, c *tiering.Contents) {
 	image := c.Image
-	fmt.Fprintf(w, "cluster %s, as of %s (%v ago)\n\n", image.ClusterID(), c.Time.UTC().Format(time.RFC3339), time.Since(c.Time).Round(time.Second))
+	fmt.Fprintf(w, "cluster %s, as of %s (%v ago)\n", image.ClusterID(), formatTime(c.Time), time.Since(c.Time).Round(time.Second))
+	fmt.Fprintf(w, "the store has checkpoints from %s to %s\n", formatTime(c.Oldest), formatTime(c.Newest))
+	if c.Incomplete != "" {
+		fmt.Fprintf(w, "NEWER checkpoints need objects that the store lacks, such as %s; --accept-missing takes the newest\n", c.Incomplete)
+	}
+	fmt.Fprintln(w)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "TOPIC\tPARTITIONS WITH COPIES\tBYTES\tCOMES BACK")
 	brokers := map[int32]bool{}
@@ -113,8 +143,8 @@ func writeContents(w io.Writer, c *tiering.Contents) {
 		var size int64
 		var times []int64
 		for n, p := range t.Partitions {
-			if l := image.RemoteLog(metadata.PartitionID{TopicID: t.ID, Partition: int32(n)}); len(l.Segments) > 0 {
-				size, times = size+l.Size, append(times, l.Segments[len(l.Segments)-1].CompleteMs)
+			if l := image.RemoteLog(metadata.PartitionID{TopicID: t.ID, Partition: int32(n)}); len(l.Objects) > 0 {
+				size, times = size+l.Size(), append(times, l.CompleteMs)
 			}
 			for _, id := range p.Replicas {
 				brokers[id] = true
@@ -142,5 +172,7 @@ func describeBound(times []int64, missing []string) string {
 	case slices.Min(times) == 0:
 		return "IN PART: its first copy had not caught up"
 	}
-	return "complete up to " + time.UnixMilli(slices.Min(times)).UTC().Format(time.RFC3339)
+	return "complete up to " + formatTime(time.UnixMilli(slices.Min(times)))
 }
+
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

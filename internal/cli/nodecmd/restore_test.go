@@ -312,7 +312,7 @@ func (s *site) checkOldClusterDeletesNothing(old *site) {
 	s.must(err)
 	before, round := old.image().BucketOwnership(), s.image().BucketOwnership().Round
 	s.await("three sweeps", func() bool { return s.image().BucketOwnership().Round >= round+3 })
-	if out, _ := s.restore(); strings.Contains(out, "lacks") || !strings.Contains(out, "\norders") || old.image().BucketOwnership() != before {
+	if out, _ := s.restore(); strings.Contains(out, "lacks") || !strings.Contains(out, "\norders") || old.image().BucketOwnership().Revision != before.Revision {
 		s.t.Errorf("the old cluster has worked in the store: %s", out)
 	}
 }

@@ -27,11 +27,11 @@ func RemoteSummaries(ctx context.Context, broker kmsg.Requestor, topics []string
 }
 
 // FormatMetadataSnapshotAge returns a text such as "12s ago".
-func FormatMetadataSnapshotAge(s *metadata.RemoteSummary) string {
-	if s.MetadataSnapshotMs == 0 {
+func FormatMetadataSnapshotAge(timeMs int64) string {
+	if timeMs == 0 {
 		return "none yet"
 	}
-	return max(0, time.Since(time.UnixMilli(s.MetadataSnapshotMs))).Round(time.Second).String() + " ago"
+	return max(0, time.Since(time.UnixMilli(timeMs))).Round(time.Second).String() + " ago"
 }
 
 func (a *Admin) addRemoteSummaries(ctx context.Context, topics []TopicDescription) error {
@@ -46,4 +46,38 @@ func (a *Admin) addRemoteSummaries(ctx context.Context, topics []TopicDescriptio
 		topics[i].Remote = summaries[topics[i].Name]
 	}
 	return err
+}
+
+// RemoteStatus makes one broker ask its object store which cluster owns it.
+func (a *Admin) RemoteStatus(ctx context.Context) (adminapi.RemoteStoreStatus, error) {
+	status, err := adminapi.RemoteStatus.Call(ctx, a.target, adminapi.None{})
+	return status, wrapCallError(err, "cannot read the state of the object store")
+}
+
+// RemoteLosses returns the ranges of offsets before which consumers stop, in the order of topics and partitions. It is never nil.
+func (a *Admin) RemoteLosses(ctx context.Context) ([]adminapi.RemoteLoss, error) {
+	losses, err := adminapi.RemoteLosses.All(ctx, a.target, adminapi.None{})
+	return append([]adminapi.RemoteLoss{}, losses...), wrapCallError(err, "cannot list the lost records")
+}
+
+// TakeOverRemoteStore makes the cluster the owner of the object store.
+func (a *Admin) TakeOverRemoteStore(ctx context.Context, r adminapi.RemoteTakeOver) error {
+	_, err := adminapi.TakeOverRemoteStore.Call(ctx, a.target, r)
+	return wrapCallError(err, "cannot take the object store over")
+}
+
+// LeaveRemoteStore ends the cluster's use of its object store.
+func (a *Admin) LeaveRemoteStore(ctx context.Context, r adminapi.RemoteLeave) error {
+	_, err := adminapi.LeaveRemoteStore.Call(ctx, a.target, r)
+	return wrapCallError(err, "cannot leave the object store")
+}
+
+// AcceptRemoteLosses lets consumers pass over ranges that [Admin.RemoteLosses] has returned. It stops at the first error.
+func (a *Admin) AcceptRemoteLosses(ctx context.Context, losses []adminapi.RemoteLoss) error {
+	for _, l := range losses {
+		if _, err := adminapi.AcceptRemoteLoss.Call(ctx, a.target, l); err != nil {
+			return wrapCallError(err, "cannot accept a loss in "+l.Topic)
+		}
+	}
+	return nil
 }

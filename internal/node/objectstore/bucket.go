@@ -12,11 +12,14 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 )
 
 // bucket is a Store on S3's API. The SDK finds credentials, signs and decodes. Retries, deadlines and checks are ours.
@@ -26,6 +29,26 @@ type bucket struct {
 	client       *s3.Client
 	transport    *http.Transport
 	stallTimeout time.Duration
+	headers      s3.PutObjectInput // what each PUT has in common
+}
+
+// archiveClasses are storage classes whose objects cannot be read until they have been restored.
+var archiveClasses = []string{"GLACIER", "DEEP_ARCHIVE"}
+
+// commonHeaders checks the settings that become headers of each PUT.
+func commonHeaders(o Options) (headers s3.PutObjectInput, err error) {
+	if slices.Contains(archiveClasses, strings.ToUpper(o.StorageClass)) {
+		return headers, fmt.Errorf("%sclass: objects of the class %s cannot be read at once", keyPrefix, o.StorageClass)
+	}
+	if o.KMSKeyID != "" && !strings.HasPrefix(o.Encryption, "aws:kms") {
+		return headers, fmt.Errorf("%ssse.kms.key.id needs %[1]ssse=aws:kms", keyPrefix)
+	}
+	headers.StorageClass = types.StorageClass(o.StorageClass)
+	headers.ServerSideEncryption = types.ServerSideEncryption(o.Encryption)
+	if o.KMSKeyID != "" {
+		headers.SSEKMSKeyId = &o.KMSKeyID
+	}
+	return headers, nil
 }
 
 func openBucket(o Options, name, prefix string) (Store, error) {
@@ -62,25 +85,37 @@ func openBucket(o Options, name, prefix string) (Store, error) {
 			return nil, err
 		}
 	}
-	return &bucket{name, prefix, s3.New(options), transport, cmp.Or(o.StallTimeout, 30*time.Second)}, nil
+	headers, err := commonHeaders(o)
+	if err != nil {
+		return nil, err
+	}
+	return &bucket{name, prefix, s3.New(options), transport, cmp.Or(o.StallTimeout, defaultStallTimeout), headers}, nil
 }
 
 // Put implements Store. It sends Content-MD5, because several servers store an object whose CRC is wrong.
 func (b *bucket) Put(ctx context.Context, key string, body []byte) error {
+	_, err := b.put(ctx, key, body)
+	return err
+}
+
+func (b *bucket) put(ctx context.Context, key string, body []byte) (out *s3.PutObjectOutput, err error) {
 	if err := checkKey(key); err != nil {
-		return err
+		return nil, err
 	}
 	var sum [md5.Size]byte
 	fips140.WithoutEnforcement(func() { sum = md5.Sum(body) }) // it finds damage, and protects against no attacker
-	input := &s3.PutObjectInput{Bucket: &b.name, Key: new(b.prefix + key), Body: bytes.NewReader(body),
-		ContentLength: new(int64(len(body))), ContentMD5: new(base64.StdEncoding.EncodeToString(sum[:]))}
-	return b.explain("write", key, b.try(ctx, b.stallTimeout, func(ctx context.Context, r *request) error {
-		out, err := b.client.PutObject(ctx, input, r.option) // the SDK cuts the transport off from body before it returns
+	input := b.headers
+	input.Bucket, input.Key = &b.name, new(b.prefix+key)
+	input.Body, input.ContentLength = bytes.NewReader(body), new(int64(len(body)))
+	input.ContentMD5 = new(base64.StdEncoding.EncodeToString(sum[:]))
+	err = b.try(ctx, b.stallTimeout, func(ctx context.Context, r *request) (err error) {
+		out, err = b.client.PutObject(ctx, &input, r.option) // the SDK cuts the transport off from body before it returns
 		if err == nil && out.ETag == nil {
 			return errNotS3
 		}
 		return err
-	}))
+	})
+	return out, b.explain("write", key, err)
 }
 
 // Read implements Store.
@@ -96,6 +131,8 @@ func (b *bucket) Read(ctx context.Context, key string, pos int64, dst []byte) er
 		out, err := b.client.GetObject(ctx, input, r.option)
 		if errorCode(err) == codeNoSuchKey {
 			return ErrNotFound
+		} else if httpStatus(err) == http.StatusRequestedRangeNotSatisfiable {
+			return fmt.Errorf("%w for the bytes %s", ErrTooShort, span)
 		} else if err != nil {
 			return err
 		}
@@ -103,6 +140,10 @@ func (b *bucket) Read(ctx context.Context, key string, pos int64, dst []byte) er
 		// An answer without Content-Range is the whole object. The status does not tell: some servers send a range with 200.
 		gotRange, gotSize := aws.ToString(out.ContentRange), aws.ToInt64(out.ContentLength)
 		isWhole := gotRange == "" && pos == 0 && gotSize == size
+		_, totalText, _ := strings.Cut(gotRange, "/")
+		if total, err := strconv.ParseInt(totalText, 10, 64); err == nil && total < pos+size {
+			return fmt.Errorf("%w for the bytes %s", ErrTooShort, span)
+		}
 		if !isWhole && !strings.HasPrefix(gotRange, "bytes "+span+"/") {
 			return fmt.Errorf("asked for the bytes %s, and got %d bytes with the range %.60q", span, gotSize, gotRange)
 		}
@@ -116,10 +157,10 @@ func (b *bucket) Read(ctx context.Context, key string, pos int64, dst []byte) er
 	}))
 }
 
-// List implements Store. It uses neither a delimiter nor start-after, with which some servers skip keys.
-func (b *bucket) List(ctx context.Context, prefix string) (objects []Object, err error) {
+// Scan implements Store. It uses neither a delimiter nor start-after, with which some servers skip keys.
+func (b *bucket) Scan(ctx context.Context, prefix string, visit func(Object) error) error {
 	if err := checkPrefix(prefix); err != nil {
-		return nil, err
+		return err
 	}
 	input := &s3.ListObjectsV2Input{Bucket: &b.name, Prefix: new(b.prefix + prefix)}
 	usedTokens := map[string]bool{"": true}
@@ -133,20 +174,24 @@ func (b *bucket) List(ctx context.Context, prefix string) (objects []Object, err
 			return err
 		})
 		if err != nil {
-			return nil, b.explain("list", prefix, err)
+			return b.explain("list", prefix, err)
 		}
 		for _, o := range page.Contents {
 			// Consoles create keys that end in a slash, as folders.
-			if key := aws.ToString(o.Key); strings.HasPrefix(key, *input.Prefix) && !strings.HasSuffix(key, "/") {
-				objects = append(objects, Object{key[len(b.prefix):], aws.ToInt64(o.Size)})
+			key := aws.ToString(o.Key)
+			if !strings.HasPrefix(key, *input.Prefix) || strings.HasSuffix(key, "/") {
+				continue
+			}
+			if err := visit(Object{key[len(b.prefix):], aws.ToInt64(o.Size)}); err != nil {
+				return err
 			}
 		}
 		if !*page.IsTruncated {
-			return sortedOnce(objects), nil
+			return nil
 		}
 		token := aws.ToString(page.NextContinuationToken)
 		if usedTokens[token] {
-			return nil, b.explain("list", prefix, errors.New("the server does not name the next page"))
+			return b.explain("list", prefix, errors.New("the server does not name the next page"))
 		}
 		usedTokens[token], input.ContinuationToken = true, &token
 	}

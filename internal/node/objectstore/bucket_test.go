@@ -40,6 +40,8 @@ func TestOpenNamesTheWrongSetting(t *testing.T) {
 		{URL: "s3://bucket/a/../b"}:                       "storage.url",
 		{URL: "file://relative/path"}:                     "storage.url",
 		{URL: "file:///path", Region: "r"}:                "names a directory",
+		{URL: "s3://bucket", StorageClass: "glacier"}:     "cannot be read at once",
+		{URL: "s3://bucket", KMSKeyID: "k"}:               "sse=aws:kms",
 		{URL: "s3://bucket", Endpoint: "host:9000"}:       "storage.endpoint",
 		{URL: "s3://bucket", CAFile: os.DevNull}:          "storage.ca.file",
 		{URL: "s3://bucket", CredentialsFile: os.DevNull}: "[default]",
@@ -57,7 +59,7 @@ func TestOtherServerIsNoEmptyStore(t *testing.T) {
 	for _, status := range []int{http.StatusOK, http.StatusNotFound} {
 		s := open(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html></html>", status) }))
 		wantFailure(t, s.Put(t.Context(), "k", nil), "endpoint")
-		wantFailure(t, listError(s.List(t.Context(), "")), "endpoint")
+		wantFailure(t, listError(List(t.Context(), s, "")), "endpoint")
 		wantFailure(t, s.Read(t.Context(), "k", 1, make([]byte, len("<html></html>\n"))), "p/k")
 	}
 }
@@ -69,7 +71,7 @@ func TestIncompleteListFails(t *testing.T) {
 		"<IsTruncated>false</IsTruncated><Contents><Key>p/k</Key></Contents>",
 	} {
 		s := open(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<ListBucketResult>"+page) }))
-		wantFailure(t, listError(s.List(t.Context(), "")), "list")
+		wantFailure(t, listError(List(t.Context(), s, "")), "list")
 	}
 }
 
@@ -178,4 +180,17 @@ func TestSourcesOfCredentials(t *testing.T) {
 	wantKey(s, "ROTATED")
 	must(t, os.Remove(withFile.CredentialsFile))
 	wantFailure(t, s.Put(t.Context(), "k", nil), "credentials.file")
+}
+
+func TestPutAsksForEncryptionAndStorageClass(t *testing.T) {
+	o, requests := recordPuts(t)
+	o.Encryption, o.KMSKeyID, o.StorageClass = "aws:kms", "the-key", "INTELLIGENT_TIERING"
+	must(t, open(t, o).Put(t.Context(), "k", nil))
+	r := <-requests
+	for name, want := range map[string]string{"x-amz-server-side-encryption": o.Encryption,
+		"x-amz-server-side-encryption-aws-kms-key-id": o.KMSKeyID, "x-amz-storage-class": o.StorageClass} {
+		if got := r.Header.Get(name); got != want {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
 }

@@ -48,7 +48,7 @@ func checkObject(ctx context.Context, s Store, key string, body []byte) error {
 	if !bytes.Equal(got, body[pos:pos+size]) {
 		return errors.New("the store returns other bytes than were written; check the server and any proxy in front of it")
 	}
-	objects, err := s.List(ctx, checkFolder)
+	objects, err := List(ctx, s, checkFolder)
 	if err != nil {
 		return err
 	}

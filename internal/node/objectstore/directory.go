@@ -6,11 +6,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
@@ -22,24 +25,76 @@ const (
 )
 
 // directory is a Store with a file for each object. Several processes may share it. It never creates its root, because a
-// missing root can be a volume that is not mounted. A context cannot end a call that hangs in the file system.
-type directory struct{ path string }
+// missing root can be a volume that is not mounted.
+//
+// Nothing can end a call that hangs in the file system, as on a hard NFS mount. So each call runs in a goroutine of its own and
+// with its own buffer, and the caller leaves it behind at the deadline.
+type directory struct {
+	path         string
+	stallTimeout time.Duration
+	calls        chan struct{} // has an element for each goroutine, so that a mount that hangs takes a bounded number of threads
+}
+
+const (
+	maxDirectoryCalls = 64
+	slowestRate       = 1 << 20 // bytes a second; the deadline of a call grows with its size
+	entriesPerRead    = 1000
+)
+
+// buffers has *[]byte for the bodies of Put and Read.
+var buffers sync.Pool
+
+func takeBuffer(size int) *[]byte {
+	b, _ := buffers.Get().(*[]byte)
+	if b == nil {
+		b = new([]byte)
+	}
+	*b = slices.Grow((*b)[:0], size)[:size]
+	return b
+}
 
 func openDirectory(o Options, name string) (Store, error) {
 	if o != (Options{URL: o.URL, StallTimeout: o.StallTimeout}) {
-		return nil, errors.New(keyPrefix + "url names a directory, which has no endpoint, region, ca.file, credentials.file or path.style")
+		return nil, errors.New(keyPrefix + "url names a directory, which has no endpoint, region, ca.file, credentials.file, " +
+			"path.style, sse or class")
 	}
 	if filepath.VolumeName(name[1:]) != "" { // file:///C:/store
 		name = name[1:]
 	}
-	return directory{filepath.Clean(name)}, nil
+	return directory{filepath.Clean(name), cmp.Or(o.StallTimeout, defaultStallTimeout), make(chan struct{}, maxDirectoryCalls)}, nil
+}
+
+// call runs use for about size bytes, unless invalid is an error. If call returns an error, use may still be running.
+func (d directory) call(ctx context.Context, invalid error, size int, use func(*os.Root) error) error {
+	if invalid != nil {
+		return invalid
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	timeout := d.stallTimeout + time.Duration(size/slowestRate)*time.Second
+	deadline := time.NewTimer(timeout)
+	defer deadline.Stop()
+	done := make(chan error, 1)
+	for slot := d.calls; ; slot = nil {
+		select {
+		case slot <- struct{}{}:
+			go func() {
+				defer func() { <-d.calls }()
+				done <- d.withRoot(use)
+			}()
+		case err := <-done:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-deadline.C:
+			return fmt.Errorf("directory %s: %w for %v; check the volume and its server", d.path, errStalled, timeout)
+		}
+	}
 }
 
 // withRoot opens the root for one call, so that the call notices a volume that has come or gone.
-func (d directory) withRoot(ctx context.Context, invalid error, use func(*os.Root) error) error {
-	if err := cmp.Or(invalid, ctx.Err()); err != nil {
-		return err
-	}
+func (d directory) withRoot(use func(*os.Root) error) error {
 	root, err := os.OpenRoot(d.path)
 	if err != nil {
 		return fmt.Errorf("%v; mount the volume of the object store, or create the directory for the broker's user", err)
@@ -53,14 +108,17 @@ func (d directory) withRoot(ctx context.Context, invalid error, use func(*os.Roo
 
 // Put implements Store. The object appears whole, and is durable when Put returns.
 func (d directory) Put(ctx context.Context, key string, body []byte) error {
-	return d.withRoot(ctx, checkKey(key), func(root *os.Root) error {
+	own := takeBuffer(len(body))
+	copy(*own, body)
+	return d.call(ctx, checkKey(key), len(body), func(root *os.Root) error {
 		upload := uploadPrefix + rand.Text()
-		err := writeSynced(root, upload, body)
+		err := writeSynced(root, upload, *own)
+		buffers.Put(own)
 		if err == nil {
 			err = moveIntoFolder(root, upload, key)
 		}
 		if err != nil {
-			_ = root.Remove(upload) // else List removes it
+			_ = root.Remove(upload) // else Scan removes it
 			return err
 		}
 		// Another writer may have created one of the folders, and not synced it yet.
@@ -85,7 +143,7 @@ func writeSynced(root *os.Root, name string, body []byte) error {
 	return cmp.Or(err, closeErr)
 }
 
-// moveIntoFolder tries again if Delete or List removes a new folder while it is still empty.
+// moveIntoFolder tries again if Delete or Scan removes a new folder while it is still empty.
 func moveIntoFolder(root *os.Root, upload, key string) (err error) {
 	for range 100 {
 		if err = root.MkdirAll(path.Dir(key), 0o700); err == nil {
@@ -103,67 +161,130 @@ func (d directory) Read(ctx context.Context, key string, pos int64, dst []byte) 
 	if len(dst) == 0 {
 		return nil
 	}
-	return d.withRoot(ctx, checkKey(key), func(root *os.Root) error {
-		f, err := root.Open(key)
-		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("read %s: %w", key, ErrNotFound)
-		} else if err != nil {
-			return err
-		}
-		defer f.Close()
-		platform.DisableReadAhead(f)
-		defer platform.Uncache(f, pos, int64(len(dst)))
-		if n, err := f.ReadAt(dst, pos); err != nil {
-			return fmt.Errorf("read %s: got %d of %d bytes at position %d: %v", key, n, len(dst), pos, err)
-		}
-		return nil
-	})
+	own := takeBuffer(len(dst))
+	err := d.call(ctx, checkKey(key), len(dst), func(root *os.Root) error { return readAt(root, key, pos, *own) })
+	if err == nil {
+		copy(dst, *own)
+		buffers.Put(own)
+	}
+	return err
 }
 
-// List implements Store. It also removes what a killed process has left: old uploads and empty folders.
-func (d directory) List(ctx context.Context, prefix string) (objects []Object, err error) {
-	err = d.withRoot(ctx, checkPrefix(prefix), func(root *os.Root) (err error) {
-		uploads, _ := fs.Glob(root.FS(), uploadPrefix+"*")
-		for _, name := range uploads {
-			if info, err := root.Lstat(name); err == nil && time.Since(info.ModTime()) > leftoverAge {
-				_ = root.Remove(name) // the next List tries again
+func readAt(root *os.Root, key string, pos int64, dst []byte) error {
+	f, err := root.Open(key)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read %s: %w", key, ErrNotFound)
+	} else if err != nil {
+		return err
+	}
+	defer f.Close()
+	platform.DisableReadAhead(f)
+	defer platform.Uncache(f, pos, int64(len(dst)))
+	n, err := f.ReadAt(dst, pos)
+	if err == io.EOF {
+		err = ErrTooShort
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: got %d of %d bytes at position %d: %w", key, n, len(dst), pos, err)
+	}
+	return nil
+}
+
+// Scan implements Store. It also removes what a killed process has left: old uploads and empty folders.
+func (d directory) Scan(ctx context.Context, prefix string, visit func(Object) error) error {
+	if err := d.call(ctx, checkPrefix(prefix), 0, removeOldUploads); err != nil {
+		return err
+	}
+	return d.scanFolder(ctx, path.Clean(prefix), visit)
+}
+
+func removeOldUploads(root *os.Root) error {
+	uploads, _ := fs.Glob(root.FS(), uploadPrefix+"*")
+	for _, name := range uploads {
+		if info, err := root.Lstat(name); err == nil && time.Since(info.ModTime()) > leftoverAge {
+			_ = root.Remove(name) // the next Scan tries again
+		}
+	}
+	return nil
+}
+
+// scanFolder visits the files of a folder, and then its folders. It skips what is deleted while it runs.
+func (d directory) scanFolder(ctx context.Context, folder string, visit func(Object) error) error {
+	r := &folderReader{folder: folder}
+	for !r.isDone {
+		if err := d.call(ctx, nil, 0, r.readSome); err != nil {
+			return err // readSome may still run, so the file is left to its finalizer
+		}
+		for _, o := range r.files {
+			if err := visit(o); err != nil {
+				r.close()
+				return err
 			}
 		}
-		objects, err = appendFolder(ctx, nil, root, path.Clean(prefix))
-		return err
-	})
-	return sortedOnce(objects), err
+	}
+	for _, inner := range r.folders {
+		if err := d.scanFolder(ctx, inner, visit); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// appendFolder skips files and folders that are deleted while it runs.
-func appendFolder(ctx context.Context, objects []Object, root *os.Root, folder string) ([]Object, error) {
-	entries, err := fs.ReadDir(root.FS(), folder)
-	if err := cmp.Or(ctx.Err(), unlessMissing(err)); err != nil {
-		return nil, err
+// folderReader reads a folder in parts, because that of a partition can have a million files.
+type folderReader struct {
+	folder  string
+	file    *os.File // nil before the first part
+	files   []Object // of the last part
+	folders []string // of all parts
+	isDone  bool
+}
+
+func (r *folderReader) readSome(root *os.Root) (err error) {
+	isFirst := r.file == nil
+	r.files = r.files[:0]
+	if isFirst {
+		r.file, err = root.Open(r.folder)
 	}
-	if len(entries) == 0 {
-		removeEmptyFolders(root, folder)
+	var entries []os.DirEntry
+	if err == nil {
+		entries, err = r.file.ReadDir(entriesPerRead)
+	}
+	if err != nil {
+		r.close()
+		if err != io.EOF {
+			return unlessMissing(err)
+		}
+		if isFirst {
+			removeEmptyFolders(root, r.folder)
+		}
 	}
 	for _, entry := range entries {
-		key := path.Join(folder, entry.Name())
+		key := path.Join(r.folder, entry.Name())
 		info, err := entry.Info()
 		switch {
+		case unlessMissing(err) != nil:
+			r.close()
+			return err
 		case err != nil || strings.HasPrefix(key, "."):
 		case info.IsDir():
-			objects, err = appendFolder(ctx, objects, root, key)
+			r.folders = append(r.folders, key)
 		default:
-			objects = append(objects, Object{key, info.Size()})
-		}
-		if unlessMissing(err) != nil {
-			return nil, err
+			r.files = append(r.files, Object{key, info.Size()})
 		}
 	}
-	return objects, nil
+	return nil
+}
+
+func (r *folderReader) close() {
+	if r.file != nil && !r.isDone {
+		r.file.Close()
+	}
+	r.isDone = true
 }
 
 // Delete implements Store. It does not sync, so a power cut can bring the object back.
 func (d directory) Delete(ctx context.Context, key string) error {
-	return d.withRoot(ctx, checkKey(key), func(root *os.Root) error {
+	return d.call(ctx, checkKey(key), 0, func(root *os.Root) error {
 		err := root.Remove(key)
 		removeEmptyFolders(root, path.Dir(key))
 		return unlessMissing(err)

@@ -12,7 +12,7 @@ import (
 
 func TestMissingRootFailsEveryCall(t *testing.T) {
 	ctx, s := t.Context(), open(t, Options{URL: "file://" + t.TempDir() + "/unmounted"})
-	for _, err := range []error{s.Put(ctx, "a/k", nil), s.Read(ctx, "a/k", 0, make([]byte, 1)), listError(s.List(ctx, "a/")), s.Delete(ctx, "a/k")} {
+	for _, err := range []error{s.Put(ctx, "a/k", nil), s.Read(ctx, "a/k", 0, make([]byte, 1)), listError(List(ctx, s, "a/")), s.Delete(ctx, "a/k")} {
 		wantFailure(t, err, "mount the volume")
 	}
 }
@@ -40,7 +40,7 @@ func TestWritesSucceedWhileFoldersAreRemoved(t *testing.T) {
 		writers.Go(func() {
 			for i := range 50 {
 				key := fmt.Sprintf("a/b/%d/%d", writer, i)
-				if err := errors.Join(s.Put(ctx, key, nil), s.Delete(ctx, key), listError(s.List(ctx, "a/"))); err != nil {
+				if err := errors.Join(s.Put(ctx, key, nil), s.Delete(ctx, key), listError(List(ctx, s, "a/"))); err != nil {
 					t.Error(err)
 				}
 			}

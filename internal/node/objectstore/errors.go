@@ -40,7 +40,8 @@ func isPermanent(err error) bool {
 	case http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests:
 		return false
 	default:
-		return (status >= 300 && status < 500) || errors.Is(err, ErrNotFound) || errors.As(err, new(credentialsError))
+		return (status >= 300 && status < 500) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrTooShort) ||
+			errors.As(err, new(credentialsError))
 	}
 }
 

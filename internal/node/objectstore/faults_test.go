@@ -44,7 +44,7 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 			t.Errorf("%s: %d tries", f, tries)
 		}
 	}
-	wantFailure(t, listError(s.List(ctx, "")), "list")
+	wantFailure(t, listError(List(ctx, s, "")), "list")
 
 	for f, want := range map[faultystore.Fault]string{faultystore.AckHalf: "must serve a range", faultystore.ListLate: "does not list"} {
 		only(f)
@@ -57,7 +57,7 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 	wantFailure(t, impatient.Put(ctx, "hangs", body), "no progress")
 	only(faultystore.HangInBody)
 	wantFailure(t, impatient.Read(ctx, "whole", 0, got), "no progress")
-	wantFailure(t, listError(impatient.List(ctx, "")), "no progress")
+	wantFailure(t, listError(List(ctx, impatient, "")), "no progress")
 
 	// With all faults by chance, a read fails or is right.
 	chances := faultystore.Chances{}

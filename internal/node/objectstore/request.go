@@ -21,6 +21,8 @@ const (
 	progressSize    = 32 << 10 // this much of a body counts as progress, so a trickle does not keep a request alive
 	maxDocumentSize = 4 << 20  // bounds a page of a list and an error, before the SDK decodes them
 	retryPause      = 50 * time.Millisecond
+
+	defaultStallTimeout = 30 * time.Second
 )
 
 // newTransport returns a transport for HTTP/1.1, where a request that hangs delays no other.

@@ -5,5 +5,6 @@ import "github.com/barnabas-broker/barnabas/internal/config"
 // OptionsOf returns the options that a broker's settings give.
 func OptionsOf(b *config.Broker) Options {
 	return Options{URL: b.RemoteStorageURL, Endpoint: b.RemoteEndpoint, Region: b.RemoteRegion, CAFile: b.RemoteCAFile,
-		CredentialsFile: b.RemoteCredentialsFile, PathStyle: b.RemotePathStyle}
+		CredentialsFile: b.RemoteCredentialsFile, PathStyle: b.RemotePathStyle,
+		Encryption: b.RemoteEncryption, KMSKeyID: b.RemoteKMSKeyID, StorageClass: b.RemoteStorageClass}
 }

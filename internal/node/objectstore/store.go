@@ -18,8 +18,10 @@ type Store interface {
 	Put(ctx context.Context, key string, body []byte) error
 	// Read fills all of dst with the bytes from pos on, or fails. An empty dst needs no request.
 	Read(ctx context.Context, key string, pos int64, dst []byte) error
-	// List returns all objects under prefix, sorted by key, each once. The prefix is empty or ends in a slash.
-	List(ctx context.Context, prefix string) ([]Object, error)
+	// Scan calls visit for the objects under prefix, and ends with its first error. The prefix is empty or ends in a
+	// slash. The objects of a folder come together, in any order, and one may come twice. Scan holds a bounded number of
+	// them, and visit may call the store.
+	Scan(ctx context.Context, prefix string, visit func(Object) error) error
 	// Delete removes an object. A missing object is no error.
 	Delete(ctx context.Context, key string) error
 }
@@ -33,6 +35,9 @@ type Object struct {
 // ErrNotFound means that the store exists and does not have the object. A missing bucket or directory is another error.
 var ErrNotFound = errors.New("no such object")
 
+// ErrTooShort means that the store has the object, and that it ends before the range of a read does.
+var ErrTooShort = errors.New("the object is too short")
+
 // Options of a Store. A directory needs only URL.
 type Options struct {
 	URL             string        // s3://bucket/prefix or file:///path
@@ -41,6 +46,9 @@ type Options struct {
 	CAFile          string        // PEM; the authorities of the system
 	CredentialsFile string        // in the form of ~/.aws/credentials; the default chain of the AWS SDK
 	PathStyle       *bool         // the bucket is in the path, not in the host name; true if Endpoint is set
+	Encryption      string        // x-amz-server-side-encryption of new objects, such as aws:kms; the bucket's default
+	KMSKeyID        string        // the key for aws:kms; that of the account
+	StorageClass    string        // of new objects; the bucket's default
 	StallTimeout    time.Duration // how long a request may make no progress; 30 s
 }
 
@@ -82,7 +90,15 @@ func checkPrefix(prefix string) error {
 	return nil
 }
 
-func sortedOnce(objects []Object) []Object {
+// List returns all objects under prefix, sorted by key, each once.
+func List(ctx context.Context, s Store, prefix string) (objects []Object, err error) {
+	err = s.Scan(ctx, prefix, func(o Object) error {
+		objects = append(objects, o)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
 	slices.SortFunc(objects, func(a, b Object) int { return strings.Compare(a.Key, b.Key) })
-	return slices.CompactFunc(objects, func(a, b Object) bool { return a.Key == b.Key })
+	return slices.CompactFunc(objects, func(a, b Object) bool { return a.Key == b.Key }), nil
 }

@@ -37,12 +37,17 @@ func testServer(t *testing.T, kind peers.ObjectStoreKind) {
 	runSuite(t, func() Options { return optionsFor(server) })
 	t.Run("pages", func(t *testing.T) { testPages(t, open(t, optionsFor(server))) })
 	t.Run("faults", func(t *testing.T) { testFaults(t, server) })
+	t.Run("policies", func(t *testing.T) {
+		if p, err := ReadPolicies(t.Context(), open(t, optionsFor(server)), "v1/data/"); p != (Policies{}) || err != nil {
+			t.Errorf("a plain bucket has %+v, %v", p, err)
+		}
+	})
 	t.Run("advice", func(t *testing.T) {
 		noCA, wrongKey, noBucket := optionsFor(server), optionsFor(server), optionsFor(server)
 		noCA.CAFile, wrongKey.CredentialsFile, noBucket.URL = "", writeCredentials(t, server.AccessKey, rand.Text()), "s3://missing"
 		wantFailure(t, Check(t.Context(), open(t, noCA)), "ca.file")
-		wantFailure(t, listError(open(t, wrongKey).List(t.Context(), "")), "check the credentials") // Garage can cut off a refused PUT
-		wantFailure(t, listError(open(t, noBucket).List(t.Context(), "v1/")), "create the bucket")
+		wantFailure(t, listError(List(t.Context(), open(t, wrongKey), "")), "check the credentials") // Garage can cut off a refused PUT
+		wantFailure(t, listError(List(t.Context(), open(t, noBucket), "v1/")), "create the bucket")
 		wantFailure(t, open(t, noBucket).Read(t.Context(), "k", 0, make([]byte, 1)), "create the bucket")
 	})
 }

@@ -31,7 +31,7 @@ func wantFailure(t *testing.T, err error, text string) {
 
 func wantList(t *testing.T, s Store, prefix string, want ...Object) {
 	t.Helper()
-	if got, err := s.List(t.Context(), prefix); err != nil || !slices.Equal(got, want) {
+	if got, err := List(t.Context(), s, prefix); err != nil || !slices.Equal(got, want) {
 		t.Errorf("list %q: %d objects, want %d: %.300s, %v", prefix, len(got), len(want), fmt.Sprint(got), err)
 	}
 }
@@ -79,7 +79,11 @@ func testRanges(t *testing.T, s Store) {
 		}
 	}
 	for _, pos := range []int64{-1, size - 1, size, size + 1} {
-		wantFailure(t, s.Read(ctx, "d/k", pos, make([]byte, 2)), "d/k")
+		err := s.Read(ctx, "d/k", pos, make([]byte, 2))
+		wantFailure(t, err, "d/k")
+		if pos >= 0 && !errors.Is(err, ErrTooShort) {
+			t.Errorf("at position %d: %v", pos, err)
+		}
 	}
 	must(t, s.Delete(ctx, "d/k"))
 	must(t, s.Delete(ctx, "d/k"))
@@ -109,7 +113,7 @@ func testRefusals(t *testing.T, s Store) {
 		wantFailure(t, s.Put(ctx, key, nil), "not a valid")
 		wantFailure(t, s.Read(ctx, key, 0, make([]byte, 1)), "not a valid")
 		wantFailure(t, s.Delete(ctx, key), "not a valid")
-		wantFailure(t, listError(s.List(ctx, key+"/")), "not a valid")
+		wantFailure(t, listError(List(ctx, s, key+"/")), "not a valid")
 	}
 	cancel()
 	if err := s.Put(ctx, "k", nil); !errors.Is(err, context.Canceled) {

@@ -11,13 +11,16 @@ import (
 )
 
 const (
-	// claimTime is how long a frame is kept for the reader that has asked for it, from its arrival.
+	// claimTime is how long a frame is kept for a reader that is not known to be slow.
 	claimTime = 5 * time.Second
 	// failureTime is how long a failed download is the answer, before the store is asked again.
 	failureTime = 500 * time.Millisecond
 	// roomWait is how long a reader waits if the cache has no room.
 	roomWait = 50 * time.Millisecond
-	// maxDownloads bounds the unfinished downloads of one principal. Each has a goroutine, and those of others queue behind it.
+	// crowdedTime is how long nothing is read ahead after a reader has found no room.
+	crowdedTime = time.Second
+	// maxDownloads bounds the unfinished downloads of one principal. Each has a goroutine, and those of others queue
+	// behind it.
 	maxDownloads = 128
 
 	entryOverhead = 512 // about the memory of an entry without its frame
@@ -26,40 +29,50 @@ const (
 
 // cache holds frames of objects, and the downloads under way. No call waits for the store.
 //
-// A download goes on when its reader has left, and its frame is claimed until it is read. So each download moves a consumer on,
-// however slow the store is and however many consumers there are. One principal can claim half of the room that the others leave.
-// The size exceeds the limit only for a single frame that is larger.
+// An entry is claimed from the start of its download until its reader has used all of it, or has stayed away for too
+// long. Only entries without a claim are evicted. If all room is claimed, new downloads wait. So a byte is downloaded
+// about once, however slow the store is and however many partitions a consumer reads: it gets them in turn.
+//
+// Invariants: one principal claims at most half of the room that the others leave. The size exceeds the limit only for
+// a single frame that is larger.
 type cache struct {
 	limit   int64
 	spawn   func(func())
 	buffers sync.Pool // of *[bufferSize]byte
 
-	mu      sync.Mutex
-	entries map[frameID]*entry
-	order   list.List // of all entries, the least recently used first
-	size    int64
-	claims  map[string]int64 // bytes by principal
-	claimed int64            // their sum
-	running map[string]int   // unfinished downloads by principal
-	noRoom  *log.PendingError
+	mu        sync.Mutex
+	entries   map[frameID]*entry
+	order     list.List // of all entries, the least recently used first
+	size      int64
+	claims    map[string]int64 // bytes by principal
+	claimed   int64            // their sum
+	running   map[string]int   // unfinished downloads by principal
+	noRoom    *log.PendingError
+	crowdedAt time.Time // when a reader has last found no room
 }
 
+// frameID names a frame by its position. For a window, pos is the offset, and the other fields are set too.
 type frameID struct {
-	object metadata.ObjectID
-	pos    int64
+	object            metadata.ObjectID
+	pos               int64
+	minTimestamp, end int64
 }
 
-// frame is the result of a download.
+// frame is the result of a download: a block with the key of its object, an index, or a window.
 type frame struct {
 	object  string
 	batches []byte
-	index   *objectIndex
+	index   *segmentIndex
+	window  *window
 }
 
 type entry struct {
 	id    frameID
 	size  int64
 	ready chan struct{}
+	// earlierErr is the failure of the download before. It stays the answer until this one has ended, so that a fetch
+	// that waits does not lose its error.
+	earlierErr error
 
 	// Constant once ready is closed.
 	frame
@@ -67,26 +80,30 @@ type entry struct {
 	err    error
 
 	// Guarded by cache.mu.
-	arrived time.Time     // zero during the download
-	place   *list.Element // nil once it has left the cache
-	users   int
-	reader  string
-	// An entry that was read ahead is claimed too, but gives way to a frame for which a reader waits.
-	isClaimed, isAhead bool
-	wake               func() // nil unless a reader waits
+	arrived   time.Time     // zero during the download
+	used      time.Time     // its arrival, or the last request for it
+	place     *list.Element // nil once it has left the cache
+	users     int
+	principal string
+	isClaimed bool
+	patience  time.Duration // how long the claim lasts after used
+	isAhead   bool          // no reader has waited for it
+	wake      func()        // nil unless a reader waits
 }
 
 // download describes a frame to the cache.
 type download struct {
-	id     frameID
-	size   int64
-	reader string
-	wake   func() // called when the frame has arrived; nil to read ahead
-	run    func(buf []byte) (frame, error)
+	id        frameID
+	size      int64
+	principal string
+	wake      func()        // called when the frame has arrived; nil to read ahead
+	patience  time.Duration // after which the reader counts as gone
+	run       func(buf []byte) (frame, error)
 }
 
 func newCache(limit int64, spawn func(func())) *cache {
-	return &cache{limit: limit, spawn: spawn, entries: map[frameID]*entry{}, claims: map[string]int64{}, running: map[string]int{}}
+	return &cache{limit: limit, spawn: spawn, entries: map[frameID]*entry{}, claims: map[string]int64{},
+		running: map[string]int{}}
 }
 
 // get returns a frame, which the caller must release. If it is not here, get begins its download and returns a
@@ -95,64 +112,73 @@ func (c *cache) get(d download) (*entry, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, isAhead := c.entries[d.id], d.wake == nil
-	if e != nil && e.err != nil && (time.Since(e.arrived) > failureTime || e.isAhead && !isAhead) {
+	var earlierErr error
+	if e != nil && e.err != nil && (time.Since(e.arrived) > failureTime || (e.isAhead && !isAhead)) {
+		if !e.isAhead {
+			earlierErr = e.err
+		}
 		c.removeLocked(e)
 		e = nil
 	}
 	if e == nil {
-		if e = c.beginLocked(d); e == nil {
-			return nil, c.noRoomLocked()
+		e = c.beginLocked(d, earlierErr)
+	}
+	if e == nil {
+		if !isAhead {
+			c.crowdedAt = time.Now()
 		}
+		return nil, c.noRoomLocked()
 	}
 	c.order.MoveToBack(e.place)
+	e.used, e.patience = time.Now(), max(e.patience, d.patience)
+	if e.arrived.IsZero() && !isAhead {
+		e.wake, e.isAhead = d.wake, false
+	}
 	switch {
+	case e.arrived.IsZero() && e.earlierErr != nil:
+		return nil, e.earlierErr
 	case e.arrived.IsZero():
-		if !isAhead {
-			e.wake, e.isAhead = d.wake, false
-		}
 		return nil, &log.PendingError{Ready: e.ready}
 	case e.err != nil:
 		return nil, e.err
-	case !isAhead:
-		c.endClaimLocked(e)
 	}
 	e.users++
 	return e, nil
 }
 
-func (c *cache) release(e *entry) {
+// release ends a use of a frame. isDrained says that the reader will not come back for it.
+func (c *cache) release(e *entry, isDrained bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if isDrained {
+		c.endClaimLocked(e)
+	}
 	e.users--
 	c.recycleLocked(e)
 }
 
 // beginLocked returns nil if there is no room.
-func (c *cache) beginLocked(d download) *entry {
-	e := &entry{id: d.id, size: d.size + entryOverhead, reader: d.reader, isClaimed: true, isAhead: d.wake == nil}
+func (c *cache) beginLocked(d download, earlierErr error) *entry {
+	e := &entry{id: d.id, size: d.size + entryOverhead, earlierErr: earlierErr, principal: d.principal,
+		isClaimed: true, isAhead: d.wake == nil}
 	isPooled := d.size > blockSize/2 && d.size <= int64(bufferSize)
 	if isPooled {
 		e.size = int64(bufferSize)
 	}
-	if n := c.running[e.reader]; n >= maxDownloads || e.isAhead && n >= maxDownloads/2 || !c.makeRoomLocked(e) {
+	running := c.running[e.principal]
+	isCrowded := running >= maxDownloads/2 || time.Since(c.crowdedAt) < crowdedTime
+	if running >= maxDownloads || (e.isAhead && isCrowded) || !c.makeRoomLocked(e) {
 		return nil
 	}
-	c.running[e.reader]++
-	e.ready, e.place, c.entries[e.id] = make(chan struct{}), c.order.PushBack(e), e
+	e.ready = make(chan struct{})
+	e.place = c.order.PushBack(e)
+	c.entries[e.id] = e
+	c.running[e.principal]++
 	c.size += e.size
 	c.claimed += e.size
-	c.claims[e.reader] += e.size
+	c.claims[e.principal] += e.size
 	c.spawn(func() {
-		var buf []byte
-		if !isPooled {
-			buf = make([]byte, d.size)
-		} else if e.buffer, _ = c.buffers.Get().(*[bufferSize]byte); e.buffer == nil {
-			e.buffer = new([bufferSize]byte)
-		}
-		if isPooled {
-			buf = e.buffer[:d.size]
-		}
-		f, err := d.run(buf)
+		f, err := d.run(c.allocate(e, d.size, isPooled))
 		if wake := c.finish(e, f, err); wake != nil {
 			wake()
 		}
@@ -160,15 +186,30 @@ func (c *cache) beginLocked(d download) *entry {
 	return e
 }
 
+// allocate returns the buffer for the download of e.
+func (c *cache) allocate(e *entry, size int64, isPooled bool) []byte {
+	if !isPooled {
+		return make([]byte, size)
+	}
+	e.buffer, _ = c.buffers.Get().(*[bufferSize]byte)
+	if e.buffer == nil {
+		e.buffer = new([bufferSize]byte)
+	}
+	return e.buffer[:size]
+}
+
 func (c *cache) finish(e *entry, f frame, err error) (wake func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e.frame, e.err, e.arrived = f, err, time.Now()
+	e.frame, e.err = f, err
+	e.arrived = time.Now()
+	e.used = e.arrived
 	if err != nil {
 		c.endClaimLocked(e)
 	}
-	if c.running[e.reader]--; c.running[e.reader] == 0 {
-		delete(c.running, e.reader)
+	c.running[e.principal]--
+	if c.running[e.principal] == 0 {
+		delete(c.running, e.principal)
 	}
 	close(e.ready)
 	wake, e.wake = e.wake, nil
@@ -182,18 +223,25 @@ func (c *cache) makeRoomLocked(next *entry) bool {
 		share = 3
 	}
 	mayClaim := func() bool {
-		own := c.claims[next.reader]
+		own := c.claims[next.principal]
 		return own == 0 || own+next.size <= (c.limit-(c.claimed-own))/share
 	}
-	fits := func() bool { return c.size+next.size <= c.limit || c.size == 0 && !next.isAhead }
+	fits := func() bool { return c.size+next.size <= c.limit || (c.size == 0 && !next.isAhead) }
 	now := time.Now()
+	// Slow readers get a quarter of the cache, so that they do not slow down the others. The longest wait comes first.
+	roomForSlow := c.limit / 4
 	for at := c.order.Front(); at != nil && !(mayClaim() && fits()); {
 		e := at.Value.(*entry)
-		if at = at.Next(); e.arrived.IsZero() {
+		at = at.Next()
+		if e.arrived.IsZero() {
 			continue
 		}
-		if now.Sub(e.arrived) > claimTime || e.isAhead && !next.isAhead {
-			c.endClaimLocked(e)
+		if away := now.Sub(e.used); e.isClaimed && away > claimTime {
+			if away > e.patience || e.size > roomForSlow {
+				c.endClaimLocked(e)
+			} else {
+				roomForSlow -= e.size
+			}
 		}
 		if !e.isClaimed && !fits() {
 			c.removeLocked(e)
@@ -208,8 +256,9 @@ func (c *cache) endClaimLocked(e *entry) {
 	}
 	e.isClaimed = false
 	c.claimed -= e.size
-	if c.claims[e.reader] -= e.size; c.claims[e.reader] == 0 {
-		delete(c.claims, e.reader)
+	c.claims[e.principal] -= e.size
+	if c.claims[e.principal] == 0 {
+		delete(c.claims, e.principal)
 	}
 }
 
@@ -221,8 +270,8 @@ func (c *cache) removeLocked(e *entry) {
 	c.recycleLocked(e)
 }
 
-// recycleLocked frees the buffer of a frame that has left the cache and has no user. A user holds no room in the cache, because it may
-// be a response that its client does not take.
+// recycleLocked frees the buffer of a frame that has left the cache and has no user. A user holds no room in the cache,
+// because it may be a response that its client does not take.
 func (c *cache) recycleLocked(e *entry) {
 	if e.buffer != nil && e.place == nil && e.users == 0 {
 		c.buffers.Put(e.buffer)

@@ -14,14 +14,16 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Options of a Manager. All are required but Rand, OperatorKeys and Store, and Metadata if there is no Store.
+// Options of a Manager. Store, OperatorKeys and Rand may be nil. Without a Store, so may Metadata and Cluster.
 type Options struct {
 	NodeID int32
-	// Store is nil on a broker that has none. Such a broker still knows the offsets of the copies, so it gives no wrong answers.
+	// Store is nil on a broker that has none. Such a broker still knows the remote logs, so it gives no wrong answers.
 	Store        objectstore.Store
 	Metadata     metadata.TieringCommands
+	Cluster      Cluster
 	OperatorKeys *keys.Source // nil on a node without a key
 	Logs         *log.Manager
 	Settings     func() Settings // the present ones
@@ -30,17 +32,32 @@ type Options struct {
 	Rand         func() uint64 // rand.Uint64 if it is nil
 }
 
-// Settings are the broker's settings for tiered storage; see docs/reference/config.md.
-type Settings struct {
-	TaskInterval, CopyInterval, VerifyDelay           time.Duration
-	CheckpointInterval, SnapshotInterval, DeleteDelay time.Duration
-	CopyRate, FetchRate                               int64 // bytes a second; 0 is no limit
-	CopyThreads, ReaderThreads                        int
-	DeleteOlderGenerations                            bool
-	CacheBytes                                        int64
+// Cluster is what a manager asks about the partitions of other brokers. Only BackUpOnce calls it.
+type Cluster interface {
+	// TopicConfig returns the settings of a topic with these overrides.
+	TopicConfig(overrides map[string]string) *log.Config
+	// HighWatermarks asks the leaders of partitions. It leaves out those that are empty.
+	HighWatermarks(context.Context, []protocol.TopicPartition) (map[protocol.TopicPartition]int64, error)
 }
 
-// Manager is the tiered storage of one broker. Its methods may be called from any goroutine, unless they say otherwise.
+// Settings are the broker's settings for tiered storage; see docs/reference/config.md.
+type Settings struct {
+	TaskInterval       time.Duration // between two passes of a task
+	CopyInterval       time.Duration // between two uploads from an active segment
+	BackupInterval     time.Duration // between two uploads of a compacted partition
+	CheckpointInterval time.Duration // between two metadata snapshots
+	CheckInterval      time.Duration // between two comparisons of a partition with the store
+	VerifyDelay        time.Duration // for so long after its upload, a store may still lose an object
+	DeleteDelay        time.Duration // for so long at least, garbage stays in the store
+
+	CopyRate, FetchRate        int64 // bytes a second; 0 is no limit
+	CopyThreads, ReaderThreads int
+	DeleteOlderGenerations     bool
+	CacheBytes                 int64
+}
+
+// Manager is the tiered storage of one broker. Any goroutine may call its methods. Each of the five steps that Run
+// repeats may be called by only one goroutine at a time.
 type Manager struct {
 	Copies, Fetches, Deletes Traffic
 
@@ -54,25 +71,35 @@ type Manager struct {
 	ctx     context.Context // of the downloads that reads start
 	running sync.WaitGroup
 
-	keyChanged chan struct{} // wakes the task that writes checkpoints; has room for one
+	keyChanged chan struct{} // wakes the task that writes metadata snapshots; has room for one
 
-	leaderships map[metadata.PartitionID]*leadership // used only by CopyOnce
-	writers     sync.Pool                            // of *objectWriter
-	copyPace    pace.Limiter
+	writers  sync.Pool // of *segmentWriter
+	copyPace pace.Limiter
+	damaged  damagedFrames
 
 	blocks, indexes *cache
+	windows         windowCache
+	visits          visitLog
 	readers         chan struct{} // has an element for each download under way
 	fetchPace       pace.Limiter
 
-	mu       sync.Mutex
-	failures map[string]Failure
+	// Each of these belongs to one task.
+	settling   settling  // UploadOnce
+	backupTick time.Time // BackUpOnce: the time since which each backup is due
+	gc         gcState   // CollectGarbage
+
+	mu          sync.Mutex // a leaf lock
+	leaderships map[metadata.PartitionID]*leadership
+	failures    map[string]Failure  // by task
+	runs        map[string]*taskRun // by task; those under way
 }
 
 // Traffic counts one kind of requests to the store.
 type Traffic struct{ Requests, Errors, Bytes atomic.Int64 }
 
 func (t *Traffic) count(size int64, err error) {
-	if t.Requests.Add(1); err != nil {
+	t.Requests.Add(1)
+	if err != nil {
 		t.Errors.Add(1)
 	} else {
 		t.Bytes.Add(size)
@@ -87,9 +114,18 @@ func New(opts Options) *Manager {
 	if opts.Rand == nil {
 		opts.Rand = rand.Uint64
 	}
+	if opts.Store != nil {
+		opts.Store = watchedStore{opts.Store}
+	}
 	s := opts.Settings()
-	m := &Manager{opts: opts, started: opts.Now(), failures: map[string]Failure{}, readers: make(chan struct{}, max(1, s.ReaderThreads))}
-	m.keyChanged = make(chan struct{}, 1)
+	m := &Manager{
+		opts:       opts,
+		started:    opts.Now(),
+		keyChanged: make(chan struct{}, 1),
+		readers:    make(chan struct{}, max(1, s.ReaderThreads)),
+		failures:   map[string]Failure{},
+		runs:       map[string]*taskRun{},
+	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.indexes = newCache(s.CacheBytes/16, m.running.Go)
 	m.blocks = newCache(s.CacheBytes-s.CacheBytes/16, m.running.Go)
@@ -103,7 +139,7 @@ func (m *Manager) Apply(_ *metadata.Delta, image *metadata.Image) {
 	if old := m.image.Swap(image); old.OperatorKey() == image.OperatorKey() {
 		return
 	}
-	// A restore needs the old key until the store has a checkpoint with the new one.
+	// A restore needs the old key until the store has a metadata snapshot with the new one.
 	select {
 	case m.keyChanged <- struct{}{}:
 	default:
@@ -117,33 +153,35 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 	s := m.opts.Settings()
 	select {
-	case <-m.keyChanged: // the first checkpoint follows anyway
+	case <-m.keyChanged: // the first snapshot follows anyway
 	default:
 	}
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	tasks.Go(func() { m.repeat(ctx, "copy", s.TaskInterval, nil, m.CopyOnce) })
-	tasks.Go(func() { m.repeat(ctx, "copy of compacted topics", s.SnapshotInterval, nil, m.CopyWholeOnce) })
+	tasks.Go(func() { m.repeat(ctx, "upload", s.TaskInterval, nil, m.UploadOnce) })
+	tasks.Go(func() { m.repeat(ctx, "backup", min(s.TaskInterval, s.BackupInterval), nil, m.BackUpOnce) })
+	tasks.Go(func() { m.repeat(ctx, "maintenance", s.TaskInterval, nil, m.MaintainOnce) })
 	tasks.Go(func() { m.repeat(ctx, "checkpoint", s.CheckpointInterval, m.keyChanged, m.WriteMetadataSnapshot) })
 	tasks.Go(func() { m.repeat(ctx, "deletion", s.TaskInterval, nil, m.CollectGarbage) })
 }
 
-// Close ends the downloads that reads have started, and waits for them. Run must have returned, and no read may be under way or
-// follow.
+// Close ends the downloads that reads have started, and waits for them. Run must have returned, and no read may be
+// under way or follow.
 func (m *Manager) Close() {
 	m.cancel()
 	m.running.Wait()
 }
 
-// repeat calls step until ctx ends. It pauses for interval unless step has more to do. wake ends a pause, and may be nil.
-func (m *Manager) repeat(ctx context.Context, task string, interval time.Duration, wake <-chan struct{},
-	step func(context.Context) (more bool, err error)) {
+// step is one pass of a task. It reports whether more work is due at once.
+type step func(context.Context) (more bool, err error)
+
+// repeat calls pass until ctx ends. It pauses for interval unless more is due. wake ends a pause, and may be nil.
+func (m *Manager) repeat(ctx context.Context, task string, interval time.Duration, wake <-chan struct{}, pass step) {
 	for {
-		more, err := step(ctx)
+		more, err := m.runWatched(ctx, task, pass)
 		if ctx.Err() != nil {
 			return
 		}
-		m.report(task, err)
 		if more {
 			continue
 		}
@@ -160,38 +198,13 @@ func (m *Manager) repeat(ctx context.Context, task string, interval time.Duratio
 	}
 }
 
-// Failure is a task whose last run has failed.
-type Failure struct {
-	Task        string    // such as "copy" or "read"
-	Since, Last time.Time // the first and the last of the failures in a row
-	Err         error     // the last one
-}
+// random returns a number that is not negative.
+func (m *Manager) random() int64 { return int64(m.opts.Rand() >> 1) }
 
-// Failures returns the tasks that fail, in no order.
-func (m *Manager) Failures() (all []Failure) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, f := range m.failures {
-		all = append(all, f)
-	}
-	return all
-}
-
-// report notes the result of a task, and logs the first failure in a row.
-func (m *Manager) report(task string, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err == nil || m.ctx.Err() != nil {
-		delete(m.failures, task)
-		return
-	}
-	f, isKnown := m.failures[task]
-	isKnown = isKnown && !f.isStale(m.opts.Now())
-	if f.Task, f.Last, f.Err = task, m.opts.Now(), err; !isKnown {
-		f.Since = f.Last
-		m.opts.Logger.Warn("Work with the object store has failed, and will be tried again", "task", task, "err", err)
-	}
-	m.failures[task] = f
+// hasPassed reports whether d has passed since a time of this process. A clock that was set back ends the wait.
+func (m *Manager) hasPassed(d time.Duration, since time.Time) bool {
+	elapsed := m.opts.Now().Sub(since)
+	return elapsed >= d || elapsed < 0
 }
 
 func idOf(l *log.Log) metadata.PartitionID {
@@ -200,7 +213,7 @@ func idOf(l *log.Log) metadata.PartitionID {
 
 // remoteLog returns the remote log of a tiered partition, and an empty one for any other.
 func (m *Manager) remoteLog(p metadata.PartitionID) metadata.RemoteLog {
-	if l := m.image.Load().RemoteLog(p); !l.IsWhole {
+	if l := m.image.Load().RemoteLog(p); l.Backup == nil {
 		return l
 	}
 	return metadata.RemoteLog{PartitionID: p}

@@ -33,7 +33,8 @@ func (m *Manager) WriteMetrics(w *exposition.Writer, byTopic bool) {
 		w.Gauge(apacheMetric+name, help)
 		var sum int64
 		for _, topic := range slices.Sorted(maps.Keys(topics)) {
-			if sum += topics[topic]; byTopic {
+			sum += topics[topic]
+			if byTopic {
 				w.Int(topics[topic], "topic", topic)
 			}
 		}
@@ -41,12 +42,17 @@ func (m *Manager) WriteMetrics(w *exposition.Writer, byTopic bool) {
 	}
 	sizes, counts, lags := m.measureLedTopics()
 	gauge("logsizebytes", "Bytes of records in the object store, of the tiered partitions that this broker leads.", sizes)
-	gauge("logmetadatacount", "Objects of those partitions.", counts)
+	gauge("logmetadatacount", "Remote segments of those partitions.", counts)
 	gauge("copylagbytes", "Bytes of those partitions that have yet to be copied. Unlike in Kafka, the active segment counts.", lags)
 
-	w.Gauge("barnabas_tiering_checkpoint_timestamp_seconds", "When the cluster wrote its newest checkpoint to the object store; 0 before the first.")
-	sample(m.image.Load().BucketOwnership().MetadataSnapshotMs / 1000)
-	w.Gauge("barnabas_tiering_failing_tasks", "Kinds of work with the object store that have failed for a minute or longer.", int64(len(m.LastingFailures())))
+	w.Gauge("barnabas_tiering_checkpoint_timestamp_seconds",
+		"When the cluster wrote its newest checkpoint to the object store; 0 before the first.")
+	sample(m.image.Load().BucketOwnership().Newest.TimeMs / 1000)
+	w.Gauge("barnabas_tiering_failing_tasks",
+		"Kinds of work with the object store that have failed for a minute or longer.", int64(len(m.LastingFailures())))
+	w.Gauge("barnabas_tiering_topics_with_losses",
+		"Topics with records that are neither in the object store nor on the disk, in the partitions that this broker leads.",
+		int64(len(m.lossIncidents())))
 }
 
 // measureLedTopics sums figures of the tiered partitions that this broker leads, by topic.
@@ -55,11 +61,14 @@ func (m *Manager) measureLedTopics() (sizes, counts, lags map[string]int64) {
 		return nil, nil, nil
 	}
 	sizes, counts, lags = map[string]int64{}, map[string]int64{}, map[string]int64{}
-	for _, p := range m.ledPartitions(true) {
+	for _, p := range m.ledPartitions(tieredTopics) {
 		topic, remote := p.log.Partition().Topic, m.remoteLog(p.id)
-		sizes[topic] += remote.Size
-		counts[topic] += int64(len(remote.Segments))
-		if lag, err := p.log.SizeFrom(max(remote.EndOffset(), p.log.LocalStartOffset())); err == nil && !p.log.Config().RemoteCopyDisabled {
+		sizes[topic] += remote.Size()
+		for _, o := range remote.Objects {
+			counts[topic] += o.Count
+		}
+		lag, err := p.log.SizeFrom(max(remote.EndOffset(), p.log.LocalStartOffset()))
+		if err == nil && !p.log.Config().RemoteCopyDisabled {
 			lags[topic] += lag
 		}
 	}

@@ -5,13 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// An object is a frame for each block of whole batches, and a last frame with the index. docs/internals/disk-format.md has the bytes.
+// A remote segment is a frame for each block of whole batches, and a last frame with the index. A manifest is one
+// frame. docs/internals/disk-format.md has the bytes.
 const (
 	blockSize     = 1 << 20  // unless one batch is larger
 	maxObjectSize = 16 << 20 // of the batches, unless the last one is larger than a block
@@ -19,17 +23,108 @@ const (
 	dataPrefix    = "v1/data/"
 )
 
+// Folders returns the prefixes under which a cluster writes to its store.
+func Folders() []string { return []string{dataPrefix, statePrefix, ownerPrefix} }
+
 // errDamaged says that the store has returned other bytes than it was given.
 var errDamaged = errors.New("the object is damaged")
+
+// isLoss reports whether the store has answered, and no longer has the object as it was written.
+func isLoss(err error) bool {
+	return errors.Is(err, errDamaged) || errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrTooShort)
+}
 
 func partitionPrefix(p metadata.PartitionID) string {
 	return fmt.Sprintf("%s%x/%08x/", dataPrefix, p.TopicID[:], p.Partition)
 }
 
-// ObjectName returns the key of a copy in the store. All have the same length, and none shows the name of a topic.
-func ObjectName(p metadata.PartitionID, c *metadata.RemoteSegment) string {
-	return fmt.Sprintf("%s%016x-%08x-%016x-%016x", partitionPrefix(p), c.BaseOffset, c.ID.Generation, c.ID.Round, uint64(c.ID.Random))
+// objectName is what the key of a remote segment or a manifest says. Its offsets are those of the whole object.
+type objectName struct {
+	id        metadata.ObjectID
+	base, end int64
 }
+
+func nameOf(o *metadata.RemoteObject) objectName {
+	return objectName{o.ID, o.BaseOffset - o.CutBefore, o.EndOffset + o.CutAfter}
+}
+
+// withoutEnd returns the key up to the end offset, which a writer does not know yet.
+func (n objectName) withoutEnd(p metadata.PartitionID) string {
+	return fmt.Sprintf("%s%016x-%08x-%016x-%016x", partitionPrefix(p), n.base, n.id.Generation, n.id.Round, n.id.Random)
+}
+
+func (n objectName) key(p metadata.PartitionID) string {
+	return fmt.Sprintf("%s-%016x", n.withoutEnd(p), n.end)
+}
+
+// ObjectKey returns the key of an object in the store. All have the same length, and none shows the name of a topic.
+func ObjectKey(p metadata.PartitionID, o *metadata.RemoteObject) string { return nameOf(o).key(p) }
+
+// parseObjectKey reverses [ObjectKey]. It reports false for any other key, such as that of a file that a person has
+// put there.
+func parseObjectKey(key string) (p metadata.PartitionID, n objectName, ok bool) {
+	r := hexReader{rest: key}
+	r.expect(dataPrefix)
+	r.bytes(p.TopicID[:], "/")
+	p.Partition = int32(r.number(8, "/"))
+	n.base = r.number(16, "-")
+	n.id.Generation = int32(r.number(8, "-"))
+	n.id.Round = r.number(16, "-")
+	n.id.Random = r.number(16, "-")
+	n.end = r.number(16, "")
+	return p, n, r.isComplete()
+}
+
+// hexReader reads the fields of a key. A sweep reads millions, for which fmt.Sscanf is too slow. It takes only what
+// %0*x writes for a number that is not negative, so a key and its fields determine each other.
+type hexReader struct {
+	rest   string
+	failed bool
+}
+
+func (r *hexReader) expect(text string) {
+	rest, isThere := strings.CutPrefix(r.rest, text)
+	r.rest = rest
+	r.failed = r.failed || !isThere
+}
+
+// digits reads up to 16 digits.
+func (r *hexReader) digits(count int) (n uint64) {
+	if len(r.rest) < count {
+		r.failed = true
+		return 0
+	}
+	for _, c := range []byte(r.rest[:count]) {
+		switch {
+		case '0' <= c && c <= '9':
+			n = n<<4 | uint64(c-'0')
+		case 'a' <= c && c <= 'f':
+			n = n<<4 | uint64(c-'a'+10)
+		default:
+			r.failed = true
+		}
+	}
+	r.rest = r.rest[count:]
+	return n
+}
+
+// number reads a field of 8 or 16 digits, and the text after it.
+func (r *hexReader) number(digits int, after string) int64 {
+	n := r.digits(digits)
+	isNegative := n>>(4*digits-1) != 0
+	r.failed = r.failed || isNegative
+	r.expect(after)
+	return int64(n)
+}
+
+func (r *hexReader) bytes(dst []byte, after string) {
+	for i := range dst {
+		dst[i] = byte(r.digits(2))
+	}
+	r.expect(after)
+}
+
+func (r *hexReader) isComplete() bool { return !r.failed && r.rest == "" }
 
 // framer writes and checks the frames of one object. A frame is valid only under the object's name and at its position.
 type framer struct {
@@ -37,9 +132,9 @@ type framer struct {
 	cipher *keys.Cipher // with a key of this object alone; if it is nil, a frame is its content and a CRC-32C
 }
 
-func newFramer(t *metadata.Topic, partition int32, c *metadata.RemoteSegment) (framer, error) {
-	f := framer{name: ObjectName(metadata.PartitionID{TopicID: t.ID, Partition: partition}, c)}
-	if !c.IsSealed {
+func newFramer(t *metadata.Topic, p metadata.PartitionID, o *metadata.RemoteObject) (framer, error) {
+	f := framer{name: nameOf(o).withoutEnd(p)}
+	if !o.IsSealed {
 		return f, nil
 	}
 	if t.ObjectKey == nil {
@@ -79,10 +174,10 @@ func (f framer) open(frame []byte, pos int64) ([]byte, error) {
 	return nil, fmt.Errorf("%s at position %d: %w", f.name, pos, errDamaged)
 }
 
-// objectIndex is the content of an object's last frame.
-type objectIndex struct {
+// segmentIndex is the content of a remote segment's last frame.
+type segmentIndex struct {
 	blocks []blockEntry
-	// aborted has all aborted transactions with records or a marker in the object, so a read needs no other object.
+	// aborted has all aborted transactions with records or a marker in the segment, so a read needs no other object.
 	aborted []log.AbortedTxn
 }
 
@@ -96,32 +191,53 @@ type indexHeader struct{ Version, Blocks, Aborted uint32 }
 
 const indexEntrySize = 32 // of both kinds
 
-func (x *objectIndex) encode() (b []byte) {
-	for _, part := range []any{indexHeader{indexVersion, uint32(len(x.blocks)), uint32(len(x.aborted))}, x.blocks, x.aborted} {
+func (x *segmentIndex) encode() (b []byte) {
+	header := indexHeader{indexVersion, uint32(len(x.blocks)), uint32(len(x.aborted))}
+	for _, part := range []any{header, x.blocks, x.aborted} {
 		b, _ = binary.Append(b, binary.BigEndian, part) // all have fixed sizes
 	}
 	return b
 }
 
-// parseIndex decodes the index of c, and checks that its blocks fill the object and end where c ends.
-func parseIndex(b []byte, c *metadata.RemoteSegment) (*objectIndex, error) {
+// parseIndex decodes the index of o, and checks that its blocks fill the object and end where it ends.
+func parseIndex(b []byte, o *metadata.RemoteObject) (*segmentIndex, error) {
 	var h indexHeader
 	n, err := binary.Decode(b, binary.BigEndian, &h)
-	if err != nil || h.Version != indexVersion || (int64(h.Blocks)+int64(h.Aborted))*indexEntrySize != int64(len(b)-n) {
+	entries := int64(h.Blocks) + int64(h.Aborted)
+	if err != nil || h.Version != indexVersion || entries*indexEntrySize != int64(len(b)-n) {
 		return nil, fmt.Errorf("an index of version %d and %d bytes: %w", h.Version, len(b), errDamaged)
 	}
-	x := &objectIndex{blocks: make([]blockEntry, h.Blocks), aborted: make([]log.AbortedTxn, h.Aborted)}
+	x := &segmentIndex{blocks: make([]blockEntry, h.Blocks), aborted: make([]log.AbortedTxn, h.Aborted)}
 	binary.Decode(b[n:], binary.BigEndian, x.blocks)
 	binary.Decode(b[n+len(x.blocks)*indexEntrySize:], binary.BigEndian, x.aborted)
-	pos, offset := int64(0), c.BaseOffset
+	pos, offset := int64(0), nameOf(o).base
 	for _, e := range x.blocks {
-		if e.Pos != pos || e.Size <= 0 || e.Size > c.IndexPos-pos || e.EndOffset <= offset {
+		if e.Pos != pos || e.Size <= 0 || e.Size > o.IndexPos-pos || e.EndOffset <= offset {
 			return nil, fmt.Errorf("the block at position %d: %w", pos, errDamaged)
 		}
 		pos, offset = pos+e.Size, e.EndOffset
 	}
-	if pos != c.IndexPos || offset != c.EndOffset {
+	if pos != o.IndexPos || offset != nameOf(o).end {
 		return nil, fmt.Errorf("the blocks end at offset %d: %w", offset, errDamaged)
 	}
 	return x, nil
+}
+
+// batchesBetween returns those of some whole batches whose last offset lies from from to below to.
+func batchesBetween(batches []byte, from, to int64) ([]byte, error) {
+	first, end := 0, 0
+	for end < len(batches) {
+		h, err := protocol.ParseBatch(batches[end:])
+		if err != nil || h.Size() > len(batches)-end {
+			return nil, fmt.Errorf("a batch at position %d of its block: %w", end, errDamaged)
+		}
+		if h.LastOffset() >= to {
+			break
+		}
+		end += h.Size()
+		if h.LastOffset() < from {
+			first = end
+		}
+	}
+	return batches[first:end], nil
 }

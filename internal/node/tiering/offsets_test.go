@@ -24,7 +24,7 @@ func TestSearchFindsNoExpiredRecord(t *testing.T) {
 	p.config.RetentionAge = time.Second
 	p.produce(2, 10)
 	p.now = p.now.Add(time.Minute)
-	_, err := p.CopyOnce(t.Context())
+	_, err := p.UploadOnce(t.Context())
 	p.must(err)
 	if got := p.search(log.TimestampMax).Offset; got != -1 {
 		t.Errorf("offset %d, and the log starts at %d", got, p.log.LogStartOffset())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,136 +13,371 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A claim says which cluster writes to a store. Its key is the generation, [metadata.BucketOwnership.Claim] and a random number. Its
-// content is the keys of the objects that the generation has inherited, one in each line. No claim is ever deleted.
+// A claim says which cluster writes to a store. Its key has the generation, [metadata.BucketOwnership.Claim] and a
+// random number. It has a line for each partition, with the end of the offsets that the generation has inherited.
+//
+// A dispute has the same key with a suffix. It says that two clusters have that claim, because they come from the same
+// disks. Neither kind is ever deleted: a claim of the next generation ends both.
 const (
-	ownerPrefix = "v1/owner/"
-	claimFormat = ownerPrefix + "%08x-%016x-%016x"
+	ownerPrefix   = "v1/owner/"
+	claimFormat   = ownerPrefix + "%08x-%016x-%016x"
+	disputeSuffix = "-dispute"
 )
 
-var (
-	errTakenOver = errors.New("another cluster has taken the object store over, so this one copies and deletes nothing there: " +
-		"move the clients to the other cluster")
-	errForeignStore = errors.New("another cluster has used this object store, and nothing in it is touched: choose another prefix in " +
-		"barnabas.remote.storage.url, or bring that cluster back with `barnabas cluster restore`")
-	errOtherStore = errors.New("this is not the object store that the cluster has claimed: give all brokers the same one, " +
-		"and copy all objects if it is to be another")
-	errKeyNotInUse = errors.New("this node has a key that the cluster does not use yet, and writes nothing in clear to the object store: " +
-		"give all nodes the key, and see `barnabas key status`")
-)
+// owner names a cluster in its store.
+type owner struct {
+	generation int32
+	claim      int64
+}
+
+func ownerOf(b metadata.BucketOwnership) owner { return owner{b.Generation, b.Claim} }
+
+// isRivalOf reports whether o has claimed the generation of own too, or a later one.
+func (o owner) isRivalOf(own owner) bool { return o.generation >= own.generation && o != own }
 
 type claim struct {
 	objectstore.Object
-	generation int32
-	id         int64
+	owner
+	isDispute bool
 }
 
-func (c claim) isOf(b metadata.BucketOwnership) bool {
-	return c.generation == b.Generation && c.id == b.Claim
+// storeView is what a store says about its owners.
+type storeView struct {
+	claims    []claim
+	snapshots []snapshotName // the newest first
 }
 
-// hasRival reports whether another cluster has claimed the generation of b, or a later one.
-func hasRival(claims []claim, b metadata.BucketOwnership) bool {
-	return slices.ContainsFunc(claims, func(c claim) bool { return c.generation >= b.Generation && !c.isOf(b) })
+// readStoreView lists the claims, and so many snapshots; see listSnapshots.
+func readStoreView(ctx context.Context, store objectstore.Store, snapshots int) (v storeView, err error) {
+	if v.snapshots, err = listSnapshots(ctx, store, snapshots); err != nil {
+		return v, err
+	}
+	v.claims, err = listClaims(ctx, store)
+	return v, err
 }
 
-// listClaims returns the claims in the order of their generations.
 func listClaims(ctx context.Context, store objectstore.Store) (claims []claim, err error) {
-	objects, err := store.List(ctx, ownerPrefix)
+	objects, err := objectstore.List(ctx, store, ownerPrefix)
 	for _, o := range objects {
-		c, random := claim{Object: o}, uint64(0)
-		if fmt.Sscanf(o.Key, claimFormat, &c.generation, &c.id, &random); o.Key == fmt.Sprintf(claimFormat, c.generation, c.id, random) {
+		c := claim{Object: o}
+		r := hexReader{}
+		r.rest, c.isDispute = strings.CutSuffix(o.Key, disputeSuffix)
+		r.expect(ownerPrefix)
+		c.generation = int32(r.number(8, "-"))
+		c.claim = r.number(16, "-")
+		r.number(16, "")
+		if r.isComplete() {
 			claims = append(claims, c)
 		}
 	}
 	return claims, err
 }
 
-// writeClaim claims the generation of b for a cluster with the copies of image, and then looks for a rival. Of two clusters that do
-// so at the same time, at least one sees the other.
-func writeClaim(ctx context.Context, store objectstore.Store, b metadata.BucketOwnership, image *metadata.Image, random uint64) error {
-	var inherited []string
-	for l := range image.RemoteLogs() {
-		for _, c := range l.Segments {
-			if c.ID.Generation < b.Generation {
-				inherited = append(inherited, ObjectName(l.PartitionID, c))
-			}
-		}
+// owners returns the clusters of all claims and snapshots, some more than once.
+func (v storeView) owners() (all []owner) {
+	for _, c := range v.claims {
+		all = append(all, c.owner)
 	}
-	slices.Sort(inherited)
-	if err := putAndReadBack(ctx, store, fmt.Sprintf(claimFormat, b.Generation, b.Claim, random), []byte(strings.Join(inherited, "\n")+"\n")); err != nil {
-		return err
+	for _, n := range v.snapshots {
+		all = append(all, n.owner)
 	}
-	claims, err := listClaims(ctx, store)
-	if hasRival(claims, b) {
-		return errTakenOver
+	return all
+}
+
+// nextGeneration returns a generation above own and above all in the store.
+func (v storeView) nextGeneration(own int32) int32 {
+	for _, o := range v.owners() {
+		own = max(own, o.generation)
+	}
+	return own + 1
+}
+
+// ownership is a result of decideOwnership. Only a broker with the result owned may delete objects or local files. Each
+// other result is also an error that says why not.
+type ownership int
+
+const (
+	owned ownership = iota
+
+	// The broker goes on by itself.
+	mayBeginClaim  // the store is empty
+	mayFinishClaim // the metadata has a new claim, which the store is to get or has got
+	lacksClaim     // the store has lost the claim, and its snapshots prove that it is the same store
+	seesTwin       // another cluster has written a snapshot under this claim; the broker writes a dispute
+	awaitsClaim    // another broker is claiming its store
+	lacksSnapshot  // the list does not have the cluster's newest snapshot
+
+	// An operator has chosen this.
+	readsOnly
+	hasLeft
+
+	// An operator has to act.
+	isForeign
+	isTakenOver
+	isRecovered
+	isDisputed
+	isOtherStore
+)
+
+func (o ownership) needsOperator() bool { return o >= isForeign }
+
+// ownershipTexts has a word for tools, and a sentence.
+var ownershipTexts = map[ownership][2]string{
+	owned:          {"owned", "this cluster owns the object store"},
+	mayBeginClaim:  {"claiming", "the cluster has yet to claim the empty object store"},
+	mayFinishClaim: {"claiming", "the cluster has yet to write its claim to the object store"},
+	lacksClaim:     {"claiming", "the object store has lost the claim of this cluster"},
+	seesTwin:       {"disputed", "a second cluster from the same disks has written to the object store"},
+	awaitsClaim:    {"claiming", "another broker has yet to claim the object store"},
+	lacksSnapshot: {"unlisted", "the object store does not list the cluster's newest checkpoint, so a restore would " +
+		"miss it: its lists may end early, or the brokers may have different stores"},
+	readsOnly: {"read-only", "this cluster was restored for a drill, and only reads the object store"},
+	hasLeft: {"left", "this cluster has left the object store: set an empty one, or run " +
+		"`barnabas remote take-over`"},
+	isForeign: {"foreign", "another cluster has used this object store, and nothing in it is touched: choose another " +
+		"prefix in barnabas.remote.storage.url, or bring that cluster back with `barnabas cluster restore`"},
+	isTakenOver: {"taken-over", "another cluster has taken the object store over, so this one uploads and deletes " +
+		"nothing: move the clients to the other cluster, or stop it and run `barnabas remote take-over`"},
+	isRecovered: {"recovered", "the metadata was recovered, so this cluster uploads and deletes nothing: unless this " +
+		"is a drill, run `barnabas remote take-over`"},
+	isDisputed: {"disputed", "two clusters from the same disks have used the object store, or this one has started " +
+		"from an old copy of its disks, so both upload and delete nothing: stop the wrong one, and run " +
+		"`barnabas remote take-over` on the right one"},
+	isOtherStore: {"other-store", "this is not the object store that the cluster has claimed: give all brokers that " +
+		"one. If it is lost, run `barnabas remote take-over`"},
+}
+
+func (o ownership) Error() string { return ownershipTexts[o][1] }
+
+// unlessIntended returns nil for a cluster that an operator has told not to write to its store.
+func unlessIntended(err error) error {
+	if err == readsOnly || err == hasLeft {
+		return nil
 	}
 	return err
 }
 
-// checkOwnership returns an error unless this broker's store is the one that the cluster has claimed, and no other cluster has
-// taken it over. It claims a store that no cluster has used. All writes come after it.
+// ownershipFacts is all that decideOwnership needs. The order in which they are read matters.
+type ownershipFacts struct {
+	// expected is the key of the cluster's newest snapshot before the store was listed, or "".
+	expected string
+	store    storeView
+	// The rest is from the newest metadata after the store was listed. So it knows each snapshot that this cluster had
+	// written by then.
+	bucket         metadata.BucketOwnership
+	recovery       protocol.UUID
+	nodeID         int32
+	isClaimerAlive bool
+}
+
+// decideOwnership says whether a broker may write to its store and delete.
+func decideOwnership(f ownershipFacts) ownership {
+	b, own, owners := f.bucket, ownerOf(f.bucket), f.store.owners()
+	hasRival := slices.ContainsFunc(owners, func(o owner) bool { return o.isRivalOf(own) })
+	hasClaim := slices.ContainsFunc(f.store.claims, func(c claim) bool { return c.owner == own && !c.isDispute })
+	hasDispute := slices.ContainsFunc(f.store.claims, func(c claim) bool { return c.owner == own && c.isDispute })
+	isExpected := func(n snapshotName) bool { return n.Key == f.expected }
+	isEmpty, hasNoClaim := len(owners) == 0, b.State == metadata.BucketUnclaimed || b.State == metadata.BucketLeft
+
+	switch {
+	// A cluster takes a store by itself only if that is empty.
+	case b.State == metadata.BucketReadOnly:
+		return readsOnly
+	case hasNoClaim && isEmpty:
+		return mayBeginClaim
+	case b.State == metadata.BucketLeft:
+		return hasLeft
+	case b.State == metadata.BucketUnclaimed:
+		return isForeign
+
+	// The claim may have ended. Recovered metadata writes no dispute, so that a drill does not disturb the real cluster.
+	case hasRival && (hasClaim || b.State == metadata.BucketClaimed):
+		return isTakenOver
+	case hasRival:
+		return isForeign
+	case b.Recovery != f.recovery:
+		return isRecovered
+	case hasDispute:
+		return isDisputed
+	case slices.ContainsFunc(f.store.snapshots, func(n snapshotName) bool { return n.isOfTwin(b) }):
+		return seesTwin
+
+	// Brokers may have different stores by mistake, so only one writes the claim.
+	case b.State == metadata.BucketClaiming && (hasClaim || b.Claimer == f.nodeID):
+		return mayFinishClaim
+	case b.State == metadata.BucketClaiming && isEmpty && !f.isClaimerAlive:
+		return mayBeginClaim
+	case b.State == metadata.BucketClaiming:
+		return awaitsClaim
+
+	// The store must be the one that the cluster writes to now, and not an older copy of it.
+	case !hasClaim && slices.Contains(owners, own):
+		return lacksClaim
+	case !hasClaim:
+		return isOtherStore
+	case f.expected != "" && !slices.ContainsFunc(f.store.snapshots, isExpected):
+		return lacksSnapshot
+	}
+	return owned
+}
+
+var errKeyNotInUse = errors.New("this node has a key that the cluster does not use yet, and writes nothing in clear " +
+	"to the object store: give all nodes the key, and see `barnabas key status`")
+
+// readOwnershipFacts changes nothing.
+func (m *Manager) readOwnershipFacts(ctx context.Context) (f ownershipFacts, err error) {
+	before := m.image.Load().BucketOwnership()
+	if f.store, err = readStoreView(ctx, m.opts.Store, newestSnapshots); err != nil {
+		return f, err
+	}
+	if err := m.opts.Metadata.CatchUp(ctx); err != nil {
+		return f, err
+	}
+	image := m.image.Load()
+	f.bucket, f.recovery, f.nodeID = image.BucketOwnership(), image.Recovery(), m.opts.NodeID
+	f.isClaimerAlive = image.IsAlive(f.bucket.Claimer)
+	if ownerOf(before) != ownerOf(f.bucket) || before.State != f.bucket.State {
+		return f, protocol.ErrInvalidUpdateVersion // the list may be older than the claim
+	}
+	f.expected = before.Newest.Key
+	return f, nil
+}
+
+// maxOwnershipSteps is enough to claim a store, and to lose a race on the way.
+const maxOwnershipSteps = 6
+
+// checkOwnership returns nil if the cluster owns this broker's store now, and its metadata is the newest. Otherwise the
+// error is an [ownership], or that of a request. It claims an empty store, and notes a twin in the store. All writes and
+// all deletions come after it.
 func (m *Manager) checkOwnership(ctx context.Context) error {
-	if m.opts.OperatorKeys != nil && m.image.Load().OperatorKey() == "" {
+	image := m.image.Load()
+	if image.BucketOwnership().State == metadata.BucketReadOnly {
+		return readsOnly
+	}
+	if m.opts.OperatorKeys != nil && image.OperatorKey() == "" {
 		return errKeyNotInUse
 	}
-	for {
-		// The controller's answer brings a broker that was behind up to date.
-		if err := m.tryOwnership(ctx); !errors.Is(err, protocol.ErrInvalidUpdateVersion) {
+	for range maxOwnershipSteps {
+		f, err := m.readOwnershipFacts(ctx)
+		if err == nil {
+			decision := decideOwnership(f)
+			if decision == owned {
+				return nil
+			}
+			err = m.actOn(ctx, decision, f)
+		} else if image.BucketOwnership().State == metadata.BucketLeft {
+			err = hasLeft // the store may be gone
+		}
+		if err != nil && !errors.Is(err, protocol.ErrInvalidUpdateVersion) {
 			return err
 		}
 	}
+	return awaitsClaim
 }
 
-func (m *Manager) tryOwnership(ctx context.Context) error {
-	claims, err := listClaims(ctx, m.opts.Store)
-	image := m.image.Load()
-	b := image.BucketOwnership()
-	isListed := slices.ContainsFunc(claims, func(c claim) bool { return c.isOf(b) })
-	isOfOther := !b.IsClaimed && !isListed && b.Claimer != m.opts.NodeID
-	switch {
-	case err != nil:
-		return err
-	case hasRival(claims, b) && isListed:
-		return errTakenOver
-	case hasRival(claims, b):
-		return errForeignStore
-	case b.IsClaimed && !isListed:
-		// A store that does not sync may have lost the claim. A checkpoint proves that it is the same store.
-		checkpoints, err := listCheckpoints(ctx, m.opts.Store)
-		if err == nil && !slices.ContainsFunc(checkpoints, func(c checkpointName) bool { return c.isOf(b) }) {
-			err = fmt.Errorf("%w. It lacks %s%08x-%016x-*", errOtherStore, ownerPrefix, b.Generation, b.Claim)
-		}
-		if err != nil {
+// actOn takes the step that a decision allows, after which the caller looks again. If there is none, it returns the
+// decision.
+func (m *Manager) actOn(ctx context.Context, decision ownership, f ownershipFacts) error {
+	b := f.bucket
+	switch decision {
+	case mayBeginClaim:
+		return m.opts.Metadata.ChangeBucketOwnership(ctx, m.newGeneration(f))
+	case mayFinishClaim:
+		if err := writeClaim(ctx, m.opts.Store, b, m.image.Load(), m.random()); err != nil {
 			return err
 		}
-	case b.Generation == 0 || b.Recovery != image.Recovery() || isOfOther && !image.IsAlive(b.Claimer):
-		// Recovered metadata may have forgotten copies. As objects of an older generation, they are safe from the sweep.
-		b = metadata.BucketOwnership{Revision: b.Revision + 1, Generation: b.Generation + 1, Claim: int64(m.opts.Rand() >> 1), Claimer: m.opts.NodeID,
-			Recovery: image.Recovery(), Restored: b.Restored}
-		if err := m.opts.Metadata.ChangeBucketOwnership(ctx, b); err != nil {
+		b.State = metadata.BucketClaimed
+		return m.opts.Metadata.ChangeBucketOwnership(ctx, b.Next(m.random()))
+	case lacksClaim:
+		// What the generation has inherited is no longer known. Those objects then stay.
+		return writeClaim(ctx, m.opts.Store, b, metadata.EmptyImage(), m.random())
+	case seesTwin:
+		key := fmt.Sprintf(claimFormat, b.Generation, b.Claim, m.random()) + disputeSuffix
+		if err := m.opts.Store.Put(ctx, key, []byte(isDisputed.Error()+"\n")); err != nil {
 			return err
 		}
-	case isOfOther:
-		return fmt.Errorf("broker %d has yet to claim the store", b.Claimer)
-	case b.IsClaimed:
-		return nil
+		return isDisputed
 	}
-	if err := writeClaim(ctx, m.opts.Store, b, image, m.opts.Rand()); err != nil {
-		return err
-	}
-	b.Revision, b.IsClaimed = b.Revision+1, true
-	return m.opts.Metadata.ChangeBucketOwnership(ctx, b)
+	return decision
 }
 
-// changeBucket applies change to the newest state of the bucket.
-func (m *Manager) changeBucket(ctx context.Context, change func(*metadata.BucketOwnership)) error {
+// newGeneration returns the next revision of the bucket, in which this broker is to claim its store.
+func (m *Manager) newGeneration(f ownershipFacts) metadata.BucketOwnership {
+	next := metadata.BucketOwnership{
+		Revision:   f.bucket.Revision,
+		State:      metadata.BucketClaiming,
+		Generation: f.store.nextGeneration(f.bucket.Generation),
+		Claim:      m.random(),
+		Ancestors:  f.bucket.Lineage(),
+		Claimer:    m.opts.NodeID,
+		Recovery:   f.recovery,
+		Restored:   f.bucket.Restored,
+	}
+	return next.Next(m.random())
+}
+
+// changeBucket applies change to the newest state of the bucket, unless the cluster's claim has ended since own.
+func (m *Manager) changeBucket(ctx context.Context, own owner, change func(*metadata.BucketOwnership)) error {
 	for {
 		b := m.image.Load().BucketOwnership()
+		if ownerOf(b) != own || b.State != metadata.BucketClaimed {
+			return awaitsClaim
+		}
 		change(&b)
-		b.Revision++
-		if err := m.opts.Metadata.ChangeBucketOwnership(ctx, b); !errors.Is(err, protocol.ErrInvalidUpdateVersion) {
+		// A refusal brings a broker that was behind up to date.
+		err := m.opts.Metadata.ChangeBucketOwnership(ctx, b.Next(m.random()))
+		if !errors.Is(err, protocol.ErrInvalidUpdateVersion) {
 			return err
 		}
 	}
+}
+
+// writeClaim claims the generation of b for a cluster with the remote logs of image, and then looks for a rival. Of two
+// clusters that do so at the same time, at least one sees the other.
+func writeClaim(ctx context.Context, store objectstore.Store, b metadata.BucketOwnership, image *metadata.Image,
+	random int64) error {
+	lines := map[string]int64{}
+	for l := range image.RemoteLogs() {
+		lines[partitionPrefix(l.PartitionID)] = l.EndOffset()
+	}
+	body := []byte("inherited\n")
+	for _, prefix := range slices.Sorted(maps.Keys(lines)) {
+		body = fmt.Appendf(body, "%s %016x\n", prefix, lines[prefix])
+	}
+	if err := putAndReadBack(ctx, store, fmt.Sprintf(claimFormat, b.Generation, b.Claim, random), body); err != nil {
+		return err
+	}
+	claims, err := listClaims(ctx, store)
+	if slices.ContainsFunc(claims, func(c claim) bool { return c.isRivalOf(ownerOf(b)) }) {
+		return isTakenOver
+	}
+	return err
+}
+
+// readInherited returns the ends of the offsets that a generation has inherited. Of several claims, the lowest end
+// counts: a repeated claim may include what the generation has uploaded itself.
+func readInherited(ctx context.Context, store objectstore.Store, claims []claim, own owner) (
+	map[metadata.PartitionID]int64, error) {
+	ends := map[metadata.PartitionID]int64{}
+	for _, c := range claims {
+		if c.owner != own || c.isDispute {
+			continue
+		}
+		body, err := readWhole(ctx, store, c.Object)
+		if err != nil && !isLoss(err) {
+			return nil, err
+		}
+		for line := range strings.Lines(string(body)) {
+			var p metadata.PartitionID
+			r := hexReader{rest: line}
+			r.expect(dataPrefix)
+			r.bytes(p.TopicID[:], "/")
+			p.Partition = int32(r.number(8, "/ "))
+			end := r.number(16, "\n")
+			if known, isKnown := ends[p]; r.isComplete() && (!isKnown || end < known) {
+				ends[p] = end
+			}
+		}
+	}
+	return ends, nil
 }

@@ -25,16 +25,29 @@ import (
 // tieredPartition is the leader of one tiered partition, with a real controller and a store in memory.
 type tieredPartition struct {
 	*Manager
-	t       *testing.T
-	objects *objectMap
-	decider *controller.Controller
-	empty   *metadata.Image // with the operator's key
-	config  *log.Config
-	log     *log.Log
-	now     time.Time
+	t        *testing.T
+	objects  *objectMap
+	decider  *controller.Controller
+	empty    *metadata.Image // with the operator's key
+	config   *log.Config
+	log      *log.Log
+	now      time.Time
+	settings Settings
+	// results is the answer of the other leaders to HighWatermarks.
+	results map[protocol.TopicPartition]int64
 }
 
 func (p *tieredPartition) CatchUp(context.Context) error { return nil }
+
+func (p *tieredPartition) TopicConfig(overrides map[string]string) *log.Config {
+	cfg := log.DefaultConfig()
+	cfg.RemoteStorage = metadata.IsTrue(overrides[metadata.RemoteStorageKey])
+	return cfg
+}
+
+func (p *tieredPartition) HighWatermarks(context.Context, []protocol.TopicPartition) (map[protocol.TopicPartition]int64, error) {
+	return maps.Clone(p.results), nil
+}
 
 var ordersID = metadata.PartitionID{TopicID: protocol.UUID{1}}
 
@@ -45,12 +58,13 @@ func newTieredPartition(t *testing.T, hasKey bool) *tieredPartition {
 	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{"/data"}, ClusterID: "c", NoBackground: true,
 		FS: crashfs.New(crashfs.PerDirectory), Config: p.config, Now: func() time.Time { return p.now }})
 	p.must(err)
-	p.Manager = New(Options{Store: p.objects, Metadata: p, Logs: logs, Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return p.now },
-		Settings: func() Settings {
-			return Settings{CopyInterval: time.Minute, VerifyDelay: time.Minute, DeleteDelay: time.Hour, ReaderThreads: 4, CacheBytes: 16 << 20}
-		}})
+	p.settings = Settings{CopyInterval: time.Minute, BackupInterval: time.Minute, CheckpointInterval: time.Minute, VerifyDelay: time.Minute,
+		CheckInterval: time.Hour, DeleteDelay: time.Hour, ReaderThreads: 4, CacheBytes: 16 << 20}
+	p.Manager = New(Options{Store: p.objects, Metadata: p, Cluster: p, Logs: logs, Logger: slog.New(slog.DiscardHandler),
+		Now: func() time.Time { return p.now }, Settings: func() Settings { return p.settings }})
 	t.Cleanup(p.Close)
-	if p.empty = metadata.EmptyImage(); hasKey {
+	p.empty = metadata.EmptyImage()
+	if hasKey {
 		file := filepath.Join(t.TempDir(), "key")
 		_, err := keys.CreateFile(file)
 		p.must(err)
@@ -138,22 +152,108 @@ func (p *tieredPartition) append(opts protocol.BatchOptions, records ...protocol
 	return info
 }
 
-// passMinute lets the copier and the retention run once.
+// passMinute runs each task once, but for the garbage collection.
 func (p *tieredPartition) passMinute() error {
 	p.now = p.now.Add(time.Minute)
-	_, err := p.CopyOnce(p.t.Context())
-	_, deleteErr := p.log.DeleteOldSegments()
-	return errors.Join(err, deleteErr)
+	var errs []error
+	for _, pass := range []step{p.UploadOnce, p.BackUpOnce, p.MaintainOnce, p.WriteMetadataSnapshot} {
+		_, err := pass(p.t.Context())
+		errs = append(errs, err)
+	}
+	_, err := p.log.DeleteOldSegments()
+	return errors.Join(append(errs, err)...)
+}
+
+// passMinutes returns the errors of the last minute.
+func (p *tieredPartition) passMinutes(count int) (err error) {
+	for range count {
+		err = p.passMinute()
+	}
+	return err
 }
 
 // offload moves all records to the store.
 func (p *tieredPartition) offload() {
 	p.t.Helper()
 	for i := 0; p.log.LocalStartOffset() < p.log.LogEndOffset(); i++ {
-		if p.must(p.passMinute()); i == 20 {
-			p.t.Fatalf("the log still starts at %d of %d", p.log.LocalStartOffset(), p.log.LogEndOffset())
+		err := p.passMinute()
+		if i == 20 {
+			p.t.Fatalf("the log still starts at %d of %d: %v", p.log.LocalStartOffset(), p.log.LogEndOffset(), err)
 		}
 	}
+}
+
+// remote returns the remote log of p.log.
+func (p *tieredPartition) remote() *metadata.RemoteLog {
+	return new(p.image.Load().RemoteLog(idOf(p.log)))
+}
+
+// keys returns the keys of the remote segments and of the manifests that the partition needs.
+func (p *tieredPartition) keys() (segments, manifests []string) {
+	p.t.Helper()
+	p.must(Walk(p.t.Context(), p.objects, p.image.Load(), p.remote(), func(o *metadata.RemoteObject) error {
+		if o.IsManifest() {
+			manifests = append(manifests, ObjectKey(idOf(p.log), o))
+		} else {
+			segments = append(segments, ObjectKey(idOf(p.log), o))
+		}
+		return nil
+	}))
+	return segments, manifests
+}
+
+func (p *tieredPartition) segmentKey(i int) string {
+	p.t.Helper()
+	segments, _ := p.keys()
+	return segments[i]
+}
+
+// emptyCaches makes the next reads ask the store.
+func (p *tieredPartition) emptyCaches() {
+	p.running.Wait()
+	p.blocks, p.indexes = newCache(p.blocks.limit, p.running.Go), newCache(p.indexes.limit, p.running.Go)
+	p.windows.byManifest, p.windows.order = nil, nil
+}
+
+// wantRecords fails unless a consumer gets exactly these bytes from the store and the disk.
+func (p *tieredPartition) wantRecords(want []byte) {
+	p.t.Helper()
+	p.emptyCaches()
+	if got, err := p.readAll(1 << 20); err != nil || !bytes.Equal(got, want) {
+		p.t.Fatalf("a consumer gets %d of %d bytes, %v", len(got), len(want), err)
+	}
+}
+
+// clone returns a cluster that has started from a copy of the disks.
+func (p *tieredPartition) clone() *tieredPartition {
+	c := newTieredPartition(p.t, false)
+	c.objects, c.opts.Store, c.now, c.settings = p.objects, p.objects, p.now, p.settings
+	*c.config = *p.config
+	c.empty, c.opts.OperatorKeys = p.empty, p.opts.OperatorKeys
+	c.Apply(nil, p.image.Load())
+	c.takeDiskOf(p)
+	return c
+}
+
+// takeDiskOf gives p the local records of other, and a new leader epoch.
+func (p *tieredPartition) takeDiskOf(other *tieredPartition) {
+	epoch := max(p.log.LeaderEpoch(), other.log.LeaderEpoch())
+	p.must(p.log.BecomeFollower(epoch))
+	p.must(p.log.TruncateFullyAndStartAt(other.log.LocalStartOffset(), epoch))
+	for p.log.LogEndOffset() < other.log.LogEndOffset() {
+		data, err := other.log.ReadLocal(p.log.LogEndOffset(), 1<<20, log.UpToLogEnd, true)
+		p.must(err)
+		batches, err := data.Region.AppendStored(nil)
+		data.Region.Release()
+		p.must(err)
+		_, err = p.log.AppendAsFollower(batches, epoch)
+		p.must(err)
+	}
+	for p.image.Load().Topic("orders").Partitions[0].LeaderEpoch < epoch {
+		p.record(&metadata.PartitionChangeRecord{TopicID: ordersID.TopicID, Leader: new(int32(0))})
+	}
+	p.elect()
+	p.log.RaiseHighWatermark(p.log.LogEndOffset(), p.log.LeaderEpoch())
 }
 
 // readAll returns what a consumer gets from the earliest offset on.
@@ -165,6 +265,9 @@ func (p *tieredPartition) readAll(maxBytes int) (all []byte, _ error) {
 		}
 		if err != nil {
 			return all, err
+		}
+		if data.Region.Size() == 0 {
+			break
 		}
 		all, err = data.Region.AppendOpened(all)
 		data.Region.Release()
@@ -189,6 +292,10 @@ type objectMap struct {
 	all      map[string][]byte
 	err      error  // of all calls
 	afterPut func() // may be nil
+
+	listLimit int    // lists end after so many objects; 0 is no limit
+	hidden    string // lists lack the keys with this prefix
+	locked    string // the key that cannot be deleted
 }
 
 func (s *objectMap) Put(_ context.Context, key string, body []byte) error {
@@ -207,24 +314,42 @@ func (s *objectMap) Read(_ context.Context, key string, pos int64, dst []byte) e
 	if s.all[key] == nil {
 		return objectstore.ErrNotFound
 	}
-	_, err := bytes.NewReader(s.all[key]).ReadAt(dst, pos)
-	return errors.Join(err, s.err)
+	if _, err := bytes.NewReader(s.all[key]).ReadAt(dst, pos); err != nil {
+		return objectstore.ErrTooShort
+	}
+	return s.err
 }
 
-func (s *objectMap) List(_ context.Context, prefix string) (listed []objectstore.Object, _ error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, key := range slices.Sorted(maps.Keys(s.all)) {
-		if strings.HasPrefix(key, prefix) {
-			listed = append(listed, objectstore.Object{Key: key, Size: int64(len(s.all[key]))})
+func (s *objectMap) Scan(_ context.Context, prefix string, visit func(objectstore.Object) error) error {
+	for i, o := range s.list(prefix) {
+		if s.listLimit > 0 && i == s.listLimit {
+			break
+		}
+		if err := visit(o); err != nil {
+			return err
 		}
 	}
-	return listed, s.err
+	return s.err
+}
+
+func (s *objectMap) list(prefix string) (listed []objectstore.Object) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key, body := range s.all {
+		if strings.HasPrefix(key, prefix) && body != nil && (s.hidden == "" || !strings.HasPrefix(key, s.hidden)) {
+			listed = append(listed, objectstore.Object{Key: key, Size: int64(len(body))})
+		}
+	}
+	slices.SortFunc(listed, func(a, b objectstore.Object) int { return strings.Compare(a.Key, b.Key) })
+	return listed
 }
 
 func (s *objectMap) Delete(_ context.Context, key string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if key == s.locked {
+		return errors.New("the object is locked")
+	}
 	delete(s.all, key)
 	return s.err
 }

@@ -1,88 +1,181 @@
 package tiering
 
 import (
+	"math"
+	"slices"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// expiredOffset returns the offset up to which retention.ms and retention.bytes delete copies. pendingSize is the size of the
-// batches that have no copy yet.
-func expiredOffset(l *metadata.RemoteLog, age time.Duration, size, pendingSize int64, now time.Time) int64 {
-	offset, left := l.StartOffset, l.Size+pendingSize
-	for _, c := range l.Segments {
-		newest := c.MaxTimestamp
-		if newest < 0 {
-			newest = c.TimeMs
-		}
-		left -= c.Size
-		isOld := age >= 0 && age != log.Forever && newest < now.UnixMilli()-age.Milliseconds()
-		if !isOld && (size < 0 || left < size) {
-			break
-		}
-		offset = c.EndOffset
-	}
-	return offset
+// This file decides how a leader keeps a remote log short. It does no I/O.
+//
+// The timer makes a small remote segment every five minutes. Small ones are merged until they are large. A segment that
+// will not be merged again is final, and final ones move into manifests.
+
+const (
+	// minMerged is the least number of segments in a merge whose result is still small.
+	minMerged = 8
+	// minFolded is how many final segments move into a manifest together, while the remote log is short.
+	minFolded = 8
+	// shortLength is the length up to which a remote log counts as short. 10,000 of them take 5 MB in a snapshot.
+	shortLength = 12
+	// maxSegmentsAtTop is the number of segments above which all move into manifests, whether they are final or not.
+	maxSegmentsAtTop = 64
+	// maxRoots is the number of entries up to the last manifest above which they get a common manifest. Only repairs
+	// make so many.
+	maxRoots = 8
+	// maxMerges bounds the merges of one rewrite.
+	maxMerges = 16
+
+	// maxMergedAge bounds the difference between the times in a merged segment. It is the default of segment.ms.
+	maxMergedAge = 7 * 24 * time.Hour
+	// maxMergedBackupSize is small, so that a change of a busy compacted partition is uploaded only once.
+	maxMergedBackupSize = 128 << 10
+)
+
+// mergeLimits bound a merged segment. A segment of half the size is large.
+type mergeLimits struct {
+	size, ageMs int64
+	unreadable  []metadata.OffsetRange // a segment with one of these offsets is not merged
 }
 
-// minMerged is the least number of small copies that a new one replaces.
-const minMerged = 8
+// mergeLimitsOf returns limits under which retention keeps at most an eighth too much, because it deletes only whole
+// segments.
+func mergeLimitsOf(cfg *log.Config, remote *metadata.RemoteLog) mergeLimits {
+	if !cfg.RemoteStorage {
+		return mergeLimits{size: maxMergedBackupSize, ageMs: math.MaxInt64}
+	}
+	limits := mergeLimits{maxObjectSize, maxMergedAge.Milliseconds(), slices.Concat(remote.Lost, remote.Accepted)}
+	if cfg.RetentionSize >= 0 {
+		limits.size = min(limits.size, cfg.RetentionSize/8)
+	}
+	if cfg.RetentionAge >= 0 {
+		limits.ageMs = min(limits.ageMs, cfg.RetentionAge.Milliseconds()/8)
+	}
+	return limits
+}
 
-// mergedCount returns how many of the newest copies the next one should replace, so that the timer of a quiet partition does not
-// fill the metadata. It takes none that begins below floor. The oldest one must at least double, which bounds how often a batch is
-// uploaded again.
-func mergedCount(copies []*metadata.RemoteSegment, floor int64) (count int) {
-	var newer int64
-	for n := 1; n <= len(copies); n++ {
-		c := copies[len(copies)-n]
-		if c.BaseOffset < floor || newer+c.Size > maxObjectSize/2 {
-			break
+func (l mergeLimits) staysAlone(o *metadata.RemoteObject) bool {
+	overlaps := func(r metadata.OffsetRange) bool { return r.From < o.EndOffset && o.BaseOffset < r.To }
+	return o.Size >= l.size/2 || slices.ContainsFunc(l.unreadable, overlaps)
+}
+
+// firstRun returns how many of the first segments fit into one. The run is open if later segments may still join it.
+func (l mergeLimits) firstRun(segments []*metadata.RemoteObject) (count int, isOpen bool) {
+	size := int64(0)
+	oldestMs, newestMs := segments[0].OldestMs, segments[0].NewestMs
+	for i, o := range segments {
+		oldestMs, newestMs = min(oldestMs, o.OldestMs), max(newestMs, o.NewestMs)
+		staysAlone := l.staysAlone(o)
+		if i > 0 && (staysAlone || newestMs-oldestMs > l.ageMs || o.BaseOffset != segments[i-1].EndOffset) {
+			return i, false
 		}
-		if n >= minMerged && c.Size <= newer {
+		size += o.Size
+		if staysAlone || size >= l.size/2 {
+			return i + 1, false
+		}
+	}
+	return len(segments), true
+}
+
+// mergedNow returns how many of the newest segments of an open run are merged now. The oldest of them must at least
+// double, so a batch is uploaded a logarithmic number of times. Nothing is merged whose run will be closed soon anyway.
+func (l mergeLimits) mergedNow(run []*metadata.RemoteObject) (count int) {
+	var newer int64
+	for n := 1; n <= len(run); n++ {
+		size := run[len(run)-n].Size
+		if n >= minMerged && size <= newer && size+newer < l.size/4 {
 			count = n
 		}
-		newer += c.Size
+		newer += size
 	}
 	return count
 }
 
-// hasManySmallCopies reports whether the next copy should take several segments. A producer can begin a segment with each batch, by
-// its timestamps, and each copy takes room in the metadata of all nodes.
-func hasManySmallCopies(l *metadata.RemoteLog) bool {
-	return len(l.Segments) >= 1000 && l.Size/int64(len(l.Segments)) < blockSize
+// rewritePlan says what becomes of the entries of a remote log.
+type rewritePlan struct {
+	roots []*metadata.RemoteObject // up to the last manifest
+	// groups has the segments after the roots. Each group becomes one segment.
+	groups [][]*metadata.RemoteObject
+	folded int // so many of the first groups then move into a manifest
 }
 
-// leadership is what a leader remembers about the copies of one leader epoch.
-type leadership struct {
-	leaderEpoch int32
-	// firstCopy is where they begin. Earlier copies are not merged: an earlier leader may have deleted their records.
-	firstCopy int64
+func planRewrite(objects []*metadata.RemoteObject, limits mergeLimits) rewritePlan {
+	firstSegment := len(objects)
+	for firstSegment > 0 && !objects[firstSegment-1].IsManifest() {
+		firstSegment--
+	}
+	plan, rest := rewritePlan{roots: objects[:firstSegment]}, objects[firstSegment:]
 
-	// The timer for the records of the active segment.
-	last   time.Time
-	offset int64 // the last stable offset at that time
-	// ticks has the last two, the newer one first. An open transaction keeps the copies from reaching that one.
-	ticks [2]tick
+	// Each closed run becomes a final segment.
+	merges, newest := 0, 0
+	for len(rest) > 0 && merges < maxMerges {
+		count, isOpen := limits.firstRun(rest)
+		if isOpen {
+			newest = limits.mergedNow(rest)
+			break
+		}
+		if count > 1 {
+			merges++
+		}
+		plan.groups, rest = append(plan.groups, rest[:count]), rest[count:]
+	}
+	final := len(plan.groups)
+	plan.groups = slices.AppendSeq(plan.groups, slices.Chunk(rest[:len(rest)-newest], 1))
+	if newest > 0 {
+		plan.groups = append(plan.groups, rest[len(rest)-newest:])
+	}
+
+	switch {
+	case len(plan.groups)-final > maxSegmentsAtTop:
+		plan.folded = len(plan.groups)
+	case final >= minFolded, len(plan.roots)+len(plan.groups) > shortLength:
+		plan.folded = final
+	}
+	return plan
 }
 
-type tick struct{ timeMs, highWatermark int64 }
+// isEmpty reports whether the plan leaves the remote log as it is.
+func (p rewritePlan) isEmpty() bool {
+	isMerge := func(group []*metadata.RemoteObject) bool { return len(group) > 1 }
+	return p.folded == 0 && len(p.roots) <= maxRoots && !slices.ContainsFunc(p.groups, isMerge)
+}
 
-// completeMs returns a time at which all committed records lay below offset, or 0.
-func (t *leadership) completeMs(offset int64) int64 {
-	for _, at := range t.ticks {
-		if at.highWatermark <= offset {
-			return at.timeMs
+// replaceRange returns objects with patch in the place of their offsets. An object that reaches beyond the patch is
+// cut, so no manifest has to be written.
+func replaceRange(objects, patch []*metadata.RemoteObject) []*metadata.RemoteObject {
+	if len(patch) == 0 {
+		return objects
+	}
+	from, to := patch[0].BaseOffset, patch[len(patch)-1].EndOffset
+	return slices.Concat(cutAll(objects, 0, from), patch, cutAll(objects, to, math.MaxInt64))
+}
+
+// cutAll returns the parts of objects from one offset to below another.
+func cutAll(objects []*metadata.RemoteObject, from, to int64) (parts []*metadata.RemoteObject) {
+	for _, o := range objects {
+		if part := o.Cut(from, to); part != nil {
+			parts = append(parts, part)
 		}
 	}
-	return 0
+	return parts
 }
 
-// dueOffset returns the offset below which records have waited long enough.
-func (t *leadership) dueOffset(now time.Time, interval time.Duration, lastStable, highWatermark int64) int64 {
-	if now.Sub(t.last) >= interval || now.Before(t.last) {
-		t.last, t.offset = now, lastStable
-		t.ticks = [2]tick{{now.UnixMilli(), highWatermark}, t.ticks[0]}
+// changeTo returns the change that gives a remote log the entries next. It names only the entries that differ, so
+// uploads and retention may go on until it is committed.
+func (p ledPartition) changeTo(remote *metadata.RemoteLog, next []*metadata.RemoteObject) metadata.RemoteLogChange {
+	old := remote.Objects
+	for len(old) > 0 && len(next) > 0 && old[0] == next[0] {
+		old, next = old[1:], next[1:]
 	}
-	return t.offset
+	for len(old) > 0 && len(next) > 0 && old[len(old)-1] == next[len(next)-1] {
+		old, next = old[:len(old)-1], next[:len(next)-1]
+	}
+	change := p.newChange(remote, metadata.RemoteLogRecord{Objects: next})
+	for _, o := range old {
+		change.Replaces = append(change.Replaces, o.ID)
+	}
+	return change
 }

@@ -1,21 +1,21 @@
 package tiering
 
 import (
+	"fmt"
+	"time"
+
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // blocksAhead is how many blocks are downloaded ahead of a consumer.
 const blocksAhead = 6
 
-// errUnavailable is what clients get. They retry it, and learn nothing about the store.
-var errUnavailable error = &protocol.Error{Code: protocol.ErrKafkaStorageError, Message: "The records are in the object store, which cannot be read now."}
-
 // Offsets implements [log.Remote].
 func (m *Manager) Offsets(l *log.Log) log.RemoteOffsets {
 	remote := m.remoteLog(idOf(l))
-	return log.RemoteOffsets{Start: remote.StartOffset, Verified: remote.VerifiedOffset, End: remote.EndOffset()}
+	return log.RemoteOffsets{Exists: remote.Exists, Start: remote.StartOffset, End: remote.EndOffset(),
+		Next: remote.NextOffset()}
 }
 
 // Epochs implements [log.Remote].
@@ -28,134 +28,221 @@ func (m *Manager) Epochs(l *log.Log) (epochs []log.EpochEntry) {
 
 // MaxTimestamp implements [log.Remote].
 func (m *Manager) MaxTimestamp(l *log.Log) int64 {
-	return maxTimestamp(nil, m.remoteLog(idOf(l)).Segments)
+	remote := m.remoteLog(idOf(l))
+	return maxTimestamp(nil, newCursor(&remote, 0).rest())
 }
 
-// Block implements [log.Remote].
-func (m *Manager) Block(l *log.Log, offset, minTimestamp int64, reader string) (*log.RemoteBlock, error) {
-	image, localStart := m.image.Load(), l.LocalStartOffset()
-	remote := image.RemoteLog(idOf(l))
-	if remote.IsWhole || offset < remote.StartOffset {
-		return nil, errUnavailable // the records were deleted a moment ago, which the next read says
-	}
-	r := objectReader{m: m, topic: image.TopicByID(remote.TopicID), partition: remote.Partition, reader: reader, wake: l.WakeReaders}
-	copies := remote.SegmentsFrom(offset)
-	for i, c := range copies {
-		if c.MaxTimestamp < minTimestamp {
-			continue
-		}
-		if minTimestamp != log.AnyTimestamp && c.BaseOffset >= localStart {
-			break // a search for recent records does not depend on the store
-		}
-		index, err := r.index(c)
-		if err != nil {
-			return nil, err
-		}
-		for j, b := range index.blocks {
-			if b.EndOffset <= offset || b.MaxTimestamp < minTimestamp {
-				continue
-			}
-			e, err := r.block(c, b)
-			if err != nil {
-				return nil, err
-			}
-			block := &log.RemoteBlock{Object: e.object, Batches: e.batches, EndOffset: b.EndOffset, Aborted: index.aborted, Release: func() { m.blocks.release(e) }}
-			if minTimestamp == log.AnyTimestamp {
-				r.readAhead(copies[i:], b.EndOffset, localStart)
-			} else {
-				block.LaterTimestamp = maxTimestamp(index.blocks[j+1:], copies[i+1:])
-			}
-			return block, nil
-		}
-	}
-	return nil, nil
-}
-
-func maxTimestamp(blocks []blockEntry, copies []*metadata.RemoteSegment) int64 {
+func maxTimestamp(blocks []blockEntry, objects []*metadata.RemoteObject) int64 {
 	largest := int64(-1)
 	for _, b := range blocks {
 		largest = max(largest, b.MaxTimestamp)
 	}
-	for _, c := range copies {
-		largest = max(largest, c.MaxTimestamp)
+	for _, o := range objects {
+		largest = max(largest, o.MaxTimestamp)
 	}
 	return largest
 }
 
-// objectReader gets frames of one partition through the caches.
-type objectReader struct {
-	m         *Manager
-	topic     *metadata.Topic
-	partition int32
-	reader    string
-	wake      func() // see download
+// Block implements [log.Remote].
+func (m *Manager) Block(l *log.Log, offset, minTimestamp int64, principal string) (*log.RemoteBlock, error) {
+	localStart := l.LocalStartOffset() // first: records are in the remote log before they leave the disk
+	image := m.image.Load()
+	remote := image.RemoteLog(idOf(l))
+	s, err := m.partitionStore(image, remote.PartitionID)
+	if err != nil || remote.Backup != nil || offset < remote.StartOffset {
+		return nil, log.ErrRemoteUnavailable // the records were deleted a moment ago, which the next read says
+	}
+	r := &reader{m: m, store: s, remote: &remote, localStart: localStart, minTimestamp: minTimestamp,
+		principal: principal, wake: l.WakeReaders, patience: claimTime}
+	if r.isConsumer() {
+		r.patience = m.visits.note(position{remote.PartitionID, offset})
+	}
+	return r.findBlock(offset)
 }
 
-// readAhead begins the downloads of the first blocks between two offsets.
-func (r objectReader) readAhead(copies []*metadata.RemoteSegment, from, to int64) {
-	r.wake = nil
-	left := blocksAhead
-	for _, c := range copies {
-		if left <= 0 || c.BaseOffset >= to {
-			return
-		}
-		index, err := r.index(c)
-		if err != nil {
-			left -= 1 + int(c.Size/blockSize)
+// reader is one call of [Manager.Block]. It gets frames through the caches, and never waits for the store.
+type reader struct {
+	m            *Manager
+	store        partitionStore
+	remote       *metadata.RemoteLog
+	localStart   int64
+	minTimestamp int64
+
+	// For the caches; see download.
+	principal string
+	wake      func()
+	patience  time.Duration
+}
+
+func (r *reader) isConsumer() bool { return r.minTimestamp == log.AnyTimestamp }
+
+// findBlock returns nil if the log has the next records itself. It fails at a gap that no operator has accepted.
+func (r *reader) findBlock(offset int64) (*log.RemoteBlock, error) {
+	c := newCursor(r.remote, offset)
+	// Invariant: the offsets from the one asked for to below passed are accepted losses, or have too old timestamps.
+	passed := r.remote.SkipAccepted(offset)
+	for o := c.next(); o != nil && passed < r.localStart; o = c.next() {
+		switch {
+		case o.MaxTimestamp < r.minTimestamp:
+		case o.BaseOffset > passed:
+			r.m.requestCheck(r.store.id)
+			return nil, log.ErrRemoteUnavailable
+		case o.IsManifest():
+			children, err := r.expand(o, passed)
+			if err != nil {
+				return nil, err
+			}
+			c.push(children)
 			continue
-		}
-		for _, b := range index.blocks {
-			if b.EndOffset > from && from < to && left > 0 {
-				if e, err := r.block(c, b); err == nil {
-					r.m.blocks.release(e)
-				}
-				from, left = b.EndOffset, left-1
+		default:
+			block, err := r.readBlock(c, o, passed)
+			if block != nil || err != nil {
+				return block, err
 			}
 		}
+		passed = r.remote.SkipAccepted(o.EndOffset)
 	}
+	if passed < r.localStart {
+		r.m.requestCheck(r.store.id)
+		return nil, log.ErrGapBeforeLog
+	}
+	return nil, nil
 }
 
-func (r objectReader) index(c *metadata.RemoteSegment) (*objectIndex, error) {
-	e, err := r.m.indexes.get(r.download(c, c.IndexPos, c.ObjectSize-c.IndexPos))
+// readBlock returns the first block of a remote segment that ends above offset and has the wanted timestamp, or nil.
+// later has the objects after that segment.
+func (r *reader) readBlock(later *cursor, o *metadata.RemoteObject, offset int64) (*log.RemoteBlock, error) {
+	index, err := r.index(o)
 	if err != nil {
 		return nil, err
 	}
-	defer r.m.indexes.release(e)
+	for i, b := range index.blocks {
+		end := min(b.EndOffset, o.EndOffset)
+		if end <= offset || b.MaxTimestamp < r.minTimestamp {
+			continue
+		}
+		e, err := r.block(o, b)
+		if err != nil {
+			return nil, err
+		}
+		block := &log.RemoteBlock{Object: e.object, Batches: e.batches, EndOffset: end, Aborted: index.aborted, NextOffset: end}
+		block.Release = func() { r.release(e, block) }
+		if o.IsCut() {
+			if block.Batches, err = batchesBetween(e.batches, o.BaseOffset, o.EndOffset); err != nil {
+				block.Release()
+				return nil, log.ErrRemoteUnavailable
+			}
+		}
+		if r.isConsumer() {
+			later.push([]*metadata.RemoteObject{o})
+			r.readAhead(later, end)
+		} else {
+			block.LaterTimestamp = maxTimestamp(index.blocks[i+1:], later.rest())
+		}
+		return block, nil
+	}
+	return nil, nil
+}
+
+// release ends the use of a block. A consumer that has not read all of it will come back for the rest.
+func (r *reader) release(e *entry, block *log.RemoteBlock) {
+	if r.isConsumer() {
+		r.m.visits.expect(position{r.store.id, block.NextOffset}, r.patience)
+	}
+	r.m.blocks.release(e, block.NextOffset >= block.EndOffset)
+}
+
+// readAhead begins the downloads of the first blocks from an offset on.
+func (r *reader) readAhead(c *cursor, from int64) {
+	ahead := *r
+	ahead.wake = nil
+	left := blocksAhead
+	for o := c.next(); o != nil && left > 0 && max(from, o.BaseOffset) < r.localStart; o = c.next() {
+		if o.EndOffset <= from {
+			continue
+		}
+		if o.IsManifest() {
+			children, err := ahead.expand(o, max(from, o.BaseOffset))
+			if err != nil {
+				return
+			}
+			c.push(children)
+			continue
+		}
+		index, err := ahead.index(o)
+		if err != nil {
+			left -= 1 + int(o.Size/blockSize)
+			continue
+		}
+		for _, b := range index.blocks {
+			if b.EndOffset <= from || from >= min(r.localStart, o.EndOffset) || left <= 0 {
+				continue
+			}
+			if e, err := ahead.block(o, b); err == nil {
+				r.m.blocks.release(e, false)
+			}
+			from = b.EndOffset
+			left--
+		}
+	}
+}
+
+func (r *reader) index(o *metadata.RemoteObject) (*segmentIndex, error) {
+	id := frameID{object: o.ID, pos: o.IndexPos}
+	e, err := r.m.indexes.get(r.download(id, o.ObjectSize-o.IndexPos, func(buf []byte) (frame, error) {
+		content, err := r.readFrame(o, o.IndexPos, buf)
+		if err != nil {
+			return frame{}, err
+		}
+		index, err := parseIndex(content, o)
+		return frame{index: index}, err
+	}))
+	if err != nil {
+		return nil, err
+	}
+	defer r.m.indexes.release(e, r.wake != nil)
 	return e.index, nil
 }
 
-func (r objectReader) block(c *metadata.RemoteSegment, b blockEntry) (*entry, error) {
-	return r.m.blocks.get(r.download(c, b.Pos, b.Size))
+func (r *reader) block(o *metadata.RemoteObject, b blockEntry) (*entry, error) {
+	return r.m.blocks.get(r.download(frameID{object: o.ID, pos: b.Pos}, b.Size, func(buf []byte) (frame, error) {
+		batches, err := r.readFrame(o, b.Pos, buf)
+		return frame{object: ObjectKey(r.store.id, o), batches: batches}, err
+	}))
 }
 
-func (r objectReader) download(c *metadata.RemoteSegment, pos, size int64) download {
-	return download{id: frameID{c.ID, pos}, size: size, reader: r.reader, wake: r.wake, run: func(buf []byte) (frame, error) {
-		f, err := r.read(c, pos, buf)
-		r.m.Fetches.count(size, err)
-		if r.m.report("read", err); err != nil {
-			return f, errUnavailable
+// download describes a frame to a cache. Clients get no detail of a failure.
+func (r *reader) download(id frameID, size int64, run func(buf []byte) (frame, error)) download {
+	m := r.m
+	reported := func(buf []byte) (frame, error) {
+		began := m.opts.Now()
+		f, err := frame{}, ErrNoStore
+		if m.opts.Store != nil {
+			m.readers <- struct{}{}
+			f, err = run(buf)
+			<-m.readers
+		}
+		if isLoss(err) {
+			m.requestCheck(r.store.id)
+			err = fmt.Errorf("%s: %w", partitionPrefix(r.store.id), err)
+		}
+		m.report(readTask, began, err)
+		if err != nil {
+			return frame{}, log.ErrRemoteUnavailable
 		}
 		return f, nil
-	}}
+	}
+	return download{id: id, size: size, principal: r.principal, wake: r.wake, patience: r.patience, run: reported}
 }
 
-func (r objectReader) read(c *metadata.RemoteSegment, pos int64, buf []byte) (frame, error) {
+// readFrame downloads a frame within the limit of the rate.
+func (r *reader) readFrame(o *metadata.RemoteObject, pos int64, buf []byte) ([]byte, error) {
 	m := r.m
-	if m.opts.Store == nil {
-		return frame{}, ErrNoStore
+	rate := func() float64 { return float64(m.opts.Settings().FetchRate) }
+	if err := m.fetchPace.Admit(m.ctx, int64(len(buf)), rate); err != nil {
+		return nil, err
 	}
-	m.readers <- struct{}{}
-	defer func() { <-m.readers }()
-	f, err := newFramer(r.topic, r.partition, c)
-	if err == nil {
-		err = m.fetchPace.Admit(m.ctx, int64(len(buf)), func() float64 { return float64(m.opts.Settings().FetchRate) })
-	}
-	if err == nil {
-		buf, err = readFrame(m.ctx, m.opts.Store, f, pos, buf)
-	}
-	if err != nil || pos < c.IndexPos {
-		return frame{object: f.name, batches: buf}, err
-	}
-	index, err := parseIndex(buf, c)
-	return frame{index: index}, err
+	content, err := r.store.readFrame(m.ctx, o, pos, buf)
+	m.Fetches.count(int64(len(buf)), err)
+	return content, err
 }

@@ -13,19 +13,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Refill writes the whole copies of a restored cluster into the logs that wait for this broker. It must come before the broker
-// registers, with the newest metadata. It removes nothing, and goes on where an earlier call has ended. Tiered partitions need
-// nothing: their leaders continue after the copies.
+// Refill writes the backups of a restored cluster into the logs that wait for this broker. It must come before the
+// broker registers, with the newest metadata. It removes nothing, and goes on where an earlier call has ended. Tiered
+// partitions need nothing: their leaders continue after the remote logs.
 func (m *Manager) Refill(ctx context.Context) error {
 	image := m.image.Load()
-	if image.BucketOwnership().Restored == "" || image.Broker(m.opts.NodeID) != nil {
+	b := image.BucketOwnership()
+	if !b.IsRestored() || image.Broker(m.opts.NodeID) != nil {
 		return nil
 	}
-	waiting := slices.DeleteFunc(slices.Collect(image.RemoteLogs()), func(l *metadata.RemoteLog) bool {
+	waiting := slices.DeleteFunc(sortedRemoteLogs(image), func(l *metadata.RemoteLog) bool {
 		// An unclean election may choose any replica, and one that downloads nothing would be the first to register.
 		p := image.TopicByID(l.TopicID).Partition(l.Partition)
-		mayLead := p.InISR(m.opts.NodeID) || p.Leader == metadata.NoLeader && slices.Contains(p.Replicas, m.opts.NodeID)
-		return !l.IsWhole || l.LastID().Generation == image.BucketOwnership().Generation || !mayLead
+		mayLead := p.InISR(m.opts.NodeID) || (p.Leader == metadata.NoLeader && slices.Contains(p.Replicas, m.opts.NodeID))
+		hasHadLeader := l.Objects[len(l.Objects)-1].ID.Generation == b.Generation
+		return l.Backup == nil || hasHadLeader || !mayLead
 	})
 	if len(waiting) == 0 {
 		return nil
@@ -33,18 +35,21 @@ func (m *Manager) Refill(ctx context.Context) error {
 	if m.opts.Store == nil {
 		return ErrNoStore
 	}
-	listed, err := listCheckpoints(ctx, m.opts.Store)
-	if err != nil {
-		return err
-	}
-	hadKey := slices.ContainsFunc(waiting, func(l *metadata.RemoteLog) bool { return l.Segments[0].IsSealed })
-	restored, err := m.readOwnCheckpoint(ctx, listed, image.BucketOwnership().Restored, hadKey)
-	if err != nil {
-		return err
+	restored := snapshot{image: image} // a drill uploads nothing, so its remote logs still end where they did
+	if b.Restored.Key != "" {
+		hadKey := slices.ContainsFunc(waiting, func(l *metadata.RemoteLog) bool { return l.Backup.IsSealed })
+		var err error
+		if restored, err = readSnapshot(ctx, m.opts.Store, m.opts.OperatorKeys, b.Restored, hadKey); err != nil {
+			return err
+		}
 	}
 	m.opts.Logger.Info("Restoring compacted partitions from the object store", "partitions", len(waiting))
 	return inParallel(waiting, m.opts.Settings().ReaderThreads, func(l *metadata.RemoteLog) error {
-		r := refill{m: m, restored: restored.image, topic: image.TopicByID(l.TopicID), remote: l}
+		s, err := m.partitionStore(image, l.PartitionID)
+		if err != nil {
+			return err
+		}
+		r := refill{partitionStore: s, m: m, restored: restored.image, remote: l}
 		if err := r.run(ctx); err != nil {
 			return fmt.Errorf("%s-%d: %w", r.topic.Name, l.Partition, err)
 		}
@@ -54,38 +59,55 @@ func (m *Manager) Refill(ctx context.Context) error {
 
 // refill is the work of [Manager.Refill] for one partition.
 type refill struct {
+	partitionStore
 	m        *Manager
 	restored *metadata.Image // at the time of the restore
-	topic    *metadata.Topic
 	remote   *metadata.RemoteLog
 	log      *log.Log
 }
 
-func (r *refill) run(ctx context.Context) error {
+func (r *refill) run(ctx context.Context) (err error) {
 	if err := r.openLog(); err != nil {
 		return err
 	}
-	for _, c := range r.remote.SegmentsFrom(r.log.LogEndOffset()) {
-		if err := r.appendCopy(ctx, c); err != nil {
+	c := newCursor(r.remote, r.log.LogEndOffset())
+	for o := c.next(); o != nil; o = c.next() {
+		if o.IsManifest() {
+			err = c.enter(ctx, r.partitionStore, o)
+		} else {
+			err = r.appendSegment(ctx, o)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	epoch := r.topic.Partition(r.remote.Partition).LeaderEpoch
-	if then := r.restored.TopicByID(r.topic.ID).Partition(r.remote.Partition); then == nil || r.log.LatestEpoch() > then.LeaderEpoch {
-		return r.log.Flush() // the partition has had a leader since, so its transactions may be new ones
+	// If the partition has had a leader since the restore, its transactions may be new ones.
+	then := r.restored.TopicByID(r.topic.ID).Partition(r.remote.Partition)
+	if then != nil && r.log.LatestEpoch() <= then.LeaderEpoch {
+		if err := r.finishLog(r.topic.Partition(r.remote.Partition).LeaderEpoch); err != nil {
+			return err
+		}
 	}
-	if err := r.abortTransactions(epoch); err != nil {
+	return r.log.Flush()
+}
+
+// finishLog aborts the open transactions, and makes all records committed.
+func (r *refill) finishLog(leaderEpoch int32) error {
+	if err := r.abortTransactions(leaderEpoch); err != nil {
 		return err
 	}
-	r.log.RaiseHighWatermark(r.log.LogEndOffset(), epoch)
-	_, err := r.log.RaiseLocalStartOffset(r.remote.StartOffset)
-	return cmp.Or(err, r.log.BecomeFollower(epoch), r.log.Flush())
+	r.log.RaiseHighWatermark(r.log.LogEndOffset(), leaderEpoch)
+	if _, err := r.log.RaiseLocalStartOffset(r.remote.StartOffset); err != nil {
+		return err
+	}
+	return r.log.BecomeFollower(leaderEpoch)
 }
 
 func (r *refill) openLog() (err error) {
 	cfg, tp := log.DefaultConfig(), protocol.TopicPartition{Topic: r.topic.Name, Partition: r.remote.Partition}
 	cfg.Delete, cfg.Cipher = false, r.topic.Cipher // until the broker sets the topic's own settings
-	if r.log = r.m.opts.Logs.Get(tp); r.log == nil {
+	r.log = r.m.opts.Logs.Get(tp)
+	if r.log == nil {
 		if r.log, err = r.m.opts.Logs.Create(tp, r.topic.ID, cfg, ""); err != nil {
 			return err
 		}
@@ -97,25 +119,14 @@ func (r *refill) openLog() (err error) {
 	return r.log.TruncateFullyAndStartAt(r.remote.StartOffset, r.log.LeaderEpoch())
 }
 
-func (r *refill) appendCopy(ctx context.Context, c *metadata.RemoteSegment) error {
-	f, err := newFramer(r.topic, r.remote.Partition, c)
-	if err != nil {
-		return err
-	}
-	index, err := readIndex(ctx, r.m.opts.Store, f, c)
-	if err != nil {
-		return err
-	}
-	for _, b := range index.blocks {
-		batches, err := readFrame(ctx, r.m.opts.Store, f, b.Pos, make([]byte, b.Size))
+func (r *refill) appendSegment(ctx context.Context, o *metadata.RemoteObject) error {
+	blocks, _, err := r.readSegment(ctx, o)
+	for _, batches := range blocks {
 		for err == nil && len(batches) > 0 {
 			batches, err = r.appendFirst(batches)
 		}
-		if err != nil {
-			return err
-		}
 	}
-	return nil
+	return err
 }
 
 // appendFirst appends the first of batches unless the log has it, and returns the others.
@@ -140,16 +151,18 @@ func (r *refill) appendFirst(batches []byte) (rest []byte, err error) {
 // lowerOffsets returns a batch of __consumer_offsets in which no commit lies above the restored end of its partition. A group
 // would otherwise skip the records that are written at those offsets next.
 func (r *refill) lowerOffsets(stored []byte) (batch []byte, err error) {
-	if batch = stored; protocol.IsSealed(stored) && r.topic.IsEncrypted() {
+	batch = stored
+	if protocol.IsSealed(stored) && r.topic.IsEncrypted() {
 		if batch, err = protocol.AppendOpened(nil, slices.Clone(stored), r.remote.Partition, r.topic.Cipher); err != nil {
 			return nil, err
 		}
 	}
 	h, err := protocol.ParseBatch(batch)
-	if err != nil || h.Magic < 2 && h.RecordCount < 0 {
+	if err != nil || (h.Magic < 2 && h.RecordCount < 0) {
 		return stored, err // a compressed message set has commits from before Kafka 0.11
 	}
-	opts := protocol.BatchOptions{BaseOffset: h.BaseOffset, LeaderEpoch: h.LeaderEpoch, Transactional: h.IsTransactional(), AnyTimestamp: true}
+	opts := protocol.BatchOptions{BaseOffset: h.BaseOffset, LeaderEpoch: h.LeaderEpoch,
+		Transactional: h.IsTransactional(), AnyTimestamp: true}
 	if h.HasProducerID() {
 		opts.Producer = &protocol.Producer{ID: h.ProducerID, Epoch: h.ProducerEpoch, BaseSequence: h.BaseSequence}
 	}
@@ -182,12 +195,13 @@ func (r *refill) lowerCommit(key, value []byte) (isChanged bool) {
 	var end int64
 	if t := r.restored.Topic(k.Topic); t != nil {
 		l := r.restored.RemoteLog(metadata.PartitionID{TopicID: t.ID, Partition: k.Partition})
-		end = l.EndOffset()
+		end = l.NextOffset()
 	}
 	if int64(be.Uint64(value[2:])) <= end {
 		return false
 	}
-	if be.PutUint64(value[2:], uint64(end)); be.Uint16(value) >= 3 {
+	be.PutUint64(value[2:], uint64(end))
+	if be.Uint16(value) >= 3 {
 		be.PutUint32(value[10:], ^uint32(0))
 	}
 	return true
@@ -204,8 +218,10 @@ func (r *refill) abortTransactions(leaderEpoch int32) error {
 		if p.TxnStartOffset < 0 {
 			continue
 		}
-		marker := protocol.AppendEndTxnBatch(nil, p.ProducerID, p.ProducerEpoch, p.LastTimestamp, protocol.EndTxnMarker{CoordinatorEpoch: max(0, p.CoordinatorEpoch)})
-		if _, err := r.log.Append(marker, log.AppendOptions{LeaderEpoch: leaderEpoch, RequestVersion: 9, Origin: log.OriginCoordinator}); err != nil {
+		marker := protocol.AppendEndTxnBatch(nil, p.ProducerID, p.ProducerEpoch, p.LastTimestamp,
+			protocol.EndTxnMarker{CoordinatorEpoch: max(0, p.CoordinatorEpoch)})
+		opts := log.AppendOptions{LeaderEpoch: leaderEpoch, RequestVersion: 9, Origin: log.OriginCoordinator}
+		if _, err := r.log.Append(marker, opts); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,12 @@
 package tiering
 
 import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -22,13 +27,14 @@ func restoreCompacted(t *testing.T, topic string) *tieredPartition {
 	for range 3 {
 		p.append(protocol.BatchOptions{}, protocol.Record{Timestamp: p.now.UnixMilli(), Key: []byte("k")})
 	}
-	_, err = p.CopyWholeOnce(t.Context())
+	_, err = p.BackUpOnce(t.Context())
 	p.must(err)
 	_, err = p.WriteMetadataSnapshot(t.Context())
 	p.must(err)
 	contents, err := p.restorer().TakeOver(t.Context())
 	p.must(err)
 	p.Apply(nil, contents.Image)
+	p.now = p.now.Add(time.Minute)
 	return p
 }
 
@@ -47,9 +53,9 @@ func TestLoweredCommitsReplaceTheirCopy(t *testing.T) {
 	p.record(&metadata.BrokerRecord{}, &metadata.PartitionChangeRecord{TopicID: p.log.TopicID(), Leader: new(int32(0))})
 	_, err := p.log.BecomeLeader(epochMargin + 1)
 	p.must(err)
-	_, err = p.CopyWholeOnce(t.Context())
-	if l := p.image.Load().RemoteLog(idOf(p.log)); err != nil || l.LastID().Generation != 2 {
-		t.Errorf("the next restore would get the commits of generation %d, %v", l.LastID().Generation, err)
+	_, err = p.BackUpOnce(t.Context())
+	if l := p.remote(); err != nil || l.Backup.Generation != 2 {
+		t.Errorf("the next restore would get the commits of generation %d, %v", l.Backup.Generation, err)
 	}
 }
 
@@ -66,32 +72,13 @@ func TestTimeBoundCountsRecordsBehindAnOpenTransaction(t *testing.T) {
 		p.produce(1, 10)
 		written := p.now.UnixMilli()
 		p.must(p.passMinute())
-		copies := p.remoteLog(ordersID).Segments
-		if got := copies[len(copies)-1].CompleteMs; got > written || producer > 1 && got != written {
+		if got := p.remote().CompleteMs; got > written || (producer > 1 && got != written) {
 			t.Errorf("the copies are complete up to %d, and the first record that they lack is from %d", got, written)
 		}
 		begin(producer + 1)
 		marker := protocol.AppendEndTxnBatch(nil, producer, 0, p.now.UnixMilli(), protocol.EndTxnMarker{})
 		_, err := p.log.Append(marker, log.AppendOptions{LeaderEpoch: p.log.LeaderEpoch(), RequestVersion: 9, Origin: log.OriginCoordinator})
 		p.must(err)
-	}
-}
-
-func TestCopyThatIsLostForGoodDoesNotFillTheDisk(t *testing.T) {
-	p := newTieredPartition(t, false)
-	p.produce(3, 10)
-	p.must(p.passMinute())
-	delete(p.objects.all, ObjectName(ordersID, p.remoteLog(ordersID).Segments[0]))
-	p.must(p.log.BecomeFollower(p.log.LeaderEpoch()))
-	p.must(p.log.TruncateFullyAndStartAt(0, p.log.LeaderEpoch()))
-	p.elect()
-	p.produce(3, 10)
-	if p.passMinute() == nil {
-		t.Error("the loss is not reported")
-	}
-	p.offload()
-	if _, err := p.readAll(1000); err == nil {
-		t.Error("a consumer skips the lost records")
 	}
 }
 
@@ -102,7 +89,174 @@ func TestEmptyLeaderKeepsTheCopyOfACompactedPartition(t *testing.T) {
 	p.must(p.log.TruncateFullyAndStartAt(0, 1))
 	_, err := p.log.BecomeLeader(epochMargin + 1)
 	p.must(err)
-	if _, err = p.CopyWholeOnce(t.Context()); err == nil || len(p.image.Load().RemoteLog(idOf(p.log)).Segments) == 0 {
+	if _, err = p.BackUpOnce(t.Context()); err == nil || len(p.image.Load().RemoteLog(idOf(p.log)).Objects) == 0 {
 		t.Errorf("the copy is gone, or nothing is reported: %v", err)
+	}
+}
+
+func TestRestoreNamesWhatTheStoreHasLost(t *testing.T) {
+	p := newTieredPartition(t, false)
+	for range 4 {
+		p.copyAndCheckpoint()
+	}
+	lost := p.segmentKey(1)
+	delete(p.objects.all, lost)
+	r := p.restorer()
+	r.AcceptMissing = true
+	c, err := r.Inspect(t.Context())
+	p.must(err)
+	l := c.Image.RemoteLog(ordersID)
+	if !slices.Equal(l.Accepted, []metadata.OffsetRange{{From: 1, To: 2}}) || l.EndOffset() != 4 || !slices.Equal(c.Missing["orders"], []string{lost}) {
+		t.Errorf("%+v, missing %v", l, c.Missing)
+	}
+}
+
+// A bucket that is copied while the cluster runs has checkpoints whose objects it lacks.
+func TestRestoreTakesTheNewestCompleteCheckpoint(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.makeCompacted()
+	p.produceKeys(10, 10)
+	p.must(p.passMinutes(3))
+	early := maps.Clone(p.objects.all)
+	p.produceKeys(1, 10)
+	p.must(p.passMinutes(3))
+	maps.DeleteFunc(p.objects.all, func(key string, _ []byte) bool { return strings.HasPrefix(key, dataPrefix) && early[key] == nil })
+	c, err := p.restorer().Inspect(t.Context())
+	p.must(err)
+	if l := c.Image.RemoteLog(ordersID); l.EndOffset() != 10 || len(c.Missing) > 0 || c.Incomplete == "" {
+		t.Errorf("%+v, missing %v", l, c.Missing)
+	}
+}
+
+func TestRestorePassesOverADamagedCheckpoint(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.copyAndCheckpoint()
+	newest := p.image.Load().BucketOwnership().Newest.Key
+	p.objects.all[newest] = p.objects.all[newest][:50]
+	c, err := p.restorer().Inspect(t.Context())
+	p.must(err)
+	if l := c.Image.RemoteLog(ordersID); l.EndOffset() != 1 {
+		t.Errorf("%+v", l)
+	}
+}
+
+func TestRestoreUndoesADeletionForADay(t *testing.T) {
+	p := newTieredPartition(t, true)
+	p.settings.DeleteDelay = 24 * time.Hour
+	p.produce(3, 10)
+	p.offload()
+	r := p.restorer()
+	for hour := range 23 + 30 {
+		if hour == 30 {
+			p.must(p.passMinute())
+			r.Before = p.now
+			p.record(&metadata.RemoveTopicRecord{ID: ordersID.TopicID})
+		}
+		p.now = p.now.Add(59 * time.Minute)
+		p.must(p.passMinute())
+		_, err := p.CollectGarbage(t.Context())
+		p.must(err)
+	}
+	c, err := r.TakeOver(t.Context())
+	p.must(err)
+	if l := c.Image.RemoteLog(ordersID); l.EndOffset() != 3 || len(c.Missing) > 0 {
+		t.Errorf("%+v, missing %v", l, c.Missing)
+	}
+}
+
+func TestRestoreThatWouldFailIsRefusedByItsPlan(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.copyAndCheckpoint()
+	p.objects.all[p.image.Load().BucketOwnership().Newest.Key] = make([]byte, maxRestoreSize+1)
+	if _, err := p.restorer().Inspect(t.Context()); !errors.Is(err, errTooLarge) {
+		t.Error(err)
+	}
+}
+
+func TestDrillChangesNothingInTheStore(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.produce(3, 10)
+	want, _ := p.readAll(1000)
+	p.offload()
+	before := len(p.objects.all)
+	inspected, err := p.restorer().Inspect(t.Context())
+	p.must(err)
+	c, err := p.restorer().ForDrill(t.Context(), inspected)
+	p.must(err)
+	drill := p.clone()
+	drill.Apply(nil, c.Image)
+	drill.record(&metadata.BrokerRecord{})
+	drill.elect()
+	drill.wantRecords(want)
+	drill.produce(3, 10)
+	drill.must(drill.passMinutes(5))
+	drill.record(&metadata.RemoveTopicRecord{ID: ordersID.TopicID})
+	if _, err := drill.sweep(); err != nil || len(p.objects.all) != before || drill.takeOver() == nil {
+		t.Errorf("%d objects for %d, %v", len(p.objects.all), before, err)
+	}
+	p.must(p.passMinute())
+}
+
+func TestMovedStoreHasTheSameOwner(t *testing.T) {
+	p, target := newTieredPartition(t, true), &objectMap{all: map[string][]byte{}}
+	var want []byte
+	for round := range 2 {
+		p.produce(3, 10)
+		want, _ = p.readAll(1000)
+		p.offload()
+		missing := len(p.objects.all) - len(target.all)
+		if move, err := CopyStore(t.Context(), p.objects, target, 2, true); err != nil || move.Objects.Load() != int64(missing) {
+			t.Fatalf("round %d has copied %d of %d objects, %v", round, move.Objects.Load(), missing, err)
+		}
+	}
+	old := p.objects
+	p.objects, p.opts.Store = target, target
+	p.must(p.passMinutes(2))
+	p.wantRecords(want)
+
+	// A broker that still has the old store uploads and deletes nothing.
+	p.opts.Store = old
+	if err := p.checkOwnership(t.Context()); err != lacksSnapshot {
+		t.Errorf("with the old store: %v", err)
+	}
+	other := newTieredPartition(t, false)
+	other.copyAndCheckpoint()
+	if _, err := CopyStore(t.Context(), target, other.objects, 2, true); err == nil {
+		t.Error("objects were copied into the store of another cluster")
+	}
+}
+
+func TestRestoreThatWentTooFarBackCanBeRepeated(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.copyAndCheckpoint()
+	early := p.restorer()
+	early.Before = p.now
+	p.copyAndCheckpoint()
+	for i, r := range []Restorer{early, p.restorer()} {
+		c, err := r.TakeOver(t.Context())
+		p.must(err)
+		if l := c.Image.RemoteLog(ordersID); l.EndOffset() != int64(i+1) {
+			t.Errorf("restore %d has %d records", i+1, l.EndOffset())
+		}
+	}
+}
+
+func TestUnknownObjectsOutliveASecondTakeover(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.copyAndCheckpoint()
+	r := p.restorer()
+	r.Before = p.now
+	p.copyAndCheckpoint()
+	unknown := p.segmentKey(1)
+	c, err := r.TakeOver(t.Context())
+	p.must(err)
+	p.Apply(nil, c.Image)
+	p.record(&metadata.BrokerRecord{})
+	p.elect()
+	p.copyAndCheckpoint()
+	p.record(&metadata.RecoveryRecord{ID: protocol.NewUUID()})
+	p.must(p.takeOver())
+	if _, err := p.sweep(); err != nil || p.objects.all[unknown] == nil {
+		t.Errorf("the object is gone, or: %v", err)
 	}
 }

@@ -37,8 +37,9 @@ func TestClusterWithAKeyDecodesNoCheckpointInClear(t *testing.T) {
 	p := newTieredPartition(t, true)
 	_, err := p.sweep()
 	p.must(err)
-	f := framer{name: p.image.Load().BucketOwnership().GCSnapshot}
-	p.objects.all[f.name] = f.appendFrame([]byte{clearCheckpoint}, []byte("the time, and no records"))
+	gc := p.image.Load().BucketOwnership().GCSnapshot
+	f := framer{name: gc.Key}
+	p.objects.all[f.name] = f.appendFrame([]byte{clearSnapshot}, bytes.Repeat([]byte("x"), int(gc.Size)-5))
 	if _, err := p.restorer().Inspect(t.Context()); err == nil || errors.Is(err, metadata.ErrCorruptRecord) {
 		t.Errorf("the restore: %v", err)
 	}
@@ -64,7 +65,7 @@ func TestFirstKeyReplacesWholeCopiesInClear(t *testing.T) {
 	p.makeCompacted()
 	p.produceSegment()
 	for _, next := range []func(){func() { p.giveNodeAKey()() }, func() {}} {
-		_, copyErr := p.CopyWholeOnce(t.Context())
+		copyErr := p.passMinute()
 		if left, err := p.sweep(); left != 1 || err != nil || copyErr != nil {
 			t.Fatalf("%d objects, %v, %v", left, copyErr, err)
 		}
@@ -83,32 +84,13 @@ func TestProducerCannotKeepAWholeCopyGoing(t *testing.T) {
 	p.produceSegment()
 	uploads := 0
 	p.objects.afterPut = func() {
-		if uploads++; uploads < 100 {
+		uploads++
+		if uploads < 100 {
 			p.produceSegment()
 		}
 	}
-	if _, err := p.CopyWholeOnce(t.Context()); err == nil || uploads >= 100 {
+	if _, err := p.BackUpOnce(t.Context()); err == nil || uploads >= 100 {
 		t.Errorf("%d uploads, %v", uploads, err)
-	}
-}
-
-func TestManySmallSegmentsShareObjects(t *testing.T) {
-	const had = 1000
-	p := newTieredPartition(t, false)
-	p.produce(had, 10)
-	r := &metadata.RemoteLogRecord{PartitionID: ordersID, VerifiedOffset: had}
-	for i := range int64(had) {
-		r.Segments = append(r.Segments, &metadata.RemoteSegment{BaseOffset: i, EndOffset: i + 1, Size: 80, ObjectSize: 100})
-	}
-	p.record(r)
-	for range 20 {
-		p.produceSegment()
-	}
-	p.offload()
-	p.record(&metadata.RemoteLogRecord{PartitionID: ordersID, StartOffset: had})
-	all, err := p.readAll(blockSize)
-	if copies, records := len(p.remoteLog(ordersID).Segments), bytes.Count(all, []byte("secret")); copies > 2 || records != 20 {
-		t.Errorf("%d copies with %d records, %v", copies, records, err)
 	}
 }
 
@@ -118,7 +100,7 @@ func TestDownloadsOfOnePrincipalAreBounded(t *testing.T) {
 	begins := func(reader string) bool {
 		before := len(begun)
 		pos++
-		c.get(download{id: frameID{pos: pos}, size: 100, reader: reader, wake: func() {}, run: func([]byte) (frame, error) { return frame{}, nil }})
+		c.get(download{id: frameID{pos: pos}, size: 100, principal: reader, wake: func() {}, run: func([]byte) (frame, error) { return frame{}, nil }})
 		return len(begun) > before
 	}
 	for begins("greedy") {
@@ -126,7 +108,8 @@ func TestDownloadsOfOnePrincipalAreBounded(t *testing.T) {
 	if len(begun) > 1000 || !begins("other") {
 		t.Errorf("%d downloads are under way", len(begun))
 	}
-	if begun[0](); !begins("greedy") {
+	begun[0]()
+	if !begins("greedy") {
 		t.Error("a finished download still counts")
 	}
 }
@@ -135,8 +118,55 @@ func TestEverySpellingOfTrueKeepsTheCopies(t *testing.T) {
 	p := newTieredPartition(t, false)
 	p.copyAndCheckpoint()
 	for _, value := range []string{"TRUE", " true\n", "true\x01"} {
-		if p.setTiered(value); !config.IsTiered(map[string]string{config.RemoteTopicKey: value}) || len(p.remoteLog(ordersID).Segments) == 0 {
+		p.setTiered(value)
+		if !config.IsTiered(map[string]string{config.RemoteTopicKey: value}) || len(p.remoteLog(ordersID).Objects) == 0 {
 			t.Errorf("%q ends tiering", value)
 		}
 	}
+}
+
+// A producer can begin a local segment with each batch.
+func TestManySmallSegmentsShareObjects(t *testing.T) {
+	p := newTieredPartition(t, false)
+	for range 300 {
+		p.produceSegment()
+	}
+	want, _ := p.readAll(blockSize)
+	for more := true; more; {
+		var err error
+		more, err = p.UploadOnce(t.Context())
+		p.must(err)
+	}
+	if got := len(p.remote().Objects); got > maxSegmentsAtTop+1 {
+		t.Errorf("%d objects", got)
+	}
+	p.offload()
+	p.wantRecords(want)
+}
+
+// Without a key, any writer of the store can make a manifest.
+func TestManifestCannotMakeAWalkEndless(t *testing.T) {
+	manifest := &metadata.RemoteObject{Height: 1, EndOffset: 10, ObjectSize: 100}
+	if _, err := parseManifest(encodeManifest([]*metadata.RemoteObject{manifest}), manifest); err != errDamaged {
+		t.Errorf("a manifest that lists itself: %v", err)
+	}
+}
+
+func FuzzParseManifest(f *testing.F) {
+	f.Add(encodeManifest([]*metadata.RemoteObject{{EndOffset: 5, IndexPos: 100, ObjectSize: 120}}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		children, err := parseManifest(b, &metadata.RemoteObject{Height: 2, BaseOffset: 2, EndOffset: 1000})
+		if err == nil && metadata.CheckRemoteObjects(children) != nil {
+			t.Errorf("%+v are not in order", children)
+		}
+	})
+}
+
+func FuzzParseObjectKey(f *testing.F) {
+	f.Add(ObjectKey(ordersID, &metadata.RemoteObject{ID: metadata.ObjectID{Generation: 1, Round: 2, Random: 3}, BaseOffset: 4, EndOffset: 5}))
+	f.Fuzz(func(t *testing.T, key string) {
+		if p, name, ok := parseObjectKey(key); ok && name.key(p) != key {
+			t.Errorf("%q is read as %q", key, name.key(p))
+		}
+	})
 }

@@ -1,137 +1,323 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// deletionsPerCheck is how many objects a sweep deletes before it looks for a takeover again.
+// Garbage collection (GC) is the only deletion of objects. One broker writes a metadata snapshot as the GC snapshot,
+// waits for DeleteDelay, and deletes the objects that neither that snapshot nor the present metadata reaches. Then it
+// writes the next GC snapshot. This is safe for three reasons:
+//
+//   - An object's key has the GC round in which its upload began. The controller refuses to commit an object from a
+//     round below Floor. So such an object is garbage for ever unless the GC snapshot reaches it.
+//   - For the same reason, each snapshot after the GC snapshot stays complete. The earlier ones are deleted first.
+//   - The claims are listed well after the GC snapshot was written, and again before each batch of deletions. So a
+//     cluster that takes the store over is either seen here, or has seen the snapshot.
+
+// deletionsPerCheck is how many objects are deleted after one check of the ownership.
 const deletionsPerCheck = 1000
 
-// CollectGarbage deletes the objects that neither the last GC snapshot nor the current metadata lists, and then writes a new GC
-// snapshot. Only the broker with the lowest live id runs it, DeleteDelay after that snapshot. The result more is always false.
-// Nothing else deletes objects.
-//
-// The GC snapshot is a metadata snapshot. An object's name has the GC round in which its upload began. The controller refuses to
-// commit an object from a round below Floor. So such an object is garbage unless the snapshot lists it. The claims are listed well
-// after the snapshot was written. So a cluster that takes the object store over is either seen here, or has seen the snapshot.
+var errShortList = errors.New("the object store does not list an older checkpoint that it has, so old objects " +
+	"are not deleted: its lists may end early")
+
+// gcState is what CollectGarbage keeps between its calls.
+type gcState struct {
+	snapshot string    // the key of the GC snapshot
+	seenAt   time.Time // when this broker first knew of it
+	err      error     // why the last collection has left garbage
+}
+
+// CollectGarbage deletes garbage and writes the next GC snapshot, if this broker is the one to do so and the delay is
+// over. If it has left garbage, it repeats that error until its next collection. The result more is always false.
 func (m *Manager) CollectGarbage(ctx context.Context) (more bool, err error) {
 	b := m.image.Load().BucketOwnership()
-	if !m.isKeeper() || b.GCSnapshot != "" && m.opts.Now().Sub(time.UnixMilli(b.GCSnapshotMs)) < m.opts.Settings().DeleteDelay {
+	m.noteGCSnapshot()
+	defer m.noteGCSnapshot()
+	if !m.isKeeper() {
+		m.gc.err = nil
 		return false, nil
 	}
-	checkpoints, err := m.checkIsNewest(ctx)
-	if err != nil {
-		return false, err
+	if b.GCSnapshot.Key != "" && !m.isDelayOver(b) {
+		return false, m.gc.err
 	}
-	mark, err := m.readOwnCheckpoint(ctx, checkpoints, b.GCSnapshot, m.image.Load().OperatorKey() != "")
-	switch _, isLocked := errors.AsType[*keys.UnknownKeyError](err); {
-	case isLoss(err), isLocked, errors.Is(err, errInClear): // the next mark does the work
-	case err != nil:
-		return false, err
-	default:
-		garbage, err := m.findGarbage(ctx, mark.image, b.GCSnapshot, checkpoints)
-		if err == nil {
-			err = m.deleteAll(ctx, garbage)
-		}
-		if err != nil {
+	if err := m.checkOwnership(ctx); err != nil {
+		return false, unlessIntended(err)
+	}
+	s := sweep{m: m, own: ownerOf(m.image.Load().BucketOwnership())}
+	if b.GCSnapshot.Key != "" && ownerOf(b) == s.own {
+		if err := s.run(ctx, b.GCSnapshot); err != nil {
 			return false, err
 		}
+		m.gc.err = s.leftErr
 	}
-	return false, m.writeCheckpoint(ctx, true)
+	if err := m.writeSnapshot(ctx, s.own, true); err != nil {
+		return false, err
+	}
+	return false, m.gc.err
 }
 
-// parseObjectName returns the id in a key that [ObjectName] has made.
-func parseObjectName(key string) (id metadata.ObjectID, ok bool) {
-	var p metadata.PartitionID
-	var c metadata.RemoteSegment
-	var topic []byte
-	fmt.Sscanf(key, dataPrefix+"%x/%x/%x-%x-%x-%x", &topic, &p.Partition, &c.BaseOffset, &c.ID.Generation, &c.ID.Round, &c.ID.Random)
-	copy(p.TopicID[:], topic)
-	return c.ID, key == ObjectName(p, &c)
+func (m *Manager) noteGCSnapshot() {
+	if key := m.image.Load().BucketOwnership().GCSnapshot.Key; key != m.gc.snapshot {
+		m.gc.snapshot, m.gc.seenAt = key, m.opts.Now()
+	}
 }
 
-// findGarbage returns the keys that a mark frees, with the earlier checkpoints first. Of older generations it takes only what the
-// cluster has inherited, unless the operator has said otherwise: the rest may be the only copy of their last records.
-func (m *Manager) findGarbage(ctx context.Context, mark *metadata.Image, markKey string, checkpoints []checkpointName) (garbage []string, err error) {
-	image, b, takesOlder := m.image.Load(), mark.BucketOwnership(), m.opts.Settings().DeleteOlderGenerations
-	b.Floor = min(b.Floor, image.BucketOwnership().Floor)
-	if b.Generation != image.BucketOwnership().Generation {
-		return nil, nil
+// isDelayOver reports whether the GC snapshot is old enough. Its time is that of another broker's clock, so this broker
+// also has to have known it for a while. Then a wrong clock neither ends the delay at once nor makes it endless.
+func (m *Manager) isDelayOver(b metadata.BucketOwnership) bool {
+	s, now := m.opts.Settings(), m.opts.Now()
+	age, known := now.Sub(time.UnixMilli(b.GCSnapshotMs)), now.Sub(m.gc.seenAt)
+	// An upload must be committed within the delay, and rewrites and held backups wait for that long.
+	delay := max(s.DeleteDelay, max(s.VerifyDelay, s.CopyInterval+s.BackupInterval)+3*s.TaskInterval)
+	return known >= delay || (age >= delay && known >= s.VerifyDelay)
+}
+
+// deletion is a result of decideDeletion.
+type deletion int
+
+const (
+	isGarbage     deletion = iota
+	isNeeded               // a remote log or the GC snapshot reaches it
+	isRecent               // a leader may still commit it, or it is of a later owner
+	isUnknown              // it has offsets that only an earlier owner has known
+	mayBeLastCopy          // it has offsets whose object is missing
+)
+
+// deletionRules are the facts about a partition by which its objects are deleted.
+type deletionRules struct {
+	generation int32
+	floor      int64 // the controller's at the time of the GC snapshot
+	// inheritedEnds has an offset for each ancestor, by its generation. Its objects up to there have become ours.
+	inheritedEnds map[int32]int64
+	takesUnknown  bool // the operator has given up the records that only earlier owners have known
+	losses        []loss
+}
+
+// decideDeletion says whether an object may be deleted. Only isGarbage says yes.
+func decideDeletion(o listedObject, r deletionRules) deletion {
+	overlaps := func(l loss) bool { return l.From < o.end && o.base < l.To }
+	switch {
+	case o.isNeeded:
+		return isNeeded
+	case o.id.Generation > r.generation, o.id.Generation == r.generation && o.id.Round >= r.floor:
+		return isRecent
+	case o.id.Generation < r.generation && o.end > r.inheritedEnds[o.id.Generation] && !r.takesUnknown:
+		return isUnknown
+	case slices.ContainsFunc(r.losses, overlaps):
+		return mayBeLastCopy
 	}
-	for _, n := range checkpoints {
-		if n.Key < markKey && n.Key != b.Restored && (n.isOf(b) || takesOlder) {
-			garbage = append(garbage, n.Key)
+	return isGarbage
+}
+
+// sweep is one garbage collection. It holds the objects of one partition at a time.
+type sweep struct {
+	m   *Manager
+	own owner
+
+	gcImage *metadata.Image
+	heirs   []heir   // the newest first
+	garbage []string // keys that wait for the next check of the ownership
+	unknown int      // objects with the result isUnknown
+	leftErr error    // the first failure that has left garbage, and has not stopped the sweep
+}
+
+// run returns an error if the sweep has to be repeated.
+func (s *sweep) run(ctx context.Context, ref metadata.SnapshotRef) error {
+	m := s.m
+	gc, err := m.readOwnSnapshot(ctx, ref)
+	if isUnusable(err) {
+		return nil // the next GC snapshot does the work
+	}
+	if err != nil {
+		return err
+	}
+	s.gcImage = gc.image
+	view, err := readStoreView(ctx, m.opts.Store, allSnapshots)
+	if err != nil {
+		return err
+	}
+	if err := s.readHeirs(ctx, view); err != nil {
+		return err
+	}
+	// From now on the controller refuses objects of earlier owners, so one that no remote log reaches stays garbage.
+	if m.image.Load().BucketOwnership().Predecessor.Key != "" {
+		forget := func(b *metadata.BucketOwnership) { b.Predecessor = metadata.SnapshotRef{} }
+		if err := m.changeBucket(ctx, s.own, forget); err != nil {
+			return err
 		}
 	}
-	needed := map[metadata.ObjectID]bool{}
-	for _, l := range slices.AppendSeq(slices.Collect(mark.RemoteLogs()), image.RemoteLogs()) {
-		for _, c := range l.Segments {
-			needed[c.ID] = true
+
+	s.findOldSnapshots(view, ref)
+	if err := s.deleteGarbage(ctx); err != nil {
+		return err
+	}
+	err = scanPartitions(ctx, m.opts.Store, dataPrefix, func(id metadata.PartitionID, listed listing) error {
+		return s.sweepPartition(ctx, id, listed)
+	})
+	if err != nil {
+		return err
+	}
+	if s.unknown > 0 {
+		m.opts.Logger.Info("Objects that only an earlier owner of the store has known are kept", "objects", s.unknown,
+			"do", "set barnabas.remote.storage.delete.older.generations=true to delete them")
+	}
+	return s.deleteGarbage(ctx)
+}
+
+// heir is a generation that has taken over from an ancestor.
+type heir struct {
+	ancestor int32                          // its generation
+	ends     map[metadata.PartitionID]int64 // of the remote logs at that time
+}
+
+func (s *sweep) readHeirs(ctx context.Context, view storeView) error {
+	next := s.own
+	for _, ancestor := range slices.Backward(s.gcImage.BucketOwnership().Ancestors) {
+		ends, err := readInherited(ctx, s.m.opts.Store, view.claims, next)
+		if err != nil {
+			return err
+		}
+		s.heirs, next = append(s.heirs, heir{ancestor.Generation, ends}), owner{ancestor.Generation, ancestor.Claim}
+	}
+	return nil
+}
+
+// inheritedEnds returns the field of [deletionRules]. Offsets that one takeover has left out stay unknown after later
+// ones, although the partition has used them again.
+func (s *sweep) inheritedEnds(id metadata.PartitionID) map[int32]int64 {
+	ends, end := map[int32]int64{}, int64(math.MaxInt64)
+	for _, h := range s.heirs {
+		end = min(end, h.ends[id])
+		ends[h.ancestor] = end
+	}
+	return ends
+}
+
+// findOldSnapshots notes the snapshots before the GC snapshot as garbage.
+func (s *sweep) findOldSnapshots(view storeView, gc metadata.SnapshotRef) {
+	b, takesOlder := s.m.image.Load().BucketOwnership(), s.m.opts.Settings().DeleteOlderGenerations
+	i := slices.IndexFunc(view.snapshots, func(n snapshotName) bool { return n.Key == gc.Key })
+	if i < 0 {
+		s.leftErr = errShortList
+		return
+	}
+	for _, n := range view.snapshots[i+1:] {
+		isInUse := n.Key == b.Restored.Key || n.Key == b.Newest.Key
+		if !isInUse && (n.owner == s.own || takesOlder) {
+			s.garbage = append(s.garbage, n.Key)
 		}
 	}
-	inherited, err := m.readInherited(ctx, b)
+}
+
+// sweepPartition finds the garbage among the objects of a partition, which may no longer exist.
+func (s *sweep) sweepPartition(ctx context.Context, id metadata.PartitionID, listed listing) error {
+	image := s.m.image.Load()
+	rules := deletionRules{
+		generation:    s.own.generation,
+		floor:         min(s.gcImage.BucketOwnership().Floor, image.BucketOwnership().Floor),
+		inheritedEnds: s.inheritedEnds(id),
+		takesUnknown:  s.m.opts.Settings().DeleteOlderGenerations,
+	}
+	losses, err := s.markPresent(ctx, image, id, listed)
+	if err == nil {
+		err = s.markEarlier(ctx, id, listed)
+	}
+	if err != nil {
+		s.leftErr = cmp.Or(s.leftErr, err)
+		return ctx.Err()
+	}
+	rules.losses = losses
+	for _, o := range listed {
+		switch decideDeletion(o, rules) {
+		case isGarbage:
+			s.garbage = append(s.garbage, o.key(id))
+		case isUnknown:
+			s.unknown++
+		}
+		if len(s.garbage) < deletionsPerCheck {
+			continue
+		}
+		if err := s.deleteGarbage(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// markPresent marks the objects that the present remote log needs, and returns its losses.
+func (s *sweep) markPresent(ctx context.Context, image *metadata.Image, id metadata.PartitionID, listed listing) (
+	[]loss, error) {
+	remote := image.RemoteLog(id)
+	var losses []loss
+	for _, lost := range remote.Lost { // one of these may lie above the last object
+		losses = append(losses, loss{OffsetRange: lost})
+	}
+	if len(remote.Objects) == 0 {
+		return losses, nil
+	}
+	store, err := s.m.partitionStore(image, id)
 	if err != nil {
 		return nil, err
 	}
-	objects, err := m.opts.Store.List(ctx, dataPrefix)
-	unknown := 0
-	for _, o := range objects {
-		switch id, isOurs := parseObjectName(o.Key); {
-		case !isOurs, needed[id], id.Generation > b.Generation, id.Generation == b.Generation && id.Round >= b.Floor:
-		case id.Generation == b.Generation, inherited[id], takesOlder:
-			garbage = append(garbage, o.Key)
-		default:
-			unknown++
-		}
-	}
-	if unknown > 0 {
-		m.opts.Logger.Info("Objects that only the cluster before the restore has known are kept", "objects", unknown,
-			"do", "set barnabas.remote.storage.delete.older.generations=true to delete them")
-	}
-	return garbage, err
+	found, err := store.findLosses(ctx, &remote, listed)
+	return append(losses, found...), err
 }
 
-func (m *Manager) readInherited(ctx context.Context, b metadata.BucketOwnership) (map[metadata.ObjectID]bool, error) {
-	if b.Generation == 1 {
-		return nil, nil
+// markEarlier marks the objects that the GC snapshot needs.
+func (s *sweep) markEarlier(ctx context.Context, id metadata.PartitionID, listed listing) error {
+	remote := s.gcImage.RemoteLog(id)
+	if len(remote.Objects) == 0 {
+		return nil
 	}
-	inherited := map[metadata.ObjectID]bool{}
-	claims, err := listClaims(ctx, m.opts.Store)
-	for _, c := range slices.DeleteFunc(claims, func(c claim) bool { return !c.isOf(b) }) {
-		body, err := readWhole(ctx, m.opts.Store, c.Object)
-		if err != nil && !isLoss(err) {
-			return nil, err
+	store, err := s.m.partitionStore(s.gcImage, id)
+	if err != nil {
+		return err
+	}
+	c := newCursor(&remote, 0)
+	for o := c.next(); o != nil; o = c.next() {
+		entry := listed.find(o)
+		if entry != nil {
+			entry.isNeeded = true
 		}
-		for key := range strings.FieldsSeq(string(body)) {
-			if id, ok := parseObjectName(key); ok {
-				inherited[id] = true
-			}
+		isDone := entry != nil && (entry.isEntered || entry.size != o.ObjectSize)
+		if !o.IsManifest() || isDone {
+			continue
+		}
+		if err := c.enter(ctx, store, o); err != nil && !isLoss(err) {
+			return err
 		}
 	}
-	return inherited, err
+	return nil
 }
 
-func (m *Manager) deleteAll(ctx context.Context, garbage []string) error {
-	for some := range slices.Chunk(garbage, deletionsPerCheck) {
+// deleteGarbage deletes the keys that were found. One that cannot be deleted stops no other.
+func (s *sweep) deleteGarbage(ctx context.Context) error {
+	m := s.m
+	shuffle(s.garbage, m.opts.Rand())
+	for some := range slices.Chunk(s.garbage, deletionsPerCheck) {
 		if err := m.checkOwnership(ctx); err != nil {
 			return err
+		}
+		if ownerOf(m.image.Load().BucketOwnership()) != s.own {
+			return awaitsClaim
 		}
 		err := inParallel(some, m.opts.Settings().CopyThreads, func(key string) error {
 			err := m.opts.Store.Delete(ctx, key)
 			m.Deletes.count(0, err)
 			return err
 		})
-		if err != nil {
-			return err
+		if err != nil && s.leftErr == nil {
+			s.leftErr = fmt.Errorf("garbage stays until the next collection: %w", err)
 		}
 	}
+	s.garbage = s.garbage[:0]
 	return nil
 }

@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // sweep lets enough sweeps pass for all garbage to go, and returns the number of objects with records.
@@ -19,8 +17,7 @@ func (p *tieredPartition) sweep() (left int, err error) {
 		p.now = p.now.Add(time.Hour)
 		_, err = p.CollectGarbage(p.t.Context())
 	}
-	listed, _ := p.objects.List(p.t.Context(), dataPrefix)
-	return len(listed), err
+	return len(p.objects.list(dataPrefix)), err
 }
 
 func (p *tieredPartition) copyAndCheckpoint() {
@@ -38,7 +35,7 @@ func TestSweepDeletesOnlyOurObjectsWithoutAnOwner(t *testing.T) {
 	p := newTieredPartition(t, true)
 	p.copyAndCheckpoint()
 	p.copyAndCheckpoint()
-	p.objects.all[ObjectName(ordersID, p.remoteLog(ordersID).Segments[0])+".saved"] = []byte("of a person")
+	p.objects.all[p.segmentKey(0)+".saved"] = []byte("of a person")
 	p.record(&metadata.RemoteLogRecord{PartitionID: ordersID, StartOffset: 1})
 	p.produce(1, 10)
 	p.objects.afterPut = p.elect
@@ -46,70 +43,8 @@ func TestSweepDeletesOnlyOurObjectsWithoutAnOwner(t *testing.T) {
 	if left, err := p.sweep(); left != 2 || err != nil {
 		t.Errorf("%d objects are left, %v", left, err)
 	}
-	if listed, _ := listCheckpoints(t.Context(), p.objects); len(listed) != 2 {
+	if listed, _ := listSnapshots(t.Context(), p.objects, allSnapshots); len(listed) != 2 {
 		t.Errorf("%d checkpoints are left", len(listed))
-	}
-}
-
-func TestMetadataFromThePastDeletesNothing(t *testing.T) {
-	p := newTieredPartition(t, false)
-	p.copyAndCheckpoint()
-	past := p.image.Load()
-	p.copyAndCheckpoint()
-	p.Apply(nil, past)
-	if left, err := p.sweep(); left != 2 || err != errStaleMetadata {
-		t.Errorf("from an old disk: %d objects, %v", left, err)
-	}
-	p.record(&metadata.RecoveryRecord{ID: protocol.NewUUID()})
-	if left, err := p.sweep(); left != 2 || err != nil {
-		t.Errorf("after a recovery: %d objects, %v", left, err)
-	}
-}
-
-func TestStoreHasOneOwner(t *testing.T) {
-	p, other := newTieredPartition(t, true), newTieredPartition(t, false)
-	p.copyAndCheckpoint()
-	other.opts.Store = p.objects
-	if _, err := other.sweep(); err != errForeignStore {
-		t.Errorf("a new cluster: %v", err)
-	}
-	p.opts.Store = other.objects
-	if _, err := p.sweep(); !errors.Is(err, errOtherStore) || len(other.objects.all) > 0 {
-		t.Errorf("an empty store: %v", err)
-	}
-	p.opts.Store = p.objects
-	p.produce(1, 10)
-	p.offload() // no checkpoint has this copy
-	contents, err := p.restorer().TakeOver(t.Context())
-	p.must(err)
-	p.record(&metadata.RemoveTopicRecord{ID: ordersID.TopicID})
-	if left, err := p.sweep(); left != 2 || err != errTakenOver {
-		t.Errorf("the old cluster leaves %d objects, %v", left, err)
-	}
-	p.Apply(nil, contents.Image)
-	p.record(&metadata.BrokerRecord{}, &metadata.RemoveTopicRecord{ID: ordersID.TopicID})
-	if left, err := p.sweep(); left != 1 || err != nil {
-		t.Errorf("the new cluster leaves %d objects, %v", left, err)
-	}
-	p.opts.Settings = func() Settings { return Settings{DeleteOlderGenerations: true} }
-	if left, err := p.sweep(); left != 0 || err != nil {
-		t.Errorf("with the operator's word it leaves %d objects, %v", left, err)
-	}
-}
-
-func TestRestoreNamesWhatTheStoreHasLost(t *testing.T) {
-	p := newTieredPartition(t, false)
-	for range 4 {
-		p.copyAndCheckpoint()
-	}
-	listed, _ := listCheckpoints(t.Context(), p.objects)
-	p.objects.all[listed[3].Key] = p.objects.all[listed[3].Key][:50]
-	lost := ObjectName(ordersID, p.remoteLog(ordersID).Segments[1])
-	delete(p.objects.all, lost)
-	c, err := p.restorer().Inspect(t.Context())
-	p.must(err)
-	if l := c.Image.RemoteLog(ordersID); len(l.Segments) != 2 || l.EndOffset() != 3 || !slices.Equal(c.Missing["orders"], []string{lost}) {
-		t.Errorf("%+v, missing %v", l, c.Missing)
 	}
 }
 
@@ -123,7 +58,7 @@ func TestCheckpointShowsNoSecret(t *testing.T) {
 			&metadata.ConfigRecord{Resource: brokers, Name: "log.retention.ms", Value: new("-1")})
 		p.copyAndCheckpoint()
 		for key, body := range p.objects.all {
-			if bytes.Contains(body, []byte("hidden")) || p == sealed && bytes.Contains(body, []byte("orders")) {
+			if bytes.Contains(body, []byte("hidden")) || (p == sealed && bytes.Contains(body, []byte("orders"))) {
 				t.Errorf("%s has %q", key, body)
 			}
 		}
@@ -140,14 +75,79 @@ func TestCheckpointShowsNoSecret(t *testing.T) {
 	}
 }
 
-func TestBrokersWithDifferentStoresClaimOnlyOne(t *testing.T) {
-	p := newTieredPartition(t, false)
-	p.record(&metadata.BrokerRecord{Broker: metadata.Broker{ID: 1}}, &metadata.BucketOwnershipRecord{BucketOwnership: metadata.BucketOwnership{Generation: 1, Claim: 7, Claimer: 1}})
-	if err := p.checkOwnership(t.Context()); err == nil || len(p.objects.all) > 0 {
-		t.Errorf("while another broker claims its store: %v", err)
+func TestDecideDeletion(t *testing.T) {
+	rules := deletionRules{generation: 2, floor: 5, inheritedEnds: map[int32]int64{1: 100}, losses: []loss{{OffsetRange: metadata.OffsetRange{From: 20, To: 30}}}}
+	for name, tt := range map[string]struct {
+		generation             int32
+		round, base, end       int64
+		isNeeded, takesUnknown bool
+		want                   deletion
+	}{
+		"of an old round":              {2, 4, 0, 10, false, false, isGarbage},
+		"needed":                       {2, 4, 0, 10, true, false, isNeeded},
+		"of the floor's round":         {2, 5, 0, 10, false, false, isRecent},
+		"of a later owner":             {3, 0, 0, 10, false, true, isRecent},
+		"inherited":                    {1, 9, 90, 100, false, false, isGarbage},
+		"beyond what was inherited":    {1, 0, 90, 101, false, false, isUnknown},
+		"that, and given up":           {1, 0, 90, 101, false, true, isGarbage},
+		"with the first lost offset":   {2, 4, 10, 21, false, false, mayBeLastCopy},
+		"with the last lost offset":    {1, 4, 29, 40, false, true, mayBeLastCopy},
+		"just before the lost offsets": {2, 4, 10, 20, false, false, isGarbage},
+		"just after the lost offsets":  {2, 4, 30, 40, false, false, isGarbage},
+	} {
+		rules.takesUnknown = tt.takesUnknown
+		o := listedObject{objectName: objectName{metadata.ObjectID{Generation: tt.generation, Round: tt.round}, tt.base, tt.end}, isNeeded: tt.isNeeded}
+		if got := decideDeletion(o, rules); got != tt.want {
+			t.Errorf("an object %s: %d, want %d", name, got, tt.want)
+		}
 	}
-	p.record(&metadata.BrokerChangeRecord{ID: 1, Fenced: new(true)})
-	if err := p.checkOwnership(t.Context()); err != nil || p.image.Load().BucketOwnership().Claim == 7 {
-		t.Errorf("after that broker has died: %+v, %v", p.image.Load().BucketOwnership(), err)
+}
+
+func TestObjectThatCannotBeDeletedStopsNoOther(t *testing.T) {
+	p := newTieredPartition(t, false)
+	for range 3 {
+		p.copyAndCheckpoint()
+	}
+	p.objects.locked = p.segmentKey(0)
+	p.record(&metadata.RemoveTopicRecord{ID: ordersID.TopicID})
+	if left, err := p.sweep(); left != 1 || err == nil {
+		t.Errorf("%d objects are left, %v", left, err)
+	}
+	tries := p.Deletes.Requests.Load()
+	if _, err := p.CollectGarbage(t.Context()); err == nil || p.Deletes.Requests.Load() != tries {
+		t.Errorf("within the delay, the sweep is repeated or its failure is forgotten: %v", err)
+	}
+}
+
+func TestPartsStayWhileTheirMergedSegmentIsLost(t *testing.T) {
+	p := newTieredPartition(t, false)
+	for range minMerged {
+		p.copyAndCheckpoint()
+	}
+	if segments, _ := p.keys(); len(segments) != 1 {
+		t.Fatalf("%d segments", len(segments))
+	}
+	delete(p.objects.all, p.segmentKey(0))
+	if left, err := p.sweep(); left != minMerged || err != nil {
+		t.Errorf("%d objects are left, %v", left, err)
+	}
+}
+
+func TestWrongClockDoesNotDecideOnTheDelay(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	for _, wrongBy := range []time.Duration{-year, year} {
+		p := newTieredPartition(t, false)
+		p.copyAndCheckpoint()
+		p.now = p.now.Add(wrongBy) // on the broker that writes the GC snapshot
+		_, err := p.CollectGarbage(t.Context())
+		p.must(err)
+		p.now, p.gc = p.now.Add(-wrongBy), gcState{}
+		for _, wantRound := range []int64{0, 1} {
+			_, err = p.CollectGarbage(t.Context())
+			if round := p.image.Load().BucketOwnership().Round; round != wantRound || err != nil {
+				t.Errorf("wrong by %v: round %d, want %d, %v", wrongBy, round, wantRound, err)
+			}
+			p.now = p.now.Add(time.Hour)
+		}
 	}
 }

@@ -1,146 +1,286 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
-	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// uploadTries is how often an object is tried, each time under a new name, before the partition waits for the next pass.
+// uploadTries is how often an object is tried, each time under a new name, before the partition waits for the next
+// pass.
 const uploadTries = 3
 
-// upload writes one object with the batches from offset from on, and reads its index back. The object ends with the block that
-// reaches offset to, or when it is full. The result is nil if there is no such batch. It counts only once it is committed.
-func (m *Manager) upload(ctx context.Context, p ledPartition, from, to int64) (c *metadata.RemoteSegment, epochs []metadata.EpochStart, err error) {
-	w, _ := m.writers.Get().(*objectWriter)
-	if w == nil {
-		w = new(objectWriter)
-	}
-	defer m.writers.Put(w)
-	for range uploadTries {
-		var f framer
-		began, highWatermark := m.opts.Now(), p.log.HighWatermark()
-		if c, f, err = m.newCopy(ctx, p.id, from); err != nil {
-			return nil, nil, err
-		}
-		if epochs, err = w.write(f, c, p.log, to, p.upTo); err != nil || c.Size == 0 {
-			return nil, nil, err
-		}
-		if err = m.copyPace.Admit(ctx, c.ObjectSize, func() float64 { return float64(m.opts.Settings().CopyRate) }); err != nil {
-			break
-		}
-		if err = m.opts.Store.Put(ctx, f.name, w.object); err == nil {
-			_, err = readIndex(ctx, m.opts.Store, f, c)
-		}
-		if m.Copies.count(c.ObjectSize, err); err == nil {
-			if c.TimeMs = m.opts.Now().UnixMilli(); c.EndOffset >= highWatermark {
-				c.CompleteMs = began.UnixMilli()
-			}
-			return c, epochs, nil
-		}
-	}
-	return nil, nil, err
+// uploader writes the objects for one change of a remote log. They count only once that change is committed.
+//
+// All get the round in which the uploader was made. The controller sees only the objects at the top of the change, so
+// those in its manifests must not be older.
+type uploader struct {
+	partitionStore
+	m          *Manager
+	generation int32
+	round      int64
+	isSealed   bool
+
+	written []*metadata.RemoteObject
+	epochs  []metadata.EpochStart // of the batches in written
 }
 
-// newCopy names an object. In a cluster with a key it first gets the topic's key.
-func (m *Manager) newCopy(ctx context.Context, p metadata.PartitionID, from int64) (*metadata.RemoteSegment, framer, error) {
+// newUploader first gets the topic's key, in a cluster that has an operator's key.
+func (m *Manager) newUploader(ctx context.Context, id metadata.PartitionID) (*uploader, error) {
 	image := m.image.Load()
-	if t := image.TopicByID(p.TopicID); t != nil && t.ObjectKey == nil && image.OperatorKey() != "" {
+	if t := image.TopicByID(id.TopicID); t != nil && t.ObjectKey == nil && image.OperatorKey() != "" {
 		if err := m.opts.Metadata.CreateObjectKey(ctx, t.ID); err != nil {
-			return nil, framer{}, err
+			return nil, err
 		}
 		image = m.image.Load()
 	}
-	t, bucket := image.TopicByID(p.TopicID), image.BucketOwnership()
-	if t == nil {
-		return nil, framer{}, protocol.ErrUnknownTopicOrPartition
-	}
-	c := &metadata.RemoteSegment{
-		ID:         metadata.ObjectID{Generation: bucket.Generation, Round: bucket.Round, Random: int64(m.opts.Rand() >> 1)},
-		BaseOffset: from, EndOffset: from, MaxTimestamp: -1, IsSealed: image.OperatorKey() != "",
-	}
-	f, err := newFramer(t, p.Partition, c)
-	return c, f, err
+	s, err := m.partitionStore(image, id)
+	b := image.BucketOwnership()
+	u := &uploader{partitionStore: s, m: m, generation: b.Generation, round: b.Round}
+	u.isSealed = image.OperatorKey() != ""
+	return u, err
 }
 
-// objectWriter has the buffers of one upload.
-type objectWriter struct{ object, block []byte }
-
-// write fills w.object and completes c. It checks each batch, so that a damaged replica does not become the only copy.
-func (w *objectWriter) write(f framer, c *metadata.RemoteSegment, l *log.Log, to int64, upTo log.UpTo) (epochs []metadata.EpochStart, err error) {
-	var index objectIndex
-	for w.object = w.object[:0]; c.EndOffset < to && c.Size <= maxObjectSize-blockSize; {
-		data, err := l.ReadLocal(c.EndOffset, blockSize, upTo, true)
-		if err == nil {
-			w.block, err = data.Region.AppendStored(w.block[:0])
-			data.Region.Release()
-		}
+// upload writes one object that begins at an offset, and reads its end back. encode completes the description and
+// returns the bytes. If there are none, the result is nil.
+func (u *uploader) upload(ctx context.Context, from int64, encode func(*metadata.RemoteObject, framer) ([]byte, error)) (
+	*metadata.RemoteObject, error) {
+	rate := func() float64 { return float64(u.m.opts.Settings().CopyRate) }
+	var failure error
+	for range uploadTries {
+		id := metadata.ObjectID{Generation: u.generation, Round: u.round, Random: u.m.random()}
+		o := &metadata.RemoteObject{ID: id, BaseOffset: from, EndOffset: from, IsSealed: u.isSealed}
+		f, err := newFramer(u.topic, u.id, o)
 		if err != nil {
 			return nil, err
 		}
-		if len(w.block) == 0 {
-			break
-		}
-		e := blockEntry{Pos: int64(len(w.object)), EndOffset: c.EndOffset, MaxTimestamp: -1}
-		if epochs, err = e.addBatches(w.block, epochs); err != nil {
-			return nil, fmt.Errorf("the batch at offset %d of %v is damaged: %w", e.EndOffset, l.Partition(), err)
-		}
-		if len(w.object) > blockSize {
-			w.object = slices.Grow(w.object, max(0, maxObjectSize+64*keys.Overhead-len(w.object)))
-		}
-		w.object = f.appendFrame(w.object, w.block)
-		e.Size = int64(len(w.object)) - e.Pos
-		index.blocks = append(index.blocks, e)
-		c.EndOffset, c.MaxTimestamp, c.Size = e.EndOffset, max(c.MaxTimestamp, e.MaxTimestamp), c.Size+int64(len(w.block))
-	}
-	if index.aborted, err = l.AbortedTxns(c.BaseOffset, c.EndOffset); err != nil {
-		return nil, err
-	}
-	c.IndexPos = int64(len(w.object))
-	w.object = f.appendFrame(w.object, index.encode())
-	c.ObjectSize = int64(len(w.object))
-	return epochs, nil
-}
-
-// addBatches moves the entry's end past the batches, and appends the leader epochs that begin in them.
-func (e *blockEntry) addBatches(batches []byte, epochs []metadata.EpochStart) ([]metadata.EpochStart, error) {
-	for len(batches) > 0 {
-		h, err := protocol.ParseBatch(batches)
-		switch {
-		case err != nil:
-			return nil, err
-		case h.Size() > len(batches), h.NextOffset() <= e.EndOffset:
-			return nil, protocol.ErrBatchLength
-		}
-		if err := protocol.CheckCRC(batches[:h.Size()]); err != nil {
+		body, err := encode(o, f)
+		if err != nil || body == nil {
 			return nil, err
 		}
-		if n := len(epochs); n == 0 || epochs[n-1].Epoch != h.LeaderEpoch {
-			epochs = append(epochs, metadata.EpochStart{Epoch: h.LeaderEpoch, StartOffset: e.EndOffset})
+		o.ObjectSize = int64(len(body))
+		if err := u.m.copyPace.Admit(ctx, o.ObjectSize, rate); err != nil {
+			return nil, err
 		}
-		e.EndOffset, e.MaxTimestamp, batches = h.NextOffset(), max(e.MaxTimestamp, h.MaxTimestamp), batches[h.Size():]
+		failure = u.store.Put(ctx, ObjectKey(u.id, o), body)
+		if failure == nil {
+			_, failure = u.readLastFrame(ctx, o)
+		}
+		u.m.Copies.count(o.ObjectSize, failure)
+		if failure == nil {
+			o.TimeMs = u.m.opts.Now().UnixMilli()
+			u.written = append(u.written, o)
+			return o, nil
+		}
 	}
-	return epochs, nil
+	return nil, failure
 }
 
-// readFrame fills buf with the frame at pos, and returns its content.
-func readFrame(ctx context.Context, store objectstore.Store, f framer, pos int64, buf []byte) ([]byte, error) {
-	if err := store.Read(ctx, f.name, pos, buf); err != nil {
-		return nil, err
-	}
-	return f.open(buf, pos)
+// uploadManifest writes a manifest from an offset to the end of its last child.
+func (u *uploader) uploadManifest(ctx context.Context, from int64, children []*metadata.RemoteObject, height int16) (
+	*metadata.RemoteObject, error) {
+	return u.upload(ctx, from, func(o *metadata.RemoteObject, f framer) ([]byte, error) {
+		o.Height, o.EndOffset = height, children[len(children)-1].EndOffset
+		sumUp(o, children)
+		return f.appendFrame(nil, encodeManifest(children)), nil
+	})
 }
 
-func readIndex(ctx context.Context, store objectstore.Store, f framer, c *metadata.RemoteSegment) (*objectIndex, error) {
-	content, err := readFrame(ctx, store, f, c.IndexPos, make([]byte, c.ObjectSize-c.IndexPos))
+// uploadSegment writes a remote segment with the batches that fill adds. The result is nil if it adds none.
+func (u *uploader) uploadSegment(ctx context.Context, from int64, fill func(*segmentWriter) error) (
+	*metadata.RemoteObject, error) {
+	w, _ := u.m.writers.Get().(*segmentWriter)
+	if w == nil {
+		w = new(segmentWriter)
+	}
+	defer u.m.writers.Put(w)
+	o, err := u.upload(ctx, from, func(o *metadata.RemoteObject, f framer) ([]byte, error) {
+		w.begin(o, f)
+		if err := fill(w); err != nil {
+			return nil, err
+		}
+		return w.finish(u.m.opts.Now().UnixMilli()), nil
+	})
+	if o != nil {
+		u.epochs = append(u.epochs, w.epochs...)
+	}
+	return o, err
+}
+
+// logRange names the batches of a log that an upload takes.
+type logRange struct {
+	from, to int64
+	upTo     log.UpTo
+	// Without isExact, the upload ends with the read that reaches offset to. So it takes what has come in the meantime.
+	isExact bool
+}
+
+// uploadFromLog writes one remote segment with the first batches of a range. The result is nil if there are none.
+func (u *uploader) uploadFromLog(ctx context.Context, l *log.Log, r logRange) (*metadata.RemoteObject, error) {
+	return u.uploadSegment(ctx, r.from, func(w *segmentWriter) (err error) {
+		lastStable := l.LastStableOffset()
+		for w.segment.EndOffset < r.to && !w.isFull() {
+			batches, err := w.read(l, r.upTo)
+			if err == nil && r.isExact {
+				batches, err = batchesBetween(batches, r.from, r.to)
+			}
+			if err != nil {
+				return err
+			}
+			if len(batches) == 0 {
+				// A topic that was once compacted can lack the last batch that another replica has uploaded.
+				if r.isExact && w.segment.Size > 0 && r.to <= lastStable {
+					w.segment.EndOffset = r.to
+				}
+				break
+			}
+			if err := w.add(batches); err != nil {
+				return fmt.Errorf("the batch at offset %d of %v is damaged: %w", w.segment.EndOffset, l.Partition(), err)
+			}
+		}
+		w.index.aborted, err = l.AbortedTxns(r.from, w.segment.EndOffset)
+		return err
+	})
+}
+
+// uploadAgain writes up to most remote segments with stable batches of a log, from one offset to exactly another.
+func (u *uploader) uploadAgain(ctx context.Context, l *log.Log, from, to int64, most int) (
+	segments []*metadata.RemoteObject, _ error) {
+	for from < to && len(segments) < most {
+		o, err := u.uploadFromLog(ctx, l, logRange{from, to, log.UpToLastStable, true})
+		if err != nil {
+			return nil, err
+		}
+		if o == nil { // a new leader has yet to learn that the records are committed
+			return nil, fmt.Errorf("%w: offset %d is not stable", protocol.ErrOffsetOutOfRange, from)
+		}
+		segments, from = append(segments, o), o.EndOffset
+	}
+	return segments, nil
+}
+
+// mergeInStore downloads remote segments that follow each other without a gap, and uploads them as one.
+func (u *uploader) mergeInStore(ctx context.Context, parts []*metadata.RemoteObject) (*metadata.RemoteObject, error) {
+	return u.uploadSegment(ctx, parts[0].BaseOffset, func(w *segmentWriter) error {
+		for _, part := range parts {
+			blocks, index, err := u.readSegment(ctx, part)
+			u.m.Fetches.count(part.ObjectSize, err)
+			if err != nil {
+				return err
+			}
+			for _, batches := range blocks {
+				if err := w.add(batches); err != nil {
+					return fmt.Errorf("%s: %w: %v", ObjectKey(u.id, part), errDamaged, err)
+				}
+			}
+			w.index.aborted = append(w.index.aborted, index.aborted...)
+		}
+		// A transaction that overlaps several parts is in the index of each.
+		slices.SortFunc(w.index.aborted, func(a, b log.AbortedTxn) int { return cmp.Compare(a.LastOffset, b.LastOffset) })
+		w.index.aborted = slices.Compact(w.index.aborted)
+		return nil
+	})
+}
+
+// segmentWriter builds a remote segment in memory. It is used again, for its buffers.
+type segmentWriter struct {
+	framer  framer
+	segment *metadata.RemoteObject // its end offset, size and times follow the batches
+	index   segmentIndex
+	epochs  []metadata.EpochStart
+
+	object            []byte // the frames so far
+	block             []byte // the batches for the next frame
+	blockMaxTimestamp int64
+	scratch           []byte // the result of read
+}
+
+func (w *segmentWriter) begin(o *metadata.RemoteObject, f framer) {
+	*w = segmentWriter{framer: f, segment: o, blockMaxTimestamp: -1,
+		object: w.object[:0], block: w.block[:0], scratch: w.scratch}
+	o.Count, o.MaxTimestamp = 1, -1
+	o.OldestMs = math.MaxInt64
+}
+
+func (w *segmentWriter) isFull() bool { return w.segment.Size > maxObjectSize-blockSize }
+
+// read returns the next batches of a log, up to a block. They are valid until the next call.
+func (w *segmentWriter) read(l *log.Log, upTo log.UpTo) ([]byte, error) {
+	data, err := l.ReadLocal(w.segment.EndOffset, blockSize, upTo, true)
 	if err != nil {
 		return nil, err
 	}
-	return parseIndex(content, c)
+	defer data.Region.Release()
+	w.scratch, err = data.Region.AppendStored(w.scratch[:0])
+	return w.scratch, err
+}
+
+// add appends up to a block of whole batches. It checks each, so that a damaged replica does not become the only copy.
+func (w *segmentWriter) add(batches []byte) error {
+	if len(w.block)+len(batches) > blockSize {
+		w.endBlock()
+	}
+	o := w.segment
+	for rest := batches; len(rest) > 0; {
+		h, err := protocol.ParseBatch(rest)
+		switch {
+		case err != nil:
+			return err
+		case h.Size() > len(rest), h.NextOffset() <= o.EndOffset:
+			return protocol.ErrBatchLength
+		}
+		if err := protocol.CheckCRC(rest[:h.Size()]); err != nil {
+			return err
+		}
+		if n := len(w.epochs); n == 0 || w.epochs[n-1].Epoch != h.LeaderEpoch {
+			w.epochs = append(w.epochs, metadata.EpochStart{Epoch: h.LeaderEpoch, StartOffset: o.EndOffset})
+		}
+		if h.MaxTimestamp >= 0 {
+			o.OldestMs = min(o.OldestMs, h.MaxTimestamp)
+		}
+		w.blockMaxTimestamp = max(w.blockMaxTimestamp, h.MaxTimestamp)
+		o.EndOffset = h.NextOffset()
+		rest = rest[h.Size():]
+	}
+	w.block = append(w.block, batches...)
+	o.Size += int64(len(batches))
+	return nil
+}
+
+func (w *segmentWriter) endBlock() {
+	if len(w.block) == 0 {
+		return
+	}
+	pos := int64(len(w.object))
+	if pos > blockSize { // a large object gets its memory in one step
+		w.object = slices.Grow(w.object, max(0, maxObjectSize+64*keys.Overhead-len(w.object)))
+	}
+	w.object = w.framer.appendFrame(w.object, w.block)
+	w.index.blocks = append(w.index.blocks, blockEntry{Pos: pos, Size: int64(len(w.object)) - pos,
+		EndOffset: w.segment.EndOffset, MaxTimestamp: w.blockMaxTimestamp})
+	w.segment.MaxTimestamp = max(w.segment.MaxTimestamp, w.blockMaxTimestamp)
+	w.block, w.blockMaxTimestamp = w.block[:0], -1
+}
+
+// finish returns the bytes of the object, or nil if it has no batch.
+func (w *segmentWriter) finish(nowMs int64) []byte {
+	w.endBlock()
+	o := w.segment
+	if o.Size == 0 {
+		return nil
+	}
+	o.NewestMs = o.MaxTimestamp
+	if o.MaxTimestamp < 0 {
+		o.OldestMs, o.NewestMs = nowMs, nowMs
+	}
+	o.IndexPos = int64(len(w.object))
+	w.object = w.framer.appendFrame(w.object, w.index.encode())
+	return w.object
 }

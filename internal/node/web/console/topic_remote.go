@@ -16,7 +16,7 @@ func (v *pageRequest) addRemoteSummary(p *topicPage) error {
 		return err
 	}
 	if s := summaries[p.Name]; s != nil {
-		p.RemoteBytes, p.CheckpointAge = s.SizeBytes, ops.FormatMetadataSnapshotAge(s)
+		p.RemoteBytes, p.CheckpointAge = s.SizeBytes, ops.FormatMetadataSnapshotAge(s.MetadataSnapshotMs)
 	}
 	return nil
 }

@@ -6,15 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/internal/node/tiering"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/metadata/raftstore"
 )
 
 // tieringConfig returns the settings of all nodes of a tiered cluster.
@@ -25,6 +23,7 @@ func (c *Cluster) tieringConfig() map[string]string {
 		"remote.log.manager.task.interval.ms": ms / 2,
 		key + "copy.interval.ms":              ms,
 		key + "verify.delay.ms":               ms,
+		key + "check.interval.ms":             20 * ms,
 		key + "checkpoint.interval.ms":        2 * ms,
 		key + "snapshot.interval.ms":          4 * ms,
 		key + "delete.delay.ms":               4 * ms,
@@ -84,38 +83,34 @@ func (c *Cluster) WaitForObjects() error {
 	if err != nil {
 		return err
 	}
+	restorer := tiering.Restorer{ObjectStore: store, Threads: 4, AcceptMissing: true}
+	if c.Encrypted {
+		if restorer.OperatorKeys, err = keys.OpenSource(context.Background(), c.KeyFile(), ""); err != nil {
+			return err
+		}
+	}
 	return c.WaitFor("the store to match the metadata", func(context.Context) error {
 		time.Sleep(c.Tiering)
-		objects, err := store.List(context.Background(), "") // it has its own deadlines, and a long list may need more than one try has
+		objects, err := objectstore.List(context.Background(), store, "") // it has its own deadlines, and a long list may need more than one try has
 		if err != nil {
 			return err
 		}
-		image, err := c.nodes[len(c.nodes)-1].readMetadata()
+		// The newest metadata snapshot has the keys of the manifests.
+		contents, err := restorer.Inspect(context.Background())
 		if err != nil {
 			return err
 		}
-		return matchObjects(image, objects)
+		if len(contents.Missing) > 0 {
+			return fmt.Errorf("a restore would lack %v", contents.Missing)
+		}
+		return matchObjects(store, contents.Image, objects)
 	})
-}
-
-// readMetadata reads a copy of the files of a running controller. It may fail if they change during the copy.
-func (n *Node) readMetadata() (*metadata.Image, error) {
-	dir := filepath.Join(n.dir, "metadata-copy")
-	defer os.RemoveAll(dir)
-	if err := run("cp", "-r", filepath.Join(n.Disks[0].Dir, raftstore.DirName), dir); err != nil {
-		return nil, err
-	}
-	stopped, err := raftstore.OpenStopped(dir)
-	if err != nil {
-		return nil, err
-	}
-	return stopped.Image, stopped.Close()
 }
 
 // maxOtherObjects bounds the objects without records: the owner's claim and the checkpoints within the delay of deletions.
 const maxOtherObjects = 20
 
-func matchObjects(image *metadata.Image, objects []objectstore.Object) error {
+func matchObjects(store objectstore.Store, image *metadata.Image, objects []objectstore.Object) error {
 	sizes := map[string]int64{}
 	for _, o := range objects {
 		if strings.HasPrefix(o.Key, "v1/data/") {
@@ -124,19 +119,25 @@ func matchObjects(image *metadata.Image, objects []objectstore.Object) error {
 	}
 	copies, others := len(sizes), len(objects)-len(sizes)
 	var size, deleted int64
+	isNeeded := map[string]bool{}
 	for l := range image.RemoteLogs() {
-		for _, c := range l.Segments {
-			name := tiering.ObjectName(l.PartitionID, c)
-			if sizes[name] != c.ObjectSize {
-				return fmt.Errorf("the store has %d of the %d bytes of %s", sizes[name], c.ObjectSize, name)
+		err := tiering.Walk(context.Background(), store, image, l, func(o *metadata.RemoteObject) error {
+			key := tiering.ObjectKey(l.PartitionID, o)
+			if sizes[key] != o.ObjectSize {
+				return fmt.Errorf("the store has %d of the %d bytes of %s", sizes[key], o.ObjectSize, key)
 			}
-			delete(sizes, name)
-			size += c.ObjectSize
+			isNeeded[key] = true
+			size += o.ObjectSize
+			return nil
+		})
+		if err != nil {
+			return err
 		}
-		if !l.IsWhole {
+		if l.Backup == nil {
 			deleted += l.StartOffset
 		}
 	}
+	maps.DeleteFunc(sizes, func(key string, _ int64) bool { return isNeeded[key] })
 	for name := range sizes {
 		return fmt.Errorf("%d objects have no owner, such as %s", len(sizes), name)
 	}

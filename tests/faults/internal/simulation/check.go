@@ -31,8 +31,9 @@ type history struct {
 	replicas    []replicaCopy   // by broker
 	// Records below this offset have been deleted at a leader. They can come back after a kill, since a log start offset is written to the
 	// disk once a minute, and leader epochs are forgotten with them. Nothing is promised of them, as on Apache Kafka.
-	deletable int64
-	offloaded int64 // records below this offset have had a verified copy in the object store, and may have left the logs
+	deletable      int64
+	offloaded      int64                    // records below this offset were in the object store when they left a log
+	checkedObjects []*metadata.RemoteObject // the entries of the remote log at its last check
 
 	removed      map[int64]bool // offsets that a log was seen to lack because of compaction
 	removedBelow int64          // one past the highest of them
@@ -120,6 +121,7 @@ func (k *checker) look(b *broker) {
 			*replica = replicaCopy{life: b.life}
 		}
 		end, role := l.LogEndOffset(), p.Role()
+		k.checkLocalStart(h, l)
 		if end == int64(len(replica.records)) && l.HighWatermark() == replica.highWatermark && role == replica.role {
 			continue
 		}
@@ -140,12 +142,21 @@ func (k *checker) look(b *broker) {
 	}
 }
 
-// readLog adds the records of a log from the end of those known. Those that may be deleted count as right.
-func (k *checker) readLog(h *history, l *log.Log, records []recordID) []recordID {
+// checkLocalStart checks that a log has deleted only records that a client has deleted, or that the object store has.
+func (k *checker) checkLocalStart(h *history, l *log.Log) {
 	start := l.LocalStartOffset()
+	if k.cluster.tiered != nil && start > max(h.deletable, h.offloaded) {
+		k.cluster.tiered.noteOffloaded(h, start)
+	}
 	if start > max(h.deletable, h.offloaded) {
 		k.fail("%v begins at offset %d, records below %d may be deleted", l.Partition(), start, max(h.deletable, h.offloaded))
 	}
+}
+
+// readLog adds the records of a log from the end of those known. Those that may be deleted count as right.
+func (k *checker) readLog(h *history, l *log.Log, records []recordID) []recordID {
+	start := l.LocalStartOffset()
+	k.checkLocalStart(h, l)
 	if int64(len(records)) < start {
 		records = append(records, h.committed[len(records):start]...)
 	}
@@ -371,7 +382,7 @@ func (k *checker) metadataChanged(d *metadata.Delta) {
 		k.checkNewReplicas(h)
 		k.noteSpareCopy(h)
 		if k.cluster.tiered != nil {
-			k.cluster.tiered.checkCopies(h)
+			k.cluster.tiered.checkRemoteLog(h)
 		}
 	}
 	k.cluster.faults.cutIfLast()

@@ -11,8 +11,10 @@
 // Some histories have compaction (compaction.go), or barnabas.durable=on or auto (durable.go). Brokers stop cleanly, also two at the
 // same moment (stop.go), and replicas move between brokers and between directories (move.go).
 //
-// Every fifth history has tiered storage with a faulty store (object_store.go): copies, sweeps, and in some a takeover by another
-// cluster (tiering.go). In some others the topic is a mirror until a planned move (mirror.go).
+// Every fifth history has tiered storage with a faulty store (object_store.go): uploads, merges, sweeps, and in some a takeover by
+// another cluster (tiering.go). In some others the topic is a mirror until a planned move (mirror.go).
+//
+// [RunOperators] is a simulation of its own, for what operators do to several small clusters with one store (operators.go).
 //
 // Faults stay within what Kafka promises to survive: see [Cluster.mayLosePower]. A checker (check.go) then
 // holds the cluster to these promises at every event.

@@ -12,7 +12,7 @@ import (
 )
 
 // objectStore does what S3 servers were seen to do: it fails, hangs, loses answers, keeps half an object, loses an object that it
-// has just taken, and lists late.
+// has just taken, lists late, and ends lists early.
 type objectStore struct {
 	cluster  *Cluster
 	objects  map[string]storedObject
@@ -66,6 +66,7 @@ func (s *objectStore) Put(ctx context.Context, key string, body []byte) error {
 		if _, exists := s.objects[key]; exists {
 			w.fail("the key %s is written twice", key)
 		}
+		s.cluster.tiered.written.objects[key] = o.body
 		if s.fails("keeps half") {
 			o.body = o.body[:len(body)/2]
 		}
@@ -87,8 +88,10 @@ func (s *objectStore) Read(ctx context.Context, key string, pos int64, dst []byt
 		if !exists {
 			return objectstore.ErrNotFound
 		}
-		_, err := bytes.NewReader(o.body).ReadAt(dst, pos)
-		return err
+		if _, err := bytes.NewReader(o.body).ReadAt(dst, pos); err != nil {
+			return objectstore.ErrTooShort
+		}
+		return nil
 	}
 	if ctx.Value(taskKey{}) == nil {
 		return read()
@@ -96,19 +99,32 @@ func (s *objectStore) Read(ctx context.Context, key string, pos int64, dst []byt
 	return s.request(ctx, "read "+key, read)
 }
 
-func (s *objectStore) List(ctx context.Context, prefix string) (listed []objectstore.Object, err error) {
-	err = s.request(ctx, "list "+prefix, func() error {
+func (s *objectStore) Scan(ctx context.Context, prefix string, visit func(objectstore.Object) error) error {
+	var listed []objectstore.Object
+	err := s.request(ctx, "list "+prefix, func() error {
 		for _, key := range slices.Sorted(maps.Keys(s.objects)) {
 			if o := s.objects[key]; strings.HasPrefix(key, prefix) && o.listedAt <= s.cluster.world.now {
 				listed = append(listed, objectstore.Object{Key: key, Size: int64(len(o.body))})
 			}
 		}
+		if prefix != "v1/owner/" && len(listed) > 1 && s.fails("ends a list early") {
+			listed = listed[:1+s.cluster.world.rand.IntN(len(listed)-1)]
+		}
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return listed, nil
+	return visitAll(listed, visit)
+}
+
+func visitAll(listed []objectstore.Object, visit func(objectstore.Object) error) error {
+	for _, o := range listed {
+		if err := visit(o); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *objectStore) Delete(ctx context.Context, key string) error {

@@ -87,15 +87,22 @@ var plantedBugs = []plantedBug{
 	{"does not follow after a deletion inside a batch", "log/append.go", "	if early.First < sourceStart ||", "	if BUG {\n		return info, err\n	}\n	if early.First < sourceStart ||"},
 	{"forgets all leader epochs with deleted records", "log/truncate.go", "	epochs.TruncateFromStart(offset)\n", "	if epochs.TruncateFromStart(offset); BUG {\n		epochs.Clear()\n	}\n"},
 
-	// Tiered storage: copies, deletions and takeovers.
-	{"tiering: deletes local files before their copy is read back", "log/retention.go", "			start = max(start, min(expired, remote.Verified))\n",
-		"			if start = max(start, min(expired, remote.Verified)); BUG {\n				start = max(start, min(expired, remote.End))\n			}\n"},
-	{"tiering: trusts a copy without reading it back", "internal/node/tiering/copy.go", "err == nil || isLoss(err) {\n", "BUG {\n		return false, nil\n	} else if err == nil || isLoss(err) {\n"},
-	{"tiering: copies no aborted transactions", "internal/node/tiering/upload.go", "	c.IndexPos = int64(len(w.object))\n", "	if c.IndexPos = int64(len(w.object)); BUG {\n		index.aborted = nil\n	}\n"},
-	{"tiering: commits an object that a sweep may have deleted", "metadata/controller/remote_logs.go", "c.ID.Round < bucket.Floor {", "c.ID.Round < bucket.Floor && !BUG {"},
-	{"tiering: sweeps uploads that are under way", "internal/node/tiering/sweep.go", "&& id.Round >= b.Floor:", "&& id.Round >= b.Floor && !BUG:"},
-	{"tiering: sweeps after a takeover", "internal/node/tiering/ownership.go", "	case hasRival(claims, b) && isListed:\n", "	case BUG && isListed && b.IsClaimed:\n		return nil\n	case hasRival(claims, b) && isListed:\n"},
-	{"tiering: takes the checkpoint before it claims", "internal/node/tiering/takeover.go", "	b, err := r.nextGeneration(ctx)\n	if err == nil {", "	b, err := r.nextGeneration(ctx)\n	if err == nil && !BUG {"},
+	// Tiered storage: uploads, deletions and takeovers.
+	{"tiering: trusts an object without reading it", "internal/node/tiering/local_files.go", "s.readLastFrame(ctx, o); err != nil {", "s.readLastFrame(ctx, o); err != nil && !BUG {"},
+	{"tiering: commits a merged segment at once", "internal/node/tiering/maintain.go", "			if m.hasPassed(s.VerifyDelay, p.pending.since) {", "			if BUG {\n				p.pending.written = nil\n			}\n			if BUG || m.hasPassed(s.VerifyDelay, p.pending.since) {"},
+	{"tiering: uploads no aborted transactions", "internal/node/tiering/upload.go", "	o.IndexPos = int64(len(w.object))\n", "	o.IndexPos = int64(len(w.object))\n	if BUG {\n		w.index.aborted = nil\n	}\n"},
+	{"tiering: commits an object that a sweep may have deleted", "metadata/controller/remote_logs.go", "id.Round < bucket.Floor\n", "id.Round < bucket.Floor && !BUG\n"},
+	{"tiering: sweeps uploads that are under way", "internal/node/tiering/sweep.go", "&& o.id.Round >= r.floor:", "&& o.id.Round >= r.floor && !BUG:"},
+	{"tiering: sweeps after a takeover", "internal/node/tiering/ownership.go", "	case hasRival && (hasClaim", "	case BUG && hasClaim && b.State == metadata.BucketClaimed:\n		return owned\n	case hasRival && (hasClaim"},
+	{"tiering: takes the snapshot before it claims", "internal/node/tiering/restore.go", "	if err := writeClaim(ctx, r.ObjectStore, b, metadata.EmptyImage(), r.random()); err != nil {", "	if BUG {\n	} else if err := writeClaim(ctx, r.ObjectStore, b, metadata.EmptyImage(), r.random()); err != nil {"},
+
+	// Operators of tiered storage. The first four are the roots of decision 0008.
+	{"operators: an old word counts as proof", "internal/node/tiering/local_files.go", "			proven[p.id] = min(seen, wanted[p.id])\n", "			proven[p.id] = min(seen, wanted[p.id])\n			if BUG {\n				proven[p.id] = wanted[p.id]\n			}\n"},
+	{"operators: a copy of the disks owns the store", "internal/node/tiering/snapshot.go", "	return n.owner == ownerOf(b) &&", "	return !BUG && n.owner == ownerOf(b) &&"},
+	{"operators: only the entries in the metadata are needed", "internal/node/tiering/sweep.go", "	case o.isNeeded:\n", "	case o.isNeeded && !(BUG && o.isEntered):\n"},
+	{"operators: a restore knows only the newest snapshot", "internal/node/tiering/restore.go", "== 0 || r.AcceptMissing {", "== 0 || r.AcceptMissing || BUG {"},
+	{"operators: recovered metadata owns the store", "internal/node/tiering/ownership.go", "	case b.Recovery != f.recovery:\n", "	case b.Recovery != f.recovery && BUG:\n		return owned\n	case b.Recovery != f.recovery:\n"},
+	{"operators: a consumer passes over a gap", "internal/node/tiering/read.go", "	if passed < r.localStart {", "	if passed < r.localStart && !BUG {"},
 
 	// Mirrors.
 	{"mirror: changes its state within a leader epoch", "metadata/controller/mirror_topics.go", "	for n, p := range t.Partitions {\n		records =",
@@ -180,6 +187,9 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 			if strings.HasPrefix(bug.name, kind) || (i == 0 && strings.HasPrefix(*onlyBug, kind)) {
 				run.Args = append(run.Args, "-step", fmt.Sprint(step))
 			}
+		}
+		if strings.HasPrefix(bug.name, "operators") || (i == 0 && strings.HasPrefix(*onlyBug, "operators")) {
+			run.Args = append(run.Args, "-operators")
 		}
 		run.Env = append(os.Environ(), fmt.Sprintf("PLANTED_BUG=%d", i))
 		out, err := run.CombinedOutput()

@@ -10,15 +10,20 @@ import (
 )
 
 var (
-	oneSeed   = flag.Uint64("seed", 0, "run the history of this seed alone, and tell everything that happens")
-	firstSeed = flag.Uint64("from", 1, "the first seed; 0 chooses a new one")
-	seedStep  = flag.Uint64("step", 1, "multiplies each seed; with 5, all histories have tiered storage")
-	seedCount = flag.Int("seeds", defaultSeeds, "how many histories to run")
+	oneSeed       = flag.Uint64("seed", 0, "run the history of this seed alone, and tell everything that happens")
+	firstSeed     = flag.Uint64("from", 1, "the first seed; 0 chooses a new one")
+	seedStep      = flag.Uint64("step", 1, "multiplies each seed; with 5, all histories have tiered storage")
+	withOperators = flag.Bool("operators", false, "the histories are those of operators with an object store")
+	seedCount     = flag.Int("seeds", defaultSeeds, "how many histories to run")
 )
 
 // simulate runs a history in a bubble of synctest: where the real code sleeps, because a disk is full, no time passes.
 func simulate(t *testing.T, seed uint64, trace func(line string)) (r Result) {
-	synctest.Test(t, func(*testing.T) { r = Run(seed, trace) })
+	run := Run
+	if *withOperators {
+		run = RunOperators
+	}
+	synctest.Test(t, func(*testing.T) { r = run(seed, trace) })
 	return r
 }
 
@@ -41,7 +46,7 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 		r := simulate(t, seed, nil)
 		if r.Violation != "" {
 			failures++
-			t.Errorf("%s\n%s\ngo test ./tests/faults/internal/simulation -run Promises -seed %d prints the whole history", r.Violation, lastLines(t, seed), seed)
+			t.Errorf("%s\n%s\ngo test ./tests/faults/internal/simulation -run %s -seed %d prints the whole history", r.Violation, lastLines(t, seed), t.Name(), seed)
 		}
 		total.Events += r.Events
 		total.Time += r.Time
@@ -55,6 +60,24 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 	}
 	t.Logf("%v simulated, %d events, %d records committed, %d compacted, %d elections, %d catch-up fetches, faults: %v",
 		total.Time, total.Events, total.Committed, total.Compacted, total.Elections, total.CatchUps, total.Faults)
+}
+
+// Whatever operators do, no broker deletes the last copy of a record, and no consumer skips one.
+func TestOperatorsLoseNoRecord(t *testing.T) {
+	defer func(before bool) { *withOperators = before }(*withOperators)
+	*withOperators = true
+	TestClusterKeepsItsPromises(t)
+}
+
+// In one history the start offset has passed over a gap. In the other, a site has adopted the records of its twin.
+func TestHistoriesOfOperatorsThatHaveFailed(t *testing.T) {
+	for _, seed := range []uint64{696, 1918} {
+		synctest.Test(t, func(t *testing.T) {
+			if r := RunOperators(seed, nil); r.Violation != "" {
+				t.Errorf("seed %d: %s", seed, r.Violation)
+			}
+		})
+	}
 }
 
 // lastLines runs a history again and returns the end of its log.

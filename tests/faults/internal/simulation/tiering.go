@@ -20,24 +20,32 @@ import (
 
 // tiered is the tiered storage of a history, and what is checked about it.
 type tiered struct {
-	cluster *Cluster
-	store   *objectStore
-	ctx     context.Context // ends with the history
-	cancel  context.CancelFunc
-	deleted map[string]bool
-	// inherited has the copies of a cluster that has taken the store over. It is nil before.
+	cluster  *Cluster
+	store    *objectStore
+	ctx      context.Context // ends with the history
+	cancel   context.CancelFunc
+	written  *memoryStore // all that was ever put
+	deleted  map[string]bool
+	needed   map[string]bool // the keys of the objects in neededIn
+	neededIn *metadata.Image
+	// inherited has the objects of a cluster that has taken the store over. It is nil before.
 	inherited map[string]bool
 }
 
 var tieringSettings = tiering.Settings{
 	TaskInterval: 300 * time.Millisecond, CopyInterval: 200 * time.Millisecond, VerifyDelay: time.Second,
-	CheckpointInterval: time.Second, DeleteDelay: 2 * time.Second, CopyThreads: 1, ReaderThreads: 1, CacheBytes: 1 << 30,
+	CheckInterval: 3 * time.Second, CheckpointInterval: time.Second, DeleteDelay: 2 * time.Second, CopyThreads: 1, ReaderThreads: 1, CacheBytes: 1 << 30,
 }
 
 func newTiered(c *Cluster) *tiered {
 	c.logConfig.Compact, c.logConfig.RemoteStorage = false, true
 	c.logConfig.LocalRetentionAge, c.logConfig.LocalRetentionSize = -1, c.world.rand.Int64N(3)*1000
+	if c.world.chance(2) { // it deletes nothing here, but keeps merged segments small, so that manifests are written
+		c.logConfig.RetentionAge = 0
+		c.logConfig.Delete = false
+	}
 	t := &tiered{cluster: c, store: &objectStore{cluster: c, objects: map[string]storedObject{}, isFaulty: true}, deleted: map[string]bool{}}
+	t.written = newMemoryStore()
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if c.world.chance(3) {
 		c.world.after(c.world.between(faultTime/8, faultTime/2), t.takeOver)
@@ -60,7 +68,7 @@ func (t *tiered) takeOver() {
 			w.after(100*time.Millisecond, t.takeOver)
 			return
 		}
-		t.inherited = copiesOf(contents.Image)
+		t.inherited = t.objectsOf(contents.Image)
 		t.cluster.faults.made["takeover"]++
 		for _, key := range append(slices.Sorted(maps.Keys(t.inherited)), contents.Missing[topicName]...) {
 			if t.deleted[key] {
@@ -77,7 +85,8 @@ func (b *broker) startTiering() {
 		Settings: func() tiering.Settings { return tieringSettings }, Rand: rand.NewPCG(b.world.rand.Uint64(), 0).Uint64})
 	b.tiering = m
 	b.every(time.Second, b.logs.RunRetention)
-	b.repeat(tieringSettings.TaskInterval, m.CopyOnce)
+	b.repeat(tieringSettings.TaskInterval, m.UploadOnce)
+	b.repeat(tieringSettings.TaskInterval, m.MaintainOnce)
 	b.repeat(tieringSettings.CheckpointInterval, m.WriteMetadataSnapshot)
 	b.repeat(tieringSettings.TaskInterval, m.CollectGarbage)
 }
@@ -103,8 +112,14 @@ func (b *broker) repeat(interval time.Duration, step func(context.Context) (bool
 // tieringStore sends the commands of a broker's tasks to the controller.
 type tieringStore struct{ b *broker }
 
-// CatchUp is called only by a node that starts, and not by the tasks that are simulated.
-func (tieringStore) CatchUp(context.Context) error { return nil }
+func (s tieringStore) CatchUp(ctx context.Context) error {
+	_, err := callOutside(ctx, "catch up", func(_ *host, answer func(bool, error)) {
+		command(s.b, 2*time.Second, func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, bool, error) {
+			return nil, false, nil
+		}, answer)
+	})
+	return err
+}
 
 // taskCommand is command for a task. Some commands time out, and reach the controller much later.
 func taskCommand[T any](ctx context.Context, b *broker, decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, T, error)) (T, error) {
@@ -163,13 +178,23 @@ func (c *Cluster) readForClient(l *log.Log, offset int64, upTo log.UpTo) (log.Fe
 	}
 }
 
-// copiesOf returns the keys of the copies that an image lists.
-func copiesOf(image *metadata.Image) map[string]bool {
+// walk calls visit for each object that a remote log needs. It reads the manifests as they were written, even if the store has lost
+// them since.
+func (t *tiered) walk(image *metadata.Image, l *metadata.RemoteLog, visit func(key string, o *metadata.RemoteObject)) {
+	err := tiering.Walk(context.Background(), t.written, image, l, func(o *metadata.RemoteObject) error {
+		visit(tiering.ObjectKey(l.PartitionID, o), o)
+		return nil
+	})
+	if err != nil {
+		t.cluster.world.fail("a manifest of partition %d cannot be read: %v", l.Partition, err)
+	}
+}
+
+// objectsOf returns the keys of the objects that an image needs.
+func (t *tiered) objectsOf(image *metadata.Image) map[string]bool {
 	keys := map[string]bool{}
 	for l := range image.RemoteLogs() {
-		for _, c := range l.Segments {
-			keys[tiering.ObjectName(l.PartitionID, c)] = true
-		}
+		t.walk(image, l, func(key string, _ *metadata.RemoteObject) { keys[key] = true })
 	}
 	return keys
 }
@@ -177,49 +202,78 @@ func copiesOf(image *metadata.Image) map[string]bool {
 func (t *tiered) noteDeletion(key string) {
 	t.deleted[key] = true
 	t.cluster.faults.made["deleted object"]++
-	if copiesOf(t.cluster.quorum.newest())[key] {
-		t.cluster.world.fail("the copy %s is deleted", key)
+	if image := t.cluster.quorum.newest(); image != t.neededIn {
+		t.needed, t.neededIn = t.objectsOf(image), image
+	}
+	if t.needed[key] {
+		t.cluster.world.fail("the needed object %s is deleted", key)
 	}
 	if t.inherited[key] {
 		t.cluster.world.fail("the old cluster deletes %s, which the new one needs", key)
 	}
 }
 
-// checkCopies checks the newest metadata: the copies have no gaps, and the store has those for which local files may go.
-func (t *tiered) checkCopies(h *history) {
-	k := t.cluster.checker
-	l := t.cluster.quorum.newest().RemoteLog(metadata.PartitionID{TopicID: k.topic, Partition: h.partition})
-	h.offloaded = max(h.offloaded, l.VerifiedOffset)
-	if l.StartOffset > h.deletable || l.EndOffset() > int64(len(h.committed)) {
-		k.fail("partition %d has copies from %d to %d, and records from %d to %d", h.partition, l.StartOffset, l.EndOffset(), h.deletable, len(h.committed))
+// checkRemoteLog checks the newest metadata: the remote segments have no gaps, and none has been deleted.
+func (t *tiered) checkRemoteLog(h *history) {
+	k, image := t.cluster.checker, t.cluster.quorum.newest()
+	l := image.RemoteLog(metadata.PartitionID{TopicID: k.topic, Partition: h.partition})
+	if l.StartOffset > h.deletable || l.EndOffset() > int64(len(h.committed)) || len(l.Lost) > 0 {
+		k.fail("partition %d has remote segments from %d to %d, of which %v are lost, and records from %d to %d", h.partition,
+			l.StartOffset, l.EndOffset(), l.Lost, h.deletable, len(h.committed))
 	}
-	for i, c := range l.Segments {
-		key := tiering.ObjectName(l.PartitionID, c)
-		switch {
-		case i > 0 && c.BaseOffset != l.Segments[i-1].EndOffset:
-			k.fail("the copies of partition %d have a gap before offset %d", h.partition, c.BaseOffset)
-		case t.deleted[key]:
-			k.fail("the deleted object %s has become a copy", key)
-		case c.EndOffset <= l.VerifiedOffset && int64(len(t.store.objects[key].body)) != c.ObjectSize:
-			k.fail("the copy %s counts as verified, and the store lacks it", key)
+	if slices.Equal(l.Objects, h.checkedObjects) {
+		return
+	}
+	h.checkedObjects = l.Objects
+	end := l.StartOffset
+	t.walk(image, &l, func(key string, o *metadata.RemoteObject) {
+		if o.BaseOffset > end {
+			k.fail("the remote segments of partition %d have a gap before offset %d", h.partition, o.BaseOffset)
 		}
-	}
+		if t.deleted[key] {
+			k.fail("the deleted object %s is needed again", key)
+		}
+		if o.IsManifest() {
+			t.cluster.faults.made["manifest"]++
+		} else {
+			end = o.EndOffset
+		}
+	})
 }
 
-// finish checks that all records have a copy, and that all objects are copies.
+// noteOffloaded raises h.offloaded to the end of the records that the store has now. It is called when a log begins above it.
+func (t *tiered) noteOffloaded(h *history, localStart int64) {
+	image := t.cluster.quorum.newest()
+	l := image.RemoteLog(metadata.PartitionID{TopicID: t.cluster.checker.topic, Partition: h.partition})
+	h.offloaded = max(h.offloaded, min(t.storedEnd(image, &l), localStart))
+}
+
+// storedEnd returns the offset up to which the store has all objects of a remote log.
+func (t *tiered) storedEnd(image *metadata.Image, l *metadata.RemoteLog) int64 {
+	end := l.EndOffset()
+	t.walk(image, l, func(key string, o *metadata.RemoteObject) {
+		if int64(len(t.store.objects[key].body)) != o.ObjectSize {
+			end = min(end, o.BaseOffset)
+		}
+	})
+	return end
+}
+
+// finish checks that the store has all records, and no other objects.
 func (t *tiered) finish() {
 	k, image := t.cluster.checker, t.cluster.quorum.newest()
 	if t.inherited != nil {
 		return
 	}
 	for _, h := range k.histories {
-		if l := image.RemoteLog(metadata.PartitionID{TopicID: k.topic, Partition: h.partition}); l.VerifiedOffset != int64(len(h.committed)) {
-			k.fail("partition %d has verified copies up to offset %d of %d", h.partition, l.VerifiedOffset, len(h.committed))
+		l := image.RemoteLog(metadata.PartitionID{TopicID: k.topic, Partition: h.partition})
+		if end := t.storedEnd(image, &l); end != int64(len(h.committed)) {
+			k.fail("the store has partition %d up to offset %d of %d", h.partition, end, len(h.committed))
 		}
 	}
-	copies := copiesOf(image)
+	needed := t.objectsOf(image)
 	for _, key := range slices.Sorted(maps.Keys(t.store.objects)) {
-		if strings.HasPrefix(key, "v1/data/") && !copies[key] {
+		if strings.HasPrefix(key, "v1/data/") && !needed[key] {
 			k.fail("the object %s is left behind", key)
 		}
 	}

@@ -51,7 +51,7 @@ func TestClientsGetTheSameAnswersFromCopies(t *testing.T) {
 		if gotFound, gotEnds := answers(); gotFound != found || gotEnds != ends {
 			t.Errorf("%s: searches give\n%v %v, and gave\n%v %v", kind, gotFound, gotEnds, found, ends)
 		}
-		first := p.objects.all[ObjectName(ordersID, p.remoteLog(ordersID).Segments[0])]
+		first := p.objects.all[p.segmentKey(0)]
 		if isClear := bytes.Contains(first, []byte("secret")); isClear != (kind == "clear") {
 			t.Errorf("%s: the object is in clear: %v", kind, isClear)
 		}
@@ -63,37 +63,15 @@ func TestNoChangedByteOfAnObjectIsServed(t *testing.T) {
 		p := newTieredPartition(t, hasKey)
 		p.produce(2, 10)
 		p.offload()
-		object := p.objects.all[ObjectName(ordersID, p.remoteLog(ordersID).Segments[0])]
+		object := p.objects.all[p.segmentKey(0)]
 		for i := range object {
-			p.blocks, p.indexes = newCache(1<<20, p.running.Go), newCache(1<<20, p.running.Go)
+			p.emptyCaches()
 			object[i]++
 			if got, err := p.readAll(1000); len(got) > 0 || !errors.Is(err, protocol.ErrKafkaStorageError) {
 				t.Fatalf("key %v, byte %d: %d bytes, %v", hasKey, i, len(got), err)
 			}
 			p.running.Wait()
 			object[i]--
-		}
-	}
-}
-
-func TestLocalFilesOutliveACopyThatTheStoreLoses(t *testing.T) {
-	for name, damage := range map[string]func([]byte) []byte{
-		"gone":  func([]byte) []byte { return nil },
-		"half":  func(b []byte) []byte { return b[:len(b)/2] },
-		"zeros": func(b []byte) []byte { return make([]byte, len(b)) },
-	} {
-		p := newTieredPartition(t, false)
-		p.produce(5, 100)
-		want, _ := p.readAll(1000)
-		p.must(p.passMinute())
-		key := ObjectName(ordersID, p.remoteLog(ordersID).Segments[0])
-		p.objects.all[key] = damage(p.objects.all[key])
-		if err := p.passMinute(); err == nil || p.log.LocalStartOffset() != 0 {
-			t.Errorf("%s: the log starts at %d, %v", name, p.log.LocalStartOffset(), err)
-		}
-		p.offload()
-		if got, err := p.readAll(1000); !bytes.Equal(got, want) {
-			t.Errorf("%s: %d of %d bytes, %v", name, len(got), len(want), err)
 		}
 	}
 }
@@ -135,7 +113,7 @@ func TestOvertakenUploadIsNoCopy(t *testing.T) {
 		p := newTieredPartition(t, true)
 		p.produce(3, 10)
 		p.objects.afterPut = func() { change(p) }
-		if err := p.passMinute(); err != nil || len(p.remoteLog(ordersID).Segments) > 0 {
+		if err := p.passMinute(); err != nil || len(p.remoteLog(ordersID).Objects) > 0 {
 			t.Errorf("after %s: %+v, %v", name, p.remoteLog(ordersID), err)
 		}
 	}
@@ -151,22 +129,10 @@ func TestRetentionCountsBothPartsAndNeedsNoStore(t *testing.T) {
 	p.produce(4, 1000)
 	for _, kept := range []int64{10, 7, 4, 2, 0} {
 		p.config.RetentionSize = kept * size
-		if p.passMinute(); p.log.LogStartOffset() != 10-kept || p.log.Size() != min(kept, 4)*size {
+		p.passMinute()
+		if p.log.LogStartOffset() != 10-kept || p.log.Size() != min(kept, 4)*size {
 			t.Errorf("with room for %d batches the partition starts at %d, and has %d bytes on the disk", kept, p.log.LogStartOffset(), p.log.Size())
 		}
-	}
-}
-
-func TestQuietPartitionHasFewCopies(t *testing.T) {
-	p := newTieredPartition(t, false)
-	p.config.LocalRetentionSize = -1
-	p.must(p.passMinute())
-	for range 1000 {
-		p.produce(1, 500)
-		p.must(p.passMinute())
-	}
-	if l := p.remoteLog(ordersID); l.EndOffset() != 1000 || len(l.Segments) > 16 || l.Size != p.log.Size() || p.Copies.Bytes.Load() > 8*l.Size {
-		t.Errorf("%d copies up to offset %d have %d of %d bytes, and %d were uploaded", len(l.Segments), l.EndOffset(), l.Size, p.log.Size(), p.Copies.Bytes.Load())
 	}
 }
 
@@ -191,14 +157,15 @@ func TestEveryDownloadFromASlowStoreIsUsed(t *testing.T) {
 		var next [consumers]int64
 		begun := make(chan struct{}, 2*consumers*frames)
 		get := func(reader string, object, pos int64) bool {
-			e, err := c.get(download{id: frameID{metadata.ObjectID{Random: object}, pos}, size: 1500, reader: reader, wake: func() {}, run: func([]byte) (frame, error) {
-				if time.Sleep(10 * time.Second); reader == "honest" {
+			e, err := c.get(download{id: frameID{object: metadata.ObjectID{Random: object}, pos: pos}, size: 1500, principal: reader, wake: func() {}, run: func([]byte) (frame, error) {
+				time.Sleep(10 * time.Second)
+				if reader == "honest" {
 					begun <- struct{}{}
 				}
 				return frame{}, nil
 			}})
 			if err == nil {
-				c.release(e)
+				c.release(e, true)
 			}
 			return err == nil
 		}
@@ -213,20 +180,22 @@ func TestEveryDownloadFromASlowStoreIsUsed(t *testing.T) {
 				}
 			}
 			time.Sleep(time.Second)
-			if synctest.Wait(); c.size > limit || second > 20_000 {
+			synctest.Wait()
+			if c.size > limit || second > 20_000 {
 				t.Fatalf("after %d s the cache has %d bytes, and %d frames are read", second, c.size, read)
 			}
 		}
-		if time.Sleep(time.Hour); len(begun) != consumers*frames {
+		time.Sleep(time.Hour)
+		if len(begun) != consumers*frames {
 			t.Errorf("%d downloads for %d frames", len(begun), consumers*frames)
 		}
 	})
 }
 
 func FuzzParseIndex(f *testing.F) {
-	f.Add((&objectIndex{blocks: []blockEntry{{Size: 100, EndOffset: 5}}, aborted: []log.AbortedTxn{{ProducerID: 1}}}).encode())
+	f.Add((&segmentIndex{blocks: []blockEntry{{Size: 100, EndOffset: 5}}, aborted: []log.AbortedTxn{{ProducerID: 1}}}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if x, err := parseIndex(b, &metadata.RemoteSegment{EndOffset: 5, IndexPos: 100}); err == nil && !bytes.Equal(x.encode(), b) {
+		if x, err := parseIndex(b, &metadata.RemoteObject{EndOffset: 5, IndexPos: 100}); err == nil && !bytes.Equal(x.encode(), b) {
 			t.Errorf("%+v has another encoding", x)
 		}
 	})

@@ -1,0 +1,64 @@
+package nodecmd
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/node/tiering"
+	"github.com/spf13/cobra"
+)
+
+func remoteMoveCommand(s cli.Streams) *cobra.Command {
+	var execute bool
+	cmd := &cobra.Command{
+		Use: "move OLD.properties NEW.properties", Short: "copy the objects of a cluster to another store",
+		Long: `
+The two files are a node's settings before and after the move. The command copies what the new store lacks, and deletes
+nothing. Run it while the cluster runs, stop the brokers, run it again, and start them with the new settings.`,
+		Args:        cli.ArgCount(2, 2),
+		Annotations: map[string]string{cli.ParentCommand: "remote"},
+		RunE: func(_ *cobra.Command, args []string) error {
+			source, _, err := openStoreOf(args[0])
+			if err != nil {
+				return err
+			}
+			target, threads, err := openStoreOf(args[1])
+			if err != nil {
+				return err
+			}
+			ctx, stop := signalContext()
+			defer stop()
+			move, err := tiering.CopyStore(ctx, source, target, threads, execute)
+			if err != nil {
+				return fmt.Errorf("%s; the command can be run again", config.HideURLSecrets(err.Error()))
+			}
+			amount := ops.FormatCount(int(move.Objects.Load()), "object") + " with " + ops.FormatSize(move.Bytes.Load())
+			if execute {
+				fmt.Fprintln(s.Stdout, "copied", amount)
+				return nil
+			}
+			fmt.Fprintln(s.Stdout, "would copy", amount)
+			fmt.Fprintln(s.Stderr, "nothing was changed: add --execute to apply")
+			return nil
+		},
+	}
+	cmd.Flags().BoolVarP(&execute, "execute", "x", false, "make the change; without it the command only shows what it would do")
+	return cmd
+}
+
+// openStoreOf returns the object store that a node's file names, and how many objects the node uploads at a time.
+func openStoreOf(file string) (_ objectstore.Store, threads int, _ error) {
+	c, err := config.Load(config.Options{File: file, Environ: os.Environ(), SecureListeners: true})
+	if err != nil {
+		return nil, 0, err
+	}
+	if c.Broker().RemoteStorageURL == "" {
+		return nil, 0, fmt.Errorf("%s names no object store: set %s", file, config.RemoteURLKey)
+	}
+	store, err := objectstore.Open(objectstore.OptionsOf(c.Broker()))
+	return store, c.Broker().RemoteCopyThreads, err
+}

@@ -1,0 +1,217 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
+	"github.com/barnabas-broker/barnabas/internal/client/ops"
+)
+
+const executeUsage = "make the change; without it the command only shows what it would do"
+
+func remoteCommand() *command {
+	return &command{name: "remote", summary: "look after the object store of tiered storage", sub: []*command{
+		remoteStatusCommand(), remoteTakeOverCommand(), remoteLeaveCommand(), remoteAcceptLossCommand(),
+	}}
+}
+
+// remoteStatus is the result of `remote status`.
+type remoteStatus struct {
+	adminapi.RemoteStoreStatus
+	Losses []adminapi.RemoteLoss `json:"losses"`
+}
+
+func remoteStatusCommand() *command {
+	return &command{
+		name: "status", summary: "show who owns the object store, and which records it has lost",
+		detail: `
+One broker asks its store. The command fails if the cluster should write to the store and cannot, or if consumers stop
+before lost records. It needs DescribeConfigs on the cluster.`,
+		run: func(e *env, _ []string) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) (err error) {
+				var s remoteStatus
+				if s.RemoteStoreStatus, err = a.RemoteStatus(ctx); err != nil {
+					return err
+				}
+				if s.Losses, err = a.RemoteLosses(ctx); err != nil {
+					return err
+				}
+				if err := e.show(s, s.writeTo); err != nil {
+					return err
+				}
+				return s.failure()
+			})
+		},
+	}
+}
+
+func (s remoteStatus) writeTo(w io.Writer) error {
+	writeStoreStatus(w, s.RemoteStoreStatus)
+	if len(s.Losses) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w, "\nlost records:")
+	return writeLosses(w, s.Losses)
+}
+
+func (s remoteStatus) failure() error {
+	if !slices.Contains([]string{"owned", "read-only", "left"}, s.State) {
+		return &session.Failure{What: "the cluster does not write to the object store", Why: "its state is " + s.State}
+	}
+	if len(s.Losses) > 0 {
+		return &session.Failure{What: "consumers stop before lost records",
+			Advice: "Put the objects back, or run `barnabas remote accept-loss`."}
+	}
+	return nil
+}
+
+func writeStoreStatus(w io.Writer, s adminapi.RemoteStoreStatus) {
+	fmt.Fprintf(w, "state: %s (%s)\ngeneration: %d\n", s.State, s.Text, s.Generation)
+	fmt.Fprintf(w, "checkpoint: %s\n", ops.FormatMetadataSnapshotAge(s.CheckpointMs))
+	if s.OtherCheckpointMs != 0 {
+		fmt.Fprintf(w, "checkpoint of another cluster: %s\n", ops.FormatMetadataSnapshotAge(s.OtherCheckpointMs))
+	}
+	fmt.Fprintf(w, "tiered topics: %s\nbackups of compacted topics: %s\n", ops.FormatSize(s.TieredBytes), ops.FormatSize(s.BackupBytes))
+}
+
+func writeLosses(w io.Writer, losses []adminapi.RemoteLoss) error {
+	t := newTable("TOPIC", ">PARTITION", ">FIRST OFFSET", ">LAST OFFSET")
+	for _, l := range losses {
+		t.addRow(l.Topic, formatNumber(l.Partition), formatNumber(l.From), formatNumber(l.To-1))
+	}
+	return t.writeTo(w)
+}
+
+// storeChange is the result of `remote take-over` and `remote leave`.
+type storeChange struct {
+	Before   adminapi.RemoteStoreStatus `json:"before"`
+	Executed bool                       `json:"executed"`
+}
+
+// changeStore runs a command that changes the ownership. explain says what it does to a store in the state before.
+func changeStore(e *env, execute bool, change func(context.Context, *admin) error, explain func(adminapi.RemoteStoreStatus) string) error {
+	return e.withAdmin(func(ctx context.Context, a *admin) error {
+		before, err := a.RemoteStatus(ctx)
+		if err != nil {
+			return err
+		}
+		if err := change(ctx, a); err != nil {
+			return err
+		}
+		if !execute {
+			defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+		}
+		return e.show(storeChange{before, execute}, func(w io.Writer) error {
+			if !execute {
+				writeStoreStatus(w, before)
+				fmt.Fprintln(w)
+			}
+			_, err := fmt.Fprintln(w, explain(before))
+			return err
+		})
+	})
+}
+
+func remoteTakeOverCommand() *command {
+	var execute, force bool
+	return &command{
+		name: "take-over", summary: "make this cluster the owner of its brokers' object store",
+		detail: `
+Run it after 'barnabas cluster recover', to end a dispute between two clusters from the same disks, or to begin with
+another store when the old one is lost. All brokers must have the same store. Never run it in a drill. It needs Alter,
+AlterConfigs and DescribeConfigs on the cluster.`,
+		flags: func(f *cmdline.FlagSet) {
+			f.Bool(&force, "force", 0, "take the store although another cluster has just written a checkpoint")
+			f.Bool(&execute, "execute", 'x', executeUsage)
+		},
+		run: func(e *env, _ []string) error {
+			takeOver := func(ctx context.Context, a *admin) error {
+				return a.TakeOverRemoteStore(ctx, adminapi.RemoteTakeOver{Force: force, ValidateOnly: !execute})
+			}
+			return changeStore(e, execute, takeOver, explainTakeOver)
+		},
+	}
+}
+
+func explainTakeOver(before adminapi.RemoteStoreStatus) string {
+	switch {
+	case before.State == "owned":
+		return "This cluster owns the store already."
+	case before.IsEmpty:
+		return "This cluster takes the empty store, and uploads again what its disks have. Of its " + ops.FormatSize(before.TieredBytes) +
+			" of tiered records, those that are only in the old store count as lost until you copy their objects."
+	}
+	return "This cluster takes the store. Any other cluster stops uploading, and may lose the objects that this one no longer needs."
+}
+
+func remoteLeaveCommand() *command {
+	var execute bool
+	return &command{
+		name: "leave", summary: "end the cluster's use of its object store",
+		detail: `
+No topic may be tiered. The store need not answer, and nothing in it is deleted. Afterwards, remove
+barnabas.remote.storage.url from the nodes, or set it to an empty store, which the cluster then claims. It needs Alter,
+AlterConfigs and DescribeConfigs on the cluster.`,
+		flags: func(f *cmdline.FlagSet) { f.Bool(&execute, "execute", 'x', executeUsage) },
+		run: func(e *env, _ []string) error {
+			leave := func(ctx context.Context, a *admin) error {
+				return a.LeaveRemoteStore(ctx, adminapi.RemoteLeave{ValidateOnly: !execute})
+			}
+			return changeStore(e, execute, leave, func(adminapi.RemoteStoreStatus) string {
+				return "This cluster leaves the store, and writes no more checkpoints and backups. The objects stay until you delete them."
+			})
+		},
+	}
+}
+
+// acceptedLosses is the result of `remote accept-loss`.
+type acceptedLosses struct {
+	Losses   []adminapi.RemoteLoss `json:"losses"`
+	Executed bool                  `json:"executed"`
+}
+
+func remoteAcceptLossCommand() *command {
+	var r acceptedLosses
+	return &command{
+		name: "accept-loss", args: "TOPIC...", minArgs: 1, maxArgs: -1, summary: "let consumers pass over records that the object store has lost",
+		detail: `
+This cannot be undone: objects that come back later are deleted. It needs Alter and DescribeConfigs on the cluster, and
+Delete and DescribeConfigs on the topics.`,
+		flags: func(f *cmdline.FlagSet) { f.Bool(&r.Executed, "execute", 'x', executeUsage) },
+		run: func(e *env, topics []string) error {
+			return e.withAdmin(func(ctx context.Context, a *admin) error {
+				all, err := a.RemoteLosses(ctx)
+				if err != nil {
+					return err
+				}
+				r.Losses = slices.DeleteFunc(all, func(l adminapi.RemoteLoss) bool { return !slices.Contains(topics, l.Topic) })
+				if r.Executed {
+					if err := a.AcceptRemoteLosses(ctx, r.Losses); err != nil {
+						return err
+					}
+				} else if len(r.Losses) > 0 {
+					defer fmt.Fprintln(e.Stderr, "nothing was changed: add --execute to apply")
+				}
+				return e.show(r, r.writeTo)
+			})
+		},
+	}
+}
+
+func (r acceptedLosses) writeTo(w io.Writer) error {
+	if len(r.Losses) == 0 {
+		_, err := fmt.Fprintln(w, "no records of these topics are known to be lost")
+		return err
+	}
+	if r.Executed {
+		fmt.Fprintln(w, "consumers now pass over:")
+	} else {
+		fmt.Fprintln(w, "consumers would pass over:")
+	}
+	return writeLosses(w, r.Losses)
+}

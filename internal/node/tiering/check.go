@@ -1,0 +1,371 @@
+package tiering
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+const (
+	// maxLostRanges bounds [metadata.RemoteLog.Lost]. Later ranges follow when the first ones are accepted or back.
+	maxLostRanges = 64
+	// segmentsPerRepair bounds the uploads of one repair, which hold back the merges of other partitions.
+	segmentsPerRepair = 256
+)
+
+// listedObject is an entry of a list of the store. A partition can have a million, so it holds no string.
+type listedObject struct {
+	objectName
+	size int64
+	// Set by the comparison with remote logs.
+	isNeeded  bool
+	isEntered bool // it is a manifest, and all that it reaches is marked as needed
+}
+
+// listing has the objects that the store lists for one partition.
+type listing []listedObject
+
+// sort prepares the listing for find.
+func (l listing) sort() listing {
+	slices.SortFunc(l, func(a, b listedObject) int { return compareNames(a.objectName, b.objectName) })
+	return slices.CompactFunc(l, func(a, b listedObject) bool { return a.objectName == b.objectName })
+}
+
+func compareNames(a, b objectName) int {
+	if a.base != b.base {
+		return cmp.Compare(a.base, b.base)
+	}
+	return cmp.Or(cmp.Compare(a.id.Random, b.id.Random), cmp.Compare(a.id.Round, b.id.Round),
+		cmp.Compare(a.id.Generation, b.id.Generation), cmp.Compare(a.end, b.end))
+}
+
+// find returns nil if the store does not list the object.
+func (l listing) find(o *metadata.RemoteObject) *listedObject {
+	compare := func(e listedObject, name objectName) int { return compareNames(e.objectName, name) }
+	if i, isListed := slices.BinarySearchFunc(l, nameOf(o), compare); isListed {
+		return &l[i]
+	}
+	return nil
+}
+
+// scanPartitions calls visit with the objects of each partition under prefix. The listing is valid during that call.
+func scanPartitions(ctx context.Context, store objectstore.Store, prefix string,
+	visit func(metadata.PartitionID, listing) error) error {
+	var current metadata.PartitionID
+	var listed listing
+	err := store.Scan(ctx, prefix, func(o objectstore.Object) error {
+		id, name, isOurs := parseObjectKey(o.Key)
+		if !isOurs {
+			return nil
+		}
+		if id != current && len(listed) > 0 {
+			if err := visit(current, listed.sort()); err != nil {
+				return err
+			}
+			listed = listed[:0]
+		}
+		current, listed = id, append(listed, listedObject{objectName: name, size: o.Size})
+		return nil
+	})
+	if err != nil || len(listed) == 0 {
+		return err
+	}
+	return visit(current, listed.sort())
+}
+
+// list returns the objects of the partition.
+func (s partitionStore) list(ctx context.Context) (listed listing, err error) {
+	err = scanPartitions(ctx, s.store, partitionPrefix(s.id), func(_ metadata.PartitionID, l listing) error {
+		listed = l // no other partition follows
+		return nil
+	})
+	return listed, err
+}
+
+// loss is a range of offsets that a remote log needs, and that the store cannot serve.
+type loss struct {
+	metadata.OffsetRange
+	object *metadata.RemoteObject // the first one that is missing; nil if the range begins with a gap between objects
+}
+
+// findLosses compares a remote log with a listing, and marks the objects that it needs. It returns the losses in the
+// order of their offsets, without those that an operator has accepted.
+func (s partitionStore) findLosses(ctx context.Context, remote *metadata.RemoteLog, listed listing) ([]loss, error) {
+	var losses []loss
+	note := func(from, to int64, o *metadata.RemoteObject) {
+		last := len(losses) - 1
+		switch {
+		case from >= to:
+		case last >= 0 && losses[last].To == from:
+			losses[last].To = to
+		default:
+			losses = append(losses, loss{metadata.OffsetRange{From: from, To: to}, o})
+		}
+	}
+	// Invariant: each offset below seen is in the store, noted, or accepted.
+	seen := remote.SkipAccepted(remote.StartOffset)
+	c := newCursor(remote, seen)
+	for o := c.next(); o != nil; o = c.next() {
+		note(seen, o.BaseOffset, nil)
+		seen = remote.SkipAccepted(max(seen, o.BaseOffset))
+		entry := listed.find(o)
+		err := s.checkListed(ctx, o, entry)
+		if err == nil && o.IsManifest() {
+			err = c.enter(ctx, s, o)
+		}
+		if entry != nil {
+			entry.isNeeded = true
+			isWhole := !o.IsCut() && o.BaseOffset >= remote.StartOffset && len(remote.Accepted) == 0
+			entry.isEntered = entry.isEntered || (err == nil && isWhole)
+		}
+		switch {
+		case isLoss(err):
+			note(seen, o.EndOffset, o)
+		case err != nil:
+			return nil, err
+		case o.IsManifest():
+			continue
+		}
+		seen = remote.SkipAccepted(o.EndOffset)
+	}
+	note(seen, remote.EndOffset(), nil)
+	return losses, nil
+}
+
+// checkListed returns a loss if the store lacks an object. entry is nil if the list lacks it, which proves nothing: a
+// list may be late, or end early.
+func (s partitionStore) checkListed(ctx context.Context, o *metadata.RemoteObject, entry *listedObject) error {
+	switch {
+	case entry == nil:
+		return s.store.Read(ctx, ObjectKey(s.id, o), o.ObjectSize-1, make([]byte, 1))
+	case entry.size != o.ObjectSize:
+		return errDamaged
+	}
+	if place, wasDamaged := s.damaged.get(o.ID); wasDamaged {
+		_, err := s.readFrame(ctx, o, place.pos, make([]byte, place.size))
+		return err
+	}
+	return nil
+}
+
+// maxDamagedFrames bounds the memory for a store that damages everything.
+const maxDamagedFrames = 10_000
+
+// damagedFrames has a frame of each object in which a read has found wrong bytes. A list does not show such damage, so
+// the check reads these frames again. Any goroutine may use it. Nil is empty, and stays so.
+type damagedFrames struct {
+	mu     sync.Mutex
+	places map[metadata.ObjectID]framePlace
+}
+
+type framePlace struct{ pos, size int64 }
+
+func (d *damagedFrames) add(id metadata.ObjectID, place framePlace) {
+	if d == nil {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.places == nil || len(d.places) >= maxDamagedFrames {
+		d.places = map[metadata.ObjectID]framePlace{}
+	}
+	d.places[id] = place
+}
+
+func (d *damagedFrames) get(id metadata.ObjectID) (framePlace, bool) {
+	if d == nil {
+		return framePlace{}, false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	place, isKnown := d.places[id]
+	return place, isKnown
+}
+
+// isCheckDue reports whether the leader should compare a partition with the store now.
+func (m *Manager) isCheckDue(p ledPartition, remote *metadata.RemoteLog, b metadata.BucketOwnership) bool {
+	isInherited := func(o *metadata.RemoteObject) bool { return o.ID.Generation < b.Generation }
+	followsTakeover := b.Predecessor.Key != "" || slices.ContainsFunc(remote.Objects, isInherited)
+	s := m.opts.Settings()
+	switch {
+	case followsTakeover && p.checkedGeneration.Load() != b.Generation:
+		return true
+	case p.needsCheck.Load(), len(remote.Lost) > 0: // the operator may have put the objects back
+		return m.hasPassed(max(s.VerifyDelay, s.TaskInterval), p.checkedAt)
+	default:
+		return len(remote.Objects) > 0 && m.hasPassed(s.CheckInterval, p.checkedAt)
+	}
+}
+
+// checker compares partitions with the store, during one pass.
+type checker struct {
+	m           *Manager
+	predecessor *metadata.Image // nil until a partition needs it
+}
+
+// check finds what the store has lost of a partition, and mends it in the first way that works:
+//
+//  1. After a takeover, it adopts objects that the metadata had forgotten.
+//  2. It uploads again what the disk still has.
+//  3. It notes the rest as lost, which opens an incident.
+func (c *checker) check(ctx context.Context, p ledPartition) error {
+	m := c.m
+	generation := m.image.Load().BucketOwnership().Generation
+	if err := c.adopt(ctx, p); err != nil {
+		return err
+	}
+	remote, losses, localStart, err := m.compareWithStore(ctx, p)
+	if err != nil {
+		return err
+	}
+	if remote.Backup != nil {
+		if len(losses) > 0 {
+			m.opts.Logger.Warn("The object store has lost a part of a backup, which will be made again", "partition", p.log.Partition())
+			p.needsFullBackup.Store(true)
+		}
+	} else {
+		if err := m.noteLost(ctx, p, remote, losses, localStart); err != nil {
+			return err
+		}
+		err = m.beginRepair(ctx, p, remote, losses, localStart)
+	}
+	// The check counts even if its repair has failed, so that merges go on until the next try.
+	p.checkedAt = m.opts.Now()
+	p.checkedGeneration.Store(generation)
+	p.needsCheck.Store(p.pending != nil || err != nil) // one repair may not be enough
+	return err
+}
+
+// compareWithStore returns a partition's remote log, its losses, and the local start offset.
+func (m *Manager) compareWithStore(ctx context.Context, p ledPartition) (_ *metadata.RemoteLog, _ []loss, localStart int64, _ error) {
+	localStart = p.log.LocalStartOffset() // first: records are in the remote log before they leave the disk
+	image := m.image.Load()
+	remote := image.RemoteLog(p.id)
+	s, err := m.partitionStore(image, p.id)
+	if err != nil || !remote.Exists {
+		return &remote, nil, localStart, err
+	}
+	listed, err := s.list(ctx)
+	if err != nil {
+		return nil, nil, 0, err
+	}
+	losses, err := s.findLosses(ctx, &remote, listed)
+	if end := remote.NextOffset(); remote.Backup == nil && end < localStart {
+		losses = append(losses, loss{OffsetRange: metadata.OffsetRange{From: end, To: localStart}})
+	}
+	return &remote, losses, localStart, err
+}
+
+// noteLost puts the losses below the local start into the metadata.
+func (m *Manager) noteLost(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss, localStart int64) error {
+	var lost []metadata.OffsetRange
+	firstKey := "none"
+	for _, l := range losses {
+		last := len(lost) - 1
+		switch to := min(l.To, localStart); {
+		case l.From >= to:
+			continue
+		case last >= 0 && lost[last].To == l.From:
+			lost[last].To = to
+		case len(lost) < maxLostRanges:
+			lost = append(lost, metadata.OffsetRange{From: l.From, To: to})
+		}
+		if last < 0 && l.object != nil {
+			firstKey = ObjectKey(p.id, l.object)
+		}
+	}
+	if slices.Equal(lost, remote.Lost) {
+		return nil
+	}
+	if len(lost) > 0 {
+		m.opts.Logger.Error("Records are neither in the object store nor on the disk, and consumers stop before them",
+			"partition", p.log.Partition(), "offset", lost[0].From, "end", lost[0].To, "object", firstKey)
+	}
+	return m.commit(ctx, p.newChange(remote, metadata.RemoteLogRecord{Lost: &lost}))
+}
+
+// beginRepair uploads the losses from the local start on, as a pending rewrite.
+func (m *Manager) beginRepair(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss, localStart int64) error {
+	if len(losses) == 0 || losses[len(losses)-1].To <= localStart {
+		return nil
+	}
+	u, err := m.newUploader(ctx, p.id)
+	if err != nil {
+		return err
+	}
+	next := remote.Objects
+	for _, l := range losses {
+		patch, err := u.uploadAgain(ctx, p.log, max(l.From, localStart), l.To, segmentsPerRepair-len(u.written))
+		if err != nil {
+			return err
+		}
+		next = replaceRange(next, patch)
+	}
+	m.opts.Logger.Warn("The object store has lost records, which were uploaded again", "partition", p.log.Partition(),
+		"offset", u.written[0].BaseOffset, "objects", len(u.written))
+	m.holdRewrite(p, remote, next, u)
+	return nil
+}
+
+// adopt fills the losses of a tiered partition with objects that the predecessor names. That is a later state of this
+// same cluster, so it has the same records at the offsets that had left this disk before the takeover.
+func (c *checker) adopt(ctx context.Context, p ledPartition) error {
+	m := c.m
+	b := m.image.Load().BucketOwnership()
+	if b.Predecessor.Key == "" || p.checkedGeneration.Load() == b.Generation || !p.log.Config().RemoteStorage {
+		return nil
+	}
+	if c.predecessor == nil {
+		snapshot, err := m.readOwnSnapshot(ctx, b.Predecessor)
+		if isUnusable(err) {
+			snapshot.image = metadata.EmptyImage()
+		} else if err != nil {
+			return err
+		}
+		c.predecessor = snapshot.image
+	}
+	donor := c.predecessor.RemoteLog(p.id)
+	if donor.Backup != nil || !haveSameObjectKey(c.predecessor.TopicByID(p.id.TopicID), m.image.Load().TopicByID(p.id.TopicID)) {
+		return nil
+	}
+	remote, losses, localStart, err := m.compareWithStore(ctx, p)
+	if err != nil {
+		return err
+	}
+	// What a later generation has uploaded may have been written after the takeover, and differ from the predecessor's.
+	limit := localStart
+	for _, o := range remote.Objects {
+		if o.ID.Generation > c.predecessor.BucketOwnership().Generation {
+			limit = min(limit, o.BaseOffset)
+		}
+	}
+	next, end := remote.Objects, int64(0)
+	for _, l := range losses {
+		if patch := cutAll(donor.Objects, max(l.From, donor.StartOffset), min(l.To, limit)); len(patch) > 0 {
+			next, end = replaceRange(next, patch), patch[len(patch)-1].EndOffset
+		}
+	}
+	change := p.changeTo(remote, next)
+	if len(change.Objects) == 0 {
+		return nil
+	}
+	for _, e := range donor.Epochs {
+		if e.StartOffset < end && (remote.EndOffset() <= e.StartOffset || len(remote.Epochs) == 0) {
+			change.Epochs = append(change.Epochs, e)
+		}
+	}
+	m.opts.Logger.Info("Adopting objects from the newest checkpoint before the takeover", "partition", p.log.Partition())
+	return m.commit(ctx, change)
+}
+
+// haveSameObjectKey reports whether own can open the objects of donor. Either may be nil.
+func haveSameObjectKey(donor, own *metadata.Topic) bool {
+	if donor == nil || own == nil {
+		return false
+	}
+	return donor.ObjectKey == nil || (own.ObjectKey != nil && own.ObjectKey.ID() == donor.ObjectKey.ID())
+}

@@ -1,0 +1,190 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// SilentCheckpoints is how many metadata snapshots a cluster must have missed before it counts as stopped.
+const SilentCheckpoints = 3
+
+// refusal turns an error into one whose text reaches the operator.
+func refusal(err error) error {
+	if _, hasMessage := errors.AsType[*protocol.Error](err); err == nil || hasMessage {
+		return err
+	}
+	return protocol.Errorf(protocol.ErrInvalidRequest, "%s", config.HideURLSecrets(err.Error()))
+}
+
+// readFactsForOperator is readOwnershipFacts for a command.
+func (m *Manager) readFactsForOperator(ctx context.Context) (ownershipFacts, error) {
+	if m.opts.Store == nil {
+		return ownershipFacts{}, ErrNoStore
+	}
+	if err := m.opts.Metadata.CatchUp(ctx); err != nil {
+		return ownershipFacts{}, err
+	}
+	return m.readOwnershipFacts(ctx)
+}
+
+// newestOfOthers returns the newest snapshot of a cluster that may compete with this one, or nil.
+func newestOfOthers(f ownershipFacts) *snapshotName {
+	b := f.bucket
+	isOwnStore := b.State != metadata.BucketLeft && slices.Contains(f.store.owners(), ownerOf(b))
+	for _, n := range f.store.snapshots {
+		if n.isRivalOf(ownerOf(b)) || n.isOfTwin(b) || (!isOwnStore && n.owner != ownerOf(b)) {
+			return &n
+		}
+	}
+	return nil
+}
+
+// Status asks this broker's store who owns it. It changes nothing.
+func (m *Manager) Status(ctx context.Context) adminapi.RemoteStoreStatus {
+	image := m.image.Load()
+	b := image.BucketOwnership()
+	status := adminapi.RemoteStoreStatus{Generation: b.Generation, CheckpointMs: b.Newest.TimeMs}
+	for l := range image.RemoteLogs() {
+		if l.Backup != nil {
+			status.BackupBytes += l.Size()
+		} else {
+			status.TieredBytes += l.Size()
+		}
+	}
+	f, err := m.readFactsForOperator(ctx)
+	decision := decideOwnership(f)
+	switch {
+	case err == nil:
+		status.IsEmpty = len(f.store.owners()) == 0
+		if other := newestOfOthers(f); other != nil {
+			status.OtherCheckpointMs = other.timeMs
+		}
+	case b.State == metadata.BucketLeft:
+		decision = hasLeft
+	default:
+		status.State, status.Text = "unknown", config.HideURLSecrets(err.Error())
+		return status
+	}
+	status.State, status.Text = ownershipTexts[decision][0], decision.Error()
+	return status
+}
+
+// TakeOver makes this cluster the owner of this broker's store, in a new generation. Other clusters upload and delete
+// nothing once they have seen the claim. The leaders then compare their partitions with the store. If the cluster owns
+// the store already, nothing happens.
+func (m *Manager) TakeOver(ctx context.Context, in adminapi.RemoteTakeOver) error {
+	f, err := m.readFactsForOperator(ctx)
+	if err != nil {
+		return err
+	}
+	other := newestOfOthers(f)
+	silence := SilentCheckpoints * m.opts.Settings().CheckpointInterval
+	switch decision := decideOwnership(f); {
+	case decision == owned:
+		return nil
+	case decision == readsOnly:
+		return errors.New("a cluster that was restored for a drill cannot take the store: restore again without --read-only")
+	case decision == isForeign && f.bucket.State == metadata.BucketUnclaimed:
+		return isForeign
+	case other != nil && !in.Force && m.opts.Now().Sub(time.UnixMilli(other.timeMs)) < silence:
+		return errors.New("another cluster has written a checkpoint a moment ago, and may still run: " +
+			"stop it and wait for three checkpoint intervals, or add --force")
+	case in.ValidateOnly:
+		return nil
+	}
+	next := m.newGeneration(f)
+	if next.Predecessor, err = m.findPredecessor(ctx, f); err != nil {
+		return err
+	}
+	if err := m.opts.Metadata.ChangeBucketOwnership(ctx, next); err != nil {
+		return err
+	}
+	return m.checkOwnership(ctx) // it writes the claim
+}
+
+// findPredecessor returns the newest snapshot that is a later state of this very metadata, if there is one.
+func (m *Manager) findPredecessor(ctx context.Context, f ownershipFacts) (metadata.SnapshotRef, error) {
+	b := f.bucket
+	ownToken, _ := b.TokenOf(b.Revision)
+	for _, n := range f.store.snapshots {
+		if n.owner != ownerOf(b) || n.revision <= b.Revision {
+			continue
+		}
+		s, err := m.readOwnSnapshot(ctx, n.ref())
+		if isLoss(err) {
+			continue
+		}
+		if isUnusable(err) {
+			break
+		}
+		if err != nil {
+			return metadata.SnapshotRef{}, err
+		}
+		// A twin that has forked from this metadata has other records. If it is too far ahead to tell, this cluster has
+		// seen its snapshots from the start, and has written nothing since the fork.
+		if token, isKnown := s.image.BucketOwnership().TokenOf(b.Revision); isKnown && token != ownToken {
+			break
+		}
+		return n.ref(), nil
+	}
+	return b.Predecessor, nil // that of a takeover that was interrupted, or none
+}
+
+// Leave ends the cluster's use of its store, and forgets the backups there. It needs no store, and deletes nothing in it.
+func (m *Manager) Leave(ctx context.Context, in adminapi.RemoteLeave) error {
+	if err := m.opts.Metadata.CatchUp(ctx); err != nil {
+		return err
+	}
+	image := m.image.Load()
+	b := image.BucketOwnership()
+	switch {
+	case b.State == metadata.BucketReadOnly:
+		return errors.New("a cluster that was restored for a drill has not taken the store")
+	case slices.ContainsFunc(image.ConfigNames(metadata.TopicResource), image.IsTiered):
+		return errors.New("topics are tiered, and would lose the records that only the store has: delete them, " +
+			"or set remote.storage.enable=false and remote.log.delete.on.disable=true")
+	case in.ValidateOnly, b.State == metadata.BucketUnclaimed, b.State == metadata.BucketLeft:
+		return nil
+	}
+	next := metadata.BucketOwnership{Revision: b.Revision, State: metadata.BucketLeft, Generation: b.Generation, Claim: b.Claim}
+	return m.opts.Metadata.ChangeBucketOwnership(ctx, next.Next(m.random()))
+}
+
+// losses returns the ranges of offsets before which consumers stop.
+func (m *Manager) losses(_ context.Context, may adminapi.Filter, _ adminapi.None) (all []adminapi.RemoteLoss, _ error) {
+	image := m.image.Load()
+	for l := range image.RemoteLogs() {
+		if len(l.Lost) == 0 {
+			continue
+		}
+		topic := image.TopicByID(l.TopicID).Name
+		if !may(acl.DescribeConfigs, acl.Topic(topic)) {
+			continue
+		}
+		for _, lost := range l.Lost {
+			all = append(all, adminapi.RemoteLoss{Topic: topic, Partition: l.Partition, OffsetRange: lost})
+		}
+	}
+	return all, nil
+}
+
+// AcceptLoss lets consumers pass over a range of lost offsets. The objects that are left of it become garbage.
+func (m *Manager) AcceptLoss(ctx context.Context, in adminapi.RemoteLoss) error {
+	t := m.image.Load().Topic(in.Topic)
+	p := t.Partition(in.Partition)
+	if p == nil {
+		return protocol.Errorf(protocol.ErrUnknownTopicOrPartition, "The partition does not exist.")
+	}
+	change := metadata.RemoteLogChange{LeaderEpoch: p.LeaderEpoch}
+	change.PartitionID = metadata.PartitionID{TopicID: t.ID, Partition: in.Partition}
+	change.Accepted = []metadata.OffsetRange{in.OffsetRange}
+	return m.commit(ctx, change)
+}

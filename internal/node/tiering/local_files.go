@@ -1,0 +1,171 @@
+package tiering
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// A local segment is deleted only if all of this holds, and was seen within the same pass:
+//
+//  1. Local retention has expired it.
+//  2. Its records are settled: their remote segments are older than VerifyDelay, and a metadata snapshot names them.
+//  3. The store has just served the manifests and the indexes of those remote segments.
+//  4. After that, the cluster owns the store, its metadata is the newest, and this broker leads the partition.
+//
+// Followers delete what their leader has deleted.
+
+const (
+	partitionsPerProof = 200 // so that little time passes between the reads and the deletion
+	segmentsPerProof   = 256 // of one partition, unless its oldest local segment needs more
+)
+
+// settling delays the image. It needs no clock but that of this process, so a wrong clock cannot shorten the delay.
+type settling struct {
+	candidate *metadata.Image
+	since     time.Time       // when the candidate was the present image
+	settled   *metadata.Image // nil at first
+}
+
+// settledImage returns an image of the present generation that this broker had at least VerifyDelay ago, and that is
+// not newer than the newest metadata snapshot. It is empty if there is none.
+func (m *Manager) settledImage() *metadata.Image {
+	s, image := &m.settling, m.image.Load()
+	b := image.BucketOwnership()
+	switch {
+	case s.candidate == nil || s.candidate.BucketOwnership().Generation != b.Generation:
+		*s = settling{candidate: image, since: m.opts.Now(), settled: metadata.EmptyImage()}
+	case m.opts.Now().Before(s.since):
+		s.since = m.opts.Now()
+	case m.hasPassed(m.opts.Settings().VerifyDelay, s.since) && b.Newest.Version >= s.candidate.Version():
+		*s = settling{candidate: image, since: m.opts.Now(), settled: s.candidate}
+	}
+	return s.settled
+}
+
+// hastenSnapshot writes a metadata snapshot if local files wait for nothing else. With the default intervals, the regular
+// snapshots come first.
+func (m *Manager) hastenSnapshot(ctx context.Context, led []ledPartition) error {
+	s, image := &m.settling, m.image.Load()
+	b := image.BucketOwnership()
+	lacksOnlySnapshot := m.hasPassed(m.opts.Settings().VerifyDelay, s.since) && b.Newest.Version < s.candidate.Version()
+	waits := func(p ledPartition) bool {
+		return deletableOffset(p, image) > max(p.log.LocalStartOffset(), deletableOffset(p, s.settled))
+	}
+	if !lacksOnlySnapshot || !slices.ContainsFunc(led, waits) {
+		return nil
+	}
+	if err := m.checkOwnership(ctx); err != nil {
+		return err
+	}
+	return m.writeSnapshot(ctx, ownerOf(b), false)
+}
+
+// readBackSettled reads new remote segments once more, because most small stores do not sync. So a loss is mended
+// within minutes, although the local files may stay for days.
+func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *metadata.Image) error {
+	old := settled.RemoteLog(p.id)
+	seen, err := m.seeInStore(ctx, p, p.readBack, old.EndOffset(), func(int64) bool { return true })
+	p.readBack = max(p.readBack, seen)
+	if isLoss(err) {
+		p.readBack = old.EndOffset() // the check takes over
+	}
+	return err
+}
+
+// seeInStore reads the indexes of the remote segments from one offset to another, and returns the offset up to which
+// it has seen all. It stops at an error, at a gap, and at an object that is too young to be trusted. After
+// segmentsPerProof it also stops at the first offset for which isEnough is true.
+func (m *Manager) seeInStore(ctx context.Context, p ledPartition, from, to int64, isEnough func(seen int64) bool) (
+	seen int64, _ error) {
+	image := m.image.Load()
+	remote := image.RemoteLog(p.id)
+	s, err := m.partitionStore(image, p.id)
+	if err != nil || remote.Backup != nil {
+		return from, err
+	}
+	seen = remote.SkipAccepted(max(from, remote.StartOffset))
+	c := newCursor(&remote, seen)
+	for count := 0; seen < to && (count < segmentsPerProof || !isEnough(seen)); {
+		o := c.next()
+		if o == nil {
+			break
+		}
+		if o.BaseOffset > seen {
+			return seen, fmt.Errorf("no object has the offsets from %d to %d: %w", seen, o.BaseOffset, errDamaged)
+		}
+		// The settled image may be from before tiering was turned off and on again.
+		if age := m.opts.Now().Sub(time.UnixMilli(o.TimeMs)); age.Abs() < m.opts.Settings().VerifyDelay {
+			break
+		}
+		if o.IsManifest() {
+			if err := c.enter(ctx, s, o); err != nil {
+				return seen, err
+			}
+			continue
+		}
+		if _, err := s.readLastFrame(ctx, o); err != nil {
+			return seen, err
+		}
+		seen = remote.SkipAccepted(o.EndOffset)
+		count++
+	}
+	return seen, nil
+}
+
+// deleteLocalFiles applies local.retention.ms and local.retention.bytes. It reports whether more is due at once.
+func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, settled *metadata.Image) (more bool, err error) {
+	wanted := map[metadata.PartitionID]int64{}
+	led = slices.DeleteFunc(slices.Clone(led), func(p ledPartition) bool {
+		wanted[p.id] = deletableOffset(p, settled)
+		return wanted[p.id] <= p.log.LocalStartOffset()
+	})
+	for some := range slices.Chunk(led, partitionsPerProof) {
+		var mu sync.Mutex
+		proven := map[metadata.PartitionID]int64{}
+		readErr := m.forEach(some, m.opts.Settings().CopyThreads, func(p ledPartition) error {
+			start := p.log.LocalStartOffset()
+			_, firstEnd := p.log.SegmentAround(start)
+			seen, err := m.seeInStore(ctx, p, start, wanted[p.id], func(seen int64) bool { return seen >= firstEnd })
+			mu.Lock()
+			defer mu.Unlock()
+			proven[p.id] = min(seen, wanted[p.id])
+			return err
+		})
+		if err := m.checkOwnership(ctx); err != nil {
+			return false, err
+		}
+		image := m.image.Load()
+		if image.BucketOwnership().Generation != settled.BucketOwnership().Generation {
+			return false, nil
+		}
+		for _, p := range some {
+			if now := image.TopicByID(p.id.TopicID).Partition(p.id.Partition); now == nil || now.LeaderEpoch != p.leaderEpoch {
+				continue
+			}
+			deleted, _ := p.log.DeleteLocalSegments(proven[p.id], p.leaderEpoch) // the log reports a disk that fails
+			more = more || (deleted > 0 && proven[p.id] < wanted[p.id])
+		}
+		err = cmp.Or(err, readErr)
+	}
+	return more, err
+}
+
+// deletableOffset returns the end of the local segments that have expired, and whose records are settled.
+func deletableOffset(p ledPartition, settled *metadata.Image) int64 {
+	cfg, remote := p.log.Config(), settled.RemoteLog(p.id)
+	expired, err := p.log.LocallyExpiredOffset(cfg.LocalRetentionAge, cfg.LocalRetentionSize)
+	if err != nil || remote.Backup != nil {
+		return 0
+	}
+	if expired <= remote.EndOffset() {
+		return expired
+	}
+	base, _ := p.log.SegmentAround(remote.EndOffset())
+	return min(base, remote.EndOffset())
+}

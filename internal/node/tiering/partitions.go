@@ -1,0 +1,198 @@
+package tiering
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// ledPartition is a partition that this broker leads.
+type ledPartition struct {
+	id  metadata.PartitionID
+	log *log.Log
+	*leadership
+}
+
+// leadership is what a leader remembers during one leader epoch. Losing it costs some requests, and no record.
+type leadership struct {
+	leaderEpoch int32
+
+	// Used only by UploadOnce.
+	timer    uploadTimer
+	readBack int64                  // the remote segments below this offset were read again, or are of an earlier leader
+	oldest   *metadata.RemoteObject // the one that retention deletes next, if a manifest lists it; may be nil
+
+	// Used only by BackUpOnce.
+	backedUpAt    time.Time   // the last pass that has handled the partition
+	caughtUpAt    time.Time   // the backup had all committed records then
+	matchesBackup bool        // the log is known to continue the backup
+	held          *heldBackup // may be nil
+
+	// Used only by MaintainOnce.
+	pending   *rewrite  // may be nil
+	checkedAt time.Time // the last comparison with the store; at first a random time within the interval
+
+	// Shared by the tasks.
+	needsCheck        atomic.Bool  // a task or a consumer has missed an object
+	needsFullBackup   atomic.Bool  // the store has lost a part of the backup
+	checkedGeneration atomic.Int32 // of the last comparison with the store
+}
+
+// ledPartitions returns the partitions that this broker leads, of the topics for which isWanted is true.
+func (m *Manager) ledPartitions(isWanted func(image *metadata.Image, topic string) bool) (led []ledPartition) {
+	image := m.image.Load()
+	m.forgetEndedLeaderships(image)
+	for t := range image.Topics() {
+		if !isWanted(image, t.Name) {
+			continue
+		}
+		isTiered := image.IsTiered(t.Name)
+		for n, p := range t.Partitions {
+			if p.Leader != m.opts.NodeID {
+				continue
+			}
+			// The log gets its role and its settings a moment after the manager gets the image.
+			l := m.opts.Logs.Get(protocol.TopicPartition{Topic: t.Name, Partition: int32(n)})
+			isReady := l != nil && l.Err() == nil && l.TopicID() == t.ID && l.LeadsIn(p.LeaderEpoch)
+			if !isReady || l.Config().RemoteStorage != isTiered {
+				continue
+			}
+			remote := image.RemoteLog(idOf(l))
+			if isTiered || isBackedUp(t.Name, l.Config()) || len(remote.Objects) > 0 {
+				led = append(led, ledPartition{idOf(l), l, m.leadershipOf(&remote, p.LeaderEpoch)})
+			}
+		}
+	}
+	return led
+}
+
+// The arguments of ledPartitions.
+func tieredTopics(image *metadata.Image, topic string) bool   { return image.IsTiered(topic) }
+func untieredTopics(image *metadata.Image, topic string) bool { return !image.IsTiered(topic) }
+func allTopics(*metadata.Image, string) bool                  { return true }
+
+// leadershipOf returns the leadership of a partition, which it begins if the epoch is new.
+func (m *Manager) leadershipOf(remote *metadata.RemoteLog, leaderEpoch int32) *leadership {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if l := m.leaderships[remote.PartitionID]; l != nil && l.leaderEpoch == leaderEpoch {
+		return l
+	}
+	now := m.opts.Now()
+	l := &leadership{leaderEpoch: leaderEpoch, readBack: remote.EndOffset()}
+	// The timer runs from the last upload, so that frequent elections do not hold it back.
+	l.timer.last = now
+	if remote.CompleteMs > 0 {
+		l.timer.last = time.UnixMilli(remote.CompleteMs)
+	}
+	l.caughtUpAt = time.UnixMilli(remote.CompleteMs)
+	// A random phase spreads the checks, and gives each partition its share of them however often its leader changes.
+	l.checkedAt = now.Add(-time.Duration(m.random() % int64(max(1, m.opts.Settings().CheckInterval))))
+	if m.leaderships == nil {
+		m.leaderships = map[metadata.PartitionID]*leadership{}
+	}
+	m.leaderships[remote.PartitionID] = l
+	return l
+}
+
+func (m *Manager) forgetEndedLeaderships(image *metadata.Image) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.leaderships, func(id metadata.PartitionID, l *leadership) bool {
+		p := image.TopicByID(id.TopicID).Partition(id.Partition)
+		return p == nil || p.LeaderEpoch > l.leaderEpoch
+	})
+}
+
+// requestCheck makes the leader compare a partition with the store soon, if this broker is the leader.
+func (m *Manager) requestCheck(id metadata.PartitionID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if l := m.leaderships[id]; l != nil {
+		l.needsCheck.Store(true)
+	}
+}
+
+// newChange returns a change of the remote log from which it was planned.
+func (p ledPartition) newChange(planned *metadata.RemoteLog, r metadata.RemoteLogRecord) metadata.RemoteLogChange {
+	r.PartitionID = p.id
+	return metadata.RemoteLogChange{RemoteLogRecord: r, LeaderEpoch: p.leaderEpoch, PreviousEnd: planned.EndOffset()}
+}
+
+// commit asks the controller for one change.
+func (m *Manager) commit(ctx context.Context, change metadata.RemoteLogChange) error {
+	results, err := m.opts.Metadata.ChangeRemoteLogs(ctx, []metadata.RemoteLogChange{change})
+	if err != nil {
+		return err
+	}
+	return results[0]
+}
+
+// forEach works on some partitions at a time, in a random order. It returns one of the errors.
+func (m *Manager) forEach(led []ledPartition, threads int, work func(ledPartition) error) error {
+	shuffle(led, m.opts.Rand())
+	return inParallel(led, threads, func(p ledPartition) error {
+		err := work(p)
+		if isLoss(err) {
+			p.needsCheck.Store(true)
+		}
+		if err != nil && !isOvertaken(err) {
+			return fmt.Errorf("%s: %w", partitionPrefix(p.id), err)
+		}
+		return nil
+	})
+}
+
+func shuffle[T any](items []T, seed uint64) {
+	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(items), func(i, j int) { items[i], items[j] = items[j], items[i] })
+}
+
+// maxFailuresInRow ends a pass, so that a store that hangs does not keep retention waiting for a deadline of each
+// partition.
+const maxFailuresInRow = 20
+
+// inParallel calls work for each item, unless too many calls in a row fail. It returns the first error in their order.
+func inParallel[T any](items []T, threads int, work func(T) error) error {
+	errs := make([]error, len(items))
+	var next, failures atomic.Int64
+	var workers sync.WaitGroup
+	for range min(len(items), max(1, threads)) {
+		workers.Go(func() {
+			for failures.Load() < maxFailuresInRow {
+				i := next.Add(1) - 1
+				if i >= int64(len(items)) {
+					return
+				}
+				errs[i] = work(items[i])
+				if errs[i] != nil {
+					failures.Add(1)
+				} else {
+					failures.Store(0)
+				}
+			}
+		})
+	}
+	workers.Wait()
+	return cmp.Or(errs...)
+}
+
+// isOvertaken reports whether work has failed only because the partition has changed since it began.
+func isOvertaken(err error) bool {
+	for _, change := range [...]error{protocol.ErrNotLeaderOrFollower, protocol.ErrUnknownTopicOrPartition,
+		protocol.ErrInvalidUpdateVersion, protocol.ErrOffsetOutOfRange, log.ErrClosed} {
+		if errors.Is(err, change) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,340 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+const (
+	// The old cluster may have gone on after its last snapshot, and clients remember its leader epochs and producer ids.
+	epochMargin      = 10_000
+	producerIDMargin = 1 << 32
+
+	// maxSnapshotsTried bounds the search for a complete snapshot. Each try lists all objects.
+	maxSnapshotsTried = 10
+)
+
+// Restorer brings the metadata of a cluster back from its object store. The first three fields are required, except
+// that OperatorKeys is nil on a node without a key.
+type Restorer struct {
+	ObjectStore  objectstore.Store
+	OperatorKeys *keys.Source
+	Rand         func() uint64
+
+	Threads int // partitions that are compared with the store at a time
+	// Before chooses among the snapshots up to that time. Zero is no limit.
+	Before time.Time
+	// AcceptMissing takes the newest snapshot even if an older one is complete.
+	AcceptMissing bool
+}
+
+// Contents is what an object store has of a cluster.
+type Contents struct {
+	Image *metadata.Image // of the chosen snapshot, without the objects in Missing
+	Time  time.Time       // when that was the cluster's metadata
+	// Missing has the key of the first object of each range that the store lacks, by the names of their topics.
+	Missing map[string][]string
+
+	// Incomplete is the key of an object that a newer snapshot needs and the store lacks, or "".
+	Incomplete     string
+	IncompleteTime time.Time // of the newest such snapshot
+	// The times of the oldest and the newest snapshot of the store's last owner.
+	Oldest, Newest time.Time
+	// IsDisputed says that two clusters from the same disks have written those snapshots.
+	IsDisputed bool
+	// IsUnstarted says that the store's last owner is a restored cluster that has never written a snapshot.
+	IsUnstarted bool
+
+	// missingSinceMs is the earliest time at which one of the missing objects was written.
+	missingSinceMs int64
+}
+
+// Inspect returns what a restore would bring back: the newest snapshot whose objects are all in the store, or else the
+// newest. It changes nothing. It fails if the metadata cannot be restored.
+func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
+	view, err := readStoreView(ctx, r.ObjectStore, allSnapshots)
+	if err != nil {
+		return nil, err
+	}
+	if len(view.snapshots) == 0 {
+		return nil, errors.New("the object store has no checkpoint of a cluster: check barnabas.remote.storage.url")
+	}
+	// A restore writes what it has taken as the newest snapshot. A second one must be able to choose anew.
+	candidates := slices.DeleteFunc(slices.Clone(view.snapshots), func(n snapshotName) bool { return n.revision == firstRevision })
+	if len(candidates) == 0 {
+		candidates = view.snapshots
+	}
+	contents, err := r.choose(ctx, candidates)
+	if err != nil {
+		return nil, err
+	}
+	last := view.snapshots[0]
+	contents.Newest = time.UnixMilli(last.timeMs)
+	for _, n := range view.snapshots {
+		if n.owner == last.owner {
+			contents.Oldest = time.UnixMilli(n.timeMs)
+		}
+	}
+	contents.IsDisputed = slices.ContainsFunc(view.claims, func(c claim) bool { return c.isDispute && c.owner == last.owner })
+	contents.IsUnstarted = last.revision == firstRevision
+	return contents, nil
+}
+
+// firstRevision is that of a restored cluster. One that has claimed a store or written a snapshot has a higher one.
+const firstRevision = 1
+
+func (r Restorer) choose(ctx context.Context, snapshots []snapshotName) (*Contents, error) {
+	var newest, last *Contents
+	tried := 0
+	for _, n := range snapshots {
+		isTooNew := !r.Before.IsZero() && n.timeMs > r.Before.UnixMilli()
+		// A snapshot from after the upload of a missing object needs that object too.
+		if isTooNew || (last != nil && n.timeMs >= last.missingSinceMs) {
+			continue
+		}
+		contents, err := r.inspectSnapshot(ctx, n)
+		if isLoss(err) || (newest != nil && isUnusable(err)) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if len(contents.Missing) == 0 || r.AcceptMissing {
+			if newest != nil {
+				contents.Incomplete, contents.IncompleteTime = newest.firstMissing(), newest.Time
+			}
+			return contents, nil
+		}
+		if newest == nil {
+			newest = contents
+		}
+		last = contents
+		tried++
+		if tried == maxSnapshotsTried {
+			break
+		}
+	}
+	if newest == nil && !r.Before.IsZero() {
+		oldest := time.UnixMilli(snapshots[len(snapshots)-1].timeMs).UTC().Format(time.RFC3339)
+		return nil, fmt.Errorf("the object store has no checkpoint from before that time: the oldest is from %s", oldest)
+	}
+	if newest == nil {
+		return nil, errors.New("all checkpoints in the object store are damaged")
+	}
+	return newest, nil
+}
+
+// firstMissing returns the lowest key in Missing, or "".
+func (c *Contents) firstMissing() (first string) {
+	for _, keys := range c.Missing {
+		if first == "" || keys[0] < first {
+			first = keys[0]
+		}
+	}
+	return first
+}
+
+// inspectSnapshot compares one snapshot with the store, partition by partition.
+func (r Restorer) inspectSnapshot(ctx context.Context, n snapshotName) (*Contents, error) {
+	if n.Size > maxRestoreSize {
+		return nil, fmt.Errorf("%s: %w", n.Key, errTooLarge)
+	}
+	s, err := readSnapshot(ctx, r.ObjectStore, r.OperatorKeys, n.ref(), r.OperatorKeys != nil)
+	if errors.Is(err, errInClear) {
+		err = fmt.Errorf("%w. If the cluster had a key, remove that object. Only if it had none, restore it without one", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	contents := &Contents{Image: s.image, Time: s.time, Missing: map[string][]string{}, missingSinceMs: n.timeMs}
+	var mu sync.Mutex
+	shortened := map[metadata.PartitionID]*metadata.RemoteLog{}
+	err = inParallel(sortedRemoteLogs(s.image), r.Threads, func(remote *metadata.RemoteLog) error {
+		losses, err := r.findNewLosses(ctx, s.image, remote)
+		if err != nil || len(losses) == 0 {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		shortened[remote.PartitionID] = withoutLosses(*remote, losses)
+		topic := s.image.TopicByID(remote.TopicID).Name
+		for _, l := range losses {
+			contents.Missing[topic] = append(contents.Missing[topic], ObjectKey(remote.PartitionID, l.object))
+			contents.missingSinceMs = min(contents.missingSinceMs, l.object.TimeMs)
+		}
+		return nil
+	})
+	if err != nil || len(shortened) == 0 {
+		return contents, err
+	}
+	for _, keys := range contents.Missing {
+		slices.Sort(keys)
+	}
+	draft := metadata.NewDraft(metadata.EmptyImageWith(r.OperatorKeys))
+	for record := range s.image.Records() {
+		if l, isRemoteLog := record.(*metadata.RemoteLogRecord); isRemoteLog && shortened[l.PartitionID] != nil {
+			record = shortened[l.PartitionID].Record()
+		}
+		if err := draft.Apply(record); err != nil {
+			return nil, err
+		}
+	}
+	contents.Image, _ = draft.Finish(0)
+	return contents, nil
+}
+
+// sortedRemoteLogs returns the remote logs that have objects, in the order of their topics.
+func sortedRemoteLogs(image *metadata.Image) (all []*metadata.RemoteLog) {
+	for t := range image.Topics() {
+		for n := range t.Partitions {
+			if l := image.RemoteLog(metadata.PartitionID{TopicID: t.ID, Partition: int32(n)}); len(l.Objects) > 0 {
+				all = append(all, &l)
+			}
+		}
+	}
+	return all
+}
+
+// findNewLosses returns the missing objects of which the old cluster has not known. The others stay an incident.
+func (r Restorer) findNewLosses(ctx context.Context, image *metadata.Image, remote *metadata.RemoteLog) ([]loss, error) {
+	s, err := newPartitionStore(r.ObjectStore, image, remote.PartitionID)
+	if err != nil {
+		return nil, err
+	}
+	listed, err := s.list(ctx)
+	if err != nil {
+		return nil, err
+	}
+	losses, err := s.findLosses(ctx, remote, listed)
+	return slices.DeleteFunc(losses, func(l loss) bool {
+		contains := func(known metadata.OffsetRange) bool { return known.From <= l.From && l.To <= known.To }
+		return l.object == nil || slices.ContainsFunc(remote.Lost, contains)
+	}), err
+}
+
+// withoutLosses returns a remote log that needs no missing object. A tiered partition gives up the ranges in its
+// middle. A backup ends before the first one, because its later records could bring back deleted keys.
+func withoutLosses(remote metadata.RemoteLog, losses []loss) *metadata.RemoteLog {
+	end := remote.EndOffset()
+	last := losses[len(losses)-1]
+	if remote.Backup != nil {
+		end, losses = losses[0].From, nil
+	} else if last.To == end {
+		end, losses = last.From, losses[:len(losses)-1]
+	}
+	if end < remote.EndOffset() {
+		remote.Objects, remote.CompleteMs = cutAll(remote.Objects, 0, end), 0
+		remote.Epochs = slices.DeleteFunc(slices.Clone(remote.Epochs), func(e metadata.EpochStart) bool {
+			return e.StartOffset >= end
+		})
+	}
+	for _, l := range losses {
+		remote.Accepted = append(slices.Clip(remote.Accepted), l.OffsetRange)
+	}
+	return &remote
+}
+
+// TakeOver claims the store for a new cluster, and returns the metadata with which that begins. The old cluster uploads
+// and deletes nothing once it has seen the claim, so the caller runs Inspect first. After an error TakeOver can be
+// called again.
+//
+// It writes its claim before it chooses the snapshot; see sweep.go.
+func (r Restorer) TakeOver(ctx context.Context) (*Contents, error) {
+	b, err := r.newGeneration(ctx, metadata.BucketClaimed)
+	if err != nil {
+		return nil, err
+	}
+	if err := writeClaim(ctx, r.ObjectStore, b, metadata.EmptyImage(), r.random()); err != nil {
+		return nil, err
+	}
+	contents, err := r.Inspect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b.Ancestors = contents.Image.BucketOwnership().Lineage()
+	image, err := r.restoredImage(contents.Image, b)
+	if err != nil {
+		return nil, err
+	}
+	if err := writeClaim(ctx, r.ObjectStore, b, image, r.random()); err != nil {
+		return nil, err
+	}
+	b.Restored, err = snapshot{image, contents.Time}.write(ctx, r.ObjectStore, r.OperatorKeys, r.random())
+	if err != nil {
+		return nil, err
+	}
+	draft := metadata.NewDraft(image)
+	err = draft.Apply(&metadata.BucketOwnershipRecord{BucketOwnership: b})
+	contents.Image, _ = draft.Finish(0)
+	return contents, err
+}
+
+// ForDrill turns the result of Inspect into the metadata of a new cluster that never writes to the store.
+func (r Restorer) ForDrill(ctx context.Context, inspected *Contents) (*Contents, error) {
+	b, err := r.newGeneration(ctx, metadata.BucketReadOnly)
+	if err != nil {
+		return nil, err
+	}
+	contents := *inspected
+	contents.Image, err = r.restoredImage(inspected.Image, b)
+	return &contents, err
+}
+
+func (r Restorer) random() int64 { return int64(r.Rand() >> 1) }
+
+func (r Restorer) newGeneration(ctx context.Context, state metadata.BucketState) (metadata.BucketOwnership, error) {
+	view, err := readStoreView(ctx, r.ObjectStore, newestSnapshots)
+	// A late list may lack the first claim.
+	b := metadata.BucketOwnership{State: state, Generation: view.nextGeneration(1), Claim: r.random()}
+	return b.Next(r.random()), err
+}
+
+// restoredImage returns the metadata of a new cluster without brokers. It has another id, so the old nodes cannot join
+// it.
+func (r Restorer) restoredImage(old *metadata.Image, b metadata.BucketOwnership) (*metadata.Image, error) {
+	var records []metadata.Record
+	for record := range old.Records() {
+		if metadata.IsMirrorRecord(record) {
+			continue // the copied records were not in the store
+		}
+		switch record := record.(type) {
+		case *metadata.ClusterIDRecord, *metadata.ControllerRecord, *metadata.RecoveryRecord, *metadata.BrokerRecord:
+			continue
+		case *metadata.PartitionsRecord:
+			record.Partitions = slices.Clone(record.Partitions)
+			for i, p := range record.Partitions {
+				record.Partitions[i] = restoredPartition(p)
+			}
+		}
+		records = append(records, record)
+	}
+	nextProducerID := old.NextProducerID() + producerIDMargin
+	records = append(records,
+		&metadata.ClusterIDRecord{ClusterID: protocol.NewUUID().String()},
+		&metadata.ProducerIDsRecord{Broker: metadata.NoLeader, Epoch: -1, Next: nextProducerID},
+		&metadata.BucketOwnershipRecord{BucketOwnership: b})
+	draft := metadata.NewDraft(metadata.EmptyImageWith(r.OperatorKeys))
+	for _, record := range records {
+		if err := draft.Apply(record); err != nil {
+			return nil, err
+		}
+	}
+	image, _ := draft.Finish(0)
+	return image, nil
+}
+
+// restoredPartition returns a partition that waits for its first replica.
+func restoredPartition(p *metadata.Partition) *metadata.Partition {
+	replicas := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.Removing, id) })
+	return &metadata.Partition{Replicas: replicas, ISR: replicas[:min(1, len(replicas))], Leader: metadata.NoLeader,
+		LeaderEpoch: p.LeaderEpoch + epochMargin, PartitionEpoch: p.PartitionEpoch + epochMargin}
+}

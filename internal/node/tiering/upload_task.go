@@ -1,0 +1,151 @@
+package tiering
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// objectsPerTurn is how many objects a partition uploads before the others have had their turn.
+const objectsPerTurn = 8
+
+// UploadOnce makes one pass over the tiered partitions that this broker leads: retention, new remote segments, and the
+// deletion of local files. It reports whether more is due at once.
+func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
+	settled := m.settledImage()
+	led := m.ledPartitions(tieredTopics)
+	if len(led) == 0 {
+		return false, nil
+	}
+	expireErr := m.expire(ctx, led) // it needs no store
+	if err := m.checkOwnership(ctx); err == readsOnly {
+		return false, expireErr
+	} else if err != nil {
+		return false, err
+	}
+	var hasMore atomic.Bool
+	uploadErr := m.forEach(led, m.opts.Settings().CopyThreads, func(p ledPartition) error {
+		expireErr := m.expireInManifest(ctx, p)
+		readErr := m.readBackSettled(ctx, p, settled)
+		more, err := m.uploadDue(ctx, p)
+		if more {
+			hasMore.Store(true)
+		}
+		return cmp.Or(err, readErr, expireErr)
+	})
+	moreToDelete, deleteErr := m.deleteLocalFiles(ctx, led, settled)
+	snapshotErr := m.hastenSnapshot(ctx, led)
+	return hasMore.Load() || moreToDelete, cmp.Or(uploadErr, deleteErr, snapshotErr, expireErr)
+}
+
+// uploadDue uploads the records that are due. As a rule a remote segment ends with its local one, so retention is as
+// exact as on a disk.
+func (m *Manager) uploadDue(ctx context.Context, p ledPartition) (more bool, err error) {
+	due, err := m.dueOffset(p)
+	if err != nil {
+		return false, err
+	}
+	for range objectsPerTurn {
+		localStart := p.log.LocalStartOffset()
+		remote := m.remoteLog(p.id)
+		from := max(remote.EndOffset(), localStart)
+		if !remote.Exists {
+			return false, nil // the next pass creates it
+		}
+		if from > remote.NextOffset() {
+			p.needsCheck.Store(true) // there is a gap before the log
+		}
+		if from >= due {
+			return false, nil
+		}
+		_, to := p.log.SegmentAround(from)
+		if hasManySmallSegments(&remote) {
+			to = due
+		}
+		u, err := m.newUploader(ctx, p.id)
+		if err != nil {
+			return false, err
+		}
+		began, highWatermark := m.opts.Now(), p.log.HighWatermark()
+		o, err := u.uploadFromLog(ctx, p.log, logRange{from: from, to: min(due, to), upTo: log.UpToLastStable})
+		if o == nil {
+			return false, err
+		}
+		r := metadata.RemoteLogRecord{Objects: u.written, Epochs: u.epochs, CompleteMs: p.timer.completeMs(o.EndOffset)}
+		if o.EndOffset >= highWatermark {
+			r.CompleteMs = began.UnixMilli()
+		}
+		if err := m.commit(ctx, p.newChange(&remote, r)); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// hasManySmallSegments reports whether the next upload should take several local segments. A producer can begin one
+// with each batch, by its timestamps, and each remote segment takes room in the metadata until it is merged.
+func hasManySmallSegments(l *metadata.RemoteLog) bool {
+	if len(l.Objects) < maxSegmentsAtTop {
+		return false
+	}
+	var size int64
+	for _, o := range l.Objects[len(l.Objects)-maxSegmentsAtTop:] {
+		size += min(o.Size, maxObjectSize)
+	}
+	return size/maxSegmentsAtTop < maxObjectSize/4
+}
+
+// dueOffset returns the offset below which records should be in the store: those of closed segments, those that wait
+// to leave the disk, and those that the timer has seen.
+func (m *Manager) dueOffset(p ledPartition) (int64, error) {
+	cfg, lastStable := p.log.Config(), p.log.LastStableOffset()
+	if cfg.RemoteCopyDisabled {
+		return 0, nil
+	}
+	expired, err := p.log.LocallyExpiredOffset(cfg.LocalRetentionAge, cfg.LocalRetentionSize)
+	if err != nil {
+		return 0, err
+	}
+	closed, _ := p.log.SegmentAround(math.MaxInt64)
+	if hasCopyLag(cfg) {
+		lagged, err := p.log.LocallyExpiredOffset(cfg.RemoteCopyLag, cfg.RemoteCopyLagSize)
+		return min(max(expired, min(lagged, closed)), lastStable), err
+	}
+	if m.hasPassed(m.opts.Settings().CopyInterval, p.timer.last) {
+		p.timer.tick(m.opts.Now(), lastStable, p.log.HighWatermark())
+	}
+	return min(max(expired, closed, p.timer.offset), lastStable), nil
+}
+
+// hasCopyLag reports whether remote.copy.lag.* keeps the newest records of a topic out of the store.
+func hasCopyLag(cfg *log.Config) bool { return cfg.RemoteCopyLag != 0 && cfg.RemoteCopyLagSize != 0 }
+
+// uploadTimer makes the records of the active segment due, once in each interval.
+type uploadTimer struct {
+	last   time.Time
+	offset int64 // the last stable offset at that time
+	// ticks has the time and the high watermark of the last two timer runs, newest first. Two are kept, because an open
+	// transaction can stop uploads below the newest.
+	ticks [2]struct{ timeMs, highWatermark int64 }
+}
+
+func (t *uploadTimer) tick(now time.Time, lastStable, highWatermark int64) {
+	t.last, t.offset = now, lastStable
+	t.ticks[1] = t.ticks[0]
+	t.ticks[0].timeMs, t.ticks[0].highWatermark = now.UnixMilli(), highWatermark
+}
+
+// completeMs returns a time at which all committed records lay below offset, or 0.
+func (t *uploadTimer) completeMs(offset int64) int64 {
+	for _, at := range t.ticks {
+		if at.highWatermark <= offset {
+			return at.timeMs
+		}
+	}
+	return 0
+}
