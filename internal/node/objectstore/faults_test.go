@@ -33,7 +33,7 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 	}
 	only(faultystore.ListUnsorted)
 	wantList(t, s, "", Object{"half", 500}, Object{"whole", 1000})
-	wantFailure(t, s.Read(ctx, "half", 450, got), "asked for")
+	wantFailure(t, s.Read(ctx, "half", 450, got), ErrTooShort.Error())
 
 	// A read is tried three times.
 	for _, f := range []faultystore.Fault{faultystore.Fail, faultystore.IgnoreRange, faultystore.CutBody} {
