@@ -125,6 +125,7 @@ type Log struct {
 	topicID           [2]atomic.Uint64
 	topicIDUnreadable bool // set during loading, before the log is shared
 	logStartOffset    atomic.Int64
+	leaderStart       atomic.Int64 // the local start offset of the leader, as a follower has last heard it
 	highWatermark     atomic.Int64
 	logEndOffset      atomic.Int64
 	leaderEpoch       atomic.Int32 // epoch of the current role (leader or follower), see role.go

@@ -149,6 +149,7 @@ type Manager struct {
 	brokerEpoch  atomic.Int64 // see NoteBrokerEpoch
 	savedMu      sync.Mutex   // a leaf lock
 	savedTails   []string     // sorted paths, guarded by savedMu; see SavedTails
+	asides       []SetAside   // guarded by savedMu; see Asides
 	running      atomic.Bool  // startup is complete, so only disk errors take a directory offline
 
 	failures, recoveries atomic.Int64 // see Failures and Recoveries

@@ -228,6 +228,8 @@ func (r *dirLoad) loadOne(name string) {
 	case suffix == straySuffix:
 		if path := filepath.Join(d.path, name); holdsNoData(m.opts.FS, path) && m.opts.FS.RemoveAll(path) == nil {
 			m.opts.Logger.Info("Removed a stray partition directory without records", "dir", d.path, "name", name)
+		} else if aside, isAside := m.loadAside(path, tp.Partition); isAside {
+			m.noteAside(aside)
 		} else if isSavedTail(name) {
 			m.noteSavedTail(path)
 		} else {

@@ -12,7 +12,7 @@ import (
 )
 
 // The log of a tiered partition (KIP-405) has only the newer records, and [Log.LocalStartOffset] is where they begin. Replication
-// knows nothing else: followers follow that offset, so a new replica copies only the local part. The methods in this file put the
+// knows nothing else: a new replica copies only the local part. The methods in this file put the
 // remote segments in front of the log, for clients. Elsewhere in this package, "log start offset" means the local one.
 
 // Remote is the object store as the logs see it. No method blocks, and all may be called with a log's lock held.
@@ -117,6 +117,29 @@ func (o RemoteOffsets) earliest(localStart int64) int64 {
 		return o.Start
 	}
 	return localStart
+}
+
+// FollowLeaderStart lets a follower delete the records below the local start offset of its leader, and reports whether it has
+// deleted any. A tiered partition keeps those that clients can still read, until this broker has seen them in the object store.
+func (l *Log) FollowLeaderStart(leaderStart int64) (bool, error) {
+	if l.leaderStart.Load() != leaderStart {
+		l.leaderStart.Store(leaderStart)
+	}
+	if _, deleted := l.UnneededByFollower(); deleted > l.LocalStartOffset() {
+		return l.RaiseLocalStartOffset(deleted)
+	}
+	return false, nil
+}
+
+// UnneededByFollower returns the offset below which the leader has no local records, and the one below which no client can read
+// them either. Both are at most the high watermark. They differ only for a tiered partition, and are 0 for a leader.
+func (l *Log) UnneededByFollower() (unneeded, deleted int64) {
+	unneeded = min(l.leaderStart.Load(), l.HighWatermark())
+	if unneeded <= l.LocalStartOffset() || l.leading.Load() {
+		return 0, 0
+	}
+	_, remote := l.remotePart()
+	return unneeded, min(unneeded, remote.earliest(unneeded))
 }
 
 // ReadForFollower is [Log.ReadLocal] up to the log end. Below the local part it answers OFFSET_MOVED_TO_TIERED_STORAGE.

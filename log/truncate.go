@@ -322,6 +322,8 @@ func (l *Log) rescanMaxTimestampLocked(s *segment, x *activeIndexes, o *openSegm
 
 // TruncateFullyAndStartAt removes everything and starts an empty log at offset. It is for a follower whose log ends
 // below the start of the leader's log. leaderEpoch is as for [Log.TruncateTo].
+//
+// The records of a tiered partition below offset are not deleted, but set aside: see [SetAside].
 func (l *Log) TruncateFullyAndStartAt(offset int64, leaderEpoch int32) error {
 	defer l.pauseCleanerForTruncation(offset)()
 	var cut []durableWaiter
@@ -351,6 +353,10 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 	if err != nil {
 		return err
 	}
+	aside, err := l.prepareAsideLocked(offset)
+	if err != nil {
+		return err
+	}
 	l.truncating.Store(true)
 	defer l.truncating.Store(false)
 	if err := l.invalidateSyncRecordsAbove(offset); err != nil {
@@ -363,6 +369,12 @@ func (l *Log) truncateFullyLocked(offset int64) error {
 	return l.finishOrGoOfflineLocked("truncate", func() error {
 		if err := l.lowerStartLocked(offset); err != nil {
 			return err
+		}
+		if aside != nil {
+			if err := l.moveAsideLocked(segments, aside); err != nil {
+				return err
+			}
+			l.manager.noteAside(*aside)
 		}
 		for _, s := range segments {
 			if err := l.deleteSegmentLocked(s, producers, "log truncation"); err != nil {

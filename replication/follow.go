@@ -28,8 +28,8 @@ func (p *Partition) appendFetched(leaderEpoch int32, answer *kmsg.FetchResponseT
 	if l.RaiseHighWatermark(answer.HighWatermark, leaderEpoch) {
 		p.wakeFollowerConsumers(l, highWatermark, lastStable)
 	}
-	if start := min(answer.LogStartOffset, l.HighWatermark()); start > l.LocalStartOffset() {
-		_, err = l.RaiseLocalStartOffset(start)
+	hasDeleted, err := l.FollowLeaderStart(answer.LogStartOffset)
+	if hasDeleted {
 		p.Wake()
 	}
 	return err

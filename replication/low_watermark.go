@@ -14,6 +14,9 @@ func (p *Partition) LowWatermark() (int64, error) {
 		return -1, err
 	}
 	low := l.LogStartOffset()
+	if l.Config().RemoteStorage {
+		return low, nil // it is in the metadata, and so holds for each replica
+	}
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()
 	if p.leader == nil {

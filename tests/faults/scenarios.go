@@ -66,7 +66,7 @@ var scenarios = []scenario{
 	}},
 	{"encryption-short", "a sample of encryption: the rotation, with a kill at each step", []scenarioRun{{"-encrypt -only rotateKeys", "-n 1"}}},
 	{"tiering", "the faults of soak for an hour, with encrypted topics that are tiered to an S3 server with faults of its own; needs root", []scenarioRun{
-		{"-machines -disks 2 -tiering 3s -rate 50 -patience 30m " + tieredLoad, "-d 1h"},
+		{"-machines -disks 2 -tiering 3s -patience 30m " + tieredLoad, "-d 1h"},
 	}},
 	{"tiering-short", "a sample of tiering: all faults of the store, a kill and an emptied disk", []scenarioRun{
 		{"-tiering 400ms -calm 0s -only killAll,newDisk " + tieredLoad, "-each"},

@@ -68,7 +68,7 @@ func (w *Watch) checkSavedTails() (found []finding) {
 	}
 	for _, dir := range slices.Sorted(maps.Keys(counts)) {
 		found = append(found, finding{key: incident.KindSaved + " " + dir,
-			cause: fmt.Sprintf("Committed records were given up because a new leader lacked them. Directories with copies, named %s: %d",
+			cause: fmt.Sprintf("Committed records were given up because a new leader or the object store lacked them. Directories with copies, named %s: %d",
 				filepath.Join(dir, "*.saved*-stray"), counts[dir]),
 			do: "`barnabas kafka-dump-log.sh --print-data-log --files FILE` shows the records; delete the directories when they are no longer needed"})
 	}

@@ -98,9 +98,11 @@ func (s partitionStore) findLosses(ctx context.Context, remote *metadata.RemoteL
 	var losses []loss
 	note := func(from, to int64, o *metadata.RemoteObject) {
 		last := len(losses) - 1
+		// A restore treats known losses otherwise than new ones, so they stay apart.
+		isEdge := func(known metadata.OffsetRange) bool { return known.From == from || known.To == from }
 		switch {
 		case from >= to:
-		case last >= 0 && losses[last].To == from:
+		case last >= 0 && losses[last].To == from && !slices.ContainsFunc(remote.Lost, isEdge):
 			losses[last].To = to
 		default:
 			losses = append(losses, loss{metadata.OffsetRange{From: from, To: to}, o})

@@ -127,6 +127,26 @@ func TestEmptiedStoreGetsWhatTheDiskHas(t *testing.T) {
 	}
 }
 
+func TestStartOffsetDoesNotPassOverAGapInAManifest(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.copyAndCheckpoint()
+	p.must(p.log.BecomeFollower(p.log.LeaderEpoch()))
+	p.must(p.log.TruncateFullyAndStartAt(5, p.log.LeaderEpoch()))
+	p.elect()
+	for range 20 {
+		p.produceSegment()
+		p.offload()
+	}
+	if first := p.remote().Objects[0]; !first.IsManifest() || first.EndOffset <= 5 {
+		t.Fatalf("no manifest spans the gap: %+v", first)
+	}
+	p.record(&metadata.RemoteLogRecord{PartitionID: ordersID, StartOffset: 1})
+	p.passMinutes(3)
+	if start := p.log.LogStartOffset(); start != 1 {
+		t.Errorf("the partition starts at %d", start)
+	}
+}
+
 func TestConsumerStopsAtAGap(t *testing.T) {
 	p := newTieredPartition(t, false)
 	p.copyAndCheckpoint()

@@ -18,7 +18,7 @@ import (
 //  3. The store has just served the manifests and the indexes of those remote segments.
 //  4. After that, the cluster owns the store, its metadata is the newest, and this broker leads the partition.
 //
-// Followers delete what their leader has deleted.
+// Followers make the same proof for what their leader has deleted; see replicas.go.
 
 const (
 	partitionsPerProof = 200 // so that little time passes between the reads and the deletion
@@ -34,8 +34,8 @@ type settling struct {
 
 // settledImage returns an image of the present generation that this broker had at least VerifyDelay ago, and that is
 // not newer than the newest metadata snapshot. It is empty if there is none.
-func (m *Manager) settledImage() *metadata.Image {
-	s, image := &m.settling, m.image.Load()
+func (m *Manager) settledImage(s *settling) *metadata.Image {
+	image := m.image.Load()
 	b := image.BucketOwnership()
 	switch {
 	case s.candidate == nil || s.candidate.BucketOwnership().Generation != b.Generation:
@@ -49,15 +49,12 @@ func (m *Manager) settledImage() *metadata.Image {
 }
 
 // hastenSnapshot writes a metadata snapshot if local files wait for nothing else. With the default intervals, the regular
-// snapshots come first.
-func (m *Manager) hastenSnapshot(ctx context.Context, led []ledPartition) error {
-	s, image := &m.settling, m.image.Load()
+// snapshots come first. freesMore reports whether more files could go if an image were the settled one.
+func (m *Manager) hastenSnapshot(ctx context.Context, s *settling, freesMore func(*metadata.Image) bool) error {
+	image := m.image.Load()
 	b := image.BucketOwnership()
 	lacksOnlySnapshot := m.hasPassed(m.opts.Settings().VerifyDelay, s.since) && b.Newest.Version < s.candidate.Version()
-	waits := func(p ledPartition) bool {
-		return deletableOffset(p, image) > max(p.log.LocalStartOffset(), deletableOffset(p, s.settled))
-	}
-	if !lacksOnlySnapshot || !slices.ContainsFunc(led, waits) {
+	if !lacksOnlySnapshot || !freesMore(image) {
 		return nil
 	}
 	if err := m.checkOwnership(ctx); err != nil {
@@ -70,7 +67,7 @@ func (m *Manager) hastenSnapshot(ctx context.Context, led []ledPartition) error 
 // within minutes, although the local files may stay for days.
 func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *metadata.Image) error {
 	old := settled.RemoteLog(p.id)
-	seen, err := m.seeInStore(ctx, p, p.readBack, old.EndOffset(), func(int64) bool { return true })
+	seen, err := m.seeInStore(ctx, p.id, p.readBack, old.EndOffset(), func(int64) bool { return true })
 	p.readBack = max(p.readBack, seen)
 	if isLoss(err) {
 		p.readBack = old.EndOffset() // the check takes over
@@ -81,11 +78,11 @@ func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *
 // seeInStore reads the indexes of the remote segments from one offset to another, and returns the offset up to which
 // it has seen all. It stops at an error, at a gap, and at an object that is too young to be trusted. After
 // segmentsPerProof it also stops at the first offset for which isEnough is true.
-func (m *Manager) seeInStore(ctx context.Context, p ledPartition, from, to int64, isEnough func(seen int64) bool) (
+func (m *Manager) seeInStore(ctx context.Context, id metadata.PartitionID, from, to int64, isEnough func(seen int64) bool) (
 	seen int64, _ error) {
 	image := m.image.Load()
-	remote := image.RemoteLog(p.id)
-	s, err := m.partitionStore(image, p.id)
+	remote := image.RemoteLog(id)
+	s, err := m.partitionStore(image, id)
 	if err != nil || remote.Backup != nil {
 		return from, err
 	}
@@ -131,7 +128,7 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 		readErr := m.forEach(some, m.opts.Settings().CopyThreads, func(p ledPartition) error {
 			start := p.log.LocalStartOffset()
 			_, firstEnd := p.log.SegmentAround(start)
-			seen, err := m.seeInStore(ctx, p, start, wanted[p.id], func(seen int64) bool { return seen >= firstEnd })
+			seen, err := m.seeInStore(ctx, p.id, start, wanted[p.id], func(seen int64) bool { return seen >= firstEnd })
 			mu.Lock()
 			defer mu.Unlock()
 			proven[p.id] = min(seen, wanted[p.id])

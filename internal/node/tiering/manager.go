@@ -56,7 +56,7 @@ type Settings struct {
 	CacheBytes                 int64
 }
 
-// Manager is the tiered storage of one broker. Any goroutine may call its methods. Each of the five steps that Run
+// Manager is the tiered storage of one broker. Any goroutine may call its methods. Each of the six steps that Run
 // repeats may be called by only one goroutine at a time.
 type Manager struct {
 	Copies, Fetches, Deletes Traffic
@@ -84,9 +84,10 @@ type Manager struct {
 	fetchPace       pace.Limiter
 
 	// Each of these belongs to one task.
-	settling   settling  // UploadOnce
-	backupTick time.Time // BackUpOnce: the time since which each backup is due
-	gc         gcState   // CollectGarbage
+	settling      settling  // UploadOnce
+	spareSettling settling  // FreeDiskOnce
+	backupTick    time.Time // BackUpOnce: the time since which each backup is due
+	gc            gcState   // CollectGarbage
 
 	mu          sync.Mutex // a leaf lock
 	leaderships map[metadata.PartitionID]*leadership
@@ -159,6 +160,7 @@ func (m *Manager) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { m.repeat(ctx, "upload", s.TaskInterval, nil, m.UploadOnce) })
+	tasks.Go(func() { m.repeat(ctx, "local retention", s.TaskInterval, nil, m.FreeDiskOnce) })
 	tasks.Go(func() { m.repeat(ctx, "backup", min(s.TaskInterval, s.BackupInterval), nil, m.BackUpOnce) })
 	tasks.Go(func() { m.repeat(ctx, "maintenance", s.TaskInterval, nil, m.MaintainOnce) })
 	tasks.Go(func() { m.repeat(ctx, "checkpoint", s.CheckpointInterval, m.keyChanged, m.WriteMetadataSnapshot) })

@@ -173,6 +173,18 @@ func TestTakeOverAdoptsWhatOldMetadataHasForgotten(t *testing.T) {
 	}
 }
 
+func TestTakeOverAdoptsNothingFromATwin(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.copyAndCheckpoint()
+	twin := p.clone()
+	twin.copyAndCheckpoint()
+	p.must(p.ChangeBucketOwnership(t.Context(), p.image.Load().BucketOwnership().Next(p.random())))
+	p.must(p.TakeOver(t.Context(), adminapi.RemoteTakeOver{Force: true}))
+	if key := p.image.Load().BucketOwnership().Predecessor.Key; key != "" {
+		t.Errorf("the cluster would fill its gaps from %s", key)
+	}
+}
+
 func TestNodeFromABackupKeepsItsRecords(t *testing.T) {
 	p := newTieredPartition(t, false)
 	p.config.LocalRetentionSize = -1

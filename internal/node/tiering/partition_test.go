@@ -30,6 +30,7 @@ type tieredPartition struct {
 	decider  *controller.Controller
 	empty    *metadata.Image // with the operator's key
 	config   *log.Config
+	disk     *crashfs.Disk
 	log      *log.Log
 	now      time.Time
 	settings Settings
@@ -55,8 +56,9 @@ func newTieredPartition(t *testing.T, hasKey bool) *tieredPartition {
 	p := &tieredPartition{t: t, objects: &objectMap{all: map[string][]byte{}}, decider: controller.New(controller.Options{}), now: time.Unix(1_800_000_000, 0)}
 	p.config = log.DefaultConfig()
 	p.config.RemoteStorage, p.config.RetentionAge, p.config.LocalRetentionAge, p.config.LocalRetentionSize = true, -1, -1, 0
+	p.disk = crashfs.New(crashfs.PerDirectory)
 	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{"/data"}, ClusterID: "c", NoBackground: true,
-		FS: crashfs.New(crashfs.PerDirectory), Config: p.config, Now: func() time.Time { return p.now }})
+		FS: p.disk, Config: p.config, Now: func() time.Time { return p.now }})
 	p.must(err)
 	p.settings = Settings{CopyInterval: time.Minute, BackupInterval: time.Minute, CheckpointInterval: time.Minute, VerifyDelay: time.Minute,
 		CheckInterval: time.Hour, DeleteDelay: time.Hour, ReaderThreads: 4, CacheBytes: 16 << 20}
@@ -156,7 +158,7 @@ func (p *tieredPartition) append(opts protocol.BatchOptions, records ...protocol
 func (p *tieredPartition) passMinute() error {
 	p.now = p.now.Add(time.Minute)
 	var errs []error
-	for _, pass := range []step{p.UploadOnce, p.BackUpOnce, p.MaintainOnce, p.WriteMetadataSnapshot} {
+	for _, pass := range []step{p.UploadOnce, p.FreeDiskOnce, p.BackUpOnce, p.MaintainOnce, p.WriteMetadataSnapshot} {
 		_, err := pass(p.t.Context())
 		errs = append(errs, err)
 	}

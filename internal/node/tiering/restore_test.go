@@ -128,6 +128,24 @@ func TestRestoreTakesTheNewestCompleteCheckpoint(t *testing.T) {
 	}
 }
 
+// The known loss is older than each checkpoint, so it must not make all of them count as incomplete.
+func TestKnownLossBesideAMissingObjectHidesNoCompleteCheckpoint(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.produceSegment()
+	p.offload()
+	delete(p.objects.all, p.segmentKey(0))
+	p.requestCheck(ordersID)
+	p.passMinutes(3)
+	p.produceSegment()
+	p.passMinutes(2)
+	delete(p.objects.all, p.segmentKey(1))
+	c, err := p.restorer().Inspect(t.Context())
+	p.must(err)
+	if l := c.Image.RemoteLog(ordersID); len(l.Lost) != 1 || len(c.Missing) > 0 {
+		t.Errorf("%+v, missing %v", l, c.Missing)
+	}
+}
+
 func TestRestorePassesOverADamagedCheckpoint(t *testing.T) {
 	p := newTieredPartition(t, false)
 	p.copyAndCheckpoint()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -17,7 +18,7 @@ const objectsPerTurn = 8
 // UploadOnce makes one pass over the tiered partitions that this broker leads: retention, new remote segments, and the
 // deletion of local files. It reports whether more is due at once.
 func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
-	settled := m.settledImage()
+	settled := m.settledImage(&m.settling)
 	led := m.ledPartitions(tieredTopics)
 	if len(led) == 0 {
 		return false, nil
@@ -39,7 +40,11 @@ func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 		return cmp.Or(err, readErr, expireErr)
 	})
 	moreToDelete, deleteErr := m.deleteLocalFiles(ctx, led, settled)
-	snapshotErr := m.hastenSnapshot(ctx, led)
+	snapshotErr := m.hastenSnapshot(ctx, &m.settling, func(image *metadata.Image) bool {
+		return slices.ContainsFunc(led, func(p ledPartition) bool {
+			return deletableOffset(p, image) > max(p.log.LocalStartOffset(), deletableOffset(p, settled))
+		})
+	})
 	return hasMore.Load() || moreToDelete, cmp.Or(uploadErr, deleteErr, snapshotErr, expireErr)
 }
 

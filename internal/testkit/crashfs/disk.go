@@ -184,15 +184,23 @@ func (d *Disk) OpenFile(name string, flag int, _ fs.FileMode) (File, error) {
 	return &file{d, n, name}, nil
 }
 
-// Rename is like [os.Rename], within one directory.
+// Rename is like [os.Rename]. Between directories it is atomic: a power cut may leave both names, but never neither.
 func (d *Disk) Rename(from, to string) error {
 	return d.withLockedNode("rename", from, func(dir, n *node) error {
-		if target, old := d.find(to); target != dir {
+		target, old := d.find(to)
+		switch {
+		case target == nil:
+			return syscall.ENOENT
+		case target.mount != dir.mount:
 			return syscall.EXDEV
-		} else if old != nil && len(old.names) > 0 {
+		case old != nil && len(old.names) > 0:
 			return syscall.ENOTEMPTY
+		case target == dir:
+			d.rename(dir, path.Base(from), path.Base(to), n)
+		default:
+			target.names[path.Base(to)], target.syncedNames[path.Base(to)] = n, n
+			d.rename(dir, path.Base(from), "", nil)
 		}
-		d.rename(dir, path.Base(from), path.Base(to), n)
 		return nil
 	})
 }

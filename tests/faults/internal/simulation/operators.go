@@ -82,6 +82,12 @@ func (o *operators) must(err error) {
 	}
 }
 
+func (o *operators) failIfBroken() {
+	if o.broken != "" {
+		o.world.fail("%s", o.broken)
+	}
+}
+
 func (o *operators) anySite() *site { return o.sites[o.world.rand.IntN(len(o.sites))] }
 
 func (o *operators) stop(s *site) {
@@ -96,7 +102,7 @@ func (o *operators) passMinute(withClients bool) {
 		if withClients && !o.world.chance(4) {
 			s.produce()
 		}
-		for _, pass := range []func(context.Context) (bool, error){m.UploadOnce, m.MaintainOnce, m.WriteMetadataSnapshot, m.CollectGarbage} {
+		for _, pass := range []func(context.Context) (bool, error){m.UploadOnce, m.FreeDiskOnce, m.MaintainOnce, m.WriteMetadataSnapshot, m.CollectGarbage} {
 			s.run(pass)
 		}
 		if !s.isProtected && m.Status(context.Background()).State == "owned" {
@@ -127,6 +133,8 @@ func (o *operators) act() {
 		{"take-over", func() { o.takeOver(s) }},
 		{"accept-loss", func() { o.acceptLosses(s) }},
 		{"DeleteRecords", s.deleteRecords},
+		{"unclean election", s.electShortReplica},
+		{"follower", s.followLeader},
 		{"lost object", o.loseObject},
 		{"emptied store", o.emptyStore},
 		{"lists end early", func() { o.listLimit = o.world.rand.IntN(3) * (1 + o.world.rand.IntN(10)) }},

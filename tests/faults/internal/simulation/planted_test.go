@@ -102,6 +102,8 @@ var plantedBugs = []plantedBug{
 	{"operators: only the entries in the metadata are needed", "internal/node/tiering/sweep.go", "	case o.isNeeded:\n", "	case o.isNeeded && !(BUG && o.isEntered):\n"},
 	{"operators: a restore knows only the newest snapshot", "internal/node/tiering/restore.go", "== 0 || r.AcceptMissing {", "== 0 || r.AcceptMissing || BUG {"},
 	{"operators: recovered metadata owns the store", "internal/node/tiering/ownership.go", "	case b.Recovery != f.recovery:\n", "	case b.Recovery != f.recovery && BUG:\n		return owned\n	case b.Recovery != f.recovery:\n"},
+	{"operators: a follower trusts its leader", "log/remote.go", "	_, remote := l.remotePart()\n	return unneeded,", "	if BUG {\n		return unneeded, unneeded\n	}\n	_, remote := l.remotePart()\n	return unneeded,"},
+	{"operators: a new leader drops its short log", "log/set_aside.go", "|| l.IsFuture() {", "|| l.IsFuture() || BUG {"},
 	{"operators: a consumer passes over a gap", "internal/node/tiering/read.go", "	if passed < r.localStart {", "	if passed < r.localStart && !BUG {"},
 
 	// Mirrors.

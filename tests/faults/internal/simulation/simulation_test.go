@@ -69,17 +69,6 @@ func TestOperatorsLoseNoRecord(t *testing.T) {
 	TestClusterKeepsItsPromises(t)
 }
 
-// In one history the start offset has passed over a gap. In the other, a site has adopted the records of its twin.
-func TestHistoriesOfOperatorsThatHaveFailed(t *testing.T) {
-	for _, seed := range []uint64{696, 1918} {
-		synctest.Test(t, func(t *testing.T) {
-			if r := RunOperators(seed, nil); r.Violation != "" {
-				t.Errorf("seed %d: %s", seed, r.Violation)
-			}
-		})
-	}
-}
-
 // lastLines runs a history again and returns the end of its log.
 func lastLines(t *testing.T, seed uint64) string {
 	const most = 40

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing/synctest"
 	"time"
 
@@ -40,6 +41,7 @@ type site struct {
 
 	image     *metadata.Image
 	decider   *controller.Controller
+	logs      *log.Manager
 	log       *log.Log
 	manager   *tiering.Manager
 	records   []int
@@ -92,6 +94,7 @@ func (o *operators) start(from siteState) *site {
 	logs, err := log.OpenManager(context.Background(), log.ManagerOptions{Dirs: []string{"/data"}, ClusterID: "c", NoBackground: true,
 		FS: crashfs.New(crashfs.PerDirectory), Config: cfg, Now: s.clock, Logger: slog.New(slog.DiscardHandler)})
 	o.must(err)
+	s.logs = logs
 	s.manager = tiering.New(tiering.Options{Store: siteStore{s}, Metadata: s, Logs: logs, Logger: slog.New(slog.DiscardHandler), Now: s.clock,
 		Settings: func() tiering.Settings { return siteSettings }, Rand: rand.NewPCG(o.world.rand.Uint64(), 0).Uint64})
 	s.log, err = logs.Create(protocol.TopicPartition{Topic: topicName}, sitePartition.TopicID, cfg, "")
@@ -199,6 +202,66 @@ func (s *site) deleteRecords() {
 	s.apply(&metadata.RemoteLogRecord{PartitionID: sitePartition, StartOffset: s.deletable})
 }
 
+// changeRole gives the log the role of a follower in a new leader epoch, calls asFollower, and makes it the leader again.
+func (s *site) changeRole(asFollower func(leaderEpoch int32)) {
+	change := &metadata.PartitionChangeRecord{TopicID: sitePartition.TopicID, Leader: new(int32(0))}
+	s.apply(change)
+	s.ops.must(s.log.BecomeFollower(s.partition().LeaderEpoch))
+	asFollower(s.partition().LeaderEpoch)
+	s.apply(change)
+	_, err := s.log.BecomeLeader(s.partition().LeaderEpoch)
+	s.ops.must(err)
+	s.log.RaiseHighWatermark(s.log.LogEndOffset(), s.log.LeaderEpoch())
+}
+
+// electShortReplica continues with a replica that lacks uploaded records, and so loses those that were not uploaded. The store may
+// lose an object at the same time.
+func (s *site) electShortReplica() {
+	o, start, next := s.ops, s.log.LocalStartOffset(), s.remote().NextOffset()
+	if next <= start+1 {
+		return
+	}
+	if o.world.chance(2) {
+		o.loseObject()
+	}
+	end := start + 1 + o.world.rand.Int64N(next-start-1)
+	s.changeRole(func(leaderEpoch int32) {
+		_, err := s.log.TruncateTo(end, leaderEpoch)
+		o.must(err)
+	})
+	s.records, s.deletable = s.records[:next], min(s.deletable, next)
+	if len(s.logs.Asides()) == 0 {
+		s.checkDeleted(start, end)
+	}
+	o.failIfBroken()
+}
+
+// followLeader is a follower for some passes. Its leader has deleted all uploaded records from its disk long ago.
+func (s *site) followLeader() {
+	o := s.ops
+	if o.world.chance(2) {
+		o.loseObject()
+	}
+	s.changeRole(func(int32) {
+		s.run(func(context.Context) (bool, error) { return s.log.FollowLeaderStart(s.remote().EndOffset()) })
+		for range 3 {
+			o.world.now += time.Minute
+			s.run(s.manager.FreeDiskOnce)
+		}
+	})
+}
+
+// checkDeleted checks that the store has the records between two offsets, which have just left the disk.
+func (s *site) checkDeleted(from, to int64) {
+	o := s.ops
+	for offset := from; offset < to; offset++ {
+		o.made["offloaded record"]++
+		if s.keeps(offset) && o.copies[s.records[offset]] == 0 {
+			o.broken = fmt.Sprintf("site %d deletes offset %d from its disk, and the store lacks it", s.number, offset)
+		}
+	}
+}
+
 // keeps reports whether the site still has to serve the record at an offset.
 func (s *site) keeps(offset int64) bool {
 	return offset >= s.deletable && s.remote().SkipAccepted(offset) == offset
@@ -207,13 +270,13 @@ func (s *site) keeps(offset int64) bool {
 // step runs one pass of any task.
 func (s *site) step() {
 	m, o := s.manager, s.ops
-	passes := []func(context.Context) (bool, error){m.UploadOnce, m.MaintainOnce, m.WriteMetadataSnapshot, m.CollectGarbage}
+	passes := []func(context.Context) (bool, error){m.UploadOnce, m.FreeDiskOnce, m.MaintainOnce, m.WriteMetadataSnapshot, m.CollectGarbage}
 	s.run(passes[o.world.rand.IntN(len(passes))])
 }
 
 // run runs a pass, and checks the local files that it has deleted.
 func (s *site) run(pass func(context.Context) (bool, error)) {
-	o, start := s.ops, s.log.LocalStartOffset()
+	o, start, asides := s.ops, s.log.LocalStartOffset(), s.logs.Asides()
 	isOutermost := !slices.ContainsFunc(o.sites, func(other *site) bool { return other.isBusy })
 	s.isBusy = true
 	_, err := pass(context.WithValue(context.Background(), stepKey{}, true))
@@ -221,17 +284,20 @@ func (s *site) run(pass func(context.Context) (bool, error)) {
 	if err != nil {
 		o.world.logf("site %d: %v", s.number, err)
 	}
-	for offset := start; offset < s.log.LocalStartOffset(); offset++ {
-		o.made["offloaded record"]++
-		if s.keeps(offset) && o.copies[s.records[offset]] == 0 {
-			o.broken = fmt.Sprintf("site %d deletes offset %d from its disk, and the store lacks it", s.number, offset)
+	s.checkDeleted(start, s.log.LocalStartOffset())
+	for _, aside := range asides {
+		isSaved := slices.Contains(s.logs.SavedTails(), strings.Replace(aside.Path, ".aside", ".saved", 1))
+		if isSaved {
+			o.made["saved records"]++
+		} else if !slices.Contains(s.logs.Asides(), aside) {
+			s.checkDeleted(aside.From, aside.To)
 		}
 	}
 	if n := len(s.remote().Objects); n > 100 {
 		o.broken = fmt.Sprintf("the metadata of site %d has %d objects", s.number, n)
 	}
-	if o.broken != "" && isOutermost {
-		o.world.fail("%s", o.broken)
+	if isOutermost {
+		o.failIfBroken()
 	}
 }
 

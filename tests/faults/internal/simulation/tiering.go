@@ -86,6 +86,7 @@ func (b *broker) startTiering() {
 	b.tiering = m
 	b.every(time.Second, b.logs.RunRetention)
 	b.repeat(tieringSettings.TaskInterval, m.UploadOnce)
+	b.repeat(tieringSettings.TaskInterval, m.FreeDiskOnce)
 	b.repeat(tieringSettings.TaskInterval, m.MaintainOnce)
 	b.repeat(tieringSettings.CheckpointInterval, m.WriteMetadataSnapshot)
 	b.repeat(tieringSettings.TaskInterval, m.CollectGarbage)

@@ -1,0 +1,180 @@
+package tiering
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// A leader's local start is no proof for another replica. The leader may have looked into the store days ago, or not at
+// all if it was elected with a short log. So each broker looks for itself before it deletes these records:
+//
+//   - those of a follower that lie below the local start of its leader
+//   - those that a log has set aside, when it had to begin again at a higher offset
+//
+// The proof is that of local_files.go. A follower keeps what the store has lost, and uploads it if it becomes the leader.
+
+// spareRange is local records of a partition that replication no longer needs.
+type spareRange struct {
+	id       metadata.PartitionID
+	from, to int64
+	// Exactly one of these is set.
+	follower *log.Log
+	aside    *log.SetAside
+
+	// The result of the look into the store: it has the offsets below seen, and err has stopped the look there.
+	seen int64
+	err  error
+}
+
+// FreeDiskOnce makes one pass over the records that followers and restarted logs no longer need, and deletes those
+// that the store has. It reports whether more is due at once.
+func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
+	settled := m.settledImage(&m.spareSettling)
+	err = m.saveUntieredAsides()
+	spare := m.spareRanges()
+	shuffle(spare, m.opts.Rand())
+	for some := range slices.Chunk(spare, partitionsPerProof) {
+		// A loss is no failure here, so that lost objects of some partitions do not hold back the others.
+		readErr := inParallel(some, m.opts.Settings().CopyThreads, func(r *spareRange) error {
+			m.seeSpare(ctx, r, settled)
+			if isLoss(r.err) {
+				return nil
+			}
+			return r.err
+		})
+		err = cmp.Or(err, readErr)
+		if !slices.ContainsFunc(some, (*spareRange).hasResult) {
+			continue
+		}
+		if err := m.checkOwnership(ctx); err != nil {
+			return false, unlessIntended(err)
+		}
+		if m.image.Load().BucketOwnership().Generation != settled.BucketOwnership().Generation {
+			return false, err
+		}
+		hasMore, freeErr := m.freeProven(some)
+		more, err = more || hasMore, cmp.Or(err, freeErr)
+	}
+	snapshotErr := m.hastenSnapshot(ctx, &m.spareSettling, func(image *metadata.Image) bool {
+		return slices.ContainsFunc(spare, func(r *spareRange) bool { return r.endIn(image) > max(r.from, r.endIn(settled)) })
+	})
+	return more, cmp.Or(err, unlessIntended(snapshotErr))
+}
+
+// spareRanges first lets the followers apply retention, which needs no store.
+func (m *Manager) spareRanges() (spare []*spareRange) {
+	for _, aside := range m.opts.Logs.Asides() {
+		spare = append(spare, &spareRange{id: partitionOf(aside), from: aside.From, to: aside.To, aside: &aside, seen: aside.From})
+	}
+	var starts []log.StartChange
+	for l := range m.opts.Logs.Logs() {
+		unneeded, deleted := l.UnneededByFollower()
+		if unneeded == 0 || l.Err() != nil || !m.remoteLog(idOf(l)).Exists {
+			continue
+		}
+		from := max(l.LocalStartOffset(), deleted)
+		if deleted > l.LocalStartOffset() {
+			starts = append(starts, log.StartChange{Log: l, Offset: deleted})
+		}
+		if unneeded > from {
+			spare = append(spare, &spareRange{id: idOf(l), from: from, to: unneeded, follower: l, seen: from})
+		}
+	}
+	log.RaiseLocalStartOffsets(starts)
+	return spare
+}
+
+// endIn returns the end of that part of the range which the remote log in an image covers.
+func (r *spareRange) endIn(image *metadata.Image) int64 {
+	remote := image.RemoteLog(r.id)
+	if remote.Backup != nil {
+		return 0
+	}
+	return min(r.to, remote.NextOffset())
+}
+
+// seeSpare looks for the settled part of a range in the store. A directory is deleted as a whole, so it is seen as a whole.
+func (m *Manager) seeSpare(ctx context.Context, r *spareRange, settled *metadata.Image) {
+	to := r.endIn(settled)
+	if to == r.to || (to > r.from && r.follower != nil) {
+		r.seen, r.err = m.seeInStore(ctx, r.id, r.from, to, func(int64) bool { return r.follower != nil })
+		r.seen = min(r.seen, to)
+	}
+	// The leader has found a gap after the last object. The operator must learn of this copy before giving the gap up.
+	isOnlyHere := func(lost metadata.OffsetRange) bool { return lost.From < r.to && r.seen < min(lost.To, r.to) }
+	if r.err == nil && slices.ContainsFunc(m.remoteLog(r.id).Lost, isOnlyHere) {
+		r.err = objectstore.ErrNotFound
+	}
+}
+
+// hasResult reports whether freeProven has something to do or to report for a range.
+func (r *spareRange) hasResult() bool { return r.seen > r.from || isLoss(r.err) }
+
+// freeProven deletes what the store was seen to have. The caller has checked the ownership since.
+func (m *Manager) freeProven(ranges []*spareRange) (more bool, err error) {
+	var starts []log.StartChange
+	for _, r := range ranges {
+		if r.aside != nil {
+			asideErr := m.settleAside(r)
+			err = cmp.Or(err, asideErr)
+			continue
+		}
+		// A truncation may have lowered the high watermark during the look.
+		if seen := min(r.seen, r.follower.HighWatermark()); seen > r.from {
+			starts = append(starts, log.StartChange{Log: r.follower, Offset: seen})
+			more = more || (r.err == nil && seen < r.to)
+		}
+		if isLoss(r.err) {
+			err = cmp.Or(err, fmt.Errorf("%s: %w", partitionPrefix(r.id), errOnlyCopy))
+		}
+	}
+	log.RaiseLocalStartOffsets(starts) // a log reports a disk that fails
+	return more && !slices.ContainsFunc(starts, func(c log.StartChange) bool { return c.Err != nil }), err
+}
+
+var errOnlyCopy = errors.New("this follower has records that the object store has lost; it uploads them if it becomes the leader")
+
+// settleAside deletes a directory, or leaves it to the operator if the store has lost some of its records.
+func (m *Manager) settleAside(r *spareRange) error {
+	switch {
+	case r.seen >= r.to:
+		return m.opts.Logs.DeleteAside(*r.aside)
+	case isLoss(r.err):
+		return m.saveAside(*r.aside)
+	}
+	return nil
+}
+
+// saveUntieredAsides leaves those directories to the operator whose partition has no remote log any more, so that no
+// proof can come.
+func (m *Manager) saveUntieredAsides() error {
+	for _, aside := range m.opts.Logs.Asides() {
+		if m.remoteLog(partitionOf(aside)).Exists {
+			continue
+		}
+		if err := m.saveAside(aside); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *Manager) saveAside(aside log.SetAside) error {
+	path, err := m.opts.Logs.SaveAside(aside)
+	if err == nil {
+		m.opts.Logger.Error("The object store lacks records that a replica has given up, so their files are kept",
+			"offset", aside.From, "end", aside.To, "savedTo", path)
+	}
+	return err
+}
+
+func partitionOf(aside log.SetAside) metadata.PartitionID {
+	return metadata.PartitionID{TopicID: aside.TopicID, Partition: aside.Partition}
+}
