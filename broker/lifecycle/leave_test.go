@@ -92,3 +92,46 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 		})
 	}
 }
+
+// slowStore delays the first heartbeat until it is released, and notes WantShutDown in the order in which heartbeats arrive.
+type slowStore struct {
+	fixedStore
+	isUnderWay, release chan struct{}
+	arrived             chan bool
+}
+
+func (s *slowStore) Heartbeat(_ context.Context, h metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
+	if !h.WantShutDown {
+		close(s.isUnderWay)
+		<-s.release
+	}
+	s.arrived <- h.WantShutDown
+	return metadata.BrokerHeartbeatResult{ShouldShutDown: h.WantShutDown}, nil
+}
+
+// Apache Kafka's controller unfences a stopped broker for a late heartbeat, and then gives it new partitions.
+func TestNoEarlierHeartbeatFollowsTheRequestToShutDown(t *testing.T) {
+	c, err := config.Load(config.Options{Overrides: []string{"log.dirs=" + t.TempDir(), "barnabas.shutdown.wait.ms=0"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: c.Broker().LogDirs, NodeID: 1, NoBackground: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer logs.Close(context.Background())
+	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, NoBackground: true})
+	defer replicas.Close()
+	all := []int32{1, 2, 3}
+	store := &slowStore{fixedStore{image: imageOfThree(t, all, all, 0)}, make(chan struct{}), make(chan struct{}), make(chan bool, 2)}
+	n := &Node{opts: Options{Logs: logs, Clustered: true, Ready: func() bool { return true }}, Context: &request.Context{NodeID: 1,
+		Metadata: store, Config: func() *config.Config { return c }, Replicas: replicas, Logger: slog.New(slog.DiscardHandler)}}
+
+	go n.heartbeat(t.Context(), func(*metadata.BrokerHeartbeat) {})
+	<-store.isUnderWay
+	time.AfterFunc(100*time.Millisecond, func() { close(store.release) })
+	n.Resign(t.Context())
+	if first, last := <-store.arrived, <-store.arrived; first || !last {
+		t.Errorf("the heartbeats arrive with WantShutDown %v, then %v", first, last)
+	}
+}

@@ -187,7 +187,9 @@ func (n *Node) Epoch() int64 {
 // heartbeat sends one heartbeat to the controller, with the failed data directories and replicas of this broker. The
 // callback can set further fields before it is sent.
 func (n *Node) heartbeat(ctx context.Context, change func(*metadata.BrokerHeartbeat)) (metadata.BrokerHeartbeatResult, error) {
-	h := metadata.BrokerHeartbeat{ID: n.NodeID, Epoch: n.Epoch(), ImageVersion: n.Image().Version(), WantShutDown: n.wantsShutdown.Load()}
+	n.heartbeats.RLock()
+	defer n.heartbeats.RUnlock()
+	h := metadata.BrokerHeartbeat{ID: n.NodeID, Epoch: n.Epoch(), ImageVersion: n.Image().Version(), WantShutDown: n.wantsShutdown}
 	offline := map[string]protocol.UUID{}
 	for _, d := range n.opts.Logs.Dirs() {
 		if d.Err != nil {
@@ -282,7 +284,9 @@ func (n *Node) Resign(ctx context.Context) {
 	}
 	// heartbeatLoop continues to send heartbeats until the process ends. Set the flag so that they also request the shutdown,
 	// and the controller does not give this broker leaderships again.
-	n.wantsShutdown.Store(true)
+	n.heartbeats.Lock()
+	n.wantsShutdown = true
+	n.heartbeats.Unlock()
 	answered := time.Now()
 	for ctx.Err() == nil && !n.isLastAlive() && time.Since(answered) < controllerRequestTimeout {
 		attempt, cancel := context.WithTimeout(ctx, controllerRequestTimeout)

@@ -27,11 +27,14 @@ type Options struct {
 // Node is this broker as a member of the cluster.
 type Node struct {
 	*request.Context
-	opts          Options
-	moves         *dirMoves
-	incarnation   protocol.UUID
-	epoch         atomic.Int64 // epoch of the registration
-	wantsShutdown atomic.Bool  // the broker is stopping, and is handing over or has handed over its leaderships
+	opts        Options
+	moves       *dirMoves
+	incarnation protocol.UUID
+	epoch       atomic.Int64 // epoch of the registration
+	// heartbeats is held for reading during each heartbeat, and guards wantsShutdown. So no earlier heartbeat arrives after the
+	// request to shut down. Apache Kafka's controller would unfence the stopped broker for it.
+	heartbeats    sync.RWMutex
+	wantsShutdown bool // the broker is stopping, and is handing over or has handed over its leaderships
 	// dirsAssigned is the last metadata image in which AssignDirs found every replica's directory recorded correctly. It is
 	// nil if AssignDirs has to check the replicas again, for example after one was moved.
 	dirsAssigned atomic.Pointer[metadata.Image]
