@@ -256,6 +256,7 @@ var faults = []fault{
 	// The object store, beside the faults that it has all the time.
 	{name: "storeFails", what: "the object store refuses everything, and a broker comes back with empty disks", needs: tiered | others, least: 5 * time.Second, most: 15 * time.Second, start: loseStore(faultystore.Fail)},
 	{name: "storeHangs", what: "the same with a store that does not answer, at times beyond the brokers' deadline", needs: tiered | others, least: 15 * time.Second, most: 45 * time.Second, start: loseStore(faultystore.Hang)},
+	{name: "uncleanElection", what: "a replica that lacks uploaded records is elected by force", needs: tiered | others, start: electUncleanly},
 
 	// ZooKeeper.
 	{name: "pause", what: "SIGSTOP for as long as a broker leaves the ISR and keeps its session with ZooKeeper", needs: zookeeper, least: cluster.SessionTimeout / 2, most: cluster.SessionTimeout / 2, start: freeze},
