@@ -1,6 +1,9 @@
 package metadata
 
-import "fmt"
+import (
+	"fmt"
+	"math"
+)
 
 // ObjectID tells one upload from all others.
 type ObjectID struct {
@@ -58,8 +61,12 @@ func (o *RemoteObject) Cut(from, to int64) *RemoteObject {
 	return &part
 }
 
-// maxIndexSize bounds what a reader allocates for the index of an object.
-const maxIndexSize = 256 << 20
+// These bound what a reader allocates. Without a key, any writer of the store can choose the sizes in a manifest.
+const (
+	maxSegmentSize  = 3 << 30  // more than a full segment and the largest batch
+	maxIndexSize    = 32 << 20 // a million aborted transactions
+	maxManifestSize = 64 << 10 // 256 objects take at most 40 KiB
+)
 
 // CheckRemoteObjects returns [ErrRecordDoesNotFit] unless the objects are well-formed, in order, and do not overlap.
 func CheckRemoteObjects(objects []*RemoteObject) error {
@@ -74,9 +81,12 @@ func CheckRemoteObjects(objects []*RemoteObject) error {
 }
 
 func (o *RemoteObject) isWellFormed() bool {
-	hasOffsets := 0 <= o.CutBefore && o.CutBefore <= o.BaseOffset && o.BaseOffset < o.EndOffset && o.CutAfter >= 0
+	hasOffsets := 0 <= o.CutBefore && o.CutBefore <= o.BaseOffset && o.BaseOffset < o.EndOffset
+	hasEnd := 0 <= o.CutAfter && o.CutAfter <= math.MaxInt64-o.EndOffset
 	hasIndex := 0 <= o.IndexPos && o.IndexPos < o.ObjectSize && o.ObjectSize-o.IndexPos <= maxIndexSize
-	return hasOffsets && hasIndex && o.Height >= 0
+	isSegment := o.Height == 0 && o.ObjectSize <= maxSegmentSize
+	isManifest := o.Height > 0 && o.IndexPos == 0 && o.ObjectSize <= maxManifestSize
+	return hasOffsets && hasEnd && hasIndex && (isSegment || isManifest)
 }
 
 // codeRemoteObjects encodes or decodes a list. Most fields are written as the difference to one that is near them, so

@@ -7,7 +7,6 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/log"
-	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 const (
@@ -53,7 +52,7 @@ type cache struct {
 
 // frameID names a frame by its position. For a window, pos is the offset, and the other fields are set too.
 type frameID struct {
-	object            metadata.ObjectID
+	object            objectRef
 	pos               int64
 	minTimestamp, end int64
 }

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/barnabas-broker/barnabas/metadata"
 )
 
 // frameReader asks a cache for frames of 1 MB, and counts their downloads.
@@ -23,7 +21,7 @@ func newFrameReader(frames int64) *frameReader {
 }
 
 func (r *frameReader) ask(object, pos int64, wake func(), patience time.Duration) (*entry, error) {
-	id := frameID{object: metadata.ObjectID{Random: object}, pos: pos}
+	id := frameID{object: objectRef{name: objectName{base: object}}, pos: pos}
 	return r.get(download{id: id, size: blockSize, wake: wake, patience: patience, run: func([]byte) (frame, error) {
 		r.downloads.Add(1)
 		time.Sleep(20 * time.Millisecond)

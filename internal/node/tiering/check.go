@@ -147,7 +147,7 @@ func (s partitionStore) checkListed(ctx context.Context, o *metadata.RemoteObjec
 	case entry.size != o.ObjectSize:
 		return errDamaged
 	}
-	if place, wasDamaged := s.damaged.get(o.ID); wasDamaged {
+	if place, wasDamaged := s.damaged.get(s.refOf(o)); wasDamaged {
 		_, err := s.readFrame(ctx, o, place.pos, make([]byte, place.size))
 		return err
 	}
@@ -161,24 +161,24 @@ const maxDamagedFrames = 10_000
 // the check reads these frames again. Any goroutine may use it. Nil is empty, and stays so.
 type damagedFrames struct {
 	mu     sync.Mutex
-	places map[metadata.ObjectID]framePlace
+	places map[objectRef]framePlace
 }
 
 type framePlace struct{ pos, size int64 }
 
-func (d *damagedFrames) add(id metadata.ObjectID, place framePlace) {
+func (d *damagedFrames) add(id objectRef, place framePlace) {
 	if d == nil {
 		return
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.places == nil || len(d.places) >= maxDamagedFrames {
-		d.places = map[metadata.ObjectID]framePlace{}
+		d.places = map[objectRef]framePlace{}
 	}
 	d.places[id] = place
 }
 
-func (d *damagedFrames) get(id metadata.ObjectID) (framePlace, bool) {
+func (d *damagedFrames) get(id objectRef) (framePlace, bool) {
 	if d == nil {
 		return framePlace{}, false
 	}

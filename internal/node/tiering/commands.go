@@ -3,6 +3,7 @@ package tiering
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -85,6 +86,9 @@ func (m *Manager) TakeOver(ctx context.Context, in adminapi.RemoteTakeOver) erro
 	if err != nil {
 		return err
 	}
+	if err := f.store.checkGenerations(); err != nil {
+		return err
+	}
 	other := newestOfOthers(f)
 	silence := SilentCheckpoints * m.opts.Settings().CheckpointInterval
 	switch decision := decideOwnership(f); {
@@ -117,6 +121,9 @@ func (m *Manager) findPredecessor(ctx context.Context, f ownershipFacts) (metada
 	for _, n := range f.store.snapshots {
 		if n.owner != ownerOf(b) || n.revision <= b.Revision {
 			continue
+		}
+		if n.Size > max(maxRestoreSize, 2*b.Newest.Size) { // only the store's list vouches for this size
+			return metadata.SnapshotRef{}, fmt.Errorf("%s: %w", n.Key, errTooLarge)
 		}
 		s, err := m.readOwnSnapshot(ctx, n.ref())
 		if isLoss(err) {

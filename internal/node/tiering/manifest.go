@@ -44,6 +44,18 @@ func (m *Manager) partitionStore(image *metadata.Image, id metadata.PartitionID)
 	return s, err
 }
 
+// objectRef names an object in the memory that all partitions share. Its id is not enough: a forged manifest in clear
+// can give that of a sealed object to any other.
+type objectRef struct {
+	partition metadata.PartitionID
+	name      objectName
+	isSealed  bool
+}
+
+func (s partitionStore) refOf(o *metadata.RemoteObject) objectRef {
+	return objectRef{s.id, nameOf(o), o.IsSealed}
+}
+
 // readFrame fills buf with the frame at pos, and returns its content.
 func (s partitionStore) readFrame(ctx context.Context, o *metadata.RemoteObject, pos int64, buf []byte) ([]byte, error) {
 	f, err := newFramer(s.topic, s.id, o)
@@ -60,7 +72,7 @@ func (s partitionStore) readFrame(ctx context.Context, o *metadata.RemoteObject,
 func (s partitionStore) open(f framer, o *metadata.RemoteObject, frame []byte, pos int64) ([]byte, error) {
 	content, err := f.open(frame, pos)
 	if err != nil {
-		s.damaged.add(o.ID, framePlace{pos, int64(len(frame))})
+		s.damaged.add(s.refOf(o), framePlace{pos, int64(len(frame))})
 	}
 	return content, err
 }
@@ -94,6 +106,9 @@ func (s partitionStore) readSegment(ctx context.Context, o *metadata.RemoteObjec
 	var blocks [][]byte
 	for _, b := range index.blocks {
 		batches, err := s.open(f, o, body[b.Pos:b.Pos+b.Size], b.Pos)
+		if err == nil {
+			err = checkBlock(batches, o)
+		}
 		if err == nil && o.IsCut() {
 			batches, err = batchesBetween(batches, o.BaseOffset, o.EndOffset)
 		}

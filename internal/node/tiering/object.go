@@ -223,6 +223,16 @@ func parseIndex(b []byte, o *metadata.RemoteObject) (*segmentIndex, error) {
 	return x, nil
 }
 
+// checkBlock refuses batches outside the offsets of their object. Forged ones would hide those of a sealed object.
+func checkBlock(batches []byte, o *metadata.RemoteObject) error {
+	name := nameOf(o)
+	within, err := batchesBetween(batches, name.base, name.end)
+	if err == nil && len(within) != len(batches) {
+		return fmt.Errorf("a batch outside the offsets from %d to %d: %w", name.base, name.end, errDamaged)
+	}
+	return err
+}
+
 // batchesBetween returns those of some whole batches whose last offset lies from from to below to.
 func batchesBetween(batches []byte, from, to int64) ([]byte, error) {
 	first, end := 0, 0

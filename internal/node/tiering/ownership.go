@@ -22,6 +22,7 @@ const (
 	ownerPrefix   = "v1/owner/"
 	claimFormat   = ownerPrefix + "%08x-%016x-%016x"
 	disputeSuffix = "-dispute"
+	maxClaimSize  = 64 << 20 // about a million partitions
 )
 
 // owner names a cluster in its store.
@@ -82,6 +83,20 @@ func (v storeView) owners() (all []owner) {
 		all = append(all, n.owner)
 	}
 	return all
+}
+
+// maxGeneration is more than takeovers ever reach, and keeps the next generation from overflowing.
+const maxGeneration = 1 << 30
+
+// checkGenerations comes before a takeover.
+func (v storeView) checkGenerations() error {
+	for _, o := range v.owners() {
+		if o.generation > maxGeneration {
+			return fmt.Errorf("the object store has a forged claim or checkpoint of generation %d: remove the last "+
+				"object under %s, or the first under %s", o.generation, ownerPrefix, statePrefix)
+		}
+	}
+	return nil
 }
 
 // nextGeneration returns a generation above own and above all in the store.
@@ -362,6 +377,9 @@ func readInherited(ctx context.Context, store objectstore.Store, claims []claim,
 	for _, c := range claims {
 		if c.owner != own || c.isDispute {
 			continue
+		}
+		if c.Size > maxClaimSize {
+			continue // like a damaged one
 		}
 		body, err := readWhole(ctx, store, c.Object)
 		if err != nil && !isLoss(err) {

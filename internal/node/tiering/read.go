@@ -188,7 +188,7 @@ func (r *reader) readAhead(c *cursor, from int64) {
 }
 
 func (r *reader) index(o *metadata.RemoteObject) (*segmentIndex, error) {
-	id := frameID{object: o.ID, pos: o.IndexPos}
+	id := frameID{object: r.store.refOf(o), pos: o.IndexPos}
 	e, err := r.m.indexes.get(r.download(id, o.ObjectSize-o.IndexPos, func(buf []byte) (frame, error) {
 		content, err := r.readFrame(o, o.IndexPos, buf)
 		if err != nil {
@@ -205,8 +205,12 @@ func (r *reader) index(o *metadata.RemoteObject) (*segmentIndex, error) {
 }
 
 func (r *reader) block(o *metadata.RemoteObject, b blockEntry) (*entry, error) {
-	return r.m.blocks.get(r.download(frameID{object: o.ID, pos: b.Pos}, b.Size, func(buf []byte) (frame, error) {
+	id := frameID{object: r.store.refOf(o), pos: b.Pos}
+	return r.m.blocks.get(r.download(id, b.Size, func(buf []byte) (frame, error) {
 		batches, err := r.readFrame(o, b.Pos, buf)
+		if err == nil {
+			err = checkBlock(batches, o)
+		}
 		return frame{object: ObjectKey(r.store.id, o), batches: batches}, err
 	}))
 }

@@ -293,6 +293,9 @@ func (r Restorer) random() int64 { return int64(r.Rand() >> 1) }
 
 func (r Restorer) newGeneration(ctx context.Context, state metadata.BucketState) (metadata.BucketOwnership, error) {
 	view, err := readStoreView(ctx, r.ObjectStore, newestSnapshots)
+	if err == nil {
+		err = view.checkGenerations()
+	}
 	// A late list may lack the first claim.
 	b := metadata.BucketOwnership{State: state, Generation: view.nextGeneration(1), Claim: r.random()}
 	return b.Next(r.random()), err

@@ -207,6 +207,11 @@ func readSnapshot(ctx context.Context, store objectstore.Store, operatorKeys *ke
 	if f.cipher == nil && s.image.OperatorKey() != "" {
 		return s, fmt.Errorf("%s: %w", ref.Key, errDamaged)
 	}
+	for t := range s.image.Topics() {
+		if metadata.InvalidTopicName(t.Name) != "" { // it becomes the name of a directory
+			return s, fmt.Errorf("%s has the topic %.300q: %w", ref.Key, t.Name, errDamaged)
+		}
+	}
 	return s, nil
 }
 

@@ -43,16 +43,17 @@ func (w *window) entries(manifest *metadata.RemoteObject) (objects []*metadata.R
 
 // expand returns the objects that take the place of a manifest from an offset on.
 func (r *reader) expand(manifest *metadata.RemoteObject, offset int64) ([]*metadata.RemoteObject, error) {
+	ref := r.store.refOf(manifest)
 	if r.isConsumer() {
-		if w := r.m.windows.find(manifest.ID, offset); w != nil {
+		if w := r.m.windows.find(ref, offset); w != nil {
 			return w.entries(manifest), nil
 		}
 	}
-	id := frameID{object: manifest.ID, pos: offset, minTimestamp: r.minTimestamp, end: manifest.EndOffset}
+	id := frameID{object: ref, pos: offset, minTimestamp: r.minTimestamp, end: manifest.EndOffset}
 	e, err := r.m.indexes.get(r.download(id, windowSize, func([]byte) (frame, error) {
 		w, err := r.readWindow(manifest, offset)
 		if err == nil && r.isConsumer() {
-			r.m.windows.add(manifest.ID, w)
+			r.m.windows.add(ref, w)
 		}
 		return frame{window: w}, err
 	}))
@@ -100,12 +101,12 @@ func (r *reader) readWindow(manifest *metadata.RemoteObject, offset int64) (*win
 // windowCache has the windows of consumers, so that they need no manifest for most fetches. Any goroutine may use it.
 type windowCache struct {
 	mu         sync.Mutex
-	byManifest map[metadata.ObjectID][]*window // the oldest first
-	order      []metadata.ObjectID             // an entry for each window, the oldest first
+	byManifest map[objectRef][]*window // the oldest first
+	order      []objectRef             // an entry for each window, the oldest first
 }
 
 // find returns nil if no window has the offset.
-func (c *windowCache) find(manifest metadata.ObjectID, offset int64) *window {
+func (c *windowCache) find(manifest objectRef, offset int64) *window {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, w := range c.byManifest[manifest] {
@@ -116,11 +117,11 @@ func (c *windowCache) find(manifest metadata.ObjectID, offset int64) *window {
 	return nil
 }
 
-func (c *windowCache) add(manifest metadata.ObjectID, w *window) {
+func (c *windowCache) add(manifest objectRef, w *window) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byManifest == nil {
-		c.byManifest = map[metadata.ObjectID][]*window{}
+		c.byManifest = map[objectRef][]*window{}
 	}
 	c.byManifest[manifest] = append(c.byManifest[manifest], w)
 	c.order = append(c.order, manifest)
