@@ -179,7 +179,15 @@ func (m *Manager) backUp(ctx context.Context, p ledPartition) error {
 		p.caughtUpAt, p.matchesBackup = began, true
 		return nil
 	}
+	if !m.hasPassed(p.outrunPause, p.outrunAt) {
+		return errOutrun
+	}
 	r, err := m.uploadBackup(ctx, p, &remote, step == backupIsReplaced)
+	if errors.Is(err, errOutrun) { // all that it has uploaded is garbage, so the tries keep to fullBackupRate
+		wasted := metadata.RemoteLog{Objects: r.Objects}
+		p.outrunAt = began
+		p.outrunPause = max(m.opts.Settings().BackupInterval, time.Duration(wasted.Size()/fullBackupRate)*time.Second)
+	}
 	if err != nil {
 		return err
 	}

@@ -149,7 +149,8 @@ func (c *cache) get(d download) (*entry, error) {
 func (c *cache) release(e *entry, isDrained bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if isDrained {
+	// A reader could keep all others out with a frame above its share, by taking nothing of it again and again.
+	if isDrained || e.size > c.limit/2 {
 		c.endClaimLocked(e)
 	}
 	e.users--

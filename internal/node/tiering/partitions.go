@@ -31,12 +31,18 @@ type leadership struct {
 	timer    uploadTimer
 	readBack int64                  // the remote segments below this offset were read again, or are of an earlier leader
 	oldest   *metadata.RemoteObject // the one that retention deletes next, if a manifest lists it; may be nil
+	// smallUploads counts the small remote segments since a time, at most CopyInterval ago.
+	smallUploads int
+	smallSince   time.Time
 
 	// Used only by BackUpOnce.
 	backedUpAt    time.Time   // the last pass that has handled the partition
 	caughtUpAt    time.Time   // the backup had all committed records then
 	matchesBackup bool        // the log is known to continue the backup
 	held          *heldBackup // may be nil
+	// After errOutrun, nothing is uploaded for the pause.
+	outrunAt    time.Time
+	outrunPause time.Duration
 
 	// Used only by MaintainOnce.
 	pending   *rewrite  // may be nil
@@ -174,10 +180,12 @@ func inParallel[T any](items []T, threads int, work func(T) error) error {
 					return
 				}
 				errs[i] = work(items[i])
-				if errs[i] != nil {
-					failures.Add(1)
-				} else {
+				switch {
+				case errs[i] == nil:
 					failures.Store(0)
+				case errors.Is(errs[i], errOutrun): // a producer causes it, and not the store
+				default:
+					failures.Add(1)
 				}
 			}
 		})

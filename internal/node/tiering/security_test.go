@@ -94,6 +94,83 @@ func TestProducerCannotKeepAWholeCopyGoing(t *testing.T) {
 	}
 }
 
+// Each try leaves the whole log in the store as garbage, for more than a day.
+func TestOutrunBackupIsNotRepeatedInEachPass(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.settings.BackupInterval = time.Second
+	p.makeCompacted()
+	p.produceKeys(4, 900_000)
+	uploads := 0
+	p.objects.afterPut = func() {
+		uploads++
+		p.append(protocol.BatchOptions{}, protocol.Record{Timestamp: p.now.AddDate(0, uploads, 0).UnixMilli(), Key: []byte("k")})
+	}
+	for range 3 {
+		if _, err := p.BackUpOnce(t.Context()); !errors.Is(err, errOutrun) || uploads > maxCatchUps+1 {
+			t.Fatalf("%d uploads, %v", uploads, err)
+		}
+		p.now = p.now.Add(time.Second)
+	}
+	p.objects.afterPut = nil
+	p.now = p.now.Add(time.Second)
+	if _, err := p.BackUpOnce(t.Context()); err != nil || p.remote().EndOffset() != p.log.LogEndOffset() {
+		t.Errorf("the backup ends at %d, %v", p.remote().EndOffset(), err)
+	}
+}
+
+func TestOutrunBackupsDoNotEndThePassOfOthers(t *testing.T) {
+	calls := 0
+	err := inParallel(make([]int, 100), 1, func(int) error {
+		calls++
+		return errOutrun
+	})
+	if calls != 100 || err != errOutrun {
+		t.Errorf("%d of 100 partitions had their turn, %v", calls, err)
+	}
+}
+
+// A short retention keeps the remote log short, however many small segments are uploaded.
+func TestSmallSegmentsCannotKeepUploadsGoing(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.config.RetentionSize, p.config.LocalRetentionSize = 2000, -1
+	p.log.SetConfig(p.config)
+	at, uploads := p.now, 0
+	p.objects.afterPut = func() { uploads++ }
+	for more := true; more; {
+		for range objectsPerTurn + 1 {
+			at = at.AddDate(0, 1, 0)
+			p.append(protocol.BatchOptions{}, protocol.Record{Timestamp: at.UnixMilli()})
+		}
+		var err error
+		more, err = p.UploadOnce(t.Context())
+		p.must(err)
+		if uploads > 2*maxSegmentsAtTop {
+			t.Fatalf("%d uploads without a pause", uploads)
+		}
+	}
+}
+
+// A producer chooses the size of a frame by that of its batch. A fetch with a small limit then takes nothing of it.
+func TestLargeFrameCannotHoldTheWholeCache(t *testing.T) {
+	var begun []func()
+	c := newCache(1<<20, func(run func()) { begun = append(begun, run) })
+	ask := func(principal string, size int64) (*entry, error) {
+		run := func([]byte) (frame, error) { return frame{}, nil }
+		return c.get(download{id: frameID{pos: size}, size: size, principal: principal, wake: func() {}, run: run})
+	}
+	ask("greedy", 2<<20)
+	begun[0]()
+	e, err := ask("greedy", 2<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.release(e, false)
+	ask("other", 100)
+	if len(begun) != 2 {
+		t.Error("another principal gets no room")
+	}
+}
+
 func TestDownloadsOfOnePrincipalAreBounded(t *testing.T) {
 	var begun []func()
 	c, pos := newCache(128<<20, func(run func()) { begun = append(begun, run) }), int64(0)

@@ -55,6 +55,9 @@ func (m *Manager) uploadDue(ctx context.Context, p ledPartition) (more bool, err
 	if err != nil {
 		return false, err
 	}
+	if m.hasPassed(m.opts.Settings().CopyInterval, p.smallSince) {
+		p.smallUploads, p.smallSince = 0, m.opts.Now()
+	}
 	for range objectsPerTurn {
 		localStart := p.log.LocalStartOffset()
 		remote := m.remoteLog(p.id)
@@ -69,7 +72,8 @@ func (m *Manager) uploadDue(ctx context.Context, p ledPartition) (more bool, err
 			return false, nil
 		}
 		_, to := p.log.SegmentAround(from)
-		if hasManySmallSegments(&remote) {
+		// Retention or DeleteRecords can keep the remote log short, so the uploads are counted too.
+		if hasManySmallSegments(&remote) || p.smallUploads >= maxSegmentsAtTop {
 			to = due
 		}
 		u, err := m.newUploader(ctx, p.id)
@@ -80,6 +84,9 @@ func (m *Manager) uploadDue(ctx context.Context, p ledPartition) (more bool, err
 		o, err := u.uploadFromLog(ctx, p.log, logRange{from: from, to: min(due, to), upTo: log.UpToLastStable})
 		if o == nil {
 			return false, err
+		}
+		if o.Size < maxObjectSize/4 {
+			p.smallUploads++
 		}
 		r := metadata.RemoteLogRecord{Objects: u.written, Epochs: u.epochs, CompleteMs: p.timer.completeMs(o.EndOffset)}
 		if o.EndOffset >= highWatermark {
