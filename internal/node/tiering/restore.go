@@ -77,6 +77,14 @@ func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The comparison can take minutes, and the caller judges by the newest snapshot whether its cluster still runs.
+	later, err := readStoreView(ctx, r.ObjectStore, allSnapshots)
+	if err != nil {
+		return nil, err
+	}
+	if len(later.snapshots) > 0 && later.snapshots[0].Key <= view.snapshots[0].Key {
+		view = later
+	}
 	last := view.snapshots[0]
 	contents.Newest = time.UnixMilli(last.timeMs)
 	for _, n := range view.snapshots {
