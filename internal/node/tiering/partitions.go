@@ -35,6 +35,8 @@ type leadership struct {
 	smallUploads int
 	smallSince   time.Time
 
+	hasHadTurn bool // UploadOnce sets it, and clears it when all partitions have had their turn
+
 	// Used only by BackUpOnce.
 	backedUpAt    time.Time   // the last pass that has handled the partition
 	caughtUpAt    time.Time   // the backup had all committed records then

@@ -2,11 +2,16 @@ package tiering
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // hookedStore calls before with each request, which fails if that does.
@@ -41,6 +46,70 @@ func (s hookedStore) Delete(ctx context.Context, key string) error {
 		return err
 	}
 	return s.Store.Delete(ctx, key)
+}
+
+// newWideTopic returns the leader of a second tiered topic, of which each stride-th partition has a record.
+func newWideTopic(t *testing.T, partitions, stride int) *tieredPartition {
+	p, id := newTieredPartition(t, false), protocol.UUID{2}
+	p.opts.Metadata = liveMetadata{p}
+	states := make([]*metadata.Partition, partitions)
+	for n := range states {
+		states[n] = &metadata.Partition{Replicas: []int32{0}, ISR: []int32{0}}
+		var err error
+		p.log, err = p.opts.Logs.Create(protocol.TopicPartition{Topic: "wide", Partition: int32(n)}, id, p.config, "")
+		p.must(err)
+		_, err = p.log.BecomeLeader(0)
+		p.must(err)
+		if n%stride == 0 {
+			p.produce(1, 10)
+		}
+	}
+	resource := metadata.ConfigResource{Type: metadata.TopicResource, Name: "wide"}
+	p.record(&metadata.TopicRecord{Name: "wide", ID: id}, &metadata.PartitionsRecord{TopicID: id, Partitions: states},
+		&metadata.ConfigRecord{Resource: resource, Name: metadata.RemoteStorageKey, Value: new("true")})
+	p.must(p.checkOwnership(t.Context()))
+	return p
+}
+
+// Idle partitions do not fail, so they interrupt each row of failures.
+func TestUploadsThatHangDoNotHoldUpThePass(t *testing.T) {
+	p := newWideTopic(t, 60, 3)
+	tries := map[metadata.PartitionID]int{}
+	p.opts.Store = hookedStore{p.objects, func(method, key string) error {
+		if id, _, isData := parseObjectKey(key); isData && method == "PUT" {
+			tries[id]++
+			p.now = p.now.Add(30 * time.Second)
+			return errors.New("the request has stalled")
+		}
+		return nil
+	}}
+	if more, err := p.UploadOnce(t.Context()); len(tries) > 2 || !more || err == nil {
+		t.Fatalf("retention and the incident have waited for %d partitions; more is due: %v, %v", len(tries), more, err)
+	}
+	for range 9 {
+		p.UploadOnce(t.Context())
+	}
+	if len(tries) != 20 {
+		t.Errorf("some partitions have had a second turn before all had their first: %v", tries)
+	}
+}
+
+func TestStopEndsThePassOfUploads(t *testing.T) {
+	p := newWideTopic(t, 60, 3)
+	ctx, stop := context.WithCancel(t.Context())
+	p.objects.afterPut = stop
+	p.ledPartitions(tieredTopics)
+	p.now = p.now.Add(time.Minute)
+	p.UploadOnce(ctx)
+	read := 0
+	for _, led := range p.ledPartitions(tieredTopics) {
+		if led.timer.offset > 0 {
+			read++
+		}
+	}
+	if read != 1 {
+		t.Errorf("the records of %d partitions were read for an upload", read)
+	}
 }
 
 // The comparison of a large cluster takes longer than the silence after which a cluster counts as stopped.

@@ -29,8 +29,31 @@ func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 	} else if err != nil {
 		return false, err
 	}
-	var hasMore atomic.Bool
-	uploadErr := m.forEach(led, m.opts.Settings().CopyThreads, func(p ledPartition) error {
+	moreToUpload, uploadErr := m.uploadInTurns(ctx, led, settled)
+	moreToDelete, deleteErr := m.deleteLocalFiles(ctx, led, settled)
+	snapshotErr := m.hastenSnapshot(ctx, &m.settling, func(image *metadata.Image) bool {
+		return slices.ContainsFunc(led, func(p ledPartition) bool {
+			return deletableOffset(p, image) > max(p.log.LocalStartOffset(), deletableOffset(p, settled))
+		})
+	})
+	return moreToUpload || moreToDelete, cmp.Or(uploadErr, deleteErr, snapshotErr, expireErr)
+}
+
+// maxUploadTime is how long one pass begins new turns. Retention, the deletion of local files and the report of a failure
+// wait for the pass, which a backlog or uploads that hang would stretch to hours.
+const maxUploadTime = 2 * time.Minute
+
+// uploadInTurns gives each partition a turn. If the time runs out, the next call goes on with those that have had none.
+func (m *Manager) uploadInTurns(ctx context.Context, led []ledPartition, settled *metadata.Image) (more bool, err error) {
+	began := m.opts.Now()
+	waiting := slices.DeleteFunc(slices.Clone(led), func(p ledPartition) bool { return p.hasHadTurn })
+	var hasMore, isCutShort atomic.Bool
+	err = m.forEach(waiting, m.opts.Settings().CopyThreads, func(p ledPartition) error {
+		if ctx.Err() != nil || m.hasPassed(maxUploadTime, began) {
+			isCutShort.Store(true)
+			return ctx.Err()
+		}
+		p.hasHadTurn = true
 		expireErr := m.expireInManifest(ctx, p)
 		readErr := m.readBackSettled(ctx, p, settled)
 		more, err := m.uploadDue(ctx, p)
@@ -39,13 +62,13 @@ func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 		}
 		return cmp.Or(err, readErr, expireErr)
 	})
-	moreToDelete, deleteErr := m.deleteLocalFiles(ctx, led, settled)
-	snapshotErr := m.hastenSnapshot(ctx, &m.settling, func(image *metadata.Image) bool {
-		return slices.ContainsFunc(led, func(p ledPartition) bool {
-			return deletableOffset(p, image) > max(p.log.LocalStartOffset(), deletableOffset(p, settled))
-		})
-	})
-	return hasMore.Load() || moreToDelete, cmp.Or(uploadErr, deleteErr, snapshotErr, expireErr)
+	if isCutShort.Load() {
+		return true, err
+	}
+	for _, p := range led {
+		p.hasHadTurn = false
+	}
+	return hasMore.Load() || len(waiting) < len(led), err
 }
 
 // uploadDue uploads the records that are due. As a rule a remote segment ends with its local one, so retention is as
