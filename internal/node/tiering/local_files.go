@@ -125,7 +125,7 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 	for some := range slices.Chunk(led, partitionsPerProof) {
 		var mu sync.Mutex
 		proven := map[metadata.PartitionID]int64{}
-		readErr := m.forEach(some, m.opts.Settings().CopyThreads, func(p ledPartition) error {
+		readErr := m.forEach(some, forSmallRequests(m.opts.Settings().CopyThreads), func(p ledPartition) error {
 			start := p.log.LocalStartOffset()
 			_, firstEnd := p.log.SegmentAround(start)
 			seen, err := m.seeInStore(ctx, p.id, start, wanted[p.id], func(seen int64) bool { return seen >= firstEnd })

@@ -39,8 +39,11 @@ func CopyStore(ctx context.Context, source, target objectstore.Store, threads in
 		for i, o := range listed {
 			objects[i] = objectstore.Object{Key: o.key(id), Size: o.size}
 		}
-		return c.copyFolder(ctx, partitionPrefix(id), objects)
+		return c.add(ctx, &folder{partitionPrefix(id), objects})
 	})
+	if err == nil {
+		err = c.copyFolders(ctx, c.waiting...)
+	}
 	if err != nil {
 		return &c.done, err
 	}
@@ -51,10 +54,10 @@ func CopyStore(ctx context.Context, source, target objectstore.Store, threads in
 	for _, n := range from.snapshots {
 		snapshots = append(snapshots, n.Object)
 	}
-	if err := c.copyFolder(ctx, ownerPrefix, claims); err != nil {
+	if err := c.copyFolders(ctx, &folder{ownerPrefix, claims}); err != nil {
 		return &c.done, err
 	}
-	return &c.done, c.copyFolder(ctx, statePrefix, snapshots)
+	return &c.done, c.copyFolders(ctx, &folder{statePrefix, snapshots})
 }
 
 type storeCopier struct {
@@ -62,20 +65,66 @@ type storeCopier struct {
 	threads        int
 	execute        bool
 	done           Move
+
+	waiting []*folder // are copied together, because one partition has too few objects to keep all threads busy
 }
 
-// copyFolder copies those of the objects under prefix that the target lacks, or has only in part.
-func (c *storeCopier) copyFolder(ctx context.Context, prefix string, objects []objectstore.Object) error {
-	sizes := map[string]int64{}
-	err := c.target.Scan(ctx, prefix, func(o objectstore.Object) error {
-		sizes[o.Key] = o.Size
+// folder is the objects that the source has under a prefix.
+type folder struct {
+	prefix  string
+	objects []objectstore.Object
+}
+
+// maxWaitingObjects bounds the memory for the keys of the folders that wait.
+const maxWaitingObjects = 100_000
+
+// add lets a folder wait for others, and copies all if they are enough.
+func (c *storeCopier) add(ctx context.Context, f *folder) error {
+	c.waiting = append(c.waiting, f)
+	objects := 0
+	for _, f := range c.waiting {
+		objects += len(f.objects)
+	}
+	if len(c.waiting) < forSmallRequests(c.threads) && objects < maxWaitingObjects {
 		return nil
+	}
+	folders := c.waiting
+	c.waiting = nil
+	return c.copyFolders(ctx, folders...)
+}
+
+// copyFolders copies those objects that the target lacks, or has only in part.
+func (c *storeCopier) copyFolders(ctx context.Context, folders ...*folder) error {
+	err := inParallel(folders, forSmallRequests(c.threads), func(f *folder) error {
+		sizes := map[string]int64{}
+		err := c.target.Scan(ctx, f.prefix, func(o objectstore.Object) error {
+			sizes[o.Key] = o.Size
+			return nil
+		})
+		f.objects = slices.DeleteFunc(f.objects, func(o objectstore.Object) bool { return sizes[o.Key] == o.Size })
+		return err
 	})
 	if err != nil {
 		return err
 	}
-	objects = slices.DeleteFunc(objects, func(o objectstore.Object) bool { return sizes[o.Key] == o.Size })
-	return inParallel(objects, c.threads, func(o objectstore.Object) error {
+	var small, large []objectstore.Object
+	for _, f := range folders {
+		for _, o := range f.objects {
+			if o.Size <= blockSize {
+				small = append(small, o)
+			} else {
+				large = append(large, o)
+			}
+		}
+	}
+	if err := c.copyObjects(ctx, small, forSmallRequests(c.threads)); err != nil {
+		return err
+	}
+	return c.copyObjects(ctx, large, c.threads)
+}
+
+func (c *storeCopier) copyObjects(ctx context.Context, objects []objectstore.Object, threads int) error {
+	return inParallel(objects, threads, func(o objectstore.Object) error {
 		if c.execute {
 			body, err := readWhole(ctx, c.source, o)
 			if errors.Is(err, objectstore.ErrNotFound) {

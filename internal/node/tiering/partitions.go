@@ -161,6 +161,15 @@ func (m *Manager) forEach(led []ledPartition, threads int, work func(ledPartitio
 	})
 }
 
+// forSmallRequests returns how many requests without a large body run at a time, for a setting that is meant for large
+// ones. A small request costs a round trip and no memory. A setting of 1 keeps all requests in sequence.
+func forSmallRequests(threads int) int {
+	if threads <= 1 {
+		return 1
+	}
+	return 6 * threads // with the default of 10, the client of the store keeps all these connections open
+}
+
 func shuffle[T any](items []T, seed uint64) {
 	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(items), func(i, j int) { items[i], items[j] = items[j], items[i] })
 }

@@ -66,20 +66,12 @@ type refill struct {
 	log      *log.Log
 }
 
-func (r *refill) run(ctx context.Context) (err error) {
+func (r *refill) run(ctx context.Context) error {
 	if err := r.openLog(); err != nil {
 		return err
 	}
-	c := newCursor(r.remote, r.log.LogEndOffset())
-	for o := c.next(); o != nil; o = c.next() {
-		if o.IsManifest() {
-			err = c.enter(ctx, r.partitionStore, o)
-		} else {
-			err = r.appendSegment(ctx, o)
-		}
-		if err != nil {
-			return err
-		}
+	if err := r.appendBackup(ctx); err != nil {
+		return err
 	}
 	// If the partition has had a leader since the restore, its transactions may be new ones.
 	then := r.restored.TopicByID(r.topic.ID).Partition(r.remote.Partition)
@@ -119,9 +111,38 @@ func (r *refill) openLog() (err error) {
 	return r.log.TruncateFullyAndStartAt(r.remote.StartOffset, r.log.LeaderEpoch())
 }
 
-func (r *refill) appendSegment(ctx context.Context, o *metadata.RemoteObject) error {
-	blocks, _, err := r.readSegment(ctx, o)
-	for _, batches := range blocks {
+// appendBackup appends what the log lacks. A backup can have thousands of small segments, so several are downloaded at a
+// time, up to the size of a large one.
+func (r *refill) appendBackup(ctx context.Context) error {
+	var group []*metadata.RemoteObject
+	var size int64
+	c := newCursor(r.remote, r.log.LogEndOffset())
+	for o := c.next(); o != nil; o = c.next() {
+		if o.IsManifest() {
+			if err := c.enter(ctx, r.partitionStore, o); err != nil {
+				return err
+			}
+			continue
+		}
+		if len(group) >= r.m.opts.Settings().ReaderThreads || size+o.ObjectSize > maxObjectSize {
+			if err := r.appendSegments(ctx, group); err != nil {
+				return err
+			}
+			group, size = nil, 0
+		}
+		group, size = append(group, o), size+o.ObjectSize
+	}
+	return r.appendSegments(ctx, group)
+}
+
+// appendSegments downloads all segments at once, and appends them in their order.
+func (r *refill) appendSegments(ctx context.Context, segments []*metadata.RemoteObject) error {
+	blocks := make([][][]byte, len(segments))
+	err := inParallel(segments, len(segments), func(o *metadata.RemoteObject) (err error) {
+		blocks[slices.Index(segments, o)], _, err = r.readSegment(ctx, o)
+		return err
+	})
+	for _, batches := range slices.Concat(blocks...) {
 		for err == nil && len(batches) > 0 {
 			batches, err = r.appendFirst(batches)
 		}

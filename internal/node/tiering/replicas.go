@@ -42,7 +42,7 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 	shuffle(spare, m.opts.Rand())
 	for some := range slices.Chunk(spare, partitionsPerProof) {
 		// A loss is no failure here, so that lost objects of some partitions do not hold back the others.
-		readErr := inParallel(some, m.opts.Settings().CopyThreads, func(r *spareRange) error {
+		readErr := inParallel(some, forSmallRequests(m.opts.Settings().CopyThreads), func(r *spareRange) error {
 			m.seeSpare(ctx, r, settled)
 			if isLoss(r.err) {
 				return nil

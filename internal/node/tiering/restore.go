@@ -30,7 +30,7 @@ type Restorer struct {
 	OperatorKeys *keys.Source
 	Rand         func() uint64
 
-	Threads int // partitions that are compared with the store at a time
+	Threads int // the setting for downloads; several times as many partitions are compared with the store at a time
 	// Before chooses among the snapshots up to that time. Zero is no limit.
 	Before time.Time
 	// AcceptMissing takes the newest snapshot even if an older one is complete.
@@ -166,7 +166,7 @@ func (r Restorer) inspectSnapshot(ctx context.Context, n snapshotName) (*Content
 	contents := &Contents{Image: s.image, Time: s.time, Missing: map[string][]string{}, missingSinceMs: n.timeMs}
 	var mu sync.Mutex
 	shortened := map[metadata.PartitionID]*metadata.RemoteLog{}
-	err = inParallel(sortedRemoteLogs(s.image), r.Threads, func(remote *metadata.RemoteLog) error {
+	err = inParallel(sortedRemoteLogs(s.image), forSmallRequests(r.Threads), func(remote *metadata.RemoteLog) error {
 		losses, err := r.findNewLosses(ctx, s.image, remote)
 		if err != nil || len(losses) == 0 {
 			return err

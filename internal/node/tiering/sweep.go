@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -300,24 +301,50 @@ func (s *sweep) markEarlier(ctx context.Context, id metadata.PartitionID, listed
 
 // deleteGarbage deletes the keys that were found. One that cannot be deleted stops no other.
 func (s *sweep) deleteGarbage(ctx context.Context) error {
-	m := s.m
-	shuffle(s.garbage, m.opts.Rand())
+	shuffle(s.garbage, s.m.opts.Rand())
 	for some := range slices.Chunk(s.garbage, deletionsPerCheck) {
+		if err := s.deleteBatch(ctx, some); err != nil {
+			return err
+		}
+	}
+	s.garbage = s.garbage[:0]
+	return nil
+}
+
+// deletionTries is how often a batch is tried. Some of a million deletions fail by chance, and garbage that stays is an
+// incident until the next collection.
+const deletionTries = 2
+
+// deleteBatch checks the ownership before each try. It returns only the error of that check.
+func (s *sweep) deleteBatch(ctx context.Context, keys []string) error {
+	m := s.m
+	var deleteErr error
+	for range deletionTries {
 		if err := m.checkOwnership(ctx); err != nil {
 			return err
 		}
 		if ownerOf(m.image.Load().BucketOwnership()) != s.own {
 			return awaitsClaim
 		}
-		err := inParallel(some, m.opts.Settings().CopyThreads, func(key string) error {
+		var deleted sync.Map
+		deleteErr = inParallel(keys, forSmallRequests(m.opts.Settings().CopyThreads), func(key string) error {
 			err := m.opts.Store.Delete(ctx, key)
 			m.Deletes.count(0, err)
+			if err == nil {
+				deleted.Store(key, true)
+			}
 			return err
 		})
-		if err != nil && s.leftErr == nil {
-			s.leftErr = fmt.Errorf("garbage stays until the next collection: %w", err)
+		if deleteErr == nil {
+			return nil
 		}
+		keys = slices.DeleteFunc(keys, func(key string) bool {
+			_, isDeleted := deleted.Load(key)
+			return isDeleted
+		})
 	}
-	s.garbage = s.garbage[:0]
+	if s.leftErr == nil {
+		s.leftErr = fmt.Errorf("garbage stays until the next collection: %w", deleteErr)
+	}
 	return nil
 }
