@@ -14,6 +14,10 @@ import (
 
 // A compacted partition is not tiered, but the store has a backup of it for a restore. The leader appends new batches
 // to the backup, which is never compacted. When the cleaner has made the log much smaller, a full backup replaces it.
+//
+// Here the log is the truth, unlike for a tiered partition: a backup that differs from it is replaced, and no local
+// file is deleted because of a backup. The old backup stays in the remote log until the new one is committed, so a
+// crash during an upload leaves it whole.
 
 const (
 	// maxBackupGrowth is how many times larger than its log a backup may be. With 3, the full backups of a partition
@@ -31,8 +35,8 @@ const (
 )
 
 var (
-	errLostLog = errors.New("a compacted partition has lost most of its records, and its old backup is kept for a day " +
-		"from the broker's start: bring back its disk, or use `barnabas cluster restore`")
+	errLostLog = errors.New("a compacted partition has lost most of its records, and its old backup is kept " +
+		"for a day from the broker's start: bring back its disk, or use `barnabas cluster restore`")
 	errOutrun = errors.New("the partition begins new segments faster than they are uploaded: " +
 		"raise its segment.bytes and segment.ms")
 )
@@ -48,13 +52,17 @@ func isBackedUp(topic string, cfg *log.Config) bool {
 // result more is always false.
 func (m *Manager) BackUpOnce(ctx context.Context) (more bool, err error) {
 	s := m.opts.Settings()
+	// All partitions become due at the same tick. One whose backup has failed stays due, and the next pass tries it
+	// again.
 	if m.hasPassed(s.BackupInterval, m.backupTick) {
 		m.backupTick = m.opts.Now()
 	}
 	led := m.ledPartitions(untieredTopics)
 	due := slices.DeleteFunc(slices.Clone(led), func(p ledPartition) bool {
 		isEmpty := len(m.image.Load().RemoteLog(p.id).Objects) == 0 && p.log.HighWatermark() == p.log.LocalStartOffset()
-		return isEmpty || p.held != nil || p.backedUpAt.Equal(m.backupTick)
+		// A held backup is not replaced by a newer one, or a busy partition would never commit any.
+		isHandled := p.held != nil || p.backedUpAt.Equal(m.backupTick)
+		return isEmpty || isHandled
 	})
 	if len(due) == 0 && !slices.ContainsFunc(led, func(p ledPartition) bool { return p.held != nil }) {
 		return false, nil
@@ -85,6 +93,7 @@ const (
 )
 
 // backupFacts is what decides on the backup of a partition.
+// Sizes are bytes of batches. All offsets but those in remote are of the leader's log.
 type backupFacts struct {
 	remote *metadata.RemoteLog
 
@@ -103,37 +112,47 @@ type backupFacts struct {
 	deleteRetention time.Duration
 }
 
+// decideBackup says what the leader does next with a backup. The first case that applies decides. Appending is the
+// cheap way, and is right only if the backup with the new batches gives the same value for each key as the log.
 func decideBackup(f backupFacts) backupStep {
 	end, size := f.remote.EndOffset(), f.remote.Size()
 	// The cleaner removes a tombstone or a transaction marker delete.retention.ms after it has first seen it. Without
 	// these, an appended backup would bring back deleted keys.
 	mayLackTombstones := f.cleanable > end && f.behind >= f.deleteRetention
+	// The log must still have the last offset of the backup, or the two cannot be compared.
 	canAppend := !f.hasDiverged && f.logStart < end && end <= f.logEnd && !mayLackTombstones
 
 	switch {
 	case len(f.remote.Objects) == 0:
 		return backupIsReplaced
+	// Compaction never lowers the log end offset, so the log has been lost. The backup may be the last copy.
 	case f.logEnd < (end+1)/2 && f.isInGrace:
 		return backupOutlivesLog
 	case f.highWatermark < min(end, f.logEnd):
 		return backupWaits // a new leader has yet to learn what is committed
 	case f.isOutdated, size > maxBackupGrowth*f.logSize, f.age >= f.maxAge && size > f.logSize:
 		return backupIsReplaced
+	// A partition that can never append would otherwise be uploaded whole in each interval.
 	case !canAppend && f.age < time.Duration(f.logSize/fullBackupRate)*time.Second:
 		return backupWaits
 	case !canAppend:
 		return backupIsReplaced
+	// The last two cases may upload nothing, and only move an offset of the remote log.
 	case f.highWatermark > end, f.logStart > f.remote.StartOffset, f.lastStable > f.remote.StableOffset:
 		return backupAppends
 	}
 	return backupIsCurrent
 }
 
+// cleanableOffset returns the offset from which the cleaner leaves a log alone: it takes neither the active segment nor
+// records that are not stable.
 func cleanableOffset(l *log.Log) int64 {
 	active, _ := l.SegmentAround(math.MaxInt64)
 	return min(active, l.LastStableOffset())
 }
 
+// readBackupFacts reads the offsets of the log one by one, while the log goes on. Times count by their distance from
+// now, so a time in the future does not put a full backup off for ever.
 func (m *Manager) readBackupFacts(p ledPartition, image *metadata.Image, remote *metadata.RemoteLog) backupFacts {
 	now, cfg := m.opts.Now(), p.log.Config()
 	f := backupFacts{
@@ -152,7 +171,9 @@ func (m *Manager) readBackupFacts(p ledPartition, image *metadata.Image, remote 
 	if full := remote.Backup; full != nil {
 		f.age = now.Sub(time.UnixMilli(full.TimeMs)).Abs()
 		isInClear := !full.IsSealed && image.OperatorKey() != ""
-		wasLowered := p.log.Partition().Topic == metadata.OffsetsTopic && full.Generation != image.BucketOwnership().Generation
+		// A restore changes commits in the log and not in the backup, and begins a new generation.
+		isInherited := full.Generation != image.BucketOwnership().Generation
+		wasLowered := p.log.Partition().Topic == metadata.OffsetsTopic && isInherited
 		f.isOutdated = p.needsFullBackup.Load() || isInClear || wasLowered
 	}
 	// A log that continues the backup does so for as long as it leads.
@@ -167,6 +188,7 @@ func (m *Manager) backUp(ctx context.Context, p ledPartition) error {
 	image, began := m.image.Load(), m.opts.Now()
 	remote := image.RemoteLog(p.id)
 	if !isBackedUp(p.log.Partition().Topic, p.log.Config()) {
+		// A full backup without objects removes the remote log.
 		return m.commit(ctx, p.newChange(&remote, metadata.RemoteLogRecord{Backup: &metadata.Backup{}}))
 	}
 	step := decideBackup(m.readBackupFacts(p, image, &remote))
@@ -199,6 +221,7 @@ func (m *Manager) backUp(ctx context.Context, p ledPartition) error {
 	return m.commitBackup(ctx, p, change)
 }
 
+// commitBackup commits an upload. The leader's notes change only afterwards, so a refusal leaves a full backup due.
 func (m *Manager) commitBackup(ctx context.Context, p ledPartition, change metadata.RemoteLogChange) error {
 	if err := m.commit(ctx, change); err != nil {
 		return err
@@ -225,6 +248,7 @@ func (m *Manager) uploadBackup(ctx context.Context, p ledPartition, remote *meta
 		from = r.StartOffset
 		r.Backup = &metadata.Backup{TimeMs: m.opts.Now().UnixMilli(), Generation: u.generation, IsSealed: u.isSealed}
 	}
+	// The loop ends when the cleanable offset has not moved during a whole upload.
 	for seen, catchUps := int64(-1), 0; seen != cleanableOffset(p.log); catchUps++ {
 		if catchUps > maxCatchUps {
 			return r, errOutrun
@@ -240,10 +264,12 @@ func (m *Manager) uploadBackup(ctx context.Context, p ledPartition, remote *meta
 			if o == nil {
 				break
 			}
-			r.Objects, from = append(r.Objects, o), o.EndOffset
+			r.Objects = append(r.Objects, o)
+			from = o.EndOffset
 		}
 	}
 	r.Epochs = u.epochs
+	// The manifests are made at once, so that a large partition does not put thousands of entries into the metadata.
 	if len(r.Objects) > maxSegmentsAtTop {
 		r.Objects, err = u.fold(ctx, nil, r.Objects, 1)
 	}

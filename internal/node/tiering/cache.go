@@ -34,15 +34,17 @@ const (
 //
 // Invariants: one principal claims at most half of the room that the others leave. The size exceeds the limit only for
 // a single frame that is larger.
+//
+// A claim here is a reservation of memory. It has nothing to do with the claim of a cluster to its store.
 type cache struct {
-	limit   int64
-	spawn   func(func())
-	buffers sync.Pool // of *[bufferSize]byte
+	limit   int64        // bytes
+	spawn   func(func()) // starts the goroutine of a download; called with mu held
+	buffers sync.Pool    // of *[bufferSize]byte
 
 	mu        sync.Mutex
 	entries   map[frameID]*entry
-	order     list.List // of all entries, the least recently used first
-	size      int64
+	order     list.List        // of all entries, the least recently used first
+	size      int64            // bytes of all entries, also of those that have yet to arrive
 	claims    map[string]int64 // bytes by principal
 	claimed   int64            // their sum
 	running   map[string]int   // unfinished downloads by principal
@@ -65,6 +67,13 @@ type frame struct {
 	window  *window
 }
 
+// entry is one frame in the cache. It goes through these states:
+//
+//	downloading --> arrived and claimed --> arrived --> removed
+//	downloading --> failed --> removed
+//
+// A download is never evicted, and a failure has no claim. Users are counted apart from these states: a removed entry
+// keeps its buffer until the last of them has released it.
 type entry struct {
 	id    frameID
 	size  int64
@@ -112,7 +121,11 @@ func (c *cache) get(d download) (*entry, error) {
 	defer c.mu.Unlock()
 	e, isAhead := c.entries[d.id], d.wake == nil
 	var earlierErr error
-	if e != nil && e.err != nil && (time.Since(e.arrived) > failureTime || (e.isAhead && !isAhead)) {
+	// A failure is the answer for failureTime. That of a read ahead is never the answer for a reader that waits.
+	hasFailed := e != nil && e.err != nil
+	isFirstWait := hasFailed && e.isAhead && !isAhead
+	isFailureOld := hasFailed && time.Since(e.arrived) > failureTime
+	if isFailureOld || isFirstWait {
 		if !e.isAhead {
 			earlierErr = e.err
 		}
@@ -129,7 +142,8 @@ func (c *cache) get(d download) (*entry, error) {
 		return nil, c.noRoomLocked()
 	}
 	c.order.MoveToBack(e.place)
-	e.used, e.patience = time.Now(), max(e.patience, d.patience)
+	e.used = time.Now()
+	e.patience = max(e.patience, d.patience)
 	if e.arrived.IsZero() && !isAhead {
 		e.wake, e.isAhead = d.wake, false
 	}
@@ -157,17 +171,19 @@ func (c *cache) release(e *entry, isDrained bool) {
 	c.recycleLocked(e)
 }
 
-// beginLocked returns nil if there is no room.
+// beginLocked adds a claimed entry and starts its download. It returns nil if there is no room.
 func (c *cache) beginLocked(d download, earlierErr error) *entry {
 	e := &entry{id: d.id, size: d.size + entryOverhead, earlierErr: earlierErr, principal: d.principal,
 		isClaimed: true, isAhead: d.wake == nil}
+	// A frame of about a block gets a buffer from the pool, and counts with all of that.
 	isPooled := d.size > blockSize/2 && d.size <= int64(bufferSize)
 	if isPooled {
 		e.size = int64(bufferSize)
 	}
 	running := c.running[e.principal]
 	isCrowded := running >= maxDownloads/2 || time.Since(c.crowdedAt) < crowdedTime
-	if running >= maxDownloads || (e.isAhead && isCrowded) || !c.makeRoomLocked(e) {
+	mustWait := running >= maxDownloads || (e.isAhead && isCrowded)
+	if mustWait || !c.makeRoomLocked(e) {
 		return nil
 	}
 	e.ready = make(chan struct{})
@@ -187,6 +203,7 @@ func (c *cache) beginLocked(d download, earlierErr error) *entry {
 }
 
 // allocate returns the buffer for the download of e.
+// It needs no lock, because only the goroutine of the download touches the buffer until finish.
 func (c *cache) allocate(e *entry, size int64, isPooled bool) []byte {
 	if !isPooled {
 		return make([]byte, size)
@@ -198,6 +215,8 @@ func (c *cache) allocate(e *entry, size int64, isPooled bool) []byte {
 	return e.buffer[:size]
 }
 
+// finish publishes the result of a download. It returns the function that wakes the reader, or nil. The caller calls
+// that without the lock, because the reader comes back to the cache.
 func (c *cache) finish(e *entry, f frame, err error) (wake func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -218,6 +237,8 @@ func (c *cache) finish(e *entry, f frame, err error) (wake func()) {
 
 // makeRoomLocked ends old claims and removes frames until the new entry fits, and reports whether it does.
 func (c *cache) makeRoomLocked(next *entry) bool {
+	// A principal may claim a half of what the others leave, and a third by reading ahead. So reading ahead leaves room
+	// for the frames that readers wait for. A principal without a claim may always make one.
 	share := int64(2)
 	if next.isAhead {
 		share = 3
@@ -250,6 +271,8 @@ func (c *cache) makeRoomLocked(next *entry) bool {
 	return mayClaim() && fits()
 }
 
+// endClaimLocked lets an entry be evicted. The frame stays until its room is needed, so another reader may still find
+// it.
 func (c *cache) endClaimLocked(e *entry) {
 	if !e.isClaimed {
 		return
@@ -273,12 +296,14 @@ func (c *cache) removeLocked(e *entry) {
 // recycleLocked frees the buffer of a frame that has left the cache and has no user. A user holds no room in the cache,
 // because it may be a response that its client does not take.
 func (c *cache) recycleLocked(e *entry) {
-	if e.buffer != nil && e.place == nil && e.users == 0 {
+	isUnreachable := e.place == nil && e.users == 0
+	if isUnreachable && e.buffer != nil {
 		c.buffers.Put(e.buffer)
 	}
 }
 
 // noRoomLocked returns an error that is ready after at most roomWait.
+// All readers that find no room share it, and so share one timer.
 func (c *cache) noRoomLocked() error {
 	if c.noRoom == nil {
 		ready := make(chan struct{})

@@ -18,18 +18,22 @@ const (
 )
 
 // listedObject is an entry of a list of the store. A partition can have a million, so it holds no string.
+// The marks are only ever set, so an object stays if either of two remote logs needs it.
 type listedObject struct {
 	objectName
 	size int64
 	// Set by the comparison with remote logs.
 	isNeeded  bool
-	isEntered bool // it is a manifest, and all that it reaches is marked as needed
+	isEntered bool // if it is a manifest, all that it reaches is marked as needed
 }
 
 // listing has the objects that the store lists for one partition.
+// Its entries carry the marks of one comparison, so it belongs to one goroutine.
 type listing []listedObject
 
 // sort prepares the listing for find.
+// It drops an object that the store has listed twice, because only one of the two entries would get the mark that keeps
+// it.
 func (l listing) sort() listing {
 	slices.SortFunc(l, func(a, b listedObject) int { return compareNames(a.objectName, b.objectName) })
 	return slices.CompactFunc(l, func(a, b listedObject) bool { return a.objectName == b.objectName })
@@ -53,6 +57,8 @@ func (l listing) find(o *metadata.RemoteObject) *listedObject {
 }
 
 // scanPartitions calls visit with the objects of each partition under prefix. The listing is valid during that call.
+// It relies on the store to list the objects of a folder together. Keys of another form are left out, so the garbage
+// collection never deletes them.
 func scanPartitions(ctx context.Context, store objectstore.Store, prefix string,
 	visit func(metadata.PartitionID, listing) error) error {
 	var current metadata.PartitionID
@@ -68,7 +74,8 @@ func scanPartitions(ctx context.Context, store objectstore.Store, prefix string,
 			}
 			listed = listed[:0]
 		}
-		current, listed = id, append(listed, listedObject{objectName: name, size: o.Size})
+		current = id
+		listed = append(listed, listedObject{objectName: name, size: o.Size})
 		return nil
 	})
 	if err != nil || len(listed) == 0 {
@@ -87,6 +94,7 @@ func (s partitionStore) list(ctx context.Context) (listed listing, err error) {
 }
 
 // loss is a range of offsets that a remote log needs, and that the store cannot serve.
+// Losses are found anew by each comparison. Only the part that the disk cannot repair goes into the metadata.
 type loss struct {
 	metadata.OffsetRange
 	object *metadata.RemoteObject // the first one that is missing; nil if the range begins with a gap between objects
@@ -94,6 +102,9 @@ type loss struct {
 
 // findLosses compares a remote log with a listing, and marks the objects that it needs. It returns the losses in the
 // order of their offsets, without those that an operator has accepted.
+//
+// It reads each manifest, but a remote segment only if the list lacks it or a read has found damage in it. A lost
+// manifest makes all of its offsets a loss, and its children get no mark. After an error the marks are incomplete.
 func (s partitionStore) findLosses(ctx context.Context, remote *metadata.RemoteLog, listed listing) ([]loss, error) {
 	var losses []loss
 	note := func(from, to int64, o *metadata.RemoteObject) {
@@ -120,9 +131,12 @@ func (s partitionStore) findLosses(ctx context.Context, remote *metadata.RemoteL
 			err = c.enter(ctx, s, o)
 		}
 		if entry != nil {
-			entry.isNeeded = true
+			entry.isNeeded = true // also if it is damaged: a part of it may still be readable
+			// In any other case the cursor may pass over children that an earlier remote log still needs.
 			isWhole := !o.IsCut() && o.BaseOffset >= remote.StartOffset && len(remote.Accepted) == 0
-			entry.isEntered = entry.isEntered || (err == nil && isWhole)
+			if err == nil && isWhole {
+				entry.isEntered = true
+			}
 		}
 		switch {
 		case isLoss(err):
@@ -143,6 +157,7 @@ func (s partitionStore) findLosses(ctx context.Context, remote *metadata.RemoteL
 func (s partitionStore) checkListed(ctx context.Context, o *metadata.RemoteObject, entry *listedObject) error {
 	switch {
 	case entry == nil:
+		// The last byte shows that the object exists and is long enough.
 		return s.store.Read(ctx, ObjectKey(s.id, o), o.ObjectSize-1, make([]byte, 1))
 	case entry.size != o.ObjectSize:
 		return errDamaged
@@ -159,6 +174,8 @@ const maxDamagedFrames = 10_000
 
 // damagedFrames has a frame of each object in which a read has found wrong bytes. A list does not show such damage, so
 // the check reads these frames again. Any goroutine may use it. Nil is empty, and stays so.
+//
+// It is only in the memory of the broker that has read the frame. It is emptied when it is full.
 type damagedFrames struct {
 	mu     sync.Mutex
 	places map[objectRef]framePlace
@@ -189,6 +206,8 @@ func (d *damagedFrames) get(id objectRef) (framePlace, bool) {
 }
 
 // isCheckDue reports whether the leader should compare a partition with the store now.
+// After a takeover it does so at once, because the metadata may be older than the store. Checks that a loss asks for
+// keep a pause, so that a consumer that retries does not cause a list each time.
 func (m *Manager) isCheckDue(p ledPartition, remote *metadata.RemoteLog, b metadata.BucketOwnership) bool {
 	isInherited := func(o *metadata.RemoteObject) bool { return o.ID.Generation < b.Generation }
 	followsTakeover := b.Predecessor.Key != "" || slices.ContainsFunc(remote.Objects, isInherited)
@@ -204,6 +223,7 @@ func (m *Manager) isCheckDue(p ledPartition, remote *metadata.RemoteLog, b metad
 }
 
 // checker compares partitions with the store, during one pass.
+// It reads the predecessor once for all of them, because a snapshot has the metadata of the whole cluster.
 type checker struct {
 	m           *Manager
 	predecessor *metadata.Image // nil until a partition needs it
@@ -216,6 +236,7 @@ type checker struct {
 //  3. It notes the rest as lost, which opens an incident.
 func (c *checker) check(ctx context.Context, p ledPartition) error {
 	m := c.m
+	// This is read first, so that a takeover during the check makes another one due.
 	generation := m.image.Load().BucketOwnership().Generation
 	if err := c.adopt(ctx, p); err != nil {
 		return err
@@ -224,9 +245,11 @@ func (c *checker) check(ctx context.Context, p ledPartition) error {
 	if err != nil {
 		return err
 	}
+	// The log has all that a backup needs, so a backup is replaced and never has lost ranges.
 	if remote.Backup != nil {
 		if len(losses) > 0 {
-			m.opts.Logger.Warn("The object store has lost a part of a backup, which will be made again", "partition", p.log.Partition())
+			m.opts.Logger.Warn("The object store has lost a part of a backup, which will be made again",
+				"partition", p.log.Partition())
 			p.needsFullBackup.Store(true)
 		}
 	} else {
@@ -243,7 +266,9 @@ func (c *checker) check(ctx context.Context, p ledPartition) error {
 }
 
 // compareWithStore returns a partition's remote log, its losses, and the local start offset.
-func (m *Manager) compareWithStore(ctx context.Context, p ledPartition) (_ *metadata.RemoteLog, _ []loss, localStart int64, _ error) {
+// For a tiered partition, a gap between the remote log and the local one is a loss too.
+func (m *Manager) compareWithStore(ctx context.Context, p ledPartition) (
+	_ *metadata.RemoteLog, _ []loss, localStart int64, _ error) {
 	localStart = p.log.LocalStartOffset() // first: records are in the remote log before they leave the disk
 	image := m.image.Load()
 	remote := image.RemoteLog(p.id)
@@ -263,7 +288,10 @@ func (m *Manager) compareWithStore(ctx context.Context, p ledPartition) (_ *meta
 }
 
 // noteLost puts the losses below the local start into the metadata.
-func (m *Manager) noteLost(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss, localStart int64) error {
+// It replaces the whole list, so a range whose objects are back is no longer lost. The list opens the incident, and
+// bounds what an operator can accept. Consumers do not need it: their own reads fail at a loss.
+func (m *Manager) noteLost(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss,
+	localStart int64) error {
 	var lost []metadata.OffsetRange
 	firstKey := "none"
 	for _, l := range losses {
@@ -291,7 +319,9 @@ func (m *Manager) noteLost(ctx context.Context, p ledPartition, remote *metadata
 }
 
 // beginRepair uploads the losses from the local start on, as a pending rewrite.
-func (m *Manager) beginRepair(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss, localStart int64) error {
+// The local segments of a missing object stay until that is committed, because seeInStore stops at the object.
+func (m *Manager) beginRepair(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss,
+	localStart int64) error {
 	if len(losses) == 0 || losses[len(losses)-1].To <= localStart {
 		return nil
 	}
@@ -315,10 +345,14 @@ func (m *Manager) beginRepair(ctx context.Context, p ledPartition, remote *metad
 
 // adopt fills the losses of a tiered partition with objects that the predecessor names. That is a later state of this
 // same cluster, so it has the same records at the offsets that had left this disk before the takeover.
+//
+// It commits at once and uploads nothing. The comparison that follows finds an adopted object that the store lacks.
+// Adoption ends with the generation's first garbage collection, which clears the predecessor.
 func (c *checker) adopt(ctx context.Context, p ledPartition) error {
 	m := c.m
 	b := m.image.Load().BucketOwnership()
-	if b.Predecessor.Key == "" || p.checkedGeneration.Load() == b.Generation || !p.log.Config().RemoteStorage {
+	isFirstAfterTakeover := b.Predecessor.Key != "" && p.checkedGeneration.Load() != b.Generation
+	if !isFirstAfterTakeover || !p.log.Config().RemoteStorage {
 		return nil
 	}
 	if c.predecessor == nil {
@@ -331,7 +365,8 @@ func (c *checker) adopt(ctx context.Context, p ledPartition) error {
 		c.predecessor = snapshot.image
 	}
 	donor := c.predecessor.RemoteLog(p.id)
-	if donor.Backup != nil || !haveSameObjectKey(c.predecessor.TopicByID(p.id.TopicID), m.image.Load().TopicByID(p.id.TopicID)) {
+	canOpen := haveSameObjectKey(c.predecessor.TopicByID(p.id.TopicID), m.image.Load().TopicByID(p.id.TopicID))
+	if donor.Backup != nil || !canOpen {
 		return nil
 	}
 	remote, losses, localStart, err := m.compareWithStore(ctx, p)
@@ -348,7 +383,8 @@ func (c *checker) adopt(ctx context.Context, p ledPartition) error {
 	next, end := remote.Objects, int64(0)
 	for _, l := range losses {
 		if patch := cutAll(donor.Objects, max(l.From, donor.StartOffset), min(l.To, limit)); len(patch) > 0 {
-			next, end = replaceRange(next, patch), patch[len(patch)-1].EndOffset
+			next = replaceRange(next, patch)
+			end = patch[len(patch)-1].EndOffset
 		}
 	}
 	change := p.changeTo(remote, next)
@@ -356,15 +392,18 @@ func (c *checker) adopt(ctx context.Context, p ledPartition) error {
 		return nil
 	}
 	for _, e := range donor.Epochs {
-		if e.StartOffset < end && (remote.EndOffset() <= e.StartOffset || len(remote.Epochs) == 0) {
+		isForgotten := remote.EndOffset() <= e.StartOffset || len(remote.Epochs) == 0
+		if e.StartOffset < end && isForgotten {
 			change.Epochs = append(change.Epochs, e)
 		}
 	}
-	m.opts.Logger.Info("Adopting objects from the newest checkpoint before the takeover", "partition", p.log.Partition())
+	m.opts.Logger.Info("Adopting objects from the newest checkpoint before the takeover",
+		"partition", p.log.Partition())
 	return m.commit(ctx, change)
 }
 
 // haveSameObjectKey reports whether own can open the objects of donor. Either may be nil.
+// Metadata from before the topic's first sealed upload lacks the key, or has made another one since.
 func haveSameObjectKey(donor, own *metadata.Topic) bool {
 	if donor == nil || own == nil {
 		return false

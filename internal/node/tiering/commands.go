@@ -26,6 +26,7 @@ func refusal(err error) error {
 }
 
 // readFactsForOperator is readOwnershipFacts for a command.
+// It catches up first, because a command has no second try if the image was behind.
 func (m *Manager) readFactsForOperator(ctx context.Context) (ownershipFacts, error) {
 	if m.opts.Store == nil {
 		return ownershipFacts{}, ErrNoStore
@@ -41,7 +42,10 @@ func newestOfOthers(f ownershipFacts) *snapshotName {
 	b := f.bucket
 	isOwnStore := b.State != metadata.BucketLeft && slices.Contains(f.store.owners(), ownerOf(b))
 	for _, n := range f.store.snapshots {
-		if n.isRivalOf(ownerOf(b)) || n.isOfTwin(b) || (!isOwnStore && n.owner != ownerOf(b)) {
+		// In the cluster's own store, earlier generations are its past. In any other, each owner may still run.
+		isOfStranger := !isOwnStore && n.owner != ownerOf(b)
+		mayCompete := n.isRivalOf(ownerOf(b)) || n.isOfTwin(b) || isOfStranger
+		if mayCompete {
 			return &n
 		}
 	}
@@ -49,6 +53,7 @@ func newestOfOthers(f ownershipFacts) *snapshotName {
 }
 
 // Status asks this broker's store who owns it. It changes nothing.
+// The answer is that of one broker. If brokers have different stores by mistake, their answers differ.
 func (m *Manager) Status(ctx context.Context) adminapi.RemoteStoreStatus {
 	image := m.image.Load()
 	b := image.BucketOwnership()
@@ -91,14 +96,16 @@ func (m *Manager) TakeOver(ctx context.Context, in adminapi.RemoteTakeOver) erro
 	}
 	other := newestOfOthers(f)
 	silence := SilentCheckpoints * m.opts.Settings().CheckpointInterval
+	otherMayRun := other != nil && m.opts.Now().Sub(time.UnixMilli(other.timeMs)) < silence
 	switch decision := decideOwnership(f); {
 	case decision == owned:
 		return nil
 	case decision == readsOnly:
-		return errors.New("a cluster that was restored for a drill cannot take the store: restore again without --read-only")
+		return errors.New("a cluster that was restored for a drill cannot take the store: " +
+			"restore again without --read-only")
 	case decision == isForeign && f.bucket.State == metadata.BucketUnclaimed:
 		return isForeign
-	case other != nil && !in.Force && m.opts.Now().Sub(time.UnixMilli(other.timeMs)) < silence:
+	case otherMayRun && !in.Force:
 		return errors.New("another cluster has written a checkpoint a moment ago, and may still run: " +
 			"stop it and wait for three checkpoint intervals, or add --force")
 	case in.ValidateOnly:
@@ -108,6 +115,8 @@ func (m *Manager) TakeOver(ctx context.Context, in adminapi.RemoteTakeOver) erro
 	if next.Predecessor, err = m.findPredecessor(ctx, f); err != nil {
 		return err
 	}
+	// Once the metadata has this change, the takeover survives a crash: this broker's next checkOwnership writes the
+	// claim.
 	if err := m.opts.Metadata.ChangeBucketOwnership(ctx, next); err != nil {
 		return err
 	}
@@ -115,6 +124,8 @@ func (m *Manager) TakeOver(ctx context.Context, in adminapi.RemoteTakeOver) erro
 }
 
 // findPredecessor returns the newest snapshot that is a later state of this very metadata, if there is one.
+// There is one if the metadata was recovered, or has come back from an old copy of the disks. The leaders then adopt
+// the objects that were committed after that copy was made.
 func (m *Manager) findPredecessor(ctx context.Context, f ownershipFacts) (metadata.SnapshotRef, error) {
 	b := f.bucket
 	ownToken, _ := b.TokenOf(b.Revision)
@@ -145,7 +156,8 @@ func (m *Manager) findPredecessor(ctx context.Context, f ownershipFacts) (metada
 	return b.Predecessor, nil // that of a takeover that was interrupted, or none
 }
 
-// Leave ends the cluster's use of its store, and forgets the backups there. It needs no store, and deletes nothing in it.
+// Leave ends the cluster's use of its store, and forgets the backups there. It needs no store, and deletes nothing in
+// it. The controller also refuses it while a topic is tiered, so a topic that is created at the same time is safe.
 func (m *Manager) Leave(ctx context.Context, in adminapi.RemoteLeave) error {
 	if err := m.opts.Metadata.CatchUp(ctx); err != nil {
 		return err
@@ -161,7 +173,8 @@ func (m *Manager) Leave(ctx context.Context, in adminapi.RemoteLeave) error {
 	case in.ValidateOnly, b.State == metadata.BucketUnclaimed, b.State == metadata.BucketLeft:
 		return nil
 	}
-	next := metadata.BucketOwnership{Revision: b.Revision, State: metadata.BucketLeft, Generation: b.Generation, Claim: b.Claim}
+	next := metadata.BucketOwnership{Revision: b.Revision, State: metadata.BucketLeft, Generation: b.Generation,
+		Claim: b.Claim}
 	return m.opts.Metadata.ChangeBucketOwnership(ctx, next.Next(m.random()))
 }
 
@@ -184,6 +197,7 @@ func (m *Manager) losses(_ context.Context, may adminapi.Filter, _ adminapi.None
 }
 
 // AcceptLoss lets consumers pass over a range of lost offsets. The objects that are left of it become garbage.
+// The controller refuses a range that is not within a lost one. No command takes an acceptance back.
 func (m *Manager) AcceptLoss(ctx context.Context, in adminapi.RemoteLoss) error {
 	t := m.image.Load().Topic(in.Topic)
 	p := t.Partition(in.Partition)

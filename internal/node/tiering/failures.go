@@ -35,6 +35,8 @@ func (f Failure) isStale(now time.Time) bool {
 	return f.Task == readTask && now.Sub(f.Last) > readFailureLife
 }
 
+// isLasting reports whether a failure needs an operator. Reads must have failed over a whole failurePatience, because a
+// single failed read may never be repeated. A refused ownership that no retry can mend counts at once.
 func (f Failure) isLasting(now time.Time) bool {
 	if f.Task == readTask {
 		return !f.isStale(now) && f.Last.Sub(f.Since) >= failurePatience
@@ -79,6 +81,7 @@ func (s watchedStore) Delete(ctx context.Context, key string) error {
 }
 
 // runWatched runs one pass of a task, and reports its result. A failure counts from the last progress.
+// A pass that the end of ctx has interrupted is not reported, so a stop logs no failure.
 func (m *Manager) runWatched(ctx context.Context, task string, pass step) (more bool, err error) {
 	run := &taskRun{now: m.opts.Now}
 	run.progress.Store(new(run.now()))
@@ -98,6 +101,8 @@ func (m *Manager) runWatched(ctx context.Context, task string, pass step) (more 
 }
 
 // report notes the result of a task that has made no progress since a time. It logs the first failure in a row.
+// A success ends the row. All downloads share one task, so one that succeeds also ends the failures of other
+// partitions. Lost records have an incident of their own.
 func (m *Manager) report(task string, since time.Time, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -110,7 +115,8 @@ func (m *Manager) report(task string, since time.Time, err error) {
 	if !isKnown || f.isStale(now) {
 		f = Failure{Task: task, Since: since}
 		if !errors.Is(err, awaitsClaim) { // that is a part of each first start
-			m.opts.Logger.Warn("Work with the object store has failed, and will be tried again", "task", task, "err", err)
+			m.opts.Logger.Warn("Work with the object store has failed, and will be tried again",
+				"task", task, "err", err)
 		}
 	}
 	f.Last, f.Err = now, err
@@ -127,6 +133,7 @@ func (m *Manager) LastingFailures() []Failure {
 	defer m.mu.Unlock()
 	now := m.opts.Now()
 	all := maps.Clone(m.failures)
+	// A pass that hangs never reports, so it is found by the time of its last progress.
 	for task, run := range m.runs {
 		if since := *run.progress.Load(); all[task].Err == nil && now.Sub(since) >= hangPatience {
 			all[task] = Failure{Task: task, Since: since, Last: now, Err: errHangs}

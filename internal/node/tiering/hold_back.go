@@ -18,6 +18,10 @@ import (
 //  3. It commits the backup when their remote logs have reached these offsets.
 //
 // Each metadata snapshot then has all results that were written before its commits. No clock takes part.
+//
+// Step 2 must come after step 1: a result is written before its commit, so it lies below a high watermark that is read
+// after the upload of that commit. A held backup is only in the leader's memory. After a crash or an election the store
+// keeps the backup before it, with which a restored application reads some input twice.
 
 // maxHoldTime is how long a backup may be held without an incident, beyond the intervals of the uploads. It is the
 // default of transaction.max.timeout.ms, because an open transaction stops uploads.
@@ -37,11 +41,13 @@ type heldBackup struct {
 
 // resultOffsets has the high watermarks that the remote logs have yet to reach.
 type resultOffsets struct {
-	ends    map[protocol.TopicPartition]int64
+	ends    map[protocol.TopicPartition]int64 // only ever lowered or removed, so new records do not prolong the wait
 	askedAt time.Time
 }
 
 // releaseHeldBackups commits the held backups whose results are in the store.
+// The others stay held for as long as it takes. After maxHoldTime the task fails, which opens an incident and releases
+// nothing.
 func (m *Manager) releaseHeldBackups(ctx context.Context, led []ledPartition) error {
 	held := slices.DeleteFunc(slices.Clone(led), func(p ledPartition) bool { return p.held == nil })
 	if len(held) == 0 {
@@ -57,7 +63,9 @@ func (m *Manager) releaseHeldBackups(ctx context.Context, led []ledPartition) er
 		if h.results != nil {
 			h.results.dropReached(image, restored)
 		}
-		if h.results == nil || (len(h.results.ends) > 0 && m.hasPassed(s.BackupInterval, h.results.askedAt)) {
+		isWaiting := h.results != nil && len(h.results.ends) > 0
+		shouldAskAgain := isWaiting && m.hasPassed(s.BackupInterval, h.results.askedAt)
+		if h.results == nil || shouldAskAgain {
 			if fresh == nil {
 				ends, err := m.opts.Cluster.HighWatermarks(ctx, restored)
 				if err != nil {
@@ -88,11 +96,14 @@ func (m *Manager) releaseHeldBackups(ctx context.Context, led []ledPartition) er
 
 // restoredPartitions returns the partitions whose newest records are meant to reach the store, without those that have
 // positions.
+// The backup of committed offsets waits only for these. A topic with a copy lag, or with copying turned off, would hold
+// it back without a bound.
 func (m *Manager) restoredPartitions(image *metadata.Image) (all []protocol.TopicPartition) {
 	for t := range image.Topics() {
 		cfg := m.opts.Cluster.TopicConfig(image.Config(metadata.TopicResource, t.Name))
 		isUploaded := cfg.RemoteStorage && !cfg.RemoteCopyDisabled && !hasCopyLag(cfg)
-		if hasPositions(t.Name) || !(isUploaded || isBackedUp(t.Name, cfg)) {
+		reachesStore := isUploaded || isBackedUp(t.Name, cfg)
+		if hasPositions(t.Name) || !reachesStore {
 			continue
 		}
 		for n := range t.Partitions {
@@ -123,8 +134,8 @@ func (r *resultOffsets) dropReached(image *metadata.Image, restored []protocol.T
 	r.ends = left
 }
 
-// lowerTo returns the lower of the offsets in r and in a later answer. A partition may have lost records or been emptied
-// since, and would then never reach its offset. r may be nil.
+// lowerTo returns the lower of the offsets in r and in a later answer. A partition may have lost records or been
+// emptied since, and would then never reach its offset. r may be nil.
 func (r *resultOffsets) lowerTo(later *resultOffsets) *resultOffsets {
 	if r == nil {
 		return later

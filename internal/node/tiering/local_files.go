@@ -14,10 +14,14 @@ import (
 // A local segment is deleted only if all of this holds, and was seen within the same pass:
 //
 //  1. Local retention has expired it.
-//  2. Its records are settled: their remote segments are older than VerifyDelay, and a metadata snapshot names them.
+//  2. Its records are settled: their remote segments are older than VerifyDelay, and a metadata snapshot has their
+//     offsets. That snapshot may name other objects for them, from before a merge or a repair.
 //  3. The store has just served the manifests and the indexes of those remote segments.
 //  4. After that, the cluster owns the store, its metadata is the newest, and this broker leads the partition.
 //
+// Step 3 reads no blocks. It finds an object that is missing or too short, but not wrong bytes in its middle.
+//
+// Nothing of the proof is stored, so a crash or an election before the deletion only means that it is made again.
 // Followers make the same proof for what their leader has deleted; see replicas.go.
 
 const (
@@ -26,6 +30,12 @@ const (
 )
 
 // settling delays the image. It needs no clock but that of this process, so a wrong clock cannot shorten the delay.
+//
+// The present image becomes the candidate. The candidate becomes the settled image when it has waited for VerifyDelay
+// and a snapshot has caught up with it, and the next candidate is taken then. So records settle after one to two
+// delays. A restart of the broker or a new generation begins with nothing settled.
+//
+// Each of the two tasks that delete local files has its own, so it needs no lock.
 type settling struct {
 	candidate *metadata.Image
 	since     time.Time       // when the candidate was the present image
@@ -40,7 +50,7 @@ func (m *Manager) settledImage(s *settling) *metadata.Image {
 	switch {
 	case s.candidate == nil || s.candidate.BucketOwnership().Generation != b.Generation:
 		*s = settling{candidate: image, since: m.opts.Now(), settled: metadata.EmptyImage()}
-	case m.opts.Now().Before(s.since):
+	case m.opts.Now().Before(s.since): // the clock was set back, which hasPassed would take for the end of the wait
 		s.since = m.opts.Now()
 	case m.hasPassed(m.opts.Settings().VerifyDelay, s.since) && b.Newest.Version >= s.candidate.Version():
 		*s = settling{candidate: image, since: m.opts.Now(), settled: s.candidate}
@@ -48,8 +58,9 @@ func (m *Manager) settledImage(s *settling) *metadata.Image {
 	return s.settled
 }
 
-// hastenSnapshot writes a metadata snapshot if local files wait for nothing else. With the default intervals, the regular
-// snapshots come first. freesMore reports whether more files could go if an image were the settled one.
+// hastenSnapshot writes a metadata snapshot if local files wait for nothing else. With the default intervals, the
+// regular snapshots come first. Any broker may do this, not only the keeper. freesMore reports whether more files could
+// go if an image were the settled one.
 func (m *Manager) hastenSnapshot(ctx context.Context, s *settling, freesMore func(*metadata.Image) bool) error {
 	image := m.image.Load()
 	b := image.BucketOwnership()
@@ -65,6 +76,7 @@ func (m *Manager) hastenSnapshot(ctx context.Context, s *settling, freesMore fun
 
 // readBackSettled reads new remote segments once more, because most small stores do not sync. So a loss is mended
 // within minutes, although the local files may stay for days.
+// It proves nothing for a deletion, which reads the segments again.
 func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *metadata.Image) error {
 	old := settled.RemoteLog(p.id)
 	seen, err := m.seeInStore(ctx, p.id, p.readBack, old.EndOffset(), func(int64) bool { return true })
@@ -78,8 +90,11 @@ func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *
 // seeInStore reads the indexes of the remote segments from one offset to another, and returns the offset up to which
 // it has seen all. It stops at an error, at a gap, and at an object that is too young to be trusted. After
 // segmentsPerProof it also stops at the first offset for which isEnough is true.
-func (m *Manager) seeInStore(ctx context.Context, id metadata.PartitionID, from, to int64, isEnough func(seen int64) bool) (
-	seen int64, _ error) {
+//
+// It walks the present remote log and uses no cache. Offsets below the start offset and accepted losses count as seen.
+// The result is also valid together with an error.
+func (m *Manager) seeInStore(ctx context.Context, id metadata.PartitionID, from, to int64,
+	isEnough func(seen int64) bool) (seen int64, _ error) {
 	image := m.image.Load()
 	remote := image.RemoteLog(id)
 	s, err := m.partitionStore(image, id)
@@ -88,7 +103,9 @@ func (m *Manager) seeInStore(ctx context.Context, id metadata.PartitionID, from,
 	}
 	seen = remote.SkipAccepted(max(from, remote.StartOffset))
 	c := newCursor(&remote, seen)
-	for count := 0; seen < to && (count < segmentsPerProof || !isEnough(seen)); {
+	count := 0 // of the remote segments that were read
+	hasDoneEnough := func() bool { return count >= segmentsPerProof && isEnough(seen) }
+	for seen < to && !hasDoneEnough() {
 		o := c.next()
 		if o == nil {
 			break
@@ -116,13 +133,16 @@ func (m *Manager) seeInStore(ctx context.Context, id metadata.PartitionID, from,
 }
 
 // deleteLocalFiles applies local.retention.ms and local.retention.bytes. It reports whether more is due at once.
-func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, settled *metadata.Image) (more bool, err error) {
+func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, settled *metadata.Image) (
+	more bool, err error) {
+	// Steps 1 and 2 need no request, and leave only the partitions that have something to delete.
 	wanted := map[metadata.PartitionID]int64{}
 	led = slices.DeleteFunc(slices.Clone(led), func(p ledPartition) bool {
 		wanted[p.id] = deletableOffset(p, settled)
 		return wanted[p.id] <= p.log.LocalStartOffset()
 	})
 	for some := range slices.Chunk(led, partitionsPerProof) {
+		// Step 3. A partition whose reads fail keeps the proof up to the failure. One that is not reached has none.
 		var mu sync.Mutex
 		proven := map[metadata.PartitionID]int64{}
 		readErr := m.forEach(some, forSmallRequests(m.opts.Settings().CopyThreads), func(p ledPartition) error {
@@ -134,19 +154,26 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 			proven[p.id] = min(seen, wanted[p.id])
 			return err
 		})
+		// Step 4 comes after the reads. It shows that they went to the cluster's own store, and that no other
+		// owner had claimed it by then, whose garbage collection could delete the objects.
 		if err := m.checkOwnership(ctx); err != nil {
 			return false, err
 		}
 		image := m.image.Load()
+		// After a takeover the store may be another one, so what had settled before does not count.
 		if image.BucketOwnership().Generation != settled.BucketOwnership().Generation {
 			return false, nil
 		}
 		for _, p := range some {
-			if now := image.TopicByID(p.id.TopicID).Partition(p.id.Partition); now == nil || now.LeaderEpoch != p.leaderEpoch {
+			present := image.TopicByID(p.id.TopicID).Partition(p.id.Partition)
+			if present == nil || present.LeaderEpoch != p.leaderEpoch {
 				continue
 			}
 			deleted, _ := p.log.DeleteLocalSegments(proven[p.id], p.leaderEpoch) // the log reports a disk that fails
-			more = more || (deleted > 0 && proven[p.id] < wanted[p.id])
+			// Only progress makes more due at once, so a proof that keeps failing does not spin.
+			if deleted > 0 && proven[p.id] < wanted[p.id] {
+				more = true
+			}
 		}
 		err = cmp.Or(err, readErr)
 	}
@@ -163,6 +190,7 @@ func deletableOffset(p ledPartition, settled *metadata.Image) int64 {
 	if expired <= remote.EndOffset() {
 		return expired
 	}
+	// The settled records may end inside a local segment, which then stays as a whole.
 	base, _ := p.log.SegmentAround(remote.EndOffset())
 	return min(base, remote.EndOffset())
 }

@@ -20,16 +20,19 @@ const checksPerPass = 100
 // The old objects may be the only copy of their records, and a store can lose an object in the first minutes. So the
 // leader keeps the change for VerifyDelay, reads the new objects again, and only then commits it. If the leader
 // changes in between, the new objects are garbage.
+//
+// A partition has at most one. It gets no check and no other rewrite until that one has ended.
 type rewrite struct {
 	change  metadata.RemoteLogChange
-	written []*metadata.RemoteObject
-	since   time.Time
+	written []*metadata.RemoteObject // the new objects that have yet to be read again, also those inside manifests
+	since   time.Time                // the end of the uploads
 }
 
 // MaintainOnce makes one pass over the remote logs of the partitions that this broker leads. It keeps them short, and
 // compares some with the store. It reports whether more is due at once.
 func (m *Manager) MaintainOnce(ctx context.Context) (more bool, err error) {
 	image, s := m.image.Load(), m.opts.Settings()
+	// Each partition gets at most one kind of work, which is chosen without a request. So an idle pass costs none.
 	var toCommit, toCheck, toRewrite []ledPartition
 	for _, p := range m.ledPartitions(allTopics) {
 		remote := image.RemoteLog(p.id)
@@ -65,6 +68,7 @@ func (m *Manager) MaintainOnce(ctx context.Context) (more bool, err error) {
 		}
 		return err
 	})
+	// A check that has failed stays due, so the next pass must not follow without a pause.
 	return more && checkErr == nil, cmp.Or(checkErr, commitErr, rewriteErr)
 }
 
@@ -91,6 +95,7 @@ func (m *Manager) beginRewrite(ctx context.Context, p ledPartition) error {
 }
 
 // holdRewrite makes it the partition's pending rewrite to give its remote log the entries next.
+// If they do not differ from the present ones, nothing becomes pending.
 func (m *Manager) holdRewrite(p ledPartition, remote *metadata.RemoteLog, next []*metadata.RemoteObject, u *uploader) {
 	if change := p.changeTo(remote, next); len(change.Objects) > 0 {
 		p.pending = &rewrite{change: change, written: u.written, since: m.opts.Now()}
@@ -101,7 +106,9 @@ func (m *Manager) holdRewrite(p ledPartition, remote *metadata.RemoteLog, next [
 type mergeFunc func(parts []*metadata.RemoteObject) ([]*metadata.RemoteObject, error)
 
 // carryOut uploads what a plan needs, and returns the new entries of the remote log.
-func (u *uploader) carryOut(ctx context.Context, plan rewritePlan, merge mergeFunc) (_ []*metadata.RemoteObject, err error) {
+// Nothing is committed here, so after an error all that it has uploaded is garbage.
+func (u *uploader) carryOut(ctx context.Context, plan rewritePlan, merge mergeFunc) (
+	_ []*metadata.RemoteObject, err error) {
 	var folded, kept []*metadata.RemoteObject
 	for i, segments := range plan.groups {
 		if len(segments) > 1 {
@@ -132,7 +139,8 @@ func (u *uploader) carryOut(ctx context.Context, plan rewritePlan, merge mergeFu
 // joinRoots gives many roots a common manifest. If the first is higher than all others, it is such a manifest from an
 // earlier time, and stays a root. So the height grows only slowly.
 func (u *uploader) joinRoots(ctx context.Context, roots []*metadata.RemoteObject) ([]*metadata.RemoteObject, error) {
-	highest := slices.MaxFunc(roots[1:], func(a, b *metadata.RemoteObject) int { return cmp.Compare(a.Height, b.Height) })
+	byHeight := func(a, b *metadata.RemoteObject) int { return cmp.Compare(a.Height, b.Height) }
+	highest := slices.MaxFunc(roots[1:], byHeight)
 	if roots[0].Height > highest.Height {
 		return u.fold(ctx, roots[:1], roots[1:], highest.Height+1)
 	}
@@ -140,17 +148,22 @@ func (u *uploader) joinRoots(ctx context.Context, roots []*metadata.RemoteObject
 }
 
 // merge is a mergeFunc. It reads the local log if that has the same batches, which saves a request for each part.
-func (u *uploader) merge(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, parts []*metadata.RemoteObject) (
-	merged []*metadata.RemoteObject, err error) {
+// A backup is always merged in the store, because the cleaner may have changed its log.
+//
+// If the store has lost one of the parts, all stay as they are and the partition gets a check.
+func (u *uploader) merge(ctx context.Context, p ledPartition, remote *metadata.RemoteLog,
+	parts []*metadata.RemoteObject) (merged []*metadata.RemoteObject, err error) {
 	from, to := max(parts[0].BaseOffset, remote.StartOffset), parts[len(parts)-1].EndOffset
 	isLocal := remote.Backup == nil && from >= p.log.LocalStartOffset()
 	if isLocal {
 		merged, err = u.uploadAgain(ctx, p.log, from, to, math.MaxInt)
 	}
+	// The log fails with OFFSET_OUT_OF_RANGE if the records have just left the disk, or are not yet known to be stable.
 	if !isLocal || errors.Is(err, protocol.ErrOffsetOutOfRange) {
 		var o *metadata.RemoteObject
 		o, err = u.mergeInStore(ctx, parts)
-		if isLoss(err) || (err == nil && (o == nil || o.EndOffset != to)) {
+		endsEarly := err == nil && (o == nil || o.EndOffset != to)
+		if isLoss(err) || endsEarly {
 			p.needsCheck.Store(true)
 			return parts, nil
 		}
@@ -169,6 +182,8 @@ func (u *uploader) merge(ctx context.Context, p ledPartition, remote *metadata.R
 }
 
 // commitRewrite ends the pending rewrite of a partition, unless the store does not answer.
+// The next pass then goes on with the objects that are left. If the store has lost one, the rewrite is given up, and
+// the old objects stay in the remote log.
 func (m *Manager) commitRewrite(ctx context.Context, p ledPartition) error {
 	s, err := m.partitionStore(m.image.Load(), p.id)
 	if err != nil {
@@ -185,6 +200,7 @@ func (m *Manager) commitRewrite(ctx context.Context, p ledPartition) error {
 		}
 		r.written = r.written[1:]
 	}
+	// The change is sent only once. Whatever becomes of it, the next pass plans from the remote log as it is then.
 	p.pending = nil
 	return m.commit(ctx, r.change)
 }

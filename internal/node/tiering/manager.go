@@ -41,6 +41,8 @@ type Cluster interface {
 }
 
 // Settings are the broker's settings for tiered storage; see docs/reference/config.md.
+// CacheBytes and ReaderThreads size the caches and the downloads in New, and Run reads the pauses of its tasks once.
+// All else is read when it is used.
 type Settings struct {
 	TaskInterval       time.Duration // between two passes of a task
 	CopyInterval       time.Duration // between two uploads from an active segment
@@ -58,18 +60,20 @@ type Settings struct {
 
 // Manager is the tiered storage of one broker. Any goroutine may call its methods. Each of the six steps that Run
 // repeats may be called by only one goroutine at a time.
+//
+// The tasks take no lock for their work. Each works from an immutable image, and the controller orders their changes.
 type Manager struct {
 	Copies, Fetches, Deletes Traffic
 
 	opts    Options
 	started time.Time
-	image   atomic.Pointer[metadata.Image]
+	image   atomic.Pointer[metadata.Image] // never nil; two loads may give different images
 	// untieredVersion is that of an image without a tiered topic, so that an idle broker does not search again.
 	untieredVersion atomic.Int64
 
 	cancel  context.CancelFunc
 	ctx     context.Context // of the downloads that reads start
-	running sync.WaitGroup
+	running sync.WaitGroup  // those downloads
 
 	keyChanged chan struct{} // wakes the task that writes metadata snapshots; has room for one
 
@@ -77,6 +81,7 @@ type Manager struct {
 	copyPace pace.Limiter
 	damaged  damagedFrames
 
+	// For reads. Indexes have a cache of their own, so that the much larger blocks do not evict them.
 	blocks, indexes *cache
 	windows         windowCache
 	visits          visitLog
@@ -136,6 +141,7 @@ func New(opts Options) *Manager {
 }
 
 // Apply takes a new image. It must come before the logs get their roles from that image.
+// A new leader then knows all remote segments of the old one before it takes a record.
 func (m *Manager) Apply(_ *metadata.Delta, image *metadata.Image) {
 	if old := m.image.Swap(image); old.OperatorKey() == image.OperatorKey() {
 		return
@@ -189,6 +195,7 @@ func (m *Manager) repeat(ctx context.Context, task string, interval time.Duratio
 		}
 		pause := interval
 		if err != nil {
+			// A task with a long interval tries again sooner.
 			pause = min(interval, m.opts.Settings().TaskInterval)
 		}
 		select {
@@ -214,6 +221,7 @@ func idOf(l *log.Log) metadata.PartitionID {
 }
 
 // remoteLog returns the remote log of a tiered partition, and an empty one for any other.
+// So a backup is never taken for records that clients can read, or that may leave the disk.
 func (m *Manager) remoteLog(p metadata.PartitionID) metadata.RemoteLog {
 	if l := m.image.Load().RemoteLog(p); l.Backup == nil {
 		return l

@@ -57,7 +57,9 @@ func (s partitionStore) refOf(o *metadata.RemoteObject) objectRef {
 }
 
 // readFrame fills buf with the frame at pos, and returns its content.
-func (s partitionStore) readFrame(ctx context.Context, o *metadata.RemoteObject, pos int64, buf []byte) ([]byte, error) {
+// buf must have exactly the size of the frame, and the content is a part of it.
+func (s partitionStore) readFrame(ctx context.Context, o *metadata.RemoteObject, pos int64, buf []byte) (
+	[]byte, error) {
 	f, err := newFramer(s.topic, s.id, o)
 	if err != nil {
 		return nil, err
@@ -83,6 +85,8 @@ func (s partitionStore) readLastFrame(ctx context.Context, o *metadata.RemoteObj
 }
 
 // readSegment returns the batches and the index of a remote segment, with one request.
+// It checks each frame. The blocks have only the batches within the offsets of o, and the index is that of the whole
+// object.
 func (s partitionStore) readSegment(ctx context.Context, o *metadata.RemoteObject) ([][]byte, *segmentIndex, error) {
 	f, err := newFramer(s.topic, s.id, o)
 	if err != nil {
@@ -121,6 +125,7 @@ func (s partitionStore) readSegment(ctx context.Context, o *metadata.RemoteObjec
 }
 
 // encodeManifest returns the content of a manifest: a metadata record that has only the objects.
+// So an entry has the same encoding in a manifest as in the metadata.
 func encodeManifest(children []*metadata.RemoteObject) []byte {
 	return metadata.AppendRecord(nil, &metadata.RemoteLogRecord{Objects: children})
 }
@@ -133,7 +138,8 @@ func parseManifest(content []byte, o *metadata.RemoteObject) ([]*metadata.Remote
 	}
 	record, rest, err := metadata.ParseRecord(content)
 	list, isList := record.(*metadata.RemoteLogRecord)
-	if err != nil || len(rest) > 0 || !isList || metadata.CheckRemoteObjects(list.Objects) != nil {
+	isOneList := err == nil && len(rest) == 0 && isList
+	if !isOneList || metadata.CheckRemoteObjects(list.Objects) != nil {
 		return nil, errDamaged
 	}
 	children := list.Objects[:0]
@@ -162,6 +168,8 @@ func (s partitionStore) readChildren(ctx context.Context, o *metadata.RemoteObje
 }
 
 // cursor walks trees in the order of their offsets. Its user decides which manifests it enters.
+// A manifest that is not entered is passed over with all that it reaches. The cursor does not report gaps between
+// objects: a user that must not skip offsets compares each base offset with the end of the object before.
 type cursor struct {
 	remote *metadata.RemoteLog // objects whose loss it has accepted are passed over
 	from   int64               // so are those that end at or below this offset
@@ -196,6 +204,7 @@ func (c *cursor) next() *metadata.RemoteObject {
 func (c *cursor) push(objects []*metadata.RemoteObject) { c.stack = append(c.stack, objects) }
 
 // enter makes the children of a manifest the next objects.
+// After an error the cursor is still usable, and goes on after the manifest.
 func (c *cursor) enter(ctx context.Context, s partitionStore, manifest *metadata.RemoteObject) error {
 	children, err := s.readChildren(ctx, manifest)
 	c.push(children)
@@ -211,6 +220,7 @@ func (c *cursor) rest() (objects []*metadata.RemoteObject) {
 }
 
 // Walk calls visit for each object that a remote log of image needs, manifests too.
+// A manifest comes before its children. It ends at the first error, also at a manifest that is lost.
 func Walk(ctx context.Context, store objectstore.Store, image *metadata.Image, remote *metadata.RemoteLog,
 	visit func(*metadata.RemoteObject) error) error {
 	s, err := newPartitionStore(store, image, remote.PartitionID)
@@ -233,6 +243,7 @@ func Walk(ctx context.Context, store objectstore.Store, image *metadata.Image, r
 }
 
 // sumUp sets the figures of a manifest to those of its children, of which there is at least one.
+// Retention and searches by time decide by these figures, and so pass over a manifest without reading it.
 func sumUp(manifest *metadata.RemoteObject, children []*metadata.RemoteObject) {
 	first := children[0]
 	manifest.OldestMs, manifest.NewestMs = first.OldestMs, first.NewestMs
@@ -264,7 +275,8 @@ func (u *uploader) fold(ctx context.Context, roots, objects []*metadata.RemoteOb
 		if err != nil || len(children) >= maxChildren {
 			made = append(made, last) // a lost one keeps its name, in case it is put back
 		} else {
-			from, objects = last.BaseOffset, slices.Concat(children, objects)
+			from = last.BaseOffset
+			objects = slices.Concat(children, objects)
 		}
 	}
 	for children := range slices.Chunk(objects, maxChildren) {
@@ -272,8 +284,10 @@ func (u *uploader) fold(ctx context.Context, roots, objects []*metadata.RemoteOb
 		if err != nil {
 			return nil, err
 		}
-		made, from = append(made, manifest), manifest.EndOffset
+		made = append(made, manifest)
+		from = manifest.EndOffset
 	}
+	// Only the last manifest stays at this height, so that the next fold can add to it.
 	full, growing := made[:len(made)-1], made[len(made)-1]
 	if len(full) > 0 {
 		var err error

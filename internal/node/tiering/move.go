@@ -16,6 +16,9 @@ type Move struct{ Objects, Bytes atomic.Int64 }
 // CopyStore copies the objects that one store has and another lacks. It deletes nothing in the source, and its cluster
 // may run. The target then has a complete metadata snapshot from before the call, and the same owner. Without execute
 // it only counts.
+//
+// It can be repeated, and then copies only what is new. Objects that the cluster uploads during the call may be missing
+// in the target until then.
 func CopyStore(ctx context.Context, source, target objectstore.Store, threads int, execute bool) (*Move, error) {
 	// The snapshots are listed first and copied last, so each one in the target has its objects.
 	from, err := readStoreView(ctx, source, allSnapshots)
@@ -94,6 +97,7 @@ func (c *storeCopier) add(ctx context.Context, f *folder) error {
 }
 
 // copyFolders copies those objects that the target lacks, or has only in part.
+// Objects never change, so one with the same key and size counts as copied.
 func (c *storeCopier) copyFolders(ctx context.Context, folders ...*folder) error {
 	err := inParallel(folders, forSmallRequests(c.threads), func(f *folder) error {
 		sizes := map[string]int64{}

@@ -30,20 +30,27 @@ func Folders() []string { return []string{dataPrefix, statePrefix, ownerPrefix} 
 var errDamaged = errors.New("the object is damaged")
 
 // isLoss reports whether the store has answered, and no longer has the object as it was written.
+// Any other error, such as a timeout or a missing bucket, says nothing about the object. It must lead to another try,
+// and never to a repair or a lost range.
 func isLoss(err error) bool {
-	return errors.Is(err, errDamaged) || errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrTooShort)
+	isMissing := errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrTooShort)
+	return isMissing || errors.Is(err, errDamaged)
 }
 
+// partitionPrefix returns the folder of a partition. It has the topic's id, so a new topic of the same name shares no
+// object with a deleted one.
 func partitionPrefix(p metadata.PartitionID) string {
 	return fmt.Sprintf("%s%x/%08x/", dataPrefix, p.TopicID[:], p.Partition)
 }
 
 // objectName is what the key of a remote segment or a manifest says. Its offsets are those of the whole object.
+// The key has them so that the garbage collection can judge an object that no metadata describes, without reading it.
 type objectName struct {
 	id        metadata.ObjectID
 	base, end int64
 }
 
+// nameOf undoes the cuts of an entry, so all parts of one object have the same name.
 func nameOf(o *metadata.RemoteObject) objectName {
 	return objectName{o.ID, o.BaseOffset - o.CutBefore, o.EndOffset + o.CutAfter}
 }
@@ -77,6 +84,8 @@ func parseObjectKey(key string) (p metadata.PartitionID, n objectName, ok bool) 
 
 // hexReader reads the fields of a key. A sweep reads millions, for which fmt.Sscanf is too slow. It takes only what
 // %0*x writes for a number that is not negative, so a key and its fields determine each other.
+//
+// A failure is remembered, so the caller reads all fields and then asks isComplete once.
 type hexReader struct {
 	rest   string
 	failed bool
@@ -132,6 +141,8 @@ type framer struct {
 	cipher *keys.Cipher // with a key of this object alone; if it is nil, a frame is its content and a CRC-32C
 }
 
+// newFramer returns the framer of an object. It goes by the object and not by the cluster, so objects from before the
+// cluster had a key stay readable.
 func newFramer(t *metadata.Topic, p metadata.PartitionID, o *metadata.RemoteObject) (framer, error) {
 	f := framer{name: nameOf(o).withoutEnd(p)}
 	if !o.IsSealed {
@@ -144,6 +155,8 @@ func newFramer(t *metadata.Topic, p metadata.PartitionID, o *metadata.RemoteObje
 	return f, nil
 }
 
+// context returns what the seal or the checksum covers beside the content. So a store cannot return the frame of
+// another object or position unnoticed.
 func (f framer) context(pos int64) []byte {
 	return binary.BigEndian.AppendUint64([]byte(f.name), uint64(pos))
 }
@@ -181,6 +194,8 @@ type segmentIndex struct {
 	aborted []log.AbortedTxn
 }
 
+// blockEntry describes one block. It begins at the end offset of the block before it. The order and the sizes of the
+// fields are the format in the store.
 type blockEntry struct {
 	Pos, Size    int64 // of the frame
 	EndOffset    int64
@@ -204,7 +219,9 @@ func parseIndex(b []byte, o *metadata.RemoteObject) (*segmentIndex, error) {
 	var h indexHeader
 	n, err := binary.Decode(b, binary.BigEndian, &h)
 	entries := int64(h.Blocks) + int64(h.Aborted)
-	if err != nil || h.Version != indexVersion || entries*indexEntrySize != int64(len(b)-n) {
+	// The counts are compared with the length before anything is allocated for them.
+	hasHeader := err == nil && h.Version == indexVersion
+	if !hasHeader || entries*indexEntrySize != int64(len(b)-n) {
 		return nil, fmt.Errorf("an index of version %d and %d bytes: %w", h.Version, len(b), errDamaged)
 	}
 	x := &segmentIndex{blocks: make([]blockEntry, h.Blocks), aborted: make([]log.AbortedTxn, h.Aborted)}
@@ -212,7 +229,8 @@ func parseIndex(b []byte, o *metadata.RemoteObject) (*segmentIndex, error) {
 	binary.Decode(b[n+len(x.blocks)*indexEntrySize:], binary.BigEndian, x.aborted)
 	pos, offset := int64(0), nameOf(o).base
 	for _, e := range x.blocks {
-		if e.Pos != pos || e.Size <= 0 || e.Size > o.IndexPos-pos || e.EndOffset <= offset {
+		isNextFrame := e.Pos == pos && 0 < e.Size && e.Size <= o.IndexPos-pos
+		if !isNextFrame || e.EndOffset <= offset {
 			return nil, fmt.Errorf("the block at position %d: %w", pos, errDamaged)
 		}
 		pos, offset = pos+e.Size, e.EndOffset
@@ -234,6 +252,7 @@ func checkBlock(batches []byte, o *metadata.RemoteObject) error {
 }
 
 // batchesBetween returns those of some whole batches whose last offset lies from from to below to.
+// The last offset decides, so a batch that lies across a cut belongs to exactly one of the two parts.
 func batchesBetween(batches []byte, from, to int64) ([]byte, error) {
 	first, end := 0, 0
 	for end < len(batches) {

@@ -26,6 +26,7 @@ const (
 )
 
 // owner names a cluster in its store.
+// The claim is a random number, because two clusters may choose the same generation at the same time.
 type owner struct {
 	generation int32
 	claim      int64
@@ -36,6 +37,7 @@ func ownerOf(b metadata.BucketOwnership) owner { return owner{b.Generation, b.Cl
 // isRivalOf reports whether o has claimed the generation of own too, or a later one.
 func (o owner) isRivalOf(own owner) bool { return o.generation >= own.generation && o != own }
 
+// claim is a listed claim or dispute. One owner can have several, because each try to write one has a new key.
 type claim struct {
 	objectstore.Object
 	owner
@@ -57,6 +59,7 @@ func readStoreView(ctx context.Context, store objectstore.Store, snapshots int) 
 	return v, err
 }
 
+// listClaims returns all claims and disputes. It leaves out keys of another form, and reads no object.
 func listClaims(ctx context.Context, store objectstore.Store) (claims []claim, err error) {
 	objects, err := objectstore.List(ctx, store, ownerPrefix)
 	for _, o := range objects {
@@ -75,6 +78,7 @@ func listClaims(ctx context.Context, store objectstore.Store) (claims []claim, e
 }
 
 // owners returns the clusters of all claims and snapshots, some more than once.
+// Snapshots count too, so a store that has lost its claims is not taken for empty.
 func (v storeView) owners() (all []owner) {
 	for _, c := range v.claims {
 		all = append(all, c.owner)
@@ -134,6 +138,7 @@ const (
 	isOtherStore
 )
 
+// needsOperator depends on the order of the constants.
 func (o ownership) needsOperator() bool { return o >= isForeign }
 
 // ownershipTexts has a word for tools, and a sentence.
@@ -165,6 +170,7 @@ var ownershipTexts = map[ownership][2]string{
 func (o ownership) Error() string { return ownershipTexts[o][1] }
 
 // unlessIntended returns nil for a cluster that an operator has told not to write to its store.
+// Such a cluster has no incident for the work that it leaves undone.
 func unlessIntended(err error) error {
 	if err == readsOnly || err == hasLeft {
 		return nil
@@ -180,33 +186,44 @@ type ownershipFacts struct {
 	// The rest is from the newest metadata after the store was listed. So it knows each snapshot that this cluster had
 	// written by then.
 	bucket         metadata.BucketOwnership
-	recovery       protocol.UUID
+	recovery       protocol.UUID // of the image; it differs from that of the bucket after `cluster recover`
 	nodeID         int32
-	isClaimerAlive bool
+	isClaimerAlive bool // the broker that is to write the claim
 }
 
 // decideOwnership says whether a broker may write to its store and delete.
+// The first case that applies decides, so each group of cases relies on those above it.
+//
+// A rival is another cluster with its own claim. A twin has the same claim as this cluster, because both come from the
+// same disks. Only the names of its snapshots tell it apart.
 func decideOwnership(f ownershipFacts) ownership {
 	b, own, owners := f.bucket, ownerOf(f.bucket), f.store.owners()
 	hasRival := slices.ContainsFunc(owners, func(o owner) bool { return o.isRivalOf(own) })
 	hasClaim := slices.ContainsFunc(f.store.claims, func(c claim) bool { return c.owner == own && !c.isDispute })
 	hasDispute := slices.ContainsFunc(f.store.claims, func(c claim) bool { return c.owner == own && c.isDispute })
 	isExpected := func(n snapshotName) bool { return n.Key == f.expected }
-	isEmpty, hasNoClaim := len(owners) == 0, b.State == metadata.BucketUnclaimed || b.State == metadata.BucketLeft
+	isEmpty := len(owners) == 0
+	// hasClaim is about the store, and these are about the metadata.
+	isUnbound := b.State == metadata.BucketUnclaimed || b.State == metadata.BucketLeft
+	isClaiming := b.State == metadata.BucketClaiming
+	hasHeldClaim := hasClaim || b.State == metadata.BucketClaimed
+	mayWriteClaim := hasClaim || b.Claimer == f.nodeID
+	isClaimAbandoned := isEmpty && !f.isClaimerAlive
 
 	switch {
 	// A cluster takes a store by itself only if that is empty.
 	case b.State == metadata.BucketReadOnly:
 		return readsOnly
-	case hasNoClaim && isEmpty:
+	case isUnbound && isEmpty:
 		return mayBeginClaim
 	case b.State == metadata.BucketLeft:
 		return hasLeft
 	case b.State == metadata.BucketUnclaimed:
 		return isForeign
 
-	// The claim may have ended. Recovered metadata writes no dispute, so that a drill does not disturb the real cluster.
-	case hasRival && (hasClaim || b.State == metadata.BucketClaimed):
+	// The claim may have ended. Recovered metadata writes no dispute, so that a drill does not disturb the real
+	// cluster.
+	case hasRival && hasHeldClaim:
 		return isTakenOver
 	case hasRival:
 		return isForeign
@@ -218,11 +235,11 @@ func decideOwnership(f ownershipFacts) ownership {
 		return seesTwin
 
 	// Brokers may have different stores by mistake, so only one writes the claim.
-	case b.State == metadata.BucketClaiming && (hasClaim || b.Claimer == f.nodeID):
+	case isClaiming && mayWriteClaim:
 		return mayFinishClaim
-	case b.State == metadata.BucketClaiming && isEmpty && !f.isClaimerAlive:
+	case isClaiming && isClaimAbandoned:
 		return mayBeginClaim
-	case b.State == metadata.BucketClaiming:
+	case isClaiming:
 		return awaitsClaim
 
 	// The store must be the one that the cluster writes to now, and not an older copy of it.
@@ -239,7 +256,11 @@ func decideOwnership(f ownershipFacts) ownership {
 var errKeyNotInUse = errors.New("this node has a key that the cluster does not use yet, and writes nothing in clear " +
 	"to the object store: give all nodes the key, and see `barnabas key status`")
 
-// readOwnershipFacts changes nothing.
+// readOwnershipFacts reads the metadata before and after it lists the store, because other brokers go on writing
+// snapshots. The list must have what the earlier metadata names, and the later metadata must know all that the list
+// has. In another order, a snapshot of this cluster would look missing, or look like that of a twin.
+//
+// It fails with INVALID_UPDATE_VERSION if the claim or its state has changed in between. It changes nothing.
 func (m *Manager) readOwnershipFacts(ctx context.Context) (f ownershipFacts, err error) {
 	before := m.image.Load().BucketOwnership()
 	if f.store, err = readStoreView(ctx, m.opts.Store, newestSnapshots); err != nil {
@@ -262,13 +283,16 @@ func (m *Manager) readOwnershipFacts(ctx context.Context) (f ownershipFacts, err
 const maxOwnershipSteps = 6
 
 // checkOwnership returns nil if the cluster owns this broker's store now, and its metadata is the newest. Otherwise the
-// error is an [ownership], or that of a request. It claims an empty store, and notes a twin in the store. All writes and
-// all deletions come after it.
+// error is an [ownership], or that of a request. It claims an empty store, and notes a twin in the store. Each pass of
+// a task calls it before it writes to the store or deletes.
+//
+// The result is no lease: another cluster may claim the store a moment later. sweep.go says why that is safe.
 func (m *Manager) checkOwnership(ctx context.Context) error {
 	image := m.image.Load()
 	if image.BucketOwnership().State == metadata.BucketReadOnly {
 		return readsOnly
 	}
+	// The operator wants encryption, and what is uploaded before the cluster uses the key would be in clear.
 	if m.opts.OperatorKeys != nil && image.OperatorKey() == "" {
 		return errKeyNotInUse
 	}
@@ -292,6 +316,9 @@ func (m *Manager) checkOwnership(ctx context.Context) error {
 
 // actOn takes the step that a decision allows, after which the caller looks again. If there is none, it returns the
 // decision.
+//
+// A claim takes three steps: the metadata gets the new generation, the store gets the claim, and the metadata notes
+// that. After a crash between two of them, decideOwnership finds the next one from the metadata and the store.
 func (m *Manager) actOn(ctx context.Context, decision ownership, f ownershipFacts) error {
 	b := f.bucket
 	switch decision {
@@ -317,6 +344,7 @@ func (m *Manager) actOn(ctx context.Context, decision ownership, f ownershipFact
 }
 
 // newGeneration returns the next revision of the bucket, in which this broker is to claim its store.
+// It has no GC snapshot, so the generation deletes nothing before a whole delay has passed.
 func (m *Manager) newGeneration(f ownershipFacts) metadata.BucketOwnership {
 	next := metadata.BucketOwnership{
 		Revision:   f.bucket.Revision,
@@ -332,6 +360,7 @@ func (m *Manager) newGeneration(f ownershipFacts) metadata.BucketOwnership {
 }
 
 // changeBucket applies change to the newest state of the bucket, unless the cluster's claim has ended since own.
+// It tries until no other broker's change comes in between, so change may be called more than once.
 func (m *Manager) changeBucket(ctx context.Context, own owner, change func(*metadata.BucketOwnership)) error {
 	for {
 		b := m.image.Load().BucketOwnership()
@@ -349,6 +378,9 @@ func (m *Manager) changeBucket(ctx context.Context, own owner, change func(*meta
 
 // writeClaim claims the generation of b for a cluster with the remote logs of image, and then looks for a rival. Of two
 // clusters that do so at the same time, at least one sees the other.
+//
+// That needs only a store that lists what it has acknowledged, and no conditional write. Both may see each other, and
+// then both stop. The lines are for the garbage collection: see readInherited.
 func writeClaim(ctx context.Context, store objectstore.Store, b metadata.BucketOwnership, image *metadata.Image,
 	random int64) error {
 	lines := map[string]int64{}
@@ -371,6 +403,9 @@ func writeClaim(ctx context.Context, store objectstore.Store, b metadata.BucketO
 
 // readInherited returns the ends of the offsets that a generation has inherited. Of several claims, the lowest end
 // counts: a repeated claim may include what the generation has uploaded itself.
+//
+// A claim that is lost and a line that is damaged add nothing. A partition without an end has inherited no offset, so
+// its objects stay.
 func readInherited(ctx context.Context, store objectstore.Store, claims []claim, own owner) (
 	map[metadata.PartitionID]int64, error) {
 	ends := map[metadata.PartitionID]int64{}

@@ -17,6 +17,8 @@ import (
 )
 
 // ledPartition is a partition that this broker leads.
+// It is a view for one pass, and the leadership may end during that pass. The controller and the log then refuse its
+// leader epoch.
 type ledPartition struct {
 	id  metadata.PartitionID
 	log *log.Log
@@ -24,12 +26,15 @@ type ledPartition struct {
 }
 
 // leadership is what a leader remembers during one leader epoch. Losing it costs some requests, and no record.
+//
+// It has no lock. A task gives each partition to one goroutine at a time, and waits for all of them before its next
+// step.
 type leadership struct {
 	leaderEpoch int32
 
 	// Used only by UploadOnce.
 	timer    uploadTimer
-	readBack int64                  // the remote segments below this offset were read again, or are of an earlier leader
+	readBack int64                  // the segments below this offset were read again, or are of an earlier leader
 	oldest   *metadata.RemoteObject // the one that retention deletes next, if a manifest lists it; may be nil
 	// smallUploads counts the small remote segments since a time, at most CopyInterval ago.
 	smallUploads int
@@ -76,7 +81,9 @@ func (m *Manager) ledPartitions(isWanted func(image *metadata.Image, topic strin
 				continue
 			}
 			remote := image.RemoteLog(idOf(l))
-			if isTiered || isBackedUp(t.Name, l.Config()) || len(remote.Objects) > 0 {
+			// The last case is a topic that no longer wants its backup, which backUp then removes.
+			usesStore := isTiered || isBackedUp(t.Name, l.Config()) || len(remote.Objects) > 0
+			if usesStore {
 				led = append(led, ledPartition{idOf(l), l, m.leadershipOf(&remote, p.LeaderEpoch)})
 			}
 		}
@@ -113,6 +120,8 @@ func (m *Manager) leadershipOf(remote *metadata.RemoteLog, leaderEpoch int32) *l
 	return l
 }
 
+// forgetEndedLeaderships drops the state of the partitions that are deleted or have a later leader epoch. What they had
+// uploaded and not yet committed becomes garbage.
 func (m *Manager) forgetEndedLeaderships(image *metadata.Image) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -132,12 +141,15 @@ func (m *Manager) requestCheck(id metadata.PartitionID) {
 }
 
 // newChange returns a change of the remote log from which it was planned.
+// The end offset of that remote log is a condition of the change, so an append that arrives twice is refused.
 func (p ledPartition) newChange(planned *metadata.RemoteLog, r metadata.RemoteLogRecord) metadata.RemoteLogChange {
 	r.PartitionID = p.id
 	return metadata.RemoteLogChange{RemoteLogRecord: r, LeaderEpoch: p.leaderEpoch, PreviousEnd: planned.EndOffset()}
 }
 
 // commit asks the controller for one change.
+// After nil, this broker's image has the change. After a timeout the change may still take effect, so a caller never
+// deletes its objects.
 func (m *Manager) commit(ctx context.Context, change metadata.RemoteLogChange) error {
 	results, err := m.opts.Metadata.ChangeRemoteLogs(ctx, []metadata.RemoteLogChange{change})
 	if err != nil {
@@ -147,6 +159,9 @@ func (m *Manager) commit(ctx context.Context, change metadata.RemoteLogChange) e
 }
 
 // forEach works on some partitions at a time, in a random order. It returns one of the errors.
+//
+// It shuffles led in place, so that partitions that keep failing do not always end the pass before the same others. A
+// loss asks for a check of its partition. Work that was overtaken is no failure, because the next pass plans anew.
 func (m *Manager) forEach(led []ledPartition, threads int, work func(ledPartition) error) error {
 	shuffle(led, m.opts.Rand())
 	return inParallel(led, threads, func(p ledPartition) error {
@@ -179,6 +194,7 @@ func shuffle[T any](items []T, seed uint64) {
 const maxFailuresInRow = 20
 
 // inParallel calls work for each item, unless too many calls in a row fail. It returns the first error in their order.
+// After an error, some items may not have been tried.
 func inParallel[T any](items []T, threads int, work func(T) error) error {
 	errs := make([]error, len(items))
 	var next, failures atomic.Int64

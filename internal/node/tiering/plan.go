@@ -57,19 +57,24 @@ func mergeLimitsOf(cfg *log.Config, remote *metadata.RemoteLog) mergeLimits {
 	return limits
 }
 
+// staysAlone reports whether a segment is final as it is: it is large, or has offsets that cannot be read.
 func (l mergeLimits) staysAlone(o *metadata.RemoteObject) bool {
 	overlaps := func(r metadata.OffsetRange) bool { return r.From < o.EndOffset && o.BaseOffset < r.To }
 	return o.Size >= l.size/2 || slices.ContainsFunc(l.unreadable, overlaps)
 }
 
 // firstRun returns how many of the first segments fit into one. The run is open if later segments may still join it.
+// A run ends before a gap, before a segment that stays alone or would make it span too much time, and with the segment
+// that makes it large.
 func (l mergeLimits) firstRun(segments []*metadata.RemoteObject) (count int, isOpen bool) {
 	size := int64(0)
 	oldestMs, newestMs := segments[0].OldestMs, segments[0].NewestMs
 	for i, o := range segments {
 		oldestMs, newestMs = min(oldestMs, o.OldestMs), max(newestMs, o.NewestMs)
 		staysAlone := l.staysAlone(o)
-		if i > 0 && (staysAlone || newestMs-oldestMs > l.ageMs || o.BaseOffset != segments[i-1].EndOffset) {
+		followsGap := i > 0 && o.BaseOffset != segments[i-1].EndOffset
+		cannotJoin := staysAlone || followsGap || newestMs-oldestMs > l.ageMs
+		if i > 0 && cannotJoin {
 			return i, false
 		}
 		size += o.Size
@@ -86,7 +91,9 @@ func (l mergeLimits) mergedNow(run []*metadata.RemoteObject) (count int) {
 	var newer int64
 	for n := 1; n <= len(run); n++ {
 		size := run[len(run)-n].Size
-		if n >= minMerged && size <= newer && size+newer < l.size/4 {
+		isWorthMerging := n >= minMerged && size <= newer
+		staysSmall := size+newer < l.size/4
+		if isWorthMerging && staysSmall {
 			count = n
 		}
 		newer += size
@@ -95,6 +102,7 @@ func (l mergeLimits) mergedNow(run []*metadata.RemoteObject) (count int) {
 }
 
 // rewritePlan says what becomes of the entries of a remote log.
+// A plan has the same offsets before and after. It changes only how many objects and entries hold them.
 type rewritePlan struct {
 	roots []*metadata.RemoteObject // up to the last manifest
 	// groups has the segments after the roots. Each group becomes one segment.
@@ -102,6 +110,9 @@ type rewritePlan struct {
 	folded int // so many of the first groups then move into a manifest
 }
 
+// planRewrite plans the next rewrite of the entries of a remote log. The roots and the groups together are those
+// entries, in their order. Segments before the last manifest, as a repair leaves them, count as roots and are not
+// merged.
 func planRewrite(objects []*metadata.RemoteObject, limits mergeLimits) rewritePlan {
 	firstSegment := len(objects)
 	for firstSegment > 0 && !objects[firstSegment-1].IsManifest() {
@@ -120,8 +131,11 @@ func planRewrite(objects []*metadata.RemoteObject, limits mergeLimits) rewritePl
 		if count > 1 {
 			merges++
 		}
-		plan.groups, rest = append(plan.groups, rest[:count]), rest[count:]
+		plan.groups = append(plan.groups, rest[:count])
+		rest = rest[count:]
 	}
+	// The groups so far are final. Each of the remaining segments is a group of its own, but for the newest of an open
+	// run.
 	final := len(plan.groups)
 	plan.groups = slices.AppendSeq(plan.groups, slices.Chunk(rest[:len(rest)-newest], 1))
 	if newest > 0 {
@@ -129,6 +143,7 @@ func planRewrite(objects []*metadata.RemoteObject, limits mergeLimits) rewritePl
 	}
 
 	switch {
+	// The bound on the metadata comes first, although a segment in a manifest is never merged again.
 	case len(plan.groups)-final > maxSegmentsAtTop:
 		plan.folded = len(plan.groups)
 	case final >= minFolded, len(plan.roots)+len(plan.groups) > shortLength:
@@ -145,6 +160,7 @@ func (p rewritePlan) isEmpty() bool {
 
 // replaceRange returns objects with patch in the place of their offsets. An object that reaches beyond the patch is
 // cut, so no manifest has to be written.
+// The patch must have no gap in which objects has an entry, because all from its first offset to its last is replaced.
 func replaceRange(objects, patch []*metadata.RemoteObject) []*metadata.RemoteObject {
 	if len(patch) == 0 {
 		return objects
@@ -165,6 +181,7 @@ func cutAll(objects []*metadata.RemoteObject, from, to int64) (parts []*metadata
 
 // changeTo returns the change that gives a remote log the entries next. It names only the entries that differ, so
 // uploads and retention may go on until it is committed.
+// Entries are compared as pointers, so next must share those that it keeps with the remote log.
 func (p ledPartition) changeTo(remote *metadata.RemoteLog, next []*metadata.RemoteObject) metadata.RemoteLogChange {
 	old := remote.Objects
 	for len(old) > 0 && len(next) > 0 && old[0] == next[0] {

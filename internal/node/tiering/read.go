@@ -12,6 +12,7 @@ import (
 const blocksAhead = 6
 
 // Offsets implements [log.Remote].
+// Like the other methods of that interface it may be called with a log's lock held, so it only reads the image.
 func (m *Manager) Offsets(l *log.Log) log.RemoteOffsets {
 	remote := m.remoteLog(idOf(l))
 	return log.RemoteOffsets{Exists: remote.Exists, Start: remote.StartOffset, End: remote.EndOffset(),
@@ -44,12 +45,16 @@ func maxTimestamp(blocks []blockEntry, objects []*metadata.RemoteObject) int64 {
 }
 
 // Block implements [log.Remote].
+//
+// It runs on the goroutine of a request. If a frame is not in a cache, it starts the download and returns a
+// [log.PendingError]. The caller then asks again, and each call gets one step further: window, index, block.
 func (m *Manager) Block(l *log.Log, offset, minTimestamp int64, principal string) (*log.RemoteBlock, error) {
 	localStart := l.LocalStartOffset() // first: records are in the remote log before they leave the disk
 	image := m.image.Load()
 	remote := image.RemoteLog(idOf(l))
 	s, err := m.partitionStore(image, remote.PartitionID)
-	if err != nil || remote.Backup != nil || offset < remote.StartOffset {
+	isDeleted := err != nil || remote.Backup != nil || offset < remote.StartOffset
+	if isDeleted {
 		return nil, log.ErrRemoteUnavailable // the records were deleted a moment ago, which the next read says
 	}
 	r := &reader{m: m, store: s, remote: &remote, localStart: localStart, minTimestamp: minTimestamp,
@@ -65,8 +70,8 @@ type reader struct {
 	m            *Manager
 	store        partitionStore
 	remote       *metadata.RemoteLog
-	localStart   int64
-	minTimestamp int64
+	localStart   int64 // from this offset on, the log serves the records itself
+	minTimestamp int64 // [log.AnyTimestamp] for a consumer
 
 	// For the caches; see download.
 	principal string
@@ -80,6 +85,7 @@ func (r *reader) isConsumer() bool { return r.minTimestamp == log.AnyTimestamp }
 func (r *reader) findBlock(offset int64) (*log.RemoteBlock, error) {
 	c := newCursor(r.remote, offset)
 	// Invariant: the offsets from the one asked for to below passed are accepted losses, or have too old timestamps.
+	// A search by time takes a gap for too old if the object after it is. For a consumer no object is too old.
 	passed := r.remote.SkipAccepted(offset)
 	for o := c.next(); o != nil && passed < r.localStart; o = c.next() {
 		switch {
@@ -102,6 +108,7 @@ func (r *reader) findBlock(offset int64) (*log.RemoteBlock, error) {
 		}
 		passed = r.remote.SkipAccepted(o.EndOffset)
 	}
+	// The objects end before the local log begins. Going on with the log would skip the offsets in between.
 	if passed < r.localStart {
 		r.m.requestCheck(r.store.id)
 		return nil, log.ErrGapBeforeLog
@@ -111,6 +118,8 @@ func (r *reader) findBlock(offset int64) (*log.RemoteBlock, error) {
 
 // readBlock returns the first block of a remote segment that ends above offset and has the wanted timestamp, or nil.
 // later has the objects after that segment.
+//
+// The block stays in use in the cache until its Release is called.
 func (r *reader) readBlock(later *cursor, o *metadata.RemoteObject, offset int64) (*log.RemoteBlock, error) {
 	index, err := r.index(o)
 	if err != nil {
@@ -125,7 +134,8 @@ func (r *reader) readBlock(later *cursor, o *metadata.RemoteObject, offset int64
 		if err != nil {
 			return nil, err
 		}
-		block := &log.RemoteBlock{Object: e.object, Batches: e.batches, EndOffset: end, Aborted: index.aborted, NextOffset: end}
+		block := &log.RemoteBlock{Object: e.object, Batches: e.batches, EndOffset: end, Aborted: index.aborted,
+			NextOffset: end}
 		block.Release = func() { r.release(e, block) }
 		if o.IsCut() {
 			if block.Batches, err = batchesBetween(e.batches, o.BaseOffset, o.EndOffset); err != nil {
@@ -134,6 +144,7 @@ func (r *reader) readBlock(later *cursor, o *metadata.RemoteObject, offset int64
 			}
 		}
 		if r.isConsumer() {
+			// The next blocks may be in this same segment.
 			later.push([]*metadata.RemoteObject{o})
 			r.readAhead(later, end)
 		} else {
@@ -153,6 +164,7 @@ func (r *reader) release(e *entry, block *log.RemoteBlock) {
 }
 
 // readAhead begins the downloads of the first blocks from an offset on.
+// It ignores gaps and failures, which the consumer's own read finds when it gets there.
 func (r *reader) readAhead(c *cursor, from int64) {
 	ahead := *r
 	ahead.wake = nil
@@ -171,11 +183,14 @@ func (r *reader) readAhead(c *cursor, from int64) {
 		}
 		index, err := ahead.index(o)
 		if err != nil {
+			// The index has not arrived, so the blocks of this segment are estimated. Small segments then get their
+			// indexes at the same time, and not one after the other.
 			left -= 1 + int(o.Size/blockSize)
 			continue
 		}
 		for _, b := range index.blocks {
-			if b.EndOffset <= from || from >= min(r.localStart, o.EndOffset) || left <= 0 {
+			isNeeded := from < b.EndOffset && from < min(r.localStart, o.EndOffset)
+			if !isNeeded || left <= 0 {
 				continue
 			}
 			if e, err := ahead.block(o, b); err == nil {
@@ -187,6 +202,8 @@ func (r *reader) readAhead(c *cursor, from int64) {
 	}
 }
 
+// index returns the index of a remote segment. It has no pooled buffer, so it stays valid after its release. An index
+// that was read ahead keeps its claim until the consumer comes for it.
 func (r *reader) index(o *metadata.RemoteObject) (*segmentIndex, error) {
 	id := frameID{object: r.store.refOf(o), pos: o.IndexPos}
 	e, err := r.m.indexes.get(r.download(id, o.ObjectSize-o.IndexPos, func(buf []byte) (frame, error) {
@@ -204,6 +221,7 @@ func (r *reader) index(o *metadata.RemoteObject) (*segmentIndex, error) {
 	return e.index, nil
 }
 
+// block returns the entry of a block, which the caller must release to the cache of blocks.
 func (r *reader) block(o *metadata.RemoteObject, b blockEntry) (*entry, error) {
 	id := frameID{object: r.store.refOf(o), pos: b.Pos}
 	return r.m.blocks.get(r.download(id, b.Size, func(buf []byte) (frame, error) {
@@ -216,6 +234,8 @@ func (r *reader) block(o *metadata.RemoteObject, b blockEntry) (*entry, error) {
 }
 
 // download describes a frame to a cache. Clients get no detail of a failure.
+//
+// run is called on a goroutine of its own, and may outlive the request. It waits for one of the ReaderThreads.
 func (r *reader) download(id frameID, size int64, run func(buf []byte) (frame, error)) download {
 	m := r.m
 	reported := func(buf []byte) (frame, error) {

@@ -25,9 +25,12 @@ func (m *Manager) Refill(ctx context.Context) error {
 	waiting := slices.DeleteFunc(sortedRemoteLogs(image), func(l *metadata.RemoteLog) bool {
 		// An unclean election may choose any replica, and one that downloads nothing would be the first to register.
 		p := image.TopicByID(l.TopicID).Partition(l.Partition)
-		mayLead := p.InISR(m.opts.NodeID) || (p.Leader == metadata.NoLeader && slices.Contains(p.Replicas, m.opts.NodeID))
+		mayBeElected := p.Leader == metadata.NoLeader && slices.Contains(p.Replicas, m.opts.NodeID)
+		mayLead := p.InISR(m.opts.NodeID) || mayBeElected
+		// Only a leader uploads. Once the partition has had one, replication fills the other replicas.
 		hasHadLeader := l.Objects[len(l.Objects)-1].ID.Generation == b.Generation
-		return l.Backup == nil || hasHadLeader || !mayLead
+		needsRefill := l.Backup != nil && !hasHadLeader && mayLead
+		return !needsRefill
 	})
 	if len(waiting) == 0 {
 		return nil
@@ -66,6 +69,8 @@ type refill struct {
 	log      *log.Log
 }
 
+// run appends what the log lacks of the backup. The log end offset is all the progress that it keeps, so after a crash
+// it goes on from there. The broker registers only after the flush, so a half-filled log is never elected.
 func (r *refill) run(ctx context.Context) error {
 	if err := r.openLog(); err != nil {
 		return err
@@ -84,6 +89,7 @@ func (r *refill) run(ctx context.Context) error {
 }
 
 // finishLog aborts the open transactions, and makes all records committed.
+// The log leads only while it writes the markers. It is a follower again before the broker gives it its real role.
 func (r *refill) finishLog(leaderEpoch int32) error {
 	if err := r.abortTransactions(leaderEpoch); err != nil {
 		return err
@@ -95,6 +101,7 @@ func (r *refill) finishLog(leaderEpoch int32) error {
 	return r.log.BecomeFollower(leaderEpoch)
 }
 
+// openLog finds or creates the log, and makes it begin no earlier than the backup. Retention is off during the refill.
 func (r *refill) openLog() (err error) {
 	cfg, tp := log.DefaultConfig(), protocol.TopicPartition{Topic: r.topic.Name, Partition: r.remote.Partition}
 	cfg.Delete, cfg.Cipher = false, r.topic.Cipher // until the broker sets the topic's own settings
@@ -169,17 +176,20 @@ func (r *refill) appendFirst(batches []byte) (rest []byte, err error) {
 	return rest, err
 }
 
-// lowerOffsets returns a batch of __consumer_offsets in which no commit lies above the restored end of its partition. A group
-// would otherwise skip the records that are written at those offsets next.
+// lowerOffsets returns a batch of __consumer_offsets in which no commit lies above the restored end of its partition.
+// A group would otherwise skip the records that are written at those offsets next. A batch that needs no change is
+// returned as it was stored.
 func (r *refill) lowerOffsets(stored []byte) (batch []byte, err error) {
 	batch = stored
 	if protocol.IsSealed(stored) && r.topic.IsEncrypted() {
-		if batch, err = protocol.AppendOpened(nil, slices.Clone(stored), r.remote.Partition, r.topic.Cipher); err != nil {
+		batch, err = protocol.AppendOpened(nil, slices.Clone(stored), r.remote.Partition, r.topic.Cipher)
+		if err != nil {
 			return nil, err
 		}
 	}
 	h, err := protocol.ParseBatch(batch)
-	if err != nil || (h.Magic < 2 && h.RecordCount < 0) {
+	isCompressedMessageSet := h.Magic < 2 && h.RecordCount < 0
+	if err != nil || isCompressedMessageSet {
 		return stored, err // a compressed message set has commits from before Kafka 0.11
 	}
 	opts := protocol.BatchOptions{BaseOffset: h.BaseOffset, LeaderEpoch: h.LeaderEpoch,
@@ -192,27 +202,33 @@ func (r *refill) lowerOffsets(stored []byte) (batch []byte, err error) {
 	isChanged := false
 	err = protocol.WalkRecords(batch, &h, nil, func(record *protocol.Record) error {
 		value := slices.Clone(record.Value)
-		isChanged = r.lowerCommit(record.Key, value) || isChanged
+		if r.lowerCommit(record.Key, value) {
+			isChanged = true
+		}
 		return builder.AppendAt(record.Offset, record.Timestamp, record.Key, value, nil)
 	})
 	if err != nil || !isChanged {
 		return stored, err
 	}
 	builder.SetLastOffset(h.LastOffset())
-	if batch, err = builder.Finish(); err == nil && r.topic.IsEncrypted() {
+	batch, err = builder.Finish()
+	if err == nil && r.topic.IsEncrypted() {
 		batch = protocol.AppendSealed(nil, batch, r.remote.Partition, r.topic.Cipher)
 	}
 	return batch, err
 }
 
-// lowerCommit changes value if it is a commit above the end. All its versions begin with the version and the offset, which the
-// leader epoch follows from version 3 on.
+// lowerCommit changes value if it is a commit above the end. All its versions begin with the version and the offset,
+// which the leader epoch follows from version 3 on. That epoch becomes -1, because it was that of the old offset.
 func (r *refill) lowerCommit(key, value []byte) (isChanged bool) {
 	var k kmsg.OffsetCommitKey
 	be := binary.BigEndian
-	if len(key) < 2 || be.Uint16(key) > 1 || len(value) < 14 || k.ReadFrom(key) != nil {
+	// Keys of the versions 0 and 1 are those of commits. A tombstone has no value.
+	isCommit := len(key) >= 2 && be.Uint16(key) <= 1 && len(value) >= 14
+	if !isCommit || k.ReadFrom(key) != nil {
 		return false
 	}
+	// A partition of which the store has nothing comes back empty, and ends at 0.
 	var end int64
 	if t := r.restored.Topic(k.Topic); t != nil {
 		l := r.restored.RemoteLog(metadata.PartitionID{TopicID: t.ID, Partition: k.Partition})
@@ -228,6 +244,8 @@ func (r *refill) lowerCommit(key, value []byte) (isChanged bool) {
 	return true
 }
 
+// abortTransactions writes an abort marker for each open transaction. A restore does not bring the state of the
+// coordinators back, so nothing else would end them, and the last stable offset would never move.
 func (r *refill) abortTransactions(leaderEpoch int32) error {
 	if _, err := r.log.BecomeLeader(leaderEpoch); err != nil {
 		return err

@@ -18,9 +18,14 @@ import (
 //   - those of a follower that lie below the local start of its leader
 //   - those that a log has set aside, when it had to begin again at a higher offset
 //
-// The proof is that of local_files.go. A follower keeps what the store has lost, and uploads it if it becomes the leader.
+// The proof is that of local_files.go. A follower keeps what the store has lost, and uploads it if it becomes the
+// leader.
+//
+// The proof is about offsets, and compares no records: where a replica differs from the remote log, the remote log is
+// right. An accepted loss counts as proof, so it also ends the copy that a follower has kept.
 
 // spareRange is local records of a partition that replication no longer needs.
+// It lives for one pass. One goroutine of inParallel writes its result, which is read after all of them have ended.
 type spareRange struct {
 	id       metadata.PartitionID
 	from, to int64
@@ -50,9 +55,11 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 			return r.err
 		})
 		err = cmp.Or(err, readErr)
+		// Without a result the ownership is not checked, so ranges that wait to settle cost no request.
 		if !slices.ContainsFunc(some, (*spareRange).hasResult) {
 			continue
 		}
+		// As for a leader, the ownership is checked after the reads and before the deletion.
 		if err := m.checkOwnership(ctx); err != nil {
 			return false, unlessIntended(err)
 		}
@@ -60,23 +67,29 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 		hasMore, freeErr := m.freeProven(some)
-		more, err = more || hasMore, cmp.Or(err, freeErr)
+		more = more || hasMore
+		err = cmp.Or(err, freeErr)
 	}
 	snapshotErr := m.hastenSnapshot(ctx, &m.spareSettling, func(image *metadata.Image) bool {
-		return slices.ContainsFunc(spare, func(r *spareRange) bool { return r.endIn(image) > max(r.from, r.endIn(settled)) })
+		waits := func(r *spareRange) bool { return r.endIn(image) > max(r.from, r.endIn(settled)) }
+		return slices.ContainsFunc(spare, waits)
 	})
 	return more, cmp.Or(err, unlessIntended(snapshotErr))
 }
 
-// spareRanges first lets the followers apply retention, which needs no store.
+// spareRanges returns the ranges of all directories that were set aside, and of the followers of tiered partitions. It
+// first lets the followers apply retention, which needs no store. A follower's range ends at or below its high
+// watermark.
 func (m *Manager) spareRanges() (spare []*spareRange) {
 	for _, aside := range m.opts.Logs.Asides() {
-		spare = append(spare, &spareRange{id: partitionOf(aside), from: aside.From, to: aside.To, aside: &aside, seen: aside.From})
+		r := &spareRange{id: partitionOf(aside), from: aside.From, to: aside.To, aside: &aside, seen: aside.From}
+		spare = append(spare, r)
 	}
 	var starts []log.StartChange
 	for l := range m.opts.Logs.Logs() {
 		unneeded, deleted := l.UnneededByFollower()
-		if unneeded == 0 || l.Err() != nil || !m.remoteLog(idOf(l)).Exists {
+		isTieredFollower := unneeded != 0 && l.Err() == nil && m.remoteLog(idOf(l)).Exists
+		if !isTieredFollower {
 			continue
 		}
 		from := max(l.LocalStartOffset(), deleted)
@@ -100,10 +113,12 @@ func (r *spareRange) endIn(image *metadata.Image) int64 {
 	return min(r.to, remote.NextOffset())
 }
 
-// seeSpare looks for the settled part of a range in the store. A directory is deleted as a whole, so it is seen as a whole.
+// seeSpare looks for the settled part of a range in the store. A directory is deleted as a whole, so it is seen as a
+// whole: the look waits until all of it has settled, and does not stop after segmentsPerProof.
 func (m *Manager) seeSpare(ctx context.Context, r *spareRange, settled *metadata.Image) {
 	to := r.endIn(settled)
-	if to == r.to || (to > r.from && r.follower != nil) {
+	canFreePart := r.follower != nil && to > r.from
+	if to == r.to || canFreePart {
 		r.seen, r.err = m.seeInStore(ctx, r.id, r.from, to, func(int64) bool { return r.follower != nil })
 		r.seen = min(r.seen, to)
 	}
@@ -129,19 +144,25 @@ func (m *Manager) freeProven(ranges []*spareRange) (more bool, err error) {
 		// A truncation may have lowered the high watermark during the look.
 		if seen := min(r.seen, r.follower.HighWatermark()); seen > r.from {
 			starts = append(starts, log.StartChange{Log: r.follower, Offset: seen})
-			more = more || (r.err == nil && seen < r.to)
+			if r.err == nil && seen < r.to {
+				more = true
+			}
 		}
 		if isLoss(r.err) {
 			err = cmp.Or(err, fmt.Errorf("%s: %w", partitionPrefix(r.id), errOnlyCopy))
 		}
 	}
 	log.RaiseLocalStartOffsets(starts) // a log reports a disk that fails
+	// A start offset that could not be raised is no progress, and the next pass must not follow without a pause.
 	return more && !slices.ContainsFunc(starts, func(c log.StartChange) bool { return c.Err != nil }), err
 }
 
-var errOnlyCopy = errors.New("this follower has records that the object store has lost; it uploads them if it becomes the leader")
+// errOnlyCopy fails the task, so that an incident names this broker before an operator accepts the loss.
+var errOnlyCopy = errors.New("this follower has records that the object store has lost; " +
+	"it uploads them if it becomes the leader")
 
 // settleAside deletes a directory, or leaves it to the operator if the store has lost some of its records.
+// In any other case the directory waits for the next pass. Its name has the range, so it also waits across a restart.
 func (m *Manager) settleAside(r *spareRange) error {
 	switch {
 	case r.seen >= r.to:
@@ -166,6 +187,7 @@ func (m *Manager) saveUntieredAsides() error {
 	return nil
 }
 
+// saveAside turns a directory into a saved tail. This package never looks at it again, and uploads nothing from it.
 func (m *Manager) saveAside(aside log.SetAside) error {
 	path, err := m.opts.Logs.SaveAside(aside)
 	if err == nil {

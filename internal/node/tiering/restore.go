@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// The old cluster may have gone on after its last snapshot, and clients remember its leader epochs and producer ids.
+	// The old cluster may have gone on after its last snapshot, and clients remember its leader epochs and producer
+	// ids. The restored cluster begins so far above both.
 	epochMargin      = 10_000
 	producerIDMargin = 1 << 32
 
@@ -69,7 +70,8 @@ func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
 		return nil, errors.New("the object store has no checkpoint of a cluster: check barnabas.remote.storage.url")
 	}
 	// A restore writes what it has taken as the newest snapshot. A second one must be able to choose anew.
-	candidates := slices.DeleteFunc(slices.Clone(view.snapshots), func(n snapshotName) bool { return n.revision == firstRevision })
+	isOfRestore := func(n snapshotName) bool { return n.revision == firstRevision }
+	candidates := slices.DeleteFunc(slices.Clone(view.snapshots), isOfRestore)
 	if len(candidates) == 0 {
 		candidates = view.snapshots
 	}
@@ -92,7 +94,8 @@ func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
 			contents.Oldest = time.UnixMilli(n.timeMs)
 		}
 	}
-	contents.IsDisputed = slices.ContainsFunc(view.claims, func(c claim) bool { return c.isDispute && c.owner == last.owner })
+	disputesLast := func(c claim) bool { return c.isDispute && c.owner == last.owner }
+	contents.IsDisputed = slices.ContainsFunc(view.claims, disputesLast)
 	contents.IsUnstarted = last.revision == firstRevision
 	return contents, nil
 }
@@ -100,17 +103,23 @@ func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
 // firstRevision is that of a restored cluster. One that has claimed a store or written a snapshot has a higher one.
 const firstRevision = 1
 
+// choose returns the first of the snapshots, which come newest first, whose objects are all in the store. If it finds
+// none, it returns the newest that can be read, with its Missing. The caller decides whether that is good enough.
 func (r Restorer) choose(ctx context.Context, snapshots []snapshotName) (*Contents, error) {
+	// Of the incomplete snapshots, newest is the first that was tried, and last the latest try.
 	var newest, last *Contents
 	tried := 0
 	for _, n := range snapshots {
 		isTooNew := !r.Before.IsZero() && n.timeMs > r.Before.UnixMilli()
 		// A snapshot from after the upload of a missing object needs that object too.
-		if isTooNew || (last != nil && n.timeMs >= last.missingSinceMs) {
+		needsMissing := last != nil && n.timeMs >= last.missingSinceMs
+		if isTooNew || needsMissing {
 			continue
 		}
 		contents, err := r.inspectSnapshot(ctx, n)
-		if isLoss(err) || (newest != nil && isUnusable(err)) {
+		// A key that is lacking for the newest snapshot is an error, so that it does not silently give an old state.
+		isUnusableFallback := newest != nil && isUnusable(err)
+		if isLoss(err) || isUnusableFallback {
 			continue
 		}
 		if err != nil {
@@ -133,7 +142,8 @@ func (r Restorer) choose(ctx context.Context, snapshots []snapshotName) (*Conten
 	}
 	if newest == nil && !r.Before.IsZero() {
 		oldest := time.UnixMilli(snapshots[len(snapshots)-1].timeMs).UTC().Format(time.RFC3339)
-		return nil, fmt.Errorf("the object store has no checkpoint from before that time: the oldest is from %s", oldest)
+		return nil, fmt.Errorf("the object store has no checkpoint from before that time: the oldest is from %s",
+			oldest)
 	}
 	if newest == nil {
 		return nil, errors.New("all checkpoints in the object store are damaged")
@@ -152,13 +162,15 @@ func (c *Contents) firstMissing() (first string) {
 }
 
 // inspectSnapshot compares one snapshot with the store, partition by partition.
+// It compares names and sizes, and reads the manifests. It does not find wrong bytes inside a remote segment.
 func (r Restorer) inspectSnapshot(ctx context.Context, n snapshotName) (*Contents, error) {
 	if n.Size > maxRestoreSize {
 		return nil, fmt.Errorf("%s: %w", n.Key, errTooLarge)
 	}
 	s, err := readSnapshot(ctx, r.ObjectStore, r.OperatorKeys, n.ref(), r.OperatorKeys != nil)
 	if errors.Is(err, errInClear) {
-		err = fmt.Errorf("%w. If the cluster had a key, remove that object. Only if it had none, restore it without one", err)
+		err = fmt.Errorf("%w. If the cluster had a key, remove that object. "+
+			"Only if it had none, restore it without one", err)
 	}
 	if err != nil {
 		return nil, err
@@ -187,6 +199,7 @@ func (r Restorer) inspectSnapshot(ctx context.Context, n snapshotName) (*Content
 	for _, keys := range contents.Missing {
 		slices.Sort(keys)
 	}
+	// No record can lower the end of a tiered remote log, so the image is built again with the shortened ones.
 	draft := metadata.NewDraft(metadata.EmptyImageWith(r.OperatorKeys))
 	for record := range s.image.Records() {
 		if l, isRemoteLog := record.(*metadata.RemoteLogRecord); isRemoteLog && shortened[l.PartitionID] != nil {
@@ -213,7 +226,10 @@ func sortedRemoteLogs(image *metadata.Image) (all []*metadata.RemoteLog) {
 }
 
 // findNewLosses returns the missing objects of which the old cluster has not known. The others stay an incident.
-func (r Restorer) findNewLosses(ctx context.Context, image *metadata.Image, remote *metadata.RemoteLog) ([]loss, error) {
+// A gap between objects is not returned either, because no object is missing there. The first check of the new leader
+// finds it.
+func (r Restorer) findNewLosses(ctx context.Context, image *metadata.Image, remote *metadata.RemoteLog) (
+	[]loss, error) {
 	s, err := newPartitionStore(r.ObjectStore, image, remote.PartitionID)
 	if err != nil {
 		return nil, err
@@ -231,6 +247,8 @@ func (r Restorer) findNewLosses(ctx context.Context, image *metadata.Image, remo
 
 // withoutLosses returns a remote log that needs no missing object. A tiered partition gives up the ranges in its
 // middle. A backup ends before the first one, because its later records could bring back deleted keys.
+//
+// A loss at the end of a tiered partition is cut off, so new records get those offsets again.
 func withoutLosses(remote metadata.RemoteLog, losses []loss) *metadata.RemoteLog {
 	end := remote.EndOffset()
 	last := losses[len(losses)-1]
@@ -261,6 +279,7 @@ func (r Restorer) TakeOver(ctx context.Context) (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The first claim only stops the old cluster. What is inherited is not known before the snapshot is chosen.
 	if err := writeClaim(ctx, r.ObjectStore, b, metadata.EmptyImage(), r.random()); err != nil {
 		return nil, err
 	}
@@ -273,9 +292,12 @@ func (r Restorer) TakeOver(ctx context.Context) (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The second claim has the inherited offsets. A crash before or after it leaves a generation without a cluster,
+	// which has deleted nothing. The next try claims the generation after it.
 	if err := writeClaim(ctx, r.ObjectStore, b, image, r.random()); err != nil {
 		return nil, err
 	}
+	// This snapshot keeps the ends of the remote logs for Refill, which may run after the leaders have uploaded more.
 	b.Restored, err = snapshot{image, contents.Time}.write(ctx, r.ObjectStore, r.OperatorKeys, r.random())
 	if err != nil {
 		return nil, err
@@ -287,6 +309,8 @@ func (r Restorer) TakeOver(ctx context.Context) (*Contents, error) {
 }
 
 // ForDrill turns the result of Inspect into the metadata of a new cluster that never writes to the store.
+// It writes no claim, so the real cluster does not know of the drill, and goes on deleting objects that it no longer
+// needs. A drill that runs for longer than DeleteDelay may find some missing.
 func (r Restorer) ForDrill(ctx context.Context, inspected *Contents) (*Contents, error) {
 	b, err := r.newGeneration(ctx, metadata.BucketReadOnly)
 	if err != nil {
@@ -299,6 +323,7 @@ func (r Restorer) ForDrill(ctx context.Context, inspected *Contents) (*Contents,
 
 func (r Restorer) random() int64 { return int64(r.Rand() >> 1) }
 
+// newGeneration returns the ownership with which a restored cluster begins. Its revision is firstRevision.
 func (r Restorer) newGeneration(ctx context.Context, state metadata.BucketState) (metadata.BucketOwnership, error) {
 	view, err := readStoreView(ctx, r.ObjectStore, newestSnapshots)
 	if err == nil {
@@ -311,6 +336,7 @@ func (r Restorer) newGeneration(ctx context.Context, state metadata.BucketState)
 
 // restoredImage returns the metadata of a new cluster without brokers. It has another id, so the old nodes cannot join
 // it.
+// The remote logs stay as they are, and no object is copied: the new cluster reads those of the old one.
 func (r Restorer) restoredImage(old *metadata.Image, b metadata.BucketOwnership) (*metadata.Image, error) {
 	var records []metadata.Record
 	for record := range old.Records() {
@@ -344,8 +370,11 @@ func (r Restorer) restoredImage(old *metadata.Image, b metadata.BucketOwnership)
 }
 
 // restoredPartition returns a partition that waits for its first replica.
+// Only that one is in the ISR. If there is a backup, it refills its log before it registers, and the others then
+// replicate from it.
 func restoredPartition(p *metadata.Partition) *metadata.Partition {
-	replicas := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.Removing, id) })
+	isRemoving := func(id int32) bool { return slices.Contains(p.Removing, id) }
+	replicas := slices.DeleteFunc(slices.Clone(p.Replicas), isRemoving)
 	return &metadata.Partition{Replicas: replicas, ISR: replicas[:min(1, len(replicas))], Leader: metadata.NoLeader,
 		LeaderEpoch: p.LeaderEpoch + epochMargin, PartitionEpoch: p.PartitionEpoch + epochMargin}
 }

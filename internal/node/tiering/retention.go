@@ -10,12 +10,14 @@ import (
 )
 
 // retention decides on the objects of a partition, oldest first.
+// The caller takes the size of each expired object off size before it asks about the next one.
 type retention struct {
 	oldestMs int64 // retention.ms keeps the records from this time on
 	maxSize  int64 // retention.bytes; negative for no limit
 	size     int64 // of the batches that have not expired, remote or only local
 }
 
+// newRetention returns the limits of a topic for a partition of size bytes. Without cleanup.policy=delete it has none.
 func newRetention(cfg *log.Config, size int64, now time.Time) retention {
 	r := retention{oldestMs: math.MinInt64, maxSize: cfg.RetentionSize, size: size}
 	if cfg.RetentionAge >= 0 && cfg.RetentionAge != log.Forever {
@@ -30,12 +32,14 @@ func newRetention(cfg *log.Config, size int64, now time.Time) retention {
 func (r retention) keepsAll() bool { return r.oldestMs == math.MinInt64 && r.maxSize < 0 }
 
 // expires reports whether all of the oldest object may go.
+// As in Apache Kafka, retention.bytes deletes only while the rest still has at least that size.
 func (r retention) expires(o *metadata.RemoteObject) bool {
 	isTooLarge := r.maxSize >= 0 && r.size-o.Size >= r.maxSize
 	return o.NewestMs < r.oldestMs || isTooLarge
 }
 
 // retentionOf returns the retention of a partition. What cannot be measured is kept.
+// Records that are both remote and local count once.
 func (m *Manager) retentionOf(l *log.Log, remote *metadata.RemoteLog) (retention, error) {
 	onlyLocal, err := l.SizeFrom(max(remote.EndOffset(), l.LocalStartOffset()))
 	return newRetention(l.Config(), remote.Size()+onlyLocal, m.opts.Now()), err
@@ -43,6 +47,10 @@ func (m *Manager) retentionOf(l *log.Log, remote *metadata.RemoteLog) (retention
 
 // expire applies retention.ms and retention.bytes as far as that needs no store: first in the metadata, and then in
 // the logs.
+//
+// Clients see the start offset of the remote log, so a crash between the two steps leaves only local records that they
+// cannot read. The next pass removes those. No object is deleted here: an expired one leaves the remote log, and the
+// garbage collection finds it.
 func (m *Manager) expire(ctx context.Context, led []ledPartition) (err error) {
 	var changes []metadata.RemoteLogChange
 	for _, p := range led {
@@ -56,12 +64,14 @@ func (m *Manager) expire(ctx context.Context, led []ledPartition) (err error) {
 	if len(changes) > 0 {
 		_, err = m.opts.Metadata.ChangeRemoteLogs(ctx, changes) // the next pass repeats what is refused
 	}
+	// The logs follow the new image and not the changes, of which the controller may have refused some.
 	var starts []log.StartChange
 	for _, p := range led {
 		start := min(m.remoteLog(p.id).StartOffset, p.log.HighWatermark())
 		if start > p.log.LocalStartOffset() {
 			starts = append(starts, log.StartChange{Log: p.log, Offset: start})
 		}
+		// Waiting fetches are woken at the end, when both start offsets have their new values.
 		if start > p.log.LocalStartOffset() || len(changes) > 0 {
 			defer p.log.WakeReaders()
 		}
@@ -85,6 +95,7 @@ func (m *Manager) retainedOffset(l *log.Log, remote *metadata.RemoteLog) int64 {
 		r.size -= o.Size
 		offset = o.EndOffset
 	}
+	// Records that only the disk has may expire once all remote ones have, so that no hole opens in the middle.
 	if offset == remote.EndOffset() {
 		local, _ := l.ExpiredOffset(l.Config().RetentionAge, l.Config().RetentionSize)
 		offset = max(offset, local)
@@ -94,6 +105,8 @@ func (m *Manager) retainedOffset(l *log.Log, remote *metadata.RemoteLog) int64 {
 
 // expireInManifest goes on where expire has stopped at a manifest. It raises the start offset, and replaces the first
 // entry by the part of it that is left. The manifest itself stays as it is.
+//
+// It reads manifests, so it remembers the oldest segment that is kept. Until that expires, a pass needs no request.
 func (m *Manager) expireInManifest(ctx context.Context, p ledPartition) error {
 	remote := m.remoteLog(p.id)
 	if len(remote.Objects) == 0 || !remote.Objects[0].IsManifest() {
@@ -125,9 +138,10 @@ func (m *Manager) expireInManifest(ctx context.Context, p ledPartition) error {
 		return nil
 	}
 	part := first.Cut(start, first.EndOffset)
-	sumUp(part, kept)
+	sumUp(part, kept) // Cut has only estimated the size, and has kept the times of the whole
 	defer p.log.WakeReaders()
-	change := p.newChange(&remote, metadata.RemoteLogRecord{StartOffset: start, Objects: []*metadata.RemoteObject{part}})
+	record := metadata.RemoteLogRecord{StartOffset: start, Objects: []*metadata.RemoteObject{part}}
+	change := p.newChange(&remote, record)
 	change.Replaces = []metadata.ObjectID{first.ID}
 	return m.commit(ctx, change)
 }

@@ -68,6 +68,7 @@ func (m *Manager) Incidents() []incident.Incident {
 }
 
 // lossIncidents reports the lost records of the partitions that this broker leads.
+// They come from the metadata, so the incident outlives a restart and moves with the leader.
 func (m *Manager) lossIncidents() (all []incident.Incident) {
 	image, offsets := m.image.Load(), map[string]int64{}
 	for l := range image.RemoteLogs() {

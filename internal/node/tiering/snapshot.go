@@ -43,16 +43,21 @@ var (
 type snapshotName struct {
 	objectstore.Object
 	owner
-	revision, token int64
-	timeMs          int64
+	revision, token int64 // of the [metadata.BucketOwnership] in the snapshot
+	timeMs          int64 // by the clock of its writer; it orders only the snapshots of one revision
 }
 
 // isOfTwin reports whether the snapshot has the claim of b, and the cluster of b has not written it.
+// b must be from after the list, or a snapshot of another broker could have a later revision. A revision whose token b
+// no longer keeps proves nothing.
 func (n snapshotName) isOfTwin(b metadata.BucketOwnership) bool {
 	token, isKnown := b.TokenOf(n.revision)
-	return n.owner == ownerOf(b) && (n.revision > b.Revision || (isKnown && token != n.token))
+	isAhead := n.revision > b.Revision
+	hasOtherToken := isKnown && token != n.token
+	return n.owner == ownerOf(b) && (isAhead || hasOtherToken)
 }
 
+// ref lacks the version of the image, which the key does not have.
 func (n snapshotName) ref() metadata.SnapshotRef {
 	return metadata.SnapshotRef{Key: n.Key, Size: n.Size, TimeMs: n.timeMs}
 }
@@ -86,7 +91,8 @@ func listSnapshots(ctx context.Context, store objectstore.Store, most int) (name
 	isInOrder := true
 	err := store.Scan(ctx, statePrefix, func(o objectstore.Object) error {
 		if n, isOurs := parseSnapshotKey(o); isOurs {
-			isInOrder = isInOrder && (len(names) == 0 || names[len(names)-1].Key < n.Key)
+			followsLast := len(names) == 0 || names[len(names)-1].Key < n.Key
+			isInOrder = isInOrder && followsLast
 			names = append(names, n)
 		}
 		if isInOrder && len(names) >= most {
@@ -112,6 +118,7 @@ func snapshotCipher(name string, ring ...keys.Key) *keys.Cipher {
 }
 
 // write puts the snapshot into the store. Without the cluster's key it leaves out all secrets.
+// It changes no metadata. The seal or the checksum covers the key, so an old snapshot cannot be put under a newer name.
 func (s snapshot) write(ctx context.Context, store objectstore.Store, operatorKeys *keys.Source, random int64) (
 	metadata.SnapshotRef, error) {
 	b := s.image.BucketOwnership()
@@ -140,6 +147,7 @@ func (s snapshot) write(ctx context.Context, store objectstore.Store, operatorKe
 }
 
 // putAndReadBack writes an object, and compares its end.
+// That finds a store that has cut the object short, or does not serve what it has acknowledged.
 func putAndReadBack(ctx context.Context, store objectstore.Store, key string, body []byte) error {
 	if err := store.Put(ctx, key, body); err != nil {
 		return err
@@ -154,6 +162,7 @@ func putAndReadBack(ctx context.Context, store objectstore.Store, key string, bo
 	return nil
 }
 
+// readWhole reads an object whose size is known from a list or from the metadata. The result is never empty.
 func readWhole(ctx context.Context, store objectstore.Store, o objectstore.Object) ([]byte, error) {
 	if o.Size <= 0 {
 		return nil, fmt.Errorf("%s is empty: %w", o.Key, errDamaged)
@@ -204,6 +213,7 @@ func readSnapshot(ctx context.Context, store objectstore.Store, operatorKeys *ke
 		}
 	}
 	s.image, _ = draft.Finish(ref.Version)
+	// A cluster with a key seals all its snapshots, so it has not written this one.
 	if f.cipher == nil && s.image.OperatorKey() != "" {
 		return s, fmt.Errorf("%s: %w", ref.Key, errDamaged)
 	}
@@ -216,6 +226,7 @@ func readSnapshot(ctx context.Context, store objectstore.Store, operatorKeys *ke
 }
 
 // readOwnSnapshot reads a snapshot that the cluster's metadata names.
+// A cluster with a key takes only a sealed one, because a snapshot decides which objects are deleted or adopted.
 func (m *Manager) readOwnSnapshot(ctx context.Context, ref metadata.SnapshotRef) (snapshot, error) {
 	return readSnapshot(ctx, m.opts.Store, m.opts.OperatorKeys, ref, m.image.Load().OperatorKey() != "")
 }
@@ -232,7 +243,8 @@ const keyReadTimeout = 5 * time.Second
 // MetadataSnapshotKey asks the store which operator's key a restore would need now. It returns nil if the cluster
 // writes to no store.
 func (m *Manager) MetadataSnapshotKey(ctx context.Context) *metadata.MetadataSnapshotKey {
-	if state := m.image.Load().BucketOwnership().State; state == metadata.BucketLeft || state == metadata.BucketReadOnly {
+	state := m.image.Load().BucketOwnership().State
+	if state == metadata.BucketLeft || state == metadata.BucketReadOnly {
 		return nil
 	}
 	if m.opts.Store == nil {
@@ -273,13 +285,17 @@ func (m *Manager) readNewestSnapshotKey(ctx context.Context) (keys.ID, error) {
 
 // isKeeper reports whether this broker writes the snapshots and collects garbage. Nothing breaks if two brokers
 // believe so.
+// The keeper is the unfenced broker with the lowest id. The controller orders the changes of two keepers by their
+// revisions, and a collection by an older GC snapshot is still safe.
 func (m *Manager) isKeeper() bool {
 	brokers := m.image.Load().Brokers()
 	i := slices.IndexFunc(brokers, func(b *metadata.Broker) bool { return !b.Fenced })
 	return i >= 0 && brokers[i].ID == m.opts.NodeID
 }
 
-// WriteMetadataSnapshot writes a metadata snapshot, if this broker is the one to do so. The result more is always false.
+// WriteMetadataSnapshot writes a metadata snapshot, if this broker is the one to do so. The result more is always
+// false. It also writes one if nothing has changed, because a restore and a takeover conclude from missing snapshots
+// that the cluster has stopped.
 func (m *Manager) WriteMetadataSnapshot(ctx context.Context) (more bool, err error) {
 	if !m.isKeeper() {
 		return false, nil
@@ -304,6 +320,14 @@ func (m *Manager) WriteMetadataSnapshot(ctx context.Context) (more bool, err err
 
 // writeSnapshot writes a snapshot, which may be the one for the next garbage collection. The change before it proves
 // that this broker has the newest metadata, and gives the snapshot a token that no twin has.
+//
+// There are three steps, and a crash may come after each:
+//
+//  1. The metadata gets a new revision. For a GC snapshot, this raises Floor and clears the old GC snapshot. Floor
+//     rises before the image is taken, so that image has each object from below Floor that can ever be committed. After
+//     a crash there is no GC snapshot, and the next try writes one without another round.
+//  2. The store gets the snapshot. A restore can use it from now on, although the metadata does not name it.
+//  3. The metadata names it. From now on it counts for the deletion of local files, or for the delay of a collection.
 func (m *Manager) writeSnapshot(ctx context.Context, own owner, isForGC bool) error {
 	now := m.opts.Now()
 	err := m.changeBucket(ctx, own, func(b *metadata.BucketOwnership) {
@@ -321,6 +345,7 @@ func (m *Manager) writeSnapshot(ctx context.Context, own owner, isForGC bool) er
 		return err
 	}
 	return m.changeBucket(ctx, own, func(b *metadata.BucketOwnership) {
+		// Another broker may have written a newer snapshot at the same time.
 		if ref.Version >= b.Newest.Version {
 			b.Newest = ref
 		}

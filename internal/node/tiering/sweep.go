@@ -22,6 +22,12 @@ import (
 //   - For the same reason, each snapshot after the GC snapshot stays complete. The earlier ones are deleted first.
 //   - The claims are listed well after the GC snapshot was written, and again before each batch of deletions. So a
 //     cluster that takes the store over is either seen here, or has seen the snapshot.
+//
+// Each GC snapshot but the first of a generation begins a round, and raises Floor to the round before. So an upload
+// that begins in round 5 can be committed during the rounds 5 and 6. The GC snapshot that begins round 7 is the first
+// with a Floor above 5. If it does not reach the object, the collection at the end of round 7 deletes that.
+//
+// A collection keeps no progress. After a crash it begins again with the same GC snapshot, and finds less to delete.
 
 // deletionsPerCheck is how many objects are deleted after one check of the ownership.
 const deletionsPerCheck = 1000
@@ -38,6 +44,9 @@ type gcState struct {
 
 // CollectGarbage deletes garbage and writes the next GC snapshot, if this broker is the one to do so and the delay is
 // over. If it has left garbage, it repeats that error until its next collection. The result more is always false.
+//
+// A sweep that ends with an error writes no new GC snapshot, so the next pass repeats it without another delay. One
+// that has only left some garbage does write it, so that one locked object does not hold up all later rounds.
 func (m *Manager) CollectGarbage(ctx context.Context) (more bool, err error) {
 	b := m.image.Load().BucketOwnership()
 	m.noteGCSnapshot()
@@ -53,6 +62,8 @@ func (m *Manager) CollectGarbage(ctx context.Context) (more bool, err error) {
 		return false, unlessIntended(err)
 	}
 	s := sweep{m: m, own: ownerOf(m.image.Load().BucketOwnership())}
+	// b is from before the check. If the generation has changed since, the GC snapshot in b is not of this owner.
+	// Without a GC snapshot nothing is deleted, and the delay begins with the one that is written below.
 	if b.GCSnapshot.Key != "" && ownerOf(b) == s.own {
 		if err := s.run(ctx, b.GCSnapshot); err != nil {
 			return false, err
@@ -65,6 +76,8 @@ func (m *Manager) CollectGarbage(ctx context.Context) (more bool, err error) {
 	return false, m.gc.err
 }
 
+// noteGCSnapshot starts this broker's own measure of the delay when the GC snapshot has changed. All brokers do so,
+// because any of them may become the keeper.
 func (m *Manager) noteGCSnapshot() {
 	if key := m.image.Load().BucketOwnership().GCSnapshot.Key; key != m.gc.snapshot {
 		m.gc.snapshot, m.gc.seenAt = key, m.opts.Now()
@@ -78,7 +91,9 @@ func (m *Manager) isDelayOver(b metadata.BucketOwnership) bool {
 	age, known := now.Sub(time.UnixMilli(b.GCSnapshotMs)), now.Sub(m.gc.seenAt)
 	// An upload must be committed within the delay, and rewrites and held backups wait for that long.
 	delay := max(s.DeleteDelay, max(s.VerifyDelay, s.CopyInterval+s.BackupInterval)+3*s.TaskInterval)
-	return known >= delay || (age >= delay && known >= s.VerifyDelay)
+	// The age counts too, so that brokers that restart more often than the delay still collect garbage.
+	isOldByItsTime := age >= delay && known >= s.VerifyDelay
+	return known >= delay || isOldByItsTime
 }
 
 // deletion is a result of decideDeletion.
@@ -94,23 +109,30 @@ const (
 
 // deletionRules are the facts about a partition by which its objects are deleted.
 type deletionRules struct {
-	generation int32
+	generation int32 // of the cluster that collects
 	floor      int64 // the controller's at the time of the GC snapshot
 	// inheritedEnds has an offset for each ancestor, by its generation. Its objects up to there have become ours.
+	// A generation that is no ancestor has no entry, so all of its objects are unknown.
 	inheritedEnds map[int32]int64
-	takesUnknown  bool // the operator has given up the records that only earlier owners have known
-	losses        []loss
+	takesUnknown  bool   // the operator has given up the records that only earlier owners have known
+	losses        []loss // of the present remote log, without the accepted ones
 }
 
 // decideDeletion says whether an object may be deleted. Only isGarbage says yes.
+//
+// An object of this generation is judged by its round. One of an earlier generation is judged by its offsets: the
+// metadata that took the store over may have been older than the store, and then has never listed the object. An object
+// that overlaps a loss stays in both cases, because it may be a part of a merged segment or manifest that is gone.
 func decideDeletion(o listedObject, r deletionRules) deletion {
 	overlaps := func(l loss) bool { return l.From < o.end && o.base < l.To }
+	mayBeCommitted := o.id.Generation == r.generation && o.id.Round >= r.floor
+	isBeyondInherited := o.id.Generation < r.generation && o.end > r.inheritedEnds[o.id.Generation]
 	switch {
 	case o.isNeeded:
 		return isNeeded
-	case o.id.Generation > r.generation, o.id.Generation == r.generation && o.id.Round >= r.floor:
+	case o.id.Generation > r.generation, mayBeCommitted:
 		return isRecent
-	case o.id.Generation < r.generation && o.end > r.inheritedEnds[o.id.Generation] && !r.takesUnknown:
+	case isBeyondInherited && !r.takesUnknown:
 		return isUnknown
 	case slices.ContainsFunc(r.losses, overlaps):
 		return mayBeLastCopy
@@ -121,13 +143,13 @@ func decideDeletion(o listedObject, r deletionRules) deletion {
 // sweep is one garbage collection. It holds the objects of one partition at a time.
 type sweep struct {
 	m   *Manager
-	own owner
+	own owner // the sweep ends if the cluster gets another claim
 
-	gcImage *metadata.Image
-	heirs   []heir   // the newest first
-	garbage []string // keys that wait for the next check of the ownership
-	unknown int      // objects with the result isUnknown
-	leftErr error    // the first failure that has left garbage, and has not stopped the sweep
+	gcImage *metadata.Image // of the GC snapshot
+	heirs   []heir          // the newest first
+	garbage []string        // keys that wait for the next check of the ownership
+	unknown int             // objects with the result isUnknown
+	leftErr error           // the first failure that has left garbage, and has not stopped the sweep
 }
 
 // run returns an error if the sweep has to be repeated.
@@ -156,6 +178,7 @@ func (s *sweep) run(ctx context.Context, ref metadata.SnapshotRef) error {
 		}
 	}
 
+	// The old snapshots go first, so that an interrupted sweep does not leave them without their objects.
 	s.findOldSnapshots(view, ref)
 	if err := s.deleteGarbage(ctx); err != nil {
 		return err
@@ -179,6 +202,8 @@ type heir struct {
 	ends     map[metadata.PartitionID]int64 // of the remote logs at that time
 }
 
+// readHeirs follows the line of owners backwards. What an ancestor has passed on is in the claim of the generation
+// after it, so each step reads the claim of the heir and notes it under the ancestor.
 func (s *sweep) readHeirs(ctx context.Context, view storeView) error {
 	next := s.own
 	for _, ancestor := range slices.Backward(s.gcImage.BucketOwnership().Ancestors) {
@@ -186,7 +211,8 @@ func (s *sweep) readHeirs(ctx context.Context, view storeView) error {
 		if err != nil {
 			return err
 		}
-		s.heirs, next = append(s.heirs, heir{ancestor.Generation, ends}), owner{ancestor.Generation, ancestor.Claim}
+		s.heirs = append(s.heirs, heir{ancestor.Generation, ends})
+		next = owner{ancestor.Generation, ancestor.Claim}
 	}
 	return nil
 }
@@ -203,22 +229,28 @@ func (s *sweep) inheritedEnds(id metadata.PartitionID) map[int32]int64 {
 }
 
 // findOldSnapshots notes the snapshots before the GC snapshot as garbage.
+// Those of earlier owners stay unless the operator has given them up. So do the newest one, and the one from which
+// Refill learns where the partitions ended at the restore.
 func (s *sweep) findOldSnapshots(view storeView, gc metadata.SnapshotRef) {
 	b, takesOlder := s.m.image.Load().BucketOwnership(), s.m.opts.Settings().DeleteOlderGenerations
 	i := slices.IndexFunc(view.snapshots, func(n snapshotName) bool { return n.Key == gc.Key })
+	// The sweep has just read the GC snapshot, so the list is wrong.
 	if i < 0 {
 		s.leftErr = errShortList
 		return
 	}
 	for _, n := range view.snapshots[i+1:] {
 		isInUse := n.Key == b.Restored.Key || n.Key == b.Newest.Key
-		if !isInUse && (n.owner == s.own || takesOlder) {
+		isOursToDelete := n.owner == s.own || takesOlder
+		if isOursToDelete && !isInUse {
 			s.garbage = append(s.garbage, n.Key)
 		}
 	}
 }
 
 // sweepPartition finds the garbage among the objects of a partition, which may no longer exist.
+//
+// The listing may be older or newer than the image. An object that was uploaded in between is safe by its round.
 func (s *sweep) sweepPartition(ctx context.Context, id metadata.PartitionID, listed listing) error {
 	image := s.m.image.Load()
 	rules := deletionRules{
@@ -232,6 +264,7 @@ func (s *sweep) sweepPartition(ctx context.Context, id metadata.PartitionID, lis
 		err = s.markEarlier(ctx, id, listed)
 	}
 	if err != nil {
+		// The marks are incomplete, so all objects of this partition stay. The other partitions go on.
 		s.leftErr = cmp.Or(s.leftErr, err)
 		return ctx.Err()
 	}
@@ -254,6 +287,8 @@ func (s *sweep) sweepPartition(ctx context.Context, id metadata.PartitionID, lis
 }
 
 // markPresent marks the objects that the present remote log needs, and returns its losses.
+// These are the losses that the leader has noted, and those that the listing shows now. The leader's next check may be
+// hours away.
 func (s *sweep) markPresent(ctx context.Context, image *metadata.Image, id metadata.PartitionID, listed listing) (
 	[]loss, error) {
 	remote := image.RemoteLog(id)
@@ -273,6 +308,7 @@ func (s *sweep) markPresent(ctx context.Context, image *metadata.Image, id metad
 }
 
 // markEarlier marks the objects that the GC snapshot needs.
+// It comes after markPresent, whose marks save it the manifests that both remote logs share.
 func (s *sweep) markEarlier(ctx context.Context, id metadata.PartitionID, listed listing) error {
 	remote := s.gcImage.RemoteLog(id)
 	if len(remote.Objects) == 0 {
@@ -288,6 +324,7 @@ func (s *sweep) markEarlier(ctx context.Context, id metadata.PartitionID, listed
 		if entry != nil {
 			entry.isNeeded = true
 		}
+		// A manifest with another size is damaged, and cannot be entered.
 		isDone := entry != nil && (entry.isEntered || entry.size != o.ObjectSize)
 		if !o.IsManifest() || isDone {
 			continue
@@ -301,6 +338,7 @@ func (s *sweep) markEarlier(ctx context.Context, id metadata.PartitionID, listed
 
 // deleteGarbage deletes the keys that were found. One that cannot be deleted stops no other.
 func (s *sweep) deleteGarbage(ctx context.Context) error {
+	// inParallel gives up after some failures in a row. In a fixed order, the same locked objects would always stop it.
 	shuffle(s.garbage, s.m.opts.Rand())
 	for some := range slices.Chunk(s.garbage, deletionsPerCheck) {
 		if err := s.deleteBatch(ctx, some); err != nil {
@@ -323,6 +361,7 @@ func (s *sweep) deleteBatch(ctx context.Context, keys []string) error {
 		if err := m.checkOwnership(ctx); err != nil {
 			return err
 		}
+		// The cluster may own the store again in a later generation, whose leaders can adopt what this sweep has found.
 		if ownerOf(m.image.Load().BucketOwnership()) != s.own {
 			return awaitsClaim
 		}

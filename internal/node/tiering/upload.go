@@ -21,18 +21,22 @@ const uploadTries = 3
 //
 // All get the round in which the uploader was made. The controller sees only the objects at the top of the change, so
 // those in its manifests must not be older.
+//
+// One goroutine uses an uploader, and drops it with its change.
 type uploader struct {
 	partitionStore
 	m          *Manager
 	generation int32
 	round      int64
-	isSealed   bool
+	isSealed   bool // the cluster has an operator's key
 
-	written []*metadata.RemoteObject
-	epochs  []metadata.EpochStart // of the batches in written
+	written []*metadata.RemoteObject // all that were uploaded and read back, in that order
+	epochs  []metadata.EpochStart    // of the batches in written
 }
 
 // newUploader first gets the topic's key, in a cluster that has an operator's key.
+// The caller has checked the ownership, so the generation and the round are recent. If they are outdated by the time of
+// the commit, the controller refuses the objects.
 func (m *Manager) newUploader(ctx context.Context, id metadata.PartitionID) (*uploader, error) {
 	image := m.image.Load()
 	if t := image.TopicByID(id.TopicID); t != nil && t.ObjectKey == nil && image.OperatorKey() != "" {
@@ -50,8 +54,11 @@ func (m *Manager) newUploader(ctx context.Context, id metadata.PartitionID) (*up
 
 // upload writes one object that begins at an offset, and reads its end back. encode completes the description and
 // returns the bytes. If there are none, the result is nil.
-func (u *uploader) upload(ctx context.Context, from int64, encode func(*metadata.RemoteObject, framer) ([]byte, error)) (
-	*metadata.RemoteObject, error) {
+//
+// A Put that has failed may still arrive, so each try has a new name. The frames depend on the name, so each try calls
+// encode again. What the failed tries leave is garbage.
+func (u *uploader) upload(ctx context.Context, from int64,
+	encode func(*metadata.RemoteObject, framer) ([]byte, error)) (*metadata.RemoteObject, error) {
 	rate := func() float64 { return float64(u.m.opts.Settings().CopyRate) }
 	var failure error
 	for range uploadTries {
@@ -94,6 +101,7 @@ func (u *uploader) uploadManifest(ctx context.Context, from int64, children []*m
 }
 
 // uploadSegment writes a remote segment with the batches that fill adds. The result is nil if it adds none.
+// fill is called once for each try, with an empty writer.
 func (u *uploader) uploadSegment(ctx context.Context, from int64, fill func(*segmentWriter) error) (
 	*metadata.RemoteObject, error) {
 	w, _ := u.m.writers.Get().(*segmentWriter)
@@ -123,8 +131,12 @@ type logRange struct {
 }
 
 // uploadFromLog writes one remote segment with the first batches of a range. The result is nil if there are none.
+//
+// It holds no lock of the log between its reads. If an election comes in between, the controller refuses the segment.
 func (u *uploader) uploadFromLog(ctx context.Context, l *log.Log, r logRange) (*metadata.RemoteObject, error) {
 	return u.uploadSegment(ctx, r.from, func(w *segmentWriter) (err error) {
+		// This is read before the batches. If it covers the range, an empty read means that the log has no more batches
+		// there, and not that they have yet to become stable.
 		lastStable := l.LastStableOffset()
 		for w.segment.EndOffset < r.to && !w.isFull() {
 			batches, err := w.read(l, r.upTo)
@@ -136,13 +148,15 @@ func (u *uploader) uploadFromLog(ctx context.Context, l *log.Log, r logRange) (*
 			}
 			if len(batches) == 0 {
 				// A topic that was once compacted can lack the last batch that another replica has uploaded.
-				if r.isExact && w.segment.Size > 0 && r.to <= lastStable {
+				hasAllOfRange := r.isExact && r.to <= lastStable
+				if hasAllOfRange && w.segment.Size > 0 {
 					w.segment.EndOffset = r.to
 				}
 				break
 			}
 			if err := w.add(batches); err != nil {
-				return fmt.Errorf("the batch at offset %d of %v is damaged: %w", w.segment.EndOffset, l.Partition(), err)
+				return fmt.Errorf("the batch at offset %d of %v is damaged: %w",
+					w.segment.EndOffset, l.Partition(), err)
 			}
 		}
 		w.index.aborted, err = l.AbortedTxns(r.from, w.segment.EndOffset)
@@ -151,6 +165,7 @@ func (u *uploader) uploadFromLog(ctx context.Context, l *log.Log, r logRange) (*
 }
 
 // uploadAgain writes up to most remote segments with stable batches of a log, from one offset to exactly another.
+// The end must be exact, because the segments take the place of others in the middle of a remote log.
 func (u *uploader) uploadAgain(ctx context.Context, l *log.Log, from, to int64, most int) (
 	segments []*metadata.RemoteObject, _ error) {
 	for from < to && len(segments) < most {
@@ -161,12 +176,14 @@ func (u *uploader) uploadAgain(ctx context.Context, l *log.Log, from, to int64, 
 		if o == nil { // a new leader has yet to learn that the records are committed
 			return nil, fmt.Errorf("%w: offset %d is not stable", protocol.ErrOffsetOutOfRange, from)
 		}
-		segments, from = append(segments, o), o.EndOffset
+		segments = append(segments, o)
+		from = o.EndOffset
 	}
 	return segments, nil
 }
 
 // mergeInStore downloads remote segments that follow each other without a gap, and uploads them as one.
+// It checks each frame and each batch on the way, so a damaged part does not get a new, valid checksum.
 func (u *uploader) mergeInStore(ctx context.Context, parts []*metadata.RemoteObject) (*metadata.RemoteObject, error) {
 	return u.uploadSegment(ctx, parts[0].BaseOffset, func(w *segmentWriter) error {
 		for _, part := range parts {
@@ -183,13 +200,15 @@ func (u *uploader) mergeInStore(ctx context.Context, parts []*metadata.RemoteObj
 			w.index.aborted = append(w.index.aborted, index.aborted...)
 		}
 		// A transaction that overlaps several parts is in the index of each.
-		slices.SortFunc(w.index.aborted, func(a, b log.AbortedTxn) int { return cmp.Compare(a.LastOffset, b.LastOffset) })
+		byLastOffset := func(a, b log.AbortedTxn) int { return cmp.Compare(a.LastOffset, b.LastOffset) }
+		slices.SortFunc(w.index.aborted, byLastOffset)
 		w.index.aborted = slices.Compact(w.index.aborted)
 		return nil
 	})
 }
 
 // segmentWriter builds a remote segment in memory. It is used again, for its buffers.
+// The calls for one segment are begin, any number of add, and finish.
 type segmentWriter struct {
 	framer  framer
 	segment *metadata.RemoteObject // its end offset, size and times follow the batches
@@ -209,6 +228,7 @@ func (w *segmentWriter) begin(o *metadata.RemoteObject, f framer) {
 	o.OldestMs = math.MaxInt64
 }
 
+// isFull reports whether another block might exceed maxObjectSize.
 func (w *segmentWriter) isFull() bool { return w.segment.Size > maxObjectSize-blockSize }
 
 // read returns the next batches of a log, up to a block. They are valid until the next call.
@@ -223,6 +243,7 @@ func (w *segmentWriter) read(l *log.Log, upTo log.UpTo) ([]byte, error) {
 }
 
 // add appends up to a block of whole batches. It checks each, so that a damaged replica does not become the only copy.
+// The offsets must rise, but may have gaps, as after compaction. Encrypted batches stay as they are stored.
 func (w *segmentWriter) add(batches []byte) error {
 	if len(w.block)+len(batches) > blockSize {
 		w.endBlock()
@@ -254,6 +275,7 @@ func (w *segmentWriter) add(batches []byte) error {
 	return nil
 }
 
+// endBlock turns the waiting batches into a frame, and adds that to the index.
 func (w *segmentWriter) endBlock() {
 	if len(w.block) == 0 {
 		return
@@ -270,6 +292,7 @@ func (w *segmentWriter) endBlock() {
 }
 
 // finish returns the bytes of the object, or nil if it has no batch.
+// The bytes are valid until the next begin. If no batch has a timestamp, retention counts from nowMs.
 func (w *segmentWriter) finish(nowMs int64) []byte {
 	w.endBlock()
 	o := w.segment

@@ -18,15 +18,18 @@ const objectsPerTurn = 8
 // UploadOnce makes one pass over the tiered partitions that this broker leads: retention, new remote segments, and the
 // deletion of local files. It reports whether more is due at once.
 func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
+	// A broker that leads nothing lets its image settle too, so that it need not wait after an election.
 	settled := m.settledImage(&m.settling)
 	led := m.ledPartitions(tieredTopics)
 	if len(led) == 0 {
 		return false, nil
 	}
 	expireErr := m.expire(ctx, led) // it needs no store
-	if err := m.checkOwnership(ctx); err == readsOnly {
+	err = m.checkOwnership(ctx)
+	if err == readsOnly {
 		return false, expireErr
-	} else if err != nil {
+	}
+	if err != nil {
 		return false, err
 	}
 	moreToUpload, uploadErr := m.uploadInTurns(ctx, led, settled)
@@ -54,6 +57,7 @@ func (m *Manager) uploadInTurns(ctx context.Context, led []ledPartition, settled
 			return ctx.Err()
 		}
 		p.hasHadTurn = true
+		// Each of the three runs even if another has failed: a lost old object must not stop new uploads.
 		expireErr := m.expireInManifest(ctx, p)
 		readErr := m.readBackSettled(ctx, p, settled)
 		more, err := m.uploadDue(ctx, p)
@@ -73,6 +77,9 @@ func (m *Manager) uploadInTurns(ctx context.Context, led []ledPartition, settled
 
 // uploadDue uploads the records that are due. As a rule a remote segment ends with its local one, so retention is as
 // exact as on a disk.
+//
+// Each segment is committed before the next one begins. A crash between the upload and the commit leaves an object that
+// nothing reaches, and the next leader uploads the same offsets under another name.
 func (m *Manager) uploadDue(ctx context.Context, p ledPartition) (more bool, err error) {
 	due, err := m.dueOffset(p)
 	if err != nil {
@@ -84,6 +91,8 @@ func (m *Manager) uploadDue(ctx context.Context, p ledPartition) (more bool, err
 	for range objectsPerTurn {
 		localStart := p.log.LocalStartOffset()
 		remote := m.remoteLog(p.id)
+		// The local start is higher only if the metadata has forgotten objects, or an operator has accepted their loss.
+		// New records are uploaded all the same.
 		from := max(remote.EndOffset(), localStart)
 		if !remote.Exists {
 			return false, nil // the next pass creates it
@@ -112,6 +121,7 @@ func (m *Manager) uploadDue(ctx context.Context, p ledPartition) (more bool, err
 			p.smallUploads++
 		}
 		r := metadata.RemoteLogRecord{Objects: u.written, Epochs: u.epochs, CompleteMs: p.timer.completeMs(o.EndOffset)}
+		// The segment has all that was committed when its upload began, which is a later time than the timer knows.
 		if o.EndOffset >= highWatermark {
 			r.CompleteMs = began.UnixMilli()
 		}
@@ -137,6 +147,8 @@ func hasManySmallSegments(l *metadata.RemoteLog) bool {
 
 // dueOffset returns the offset below which records should be in the store: those of closed segments, those that wait
 // to leave the disk, and those that the timer has seen.
+// It is never above the last stable offset. With a copy lag the timer is off, and a closed segment is due when it
+// exceeds the lag.
 func (m *Manager) dueOffset(p ledPartition) (int64, error) {
 	cfg, lastStable := p.log.Config(), p.log.LastStableOffset()
 	if cfg.RemoteCopyDisabled {
@@ -162,8 +174,8 @@ func hasCopyLag(cfg *log.Config) bool { return cfg.RemoteCopyLag != 0 && cfg.Rem
 
 // uploadTimer makes the records of the active segment due, once in each interval.
 type uploadTimer struct {
-	last   time.Time
-	offset int64 // the last stable offset at that time
+	last   time.Time // of the last tick
+	offset int64     // the last stable offset at that time
 	// ticks has the time and the high watermark of the last two timer runs, newest first. Two are kept, because an open
 	// transaction can stop uploads below the newest.
 	ticks [2]struct{ timeMs, highWatermark int64 }

@@ -23,8 +23,8 @@ type position struct {
 }
 
 type visit struct {
-	at       time.Time
-	patience time.Duration
+	at       time.Time     // of the last read at the position, or of the response that ended there
+	patience time.Duration // how long frames wait for this consumer; it moves along with the position
 }
 
 // visitLog learns how long consumers take between two fetches, so that the cache keeps their frames for that long. A
@@ -44,7 +44,9 @@ func (v *visitLog) note(p position) time.Duration {
 		last, isKnown = v.older[p]
 	}
 	patience := max(last.patience, claimTime)
-	if pause := time.Since(last.at); isKnown && pause >= minVisitPause && pause < maxPatience {
+	pause := time.Since(last.at)
+	isBetweenFetches := isKnown && pause >= minVisitPause && pause < maxPatience
+	if isBetweenFetches {
 		patience = min(max(2*pause, claimTime), maxPatience)
 	}
 	v.putLocked(p, patience)

@@ -27,6 +27,8 @@ type window struct {
 }
 
 // entries returns objects that stand for the manifest: the window's segments between two parts of the manifest itself.
+// The part before them has the lowest timestamp, so a search passes over it. The part after them is a manifest again,
+// and gets its own window when a reader comes to it.
 func (w *window) entries(manifest *metadata.RemoteObject) (objects []*metadata.RemoteObject) {
 	appendPart := func(from, to, maxTimestamp int64) {
 		if part := manifest.Cut(from, to); part != nil {
@@ -42,6 +44,9 @@ func (w *window) entries(manifest *metadata.RemoteObject) (objects []*metadata.R
 }
 
 // expand returns the objects that take the place of a manifest from an offset on.
+//
+// The window of a consumer is also kept in a windowCache, where any of its offsets finds it. The cache of indexes finds
+// it only by the offset of its download, and makes readers share that download.
 func (r *reader) expand(manifest *metadata.RemoteObject, offset int64) ([]*metadata.RemoteObject, error) {
 	ref := r.store.refOf(manifest)
 	if r.isConsumer() {
@@ -66,6 +71,7 @@ func (r *reader) expand(manifest *metadata.RemoteObject, offset int64) ([]*metad
 
 // readWindow downloads the manifests on the way to the first remote segment that ends above offset and has the wanted
 // timestamp.
+// It runs as a download, so it may wait for the store. It needs one request for each height, as a rule.
 func (r *reader) readWindow(manifest *metadata.RemoteObject, offset int64) (*window, error) {
 	w := &window{from: offset, passed: offset, to: manifest.EndOffset, later: -1}
 	c := &cursor{remote: r.remote, from: offset}
@@ -89,8 +95,11 @@ func (r *reader) readWindow(manifest *metadata.RemoteObject, offset int64) (*win
 		}
 		c.push(children)
 	}
-	for ; o != nil && !o.IsManifest() && len(w.segments) < segmentsPerWindow; o = c.next() {
-		w.segments, w.to = append(w.segments, o), o.EndOffset
+	// The window ends before the next manifest, which would cost another request.
+	isSegment := func(o *metadata.RemoteObject) bool { return o != nil && !o.IsManifest() }
+	for ; isSegment(o) && len(w.segments) < segmentsPerWindow; o = c.next() {
+		w.segments = append(w.segments, o)
+		w.to = o.EndOffset
 	}
 	if o != nil {
 		w.later = max(o.MaxTimestamp, maxTimestamp(nil, c.rest()))
@@ -99,6 +108,7 @@ func (r *reader) readWindow(manifest *metadata.RemoteObject, offset int64) (*win
 }
 
 // windowCache has the windows of consumers, so that they need no manifest for most fetches. Any goroutine may use it.
+// Manifests never change, so a window is removed only to make room.
 type windowCache struct {
 	mu         sync.Mutex
 	byManifest map[objectRef][]*window // the oldest first
