@@ -25,12 +25,14 @@ type RemoteStoreStatus struct {
 
 // RemoteTakeOver asks for a new generation of the object store.
 type RemoteTakeOver struct {
-	Force        bool `json:"force,omitempty"` // although another cluster may still run
-	ValidateOnly bool `json:"validateOnly,omitempty"`
+	Force         bool `json:"force,omitempty"`         // although another cluster may still run
+	LeaveOutNewer bool `json:"leaveOutNewer,omitempty"` // although the store has newer records that the cluster lacks
+	ValidateOnly  bool `json:"validateOnly,omitempty"`
 }
 
 func (r RemoteTakeOver) changes() []Change {
-	return []Change{{"Cluster", fmt.Sprintf("force=%t validateOnly=%t", r.Force, r.ValidateOnly)}}
+	detail := fmt.Sprintf("force=%t leaveOutNewer=%t validateOnly=%t", r.Force, r.LeaveOutNewer, r.ValidateOnly)
+	return []Change{{"Cluster", detail}}
 }
 
 // RemoteLeave asks the cluster to leave its object store.

@@ -138,7 +138,8 @@ What may be lost, if other nodes had newer metadata:
 `)
 	if r.HasObjectStore {
 		_, err = fmt.Fprint(w, "\nThe recovered cluster only reads its object store, so a drill is safe beside the real cluster. Unless this is\n"+
-			"a drill, start it and run `barnabas remote take-over`. That also finds the tiered records that were uploaded since.\n")
+			"a drill, start it and run `barnabas remote take-over`. That finds the tiered records that have left this disk since,\n"+
+			"but none after the ends of its logs. If this disk is from a backup, `barnabas cluster restore` has newer tiered records.\n")
 	}
 	return err
 }

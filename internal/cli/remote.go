@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
@@ -118,7 +119,8 @@ func changeStore(e *env, execute bool, change func(context.Context, *admin) erro
 }
 
 func remoteTakeOverCommand() *command {
-	var execute, force bool
+	var execute bool
+	var request adminapi.RemoteTakeOver
 	return &command{
 		name: "take-over", summary: "make this cluster the owner of its brokers' object store",
 		detail: `
@@ -126,13 +128,13 @@ Run it after 'barnabas cluster recover', to end a dispute between two clusters f
 another store when the old one is lost. All brokers must have the same store. Never run it in a drill. It needs Alter,
 AlterConfigs and DescribeConfigs on the cluster.`,
 		flags: func(f *cmdline.FlagSet) {
-			f.Bool(&force, "force", 0, "take the store although another cluster has just written a checkpoint")
+			f.Bool(&request.Force, "force", 0, "take the store although another cluster has just written a checkpoint")
+			f.Bool(&request.LeaveOutNewer, "leave-out-newer", 0, "take the store although it has newer records that this cluster lacks")
 			f.Bool(&execute, "execute", 'x', executeUsage)
 		},
 		run: func(e *env, _ []string) error {
-			takeOver := func(ctx context.Context, a *admin) error {
-				return a.TakeOverRemoteStore(ctx, adminapi.RemoteTakeOver{Force: force, ValidateOnly: !execute})
-			}
+			request.ValidateOnly = !execute
+			takeOver := func(ctx context.Context, a *admin) error { return a.TakeOverRemoteStore(ctx, request) }
 			return changeStore(e, execute, takeOver, explainTakeOver)
 		},
 	}
@@ -146,7 +148,14 @@ func explainTakeOver(before adminapi.RemoteStoreStatus) string {
 		return "This cluster takes the empty store, and uploads again what its disks have. Of its " + ops.FormatSize(before.TieredBytes) +
 			" of tiered records, those that are only in the old store count as lost until you copy their objects."
 	}
-	return "This cluster takes the store. Any other cluster stops uploading, and may lose the objects that this one no longer needs."
+	text := "This cluster takes the store. Any other cluster stops uploading, and may lose the objects that this one no longer needs."
+	if before.OtherCheckpointMs > before.CheckpointMs {
+		after := time.UnixMilli(before.OtherCheckpointMs).Add(time.Second).UTC().Format(time.RFC3339)
+		text += "\nThe store has a NEWER checkpoint. This cluster does not get the topics that it does not know, nor the\n" +
+			"records after the ends of its logs, and uses their offsets again. To get those instead of this cluster,\n" +
+			"run `barnabas cluster restore --before " + after + "` on empty disks."
+	}
+	return text
 }
 
 func remoteLeaveCommand() *command {
@@ -190,6 +199,9 @@ Delete and DescribeConfigs on the topics.`,
 					return err
 				}
 				r.Losses = slices.DeleteFunc(all, func(l adminapi.RemoteLoss) bool { return !slices.Contains(topics, l.Topic) })
+				if err := checkTopicsWithoutLosses(ctx, a, topics, r.Losses); err != nil {
+					return err
+				}
 				if r.Executed {
 					if err := a.AcceptRemoteLosses(ctx, r.Losses); err != nil {
 						return err
@@ -201,6 +213,18 @@ Delete and DescribeConfigs on the topics.`,
 			})
 		},
 	}
+}
+
+// checkTopicsWithoutLosses fails if one of them does not exist, so that a misspelled name does not look like success.
+func checkTopicsWithoutLosses(ctx context.Context, a *admin, topics []string, losses []adminapi.RemoteLoss) error {
+	others := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool {
+		return slices.ContainsFunc(losses, func(l adminapi.RemoteLoss) bool { return l.Topic == topic })
+	})
+	if len(others) == 0 {
+		return nil
+	}
+	_, err := a.TopicMetadata(ctx, others...)
+	return err
 }
 
 func (r acceptedLosses) writeTo(w io.Writer) error {

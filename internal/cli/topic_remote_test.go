@@ -121,6 +121,9 @@ func TestOperatorReplacesALostStore(t *testing.T) {
 		t.Errorf("after %v: %+v, %v", time.Since(began), resp, err)
 	}
 
+	o.expect("cannot read topic olt", o.run(1, "remote", "accept-loss", "old", "olt", "-x"))
+	o.expect("consumers stop before lost records", o.run(1, "remote", "status"))
+	o.expect("no records of these topics", o.run(0, "remote", "accept-loss", "state", "-x"))
 	o.run(0, "remote", "accept-loss", "old", "-x")
 	if out := o.run(0, "consume", "old", "--from-beginning", "--exit"); !strings.HasPrefix(out, "two") {
 		t.Errorf("a consumer gets %q", out)
@@ -128,4 +131,27 @@ func TestOperatorReplacesALostStore(t *testing.T) {
 	o.run(0, "topic", "delete", "old")
 	o.run(0, "remote", "leave", "-x")
 	o.expect("state: left", o.run(0, "remote", "status"))
+}
+
+func TestTakeOverFromABackupLeavesOutNothingUnasked(t *testing.T) {
+	disk, backup, store := t.TempDir(), t.TempDir(), "barnabas.remote.storage.url=file://"+t.TempDir()
+	b := startTiered(t, "log.dirs="+disk, store)
+	o := newOperator(t, []*brokertest.Broker{b})
+	o.run(0, "topic", "create", "old", "-p", "1")
+	o.run(0, "produce", "old", "one")
+	awaitOffload(t, b, "old")
+	b.Stop()
+	if err := os.CopyFS(backup, os.DirFS(disk)); err != nil {
+		t.Fatal(err)
+	}
+	b = startTiered(t, "log.dirs="+disk, store)
+	newOperator(t, []*brokertest.Broker{b}).run(0, "produce", "old", "two")
+	awaitOffload(t, b, "old")
+	b.Stop()
+
+	o = newOperator(t, []*brokertest.Broker{startTiered(t, "log.dirs="+backup, store)})
+	o.expect("newer records of 1 partitions", o.run(1, "remote", "take-over", "--force", "-x"))
+	o.expect("generation: 1", o.run(1, "remote", "status"))
+	o.expect("records after the ends of its logs", o.run(0, "remote", "take-over", "--force", "--leave-out-newer", "-x"))
+	o.expect("generation: 2", o.run(0, "remote", "status"))
 }

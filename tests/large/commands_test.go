@@ -39,6 +39,7 @@ func (c *cluster) writeInputs(t *testing.T) {
 		Partition int    `json:"partition"`
 		Replicas  []int  `json:"replicas"`
 	}
+	c.write(t, "moved.properties", "barnabas.remote.storage.url=file://"+t.TempDir()+"\n")
 	var topics []topic
 	var partitions []partition
 	for _, name := range c.topics.names() {
@@ -167,7 +168,7 @@ func (c *cluster) securityCommands() []commandLine {
 		command("remote take-over", has("owns the store already")),
 		command("remote leave", has("topics are tiered")).isRefused(),
 		command("remote accept-loss", has("no records of these topics")).with(c.topics.names()...),
-		command("remote move broker-1/server.properties broker-2/server.properties", has("would copy")),
+		command("remote move broker-1/server.properties moved.properties", has("would copy")),
 		command("key status", lines(3+brokerCount)),
 		command("key rotate --topic", has("would use a new key")).with(c.topics.name(1)),
 		command("security report", all(c.principals, c.topics)).answersNo(),

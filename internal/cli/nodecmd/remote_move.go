@@ -1,6 +1,7 @@
 package nodecmd
 
 import (
+	"errors"
 	"fmt"
 	"os"
 
@@ -22,19 +23,26 @@ nothing. Run it while the cluster runs, stop the brokers, run it again, and star
 		Args:        cli.ArgCount(2, 2),
 		Annotations: map[string]string{cli.ParentCommand: "remote"},
 		RunE: func(_ *cobra.Command, args []string) error {
-			source, _, err := openStoreOf(args[0])
+			source, from, err := openStoreOf(args[0])
 			if err != nil {
 				return err
 			}
-			target, threads, err := openStoreOf(args[1])
+			target, to, err := openStoreOf(args[1])
 			if err != nil {
 				return err
+			}
+			if from.RemoteStorageURL == to.RemoteStorageURL && from.RemoteEndpoint == to.RemoteEndpoint {
+				return fmt.Errorf("both files name the same store: change %s in %s", config.RemoteURLKey, args[1])
 			}
 			ctx, stop := signalContext()
 			defer stop()
-			move, err := tiering.CopyStore(ctx, source, target, threads, execute)
+			move, err := tiering.CopyStore(ctx, source, target, to.RemoteCopyThreads, execute)
 			if err != nil {
-				return fmt.Errorf("%s; the command can be run again", config.HideURLSecrets(err.Error()))
+				text := config.HideURLSecrets(err.Error())
+				if move != nil {
+					text += "; the command can be run again"
+				}
+				return errors.New(text)
 			}
 			amount := ops.FormatCount(int(move.Objects.Load()), "object") + " with " + ops.FormatSize(move.Bytes.Load())
 			if execute {
@@ -50,15 +58,15 @@ nothing. Run it while the cluster runs, stop the brokers, run it again, and star
 	return cmd
 }
 
-// openStoreOf returns the object store that a node's file names, and how many objects the node uploads at a time.
-func openStoreOf(file string) (_ objectstore.Store, threads int, _ error) {
+// openStoreOf returns the object store that a node's file names, and the node's settings.
+func openStoreOf(file string) (objectstore.Store, *config.Broker, error) {
 	c, err := config.Load(config.Options{File: file, Environ: os.Environ(), SecureListeners: true})
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	if c.Broker().RemoteStorageURL == "" {
-		return nil, 0, fmt.Errorf("%s names no object store: set %s", file, config.RemoteURLKey)
+		return nil, nil, fmt.Errorf("%s names no object store: set %s", file, config.RemoteURLKey)
 	}
 	store, err := objectstore.Open(objectstore.OptionsOf(c.Broker()))
-	return store, c.Broker().RemoteCopyThreads, err
+	return store, c.Broker(), err
 }

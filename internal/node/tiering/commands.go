@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -108,12 +109,18 @@ func (m *Manager) TakeOver(ctx context.Context, in adminapi.RemoteTakeOver) erro
 	case otherMayRun && !in.Force:
 		return errors.New("another cluster has written a checkpoint a moment ago, and may still run: " +
 			"stop it and wait for three checkpoint intervals, or add --force")
-	case in.ValidateOnly:
-		return nil
 	}
 	next := m.newGeneration(f)
 	if next.Predecessor, err = m.findPredecessor(ctx, f); err != nil {
 		return err
+	}
+	if next.Predecessor.Key != "" && !in.LeaveOutNewer {
+		if err := m.checkNothingIsLeftOut(ctx, next.Predecessor); err != nil {
+			return err
+		}
+	}
+	if in.ValidateOnly {
+		return nil
 	}
 	// Once the metadata has this change, the takeover survives a crash: this broker's next checkOwnership writes the
 	// claim.
@@ -154,6 +161,47 @@ func (m *Manager) findPredecessor(ctx context.Context, f ownershipFacts) (metada
 		return n.ref(), nil
 	}
 	return b.Predecessor, nil // that of a takeover that was interrupted, or none
+}
+
+// checkNothingIsLeftOut fails if the predecessor has records that a takeover cannot adopt: those of topics that this
+// metadata does not know, and those after the ends of the logs. The cluster would give their offsets to new records.
+//
+// It does not see a partition whose producers have already written past the predecessor's end. The objects of such
+// records stay in the store, and the command warns of each newer snapshot.
+func (m *Manager) checkNothingIsLeftOut(ctx context.Context, predecessor metadata.SnapshotRef) error {
+	s, err := m.readOwnSnapshot(ctx, predecessor)
+	if isLoss(err) || isUnusable(err) {
+		return nil // it is that of an earlier takeover, and a restore cannot use it either
+	}
+	if err != nil {
+		return err
+	}
+	image := m.image.Load()
+	newerEnds := map[protocol.TopicPartition]int64{}
+	var online []protocol.TopicPartition
+	for newer := range s.image.RemoteLogs() {
+		own := image.RemoteLog(newer.PartitionID)
+		if len(newer.Objects) == 0 || newer.EndOffset() <= max(own.StartOffset, own.EndOffset()) {
+			continue
+		}
+		name := protocol.TopicPartition{Topic: s.image.TopicByID(newer.TopicID).Name, Partition: newer.Partition}
+		newerEnds[name] = newer.EndOffset()
+		if p := image.TopicByID(newer.TopicID).Partition(newer.Partition); p != nil && image.IsAlive(p.Leader) {
+			online = append(online, name)
+		}
+	}
+	ends, err := m.opts.Cluster.HighWatermarks(ctx, online)
+	if err != nil {
+		return fmt.Errorf("the logs cannot be compared with the store's newer checkpoint: %s", err.Error())
+	}
+	maps.DeleteFunc(newerEnds, func(p protocol.TopicPartition, end int64) bool { return end <= ends[p] })
+	if len(newerEnds) == 0 {
+		return nil
+	}
+	// The text names no topic, because the caller needs no right on topics.
+	return fmt.Errorf("the store has newer records of %d partitions, which this cluster lacks, as after a start from a "+
+		"backup. To get them, run `barnabas cluster restore --before %s` on empty disks. To go on without them, and use "+
+		"their offsets again, add --leave-out-newer", len(newerEnds), s.time.Add(time.Second).UTC().Format(time.RFC3339))
 }
 
 // Leave ends the cluster's use of its store, and forgets the backups there. It needs no store, and deletes nothing in

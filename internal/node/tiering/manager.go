@@ -32,7 +32,7 @@ type Options struct {
 	Rand         func() uint64 // rand.Uint64 if it is nil
 }
 
-// Cluster is what a manager asks about the partitions of other brokers. Only BackUpOnce calls it.
+// Cluster is what a manager asks about the partitions of other brokers. Any goroutine may call it.
 type Cluster interface {
 	// TopicConfig returns the settings of a topic with these overrides.
 	TopicConfig(overrides map[string]string) *log.Config

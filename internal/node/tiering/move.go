@@ -15,7 +15,7 @@ type Move struct{ Objects, Bytes atomic.Int64 }
 
 // CopyStore copies the objects that one store has and another lacks. It deletes nothing in the source, and its cluster
 // may run. The target then has a complete metadata snapshot from before the call, and the same owner. Without execute
-// it only counts.
+// it only counts. The Move is nil if the copying has not begun.
 //
 // It can be repeated, and then copies only what is new. Objects that the cluster uploads during the call may be missing
 // in the target until then.
@@ -31,10 +31,11 @@ func CopyStore(ctx context.Context, source, target objectstore.Store, threads in
 	}
 	owners := from.owners()
 	if len(owners) == 0 {
-		return nil, errors.New("no cluster has used the old store")
+		return nil, errors.New("no cluster has used the old store: name the file with the present settings first")
 	}
 	if slices.ContainsFunc(to.owners(), func(o owner) bool { return !slices.Contains(owners, o) }) {
-		return nil, errors.New("another cluster has used the new store")
+		return nil, errors.New("another cluster has used the new store: choose an empty one. If this cluster has " +
+			"taken it over, copy the objects under " + dataPrefix + " with the store's own tools")
 	}
 	c := &storeCopier{source: source, target: target, threads: threads, execute: execute}
 	err = scanPartitions(ctx, source, dataPrefix, func(id metadata.PartitionID, listed listing) error {

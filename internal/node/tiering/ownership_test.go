@@ -83,7 +83,7 @@ func TestDecideOwnership(t *testing.T) {
 }
 
 func (p *tieredPartition) takeOver() error {
-	return p.TakeOver(p.t.Context(), adminapi.RemoteTakeOver{Force: true})
+	return p.TakeOver(p.t.Context(), adminapi.RemoteTakeOver{Force: true, LeaveOutNewer: true})
 }
 
 func TestCloneAndOriginalStopUntilAnOperatorDecides(t *testing.T) {
@@ -161,6 +161,7 @@ func TestTakeOverAdoptsWhatOldMetadataHasForgotten(t *testing.T) {
 		if _, err := backup.readAll(1000); !errors.Is(err, protocol.ErrKafkaStorageError) {
 			t.Errorf("with %s, a consumer passes over the hole: %v", name, err)
 		}
+		backup.results = map[protocol.TopicPartition]int64{backup.log.Partition(): backup.log.HighWatermark()}
 		backup.must(backup.TakeOver(t.Context(), adminapi.RemoteTakeOver{}))
 		backup.produce(1, 10)
 		backup.offload()

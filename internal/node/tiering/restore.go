@@ -48,7 +48,7 @@ type Contents struct {
 	// Incomplete is the key of an object that a newer snapshot needs and the store lacks, or "".
 	Incomplete     string
 	IncompleteTime time.Time // of the newest such snapshot
-	// The times of the oldest and the newest snapshot of the store's last owner.
+	// The times of the oldest and the newest snapshot that a restore can choose, of any owner.
 	Oldest, Newest time.Time
 	// IsDisputed says that two clusters from the same disks have written those snapshots.
 	IsDisputed bool
@@ -69,13 +69,7 @@ func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
 	if len(view.snapshots) == 0 {
 		return nil, errors.New("the object store has no checkpoint of a cluster: check barnabas.remote.storage.url")
 	}
-	// A restore writes what it has taken as the newest snapshot. A second one must be able to choose anew.
-	isOfRestore := func(n snapshotName) bool { return n.revision == firstRevision }
-	candidates := slices.DeleteFunc(slices.Clone(view.snapshots), isOfRestore)
-	if len(candidates) == 0 {
-		candidates = view.snapshots
-	}
-	contents, err := r.choose(ctx, candidates)
+	contents, err := r.choose(ctx, view.restorable())
 	if err != nil {
 		return nil, err
 	}
@@ -87,17 +81,23 @@ func (r Restorer) Inspect(ctx context.Context) (*Contents, error) {
 	if len(later.snapshots) > 0 && later.snapshots[0].Key <= view.snapshots[0].Key {
 		view = later
 	}
-	last := view.snapshots[0]
-	contents.Newest = time.UnixMilli(last.timeMs)
-	for _, n := range view.snapshots {
-		if n.owner == last.owner {
-			contents.Oldest = time.UnixMilli(n.timeMs)
-		}
-	}
+	last, candidates := view.snapshots[0], view.restorable()
+	contents.Oldest = time.UnixMilli(candidates[len(candidates)-1].timeMs)
+	contents.Newest = time.UnixMilli(candidates[0].timeMs)
 	disputesLast := func(c claim) bool { return c.isDispute && c.owner == last.owner }
 	contents.IsDisputed = slices.ContainsFunc(view.claims, disputesLast)
 	contents.IsUnstarted = last.revision == firstRevision
 	return contents, nil
+}
+
+// restorable returns the snapshots among which a restore chooses, the newest first. A restore writes what it has taken
+// as the newest snapshot, and a second one must be able to choose anew. So those count only if there is no other.
+func (v storeView) restorable() []snapshotName {
+	isOfRestore := func(n snapshotName) bool { return n.revision == firstRevision }
+	if others := slices.DeleteFunc(slices.Clone(v.snapshots), isOfRestore); len(others) > 0 {
+		return others
+	}
+	return v.snapshots
 }
 
 // firstRevision is that of a restored cluster. One that has claimed a store or written a snapshot has a higher one.

@@ -256,6 +256,9 @@ func TestRestoreThatWentTooFarBackCanBeRepeated(t *testing.T) {
 		if l := c.Image.RemoteLog(ordersID); l.EndOffset() != int64(i+1) {
 			t.Errorf("restore %d has %d records", i+1, l.EndOffset())
 		}
+		if c.Oldest.After(early.Before) || !c.Newest.After(early.Before) {
+			t.Errorf("restore %d offers only the checkpoints from %v to %v", i+1, c.Oldest, c.Newest)
+		}
 	}
 }
 

@@ -195,7 +195,7 @@ func (o *operators) displaceAllBut(owner *site) {
 
 func (o *operators) takeOver(s *site) {
 	before := s.image.BucketOwnership().Generation
-	err := s.manager.TakeOver(context.Background(), adminapi.RemoteTakeOver{Force: true})
+	err := s.manager.TakeOver(context.Background(), adminapi.RemoteTakeOver{Force: true, LeaveOutNewer: true})
 	o.world.logf("site %d takes the store over: %v", s.number, err)
 	if s.image.BucketOwnership().Generation != before {
 		o.displaceAllBut(s)
