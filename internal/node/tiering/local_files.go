@@ -29,43 +29,64 @@ const (
 	segmentsPerProof   = 256 // of one partition, unless its oldest local segment needs more
 )
 
-// settling delays the image. It needs no clock but that of this process, so a wrong clock cannot shorten the delay.
+// remoteEnds says how far the remote logs of tiered partitions reached in one image. It is kept for minutes, and the
+// image would hold all objects that have been replaced since. It never changes.
+type remoteEnds struct {
+	generation int32
+	version    int64 // of the image
+	// The results of EndOffset and NextOffset of each [metadata.RemoteLog].
+	end, next map[metadata.PartitionID]int64
+}
+
+func remoteEndsOf(image *metadata.Image) *remoteEnds {
+	e := &remoteEnds{generation: image.BucketOwnership().Generation, version: image.Version(),
+		end: map[metadata.PartitionID]int64{}, next: map[metadata.PartitionID]int64{}}
+	for l := range image.RemoteLogs() {
+		if l.Backup == nil {
+			e.end[l.PartitionID], e.next[l.PartitionID] = l.EndOffset(), l.NextOffset()
+		}
+	}
+	return e
+}
+
+// settling delays the ends of the remote logs. It needs no clock but that of this process, so a wrong clock cannot
+// shorten the delay.
 //
-// The present image becomes the candidate. The candidate becomes the settled image when it has waited for VerifyDelay
-// and a snapshot has caught up with it, and the next candidate is taken then. So records settle after one to two
-// delays. A restart of the broker or a new generation begins with nothing settled.
+// The present ends become the candidate. The candidate settles when it has waited for VerifyDelay and a snapshot has
+// caught up with it, and the next candidate is taken then. So records settle after one to two delays. A restart of the
+// broker or a new generation begins with nothing settled.
 //
 // Each of the two tasks that delete local files has its own, so it needs no lock.
 type settling struct {
-	candidate *metadata.Image
-	since     time.Time       // when the candidate was the present image
-	settled   *metadata.Image // nil at first
+	candidate *remoteEnds
+	since     time.Time   // when the candidate was taken
+	settled   *remoteEnds // nil at first
 }
 
-// settledImage returns an image of the present generation that this broker had at least VerifyDelay ago, and that is
-// not newer than the newest metadata snapshot. It is empty if there is none.
-func (m *Manager) settledImage(s *settling) *metadata.Image {
+// settledEnds returns the ends in an image of the present generation that this broker had at least VerifyDelay ago, and
+// that is not newer than the newest metadata snapshot. They are empty if there is none.
+func (m *Manager) settledEnds(s *settling) *remoteEnds {
 	image := m.image.Load()
 	b := image.BucketOwnership()
 	switch {
-	case s.candidate == nil || s.candidate.BucketOwnership().Generation != b.Generation:
-		*s = settling{candidate: image, since: m.opts.Now(), settled: metadata.EmptyImage()}
+	case s.candidate == nil || s.candidate.generation != b.Generation:
+		*s = settling{candidate: remoteEndsOf(image), since: m.opts.Now(), settled: &remoteEnds{}}
 	case m.opts.Now().Before(s.since): // the clock was set back, which hasPassed would take for the end of the wait
 		s.since = m.opts.Now()
-	case m.hasPassed(m.opts.Settings().VerifyDelay, s.since) && b.Newest.Version >= s.candidate.Version():
-		*s = settling{candidate: image, since: m.opts.Now(), settled: s.candidate}
+	case m.hasPassed(m.opts.Settings().VerifyDelay, s.since) && b.Newest.Version >= s.candidate.version:
+		*s = settling{candidate: remoteEndsOf(image), since: m.opts.Now(), settled: s.candidate}
 	}
 	return s.settled
 }
 
 // hastenSnapshot writes a metadata snapshot if local files wait for nothing else. With the default intervals, the
 // regular snapshots come first. Any broker may do this, not only the keeper. freesMore reports whether more files could
-// go if an image were the settled one.
-func (m *Manager) hastenSnapshot(ctx context.Context, s *settling, freesMore func(*metadata.Image) bool) error {
+// go if other ends were the settled ones.
+func (m *Manager) hastenSnapshot(ctx context.Context, s *settling, freesMore func(*remoteEnds) bool) error {
 	image := m.image.Load()
 	b := image.BucketOwnership()
-	lacksOnlySnapshot := m.hasPassed(m.opts.Settings().VerifyDelay, s.since) && b.Newest.Version < s.candidate.Version()
-	if !lacksOnlySnapshot || !freesMore(image) {
+	lacksOnlySnapshot := m.hasPassed(m.opts.Settings().VerifyDelay, s.since) && b.Newest.Version < s.candidate.version
+	if !lacksOnlySnapshot || !freesMore(remoteEndsOf(image)) {
 		return nil
 	}
 	if err := m.checkOwnership(ctx); err != nil {
@@ -77,12 +98,11 @@ func (m *Manager) hastenSnapshot(ctx context.Context, s *settling, freesMore fun
 // readBackSettled reads new remote segments once more, because most small stores do not sync. So a loss is mended
 // within minutes, although the local files may stay for days.
 // It proves nothing for a deletion, which reads the segments again.
-func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *metadata.Image) error {
-	old := settled.RemoteLog(p.id)
-	seen, err := m.seeInStore(ctx, p.id, p.readBack, old.EndOffset(), func(int64) bool { return true })
+func (m *Manager) readBackSettled(ctx context.Context, p ledPartition, settled *remoteEnds) error {
+	seen, err := m.seeInStore(ctx, p.id, p.readBack, settled.end[p.id], func(int64) bool { return true })
 	p.readBack = max(p.readBack, seen)
 	if isLoss(err) {
-		p.readBack = old.EndOffset() // the check takes over
+		p.readBack = settled.end[p.id] // the check takes over
 	}
 	return err
 }
@@ -113,7 +133,7 @@ func (m *Manager) seeInStore(ctx context.Context, id metadata.PartitionID, from,
 		if o.BaseOffset > seen {
 			return seen, fmt.Errorf("no object has the offsets from %d to %d: %w", seen, o.BaseOffset, errDamaged)
 		}
-		// The settled image may be from before tiering was turned off and on again.
+		// The settled ends may be from before tiering was turned off and on again.
 		if age := m.opts.Now().Sub(time.UnixMilli(o.TimeMs)); age.Abs() < m.opts.Settings().VerifyDelay {
 			break
 		}
@@ -133,7 +153,7 @@ func (m *Manager) seeInStore(ctx context.Context, id metadata.PartitionID, from,
 }
 
 // deleteLocalFiles applies local.retention.ms and local.retention.bytes. It reports whether more is due at once.
-func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, settled *metadata.Image) (
+func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, settled *remoteEnds) (
 	more bool, err error) {
 	// Steps 1 and 2 need no request, and leave only the partitions that have something to delete.
 	wanted := map[metadata.PartitionID]int64{}
@@ -161,7 +181,7 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 		}
 		image := m.image.Load()
 		// After a takeover the store may be another one, so what had settled before does not count.
-		if image.BucketOwnership().Generation != settled.BucketOwnership().Generation {
+		if image.BucketOwnership().Generation != settled.generation {
 			return false, nil
 		}
 		for _, p := range some {
@@ -181,16 +201,16 @@ func (m *Manager) deleteLocalFiles(ctx context.Context, led []ledPartition, sett
 }
 
 // deletableOffset returns the end of the local segments that have expired, and whose records are settled.
-func deletableOffset(p ledPartition, settled *metadata.Image) int64 {
-	cfg, remote := p.log.Config(), settled.RemoteLog(p.id)
+func deletableOffset(p ledPartition, settled *remoteEnds) int64 {
+	cfg, end := p.log.Config(), settled.end[p.id]
 	expired, err := p.log.LocallyExpiredOffset(cfg.LocalRetentionAge, cfg.LocalRetentionSize)
-	if err != nil || remote.Backup != nil {
+	if err != nil {
 		return 0
 	}
-	if expired <= remote.EndOffset() {
+	if expired <= end {
 		return expired
 	}
 	// The settled records may end inside a local segment, which then stays as a whole.
-	base, _ := p.log.SegmentAround(remote.EndOffset())
-	return min(base, remote.EndOffset())
+	base, _ := p.log.SegmentAround(end)
+	return min(base, end)
 }

@@ -41,7 +41,7 @@ type spareRange struct {
 // FreeDiskOnce makes one pass over the records that followers and restarted logs no longer need, and deletes those
 // that the store has. It reports whether more is due at once.
 func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
-	settled := m.settledImage(&m.spareSettling)
+	settled := m.settledEnds(&m.spareSettling)
 	err = m.saveUntieredAsides()
 	spare := m.spareRanges()
 	shuffle(spare, m.opts.Rand())
@@ -63,15 +63,15 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 		if err := m.checkOwnership(ctx); err != nil {
 			return false, unlessIntended(err)
 		}
-		if m.image.Load().BucketOwnership().Generation != settled.BucketOwnership().Generation {
+		if m.image.Load().BucketOwnership().Generation != settled.generation {
 			return false, err
 		}
 		hasMore, freeErr := m.freeProven(some)
 		more = more || hasMore
 		err = cmp.Or(err, freeErr)
 	}
-	snapshotErr := m.hastenSnapshot(ctx, &m.spareSettling, func(image *metadata.Image) bool {
-		waits := func(r *spareRange) bool { return r.endIn(image) > max(r.from, r.endIn(settled)) }
+	snapshotErr := m.hastenSnapshot(ctx, &m.spareSettling, func(present *remoteEnds) bool {
+		waits := func(r *spareRange) bool { return r.endIn(present) > max(r.from, r.endIn(settled)) }
 		return slices.ContainsFunc(spare, waits)
 	})
 	return more, cmp.Or(err, unlessIntended(snapshotErr))
@@ -104,18 +104,12 @@ func (m *Manager) spareRanges() (spare []*spareRange) {
 	return spare
 }
 
-// endIn returns the end of that part of the range which the remote log in an image covers.
-func (r *spareRange) endIn(image *metadata.Image) int64 {
-	remote := image.RemoteLog(r.id)
-	if remote.Backup != nil {
-		return 0
-	}
-	return min(r.to, remote.NextOffset())
-}
+// endIn returns the end of that part of the range which the remote log covers.
+func (r *spareRange) endIn(ends *remoteEnds) int64 { return min(r.to, ends.next[r.id]) }
 
 // seeSpare looks for the settled part of a range in the store. A directory is deleted as a whole, so it is seen as a
 // whole: the look waits until all of it has settled, and does not stop after segmentsPerProof.
-func (m *Manager) seeSpare(ctx context.Context, r *spareRange, settled *metadata.Image) {
+func (m *Manager) seeSpare(ctx context.Context, r *spareRange, settled *remoteEnds) {
 	to := r.endIn(settled)
 	canFreePart := r.follower != nil && to > r.from
 	if to == r.to || canFreePart {

@@ -3,12 +3,14 @@ package tiering
 import (
 	"context"
 	"errors"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 	"github.com/barnabas-broker/barnabas/log"
@@ -154,7 +156,7 @@ func TestProofOfManyPartitionsTakesFewRounds(t *testing.T) {
 		p.now = p.now.Add(time.Minute)
 		p.opts.Store, p.settings.CopyThreads = distant(p.objects), defaultThreads
 		wantRounds(t, 1, func() {
-			_, err := p.deleteLocalFiles(t.Context(), p.ledPartitions(tieredTopics), p.image.Load())
+			_, err := p.deleteLocalFiles(t.Context(), p.ledPartitions(tieredTopics), remoteEndsOf(p.image.Load()))
 			p.must(err)
 		})
 		if p.log.LocalStartOffset() != 1 {
@@ -272,4 +274,25 @@ func TestRefillDownloadsManySegmentsInARound(t *testing.T) {
 			t.Errorf("the log has %d bytes, and ends at %d", l.Size(), l.LogEndOffset())
 		}
 	})
+}
+
+// With 10,000 partitions that get records, each old image holds 11 MB of its own.
+func TestTasksHoldNoOldImage(t *testing.T) {
+	p := newTieredPartition(t, false)
+	var images []weak.Pointer[metadata.Image]
+	for range 3 {
+		p.copyAndCheckpoint()
+		images = append(images, weak.Make(p.image.Load()))
+		p.now = p.now.Add(time.Minute)
+		p.settledEnds(&p.settling)
+		p.settledEnds(&p.spareSettling)
+	}
+	p.elect()
+	runtime.GC()
+	for i, image := range images {
+		if image.Value() != nil {
+			t.Errorf("image %d is still held", i)
+		}
+	}
+	runtime.KeepAlive(p)
 }

@@ -19,7 +19,7 @@ const objectsPerTurn = 8
 // deletion of local files. It reports whether more is due at once.
 func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 	// A broker that leads nothing lets its image settle too, so that it need not wait after an election.
-	settled := m.settledImage(&m.settling)
+	settled := m.settledEnds(&m.settling)
 	led := m.ledPartitions(tieredTopics)
 	if len(led) == 0 {
 		return false, nil
@@ -34,9 +34,9 @@ func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 	}
 	moreToUpload, uploadErr := m.uploadInTurns(ctx, led, settled)
 	moreToDelete, deleteErr := m.deleteLocalFiles(ctx, led, settled)
-	snapshotErr := m.hastenSnapshot(ctx, &m.settling, func(image *metadata.Image) bool {
+	snapshotErr := m.hastenSnapshot(ctx, &m.settling, func(present *remoteEnds) bool {
 		return slices.ContainsFunc(led, func(p ledPartition) bool {
-			return deletableOffset(p, image) > max(p.log.LocalStartOffset(), deletableOffset(p, settled))
+			return deletableOffset(p, present) > max(p.log.LocalStartOffset(), deletableOffset(p, settled))
 		})
 	})
 	return moreToUpload || moreToDelete, cmp.Or(uploadErr, deleteErr, snapshotErr, expireErr)
@@ -47,7 +47,7 @@ func (m *Manager) UploadOnce(ctx context.Context) (more bool, err error) {
 const maxUploadTime = 2 * time.Minute
 
 // uploadInTurns gives each partition a turn. If the time runs out, the next call goes on with those that have had none.
-func (m *Manager) uploadInTurns(ctx context.Context, led []ledPartition, settled *metadata.Image) (more bool, err error) {
+func (m *Manager) uploadInTurns(ctx context.Context, led []ledPartition, settled *remoteEnds) (more bool, err error) {
 	began := m.opts.Now()
 	waiting := slices.DeleteFunc(slices.Clone(led), func(p ledPartition) bool { return p.hasHadTurn })
 	var hasMore, isCutShort atomic.Bool

@@ -92,8 +92,8 @@ var plantedBugs = []plantedBug{
 	{"tiering: commits a merged segment at once", "internal/node/tiering/maintain.go", "			if m.hasPassed(s.VerifyDelay, p.pending.since) {", "			if BUG {\n				p.pending.written = nil\n			}\n			if BUG || m.hasPassed(s.VerifyDelay, p.pending.since) {"},
 	{"tiering: uploads no aborted transactions", "internal/node/tiering/upload.go", "	o.IndexPos = int64(len(w.object))\n", "	o.IndexPos = int64(len(w.object))\n	if BUG {\n		w.index.aborted = nil\n	}\n"},
 	{"tiering: commits an object that a sweep may have deleted", "metadata/controller/remote_logs.go", "id.Round < bucket.Floor\n", "id.Round < bucket.Floor && !BUG\n"},
-	{"tiering: sweeps uploads that are under way", "internal/node/tiering/sweep.go", "&& o.id.Round >= r.floor:", "&& o.id.Round >= r.floor && !BUG:"},
-	{"tiering: sweeps after a takeover", "internal/node/tiering/ownership.go", "	case hasRival && (hasClaim", "	case BUG && hasClaim && b.State == metadata.BucketClaimed:\n		return owned\n	case hasRival && (hasClaim"},
+	{"tiering: sweeps uploads that are under way", "internal/node/tiering/sweep.go", "&& o.id.Round >= r.floor\n", "&& o.id.Round >= r.floor && !BUG\n"},
+	{"tiering: sweeps after a takeover", "internal/node/tiering/ownership.go", "	case hasRival && hasHeldClaim:", "	case BUG && hasClaim && b.State == metadata.BucketClaimed:\n		return owned\n	case hasRival && hasHeldClaim:"},
 	{"tiering: takes the snapshot before it claims", "internal/node/tiering/restore.go", "	if err := writeClaim(ctx, r.ObjectStore, b, metadata.EmptyImage(), r.random()); err != nil {", "	if BUG {\n	} else if err := writeClaim(ctx, r.ObjectStore, b, metadata.EmptyImage(), r.random()); err != nil {"},
 
 	// Operators of tiered storage. The first four are the roots of decision 0008.
