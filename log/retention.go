@@ -13,7 +13,7 @@ import (
 // it also deletes those that exceed retention.bytes or retention.ms. It never deletes records at or above the high
 // watermark. It returns the number of segments deleted, when no crash can bring them back.
 //
-// A tiered partition has no retention here: see [Log.DeleteLocalSegments].
+// A tiered partition loses only the segments below its local start offset here: see [Log.DeleteLocalSegments].
 func (l *Log) DeleteOldSegments() (int, error) { return l.deleteSegments(l.deleteOldSegmentsLocked) }
 
 // DeleteLocalSegments deletes the segments of a tiered partition that lie entirely below offset, if the log leads in leaderEpoch.

@@ -20,7 +20,7 @@ type RemoteObject struct {
 	ID     ObjectID
 	Height int16 // 0 for a remote segment; a manifest is higher than all that it lists
 
-	BaseOffset, EndOffset int64 // EndOffset is one past its last batch
+	BaseOffset, EndOffset int64 // EndOffset is one past its last batch, or higher if the topic was once compacted
 	// The object has so many more offsets below BaseOffset and from EndOffset on. They have expired, or another object
 	// has taken their place.
 	CutBefore, CutAfter int64
@@ -63,7 +63,7 @@ func (o *RemoteObject) Cut(from, to int64) *RemoteObject {
 
 // These bound what a reader allocates. Without a key, any writer of the store can choose the sizes in a manifest.
 const (
-	maxSegmentSize  = 3 << 30  // more than a full segment and the largest batch
+	maxSegmentSize  = 1 << 30  // ten times the default limit of a request; a larger batch stays on the disk
 	maxIndexSize    = 32 << 20 // a million aborted transactions
 	maxManifestSize = 64 << 10 // 256 objects take at most 40 KiB
 )

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -253,10 +254,11 @@ func (c *checker) check(ctx context.Context, p ledPartition) error {
 			p.needsFullBackup.Store(true)
 		}
 	} else {
-		if err := m.noteLost(ctx, p, remote, losses, localStart); err != nil {
+		gone, onDisk := splitLosses(p.log, losses, localStart)
+		if err := m.noteLost(ctx, p, remote, gone); err != nil {
 			return err
 		}
-		err = m.beginRepair(ctx, p, remote, losses, localStart)
+		err = m.beginRepair(ctx, p, remote, onDisk)
 	}
 	// The check counts even if its repair has failed, so that merges go on until the next try.
 	p.checkedAt = m.opts.Now()
@@ -287,22 +289,47 @@ func (m *Manager) compareWithStore(ctx context.Context, p ledPartition) (
 	return &remote, losses, localStart, err
 }
 
-// noteLost puts the losses below the local start into the metadata.
+// splitLosses returns the parts of the losses that a log lacks, and those that it can upload again.
+func splitLosses(l *log.Log, losses []loss, localStart int64) (gone, onDisk []loss) {
+	for _, whole := range losses {
+		border := min(max(whole.From, localStart), whole.To)
+		if border < whole.To && isCleanedAway(l, border, whole.To) {
+			border = whole.To
+		}
+		if whole.From < border {
+			gone = append(gone, loss{metadata.OffsetRange{From: whole.From, To: border}, whole.object})
+		}
+		if border < whole.To {
+			onDisk = append(onDisk, loss{metadata.OffsetRange{From: border, To: whole.To}, whole.object})
+		}
+	}
+	return gone, onDisk
+}
+
+// isCleanedAway reports whether the next stable batch of a log comes after a range. Another replica may have uploaded
+// records there, if the topic was once compacted. No object can stand for a range without a batch.
+func isCleanedAway(l *log.Log, from, to int64) bool {
+	data, err := l.ReadLocal(from, 1, log.UpToLastStable, true)
+	if err != nil {
+		return false // the repair reports it
+	}
+	defer data.Region.Release()
+	return data.Region.Size() > 0 && data.NextOffset > to
+}
+
+// noteLost puts the losses that the disk cannot mend into the metadata.
 // It replaces the whole list, so a range whose objects are back is no longer lost. The list opens the incident, and
 // bounds what an operator can accept. Consumers do not need it: their own reads fail at a loss.
-func (m *Manager) noteLost(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss,
-	localStart int64) error {
+func (m *Manager) noteLost(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss) error {
 	var lost []metadata.OffsetRange
 	firstKey := "none"
 	for _, l := range losses {
 		last := len(lost) - 1
-		switch to := min(l.To, localStart); {
-		case l.From >= to:
-			continue
+		switch {
 		case last >= 0 && lost[last].To == l.From:
-			lost[last].To = to
+			lost[last].To = l.To
 		case len(lost) < maxLostRanges:
-			lost = append(lost, metadata.OffsetRange{From: l.From, To: to})
+			lost = append(lost, l.OffsetRange)
 		}
 		if last < 0 && l.object != nil {
 			firstKey = ObjectKey(p.id, l.object)
@@ -318,11 +345,10 @@ func (m *Manager) noteLost(ctx context.Context, p ledPartition, remote *metadata
 	return m.commit(ctx, p.newChange(remote, metadata.RemoteLogRecord{Lost: &lost}))
 }
 
-// beginRepair uploads the losses from the local start on, as a pending rewrite.
+// beginRepair uploads losses that the disk has, as a pending rewrite.
 // The local segments of a missing object stay until that is committed, because seeInStore stops at the object.
-func (m *Manager) beginRepair(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss,
-	localStart int64) error {
-	if len(losses) == 0 || losses[len(losses)-1].To <= localStart {
+func (m *Manager) beginRepair(ctx context.Context, p ledPartition, remote *metadata.RemoteLog, losses []loss) error {
+	if len(losses) == 0 {
 		return nil
 	}
 	u, err := m.newUploader(ctx, p.id)
@@ -331,7 +357,7 @@ func (m *Manager) beginRepair(ctx context.Context, p ledPartition, remote *metad
 	}
 	next := remote.Objects
 	for _, l := range losses {
-		patch, err := u.uploadAgain(ctx, p.log, max(l.From, localStart), l.To, segmentsPerRepair-len(u.written))
+		patch, err := u.uploadAgain(ctx, p.log, l.From, l.To, segmentsPerRepair-len(u.written))
 		if err != nil {
 			return err
 		}

@@ -298,3 +298,48 @@ func TestSearchStopsAtAGapThatMayHaveItsRecord(t *testing.T) {
 		t.Errorf("a search for a later time finds offset %d", got)
 	}
 }
+
+// The cleaners of two replicas leave different batches of a topic that was compacted before it was tiered.
+func TestLeaderThatLacksCleanedBatchesRepairsWhatItCan(t *testing.T) {
+	for _, lacksWholeObject := range []bool{false, true} {
+		p := newTieredPartition(t, false)
+		p.config.LocalRetentionSize = -1
+		for _, batches := range []int{2, 1, 1} {
+			p.produceSegment()
+			p.produce(batches-1, 10)
+			p.must(p.passMinutes(3))
+		}
+		kept := []int64{0, 2, 3}
+		lost := p.segmentKey(0)
+		if lacksWholeObject {
+			kept, lost = []int64{0, 1, 3}, p.segmentKey(1)
+		}
+		var want []byte
+		for _, offset := range kept {
+			data, err := p.log.ReadLocal(offset, 1, log.UpToLogEnd, true)
+			p.must(err)
+			want, err = data.Region.AppendStored(want)
+			data.Region.Release()
+			p.must(err)
+		}
+		p.must(p.log.BecomeFollower(p.log.LeaderEpoch()))
+		p.must(p.log.TruncateFullyAndStartAt(0, p.log.LeaderEpoch()))
+		_, err := p.log.AppendAsFollower(want, p.log.LeaderEpoch())
+		p.must(err)
+		p.elect()
+		p.log.RaiseHighWatermark(p.log.LogEndOffset(), p.log.LeaderEpoch())
+
+		delete(p.objects.all, lost)
+		p.config.LocalRetentionSize = 0
+		p.passMinutes(10)
+		if lacksWholeObject {
+			loss := adminapi.RemoteLoss{Topic: "orders", OffsetRange: metadata.OffsetRange{From: 2, To: 3}}
+			p.must(p.AcceptLoss(t.Context(), loss))
+		}
+		p.offload()
+		p.emptyCaches()
+		if got, err := p.readAll(1); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("a consumer gets %d of %d bytes, %v", len(got), len(want), err)
+		}
+	}
+}

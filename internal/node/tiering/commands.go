@@ -111,7 +111,12 @@ func (m *Manager) TakeOver(ctx context.Context, in adminapi.RemoteTakeOver) erro
 			"stop it and wait for three checkpoint intervals, or add --force")
 	}
 	next := m.newGeneration(f)
-	if next.Predecessor, err = m.findPredecessor(ctx, f); err != nil {
+	next.Predecessor, err = m.findPredecessor(ctx, f)
+	if isUnusable(err) && !in.LeaveOutNewer {
+		return fmt.Errorf("the store has a newer checkpoint, which may have records that this cluster lacks: %w. "+
+			"To go on without them, add --leave-out-newer", err)
+	}
+	if err != nil && !isUnusable(err) {
 		return err
 	}
 	if next.Predecessor.Key != "" && !in.LeaveOutNewer {
@@ -133,6 +138,8 @@ func (m *Manager) TakeOver(ctx context.Context, in adminapi.RemoteTakeOver) erro
 // findPredecessor returns the newest snapshot that is a later state of this very metadata, if there is one.
 // There is one if the metadata was recovered, or has come back from an old copy of the disks. The leaders then adopt
 // the objects that were committed after that copy was made.
+//
+// With the error for a snapshot that this node cannot open, the result is what holds if there is no such snapshot.
 func (m *Manager) findPredecessor(ctx context.Context, f ownershipFacts) (metadata.SnapshotRef, error) {
 	b := f.bucket
 	ownToken, _ := b.TokenOf(b.Revision)
@@ -147,11 +154,8 @@ func (m *Manager) findPredecessor(ctx context.Context, f ownershipFacts) (metada
 		if isLoss(err) {
 			continue
 		}
-		if isUnusable(err) {
-			break
-		}
 		if err != nil {
-			return metadata.SnapshotRef{}, err
+			return b.Predecessor, err
 		}
 		// A twin that has forked from this metadata has other records. If it is too far ahead to tell, this cluster has
 		// seen its snapshots from the start, and has written nothing since the fork.
@@ -170,7 +174,7 @@ func (m *Manager) findPredecessor(ctx context.Context, f ownershipFacts) (metada
 // records stay in the store, and the command warns of each newer snapshot.
 func (m *Manager) checkNothingIsLeftOut(ctx context.Context, predecessor metadata.SnapshotRef) error {
 	s, err := m.readOwnSnapshot(ctx, predecessor)
-	if isLoss(err) || isUnusable(err) {
+	if isUnusable(err) {
 		return nil // it is that of an earlier takeover, and a restore cannot use it either
 	}
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// A local segment is deleted only if all of this holds, and was seen within the same pass:
+// A local segment below the start offset of the remote log has expired, and goes without a proof; see retention.go.
+// Any other is deleted only if all of this holds, and was seen within the same pass:
 //
 //  1. Local retention has expired it.
 //  2. Its records are settled: their remote segments are older than VerifyDelay, and a metadata snapshot has their

@@ -92,9 +92,6 @@ func (s partitionStore) readSegment(ctx context.Context, o *metadata.RemoteObjec
 	if err != nil {
 		return nil, nil, err
 	}
-	if o.ObjectSize > maxWholeRead {
-		return nil, nil, fmt.Errorf("%s has %d bytes: %w", f.name, o.ObjectSize, errDamaged)
-	}
 	body := make([]byte, o.ObjectSize)
 	if err := s.store.Read(ctx, ObjectKey(s.id, o), 0, body); err != nil {
 		return nil, nil, err

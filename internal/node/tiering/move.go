@@ -98,7 +98,8 @@ func (c *storeCopier) add(ctx context.Context, f *folder) error {
 }
 
 // copyFolders copies those objects that the target lacks, or has only in part.
-// Objects never change, so one with the same key and size counts as copied.
+// Objects never change, so one with the same key and size counts as copied. If the target has more, the source is
+// damaged.
 func (c *storeCopier) copyFolders(ctx context.Context, folders ...*folder) error {
 	err := inParallel(folders, forSmallRequests(c.threads), func(f *folder) error {
 		sizes := map[string]int64{}
@@ -106,7 +107,7 @@ func (c *storeCopier) copyFolders(ctx context.Context, folders ...*folder) error
 			sizes[o.Key] = o.Size
 			return nil
 		})
-		f.objects = slices.DeleteFunc(f.objects, func(o objectstore.Object) bool { return sizes[o.Key] == o.Size })
+		f.objects = slices.DeleteFunc(f.objects, func(o objectstore.Object) bool { return sizes[o.Key] >= o.Size })
 		return err
 	})
 	if err != nil {

@@ -111,8 +111,8 @@ func (v storeView) nextGeneration(own int32) int32 {
 	return own + 1
 }
 
-// ownership is a result of decideOwnership. Only a broker with the result owned may delete objects or local files. Each
-// other result is also an error that says why not.
+// ownership is a result of decideOwnership. Only a broker with the result owned may delete objects, or local files
+// that have not expired. Each other result is also an error that says why not.
 type ownership int
 
 const (

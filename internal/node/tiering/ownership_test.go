@@ -289,3 +289,22 @@ func TestClusterNoticesThatItsCheckpointIsNotListed(t *testing.T) {
 		t.Errorf("%d bytes on the disk, %v", p.log.Size(), err)
 	}
 }
+
+func TestTakeOverFromABackupLeavesOutNoRecordsUnasked(t *testing.T) {
+	for name, later := range map[string]func(*tieredPartition){
+		"the same key":                func(*tieredPartition) {},
+		"a key that the backup lacks": func(p *tieredPartition) { p.giveNodeAKey()() },
+	} {
+		p := newTieredPartition(t, false)
+		p.copyAndCheckpoint()
+		backup := p.clone()
+		later(p)
+		p.copyAndCheckpoint()
+		backup.results = map[protocol.TopicPartition]int64{backup.log.Partition(): 1}
+		err := backup.TakeOver(t.Context(), adminapi.RemoteTakeOver{Force: true})
+		if err == nil || !strings.Contains(err.Error(), "--leave-out-newer") {
+			t.Errorf("with %s: %v", name, err)
+		}
+		backup.must(backup.takeOver())
+	}
+}

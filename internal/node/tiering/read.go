@@ -137,11 +137,16 @@ func (r *reader) readBlock(later *cursor, o *metadata.RemoteObject, offset int64
 		block := &log.RemoteBlock{Object: e.object, Batches: e.batches, EndOffset: end, Aborted: index.aborted,
 			NextOffset: end}
 		block.Release = func() { r.release(e, block) }
-		if o.IsCut() {
-			if block.Batches, err = batchesBetween(e.batches, o.BaseOffset, o.EndOffset); err != nil {
+		if o.IsCut() || end == o.EndOffset {
+			if block.Batches, err = batchesBetween(e.batches, max(offset, o.BaseOffset), o.EndOffset); err != nil {
 				block.Release()
 				return nil, log.ErrRemoteUnavailable
 			}
+		}
+		// A segment can end after its last batch, if the topic was once compacted. A consumer would never get past it.
+		if len(block.Batches) == 0 {
+			block.Release()
+			continue
 		}
 		if r.isConsumer() {
 			// The next blocks may be in this same segment.

@@ -199,7 +199,7 @@ func (r Restorer) inspectSnapshot(ctx context.Context, n snapshotName) (*Content
 	for _, keys := range contents.Missing {
 		slices.Sort(keys)
 	}
-	// No record can lower the end of a tiered remote log, so the image is built again with the shortened ones.
+	// The image is built again with the shortened remote logs, because no change of the controller makes them.
 	draft := metadata.NewDraft(metadata.EmptyImageWith(r.OperatorKeys))
 	for record := range s.image.Records() {
 		if l, isRemoteLog := record.(*metadata.RemoteLogRecord); isRemoteLog && shortened[l.PartitionID] != nil {
@@ -245,23 +245,20 @@ func (r Restorer) findNewLosses(ctx context.Context, image *metadata.Image, remo
 	}), err
 }
 
-// withoutLosses returns a remote log that needs no missing object. A tiered partition gives up the ranges in its
-// middle. A backup ends before the first one, because its later records could bring back deleted keys.
-//
-// A loss at the end of a tiered partition is cut off, so new records get those offsets again.
+// withoutLosses returns a remote log that needs no missing object. A tiered partition gives up the lost ranges, and no
+// new record gets their offsets. A backup ends before the first one, because its later records could bring back deleted
+// keys.
 func withoutLosses(remote metadata.RemoteLog, losses []loss) *metadata.RemoteLog {
-	end := remote.EndOffset()
-	last := losses[len(losses)-1]
 	if remote.Backup != nil {
-		end, losses = losses[0].From, nil
-	} else if last.To == end {
-		end, losses = last.From, losses[:len(losses)-1]
-	}
-	if end < remote.EndOffset() {
+		end := losses[0].From
 		remote.Objects, remote.CompleteMs = cutAll(remote.Objects, 0, end), 0
 		remote.Epochs = slices.DeleteFunc(slices.Clone(remote.Epochs), func(e metadata.EpochStart) bool {
 			return e.StartOffset >= end
 		})
+		return &remote
+	}
+	if losses[len(losses)-1].To == remote.EndOffset() {
+		remote.CompleteMs = 0
 	}
 	for _, l := range losses {
 		remote.Accepted = append(slices.Clip(remote.Accepted), l.OffsetRange)

@@ -281,3 +281,34 @@ func TestUnknownObjectsOutliveASecondTakeover(t *testing.T) {
 		t.Errorf("the object is gone, or: %v", err)
 	}
 }
+
+// Consumers remember the offsets of the lost records, and pass over those whose loss was accepted.
+func TestRestoreGivesNoLostOffsetToANewRecord(t *testing.T) {
+	p := newTieredPartition(t, false)
+	for range 3 {
+		p.copyAndCheckpoint()
+	}
+	delete(p.objects.all, p.segmentKey(2))
+	r := p.restorer()
+	r.AcceptMissing = true
+	c, err := r.Inspect(t.Context())
+	p.must(err)
+	if l := c.Image.RemoteLog(ordersID); l.NextOffset() != 3 || l.SkipAccepted(2) != 3 || l.CompleteMs != 0 {
+		t.Errorf("%+v", l)
+	}
+}
+
+func TestSecondMoveKeepsAnObjectThatTheOldStoreHasShortened(t *testing.T) {
+	p, target := newTieredPartition(t, false), &objectMap{all: map[string][]byte{}}
+	p.copyAndCheckpoint()
+	key := p.segmentKey(0)
+	whole := p.objects.all[key]
+	for range 2 {
+		_, err := CopyStore(t.Context(), p.objects, target, 2, true)
+		p.must(err)
+		p.objects.all[key] = whole[:10]
+	}
+	if len(target.all[key]) != len(whole) {
+		t.Errorf("the new store has %d of %d bytes", len(target.all[key]), len(whole))
+	}
+}

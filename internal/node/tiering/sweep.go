@@ -20,6 +20,7 @@ import (
 //   - An object's key has the GC round in which its upload began. The controller refuses to commit an object from a
 //     round below Floor. So such an object is garbage for ever unless the GC snapshot reaches it.
 //   - For the same reason, each snapshot after the GC snapshot stays complete. The earlier ones are deleted first.
+//     One that the store keeps may lack objects, which a restore finds out.
 //   - The claims are listed well after the GC snapshot was written, and again before each batch of deletions. So a
 //     cluster that takes the store over is either seen here, or has seen the snapshot.
 //
@@ -353,7 +354,7 @@ func (s *sweep) deleteGarbage(ctx context.Context) error {
 // incident until the next collection.
 const deletionTries = 2
 
-// deleteBatch checks the ownership before each try. It returns only the error of that check.
+// deleteBatch checks the ownership before each try. It fails only if the sweep must end.
 func (s *sweep) deleteBatch(ctx context.Context, keys []string) error {
 	m := s.m
 	var deleteErr error
