@@ -74,7 +74,8 @@ func (m *Manager) FreeDiskOnce(ctx context.Context) (more bool, err error) {
 		waits := func(r *spareRange) bool { return r.endIn(present) > max(r.from, r.endIn(settled)) }
 		return slices.ContainsFunc(spare, waits)
 	})
-	return more, cmp.Or(err, unlessIntended(snapshotErr))
+	snapshotErr = unlessIntended(snapshotErr)
+	return more, cmp.Or(err, snapshotErr)
 }
 
 // spareRanges returns the ranges of all directories that were set aside, and of the followers of tiered partitions. It
@@ -142,8 +143,8 @@ func (m *Manager) freeProven(ranges []*spareRange) (more bool, err error) {
 				more = true
 			}
 		}
-		if isLoss(r.err) {
-			err = cmp.Or(err, fmt.Errorf("%s: %w", partitionPrefix(r.id), errOnlyCopy))
+		if err == nil && isLoss(r.err) {
+			err = fmt.Errorf("%s: %w", partitionPrefix(r.id), errOnlyCopy)
 		}
 	}
 	log.RaiseLocalStartOffsets(starts) // a log reports a disk that fails
