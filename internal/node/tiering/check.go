@@ -101,6 +101,12 @@ type loss struct {
 	object *metadata.RemoteObject // the first one that is missing; nil if the range begins with a gap between objects
 }
 
+// isKnownTo reports whether a remote log has noted all of the loss.
+func (l loss) isKnownTo(remote *metadata.RemoteLog) bool {
+	contains := func(known metadata.OffsetRange) bool { return known.From <= l.From && l.To <= known.To }
+	return slices.ContainsFunc(remote.Lost, contains)
+}
+
 // findLosses compares a remote log with a listing, and marks the objects that it needs. It returns the losses in the
 // order of their offsets, without those that an operator has accepted.
 //
@@ -110,14 +116,15 @@ func (s partitionStore) findLosses(ctx context.Context, remote *metadata.RemoteL
 	var losses []loss
 	note := func(from, to int64, o *metadata.RemoteObject) {
 		last := len(losses) - 1
-		// A restore treats known losses otherwise than new ones, so they stay apart.
-		isEdge := func(known metadata.OffsetRange) bool { return known.From == from || known.To == from }
+		next := loss{metadata.OffsetRange{From: from, To: to}, o}
+		followsLast := last >= 0 && losses[last].To == from
 		switch {
 		case from >= to:
-		case last >= 0 && losses[last].To == from && !slices.ContainsFunc(remote.Lost, isEdge):
+		// A restore treats known losses otherwise than new ones, so they stay apart.
+		case followsLast && losses[last].isKnownTo(remote) == next.isKnownTo(remote):
 			losses[last].To = to
 		default:
-			losses = append(losses, loss{metadata.OffsetRange{From: from, To: to}, o})
+			losses = append(losses, next)
 		}
 	}
 	// Invariant: each offset below seen is in the store, noted, or accepted.

@@ -239,10 +239,7 @@ func (r Restorer) findNewLosses(ctx context.Context, image *metadata.Image, remo
 		return nil, err
 	}
 	losses, err := s.findLosses(ctx, remote, listed)
-	return slices.DeleteFunc(losses, func(l loss) bool {
-		contains := func(known metadata.OffsetRange) bool { return known.From <= l.From && l.To <= known.To }
-		return l.object == nil || slices.ContainsFunc(remote.Lost, contains)
-	}), err
+	return slices.DeleteFunc(losses, func(l loss) bool { return l.object == nil || l.isKnownTo(remote) }), err
 }
 
 // withoutLosses returns a remote log that needs no missing object. A tiered partition gives up the lost ranges, and no

@@ -312,3 +312,20 @@ func TestSecondMoveKeepsAnObjectThatTheOldStoreHasShortened(t *testing.T) {
 		t.Errorf("the new store has %d of %d bytes", len(target.all[key]), len(whole))
 	}
 }
+
+// A manifest can begin inside a known loss.
+func TestMissingObjectThatOverlapsAKnownLossIsANewLoss(t *testing.T) {
+	p := newTieredPartition(t, false)
+	for range 2 {
+		p.produceSegment()
+		p.produce(1, 10)
+		p.offload()
+	}
+	remote := p.remote()
+	remote.Lost = []metadata.OffsetRange{{From: 0, To: 3}}
+	clear(p.objects.all)
+	losses, err := p.restorer().findNewLosses(t.Context(), p.image.Load(), remote)
+	if err != nil || len(losses) != 1 || losses[0].object != remote.Objects[1] {
+		t.Errorf("%+v, %v", losses, err)
+	}
+}
