@@ -11,8 +11,10 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/config"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -154,4 +156,46 @@ func TestTakeOverFromABackupLeavesOutNothingUnasked(t *testing.T) {
 	o.expect("generation: 1", o.run(1, "remote", "status"))
 	o.expect("records after the ends of its logs", o.run(0, "remote", "take-over", "--force", "--leave-out-newer", "-x"))
 	o.expect("generation: 2", o.run(0, "remote", "status"))
+}
+
+func TestNewTopicsAreTieredButNotCompactedOrInternalOnes(t *testing.T) {
+	b := brokertest.Start(t, "barnabas.remote.storage.url=file://"+t.TempDir(), "barnabas.remote.storage.new.topics=true",
+		"auto.create.topics.enable=true", "log.local.retention.ms=3600000", "log.local.retention.bytes=1000000")
+	o := newOperator(t, []*brokertest.Broker{b})
+	o.run(0, "topic", "create", "plain")
+	o.run(0, "topic", "create", "brief", "-c", "retention.ms=1000", "-c", "retention.bytes=1000")
+	o.run(0, "topic", "create", "compacted", "-c", "cleanup.policy=compact")
+	o.run(0, "topic", "create", "both", "-c", "cleanup.policy=delete, compact")
+	o.run(0, "topic", "create", "local", "-c", "remote.storage.enable=false")
+	o.expect("retention.ms", o.run(1, "topic", "create", "invalid", "-c", "retention.ms=soon"))
+	o.expect("must not be more", o.run(1, "topic", "create", "invalid", "-c", "retention.ms=1", "-c", "local.retention.ms=2"))
+
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Address()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	internal := []string{metadata.OffsetsTopic, metadata.TransactionStateTopic, metadata.ShareStateTopic, metadata.SchemasTopic}
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = true
+	for _, name := range append(internal, "on-demand") {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	if _, err := req.RequestWith(t.Context(), client); err != nil {
+		t.Fatal(err)
+	}
+
+	o.run(0, "config", "set", "cluster", "log.cleanup.policy=compact")
+	brokertest.AwaitMetadata(t, b)
+	o.run(0, "topic", "create", "compacted-by-default")
+	o.run(0, "topic", "create", "deleting", "-c", "cleanup.policy=delete")
+
+	brokertest.AwaitMetadata(t, b)
+	image, tiered := inspect.Store(b).Image(), []string{"plain", "brief", "on-demand", "deleting"}
+	for _, name := range slices.Concat(tiered, internal, []string{"compacted", "both", "local", "compacted-by-default"}) {
+		settings := image.Config(metadata.TopicResource, name)
+		if image.Topic(name) == nil || config.IsTiered(settings) != slices.Contains(tiered, name) {
+			t.Errorf("%s exists: %v, with %v", name, image.Topic(name) != nil, settings)
+		}
+	}
 }

@@ -196,8 +196,17 @@ func (c *Config) WithTieringDefault(t metadata.NewTopic) metadata.NewTopic {
 			overrides[entry.Name] = *entry.Value
 		}
 	}
-	if !c.Topic(overrides).Compact {
-		t.Configs = append(slices.Clip(t.Configs), metadata.ConfigEntry{Name: RemoteTopicKey, Value: new("true")})
+	view := topicView{c, overrides}
+	if slices.Contains(view.list("cleanup.policy"), "compact") {
+		return t
+	}
+	t.Configs = append(slices.Clip(t.Configs), metadata.ConfigEntry{Name: RemoteTopicKey, Value: new("true")})
+	// A tiered topic is refused if its retention is below the broker's local retention. This client has asked for no tiering.
+	for _, unit := range []string{"ms", "bytes"} {
+		key := "local.retention." + unit
+		if _, isSet := overrides[key]; !isSet && view.localRetentionProblem("", unit) != "" {
+			t.Configs = append(t.Configs, metadata.ConfigEntry{Name: key, Value: new(fmt.Sprint(sameAsTotal))})
+		}
 	}
 	return t
 }
