@@ -33,8 +33,8 @@ import (
 // deletionsPerCheck is how many objects are deleted after one check of the ownership.
 const deletionsPerCheck = 1000
 
-var errShortList = errors.New("the object store does not list an older checkpoint that it has, so old objects " +
-	"are not deleted: its lists may end early")
+var errShortList = errors.New("the object store does not list an object that it has, so old objects are not " +
+	"deleted: its lists may end early")
 
 // gcState is what CollectGarbage keeps between its calls.
 type gcState struct {
@@ -151,6 +151,8 @@ type sweep struct {
 	garbage []string        // keys that wait for the next check of the ownership
 	unknown int             // objects with the result isUnknown
 	leftErr error           // the first failure that has left garbage, and has not stopped the sweep
+	// listedToEnd has the partitions whose last object in gcImage was listed.
+	listedToEnd map[metadata.PartitionID]bool
 }
 
 // run returns an error if the sweep has to be repeated.
@@ -163,7 +165,7 @@ func (s *sweep) run(ctx context.Context, ref metadata.SnapshotRef) error {
 	if err != nil {
 		return err
 	}
-	s.gcImage = gc.image
+	s.gcImage, s.listedToEnd = gc.image, map[metadata.PartitionID]bool{}
 	view, err := readStoreView(ctx, m.opts.Store, allSnapshots)
 	if err != nil {
 		return err
@@ -190,11 +192,27 @@ func (s *sweep) run(ctx context.Context, ref metadata.SnapshotRef) error {
 	if err != nil {
 		return err
 	}
+	s.checkListEnds(ctx)
 	if s.unknown > 0 {
 		m.opts.Logger.Info("Objects that only an earlier owner of the store has known are kept", "objects", s.unknown,
 			"do", "set barnabas.remote.storage.delete.older.generations=true to delete them")
 	}
 	return s.deleteGarbage(ctx)
+}
+
+// checkListEnds notes an error if the store has an object that its list has left out, because that list hides garbage
+// too. SeaweedFS with versioning ends the list of a folder after 1,002 names, deleted ones included.
+func (s *sweep) checkListEnds(ctx context.Context) {
+	for remote := range s.gcImage.RemoteLogs() {
+		if s.leftErr != nil || len(remote.Objects) == 0 || s.listedToEnd[remote.PartitionID] {
+			continue
+		}
+		last := remote.Objects[len(remote.Objects)-1]
+		err := s.m.opts.Store.Read(ctx, ObjectKey(remote.PartitionID, last), 0, make([]byte, 1))
+		if !isLoss(err) { // the leader reports a loss
+			s.leftErr = cmp.Or(err, errShortList)
+		}
+	}
 }
 
 // heir is a generation that has taken over from an ancestor.
@@ -314,6 +332,9 @@ func (s *sweep) markEarlier(ctx context.Context, id metadata.PartitionID, listed
 	remote := s.gcImage.RemoteLog(id)
 	if len(remote.Objects) == 0 {
 		return nil
+	}
+	if listed.find(remote.Objects[len(remote.Objects)-1]) != nil {
+		s.listedToEnd[id] = true
 	}
 	store, err := s.m.partitionStore(s.gcImage, id)
 	if err != nil {

@@ -48,6 +48,23 @@ func TestSweepDeletesOnlyOurObjectsWithoutAnOwner(t *testing.T) {
 	}
 }
 
+func TestSweepReportsAListThatHidesAPartition(t *testing.T) {
+	p := newTieredPartition(t, false)
+	p.copyAndCheckpoint()
+	p.objects.hidden = partitionPrefix(ordersID)
+	if _, err := p.sweep(); !errors.Is(err, errShortList) {
+		t.Errorf("with a short list: %v", err)
+	}
+	p.objects.hidden = ""
+	if left, err := p.sweep(); left != 1 || err != nil {
+		t.Errorf("with the whole list: %d objects are left, %v", left, err)
+	}
+	delete(p.objects.all, p.segmentKey(0))
+	if _, err := p.sweep(); err != nil {
+		t.Errorf("with a lost object: %v", err)
+	}
+}
+
 func TestCheckpointShowsNoSecret(t *testing.T) {
 	plain, sealed := newTieredPartition(t, false), newTieredPartition(t, true)
 	for _, p := range []*tieredPartition{plain, sealed} {
