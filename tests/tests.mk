@@ -45,10 +45,11 @@ zookeeper-upgrade: ## a Barnabas among brokers of Apache Kafka that keep an old 
 	go test -tags peers -count=1 -v ./tests/compat/zookeeper -run TopicsWithoutIDs -long
 
 ##@ Real clients and tools
-.PHONY: interop interop-short interop-apache suites suites-encrypted suites-short kraft-suites newclient works-with test-broker-clients minio
+.PHONY: interop interop-short interop-apache suites suites-encrypted suites-short kraft-suites newclient works-with test-broker-clients object-stores
 
-minio: ## the suite for object stores against MinIO; needs micromamba
-	go test -tags peers ./internal/node/objectstore -count=1 -run TestMinIO -v -minio
+object-stores: ## SeaweedFS, Garage, Ceph and MinIO: the S3 client's suite, doctor, and a broker from its first copy to a restore; needs micromamba and apt-get
+	go test -tags peers -count=1 -v -timeout 30m ./internal/node/objectstore -run 'SeaweedFS|Garage|Ceph|MinIO' -servers
+	go test -tags peers -count=1 -v -timeout 30m ./tests/compat/tiering -run TestServers -servers
 
 interop: ## every peer, every codec, against Barnabas
 	go run ./tests/compat/interop $(INTEROP_FLAGS)

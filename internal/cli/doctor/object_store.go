@@ -29,9 +29,22 @@ func (x *examination) checkBucketPolicies(ctx context.Context, store objectstore
 	if err != nil {
 		x.add("storage", Problem, "", "object store: %v", err)
 	}
+	const advice = "Remove the rule, or give it a prefix outside that of the cluster."
 	if policies.Expiration != "" {
-		x.add("storage", Problem, "Remove the rule, or give it a prefix outside that of the cluster.",
+		x.add("storage", Problem, advice,
 			"a lifecycle rule of the bucket would delete records that the cluster needs: %q", policies.Expiration)
+	}
+	if policies.Archiving != "" {
+		x.add("storage", Problem, advice,
+			"a lifecycle rule of the bucket would archive records, which cannot be read then: %q", policies.Archiving)
+	}
+	if policies.RulesErr != nil {
+		x.add("storage", Skipped, "Give the keys s3:GetLifecycleConfiguration, or look at the rules yourself.",
+			"the lifecycle rules of the bucket cannot be read: %v", policies.RulesErr)
+	}
+	if policies.IgnoresEncryption {
+		x.add("storage", Problem, "Choose an encryption that the server has, or set barnabas.encryption.key.file instead.",
+			"the server does not confirm the encryption of barnabas.remote.storage.sse, and may store objects in clear")
 	}
 	if policies.HasObjectLock {
 		x.add("storage", Warning, "Choose a short retention period, and expire old versions by a rule.",

@@ -1,9 +1,12 @@
 package objectstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -12,34 +15,38 @@ import (
 
 // Policies is what a bucket does with objects by itself.
 type Policies struct {
-	// Expiration is the server's text about a lifecycle rule that would delete a new object, or "".
+	// Expiration names a lifecycle rule that would delete current objects, or is "".
 	Expiration string
+	// Archiving names a lifecycle rule that would move current objects to a class that cannot be read at once, or is "".
+	Archiving string
+	// RulesErr says why the lifecycle rules could not be read. Expiration then has only what the server says of a new
+	// object, and some servers say nothing.
+	RulesErr error
 	// HasObjectLock says that the bucket keeps deleted objects for a time. It is false if the credentials may not ask.
 	HasObjectLock bool
+	// IgnoresEncryption says that the server has stored an object without confirming [Options.Encryption].
+	IgnoresEncryption bool
 }
 
-// ReadPolicies writes and deletes a small object in each of the folders, because a rule may have any prefix. A directory has no
-// policies.
+// ReadPolicies returns the policies for the objects in the folders. It writes and deletes a small object in each
+// folder. A directory has no policies.
 func ReadPolicies(ctx context.Context, s Store, folders ...string) (p Policies, err error) {
 	b, isBucket := s.(*bucket)
 	if !isBucket {
 		return p, nil
 	}
+	var rules []types.LifecycleRule
+	rules, p.RulesErr = b.lifecycleRules(ctx)
 	for _, folder := range folders {
-		key := folder + "check-" + rand.Text()
-		out, err := b.put(ctx, key, []byte("barnabas doctor"))
-		if err != nil {
-			return p, err
+		for _, rule := range rules {
+			p.addRule(rule, b.prefix+folder)
 		}
-		if expiration := aws.ToString(out.Expiration); expiration != "" {
-			p.Expiration = fmt.Sprintf("%.200s", expiration)
-		}
-		if err := b.Delete(ctx, key); err != nil {
+		if err := p.addAnswerToWrite(ctx, b, folder); err != nil {
 			return p, err
 		}
 	}
 	// Servers answer with an error if the bucket has no lock, if they have no such feature, and if the right is missing.
-	_ = b.try(ctx, b.stallTimeout, func(ctx context.Context, r *request) error {
+	_ = b.retry(ctx, func(ctx context.Context, r *request) error {
 		out, err := b.client.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b.name}, r.option)
 		if err == nil && out.ObjectLockConfiguration != nil {
 			p.HasObjectLock = out.ObjectLockConfiguration.ObjectLockEnabled == types.ObjectLockEnabledEnabled
@@ -47,4 +54,70 @@ func ReadPolicies(ctx context.Context, s Store, folders ...string) (p Policies, 
 		return err
 	})
 	return p, nil
+}
+
+func (b *bucket) lifecycleRules(ctx context.Context) (rules []types.LifecycleRule, err error) {
+	input := &s3.GetBucketLifecycleConfigurationInput{Bucket: &b.name}
+	err = b.retry(ctx, func(ctx context.Context, r *request) error {
+		out, err := b.client.GetBucketLifecycleConfiguration(ctx, input, r.option)
+		if err == nil {
+			rules = out.Rules
+		}
+		return err
+	})
+	switch code := errorCode(err); code {
+	case "":
+		return rules, err
+	case "NoSuchLifecycleConfiguration", "NotFound": // the SDK's code for a 404 without a body, which Garage sends
+		return nil, nil
+	default:
+		return nil, fmt.Errorf("HTTP %d %.100q", httpStatus(err), code)
+	}
+}
+
+// addRule notes what a rule does with the current objects in a folder.
+func (p *Policies) addRule(rule types.LifecycleRule, folder string) {
+	if rule.Status != types.ExpirationStatusEnabled || !canSelect(rule, folder) {
+		return
+	}
+	id := aws.ToString(rule.ID)
+	name := fmt.Sprintf("%.200s", cmp.Or(id, "without a name"))
+	expiration := cmp.Or(rule.Expiration, &types.LifecycleExpiration{})
+	if aws.ToInt32(expiration.Days) > 0 || expiration.Date != nil {
+		p.Expiration = name
+	}
+	for _, transition := range rule.Transitions {
+		if slices.Contains(archiveClasses, string(transition.StorageClass)) {
+			p.Archiving = name
+		}
+	}
+}
+
+// canSelect reports whether a rule applies to some objects in a folder. Our objects have any size, and no tags.
+func canSelect(rule types.LifecycleRule, folder string) bool {
+	filter := cmp.Or(rule.Filter, &types.LifecycleRuleFilter{})
+	all := cmp.Or(filter.And, &types.LifecycleRuleAndOperator{})
+	if filter.Tag != nil || len(all.Tags) > 0 {
+		return false
+	}
+	//lint:ignore SA1019 Servers return a rule in the form in which it was written.
+	prefix := aws.ToString(cmp.Or(all.Prefix, filter.Prefix, rule.Prefix))
+	return strings.HasPrefix(folder, prefix) || strings.HasPrefix(prefix, folder)
+}
+
+// addAnswerToWrite notes what the server says about a new object in a folder.
+func (p *Policies) addAnswerToWrite(ctx context.Context, b *bucket, folder string) error {
+	key := folder + "check-" + rand.Text()
+	out, err := b.put(ctx, key, []byte("barnabas doctor"))
+	if err != nil {
+		return err
+	}
+	// The rules count if they are known: Ceph 16 names a date also for a rule that deletes only old versions.
+	if p.RulesErr != nil && p.Expiration == "" {
+		p.Expiration = fmt.Sprintf("%.200s", aws.ToString(out.Expiration))
+	}
+	if asked := b.headers.ServerSideEncryption; asked != "" && out.ServerSideEncryption != asked {
+		p.IgnoresEncryption = true
+	}
+	return b.Delete(ctx, key)
 }

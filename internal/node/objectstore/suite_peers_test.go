@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-var withMinIO = flag.Bool("minio", false, "run TestMinIO")
+var withAllServers = flag.Bool("servers", false, "test Ceph, MinIO and buckets with versioning too")
 
 // optionsFor returns options with a new prefix.
 func optionsFor(s *peers.ObjectStore) Options {
@@ -25,10 +25,19 @@ func TestSeaweedFS(t *testing.T) { testServer(t, peers.SeaweedFS) }
 func TestGarage(t *testing.T) { testServer(t, peers.Garage) }
 
 func TestMinIO(t *testing.T) {
-	if !*withMinIO {
-		t.Skip("make minio runs this test")
-	}
+	needAllServers(t)
 	testServer(t, peers.MinIO)
+}
+
+func TestCeph(t *testing.T) {
+	needAllServers(t)
+	testServer(t, peers.Ceph)
+}
+
+func needAllServers(t *testing.T) {
+	if !*withAllServers {
+		t.Skip("make object-stores runs this test")
+	}
 }
 
 func testServer(t *testing.T, kind peers.ObjectStoreKind) {
@@ -37,11 +46,7 @@ func testServer(t *testing.T, kind peers.ObjectStoreKind) {
 	runSuite(t, func() Options { return optionsFor(server) })
 	t.Run("pages", func(t *testing.T) { testPages(t, open(t, optionsFor(server))) })
 	t.Run("faults", func(t *testing.T) { testFaults(t, server) })
-	t.Run("policies", func(t *testing.T) {
-		if p, err := ReadPolicies(t.Context(), open(t, optionsFor(server)), "v1/data/"); p != (Policies{}) || err != nil {
-			t.Errorf("a plain bucket has %+v, %v", p, err)
-		}
-	})
+	t.Run("policies", func(t *testing.T) { testPolicies(t, server) })
 	t.Run("advice", func(t *testing.T) {
 		noCA, wrongKey, noBucket := optionsFor(server), optionsFor(server), optionsFor(server)
 		noCA.CAFile, wrongKey.CredentialsFile, noBucket.URL = "", writeCredentials(t, server.AccessKey, rand.Text()), "s3://missing"
@@ -50,6 +55,36 @@ func testServer(t *testing.T, kind peers.ObjectStoreKind) {
 		wantFailure(t, listError(List(t.Context(), open(t, noBucket), "v1/")), "create the bucket")
 		wantFailure(t, open(t, noBucket).Read(t.Context(), "k", 0, make([]byte, 1)), "create the bucket")
 	})
+	if kind == peers.Garage {
+		return
+	}
+	t.Run("versioning", func(t *testing.T) {
+		needAllServers(t)
+		versioned, err := server.NewBucket()
+		must(t, err)
+		must(t, versioned.KeepVersions())
+		runSuite(t, func() Options { return optionsFor(versioned) })
+		t.Run("pages", func(t *testing.T) { testPages(t, open(t, optionsFor(versioned))) })
+		t.Run("faults", func(t *testing.T) { testFaults(t, versioned) })
+	})
+}
+
+// testPolicies leaves a rule for a prefix that no other test uses.
+func testPolicies(t *testing.T, server *peers.ObjectStore) {
+	o := optionsFor(server)
+	o.URL = server.URL("expiring")
+	wantRule := func(name string) {
+		t.Helper()
+		if p, err := ReadPolicies(t.Context(), open(t, o), "v1/data/"); p != (Policies{Expiration: name}) || err != nil {
+			t.Errorf("got %+v, %v, want the rule %q", p, err, name)
+		}
+	}
+	const expiration = "<Expiration><Days>1</Days></Expiration>"
+	wantRule("")
+	must(t, server.SetLifecycleRule("expiring-too/", expiration))
+	wantRule("")
+	must(t, server.SetLifecycleRule("expiring/", expiration))
+	wantRule("the-rule")
 }
 
 func testPages(t *testing.T, s Store) {

@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"net/http/httputil"
@@ -8,16 +9,19 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
-// objectServers has the tested version of each server. start gets the folder of its programs, and ports of which the first is for S3.
+// objectServers has the tested version of each server. start gets the folder in which it is installed, and ports of
+// which the first is for S3.
 var objectServers = map[ObjectStoreKind]struct {
 	version string
-	start   func(s *ObjectStore, bin string, ports []int) error
+	start   func(s *ObjectStore, installed string, ports []int) error
 }{
 	SeaweedFS: {"4.18", (*ObjectStore).startSeaweedFS},
 	Garage:    {"2.2.0", (*ObjectStore).startGarage},
 	MinIO:     {"2025.01.20", (*ObjectStore).startMinIO},
+	Ceph:      {"of the distribution", (*ObjectStore).startCeph},
 }
 
 func (s *ObjectStore) start(env []string, program string, args ...string) (err error) {
@@ -25,7 +29,17 @@ func (s *ObjectStore) start(env []string, program string, args ...string) (err e
 	return err
 }
 
-func (s *ObjectStore) startSeaweedFS(bin string, ports []int) error {
+// waitForExit waits for the program that was started last.
+func (s *ObjectStore) waitForExit() error {
+	select {
+	case <-s.Done():
+		return s.Err()
+	case <-time.After(startTimeout):
+		return fmt.Errorf("it has not ended within %v", startTimeout)
+	}
+}
+
+func (s *ObjectStore) startSeaweedFS(installed string, ports []int) error {
 	args := []string{"-logtostderr", "server", "-dir=data", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
 		"-master.volumeSizeLimitMB=1024", "-volume.max=100", "-s3", "-s3.port.iceberg=0", "-s3.cert.file=" + s.CAFile, "-s3.key.file=" + s.keyFile}
 	for i, part := range []string{"s3", "master", "volume", "filer"} {
@@ -40,12 +54,14 @@ func (s *ObjectStore) startSeaweedFS(bin string, ports []int) error {
 		}
 	})
 	env := []string{"AWS_ACCESS_KEY_ID=" + s.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s.SecretKey}
-	return s.start(env, filepath.Join(bin, "weed"), args...)
+	return s.start(env, filepath.Join(installed, "env/bin/weed"), args...)
 }
 
-func (s *ObjectStore) startMinIO(bin string, ports []int) error {
-	return s.start([]string{"MINIO_ROOT_USER=" + s.AccessKey, "MINIO_ROOT_PASSWORD=" + s.SecretKey, "MINIO_BROWSER=off", "MINIO_UPDATE=off"},
-		filepath.Join(bin, "minio"), "server", "--certs-dir", filepath.Dir(s.CAFile), "--address", loopbackAddress(ports[0]), filepath.Join(s.dir, "data"))
+func (s *ObjectStore) startMinIO(installed string, ports []int) error {
+	env := []string{"MINIO_ROOT_USER=" + s.AccessKey, "MINIO_ROOT_PASSWORD=" + s.SecretKey, "MINIO_BROWSER=off", "MINIO_UPDATE=off",
+		"MINIO_KMS_SECRET_KEY=" + KMSKeyID + ":" + base64.StdEncoding.EncodeToString([]byte(randomHex(16)))}
+	return s.start(env, filepath.Join(installed, "env/bin/minio"), "server", "--certs-dir", filepath.Dir(s.CAFile),
+		"--address", loopbackAddress(ports[0]), filepath.Join(s.dir, "data"))
 }
 
 const garageConfig = `metadata_dir = "%[1]s/meta"
@@ -59,8 +75,9 @@ s3_region = %[4]q
 api_bind_addr = %[5]q
 `
 
-func (s *ObjectStore) startGarage(bin string, ports []int) error {
-	program, config, address := filepath.Join(bin, "garage"), filepath.Join(s.dir, "garage.toml"), loopbackAddress(ports[0])
+func (s *ObjectStore) startGarage(installed string, ports []int) error {
+	program := filepath.Join(installed, "env/bin/garage")
+	config, address := filepath.Join(s.dir, "garage.toml"), loopbackAddress(ports[0])
 	if err := os.WriteFile(config, fmt.Appendf(nil, garageConfig, s.dir, loopbackAddress(ports[1]), randomHex(32), s.Region, address), 0o600); err != nil {
 		return err
 	}

@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
+	"crypto/md5"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -16,6 +18,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,7 +29,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
-// ObjectStoreKind is an S3 server, by the name of its package in conda-forge.
+// ObjectStoreKind is an S3 server, by the name of its package: Debian's for Ceph, conda-forge's for the others.
 type ObjectStoreKind string
 
 // The S3 servers. Garage is the smallest. It has no TLS, so a proxy in this process stands in front of it.
@@ -33,7 +37,13 @@ const (
 	SeaweedFS ObjectStoreKind = "seaweedfs"
 	Garage    ObjectStoreKind = "garage"
 	MinIO     ObjectStoreKind = "minio-server"
+	Ceph      ObjectStoreKind = "radosgw"
 )
+
+// KMSKeyID names the key that Ceph and MinIO have for the encryption aws:kms.
+const KMSKeyID = "test-key"
+
+const startTimeout = 2 * time.Minute
 
 // ErrNoMicromamba means that an S3 server cannot be installed.
 var ErrNoMicromamba = errors.New("micromamba is not installed, which installs S3 servers from conda-forge")
@@ -79,6 +89,9 @@ func (c *Cache) StartObjectStore(kind ObjectStoreKind, dir string) (_ *ObjectSto
 		return nil, fmt.Errorf("unknown S3 server %q", kind)
 	}
 	installed, err := c.install(string(kind), server.version, func(dir string) error {
+		if kind == Ceph {
+			return installCeph(dir)
+		}
 		if !tools.HaveMicromamba() {
 			return ErrNoMicromamba
 		}
@@ -107,19 +120,10 @@ func (c *Cache) StartObjectStore(kind ObjectStoreKind, dir string) (_ *ObjectSto
 	if err := s.writeFiles(); err != nil {
 		return nil, err
 	}
-	if err := server.start(s, filepath.Join(installed, "env", "bin"), ports); err != nil {
+	if err := server.start(s, installed, ports); err != nil {
 		return nil, err
 	}
-	return s, s.waitUntil(func() error {
-		created := s.send(http.MethodPut, "") // fails if an earlier try has created the bucket
-		// A new SeaweedFS takes one write, and holds the next for up to 20 seconds.
-		for range 2 {
-			if err := s.send(http.MethodPut, "/ready"); err != nil {
-				return errors.Join(created, err)
-			}
-		}
-		return s.send(http.MethodDelete, "/ready")
-	})
+	return s, s.createBucket()
 }
 
 // URL returns the value of barnabas.remote.storage.url for a prefix in the bucket.
@@ -188,36 +192,76 @@ func (s *ObjectStore) writeFiles() error {
 		os.WriteFile(s.CredentialsFile, fmt.Appendf(nil, "[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n", s.AccessKey, s.SecretKey), 0o600))
 }
 
-// send sends a request for the bucket, or for a path in it. A PUT of an object has content, so that it needs the server's disk.
-func (s *ObjectStore) send(method, path string) error {
+// Send sends a request for the bucket. path is empty, the key of an object after a slash, or a query such as
+// "?versioning". headers are names and values in turn. It returns the headers of a successful answer.
+func (s *ObjectStore) Send(method, path, body string, headers ...string) (http.Header, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, method, s.Endpoint+"/"+s.Bucket+path, nil)
+	r, err := http.NewRequestWithContext(ctx, method, s.Endpoint+"/"+s.Bucket+path, strings.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if method == http.MethodPut && path != "" {
-		r.ContentLength = 8 << 10
-		r.Body = io.NopCloser(io.LimitReader(rand.Reader, r.ContentLength))
+	if body != "" {
+		sum := md5.Sum([]byte(body))
+		r.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
+	}
+	for pair := range slices.Chunk(headers, 2) {
+		r.Header.Set(pair[0], pair[1])
 	}
 	if err := s.Sign(r); err != nil {
-		return err
+		return nil, err
 	}
 	resp, err := s.Transport.RoundTrip(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer resp.Body.Close()
 	text, _ := io.ReadAll(resp.Body)
 	if resp.StatusCode >= 300 {
-		return fmt.Errorf("%s %s: %s: %s", method, r.URL, resp.Status, text)
+		return nil, fmt.Errorf("%s %s: %s: %s", method, r.URL, resp.Status, text)
 	}
-	return nil
+	return resp.Header, nil
+}
+
+// NewBucket creates another bucket, with headers as in Send. Only s has to be closed.
+func (s *ObjectStore) NewBucket(headers ...string) (*ObjectStore, error) {
+	other := *s
+	other.Bucket = "bucket-" + randomHex(4)
+	return &other, other.createBucket(headers...)
+}
+
+// createBucket returns when the bucket stores objects.
+func (s *ObjectStore) createBucket(headers ...string) error {
+	return s.waitUntil(func() error {
+		_, created := s.Send(http.MethodPut, "", "", headers...) // fails if an earlier try has created the bucket
+		// A new SeaweedFS takes one write, and holds the next for up to 20 seconds. The content needs the server's disk.
+		for range 2 {
+			if _, err := s.Send(http.MethodPut, "/ready", randomHex(4<<10)); err != nil {
+				return errors.Join(created, err)
+			}
+		}
+		_, err := s.Send(http.MethodDelete, "/ready", "")
+		return err
+	})
+}
+
+// KeepVersions turns on the versioning of the bucket. Garage has none.
+func (s *ObjectStore) KeepVersions() error {
+	_, err := s.Send(http.MethodPut, "?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+	return err
+}
+
+// SetLifecycleRule replaces the bucket's lifecycle rules with one, which is named "the-rule". action is XML.
+func (s *ObjectStore) SetLifecycleRule(prefix, action string) error {
+	const rule = "<LifecycleConfiguration><Rule><ID>the-rule</ID><Status>Enabled</Status>" +
+		"<Filter><Prefix>%s</Prefix></Filter>%s</Rule></LifecycleConfiguration>"
+	_, err := s.Send(http.MethodPut, "?lifecycle", fmt.Sprintf(rule, prefix, action))
+	return err
 }
 
 // waitUntil repeats a step until it succeeds, as long as the server lives.
 func (s *ObjectStore) waitUntil(step func() error) error {
-	for deadline := time.After(2 * time.Minute); ; {
+	for deadline := time.After(startTimeout); ; {
 		err := step()
 		if err == nil {
 			return nil
