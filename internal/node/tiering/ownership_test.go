@@ -95,12 +95,11 @@ func TestCloneAndOriginalStopUntilAnOperatorDecides(t *testing.T) {
 			clone.must(clone.passMinute())
 		}
 		p.produce(3, 10)
-		want, _ := p.readAll(1000)
 		p.passMinutes(5)
 		clone.record(&metadata.RemoveTopicRecord{ID: ordersID.TopicID})
 		_, cloneErr := clone.sweep()
 		p.produce(1, 10)
-		want, _ = p.readAll(1000)
+		want, _ := p.readAll(1000)
 		if err := p.passMinutes(5); !errors.Is(err, isDisputed) || cloneErr != isDisputed || p.log.Size() == 0 {
 			t.Fatalf("the original has %d bytes on its disk, %v; the clone: %v", p.log.Size(), err, cloneErr)
 		}
