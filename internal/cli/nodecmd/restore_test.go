@@ -184,15 +184,28 @@ func (s *site) fill() {
 	_, err = admin.CreateACLs(ctx, kadm.NewACLs().Allow("User:alice").Topics("orders").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead))
 	s.must(err)
 	s.postSchema("/subjects/orders-value/versions")
-	open := s.client(kgo.TransactionalID("open"), kgo.TransactionTimeout(10*time.Minute))
-	s.must(open.BeginTransaction())
-	s.must(open.ProduceSync(ctx, &kgo.Record{Topic: "prices", Key: []byte("a"), Value: []byte("open")}).FirstErr())
-	s.must(c.ProduceSync(ctx, &kgo.Record{Topic: "prices", Key: []byte("b"), Value: []byte("kept")}, &kgo.Record{Topic: "plain"}).FirstErr())
+	s.must(c.ProduceSync(ctx, &kgo.Record{Topic: "plain"}).FirstErr())
 	var offsets kadm.Offsets
 	offsets.AddOffset("orders", 0, 5, 0)
 	offsets.AddOffset("orders", 1, 1<<40, 0)
 	offsets.AddOffset("plain", 0, 1, 0)
 	s.await("the commit", func() bool { return admin.CommitAllOffsets(ctx, "billing", offsets) == nil })
+
+	// An open transaction holds back the backup of committed offsets.
+	s.await("the backup of the commit", func() bool {
+		ends, err := admin.ListEndOffsets(ctx, metadata.OffsetsTopic)
+		hasAll := err == nil && ends.Error() == nil
+		ends.Each(func(end kadm.ListedOffset) {
+			image := s.image()
+			l := image.RemoteLog(metadata.PartitionID{TopicID: image.Topic(end.Topic).ID, Partition: end.Partition})
+			hasAll = hasAll && l.EndOffset() >= end.Offset
+		})
+		return hasAll
+	})
+	open := s.client(kgo.TransactionalID("open"), kgo.TransactionTimeout(10*time.Minute))
+	s.must(open.BeginTransaction())
+	s.must(open.ProduceSync(ctx, &kgo.Record{Topic: "prices", Key: []byte("a"), Value: []byte("open")}).FirstErr())
+	s.must(c.ProduceSync(ctx, &kgo.Record{Topic: "prices", Key: []byte("b"), Value: []byte("kept")}).FirstErr())
 }
 
 // hasCheckpointOfAll reports whether the store has all that fill has made, and some records of each partition of orders.
