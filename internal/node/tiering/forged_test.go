@@ -57,6 +57,7 @@ func (p *tieredPartition) forgeManifest(child *metadata.RemoteObject) {
 
 // fetch returns what a consumer gets at an offset.
 func (p *tieredPartition) fetch(offset int64) ([]byte, error) {
+	defer p.running.Wait() // for the downloads ahead, because tests change the objects without a lock
 	for {
 		data, err := p.log.ReadForClient(offset, blockSize, log.UpToHighWatermark, true, "reader")
 		if log.AwaitPending(p.t.Context(), err) {

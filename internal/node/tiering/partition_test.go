@@ -260,6 +260,7 @@ func (p *tieredPartition) takeDiskOf(other *tieredPartition) {
 
 // readAll returns what a consumer gets from the earliest offset on.
 func (p *tieredPartition) readAll(maxBytes int) (all []byte, _ error) {
+	defer p.running.Wait() // for the downloads ahead, because tests change the objects without a lock
 	for offset := p.log.LogStartOffset(); offset < p.log.HighWatermark(); {
 		data, err := p.log.ReadForClient(offset, maxBytes, log.UpToHighWatermark, true, "reader")
 		if log.AwaitPending(p.t.Context(), err) {
