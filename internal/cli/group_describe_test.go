@@ -26,5 +26,12 @@ func TestCommandsShowTheLagOfAShareGroup(t *testing.T) {
 	o.expect("total lag 2", o.run(0, "group", "describe", "workers"))
 	o.expect(`"lag": 2`, o.run(0, "group", "offsets", "workers", "-o", "json"))
 	o.expect(`"lag":2`, o.run(0, "top", "-n", "1", "-o", "json"))
-	o.expect("it is a share group", o.run(1, "group", "reset-offsets", "workers", "--all-topics", "--to-earliest"))
+
+	o.run(0, "group", "reset-offsets", "workers", "--all-topics", "--to-earliest", "--execute")
+	o.expect("total lag 3", o.run(0, "group", "describe", "workers"))
+	o.run(0, "group", "reset-offsets", "new", "--share", "-t", "t", "--to-offset", "2", "--execute")
+	o.run(0, "group", "reset-offsets", "new", "--share", "--all-topics", "--shift-by", "-1", "--execute")
+	o.expect("total lag 2", o.run(0, "group", "describe", "new"))
+	o.run(0, "group", "reset-offsets", "classic", "-t", "t", "--to-earliest", "--execute")
+	o.expect("it is no share group", o.run(1, "group", "reset-offsets", "classic", "--share", "-t", "t", "--to-earliest"))
 }

@@ -17,10 +17,11 @@ func groupResetCommand() *command {
 	var o struct {
 		topics                     []string
 		allTopics, execute, dryRun bool
+		share                      bool
 		planning.ResetOptions
 	}
 	return &command{
-		name: "reset-offsets", args: "GROUP", minArgs: 1, maxArgs: 1, summary: "Move the committed offsets of a group without members",
+		name: "reset-offsets", args: "GROUP", minArgs: 1, maxArgs: 1, summary: "Move the offsets of a consumer group or a share group without members",
 		detail:   "Without --execute it only shows what it would do. The output of a dry run with -o json can be passed to --from-file.",
 		complete: []string{"group"},
 		flags: func(f *cmdline.FlagSet) {
@@ -35,6 +36,7 @@ func groupResetCommand() *command {
 			f.String(&o.Datetime, "to-datetime", 0, "TIME", "reset to the first record at or after this time")
 			f.String(&o.Duration, "by-duration", 0, "DURATION", "reset to the first record that is at most this old, such as 90m or PT1H30M")
 			f.String(&o.File, "from-file", 0, "FILE", "read the new offsets from a file: topic,partition,offset lines, or a JSON plan")
+			f.Bool(&o.share, "share", 0, "if the group does not exist, make it a share group instead of a consumer group")
 			f.Bool(&o.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 			f.Bool(&o.dryRun, "dry-run", 0, "only show what would change (the default)")
 		},
@@ -53,17 +55,25 @@ func groupResetCommand() *command {
 			}
 			o.Group = args[0]
 			return e.withAdmin(func(ctx context.Context, a *admin) error {
-				return e.resetOffsets(ctx, a, args[0], o.topics, o.ResetOptions, o.execute)
+				g, err := a.GroupToReset(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				if o.share && g.Type != "" && g.Type != ops.ShareGroup {
+					return &session.Failure{What: "cannot reset the offsets of group " + g.ID, Why: "it is no share group",
+						Advice: "Leave out --share, or delete the group first."}
+				}
+				if o.share {
+					g.Type = ops.ShareGroup
+				}
+				return e.resetOffsets(ctx, a, g, o.topics, o.ResetOptions, o.execute)
 			})
 		},
 	}
 }
 
-func (e *env) resetOffsets(ctx context.Context, a *admin, group string, topics []string, plan planning.ResetOptions, execute bool) error {
-	g, err := a.GroupToReset(ctx, group)
-	if err != nil {
-		return err
-	}
+func (e *env) resetOffsets(ctx context.Context, a *admin, g *ops.Group, topics []string, plan planning.ResetOptions, execute bool) error {
+	group := g.ID
 	if len(g.Members) > 0 {
 		return &session.Failure{What: "cannot reset the offsets of group " + group, Why: fmt.Sprintf("it has %s and is %s", ops.FormatCount(len(g.Members), "member"), g.State),
 			Advice: session.AdviceForCode(kerr.NonEmptyGroup)}
@@ -88,7 +98,11 @@ func (e *env) resetOffsets(ctx context.Context, a *admin, group string, topics [
 			return err
 		})
 	}
-	if err := ops.CommitOffsets(ctx, a.AsClient(), group, moves); err != nil {
+	commit := ops.CommitOffsets
+	if g.Type == ops.ShareGroup {
+		commit = ops.SetShareOffsets
+	}
+	if err := commit(ctx, a.AsClient(), group, moves); err != nil {
 		return err
 	}
 	return e.show(moves, t.writeTo)

@@ -313,6 +313,9 @@ func (e *env) kafkaResetOffsets(a *admin, o *consumerGroupsOptions) error {
 		if len(g.Members) > 0 {
 			return e.printGroupsError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", group, g.State)
 		}
+		if err := ops.RefuseShareGroup(g); err != nil {
+			return err
+		}
 		byGroup[group], err = planning.PlanReset(ctx, a.Admin, g, o.topics, plan, e.Stdin)
 		return err
 	})

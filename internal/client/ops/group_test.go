@@ -97,7 +97,7 @@ func TestLagOfEveryTypeOfGroup(t *testing.T) {
 			t.Errorf("%s: %+v", g.Group.ID, g)
 		}
 		_, err := ops.PlanReset(ctx, client, g, ops.Reset{Partitions: []protocol.TopicPartition{{Topic: "orders"}}})
-		if (err != nil) != (g.Group.Type == ops.ShareGroup) {
+		if err != nil {
 			t.Errorf("%s: the plan of a reset: %v", g.Group.ID, err)
 		}
 	}

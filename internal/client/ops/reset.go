@@ -47,17 +47,23 @@ type OffsetChange struct {
 	Note      string `json:"-"` // why Offset is not the offset that was asked for; usually empty
 }
 
+// RefuseShareGroup returns an error for a share group. It is for tools that reset only committed offsets.
+func RefuseShareGroup(g *Group) error {
+	if g.Type == ShareGroup {
+		return &Error{Op: "cannot reset the offsets of group " + g.ID, Reason: "it is a share group"}
+	}
+	return nil
+}
+
 // PlanReset computes the new offset of each partition of a reset, clamped to the start and end of its log. The result is
-// sorted by topic and partition, and includes offsets that stay the same. PlanReset changes nothing; see [CommitOffsets].
+// sorted by topic and partition, and includes offsets that stay the same. PlanReset changes nothing; see [CommitOffsets]
+// and [SetShareOffsets].
 //
 // It fails if an offset of any partition cannot be listed. Otherwise a missing answer would look like "all records are
 // older", and the group would skip everything that it has not read.
 func PlanReset(ctx context.Context, client Client, current *GroupOffsets, r Reset) ([]OffsetChange, error) {
 	if current.Err != nil {
 		return nil, current.Err
-	}
-	if current.Group.Type == ShareGroup {
-		return nil, &Error{Op: "cannot reset the offsets of group " + current.Group.ID, Reason: "it is a share group"}
 	}
 	// The ends are listed before the time is looked up, so a record that arrives between the two requests is not skipped.
 	starts := ListOffsets(ctx, client, r.Partitions, EarliestOffset)
@@ -131,6 +137,35 @@ func CommitOffsets(ctx context.Context, client Client, group string, changes []O
 	return errors.Join(errs...)
 }
 
+// SetShareOffsets sets the start offsets of a share group without members (KIP-932). It creates the group if that does not exist.
+// The error joins one [Error] for each partition that failed.
+func SetShareOffsets(ctx context.Context, client Client, group string, changes []OffsetChange) error {
+	byTopic := map[string][]kmsg.AlterShareGroupOffsetsRequestTopicPartition{}
+	results := map[protocol.TopicPartition]error{}
+	for _, c := range changes {
+		byTopic[c.Topic] = append(byTopic[c.Topic], kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: c.Partition, StartOffset: c.Offset})
+		results[protocol.TopicPartition{Topic: c.Topic, Partition: c.Partition}] = errNoAnswer
+	}
+	req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
+	req.GroupID = group
+	for topic, partitions := range byTopic {
+		req.Topics = append(req.Topics, kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic, Partitions: partitions})
+	}
+	resp, _, err := requestForGroup[*kmsg.AlterShareGroupOffsetsResponse](ctx, client, req)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return wrapError(err, "cannot set the offsets of share group %s", group)
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			results[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = kerr.ErrorForCode(p.ErrorCode)
+		}
+	}
+	return joinCommitErrors(group, results)
+}
+
 const (
 	// maxCommitBytes is a little less than the default max.message.bytes of __consumer_offsets.
 	maxCommitBytes = 1_000_000
@@ -196,7 +231,10 @@ func commitOnce(ctx context.Context, client Client, group string, changes []Offs
 			}
 		}
 	}
+	return joinCommitErrors(group, results)
+}
 
+func joinCommitErrors(group string, results map[protocol.TopicPartition]error) error {
 	var errs []error
 	for _, name := range slices.SortedFunc(maps.Keys(results), compareTopicPartitions) {
 		if err := results[name]; err != nil {
