@@ -217,7 +217,7 @@ func sampleRecords() []Record {
 		&RemoveMirrorRecord{"other"},
 		&TopicRecord{"mirrored", protocol.UUID{77}},
 		&PartitionsRecord{TopicID: protocol.UUID{77}, Partitions: []*Partition{{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}}},
-		&TopicMirrorRecord{protocol.UUID{77}, TopicMirror{Mirror: "m", State: MirrorStopped, Version: 2, Partitions: []PartitionMirror{{1, 2, 3}}}},
+		&TopicMirrorRecord{protocol.UUID{77}, TopicMirror{Mirror: "m", State: MirrorWritable, Version: 2, Partitions: []PartitionMirror{{1, 2, 3, PartitionLoss{4, 5, 6, 7}}}}},
 		&LeaderEpochRecord{protocol.UUID{77}, 0, 1000},
 	}
 	records = append(records, testTopic(1, 3)...)

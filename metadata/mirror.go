@@ -3,7 +3,9 @@ package metadata
 import (
 	"context"
 	"slices"
+	"time"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -19,32 +21,24 @@ type Mirror struct {
 	Topics            []string `json:"topics"` // names, or patterns with * and ?
 	Groups            []string `json:"groups"` // the same
 	ACLs              bool     `json:"acls"`
-	ReplicationFactor int16    `json:"replicationFactor"` // -1: the cluster's default
+	ReplicationFactor int16    `json:"replicationFactor"` // -1: that of the source's topic
 	BytesPerSecond    int64    `json:"bytesPerSecond"`    // for each broker; 0: no limit
 	RefreshMs         int64    `json:"refreshMs"`         // how often topics and groups are read
+	// Positions has patterns of topics in which programs keep their position, beyond those that are known by their
+	// names.
+	Positions []string `json:"positions,omitempty"`
+	// Ignored has patterns of topics for which offsets and positions do not wait.
+	Ignored []string `json:"ignored,omitempty"`
 
 	Paused  bool     `json:"paused"`
 	Closed  bool     `json:"closed"`            // the whole mirror was promoted or failed over, so it takes no new topics
 	Deleted []string `json:"deleted,omitempty"` // topics that were deleted here, and are not created again
-	// Barrier is a version of the metadata that all brokers must have before a topic is created, or 0. A mirror can bring a deleted
-	// topic's id back, and a broker that has missed the deletion would keep the old log.
+	// Barrier is a version of the metadata that all brokers must have before a topic is created, or 0. A mirror can
+	// bring a deleted topic's id back, and a broker that has missed the deletion would keep the old log.
 	Barrier int64 `json:"-"`
 	// Kept has the own settings of topics that are being copied anew, by "topic/key".
 	Kept map[string]string `json:"-"`
 }
-
-// MirrorState is the state of a mirror topic, in the words of KIP-1279. Each change of it begins a new leader epoch in all
-// partitions, which ends the work that began in the old state.
-type MirrorState string
-
-// A topic goes back and forth between the first two states. It then goes through the other two. A promotion during which a log
-// loses records ends in MirrorFailed.
-const (
-	Mirroring      MirrorState = "mirroring" // its leaders copy batches
-	MirrorFailed   MirrorState = "failed"    // it may differ from the source, and stays as it is
-	MirrorStopping MirrorState = "stopping"  // open transactions are aborted, and committed offsets are lowered
-	MirrorStopped  MirrorState = "stopped"   // clients may write
-)
 
 // TopicMirror is what the metadata knows of a topic that is or was a mirror. It is immutable.
 type TopicMirror struct {
@@ -52,26 +46,63 @@ type TopicMirror struct {
 	State   MirrorState `json:"state"`
 	Version int64       `json:"version"` // rises with each change of State
 	// Reason says why the topic has failed, or what the source has got after a promotion.
-	Reason  string `json:"reason,omitempty"`
-	Anew    bool   `json:"anew,omitempty"`    // a failed topic cannot be repaired by a truncation
-	Planned bool   `json:"planned,omitempty"` // it was stopped by a promotion, and not by a failover
+	Reason string `json:"reason,omitempty"`
+	// Anew says that a truncation cannot make the topic follow its source again. A failover does not change that.
+	Anew       bool  `json:"anew,omitempty"`
+	Planned    bool  `json:"planned,omitempty"`    // the switch is a promotion, and not a failover
+	SwitchedMs int64 `json:"switchedMs,omitempty"` // when the switch began; 0 before it
+	// Hole describes the last range of offsets that the source deleted before they were copied.
+	Hole string `json:"hole,omitempty"`
+	// StaleKeys says why a compacted topic may have keys that the source has deleted. Only a new copy ends that.
+	StaleKeys string `json:"staleKeys,omitempty"`
+	// Fence has the latest changes of ACLs by which the mirror has taken away a right to write, oldest first.
+	Fence []FenceEntry `json:"fence,omitempty"`
 
-	SinceMs  int64             `json:"-"` // when it became a mirror
+	SinceMs  int64             `json:"-"` // when it became a mirror, or last stopped being writable
 	Settings map[string]string `json:"-"` // as last taken from the source; a topic setting that differs is the target's own
-	// Partitions are indexed by number. Those that were added after the stop are missing.
+	// Partitions are indexed by number. Those that were added after the switch are missing.
 	Partitions []PartitionMirror `json:"-"`
 }
 
 // PartitionMirror is a partition's part of a [TopicMirror].
 type PartitionMirror struct {
-	CurrentMs int64 // the mirror topic has all that the source had at this time; kept up only for compacted topics
-	OwnEpoch  int32 // from MirrorStopping on: the first leader epoch in which this cluster writes
-	End       int64 // in MirrorStopped: the offset after the last copied batch; during a promotion: the source's end
+	CaughtUpMs int64 // all replicas in sync have what the source had at this time; kept up only for compacted topics
+	OwnEpoch   int32 // from MirrorSwitching on: the first leader epoch in which this cluster writes
+	End        int64 // in MirrorWritable: the offset after the last copied batch; during a promotion: the source's end
+	Loss       PartitionLoss
+}
+
+// PartitionLoss is what a failover knew of the records that a partition lacks.
+type PartitionLoss struct {
+	SourceEnd    int64 `json:"sourceEnd"`              // as last seen; -1 if unknown
+	CompleteMs   int64 `json:"completeMs"`             // the log has all that the source had at this time; 0 if unknown
+	Aborted      int32 `json:"aborted,omitempty"`      // the number of transactions that the failover aborted
+	FirstAborted int64 `json:"firstAborted,omitempty"` // the first offset of the oldest of them
+}
+
+// FenceEntry is an ACL for writes to a topic: an ALLOW that the mirror has removed, or a DENY that it has added.
+type FenceEntry struct {
+	Principal string        `json:"principal"`
+	Host      string        `json:"host"`
+	Operation acl.Operation `json:"operation"` // Write or All
+	IsDeny    bool          `json:"deny,omitempty"`
+	AtMs      int64         `json:"atMs"`
+}
+
+// MaxFenceAge is how long before a switch the source may have taken a right away, for that to count as its fence.
+const MaxFenceAge = 24 * time.Hour
+
+// IsRestorable reports whether a switch that begins at a time may give the right to write back. An older entry is a
+// revocation for another reason. A DENY of all operations cannot be removed for writes alone. For an ALLOW of all, only
+// Write comes back.
+func (f FenceEntry) IsRestorable(switchedMs int64) bool {
+	deniesAll := f.IsDeny && f.Operation == acl.All
+	return !deniesAll && switchedMs-f.AtMs <= MaxFenceAge.Milliseconds()
 }
 
 // IsMirror reports whether the topic exists and refuses the writes of clients.
 func (t *Topic) IsMirror() bool {
-	return t != nil && t.Mirror != nil && t.Mirror.State != MirrorStopped
+	return t != nil && t.Mirror != nil && t.Mirror.State != MirrorWritable
 }
 
 // BelongsTo reports whether the topic exists and is part of a mirror, in any state.
@@ -96,7 +127,8 @@ func (m *TopicMirror) ofReplica(partition int32) ReplicaMirror {
 	return ReplicaMirror{State: m.State, End: m.Partitions[partition].End, Planned: m.Planned}
 }
 
-// ProducerIDRange is the size of a cluster's range of producer ids. A cluster leaves the first range with its first mirror.
+// ProducerIDRange is the size of a cluster's range of producer ids. A cluster leaves the first range with its first
+// mirror.
 const ProducerIDRange = 1 << 40
 
 // LowestProducerID returns the lowest id that a new producer may get. Copied batches may have any lower one.
@@ -111,6 +143,15 @@ func (m *Image) Mirror(name string) *Mirror {
 		return m.mirrors[i]
 	}
 	return nil
+}
+
+// MirrorReplicas returns the replication factor of a new topic of a mirror. Unless the mirror has one of its own, it is
+// that at the source, as far as this cluster has brokers.
+func (m *Image) MirrorReplicas(mirror *Mirror, atSource int16) int16 {
+	if mirror.ReplicationFactor != -1 {
+		return mirror.ReplicationFactor
+	}
+	return int16(max(1, min(int(atSource), len(m.Brokers()))))
 }
 
 // ErrMirrorTopic refuses a change that only the source can make.
@@ -133,23 +174,31 @@ const (
 	PauseMirror    MirrorOp = "pause"
 	ResumeMirror   MirrorOp = "resume"
 	ThrottleMirror MirrorOp = "throttle"
+	IgnoreTopics   MirrorOp = "ignore" // replaces Mirror.Ignored
 	CloseMirror    MirrorOp = "close"
 	SyncACLs       MirrorOp = "sync-acls"
+	SyncTopicACLs  MirrorOp = "sync-topic-acls" // leaves the ACLs of groups as they are
 )
 
-// Changes of topics.
+// Changes of topics. [TopicMirror.StateAfter] says which state allows those after the first two.
 const (
-	SyncTopics     MirrorOp = "sync-topics"  // creates them, adds partitions, takes over settings
-	ReverseTopics  MirrorOp = "reverse"      // a writable topic with the source's id becomes MirrorFailed
-	RaiseEpochs    MirrorOp = "raise-epochs" // Values has the source's leader epochs
-	NoteCurrent    MirrorOp = "note-current" // Values has PartitionMirror.CurrentMs
-	NoteLateWrite  MirrorOp = "note-late-write"
+	SyncTopics    MirrorOp = "sync-topics" // creates them, adds partitions, takes over settings
+	ReverseTopics MirrorOp = "reverse"     // a writable topic with the source's id becomes MirrorFailed
+
 	FailTopics     MirrorOp = "fail"
-	RestartTopics  MirrorOp = "restart"  // from MirrorFailed to Mirroring
-	DropTopics     MirrorOp = "drop"     // deletes failed topics, so that they are created again
-	PromoteTopics  MirrorOp = "promote"  // to MirrorStopping; Values has PartitionMirror.End
-	FailOverTopics MirrorOp = "failover" // to MirrorStopping
-	OpenTopics     MirrorOp = "open"     // to MirrorStopped; Values has PartitionMirror.End
+	RestartTopics  MirrorOp = "restart"
+	DropTopics     MirrorOp = "drop"     // deletes them, so that they are created again
+	PromoteTopics  MirrorOp = "promote"  // Values has PartitionMirror.End
+	FailOverTopics MirrorOp = "failover" // Losses has what is known of the source
+	OpenTopics     MirrorOp = "open"     // Values has PartitionMirror.End, and Losses the aborted transactions
+	ReturnTopics   MirrorOp = "return"   // takes a switch back
+
+	RaiseEpochs   MirrorOp = "raise-epochs"   // Values has the source's leader epochs
+	NoteCaughtUp  MirrorOp = "note-caught-up" // Values has PartitionMirror.CaughtUpMs
+	NoteHole      MirrorOp = "note-hole"
+	NoteStaleKeys MirrorOp = "note-stale-keys"
+	NoteLateWrite MirrorOp = "note-late-write"
+	RestoreWrites MirrorOp = "restore-writes" // takes back the entries of TopicMirror.Fence that name one of Principals
 )
 
 // MirrorChange is one change of a mirror.
@@ -170,7 +219,12 @@ type MirrorTopicChange struct {
 	Reason  string          `json:"reason,omitempty"`
 	Anew    bool            `json:"anew,omitempty"`
 
+	Losses     map[int32]PartitionLoss `json:"losses,omitempty"` // by partition
+	Principals []string                `json:"principals,omitempty"`
+
+	// The topic at the source.
 	ID         protocol.UUID     `json:"-"`
 	Partitions int32             `json:"-"`
+	Replicas   int16             `json:"-"`
 	Settings   map[string]string `json:"-"`
 }

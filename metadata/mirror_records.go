@@ -44,6 +44,8 @@ func (r *MirrorRecord) codeFields(c *codec) {
 	codeInteger(c, &r.ReplicationFactor)
 	codeInteger(c, &r.BytesPerSecond)
 	codeInteger(c, &r.RefreshMs)
+	codeList(c, &r.Positions, 1, c.string)
+	codeList(c, &r.Ignored, 1, c.string)
 	c.bool(&r.Paused)
 	c.bool(&r.Closed)
 	codeList(c, &r.Deleted, 1, c.string)
@@ -61,12 +63,26 @@ func (r *TopicMirrorRecord) codeFields(c *codec) {
 	c.string(&r.Reason)
 	c.bool(&r.Anew)
 	c.bool(&r.Planned)
+	codeInteger(c, &r.SwitchedMs)
+	c.string(&r.Hole)
+	c.string(&r.StaleKeys)
+	codeList(c, &r.Fence, 5, func(f *FenceEntry) {
+		c.string(&f.Principal)
+		c.string(&f.Host)
+		codeByte(c, &f.Operation, 128)
+		c.bool(&f.IsDeny)
+		codeInteger(c, &f.AtMs)
+	})
 	codeInteger(c, &r.SinceMs)
 	c.stringMap(&r.Settings)
-	codeList(c, &r.Partitions, 3, func(p *PartitionMirror) {
-		codeInteger(c, &p.CurrentMs)
+	codeList(c, &r.Partitions, 7, func(p *PartitionMirror) {
+		codeInteger(c, &p.CaughtUpMs)
 		codeInteger(c, &p.OwnEpoch)
 		codeInteger(c, &p.End)
+		codeInteger(c, &p.Loss.SourceEnd)
+		codeInteger(c, &p.Loss.CompleteMs)
+		codeInteger(c, &p.Loss.Aborted)
+		codeInteger(c, &p.Loss.FirstAborted)
 	})
 }
 

@@ -39,7 +39,7 @@ func (p *followedPartition) mustSyncBeforeFetch(l *log.Log) bool {
 		return false
 	}
 	switch durable := l.Config().Durable; {
-	case durable == log.DurableOn, p.Role().Mirror.State == metadata.MirrorStopping:
+	case durable == log.DurableOn, p.Role().Mirror.State == metadata.MirrorSwitching:
 		return true
 	case durable == log.DurableAuto:
 		return !p.lacksCommitted && !slices.Contains(p.Role().ISR, p.brokerID)

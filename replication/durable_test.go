@@ -113,7 +113,7 @@ func TestDurableFollowerNamesOnlySyncedOffsets(t *testing.T) {
 	t.Run("on", func(t *testing.T) { checkFollowerNamesOnlySyncedOffsets(t, log.DurableOn, metadata.ReplicaMirror{}) })
 	t.Run("auto", func(t *testing.T) { checkFollowerNamesOnlySyncedOffsets(t, log.DurableAuto, metadata.ReplicaMirror{}) })
 	t.Run("a mirror stops", func(t *testing.T) {
-		checkFollowerNamesOnlySyncedOffsets(t, log.DurableOff, metadata.ReplicaMirror{State: metadata.MirrorStopping})
+		checkFollowerNamesOnlySyncedOffsets(t, log.DurableOff, metadata.ReplicaMirror{State: metadata.MirrorSwitching})
 	})
 }
 

@@ -30,7 +30,7 @@ func (r *Role) checkWritable(origin log.AppendOrigin) error {
 	switch {
 	case r.Mirror.IsReadOnly():
 		return metadata.ErrMirrorTopic
-	case r.Mirror.State == metadata.MirrorStopping && origin == log.OriginClient:
+	case r.Mirror.State == metadata.MirrorSwitching && origin == log.OriginClient:
 		return protocol.Errorf(protocol.ErrNotEnoughReplicas, "The topic is a mirror that is being made writable.") // producers retry
 	}
 	return nil

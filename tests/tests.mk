@@ -108,8 +108,8 @@ upgrade: ## a build with a planted record of the next level and this tree, or th
 	$(FAULTS) next-level $(if $(FROM),-upgrade-from $(FROM)) $(FAULTS_FLAGS)
 
 .PHONY: mirror-faults mirror-moves bench-mirror
-mirror-faults: ## two clusters and a mirror for an hour: kills, unclean elections, failover, the way back; MIRROR_FLAGS="-d 2m" for less
-	go run ./tests/faults/mirror -d 1h $(MIRROR_FLAGS)
+mirror-faults: ## two clusters and a mirror for an hour: power cuts, unclean elections, failover, undoing, the way back; needs root; MIRROR_FLAGS="-d 2m" for less
+	unshare --mount go run ./tests/faults/mirror -power -d 1h $(MIRROR_FLAGS)
 
 mirror-moves: ## running applications of three clients are switched to a mirror, from Apache Kafka and from Barnabas
 	go test -tags peers -count=1 -v -timeout 1h ./tests/compat/mirror -sources apache-4.4.0,apache-3.9.2,barnabas
@@ -126,7 +126,7 @@ tiering-year: ## a year with 100 TB in an object store that only counts: memory,
 
 planted-bugs: ## bugs planted in a copy of the code, and whether the simulation catches them
 	go test -count=1 -v -timeout 10h -run PlantedBugs ./tests/faults/internal/simulation -planted .
-	go test -count=1 -v -run PlantedBugs ./internal/node/mirror -planted
+	go test -count=1 -v -timeout 2h -run PlantedBugs ./internal/node/mirror -planted
 
 explore: ## 100,000 random histories of package log, a fifth of them with its goroutines; EXPLORE_FLAGS="-explore.seed 7 -explore.count 1 -explore.trace" repeats one
 	go test -count=1 -timeout 10h -v ./log -run TestRandomHistoriesKeepAllPromises -explore.count 80000 $(EXPLORE_FLAGS)

@@ -19,9 +19,6 @@ const (
 	missingBrackets    = "&& stands beside || without brackets"
 )
 
-// notWrittenOut has the folders that still have such forms.
-var notWrittenOut = []string{"internal/node/mirror/", "internal/client/mirrorctl/"}
-
 // onlyReads matches the functions that may be called in the arguments of cmp.Or. The test has no types, so it goes by names.
 var onlyReads = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Built-in functions, conversions, and the standard library.
@@ -142,8 +139,7 @@ func mayHaveEffect(e ast.Expr) (found bool) {
 
 func TestCodeIsWrittenOut(t *testing.T) {
 	for _, s := range sources(t) {
-		isExempt := slices.ContainsFunc(notWrittenOut, func(folder string) bool { return strings.HasPrefix(s.name, folder) })
-		if isExempt || strings.HasSuffix(s.name, "_gen.go") {
+		if strings.HasSuffix(s.name, "_gen.go") {
 			continue
 		}
 		findHiddenForms(s.file, func(at token.Pos, problem string) {

@@ -86,6 +86,7 @@ type CommittedOffset struct {
 	Partition    int32
 	Offset       int64
 	Subscribed   bool // a member of the group is known to be subscribed to the topic
+	IsMirrored   bool // a mirror has copied it
 }
 
 // CommittedOffsets returns the committed offsets of all groups that this broker coordinates. The offsets of a group are
@@ -102,7 +103,7 @@ func (c *Coordinator) CommittedOffsets() []CommittedOffset {
 			for id, g := range s.core.groups {
 				for tp, o := range g.offsets {
 					all = append(all, CommittedOffset{Group: id, Topic: tp.topic, Partition: tp.partition, Offset: o.offset,
-						Subscribed: g.subscribedKnown && g.isSubscribedTo(tp.topic)})
+						Subscribed: g.subscribedKnown && g.isSubscribedTo(tp.topic), IsMirrored: o.expireTimestampMs == mirroredExpiry})
 				}
 			}
 		})

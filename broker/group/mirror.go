@@ -1,6 +1,8 @@
 package group
 
 import (
+	"cmp"
+	"errors"
 	"math"
 	"time"
 
@@ -71,6 +73,7 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 			continue
 		case o.IsLimit:
 			next = old.offsetAndMetadata
+			next.metadata = "" // it may name finished offsets, which new records will get
 		case !g.isUnused() || g.hasPendingOffset(key) || g.pendingCommits[key] > 0 || isCommittedHere:
 			inUse = true
 			continue
@@ -102,6 +105,32 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 	c.reserve(g.id, w, more)
 	g.writes++
 	c.commitNonTransactional(g, w, &commit)
+}
+
+// MirrorShareOffsets sets the start offsets that a share group has at the source of a mirror, unless the group is in use here: it
+// has members, or is of another type. It returns the group's epoch afterwards; see [Coordinator.ShareGroupEpoch].
+func (c *Coordinator) MirrorShareOffsets(groupID string, partitions []SharedPartition) (epoch int32, inUse bool, err error) {
+	if groupID == "" || len(groupID) > maxStringBytes {
+		return 0, false, protocol.ErrInvalidGroupID
+	}
+	result := make(chan error, 1)
+	c.SetShareOffsets(RequestContext{}, groupID, partitions, func(err error, errs []error) { result <- cmp.Or(err, cmp.Or(errs...)) })
+	err = <-result
+	if e, ok := errors.AsType[*protocol.Error](err); ok && (e == errNotEmpty || e.Code == protocol.ErrGroupIDNotFound) {
+		return 0, true, nil
+	}
+	return c.ShareGroupEpoch(groupID), false, err
+}
+
+// ShareGroupEpoch returns a number that changes when members join or leave a share group, or -1 if it does not exist here.
+func (c *Coordinator) ShareGroupEpoch(groupID string) int32 {
+	epoch := int32(-1)
+	c.withLockedCore(groupID, func(core *core) {
+		if sg := core.shares[groupID]; sg != nil {
+			epoch = sg.epoch
+		}
+	})
+	return epoch
 }
 
 func (g *group) isUnused() bool {

@@ -34,6 +34,10 @@ type Conn struct {
 	host          string
 	foreign       bool // the other broker belongs to another cluster
 
+	// OnReceive is called after each read from the socket with the number of its bytes, unless it is nil. It may be changed
+	// between requests.
+	OnReceive func(bytes int)
+
 	mu sync.Mutex // held for the duration of a request
 	// renewAt is the time after which the next request first re-authenticates (KIP-368), because the other broker closes
 	// connections whose SASL session has expired. It is zero if the session does not expire.
@@ -144,9 +148,9 @@ func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Respon
 		c.frame = frame
 	}
 	if reuse != nil && c.reader == nil {
-		c.reader = bufio.NewReaderSize(c.conn, 16<<10)
+		c.reader = bufio.NewReaderSize(receiver{c}, 16<<10)
 	}
-	responses := io.Reader(c.conn)
+	responses := io.Reader(receiver{c})
 	if c.reader != nil {
 		responses = c.reader
 	}
@@ -176,6 +180,18 @@ func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Respon
 		}
 	}
 	return response, response.ReadFrom(body)
+}
+
+// receiver reads the socket of a Conn, and tells its OnReceive.
+type receiver struct{ c *Conn }
+
+// Read implements io.Reader.
+func (r receiver) Read(b []byte) (int, error) {
+	n, err := r.c.conn.Read(b)
+	if n > 0 && r.c.OnReceive != nil {
+		r.c.OnReceive(n)
+	}
+	return n, err
 }
 
 // isPreAuthAPI reports whether an API is used before the other end has proved that it is a node of the cluster.

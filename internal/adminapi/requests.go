@@ -71,6 +71,8 @@ func auditMirrorDefinition(d mirrorapi.Definition) []Change {
 
 func auditMirrorTopics(t mirrorapi.Topics) []Change { return auditAsJSON(t.Mirror, t) }
 
+func auditMirrorIgnored(i mirrorapi.Ignored) []Change { return auditAsJSON(i.Mirror, i) }
+
 func auditMirrorCuts(c mirrorapi.Cuts) []Change { return auditAsJSON(c.Mirror, c) }
 
 // auditAsJSON records a request without secrets in pieces, because the audit log cuts a change that is too long for a line.

@@ -17,11 +17,12 @@ func Methods() []*Info {
 		SecurityFacts.Info, UnusedACLs.Info(), Passwords.Info(),
 		KeyStatus.Info, RotateOperatorKey.Info, RotateTopicKey.Info,
 		MirrorStatus.Info(), MirrorTopicStates.Info, CheckMirror.Info(), PutMirror.Info, DeleteMirror.Info, PauseMirror.Info,
-		ResumeMirror.Info, ThrottleMirror.Info, CloseMirror.Info, ListMirror.Info(), SyncMirror.Info(),
+		ResumeMirror.Info, ThrottleMirror.Info, IgnoreMirrorTopics.Info, CloseMirror.Info, ListMirror.Info(), SyncMirror.Info(),
+		ProbeMirror.Info, MirrorOffsetsAge.Info, MirrorPeerOffsetsAge.Info, MirrorPeerSkips.Info(), InspectMirrorGroups.Info(),
 		InspectMirror.Info, CompareMirror.Info, PlanMirrorCuts.Info, SettleMirror.Info, ApplyMirrorCuts.Info,
 		CopyMirrorOffsets.Info, LowerMirrorOffsets.Info,
 		FailMirrorTopics.Info, RestartMirrorTopics.Info, DropMirrorTopics.Info, PromoteMirrorTopics.Info,
-		FailOverMirrorTopics.Info, OpenMirrorTopics.Info,
+		FailOverMirrorTopics.Info, OpenMirrorTopics.Info, ReturnMirrorTopics.Info, RestoreMirrorWrites.Info,
 	}
 }
 
@@ -173,6 +174,26 @@ var (
 	CloseMirror    = mirrorChange("close", "makes a mirror take no new topics")
 	ThrottleMirror = newMethod[mirrorapi.Rate, None](mirrorRow("throttle", "limits the rate of a mirror"), auditMirrorRate)
 
+	IgnoreMirrorTopics = newMethod[mirrorapi.Ignored, None](
+		mirrorRow("ignore", "sets the topics for which the offsets of groups do not wait"), auditMirrorIgnored)
+
+	ProbeMirror = newMethod[mirrorapi.Name, bool](mirrorRow("probe", "says whether the source answers"), nil)
+
+	MirrorOffsetsAge = newMethod[mirrorapi.Name, mirrorapi.OffsetsAge](Info{
+		Name: "mirror.offsets-age", Doc: "the age of the offsets that the broker has copied for its groups",
+		OnCluster: all(acl.DescribeConfigs),
+	}, nil)
+
+	// Brokers ask each other these two. ClusterAction is the only right that a broker is sure to have.
+	MirrorPeerOffsetsAge = newMethod[mirrorapi.Name, mirrorapi.OffsetsAge](Info{
+		Name: "mirror.peer-offsets-age", Doc: "tells another broker the age of the copied offsets",
+		OnCluster: all(acl.ClusterAction),
+	}, nil)
+	MirrorPeerSkips = newPaged[mirrorapi.Name](Info{
+		Name: "mirror.peer-skips", Doc: "tells another broker when this one last passed offsets that the source had removed",
+		OnCluster: all(acl.ClusterAction),
+	}, nil, func(s mirrorapi.Skip) string { return s.Topic })
+
 	ListMirror = newPaged[mirrorapi.Name](mirrorRow("list", "the broker's view of one mirror, with all names"), nil, mirrorapi.Part.Key)
 	SyncMirror = newPaged(mirrorRow("sync", "copies topics, settings and ACLs now, and lists the topics that it skips"),
 		auditMirrorName, mirrorapi.Part.Key)
@@ -188,6 +209,9 @@ var (
 	CopyMirrorOffsets  = mirrorStep("copy-offsets", "copies the offsets of groups now, and lowers them", auditMirrorTopics)
 	LowerMirrorOffsets = mirrorStep("lower-offsets", "lowers committed offsets that lie beyond the copied batches", auditMirrorTopics)
 	ApplyMirrorCuts    = newMethod[mirrorapi.Cuts, mirrorapi.Report](mirrorRow("apply-cuts", "truncates failed topics"), auditMirrorCuts)
+
+	InspectMirrorGroups = newPaged[mirrorapi.Topics](mirrorRow("inspect-groups", "says how much groups read after a failover"),
+		nil, func(g mirrorapi.Group) string { return g.Name })
 )
 
 // The changes of the state of mirror topics; see [metadata.MirrorState].
@@ -197,5 +221,7 @@ var (
 	DropMirrorTopics     = mirrorTopicChange("drop", "deletes failed topics, so that they are copied anew")
 	PromoteMirrorTopics  = mirrorTopicChange("promote", "begins the promotion of topics")
 	FailOverMirrorTopics = mirrorTopicChange("failover", "begins the failover of topics")
-	OpenMirrorTopics     = mirrorTopicChange("open", "makes stopping topics writable")
+	OpenMirrorTopics     = mirrorTopicChange("open", "makes switching topics writable")
+	ReturnMirrorTopics   = mirrorTopicChange("return", "takes a promotion or a failover back, and makes the topics read-only")
+	RestoreMirrorWrites  = mirrorTopicChange("restore-writes", "gives back rights to write that the mirror has taken away")
 )

@@ -18,10 +18,11 @@ import (
 
 func mirrorCommand() *command {
 	return &command{name: "mirror", summary: "copy topics of another cluster with the same offsets, and switch to the copy", sub: []*command{
-		mirrorCreateCommand(), mirrorDescribeCommand(),
+		mirrorCreateCommand(), mirrorListCommand(), mirrorDescribeCommand(),
 		mirrorChangeCommand(metadata.PauseMirror, "paused", "stop copying for a while"),
 		mirrorChangeCommand(metadata.ResumeMirror, "resumed", "go on copying after a pause"),
-		mirrorThrottleCommand(), mirrorPromoteCommand(), mirrorFailoverCommand(), mirrorRecopyCommand(), mirrorSchemasCommand(),
+		mirrorThrottleCommand(), mirrorIgnoreCommand(), mirrorPromoteCommand(), mirrorFailoverCommand(), mirrorUndoCommand(),
+		mirrorRecopyCommand(), mirrorSchemasCommand(),
 		mirrorChangeCommand(metadata.DeleteMirror, "deleted", "remove a mirror whose topics are all writable, with its login; the topics stay"),
 	}}
 }
@@ -30,12 +31,23 @@ func mirrorCommand() *command {
 type mirrorFlags struct {
 	execute bool
 	wait    time.Duration
+	exclude []string
 }
 
 func (m *mirrorFlags) addTo(f *cmdline.FlagSet) {
 	m.wait = 5 * time.Minute
+	f.Strings(&m.exclude, "exclude", 0, "TOPIC", "name or pattern of topics to leave out; may be repeated")
 	f.Bool(&m.execute, "execute", 'x', "make the change; without it the command only shows what it would do")
 	f.Duration(&m.wait, "wait", 0, "DURATION", "how long to wait for each step")
+}
+
+// selection returns the patterns of the arguments and of --exclude.
+func (m *mirrorFlags) selection(topics []string) mirrorctl.Selection {
+	all := slices.Clone(topics)
+	for _, pattern := range m.exclude {
+		all = append(all, "!"+pattern)
+	}
+	return all
 }
 
 func addSaveFlags(f *cmdline.FlagSet, o *mirrorctl.SaveOptions) {
@@ -71,7 +83,6 @@ type mirrorCreateFlags struct {
 	mirrorFlags
 	command          mirrorctl.Command
 	fromConfig, rate string
-	exclude          []string
 	noGroups         bool
 	replicas         int32
 	refresh          time.Duration
@@ -85,8 +96,9 @@ func mirrorCreateCommand() *command {
 		name: "create", args: "NAME TOPIC...", minArgs: 2, maxArgs: -1, summary: "begin to copy topics of another cluster into this one",
 		detail: `
 Each TOPIC is a name or a pattern such as 'orders*'. Later topics that match are copied too. A name that begins with an
-underscore must be given in full. The brokers connect to the source, where their user needs Read, Describe and
-DescribeConfigs on the topics, and Describe on the groups. Files that --from-config names must be on every broker.
+underscore needs a pattern that begins with one, and _schemas must be named in full. The brokers connect to the source,
+where their user needs Read, Describe and DescribeConfigs on the topics, and Describe and DescribeConfigs on the groups.
+Files that --from-config names must be on every broker.
 All changes of mirrors need Alter, AlterConfigs and DescribeConfigs on this cluster.
 
   barnabas mirror create old --from old-1:9092 --from-config old.properties 'orders*' --execute`,
@@ -94,11 +106,12 @@ All changes of mirrors need Alter, AlterConfigs and DescribeConfigs on this clus
 			f.String(&m.From, "from", 0, "HOST:PORT,...", "source cluster")
 			f.String(&c.fromConfig, "from-config", 0, "FILE", "client properties with which the brokers log in to the source")
 			f.NotEmpty()
-			f.Strings(&c.exclude, "exclude", 0, "TOPIC", "name or pattern of topics to leave out; may be repeated")
-			f.Strings(&m.Groups, "group", 0, "GROUP", "name or pattern of the groups whose offsets are copied (default: all); may be repeated")
+			f.Strings(&m.Groups, "group", 0, "GROUP", "name or pattern of the groups whose offsets are copied (default: all), or !GROUP to leave some out; may be repeated")
+			f.Strings(&m.Positions, "positions", 0, "TOPIC",
+				"name or pattern of further topics in which programs keep their position, or !TOPIC for one that only has such a name; may be repeated")
 			f.Bool(&c.noGroups, "no-groups", 0, "copy no offsets of groups")
 			f.Bool(&m.ACLs, "acls", 0, "copy the ACLs that apply to these topics and groups")
-			f.Int32(&c.replicas, "replication-factor", 0, "N", "replication factor of new topics (default: this cluster's default)")
+			f.Int32(&c.replicas, "replication-factor", 0, "N", "replication factor of new topics (default: as at the source, if there are enough brokers)")
 			f.String(&c.rate, "rate", 0, "SIZE", "bytes that each broker may fetch in a second, such as 50MB; 0 is no limit")
 			f.Duration(&c.refresh, "refresh", 0, "DURATION", "how often the source is asked for new topics and for offsets of groups")
 			f.Bool(&c.command.Replace, "replace", 0, "give an existing mirror these addresses, this login and these options")
@@ -119,10 +132,8 @@ func (c *mirrorCreateFlags) parse(topics []string) (err error) {
 	m := &c.command.Mirror
 	c.command.Op, c.command.ValidateOnly = metadata.PutMirror, !c.execute
 	c.command.InClear = c.save.InClear
-	m.Topics, m.ReplicationFactor, m.RefreshMs = topics, int16(c.replicas), c.refresh.Milliseconds()
-	for _, pattern := range c.exclude {
-		m.Topics = append(m.Topics, "!"+pattern)
-	}
+	m.Topics = c.selection(topics)
+	m.ReplicationFactor, m.RefreshMs = int16(c.replicas), c.refresh.Milliseconds()
 	switch {
 	case m.From == "":
 		return cmdline.Usagef("--from is required: the address of the source cluster")
@@ -134,8 +145,11 @@ func (c *mirrorCreateFlags) parse(topics []string) (err error) {
 		return cmdline.Usagef("--reverse and --save-to need each other")
 	case m.ACLs && !c.noGroups && len(m.Groups) == 0:
 		return cmdline.Usagef("--acls needs --group or --no-groups: the source decides who may use the groups that match, also this cluster's own")
-	case !c.noGroups && len(m.Groups) == 0:
-		m.Groups = []string{"*"}
+	case !c.noGroups && !slices.ContainsFunc(m.Groups, func(pattern string) bool { return !strings.HasPrefix(pattern, "!") }):
+		if m.ACLs {
+			return cmdline.Usagef("--acls needs a --group that does not begin with '!'")
+		}
+		m.Groups = append([]string{"*"}, m.Groups...)
 	}
 	if m.BytesPerSecond, err = parseMirrorRate(c.rate); err == nil && c.fromConfig != "" {
 		m.Client, err = session.ReadProperties(c.fromConfig)
@@ -161,7 +175,7 @@ func (c *mirrorCreateFlags) run(e *env, client *mirrorctl.Client) error {
 	} else if c.execute && c.command.Reverse {
 		var cut mirrorapi.Report
 		if cut, err = client.Recopy(e.Ctx, nil, c.save); err != nil {
-			err = fmt.Errorf("it exists, and `barnabas mirror recopy` has to finish the way back: %w", err)
+			err = fmt.Errorf("it exists, and the same command with --replace finishes the way back: %w", err)
 		}
 		r.Notes = append(r.Notes, cut.Notes...)
 	}
@@ -170,7 +184,22 @@ func (c *mirrorCreateFlags) run(e *env, client *mirrorctl.Client) error {
 			err = fmt.Errorf("it exists and keeps trying, but %w", err)
 		}
 	}
-	return e.showMirrorResult(r, writeMirrorCreation, c.execute, "the mirror "+r.Name+" is copying", err)
+	return e.showMirrorResult(r, writeMirrorCreation, c.execute, mirrorActivity(r), err)
+}
+
+func mirrorListCommand() *command {
+	return &command{
+		name: "list", summary: "show one line for each mirror: its topics, its lag and its problems",
+		run: func(e *env, _ []string) error {
+			return e.withMirror("describe", "", 0, func(_ *mirrorctl.Client, all []mirrorapi.Report) error {
+				sums := []mirrorapi.Summary{}
+				for _, r := range all {
+					sums = append(sums, r.Summary())
+				}
+				return e.show(sums, func(w io.Writer) error { return writeMirrorList(w, sums) })
+			})
+		},
+	}
 }
 
 func mirrorDescribeCommand() *command {
@@ -185,11 +214,20 @@ func mirrorDescribeCommand() *command {
 }
 
 func (e *env) changeMirror(op metadata.MirrorOp, m metadata.Mirror, done string) error {
-	return e.withMirror(string(op), m.Name, 0, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
+	verb := string(op)
+	if op == metadata.IgnoreTopics {
+		verb = "change"
+	}
+	return e.withMirror(verb, m.Name, 0, func(c *mirrorctl.Client, all []mirrorapi.Report) error {
 		if _, err := c.Send(e.Ctx, mirrorctl.Command{MirrorChange: metadata.MirrorChange{Op: op, Mirror: m}}); err != nil {
 			return err
 		}
-		return e.reportDone(map[string]string{"mirror": m.Name}, done+" the mirror "+m.Name)
+		lines := []string{done + " the mirror " + m.Name}
+		if op == metadata.ResumeMirror {
+			all[0].Paused = false
+			lines = append(lines, mirrorActivity(all[0]))
+		}
+		return e.reportDone(map[string]string{"mirror": m.Name}, lines...)
 	})
 }
 
@@ -209,78 +247,15 @@ func mirrorThrottleCommand() *command {
 		}}
 }
 
-func mirrorPromoteCommand() *command {
-	var m mirrorFlags
-	quiet := 2 * time.Second
+func mirrorIgnoreCommand() *command {
 	return &command{
-		name: "promote", args: "NAME [TOPIC...]", minArgs: 1, maxArgs: -1, summary: "make topics writable in a planned move, when all their records are copied",
+		name: "ignore", args: "NAME [TOPIC...]", minArgs: 1, maxArgs: -1, summary: "set the topics for which the offsets of groups do not wait",
 		detail: `
-Stop the producers at the source first. The command waits until no transaction is open and both sides end with the same
-batch, and copies the offsets of groups once more. Until the mirror is deleted, a later record at the source is an
-incident. After an interruption, run the command again.`,
-		flags: func(f *cmdline.FlagSet) {
-			f.Duration(&quiet, "still", 0, "DURATION", "how long the source must have taken no record")
-			m.addTo(f)
-		},
+The offsets of groups count here only when all topics have what the source had when these offsets were read. So a topic
+that has failed, or is far behind, holds back all groups. After a failover, a job that writes to an ignored topic may
+skip work. The names or patterns replace the earlier ones; without any, the offsets wait for all topics again.`,
 		run: func(e *env, args []string) error {
-			return e.withMirror("promote", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
-				if !m.execute {
-					r, err := c.PlanPromotion(e.Ctx, args[1:])
-					return e.showMirrorResult(r, writePromotion, false, "", err)
-				}
-				r, err := c.Promote(e.Ctx, args[1:], quiet)
-				return e.showMirrorResult(r, writePromotion, true, "the topics are writable; transactional applications need a new producer", err)
-			})
-		},
-	}
-}
-
-func mirrorFailoverCommand() *command {
-	var m mirrorFlags
-	return &command{
-		name: "failover", args: "NAME [TOPIC...]", minArgs: 1, maxArgs: -1, summary: "make topics writable as they are, because the source is gone",
-		detail: `
-The command aborts open transactions, lowers committed offsets to what this cluster has, and prints what may be missing.
-It does not ask the source. After an interruption, run it again.`,
-		flags: m.addTo,
-		run: func(e *env, args []string) error {
-			return e.withMirror("fail over", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
-				run := c.PlanFailover
-				if m.execute {
-					run = c.Failover
-				}
-				r, err := run(e.Ctx, args[1:])
-				return e.showMirrorResult(r, writeFailover, m.execute, "the topics are writable; transactional applications need a new producer", err)
-			})
-		},
-	}
-}
-
-func mirrorRecopyCommand() *command {
-	var m mirrorFlags
-	var save mirrorctl.SaveOptions
-	return &command{
-		name: "recopy", args: "NAME [TOPIC...]", minArgs: 1, maxArgs: -1, summary: "save what failed topics must give up, and let them follow the source again",
-		detail: `
-A partition is truncated where its log parts from the source's. Where that is not enough, the topic is deleted and copied
-anew. The records are first saved as log segments, which needs Read on the topics. After an interruption, run the command
-again.`,
-		flags: func(f *cmdline.FlagSet) {
-			addSaveFlags(f, &save)
-			m.addTo(f)
-		},
-		run: func(e *env, args []string) error {
-			if m.execute && save.Dir == "" {
-				return cmdline.Usagef("--save-to is required: this cluster may hold the only copy of the records")
-			}
-			return e.withMirror("recopy", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
-				if !m.execute {
-					r, err := c.PlanRecopy(e.Ctx, args[1:])
-					return e.showMirrorResult(r, writeRecopy, false, "", err)
-				}
-				r, err := c.Recopy(e.Ctx, args[1:], save)
-				return e.showMirrorResult(r, writeRecopy, true, "the topics follow the source again", err)
-			})
+			return e.changeMirror(metadata.IgnoreTopics, metadata.Mirror{Name: args[0], Ignored: args[1:]}, "set the ignored topics of")
 		},
 	}
 }

@@ -8,11 +8,31 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/cli/cmdline/session"
 	"github.com/barnabas-broker/barnabas/internal/client/ops"
+	"github.com/barnabas-broker/barnabas/metadata"
 )
+
+// Each output begins with its sums and its warnings. The rows follow, because there can be thousands.
+
+// namesInLine is the number of names after which a line only counts the others. The JSON has all.
+const namesInLine = 20
+
+// sayf writes a line that has names or texts of the source.
+func sayf(w io.Writer, format string, args ...any) {
+	fmt.Fprintln(w, session.EscapeControls(fmt.Sprintf(format, args...)))
+}
+
+func someNames(names []string) string {
+	if len(names) <= namesInLine {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s, and %d more", strings.Join(names[:namesInLine], ", "), len(names)-namesInLine)
+}
 
 // showMirrorResult prints a plan or a result, also that of a command that has failed halfway, and returns the failure.
 func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrorapi.Report), executed bool, done string, failure error) error {
@@ -24,8 +44,13 @@ func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrora
 	}
 	showErr := e.show(r, func(w io.Writer) error {
 		b := bufio.NewWriter(w)
-		write(b, r)
-		writeMirrorNotes(b, r, r.Notes)
+		if len(r.TopicStates) > 0 {
+			write(b, r)
+		}
+		writeSkipped(b, r)
+		for _, note := range r.Notes {
+			sayf(b, "%s", note)
+		}
 		if executed && failure == nil {
 			fmt.Fprintln(b, done)
 		}
@@ -34,24 +59,91 @@ func (e *env) showMirrorResult(r mirrorapi.Report, write func(io.Writer, mirrora
 	return cmp.Or(failure, showErr)
 }
 
-func writeMirrorNotes(w io.Writer, r mirrorapi.Report, notes []string) {
+func writeSkipped(w io.Writer, r mirrorapi.Report) {
 	for _, name := range slices.Sorted(maps.Keys(r.Skipped)) {
-		fmt.Fprintln(w, session.EscapeControls("cannot copy "+name+": "+r.Skipped[name]))
+		sayf(w, "cannot copy %s: %s", name, r.Skipped[name])
 	}
-	for _, note := range notes {
-		fmt.Fprintln(w, session.EscapeControls(note))
+}
+
+// mirrorActivity says whether a mirror copies its topics. A topic of a plan has no state if it is new.
+func mirrorActivity(r mirrorapi.Report) string {
+	idle := len(r.In(metadata.MirrorFailed, metadata.MirrorSwitching, metadata.MirrorWritable))
+	if idle == 0 {
+		return "the mirror " + r.Name + " is copying"
+	}
+	return fmt.Sprintf("the mirror does not copy %d of %s: see `barnabas mirror undo %s`",
+		idle, ops.FormatCount(len(r.TopicStates), "topic"), r.Name)
+}
+
+// writeLeftOut names the topics that stay at the source, and warns of those that a copied group seems to need.
+func writeLeftOut(w io.Writer, r mirrorapi.Report) {
+	if len(r.LeftOut) > 0 {
+		sayf(w, "left out, %s of the source: %s", ops.FormatCount(len(r.LeftOut), "topic"), someNames(r.LeftOut))
+	}
+	for _, g := range r.GroupStates {
+		if len(g.Lacks) > 0 {
+			sayf(w, "warning: the application of the group %s would go on here without %s", g.Name, strings.Join(g.Lacks, ", "))
+		}
 	}
 }
 
 func writeMirrorCreation(w io.Writer, r mirrorapi.Report) {
-	t := newTable("TOPIC", ">PARTITIONS", "")
+	t := newTable("TOPIC", ">PARTITIONS", ">REPLICAS", "")
+	partitions := 0
 	for _, topic := range r.TopicStates {
-		if r.Skipped[topic.Name] == "" {
-			t.addRow(topic.Name, formatNumber(topic.PartitionCount), topic.Reason)
+		if r.Skipped[topic.Name] != "" {
+			continue
 		}
+		remark := topic.Reason
+		if topic.State != "" && topic.State != metadata.Mirroring {
+			remark = "it is " + string(topic.State) + ", and is not copied"
+		} else if remark == "" && topic.HasPositions {
+			remark = "it has positions, and waits for the other topics"
+		}
+		partitions += topic.PartitionCount
+		t.addRow(topic.Name, formatNumber(topic.PartitionCount), formatNumber(topic.Replicas), remark)
+	}
+	sayf(w, "the source is the cluster %s, with %s, %s and %s to copy", r.SourceCluster, ops.FormatCount(len(t.rows), "topic"),
+		ops.FormatCount(partitions, "partition"), ops.FormatCount(len(r.GroupStates), "group"))
+	writeLeftOut(w, r)
+	byNote := map[string][]string{}
+	for _, g := range r.GroupStates {
+		byNote[g.Note] = append(byNote[g.Note], g.Name)
+	}
+	delete(byNote, "")
+	for _, note := range slices.Sorted(maps.Keys(byNote)) {
+		sayf(w, "%s %s: %s", ops.Plural(len(byNote[note]), "group"), someNames(byNote[note]), note)
 	}
 	t.writeTo(w)
-	fmt.Fprintf(w, "the source is the cluster %s, with %s to copy\n", session.EscapeControls(r.SourceCluster), ops.FormatCount(len(r.GroupStates), "group"))
+}
+
+// formatLagRecords marks a lag that is only the least, because the source has not answered lately.
+func formatLagRecords(lag int64, isExact bool) string {
+	if isExact {
+		return formatNumber(lag)
+	}
+	return formatNumber(lag) + "+"
+}
+
+func writeMirrorList(w io.Writer, all []mirrorapi.Summary) error {
+	if len(all) == 0 {
+		_, err := fmt.Fprintln(w, "there are no mirrors")
+		return err
+	}
+	t := newTable("MIRROR", "FROM", ">READ-ONLY", ">WRITABLE", ">GROUPS", ">LAG", ">RECORDS", ">PROBLEMS", "")
+	for _, s := range all {
+		lag, records := "-", "-"
+		if s.ReadOnly > 0 {
+			lag, records = s.LagTime().String(), formatLagRecords(s.Lag, s.IsLagExact)
+		}
+		remark := ""
+		if s.Paused {
+			remark = "paused"
+		}
+		t.addRow(s.Name, s.From, formatNumber(s.ReadOnly), formatNumber(s.Writable), formatNumber(s.Groups), lag, records,
+			formatNumber(s.Problems), remark)
+	}
+	return t.writeTo(w)
 }
 
 func writeMirrors(w io.Writer, all []mirrorapi.Report) error {
@@ -60,96 +152,274 @@ func writeMirrors(w io.Writer, all []mirrorapi.Report) error {
 		fmt.Fprintln(b, "there are no mirrors")
 	}
 	for _, r := range all {
-		head := fmt.Sprintf("mirror %s: %s from %s", r.Name, strings.Join(r.Topics, " "), r.From)
-		if r.BytesPerSecond > 0 {
-			head += ", at most " + formatSize(r.BytesPerSecond) + "/s on each broker"
-		}
-		if r.ACLs {
-			head += ", with ACLs"
-		}
-		if r.Paused {
-			head += ", paused"
-		}
-		fmt.Fprintln(b, session.EscapeControls(head))
-		t := newTable("TOPIC", "STATE", ">PARTITIONS", ">LAG", ">BEHIND", "PROBLEM")
+		writeMirrorHead(b, r)
+		t := newTable("TOPIC", "STATE", ">PARTITIONS", ">LAG", ">RECORDS", "REMARK")
 		for _, topic := range r.TopicStates {
-			lag, behind := "-", "-"
-			if topic.HasLag() {
-				lag, behind = formatNumber(topic.Lag()), topic.LagTime().String()
+			lag, records := "-", "-"
+			if len(topic.Led) > 0 {
+				lag, records = topic.LagTime().String(), formatLagRecords(topic.Lag(), topic.IsLagExact())
 			}
-			t.addRow(topic.Name, string(topic.State), formatNumber(topic.PartitionCount), lag, behind, topic.Problem())
+			problem := topic.Problem()
+			t.addRow(topic.Name, string(topic.State), formatNumber(topic.PartitionCount), lag, records, cmp.Or(problem, topic.Hole))
 		}
 		t.writeTo(b)
 		writeMirrorGroups(b, r)
-		for _, name := range r.Deleted {
-			r.Problems = append(r.Problems, name+" was deleted here, and is not copied")
-		}
-		writeMirrorNotes(b, r, r.Problems)
 	}
 	return b.Flush()
 }
 
+func writeMirrorHead(w io.Writer, r mirrorapi.Report) {
+	head := fmt.Sprintf("mirror %s: %s from %s", r.Name, strings.Join(r.Topics, " "), r.From)
+	if r.BytesPerSecond > 0 {
+		head += ", at most " + formatSize(r.BytesPerSecond) + "/s on each broker"
+	}
+	if r.ACLs {
+		head += ", with ACLs"
+	}
+	if r.Paused {
+		head += ", paused"
+	}
+	if r.Closed {
+		head += ", closed for new topics"
+	}
+	sayf(w, "%s", head)
+	s, lag := r.Summary(), ""
+	if s.ReadOnly > 0 {
+		lag = fmt.Sprintf("; lag %v and %s records", s.LagTime(), formatLagRecords(s.Lag, s.IsLagExact))
+	}
+	sayf(w, "%s read-only and %d writable, %s, %s%s; %s", ops.FormatCount(s.ReadOnly, "topic"), s.Writable,
+		ops.FormatCount(s.Partitions, "partition"), ops.FormatCount(s.Groups, "group"), lag, ops.FormatCount(s.Problems, "problem"))
+	for _, problem := range r.Problems {
+		sayf(w, "%s", problem)
+	}
+	for _, h := range r.Holds {
+		sayf(w, "%s", h.Text(r.Name))
+	}
+	if len(r.Ignored) > 0 {
+		sayf(w, "the offsets of groups do not wait for %s", strings.Join(r.Ignored, " "))
+	}
+	if failedOver := slices.DeleteFunc(r.In(metadata.MirrorWritable), func(t mirrorapi.Topic) bool { return t.Planned }); len(failedOver) > 0 {
+		sayf(w, "failed over at %s: %s; `barnabas mirror failover %s` shows each partition",
+			formatTimestamp(failedOver[0].SwitchedMs), describeLoss(failedOver), r.Name)
+	}
+	writeSkipped(w, r)
+	for _, name := range r.Deleted {
+		sayf(w, "%s was deleted here, and is not copied", name)
+	}
+	writeLeftOut(w, r)
+}
+
+func formatKnownTime(ms int64) string {
+	if ms == 0 {
+		return "unknown"
+	}
+	return formatTimestamp(ms)
+}
+
 func writeMirrorGroups(w io.Writer, r mirrorapi.Report) {
-	t := newTable("GROUP", "OFFSETS OF", ">READ BEYOND THE COPY", "")
+	t := newTable("GROUP", "OFFSETS OF", "")
 	for _, g := range r.GroupStates {
-		note := ""
-		if g.InUse {
-			note = "not copied: it has members or offsets of its own here"
-		}
-		t.addRow(g.Name, formatTimestamp(g.CopiedMs), formatNumber(g.Ahead), note)
+		t.addRow(g.Name, formatKnownTime(g.CopiedMs), remarkOn(g))
 	}
 	if len(r.GroupStates) > 0 {
 		t.writeTo(w)
 	}
 }
 
+func remarkOn(g mirrorapi.Group) string {
+	remark := g.Remark()
+	if g.IsShare {
+		return strings.TrimSuffix("a share group; "+remark, "; ")
+	}
+	return remark
+}
+
+// writeFences lists the rights to write that the mirror has taken away, with one line for each principal and remedy.
+func writeFences(w io.Writer, r mirrorapi.Report) {
+	type line struct{ principal, remedy string }
+	nowMs := time.Now().UnixMilli()
+	topics, latestMs := map[line][]string{}, map[line]int64{}
+	for _, t := range r.TopicStates {
+		for _, f := range t.Fence {
+			l := line{f.Principal, fenceRemedy(f, cmp.Or(t.SwitchedMs, nowMs))}
+			topics[l] = append(topics[l], t.Name)
+			latestMs[l] = max(latestMs[l], f.AtMs)
+		}
+	}
+	inOrder := func(a, b line) int {
+		return cmp.Or(cmp.Compare(a.principal, b.principal), cmp.Compare(a.remedy, b.remedy))
+	}
+	for _, l := range slices.SortedFunc(maps.Keys(topics), inOrder) {
+		sayf(w, "warning: as the source did, the mirror has taken the right to write from %s, last at %s, on %s: %s",
+			l.principal, formatTimestamp(latestMs[l]), someNames(slices.Compact(topics[l])), l.remedy)
+	}
+}
+
+func fenceRemedy(f metadata.FenceEntry, switchedMs int64) string {
+	flag := fmt.Sprintf("--restore-writes '%s' gives it back", f.Principal)
+	switch {
+	case f.IsDeny && f.Operation == acl.All:
+		return "that is a DENY of all operations, which only `barnabas acl delete` removes"
+	case !f.IsRestorable(switchedMs):
+		return "that was more than a day before the switch, so only `barnabas acl` gives it back"
+	case f.Operation == acl.All:
+		return flag + ", but not the other operations of its ALLOW of all"
+	}
+	return flag
+}
+
 func writePromotion(w io.Writer, r mirrorapi.Report) {
 	t := newTable("TOPIC", ">PARTITIONS", ">LAG", "COMPARISON")
+	counts := map[string]int{}
 	for _, topic := range r.TopicStates {
-		t.addRow(topic.Name, formatNumber(topic.PartitionCount), formatNumber(topic.Lag()), cmp.Or(topic.Problem(), "equal"))
+		comparison := comparisonOf(topic)
+		counts[comparison]++
+		t.addRow(topic.Name, formatNumber(topic.PartitionCount), formatNumber(topic.Lag()), comparison)
 	}
+	sayf(w, "%s: %d the same as at the source, %d writable already, %d not ready", ops.FormatCount(len(r.TopicStates), "topic"),
+		counts[comparedEqual], counts[alreadyWritable], len(r.TopicStates)-counts[comparedEqual]-counts[alreadyWritable])
+	writeFences(w, r)
+	writeLeftOut(w, r)
 	t.writeTo(w)
 	writeMirrorGroups(w, r)
+}
+
+const comparedEqual, alreadyWritable = "equal", "it is writable already"
+
+// comparisonOf says "equal" only of a topic that was compared just now.
+func comparisonOf(t mirrorapi.Topic) string {
+	if t.State == metadata.MirrorWritable {
+		return alreadyWritable
+	}
+	if problem := t.PartitionProblem(); problem != "" {
+		return problem
+	}
+	if t.State != metadata.Mirroring {
+		return "its promotion was interrupted, and the command will compare it again"
+	}
+	return comparedEqual
+}
+
+// describeLoss adds up what a failover loses.
+func describeLoss(topics []mirrorapi.Topic) string {
+	var missing int64
+	var aborted int
+	var times []int64
+	for _, t := range topics {
+		for _, end := range t.CopiedEnds() {
+			missing += end.Missing()
+			aborted += int(end.Aborted)
+			times = append(times, end.CompleteMs)
+		}
+	}
+	since := "it is unknown since when records may be missing"
+	if len(times) > 0 && slices.Min(times) > 0 {
+		since = "records after " + formatTimestamp(slices.Min(times)) + " may be missing"
+	}
+	return fmt.Sprintf("%s, %d are known to be; %s aborted", since, missing, ops.FormatCount(aborted, "transaction"))
 }
 
 func writeFailover(w io.Writer, r mirrorapi.Report) {
-	t := newTable("TOPIC", ">PARTITION", ">END", ">KNOWN MISSING", "MAY LACK", "TRANSACTIONS TO ABORT")
-	for _, topic := range r.TopicStates {
-		for _, p := range topic.Led {
-			missing, since := "-", "unknown"
-			if p.SourceEnd >= 0 {
-				missing = formatNumber(max(0, p.SourceEnd-p.End))
-			}
-			if p.CurrentMs > 0 {
-				since = "records after " + formatTimestamp(p.CurrentMs)
-			}
-			var open []string
-			for _, o := range p.Open {
-				open = append(open, fmt.Sprintf("producer %d from offset %d", o.ProducerID, o.FirstOffset))
-			}
-			t.addRow(topic.Name, formatNumber(p.Partition), formatNumber(p.End), missing, since, strings.Join(open, ", "))
+	topics := slices.DeleteFunc(slices.Clone(r.TopicStates), func(t mirrorapi.Topic) bool { return t.Planned && t.State == metadata.MirrorWritable })
+	sayf(w, "%s: %s", ops.FormatCount(len(topics), "topic"), describeLoss(topics))
+	writeFailoverWarnings(w, r)
+	t := newTable("TOPIC", ">PARTITION", ">END", ">KNOWN MISSING", "COMPLETE UNTIL", "ABORTED TRANSACTIONS")
+	for _, topic := range topics {
+		if topic.State == metadata.MirrorFailed {
+			sayf(w, "%s has failed: %s", topic.Name, topic.Reason)
 		}
-		if topic.Reason != "" {
-			fmt.Fprintln(w, session.EscapeControls(topic.Name+" had failed: "+topic.Reason))
+		if problem := topic.PartitionProblem(); topic.State != metadata.MirrorWritable && problem != "" {
+			sayf(w, "%s has to wait: %s", topic.Name, problem)
+		}
+		for _, end := range topic.CopiedEnds() {
+			missing, aborted := "-", ""
+			if end.SourceEnd >= 0 {
+				missing = formatNumber(end.Missing())
+			}
+			if end.Aborted > 0 {
+				aborted = fmt.Sprintf("%d, from offset %d", end.Aborted, end.FirstAborted)
+			}
+			t.addRow(topic.Name, formatNumber(end.Partition), formatNumber(end.Offset), missing, formatKnownTime(end.CompleteMs), aborted)
 		}
 	}
 	t.writeTo(w)
-	writeMirrorGroups(w, r)
+	groups := newTable("GROUP", "OFFSETS OF", ">REPEATS AT MOST", "")
+	for _, g := range r.GroupStates {
+		groups.addRow(g.Name, formatKnownTime(g.CopiedMs), formatNumber(g.Unread), remarkOn(g))
+	}
+	if len(r.GroupStates) > 0 {
+		groups.writeTo(w)
+	}
 }
 
-func writeRecopy(w io.Writer, r mirrorapi.Report) {
+func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
+	if r.SourceAnswers {
+		var copiedMs int64
+		for _, t := range r.TopicStates {
+			for _, p := range t.Led {
+				copiedMs = max(copiedMs, p.CopiedMs)
+			}
+		}
+		last := ""
+		if copiedMs > 0 {
+			last = fmt.Sprintf(", and its last record came %v ago", max(0, time.Since(time.UnixMilli(copiedMs))).Round(time.Second))
+		}
+		sayf(w, "warning: the source still answers%s: `barnabas mirror promote` would lose nothing, and `barnabas mirror undo` ends a rehearsal", last)
+	}
+	var unread int64
+	var notCopied []string
+	for _, g := range r.GroupStates {
+		unread += g.Unread
+		isUnsure := g.CopiedMs == 0 || g.MayBeAhead
+		if isUnsure || g.HasProblem() {
+			notCopied = append(notCopied, g.Name)
+		}
+	}
+	if unread > 0 {
+		sayf(w, "warning: groups repeat the work that they did after their offsets were read, at most %d records; "+
+			"exactly-once applications then count these twice", unread)
+	}
+	if len(notCopied) > 0 {
+		sayf(w, "warning: check the offsets of these groups before they start, because they may not be the source's: %s",
+			someNames(notCopied))
+	}
+	if len(r.Ignored) > 0 {
+		sayf(w, "warning: the offsets have not waited for %s, so a job that writes there may skip work", strings.Join(r.Ignored, " "))
+	}
+	writeFences(w, r)
+	writeLeftOut(w, r)
+}
+
+func writeWayBack(w io.Writer, r mirrorapi.Report) {
 	t := newTable("TOPIC", ">PARTITION", "GIVES UP", "THEN")
+	var givenUp, toSave int64
+	var waiting []string
 	for _, topic := range r.TopicStates {
+		if problem := topic.PartitionProblem(); problem != "" {
+			waiting = append(waiting, topic.Name+" has to wait: "+problem)
+			continue
+		}
 		for _, p := range topic.Led {
 			lost, then := "nothing", "goes on at offset "+formatNumber(p.Cut.Offset)
-			if p.GivesUpFrom() < p.End {
+			if count := p.End - p.GivesUpFrom(); count > 0 {
 				lost = fmt.Sprintf("offsets %d to %d", p.GivesUpFrom(), p.End-1)
+				givenUp += count
+				if p.MustSave() {
+					toSave += count
+				}
 			}
 			if topic.Anew {
 				then = "is deleted with its committed offsets, and copied anew"
 			}
+			if p.Cut.Refusal != "" {
+				then = "is refused: " + p.Cut.Refusal
+			}
 			t.addRow(topic.Name, formatNumber(p.Partition), lost, then)
 		}
+	}
+	sayf(w, "%s: %d offsets are given up, of which %d need --save-to", ops.FormatCount(len(r.TopicStates), "topic"), givenUp, toSave)
+	for _, line := range waiting {
+		sayf(w, "%s", line)
 	}
 	t.writeTo(w)
 }

@@ -74,6 +74,9 @@ func writeTopicDescription(w io.Writer, t *ops.TopicDescription) error {
 	if _, err := fmt.Fprintln(w, line); err != nil {
 		return err
 	}
+	if t.Mirror != "" {
+		fmt.Fprintf(w, "  a mirror that takes no writes, in the state %s: see `barnabas mirror describe`\n", session.EscapeControls(string(t.Mirror)))
+	}
 	if r := t.Remote; r != nil {
 		fmt.Fprintf(w, "  %s in the object store (other sizes are local); newest checkpoint: %s\n", formatSize(r.SizeBytes), ops.FormatMetadataSnapshotAge(r.MetadataSnapshotMs))
 	}

@@ -12,9 +12,11 @@ import (
 )
 
 const (
-	// mirrorEpochLead is how far a leader epoch is raised above the source's, so that few elections there need a change here.
+	// mirrorEpochLead is how far a leader epoch is raised above the source's, so that few elections there need a change
+	// here.
 	mirrorEpochLead = 10
-	// mirrorEpochMargin is added when a topic stops being a mirror. The source may have had elections that this cluster has not seen.
+	// mirrorEpochMargin is added when a topic stops being a mirror. The source may have had elections that this cluster
+	// has not seen.
 	mirrorEpochMargin = 1000
 	// maxSourceEpoch leaves room for the elections of this cluster.
 	maxSourceEpoch = 1 << 30
@@ -86,7 +88,8 @@ func (d *mirrorDecision) createTopic(change metadata.MirrorTopicChange) ([]metad
 			delete(kept, name)
 		}
 	}
-	t := metadata.NewTopic{Name: change.Name, Partitions: change.Partitions, ReplicationFactor: d.mirror.ReplicationFactor}
+	t := metadata.NewTopic{Name: change.Name, Partitions: change.Partitions}
+	t.ReplicationFactor = d.m.MirrorReplicas(&d.mirror, change.Replicas)
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		t.Configs = append(t.Configs, metadata.ConfigEntry{Name: key, Value: new(settings[key])})
 	}
@@ -102,7 +105,7 @@ func (d *mirrorDecision) createTopic(change metadata.MirrorTopicChange) ([]metad
 }
 
 func (d *mirrorDecision) emptyPartitions(count int) []metadata.PartitionMirror {
-	return slices.Repeat([]metadata.PartitionMirror{{CurrentMs: d.c.opts.Now().UnixMilli()}}, count)
+	return slices.Repeat([]metadata.PartitionMirror{{CaughtUpMs: d.c.opts.Now().UnixMilli()}}, count)
 }
 
 func (d *mirrorDecision) syncTopic(t *metadata.Topic, change metadata.MirrorTopicChange) ([]metadata.Record, error) {
@@ -132,8 +135,8 @@ func (d *mirrorDecision) syncTopic(t *metadata.Topic, change metadata.MirrorTopi
 	return append(records, next), nil
 }
 
-// settingChanges returns the changes from the source's settings before to those now, for keys that have not been changed here. The
-// source can turn encryption and auditing on, and never off.
+// settingChanges returns the changes from the source's settings before to those now, for keys that have not been
+// changed here. The source can turn encryption and auditing on, and never off.
 func settingChanges(here, before, now map[string]string) (changes []metadata.ConfigChange) {
 	for _, key := range slices.Sorted(maps.Keys(now)) {
 		if here[key] == before[key] {
@@ -164,58 +167,110 @@ func (d *mirrorDecision) reverseTopic(t *metadata.Topic, change metadata.MirrorT
 }
 
 // changeTopic changes a topic of the mirror whose version has been checked.
-func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic, change metadata.MirrorTopicChange) ([]metadata.Record, error) {
+func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic,
+	change metadata.MirrorTopicChange) ([]metadata.Record, error) {
+	state, ok := t.Mirror.StateAfter(op)
+	if !ok {
+		return nil, invalidRequest("The step '%s' does not fit the topic '%s', whose state is %s.", op, t.Name, t.Mirror.State)
+	}
+	if err := d.checkTopicChange(op, t, change); err != nil {
+		return nil, err
+	}
 	next := *t.Mirror
 	next.Partitions = slices.Clone(next.Partitions)
-	for n, value := range change.Values {
-		if n < 0 || int(n) >= len(next.Partitions) || value < 0 || (op == metadata.RaiseEpochs && value > maxSourceEpoch) {
-			return nil, invalidRequest("The value %d for partition %d of '%s' is out of range.", value, n, t.Name)
-		}
-	}
-	isMirroring, hasFailed := next.State == metadata.Mirroring, next.State == metadata.MirrorFailed
-	switch {
-	case op == metadata.RaiseEpochs && (isMirroring || hasFailed):
-		return raiseEpochs(t, change.Values), nil
-	case op == metadata.NoteCurrent && isMirroring:
-		for n, ms := range change.Values {
-			next.Partitions[n].CurrentMs = ms
-		}
-	case op == metadata.NoteLateWrite && next.State == metadata.MirrorStopped:
-		next.Reason = change.Reason
-	case op == metadata.FailTopics && isMirroring:
+	var records []metadata.Record
+	switch op {
+	case metadata.FailTopics:
 		next.Reason, next.Anew = change.Reason, change.Anew
-		return d.enter(metadata.MirrorFailed, t, next, 1), nil
-	case op == metadata.FailTopics && next.State == metadata.MirrorStopping && next.Planned:
-		next.Reason, next.Planned, d.mirror.Closed = change.Reason, false, false
-		for n, p := range next.Partitions {
-			next.Partitions[n] = metadata.PartitionMirror{CurrentMs: p.CurrentMs}
-		}
-		return d.enter(metadata.MirrorFailed, t, next, 1), nil
-	case op == metadata.RestartTopics && hasFailed && !next.Anew:
+		return d.enter(state, t, next, 1), nil
+	case metadata.RestartTopics:
+		d.mirror.Closed = false // a mirror that copies must also take the source's new topics
 		next.Reason = ""
-		return d.enter(metadata.Mirroring, t, next, 1), nil
-	case op == metadata.DropTopics && hasFailed && !d.mirror.Closed:
-		if slices.ContainsFunc(d.m.Brokers(), func(b *metadata.Broker) bool { return b.Fenced }) {
-			return nil, invalidRequest("A topic can be copied anew only while all brokers run.")
-		}
+		return d.enter(state, t, next, 1), nil
+	case metadata.DropTopics:
+		d.mirror.Closed = false
 		return d.dropTopic(t), nil
-	case op == metadata.PromoteTopics && isMirroring, op == metadata.FailOverTopics && t.IsMirror():
-		next.Planned = op == metadata.PromoteTopics
-		for n, p := range t.Partitions { // a failover may follow a promotion that could not be finished
-			next.Partitions[n].OwnEpoch = cmp.Or(next.Partitions[n].OwnEpoch, p.LeaderEpoch+mirrorEpochMargin)
-			next.Partitions[n].End = change.Values[int32(n)]
-		}
-		return d.enter(metadata.MirrorStopping, t, next, mirrorEpochMargin), nil
-	case op == metadata.OpenTopics && next.State == metadata.MirrorStopping && len(change.Values) == len(t.Partitions):
-		next.Reason, next.Anew = "", false
+	case metadata.PromoteTopics, metadata.FailOverTopics:
+		d.beginSwitch(&next, t, change, op == metadata.PromoteTopics)
+		return d.enter(state, t, next, mirrorEpochMargin), nil
+	case metadata.OpenTopics:
+		next.Reason = ""
 		for n, end := range change.Values {
-			next.Partitions[n].End = end
+			p, loss := &next.Partitions[n], change.Losses[n]
+			p.End = end
+			p.Loss.Aborted, p.Loss.FirstAborted = loss.Aborted, loss.FirstAborted
 		}
-		return d.enter(metadata.MirrorStopped, t, next, 1), nil
-	default:
-		return nil, invalidRequest("The step '%s' does not fit the topic '%s', whose state is %s.", op, t.Name, next.State)
+		return d.enter(state, t, next, 1), nil
+	case metadata.ReturnTopics:
+		d.takeSwitchBack(&next, t, change.Reason)
+		return d.enter(state, t, next, 1), nil
+	case metadata.RaiseEpochs:
+		return raiseEpochs(t, change.Values), nil
+	case metadata.NoteCaughtUp:
+		for n, ms := range change.Values {
+			next.Partitions[n].CaughtUpMs = ms
+		}
+	case metadata.NoteHole:
+		next.Hole = change.Reason
+	case metadata.NoteStaleKeys:
+		next.StaleKeys = change.Reason
+	case metadata.NoteLateWrite:
+		next.Reason = change.Reason
+	case metadata.RestoreWrites:
+		records, next.Fence = d.restoreWrites(t, change.Principals)
 	}
-	return []metadata.Record{&metadata.TopicMirrorRecord{TopicID: t.ID, TopicMirror: next}}, nil
+	return append(records, &metadata.TopicMirrorRecord{TopicID: t.ID, TopicMirror: next}), nil
+}
+
+// checkTopicChange checks what a change needs beyond the state of its topic.
+func (d *mirrorDecision) checkTopicChange(op metadata.MirrorOp, t *metadata.Topic, change metadata.MirrorTopicChange) error {
+	for n, value := range change.Values {
+		isPartition := n >= 0 && int(n) < len(t.Mirror.Partitions)
+		isTooHigh := op == metadata.RaiseEpochs && value > maxSourceEpoch
+		if !isPartition || value < 0 || isTooHigh {
+			return invalidRequest("The value %d for partition %d of '%s' is out of range.", value, n, t.Name)
+		}
+	}
+	isFenced := func(b *metadata.Broker) bool { return b.Fenced }
+	isTiered := metadata.IsTrue(d.m.Config(metadata.TopicResource, t.Name)[metadata.RemoteStorageKey])
+	switch {
+	case op == metadata.OpenTopics && len(change.Values) != len(t.Partitions):
+		return invalidRequest("The step '%s' needs the end of each partition of '%s'.", op, t.Name)
+	case op == metadata.DropTopics && slices.ContainsFunc(d.m.Brokers(), isFenced):
+		return invalidRequest("A topic can be copied anew only while all brokers run.")
+	case op == metadata.ReturnTopics && isTiered:
+		return invalidRequest("The topic '%s' is tiered, and records in the object store cannot be truncated.", t.Name)
+	}
+	return nil
+}
+
+// beginSwitch notes the beginning of a promotion or a failover in next.
+func (d *mirrorDecision) beginSwitch(next *metadata.TopicMirror, t *metadata.Topic, change metadata.MirrorTopicChange, isPlanned bool) {
+	next.Planned, next.SwitchedMs = isPlanned, d.c.opts.Now().UnixMilli()
+	for n := range int32(len(t.Partitions)) {
+		p := &next.Partitions[n]
+		loss, isKnown := change.Losses[n]
+		if !isKnown {
+			loss.SourceEnd = -1
+		}
+		p.End, p.Loss = change.Values[n], loss
+		// A failover that follows an unfinished promotion keeps its epoch.
+		p.OwnEpoch = cmp.Or(p.OwnEpoch, t.Partitions[n].LeaderEpoch+mirrorEpochMargin)
+	}
+}
+
+// takeSwitchBack removes a promotion or a failover from next. The logs keep their records until a command truncates
+// them.
+func (d *mirrorDecision) takeSwitchBack(next *metadata.TopicMirror, t *metadata.Topic, reason string) {
+	if next.State == metadata.MirrorWritable {
+		next.SinceMs = d.c.opts.Now().UnixMilli() // the source's offsets replace those that groups have committed here so far
+	}
+	next.Reason, next.Planned, next.SwitchedMs = reason, false, 0
+	next.Partitions = make([]metadata.PartitionMirror, len(t.Partitions)) // a writable topic may have got more
+	for n, p := range t.Mirror.Partitions {
+		next.Partitions[n].CaughtUpMs = p.CaughtUpMs
+	}
+	d.mirror.Closed = false
 }
 
 // enter returns the records that put a topic into a state and raise all its leader epochs.

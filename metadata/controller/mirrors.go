@@ -1,13 +1,10 @@
 package controller
 
 import (
-	"cmp"
-	"crypto/sha256"
 	"reflect"
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -37,10 +34,12 @@ func (c *Controller) ChangeMirror(m *metadata.Image, cmd metadata.MirrorChange, 
 		d.mirror.Paused = cmd.Op == metadata.PauseMirror
 	case metadata.ThrottleMirror:
 		d.mirror.BytesPerSecond = cmd.Mirror.BytesPerSecond
+	case metadata.IgnoreTopics:
+		d.mirror.Ignored = cmd.Mirror.Ignored
 	case metadata.CloseMirror:
 		d.mirror.Closed = true
-	case metadata.SyncACLs:
-		records, err = d.syncACLs(cmd.ACLs)
+	case metadata.SyncACLs, metadata.SyncTopicACLs:
+		records, err = d.syncACLs(cmd.ACLs, cmd.Op == metadata.SyncACLs)
 	default:
 		d.passBarrier() // as early as possible, so that a broker that fails later holds up no topic
 		records, results = d.changeTopics(cmd.Op, cmd.Topics)
@@ -62,6 +61,7 @@ type mirrorDecision struct {
 	topicMaker
 	mirror  metadata.Mirror // as it will be; its slices and maps are shared with the image
 	version int64
+	acls    map[metadata.ACL]bool // those of the image, without their ids; nil until they are needed
 }
 
 func (d *mirrorDecision) put(cmd metadata.MirrorChange) (records []metadata.Record, results []error, err error) {
@@ -78,7 +78,8 @@ func (d *mirrorDecision) put(cmd metadata.MirrorChange) (records []metadata.Reco
 	case old.Name == "" && len(d.m.Mirrors()) >= maxMirrors:
 		return nil, nil, invalidRequest("A cluster can have %d mirrors.", maxMirrors)
 	}
-	next.Paused, next.Kept = old.Paused && !old.Closed, old.Kept
+	next.Paused = old.Paused && !old.Closed
+	next.Kept, next.Ignored = old.Kept, old.Ignored
 	next.Closed, next.Deleted, next.Barrier = false, nil, 0
 
 	check := *d
@@ -104,7 +105,8 @@ func (d *mirrorDecision) remove() (records []metadata.Record, err error) {
 			return nil, invalidRequest("The topic '%s' is still a mirror: promote it, fail it over, or delete it first.", t.Name)
 		}
 		r := &metadata.TopicMirrorRecord{TopicID: t.ID, TopicMirror: *t.Mirror}
-		r.Mirror, r.Reason, r.Settings = "", "", nil
+		r.Mirror, r.Reason = "", ""
+		r.Settings, r.Fence = nil, nil
 		records = append(records, r)
 	}
 	// The copied ACLs become the cluster's own, so that a later mirror with this name leaves them alone.
@@ -118,49 +120,11 @@ func (d *mirrorDecision) remove() (records []metadata.Record, err error) {
 	return append(records, &metadata.RemoveMirrorRecord{Name: d.mirror.Name}), nil
 }
 
-// aclID returns the id that an ACL has if this mirror has created it.
-func (d *mirrorDecision) aclID(a metadata.ACL) protocol.UUID {
-	a.ID = protocol.UUID{}
-	sum := sha256.Sum256(metadata.AppendRecord([]byte(d.mirror.Name), &metadata.ACLRecord{ACL: a}))
-	return protocol.UUID(sum[:16])
-}
-
-// syncACLs makes the ACLs that the mirror has created equal to the wanted ones. It touches no others.
-func (d *mirrorDecision) syncACLs(wanted []metadata.ACL) ([]metadata.Record, error) {
-	if !d.mirror.ACLs || d.mirror.Closed {
-		return nil, nil
-	}
-	isOutside := func(a metadata.ACL) bool {
-		t := d.m.Topic(a.ResourceName)
-		isCopied := a.ResourceType == acl.TopicResource && t.BelongsTo(d.mirror.Name) && t.IsMirror()
-		return a.PatternType != acl.Literal || a.ResourceName == acl.Wildcard || (!isCopied && a.ResourceType != acl.GroupResource)
-	}
-	wanted = slices.DeleteFunc(slices.Clone(wanted), isOutside)
-	records, results := d.c.CreateACLs(d.m, wanted)
-	if err := cmp.Or(results...); err != nil {
-		return nil, err // the invalid one may deny what the others allow
-	}
-	for _, r := range records {
-		created := r.(*metadata.ACLRecord)
-		created.ID = d.aclID(created.ACL)
-	}
-	stays := map[protocol.UUID]bool{}
-	for _, a := range wanted {
-		stays[d.aclID(a)] = true
-	}
-	for a := range d.m.ACLs() {
-		if !stays[a.ID] && !isOutside(*a) && a.ID == d.aclID(*a) {
-			records = append(records, &metadata.RemoveACLRecord{ID: a.ID})
-		}
-	}
-	return records, nil
-}
-
 // withMirrorDeletions adds the records by which mirrors learn of deleted topics.
 func withMirrorDeletions(m *metadata.Image, removals []metadata.Record) []metadata.Record {
 	records := removals
 	for _, mirror := range m.Mirrors() {
-		next := *mirror
+		next, readOnly := *mirror, map[string]bool{}
 		for _, r := range removals {
 			removal, ok := r.(*metadata.RemoveTopicRecord)
 			if !ok {
@@ -168,9 +132,11 @@ func withMirrorDeletions(m *metadata.Image, removals []metadata.Record) []metada
 			}
 			if t := m.TopicByID(removal.ID); t.BelongsTo(mirror.Name) {
 				next.Deleted = append(slices.Clip(next.Deleted), t.Name)
+				readOnly[t.Name] = t.IsMirror()
 			}
 			next.Barrier = m.Version() + 1 // any topic may have the id of a topic of the source, after a move in the other direction
 		}
+		records = append(records, removeCopiedACLs(m, mirror.Name, readOnly)...)
 		if !reflect.DeepEqual(mirror, &next) {
 			records = append(records, &metadata.MirrorRecord{Mirror: next})
 		}

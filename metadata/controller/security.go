@@ -122,12 +122,7 @@ func hmacSum(digest func() hash.Hash, key []byte, text string) []byte {
 
 // CreateACLs adds ACLs; see metadata.Store.
 func (c *Controller) CreateACLs(m *metadata.Image, acls []metadata.ACL) ([]metadata.Record, []error) {
-	existing := map[metadata.ACL]bool{}
-	for a := range m.ACLs() {
-		plain := *a
-		plain.ID = protocol.UUID{}
-		existing[plain] = true
-	}
+	existing := aclsWithoutIDs(m)
 	var records []metadata.Record
 	errs := make([]error, len(acls))
 	for i, a := range acls {
@@ -146,6 +141,16 @@ func (c *Controller) CreateACLs(m *metadata.Image, acls []metadata.ACL) ([]metad
 		records = append(records, &metadata.ACLRecord{ACL: a})
 	}
 	return records, errs
+}
+
+func aclsWithoutIDs(m *metadata.Image) map[metadata.ACL]bool {
+	existing := map[metadata.ACL]bool{}
+	for a := range m.ACLs() {
+		plain := *a
+		plain.ID = protocol.UUID{}
+		existing[plain] = true
+	}
+	return existing
 }
 
 // DeleteACLs removes what filters match; see metadata.Store.

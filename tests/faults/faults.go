@@ -293,15 +293,10 @@ const replicas = "[a-z]*-[0-9]*"
 func (r *run) disk(n *cluster.Node) *cluster.Disk { return n.Disks[r.c.Random.Intn(len(n.Disks))] }
 
 func cutPower(n *cluster.Node) (heal func() error, err error) {
-	for _, d := range n.Disks {
-		err = errors.Join(err, d.Cut())
-	}
-	n.Kill()
+	err = n.CutPower()
 	return func() error {
-		for _, d := range n.Disks {
-			if err := d.Repair(); err != nil {
-				return err
-			}
+		if err := n.RepairDisks(); err != nil {
+			return err
 		}
 		return n.Start()
 	}, err

@@ -140,6 +140,8 @@ func (c *cluster) clusterCommands() []commandLine {
 
 func (c *cluster) mirrorCommands() []commandLine {
 	return []commandLine{
+		command("mirror list", has(mirrorName)),
+		command("mirror undo "+mirrorName, each(c.failed, 1)),
 		command("mirror describe", each(c.mirrored, 1), each(c.failed, 1)),
 		command("mirror describe -o json", all(c.mirrored, c.failed, c.mirroredGroups)),
 		command("mirror create second "+c.unmirrored.prefix+"*", each(c.unmirrored, 1)).with("--from", c.sourceAddress),
@@ -256,10 +258,12 @@ func (c *cluster) changingCommands() []commandLine {
 		command("mirror pause "+mirrorName, has("paused")),
 		command("mirror resume "+mirrorName, has("resumed")),
 		command("mirror throttle "+mirrorName+" 100MB", has("set the rate")),
+		command("mirror ignore "+mirrorName, has("set the ignored")).with(failed),
 		command("mirror recopy --save-to given-up"+execute, all(c.mirrored), times(" are saved in ", c.failed.count)).
 			with(mirrorName, mirrored, failed),
 		command("mirror promote --still 1ms"+execute, all(c.mirrored)).with(mirrorName, mirrored),
-		command("mirror failover "+mirrorName+execute, all(c.failed)),
+		command("mirror undo "+mirrorName+" --execute --wait 1m", all(c.mirrored), has("follow the source again")),
+		command("mirror failover "+mirrorName+execute, all(c.mirrored, c.failed)),
 		command("mirror delete "+mirrorName, has("deleted")),
 		command("key rotate --execute --topic", has("new key")).with(c.topics.name(1)),
 		command("key create --add cluster.key"),

@@ -138,7 +138,8 @@ func (c *cluster) createMirror(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 		refresh = "15s"
 	}
 	c.mustRun(t, "mirror", "create", mirrorName, c.mirrored.prefix+"*", c.failed.prefix+"*", "--from", c.sourceAddress,
-		"--refresh", refresh, "--execute")
+		"--refresh", refresh, "--replication-factor", fmt.Sprint(brokerCount), "--execute")
+	c.mustRun(t, "mirror", "ignore", mirrorName, c.failed.prefix+"*")
 	copied := slices.Concat(c.mirrored.names(), c.failed.names())
 	records := recordsEach * (c.mirrored.count*c.partitionsEach + c.failed.count)
 	c.waitFor(t, command("consume --from-beginning --exit", times(recordValue, records)).with(copied...))

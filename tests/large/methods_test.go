@@ -91,6 +91,9 @@ func (c *cluster) calls() []call {
 		paged(adminapi.ListMirror, mirror, wholeMirror...),
 		forTopics(adminapi.MirrorTopicStates, slices.Concat(c.topics.names(), c.mirrored.names()), each(c.mirrored, brokerCount)),
 		paged(adminapi.CheckMirror, second, each(c.unmirrored, brokerCount)),
+		single(adminapi.ProbeMirror, mirror, times("true", brokerCount)),
+		single(adminapi.MirrorOffsetsAge, mirror, times(`"ageMs"`, brokerCount)),
+		paged(adminapi.InspectMirrorGroups, mirrorapi.Topics{Mirror: mirrorName}, each(c.mirroredGroups, 1)),
 		mirrorStep(adminapi.InspectMirror, c.mirrored, times(ledPartition, mirroredPartitions)),
 		mirrorStep(adminapi.CompareMirror, c.mirrored, times(ledPartition, mirroredPartitions)),
 		mirrorStep(adminapi.PlanMirrorCuts, c.failed, times(ledPartition, c.failed.count)),
@@ -139,7 +142,10 @@ func (c *cluster) checkMethodsWereCalled(t *testing.T) {
 		tested = append(tested, call.method.Name)
 	}
 	checkCoverage(t, existing, tested, map[string]string{
-		adminapi.Statistics.Name:       "only the console may call it, and its pages do",
-		adminapi.AcceptRemoteLoss.Name: "it only writes, one range of offsets",
+		adminapi.Statistics.Name:             "only the console may call it, and its pages do",
+		adminapi.AcceptRemoteLoss.Name:       "it only writes, one range of offsets",
+		adminapi.MirrorPeerOffsetsAge.Name:   "only brokers may call it, and the mirror's do",
+		adminapi.MirrorPeerSkips.Info().Name: "only brokers may call it, and the mirror's do",
+		adminapi.RestoreMirrorWrites.Name:    "it only writes, and needs a source with ACLs",
 	})
 }

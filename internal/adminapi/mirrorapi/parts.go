@@ -10,6 +10,7 @@ type Part struct {
 	Group   *Group   `json:"group,omitempty"`
 	Skipped *Skipped `json:"skipped,omitempty"`
 	Note    *Note    `json:"note,omitempty"`
+	LeftOut string   `json:"leftOut,omitempty"`
 }
 
 // Skipped is an entry of Report.Skipped.
@@ -34,6 +35,8 @@ func (p Part) Key() string {
 		return head + "g" + p.Group.Name
 	case p.Skipped != nil:
 		return head + "s" + p.Skipped.Topic
+	case p.LeftOut != "":
+		return head + "l" + p.LeftOut
 	case p.Note != nil:
 		return fmt.Sprintf("%sn%010d", head, p.Note.Index)
 	}
@@ -55,7 +58,11 @@ func Split(reports ...Report) (parts []Part) {
 		for i, text := range r.Notes {
 			parts = append(parts, Part{Mirror: r.Name, Note: &Note{i, text}})
 		}
-		r.TopicStates, r.GroupStates, r.Skipped, r.Notes = nil, nil, nil, nil
+		for _, topic := range r.LeftOut {
+			parts = append(parts, Part{Mirror: r.Name, LeftOut: topic})
+		}
+		r.TopicStates, r.GroupStates = nil, nil
+		r.Skipped, r.Notes, r.LeftOut = nil, nil, nil
 		parts = append(parts, Part{Mirror: r.Name, Head: &r})
 	}
 	return parts
@@ -81,6 +88,8 @@ func Join(parts []Part) (reports []Report) {
 			r.GroupStates = append(r.GroupStates, *p.Group)
 		case p.Skipped != nil:
 			r.Skipped[p.Skipped.Topic] = p.Skipped.Reason
+		case p.LeftOut != "":
+			r.LeftOut = append(r.LeftOut, p.LeftOut)
 		case p.Note != nil:
 			r.Notes = append(r.Notes, p.Note.Text)
 		}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -19,11 +18,33 @@ type Report struct {
 	TopicStates     []Topic           `json:"topics"`
 	GroupStates     []Group           `json:"groups"`
 	Skipped         map[string]string `json:"skipped,omitempty"` // why topics are not created or updated
-	Problems        []string          `json:"problems,omitempty"`
+	LeftOut         []string          `json:"leftOut,omitempty"` // the topics of the source that the patterns do not select
+	Holds           []Hold            `json:"holds,omitempty"`
+	Problems        []string          `json:"problems,omitempty"` // they name no topic and no group
 	Notes           []string          `json:"notes,omitempty"`
-	// Coordinators is the number of partitions of __consumer_offsets, and Coordinated are those that a step has covered.
+	// SourceAnswers is set in the plan of a failover, if the source has just answered a request.
+	SourceAnswers bool `json:"sourceAnswers,omitempty"`
+	// Coordinators is the number of partitions of __consumer_offsets, and Coordinated are those that a step has
+	// covered.
 	Coordinators int     `json:"coordinators,omitempty"`
 	Coordinated  []int32 `json:"coordinated,omitempty"`
+}
+
+// Hold says that offsets or positions of the source do not count here yet, because a topic lacks records.
+type Hold struct {
+	What      string `json:"what"`
+	Topic     string `json:"topic"` // empty if the caller may not see it
+	Reason    string `json:"reason"`
+	IsProblem bool   `json:"problem,omitempty"` // it does not end by itself, or has lasted long
+}
+
+// Text returns a sentence that names the way out.
+func (h Hold) Text(mirror string) string {
+	text := fmt.Sprintf("%s wait for %s: %s", h.What, cmp.Or(h.Topic, "a topic"), h.Reason)
+	if h.IsProblem {
+		text += fmt.Sprintf("; `barnabas mirror ignore %s %s` leaves it out", mirror, cmp.Or(h.Topic, "TOPIC"))
+	}
+	return text
 }
 
 // Topic is the state of a topic of a mirror.
@@ -32,24 +53,32 @@ type Topic struct {
 	ID   string `json:"id"`
 	metadata.TopicMirror
 	Encrypted      bool        `json:"encrypted,omitempty"`
+	HasPositions   bool        `json:"hasPositions,omitempty"` // it is held back like the offsets of groups
+	Replicas       int         `json:"replicas"`
 	PartitionCount int         `json:"partitionCount"`
-	Led            []Partition `json:"partitions"` // those whose leaders have answered; none once the topic is writable
+	Led            []Partition `json:"partitions"`     // those whose leaders have answered; none once the topic is writable
+	Ends           []End       `json:"ends,omitempty"` // only once the topic is writable
 }
 
 // Partition is the state of a mirror partition at its leader.
 type Partition struct {
-	Partition     int32         `json:"partition"`
-	Leader        int32         `json:"leader"`
-	Start         int64         `json:"start"`
-	HighWatermark int64         `json:"highWatermark"`
-	End           int64         `json:"end"`
-	SourceEnd     int64         `json:"sourceEnd"` // as last seen by this leader, or -1
-	LagMs         int64         `json:"lagMs"`
-	CurrentMs     int64         `json:"currentMs"` // the log has all that the source had at this time; 0 if this leader does not know one
-	Compared      bool          `json:"compared"`  // the log is known to be a prefix of the source's
-	Problem       string        `json:"problem,omitempty"`
-	Open          []Transaction `json:"openTransactions,omitempty"`
-	Cut           Cut           `json:"cut,omitzero"`
+	Partition     int32 `json:"partition"`
+	Leader        int32 `json:"leader"`
+	Start         int64 `json:"start"`
+	HighWatermark int64 `json:"highWatermark"`
+	End           int64 `json:"end"`
+	SourceStart   int64 `json:"sourceStart,omitempty"` // only in a comparison
+	SourceEnd     int64 `json:"sourceEnd"`             // as last seen by this leader, or -1
+	IsStale       bool  `json:"stale,omitempty"`       // the source has not answered for some seconds, and may have more
+	LagMs         int64 `json:"lagMs"`
+	// CaughtUpMs is a time at which the source had nothing that the log lacks now, and CopiedMs is when the last batch
+	// came. They are 0 if this leader does not know them.
+	CaughtUpMs int64         `json:"caughtUpMs"`
+	CopiedMs   int64         `json:"copiedMs,omitempty"`
+	Compared   bool          `json:"compared"` // the log is known to be a prefix of the source's
+	Problem    string        `json:"problem,omitempty"`
+	Open       []Transaction `json:"openTransactions,omitempty"` // at the end of the copied batches, oldest first
+	Cut        Cut           `json:"cut,omitzero"`
 }
 
 // Transaction is open in a copied log.
@@ -58,11 +87,33 @@ type Transaction struct {
 	FirstOffset int64 `json:"firstOffset"`
 }
 
+// End says where the copied batches of a partition end, and what a failover loses there.
+type End struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+	metadata.PartitionLoss
+}
+
+// Missing returns the number of offsets that the source is known to have had beyond the end.
+func (e End) Missing() int64 { return max(0, e.SourceEnd-e.Offset) }
+
+// Loss returns what a failover would lose of the partition now.
+func (p Partition) Loss() metadata.PartitionLoss {
+	loss := metadata.PartitionLoss{SourceEnd: p.SourceEnd, CompleteMs: p.CaughtUpMs, Aborted: int32(len(p.Open))}
+	if len(p.Open) > 0 {
+		loss.FirstAborted = p.Open[0].FirstOffset
+	}
+	return loss
+}
+
 // Cut says what a partition gives up in order to follow its source again.
 type Cut struct {
 	Offset int64 `json:"offset"`          // the new log end offset
 	Empty  bool  `json:"empty,omitempty"` // the log also starts there
 	Anew   bool  `json:"anew,omitempty"`  // the whole topic is deleted and created again
+	// HasOnlyCopy says that the source may lack records that are given up. The markers of a failover do not count.
+	HasOnlyCopy bool   `json:"hasOnlyCopy,omitempty"`
+	Refusal     string `json:"refusal,omitempty"` // why the topic cannot follow the source again
 }
 
 // GivesUpFrom returns the first offset that the cut removes. All up to End follow.
@@ -73,12 +124,51 @@ func (p Partition) GivesUpFrom() int64 {
 	return p.Cut.Offset
 }
 
+// MustSave reports whether the cut may be made only after its records are saved.
+func (p Partition) MustSave() bool {
+	return p.GivesUpFrom() < p.End && (p.Cut.Anew || p.Cut.HasOnlyCopy)
+}
+
 // Group is the state of a group's copied offsets.
 type Group struct {
-	Name     string `json:"name"`
-	CopiedMs int64  `json:"copiedMs"`
-	Ahead    int64  `json:"ahead"` // offsets that it had read at the source and that were not here yet
-	InUse    bool   `json:"inUse"` // it has members or offsets of its own here, which are left alone
+	Name    string `json:"name"`
+	IsShare bool   `json:"share,omitempty"`
+	// CopiedMs is when the source had the offsets that the group has here. It is 0 if this coordinator has copied none
+	// yet.
+	CopiedMs int64 `json:"copiedMs"`
+	// InUse says that it has members or offsets of its own here, which are left alone. It is Detached if that concerns
+	// a read-only topic.
+	InUse    bool   `json:"inUse"`
+	Detached bool   `json:"detached,omitempty"`
+	Problem  string `json:"problem,omitempty"`
+	Note     string `json:"note,omitempty"`
+	// Lacks has topics that the group's application seems to need, and that the mirror leaves out.
+	Lacks []string `json:"lacks,omitempty"`
+	// Unread is set in the plan of a failover: the number of offsets from the group's offsets to the ends of the copied
+	// batches.
+	Unread int64 `json:"unread,omitempty"`
+	// MayBeAhead is set in that plan too: a topic has begun to copy after the group's offsets were read.
+	MayBeAhead bool `json:"mayBeAhead,omitempty"`
+}
+
+// HasProblem reports whether the group's offsets do not follow the source although they should.
+func (g Group) HasProblem() bool { return g.Detached || g.Problem != "" }
+
+// Remark says what an operator should know of the group, or returns "".
+func (g Group) Remark() string {
+	switch {
+	case g.Problem != "":
+		return g.Problem
+	case g.Detached:
+		return "it has members or offsets of its own here, and follows again after `barnabas group delete`"
+	case g.InUse:
+		return "it is in use here"
+	case g.MayBeAhead:
+		return "a topic has begun to copy after these offsets were read, and may lack their results"
+	case g.CopiedMs == 0:
+		return "its offsets have not been copied since its coordinator began"
+	}
+	return g.Note
 }
 
 // Lag returns the number of offsets that the source was last seen to have, and that cannot be read here.
@@ -89,7 +179,8 @@ func (t Topic) Lag() (lag int64) {
 	return lag
 }
 
-// LagTime returns the time since all partitions were known to have all records of the source.
+// LagTime returns the time since all partitions were known to have all records of the source. It grows while the source
+// does not answer.
 func (t Topic) LagTime() (lag time.Duration) {
 	for _, p := range t.Led {
 		lag = max(lag, time.Duration(p.LagMs)*time.Millisecond)
@@ -97,28 +188,43 @@ func (t Topic) LagTime() (lag time.Duration) {
 	return lag.Round(100 * time.Millisecond)
 }
 
-// HasLag reports whether the lag of all partitions is known.
-func (t Topic) HasLag() bool {
-	return t.IsComplete() && !slices.ContainsFunc(t.Led, func(p Partition) bool { return p.SourceEnd < 0 })
+// IsLagExact reports whether the source has lately told where all partitions end. If not, [Topic.Lag] is only the
+// least.
+func (t Topic) IsLagExact() bool {
+	return t.IsComplete() && !slices.ContainsFunc(t.Led, func(p Partition) bool { return p.SourceEnd < 0 || p.IsStale })
 }
 
 // IsComplete reports whether exactly one leader has answered for each partition.
-func (t Topic) IsComplete() bool {
+func (t Topic) IsComplete() bool { return t.firstWithoutLeader() < 0 }
+
+func (t Topic) firstWithoutLeader() int {
 	for i, p := range t.Led {
 		if int(p.Partition) != i {
-			return false
+			return min(i, int(p.Partition)) // the latter has two
 		}
 	}
-	return len(t.Led) == t.PartitionCount
+	if len(t.Led) < t.PartitionCount {
+		return len(t.Led)
+	}
+	return -1
 }
 
 // Problem says what is wrong with the topic, or returns "".
-func (t Topic) Problem() string { return cmp.Or(t.Reason, t.PartitionProblem()) }
+func (t Topic) Problem() string {
+	if t.State == metadata.MirrorWritable {
+		return t.Reason
+	}
+	problem := cmp.Or(t.Reason, t.PartitionProblem(), t.StaleKeys)
+	if problem == "" && t.State == metadata.MirrorSwitching {
+		return "a promotion or a failover has not ended"
+	}
+	return problem
+}
 
 // PartitionProblem says what is wrong with a partition of the topic, or returns "".
 func (t Topic) PartitionProblem() string {
-	if t.State != metadata.MirrorStopped && !t.IsComplete() {
-		return "a partition has no leader that answers"
+	if n := t.firstWithoutLeader(); n >= 0 {
+		return fmt.Sprintf("partition %d has no leader that answers", n)
 	}
 	for _, p := range t.Led {
 		if p.Problem != "" {
@@ -128,33 +234,81 @@ func (t Topic) PartitionProblem() string {
 	return ""
 }
 
+// CopiedEnds returns the ends of the partitions: those that a switch has noted, or else those that it would note now.
+func (t Topic) CopiedEnds() []End {
+	if t.State == metadata.MirrorWritable {
+		return t.Ends
+	}
+	var ends []End
+	for _, p := range t.Led {
+		ends = append(ends, End{p.Partition, p.End, p.Loss()})
+	}
+	return ends
+}
+
 // In returns the topics that are in one of the states.
 func (r Report) In(states ...metadata.MirrorState) []Topic {
 	return slices.DeleteFunc(slices.Clone(r.TopicStates), func(t Topic) bool { return !slices.Contains(states, t.State) })
 }
 
-// FirstProblem returns the first problem of a partition, or nil.
-func (r Report) FirstProblem() error {
-	for _, t := range r.TopicStates {
-		if problem := t.PartitionProblem(); problem != "" {
-			return fmt.Errorf("%s: %s", t.Name, problem)
-		}
-	}
-	return nil
+// ReadOnly returns the topics that take no writes.
+func (r Report) ReadOnly() []Topic {
+	return r.In(metadata.Mirroring, metadata.MirrorFailed, metadata.MirrorSwitching)
 }
 
-// Matches reports whether a name matches one of the patterns, and none of those that begin with "!".
-func Matches(patterns []string, name string) (matches bool) {
-	for _, pattern := range patterns {
-		pattern, excludes := strings.CutPrefix(pattern, "!")
-		// A slash in the name of a group is a character like any other.
-		if ok, _ := path.Match(strings.ReplaceAll(pattern, "/", "\x00"), strings.ReplaceAll(name, "/", "\x00")); ok && excludes {
-			return false
-		} else if ok {
-			matches = true
+// Summary has the sums of a [Report].
+type Summary struct {
+	Name       string `json:"name"`
+	From       string `json:"from"`
+	Paused     bool   `json:"paused"`
+	ReadOnly   int    `json:"readOnlyTopics"`
+	Writable   int    `json:"writableTopics"`
+	Partitions int    `json:"partitions"`
+	Groups     int    `json:"groups"`
+	Lag        int64  `json:"lagRecords"`
+	IsLagExact bool   `json:"lagIsExact"`
+	LagMs      int64  `json:"lagMs"`
+	Problems   int    `json:"problems"`
+}
+
+// LagTime returns LagMs as a duration.
+func (s Summary) LagTime() time.Duration { return time.Duration(s.LagMs) * time.Millisecond }
+
+// Summary adds up a report of all brokers.
+func (r Report) Summary() Summary {
+	s := Summary{Name: r.Name, From: r.From, Paused: r.Paused, Groups: len(r.GroupStates), IsLagExact: true}
+	s.Problems = r.CountOtherProblems()
+	for _, t := range r.TopicStates {
+		s.Partitions += t.PartitionCount
+		if t.Problem() != "" {
+			s.Problems++
+		}
+		if t.State == metadata.MirrorWritable {
+			s.Writable++
+			continue
+		}
+		s.ReadOnly++
+		s.Lag += t.Lag()
+		s.LagMs = max(s.LagMs, t.LagTime().Milliseconds())
+		s.IsLagExact = s.IsLagExact && t.IsLagExact()
+	}
+	return s
+}
+
+// CountOtherProblems counts the problems that are not those of one topic.
+func (r Report) CountOtherProblems() int {
+	count := len(r.Problems)
+	for _, h := range r.Holds {
+		if h.IsProblem {
+			count++
 		}
 	}
-	return matches
+	for _, g := range r.GroupStates {
+		if g.HasProblem() {
+			count++
+		}
+	}
+	return count
 }
 
 // Merge makes one report for each mirror from those of several brokers.
@@ -164,32 +318,48 @@ func Merge(reports []Report) (merged []Report) {
 		byName[r.Name] = append(byName[r.Name], r)
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		all := Report{Mirror: byName[name][0].Mirror, Skipped: map[string]string{}}
-		topics, groups := map[string]Topic{}, map[string]Group{}
-		for _, r := range byName[name] {
-			for _, t := range r.TopicStates {
-				if known := topics[t.Name]; known.Version == t.Version {
-					t.Led, t.PartitionCount = append(known.Led, t.Led...), max(known.PartitionCount, t.PartitionCount)
-				} else if known.Version > t.Version {
-					continue
-				}
-				slices.SortFunc(t.Led, func(a, b Partition) int { return cmp.Compare(a.Partition, b.Partition) })
-				topics[t.Name] = t
-			}
-			for _, g := range r.GroupStates {
-				if g.CopiedMs >= groups[g.Name].CopiedMs {
-					groups[g.Name] = g
-				}
-			}
-			maps.Copy(all.Skipped, r.Skipped)
-			all.Problems, all.Notes = union(all.Problems, r.Problems), union(all.Notes, r.Notes)
-			all.Coordinators, all.Coordinated = max(all.Coordinators, r.Coordinators), union(all.Coordinated, r.Coordinated)
-		}
-		all.TopicStates = slices.SortedFunc(maps.Values(topics), func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
-		all.GroupStates = slices.SortedFunc(maps.Values(groups), func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
-		merged = append(merged, all)
+		merged = append(merged, mergeOne(byName[name]))
 	}
 	return merged
+}
+
+func mergeOne(reports []Report) Report {
+	all := Report{Mirror: reports[0].Mirror, Skipped: map[string]string{}}
+	topics, groups, holds := map[string]Topic{}, map[string]Group{}, map[string]Hold{}
+	for _, r := range reports {
+		for _, t := range r.TopicStates {
+			known := topics[t.Name]
+			if known.Version > t.Version {
+				continue // this broker is behind
+			}
+			if known.Version == t.Version {
+				t.Led = append(known.Led, t.Led...)
+				t.PartitionCount = max(known.PartitionCount, t.PartitionCount)
+			}
+			slices.SortFunc(t.Led, func(a, b Partition) int { return cmp.Compare(a.Partition, b.Partition) })
+			topics[t.Name] = t
+		}
+		for _, g := range r.GroupStates {
+			if g.CopiedMs >= groups[g.Name].CopiedMs {
+				groups[g.Name] = g
+			}
+		}
+		for _, h := range r.Holds {
+			if !holds[h.What].IsProblem {
+				holds[h.What] = h
+			}
+		}
+		maps.Copy(all.Skipped, r.Skipped)
+		all.LeftOut = union(all.LeftOut, r.LeftOut)
+		all.Problems = union(all.Problems, r.Problems)
+		all.Notes = union(all.Notes, r.Notes)
+		all.Coordinators = max(all.Coordinators, r.Coordinators)
+		all.Coordinated = union(all.Coordinated, r.Coordinated)
+	}
+	all.TopicStates = slices.SortedFunc(maps.Values(topics), func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
+	all.GroupStates = slices.SortedFunc(maps.Values(groups), func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
+	all.Holds = slices.SortedFunc(maps.Values(holds), func(a, b Hold) int { return strings.Compare(a.What, b.What) })
+	return all
 }
 
 func union[T cmp.Ordered](a, b []T) []T {

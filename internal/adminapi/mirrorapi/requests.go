@@ -23,6 +23,25 @@ type Rate struct {
 	BytesPerSecond int64  `json:"bytesPerSecond"` // for each broker; 0: no limit
 }
 
+// Ignored has the patterns of the topics for which the offsets of a mirror do not wait.
+type Ignored struct {
+	Mirror   string   `json:"mirror"`
+	Patterns []string `json:"patterns"`
+}
+
+// OffsetsAge says how old the offsets are that one broker has copied for its groups.
+type OffsetsAge struct {
+	AgeMs int64 `json:"ageMs"` // since they were read at the source; -1 if the broker has copied none yet
+	// Coordinated has the partitions of __consumer_offsets whose groups it has covered.
+	Coordinated []int32 `json:"coordinated"`
+}
+
+// Skip says when a broker last passed offsets of a topic that the source had deleted or compacted.
+type Skip struct {
+	Topic string `json:"topic"`
+	AgeMs int64  `json:"ageMs"`
+}
+
 // Topics names topics of a mirror, each with the version of its state on which the request is based.
 type Topics struct {
 	Mirror string                       `json:"mirror"`
@@ -40,4 +59,8 @@ type TopicState struct {
 	State metadata.MirrorState `json:"state"`
 	// OwnEpoch is that of partition 0. Of two sites, the one that took the topic over last has the higher.
 	OwnEpoch int32 `json:"ownEpoch"`
+	// SourceCluster is the cluster that a read-only topic follows.
+	SourceCluster string `json:"sourceCluster,omitempty"`
+	// Ends has, for each partition of a writable topic, the offset after the last copied batch.
+	Ends []int64 `json:"ends,omitempty"`
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,6 +21,8 @@ import (
 )
 
 // Client controls one mirror of a cluster.
+//
+// It keeps no state of a command: all is in the metadata, so another client can finish what this one has begun.
 type Client struct {
 	Kafka   *kgo.Client // needs [adminapi.ClientOption]
 	Name    string
@@ -29,44 +32,79 @@ type Client struct {
 	Waiting func(reason error)
 }
 
-// eachBroker calls f for all live brokers at once, and merges what they return.
-func (c *Client) eachBroker(ctx context.Context, f func(ctx context.Context, id int32) ([]mirrorapi.Report, error)) ([]mirrorapi.Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+// Selection has names or patterns of topics. Those that begin with "!" leave topics out. Without others, it begins with
+// all topics.
+type Selection []string
+
+// namesTopics reports whether the selection has a pattern that does not leave topics out.
+func (s Selection) namesTopics() bool {
+	return slices.ContainsFunc(s, func(pattern string) bool { return !strings.HasPrefix(pattern, "!") })
+}
+
+func (s Selection) has(topic string) bool {
+	if s.namesTopics() {
+		return mirrorapi.Matches(s, topic)
+	}
+	return mirrorapi.Matches(append([]string{"*"}, s...), topic)
+}
+
+// timed gives each request its own time limit. A command or an answer can have many pages.
+type timed struct {
+	to      kmsg.Requestor
+	timeout time.Duration
+}
+
+// Request implements kmsg.Requestor.
+func (t timed) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
-	m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c.Kafka)
+	return t.to.Request(ctx, req)
+}
+
+func (c *Client) anyBroker() timed { return timed{c.Kafka, c.Timeout} }
+
+func (c *Client) broker(id int32) timed { return timed{c.Kafka.Broker(int(id)), c.Timeout} }
+
+// askEachBroker calls ask for all live brokers at once. It returns what they have answered, and one of their errors.
+//
+// No broker knows all partitions or all groups, and none passes a step on. A broker that is fenced is not in the
+// metadata, so its partitions are missing from the answers.
+func askEachBroker[T any](ctx context.Context, c *Client,
+	ask func(context.Context, kmsg.Requestor) ([]T, error)) ([]T, error) {
+	m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c.anyBroker())
 	if err != nil {
 		return nil, err
 	}
 	if len(m.Brokers) == 0 {
 		return nil, kerr.BrokerNotAvailable
 	}
-	reports, errs := make([][]mirrorapi.Report, len(m.Brokers)), make([]error, len(m.Brokers))
+	answers, errs := make([][]T, len(m.Brokers)), make([]error, len(m.Brokers))
 	var asking sync.WaitGroup
 	for i, b := range m.Brokers {
-		asking.Go(func() { reports[i], errs[i] = f(ctx, b.NodeID) })
+		asking.Go(func() { answers[i], errs[i] = ask(ctx, c.broker(b.NodeID)) })
 	}
 	asking.Wait()
-	return mirrorapi.Merge(slices.Concat(reports...)), cmp.Or(errs...)
+	return slices.Concat(answers...), cmp.Or(errs...)
 }
 
 // Status returns all mirrors. The partitions of a broker that does not answer are missing.
+//
+// It needs only DescribeConfigs, and leaves out the topics and groups that the caller may not see. The commands use
+// list, which has all.
 func (c *Client) Status(ctx context.Context) ([]mirrorapi.Report, error) {
-	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) ([]mirrorapi.Report, error) {
-		return Ask(ctx, c.Kafka.Broker(int(id)))
-	})
-	if len(all) > 0 {
-		return all, nil
+	reports, err := askEachBroker(ctx, c, Ask)
+	if len(reports) > 0 {
+		return mirrorapi.Merge(reports), nil
 	}
 	return nil, err
 }
 
 // Send sends a command to one broker.
 func (c *Client) Send(ctx context.Context, command Command) (mirrorapi.Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	return c.send(ctx, c.Kafka, command)
+	return c.send(ctx, c.anyBroker(), command)
 }
 
+// send calls the method of a command at one broker.
 func (c *Client) send(ctx context.Context, to kmsg.Requestor, command Command) (mirrorapi.Report, error) {
 	command.Mirror.Name = c.Name
 	r, err := command.call(ctx, to)
@@ -76,7 +114,30 @@ func (c *Client) send(ctx context.Context, to kmsg.Requestor, command Command) (
 	return r, err
 }
 
+// sendToAll sends commands to all live brokers, and merges their answers. There must be a command.
+//
+// It fails if one broker fails. A report without that broker would look like partitions without a leader.
+func (c *Client) sendToAll(ctx context.Context, commands ...Command) (mirrorapi.Report, error) {
+	all, err := askEachBroker(ctx, c, func(ctx context.Context, broker kmsg.Requestor) (reports []mirrorapi.Report, err error) {
+		for _, command := range commands {
+			r, err := c.send(ctx, broker, command)
+			if err != nil {
+				return nil, err
+			}
+			reports = append(reports, r)
+		}
+		return reports, nil
+	})
+	if err != nil {
+		return mirrorapi.Report{}, err
+	}
+	return mirrorapi.Merge(all)[0], nil
+}
+
 // commandFor returns a command for topics. If value is not nil, it gives the number for each partition.
+//
+// The command names the version in which each topic was reported. Brokers and the controller refuse it if a topic's
+// state has changed since.
 func commandFor(op metadata.MirrorOp, topics []mirrorapi.Topic, value func(mirrorapi.Partition) int64) (c Command) {
 	c.Op = op
 	for _, t := range topics {
@@ -92,6 +153,8 @@ func commandFor(op metadata.MirrorOp, topics []mirrorapi.Topic, value func(mirro
 }
 
 // change sends a change of topics to the controller, unless there are none.
+//
+// The controller decides for each topic. After an error some may have changed, so the caller lists them again.
 func (c *Client) change(ctx context.Context, command Command) (err error) {
 	if len(command.Topics) > 0 {
 		_, err = c.Send(ctx, command)
@@ -99,85 +162,105 @@ func (c *Client) change(ctx context.Context, command Command) (err error) {
 	return err
 }
 
-// step has all brokers carry out a step, unless it has no topics. It fails unless they have covered all partitions and groups.
+// step has all brokers carry out a step, unless it has no topics. What fails in one partition is a problem of its topic
+// in the report, so that the other topics can go on. A step for groups fails unless it has covered all of them.
+//
+// The report has only the topics of the command, each with the partitions whose leaders have answered.
 func (c *Client) step(ctx context.Context, command Command) (mirrorapi.Report, error) {
 	if len(command.Topics) == 0 {
 		return mirrorapi.Report{}, nil
 	}
-	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) (reports []mirrorapi.Report, err error) {
-		for _, page := range command.pages() {
-			r, err := c.send(ctx, c.Kafka.Broker(int(id)), page)
-			if err != nil {
-				return nil, err
-			}
-			reports = append(reports, r)
+	r, err := c.sendToAll(ctx, command.pages()...)
+	switch {
+	case err != nil:
+		return r, err
+	case len(r.TopicStates) < len(command.Topics):
+		return r, errors.New("the state of a topic has changed")
+	case len(r.Coordinated) < r.Coordinators:
+		return r, errors.New("a partition of __consumer_offsets has no leader, or is being loaded")
+	}
+	return r, nil
+}
+
+// withoutProblems returns the topics of a step's report in which it has succeeded, and an error if there are others.
+func withoutProblems(topics []mirrorapi.Topic) (ready []mirrorapi.Topic, err error) {
+	for _, t := range topics {
+		problem := t.PartitionProblem()
+		if problem == "" {
+			ready = append(ready, t)
+		} else if err == nil {
+			err = fmt.Errorf("%s: %s", t.Name, problem)
 		}
-		return reports, nil
-	})
-	if err != nil {
-		return mirrorapi.Report{}, err
 	}
-	for _, t := range all[0].TopicStates {
-		if !t.IsComplete() {
-			return all[0], fmt.Errorf("%s: %s", t.Name, t.PartitionProblem())
-		}
+	if others := len(topics) - len(ready) - 1; others > 0 {
+		err = fmt.Errorf("%w (and %d more topics)", err, others)
 	}
-	if len(all[0].Coordinated) < all[0].Coordinators {
-		return all[0], errors.New("some groups have no coordinator")
-	}
-	return all[0], nil
+	return ready, err
 }
 
 // finalError is an error that another try does not mend.
 type finalError struct{ error }
 
+// refusef returns an error that ends Client.retry at once.
+func refusef(format string, args ...any) error { return finalError{fmt.Errorf(format, args...)} }
+
 // retry calls f until it succeeds, or c.Wait has passed.
+//
+// f must begin by reading the state, because an earlier try may have done any part of its work. A refusal and a lack of
+// rights end it at once.
 func (c *Client) retry(ctx context.Context, f func() error) error {
 	began, told := time.Now(), time.Now()
 	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: time.Second}
 	for failures := 1; ; failures++ {
 		err := f()
-		if _, isFinal := errors.AsType[finalError](err); err == nil || isFinal || errors.Is(err, kerr.ClusterAuthorizationFailed) || time.Since(began) >= c.Wait {
+		_, isFinal := errors.AsType[finalError](err)
+		mayPass := err != nil && !isFinal && !errors.Is(err, kerr.ClusterAuthorizationFailed)
+		if !mayPass || time.Since(began) >= c.Wait {
 			return err
 		}
 		if c.Waiting != nil && time.Since(told) > 5*time.Second {
 			told = time.Now()
 			c.Waiting(err)
 		}
-		if pace.Sleep(ctx, backoff.After(failures)) != nil {
+		if stopped := pace.Sleep(ctx, backoff.After(failures)); stopped != nil {
 			return err
 		}
 	}
 }
 
-// list returns the mirror with the topics that match the patterns, or with all if there is no pattern.
-func (c *Client) list(ctx context.Context, patterns []string) (mirrorapi.Report, error) {
-	all, err := c.eachBroker(ctx, func(ctx context.Context, id int32) ([]mirrorapi.Report, error) {
-		r, err := c.send(ctx, c.Kafka.Broker(int(id)), commandFor(List, nil, nil))
-		return []mirrorapi.Report{r}, err
-	})
+// list returns the mirror with the selected topics. A pattern that matches no topic is refused, because it may be
+// mistyped.
+//
+// It fails unless all live brokers answer.
+func (c *Client) list(ctx context.Context, selection Selection) (mirrorapi.Report, error) {
+	r, err := c.sendToAll(ctx, commandFor(List, nil, nil))
 	if err != nil {
-		return mirrorapi.Report{}, err
+		return r, err
 	}
-	r := all[0]
-	for _, pattern := range patterns {
-		if !slices.ContainsFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return mirrorapi.Matches([]string{pattern}, t.Name) }) {
-			return r, finalError{fmt.Errorf("the mirror has no topic '%s'", pattern)}
+	for _, pattern := range selection {
+		pattern = strings.TrimPrefix(pattern, "!")
+		matches := func(t mirrorapi.Topic) bool { return mirrorapi.Matches([]string{pattern}, t.Name) }
+		_, isSkipped := r.Skipped[pattern]
+		if !isSkipped && !slices.ContainsFunc(r.TopicStates, matches) {
+			return mirrorapi.Report{}, refusef("the mirror has no topic '%s'", pattern)
 		}
 	}
-	r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return len(patterns) > 0 && !mirrorapi.Matches(patterns, t.Name) })
+	r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return !selection.has(t.Name) })
 	return r, nil
 }
 
 // AwaitTopics waits until the source's topics exist here, with its partitions and settings.
-func (c *Client) AwaitTopics(ctx context.Context, patterns []string) error {
-	return c.retry(ctx, func() error { return c.sync(ctx, patterns) })
+//
+// It does not wait for their records.
+func (c *Client) AwaitTopics(ctx context.Context, selection Selection) error {
+	return c.retry(ctx, func() error { return c.sync(ctx, selection) })
 }
 
-func (c *Client) sync(ctx context.Context, patterns []string) error {
+// sync has topics, settings and ACLs copied now. It fails if a selected topic cannot be created or updated.
+func (c *Client) sync(ctx context.Context, selection Selection) error {
 	r, err := c.Send(ctx, commandFor(Sync, nil, nil))
 	for name, reason := range r.Skipped {
-		if len(patterns) == 0 || mirrorapi.Matches(patterns, name) {
+		if selection.has(name) {
 			return fmt.Errorf("%s is not copied: %s", name, reason)
 		}
 	}

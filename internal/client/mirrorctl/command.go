@@ -1,8 +1,8 @@
-// Package mirrorctl is the operator's side of mirrors: their commands, and the steps of a promotion, a failover and a new copy.
-// It prints nothing.
+// Package mirrorctl is the operator's side of mirrors: their commands, and the steps of a promotion, a failover and the
+// way back. It prints nothing.
 //
-// Each step can be repeated, and names the version of the topics' state on which it is based. So a command can be run again after an
-// interruption, and two commands cannot mix their steps.
+// Each step can be repeated, and names the version of the topics' state on which it is based. So a command can be run
+// again after an interruption, and two commands cannot mix their steps.
 package mirrorctl
 
 import (
@@ -20,14 +20,14 @@ import (
 // The steps that each broker carries out for the partitions that it leads, or the groups that it coordinates.
 const (
 	List         metadata.MirrorOp = "list"
-	Sync         metadata.MirrorOp = "sync"    // copies topics, settings and ACLs now; one broker is enough
-	Inspect      metadata.MirrorOp = "inspect" // lists open transactions
-	Compare      metadata.MirrorOp = "compare" // says why partitions cannot be promoted
-	Settle       metadata.MirrorOp = "settle"  // aborts open transactions, and says where the copied batches end
-	CopyOffsets  metadata.MirrorOp = "copy-offsets"
-	LowerOffsets metadata.MirrorOp = "lower-offsets"
-	PlanCuts     metadata.MirrorOp = "plan-cuts"
-	ApplyCuts    metadata.MirrorOp = "apply-cuts"
+	Sync         metadata.MirrorOp = "sync"          // copies topics, settings and ACLs now; one broker is enough
+	Inspect      metadata.MirrorOp = "inspect"       // lists open transactions
+	Compare      metadata.MirrorOp = "compare"       // says why partitions cannot be promoted
+	Settle       metadata.MirrorOp = "settle"        // aborts open transactions, and says where the copied batches end
+	CopyOffsets  metadata.MirrorOp = "copy-offsets"  // for topics that still copy, it only checks that this can be done
+	LowerOffsets metadata.MirrorOp = "lower-offsets" // to the ends in Values
+	PlanCuts     metadata.MirrorOp = "plan-cuts"     // says what partitions must give up to follow the source again
+	ApplyCuts    metadata.MirrorOp = "apply-cuts"    // truncates them, and says whether their followers have done so too
 )
 
 // Command is a step, or a change for the controller.
@@ -39,7 +39,8 @@ type Command struct {
 	Cuts    map[string]map[int32]mirrorapi.Cut
 }
 
-// The methods of the commands, by the type of their requests. They never change. The other commands have types of their own.
+// The methods of the commands, by the type of their requests. They never change. The other commands have types of their
+// own.
 var (
 	MirrorChanges = map[metadata.MirrorOp]adminapi.Method[mirrorapi.Name, adminapi.None]{
 		metadata.DeleteMirror: adminapi.DeleteMirror,
@@ -54,6 +55,8 @@ var (
 		metadata.PromoteTopics:  adminapi.PromoteMirrorTopics,
 		metadata.FailOverTopics: adminapi.FailOverMirrorTopics,
 		metadata.OpenTopics:     adminapi.OpenMirrorTopics,
+		metadata.ReturnTopics:   adminapi.ReturnMirrorTopics,
+		metadata.RestoreWrites:  adminapi.RestoreMirrorWrites,
 	}
 	Steps = map[metadata.MirrorOp]adminapi.Method[mirrorapi.Topics, mirrorapi.Report]{
 		Inspect:      adminapi.InspectMirror,
@@ -67,7 +70,8 @@ var (
 
 // call calls the method of the command.
 func (c Command) call(ctx context.Context, to kmsg.Requestor) (r mirrorapi.Report, err error) {
-	name, topics := mirrorapi.Name{Mirror: c.Mirror.Name}, mirrorapi.Topics{Mirror: c.Mirror.Name, Topics: c.Topics}
+	name := mirrorapi.Name{Mirror: c.Mirror.Name}
+	topics := mirrorapi.Topics{Mirror: c.Mirror.Name, Topics: c.Topics}
 	switch {
 	case c.Op == metadata.PutMirror:
 		return c.put(ctx, to)
@@ -82,7 +86,10 @@ func (c Command) call(ctx context.Context, to kmsg.Requestor) (r mirrorapi.Repor
 	case Steps[c.Op].Info != nil:
 		return Steps[c.Op].Call(ctx, to, topics)
 	case c.Op == metadata.ThrottleMirror:
-		_, err = adminapi.ThrottleMirror.Call(ctx, to, mirrorapi.Rate{Mirror: c.Mirror.Name, BytesPerSecond: c.Mirror.BytesPerSecond})
+		rate := mirrorapi.Rate{Mirror: c.Mirror.Name, BytesPerSecond: c.Mirror.BytesPerSecond}
+		_, err = adminapi.ThrottleMirror.Call(ctx, to, rate)
+	case c.Op == metadata.IgnoreTopics:
+		_, err = adminapi.IgnoreMirrorTopics.Call(ctx, to, mirrorapi.Ignored{Mirror: c.Mirror.Name, Patterns: c.Mirror.Ignored})
 	case MirrorChanges[c.Op].Info != nil:
 		_, err = MirrorChanges[c.Op].Call(ctx, to, name)
 	case TopicChanges[c.Op].Info != nil:
@@ -94,10 +101,16 @@ func (c Command) call(ctx context.Context, to kmsg.Requestor) (r mirrorapi.Repor
 }
 
 // put returns what the mirror would copy. It creates the mirror unless that is a dry run or a topic cannot be copied.
+//
+// The plan is asked for first even with --execute, because only its answer has pages.
 func (c Command) put(ctx context.Context, to kmsg.Requestor) (mirrorapi.Report, error) {
-	d := mirrorapi.Definition{Mirror: c.Mirror, Login: c.Mirror.Client, Replace: c.Replace, Reverse: c.Reverse, InClear: c.InClear}
+	d := mirrorapi.Definition{Mirror: c.Mirror, Login: c.Mirror.Client,
+		Replace: c.Replace, Reverse: c.Reverse, InClear: c.InClear}
 	r, err := oneReport(adminapi.CheckMirror.All(ctx, to, d))
-	if err != nil || c.ValidateOnly || len(r.Skipped) > 0 {
+	if err != nil {
+		return r, err
+	}
+	if c.ValidateOnly || len(r.Skipped) > 0 {
 		return r, err
 	}
 	_, err = adminapi.PutMirror.Call(ctx, to, d)
@@ -132,8 +145,8 @@ func (c Command) pages() (pages []Command) {
 	return pages
 }
 
-// Ask asks a broker for its view of all mirrors. It needs DescribeConfigs on the cluster, and shows the topics and groups on which the
-// client has that right too.
+// Ask asks a broker for its view of all mirrors. It needs DescribeConfigs on the cluster, and shows the topics and
+// groups on which the client has that right too.
 func Ask(ctx context.Context, broker kmsg.Requestor) ([]mirrorapi.Report, error) {
 	parts, err := adminapi.MirrorStatus.All(ctx, broker, adminapi.None{})
 	return mirrorapi.Join(parts), err

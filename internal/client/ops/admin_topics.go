@@ -3,12 +3,15 @@ package ops
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -71,6 +74,9 @@ type TopicDescription struct {
 	Partitions        []PartitionDescription `json:"partitions"`
 
 	Remote *metadata.RemoteSummary `json:"remote,omitempty"` // nil unless the topic is tiered
+	Mirror metadata.MirrorState    `json:"mirror,omitempty"` // empty unless the topic is a read-only mirror
+
+	hasConfigs bool
 }
 
 func (t *TopicDescription) addConfigsAndSizes(configs []kmsg.DescribeConfigsResponseResource, dirs kadm.DescribedAllLogDirs) {
@@ -78,6 +84,7 @@ func (t *TopicDescription) addConfigsAndSizes(configs []kmsg.DescribeConfigsResp
 		if r.ResourceName != t.Name {
 			continue
 		}
+		t.hasConfigs = r.ErrorCode == 0
 		for _, c := range r.Configs {
 			if c.Source == kmsg.ConfigSourceDynamicTopicConfig {
 				t.Configs[c.Name] = FormatConfigValue(&c)
@@ -155,7 +162,35 @@ func (a *Admin) DescribeTopics(ctx context.Context, names []string) ([]TopicDesc
 	for i := range all {
 		all[i].addConfigsAndSizes(described, dirs)
 	}
+	if err := a.addMirrorStates(ctx, all); err != nil {
+		return all, err
+	}
 	return all, a.addRemoteSummaries(ctx, all)
+}
+
+// addMirrorStates marks the topics that are mirrors. It leaves out those whose settings could not be read, which needs the same right.
+func (a *Admin) addMirrorStates(ctx context.Context, topics []TopicDescription) error {
+	byName := map[string]*TopicDescription{}
+	for i := range topics {
+		if topics[i].hasConfigs {
+			byName[topics[i].Name] = &topics[i]
+		}
+	}
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(byName)), adminapi.MaxTopics) {
+		states, err := adminapi.MirrorTopicStates.Call(ctx, a.target, adminapi.Topics{Names: names})
+		if errors.Is(err, adminapi.ErrNotSupported) {
+			return nil
+		}
+		if err != nil {
+			return wrapCallError(err, "cannot ask which topics are mirrors")
+		}
+		for _, name := range names {
+			if state := states[name].State; state != metadata.MirrorWritable {
+				byName[name].Mirror = state
+			}
+		}
+	}
+	return nil
 }
 
 // CheckPartitions returns an error for the first of the wanted partitions that does not exist.

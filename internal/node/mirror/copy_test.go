@@ -29,7 +29,7 @@ func TestReplicasStayEqualThroughElectionsOnBothSides(t *testing.T) {
 	source.Cause(elect)
 	source.write("first")
 	must(0, source.beginTransaction().EndTransaction(t.Context(), kgo.TryAbort))
-	target.run(createLine(source, "orders*"))
+	target.run(createLine(source, "orders* --replication-factor 3"))
 	for range 2 {
 		target.Cause(elect)
 		source.write("a")
@@ -55,7 +55,7 @@ func TestLogStartFollowsTheSource(t *testing.T) {
 	source.write("gone")
 	source.send(protocol.Producer{ID: 77}, time.Now().UnixMilli(), 5)
 	source.deleteRecords(3)
-	target.run(createLine(source, "orders"))
+	target.run(createLine(source, "orders --replication-factor 2"))
 	target.awaitEqual(source)
 	source.write("a", "b")
 	target.awaitEqual(source)
@@ -70,7 +70,7 @@ func TestEmptyTopicKeepsItsOffset(t *testing.T) {
 	source, target := startPair(t, "brokers=2")
 	source.write("a", "b")
 	source.deleteRecords(2)
-	target.run(createLine(source, "orders"))
+	target.run(createLine(source, "orders --replication-factor 2"))
 	target.run("mirror promote m --still 0s -x")
 	target.write("own")
 	equal(t, "end", logOf(target.Broker).LogEndOffset(), 3)
@@ -132,7 +132,7 @@ func TestLagIsReportedUnderARateLimit(t *testing.T) {
 	target.awaitEqual(source)
 }
 
-// Rules 2, 5, 6 and 7.
+// Rules 2, 5 and 6.
 func TestDivergenceStopsTheTopicUntilItsRecordsAreSaved(t *testing.T) {
 	loseTail := func(source *site) {
 		l := logOf(source.Broker)
@@ -146,26 +146,10 @@ func TestDivergenceStopsTheTopicUntilItsRecordsAreSaved(t *testing.T) {
 			must(source.admin.DeleteTopic(source.t.Context(), "orders"))
 			source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1})
 		},
-		"deleted the offsets 3 to 3": func(source, _ *site) {
-			source.write("missed", "x")
-			source.deleteRecords(4)
-		},
 		"ends at offset 1": func(source, _ *site) { loseTail(source) },
 		"another batch at offset 2": func(source, _ *site) {
 			loseTail(source)
 			source.write("x", "y", "z")
-		},
-		"longer than delete.retention.ms": func(source, target *site) {
-			must(source.admin.AlterTopicConfigs(source.t.Context(), []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}, {Name: "segment.ms", Value: new("1")}}, "orders"))
-			for range 3 {
-				time.Sleep(3 * time.Millisecond)
-				source.write("replaced")
-			}
-			source.await("compaction", func() bool {
-				source.Advance(time.Hour)
-				return strings.Count(contentOf(source.Broker), "replaced") < 6
-			})
-			target.Advance(25 * time.Hour)
 		},
 	} {
 		t.Run(reason, func(t *testing.T) {
@@ -237,7 +221,7 @@ func TestGapsAndUnusualBatchesAreCopiedAsTheyAre(t *testing.T) {
 	}
 	must(l.BecomeLeader(epoch))
 	source.write("last")
-	target.run(createLine(source, "orders"))
+	target.run(createLine(source, "orders --replication-factor 2"))
 	target.awaitEqual(source)
 }
 
@@ -246,9 +230,9 @@ func TestCompactedTopicNotesItsProgress(t *testing.T) {
 	source, target := startPair(t)
 	source.CreateTopics(brokertest.Topic{Name: "table", Partitions: 1, Configs: map[string]string{"cleanup.policy": "compact"}})
 	target.run(createLine(source, "table"))
+	now := target.Now().Add(5 * time.Hour).UnixMilli() // read first: the note may be taken in the very moment of the jump
 	target.Advance(5 * time.Hour)
-	now := target.Now().UnixMilli()
-	target.await("the note", func() bool { return target.topic("table").Mirror.Partitions[0].CurrentMs >= now })
+	target.await("the note", func() bool { return target.topic("table").Mirror.Partitions[0].CaughtUpMs >= now })
 }
 
 func TestTieredSourceIsCopiedWhole(t *testing.T) {

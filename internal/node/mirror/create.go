@@ -9,57 +9,127 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
-	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// create checks a mirror against its source and this cluster. It creates the mirror unless that is a dry run or a topic cannot be copied.
-func (s *Service) create(ctx context.Context, c mirrorctl.Command) (r mirrorapi.Report, err error) {
-	image, m := s.Image(), &c.Mirror
-	if image.Mirror(m.Name) != nil && !c.Replace {
-		return r, fmt.Errorf("the mirror '%s' exists: add --replace to change it", m.Name)
+// shortTombstoneLife is the delete.retention.ms below which the plan warns: a first copy or a break can easily take
+// longer.
+const shortTombstoneLife = time.Hour
+
+// creation is the plan of a new or replaced mirror.
+//
+// The plan and the creation run the same code, so the plan shows each refusal. Only the brokers can make it: they have
+// the files of the login, and the operator's machine may have no route to the source.
+type creation struct {
+	*Service
+	mirrorapi.Definition
+	isDryRun bool
+	image    *metadata.Image
+	source   *source
+	view     *view
+
+	report   mirrorapi.Report
+	synced   []metadata.MirrorTopicChange // the topics to create or keep
+	reversed []metadata.MirrorTopicChange // those of this cluster that become mirrors
+}
+
+// create checks a mirror against its source and this cluster. It creates the mirror unless that is a dry run or a topic
+// cannot be copied.
+func (s *Service) create(ctx context.Context, d mirrorapi.Definition, isDryRun bool) (mirrorapi.Report, error) {
+	d.Mirror.Client, d.Mirror.SourceCluster = d.Login, ""
+	c := &creation{Service: s, Definition: d, isDryRun: isDryRun, image: s.Image(), source: s.newSource(&d.Mirror)}
+	defer c.source.close()
+	if err := c.plan(ctx); err != nil {
+		return c.report, err
 	}
-	for _, t := range topicsOf(image, m.Name) {
-		if t.IsMirror() && !selects(m, t.Name) {
-			return r, fmt.Errorf("the patterns leave out %s, which is being copied: promote it, fail it over, or delete it first", t.Name)
-		}
+
+	// The controller checks the topics against names, limits and tenants of this cluster. It creates none yet: the link
+	// does that, as for later topics.
+	put := metadata.MirrorChange{Op: metadata.PutMirror, Mirror: c.Mirror, Topics: c.synced, ValidateOnly: true}
+	refused, err := s.change(ctx, put)
+	if err != nil {
+		return c.report, err
 	}
-	m.SourceCluster = ""
-	from := s.newSource(m)
-	defer from.close()
-	v, err := from.refresh(ctx, true)
+	maps.Copy(c.report.Skipped, refused)
+	if isDryRun || len(c.report.Skipped) > 0 {
+		return c.report, nil
+	}
+	put.ValidateOnly = false
+	if _, err := s.change(ctx, put); err != nil {
+		return c.report, err
+	}
+	return c.report, firstRefusal(s.change(ctx, changeOf(metadata.ReverseTopics, c.Mirror.Name, c.reversed)))
+}
+
+func (c *creation) notef(format string, args ...any) {
+	c.report.Notes = append(c.report.Notes, fmt.Sprintf(format, args...))
+}
+
+// plan asks the source, and fills report, synced and reversed. It changes nothing.
+func (c *creation) plan(ctx context.Context) (err error) {
+	m := &c.Mirror
+	if err := c.checkDefinition(); err != nil {
+		return err
+	}
+	c.view, err = c.source.refresh(ctx, true)
 	if errors.Is(err, io.EOF) {
 		err = fmt.Errorf("%w; it may expect TLS or a login, see --from-config", err)
 	}
 	if err != nil {
-		return r, fmt.Errorf("broker %d cannot reach the source: %w", s.NodeID, err)
+		return fmt.Errorf("broker %d cannot reach the source: %w", c.NodeID, err)
 	}
-	m.SourceCluster = v.clusterID
-	r = mirrorapi.Report{Mirror: *m, Skipped: map[string]string{}, Notes: replacementNotes(image.Mirror(m.Name), m)}
-	if err := s.checkGroupsAndACLs(ctx, from, v, &r); err != nil {
-		return r, err
+	m.SourceCluster = c.view.clusterID
+	c.report = mirrorapi.Report{Mirror: *m, Skipped: map[string]string{}, LeftOut: leftOutTopics(m, c.view),
+		Notes: replacementNotes(c.image.Mirror(m.Name), m)}
+	if err := c.planGroups(ctx); err != nil {
+		return err
 	}
-	var reversed []metadata.MirrorTopicChange
-	if c.Topics, reversed, err = s.checkTopics(ctx, from, v, c, &r); err != nil {
-		return r, err
+	if err := c.planACLs(ctx); err != nil {
+		return err
 	}
-	if image.LowestProducerID() == 0 && image.TopicCount() > 0 && !c.Reverse {
-		r.Notes = append(r.Notes, "producers that use this cluster now may have the same ids as the source's: restart them before they write to these topics")
+	if err := c.planTopics(ctx); err != nil {
+		return err
 	}
-	check := c.MirrorChange
-	check.ValidateOnly = true
-	refused, err := s.change(ctx, check)
-	if maps.Copy(r.Skipped, refused); err != nil || c.ValidateOnly || len(r.Skipped) > 0 {
-		return r, err
+
+	// The first mirror moves this cluster's producer ids to a range of their own. Ids that were handed out before stay
+	// in use.
+	mayHaveProducers := c.image.LowestProducerID() == 0 && c.image.TopicCount() > 0
+	if mayHaveProducers && !c.Reverse {
+		c.notef("producers that use this cluster now may have the same ids as the source's: restart them before they write to these topics")
 	}
-	if _, err := s.change(ctx, c.MirrorChange); err != nil {
-		return r, err
+	return nil
+}
+
+// checkDefinition checks what needs no answer of the source.
+//
+// A replaced mirror must go on selecting its read-only topics. Nothing would copy them, and no plan would name them.
+func (c *creation) checkDefinition() error {
+	m := &c.Mirror
+	if c.image.Mirror(m.Name) != nil && !c.Replace {
+		return fmt.Errorf("the mirror '%s' exists: add --replace to change it", m.Name)
 	}
-	return r, firstRefusal(s.change(ctx, metadata.MirrorChange{Op: metadata.ReverseTopics, Mirror: metadata.Mirror{Name: m.Name}, Topics: reversed}))
+	for _, t := range topicsOf(c.image, m.Name) {
+		if t.IsMirror() && !selects(m, t.Name) {
+			return fmt.Errorf("the patterns leave out %s, which is being copied: promote it, fail it over, or delete it first",
+				t.Name)
+		}
+	}
+	return checkPatterns(slices.Concat(m.Topics, m.Groups, m.Positions))
+}
+
+func checkPatterns(patterns []string) error {
+	for _, pattern := range patterns {
+		if _, err := path.Match(pattern, ""); err != nil {
+			return fmt.Errorf("'%s' is not a valid pattern", pattern)
+		}
+	}
+	return nil
 }
 
 // replacementNotes names what --replace changes although the command line may not mention it.
@@ -75,91 +145,210 @@ func replacementNotes(old, next *metadata.Mirror) (notes []string) {
 	noteIf(old.ACLs && !next.ACLs, "ACLs no longer follow the source: --acls keeps that")
 	noteIf(old.BytesPerSecond > 0 && next.BytesPerSecond == 0, "the rate is no longer limited: --rate keeps that")
 	noteIf(!slices.Equal(old.Groups, next.Groups), fmt.Sprintf("the groups change from %q to %q", old.Groups, next.Groups))
+	noteIf(!slices.Equal(old.Positions, next.Positions),
+		fmt.Sprintf("--positions changes from %q to %q", old.Positions, next.Positions))
 	noteIf(old.ReplicationFactor != next.ReplicationFactor, "new topics get another replication factor")
-	noteIf(len(old.Deleted) > 0, "topics that were deleted here are copied again, if they match: "+strings.Join(old.Deleted, ", "))
+	noteIf(len(old.Deleted) > 0,
+		"topics that were deleted here are copied again, if they match: "+strings.Join(old.Deleted, ", "))
 	noteIf(old.Closed, "new topics of the source are copied again")
 	noteIf(old.Paused && !old.Closed, "it stays paused until `barnabas mirror resume`")
 	return notes
 }
 
-func (s *Service) checkGroupsAndACLs(ctx context.Context, from *source, v *view, r *mirrorapi.Report) error {
-	for _, pattern := range slices.Concat(r.Topics, r.Groups) {
-		if _, err := path.Match(pattern, ""); err != nil {
-			return fmt.Errorf("'%s' is not a valid pattern", pattern)
-		}
+// planGroups lists the groups that read a topic of the mirror, with what they would lack.
+func (c *creation) planGroups(ctx context.Context) error {
+	m := &c.Mirror
+	listed, err := c.source.listGroups(ctx, c.view, m.Groups)
+	if hidden, ok := errors.AsType[*hiddenGroups](err); ok {
+		return fmt.Errorf("cannot list the groups '%s' of the source: %w", hidden.pattern, err)
 	}
-	groups, err := from.listGroups(ctx, v, r.Groups)
 	if err != nil {
 		return fmt.Errorf("cannot list the groups of the source: %w", err)
 	}
-	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		if groups[name].isShare {
-			r.Notes = append(r.Notes, "the state of the share group "+name+" is not copied")
-		} else {
-			r.GroupStates = append(r.GroupStates, mirrorapi.Group{Name: name})
+	if !c.isDryRun {
+		return nil // the rest refuses nothing, and only the plan shows it
+	}
+	offsets, err := c.source.readOffsets(ctx, c.view, listed)
+	if err != nil {
+		c.notef("the offsets of some groups cannot be read now, so the plan may lack them: %s", describe(err))
+	}
+	gaps, groups := newGaps(m, c.view), map[string]mirrorapi.Group{}
+	isSelected := func(o sourceOffset) bool { return c.view.topics[o.Topic] != nil && selects(m, o.Topic) }
+	for name, all := range offsets {
+		g := mirrorapi.Group{Name: name, IsShare: listed[name].isShare(), Lacks: gaps.lacks(name, listed[name], all)}
+		if len(g.Lacks) > 0 || slices.ContainsFunc(all, isSelected) {
+			groups[name] = g
 		}
 	}
-	if !r.ACLs {
-		return nil
+	names := sortedKeys(groups)
+	settings, err := c.source.describeGroups(ctx, c.view.from, names)
+	if err != nil {
+		return fmt.Errorf("cannot read the settings of groups: %w", err)
 	}
-	if s.ACLs == nil {
-		return errors.New("this cluster has no authorizer, so copied ACLs would have no effect")
+	for _, name := range names {
+		g := groups[name]
+		g.Note = settingsNote(settings[name])
+		c.report.GroupStates = append(c.report.GroupStates, g)
 	}
-	if _, err := from.describeACLs(ctx, v); err != nil {
-		return fmt.Errorf("cannot read the ACLs of the source, which needs an authorizer there and Describe on the cluster: %w", err)
-	}
-	r.Notes = append(r.Notes, "users, and ACLs on the cluster and on transactional ids, are not copied")
 	return nil
 }
 
-// checkTopics returns the topics to create or keep, and those of this cluster that become mirrors. It adds the others to r.Skipped.
-func (s *Service) checkTopics(ctx context.Context, from *source, v *view, c mirrorctl.Command, r *mirrorapi.Report) (synced, reversed []metadata.MirrorTopicChange, err error) {
-	image, names := s.Image(), chooseTopics(&r.Mirror, v)
-	for _, pattern := range r.Topics {
-		if !strings.HasPrefix(pattern, "!") && !slices.ContainsFunc(names, func(name string) bool { return mirrorapi.Matches([]string{pattern}, name) }) {
-			return nil, nil, fmt.Errorf("the source has no topic '%s' on which the mirror's user has Describe", pattern)
-		}
+// planACLs checks that both sides can serve --acls.
+func (c *creation) planACLs(ctx context.Context) error {
+	if !c.Mirror.ACLs {
+		return nil
 	}
-	descriptions, err := from.describeTopics(ctx, v.from, names)
+	if c.ACLs == nil {
+		return errors.New("this cluster has no authorizer, so copied ACLs would have no effect")
+	}
+	if _, err := c.source.describeACLs(ctx, c.view); err != nil {
+		return fmt.Errorf("cannot read the ACLs of the source, which needs an authorizer there and Describe on the cluster: %w", err)
+	}
+	c.notef("users, and ACLs on the cluster and on transactional ids, are not copied")
+	if c.Reverse {
+		c.notef("this cluster's own ACLs stay in force, unless the source has the same: compare `barnabas acl list` of both")
+	}
+	return nil
+}
+
+// checkEachPatternSelects refuses a pattern that selects no topic, because it may be mistyped or lack a right.
+func (c *creation) checkEachPatternSelects(chosen []string) error {
+	for _, pattern := range c.Mirror.Topics {
+		matches := func(name string) bool { return mirrorapi.Matches([]string{pattern}, name) }
+		if strings.HasPrefix(pattern, "!") || slices.ContainsFunc(chosen, matches) {
+			continue
+		}
+		if i := slices.IndexFunc(c.report.LeftOut, matches); i >= 0 {
+			return fmt.Errorf("'%s' matches only topics that are left out, such as %s: name them in full",
+				pattern, c.report.LeftOut[i])
+		}
+		return fmt.Errorf("the source has no topic '%s' on which the mirror's user has Describe", pattern)
+	}
+	return nil
+}
+
+// planTopics puts each selected topic into synced, reversed or report.Skipped.
+func (c *creation) planTopics(ctx context.Context) error {
+	m := &c.Mirror
+	names := chooseTopics(m, c.view)
+	if err := c.checkEachPatternSelects(names); err != nil {
+		return err
+	}
+	descriptions, err := c.source.describeTopics(ctx, c.view.from, names)
+	if err != nil {
+		return err
+	}
 	var states map[string]mirrorapi.TopicState
-	if err == nil && c.Reverse {
+	if c.Reverse {
 		// A topic without a description is skipped below. The lack of a right on it would fail the call for all topics.
 		readable := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return descriptions[name].err != nil })
-		states, err = from.topicStates(ctx, v.from, readable)
-	}
-	if err != nil {
-		return nil, nil, err
+		if states, err = c.source.topicStates(ctx, c.view.from, readable); err != nil {
+			return err
+		}
 	}
 	for _, name := range names {
-		t, rights := image.Topic(name), v.topics[name].AuthorizedOperations
-		change, err := s.topicChange(v, name, descriptions[name])
-		state := mirrorapi.Topic{Name: name, PartitionCount: int(change.Partitions)}
-		switch {
-		case err != nil:
-			r.Skipped[name] = describe(err)
-		case rights != request.OperationsNotAsked && rights&(1<<acl.Read) == 0:
-			r.Skipped[name] = "the mirror's user lacks Read on it"
-		case t == nil || t.ID != change.ID || t.IsMirror() || t.BelongsTo(r.Name) && !c.Reverse:
-			synced = append(synced, change)
-		case !c.Reverse:
-			r.Skipped[name] = "this cluster has the same topic, and takes writes for it: --reverse makes it the copy"
-		case states[name].State != metadata.MirrorStopped:
-			r.Skipped[name] = "the source has not promoted it or failed it over"
-		case t.Mirror != nil && t.Mirror.Partitions[0].OwnEpoch > states[name].OwnEpoch:
-			r.Skipped[name] = "this cluster has taken it over after the source, and has the newer records: run the command against the other site"
-		case metadata.IsTrue(image.Config(metadata.TopicResource, name)["remote.storage.enable"]):
-			r.Skipped[name] = "it is tiered here, and records in the object store cannot be truncated"
-		case t.IsEncrypted() && !c.InClear:
-			r.Skipped[name] = "it is encrypted, and the files with the records that it gives up would not be: add --save-in-clear"
-		case s.isTrusted(name):
-			r.Skipped[name] = "the schema registry cannot follow a truncation: use `barnabas mirror schemas`"
-		default:
-			reversed, state.Reason = append(reversed, change), "it becomes read-only here, and gives up the records that the source lacks"
+		// A topic that cannot be copied does not end the plan, so that one run names all of them.
+		change, err := c.topicChange(c.view, name, descriptions[name])
+		if err == nil {
+			err = c.planTopic(change, states[name])
 		}
-		if left := descriptions[name].left; len(left) > 0 {
-			r.Notes = append(r.Notes, fmt.Sprintf("these settings of %s are not copied: %s", name, strings.Join(left, ", ")))
+		if err != nil {
+			c.report.Skipped[name] = describe(err)
 		}
-		r.TopicStates = append(r.TopicStates, state)
+		c.report.TopicStates = append(c.report.TopicStates, c.describePlanned(change, descriptions[name]))
 	}
-	return synced, reversed, nil
+	c.noteWhatIsGivenUp(ctx, states)
+	return nil
+}
+
+// planTopic returns why a topic cannot be copied. theirs is its state at the source, if the mirror is a way back.
+//
+// A topic with the source's id that takes writes here has been on both sites. It may become the copy only if the source
+// has taken it over later than this cluster, because the copy gives up its own records.
+func (c *creation) planTopic(change metadata.MirrorTopicChange, theirs mirrorapi.TopicState) error {
+	rights := c.view.topics[change.Name].AuthorizedOperations
+	if rights != request.OperationsNotAsked && rights&(1<<acl.Read) == 0 {
+		return errors.New("the mirror's user lacks Read on it")
+	}
+	t := c.image.Topic(change.Name)
+	takesWrites := t != nil && t.ID == change.ID && !t.IsMirror()
+	staysWritable := t.BelongsTo(c.Mirror.Name) && !c.Reverse
+	switch {
+	case !takesWrites || staysWritable: // the controller refuses another topic with this name
+		c.synced = append(c.synced, change)
+		return nil
+	case !c.Reverse:
+		return errors.New("this cluster has the same topic, and takes writes for it: --reverse makes it the copy")
+	case theirs.State != metadata.MirrorWritable && t.BelongsTo(c.Mirror.Name):
+		return errors.New("the source has not promoted it or failed it over: `barnabas mirror undo` makes it follow again")
+	case theirs.State != metadata.MirrorWritable:
+		return errors.New("the source has not promoted it or failed it over")
+	case t.Mirror != nil && t.Mirror.Partitions[0].OwnEpoch > theirs.OwnEpoch:
+		return errors.New("this cluster has taken it over after the source, and has the newer records: run the command against the other site")
+	case metadata.IsTrue(c.image.Config(metadata.TopicResource, t.Name)[metadata.RemoteStorageKey]):
+		return errors.New("it is tiered here, and records in the object store cannot be truncated")
+	case t.IsEncrypted() && !c.InClear:
+		return errors.New("it is encrypted, and the files with the records that it gives up would not be: add --save-in-clear")
+	case c.isTrusted(t.Name):
+		return errors.New("the schema registry cannot follow a truncation: use `barnabas mirror schemas`")
+	}
+	c.reversed = append(c.reversed, change)
+	return nil
+}
+
+// describePlanned returns the row of a topic, and notes what will differ from the source. The State of the row is that
+// of a topic which the mirror has already and does not change.
+func (c *creation) describePlanned(change metadata.MirrorTopicChange, d described) mirrorapi.Topic {
+	row := mirrorapi.Topic{Name: change.Name, PartitionCount: int(change.Partitions),
+		HasPositions: hasPositions(&c.Mirror, change.Name),
+		Replicas:     int(c.image.MirrorReplicas(&c.Mirror, change.Replicas))}
+	t := c.image.Topic(change.Name)
+	if t != nil {
+		row.Replicas = len(t.Partitions[0].Replicas)
+	}
+	if t.BelongsTo(c.Mirror.Name) && !c.Reverse {
+		row.State = t.Mirror.State
+	}
+	if row.Replicas < int(change.Replicas) {
+		c.notef("%s has the replication factor %d at the source, and %d here", row.Name, change.Replicas, row.Replicas)
+	}
+	if len(d.left) > 0 {
+		c.notef("these settings of %s are not copied: %s", row.Name, strings.Join(d.left, ", "))
+	}
+	if life := tombstoneLifeMs(d.settings); life < shortTombstoneLife.Milliseconds() {
+		c.notef("%s has delete.retention.ms=%d: a copy that is behind for longer may keep keys that the source has deleted",
+			row.Name, life)
+	}
+	return row
+}
+
+// noteWhatIsGivenUp says how much each reversed partition has beyond the point at which the source took it over.
+//
+// It is an estimate from the ends that the source's switch has noted. The topics still take writes here, so the exact
+// cut is planned only when they are read-only.
+func (c *creation) noteWhatIsGivenUp(ctx context.Context, states map[string]mirrorapi.TopicState) {
+	asked, isReversed := map[protocol.TopicPartition]bool{}, map[string]bool{}
+	for _, change := range c.reversed {
+		isReversed[change.Name] = true
+		for n := range min(len(states[change.Name].Ends), len(c.image.Topic(change.Name).Partitions)) {
+			asked[protocol.TopicPartition{Topic: change.Name, Partition: int32(n)}] = true
+		}
+	}
+	brokers := peers{pool: c.Peers}
+	defer brokers.close()
+	ends := c.listLocalOffsets(ctx, &brokers, c.image, asked, readUncommitted)
+	for i, row := range c.report.TopicStates {
+		if !isReversed[row.Name] {
+			continue
+		}
+		c.report.TopicStates[i].Reason = "it becomes read-only here, and gives up the records that the source lacks"
+		for n, from := range states[row.Name].Ends {
+			tp := protocol.TopicPartition{Topic: row.Name, Partition: int32(n)}
+			if end, ok := ends[tp]; ok && end > from {
+				c.notef("%v gives up the offsets %d to %d", tp, from, end-1)
+			} else if !ok && asked[tp] {
+				c.notef("%v has no leader that answers, so it is unknown what it gives up", tp)
+			}
+		}
+	}
 }

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"sync"
+	"time"
+	"unicode/utf16"
 
 	"github.com/barnabas-broker/barnabas/broker/group"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
@@ -18,196 +18,542 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// maxGroups bounds the groups of one mirror.
-const maxGroups = 100_000
+const (
+	// commitsAtOnce is the number of groups that are written at the same time. Each waits for the replicas of its
+	// partition.
+	commitsAtOnce = 32
+	// offsetsInCommit keeps the records of a commit without metadata within a batch of the default size.
+	offsetsInCommit = 1000
+	// maxLoweredNotes bounds the answer of a step. The log has all lowered offsets.
+	maxLoweredNotes = 100
+	// maxGroupsWithSettings and maxNameBytes bound what a source can add to the metadata through its groups. No
+	// settings are copied to a further group once the cluster has so many. A group with a longer name gets no settings
+	// and no ACLs.
+	maxGroupsWithSettings, maxNameBytes = 10_000, 255
+)
 
-// sourceGroup is a group as the source lists it.
-type sourceGroup struct {
-	coordinator string
-	isShare     bool
+// reading has what the source has said of the groups that this broker coordinates, in one round.
+//
+// A round has three parts: readGroups makes the reading, awaitResults waits until it counts, and commit writes it. Each
+// broker does that for its own groups, because only a coordinator can write offsets without being a member.
+//
+// Invariant: a reading is never updated. Newer offsets need a new wait.
+type reading struct {
+	atMs        int64           // before the first question
+	image       *metadata.Image // the offsets are for its topics
+	coordinated []int32
+	groups      map[string]*readGroup
+	listed      map[string]sourceGroup // all groups of this broker; nil if the source may have others
+	failure     error                  // why groups or offsets may be missing
 }
 
-// listGroups returns the matching groups that it has found, and an error if there may be others.
-func (s *source) listGroups(ctx context.Context, v *view, patterns []string) (groups map[string]sourceGroup, failure error) {
-	if len(patterns) == 0 {
-		return nil, nil
-	}
-	groups, failure = map[string]sourceGroup{}, s.checkGroupRights(ctx, v, patterns)
-	for _, address := range v.brokers {
-		resp, err := ask[*kmsg.ListGroupsResponse](ctx, s, address, &kmsg.ListGroupsRequest{Version: 4})
-		if err != nil {
-			failure = err
-			continue
-		}
-		failure = cmp.Or(failure, errorOf(resp.ErrorCode))
-		for _, g := range resp.Groups {
-			if mirrorapi.Matches(patterns, g.Group) {
-				groups[g.Group] = sourceGroup{address, g.ProtocolType == "share"}
-			}
-		}
-		if len(groups) > maxGroups {
-			return nil, fmt.Errorf("the source has more than %d groups", maxGroups)
-		}
-	}
-	return groups, failure
+// readGroup is a group in a reading.
+type readGroup struct {
+	mirrorapi.Group // as it will be reported; the commit completes it
+	offsets         []sourceOffset
+	settings        map[string]string
 }
 
-// checkGroupRights asks for one group of each pattern. A list without rights looks like a list without groups.
-func (s *source) checkGroupRights(ctx context.Context, v *view, patterns []string) error {
-	for _, pattern := range patterns {
-		if strings.HasPrefix(pattern, "!") {
-			continue
-		}
-		answers, err := s.fetchOffsets(ctx, v.from, []string{strings.NewReplacer("*", "barnabas-mirror", "?", "x").Replace(pattern)})
-		if err != nil {
-			return err
-		}
-		if errorOf(answers[0].ErrorCode) == protocol.ErrGroupAuthorizationFailed {
-			return fmt.Errorf("the mirror's user lacks Describe on the groups '%s': grant it, or use --group or --no-groups", pattern)
-		}
-	}
-	return nil
+// copiedShare is what this broker has last written for a share group, and the group's epoch afterwards.
+//
+// A share group has no mark on copied offsets, and each write of them resets its state. So only changes are written.
+type copiedShare struct {
+	offsets map[protocol.TopicPartition]copiedStart
+	epoch   int32
 }
 
-func (s *source) fetchOffsets(ctx context.Context, address string, groups []string) ([]kmsg.OffsetFetchResponseGroup, error) {
-	req := &kmsg.OffsetFetchRequest{Version: 8}
-	for _, name := range groups {
-		req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: name})
-	}
-	resp, err := ask[*kmsg.OffsetFetchResponse](ctx, s, address, req)
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Groups) != len(groups) || slices.ContainsFunc(resp.Groups, func(g kmsg.OffsetFetchResponseGroup) bool { return !slices.Contains(groups, g.Group) }) {
-		return nil, errIncomplete
-	}
-	return resp.Groups, nil
+// copiedStart is a start offset, and the version of its topic's state at the time. In another version the topic may
+// have been deleted with the group's state, so the offset is written again.
+type copiedStart struct {
+	group.SharedPartition
+	version int64
 }
 
+// groupLoop copies the offsets and the settings of groups; see hold.go.
+//
+// A round that waits is not replaced by a newer one. With a mirror that is always behind, no reading would ever count.
 func (l *link) groupLoop(ctx context.Context) {
-	for ctx.Err() == nil {
-		pace.Sleep(ctx, l.interval())
-		if v := l.source.view.Load(); v != nil && !l.mirror.Load().Paused {
-			l.note("copy the offsets of groups", l.syncGroups(ctx, v, nil))
+	var settingsAt time.Time
+	for pace.Sleep(ctx, l.interval()) == nil {
+		v, m := l.source.view.Load(), l.mirror.Load()
+		if v == nil || m.Paused {
+			continue
 		}
+		takesOffsets := func(t *metadata.Topic) bool { return l.takesOffsets(t, v) }
+		if m.Closed && !slices.ContainsFunc(topicsOf(l.Image(), l.name), takesOffsets) {
+			continue // after a failover, the status keeps the times of the last offsets
+		}
+		if time.Since(settingsAt) >= settingsIntervals*l.interval() {
+			settingsAt = time.Now()
+			l.forgetGroupSettings()
+		}
+		l.noteRound(copyOffsets, l.copyGroups(ctx, l.readGroups(ctx, v, nil)))
 	}
 }
 
-// takesOffsets reports whether a topic's committed offsets follow the source's. They do after a promotion too, because consumers stay
-// at the source until its brokers stop.
+// copyGroups waits until a reading counts, and commits it.
+//
+// A reading with a failure is committed too. Its offsets are valid, although others are missing.
+func (l *link) copyGroups(ctx context.Context, r *reading) error {
+	if len(r.groups) == 0 {
+		l.setHold(offsetsWait, nil)
+	} else {
+		l.announce(r)
+		if err := l.awaitResults(ctx, offsetsWait); err != nil {
+			return cmp.Or(r.failure, err)
+		}
+	}
+	err := l.commit(ctx, r, r.failure == nil)
+	return cmp.Or(r.failure, err)
+}
+
+// takesOffsets reports whether a topic's committed offsets follow the source's. They do after a promotion too, because
+// consumers stay at the source until its brokers stop.
 func (l *link) takesOffsets(t *metadata.Topic, v *view) bool {
-	return t.BelongsTo(l.name) && (t.Mirror.State == metadata.Mirroring || t.Mirror.Planned) && v.topics[t.Name] != nil && v.topics[t.Name].TopicID == t.ID
+	if !t.BelongsTo(l.name) {
+		return false
+	}
+	isAtSource := v.topics[t.Name] != nil && v.topics[t.Name].TopicID == t.ID
+	return isAtSource && (t.Mirror.State == metadata.Mirroring || t.Mirror.Planned)
 }
 
-// syncGroups copies the offsets of the groups that this broker coordinates, in the given topics or else in all. After an error it goes
-// on with the other groups.
-func (l *link) syncGroups(ctx context.Context, v *view, only map[string]map[int32]int64) error {
-	before := l.Image()
-	groups, failure := l.source.listGroups(ctx, v, l.mirror.Load().Groups)
-	if len(groups) > 0 {
-		failure = cmp.Or(failure, l.EnsureTopic(ctx, group.OffsetsTopic))
+// readGroups reads the groups that this broker coordinates, with their offsets in the topics of only, or in all if that
+// is nil.
+//
+// It returns what it could read, and the first error in failure. One broker of the source that does not answer then
+// delays only its own groups.
+func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int32]int64) *reading {
+	m := l.mirror.Load()
+	r := &reading{atMs: l.nowMs(), image: l.Image(), groups: map[string]*readGroup{}}
+	listed, listErr := l.source.listGroups(ctx, v, m.Groups)
+	var topicErr error
+	if len(listed) > 0 {
+		topicErr = l.EnsureTopic(ctx, group.OffsetsTopic)
 	}
-	byAddress := map[string][]string{}
-	for name, g := range groups {
-		if _, code := l.Groups.Partition(name); code == protocol.None && !g.isShare {
-			byAddress[g.coordinator] = append(byAddress[g.coordinator], name)
-		}
+
+	// Every broker lists all groups, and asks for the offsets of its own only.
+	r.coordinated = l.Groups.LoadedPartitions()
+	maps.DeleteFunc(listed, func(name string, _ sourceGroup) bool {
+		_, code := l.Groups.Partition(name)
+		return code != protocol.None
+	})
+	if listErr == nil {
+		r.listed = listed
 	}
-	offsets := map[string][]group.MirroredOffset{}
-	for address, names := range byAddress {
-		for part := range slices.Chunk(names, 100) {
-			answers, err := l.source.fetchOffsets(ctx, address, part)
-			if err != nil {
-				failure = err
-				break
-			}
-			for _, g := range answers {
-				if err := errorOf(g.ErrorCode); err != protocol.ErrGroupIDNotFound {
-					failure = cmp.Or(failure, err)
-				}
-				for _, t := range g.Topics {
-					here := before.Topic(t.Topic)
-					if !l.takesOffsets(here, v) || only != nil && only[t.Topic] == nil {
-						continue
-					}
-					for _, p := range t.Partitions {
-						failure = cmp.Or(failure, errorOf(p.ErrorCode))
-						if p.ErrorCode == 0 && p.Offset >= 0 && p.Partition >= 0 && int(p.Partition) < len(here.Mirror.Partitions) {
-							offsets[g.Group] = append(offsets[g.Group], group.MirroredOffset{TopicPartition: protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition},
-								TopicID: here.ID, Offset: p.Offset, Metadata: text(p.Metadata), SinceMs: here.Mirror.SinceMs, OnlyForward: !here.IsMirror()})
-						}
-					}
-				}
+	offsets, readErr := l.source.readOffsets(ctx, v, listed)
+
+	// A group is kept if it has offsets in copied topics, or if the plans have to warn of it.
+	gaps := newGaps(m, v)
+	for name, all := range offsets {
+		g := &readGroup{Group: mirrorapi.Group{Name: name, IsShare: listed[name].isShare(),
+			Lacks: gaps.lacks(name, listed[name], all)}}
+		for _, o := range all {
+			t := r.image.Topic(o.Topic)
+			isWanted := l.takesOffsets(t, v) && (only == nil || only[o.Topic] != nil)
+			// A share group has no mark on copied offsets, so it follows only while it cannot have worked here.
+			isTooLate := g.IsShare && !t.IsMirror()
+			if isWanted && !isTooLate && int(o.Partition) < len(t.Mirror.Partitions) {
+				g.offsets = append(g.offsets, o)
 			}
 		}
+		if len(g.offsets)+len(g.Lacks) > 0 {
+			r.groups[name] = g
+		}
 	}
-	return cmp.Or(l.commit(ctx, before, offsets, failure == nil && only == nil), failure)
+	settingsErr := l.readGroupSettings(ctx, v, r)
+	r.failure = cmp.Or(listErr, topicErr, readErr, settingsErr)
+	return r
 }
 
-// commit lowers offsets of the source to what this cluster has, and commits them. They were read for the topics of the image before.
-// isAll says that no group is missing.
-func (l *link) commit(ctx context.Context, before *metadata.Image, offsets map[string][]group.MirroredOffset, isAll bool) (failure error) {
-	needed := map[protocol.TopicPartition]bool{}
-	for _, list := range offsets {
-		for _, o := range list {
-			if before.Topic(o.Topic).IsMirror() {
-				needed[o.TopicPartition] = true
-			}
-		}
-	}
-	ends := l.highWatermarks(ctx, before, needed)
+// forgetGroupSettings makes the next reading ask the source for all settings again.
+func (l *link) forgetGroupSettings() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.groupSettings = nil
+}
 
+// readGroupSettings adds the settings to a reading. It asks the source only for groups whose settings it does not
+// remember.
+//
+// Settings change rarely, and a request for thousands of groups is large. groupLoop makes it forget them in every sixth
+// round.
+func (l *link) readGroupSettings(ctx context.Context, v *view, r *reading) error {
+	all := map[string]described{}
+	l.mu.Lock()
+	maps.Copy(all, l.groupSettings)
+	l.mu.Unlock()
+	maps.DeleteFunc(all, func(name string, _ described) bool { return r.groups[name] == nil })
+	unknown := slices.DeleteFunc(sortedKeys(r.groups), func(name string) bool {
+		_, isKnown := all[name]
+		return isKnown || name == "" // the group without a name can have offsets, but no settings
+	})
+	read, err := l.source.describeGroups(ctx, v.from, unknown)
+	maps.Copy(all, read)
+	for name, g := range r.groups {
+		g.settings, g.Note = all[name].settings, settingsNote(all[name])
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.groupSettings = all
+	return err
+}
+
+// announce adds the new groups of a reading to the status, so that the plan of a failover can say that they have no
+// offsets yet.
+//
+// The first wait of a new mirror lasts as long as the first copy, which can be hours.
+func (l *link) announce(r *reading) {
 	l.committing.Lock()
 	defer l.committing.Unlock()
-	reports := map[string]mirrorapi.Group{}
-	if !isAll {
-		maps.Copy(reports, l.groups) // written only with both locks held
-	}
-	for name, list := range offsets {
-		image, report, kept := l.Image(), mirrorapi.Group{Name: name, CopiedMs: l.nowMs()}, list[:0]
-		for _, o := range list {
-			t := before.Topic(o.Topic)
-			end, ok := ends[o.TopicPartition]
-			if !t.IsMirror() {
-				end, ok = t.Mirror.Partitions[o.Partition].End, true
-			}
-			if now := image.TopicByID(t.ID); !ok || !now.BelongsTo(l.name) || now.Mirror.Version != t.Mirror.Version || ctx.Err() != nil {
-				failure = errors.New("a partition of this cluster has no leader, or has just changed")
-				continue
-			}
-			report.Ahead += max(0, o.Offset-end)
-			o.Offset = min(o.Offset, end)
-			kept = append(kept, o)
+	reports := l.keptReports(r)
+	for name, g := range r.groups {
+		if _, isKnown := reports[name]; !isKnown {
+			reports[name] = g.Group
 		}
-		var err error
-		if report.InUse, err = l.Groups.CommitMirrored(name, kept); err == nil && len(kept) == len(list) {
-			reports[name] = report
-		}
-		failure = cmp.Or(failure, err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.groups = reports
-	return failure
 }
 
-// lowerOffsets lowers the committed offsets that lie beyond the given ends, in all groups that this broker coordinates. Those groups
-// would skip the next records.
-func (l *link) lowerOffsets(image *metadata.Image, ends map[string]map[int32]int64) (lowered []string, err error) {
+// keptReports returns the earlier reports that still matter, and forgets the other groups. Rounds can stay incomplete
+// for days, while groups come and go. The caller holds link.committing.
+func (l *link) keptReports(r *reading) map[string]mirrorapi.Group {
+	kept := map[string]mirrorapi.Group{}
+	for name, g := range l.groups {
+		_, isListed := r.listed[name]
+		mayExist := r.listed == nil && len(kept) < maxGroups
+		if isListed || mayExist {
+			kept[name] = g
+		}
+	}
+	maps.DeleteFunc(l.shares, func(name string, _ copiedShare) bool {
+		_, isListed := r.listed[name]
+		return !isListed && (r.listed != nil || len(l.shares) > maxGroups)
+	})
+	return kept
+}
+
+// errMetadataTooLarge is the problem of a group that the source allows more than this cluster does.
+var errMetadataTooLarge = errors.New("the metadata of an offset is longer than offset.metadata.max.bytes: raise that here, " +
+	"or leave the group out with `barnabas mirror create --replace --group '*' --group '!NAME'`")
+
+// hasTooLargeMetadata reports whether the coordinator would refuse an offset of the group.
+func (l *link) hasTooLargeMetadata(g *readGroup) bool {
+	most := l.Config().Broker().Group.OffsetMetadataMaxBytes
+	return slices.ContainsFunc(g.offsets, func(o sourceOffset) bool {
+		return len(o.metadata) > most && len(utf16.Encode([]rune(o.metadata))) > most // Kafka counts Java's characters
+	})
+}
+
+// commit writes the offsets and the settings of a reading. isAll says that it has every group and every topic.
+//
+// Only such a reading, with all its groups written, is a complete round. Log start offsets follow complete rounds only:
+// a group that was left out may still need the records.
+func (l *link) commit(ctx context.Context, r *reading, isAll bool) error {
+	// No offset may lie beyond the copy. The wait has not made sure of that for ignored topics, nor for an offset
+	// beyond the source's own end. The ends are listed before the lock is taken, because that asks other brokers.
+	needed := map[protocol.TopicPartition]bool{}
+	for _, g := range r.groups {
+		for _, o := range g.offsets {
+			if r.image.Topic(o.Topic).IsMirror() {
+				needed[o.TopicPartition] = true
+			}
+		}
+	}
+	ends := l.localOffsets(ctx, r.image, needed, readUncommitted)
+
 	l.committing.Lock()
 	defer l.committing.Unlock()
-	limits := map[string][]group.MirroredOffset{}
+
+	// Each group is written by one goroutine, which has its own entries of errs and shares.
+	groups := slices.Collect(maps.Values(r.groups))
+	errs, shares := make([]error, len(groups)), make([]copiedShare, len(groups))
+	inParallel(len(groups), commitsAtOnce, func(i int) {
+		shares[i] = l.shares[groups[i].Name]
+		errs[i] = l.commitGroup(ctx, r, groups[i], ends, &shares[i])
+	})
+	settingsErr := l.copyGroupSettings(ctx, groups)
+
+	// A group that could not be written keeps its earlier report.
+	failure := cmp.Or(errs...)
+	reports := l.keptReports(r)
+	if isAll && failure == nil {
+		clear(reports)
+	}
+	for i, g := range groups {
+		if errs[i] != nil {
+			continue
+		}
+		if g.CopiedMs == 0 {
+			g.CopiedMs = l.groups[g.Name].CopiedMs
+		}
+		reports[g.Name] = g.Group
+		if g.IsShare {
+			l.shares[g.Name] = shares[i]
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.groups = reports
+	if isAll && failure == nil {
+		l.lastRound = completeRound{r.atMs, r.coordinated}
+	}
+	return cmp.Or(failure, settingsErr)
+}
+
+// commitGroup writes the offsets of one group, and puts the outcome into g. ends has the high watermarks of this
+// cluster.
+//
+// A group is written as a whole or not at all, because its offsets in several topics belong to one moment of its job.
+// An offset in a topic that is writable here is limited to the end of the copied batches: the records after that are
+// not the source's.
+func (l *link) commitGroup(ctx context.Context, r *reading, g *readGroup, ends map[protocol.TopicPartition]int64,
+	share *copiedShare) error {
+	if l.hasTooLargeMetadata(g) {
+		g.Problem = errMetadataTooLarge.Error()
+		return nil
+	}
+	image, ignored := l.Image(), l.mirror.Load().Ignored
+	var offsets []group.MirroredOffset
+	isCopying := false
+	for _, o := range g.offsets {
+		t := r.image.Topic(o.Topic)
+		end, ok := ends[o.TopicPartition]
+		if !t.IsMirror() {
+			end, ok = t.Mirror.Partitions[o.Partition].End, true
+		}
+
+		// The lock is held, and the topic is in the state of the reading. So a switch lowers its offsets only after
+		// this commit.
+		now := image.TopicByID(t.ID)
+		isUnchanged := now.BelongsTo(l.name) && now.Mirror.Version == t.Mirror.Version
+		if !ok || !isUnchanged || ctx.Err() != nil {
+			return errors.New("a partition of this cluster has no leader, or has just changed")
+		}
+		// Metadata can name finished offsets after the committed one. New records would get those that the copy lacks.
+		isMirroring := t.Mirror.State == metadata.Mirroring
+		mayLackRecords := isMirroring && mirrorapi.Matches(ignored, o.Topic)
+		if o.offset > end || mayLackRecords {
+			o.offset, o.metadata = min(o.offset, end), ""
+		}
+		isCopying = isCopying || isMirroring
+		offsets = append(offsets, group.MirroredOffset{TopicPartition: o.TopicPartition, TopicID: t.ID, Offset: o.offset,
+			Metadata: o.metadata, SinceMs: t.Mirror.SinceMs, OnlyForward: !t.IsMirror()})
+	}
+	var err error
+	if g.IsShare {
+		g.InUse, err = l.commitShareOffsets(g.Name, offsets, share)
+	} else {
+		g.InUse, err = l.commitOffsets(g.Name, offsets)
+	}
+
+	// A group that runs here is expected after a switch. Before it, that is a mistake which would show only at the
+	// failover.
+	g.Detached = g.InUse && isCopying
+	if !g.InUse && err == nil {
+		g.CopiedMs = r.atMs
+	}
+	return err
+}
+
+// commitOffsets writes the offsets of a consumer group in parts that fit into a batch. Each offset is valid by itself,
+// so a failure between two parts only leaves some of them older.
+func (l *link) commitOffsets(name string, offsets []group.MirroredOffset) (inUse bool, err error) {
+	for part := range slices.Chunk(offsets, offsetsInCommit) {
+		isPartInUse, err := l.Groups.CommitMirrored(name, part)
+		if err != nil {
+			return false, err
+		}
+		inUse = inUse || isPartInUse
+	}
+	return inUse, nil
+}
+
+// commitShareOffsets writes the start offsets that have changed since last. It writes all if the group has had members
+// since then.
+func (l *link) commitShareOffsets(name string, offsets []group.MirroredOffset,
+	last *copiedShare) (inUse bool, err error) {
+	next := copiedShare{offsets: map[protocol.TopicPartition]copiedStart{}, epoch: l.Groups.ShareGroupEpoch(name)}
+	if next.epoch == last.epoch {
+		maps.Copy(next.offsets, last.offsets) // a failed topic is not in the reading, and its offsets may have to be lowered
+	}
+	image := l.Image()
+	maps.DeleteFunc(next.offsets, func(_ protocol.TopicPartition, c copiedStart) bool {
+		return !image.TopicByID(c.TopicID).IsMirror()
+	})
+	var changed []group.SharedPartition
+	for _, o := range offsets {
+		t := image.TopicByID(o.TopicID)
+		if !t.IsMirror() {
+			continue
+		}
+		p := group.SharedPartition{Topic: o.Topic, TopicID: o.TopicID, Partition: o.Partition, StartOffset: o.Offset}
+		if start := (copiedStart{p, t.Mirror.Version}); start != next.offsets[o.TopicPartition] {
+			next.offsets[o.TopicPartition] = start
+			changed = append(changed, p)
+		}
+	}
+	if len(changed) > 0 {
+		next.epoch, inUse, err = l.Groups.MirrorShareOffsets(name, changed)
+	}
+	if inUse || err != nil {
+		next = copiedShare{}
+	}
+	*last = next
+	return inUse, err
+}
+
+// copyGroupSettings gives the groups that follow the source its settings. A key that only this cluster has stays. A
+// setting that this cluster refuses becomes the problem of its group.
+//
+// Settings come after the offsets and only with them. A group that is in use here, or whose offsets the coordinator has
+// refused, gets none.
+func (l *link) copyGroupSettings(ctx context.Context, groups []*readGroup) error {
+	image, byName := l.Image(), map[string]*readGroup{}
+	room := maxGroupsWithSettings - len(image.ConfigNames(metadata.GroupResource))
+	var command metadata.IncrementalAlterConfigs
+	for _, g := range groups {
+		if g.CopiedMs == 0 || len(g.offsets) == 0 || len(g.settings) == 0 {
+			continue
+		}
+		a := metadata.ConfigAlteration{Resource: metadata.ConfigResource{Type: metadata.GroupResource, Name: g.Name}}
+		here := image.Config(metadata.GroupResource, g.Name)
+		if len(here) == 0 {
+			if room <= 0 || len(g.Name) > maxNameBytes {
+				g.Problem = "its settings are not copied: its name is too long, or too many groups have settings"
+				continue
+			}
+			room--
+		}
+		for _, key := range sortedKeys(g.settings) {
+			if here[key] != g.settings[key] {
+				a.Changes = append(a.Changes, metadata.ConfigChange{Name: key, Value: new(g.settings[key])})
+			}
+		}
+		if len(a.Changes) > 0 {
+			byName[g.Name] = g
+			command.Alterations = append(command.Alterations, a)
+		}
+	}
+	if len(byName) == 0 {
+		return nil
+	}
+	results, err := l.Metadata.IncrementalAlterConfigs(ctx, command)
+	for _, result := range results {
+		if g := byName[result.Resource.Name]; g != nil && result.Err != nil {
+			g.Problem = "this cluster refuses its settings: " + describe(result.Err)
+		}
+	}
+	return err
+}
+
+// lowerOffsets lowers the committed offsets that lie beyond the given ends, in all groups that this broker coordinates.
+// Those groups would skip the next records.
+//
+// It goes by the committed offsets and not by the mirror's patterns, so it also covers groups that have run here.
+func (l *link) lowerOffsets(image *metadata.Image, ends map[string]map[int32]int64) (notes []string, err error) {
+	l.committing.Lock()
+	defer l.committing.Unlock()
+	limits, count := map[string][]group.MirroredOffset{}, 0
 	for _, o := range l.Groups.CommittedOffsets() {
-		if end, ok := ends[o.Topic][o.Partition]; ok && o.Offset > end {
-			tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
-			limits[o.Group] = append(limits[o.Group], group.MirroredOffset{TopicPartition: tp, TopicID: image.Topic(o.Topic).ID, Offset: end, IsLimit: true})
-			lowered = append(lowered, fmt.Sprintf("the offset of group %s in %v was lowered from %d to %d", o.Group, tp, o.Offset, end))
+		end, ok := ends[o.Topic][o.Partition]
+		if !ok || o.Offset <= end {
+			continue
+		}
+		tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+		limit := group.MirroredOffset{TopicPartition: tp, TopicID: image.Topic(o.Topic).ID, Offset: end, IsLimit: true}
+		limits[o.Group] = append(limits[o.Group], limit)
+		l.Logger.Warn("A mirror lowers a committed offset to the end of the log", "mirror", l.name, "group", o.Group,
+			"topic", o.Topic, "partition", o.Partition, "from", o.Offset, "offset", end)
+		count++
+		if count <= maxLoweredNotes {
+			notes = append(notes, fmt.Sprintf("the offset of group %s in %v was lowered from %d to %d",
+				o.Group, tp, o.Offset, end))
 		}
 	}
-	for name, list := range limits {
-		if _, err := l.Groups.CommitMirrored(name, list); err != nil {
-			return nil, err
+	if count > maxLoweredNotes {
+		notes = append(notes, fmt.Sprintf("the log of broker %d has %d more lowered offsets",
+			l.NodeID, count-maxLoweredNotes))
+	}
+	names := sortedKeys(limits)
+	errs := make([]error, len(names))
+	inParallel(len(names), commitsAtOnce, func(i int) { _, errs[i] = l.commitOffsets(names[i], limits[names[i]]) })
+	sharesErr := l.lowerShareOffsets(ends)
+	return notes, cmp.Or(cmp.Or(errs...), sharesErr)
+}
+
+// lowerShareOffsets does the same for the start offsets that this broker has copied. The caller holds link.committing.
+func (l *link) lowerShareOffsets(ends map[string]map[int32]int64) error {
+	for name, share := range l.shares {
+		var offsets []group.MirroredOffset
+		for tp, c := range share.offsets {
+			if end, ok := ends[tp.Topic][tp.Partition]; ok && c.StartOffset > end {
+				offsets = append(offsets, group.MirroredOffset{TopicPartition: tp, TopicID: c.TopicID, Offset: end})
+			}
+		}
+		if len(offsets) == 0 {
+			continue
+		}
+		if _, err := l.commitShareOffsets(name, offsets, &share); err != nil {
+			return err
+		}
+		l.shares[name] = share
+	}
+	return nil
+}
+
+// inspectGroups returns the groups that this broker coordinates, with what they would read up to the given ends. It
+// goes by the committed offsets, so it also knows them after a restart without the source.
+//
+// Unread is how much a group can repeat: it may have processed all these records at the source since its offsets were
+// read.
+func (l *link) inspectGroups(ends map[string]map[int32]int64) []mirrorapi.Group {
+	l.committing.Lock()
+	defer l.committing.Unlock()
+	groups := map[string]mirrorapi.Group{}
+	maps.Copy(groups, l.groups)
+	for _, o := range l.Groups.CommittedOffsets() {
+		if end, ok := ends[o.Topic][o.Partition]; ok {
+			g := groups[o.Group]
+			g.Name, g.InUse = o.Group, g.InUse || !o.IsMirrored
+			g.Unread += max(0, end-o.Offset)
+			groups[o.Group] = g
 		}
 	}
-	return lowered, nil
+	for name, share := range l.shares {
+		g := groups[name]
+		g.Name, g.IsShare = name, true
+		for _, p := range share.offsets {
+			g.Unread += max(0, ends[p.Topic][p.Partition]-p.StartOffset)
+		}
+		groups[name] = g
+	}
+
+	// A topic that was copied anew or taken back has given up results. Offsets from before that have not waited for the
+	// new ones.
+	var newestMs int64
+	for _, t := range topicsOf(l.Image(), l.name) {
+		if !mirrorapi.Matches(l.mirror.Load().Ignored, t.Name) {
+			newestMs = max(newestMs, t.Mirror.SinceMs)
+		}
+	}
+	for name, g := range groups {
+		g.MayBeAhead = g.CopiedMs > 0 && g.CopiedMs < newestMs
+		groups[name] = g
+	}
+	return slices.Collect(maps.Values(groups))
+}
+
+// inParallel calls f for each number below count, with at most so many calls at a time.
+func inParallel(count, most int, f func(i int)) {
+	var running sync.WaitGroup
+	for first := range min(count, most) {
+		running.Go(func() {
+			for i := first; i < count; i += most {
+				f(i)
+			}
+		})
+	}
+	running.Wait()
 }

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,31 +13,70 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
 	"github.com/barnabas-broker/barnabas/internal/base/pace"
 	"github.com/barnabas-broker/barnabas/metadata"
-	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// minRefreshInterval limits how often errors make a link read the source's metadata.
-const minRefreshInterval = 200 * time.Millisecond
+const (
+	// minRefreshInterval limits how often errors make a link read the source's metadata.
+	minRefreshInterval = 200 * time.Millisecond
+	// settingsIntervals is the number of rounds after which settings and ACLs are read again. They change rarely, and
+	// cost the source more than its list of topics.
+	settingsIntervals = 6
+)
+
+// The tasks of a link that can fail. Each completes the sentence "It cannot ...".
+const (
+	reachSource   = "reach the source"
+	copyTopics    = "copy topics"
+	copyACLs      = "copy ACLs"
+	copyOffsets   = "copy the offsets of groups"
+	copyPositions = "copy the topics that have positions"
+)
 
 // link is one mirror on this broker. Lock order: committing, mu, partition.mu.
+//
+// It has five goroutines, besides its fetchers:
+//
+//   - refreshLoop reads the source's metadata, and on one broker copies topics and ACLs;
+//   - assignLoop starts and stops the fetchers;
+//   - groupLoop copies the offsets of groups;
+//   - positionLoop lets the topics that have positions advance;
+//   - startLoop lets log start offsets advance.
+//
+// They do not wait for each other, so a source that refuses one kind of request stops one of them only. All that must
+// survive a restart is in the metadata and in the logs.
 type link struct {
 	*Service
-	name    string
-	source  *source
-	stop    func()
-	mirror  atomic.Pointer[metadata.Mirror]
-	image   atomic.Pointer[metadata.Image] // the replicas have applied it; it may be newer than Service.Image
-	changed chan struct{}                  // wakes assignLoop
-	stale   chan struct{}                  // wakes refreshLoop
+	name   string
+	source *source
+	peers  peers
+	stop   func()
+	mirror atomic.Pointer[metadata.Mirror]
+	image  atomic.Pointer[metadata.Image] // the replicas have applied it; it may be newer than Service.Image
 
-	committing sync.Mutex   // held from the look at a topic's state to the commit of its offsets
-	limiter    pace.Limiter // for the bytes of all fetchers
+	changed      chan struct{} // wakes assignLoop
+	stale        chan struct{} // wakes refreshLoop
+	positionsDue chan struct{} // wakes positionLoop
 
-	mu         sync.Mutex
-	partitions map[partitionID]*partition // replaced whole, as are the next two
-	skipped    map[string]string          // why topics of the source are not created or updated
-	groups     map[string]mirrorapi.Group
-	failures   map[string]failure // by task
+	limiter pace.Limiter // for the bytes of all fetchers
+	// hasStartWaiting says that a log start offset waits for offsetsReadMs to rise; see startLoop.
+	hasStartWaiting atomic.Bool
+	offsetsReadMs   atomic.Int64
+
+	// committing is held from the look at a topic's state to the commit of its offsets. So no commit that began before
+	// a switch can follow the step that lowers the offsets.
+	committing sync.Mutex
+	shares     map[string]copiedShare // guarded by committing
+
+	mu            sync.Mutex
+	partitions    map[partitionID]*partition // replaced whole, as are the next three
+	skipped       map[string]string          // why topics of the source are not created or updated
+	groups        map[string]mirrorapi.Group // written only with committing held too
+	groupSettings map[string]described
+	lastRound     completeRound
+	failures      map[string]failure // by task
+	holds         map[string]hold    // by what waits
+	// skippedAt has, by topic, when a log here last passed offsets that the source had removed.
+	skippedAt map[string]time.Time
 }
 
 // failure is the last error of a task, and when the task began to fail.
@@ -47,30 +85,97 @@ type failure struct {
 	since time.Time
 }
 
+// startLink starts the goroutines of a mirror. link.stop ends them, and closes their connections.
 func (s *Service) startLink(ctx context.Context, image *metadata.Image, m *metadata.Mirror) *link {
-	l := &link{Service: s, name: m.Name, source: s.newSource(m), changed: make(chan struct{}, 1), stale: make(chan struct{}, 1), failures: map[string]failure{}}
+	l := &link{Service: s, name: m.Name, source: s.newSource(m), peers: peers{pool: s.Peers},
+		changed: make(chan struct{}, 1), stale: make(chan struct{}, 1), positionsDue: make(chan struct{}, 1),
+		shares: map[string]copiedShare{}, failures: map[string]failure{}, holds: map[string]hold{},
+		skippedAt: map[string]time.Time{}}
 	l.image.Store(image)
 	l.mirror.Store(m)
-	stop := spawn(ctx, l.assignLoop, l.refreshLoop, l.groupLoop)
+	stop := spawn(ctx, l.assignLoop, l.refreshLoop, l.groupLoop, l.positionLoop, l.startLoop)
 	l.stop = func() {
 		stop()
 		l.source.close()
+		l.peers.close()
 	}
 	return l
 }
 
+// follow passes a newer image to the link. Its mirror has the same source and login.
+func (l *link) follow(image *metadata.Image, m *metadata.Mirror) {
+	l.logStateChanges(l.image.Load(), image)
+	l.image.Store(image)
+	old := l.mirror.Swap(m)
+	signal(l.changed)
+	if m != old {
+		signal(l.stale)
+	}
+}
+
+// logStateChanges writes a line for each topic that has another state than before. That of a switch says where the
+// copied batches end, which an operator needs long after the command's output is gone.
+func (l *link) logStateChanges(before, after *metadata.Image) {
+	for _, t := range topicsOf(after, l.name) {
+		old := before.TopicByID(t.ID)
+		if old == nil || (old.Mirror != nil && old.Mirror.Version == t.Mirror.Version) {
+			continue
+		}
+		logger := l.Logger.With("mirror", l.name, "topic", t.Name, "state", t.Mirror.State)
+		var ends, sourceEnds []int64
+		var aborted int32
+		for _, p := range t.Mirror.Partitions {
+			ends = append(ends, p.End)
+			sourceEnds = append(sourceEnds, p.Loss.SourceEnd)
+			aborted += p.Loss.Aborted
+		}
+		switch {
+		case t.IsMirror():
+			logger.Info("A mirror topic has a new state", "reason", t.Mirror.Reason)
+		case t.Mirror.Planned:
+			logger.Info("A mirror topic was promoted", "ends", ends)
+		default:
+			logger.Warn("A mirror topic was failed over", "ends", ends, "sourceEnds", sourceEnds, "abortedTransactions", aborted)
+		}
+	}
+}
+
+// interval returns the length of a round.
 func (l *link) interval() time.Duration {
 	return time.Duration(l.mirror.Load().RefreshMs) * time.Millisecond
 }
 
+// note keeps the outcome of a task for the status. The text of err must name no topic and no group, because it is not
+// filtered.
+//
+// The time of the first failure stays until the task succeeds. An incident opens only when that is old enough.
 func (l *link) note(task string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {
 		delete(l.failures, task)
-	} else {
-		l.failures[task] = failure{describe(err), cmp.Or(l.failures[task].since, time.Now())}
+		return
 	}
+	f, ok := l.failures[task]
+	if !ok {
+		f.since = time.Now()
+	}
+	f.text = describe(err)
+	l.failures[task] = f
+}
+
+// failingSince returns since when a task has been failing, or the zero time.
+func (l *link) failingSince(task string) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.failures[task].since
+}
+
+// ledNow returns the read-only partitions that this broker led at the last pass of assignLoop. The map does not change.
+func (l *link) ledNow() map[partitionID]*partition {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.partitions
 }
 
 // topicsOf returns the topics of a mirror, in any state.
@@ -88,42 +193,32 @@ func (l *link) changeTopics(ctx context.Context, op metadata.MirrorOp, topics []
 	if len(topics) == 0 {
 		return nil
 	}
-	return firstRefusal(l.change(ctx, metadata.MirrorChange{Op: op, Mirror: metadata.Mirror{Name: l.name}, Topics: topics}))
+	return firstRefusal(l.change(ctx, changeOf(op, l.name, topics)))
 }
 
+// firstRefusal makes one error of the results of Service.change.
 func firstRefusal(refused map[string]string, err error) error {
 	if err != nil || len(refused) == 0 {
 		return err
 	}
-	topic := slices.Min(slices.Collect(maps.Keys(refused)))
+	topic := sortedKeys(refused)[0]
 	return fmt.Errorf("%s: %s", topic, refused[topic])
 }
 
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
 // refreshLoop reads the source's metadata, and does the work of the broker in charge.
+//
+// Every broker needs the source's leaders for its own fetchers. A fetcher that gets an error wakes the loop, because
+// the leader may have moved.
 func (l *link) refreshLoop(ctx context.Context) {
-	// Settings and ACLs change rarely, and cost the source more than its list of topics.
-	const settingsIntervals = 6
 	var settingsAt time.Time
 	for ctx.Err() == nil {
-		if m := l.mirror.Load(); !m.Paused {
-			v, err := l.source.refresh(ctx, false)
-			l.note("reach the source", err)
-			signal(l.changed)
-			if !l.InCharge() {
-				l.setSkipped(nil)
-				l.note("copy topics", nil)
-				l.note("copy ACLs", nil)
-			} else if err == nil {
-				all := time.Since(settingsAt) >= settingsIntervals*l.interval()
-				l.note("copy topics", l.syncTopics(ctx, v, all))
-				if all {
-					settingsAt = time.Now()
-					l.note("copy ACLs", l.syncACLs(ctx, v))
-				}
-				l.watchPromoted(ctx, v)
-				if l.mirror.Load().Barrier > 0 && time.Since(l.barrierSince()) < requestTimeout {
-					signal(l.stale)
-				}
+		if !l.mirror.Load().Paused {
+			withSettings := time.Since(settingsAt) >= settingsIntervals*l.interval()
+			isDone := l.refresh(ctx, withSettings)
+			if isDone && withSettings {
+				settingsAt = time.Now()
 			}
 		}
 		pace.Sleep(ctx, min(l.interval(), minRefreshInterval))
@@ -131,131 +226,42 @@ func (l *link) refreshLoop(ctx context.Context) {
 	}
 }
 
-// barrierSince returns since when topics have been waiting for their creation, or the zero time.
-func (l *link) barrierSince() time.Time {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.failures["copy topics"].since
-}
-
-// assignLoop keeps a fetcher running for each broker of the source that leads partitions which this broker leads here.
-func (l *link) assignLoop(ctx context.Context) {
-	fetchers := map[string]*fetcher{}
-	for ctx.Err() == nil {
-		image := l.image.Load()
-		plan := l.assign(image)
-		for address, f := range fetchers {
-			if !maps.Equal(f.assigned, plan.byAddress[address]) {
-				f.stop()
-				delete(fetchers, address)
-			}
-		}
-		for p, next := range plan.waiting {
-			p.store(p.load().copier, next.assignment, next.err)
-		}
-		for address, assigned := range plan.byAddress {
-			if fetchers[address] == nil {
-				fetchers[address] = l.startFetcher(ctx, image, address, assigned)
-			}
-		}
-		for op, topics := range plan.changes {
-			if err := l.changeTopics(ctx, op, topics); err != nil { // the next round tries again
-				l.Logger.Debug("A change of a mirror was not made", "mirror", l.name, "change", op, "err", err)
-			}
-		}
-		pace.Sleep(ctx, 10*time.Millisecond) // collects a burst of changes
-		pace.SleepUnlessWoken(ctx, 2*l.interval(), l.changed)
+// refresh is one round of refreshLoop. It reports whether this broker has done the work of the one in charge.
+func (l *link) refresh(ctx context.Context, withSettings bool) bool {
+	v, err := l.source.refresh(ctx, false)
+	l.note(reachSource, err)
+	signal(l.changed)
+	if !l.InCharge() {
+		l.setSkipped(nil)
+		l.note(copyTopics, nil)
+		l.note(copyACLs, nil)
+		return false
 	}
-	for _, f := range fetchers {
-		f.stop()
-	}
-}
-
-// assignments says what happens to each partition that this broker leads.
-type assignments struct {
-	byAddress map[string]map[*partition]assignment
-	waiting   map[*partition]progress
-	changes   map[metadata.MirrorOp][]metadata.MirrorTopicChange
-}
-
-func (l *link) assign(image *metadata.Image) assignments {
-	plan := assignments{map[string]map[*partition]assignment{}, map[*partition]progress{}, map[metadata.MirrorOp][]metadata.MirrorTopicChange{}}
-	all := map[partitionID]*partition{}
-	for _, t := range topicsOf(image, l.name) {
-		if !t.IsMirror() {
-			continue
-		}
-		var led []*partition
-		for _, n := range l.ledPartitions(t) {
-			p := l.partitions[partitionID{t.ID, n}] // only this goroutine writes the field
-			if p == nil {
-				p = &partition{TopicPartition: protocol.TopicPartition{Topic: t.Name, Partition: n}, ledSinceMs: l.nowMs()}
-				p.sourceEnd = -1
-			}
-			all[partitionID{t.ID, n}], led = p, append(led, p)
-			if t.Mirror.State != metadata.Mirroring || image.Mirror(l.name).Paused {
-				plan.waiting[p] = progress{}
-			}
-		}
-		if t.Mirror.State == metadata.Mirroring && !image.Mirror(l.name).Paused {
-			l.assignTopic(&plan, t, led)
-		}
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.partitions = all
-	return plan
-}
-
-func (l *link) assignTopic(plan *assignments, t *metadata.Topic, led []*partition) {
-	v, values := l.source.view.Load(), map[metadata.MirrorOp]map[int32]int64{}
-	noteEveryMs := max(tombstoneLifeMs(t.Mirror.Settings)/10, l.mirror.Load().RefreshMs)
-	var failed *metadata.MirrorTopicChange
-	for _, p := range led {
-		last, a := p.load(), assignment{localEpoch: t.Partitions[p.Partition].LeaderEpoch}
-		var err error
-		a.leader, err = v.leaderOf(t, p.Partition)
-		if _, ok := errors.AsType[*divergence](last.err); ok && last.assignment.localEpoch == a.localEpoch {
-			err = last.err
-		}
-		if d, ok := errors.AsType[*divergence](err); ok {
-			failed = &metadata.MirrorTopicChange{Name: t.Name, Version: t.Mirror.Version, Anew: d.anew, Reason: fmt.Sprintf("in partition %d, %s", p.Partition, d.reason)}
-		} else if err == nil && a.epoch >= a.localEpoch { // followers would refuse the batches
-			putNested(values, metadata.RaiseEpochs, p.Partition, int64(a.epoch))
-			err = fmt.Errorf("the leader epoch has to be raised above the source's, %d", a.epoch)
-		}
-		if err != nil {
-			plan.waiting[p] = progress{assignment: a, err: err}
-			continue
-		}
-		putNested(plan.byAddress, a.address, p, a)
-		if last.currentMs-t.Mirror.Partitions[p.Partition].CurrentMs > noteEveryMs && l.isReplicated(t, p, last) {
-			putNested(values, metadata.NoteCurrent, p.Partition, p.noted.currentMs)
-			p.noted = checkpoint{}
-		}
-	}
-	for op, byPartition := range values {
-		plan.changes[op] = append(plan.changes[op], metadata.MirrorTopicChange{Name: t.Name, Version: t.Mirror.Version, Values: byPartition})
-	}
-	if failed != nil {
-		plan.changes[metadata.FailTopics] = append(plan.changes[metadata.FailTopics], *failed)
-	}
-}
-
-// checkpoint is a copier's currentMs, and the log end offset that justifies it.
-type checkpoint struct{ currentMs, end int64 }
-
-// isReplicated takes a checkpoint unless there is one, and reports whether the next leader is sure to have its records.
-func (l *link) isReplicated(t *metadata.Topic, p *partition, last progress) bool {
-	plog, err := l.leaderLogOf(t, p.Partition)
 	if err != nil {
 		return false
 	}
-	p.noted = cmp.Or(p.noted, checkpoint{last.currentMs, plog.LogEndOffset()})
-	return plog.HighWatermark() >= p.noted.end
+
+	// This broker is in charge, and the view is fresh.
+	skipped, err := l.syncTopics(ctx, v, withSettings)
+	if len(skipped) > 0 {
+		err = errors.New("some topics of the source cannot be created or updated here")
+	}
+	l.note(copyTopics, err)
+	if withSettings {
+		l.note(copyACLs, l.syncACLs(ctx, v))
+	}
+	l.watchPromoted(ctx, v)
+	// New topics wait until all brokers have the newest metadata, which usually takes less than a round.
+	if l.mirror.Load().Barrier > 0 && time.Since(l.failingSince(copyTopics)) < requestTimeout {
+		signal(l.stale)
+	}
+	return true
 }
 
 // throttle counts fetched bytes, and waits until the rate limit allows more.
+//
+// All fetchers of this broker share the limit. An answer is paid for after it has come, so the first one is never held
+// back.
 func (l *link) throttle(ctx context.Context, size int) {
 	l.limiter.Pay(ctx, int64(size), func() float64 { return float64(l.mirror.Load().BytesPerSecond) })
 }

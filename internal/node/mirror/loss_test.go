@@ -30,6 +30,13 @@ func TestPromotionDoesNotOpenALogThatHasLostItsTail(t *testing.T) {
 	must(l.TruncateTo(2, l.LeaderEpoch())) // as a power cut does
 	target.Restart()
 
+	// The command that has compared the logs goes on with this step.
+	first.Op, first.Topics[0].Version = mirrorctl.Settle, target.topic("orders").Mirror.Version
+	first.Topics[0].Values = nil
+	target.await("the failure", func() bool {
+		(&mirrorctl.Client{Kafka: target.connect(), Name: "m", Timeout: time.Minute}).Send(t.Context(), mirrorctl.Command{MirrorChange: first})
+		return target.topic("orders").Mirror.State == metadata.MirrorFailed
+	})
 	target.refuses("mirror promote m --still 0s -x", "has lost the offsets 2 to 2")
 	target.run("mirror recopy m -x --save-to " + t.TempDir())
 	target.run("mirror promote m --still 0s -x")
@@ -83,6 +90,7 @@ func TestMirrorInTheOtherDirectionDoesNotRewindGroups(t *testing.T) {
 	next.run("mirror promote m --still 0s -x")
 	must(old.admin.DeleteTopic(t.Context(), "orders"))
 	old.run(createLine(next, "orders --rate 1"))
+	old.run("mirror ignore m orders")
 	old.await("the lowered offset", func() bool { return old.committed("g") == 1 || next.committed("g") != 3 })
 	for round := range int64(2) {
 		old.commit("rounds", round+1)

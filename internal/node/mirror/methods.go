@@ -2,7 +2,7 @@ package mirror
 
 import (
 	"context"
-	"fmt"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
@@ -11,19 +11,26 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
+// probeTimeout is what a source that is lost without a trace adds to a failover.
+const probeTimeout = 2 * time.Second
+
 // Register adds the methods of mirrors. The changes that are listed here are the only ones that a tool can send to the
 // controller.
 func (s *Service) Register(mux *adminapi.Mux) {
 	adminapi.HandlePaged(mux, adminapi.MirrorStatus, s.status)
 	adminapi.Handle(mux, adminapi.MirrorTopicStates, s.topicStates)
+	adminapi.Handle(mux, adminapi.MirrorOffsetsAge, command(s, s.offsetsAgeOf))
+	adminapi.Handle(mux, adminapi.MirrorPeerOffsetsAge, command(s, s.offsetsAgeOf))
+	adminapi.HandlePaged(mux, adminapi.MirrorPeerSkips, command(s, s.skipsOf))
 	adminapi.HandlePaged(mux, adminapi.CheckMirror, command(s, s.check))
 	adminapi.Handle(mux, adminapi.PutMirror, command(s, s.put))
 	adminapi.Handle(mux, adminapi.ThrottleMirror, command(s, s.throttle))
+	adminapi.Handle(mux, adminapi.IgnoreMirrorTopics, command(s, s.ignore))
+	adminapi.Handle(mux, adminapi.ProbeMirror, command(s, s.probe))
 	adminapi.HandlePaged(mux, adminapi.ListMirror, command(s, s.list))
 	adminapi.HandlePaged(mux, adminapi.SyncMirror, command(s, s.syncNow))
-	adminapi.Handle(mux, adminapi.ApplyMirrorCuts, command(s, func(ctx context.Context, in mirrorapi.Cuts) (mirrorapi.Report, error) {
-		return s.stepForTopics(ctx, mirrorctl.ApplyCuts, in.Topics, in.Cuts)
-	}))
+	adminapi.HandlePaged(mux, adminapi.InspectMirrorGroups, command(s, s.groupsAtEnds))
+	adminapi.Handle(mux, adminapi.ApplyMirrorCuts, command(s, s.applyCuts))
 	for op, method := range mirrorctl.MirrorChanges {
 		adminapi.Handle(mux, method, command(s, func(ctx context.Context, in mirrorapi.Name) (adminapi.None, error) {
 			return s.changeForTool(ctx, changeOf(op, in.Mirror, nil))
@@ -36,13 +43,13 @@ func (s *Service) Register(mux *adminapi.Mux) {
 	}
 	for op, method := range mirrorctl.Steps {
 		adminapi.Handle(mux, method, command(s, func(ctx context.Context, in mirrorapi.Topics) (mirrorapi.Report, error) {
-			return s.stepForTopics(ctx, op, in, nil)
+			return s.runStep(ctx, op, mirrorapi.Cuts{Topics: in})
 		}))
 	}
 }
 
-// command returns the handler of a method that needs a store with mirrors. All its errors get one code, because a code of the
-// source must not pass for one of this cluster.
+// command returns the handler of a method that needs a store with mirrors. All its errors get one code, because a code
+// of the source must not pass for one of this cluster.
 func command[In, Out any](s *Service, run func(context.Context, In) (Out, error)) adminapi.Handler[In, Out] {
 	return func(ctx context.Context, _ adminapi.Filter, in In) (out Out, err error) {
 		err = s.Metadata.Supports(metadata.Mirrors)
@@ -60,6 +67,7 @@ func changeOf(op metadata.MirrorOp, mirror string, topics []metadata.MirrorTopic
 	return metadata.MirrorChange{Op: op, Mirror: metadata.Mirror{Name: mirror}, Topics: topics}
 }
 
+// changeForTool fails if the controller refuses a topic. The other topics of the change are changed all the same.
 func (s *Service) changeForTool(ctx context.Context, c metadata.MirrorChange) (adminapi.None, error) {
 	return adminapi.None{}, firstRefusal(s.change(ctx, c))
 }
@@ -70,51 +78,109 @@ func (s *Service) throttle(ctx context.Context, in mirrorapi.Rate) (adminapi.Non
 	return s.changeForTool(ctx, c)
 }
 
-func creationOf(d mirrorapi.Definition, validateOnly bool) mirrorctl.Command {
-	d.Mirror.Client = d.Login
-	return mirrorctl.Command{MirrorChange: metadata.MirrorChange{Op: metadata.PutMirror, Mirror: d.Mirror, ValidateOnly: validateOnly},
-		Replace: d.Replace, Reverse: d.Reverse, InClear: d.InClear}
+func (s *Service) ignore(ctx context.Context, in mirrorapi.Ignored) (adminapi.None, error) {
+	if err := checkPatterns(in.Patterns); err != nil {
+		return adminapi.None{}, err
+	}
+	c := changeOf(metadata.IgnoreTopics, in.Mirror, nil)
+	c.Mirror.Ignored = in.Patterns
+	return s.changeForTool(ctx, c)
 }
 
+func (s *Service) applyCuts(ctx context.Context, in mirrorapi.Cuts) (mirrorapi.Report, error) {
+	return s.runStep(ctx, mirrorctl.ApplyCuts, in)
+}
+
+// check returns the plan of a mirror.
 func (s *Service) check(ctx context.Context, d mirrorapi.Definition) ([]mirrorapi.Part, error) {
-	r, err := s.create(ctx, creationOf(d, true))
+	r, err := s.create(ctx, d, true)
 	return mirrorapi.Split(r), err
 }
 
 // put fails if a topic cannot be copied, because the mirror is then not created.
 func (s *Service) put(ctx context.Context, d mirrorapi.Definition) (adminapi.None, error) {
-	r, err := s.create(ctx, creationOf(d, false))
+	r, err := s.create(ctx, d, false)
 	return adminapi.None{}, firstRefusal(r.Skipped, err)
 }
 
-func (s *Service) list(ctx context.Context, in mirrorapi.Name) ([]mirrorapi.Part, error) {
-	r, err := s.runStep(ctx, mirrorctl.Command{MirrorChange: changeOf(mirrorctl.List, in.Mirror, nil)})
-	return mirrorapi.Split(r), err
-}
-
-func (s *Service) syncNow(ctx context.Context, in mirrorapi.Name) ([]mirrorapi.Part, error) {
-	r, err := s.runStep(ctx, mirrorctl.Command{MirrorChange: changeOf(mirrorctl.Sync, in.Mirror, nil)})
-	return mirrorapi.Split(mirrorapi.Report{Mirror: r.Mirror, Skipped: r.Skipped}), err
-}
-
-// stepForTopics answers with the topics that the request names. The lists of the whole mirror are left to list, which has pages.
-func (s *Service) stepForTopics(ctx context.Context, op metadata.MirrorOp, in mirrorapi.Topics,
-	cuts map[string]map[int32]mirrorapi.Cut) (mirrorapi.Report, error) {
-	if len(in.Topics) == 0 {
-		return mirrorapi.Report{}, fmt.Errorf("the step '%s' names no topic", op)
+// list returns this broker's view with all names. Its caller may change mirrors, so nothing is hidden from it.
+func (s *Service) list(_ context.Context, in mirrorapi.Name) ([]mirrorapi.Part, error) {
+	l, image, err := s.existingLink(in.Mirror)
+	if err != nil {
+		return nil, err
 	}
-	r, err := s.runStep(ctx, mirrorctl.Command{MirrorChange: changeOf(op, in.Mirror, in.Topics), Cuts: cuts})
-	r.GroupStates, r.Skipped = nil, nil
-	return r, err
+	return mirrorapi.Split(l.fullReport(image)), nil
+}
+
+// syncNow does the work of the broker in charge at once, and returns the topics that it has skipped.
+func (s *Service) syncNow(ctx context.Context, in mirrorapi.Name) ([]mirrorapi.Part, error) {
+	st, err := s.beginStep(mirrorapi.Topics{Mirror: in.Mirror})
+	if err != nil {
+		return nil, err
+	}
+	v, err := st.refreshView(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if st.report.Skipped, err = st.syncTopics(ctx, v, true); err != nil {
+		return nil, err
+	}
+	return mirrorapi.Split(st.report), st.syncACLs(ctx, v)
+}
+
+// probe reports whether the source answers now.
+func (s *Service) probe(ctx context.Context, in mirrorapi.Name) (bool, error) {
+	l, _, err := s.existingLink(in.Mirror)
+	if err != nil {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return l.source.answers(ctx), nil
+}
+
+func (s *Service) offsetsAgeOf(_ context.Context, in mirrorapi.Name) (mirrorapi.OffsetsAge, error) {
+	l, _, err := s.existingLink(in.Mirror)
+	if err != nil {
+		return mirrorapi.OffsetsAge{}, err
+	}
+	return l.offsetsAge(), nil
+}
+
+func (s *Service) skipsOf(_ context.Context, in mirrorapi.Name) ([]mirrorapi.Skip, error) {
+	l, _, err := s.existingLink(in.Mirror)
+	if err != nil {
+		return nil, err
+	}
+	return l.skips(), nil
+}
+
+// groupsAtEnds serves the plan of a failover. The values of the request are the ends of the partitions.
+func (s *Service) groupsAtEnds(_ context.Context, in mirrorapi.Topics) ([]mirrorapi.Group, error) {
+	st, err := s.beginStep(in)
+	if err != nil {
+		return nil, err
+	}
+	return st.inspectGroups(st.values), nil
 }
 
 // topicStates leaves out the topics that have never been mirrors.
-func (s *Service) topicStates(_ context.Context, _ adminapi.Filter, in adminapi.Topics) (map[string]mirrorapi.TopicState, error) {
+func (s *Service) topicStates(_ context.Context, _ adminapi.Filter,
+	in adminapi.Topics) (map[string]mirrorapi.TopicState, error) {
 	image, states := s.Image(), map[string]mirrorapi.TopicState{}
 	for _, name := range in.Names {
-		if t := image.Topic(name); t != nil && t.Mirror != nil {
-			states[name] = mirrorapi.TopicState{State: t.Mirror.State, OwnEpoch: t.Mirror.Partitions[0].OwnEpoch}
+		t := image.Topic(name)
+		if t == nil || t.Mirror == nil {
+			continue
 		}
+		state := mirrorapi.TopicState{State: t.Mirror.State, OwnEpoch: t.Mirror.Partitions[0].OwnEpoch}
+		if m := image.Mirror(t.Mirror.Mirror); m != nil && t.IsMirror() {
+			state.SourceCluster = m.SourceCluster
+		}
+		for _, end := range endsOf(t) {
+			state.Ends = append(state.Ends, end.Offset)
+		}
+		states[name] = state
 	}
 	return states, nil
 }

@@ -168,3 +168,109 @@ func TestStatusHidesNames(t *testing.T) {
 	shown := target.run("mirror describe -o json")
 	equal(t, "a name is shown", strings.Contains(shown, "orders") || strings.Contains(shown, "billing"), false)
 }
+
+// aclsOf returns the permissions and operations that a principal has, in order.
+func (s *site) aclsOf(principal string) string {
+	var all []string
+	for a := range inspect.Store(s.Broker).Image().ACLs() {
+		if a.Principal == principal {
+			all = append(all, fmt.Sprint(a.Permission, " ", a.Operation))
+		}
+	}
+	slices.Sort(all)
+	return strings.Join(all, ", ")
+}
+
+func (s *site) awaitACLs(principal, want string) {
+	s.t.Helper()
+	s.await(fmt.Sprintf("the ACLs %q of %s", want, principal), func() bool { return s.aclsOf(principal) == want })
+}
+
+func (s *site) revoke(principal string) {
+	s.run("acl delete --force --operation All --topic orders --allow-principal " + principal)
+}
+
+// startWithRights starts a mirror of orders, on which the principals have all rights.
+func startWithRights(t *testing.T, principals ...string) (source, target *site) {
+	source, target = startWithACLs(t)
+	for _, principal := range append([]string{anonymous}, principals...) {
+		source.allow(principal, acl.TopicResource, "orders", acl.All)
+		target.await("the ACL", func() bool { return strings.HasSuffix(target.aclsOf(principal), "ALLOW ALL") })
+	}
+	return source, target
+}
+
+func TestRestoredWritesAreOnlyThoseOfTheFence(t *testing.T) {
+	t.Parallel()
+	source, target := startSite(t, withACLs...), startSite(t, withACLs...)
+	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1})
+	for _, principal := range []string{anonymous, "User:fenced"} {
+		source.allow(principal, acl.TopicResource, "orders", acl.All)
+	}
+	source.run("acl create --operation Write --topic orders --deny-principal User:never")
+	target.run(createLine(source, "orders --acls --no-groups"))
+	source.revoke("User:fenced")
+	source.run("acl create --operation All --topic orders --deny-principal User:banned")
+
+	out := target.run("mirror promote m --still 0s -x --restore-writes User:fenced " +
+		"--restore-writes User:never --restore-writes User:banned")
+	contains(t, out, "only `barnabas acl delete` removes")
+	equal(t, "a fence of all operations", target.aclsOf("User:fenced"), "ALLOW WRITE")
+	equal(t, "a rule that the source always had", target.aclsOf("User:never"), "DENY WRITE")
+	equal(t, "a DENY of all operations", target.aclsOf("User:banned"), "DENY ALL")
+}
+
+func TestRevocationsArriveAfterAWayBack(t *testing.T) {
+	old, next := startWithRights(t, "User:x")
+	next.run("mirror failover m -x")
+	old.run(createLine(next, "orders --reverse --acls --no-groups --save-to "+t.TempDir()))
+	next.revoke("User:x")
+	old.awaitACLs("User:x", "")
+}
+
+func TestDeletedTopicLosesItsCopiedRights(t *testing.T) {
+	_, target := startWithRights(t, "User:x")
+	must(target.admin.DeleteTopic(t.Context(), "orders"))
+	target.awaitACLs("User:x", "")
+}
+
+func TestGroupsDoNotHoldUpRevocationsOnTopics(t *testing.T) {
+	source, target := startWithRights(t, "User:x")
+	source.AddRule(brokertest.Rule{API: "ListGroups", Error: "COORDINATOR_NOT_AVAILABLE"})
+	source.revoke("User:x")
+	target.awaitACLs("User:x", "")
+}
+
+func TestSettingsOfGroupsAreBounded(t *testing.T) {
+	source, target := startPair(t)
+	name := strings.Repeat("g", 256)
+	source.commit(name, 0)
+	source.run("config set group " + name + " share.isolation.level=read_committed")
+	target.run(createLine(source, "orders"))
+	target.awaitDescribed("its name is too long")
+	equal(t, "groups with settings", len(inspect.Store(target.Broker).Image().ConfigNames(metadata.GroupResource)), 0)
+}
+
+func TestRefusedPatternOfGroupsIsNotInTheStatus(t *testing.T) {
+	t.Parallel()
+	source, target := startSite(t, withACLs...), startSite(t)
+	source.CreateTopics(brokertest.Topic{Name: "orders"})
+	target.run(createLine(source, "orders --group payroll"))
+	source.allow("User:other", acl.GroupResource, "payroll", acl.All)
+	target.awaitIncident("lacks Describe on the groups")
+	equal(t, "the name is shown", strings.Contains(fmt.Sprint(inspect.Node(target.Broker).Watch().Open()), "payroll"), false)
+}
+
+// The source deletes the group of Kafka Connect's workers some minutes after they have stopped.
+func TestGroupThatTheSourceForgetsKeepsItsRights(t *testing.T) {
+	source, target := startWithACLs(t, "workers")
+	source.allow(anonymous, acl.GroupResource, "*", acl.Delete)
+	source.allow("User:connect", acl.GroupResource, "work*", acl.Read)
+	target.awaitACLs("User:connect", "ALLOW READ")
+	source.run("group delete workers")
+	source.allow("User:later", acl.GroupResource, "never-listed", acl.Read)
+	target.awaitACLs("User:later", "ALLOW READ")
+	equal(t, "rights", target.aclsOf("User:connect"), "ALLOW READ")
+	source.run("acl delete --force --operation Read --group work --resource-pattern-type prefixed --allow-principal User:connect")
+	target.awaitACLs("User:connect", "")
+}

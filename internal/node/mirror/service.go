@@ -37,6 +37,8 @@ type Service struct {
 }
 
 // Run follows the mirrors of the metadata until ctx ends.
+//
+// The subscriber only keeps the newest image, because it must not block the store. Images in between are skipped.
 func (s *Service) Run(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	var newest atomic.Pointer[metadata.Image]
@@ -58,18 +60,15 @@ func (s *Service) Run(ctx context.Context) {
 }
 
 // apply starts and stops links, and passes the image to them.
+//
+// A new address or login replaces the link, which then compares all last batches again. Any other change of a mirror
+// reaches the running link.
 func (s *Service) apply(ctx context.Context, image *metadata.Image) {
 	next := map[string]*link{}
 	for name, l := range s.links { // only this goroutine writes the field
-		old := l.mirror.Load()
-		if m := image.Mirror(name); m != nil && m.From == old.From && m.SourceCluster == old.SourceCluster && maps.Equal(m.Client, old.Client) {
+		if m := image.Mirror(name); m != nil && hasSameSource(m, l.mirror.Load()) {
 			next[name] = l
-			l.image.Store(image)
-			l.mirror.Store(m)
-			signal(l.changed)
-			if m != old {
-				signal(l.stale)
-			}
+			l.follow(image, m)
 		} else {
 			l.stop()
 		}
@@ -84,6 +83,11 @@ func (s *Service) apply(ctx context.Context, image *metadata.Image) {
 	s.links = next
 }
 
+// hasSameSource reports whether the connections of one definition of a mirror serve the other too.
+func hasSameSource(a, b *metadata.Mirror) bool {
+	return a.From == b.From && a.SourceCluster == b.SourceCluster && maps.Equal(a.Client, b.Client)
+}
+
 func (s *Service) linkOf(name string) *link {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,6 +97,8 @@ func (s *Service) linkOf(name string) *link {
 func (s *Service) nowMs() int64 { return s.Clock.Now().UnixMilli() }
 
 // change sends a change to the controller, and returns the errors of its topics by name.
+//
+// The error is for the whole change. With it, the change may or may not have been made; all changes can be sent again.
 func (s *Service) change(ctx context.Context, c metadata.MirrorChange) (refused map[string]string, err error) {
 	results, err := s.Metadata.ChangeMirror(ctx, c)
 	refused = map[string]string{}
@@ -105,6 +111,8 @@ func (s *Service) change(ctx context.Context, c metadata.MirrorChange) (refused 
 }
 
 // describe returns the text of an error. The source may have chosen a part of it.
+//
+// The text goes to terminals, logs and the metadata, so it is short and has no control characters.
 func describe(err error) string {
 	if err == nil {
 		return ""
@@ -113,7 +121,8 @@ func describe(err error) string {
 	if e, ok := err.(*protocol.Error); ok {
 		message = e.Message
 	}
-	return fmt.Sprintf("%.500s", strings.Join(strings.FieldsFunc(message, func(r rune) bool { return !strconv.IsPrint(r) }), " "))
+	printable := strings.FieldsFunc(message, func(r rune) bool { return !strconv.IsPrint(r) })
+	return fmt.Sprintf("%.500s", strings.Join(printable, " "))
 }
 
 // spawn runs functions in goroutines. stop cancels them and waits.
@@ -129,6 +138,7 @@ func spawn(ctx context.Context, functions ...func(context.Context)) (stop func()
 	}
 }
 
+// signal wakes the goroutine that reads c, now or at its next wait. c must have room for one value.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -2,6 +2,8 @@ package mirror_test
 
 import (
 	"bytes"
+	"context"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -18,11 +20,14 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
 	"github.com/barnabas-broker/barnabas/internal/cli"
+	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
+
+var patience = flag.Duration("patience", time.Minute, "how long a test waits for a state")
 
 // site is a cluster of a test. The numbers of rules in the tests are those of docs/decisions/0009-mirror.md.
 type site struct {
@@ -102,7 +107,7 @@ func createLine(source *site, more string) string {
 
 func (s *site) await(what string, reached func() bool) {
 	s.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !reached(); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(*patience); !reached(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			state, _ := s.try("mirror describe -o json")
 			s.t.Fatalf("waited in vain for %s:\n%s", what, state)
@@ -113,6 +118,27 @@ func (s *site) await(what string, reached func() bool) {
 func (s *site) awaitIncident(text string) {
 	s.t.Helper()
 	s.await(text, func() bool { return strings.Contains(fmt.Sprint(inspect.Node(s.Broker).Watch().Open()), text) })
+}
+
+// awaitPrinted waits until the output of a command has a text.
+func (s *site) awaitPrinted(line, text string) {
+	s.t.Helper()
+	s.await(text, func() bool {
+		out, _ := s.try(line)
+		return strings.Contains(out, text)
+	})
+}
+
+func (s *site) awaitDescribed(text string) {
+	s.t.Helper()
+	s.awaitPrinted("mirror describe", text)
+}
+
+// change sends one change of the topic orders to the controller, as a command does that is then interrupted.
+func (s *site) change(op metadata.MirrorOp, values map[int32]int64) {
+	topic := metadata.MirrorTopicChange{Name: "orders", Version: s.topic("orders").Mirror.Version, Values: values}
+	command := mirrorctl.Command{MirrorChange: metadata.MirrorChange{Op: op, Topics: []metadata.MirrorTopicChange{topic}}}
+	must((&mirrorctl.Client{Kafka: s.client, Name: "m", Timeout: time.Minute}).Send(s.t.Context(), command))
 }
 
 // pause returns when no fetcher runs any more.
@@ -131,9 +157,11 @@ func (s *site) setting(key string) string {
 }
 
 // write writes one batch for each value, which is also its key.
-func (s *site) write(values ...string) {
+func (s *site) write(values ...string) { s.writeTo("orders", values...) }
+
+func (s *site) writeTo(topic string, values ...string) {
 	for _, v := range values {
-		must(s.client.ProduceSync(s.t.Context(), &kgo.Record{Topic: "orders", Key: []byte(v), Value: []byte(v)}).First())
+		must(s.client.ProduceSync(s.t.Context(), &kgo.Record{Topic: topic, Key: []byte(v), Value: []byte(v)}).First())
 	}
 }
 
@@ -150,10 +178,12 @@ func (s *site) send(p protocol.Producer, timestamp int64, count int) (offset int
 	return answer.BaseOffset, protocol.ErrorCode(answer.ErrorCode)
 }
 
-func (s *site) beginTransaction() *kgo.Client {
+func (s *site) beginTransaction() *kgo.Client { return s.beginTransactionIn("orders") }
+
+func (s *site) beginTransactionIn(topic string) *kgo.Client {
 	client := s.connect(kgo.TransactionalID("t"), kgo.TransactionTimeout(10*time.Minute))
 	must(0, client.BeginTransaction())
-	must(client.ProduceSync(s.t.Context(), &kgo.Record{Topic: "orders", Key: []byte("open")}).First())
+	must(client.ProduceSync(s.t.Context(), &kgo.Record{Topic: topic, Key: []byte("open")}).First())
 	return client
 }
 
@@ -169,10 +199,34 @@ func (s *site) committed(group string) int64 {
 	return o.At
 }
 
-func (s *site) deleteRecords(before int64) {
+func (s *site) awaitOffset(group string, offset int64) {
+	s.t.Helper()
+	s.await(fmt.Sprint("the offset ", offset, " of ", group), func() bool { return s.committed(group) == offset })
+}
+
+// startOf and endOf return offsets of partition 0, or -1 if its leader does not answer.
+func (s *site) startOf(topic string) int64 { return s.listed(s.admin.ListStartOffsets, topic) }
+func (s *site) endOf(topic string) int64   { return s.listed(s.admin.ListEndOffsets, topic) }
+
+func (s *site) listed(list func(context.Context, ...string) (kadm.ListedOffsets, error), topic string) int64 {
+	all, _ := list(s.t.Context(), topic)
+	if o, ok := all.Lookup(topic, 0); ok && o.Err == nil {
+		return o.Offset
+	}
+	return -1
+}
+
+func (s *site) deleteRecords(before int64) { s.deleteRecordsOf("orders", before) }
+
+func (s *site) deleteRecordsOf(topic string, before int64) {
 	var offsets kadm.Offsets
-	offsets.AddOffset("orders", 0, before, -1)
+	offsets.AddOffset(topic, 0, before, -1)
 	must(0, must(s.admin.DeleteRecords(s.t.Context(), offsets)).Error())
+}
+
+// countRequests counts the recorded requests of an API.
+func (s *site) countRequests(api string) int {
+	return len(slices.DeleteFunc(s.Requests(), func(r brokertest.Request) bool { return r.API != api }))
 }
 
 func logOf(b *brokertest.Broker) *log.Log {

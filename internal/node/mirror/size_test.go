@@ -29,6 +29,6 @@ func TestCommandsWorkOnLargeMirror(t *testing.T) {
 			}
 		}
 		out, _ := target.try("mirror describe")
-		equal(t, "writable topics", strings.Count(out, "stopped"), len(topics))
+		equal(t, "writable topics", strings.Count(out, "  writable "), len(topics))
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -23,14 +22,22 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
 	"github.com/barnabas-broker/barnabas/internal/config"
-	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const (
-	// requestTimeout limits a connection attempt or a request to the source.
+	// requestTimeout limits a connection attempt, and the time for which a request to the source may bring no byte.
 	requestTimeout = 8 * time.Second
+	// requestLimit ends a request other than a fetch even though bytes arrive.
+	requestLimit = 2 * time.Minute
+	// maxIdle is the number of connections to one broker that stay open for such requests. The loops of a link ask at
+	// the same time.
+	maxIdle = 4
+	// requestsAtOnce is the number of brokers that one question goes to at the same time.
+	requestsAtOnce = 16
+	// resourcesInRequest is the number of topics or groups in one DescribeConfigs.
+	resourcesInRequest = 500
 	// maxSourceBrokers bounds the connections that a source can make this broker open.
 	maxSourceBrokers = 1000
 
@@ -41,6 +48,8 @@ const (
 )
 
 // source sends requests to the source of a mirror. It is safe for concurrent use.
+//
+// It only reads. Fetchers get connections of their own from connect; all other requests share the idle ones.
 type source struct {
 	bootstrap []string
 	clusterID string // empty while a mirror is being created
@@ -48,10 +57,13 @@ type source struct {
 	view      atomic.Pointer[view] // the last one; nil before the first
 
 	mu   sync.Mutex
-	idle map[string]*interbroker.Conn // by address; nil after close
+	idle map[string][]*interbroker.Conn // by address; nil after close
 }
 
 // view is the source's metadata at one time. It is immutable.
+//
+// It comes from one broker, and may be out of date. So nothing is deleted because a view lacks it, and each request
+// names the leader epoch that the view has.
 type view struct {
 	from      string // the address that has answered
 	clusterID string
@@ -59,12 +71,14 @@ type view struct {
 	topics    map[string]*kmsg.MetadataResponseTopic // with the partitions in order
 }
 
+// newSource opens no connection. An error in the login shows with the first request.
 func (s *Service) newSource(m *metadata.Mirror) *source {
 	// Files are read again each minute, so that a renewed certificate is used.
 	var mu sync.Mutex
 	var dialer *interbroker.Dialer
 	var made time.Time
-	return &source{bootstrap: strings.Split(m.From, ","), clusterID: m.SourceCluster, idle: map[string]*interbroker.Conn{},
+	return &source{bootstrap: strings.Split(m.From, ","), clusterID: m.SourceCluster,
+		idle: map[string][]*interbroker.Conn{},
 		dialer: func() (_ *interbroker.Dialer, err error) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -76,6 +90,8 @@ func (s *Service) newSource(m *metadata.Mirror) *source {
 		}}
 }
 
+// newDialer makes the login from a mirror's properties. The brokers use it with their own rights on files and their own
+// environment, so it refuses the properties that would hand a secret of the broker to the source.
 func newDialer(m *metadata.Mirror, isStrict bool) (*interbroker.Dialer, error) {
 	var props []config.Property
 	for name, value := range m.Client {
@@ -86,7 +102,8 @@ func newDialer(m *metadata.Mirror, isStrict bool) (*interbroker.Dialer, error) {
 	}
 	endpoint := strings.TrimSpace(m.Client["sasl.oauthbearer.token.endpoint.url"])
 	if endpoint != "" && !strings.HasPrefix(endpoint, "http") {
-		return nil, errors.New("the token endpoint of a mirror must be an http or https URL: a file of the broker is not sent to another cluster")
+		return nil, errors.New("the token endpoint of a mirror must be an http or https URL: " +
+			"a file of the broker is not sent to another cluster")
 	}
 	c, err := clientconf.Parse(props, clientconf.Options{NoTicketCache: true, Getenv: func(name string) string {
 		if name == "KRB5_CONFIG" {
@@ -97,19 +114,34 @@ func newDialer(m *metadata.Mirror, isStrict bool) (*interbroker.Dialer, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch algorithm, isSet := m.Client["ssl.endpoint.identification.algorithm"]; {
-	case !isStrict:
-	case c.TLS == nil || isSet && strings.TrimSpace(algorithm) == "":
-		return nil, errors.New("security.profile=strict needs TLS to the source, with the check of host names")
-	case c.TLS.MinVersion < tls.VersionTLS12 || slices.ContainsFunc(config.SplitCSV(m.Client["ssl.cipher.suites"]), config.IsWeakCipher):
-		return nil, errors.New("security.profile=strict needs TLS 1.2 or later to the source, without weak cipher suites")
-	case endpoint != "" && !config.IsProtectedURL(endpoint):
-		return nil, errors.New("security.profile=strict needs https for the token endpoint, which gets the client secret")
+	if isStrict {
+		if err := checkStrictLogin(m, c.TLS, endpoint); err != nil {
+			return nil, err
+		}
 	}
 	return interbroker.NewForeignDialer(cmp.Or(c.ClientID, "barnabas-mirror-"+m.Name), c.TLS, c.Mechanism), nil
 }
 
-// connect returns a connection to a broker that has shown the source's cluster id. After a switch, an address may lead elsewhere.
+// checkStrictLogin refuses what security.profile=strict does not allow on this cluster's own listeners either.
+func checkStrictLogin(m *metadata.Mirror, settings *tls.Config, tokenEndpoint string) error {
+	algorithm, isSet := m.Client["ssl.endpoint.identification.algorithm"]
+	skipsHostNames := isSet && strings.TrimSpace(algorithm) == ""
+	hasWeakCipher := slices.ContainsFunc(config.SplitCSV(m.Client["ssl.cipher.suites"]), config.IsWeakCipher)
+	switch {
+	case settings == nil || skipsHostNames:
+		return errors.New("security.profile=strict needs TLS to the source, with the check of host names")
+	case settings.MinVersion < tls.VersionTLS12 || hasWeakCipher:
+		return errors.New("security.profile=strict needs TLS 1.2 or later to the source, without weak cipher suites")
+	case tokenEndpoint != "" && !config.IsProtectedURL(tokenEndpoint):
+		return errors.New("security.profile=strict needs https for the token endpoint, which gets the client secret")
+	}
+	return nil
+}
+
+// connect returns a connection to a broker that has shown the source's cluster id. After a switch, an address may lead
+// elsewhere.
+//
+// Without that check, a mirror whose old address has been given to this cluster would copy from itself.
 func (s *source) connect(ctx context.Context, address string) (*interbroker.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -122,7 +154,7 @@ func (s *source) connect(ctx context.Context, address string) (*interbroker.Conn
 		return nil, err
 	}
 	fetch := kmsg.FetchRequest{Version: fetchVersion}
-	resp, err := (&kmsg.MetadataRequest{Version: metadataVersion, Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, conn)
+	resp, err := brokersRequest().RequestWith(ctx, conn)
 	switch {
 	case err != nil:
 	case conn.LowerVersion(&fetch) != nil || fetch.Version < fetchVersion:
@@ -143,60 +175,156 @@ func text(s *string) string {
 	return *s
 }
 
+// brokersRequest asks for the metadata without topics.
+func brokersRequest() *kmsg.MetadataRequest {
+	return &kmsg.MetadataRequest{Version: metadataVersion, Topics: []kmsg.MetadataRequestTopic{}}
+}
+
+// silenceWatch ends a request when no bytes come. A deadline for the whole answer would end every large one on a slow
+// link.
+type silenceWatch struct {
+	ctx    context.Context // for the request
+	cancel context.CancelCauseFunc
+	timer  *time.Timer
+	limit  time.Duration
+}
+
+var errSilent = errors.New("the source does not answer")
+
+// watchSilence starts a watch. Its caller must call end.
+func watchSilence(ctx context.Context, limit time.Duration) *silenceWatch {
+	w := &silenceWatch{limit: limit}
+	w.ctx, w.cancel = context.WithCancelCause(ctx)
+	w.timer = time.AfterFunc(limit, func() { w.cancel(errSilent) })
+	return w
+}
+
+// hear serves as interbroker.Conn.OnReceive.
+func (w *silenceWatch) hear(int) { w.timer.Reset(w.limit) }
+
+// end takes the error of the request, and returns it in plain words if the watch has caused it.
+func (w *silenceWatch) end(err error) error {
+	w.timer.Stop()
+	w.cancel(nil)
+	if err != nil && context.Cause(w.ctx) == errSilent {
+		return fmt.Errorf("%w for %v", errSilent, w.limit)
+	}
+	return err
+}
+
 // ask sends a request that only reads.
+//
+// It fails after requestTimeout without a byte, and after requestLimit in any case.
 func ask[T kmsg.Response](ctx context.Context, s *source, address string, req kmsg.Request) (none T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestLimit)
 	defer cancel()
-	s.mu.Lock()
-	conn := s.idle[address]
-	delete(s.idle, address)
-	s.mu.Unlock()
-	var resp kmsg.Response
-	if conn != nil {
-		if resp, err = conn.Request(ctx, req); err != nil {
-			conn.Close()
-		}
-	}
-	if conn == nil || err != nil { // the source may have closed the idle connection
-		if conn, err = s.connect(ctx, address); err != nil {
-			return none, err
-		}
-		if resp, err = conn.Request(ctx, req); err != nil {
-			conn.Close()
-			return none, err
-		}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.idle != nil && s.idle[address] == nil && len(s.idle) < maxSourceBrokers {
-		s.idle[address] = conn
-	} else {
-		conn.Close()
+	watch := watchSilence(ctx, requestTimeout)
+	resp, err := s.request(watch, address, req)
+	if err := watch.end(err); err != nil {
+		return none, err
 	}
 	return resp.(T), nil
+}
+
+// request tries an idle connection, and then a new one. The request may so arrive twice.
+func (s *source) request(watch *silenceWatch, address string, req kmsg.Request) (kmsg.Response, error) {
+	try := func(conn *interbroker.Conn) (kmsg.Response, error) {
+		conn.OnReceive = watch.hear
+		resp, err := conn.Request(watch.ctx, req)
+		if err != nil {
+			conn.Close()
+			return nil, err
+		}
+		s.putIdle(address, conn)
+		return resp, nil
+	}
+	if conn := s.takeIdle(address); conn != nil {
+		if resp, err := try(conn); err == nil { // if not, the source may have closed it while it was idle
+			return resp, nil
+		}
+	}
+	conn, err := s.connect(watch.ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return try(conn)
+}
+
+func (s *source) takeIdle(address string) *interbroker.Conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := s.idle[address]
+	if len(all) == 0 {
+		return nil
+	}
+	s.idle[address] = all[:len(all)-1]
+	if len(all) == 1 {
+		delete(s.idle, address)
+	}
+	return all[len(all)-1]
+}
+
+// putIdle keeps a connection for the next request, or closes it if there are enough.
+func (s *source) putIdle(address string, conn *interbroker.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	hasRoom := len(s.idle[address]) < maxIdle && len(s.idle) < maxSourceBrokers
+	if s.idle == nil || !hasRoom {
+		conn.Close()
+		return
+	}
+	s.idle[address] = append(s.idle[address], conn)
 }
 
 func (s *source) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, conn := range s.idle {
-		conn.Close()
+	for _, all := range s.idle {
+		for _, conn := range all {
+			conn.Close()
+		}
 	}
 	s.idle = nil
 }
 
-// refresh reads the source's metadata. It asks the brokers in random order, so that one that is cut off cannot keep the view old.
-func (s *source) refresh(ctx context.Context, withRights bool) (v *view, err error) {
+// addresses returns some known brokers and then the bootstrap addresses. Their order is random, so that a broker that
+// is cut off cannot keep the view old.
+func (s *source) addresses() []string {
 	shuffled := func(all []string) []string {
 		rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		return all
 	}
-	addresses := shuffled(slices.Clone(s.bootstrap))
+	var known []string
 	if last := s.view.Load(); last != nil {
-		known := shuffled(slices.Collect(maps.Values(last.brokers)))
-		addresses = append(known[:min(len(known), 3)], addresses...)
+		known = shuffled(slices.Collect(maps.Values(last.brokers)))
 	}
-	for _, address := range addresses {
+	return append(known[:min(len(known), 3)], shuffled(slices.Clone(s.bootstrap))...)
+}
+
+// answers reports whether a broker of the source answers before ctx ends.
+//
+// It asks several at once. After a disaster most addresses answer nothing at all, and asking them in turn would delay
+// the failover.
+func (s *source) answers(ctx context.Context) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var hasAnswered atomic.Bool
+	addresses := s.addresses()
+	inParallel(len(addresses), requestsAtOnce, func(i int) {
+		if _, err := ask[*kmsg.MetadataResponse](ctx, s, addresses[i], brokersRequest()); err == nil {
+			hasAnswered.Store(true)
+			cancel()
+		}
+	})
+	return hasAnswered.Load()
+}
+
+// refresh reads the source's metadata.
+//
+// It asks one address after another, and publishes the first useful answer. withRights asks for the operations that the
+// mirror's user may do on each topic (KIP-430).
+func (s *source) refresh(ctx context.Context, withRights bool) (v *view, err error) {
+	for _, address := range s.addresses() {
 		var resp *kmsg.MetadataResponse
 		req := &kmsg.MetadataRequest{Version: metadataVersion, IncludeTopicAuthorizedOperations: withRights}
 		if resp, err = ask[*kmsg.MetadataResponse](ctx, s, address, req); err != nil {
@@ -206,20 +334,29 @@ func (s *source) refresh(ctx context.Context, withRights bool) (v *view, err err
 			err = fmt.Errorf("%s names %d brokers", address, len(resp.Brokers))
 			continue
 		}
-		v = &view{from: address, clusterID: text(resp.ClusterID), brokers: map[int32]string{}, topics: map[string]*kmsg.MetadataResponseTopic{}}
-		for _, b := range resp.Brokers {
-			v.brokers[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-		}
-		for i, t := range resp.Topics {
-			if t.ErrorCode == 0 && !t.IsInternal && len(t.Partitions) > 0 && metadata.InvalidTopicName(text(t.Topic)) == "" {
-				slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
-				v.topics[*t.Topic] = &resp.Topics[i]
-			}
-		}
+		v = newView(address, resp)
 		s.view.Store(v)
 		return v, nil
 	}
 	return nil, err
+}
+
+// newView leaves out Kafka's internal topics, and those with an error.
+func newView(from string, resp *kmsg.MetadataResponse) *view {
+	v := &view{from: from, clusterID: text(resp.ClusterID), brokers: map[int32]string{},
+		topics: map[string]*kmsg.MetadataResponseTopic{}}
+	for _, b := range resp.Brokers {
+		v.brokers[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	for i, t := range resp.Topics {
+		isWhole := t.ErrorCode == 0 && len(t.Partitions) > 0
+		if !isWhole || t.IsInternal || metadata.InvalidTopicName(text(t.Topic)) != "" {
+			continue
+		}
+		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
+		v.topics[*t.Topic] = &resp.Topics[i]
+	}
+	return v
 }
 
 // leader is the leader of a partition at the source.
@@ -228,29 +365,46 @@ type leader struct {
 	epoch   int32
 }
 
+var errNoView = errors.New("the source has not answered yet")
+
 // leaderOf returns the leader of the source's partition that belongs to partition n of t.
+//
+// A topic that the source does not list is only an error: it may be a lost right, or an old view. A topic with another
+// id is a divergence.
 func (v *view) leaderOf(t *metadata.Topic, n int32) (leader, error) {
 	if v == nil {
-		return leader{}, errors.New("the source has not answered yet")
+		return leader{}, errNoView
 	}
 	switch theirs := v.topics[t.Name]; {
 	case theirs == nil:
 		return leader{}, errors.New("the source has deleted the topic, or hides it from the mirror's user")
 	case theirs.TopicID != t.ID && theirs.TopicID != [16]byte{}:
 		return leader{}, diverged(true, "the source has deleted the topic and created it again")
-	case int(n) >= len(theirs.Partitions) || v.brokers[theirs.Partitions[n].Leader] == "" || theirs.Partitions[n].LeaderEpoch < 0:
-		return leader{}, errors.New("the partition has no leader at the source")
-	default:
-		return leader{v.brokers[theirs.Partitions[n].Leader], theirs.Partitions[n].LeaderEpoch}, nil
 	}
+	return v.leaderByName(t.Name, n)
+}
+
+// leaderByName returns the leader of a partition of a topic that the view has.
+func (v *view) leaderByName(topic string, n int32) (leader, error) {
+	if partitions := v.topics[topic].Partitions; int(n) < len(partitions) {
+		at := leader{v.brokers[partitions[n].Leader], partitions[n].LeaderEpoch}
+		if at.address != "" && at.epoch >= 0 {
+			return at, nil
+		}
+	}
+	return leader{}, errors.New("the partition has no leader at the source")
 }
 
 type listedOffset = kmsg.ListOffsetsResponseTopicPartition
 
-func listOffsetsRequest(epochs map[protocol.TopicPartition]int32, timestamp int64, isolation int8) *kmsg.ListOffsetsRequest {
+// listOffsetsRequest names the leader epoch of each partition, so that a deposed leader answers with an error and not
+// with an old offset.
+func listOffsetsRequest(epochs map[protocol.TopicPartition]int32, timestamp int64,
+	isolation int8) *kmsg.ListOffsetsRequest {
 	byTopic := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
 	for tp, epoch := range epochs {
-		byTopic[tp.Topic] = append(byTopic[tp.Topic], kmsg.ListOffsetsRequestTopicPartition{Partition: tp.Partition, CurrentLeaderEpoch: epoch, Timestamp: timestamp})
+		byTopic[tp.Topic] = append(byTopic[tp.Topic],
+			kmsg.ListOffsetsRequestTopicPartition{Partition: tp.Partition, CurrentLeaderEpoch: epoch, Timestamp: timestamp})
 	}
 	req := &kmsg.ListOffsetsRequest{Version: 7, ReplicaID: -1, IsolationLevel: isolation}
 	for topic, partitions := range byTopic {
@@ -260,13 +414,16 @@ func listOffsetsRequest(epochs map[protocol.TopicPartition]int32, timestamp int6
 }
 
 // addListed adds the offsets of a response, and returns one of its errors.
+//
+// An offset out of range is left out like an error. A log that started there would leave no room for records.
 func addListed(to map[protocol.TopicPartition]listedOffset, resp *kmsg.ListOffsetsResponse) (err error) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			if p.ErrorCode == 0 && p.Offset >= 0 && p.Offset <= maxOffset {
+			if p.ErrorCode != 0 {
+				err = errorOf(p.ErrorCode)
+			} else if p.Offset >= 0 && p.Offset <= maxOffset {
 				to[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p
 			}
-			err = cmp.Or(err, errorOf(p.ErrorCode))
 		}
 	}
 	return err
@@ -279,79 +436,29 @@ func errorOf(code int16) error {
 	return protocol.ErrorCode(code)
 }
 
-// listOffsets returns the offsets that it has got, and an error if any is missing.
-func (s *source) listOffsets(ctx context.Context, leaders map[protocol.TopicPartition]leader, timestamp int64, isolation int8) (listed map[protocol.TopicPartition]listedOffset, failure error) {
+// listOffsets asks all leaders at once. It returns the offsets that it has got, and an error if any is missing.
+func (s *source) listOffsets(ctx context.Context, leaders map[protocol.TopicPartition]leader, timestamp int64,
+	isolation int8) (map[protocol.TopicPartition]listedOffset, error) {
 	byAddress := map[string]map[protocol.TopicPartition]int32{}
 	for tp, l := range leaders {
 		putNested(byAddress, l.address, tp, l.epoch)
 	}
-	listed = map[protocol.TopicPartition]listedOffset{}
-	for address, epochs := range byAddress {
-		resp, err := ask[*kmsg.ListOffsetsResponse](ctx, s, address, listOffsetsRequest(epochs, timestamp, isolation))
-		if err == nil {
-			err = addListed(listed, resp)
+	addresses := sortedKeys(byAddress)
+	responses, errs := make([]*kmsg.ListOffsetsResponse, len(addresses)), make([]error, len(addresses))
+	inParallel(len(addresses), requestsAtOnce, func(i int) {
+		req := listOffsetsRequest(byAddress[addresses[i]], timestamp, isolation)
+		responses[i], errs[i] = ask[*kmsg.ListOffsetsResponse](ctx, s, addresses[i], req)
+	})
+	listed := map[protocol.TopicPartition]listedOffset{}
+	for i, resp := range responses {
+		if errs[i] == nil {
+			errs[i] = addListed(listed, resp)
 		}
-		failure = cmp.Or(failure, err)
 	}
 	for tp := range leaders {
-		if _, ok := listed[tp]; !ok && failure == nil {
-			failure = protocol.ErrOffsetNotAvailable
+		if _, ok := listed[tp]; !ok {
+			return listed, cmp.Or(cmp.Or(errs...), error(protocol.ErrOffsetNotAvailable))
 		}
 	}
-	return listed, failure
-}
-
-// remoteLog implements sourceLog for one step.
-type remoteLog struct {
-	ctx    context.Context
-	source *source
-	tp     protocol.TopicPartition
-	leader leader
-	lifeMs *int64 // nil until it has been asked for
-}
-
-func (r *remoteLog) bounds() (start, highWatermark int64, err error) {
-	one := map[protocol.TopicPartition]leader{r.tp: r.leader}
-	starts, err := r.source.listOffsets(r.ctx, one, log.TimestampEarliest, readUncommitted)
-	if err != nil {
-		return 0, 0, err
-	}
-	ends, err := r.source.listOffsets(r.ctx, one, log.TimestampLatest, readUncommitted)
-	return starts[r.tp].Offset, ends[r.tp].Offset, err
-}
-
-func (r *remoteLog) endOfEpoch(epoch int32) (int32, int64, error) {
-	req := &kmsg.OffsetForLeaderEpochRequest{Version: 4, ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: r.tp.Topic,
-		Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{Partition: r.tp.Partition, CurrentLeaderEpoch: r.leader.epoch, LeaderEpoch: epoch}}}}}
-	resp, err := ask[*kmsg.OffsetForLeaderEpochResponse](r.ctx, r.source, r.leader.address, req)
-	if err != nil {
-		return 0, 0, err
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, 0, errIncomplete
-	}
-	p := resp.Topics[0].Partitions[0]
-	return p.LeaderEpoch, p.EndOffset, errorOf(p.ErrorCode)
-}
-
-var errIncomplete = errors.New("the source's answer is incomplete")
-
-func (r *remoteLog) tombstoneLifeMs() (int64, error) {
-	if r.lifeMs != nil {
-		return *r.lifeMs, nil
-	}
-	all, err := r.source.describeTopics(r.ctx, r.leader.address, []string{r.tp.Topic})
-	if err = cmp.Or(err, all[r.tp.Topic].err); err != nil {
-		return 0, err
-	}
-	r.lifeMs = new(tombstoneLifeMs(all[r.tp.Topic].settings))
-	return *r.lifeMs, nil
-}
-
-func tombstoneLifeMs(settings map[string]string) int64 {
-	life, _ := strconv.ParseInt(strings.TrimSpace(settings["delete.retention.ms"]), 10, 64) // an unknown life counts as none
-	if !strings.Contains(settings["cleanup.policy"], "compact") || life < 0 {
-		return math.MaxInt64
-	}
-	return life
+	return listed, nil
 }

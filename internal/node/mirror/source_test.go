@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"path/filepath"
@@ -43,5 +44,28 @@ func TestSizesAndOffsetsOfTheSourceAreBounded(t *testing.T) {
 	addListed(listed, &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Partitions: []listedOffset{{Offset: math.MaxInt64}}}}})
 	if len(listed) > 0 {
 		t.Error("a log may start where its offsets overflow")
+	}
+}
+
+func TestListOfLackingTopicsIsBounded(t *testing.T) {
+	v := &view{topics: map[string]*kmsg.MetadataResponseTopic{}}
+	for n := range 1000 {
+		v.topics[fmt.Sprint("_connect-config-", n)] = nil
+		v.topics[fmt.Sprint("app-", n, "-changelog")] = nil
+	}
+	lacks := newGaps(&metadata.Mirror{}, v).lacks("app", sourceGroup{protocolType: "connect"}, nil)
+	if len(lacks) != maxLacks || cap(lacks) > 2*maxLacks {
+		t.Errorf("the list has %d topics, and room for %d", len(lacks), cap(lacks))
+	}
+}
+
+func TestGroupsThatTheSourceNoLongerListsAreForgotten(t *testing.T) {
+	l := &link{}
+	for _, name := range []string{"first", "second"} {
+		l.announce(&reading{listed: map[string]sourceGroup{name: {}}, groups: map[string]*readGroup{name: {}}})
+	}
+	l.announce(&reading{}) // the list has failed
+	if got := fmt.Sprint(sortedKeys(l.groups)); got != "[second]" {
+		t.Errorf("the status has %s", got)
 	}
 }

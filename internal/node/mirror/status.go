@@ -17,118 +17,210 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
+const (
+	// staleAfterMs is the time without an answer after which the source's end of a partition is only a lower bound.
+	staleAfterMs = 10_000
+	// startTime is how long a new partition may take to begin, before that is shown as a problem.
+	startTime = 5 * time.Second
+)
+
 // patience is how long an error must last before it is an incident: three rounds, and 15 seconds at most.
 func (l *link) patience() time.Duration { return min(3*l.interval(), 15*time.Second) }
 
 // report returns this broker's view of a mirror. Errors that are younger than minAge are left out.
+//
+// It asks neither the source nor another broker, so it also answers during a disaster. mirrorapi.Merge adds up the
+// views.
 func (l *link) report(image *metadata.Image, minAge time.Duration) mirrorapi.Report {
 	r := mirrorapi.Report{Mirror: *image.Mirror(l.name)}
 	topics := topicsOf(image, l.name)
-	needsSource := !r.Paused && (!r.Closed || slices.ContainsFunc(topics, (*metadata.Topic).IsMirror))
+	for _, t := range topics {
+		topic := describeTopic(&r.Mirror, t)
+		if t.IsMirror() {
+			topic.Led = l.describeLed(t, minAge)
+		}
+		r.TopicStates = append(r.TopicStates, topic)
+	}
+
+	// After the switch of all topics, the source is expected to go away, and groups to run here. Neither is a problem
+	// then.
+	hasEnded := r.Closed && !slices.ContainsFunc(topics, (*metadata.Topic).IsMirror)
+
 	l.mu.Lock()
-	partitions := l.partitions
-	r.Skipped, r.GroupStates = maps.Clone(l.skipped), slices.Collect(maps.Values(l.groups))
-	for task, f := range l.failures {
-		if needsSource && time.Since(f.since) >= minAge {
+	defer l.mu.Unlock()
+	r.Skipped = maps.Clone(l.skipped)
+	for _, g := range l.groups {
+		if hasEnded {
+			g.Detached, g.Problem = false, ""
+		}
+		r.GroupStates = append(r.GroupStates, g)
+	}
+	if r.Paused || hasEnded {
+		return r // it does not need the source
+	}
+	for _, task := range sortedKeys(l.failures) {
+		if f := l.failures[task]; time.Since(f.since) >= minAge {
 			r.Problems = append(r.Problems, fmt.Sprintf("cannot %s: %s", task, f.text))
 		}
 	}
-	l.mu.Unlock()
-	slices.Sort(r.Problems)
-	for _, t := range topics {
-		topic := mirrorapi.Topic{Name: t.Name, ID: t.ID.String(), TopicMirror: *t.Mirror, PartitionCount: len(t.Partitions), Encrypted: t.IsEncrypted()}
-		for _, n := range l.ledPartitions(t) {
-			if t.IsMirror() {
-				topic.Led = append(topic.Led, l.partitionState(t, n, partitions[partitionID{t.ID, n}], minAge))
-			}
+
+	// Each round waits for a moment. A hold is shown only if it lasts, and is a problem only after longHold.
+	for _, what := range sortedKeys(l.holds) {
+		h := l.holds[what]
+		if age := time.Since(h.since); age >= l.patience() || (h.isLasting && age >= minAge) {
+			r.Holds = append(r.Holds, mirrorapi.Hold{What: what, Topic: h.topic, Reason: h.reason,
+				IsProblem: h.isLasting || age >= longHold})
 		}
-		r.TopicStates = append(r.TopicStates, topic)
 	}
 	return r
 }
 
-// partitionState describes a partition that this broker leads. p is nil if it has only just begun to.
-func (l *link) partitionState(t *metadata.Topic, n int32, p *partition, minAge time.Duration) mirrorapi.Partition {
-	state := mirrorapi.Partition{Partition: n, Leader: l.NodeID, SourceEnd: -1}
-	plog, err := l.leaderLogOf(t, n)
-	if err == nil {
-		state.Start, state.HighWatermark, state.End = plog.LocalStartOffset(), plog.HighWatermark(), plog.LogEndOffset()
+// fullReport is the report for an operator.
+func (l *link) fullReport(image *metadata.Image) mirrorapi.Report {
+	r := l.report(image, 0)
+	if v := l.source.view.Load(); v != nil {
+		r.LeftOut = leftOutTopics(&r.Mirror, v)
 	}
-	if p != nil {
-		last := p.load()
-		state.SourceEnd = last.sourceEnd
-		state.CurrentMs, state.LagMs = last.currentMs, max(0, l.nowMs()-cmp.Or(last.currentMs, p.ledSinceMs))
-		state.Compared = err == nil && last.compared && last.err == nil && last.assignment.localEpoch == plog.epoch
-		if time.Since(last.errSince) >= minAge {
-			state.Problem = describe(last.err)
-		}
-	}
-	return state
+	return r
 }
 
-func (s *Service) reports(patient bool) (all []mirrorapi.Report) {
+// describeTopic returns what the metadata says of a topic.
+func describeTopic(m *metadata.Mirror, t *metadata.Topic) mirrorapi.Topic {
+	return mirrorapi.Topic{Name: t.Name, ID: t.ID.String(), TopicMirror: *t.Mirror, Encrypted: t.IsEncrypted(),
+		HasPositions: hasPositions(m, t.Name), Replicas: len(t.Partitions[0].Replicas),
+		PartitionCount: len(t.Partitions), Ends: endsOf(t)}
+}
+
+// endsOf returns what the switch of a topic has noted, or nil while the topic is read-only.
+func endsOf(t *metadata.Topic) (ends []mirrorapi.End) {
+	if t.IsMirror() {
+		return nil
+	}
+	for n, p := range t.Mirror.Partitions {
+		ends = append(ends, mirrorapi.End{Partition: int32(n), Offset: p.End, PartitionLoss: p.Loss})
+	}
+	return ends
+}
+
+// describeLed describes the partitions of a topic that this broker leads.
+func (l *link) describeLed(t *metadata.Topic, minAge time.Duration) (led []mirrorapi.Partition) {
+	copied, nowMs := l.ledNow(), l.nowMs()
+	for _, n := range l.ledPartitions(t) {
+		state := mirrorapi.Partition{Partition: n, Leader: l.NodeID, SourceEnd: -1}
+		plog, err := l.leaderLogOf(t, n)
+		if err == nil {
+			readOffsets(&state, plog)
+		}
+		if p := copied[partitionID{t.ID, n}]; p != nil { // it is nil if this broker has only just begun to lead
+			last := p.load()
+			state.SourceEnd, state.IsStale = last.sourceEnd, last.err != nil || nowMs-last.answeredMs > staleAfterMs
+			state.CaughtUpMs, state.CopiedMs = last.caughtUpMs, last.copiedMs
+
+			// The lag in time needs no answer of the source, so it grows while the link is down.
+			state.LagMs = max(0, nowMs-cmp.Or(last.caughtUpMs, p.ledSinceMs))
+			isCopying := err == nil && last.err == nil && last.assignment.localEpoch == plog.epoch
+			state.Compared = isCopying && last.compared
+			state.Problem = problemOf(last, minAge)
+		}
+		// What a failover has put into the metadata outlasts restarts and elections.
+		if t.Mirror.State == metadata.MirrorSwitching && !t.Mirror.Planned {
+			loss := t.Mirror.Partitions[n].Loss
+			state.SourceEnd, state.CaughtUpMs = loss.SourceEnd, loss.CompleteMs
+		}
+		led = append(led, state)
+	}
+	return led
+}
+
+func readOffsets(p *mirrorapi.Partition, plog *leaderLog) {
+	p.Start = plog.LocalStartOffset()
+	p.HighWatermark = plog.HighWatermark()
+	p.End = plog.LogEndOffset()
+}
+
+// problemOf returns the error of a partition if it has lasted for minAge. The steps of a new partition get more time.
+func problemOf(last progress, minAge time.Duration) string {
+	if last.err == errRaisingEpoch || last.err == errNoView {
+		minAge = max(minAge, startTime)
+	}
+	if time.Since(last.errSince) < minAge {
+		return ""
+	}
+	return describe(last.err)
+}
+
+// reports calls report for each mirror that has a link.
+func (s *Service) reports(report func(*link, *metadata.Image) mirrorapi.Report) (all []mirrorapi.Report) {
 	image := s.Image()
 	for _, m := range image.Mirrors() {
 		if l := s.linkOf(m.Name); l == nil {
 			all = append(all, mirrorapi.Report{Mirror: *m})
-		} else if patient {
-			all = append(all, l.report(image, l.patience()))
 		} else {
-			all = append(all, l.report(image, 0))
+			all = append(all, report(l, image))
 		}
 	}
 	return all
 }
 
+// patientReport leaves out the errors that may still pass.
+func (l *link) patientReport(image *metadata.Image) mirrorapi.Report {
+	return l.report(image, l.patience())
+}
+
 // status returns this broker's view of all mirrors, without the topics and groups that the caller may not see.
 func (s *Service) status(_ context.Context, may adminapi.Filter, _ adminapi.None) ([]mirrorapi.Part, error) {
-	isHidden := func(name acl.Resource) bool { return !may(acl.DescribeConfigs, name) }
-	shown := func(patterns []string, resource func(string) acl.Resource) []string {
-		return slices.DeleteFunc(slices.Clone(patterns), func(p string) bool { return p != "*" && isHidden(resource(strings.TrimPrefix(p, "!"))) })
-	}
-	all := s.reports(false)
+	all := s.reports((*link).fullReport)
 	for i := range all {
-		r := &all[i]
-		r.Topics, r.Deleted, r.Groups = shown(r.Topics, acl.Topic), shown(r.Deleted, acl.Topic), shown(r.Groups, acl.Group)
-		r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return isHidden(acl.Topic(t.Name)) })
-		r.GroupStates = slices.DeleteFunc(r.GroupStates, func(g mirrorapi.Group) bool { return isHidden(acl.Group(g.Name)) })
-		maps.DeleteFunc(r.Skipped, func(name, _ string) bool { return isHidden(acl.Topic(name)) })
+		hideNames(&all[i], may)
 	}
 	return mirrorapi.Split(all...), nil
 }
 
+// hideNames removes the topics and groups on which the caller lacks DescribeConfigs, also from patterns. The lists of r
+// belong to the image, so they are replaced and not changed.
+func hideNames(r *mirrorapi.Report, may adminapi.Filter) {
+	isHidden := func(name acl.Resource) bool { return !may(acl.DescribeConfigs, name) }
+	shown := func(patterns []string, resource func(string) acl.Resource) []string {
+		return slices.DeleteFunc(slices.Clone(patterns), func(p string) bool {
+			return p != "*" && isHidden(resource(strings.TrimPrefix(p, "!")))
+		})
+	}
+	for _, list := range []*[]string{&r.Topics, &r.Positions, &r.Ignored, &r.Deleted, &r.LeftOut} {
+		*list = shown(*list, acl.Topic)
+	}
+	r.Groups = shown(r.Groups, acl.Group)
+	maps.DeleteFunc(r.Skipped, func(name, _ string) bool { return isHidden(acl.Topic(name)) })
+	r.TopicStates = slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return isHidden(acl.Topic(t.Name)) })
+	for i := range r.TopicStates {
+		r.TopicStates[i].Fence = nil // ACLs need another right
+	}
+	r.GroupStates = slices.DeleteFunc(r.GroupStates, func(g mirrorapi.Group) bool { return isHidden(acl.Group(g.Name)) })
+	for i, g := range r.GroupStates {
+		r.GroupStates[i].Lacks = shown(g.Lacks, acl.Topic)
+	}
+	for i, h := range r.Holds {
+		if isHidden(acl.Topic(h.Topic)) {
+			r.Holds[i].Topic = ""
+		}
+	}
+}
+
 // Incidents returns the mirrors that have stopped, or cannot copy.
+//
+// There is one for each topic with a state that needs an operator, and at most one more for each mirror. A link that is
+// down would otherwise open one for each partition.
 func (s *Service) Incidents() (open []incident.Incident) {
-	for _, r := range s.reports(true) {
-		stalled := incident.Incident{Key: incident.KindMirror + " " + r.Name, Broker: &s.NodeID, Do: "see `barnabas mirror describe " + r.Name + "`"}
-		if len(r.Problems) > 0 {
-			stalled.Cause = fmt.Sprintf("A mirror does not copy everything: %s %s", r.Name, strings.Join(r.Problems, "; "))
-		}
+	for _, r := range s.reports((*link).patientReport) {
+		key := incident.KindMirror + " " + r.Name
 		for _, t := range r.TopicStates {
-			names := []acl.Resource{acl.Topic(t.Name)}
-			for _, p := range t.Led {
-				if p.Problem != "" && stalled.Cause == "" {
-					stalled.Cause, stalled.Names = fmt.Sprintf("A mirror does not copy everything: %s-%d: %s", t.Name, p.Partition, p.Problem), names
-				}
+			if cause, do := topicIncident(r.Name, t); cause != "" {
+				open = append(open, incident.Incident{Key: key + " " + t.ID, Cause: cause, Do: do,
+					Names: []acl.Resource{acl.Topic(t.Name)}})
 			}
-			i := incident.Incident{Key: stalled.Key + " " + t.ID, Names: names}
-			switch {
-			case t.State == metadata.MirrorFailed:
-				i.Cause = fmt.Sprintf("A mirror topic has stopped, and may hold the only copy of records: %s: %s", t.Name, t.Reason)
-				i.Do = "`barnabas mirror recopy " + r.Name + "` shows what it must give up to follow the source again"
-			case t.State == metadata.MirrorStopping:
-				i.Cause = "A mirror topic no longer copies, and is not writable yet: " + t.Name
-				i.Do = "if the command was interrupted, run `barnabas mirror promote` or `barnabas mirror failover` again"
-			case t.Reason != "":
-				i.Cause = fmt.Sprintf("A producer has written to the old cluster: %s: %s", t.Name, t.Reason)
-				i.Do = "move that producer, and send those records again; `barnabas mirror delete " + r.Name + "` ends the watch"
-			default:
-				continue
-			}
-			open = append(open, i)
 		}
-		if stalled.Cause != "" {
-			open = append(open, stalled)
+		if cause, names := firstStall(r); cause != "" {
+			open = append(open, incident.Incident{Key: key, Broker: &s.NodeID, Names: names,
+				Cause: "A mirror does not copy everything: " + cause, Do: "see `barnabas mirror describe " + r.Name + "`"})
 		}
 	}
 	for i := range open {
@@ -137,11 +229,57 @@ func (s *Service) Incidents() (open []incident.Incident) {
 	return open
 }
 
+// topicIncident describes what the metadata says is wrong with a topic. All brokers report it alike.
+func topicIncident(mirror string, t mirrorapi.Topic) (cause, do string) {
+	switch {
+	case t.State == metadata.MirrorFailed:
+		return fmt.Sprintf("A mirror topic has stopped, and may hold the only copy of records: %s: %s", t.Name, t.Reason),
+			"`barnabas mirror recopy " + mirror + "` shows what it must give up to follow the source again"
+	case t.State == metadata.MirrorSwitching:
+		return "A mirror topic no longer copies, and is not writable yet: " + t.Name,
+			"if the command was interrupted, run `barnabas mirror promote` or `barnabas mirror failover` again, or `barnabas mirror undo`"
+	case t.Reason != "":
+		return fmt.Sprintf("A producer has written to the old cluster: %s: %s", t.Name, t.Reason),
+			"move that producer, and send those records again; `barnabas mirror delete " + mirror + "` ends the watch"
+	case t.State == metadata.Mirroring && t.StaleKeys != "":
+		return fmt.Sprintf("A mirror topic may have keys that the source has deleted: %s: %s", t.Name, t.StaleKeys),
+			"raise delete.retention.ms at the source above the time that a copy takes, and see `barnabas mirror recopy " + mirror + "`"
+	}
+	return "", ""
+}
+
+// firstStall describes one thing that this broker does not copy, with the names in that text.
+func firstStall(r mirrorapi.Report) (cause string, names []acl.Resource) {
+	if len(r.Problems) > 0 {
+		return r.Name + " " + strings.Join(r.Problems, "; "), nil
+	}
+	for _, t := range r.TopicStates {
+		for _, p := range t.Led {
+			if p.Problem != "" {
+				return fmt.Sprintf("%s-%d: %s", t.Name, p.Partition, p.Problem), []acl.Resource{acl.Topic(t.Name)}
+			}
+		}
+	}
+	for _, h := range r.Holds {
+		if h.IsProblem {
+			return h.Text(r.Name), []acl.Resource{acl.Topic(h.Topic)}
+		}
+	}
+	groups := slices.DeleteFunc(r.GroupStates, func(g mirrorapi.Group) bool { return !g.HasProblem() })
+	if len(groups) == 0 {
+		return "", nil
+	}
+	g := slices.MinFunc(groups, func(a, b mirrorapi.Group) int { return strings.Compare(a.Name, b.Name) })
+	return fmt.Sprintf("the group %.250q: %s", g.Name, g.Remark()), []acl.Resource{acl.Group(g.Name)}
+}
+
 // WriteMetrics writes the lag and the problems of mirrors. The lag is always by topic.
+//
+// A broker reports the lag of the partitions that it leads. So the lag in records is summed over the brokers, and the
+// lag in time is their maximum.
 func (s *Service) WriteMetrics(w *exposition.Writer, _ bool) {
-	reports := s.reports(true)
-	byTopic := func(name, help string, value func(mirrorapi.Topic) float64) {
-		w.Gauge(name, help)
+	reports := s.reports((*link).patientReport)
+	byTopic := func(value func(mirrorapi.Topic) float64) {
 		for _, r := range reports {
 			for _, t := range r.TopicStates {
 				if len(t.Led) > 0 {
@@ -150,13 +288,21 @@ func (s *Service) WriteMetrics(w *exposition.Writer, _ bool) {
 			}
 		}
 	}
-	byTopic("barnabas_mirror_lag_records", "Offsets that the source was last seen to have and that cannot be read here, in the mirror partitions that this broker leads.",
-		func(t mirrorapi.Topic) float64 { return float64(t.Lag()) })
-	byTopic("barnabas_mirror_lag_seconds", "Time since these partitions were last known to have all records of the source. It grows while the source does not answer.",
-		func(t mirrorapi.Topic) float64 { return t.LagTime().Seconds() })
-	w.Gauge("barnabas_mirror_problems", "Topics of a mirror that differ from the source, and tasks of it that keep failing on this broker.")
+	w.Gauge("barnabas_mirror_lag_records",
+		"Offsets that the source was last seen to have and that cannot be read here, in the mirror partitions that this broker leads.")
+	byTopic(func(t mirrorapi.Topic) float64 { return float64(t.Lag()) })
+	w.Gauge("barnabas_mirror_lag_seconds",
+		"Time since these partitions were last known to have all records of the source. It grows while the source does not answer.")
+	byTopic(func(t mirrorapi.Topic) float64 { return t.LagTime().Seconds() })
+	w.Gauge("barnabas_mirror_problems",
+		"Topics of a mirror that differ from the source, groups that no longer follow it, and tasks that keep failing on this broker.")
 	for _, r := range reports {
-		differing := slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool { return t.Reason == "" })
-		w.Int(int64(len(differing)+len(r.Problems)), "mirror", r.Name)
+		count := r.CountOtherProblems()
+		for _, t := range r.TopicStates {
+			if t.Reason != "" || (t.State == metadata.Mirroring && t.StaleKeys != "") {
+				count++
+			}
+		}
+		w.Int(int64(count), "mirror", r.Name)
 	}
 }

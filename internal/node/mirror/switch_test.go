@@ -58,10 +58,11 @@ func TestNoAcknowledgedRecordIsDroppedAfterAFailover(t *testing.T) {
 func TestInterruptedFailoverAbortsTransactionsAndLowersOffsets(t *testing.T) {
 	source, target := startPair(t)
 	source.write("a")
-	source.beginTransaction()
 	source.commit("ahead", 9)
 	target.run(createLine(source, "orders"))
-	target.await("the lowered offset", func() bool { return target.committed("ahead") == 2 })
+	target.await("the lowered offset", func() bool { return target.committed("ahead") == 1 })
+	source.beginTransaction()
+	target.awaitEqual(source)
 	target.commit("switched", 7)
 	target.refuses("mirror promote m --wait 1ms -x", "a transaction is open at offset 1")
 	source.Stop()
@@ -79,7 +80,7 @@ func TestInterruptedFailoverAbortsTransactionsAndLowersOffsets(t *testing.T) {
 	contains(t, out, "need a new producer")
 	equal(t, "last stable offset", logOf(target.Broker).LastStableOffset(), 3)
 	equal(t, "aborted transactions", len(must(logOf(target.Broker).AbortedTxnsIn(0, 3))), 1)
-	target.run("mirror failover m -x")
+	contains(t, target.run("mirror failover m -x"), "1, from offset 1")
 	equal(t, "incidents", fmt.Sprint(inspect.Node(target.Broker).Watch().Open()), "[]")
 }
 
@@ -123,10 +124,10 @@ func TestSourceIsWatchedAfterAPromotion(t *testing.T) {
 	equal(t, "after the plan", target.topic("orders").IsMirror(), true)
 	target.run("mirror promote m --still 0s -x")
 	target.write("own")
-	source.write("late")
 	source.commit("g", 3)
+	target.awaitOffset("g", 2)
+	source.write("late")
 	target.awaitIncident("from offset 2 on after the promotion")
-	target.await("the offset", func() bool { return target.committed("g") == 2 })
 }
 
 func TestOldSourceFollowsFromWhereTheLogsPart(t *testing.T) {

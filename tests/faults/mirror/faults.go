@@ -25,28 +25,84 @@ type fault struct {
 var faults = []fault{
 	{"kill at the source", func(h *harness) error { return h.kill(h.source, h.anyOf(h.source)) }},
 	{"kill at the target", func(h *harness) error { return h.kill(h.target, h.anyOf(h.target)) }},
-	{"kill of the whole target", func(h *harness) error {
-		controller, err := h.target.Controller()
-		if err != nil {
-			return err
-		}
-		return h.kill(h.target, append([]*cluster.Node{controller}, h.target.Nodes()...)...)
-	}},
+	{"kill of the whole target", (*harness).killTarget},
 	{"cut link", (*harness).cutLink},
 	{"unclean election at the source", (*harness).electUncleanly},
 	{"failover, and the way back", (*harness).failOver},
 	{"promotion, and the way back", (*harness).promote},
+	{"rehearsal, and its undoing", (*harness).rehearse},
 }
 
 func (h *harness) anyOf(s *site) *cluster.Node { return s.Nodes()[h.random.Intn(3)] }
 
-func (h *harness) kill(s *site, nodes ...*cluster.Node) error {
+// end kills nodes. With -power, they also lose what they have not synced.
+func (h *harness) end(nodes ...*cluster.Node) (err error) {
 	for _, n := range nodes {
-		n.Kill()
+		if !h.cutsPower {
+			n.Kill()
+			continue
+		}
+		err = errors.Join(err, n.CutPower())
+	}
+	for _, n := range nodes {
+		if h.cutsPower {
+			err = errors.Join(err, n.RepairDisks())
+		}
+	}
+	return err
+}
+
+func (h *harness) kill(s *site, nodes ...*cluster.Node) error {
+	if err := h.end(nodes...); err != nil {
+		return err
 	}
 	h.pause()
 	defer h.pause()
 	return s.StartNodes(nodes...)
+}
+
+func (h *harness) killTarget() error {
+	controller, err := h.target.Controller()
+	if err != nil {
+		return err
+	}
+	return h.kill(h.target, append([]*cluster.Node{controller}, h.target.Nodes()...)...)
+}
+
+// duringRestart runs a command twice, as interruptAndRepeat does, while a broker of the target ends and starts again.
+func (h *harness) duringRestart(args ...string) error {
+	victim := h.anyOf(h.target)
+	restarted := make(chan error, 1)
+	time.AfterFunc(time.Duration(h.random.Intn(300))*time.Millisecond, func() {
+		endErr := h.end(victim)
+		startErr := victim.Start()
+		restarted <- cmp.Or(endErr, startErr)
+	})
+	commandErr := h.interruptAndRepeat(args...)
+	restartErr := <-restarted
+	return cmp.Or(commandErr, restartErr)
+}
+
+// rehearse fails over while the source goes on, writes to the target, and takes all that back.
+func (h *harness) rehearse() error {
+	if err := h.duringRestart("failover", "-x"); err != nil {
+		return err
+	}
+	if err := h.target.WaitForReplicas(); err != nil {
+		return err
+	}
+	if h.random.Intn(4) > 0 {
+		rehearsal := &load{round: -1 - h.round, withoutTransactions: true}
+		rehearsal.start(h.target)
+		h.pause()
+		rehearsal.stop()
+		h.rehearsed = rehearsal.acknowledged
+	}
+	if err := h.duringRestart("undo", "--save-to", h.saved, "-x"); err != nil {
+		return err
+	}
+	h.pause()
+	return nil
 }
 
 // cutLink lets the source fall silent, and then resets all connections of the target.
@@ -116,16 +172,9 @@ func (h *harness) failOver() error {
 		n.Kill()
 	}
 	h.load.stop()
-	victim := h.anyOf(h.target)
-	restarted := make(chan error, 1)
-	time.AfterFunc(time.Duration(h.random.Intn(300))*time.Millisecond, func() {
-		victim.Kill()
-		restarted <- victim.Start()
-	})
-	failoverErr := h.interruptAndRepeat("failover", "-x")
-	restartErr := <-restarted
+	failoverErr := h.duringRestart("failover", "-x")
 	startErr := h.source.StartNodes(h.source.Nodes()...)
-	if err := cmp.Or(failoverErr, restartErr, startErr); err != nil {
+	if err := cmp.Or(failoverErr, startErr); err != nil {
 		return err
 	}
 	return h.reverse()
@@ -139,6 +188,11 @@ func (h *harness) promote() error {
 	}
 	if err := h.interruptAndRepeat("promote", "--still", "50ms", "-x"); err != nil {
 		return err
+	}
+	if h.cutsPower { // the promoted records must be on the disks
+		if err := h.killTarget(); err != nil {
+			return err
+		}
 	}
 	return h.reverse()
 }

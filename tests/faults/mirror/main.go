@@ -50,16 +50,19 @@ type harness struct {
 	saved          string // the directory for this round's records
 	load           *load
 	mayDiverge     bool
+	rehearsed      [][]byte // the values that the target has acknowledged in this round, and must give up
+	cutsPower      bool
 }
 
 func main() {
 	duration, seed := flag.Duration("d", 2*time.Minute, "how long new faults begin"), flag.Int64("seed", time.Now().UnixNano()%1e9, "of the faults")
 	only := flag.String("only", "", "only the faults whose names contain this")
+	power := flag.Bool("power", false, "kills at the target, and of single brokers of the source, are power cuts; needs root")
 	flag.Parse()
 	dir, err := os.MkdirTemp("", "barnabas-mirror-")
 	if err == nil {
 		fmt.Println("seed", *seed, "in", dir)
-		err = (&harness{dir: dir, random: rand.New(rand.NewSource(*seed))}).run(*duration, *only)
+		err = (&harness{dir: dir, cutsPower: *power, random: rand.New(rand.NewSource(*seed))}).run(*duration, *only)
 	}
 	if err != nil {
 		fmt.Println("FAILED:", err)
@@ -79,7 +82,8 @@ func (h *harness) run(duration time.Duration, only string) error {
 	h.source, h.target = new(site), new(site)
 	for name, s := range map[string]*site{"a": h.source, "b": h.target} {
 		o := cluster.Options{Dir: filepath.Join(h.dir, name), Kinds: []peers.Kind{peers.Barnabas}, Brokers: 3, Controllers: 1, ControllerKind: peers.Barnabas, Disks: 1,
-			Config: map[string]string{"broker.session.timeout.ms": "4000", "broker.heartbeat.interval.ms": "500", "auto.create.topics.enable": "false"}}
+			FileSystems: h.cutsPower,
+			Config:      map[string]string{"broker.session.timeout.ms": "4000", "broker.heartbeat.interval.ms": "500", "auto.create.topics.enable": "false"}}
 		if err := os.Mkdir(o.Dir, 0o755); err != nil {
 			return err
 		}
@@ -108,6 +112,7 @@ func (h *harness) run(duration time.Duration, only string) error {
 		f := chosen[h.round%len(chosen)]
 		fmt.Printf("%v: %s\n", time.Since(began).Round(time.Second), f.name)
 		h.load, h.mayDiverge, h.saved = &load{round: h.round}, false, filepath.Join(h.dir, fmt.Sprint("saved-", h.round))
+		h.rehearsed = nil
 		h.load.start(h.source)
 		h.pause()
 		err := f.cause(h)
@@ -192,10 +197,10 @@ func (h *harness) check() error {
 		switch {
 		case err != nil || stateErr != nil:
 			return cmp.Or(err, stateErr)
-		case strings.Contains(state, " failed ") && !h.mayDiverge:
+		case strings.Contains(state, " failed-read-only ") && !h.mayDiverge:
 			h.target.Fail(errors.New("the mirror has stopped without a reason"))
 			return h.target.Err()
-		case strings.Contains(state, " failed "):
+		case strings.Contains(state, " failed-read-only "):
 			fmt.Println("   the mirror has reported the difference")
 			held = append(held, copied[:]...)
 			repairErr := h.interruptAndRepeat("recopy", "--save-to", h.saved, "-x")
@@ -232,6 +237,11 @@ func (h *harness) checkRecords(inLogs, held []byte) error {
 			return err
 		}
 		saved = append(saved, content...)
+	}
+	for _, value := range h.rehearsed {
+		if bytes.Contains(inLogs, value) || !bytes.Contains(saved, value) {
+			return fmt.Errorf("the record %s of a rehearsal is still in the log, or was not saved", value)
+		}
 	}
 	givenUp := 0
 	for _, value := range h.load.acknowledged {

@@ -24,7 +24,10 @@ const mirrorTopicsOnPage = 500
 // mirrorSection is one mirror on the page.
 type mirrorSection struct {
 	mirrorapi.Report
+	Sums mirrorapi.Summary
 	More int
+	// Troubled has the first groups that do not follow the source.
+	Troubled []mirrorapi.Group
 }
 
 func (v *pageRequest) mirrorsPage() error {
@@ -56,11 +59,13 @@ func (v *pageRequest) mirrorsPage() error {
 	var sections []mirrorSection
 	for _, r := range mirrorapi.Merge(slices.Concat(reports...)) {
 		slices.SortStableFunc(r.TopicStates, func(a, b mirrorapi.Topic) int {
-			return cmp.Or(strings.Compare(b.Problem(), a.Problem()), cmp.Compare(b.Lag(), a.Lag()))
+			return cmp.Or(strings.Compare(b.Problem(), a.Problem()), cmp.Compare(b.LagTime(), a.LagTime()), cmp.Compare(b.Lag(), a.Lag()))
 		})
-		more := max(0, len(r.TopicStates)-mirrorTopicsOnPage)
-		r.TopicStates = r.TopicStates[:len(r.TopicStates)-more]
-		sections = append(sections, mirrorSection{r, more})
+		section := mirrorSection{Report: r, Sums: r.Summary(), More: max(0, len(r.TopicStates)-mirrorTopicsOnPage)}
+		section.TopicStates = r.TopicStates[:len(r.TopicStates)-section.More]
+		troubled := slices.DeleteFunc(r.GroupStates, func(g mirrorapi.Group) bool { return !g.HasProblem() })
+		section.Troubled = troubled[:min(len(troubled), mirrorTopicsOnPage)]
+		sections = append(sections, section)
 	}
 	return v.showPage("mirrors", "Mirrors", "mirrors", sections)
 }

@@ -38,6 +38,7 @@ type Options struct {
 	Earlier        string // program of peers.EarlierBarnabas
 	Disks          int    // log.dirs of each node
 	Machines       bool
+	FileSystems    bool // each disk has a file system of its own, as with Machines
 	ZooKeeper      bool
 	Encrypted      bool              // all topics are encrypted, and all records have the [Marker]
 	DynamicQuorum  bool              // Apache's controllers are named by controller.quorum.bootstrap.servers

@@ -64,7 +64,7 @@ func (c *Cluster) addNodes(cache *peers.Cache) error {
 			}
 		}
 		for disk := range c.Disks {
-			d, err := newDisk(n.dir, disk, c.Machines)
+			d, err := newDisk(n.dir, disk, c.Machines || c.FileSystems)
 			if err != nil {
 				return err
 			}
@@ -218,6 +218,25 @@ func (n *Node) close() {
 	if n.link != nil {
 		n.link.Close()
 	}
+}
+
+// CutPower ends the process, and makes its disks lose what was not synced. It needs disks with file systems of their own.
+func (n *Node) CutPower() (err error) {
+	for _, d := range n.Disks {
+		err = errors.Join(err, d.Cut())
+	}
+	n.Kill()
+	return err
+}
+
+// RepairDisks brings the disks back after CutPower.
+func (n *Node) RepairDisks() error {
+	for _, d := range n.Disks {
+		if err := d.Repair(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Signal sends a signal to the process.

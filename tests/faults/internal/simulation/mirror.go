@@ -71,7 +71,7 @@ func (m *mirrored) operate(b *broker) {
 	case t == nil:
 		b.changeMirror(metadata.SyncTopics, metadata.MirrorTopicChange{Name: topicName, ID: c.newID(), Partitions: partitions,
 			Settings: map[string]string{"min.insync.replicas": fmt.Sprint(c.minInSync)}})
-	case t.Mirror.State == metadata.MirrorStopping:
+	case t.Mirror.State == metadata.MirrorSwitching:
 		b.changeMirror(metadata.OpenTopics, metadata.MirrorTopicChange{Name: topicName, Version: t.Mirror.Version, Values: ends})
 	case isEqual:
 		c.faults.made["promotion"]++

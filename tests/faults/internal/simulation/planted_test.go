@@ -33,7 +33,7 @@ var plantedBugs = []plantedBug{
 	{"commits with too few replicas in sync", "replication/leader.go", "	if len(l.isr) < l.minInSync {", "	if len(l.isr) < l.minInSync && !BUG {"},
 	{"two leaders in one epoch", "replication/command.go", "case p.Leader == brokerID:", "case p.Leader == brokerID, BUG && p.Replicas[0] == brokerID:"},
 	{"does not ask again for an ISR", "replication/isr_updates.go", "if _, newer := u.pending[p]; !newer {", "if _, newer := u.pending[p]; !newer && !BUG {"},
-	{"tells the leader of records that are not synced", "replication/durable.go", "metadata.MirrorStopping:\n		return true\n", "metadata.MirrorStopping:\n		return !BUG\n"},
+	{"tells the leader of records that are not synced", "replication/durable.go", "metadata.MirrorSwitching:\n		return true\n", "metadata.MirrorSwitching:\n		return !BUG\n"},
 	{"lets a replica join the ISR before it has synced", "replication/durable.go", "		return !p.lacksCommitted &&", "		return !BUG && !p.lacksCommitted &&"},
 	{"stops following after an error", "replication/fetcher.go", "		f.delayed[p] = struct{}{}\n", "		if !BUG {\n			f.delayed[p] = struct{}{}\n		}\n"},
 

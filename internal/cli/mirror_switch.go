@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"context"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+)
+
+const mirrorSwitched = "the topics are writable; transactional applications need a new producer"
+
+func addRestoreFlag(f *cmdline.FlagSet, o *mirrorctl.SwitchOptions) {
+	f.Strings(&o.RestoreWrites, "restore-writes", 0, "PRINCIPAL",
+		"give a principal back the rights to write that the mirror has taken away, as the plan lists them; may be repeated")
+}
+
+func mirrorPromoteCommand() *command {
+	var m mirrorFlags
+	o := mirrorctl.SwitchOptions{Still: 2 * time.Second}
+	return &command{
+		name: "promote", args: "NAME [TOPIC...]", minArgs: 1, maxArgs: -1,
+		summary: "make topics writable in a planned move, when all their records are copied",
+		detail: `
+Stop the producers at the source first. The command waits until no transaction is open and both sides end with the same
+batch, and copies the offsets of groups once more. Until the mirror is deleted, a later record at the source is an
+incident. After an interruption, run the command again: it copies what is new, and compares again.`,
+		flags: func(f *cmdline.FlagSet) {
+			f.Duration(&o.Still, "still", 0, "DURATION", "how long the source must have taken no record")
+			f.Bool(&o.AcceptStaleKeys, "accept-stale-keys", 0, "promote compacted topics that may have keys which the source has deleted")
+			addRestoreFlag(f, &o)
+			m.addTo(f)
+		},
+		run: func(e *env, args []string) error {
+			o.Selection = m.selection(args[1:])
+			return e.withMirror("promote", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
+				run := c.PlanPromotion
+				if m.execute {
+					run = c.Promote
+				}
+				r, err := run(e.Ctx, o)
+				return e.showMirrorResult(r, writePromotion, m.execute, mirrorSwitched, err)
+			})
+		},
+	}
+}
+
+func mirrorFailoverCommand() *command {
+	var m mirrorFlags
+	var o mirrorctl.SwitchOptions
+	return &command{
+		name: "failover", args: "NAME [TOPIC...]", minArgs: 1, maxArgs: -1,
+		summary: "make topics writable as they are, because the source is gone",
+		detail: `
+The command aborts open transactions, lowers committed offsets to what this cluster has, and prints what may be missing.
+It needs nothing from the source. Each topic becomes writable as soon as it can. After an interruption, run the command
+again. Later it shows what the failover has lost.`,
+		flags: func(f *cmdline.FlagSet) {
+			addRestoreFlag(f, &o)
+			m.addTo(f)
+		},
+		run: func(e *env, args []string) error {
+			o.Selection = m.selection(args[1:])
+			return e.withMirror("fail over", args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
+				run := c.PlanFailover
+				if m.execute {
+					run = c.Failover
+				}
+				r, err := run(e.Ctx, o)
+				return e.showMirrorResult(r, writeFailover, m.execute, mirrorSwitched, err)
+			})
+		},
+	}
+}
+
+func mirrorUndoCommand() *command {
+	c := wayBackCommand("undo", (*mirrorctl.Client).PlanUndo, (*mirrorctl.Client).Undo)
+	c.summary = "take a promotion or a failover back, and let the topics follow the source again"
+	c.detail = `
+The topics become read-only, and give up what was written here. If that is more than the markers of a failover, it is
+first saved as log segments, which needs --save-to and Read on the topics. Groups get the source's offsets again. After
+an interruption, run the command again.`
+	return c
+}
+
+func mirrorRecopyCommand() *command {
+	c := wayBackCommand("recopy", (*mirrorctl.Client).PlanRecopy, (*mirrorctl.Client).Recopy)
+	c.summary = "save what failed topics must give up, and let them follow the source again"
+	c.detail = `
+A partition is truncated where its log parts from the source's. Where that is not enough, the topic is deleted and copied
+anew. The records are first saved as log segments, which needs --save-to and Read on the topics. Without TOPIC, the
+command takes the topics that have failed or may have stale keys. A named topic may be in any state. After an
+interruption, run the command again.`
+	return c
+}
+
+// wayBackCommand returns a command that makes topics follow the source again.
+func wayBackCommand(name string,
+	plan func(*mirrorctl.Client, context.Context, mirrorctl.Selection) (mirrorapi.Report, error),
+	execute func(*mirrorctl.Client, context.Context, mirrorctl.Selection, mirrorctl.SaveOptions) (mirrorapi.Report, error),
+) *command {
+	var m mirrorFlags
+	var save mirrorctl.SaveOptions
+	return &command{
+		name: name, args: "NAME [TOPIC...]", minArgs: 1, maxArgs: -1,
+		flags: func(f *cmdline.FlagSet) {
+			addSaveFlags(f, &save)
+			m.addTo(f)
+		},
+		run: func(e *env, args []string) error {
+			return e.withMirror(name, args[0], m.wait, func(c *mirrorctl.Client, _ []mirrorapi.Report) error {
+				if !m.execute {
+					r, err := plan(c, e.Ctx, m.selection(args[1:]))
+					return e.showMirrorResult(r, writeWayBack, false, "", err)
+				}
+				r, err := execute(c, e.Ctx, m.selection(args[1:]), save)
+				done := "the topics follow the source again"
+				if len(r.TopicStates) == 0 {
+					done = "there was nothing to do"
+				}
+				return e.showMirrorResult(r, writeWayBack, true, done, err)
+			})
+		},
+	}
+}

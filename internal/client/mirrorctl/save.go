@@ -1,0 +1,113 @@
+package mirrorctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/base/platform"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// SaveOptions say where records go before they are given up.
+type SaveOptions struct {
+	Dir     string // if it is empty, no record may be given up that the source lacks
+	InClear bool   // also those of encrypted topics
+}
+
+// save writes the batches that a partition gives up to a new file, in the format of a log segment.
+//
+// It reads them as a consumer does, so it needs Read on the topic. It returns when the file is on the disk.
+func (c *Client) save(ctx context.Context, dir string, t mirrorapi.Topic,
+	p mirrorapi.Partition) (name string, err error) {
+	id, err := protocol.ParseUUID(t.ID)
+	if err != nil || metadata.InvalidTopicName(t.Name) != "" {
+		return "", finalError{errors.New("the topic has an invalid name or id")}
+	}
+	if p.HighWatermark < p.End {
+		return "", errors.New("they are not on enough replicas to be read")
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", finalError{err}
+	}
+	own, err := os.MkdirTemp(dir, fmt.Sprintf("%.200s-%d.", t.Name, p.Partition)) // an earlier file is never overwritten
+	if err != nil {
+		return "", finalError{err}
+	}
+	defer func() {
+		if err != nil {
+			os.RemoveAll(own)
+		}
+	}()
+	path := filepath.Join(own, fmt.Sprintf("%020d.log", p.GivesUpFrom()))
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return "", finalError{err}
+	}
+	defer file.Close()
+	for next := p.GivesUpFrom(); next < p.End; {
+		var batches []byte
+		if batches, next, err = c.fetch(ctx, id, p, next); err != nil {
+			return "", err
+		}
+		if _, err := file.Write(batches); err != nil {
+			return "", finalError{err}
+		}
+	}
+	if err := file.Sync(); err != nil {
+		return "", err
+	}
+	// The file survives a power cut only together with the entries of the directories that may be new.
+	for _, parent := range []string{own, dir, filepath.Join(dir, "..")} {
+		if err := platform.SyncDir(parent); err != nil {
+			return "", err
+		}
+	}
+	return file.Name(), nil
+}
+
+// fetch returns at least one whole batch, and the offset after the last.
+//
+// It reads uncommitted, so the file has aborted and open transactions too, with their markers.
+func (c *Client) fetch(ctx context.Context, topic protocol.UUID, p mirrorapi.Partition,
+	offset int64) (batches []byte, next int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	req, asked := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	asked.Partition, asked.FetchOffset = p.Partition, offset
+	asked.PartitionMaxBytes = 8 << 20
+	req.Topics = []kmsg.FetchRequestTopic{{TopicID: topic, Partitions: []kmsg.FetchRequestTopicPartition{asked}}}
+	resp, err := req.RequestWith(ctx, c.Kafka.Broker(int(p.Leader)))
+	for err == nil && resp.ThrottleMillis > 0 && len(resp.Topics) == 0 { // the client waits for the quota
+		resp, err = req.RequestWith(ctx, c.Kafka.Broker(int(p.Leader)))
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	size := 0
+	if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
+		answer := &resp.Topics[0].Partitions[0]
+		batches, err = answer.RecordBatches, kerr.ErrorForCode(answer.ErrorCode)
+	}
+	// The last batch may be cut off.
+	for err == nil {
+		h, cut := protocol.ParseRecordBatch(batches[size:])
+		if cut != nil || h.Size() > len(batches)-size {
+			break
+		}
+		size, next = size+h.Size(), h.NextOffset()
+	}
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		err = finalError{fmt.Errorf("that needs Read on the topic: %w", err)}
+	} else if err == nil && next <= offset {
+		err = fmt.Errorf("the broker has sent no batch for offset %d", offset)
+	}
+	return batches[:size], next, err
+}

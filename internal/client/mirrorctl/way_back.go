@@ -1,0 +1,359 @@
+package mirrorctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+// wayBack makes topics follow the source again, from any state:
+//
+//  1. It plans, and refuses what cannot be done, before it changes anything.
+//  2. The topics become "failed", in which neither the source nor a client changes them. It plans again.
+//  3. It saves what the partitions give up.
+//  4. It truncates them, and lowers the committed offsets. Where that is not enough, it deletes the topic.
+//  5. The topics become "mirroring".
+//
+// Invariant: a record that the source may lack is removed only after it is in a file and on the disk.
+type wayBack struct {
+	*Client
+	selection Selection
+	wants     func(mirrorapi.Topic) bool // chooses among the selected topics
+	reason    string                     // of the topics while they are failed
+	saveTo    SaveOptions
+	// renewsStaleKeys says that a topic with metadata.TopicMirror.StaleKeys is copied anew.
+	renewsStaleKeys bool
+
+	// What earlier tries have done.
+	first    map[string]mirrorapi.Topic // the plan of each topic before its truncation
+	saved    map[string]bool            // ranges of offsets, with the version of their topic
+	followed map[string]bool            // topics that have reached step 5
+	notes    []string
+}
+
+func isNotMirroring(t mirrorapi.Topic) bool { return t.State != metadata.Mirroring }
+
+// recopy is the way back of the topics that the selection names, or else of those that have failed or may have stale
+// keys.
+func (c *Client) recopy(selection Selection, o SaveOptions) *wayBack {
+	wants := func(t mirrorapi.Topic) bool {
+		hasStaleKeys := t.State == metadata.Mirroring && t.StaleKeys != ""
+		return selection.namesTopics() || t.State == metadata.MirrorFailed || hasStaleKeys
+	}
+	return &wayBack{Client: c, selection: selection, wants: wants, saveTo: o, renewsStaleKeys: true,
+		reason: "`barnabas mirror recopy` has stopped it"}
+}
+
+// undo is the way back of the selected topics that do not follow the source.
+func (c *Client) undo(selection Selection, o SaveOptions) *wayBack {
+	return &wayBack{Client: c, selection: selection, wants: isNotMirroring, saveTo: o,
+		reason: "`barnabas mirror undo` has stopped it"}
+}
+
+// PlanRecopy says what topics must give up in order to follow the source again: those that the selection names, or else
+// all that have failed or may have stale keys.
+func (c *Client) PlanRecopy(ctx context.Context, selection Selection) (mirrorapi.Report, error) {
+	return c.recopy(selection, SaveOptions{}).plan(ctx)
+}
+
+// Recopy carries out what PlanRecopy says.
+//
+// It does not wait for the new copy, which can take hours.
+func (c *Client) Recopy(ctx context.Context, selection Selection, o SaveOptions) (mirrorapi.Report, error) {
+	r, err := c.recopy(selection, o).run(ctx)
+	if len(r.TopicStates) > 0 && len(r.Groups) > 0 {
+		r.Notes = append(r.Notes, "until the topics have caught up, groups may be ahead of their results, "+
+			"and would skip work after a failover")
+	}
+	return r, err
+}
+
+// PlanUndo says what the selected topics must give up in order to be mirrors again after a promotion or a failover.
+func (c *Client) PlanUndo(ctx context.Context, selection Selection) (mirrorapi.Report, error) {
+	return c.undo(selection, SaveOptions{}).plan(ctx)
+}
+
+// Undo carries out what PlanUndo says. It then waits until the groups have the source's offsets again: a group that has
+// run here has offsets whose results were just given up.
+func (c *Client) Undo(ctx context.Context, selection Selection, o SaveOptions) (mirrorapi.Report, error) {
+	r, err := c.undo(selection, o).run(ctx)
+	if err != nil || len(r.TopicStates) == 0 {
+		return r, err
+	}
+	if r.Paused {
+		r.Notes = append(r.Notes, "the mirror stays paused until `barnabas mirror resume`")
+	}
+	if len(r.Groups) == 0 {
+		return r, nil
+	}
+	if r.Paused || c.awaitOffsets(ctx) != nil {
+		r.Notes = append(r.Notes, "the groups do not have the source's offsets again yet: one that has run here would skip work "+
+			"after another failover; `barnabas mirror describe` shows when its offsets were copied")
+		return r, nil
+	}
+	notes, err := c.noteOwnOffsets(ctx, selection)
+	if err != nil {
+		notes = []string{"the offsets of groups could not be checked: " + err.Error()}
+	}
+	r.Notes = append(r.Notes, notes...)
+	return r, nil
+}
+
+// noteOwnOffsets names the groups that still have offsets which clients have committed here. A round leaves those alone
+// while the group has members, and where the source has no offset.
+func (c *Client) noteOwnOffsets(ctx context.Context, selection Selection) (notes []string, err error) {
+	r, err := c.list(ctx, selection)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := c.inspectGroups(ctx, r.ReadOnly())
+	for _, g := range groups {
+		if g.InUse {
+			notes = append(notes, "the group "+g.Name+" keeps offsets of its own, whose results may have been given up: "+
+				"stop its members here, and use `barnabas group delete`")
+		}
+	}
+	return notes, err
+}
+
+// awaitOffsets waits until each broker has copied offsets that it has read at the source after this call.
+//
+// A broker tells the age of its last complete round. An age below the time that has passed here means that the round
+// began later.
+func (c *Client) awaitOffsets(ctx context.Context) error {
+	began := time.Now()
+	return c.retry(ctx, func() error {
+		passedMs := time.Since(began).Milliseconds()
+		ages, err := askEachBroker(ctx, c, func(ctx context.Context, broker kmsg.Requestor) ([]mirrorapi.OffsetsAge, error) {
+			age, err := adminapi.MirrorOffsetsAge.Call(ctx, broker, mirrorapi.Name{Mirror: c.Name})
+			return []mirrorapi.OffsetsAge{age}, err
+		})
+		isOlder := func(a mirrorapi.OffsetsAge) bool { return a.AgeMs < 0 || a.AgeMs >= passedMs }
+		if err == nil && slices.ContainsFunc(ages, isOlder) {
+			return errors.New("the offsets of groups are copied when the topics have caught up")
+		}
+		return err
+	})
+}
+
+// plan returns the topics that are still to do, with a cut for each partition.
+//
+// The plan of a topic that still copies or takes writes is only an estimate. It serves to refuse early.
+func (w *wayBack) plan(ctx context.Context) (mirrorapi.Report, error) {
+	selection := w.selection
+	if len(w.followed) > 0 {
+		selection = nil // a topic that is copied anew may not exist just now
+	}
+	r, err := w.list(ctx, selection)
+	if err != nil {
+		return r, err
+	}
+	topics := slices.DeleteFunc(r.TopicStates, func(t mirrorapi.Topic) bool {
+		return !w.selection.has(t.Name) || !w.wants(t) || w.followed[t.Name]
+	})
+	planned, err := w.step(ctx, commandFor(PlanCuts, topics, nil))
+	r = mirrorapi.Report{Mirror: r.Mirror, TopicStates: planned.TopicStates}
+	for i := range r.TopicStates {
+		// A topic is deleted as a whole, so one partition decides for all.
+		t := &r.TopicStates[i]
+		t.Anew = slices.ContainsFunc(t.Led, func(p mirrorapi.Partition) bool { return p.Cut.Anew })
+		t.Anew = t.Anew || (w.renewsStaleKeys && t.StaleKeys != "")
+		for n := range t.Led {
+			t.Led[n].Cut.Anew = t.Anew
+		}
+	}
+	return r, err
+}
+
+// run returns the plan of each topic as it was carried out, or as it was refused.
+//
+// A topic that has reached step 5 is not taken again by a later try, even if the selection names it. The result has the
+// notes on all files, also after an error.
+func (w *wayBack) run(ctx context.Context) (r mirrorapi.Report, err error) {
+	w.first, w.saved, w.followed = map[string]mirrorapi.Topic{}, map[string]bool{}, map[string]bool{}
+	err = w.retry(ctx, func() (err error) {
+		r, err = w.try(ctx)
+		return err
+	})
+	for _, t := range r.TopicStates {
+		w.remember(t)
+	}
+	r.TopicStates, r.Notes = nil, w.notes
+	for _, name := range slices.Sorted(maps.Keys(w.first)) {
+		r.TopicStates = append(r.TopicStates, w.first[name])
+	}
+	return r, err
+}
+
+// remember keeps the first plan of a topic for the result. A later try finds the topic truncated, with nothing to give
+// up.
+func (w *wayBack) remember(t mirrorapi.Topic) {
+	if _, ok := w.first[t.Name]; !ok {
+		w.first[t.Name] = t
+	}
+}
+
+// try takes each topic as far as it can go now.
+func (w *wayBack) try(ctx context.Context) (mirrorapi.Report, error) {
+	r, err := w.checkedPlan(ctx)
+	if err != nil {
+		return r, err
+	}
+
+	// No topic of the plan is refused. Those that could be planned stop now, and are planned again.
+	isRunning := func(t mirrorapi.Topic) bool { return t.State != metadata.MirrorFailed }
+	if ready, _ := withoutProblems(r.TopicStates); slices.ContainsFunc(ready, isRunning) {
+		if err := w.stop(ctx, mirrorapi.Report{TopicStates: ready}); err != nil {
+			return r, err
+		}
+		if r, err = w.checkedPlan(ctx); err != nil {
+			return r, err
+		}
+	}
+	// Only the plan of a failed topic is sure to stay true.
+	ready, unplanned := withoutProblems(r.TopicStates)
+	if slices.ContainsFunc(ready, isRunning) {
+		unplanned = errors.New("a topic has not stopped yet")
+	}
+	ready = slices.DeleteFunc(ready, isRunning)
+
+	// The first error here ends the try before any topic is cut.
+	for _, t := range ready {
+		w.remember(t)
+		if err := w.saveTopic(ctx, t); err != nil {
+			return r, err
+		}
+	}
+	if err := w.giveUp(ctx, ready); err != nil {
+		return r, err
+	}
+	return r, unplanned
+}
+
+// checkedPlan returns the plan, and a refusal if one topic may not carry it out.
+func (w *wayBack) checkedPlan(ctx context.Context) (mirrorapi.Report, error) {
+	r, err := w.plan(ctx)
+	if err != nil {
+		return r, err
+	}
+	for _, t := range r.TopicStates {
+		if err := checkCuts(t, w.saveTo); err != nil {
+			return r, err
+		}
+	}
+	return r, nil
+}
+
+// checkCuts decides whether a topic may give up what its plan says.
+//
+// It is the one place that allows records to be removed. They must go to a file unless the source has them, or they are
+// only the markers of a failover.
+func checkCuts(t mirrorapi.Topic, o SaveOptions) error {
+	savesInClear := t.Encrypted && o.Dir != ""
+	if savesInClear && !o.InClear {
+		return refusef("%s is encrypted, and the files would not be: add --save-in-clear", t.Name)
+	}
+	for _, p := range t.Led {
+		switch {
+		case p.Cut.Refusal != "":
+			return refusef("%s cannot follow the source again, so leave it out with --exclude: %s", t.Name, p.Cut.Refusal)
+		case p.MustSave() && o.Dir == "":
+			return refusef("this cluster may hold the only copy of the offsets %d to %d of %s-%d: "+
+				"`barnabas mirror undo` or `barnabas mirror recopy` needs --save-to", p.GivesUpFrom(), p.End-1, t.Name, p.Partition)
+		}
+	}
+	return nil
+}
+
+// stop makes topics failed.
+//
+// A failed topic takes no batch from either side, and nothing is deleted from it. So its plan stays true, however long
+// the saving takes.
+func (w *wayBack) stop(ctx context.Context, r mirrorapi.Report) error {
+	for _, command := range []Command{
+		commandFor(metadata.FailTopics, r.In(metadata.Mirroring), nil),
+		commandFor(metadata.ReturnTopics, r.In(metadata.MirrorSwitching, metadata.MirrorWritable), nil),
+	} {
+		for i := range command.Topics {
+			command.Topics[i].Reason = w.reason
+		}
+		if err := w.change(ctx, command); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// saveTopic saves what the partitions of a topic give up, if there is a directory for it.
+//
+// A range is saved once for each version of its topic's state. A command that is run again saves it again, to a new
+// file.
+func (w *wayBack) saveTopic(ctx context.Context, t mirrorapi.Topic) error {
+	for _, p := range t.Led {
+		what := fmt.Sprintf("the offsets %d to %d of %s-%d", p.GivesUpFrom(), p.End-1, t.Name, p.Partition)
+		key := fmt.Sprint(what, " ", t.Version)
+		isToSave := w.saveTo.Dir != "" && p.GivesUpFrom() < p.End
+		if !isToSave || w.saved[key] {
+			continue
+		}
+		file, err := w.save(ctx, w.saveTo.Dir, t, p)
+		if err != nil {
+			return fmt.Errorf("cannot save %s: %w", what, err)
+		}
+		w.saved[key] = true
+		w.notes = append(w.notes, what+" are saved in "+file)
+	}
+	return nil
+}
+
+// giveUp truncates or deletes failed topics whose records are saved, and makes them copy again.
+//
+// A topic that is deleted comes back by itself, with the same id, once all brokers know of the deletion. It keeps the
+// settings that an operator has given it here.
+func (w *wayBack) giveUp(ctx context.Context, topics []mirrorapi.Topic) error {
+	var dropped, kept []mirrorapi.Topic
+	cuts := map[string]map[int32]mirrorapi.Cut{}
+	for _, t := range topics {
+		if t.Anew {
+			dropped = append(dropped, t)
+			continue
+		}
+		kept = append(kept, t)
+		cuts[t.Name] = map[int32]mirrorapi.Cut{}
+		for _, p := range t.Led {
+			cuts[t.Name][p.Partition] = p.Cut
+		}
+	}
+
+	// A topic copies again only when its replicas are truncated, and no committed offset lies beyond the cut.
+	apply := commandFor(ApplyCuts, kept, nil)
+	apply.Cuts = cuts
+	applied, err := w.step(ctx, apply)
+	if err != nil {
+		return err
+	}
+	ready, uncut := withoutProblems(applied.TopicStates)
+	groups, err := w.step(ctx, commandFor(LowerOffsets, ready, endOf))
+	w.notes = append(w.notes, groups.Notes...)
+	if err != nil {
+		return err
+	}
+	for _, command := range []Command{commandFor(metadata.RestartTopics, ready, nil), commandFor(metadata.DropTopics, dropped, nil)} {
+		if err := w.change(ctx, command); err != nil {
+			return err
+		}
+		for _, t := range command.Topics {
+			w.followed[t.Name] = true
+		}
+	}
+	return uncut
+}

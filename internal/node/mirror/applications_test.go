@@ -1,0 +1,145 @@
+package mirror_test
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/base/exposition"
+	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+func TestPlanNamesWhatItLeavesOut(t *testing.T) {
+	source, target := startPair(t)
+	for _, name := range []string{"_connect-configs", "_connect-offsets", "totals-sums-changelog", "totals-x-repartition"} {
+		source.CreateTopics(brokertest.Topic{Name: name, Partitions: 1})
+	}
+	source.commit("totals", 0)
+	source.commit("connect-sink", 0)
+	plan := "mirror create m --from " + source.Bootstrap() + " "
+	out := target.run(plan + "*")
+	contains(t, out, "left out, 2 topics of the source: _connect-configs, _connect-offsets")
+	contains(t, out, "the group connect-sink would go on here without _connect-configs, _connect-offsets")
+	contains(t, target.run(plan+"_connect-*"), "it has positions")
+
+	const warning = "the group totals would go on here without totals-sums-changelog, totals-x-repartition"
+	contains(t, target.run(createLine(source, "orders*")), warning)
+	target.awaitDescribed(warning)
+	contains(t, target.run("mirror promote m"), warning)
+	contains(t, target.run("mirror failover m"), warning)
+}
+
+func TestShareGroupsAndTheSettingsOfGroupsComeAlong(t *testing.T) {
+	source, target := startPair(t)
+	source.write("a", "b", "c")
+	source.run("group reset-offsets workers --share -t orders --to-offset 1 -x")
+	source.run("config set group workers share.isolation.level=read_committed")
+	target.run(createLine(source, "orders"))
+	target.awaitPrinted("group describe workers", "total lag 2")
+	target.awaitPrinted("config describe group workers", "read_committed")
+
+	source.run("group reset-offsets workers -t orders --to-offset 2 -x")
+	contains(t, target.run("mirror promote m --still 0s -x"), "a share group")
+	contains(t, target.run("group describe workers"), "total lag 1")
+}
+
+func TestShareGroupThatHasFinishedRepeatsNothing(t *testing.T) {
+	source, target := startPair(t)
+	source.write("a", "b", "c")
+	source.run("group reset-offsets workers --share -t orders --to-earliest -x")
+	worker := source.connect(kgo.ShareGroup("workers"), kgo.ConsumeTopics("orders"))
+	for count := 0; count < 3; {
+		for _, r := range worker.PollFetches(t.Context()).Records() {
+			r.Ack(kgo.AckAccept)
+			count++
+		}
+	}
+	must(0, worker.FlushAcks(t.Context()))
+	worker.Close()
+	source.awaitPrinted("group describe workers", "total lag 0")
+	target.run(createLine(source, "orders"))
+	target.run("mirror promote m --still 0s -x")
+	contains(t, target.run("group describe workers"), "total lag 0")
+}
+
+func TestStartOffsetOfAShareGroupIsLowered(t *testing.T) {
+	source, target := startPair(t)
+	source.write("a", "b", "c")
+	source.run("group reset-offsets workers --share -t orders --to-offset 2 -x")
+	target.run(createLine(source, "orders"))
+	target.awaitPrinted("group describe workers", "total lag 1")
+	target.change(metadata.FailTopics, nil)
+	target.awaitPrinted("mirror describe", "failed-read-only")
+	target.change(mirrorctl.LowerOffsets, map[int32]int64{0: 0})
+	target.awaitPrinted("group describe workers", "total lag 3")
+}
+
+func TestTopicsKeepTheirNumberOfReplicas(t *testing.T) {
+	t.Parallel()
+	source, target := startSite(t, "brokers=2"), startSite(t, "brokers=2", "default.replication.factor=1")
+	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1, Replicas: 2})
+	target.run(createLine(source, "orders"))
+	equal(t, "replicas", len(target.topic("orders").Partitions[0].Replicas), 2)
+	contains(t, startSite(t).run(createLine(source, "orders")), "has the replication factor 2 at the source, and 1 here")
+}
+
+func TestDetachedGroupIsAProblemAndCanFollowAgain(t *testing.T) {
+	source, target := startJob(t, "")
+	awaitProblems := func(count string) {
+		t.Helper()
+		target.await(count+" problems", func() bool {
+			var w exposition.Writer
+			inspect.Node(target.Broker).WriteMetrics(&w, false)
+			return bytes.Contains(w.Bytes(), []byte(`barnabas_mirror_problems{mirror="m"} `+count))
+		})
+	}
+	target.commit("billing", 3)
+	source.commit("billing", 2)
+	awaitProblems("1")
+	target.awaitIncident("follows again after `barnabas group delete`")
+	contains(t, target.run("mirror failover m"), "may not be the source's: billing")
+	target.run("group delete billing")
+	target.awaitOffset("billing", 2)
+	awaitProblems("0")
+}
+
+func TestGroupWithTooLongMetadataIsNamed(t *testing.T) {
+	source, target := startPair(t, "offset.metadata.max.bytes=10")
+	source.commitWithMetadata("wordy", 0, strings.Repeat("x", 11))
+	target.run(createLine(source, "orders"))
+	target.awaitPrinted("mirror promote m --still 0s --wait 1ms -x", "in the group wordy, the metadata of an offset is longer")
+	equal(t, "state", target.topic("orders").Mirror.State, metadata.Mirroring)
+	target.run(createLine(source, "orders --replace --group !wordy"))
+	target.run("mirror promote m --still 0s -x")
+}
+
+// Rule 26. On a long link each request costs a round trip.
+func TestFirstCopyAsksNoQuestionForEachPartition(t *testing.T) {
+	const partitions = 30
+	source, target := startPair(t)
+	topic := brokertest.Topic{Name: "wide", Partitions: partitions}
+	for n := range int32(2 * partitions) {
+		topic.Records = append(topic.Records, brokertest.Record{Partition: new(n % partitions), Value: []byte("v")})
+	}
+	source.CreateTopics(topic)
+	source.run("topic delete-records wide --all")
+	source.RecordRequests(t)
+	target.run(createLine(source, "wide --no-groups"))
+	target.await("the log start offsets", func() bool {
+		starts, _ := target.admin.ListStartOffsets(t.Context(), "wide")
+		for n := range int32(partitions) {
+			if starts["wide"][n].Offset != 2 {
+				return false
+			}
+		}
+		return true
+	})
+	if questions := source.countRequests("ListOffsets"); questions >= partitions {
+		t.Errorf("%d partitions have needed %d ListOffsets", partitions, questions)
+	}
+}

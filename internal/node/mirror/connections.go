@@ -1,0 +1,133 @@
+package mirror
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// One TCP connection does not fill a long link. Apache Kafka's send buffer allows it 200 KB for each round trip, and
+// each lost packet halves its rate. So the partitions of one broker of the source are spread over several connections
+// while that pays.
+
+const (
+	maxConnections = 32 // to one broker of the source
+	// sampleInterval is how often the rate of these connections is measured.
+	sampleInterval = time.Second
+	// Below minConnectionRate, in bytes a second, the link is the limit and not the connection.
+	minConnectionRate = 200_000
+	// idleLimit is the time without a backlog after which the number of connections falls by one step.
+	idleLimit = 5 * time.Minute
+	// backlogMemory is how long a full answer counts as a backlog. It is longer than an answer takes.
+	backlogMemory = 3 * answerDuration
+)
+
+// meter counts for the fetchers of one broker of the source. It is safe for concurrent use.
+type meter struct {
+	bytes       atomic.Int64 // received since the last sample
+	backlogAtNs atomic.Int64 // Unix time of the last answer that left records behind
+}
+
+// sample is what the connections to one broker have done for a time.
+type sample struct {
+	duration   time.Duration
+	rate       float64 // bytes a second
+	hasBacklog bool
+	limit      float64 // the mirror's rate; 0 if it has none
+	partitions int
+}
+
+// takeSample returns what has happened between two times, and starts the next count.
+func (m *meter) takeSample(since, now time.Time) sample {
+	duration := now.Sub(since)
+	return sample{duration: duration, rate: float64(m.bytes.Swap(0)) / duration.Seconds(),
+		hasBacklog: now.Sub(time.Unix(0, m.backlogAtNs.Load())) < backlogMemory}
+}
+
+// connectionCount chooses the number of connections to one broker: 1, 4, 16 or 32. The zero value has one.
+//
+// It only tries. A step up that does not raise the rate is the last one, and is not taken back while records wait: idle
+// connections cost little, and each change costs new fetch sessions.
+type connectionCount struct {
+	steps      int
+	rateBefore float64 // before the last step up
+	idleFor    time.Duration
+}
+
+func (c *connectionCount) get() int { return min(1<<(2*c.steps), maxConnections) }
+
+// observe takes a step up if records wait and the last step has raised the rate by half. It reports whether the number
+// has changed.
+func (c *connectionCount) observe(s sample) (hasChanged bool) {
+	if !s.hasBacklog {
+		c.idleFor += s.duration
+		if c.idleFor < idleLimit || c.steps == 0 {
+			return false
+		}
+		*c = connectionCount{steps: c.steps - 1}
+		return true
+	}
+	c.idleFor = 0
+
+	// A partition uses one connection, so more connections than partitions cannot help. Neither can they while the rate
+	// limit is what holds the copy back.
+	hasRoom := c.get() < min(s.partitions, maxConnections)
+	hasPaid := s.rate >= 1.5*c.rateBefore && s.rate >= float64(c.get()*minConnectionRate)
+	isThrottled := s.limit > 0 && s.rate >= 0.7*s.limit
+	if !hasRoom || !hasPaid || isThrottled {
+		return false
+	}
+	c.steps++
+	c.rateBefore = s.rate
+	return true
+}
+
+const (
+	// answerDuration is how long a full answer should take. Its records are appended only when it is complete, and are
+	// fetched again if the connection ends before.
+	answerDuration = 2 * time.Second
+
+	firstAnswerBytes = 256 << 10
+	minAnswerBytes   = 64 << 10
+	maxAnswerBytes   = 16 << 20
+	// maxBytesInFlight bounds the answers of all connections to one broker together.
+	maxBytesInFlight = 64 << 20
+)
+
+// answer describes the response to a fetch.
+type answer struct {
+	bytes        int // of its records
+	largestBatch int
+	isFull       bool // it has left records behind
+	took         time.Duration
+}
+
+// fetchSize chooses the size of a connection's next answer.
+//
+// The size follows the link between two limits. A small answer wastes a round trip for few bytes. A large one on a slow
+// link delays all its records, and is lost as a whole if the connection breaks.
+type fetchSize struct {
+	budget int // what the connection carries in answerDuration
+	next   int
+}
+
+// newFetchSize begins small, so that the first records arrive within seconds on any link.
+func newFetchSize() fetchSize { return fetchSize{firstAnswerBytes, firstAnswerBytes} }
+
+// observe sets next from the last answer. connections share maxBytesInFlight.
+func (s *fetchSize) observe(a answer, connections int) {
+	// An answer that is neither full nor slow has mostly waited for records, and says nothing of the link.
+	isMeasure := a.isFull || (a.bytes >= minAnswerBytes && a.took > answerDuration)
+	if isMeasure {
+		// The time includes the round trip, so a small answer underrates the link. The next one is larger, and measures
+		// it better.
+		carried := float64(a.bytes) * answerDuration.Seconds() / max(a.took.Seconds(), 0.001)
+		most := min(maxAnswerBytes, maxBytesInFlight/connections)
+		s.budget = max(minAnswerBytes, int(min(carried, float64(most))))
+	}
+	s.next = s.budget
+	// A source fills the answer with a part of the next batch, which is sent again. If that would waste much, the fetch
+	// asks for less than one batch. It then gets exactly one.
+	if a.isFull && a.largestBatch > s.budget/8 {
+		s.next = a.largestBatch / 8
+	}
+}

@@ -1,0 +1,110 @@
+package mirror
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+var planted = flag.Bool("planted", false, "plant bugs, which the simulation and the tests of the commands must catch")
+
+// plantedBug replaces a text in a file.
+type plantedBug struct {
+	name, file, text, replacement string
+	test                          string // that must fail; the simulation if it is empty
+}
+
+const (
+	switchFile  = "../../client/mirrorctl/switch.go"
+	wayBackFile = "../../client/mirrorctl/way_back.go"
+)
+
+var plantedBugs = []plantedBug{
+	{"copy: the last batch is not compared", "copier.go", "!isSameBatch(&ours, &theirs)", "false", ""},
+	{"copy: an empty answer counts as a match", "copier.go",
+		"if !ok {\n\t\treturn 0, false, err", "if !ok {\nreturn 0, true, err", ""},
+	{"copy: a gap hides a lost record", "copier.go", "err = checkLastRecord(l, source)", "", ""},
+	{"copy: a hole is not reported", "copier.go", "c.lastHole = hole{from, to}", "", ""},
+	{"copy: a hole removes the records before", "copier.go", "l.LatestEpoch() < 0 && start != end", "start > end", ""},
+	{"copy: the log start stays", "copier.go", "return l.raiseStart(start)", "return nil", ""},
+	{"copy: tombstones are missed", "copier.go", "err = errStaleKeys", "", ""},
+	{"copy: any answer counts as caught up", "copier.go", "end >= c.sourceEnd", "true", ""},
+
+	{"failover: a group finds its records deleted", "copier.go", "now.offsetsReadMs <= c.nextStartMs", "false", ""},
+	{"failover: offsets have not waited for a hole", "copier.go",
+		"now.beforeSkip()\n\t\tif err := l.fillHole", "if err := l.fillHole", ""},
+	{"failover: offsets have not waited for a gap", "copier.go", "now.beforeSkip()\n\t\t\tisLate", "isLate", ""},
+	{"failover: offsets do not wait", "hold.go", "return stable[tp] >= end", "return stable[tp] >= 0",
+		"TestOffsetsWaitForTheResults"},
+	{"failover: offsets do not wait for markers", "hold.go", "asked, readCommitted)", "asked, readUncommitted)",
+		"TestOffsetsPositionsAndLogStartWaitForATransaction"},
+	{"failover: skips are not looked at", "hold.go", "if topics[skip.Topic] &&", "if false && topics[skip.Topic] &&",
+		"TestOffsetsWaitForTheResultsOfPurgedRecords"},
+	{"failover: a lowered offset keeps its metadata", "groups.go", `min(o.offset, end), ""`, "min(o.offset, end), o.metadata",
+		"TestLoweredOffsetLosesItsMetadata"},
+	{"failover: offsets are not lowered", "groups.go", "!ok || o.Offset <= end", "!ok || o.Offset <= end+100",
+		"TestInterruptedFailoverAbortsTransactionsAndLowersOffsets"},
+	{"promote: a second run does not copy", switchFile, "err != nil || len(names) == 0", "err != nil || len(names) >= 0",
+		"TestSecondPromotionCopiesWhatIsNew"},
+
+	{"undo: the markers of the failover stay", "cut.go", "min(common, theirEnd, ourEnd)", "min(common, theirEnd)", ""},
+	{"undo: own epochs are compared", "cut.go", "l.LatestEpoch() <= sourceEpoch", "true", ""},
+	{"undo: deleted records stay away", "cut.go", "common <= start && wasWritable", "false && wasWritable", ""},
+	{"undo: writes need no file", "cut.go", "\tif common < end {", "\tif false {", ""},
+	{"undo: the command saves nothing", wayBackFile, "!isToSave || w.saved[key]", "isToSave || w.saved[key]",
+		"TestRehearsalIsSavedAndUndone"},
+
+	{"way back: the lost tail stays", "cut.go", "min(common, theirEnd, ourEnd)", "min(common, ourEnd)", ""},
+	{"way back: a compacted log is truncated", "cut.go", "isCompacted && common", "false && common", ""},
+	{"way back: both sites become copies", "steps.go", "theirs.SourceCluster == s.image.ClusterID()", "false",
+		"TestUndoIsRefusedWhileTheSourceFollows"},
+}
+
+func TestPlantedBugsHaveTheirPlaces(t *testing.T) {
+	for _, bug := range plantedBugs {
+		source, err := os.ReadFile(bug.file)
+		if err != nil || !bytes.Contains(source, []byte(bug.text)) {
+			t.Errorf("the bug %q has no place in %s any more (%v)", bug.name, bug.file, err)
+		}
+	}
+}
+
+func TestPlantedBugsAreCaught(t *testing.T) {
+	if !*planted {
+		t.Skip("it compiles once for each bug: make planted-bugs")
+	}
+	for _, bug := range plantedBugs {
+		t.Run(bug.name, func(t *testing.T) {
+			args := []string{"copier.go", "cut.go", "simulation_test.go", "-run", "Simulated", "-seed", "1", "-seeds", "20000"}
+			if bug.test != "" {
+				args = []string{".", "-run", "^" + bug.test + "$", "-patience", "5s"}
+			}
+			args = append([]string{"test", "-vet=off", "-overlay", writeOverlay(t, bug)}, args...)
+			out, _ := exec.Command("go", args...).CombinedOutput()
+			_, failure, isCaught := strings.Cut(string(out), "--- FAIL: ")
+			if !isCaught {
+				t.Fatalf("not caught\n%s", out)
+			}
+			t.Logf("caught by %.170s", strings.Join(strings.Fields(failure), " "))
+		})
+	}
+}
+
+// writeOverlay returns a file for the flag -overlay of the go command.
+func writeOverlay(t *testing.T, bug plantedBug) string {
+	original, readErr := os.ReadFile(bug.file)
+	dir := t.TempDir()
+	changed, overlay := filepath.Join(dir, "changed.go"), filepath.Join(dir, "overlay.json")
+	changedErr := os.WriteFile(changed, bytes.Replace(original, []byte(bug.text), []byte(bug.replacement), 1), 0o600)
+	overlayErr := os.WriteFile(overlay, fmt.Appendf(nil, `{"Replace": {%q: %q}}`, bug.file, changed), 0o600)
+	if err := errors.Join(readErr, changedErr, overlayErr); err != nil {
+		t.Fatal(err)
+	}
+	return overlay
+}

@@ -1,0 +1,197 @@
+package mirror_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// These tests have a job that reads orders and writes invoices. It must skip no work after a failover.
+
+// startJob returns sites whose mirror has copied three orders and the offset 1 of the group billing.
+func startJob(t *testing.T, flags string, targetOptions ...string) (source, target *site) {
+	source, target = startPair(t, targetOptions...)
+	for _, name := range []string{"invoices", "repartition", "connect-offsets", "bookmarks"} {
+		source.CreateTopics(brokertest.Topic{Name: name, Partitions: 1})
+	}
+	source.write("a", "b", "c")
+	source.commit("billing", 1)
+	target.run(createLine(source, "* "+flags))
+	target.awaitOffset("billing", 1)
+	return source, target
+}
+
+func (s *site) commitWithMetadata(group string, offset int64, metadata string) {
+	offsets := kadm.Offsets{}
+	offsets.Add(kadm.Offset{Topic: "orders", At: offset, LeaderEpoch: -1, Metadata: metadata})
+	must(0, s.admin.CommitAllOffsets(s.t.Context(), group, offsets))
+}
+
+func (s *site) metadataOf(group string) string {
+	o, _ := must(s.admin.FetchOffsets(s.t.Context(), group)).Lookup("orders", 0)
+	return o.Metadata
+}
+
+// Rule 22.
+func TestOffsetsWaitForTheResults(t *testing.T) {
+	source, target := startJob(t, "")
+	source.AddRule(brokertest.Rule{API: "Fetch", Error: "KAFKA_STORAGE_ERROR"})
+	target.awaitDescribed("KAFKA_STORAGE_ERROR")
+	source.writeTo("invoices", "b", "c")
+	source.commit("billing", 3)
+	target.awaitDescribed("the offsets of groups, and the deletion of old records, wait for invoices")
+	source.Stop()
+
+	plan := target.run("mirror failover m")
+	contains(t, plan, "at most 2 records; exactly-once applications then count these twice")
+	target.run("mirror failover m -x")
+	equal(t, "invoices", target.endOf("invoices"), 0)
+	equal(t, "offset", target.committed("billing"), 1)
+}
+
+// Rule 22: a failover would abort the transaction. The brokers of the target ask each other.
+func TestOffsetsPositionsAndLogStartWaitForATransaction(t *testing.T) {
+	source, target := startJob(t, "--positions bookmarks", "brokers=2")
+	results := source.beginTransactionIn("invoices")
+	source.commit("billing", 3)
+	source.deleteRecords(3)
+	source.writeTo("connect-offsets", "line 3")
+	source.writeTo("bookmarks", "line 3")
+	source.write("d")
+	target.await("the later record", func() bool { return target.endOf("orders") == 4 })
+	target.awaitDescribed("the topics that have positions wait for invoices")
+	target.awaitDescribed("old records, wait for invoices")
+	equal(t, "offset", target.committed("billing"), 1)
+	equal(t, "positions", target.endOf("connect-offsets")+target.endOf("bookmarks"), 0)
+	equal(t, "log start", target.startOf("orders"), 0)
+
+	must(0, results.EndTransaction(t.Context(), kgo.TryCommit))
+	target.awaitOffset("billing", 3)
+	target.await("the positions and the log start", func() bool {
+		return target.endOf("connect-offsets")+target.endOf("bookmarks") == 2 && target.startOf("orders") == 3
+	})
+}
+
+// Rule 23. The job has two stages, and purges the topic between them when the second has written its results.
+func TestOffsetsWaitForTheResultsOfPurgedRecords(t *testing.T) {
+	source, target := startJob(t, "")
+	source.writeTo("repartition", "a")
+	target.await("the first record", func() bool { return target.endOf("repartition") == 1 })
+	source.AddRule(brokertest.Rule{API: "Fetch", Error: "KAFKA_STORAGE_ERROR"})
+	target.awaitDescribed("KAFKA_STORAGE_ERROR")
+	target.pause()
+	source.writeTo("repartition", "b", "c")
+	source.commit("billing", 3)
+	target.run("mirror resume m")
+	target.awaitDescribed("wait for repartition: partition 0 is copied, without an open transaction, up to offset 1 of 3")
+
+	results := source.beginTransactionIn("invoices") // it stands for results that are slow to arrive
+	source.deleteRecordsOf("repartition", 3)
+	source.RemoveRules()
+	target.awaitDescribed("wait for invoices")
+	equal(t, "offset", target.committed("billing"), 1)
+	must(0, results.EndTransaction(t.Context(), kgo.TryCommit))
+	target.awaitOffset("billing", 3)
+}
+
+func TestFailedTopicIsNamedAndCanBeIgnored(t *testing.T) {
+	source, target := startJob(t, "")
+	must(source.admin.DeleteTopic(t.Context(), "invoices"))
+	source.CreateTopics(brokertest.Topic{Name: "invoices", Partitions: 1})
+	target.awaitDescribed("wait for invoices: it has failed; `barnabas mirror ignore m invoices` leaves it out")
+	source.commit("billing", 2)
+	target.run("mirror ignore m invoices")
+	target.awaitOffset("billing", 2)
+	contains(t, target.run("mirror failover m"), "the offsets have not waited for invoices")
+}
+
+// Rule 24.
+func TestLoweredOffsetLosesItsMetadata(t *testing.T) {
+	source, target := startJob(t, "")
+	source.commitWithMetadata("exact", 2, "finished")
+	source.commitWithMetadata("ahead", 9, "finished")
+	target.commitWithMetadata("own", 9, "finished")
+	target.awaitOffset("exact", 2)
+	target.awaitOffset("ahead", 3)
+	target.run("mirror failover m -x")
+	equal(t, "metadata of a copied offset", target.metadataOf("exact"), "finished")
+	equal(t, "metadata of an offset that was lowered when it was copied", target.metadataOf("ahead"), "")
+	equal(t, "metadata of an offset that the failover has lowered", target.metadataOf("own"), "")
+}
+
+// Rule 5.
+func TestPurgedRecordsAreReportedAndPassed(t *testing.T) {
+	source, target := startPair(t, "brokers=2")
+	source.write("a")
+	open := source.beginTransaction()
+	target.run(createLine(source, "orders --replication-factor 2"))
+	target.awaitEqual(source)
+	target.pause()
+	must(0, open.EndTransaction(t.Context(), kgo.TryCommit))
+	source.await("the marker", func() bool { return logOf(source.Broker).LastStableOffset() == 3 })
+	source.write("purged")
+	source.deleteRecords(4)
+	source.write("later")
+	target.run("mirror resume m")
+	target.awaitDescribed("the source deleted the offsets 2 to 3 before they were copied")
+	target.await("the log start", func() bool { return target.startOf("orders") == 4 })
+	target.run("mirror promote m --still 0s -x")
+	equal(t, "last stable offset", logOf(target.Broker).LastStableOffset(), 5)
+}
+
+// Rule 7.
+func TestTopicWithShortLivedTombstonesCanBeMoved(t *testing.T) {
+	source, target := startPair(t)
+	source.set("cleanup.policy", "compact")
+	source.set("delete.retention.ms", "100")
+	source.write("first")
+	contains(t, target.run(createLine(source, "orders")), "orders has delete.retention.ms=100")
+	target.awaitEqual(source)
+	target.pause()
+	target.Advance(time.Second)
+
+	l := logOf(source.Broker)
+	epoch, now := l.LeaderEpoch(), source.Now().UnixMilli()
+	afterGap := must(protocol.AppendBatch(nil, protocol.BatchOptions{BaseOffset: 5, LeaderEpoch: epoch},
+		protocol.Record{Offset: 5, Timestamp: now, Key: []byte("k"), Value: []byte("v")}))
+	must(0, l.BecomeFollower(epoch))
+	must(l.AppendAsFollower(afterGap, epoch))
+	must(l.BecomeLeader(epoch))
+	source.write("last")
+
+	target.run("mirror resume m")
+	target.awaitEqual(source)
+	target.awaitIncident("may have keys that the source has deleted")
+	target.refuses("mirror promote m --still 0s -x", "--accept-stale-keys")
+	target.run("mirror promote m --still 0s --accept-stale-keys -x")
+}
+
+func TestOffsetsWaitForResultsInATopicThatNoLongerCopies(t *testing.T) {
+	source, target := startJob(t, "")
+	target.run("mirror promote m invoices --still 0s -x")
+	source.writeTo("invoices", "b", "c")
+	source.commit("billing", 3)
+	target.awaitDescribed("wait for invoices: it no longer copies, and the source has more")
+	equal(t, "offset", target.committed("billing"), 1)
+
+	// A promotion of the input does not copy the offset either.
+	target.awaitPrinted("mirror promote m orders --still 0s --wait 1ms -x", "the offsets of groups wait for invoices")
+	equal(t, "offset", target.committed("billing"), 1)
+	equal(t, "read-only", target.topic("orders").IsMirror(), true)
+}
+
+func TestPlanNamesGroupsWhoseResultsWereGivenUp(t *testing.T) {
+	source, target := startJob(t, "")
+	source.beginTransactionIn("repartition") // no newer offsets count
+	target.awaitDescribed("wait for repartition")
+	must(source.admin.DeleteTopic(t.Context(), "invoices"))
+	source.CreateTopics(brokertest.Topic{Name: "invoices", Partitions: 1})
+	target.awaitIncident("has stopped")
+	contains(t, target.run("mirror recopy m -x"), "groups may be ahead of their results")
+	target.awaitPrinted("mirror failover m", "may lack their results")
+}

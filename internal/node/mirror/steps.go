@@ -1,0 +1,505 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-broker/barnabas/broker/group"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/client/mirrorctl"
+	"github.com/barnabas-broker/barnabas/log"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// step is this broker's part of one step of a command: the partitions that it leads, or the groups that it coordinates.
+//
+// What fails in one partition becomes its Problem in the report. Only what fails for all is an error.
+//
+// Package mirrorctl sends the steps in these orders, with the controller's changes in brackets:
+//
+//	promote   compare, copy-offsets, compare, [promote], compare, settle, copy-offsets, [open]
+//	failover  inspect, [failover], settle, lower-offsets, [open]
+//	way back  plan-cuts, [fail or return], plan-cuts, apply-cuts, lower-offsets, [restart or drop]
+//
+// A step hardly waits. It starts what is needed, and reports a problem until that is done; the command asks again.
+type step struct {
+	*link
+	image  *metadata.Image            // the topics of the step have their asked versions in it
+	values map[string]map[int32]int64 // of the command, by topic; it has an entry for each
+	report mirrorapi.Report
+}
+
+// existingLink returns the link of a mirror, and an image that has the mirror.
+func (s *Service) existingLink(name string) (*link, *metadata.Image, error) {
+	image, l := s.Image(), s.linkOf(name)
+	if l == nil || image.Mirror(name) == nil {
+		return nil, nil, fmt.Errorf("there is no mirror '%s'", name)
+	}
+	return l, image, nil
+}
+
+// beginStep checks that the topics are in the states on which a command is based, and describes them.
+//
+// A broker whose metadata is behind refuses the step, and the command tries again. So no step acts on a state that
+// another command has left.
+func (s *Service) beginStep(in mirrorapi.Topics) (*step, error) {
+	l, image, err := s.existingLink(in.Mirror)
+	if err != nil {
+		return nil, err
+	}
+	st := &step{link: l, image: image, values: map[string]map[int32]int64{},
+		report: mirrorapi.Report{Mirror: *image.Mirror(l.name)}}
+	for _, asked := range in.Topics {
+		t := image.Topic(asked.Name)
+		if !t.BelongsTo(l.name) || t.Mirror.Version != asked.Version {
+			return nil, fmt.Errorf("the state of the topic '%s' has changed", asked.Name)
+		}
+		st.values[t.Name] = map[int32]int64{}
+		maps.Copy(st.values[t.Name], asked.Values)
+		topic := describeTopic(&st.report.Mirror, t)
+		topic.Led = l.describeLed(t, 0)
+		st.report.TopicStates = append(st.report.TopicStates, topic)
+	}
+	return st, nil
+}
+
+// runStep answers with the topics that the request names. The lists of the whole mirror are left to Service.list, which
+// has pages.
+func (s *Service) runStep(ctx context.Context, op metadata.MirrorOp, in mirrorapi.Cuts) (mirrorapi.Report, error) {
+	if len(in.Topics.Topics) == 0 {
+		return mirrorapi.Report{}, fmt.Errorf("the step '%s' names no topic", op)
+	}
+	st, err := s.beginStep(in.Topics)
+	if err != nil {
+		return mirrorapi.Report{}, err
+	}
+	switch op {
+	case mirrorctl.Inspect:
+		st.eachLed(inspect)
+	case mirrorctl.Compare:
+		err = st.compare(ctx)
+	case mirrorctl.Settle:
+		st.eachLed(func(p ledPartition) error { return st.settle(ctx, p) })
+	case mirrorctl.CopyOffsets:
+		err = st.forGroups(func() error { return st.copyOffsets(ctx) })
+	case mirrorctl.LowerOffsets:
+		err = st.forGroups(st.lower)
+	case mirrorctl.PlanCuts:
+		err = st.planCuts(ctx)
+	case mirrorctl.ApplyCuts:
+		st.eachLed(func(p ledPartition) error { return applyCut(p, in.Cuts) })
+	}
+	return st.report, err
+}
+
+// ledPartition is a partition in a step.
+type ledPartition struct {
+	*mirrorapi.Partition // in the report
+	topic                *metadata.Topic
+	log                  *leaderLog
+}
+
+func (p ledPartition) name() protocol.TopicPartition { return p.log.Partition() }
+
+// eachLed calls f for the partitions of the report. The error of f replaces a partition's Problem.
+//
+// It reads the offsets of each log anew, so f sees them as they are now. A partition that this broker has stopped
+// leading gets a problem, and f is not called for it.
+func (s *step) eachLed(f func(ledPartition) error) {
+	for _, topic := range s.report.TopicStates {
+		t := s.image.Topic(topic.Name)
+		for i := range topic.Led {
+			p := &topic.Led[i]
+			plog, err := s.leaderLogOf(t, p.Partition)
+			if err == nil {
+				readOffsets(p, plog)
+				err = f(ledPartition{p, t, plog})
+			}
+			p.Problem = describe(err)
+		}
+	}
+}
+
+// refreshView asks the source now. A step does not trust the view of the last round.
+func (s *step) refreshView(ctx context.Context) (*view, error) {
+	v, err := s.source.refresh(ctx, false)
+	if err != nil {
+		return nil, fmt.Errorf("cannot reach the source: %w", err)
+	}
+	return v, nil
+}
+
+// inspect finds where the copied batches end, and which transactions are open there. That stays the same when a
+// failover has aborted them, so a command that is run again reports the same.
+func inspect(p ledPartition) error {
+	for _, open := range p.log.openTransactions() {
+		p.Open = append(p.Open, mirrorapi.Transaction{ProducerID: open.ProducerID, FirstOffset: open.TxnStartOffset})
+	}
+
+	// The copied batches end where this cluster's own epochs begin. Only markers can follow, and each has aborted a
+	// transaction.
+	if p.topic.Mirror.State == metadata.MirrorSwitching {
+		logEnd := p.End
+		_, p.End = p.log.EndOffsetForEpoch(p.topic.Mirror.Partitions[p.Partition.Partition].OwnEpoch - 1)
+		if p.End >= 0 && p.End < logEnd {
+			aborted, err := p.log.AbortedTxnsIn(p.End, logEnd)
+			if err != nil {
+				return err
+			}
+			for _, a := range aborted {
+				p.Open = append(p.Open, mirrorapi.Transaction{ProducerID: a.ProducerID, FirstOffset: a.FirstOffset})
+			}
+		}
+	}
+	slices.SortFunc(p.Open, func(a, b mirrorapi.Transaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+	return nil
+}
+
+// settle makes a switching partition ready for writes. It returns an error until the partition is.
+//
+// Ready means that no transaction is open, and that each replica in sync has the whole log on its disk.
+func (s *step) settle(ctx context.Context, p ledPartition) error {
+	m, n := p.topic.Mirror, p.Partition.Partition
+	if m.State != metadata.MirrorSwitching {
+		return fmt.Errorf("the state is %s", m.State)
+	}
+	if err := inspect(p); err != nil {
+		return err
+	}
+	// A power cut or an unclean election may have shortened the log since it was compared.
+	if compared := m.Partitions[n].End; m.Planned && p.End < compared {
+		reason := fmt.Sprintf("in partition %d, the copy has lost the offsets %d to %d during its promotion",
+			n, p.End, compared-1)
+		change := metadata.MirrorTopicChange{Name: p.topic.Name, Version: m.Version, Reason: reason}
+		if err := s.changeTopics(ctx, metadata.ReturnTopics, []metadata.MirrorTopicChange{change}); err != nil {
+			return err
+		}
+		return errors.New("the copy has lost records")
+	}
+	// The log start offset may have waited for the offsets of groups, which a promotion copies next.
+	if start := min(s.values[p.topic.Name][n], p.HighWatermark); start > p.Start {
+		if err := p.log.raiseStart(start); err != nil {
+			return err
+		}
+	}
+	for _, open := range p.log.openTransactions() {
+		s.Logger.Warn("A failover aborts a transaction", "mirror", s.name, "topic", p.topic.Name, "partition", n,
+			"producerId", open.ProducerID, "offset", open.TxnStartOffset)
+	}
+	if err := p.log.abortTransactions(s.nowMs()); err != nil {
+		return err
+	}
+	// The source may be shut down afterwards, so the records must survive a power cut here.
+	end := p.log.LogEndOffset()
+	if p.log.DurableOffset() < end {
+		// This only starts the sync. A later try of the step sees its result.
+		p.log.WaitDurable(end, func(error) {})
+	}
+	switch {
+	case p.log.LastStableOffset() < end:
+		return errors.New("its records are not on enough replicas yet")
+	case p.log.DurableOffset() < end || !p.log.partition.FollowersHaveFetched(p.log.epoch, end):
+		return errors.New("its records are not on the disks of all replicas in sync yet")
+	}
+	return nil
+}
+
+// sourceOffsets are the offsets of one partition at the source.
+type sourceOffsets struct{ start, stable, end int64 }
+
+// compare asks the source for its offsets now. A partition has a problem unless it can be promoted.
+//
+// It asks the source's leaders themselves, and not what the fetchers have last seen. Their answer may be seconds old,
+// and a switching topic has no fetcher.
+func (s *step) compare(ctx context.Context) error {
+	v, err := s.refreshView(ctx)
+	if err != nil {
+		return err
+	}
+	leaders := map[protocol.TopicPartition]leader{}
+	s.eachLed(func(p ledPartition) error {
+		at, err := v.leaderOf(p.topic, p.Partition.Partition)
+		if err == nil {
+			leaders[p.name()] = at
+		}
+		return err
+	})
+
+	// The ends are listed last. A record that arrives between these requests then shows as a difference.
+	starts, startErr := s.source.listOffsets(ctx, leaders, log.TimestampEarliest, readUncommitted)
+	stable, stableErr := s.source.listOffsets(ctx, leaders, log.TimestampLatest, readCommitted)
+	ends, endErr := s.source.listOffsets(ctx, leaders, log.TimestampLatest, readUncommitted)
+	if err := cmp.Or(startErr, stableErr, endErr); err != nil {
+		return fmt.Errorf("cannot list the offsets of the source: %w", err)
+	}
+	for _, t := range s.report.TopicStates {
+		for i := range t.Led {
+			t.Led[i].SourceEnd = -1 // what a fetcher has seen is no answer to this question
+		}
+	}
+	logs := &sourceLogs{ctx: ctx, source: s.source}
+	for tp, at := range leaders {
+		logs.expectEpoch(epochQuestion{tp, at, at.epoch})
+	}
+	led := s.ledNow()
+	s.eachLed(func(p ledPartition) error {
+		tp := p.name()
+		at, ok := leaders[tp]
+		if !ok {
+			return errors.New(cmp.Or(p.Problem, "it has just got its leader"))
+		}
+		theirs := sourceOffsets{starts[tp].Offset, stable[tp].Offset, ends[tp].Offset}
+		p.SourceStart, p.SourceEnd = theirs.start, theirs.end
+		if theirs.start < p.Start {
+			s.report.Notes = append(s.report.Notes,
+				fmt.Sprintf("only the source has the offsets %d to %d of %v: this cluster has deleted them",
+					theirs.start, p.Start-1, tp))
+		}
+		if len(v.topics[tp.Topic].Partitions) != len(p.topic.Partitions) {
+			return errors.New("the source has another number of partitions")
+		}
+
+		// With acks=1 the source acknowledges records above its high watermark. Its present epoch ends where its log
+		// does.
+		_, logEnd, err := logs.of(tp, at).endOfEpoch(at.epoch)
+		if err != nil {
+			return err
+		}
+		if logEnd > theirs.end {
+			return fmt.Errorf("the source has not replicated its offsets %d to %d yet", theirs.end, logEnd-1)
+		}
+		return s.comparePartition(p, theirs, at, led[partitionID{p.topic.ID, tp.Partition}])
+	})
+	return nil
+}
+
+// comparePartition returns why a partition cannot be promoted. copied is nil if this broker has only just begun to lead
+// it.
+//
+// Equal offsets are not enough. The fetcher must have compared the last batch with the leader that has just answered.
+func (s *step) comparePartition(p ledPartition, theirs sourceOffsets, at leader, copied *partition) error {
+	var last progress
+	if copied != nil {
+		last = copied.load()
+	}
+
+	// Such a partition is a round behind, and the command should not wait for the next round.
+	if last.assignment.hasPositions {
+		signal(s.positionsDue)
+	}
+	switch stable := min(theirs.stable, p.log.LastStableOffset()); {
+	case last.err != nil:
+		return last.err
+	case p.End != theirs.end || p.HighWatermark != p.End:
+		return fmt.Errorf("the source has the offsets %d to %d, and the copy %d to %d",
+			theirs.start, theirs.end, p.Start, p.HighWatermark)
+	case stable != p.End:
+		return fmt.Errorf("a transaction is open at offset %d", stable)
+	case p.topic.Mirror.State == metadata.MirrorSwitching:
+		return nil // it has no fetcher that could compare the last batch, and Compared says so
+	case !p.Compared || last.assignment.leader != at:
+		signal(s.changed)
+		return errors.New("it has not been compared with the source's present leader")
+	}
+	return nil
+}
+
+// forGroups calls f, and reports the partitions of __consumer_offsets that this broker has coordinated all the time.
+//
+// A partition that has changed its leader during f is left out, because f may have missed its groups. The command
+// repeats the step until the brokers together have covered all partitions.
+func (s *step) forGroups(f func() error) error {
+	loaded := s.Groups.LoadedPartitions()
+	if err := f(); err != nil {
+		return err
+	}
+	t := s.Image().Topic(group.OffsetsTopic)
+	if t == nil {
+		return nil
+	}
+	s.report.Coordinators = len(t.Partitions)
+	s.report.Coordinated = slices.DeleteFunc(loaded, func(n int32) bool {
+		before, after := s.image.Topic(t.Name).Partition(n), t.Partition(n)
+		return before == nil || after == nil || before.LeaderEpoch != after.LeaderEpoch
+	})
+	return nil
+}
+
+// copyOffsets copies the offsets in topics that are being promoted. For topics that still copy, the step only checks
+// that the offsets can be read and written.
+func (s *step) copyOffsets(ctx context.Context) error {
+	v, err := s.refreshView(ctx)
+	if err != nil {
+		return err
+	}
+	s.forgetGroupSettings()
+	r := s.readGroups(ctx, v, s.values)
+	if r.failure != nil {
+		return fmt.Errorf("cannot read the offsets of groups: %w", r.failure)
+	}
+	for _, name := range sortedKeys(r.groups) {
+		if s.hasTooLargeMetadata(r.groups[name]) {
+			return fmt.Errorf("in the group %.250s, %w", name, errMetadataTooLarge)
+		}
+	}
+	if len(r.groups) > 0 {
+		if err := s.checkResults(ctx); err != nil {
+			return err
+		}
+	}
+	if len(s.report.In(metadata.MirrorSwitching)) < len(s.report.TopicStates) {
+		return nil
+	}
+	if err := s.commit(ctx, r, false); err != nil {
+		return fmt.Errorf("cannot copy the offsets of groups: %w", err)
+	}
+	return s.lower()
+}
+
+// resultsWait is how long a step waits for the topics that stay mirrors. It is well below the time limit of a request.
+const resultsWait = 4 * time.Second
+
+// checkResults returns an error unless offsets that have just been read count; see hold.go. A job may write its results
+// to a topic that is not part of the promotion.
+func (s *step) checkResults(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var last *hold
+	var timer *time.Timer // it starts with the first reason to wait, because the questions alone may take longer
+	err := s.awaitResultsTelling(ctx, offsetsWait, func(h *hold) {
+		last = h
+		if h != nil && timer == nil {
+			timer = time.AfterFunc(resultsWait, cancel)
+		}
+	})
+	if timer != nil {
+		timer.Stop()
+	}
+	if err == nil || last == nil {
+		return err
+	}
+	h := mirrorapi.Hold{What: "the offsets of groups", Topic: last.topic, Reason: last.reason, IsProblem: true}
+	return errors.New(h.Text(s.name))
+}
+
+// lower lowers the committed offsets to the ends that the command has sent.
+func (s *step) lower() (err error) {
+	s.report.Notes, err = s.lowerOffsets(s.image, s.values)
+	return err
+}
+
+// planCuts says for each partition what it must give up to follow the source again. The topics may be in any state.
+func (s *step) planCuts(ctx context.Context) error {
+	v, err := s.refreshView(ctx)
+	if err != nil {
+		return err
+	}
+
+	// After a switch, the source may have become the copy of this cluster. Only it can say so.
+	var writable []string
+	for _, t := range s.report.In(metadata.MirrorWritable) {
+		if v.topics[t.Name] != nil {
+			writable = append(writable, t.Name)
+		}
+	}
+	states, err := s.source.topicStates(ctx, v.from, writable)
+	if err != nil {
+		return fmt.Errorf("cannot ask the source whether it follows this cluster: %w", err)
+	}
+
+	logs := &sourceLogs{ctx: ctx, source: s.source, collectsEpochs: true}
+	s.eachLed(func(p ledPartition) error {
+		at, err := v.leaderOf(p.topic, p.Partition.Partition)
+		if err == nil {
+			logs.expectBounds(p.name(), at)
+		}
+		return err
+	})
+
+	// Each pass takes every partition up to its next question about an epoch. One request then asks for all of them.
+	for isOpen := true; isOpen; isOpen = logs.askCollected() {
+		s.eachLed(func(p ledPartition) (err error) {
+			p.Cut, err = s.planPartition(p, v, logs)
+			if err == nil {
+				p.Cut.Refusal = s.refusalOfCut(p, v, states[p.topic.Name])
+			}
+			// A read-only log takes no marker, so it would never learn that the transaction was committed.
+			if err == nil && !p.topic.IsMirror() && len(p.log.openProducers()) > 0 {
+				return errors.New("a transaction is open: stop the applications that write here")
+			}
+			return err
+		})
+	}
+	return nil
+}
+
+// planPartition is planCut, after the cases in which the whole topic must be copied anew. Partitions cannot be removed,
+// so those that were added here are such a case.
+func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs) (mirrorapi.Cut, error) {
+	t := p.topic
+	if theirs := v.topics[t.Name]; theirs != nil {
+		isOtherTopic := theirs.TopicID != t.ID || len(theirs.Partitions) < len(t.Partitions)
+		if isOtherTopic || t.Mirror.Anew {
+			return mirrorapi.Cut{Anew: true}, nil
+		}
+	}
+	at, err := v.leaderOf(t, p.Partition.Partition)
+	if err != nil {
+		return mirrorapi.Cut{}, err
+	}
+	return planCut(p.log, logs.of(p.name(), at), p.log.Config().Compact)
+}
+
+// refusalOfCut says why a partition may not make its planned cut, or returns "". theirs is the state of its topic at
+// the source.
+//
+// A refusal is final, unlike a problem: the command ends before it has changed anything.
+func (s *step) refusalOfCut(p ledPartition, v *view, theirs mirrorapi.TopicState) string {
+	t := p.topic
+	givesUp := p.GivesUpFrom() < p.End
+	hasSameID := v.topics[t.Name].TopicID == t.ID // the registry reads its topic again only if the id changes
+	switch {
+	case theirs.SourceCluster == s.image.ClusterID():
+		return "the source follows this cluster now, so neither would take writes: promote it there first"
+	case metadata.IsTrue(s.image.Config(metadata.TopicResource, t.Name)[metadata.RemoteStorageKey]):
+		return "it is tiered here, and records in the object store cannot be truncated"
+	case s.isTrusted(t.Name) && givesUp && hasSameID:
+		return "the schema registry cannot follow a truncation: fail the topic over, and use `barnabas mirror schemas`"
+	}
+	return ""
+}
+
+// applyCut truncates a partition of a failed topic, unless that is done. It returns an error until the followers have
+// done so too, because one of them may be the next leader.
+//
+// It trusts the command with the cut, and with having saved the records. The version of the topic's state proves that
+// the log has not grown since the cut was planned.
+func applyCut(p ledPartition, cuts map[string]map[int32]mirrorapi.Cut) error {
+	if state := p.topic.Mirror.State; state != metadata.MirrorFailed {
+		return fmt.Errorf("the state is %s", state)
+	}
+	cut, ok := cuts[p.topic.Name][p.Partition.Partition]
+	if !ok || cut.Offset < 0 || cut.Offset > maxOffset {
+		return errors.New("the command has no valid cut for it")
+	}
+	isDone := p.End <= cut.Offset
+	if cut.Empty {
+		isDone = p.Start == cut.Offset && p.End == cut.Offset && p.log.LatestEpoch() < 0
+	}
+	if !isDone {
+		if err := p.log.partition.CutMirror(p.log.epoch, cut.Offset, cut.Empty); err != nil {
+			return err
+		}
+		readOffsets(p.Partition, p.log)
+	}
+	if !p.log.partition.FollowersHaveFetched(p.log.epoch, p.End) {
+		return errors.New("its followers have not been truncated yet")
+	}
+	return nil
+}

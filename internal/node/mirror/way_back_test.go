@@ -1,0 +1,243 @@
+package mirror_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
+	"github.com/barnabas-broker/barnabas/metadata"
+)
+
+func TestSecondPromotionCopiesWhatIsNew(t *testing.T) {
+	source, target := startPair(t)
+	source.write("a")
+	target.run(createLine(source, "orders"))
+	target.awaitEqual(source)
+	target.change(metadata.PromoteTopics, map[int32]int64{0: 1})
+	source.write("b", "c")
+	target.awaitDescribed("a promotion or a failover has not ended")
+	target.awaitPrinted("mirror promote m", "the source has the offsets 0 to 3, and the copy 0 to 1")
+	contains(t, target.run("mirror promote m --still 0s --wait 1m -x"), "equal")
+	equal(t, "end", target.endOf("orders"), 3)
+	equal(t, "read-only", target.topic("orders").IsMirror(), false)
+}
+
+func TestSwitchWithoutWritesIsUndoneWithoutFiles(t *testing.T) {
+	source, target := startPair(t, "brokers=2")
+	source.write("a")
+	target.run(createLine(source, "orders --replication-factor 2"))
+	target.awaitEqual(source)
+	undo := func() {
+		t.Helper()
+		source.write("later")
+		contains(t, target.run("mirror undo m -x"), "the topics follow the source again")
+		target.awaitEqual(source)
+	}
+	target.run("mirror promote m --still 0s -x")
+	undo()
+	target.change(metadata.FailOverTopics, nil)
+	undo()
+
+	source.beginTransaction() // the failover writes a marker
+	target.awaitEqual(source)
+	contains(t, target.run("mirror failover m"), "the source still answers")
+	target.run("mirror failover m -x")
+	contains(t, target.run("mirror resume m"), "does not copy 1 of 1 topic: see `barnabas mirror undo m`")
+	contains(t, target.run(createLine(source, "orders --replace")), "does not copy 1 of 1 topic")
+	source.write("later")
+	target.run("mirror undo m --wait 1s -x") // the offsets of groups would wait for the transaction
+	target.awaitEqual(source)
+}
+
+func TestRehearsalIsSavedAndUndone(t *testing.T) {
+	source, target := startPair(t)
+	source.write("a", "b")
+	source.commit("g", 1)
+	target.run(createLine(source, "orders"))
+	target.awaitOffset("g", 1)
+	target.run("mirror failover m -x")
+	target.write("rehearsed", "too")
+	target.commit("g", 4)
+	target.deleteRecords(2) // as Kafka Streams does
+	source.write("real")
+
+	contains(t, target.run("mirror undo m"), "offsets 2 to 3")
+	target.refuses("mirror undo m -x", "needs --save-to")
+	equal(t, "read-only after the refusal", target.topic("orders").IsMirror(), false)
+	dir := t.TempDir()
+	target.run("mirror undo m -x --save-to " + dir)
+	contains(t, filesIn(dir), "rehearsed")
+	equal(t, "offset", target.committed("g"), 1)
+	target.awaitEqual(source)
+	target.run("mirror failover m -x")
+}
+
+func TestUndoIsRefusedWhileTheSourceFollows(t *testing.T) {
+	east, west := startPair(t)
+	east.write("a")
+	west.run(createLine(east, "orders"))
+	west.awaitEqual(east)
+	west.run("mirror failover m -x")
+	east.write("b", "c")
+	contains(t, east.run("mirror create m orders --reverse --from "+west.Bootstrap()), "orders-0 gives up the offsets 1 to 2")
+	east.run(createLine(west, "orders --reverse --save-to "+t.TempDir()))
+	west.refuses("mirror undo m -x", "neither would take writes")
+}
+
+func TestPartitionWithoutLeaderHoldsUpNoOtherTopic(t *testing.T) {
+	source, target := startPair(t, "brokers=3")
+	source.CreateTopics(brokertest.Topic{Name: "logs", Partitions: 3})
+	target.run(createLine(source, "logs --no-groups --replication-factor 1"))
+	target.run(createLine(source, "logs orders --no-groups --replication-factor 3 --replace"))
+	target.Cause(brokertest.Event{Kind: brokertest.BrokerDown, Broker: 3})
+	var out string
+	target.await("the other topic", func() bool {
+		out, _ = target.try("mirror failover m -x --wait 100ms")
+		return !target.topic("orders").IsMirror()
+	})
+	contains(t, out, "logs: partition")
+	contains(t, out, "has no leader that answers")
+	target.run("mirror failover m -x --exclude logs")
+	target.write("own")
+}
+
+func TestLossOfAFailoverIsKept(t *testing.T) {
+	source, target := startPair(t)
+	source.write(strings.Repeat("a", 1000), "b", "c")
+	target.run(createLine(source, "orders --rate 1"))
+	target.await("the first record", func() bool { return target.endOf("orders") == 1 })
+	source.Stop()
+	target.run("mirror failover m -x")
+	target.write("own")
+	target.Restart()
+	target.awaitDescribed("may be missing, 2 are known to be")
+	var plan mirrorapi.Report
+	must(0, json.Unmarshal([]byte(target.run("mirror failover m -x -o json")), &plan))
+	end := plan.TopicStates[0].Ends[0]
+	equal(t, "end and missing records", fmt.Sprint(end.Offset, end.Missing()), "1 2")
+}
+
+func TestLagGrowsWhileTheSourceIsAway(t *testing.T) {
+	source, target := startPair(t)
+	target.run(createLine(source, "orders"))
+	contains(t, target.run("topic describe orders"), "a mirror that takes no writes, in the state mirroring")
+	equal(t, "the first status names the leader epoch", strings.Contains(target.run("mirror describe"), "epoch"), false)
+	target.awaitPrinted("mirror list -o json", `"lagIsExact": true`)
+	source.Stop()
+	target.awaitPrinted("mirror list", " 0+ ")
+	target.Advance(time.Hour)
+	contains(t, target.run("mirror list"), " 1h0m")
+	contains(t, target.run("mirror describe"), "; lag 1h0m")
+}
+
+// Rule 25.
+func TestRightsToWriteThatFenceTheSourceCanBeGivenBack(t *testing.T) {
+	t.Parallel()
+	source, target := startSite(t, withACLs...), startSite(t, withACLs...)
+	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1})
+	source.allow(anonymous, acl.TopicResource, "orders", acl.All)
+	for _, principal := range []string{"User:shop", "User:thief", "User:denied"} {
+		source.allow(principal, acl.TopicResource, "ord*", acl.Write)
+	}
+	target.run(createLine(source, "orders --acls --no-groups"))
+	writers := func() (names string) {
+		for _, name := range []string{"User:shop", "User:thief", "User:denied"} {
+			permissions := map[acl.Permission]bool{}
+			for a := range inspect.Store(target.Broker).Image().ACLs() {
+				if a.Principal == name {
+					permissions[a.Permission] = true
+				}
+			}
+			if permissions[acl.Allow] && !permissions[acl.Deny] {
+				names += name + " "
+			}
+		}
+		return names
+	}
+	target.await("the ACLs", func() bool { return writers() == "User:shop User:thief User:denied " })
+	for _, principal := range []string{"User:shop", "User:thief"} {
+		source.run("acl delete --force --operation Write --topic ord --resource-pattern-type prefixed --allow-principal " + principal)
+	}
+	source.run("acl create --operation Write --topic orders --deny-principal User:denied")
+
+	plan := target.run("mirror promote m")
+	contains(t, plan, "--restore-writes 'User:shop' gives it back")
+	contains(t, plan, "--restore-writes 'User:denied' gives it back")
+	equal(t, "writers before the promotion", writers(), "")
+	out := target.run("mirror promote m --still 0s --restore-writes User:shop --restore-writes User:denied -x")
+	contains(t, out, "--restore-writes 'User:thief' gives it back")
+	equal(t, "writers after the promotion", writers(), "User:shop User:denied ")
+
+	target.run("mirror undo m -x")
+	target.await("the source's ACLs", func() bool { return writers() == "" })
+}
+
+// Rule 26.
+func TestWayBackAsksNoQuestionForEachPartition(t *testing.T) {
+	const partitions = 30
+	old, next := startPair(t)
+	old.CreateTopics(brokertest.Topic{Name: "wide", Partitions: partitions})
+	writeToAll := func() {
+		var records []*kgo.Record
+		for n := range int32(partitions) {
+			records = append(records, &kgo.Record{Topic: "wide", Partition: n})
+		}
+		must(0, old.client.ProduceSync(t.Context(), records...).FirstErr())
+	}
+	writeToAll()
+	next.run(createLine(old, "wide"))
+	next.run("mirror promote m --still 0s -x")
+	writeToAll()
+	next.RecordRequests(t)
+	out := old.run(createLine(next, "wide --reverse --save-to "+t.TempDir()))
+	equal(t, "files", strings.Count(out, " are saved in "), partitions)
+	if questions := next.countRequests("OffsetForLeaderEpoch"); questions >= partitions {
+		t.Errorf("%d partitions have needed %d OffsetForLeaderEpoch", partitions, questions)
+	}
+}
+
+func TestUndoWaitsForTransactionsAndNamesGroupsOfTheRehearsal(t *testing.T) {
+	source, target := startPair(t)
+	target.run(createLine(source, "orders"))
+	target.run("mirror failover m -x")
+	open := target.beginTransaction()
+	target.commit("tried", 1)
+	undo := "mirror undo m -x --save-to " + t.TempDir()
+	target.refuses(undo+" --wait 1ms", "a transaction is open")
+	must(0, open.EndTransaction(t.Context(), kgo.TryCommit))
+	contains(t, target.run(undo), "the group tried keeps offsets of its own")
+}
+
+func TestMirrorThatCopiesAgainTakesNewTopics(t *testing.T) {
+	source, target := startPair(t)
+	target.run(createLine(source, "*"))
+	target.change(metadata.FailTopics, nil)
+	target.change(metadata.CloseMirror, nil)
+	target.awaitDescribed("closed for new topics")
+	target.run("mirror recopy m -x")
+	source.CreateTopics(brokertest.Topic{Name: "later"})
+	target.await("the new topic", func() bool { return target.topic("later") != nil })
+}
+
+func TestPromotionWaitsForRecordsAboveTheHighWatermark(t *testing.T) {
+	t.Parallel()
+	source, target := startSite(t, "brokers=2"), startSite(t)
+	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1, Replicas: 2})
+	source.write("a")
+	target.run(createLine(source, "orders --no-groups"))
+	target.awaitEqual(source)
+	source.set("min.insync.replicas", "2")
+	follower := 3 - source.topic("orders").Partitions[0].Leader
+	source.Cause(brokertest.Event{Kind: brokertest.ReplicasOutOfSync, Broker: follower})
+	client := source.connect(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	must(client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).First())
+	target.awaitPrinted("mirror promote m", "the source has not replicated its offsets 1 to 1 yet")
+}

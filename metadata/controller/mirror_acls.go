@@ -1,0 +1,169 @@
+package controller
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"maps"
+	"slices"
+
+	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/metadata"
+	"github.com/barnabas-broker/barnabas/protocol"
+)
+
+// maxFenceBytes bounds the names in the TopicMirror.Fence of a topic. The oldest entries go first.
+const maxFenceBytes = 16 << 10
+
+// copiedACLID returns the id that an ACL has if a mirror has created it.
+func copiedACLID(mirror string, a metadata.ACL) protocol.UUID {
+	a.ID = protocol.UUID{}
+	sum := sha256.Sum256(metadata.AppendRecord([]byte(mirror), &metadata.ACLRecord{ACL: a}))
+	return protocol.UUID(sum[:16])
+}
+
+func (d *mirrorDecision) aclID(a metadata.ACL) protocol.UUID { return copiedACLID(d.mirror.Name, a) }
+
+// followsSource reports whether the source decides about an ACL: it names one group, or one read-only topic of the
+// mirror.
+func (d *mirrorDecision) followsSource(a *metadata.ACL, withGroups bool) bool {
+	if a.PatternType != acl.Literal || a.ResourceName == acl.Wildcard {
+		return false
+	}
+	if a.ResourceType == acl.GroupResource {
+		return withGroups
+	}
+	t := d.m.Topic(a.ResourceName)
+	return a.ResourceType == acl.TopicResource && t.BelongsTo(d.mirror.Name) && t.IsMirror()
+}
+
+// isOwnAllow reports whether an ACL grants a right, and no mirror has created it.
+func (d *mirrorDecision) isOwnAllow(a *metadata.ACL) bool {
+	isCreator := func(m *metadata.Mirror) bool { return a.ID == copiedACLID(m.Name, *a) }
+	return a.Permission == acl.Allow && !slices.ContainsFunc(d.m.Mirrors(), isCreator)
+}
+
+// syncACLs makes the ACLs that the mirror has created equal to the wanted ones.
+//
+// An ALLOW of this cluster that equals a wanted one becomes the mirror's. After a way back both sites have the same
+// ACLs, and a removal at the source would otherwise never arrive. No other ACL of this cluster is touched.
+func (d *mirrorDecision) syncACLs(wanted []metadata.ACL, withGroups bool) ([]metadata.Record, error) {
+	if !d.mirror.ACLs || d.mirror.Closed {
+		return nil, nil
+	}
+	wanted = slices.DeleteFunc(slices.Clone(wanted), func(a metadata.ACL) bool { return !d.followsSource(&a, withGroups) })
+	created, results := d.c.CreateACLs(d.m, wanted)
+	if err := cmp.Or(results...); err != nil {
+		return nil, err // the invalid one may deny what the others allow
+	}
+	stays := map[protocol.UUID]bool{}
+	for _, a := range wanted {
+		stays[d.aclID(a)] = true
+	}
+	var records []metadata.Record
+	fences, hadCopies := map[string][]metadata.FenceEntry{}, map[string]bool{}
+	for a := range d.m.ACLs() {
+		if !d.followsSource(a, withGroups) {
+			continue
+		}
+		copied := *a
+		copied.ID = d.aclID(copied)
+		if a.ID == copied.ID && a.ResourceType == acl.TopicResource {
+			hadCopies[a.ResourceName] = true
+		}
+		switch {
+		case a.ID == copied.ID && !stays[a.ID]:
+			records = append(records, &metadata.RemoveACLRecord{ID: a.ID})
+			d.noteInFence(fences, a, a.Permission == acl.Allow)
+		case a.ID != copied.ID && stays[copied.ID] && d.isOwnAllow(a):
+			records = append(records, &metadata.RemoveACLRecord{ID: a.ID}, &metadata.ACLRecord{ACL: copied})
+		}
+	}
+	for _, r := range created {
+		a := &r.(*metadata.ACLRecord).ACL
+		a.ID = d.aclID(*a)
+		// A DENY among the first ACLs of a topic is a rule of the source, and takes nothing away.
+		d.noteInFence(fences, a, a.Permission == acl.Deny && hadCopies[a.ResourceName])
+	}
+	records = append(records, created...)
+	for _, name := range slices.Sorted(maps.Keys(fences)) {
+		t := d.m.Topic(name)
+		if !slices.Equal(fences[name], t.Mirror.Fence) {
+			next := &metadata.TopicMirrorRecord{TopicID: t.ID, TopicMirror: *t.Mirror}
+			next.Fence = fences[name]
+			records = append(records, next)
+		}
+	}
+	return records, nil
+}
+
+// removeCopiedACLs removes what a mirror has allowed on topics that are being deleted. The source's removals would no
+// longer reach these ACLs, and they would apply to a later topic of this cluster with the same name.
+func removeCopiedACLs(m *metadata.Image, mirror string, topics map[string]bool) (records []metadata.Record) {
+	if len(topics) == 0 {
+		return nil
+	}
+	for a := range m.ACLs() {
+		allowsTopic := a.ResourceType == acl.TopicResource && a.Permission == acl.Allow && topics[a.ResourceName]
+		if allowsTopic && a.ID == copiedACLID(mirror, *a) {
+			records = append(records, &metadata.RemoveACLRecord{ID: a.ID})
+		}
+	}
+	return records
+}
+
+// noteInFence updates the fence of a topic for an ACL that is added or removed. takesRight says that this change takes
+// a right away. The opposite change removes the entry again.
+func (d *mirrorDecision) noteInFence(fences map[string][]metadata.FenceEntry, a *metadata.ACL, takesRight bool) {
+	isForWrites := a.Operation == acl.Write || a.Operation == acl.All
+	if a.ResourceType != acl.TopicResource || !isForWrites {
+		return
+	}
+	fence, isChanged := fences[a.ResourceName]
+	if !isChanged {
+		fence = slices.Clone(d.m.Topic(a.ResourceName).Mirror.Fence)
+	}
+	entry := metadata.FenceEntry{Principal: a.Principal, Host: a.Host, Operation: a.Operation, IsDeny: a.Permission == acl.Deny}
+	fence = slices.DeleteFunc(fence, func(old metadata.FenceEntry) bool {
+		old.AtMs = 0
+		return old == entry
+	})
+	if takesRight {
+		entry.AtMs = d.c.opts.Now().UnixMilli()
+		fence = append(fence, entry)
+	}
+	first, size := len(fence), 0
+	for ; first > 0 && size < maxFenceBytes; first-- {
+		size += len(fence[first-1].Principal) + len(fence[first-1].Host)
+	}
+	fences[a.ResourceName] = fence[first:]
+}
+
+// restoreWrites takes back the entries of a topic's fence that name one of the principals, and returns the other
+// entries. An ACL that it creates counts as the mirror's, so it follows the source again if the switch is undone.
+func (d *mirrorDecision) restoreWrites(t *metadata.Topic, principals []string) (records []metadata.Record, rest []metadata.FenceEntry) {
+	restored := map[metadata.ACL]bool{} // an ALLOW of Write and one of All give the same
+	for _, entry := range t.Mirror.Fence {
+		if !slices.Contains(principals, entry.Principal) || !entry.IsRestorable(t.Mirror.SwitchedMs) {
+			rest = append(rest, entry)
+			continue
+		}
+		a := metadata.ACL{ResourceType: acl.TopicResource, ResourceName: t.Name, PatternType: acl.Literal,
+			Principal: entry.Principal, Host: entry.Host, Operation: acl.Write, Permission: acl.Allow}
+		if entry.IsDeny {
+			a.Permission = acl.Deny
+		}
+		if d.acls == nil {
+			d.acls = aclsWithoutIDs(d.m)
+		}
+		id := d.aclID(a)
+		switch {
+		case entry.IsDeny && d.m.ACL(id) != nil:
+			records = append(records, &metadata.RemoveACLRecord{ID: id})
+		case !entry.IsDeny && !d.acls[a] && !restored[a]:
+			restored[a] = true
+			a.ID = id
+			records = append(records, &metadata.ACLRecord{ACL: a})
+		}
+	}
+	return records, rest
+}

@@ -1,0 +1,63 @@
+package large
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+var mirrorReplicas = flag.Int("mirror-replicas", 3, "replication factor of the topics of TestMirrorOfFullSize")
+
+// TestMirrorOfFullSize has all topics and groups in the mirror. The time of each command is in the log.
+func TestMirrorOfFullSize(t *testing.T) {
+	if !*full {
+		t.Skip("TestToolsAnswerCompletely has a small mirror; this one needs -full")
+	}
+	s := chooseSize()
+	s.mirrored.count, s.mirroredGroups.count = s.topics.count, s.groups.count
+	c := startCluster(t, s)
+	c.waitForBrokers(t, nil, nil)
+
+	client := newClient(t, c.sourceAddress)
+	admin := kadm.NewClient(client)
+	admin.SetTimeoutMillis(int32(patience.Milliseconds()))
+	createTopics(t, admin, c.partitionsEach, nil, c.mirrored.names()...)
+	produce(t, client, c.mirrored.names(), c.partitionsEach)
+	inParallel(t, c.mirroredGroups.count, func(n int) error {
+		return c.commit(t, admin, c.mirroredGroups.name(n), c.mirrored.name(n%c.mirrored.count))
+	})
+
+	mirror := func(verb, flags string, checks ...check) commandLine {
+		return command(fmt.Sprint("mirror ", verb, " ", mirrorName, " ", flags), checks...)
+	}
+	topics, both := each(c.mirrored, 1), all(c.mirrored, c.mirroredGroups)
+	partitions := each(c.mirrored, c.partitionsEach)
+	definition := fmt.Sprint(c.mirrored.prefix, "* --refresh 15s --replication-factor ", *mirrorReplicas)
+	const execute = "--execute --wait 10m"
+	c.runCommands(t, []commandLine{
+		mirror("create", definition, topics).with("--from", c.sourceAddress),
+		mirror("create", definition+" "+execute, topics).with("--from", c.sourceAddress),
+	})
+	c.waitFor(t, mirror("describe", "", both, has("; 0 problems"), without("unknown")))
+	c.loadPages(t, []visit{get("/mirrors", has("Partitions: %s.", number(s.partitions())))})
+	c.runCommands(t, []commandLine{
+		command("mirror list", has(mirrorName)),
+		mirror("describe", "", both),
+		mirror("describe", "-o json", both),
+		mirror("throttle", "100MB"),
+		mirror("ignore", ""),
+		mirror("pause", ""),
+		mirror("resume", ""),
+		mirror("recopy", c.mirrored.prefix+"*", partitions),
+		mirror("promote", "", both),
+		mirror("failover", "", both, partitions),
+		mirror("failover", execute, both, has("the topics are writable")),
+		mirror("undo", "", partitions),
+		mirror("undo", execute, has("follow the source again"), without("do not have the source's offsets")),
+		mirror("promote", execute, both, has("the topics are writable")),
+		mirror("delete", "", has("deleted")),
+	})
+	c.checkBrokers(t)
+}
