@@ -9,6 +9,7 @@
 //	go run ./tests/bench -only idle,produce-16k some scenarios
 //	go run ./tests/bench -applications          real clients with the loads of applications, on one broker and on three
 //	go run ./tests/bench -mirror                a mirror beside MirrorMaker 2
+//	go run ./tests/bench -link -other v1.2.3 -brokers barnabas,barnabas-other   mirrors of two revisions over long links
 //	go run ./tests/bench -cluster               three brokers of each, topics with three replicas
 //	go run ./tests/bench -cluster -only refill -fill 3   one of three brokers with 3 GB is emptied
 //	go run ./tests/bench -tiering -fill 10      reads from an object store, and an emptied broker with tiered topics
@@ -33,6 +34,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/netns"
 )
 
 func main() {
@@ -55,7 +57,7 @@ type options struct {
 	dir, out              string
 	cluster, zookeeper    bool
 	applications, tiering bool
-	mirror                bool
+	mirror, link          bool
 	list, publish, render bool
 	settings              map[string]string
 }
@@ -77,6 +79,7 @@ func parseFlags() (options, error) {
 	flag.StringVar(&o.out, "json", "", "also write all figures to this file")
 	flag.BoolVar(&o.applications, "applications", false, "measure the loads of applications, and the crash of a node")
 	flag.BoolVar(&o.mirror, "mirror", false, "measure a mirror, beside MirrorMaker 2 with a target of Apache Kafka")
+	flag.BoolVar(&o.link, "link", false, "measure how fast a mirror copies -fill GB from Apache Kafka over long links; -other may be a revision")
 	flag.BoolVar(&o.tiering, "tiering", false, "measure tiered storage with -fill GB in a directory; the broker barnabas-s3 uses SeaweedFS over HTTPS")
 	flag.Float64Var(&o.fillS3, "fill-s3", 0, "with -tiering: the most GB for barnabas-s3; 0 is -fill")
 	flag.BoolVar(&o.cluster, "cluster", false, "measure clusters of three brokers")
@@ -110,7 +113,7 @@ func parseFlags() (options, error) {
 	}
 	var err error
 	flag.Visit(func(f *flag.Flag) {
-		if slices.Contains([]string{"brokers", "only", "applications", "mirror", "cluster", "tiering", "image"}, f.Name) {
+		if slices.Contains([]string{"brokers", "only", "applications", "mirror", "link", "cluster", "tiering", "image"}, f.Name) {
 			err = fmt.Errorf("-publish chooses what is measured and cannot be used with -%s; use go run ./tests/bench without -publish", f.Name)
 		}
 	})
@@ -164,6 +167,9 @@ func run() error {
 		}
 		return publish(cache.Root, r)
 	}
+	if o.link && !netns.IsInside() {
+		return runInOwnNetwork(cache, o)
+	}
 	if o.dir == "" {
 		if o.dir, err = os.MkdirTemp("", "barnabas-bench-"); err != nil {
 			return err
@@ -184,6 +190,8 @@ func run() error {
 		runTiering(cache, o, &t)
 	} else if o.mirror {
 		runMirrors(cache, o, &t)
+	} else if o.link {
+		runLinks(cache, o, &t)
 	} else if o.cluster {
 		runClusters(cache, o, &t)
 	} else if !o.applications {
@@ -248,6 +256,9 @@ func listScenarios() {
 	}
 	for _, s := range tieringScenarios {
 		fmt.Printf("%-16s %s (-tiering)\n", s.name, s.about)
+	}
+	for _, s := range linkScenarios {
+		fmt.Printf("%-16s %s (-link)\n", s.name, s.about)
 	}
 	for _, s := range zooKeeperScenarios {
 		fmt.Printf("%-16s %s (-cluster -zookeeper)\n", s.name, s.about)

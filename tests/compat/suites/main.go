@@ -34,6 +34,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
+	"github.com/barnabas-broker/barnabas/tests/internal/netns"
 )
 
 func main() {
@@ -87,8 +88,8 @@ func run() int {
 		fmt.Fprintf(os.Stderr, "no suite among %q runs against %s\n", *names, *kind)
 		return 2
 	}
-	if insideNetwork() {
-		err = bringUpLoopback()
+	if netns.IsInside() {
+		err = netns.BringUpLoopback()
 	} else {
 		// Here the registries can be reached, inside they cannot.
 		err = install(cache, kinds, selected)
@@ -97,8 +98,8 @@ func run() int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	if !insideNetwork() && slices.ContainsFunc(selected, func(s *suite) bool { return s.port != 0 }) {
-		return runInsideNetwork()
+	if !netns.IsInside() && slices.ContainsFunc(selected, func(s *suite) bool { return s.port != 0 }) {
+		return netns.RunInside(os.Args[1:]...)
 	}
 	dir, err := os.MkdirTemp("", "barnabas-suites-")
 	if err != nil {

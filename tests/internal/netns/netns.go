@@ -1,4 +1,6 @@
-package main
+// Package netns runs a program in a network namespace of its own, where all ports are free and it may add devices. It needs root, or
+// a system that lets users make namespaces. The namespace reaches no other network, so a program installs what it needs first.
+package netns
 
 import (
 	"errors"
@@ -11,19 +13,20 @@ import (
 )
 
 // insideMark is set in the environment of the process that has a network of its own.
-const insideMark = "BARNABAS_SUITES_INSIDE"
+const insideMark = "BARNABAS_TESTS_OWN_NETWORK"
 
-func insideNetwork() bool { return os.Getenv(insideMark) != "" }
+// IsInside reports whether this process, or one that has started it, was started by [RunInside].
+func IsInside() bool { return os.Getenv(insideMark) != "" }
 
-// runInsideNetwork runs this program again in a network of its own and returns how that
-// ended.
-func runInsideNetwork() int {
+// RunInside runs this program again in a new namespace, with these arguments and this process's environment, and returns its exit
+// code.
+func RunInside(args ...string) int {
 	self, err := os.Executable()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	cmd := exec.Command(self, os.Args[1:]...)
+	cmd := exec.Command(self, args...)
 	cmd.Env = append(os.Environ(), insideMark+"=1")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
@@ -44,8 +47,8 @@ func runInsideNetwork() int {
 	return 2
 }
 
-// bringUpLoopback makes 127.0.0.1 work in a network that has just been made.
-func bringUpLoopback() error {
+// BringUpLoopback makes 127.0.0.1 work in a network that has just been made.
+func BringUpLoopback() error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
