@@ -107,12 +107,15 @@ faults-short: ## the scenarios that CI runs
 upgrade: ## a build with a planted record of the next level and this tree, or the release FROM=v1.2.3, replace each other under load
 	$(FAULTS) next-level $(if $(FROM),-upgrade-from $(FROM)) $(FAULTS_FLAGS)
 
-.PHONY: mirror-faults mirror-moves bench-mirror
+.PHONY: mirror-faults mirror-clients mirror-moves bench-mirror bench-mirror-link
 mirror-faults: ## two clusters and a mirror for an hour: power cuts, unclean elections, failover, undoing, the way back; needs root; MIRROR_FLAGS="-d 2m" for less
 	unshare --mount go run ./tests/faults/mirror -power -d 1h $(MIRROR_FLAGS)
 
-mirror-moves: ## running applications of three clients are switched to a mirror, from Apache Kafka and from Barnabas
+mirror-clients: ## running applications of three clients are switched to a mirror, from Apache Kafka and from Barnabas
 	go test -tags peers -count=1 -v -timeout 1h ./tests/compat/mirror -sources apache-4.4.0,apache-3.9.2,barnabas
+
+mirror-moves: ## Streams, Connect, a share group and Flink go through a break, 20 failovers and a planned move; MOVES_FLAGS="-applications flink -failovers 2" for less
+	go test -tags peers -count=1 -v -timeout 6h ./tests/compat/mirror/moves -applications all $(MOVES_FLAGS)
 
 soak: ## the scenario soak: faults of all kinds for two hours, or with SOAK_FLAGS="-d 20m" for less; needs root
 	$(FAULTS) soak $(SOAK_FLAGS)
@@ -235,6 +238,7 @@ console-pictures: ## the pictures in docs/guides/console.md, by a headless Chrom
 	cp $(addprefix bin/console/,records.png overview.png group.png reset.png refusal.png refusals.png) docs/images/console/
 
 ##@ Speed
+comma := ,
 .PHONY: bench bench-encryption bench-image bench-cluster bench-grow bench-refill bench-tiering bench-zookeeper bench-short bench-test-broker bench-apply console-large
 
 bench: ## Barnabas beside Apache Kafka in one run; writes docs/reference/performance.md and the table of README.md
@@ -245,6 +249,9 @@ bench-encryption: ## the load of applications over TLS on encrypted topics, besi
 
 bench-mirror: ## a mirror under the load of applications, beside MirrorMaker 2 with a target of Apache Kafka
 	go run ./tests/bench -mirror -brokers apache-4.4.0,barnabas -rounds 1 -warm 45s -measure 20s $(BENCH_FLAGS)
+
+bench-mirror-link: ## a mirror from Apache Kafka at 80 ms, at 400 kB/s and with lost packets; OTHER=v1.2.3 or OTHER=PROGRAM measures that beside it
+	go run ./tests/bench -link -brokers barnabas$(if $(OTHER),$(comma)barnabas-other -other $(OTHER)) -rounds 3 -warm 5s -measure 15s $(BENCH_FLAGS)
 
 bench-image: image ## the container image's size, and its start beside Apache Kafka's
 	go run ./tests/bench -only start -brokers apache-3.9.2,barnabas -rounds 5 -image dist/barnabas-image-$(shell go env GOARCH).tar

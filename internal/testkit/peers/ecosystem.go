@@ -8,6 +8,7 @@ import (
 
 const (
 	connect       = "4.3.1" // Kafka Connect and MirrorMaker 2
+	flink         = "2.2.0" // maven/flink.xml has the version of its connector
 	groupExporter = "0.5.5"
 	kaskade       = "5.1.0"
 )
@@ -37,6 +38,24 @@ func (c *Cache) startConnect(dir, mainClass string, config map[string]string, jv
 	}
 	return startProcess(filepath.Join(dir, "peer.log"), dir, nil, "java",
 		slices.Concat(jvm, []string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", filepath.Join(libs, "*"), mainClass, path})...)
+}
+
+// JavaConnect is [Cache.JavaStreams] for a program that runs Kafka Connect, with its file connectors.
+func (c *Cache) JavaConnect(source string) (classPath string, err error) {
+	libs, err := c.maven("connect-"+connect, "connect.xml", connect)
+	if err != nil {
+		return "", err
+	}
+	return c.javaProgram(libs, connect, source)
+}
+
+// JavaFlink is [Cache.JavaStreams] for a program that runs Apache Flink, with its connector for Kafka.
+func (c *Cache) JavaFlink(source string) (classPath string, err error) {
+	libs, err := c.maven("flink-"+flink, "flink.xml", flink)
+	if err != nil {
+		return "", err
+	}
+	return c.javaProgram(libs, flink, source)
 }
 
 // StartGroupExporter starts prometheus-kafka-consumer-group-exporter for the broker at addr. It reads __consumer_offsets from the

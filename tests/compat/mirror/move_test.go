@@ -51,7 +51,7 @@ func await(t *testing.T, missing func() string) {
 // Rules 9, 12 to 14, 16, 17 and 21 of docs/decisions/0009-mirror.md.
 func TestApplicationsRunThroughTheSwitch(t *testing.T) {
 	if *sources == "" {
-		t.Skip("it takes minutes: make mirror-moves")
+		t.Skip("it takes minutes: make mirror-clients")
 	}
 	for kind := range strings.SplitSeq(*sources, ",") {
 		for _, how := range []string{"promote", "failover"} {
