@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
 	"github.com/barnabas-broker/barnabas/brokertest"
@@ -33,6 +34,7 @@ func TestScripts(t *testing.T) {
 			env.Setenv("BARNABAS_REGISTRY", "http://"+b.Address("HTTP"))
 			env.Setenv("BARNABAS_BOOTSTRAP", b.Address())
 			env.Setenv("BROKER", b.Address())
+			env.Values[brokerOfScript{}] = b
 			// The race detector has every program it is in sleep for a second at its end.
 			env.Setenv("GORACE", "atexit_sleep_ms=0")
 			return nil
@@ -106,8 +108,19 @@ func TestSecureScripts(t *testing.T) {
 	})
 }
 
+// brokerOfScript is the key of a script's *brokertest.Broker.
+type brokerOfScript struct{}
+
 func scriptCommands() map[string]func(*testscript.TestScript, bool, []string) {
 	return map[string]func(*testscript.TestScript, bool, []string){
+		// delay makes the broker wait for 20 ms before each request of an API: delay Fetch
+		"delay": func(ts *testscript.TestScript, neg bool, args []string) {
+			if neg || len(args) != 1 {
+				ts.Fatalf("usage: delay API")
+			}
+			b := ts.Value(brokerOfScript{}).(*brokertest.Broker)
+			b.AddRule(brokertest.Rule{API: args[0], Delay: 20 * time.Millisecond})
+		},
 		// exits runs a command and checks its exit code: exits 3 barnabas consume ...
 		"exits": func(ts *testscript.TestScript, neg bool, args []string) {
 			if neg || len(args) < 2 {

@@ -88,6 +88,9 @@ func runKafkaConsumerPerf(e *env, args []string) error {
 	if consumer["client.id"] == "" {
 		opts = append(opts, kgo.ClientID("perf-consumer-client"))
 	}
+	// The client joins its group and fetches as soon as it exists, so the time counts from here.
+	began := time.Now()
+	p.without = began
 	cl, err := e.Connect(opts...)
 	if err != nil {
 		return err
@@ -103,7 +106,7 @@ func runKafkaConsumerPerf(e *env, args []string) error {
 		}
 		fmt.Fprintln(e.Stdout, first+", data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec")
 	}
-	return p.run(cl)
+	return p.run(cl, began)
 }
 
 func countPartitions(m map[string][]int32) (n int) {
@@ -160,14 +163,9 @@ func formatReportColumns(from, to perfPoint, joining time.Duration) string {
 		joining.Milliseconds(), fetchMs, megabytes/fetching, read/fetching)
 }
 
-func (p *consumerPerf) run(cl *kgo.Client) error {
-	start := perfPoint{at: time.Now()}
-	p.mu.Lock()
-	if p.partitions == 0 {
-		p.without = start.at
-	}
-	p.mu.Unlock()
-	now, reported, lastCame := start, start, start.at
+func (p *consumerPerf) run(cl *kgo.Client, began time.Time) error {
+	start := perfPoint{at: began}
+	now, reported, lastCame := start, start, time.Now()
 	for now.read < p.messages && time.Since(lastCame) <= p.timeout && p.e.Ctx.Err() == nil {
 		ctx, cancel := context.WithTimeout(p.e.Ctx, 100*time.Millisecond)
 		fetches := cl.PollRecords(ctx, 500)
