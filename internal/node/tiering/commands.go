@@ -129,7 +129,11 @@ func (m *Manager) TakeOver(ctx context.Context, in adminapi.RemoteTakeOver) erro
 	}
 	// Once the metadata has this change, the takeover survives a crash: this broker's next checkOwnership writes the
 	// claim.
-	if err := m.opts.Metadata.ChangeBucketOwnership(ctx, next); err != nil {
+	err = m.opts.Metadata.ChangeBucketOwnership(ctx, next)
+	if errors.Is(err, protocol.ErrInvalidUpdateVersion) { // another change has come in between, so all is checked again
+		return m.TakeOver(ctx, in)
+	}
+	if err != nil {
 		return err
 	}
 	return m.checkOwnership(ctx) // it writes the claim
@@ -227,7 +231,11 @@ func (m *Manager) Leave(ctx context.Context, in adminapi.RemoteLeave) error {
 	}
 	next := metadata.BucketOwnership{Revision: b.Revision, State: metadata.BucketLeft, Generation: b.Generation,
 		Claim: b.Claim}
-	return m.opts.Metadata.ChangeBucketOwnership(ctx, next.Next(m.random()))
+	err := m.opts.Metadata.ChangeBucketOwnership(ctx, next.Next(m.random()))
+	if errors.Is(err, protocol.ErrInvalidUpdateVersion) { // a checkpoint has come in between
+		return m.Leave(ctx, in)
+	}
+	return err
 }
 
 // losses returns the ranges of offsets before which consumers stop.

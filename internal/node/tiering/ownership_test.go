@@ -263,6 +263,7 @@ func TestClusterLeavesItsStoreForAnother(t *testing.T) {
 	p.produceKeys(3, 10)
 	p.must(p.passMinute())
 	old, had := p.objects, len(p.objects.all)
+	p.isOvertaken = true // by a checkpoint
 	p.must(p.Leave(t.Context(), adminapi.RemoteLeave{}))
 	for _, old.err = range []error{nil, errors.New("no such bucket")} {
 		if err := p.passMinutes(3); err != nil || len(old.all) != had {

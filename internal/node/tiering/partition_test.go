@@ -36,6 +36,8 @@ type tieredPartition struct {
 	settings Settings
 	// results is the answer of the other leaders to HighWatermarks.
 	results map[protocol.TopicPartition]int64
+	// isOvertaken lets another change of the bucket's ownership come just before the next one.
+	isOvertaken bool
 }
 
 func (p *tieredPartition) CatchUp(context.Context) error { return nil }
@@ -122,7 +124,11 @@ func (p *tieredPartition) CreateObjectKey(_ context.Context, topic protocol.UUID
 	return err
 }
 
-func (p *tieredPartition) ChangeBucketOwnership(_ context.Context, next metadata.BucketOwnership) error {
+func (p *tieredPartition) ChangeBucketOwnership(ctx context.Context, next metadata.BucketOwnership) error {
+	if p.isOvertaken {
+		p.isOvertaken = false
+		p.must(p.ChangeBucketOwnership(ctx, p.image.Load().BucketOwnership().Next(p.random())))
+	}
 	records, err := p.decider.ChangeBucketOwnership(p.image.Load(), next)
 	p.record(records...)
 	return err
