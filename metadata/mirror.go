@@ -36,6 +36,9 @@ type Mirror struct {
 	// Barrier is a version of the metadata that all brokers must have before a topic is created, or 0. A mirror can
 	// bring a deleted topic's id back, and a broker that has missed the deletion would keep the old log.
 	Barrier int64 `json:"-"`
+	// AheadUntilMs is when a topic was last truncated or stopped being ignored. Offsets that were read before may be
+	// ahead of their results.
+	AheadUntilMs int64 `json:"-"`
 	// Kept has the own settings of topics that are being copied anew, by "topic/key".
 	Kept map[string]string `json:"-"`
 }

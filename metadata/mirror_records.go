@@ -51,6 +51,7 @@ func (r *MirrorRecord) codeFields(c *codec) {
 	codeList(c, &r.Deleted, 1, c.string)
 	codeInteger(c, &r.Barrier)
 	c.stringMap(&r.Kept)
+	codeInteger(c, &r.AheadUntilMs)
 }
 
 func (r *RemoveMirrorRecord) codeFields(c *codec) { c.string(&r.Name) }

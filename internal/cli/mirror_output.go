@@ -98,7 +98,7 @@ func writeMirrorCreation(w io.Writer, r mirrorapi.Report) {
 		if topic.State != "" && topic.State != metadata.Mirroring {
 			remark = "it is " + string(topic.State) + ", and is not copied"
 		} else if remark == "" && topic.HasPositions {
-			remark = "it has positions, and waits for the other topics"
+			remark = "it has positions or state, and waits for the other topics"
 		}
 		partitions += topic.PartitionCount
 		t.addRow(topic.Name, formatNumber(topic.PartitionCount), formatNumber(topic.Replicas), remark)
@@ -160,7 +160,7 @@ func writeMirrors(w io.Writer, all []mirrorapi.Report) error {
 				lag, records = topic.LagTime().String(), formatLagRecords(topic.Lag(), topic.IsLagExact())
 			}
 			problem := topic.Problem()
-			t.addRow(topic.Name, string(topic.State), formatNumber(topic.PartitionCount), lag, records, cmp.Or(problem, topic.Hole))
+			t.addRow(topic.Name, string(topic.State), formatNumber(topic.PartitionCount), lag, records, cmp.Or(problem, topic.StaleKeys, topic.Hole))
 		}
 		t.writeTo(b)
 		writeMirrorGroups(b, r)
@@ -234,14 +234,17 @@ func remarkOn(g mirrorapi.Group) string {
 	return remark
 }
 
-// writeFences lists the rights to write that the mirror has taken away, with one line for each principal and remedy.
+// writeFences lists the rights to write that the mirror has taken away, with one line for each principal, host and remedy.
 func writeFences(w io.Writer, r mirrorapi.Report) {
 	type line struct{ principal, remedy string }
 	nowMs := time.Now().UnixMilli()
 	topics, latestMs := map[line][]string{}, map[line]int64{}
 	for _, t := range r.TopicStates {
 		for _, f := range t.Fence {
-			l := line{f.Principal, fenceRemedy(f, cmp.Or(t.SwitchedMs, nowMs))}
+			l := line{f.Principal + " at the host " + f.Host, fenceRemedy(f, cmp.Or(t.SwitchedMs, nowMs))}
+			if f.Host == acl.Wildcard {
+				l.principal = f.Principal + " at all hosts"
+			}
 			topics[l] = append(topics[l], t.Name)
 			latestMs[l] = max(latestMs[l], f.AtMs)
 		}
@@ -256,7 +259,7 @@ func writeFences(w io.Writer, r mirrorapi.Report) {
 }
 
 func fenceRemedy(f metadata.FenceEntry, switchedMs int64) string {
-	flag := fmt.Sprintf("--restore-writes '%s' gives it back", f.Principal)
+	flag := "--restore-writes " + shellQuote(f.Principal) + " gives it back"
 	switch {
 	case f.IsDeny && f.Operation == acl.All:
 		return "that is a DENY of all operations, which only `barnabas acl delete` removes"
@@ -370,7 +373,7 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 	var notCopied []string
 	for _, g := range r.GroupStates {
 		unread += g.Unread
-		isUnsure := g.CopiedMs == 0 || g.MayBeAhead
+		isUnsure := g.CopiedMs == 0 || g.MayBeAhead || g.LacksOffsets
 		if isUnsure || g.HasProblem() {
 			notCopied = append(notCopied, g.Name)
 		}
@@ -382,6 +385,15 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 	if len(notCopied) > 0 {
 		sayf(w, "warning: check the offsets of these groups before they start, because they may not be the source's: %s",
 			someNames(notCopied))
+	}
+	var stale []string
+	for _, t := range r.TopicStates {
+		if t.StaleKeys != "" {
+			stale = append(stale, t.Name)
+		}
+	}
+	if len(stale) > 0 {
+		sayf(w, "warning: these compacted topics may have keys that the source has deleted: %s", someNames(stale))
 	}
 	if len(r.Ignored) > 0 {
 		sayf(w, "warning: the offsets have not waited for %s, so a job that writes there may skip work", strings.Join(r.Ignored, " "))

@@ -79,8 +79,8 @@ func mirrorUndoCommand() *command {
 	c.summary = "take a promotion or a failover back, and let the topics follow the source again"
 	c.detail = `
 The topics become read-only, and give up what was written here. If that is more than the markers of a failover, it is
-first saved as log segments, which needs --save-to and Read on the topics. Groups get the source's offsets again. After
-an interruption, run the command again.`
+first saved as log segments, which needs --save-to and Read on the topics. The command then waits until the groups have
+the source's offsets again. After an interruption, run it again.`
 	return c
 }
 

@@ -11,8 +11,15 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// maxFenceBytes bounds the names in the TopicMirror.Fence of a topic. The oldest entries go first.
-const maxFenceBytes = 16 << 10
+const (
+	// maxFenceBytes bounds the TopicMirror.Fence of a topic. The oldest entries go first.
+	maxFenceBytes = 16 << 10
+	// maxFenceEntryBytes bounds one entry. A larger one is not noted, so only `barnabas acl` gives its right back.
+	maxFenceEntryBytes = 1 << 10
+)
+
+// fenceEntryBytes returns about what an entry adds to the record of its topic.
+func fenceEntryBytes(e metadata.FenceEntry) int { return len(e.Principal) + len(e.Host) + 16 }
 
 // copiedACLID returns the id that an ACL has if a mirror has created it.
 func copiedACLID(mirror string, a metadata.ACL) protocol.UUID {
@@ -127,13 +134,13 @@ func (d *mirrorDecision) noteInFence(fences map[string][]metadata.FenceEntry, a 
 		old.AtMs = 0
 		return old == entry
 	})
-	if takesRight {
+	if takesRight && fenceEntryBytes(entry) <= maxFenceEntryBytes {
 		entry.AtMs = d.c.opts.Now().UnixMilli()
 		fence = append(fence, entry)
 	}
 	first, size := len(fence), 0
 	for ; first > 0 && size < maxFenceBytes; first-- {
-		size += len(fence[first-1].Principal) + len(fence[first-1].Host)
+		size += fenceEntryBytes(fence[first-1])
 	}
 	fences[a.ResourceName] = fence[first:]
 }

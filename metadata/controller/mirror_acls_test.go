@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/barnabas-broker/barnabas/acl"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -20,5 +22,16 @@ func TestRightThatWasRevokedLongBeforeASwitchStaysAway(t *testing.T) {
 	}
 	if len(rest) != 1 || rest[0] != old {
 		t.Errorf("the fence keeps %v", rest)
+	}
+}
+
+func TestFenceHasNoLargeEntry(t *testing.T) {
+	a := &metadata.ACL{ResourceType: acl.TopicResource, ResourceName: "orders", Operation: acl.Write, Permission: acl.Allow,
+		Principal: "User:" + strings.Repeat("x", maxFenceEntryBytes), Host: "*"}
+	fences := map[string][]metadata.FenceEntry{"orders": nil}
+	d := mirrorDecision{topicMaker: topicMaker{c: &Controller{opts: Options{Now: time.Now}}}}
+	d.noteInFence(fences, a, true)
+	if len(fences["orders"]) > 0 {
+		t.Error("the fence has the entry")
 	}
 }

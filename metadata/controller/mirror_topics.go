@@ -24,7 +24,7 @@ const (
 
 func (d *mirrorDecision) changeTopics(op metadata.MirrorOp, topics []metadata.MirrorTopicChange) (records []metadata.Record, results []error) {
 	results = make([]error, len(topics))
-	seen := map[string]bool{}
+	seen, dropped := map[string]bool{}, map[string]bool{}
 	for i, change := range topics {
 		var made []metadata.Record
 		name := strings.ReplaceAll(change.Name, ".", "_")
@@ -46,8 +46,12 @@ func (d *mirrorDecision) changeTopics(op metadata.MirrorOp, topics []metadata.Mi
 		if results[i] == nil {
 			records = append(records, made...)
 		}
+		if results[i] == nil && op == metadata.DropTopics {
+			dropped[change.Name] = true
+		}
 	}
-	return records, results
+	// The source may never have a dropped topic again. If it has, its ACLs are copied again.
+	return append(records, removeCopiedACLs(d.m, d.mirror.Name, dropped)...), results
 }
 
 // passBarrier returns an error while a broker may not know of a deletion; see metadata.Mirror.Barrier.
@@ -185,10 +189,12 @@ func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic,
 		return d.enter(state, t, next, 1), nil
 	case metadata.RestartTopics:
 		d.mirror.Closed = false // a mirror that copies must also take the source's new topics
+		d.mirror.AheadUntilMs = d.c.opts.Now().UnixMilli()
 		next.Reason = ""
 		return d.enter(state, t, next, 1), nil
 	case metadata.DropTopics:
 		d.mirror.Closed = false
+		d.mirror.AheadUntilMs = d.c.opts.Now().UnixMilli()
 		return d.dropTopic(t), nil
 	case metadata.PromoteTopics, metadata.FailOverTopics:
 		d.beginSwitch(&next, t, change, op == metadata.PromoteTopics)

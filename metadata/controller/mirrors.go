@@ -35,6 +35,9 @@ func (c *Controller) ChangeMirror(m *metadata.Image, cmd metadata.MirrorChange, 
 	case metadata.ThrottleMirror:
 		d.mirror.BytesPerSecond = cmd.Mirror.BytesPerSecond
 	case metadata.IgnoreTopics:
+		if len(d.mirror.Ignored) > 0 {
+			d.mirror.AheadUntilMs = c.opts.Now().UnixMilli()
+		}
 		d.mirror.Ignored = cmd.Mirror.Ignored
 	case metadata.CloseMirror:
 		d.mirror.Closed = true
@@ -80,6 +83,7 @@ func (d *mirrorDecision) put(cmd metadata.MirrorChange) (records []metadata.Reco
 	}
 	next.Paused = old.Paused && !old.Closed
 	next.Kept, next.Ignored = old.Kept, old.Ignored
+	next.AheadUntilMs = old.AheadUntilMs
 	next.Closed, next.Deleted, next.Barrier = false, nil, 0
 
 	check := *d

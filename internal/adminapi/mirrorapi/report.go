@@ -53,7 +53,7 @@ type Topic struct {
 	ID   string `json:"id"`
 	metadata.TopicMirror
 	Encrypted      bool        `json:"encrypted,omitempty"`
-	HasPositions   bool        `json:"hasPositions,omitempty"` // it is held back like the offsets of groups
+	HasPositions   bool        `json:"hasPositions,omitempty"` // or is a changelog; it is held back like offsets
 	Replicas       int         `json:"replicas"`
 	PartitionCount int         `json:"partitionCount"`
 	Led            []Partition `json:"partitions"`     // those whose leaders have answered; none once the topic is writable
@@ -147,8 +147,10 @@ type Group struct {
 	// Unread is set in the plan of a failover: the number of offsets from the group's offsets to the ends of the copied
 	// batches.
 	Unread int64 `json:"unread,omitempty"`
-	// MayBeAhead is set in that plan too: a topic has begun to copy after the group's offsets were read.
+	// MayBeAhead is set in that plan too: the group's offsets have not waited for the results that a topic has now.
 	MayBeAhead bool `json:"mayBeAhead,omitempty"`
+	// LacksOffsets is set there too: it has offsets in a topic, but not in all its partitions that have records.
+	LacksOffsets bool `json:"lacksOffsets,omitempty"`
 }
 
 // HasProblem reports whether the group's offsets do not follow the source although they should.
@@ -160,11 +162,13 @@ func (g Group) Remark() string {
 	case g.Problem != "":
 		return g.Problem
 	case g.Detached:
-		return "it has members or offsets of its own here, and follows again after `barnabas group delete`"
+		return "it is in use here: it follows again when its members are gone, or if it has committed here, after `barnabas group delete`"
 	case g.InUse:
 		return "it is in use here"
 	case g.MayBeAhead:
-		return "a topic has begun to copy after these offsets were read, and may lack their results"
+		return "a topic was new, truncated or ignored when these offsets were read, and may lack their results"
+	case g.LacksOffsets:
+		return "it has no offset in a partition with records, and starts there by its auto.offset.reset"
 	case g.CopiedMs == 0:
 		return "its offsets have not been copied since its coordinator began"
 	}

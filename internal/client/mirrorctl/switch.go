@@ -68,9 +68,21 @@ func (c *Client) compare(ctx context.Context, o SwitchOptions) (mirrorapi.Report
 	if err != nil {
 		return mirrorapi.Report{}, err
 	}
+	copyFences(compared.TopicStates, r.TopicStates)
 	r.TopicStates = append(compared.TopicStates, r.In(metadata.MirrorWritable)...)
 	r.Notes = compared.Notes
 	return r, nil
+}
+
+// copyFences gives topics the fences that they have in a list. The answers of steps have none.
+func copyFences(topics, listed []mirrorapi.Topic) {
+	fences := map[string][]metadata.FenceEntry{}
+	for _, t := range listed {
+		fences[t.Name] = t.Fence
+	}
+	for i, t := range topics {
+		topics[i].Fence = fences[t.Name]
+	}
 }
 
 // checkPromotable refuses a topic for which waiting cannot help.
@@ -113,13 +125,7 @@ func (c *Client) Promote(ctx context.Context, o SwitchOptions) (r mirrorapi.Repo
 		return mirrorapi.Report{Notes: after.Notes}, err // the result of the comparison may no longer hold
 	}
 	// The result shows the comparison, with the groups and the rights as they are now.
-	fences := map[string][]metadata.FenceEntry{}
-	for _, t := range after.TopicStates {
-		fences[t.Name] = t.Fence
-	}
-	for i, t := range r.TopicStates {
-		r.TopicStates[i].Fence = fences[t.Name]
-	}
+	copyFences(r.TopicStates, after.TopicStates)
 	r.GroupStates, r.Holds = after.GroupStates, nil
 	r.Notes = append(r.Notes, after.Notes...)
 	return r, nil
@@ -223,6 +229,7 @@ func (c *Client) PlanFailover(ctx context.Context, o SwitchOptions) (mirrorapi.R
 	if err != nil {
 		return mirrorapi.Report{}, err
 	}
+	copyFences(inspected.TopicStates, r.TopicStates)
 	r.TopicStates = append(inspected.TopicStates, r.In(metadata.MirrorWritable)...)
 	r.GroupStates, r.Holds = nil, nil
 	if len(inspected.TopicStates) == 0 {

@@ -53,10 +53,13 @@ func (c *Client) recopy(selection Selection, o SaveOptions) *wayBack {
 		reason: "`barnabas mirror recopy` has stopped it"}
 }
 
+// stoppedByUndo is the reason of a topic whose switch is being undone.
+const stoppedByUndo = "`barnabas mirror undo` has stopped it"
+
 // undo is the way back of the selected topics that do not follow the source.
 func (c *Client) undo(selection Selection, o SaveOptions) *wayBack {
 	return &wayBack{Client: c, selection: selection, wants: isNotMirroring, saveTo: o,
-		reason: "`barnabas mirror undo` has stopped it"}
+		reason: stoppedByUndo}
 }
 
 // PlanRecopy says what topics must give up in order to follow the source again: those that the selection names, or else
@@ -84,65 +87,80 @@ func (c *Client) PlanUndo(ctx context.Context, selection Selection) (mirrorapi.R
 
 // Undo carries out what PlanUndo says. It then waits until the groups have the source's offsets again: a group that has
 // run here has offsets whose results were just given up.
+//
+// It fails if that takes longer than c.Wait. A later call waits again, although it finds no topic to change.
 func (c *Client) Undo(ctx context.Context, selection Selection, o SaveOptions) (mirrorapi.Report, error) {
 	r, err := c.undo(selection, o).run(ctx)
-	if err != nil || len(r.TopicStates) == 0 {
+	if err != nil {
 		return r, err
 	}
 	if r.Paused {
-		r.Notes = append(r.Notes, "the mirror stays paused until `barnabas mirror resume`")
+		r.Notes = append(r.Notes, "the mirror stays paused until `barnabas mirror resume`; "+
+			"until then, a group that has run here would skip work after another failover")
 	}
-	if len(r.Groups) == 0 {
+	if r.Paused || len(r.Groups) == 0 {
 		return r, nil
 	}
-	if r.Paused || c.awaitOffsets(ctx) != nil {
-		r.Notes = append(r.Notes, "the groups do not have the source's offsets again yet: one that has run here would skip work "+
-			"after another failover; `barnabas mirror describe` shows when its offsets were copied")
-		return r, nil
-	}
-	notes, err := c.noteOwnOffsets(ctx, selection)
+	began := time.Now()
+	var notes []string
+	err = c.retry(ctx, func() (err error) {
+		notes, err = c.checkGroupsFollow(ctx, selection, began)
+		return err
+	})
 	if err != nil {
-		notes = []string{"the offsets of groups could not be checked: " + err.Error()}
+		return r, fmt.Errorf("the topics follow the source, but a group that has run here would skip work after another failover; "+
+			"run the command again to wait for the groups: %w", err)
 	}
 	r.Notes = append(r.Notes, notes...)
 	return r, nil
 }
 
-// noteOwnOffsets names the groups that still have offsets which clients have committed here. A round leaves those alone
-// while the group has members, and where the source has no offset.
-func (c *Client) noteOwnOffsets(ctx context.Context, selection Selection) (notes []string, err error) {
-	r, err := c.list(ctx, selection)
+// checkGroupsFollow returns an error unless the source's groups have offsets that were read there after a time. The
+// notes name the groups that keep offsets of their own, because the source has none in their place.
+//
+// Members that have stopped without leaving their group, as those of Kafka Streams do, count until their sessions end.
+func (c *Client) checkGroupsFollow(ctx context.Context, selection Selection, since time.Time) (notes []string, err error) {
+	isCopied, err := c.hasCopiedOffsets(ctx, since)
 	if err != nil {
 		return nil, err
 	}
+	r, err := c.list(ctx, selection)
+	switch {
+	case err != nil:
+		return nil, err
+	case !isCopied && len(r.Holds) > 0:
+		return nil, errors.New(r.Holds[0].Text(c.Name))
+	case !isCopied:
+		return nil, errors.New("the offsets of groups are copied when the topics have caught up")
+	}
 	groups, err := c.inspectGroups(ctx, r.ReadOnly())
+	if err != nil {
+		return nil, err
+	}
 	for _, g := range groups {
+		if g.Detached {
+			return nil, fmt.Errorf("the group %s: %s", g.Name, g.Remark())
+		}
 		if g.InUse {
 			notes = append(notes, "the group "+g.Name+" keeps offsets of its own, whose results may have been given up: "+
 				"stop its members here, and use `barnabas group delete`")
 		}
 	}
-	return notes, err
+	return notes, nil
 }
 
-// awaitOffsets waits until each broker has copied offsets that it has read at the source after this call.
+// hasCopiedOffsets reports whether each broker has copied offsets that it has read at the source after a time.
 //
 // A broker tells the age of its last complete round. An age below the time that has passed here means that the round
 // began later.
-func (c *Client) awaitOffsets(ctx context.Context) error {
-	began := time.Now()
-	return c.retry(ctx, func() error {
-		passedMs := time.Since(began).Milliseconds()
-		ages, err := askEachBroker(ctx, c, func(ctx context.Context, broker kmsg.Requestor) ([]mirrorapi.OffsetsAge, error) {
-			age, err := adminapi.MirrorOffsetsAge.Call(ctx, broker, mirrorapi.Name{Mirror: c.Name})
-			return []mirrorapi.OffsetsAge{age}, err
-		})
-		isOlder := func(a mirrorapi.OffsetsAge) bool { return a.AgeMs < 0 || a.AgeMs >= passedMs }
-		if err == nil && slices.ContainsFunc(ages, isOlder) {
-			return errors.New("the offsets of groups are copied when the topics have caught up")
-		}
-		return err
+func (c *Client) hasCopiedOffsets(ctx context.Context, since time.Time) (bool, error) {
+	passedMs := time.Since(since).Milliseconds()
+	ages, err := askEachBroker(ctx, c, func(ctx context.Context, broker kmsg.Requestor) ([]mirrorapi.OffsetsAge, error) {
+		age, err := adminapi.MirrorOffsetsAge.Call(ctx, broker, mirrorapi.Name{Mirror: c.Name})
+		return []mirrorapi.OffsetsAge{age}, err
 	})
+	isOlder := func(a mirrorapi.OffsetsAge) bool { return a.AgeMs < 0 || a.AgeMs >= passedMs }
+	return !slices.ContainsFunc(ages, isOlder), err
 }
 
 // plan returns the topics that are still to do, with a cut for each partition.
@@ -167,8 +185,15 @@ func (w *wayBack) plan(ctx context.Context) (mirrorapi.Report, error) {
 		t := &r.TopicStates[i]
 		t.Anew = slices.ContainsFunc(t.Led, func(p mirrorapi.Partition) bool { return p.Cut.Anew })
 		t.Anew = t.Anew || (w.renewsStaleKeys && t.StaleKeys != "")
+
+		// A log is emptied if the source has deleted the batches that would show where the logs part. The source has
+		// had these records only if the topic has never differed.
+		isTakenBack := t.Reason == stoppedByUndo || t.Reason == promotionTakenBack
+		mayDiffer := t.State == metadata.MirrorFailed && !isTakenBack
 		for n := range t.Led {
-			t.Led[n].Cut.Anew = t.Anew
+			cut := &t.Led[n].Cut
+			cut.Anew = t.Anew
+			cut.HasOnlyCopy = cut.HasOnlyCopy || (cut.Empty && mayDiffer)
 		}
 	}
 	return r, err

@@ -84,6 +84,7 @@ func TestTopicsKeepTheirNumberOfReplicas(t *testing.T) {
 	source, target := startSite(t, "brokers=2"), startSite(t, "brokers=2", "default.replication.factor=1")
 	source.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 1, Replicas: 2})
 	target.run(createLine(source, "orders"))
+	target.await("the topic", func() bool { return target.topic("orders") != nil })
 	equal(t, "replicas", len(target.topic("orders").Partitions[0].Replicas), 2)
 	contains(t, startSite(t).run(createLine(source, "orders")), "has the replication factor 2 at the source, and 1 here")
 }
@@ -101,7 +102,7 @@ func TestDetachedGroupIsAProblemAndCanFollowAgain(t *testing.T) {
 	target.commit("billing", 3)
 	source.commit("billing", 2)
 	awaitProblems("1")
-	target.awaitIncident("follows again after `barnabas group delete`")
+	target.awaitIncident("if it has committed here, after `barnabas group delete`")
 	contains(t, target.run("mirror failover m"), "may not be the source's: billing")
 	target.run("group delete billing")
 	target.awaitOffset("billing", 2)

@@ -205,7 +205,7 @@ func (l *link) assign(image *metadata.Image) assignments {
 func (l *link) assignTopic(plan *assignments, m *metadata.Mirror, t *metadata.Topic, led []*partition) {
 	// noteEveryMs keeps the time in the metadata young enough for the next leader's check for missed tombstones. A
 	// topic that is not compacted never reaches it.
-	v, isHeld := l.source.view.Load(), hasPositions(m, t.Name)
+	v, topicRank := l.source.view.Load(), rankOf(m, t.Name)
 	noteEveryMs := max(tombstoneLifeMs(t.Mirror.Settings)/10, m.RefreshMs)
 	changes := map[metadata.MirrorOp]*metadata.MirrorTopicChange{}
 	change := func(op metadata.MirrorOp) *metadata.MirrorTopicChange {
@@ -217,7 +217,7 @@ func (l *link) assignTopic(plan *assignments, m *metadata.Mirror, t *metadata.To
 	for _, p := range led {
 		last := p.load()
 		a, err := assignmentOf(v, t, p.Partition, last)
-		a.hasPositions = isHeld
+		a.rank = topicRank
 
 		// One partition that differs fails the whole topic. Its other partitions copy until the metadata says so.
 		if d, ok := errors.AsType[*divergence](err); ok {

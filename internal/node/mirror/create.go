@@ -258,6 +258,11 @@ func (c *creation) planTopics(ctx context.Context) error {
 		c.report.TopicStates = append(c.report.TopicStates, c.describePlanned(change, descriptions[name]))
 	}
 	c.noteWhatIsGivenUp(ctx, states)
+	positions := slices.DeleteFunc(names, func(name string) bool { return rankOf(m, name) != positionsRank })
+	if len(positions) > 1 {
+		c.notef("%d topics count as having positions, and do not wait for each other: "+
+			"if a job writes results to one, add --positions '!TOPIC'", len(positions))
+	}
 	return nil
 }
 
@@ -300,7 +305,7 @@ func (c *creation) planTopic(change metadata.MirrorTopicChange, theirs mirrorapi
 // of a topic which the mirror has already and does not change.
 func (c *creation) describePlanned(change metadata.MirrorTopicChange, d described) mirrorapi.Topic {
 	row := mirrorapi.Topic{Name: change.Name, PartitionCount: int(change.Partitions),
-		HasPositions: hasPositions(&c.Mirror, change.Name),
+		HasPositions: rankOf(&c.Mirror, change.Name) > resultsRank,
 		Replicas:     int(c.image.MirrorReplicas(&c.Mirror, change.Replicas))}
 	t := c.image.Topic(change.Name)
 	if t != nil {

@@ -24,8 +24,8 @@
 // order, and none overtakes the one before:
 //
 //  1. Batches, as fast as the link allows.
-//  2. Progress: the offsets of groups, and the topics that have positions. It waits for the batches that the source
-//     had when the progress was read.
+//  2. Progress: changelogs, then the topics that have positions, then the offsets of groups. Each waits for the
+//     batches that the source had when it was read.
 //  3. Log start offsets. They wait for offsets that were read after the source had moved its log start.
 //
 // The waits need no agreement of clocks. Brokers tell each other ages, and no time of the source is used.

@@ -44,7 +44,7 @@ var fetchBackoff = pace.Backoff{First: 50 * time.Millisecond, Max: 2 * time.Seco
 type partition struct {
 	protocol.TopicPartition
 	ledSinceMs int64
-	limit      atomic.Int64 // conditions.limit, if its topic has positions; raised by link.positionLoop
+	limit      atomic.Int64 // conditions.limit, if its topic has progress; raised by link.limitLoop
 
 	// Used only by link.assign.
 	// noted waits to be replicated, and notedHole is the last hole that was sent to the controller.
@@ -72,8 +72,8 @@ type progress struct {
 // then its requests and appends fail on their leader epochs.
 type assignment struct {
 	leader
-	localEpoch   int32
-	hasPositions bool
+	localEpoch int32
+	rank       rank
 }
 
 func (p *partition) load() progress {
@@ -337,7 +337,7 @@ func (f *fetcher) stateOf(p *fetched, now time.Time) replication.FetchState {
 
 // presentLimit returns conditions.limit.
 func (p *fetched) presentLimit() int64 {
-	if p.assigned.hasPositions {
+	if p.assigned.rank > resultsRank {
 		return p.limit.Load()
 	}
 	return math.MaxInt64

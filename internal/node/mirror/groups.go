@@ -96,10 +96,10 @@ func (l *link) groupLoop(ctx context.Context) {
 // A reading with a failure is committed too. Its offsets are valid, although others are missing.
 func (l *link) copyGroups(ctx context.Context, r *reading) error {
 	if len(r.groups) == 0 {
-		l.setHold(offsetsWait, nil)
+		l.setHold(offsetsRank, nil)
 	} else {
 		l.announce(r)
-		if err := l.awaitResults(ctx, offsetsWait); err != nil {
+		if err := l.awaitResults(ctx, offsetsRank); err != nil {
 			return cmp.Or(r.failure, err)
 		}
 	}
@@ -126,6 +126,9 @@ func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int3
 	m := l.mirror.Load()
 	r := &reading{atMs: l.nowMs(), image: l.Image(), groups: map[string]*readGroup{}}
 	listed, listErr := l.source.listGroups(ctx, v, m.Groups)
+	if listErr == nil {
+		listErr = l.addUnlistedGroups(ctx, v, listed)
+	}
 	var topicErr error
 	if len(listed) > 0 {
 		topicErr = l.EnsureTopic(ctx, group.OffsetsTopic)
@@ -163,6 +166,30 @@ func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int3
 	settingsErr := l.readGroupSettings(ctx, v, r)
 	r.failure = cmp.Or(listErr, topicErr, readErr, settingsErr)
 	return r
+}
+
+// addUnlistedGroups adds the groups of the last round that no broker of the source has listed.
+//
+// Such a group may only be on its way to another coordinator. It is forgotten when its coordinator says that it has no
+// offsets. Until then it holds the log start offsets back.
+func (l *link) addUnlistedGroups(ctx context.Context, v *view, listed map[string]sourceGroup) error {
+	l.mu.Lock()
+	known := l.groups
+	l.mu.Unlock()
+	patterns := l.mirror.Load().Groups
+	unlisted := slices.DeleteFunc(sortedKeys(known), func(name string) bool {
+		_, isListed := listed[name]
+		return isListed || !mirrorapi.Matches(patterns, name)
+	})
+	addresses, err := l.source.findGroups(ctx, v, unlisted)
+	for name, address := range addresses {
+		g := sourceGroup{coordinator: address}
+		if known[name].IsShare {
+			g.protocolType = shareProtocol
+		}
+		listed[name] = g
+	}
+	return err
 }
 
 // forgetGroupSettings makes the next reading ask the source for all settings again.
@@ -508,41 +535,67 @@ func (l *link) lowerShareOffsets(ends map[string]map[int32]int64) error {
 //
 // Unread is how much a group can repeat: it may have processed all these records at the source since its offsets were
 // read.
-func (l *link) inspectGroups(ends map[string]map[int32]int64) []mirrorapi.Group {
+func (l *link) inspectGroups(image *metadata.Image, ends map[string]map[int32]int64) []mirrorapi.Group {
 	l.committing.Lock()
 	defer l.committing.Unlock()
 	groups := map[string]mirrorapi.Group{}
 	maps.Copy(groups, l.groups)
+	// filled counts, by group and topic, the partitions that have both an offset and records.
+	filled := map[string]map[string]int{}
+	add := func(g mirrorapi.Group, topic string, end, offset int64) {
+		g.Unread += max(0, end-offset)
+		groups[g.Name] = g
+		count := filled[g.Name][topic]
+		if end > 0 {
+			count++
+		}
+		putNested(filled, g.Name, topic, count)
+	}
 	for _, o := range l.Groups.CommittedOffsets() {
 		if end, ok := ends[o.Topic][o.Partition]; ok {
 			g := groups[o.Group]
 			g.Name, g.InUse = o.Group, g.InUse || !o.IsMirrored
-			g.Unread += max(0, end-o.Offset)
-			groups[o.Group] = g
+			add(g, o.Topic, end, o.Offset)
 		}
 	}
 	for name, share := range l.shares {
-		g := groups[name]
-		g.Name, g.IsShare = name, true
 		for _, p := range share.offsets {
-			g.Unread += max(0, ends[p.Topic][p.Partition]-p.StartOffset)
+			g := groups[name]
+			g.Name, g.IsShare = name, true
+			add(g, p.Topic, ends[p.Topic][p.Partition], p.StartOffset)
 		}
-		groups[name] = g
 	}
 
-	// A topic that was copied anew or taken back has given up results. Offsets from before that have not waited for the
-	// new ones.
-	var newestMs int64
-	for _, t := range topicsOf(l.Image(), l.name) {
-		if !mirrorapi.Matches(l.mirror.Load().Ignored, t.Name) {
-			newestMs = max(newestMs, t.Mirror.SinceMs)
+	withRecords := map[string]int{}
+	for topic, partitions := range ends {
+		for _, end := range partitions {
+			if end > 0 {
+				withRecords[topic]++
+			}
 		}
 	}
+	aheadUntilMs := l.aheadUntilMs(image)
 	for name, g := range groups {
-		g.MayBeAhead = g.CopiedMs > 0 && g.CopiedMs < newestMs
+		g.MayBeAhead = g.CopiedMs > 0 && g.CopiedMs <= aheadUntilMs
+		for topic, count := range filled[name] {
+			g.LacksOffsets = g.LacksOffsets || count < withRecords[topic]
+		}
 		groups[name] = g
 	}
 	return slices.Collect(maps.Values(groups))
+}
+
+// aheadUntilMs returns the last time at which a topic has begun to copy, has given up records or has stopped being
+// ignored. Offsets that were read before have not waited for its results.
+func (l *link) aheadUntilMs(image *metadata.Image) int64 {
+	m := image.Mirror(l.name)
+	latest := m.AheadUntilMs
+	for _, t := range topicsOf(image, l.name) {
+		if !mirrorapi.Matches(m.Ignored, t.Name) {
+			latest = max(latest, t.Mirror.SinceMs)
+		}
+	}
+	return latest
 }
 
 // inParallel calls f for each number below count, with at most so many calls at a time.

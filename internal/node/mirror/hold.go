@@ -35,11 +35,23 @@ import (
 //
 // The link does not know which topics a job writes, so it waits for all, apart from metadata.Mirror.Ignored.
 
-// What can wait. Each begins a sentence of mirrorapi.Hold.Text.
+// rank orders what a mirror copies. Each kind of progress waits for all topics of a lower rank.
+type rank int8
+
 const (
-	offsetsWait   = "the offsets of groups, and the deletion of old records,"
-	positionsWait = "the topics that have positions"
+	resultsRank rank = iota
+	// A changelog of Kafka Streams is a result for the offsets, and progress for the other topics. A job may keep an
+	// input in a store, and remove it there when it writes the result.
+	changelogsRank
+	positionsRank
+	offsetsRank
 )
+
+// String says what waits. It begins a sentence of mirrorapi.Hold.Text.
+func (r rank) String() string {
+	return [...]string{"the records", "the changelogs", "the topics that have positions",
+		"the offsets of groups, and the deletion of old records,"}[r]
+}
 
 // longHold is the time after which waiting is a problem. An open transaction of a minute or two is not.
 const longHold = 5 * time.Minute
@@ -63,7 +75,7 @@ type hold struct {
 func (h *hold) Error() string { return h.topic + ": " + h.reason }
 
 // setHold publishes why something waits, or that it no longer does if h is nil.
-func (l *link) setHold(what string, h *hold) {
+func (l *link) setHold(what rank, h *hold) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if h == nil {
@@ -81,12 +93,12 @@ func (l *link) setHold(what string, h *hold) {
 //
 // It returns nil when the progress counts, and errHeld if the caller has to drop it and read again. It may wait for any
 // time.
-func (l *link) awaitResults(ctx context.Context, what string) error {
+func (l *link) awaitResults(ctx context.Context, what rank) error {
 	return l.awaitResultsTelling(ctx, what, func(h *hold) { l.setHold(what, h) })
 }
 
 // awaitResultsTelling passes each reason for waiting to tell, and nil at the end.
-func (l *link) awaitResultsTelling(ctx context.Context, what string, tell func(*hold)) error {
+func (l *link) awaitResultsTelling(ctx context.Context, what rank, tell func(*hold)) error {
 	first := l.Image()
 	for tries := 1; ; tries++ {
 		before, listedAt := l.Image(), time.Now()
@@ -116,7 +128,7 @@ func (l *link) awaitResultsTelling(ctx context.Context, what string, tell func(*
 }
 
 // awaitEnds is step 3. It removes the partitions from missing as they reach their ends. first is the image of step 1.
-func (l *link) awaitEnds(ctx context.Context, what string, first *metadata.Image,
+func (l *link) awaitEnds(ctx context.Context, what rank, first *metadata.Image,
 	missing map[protocol.TopicPartition]int64, tell func(*hold)) error {
 	listedAt := time.Now()
 	for tries := 1; ; tries++ {
@@ -225,16 +237,13 @@ func (l *link) hasStateChanged(before *metadata.Image) bool {
 //   - It has failed: it would never reach them, which is a lasting hold.
 //   - It has been switched: it has no ends to reach, and is a lasting hold if the source has got records since.
 //   - It was deleted here, or the mirror is closed and lacks it: the operator has given it up.
-func (l *link) listEnds(ctx context.Context, what string) (map[protocol.TopicPartition]int64, error) {
+func (l *link) listEnds(ctx context.Context, what rank) (map[protocol.TopicPartition]int64, error) {
 	v, err := l.source.refresh(ctx, false) // a result may be in a topic or a partition that is new
 	if err != nil {
 		return nil, err
 	}
 	image, m := l.Image(), l.mirror.Load()
-	counts := func(name string) bool {
-		waitsForItself := what == positionsWait && hasPositions(m, name)
-		return !waitsForItself && !mirrorapi.Matches(m.Ignored, name)
-	}
+	counts := func(name string) bool { return rankOf(m, name) < what && !mirrorapi.Matches(m.Ignored, name) }
 	if err := l.checkHiddenTopics(ctx, image, v, counts); err != nil {
 		return nil, err
 	}
@@ -341,13 +350,17 @@ func (l *link) removeReached(ctx context.Context, missing map[protocol.TopicPart
 	if len(missing) == 0 {
 		return nil
 	}
-	// A topic that has positions waits for the others, so it is the cause only if they have reached their ends.
-	m := l.mirror.Load()
-	causes := slices.SortedFunc(maps.Keys(missing), func(a, b protocol.TopicPartition) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	// A topic waits for those of a lower rank, so it is the cause only if they have reached their ends.
+	m, ranks := l.mirror.Load(), map[string]rank{}
+	for tp := range missing {
+		if _, ok := ranks[tp.Topic]; !ok {
+			ranks[tp.Topic] = rankOf(m, tp.Topic)
+		}
+	}
+	tp := slices.MinFunc(slices.Collect(maps.Keys(missing)), func(a, b protocol.TopicPartition) int {
+		return cmp.Or(cmp.Compare(ranks[a.Topic], ranks[b.Topic]), cmp.Compare(a.Topic, b.Topic),
+			cmp.Compare(a.Partition, b.Partition))
 	})
-	other := slices.IndexFunc(causes, func(tp protocol.TopicPartition) bool { return !hasPositions(m, tp.Topic) })
-	tp := causes[max(other, 0)]
 	offset, hasAnswered := stable[tp]
 	reason := fmt.Sprintf("partition %d is copied, without an open transaction, up to offset %d of %d",
 		tp.Partition, offset, missing[tp])
@@ -367,27 +380,27 @@ func (l *link) noteRound(task string, err error) {
 	l.note(task, err)
 }
 
-// positionLoop lets the partitions that have positions follow the source, one round behind the other topics.
+// limitLoop lets the partitions of a rank follow the source, one round behind the topics of the lower ranks.
 //
 // Kafka Connect writes the position of a source connector to a topic, after the records that it has read there. That
 // topic is small and would be current while the records are behind. So it is copied only up to a limit, and the limit
 // is progress like the offsets of a group.
-func (l *link) positionLoop(ctx context.Context) {
+func (l *link) limitLoop(ctx context.Context, what rank) {
 	for ctx.Err() == nil {
 		pace.Sleep(ctx, min(l.interval(), minRefreshInterval))
 		if !l.mirror.Load().Paused {
-			l.noteRound(copyPositions, l.raiseLimits(ctx))
+			l.noteRound("copy "+what.String(), l.raiseLimits(ctx, what))
 		}
-		pace.SleepUnlessWoken(ctx, l.interval()-minRefreshInterval, l.positionsDue)
+		pace.SleepUnlessWoken(ctx, l.interval()-minRefreshInterval, l.limitsDue[what])
 	}
 }
 
-// raiseLimits is one round of positionLoop. The progress that it reads is where the partitions end at the source. When
+// raiseLimits is one round of limitLoop. The progress that it reads is where the partitions end at the source. When
 // that counts, their copiers may go up to these ends.
-func (l *link) raiseLimits(ctx context.Context) error {
+func (l *link) raiseLimits(ctx context.Context, what rank) error {
 	leaders, held := map[protocol.TopicPartition]leader{}, map[protocol.TopicPartition]*partition{}
 	for _, p := range l.ledNow() {
-		if a := p.load().assignment; a.hasPositions && a.address != "" {
+		if a := p.load().assignment; a.rank == what && a.address != "" {
 			leaders[p.TopicPartition], held[p.TopicPartition] = a.leader, p
 		}
 	}
@@ -395,10 +408,10 @@ func (l *link) raiseLimits(ctx context.Context) error {
 	ends, _ := l.source.listOffsets(ctx, leaders, log.TimestampLatest, readUncommitted)
 	maps.DeleteFunc(held, func(tp protocol.TopicPartition, p *partition) bool { return ends[tp].Offset <= p.limit.Load() })
 	if len(held) == 0 {
-		l.setHold(positionsWait, nil)
+		l.setHold(what, nil)
 		return nil
 	}
-	if err := l.awaitResults(ctx, positionsWait); err != nil {
+	if err := l.awaitResults(ctx, what); err != nil {
 		return err
 	}
 	for tp, p := range held {

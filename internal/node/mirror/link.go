@@ -25,21 +25,20 @@ const (
 
 // The tasks of a link that can fail. Each completes the sentence "It cannot ...".
 const (
-	reachSource   = "reach the source"
-	copyTopics    = "copy topics"
-	copyACLs      = "copy ACLs"
-	copyOffsets   = "copy the offsets of groups"
-	copyPositions = "copy the topics that have positions"
+	reachSource = "reach the source"
+	copyTopics  = "copy topics"
+	copyACLs    = "copy ACLs"
+	copyOffsets = "copy the offsets of groups"
 )
 
 // link is one mirror on this broker. Lock order: committing, mu, partition.mu.
 //
-// It has five goroutines, besides its fetchers:
+// It has six goroutines, besides its fetchers:
 //
 //   - refreshLoop reads the source's metadata, and on one broker copies topics and ACLs;
 //   - assignLoop starts and stops the fetchers;
 //   - groupLoop copies the offsets of groups;
-//   - positionLoop lets the topics that have positions advance;
+//   - one limitLoop lets changelogs advance, and one the topics that have positions;
 //   - startLoop lets log start offsets advance.
 //
 // They do not wait for each other, so a source that refuses one kind of request stops one of them only. All that must
@@ -53,9 +52,9 @@ type link struct {
 	mirror atomic.Pointer[metadata.Mirror]
 	image  atomic.Pointer[metadata.Image] // the replicas have applied it; it may be newer than Service.Image
 
-	changed      chan struct{} // wakes assignLoop
-	stale        chan struct{} // wakes refreshLoop
-	positionsDue chan struct{} // wakes positionLoop
+	changed   chan struct{}          // wakes assignLoop
+	stale     chan struct{}          // wakes refreshLoop
+	limitsDue map[rank]chan struct{} // each wakes a limitLoop
 
 	limiter pace.Limiter // for the bytes of all fetchers
 	// hasStartWaiting says that a log start offset waits for offsetsReadMs to rise; see startLoop.
@@ -74,7 +73,7 @@ type link struct {
 	groupSettings map[string]described
 	lastRound     completeRound
 	failures      map[string]failure // by task
-	holds         map[string]hold    // by what waits
+	holds         map[rank]hold      // by what waits
 	// skippedAt has, by topic, when a log here last passed offsets that the source had removed.
 	skippedAt map[string]time.Time
 }
@@ -88,12 +87,15 @@ type failure struct {
 // startLink starts the goroutines of a mirror. link.stop ends them, and closes their connections.
 func (s *Service) startLink(ctx context.Context, image *metadata.Image, m *metadata.Mirror) *link {
 	l := &link{Service: s, name: m.Name, source: s.newSource(m), peers: peers{pool: s.Peers},
-		changed: make(chan struct{}, 1), stale: make(chan struct{}, 1), positionsDue: make(chan struct{}, 1),
-		shares: map[string]copiedShare{}, failures: map[string]failure{}, holds: map[string]hold{},
+		changed: make(chan struct{}, 1), stale: make(chan struct{}, 1),
+		limitsDue: map[rank]chan struct{}{changelogsRank: make(chan struct{}, 1), positionsRank: make(chan struct{}, 1)},
+		shares:    map[string]copiedShare{}, failures: map[string]failure{}, holds: map[rank]hold{},
 		skippedAt: map[string]time.Time{}}
 	l.image.Store(image)
 	l.mirror.Store(m)
-	stop := spawn(ctx, l.assignLoop, l.refreshLoop, l.groupLoop, l.positionLoop, l.startLoop)
+	stop := spawn(ctx, l.assignLoop, l.refreshLoop, l.groupLoop, l.startLoop,
+		func(ctx context.Context) { l.limitLoop(ctx, changelogsRank) },
+		func(ctx context.Context) { l.limitLoop(ctx, positionsRank) })
 	l.stop = func() {
 		stop()
 		l.source.close()

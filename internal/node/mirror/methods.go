@@ -161,7 +161,7 @@ func (s *Service) groupsAtEnds(_ context.Context, in mirrorapi.Topics) ([]mirror
 	if err != nil {
 		return nil, err
 	}
-	return st.inspectGroups(st.values), nil
+	return st.inspectGroups(st.image, st.values), nil
 }
 
 // topicStates leaves out the topics that have never been mirrors.

@@ -1,6 +1,7 @@
 package mirror_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -168,7 +169,9 @@ func TestTopicWithShortLivedTombstonesCanBeMoved(t *testing.T) {
 	target.awaitEqual(source)
 	target.awaitIncident("may have keys that the source has deleted")
 	target.refuses("mirror promote m --still 0s -x", "--accept-stale-keys")
+	contains(t, target.run("mirror failover m"), "may have keys that the source has deleted: orders")
 	target.run("mirror promote m --still 0s --accept-stale-keys -x")
+	contains(t, target.run("mirror describe"), "may have missed tombstones")
 }
 
 func TestOffsetsWaitForResultsInATopicThatNoLongerCopies(t *testing.T) {
@@ -194,4 +197,59 @@ func TestPlanNamesGroupsWhoseResultsWereGivenUp(t *testing.T) {
 	target.awaitIncident("has stopped")
 	contains(t, target.run("mirror recopy m -x"), "groups may be ahead of their results")
 	target.awaitPrinted("mirror failover m", "may lack their results")
+}
+
+// No broker lists a group while it moves to another coordinator. Here it has been deleted, which looks the same.
+func TestUnlistedGroupHoldsTheLogStartUntilItsCoordinatorAnswers(t *testing.T) {
+	source, target := startJob(t, "")
+	source.AddRule(brokertest.Rule{API: "FindCoordinator", ClientID: "barnabas-mirror-m", Error: "COORDINATOR_NOT_AVAILABLE"})
+	source.run("group delete billing")
+	source.deleteRecords(3)
+	target.awaitDescribed("cannot copy the offsets of groups")
+	equal(t, "log start", target.startOf("orders"), 0)
+	source.RemoveRules()
+	target.await("the log start", func() bool { return target.startOf("orders") == 3 })
+}
+
+// A job has kept an order in a store. It now writes the invoice, and removes the order from the store.
+func TestChangelogsWaitForResultsAndPositionsForChangelogs(t *testing.T) {
+	const changelog = "billing-buffer-changelog"
+	source, target := startJob(t, "")
+	source.CreateTopics(brokertest.Topic{Name: changelog, Partitions: 1})
+	source.writeTo(changelog, "kept")
+	target.await("the changelog", func() bool { return target.endOf(changelog) == 1 })
+
+	results := source.beginTransactionIn("invoices") // it stands for results that are slow to arrive
+	source.writeTo(changelog, "removed")
+	target.awaitDescribed("the changelogs wait for invoices")
+	equal(t, "end of the changelog", target.endOf(changelog), 1)
+	must(0, results.EndTransaction(t.Context(), kgo.TryCommit))
+	target.await("the changelog", func() bool { return target.endOf(changelog) == 2 })
+
+	// A connector may write to a topic that only has such a name.
+	source.beginTransactionIn(changelog)
+	source.writeTo("connect-offsets", "line 3")
+	target.awaitDescribed("the topics that have positions wait for " + changelog)
+	equal(t, "end of the positions", target.endOf("connect-offsets"), 0)
+}
+
+func TestPlanNamesGroupsThatHavePassedAnIgnoredTopic(t *testing.T) {
+	source, target := startJob(t, "")
+	target.run("mirror ignore m invoices")
+	source.beginTransactionIn("invoices")
+	source.commit("billing", 3)
+	target.awaitOffset("billing", 3)
+	target.pause()
+	target.run("mirror ignore m")
+	contains(t, target.run("mirror failover m"), "may lack their results")
+}
+
+func TestPlanNamesGroupsWithoutAnOffsetInANewPartition(t *testing.T) {
+	source, target := startJob(t, "")
+	const remark = "it has no offset in a partition with records"
+	must(0, must(source.admin.CreatePartitions(t.Context(), 1, "orders")).Error())
+	target.await("the partition", func() bool { return len(target.topic("orders").Partitions) == 2 })
+	equal(t, "a warning for an empty partition", strings.Contains(target.run("mirror failover m"), remark), false)
+	must(source.connect().ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1}).First())
+	target.awaitPrinted("mirror failover m", remark)
 }

@@ -234,6 +234,22 @@ func TestDeletedTopicLosesItsCopiedRights(t *testing.T) {
 	target.awaitACLs("User:x", "")
 }
 
+func TestTopicThatIsCopiedAnewLosesItsCopiedRights(t *testing.T) {
+	_, target := startWithRights(t, "User:x")
+	target.run("mirror pause m") // so the topic does not come back, as if the source had deleted it
+	target.change(metadata.FailTopics, nil)
+	target.await("the failure", func() bool { return target.topic("orders").Mirror.State == metadata.MirrorFailed })
+	target.change(metadata.DropTopics, nil)
+	target.awaitACLs("User:x", "")
+}
+
+func TestPlanQuotesPrincipalsAndNamesHosts(t *testing.T) {
+	source, target := startWithRights(t, "User:o'neil")
+	source.revoke("User:o'neil")
+	target.awaitPrinted("mirror failover m", `--restore-writes 'User:o'\''neil' gives it back`)
+	contains(t, target.run("mirror promote m"), "from User:o'neil at all hosts")
+}
+
 func TestGroupsDoNotHoldUpRevocationsOnTopics(t *testing.T) {
 	source, target := startWithRights(t, "User:x")
 	source.AddRule(brokertest.Rule{API: "ListGroups", Error: "COORDINATOR_NOT_AVAILABLE"})

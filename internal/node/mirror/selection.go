@@ -39,12 +39,21 @@ func leftOutTopics(m *metadata.Mirror, v *view) []string {
 // usualPositions has the usual names of the topic in which Kafka Connect keeps the positions of its source connectors.
 var usualPositions = []string{"*connect*offset*", "*[-_.]offsets", "mm2-offsets.*"}
 
-// hasPositions reports whether programs keep their position in a topic; see hold.go.
+// usualChangelogs has the name that Kafka Streams gives to the topic of a store.
+var usualChangelogs = []string{"*-changelog"}
+
+// rankOf says whether programs keep their progress in a topic, and which kind; see hold.go.
 //
-// A wrong guess is cheap in one direction: a topic that only has such a name arrives one round late. A topic with
-// positions that is not found makes its program skip work, so the plan marks those that are.
-func hasPositions(m *metadata.Mirror, name string) bool {
-	return mirrorapi.Matches(slices.Concat(usualPositions, m.Positions), name)
+// It goes by names, and a wrong guess can make a job skip work: progress that is not found waits for nothing, and results
+// that are taken for progress are not waited for by their own rank. So the plan marks these topics.
+func rankOf(m *metadata.Mirror, name string) rank {
+	switch {
+	case mirrorapi.Matches(slices.Concat(usualPositions, m.Positions), name):
+		return positionsRank
+	case mirrorapi.Matches(slices.Concat(usualChangelogs, m.Positions), name): // only its exclusions can still apply
+		return changelogsRank
+	}
+	return resultsRank
 }
 
 // maxLacks bounds the list that gaps.lacks returns.

@@ -30,7 +30,10 @@ type sourceGroup struct {
 	protocolType string
 }
 
-func (g sourceGroup) isShare() bool { return g.protocolType == "share" }
+// shareProtocol is the protocol type of a share group.
+const shareProtocol = "share"
+
+func (g sourceGroup) isShare() bool { return g.protocolType == shareProtocol }
 
 // sourceOffset is a committed offset, or the start offset of a share group.
 type sourceOffset struct {
@@ -69,6 +72,39 @@ func (s *source) listGroups(ctx context.Context, v *view,
 		}
 	}
 	return groups, failure
+}
+
+// findGroups asks where the coordinators of groups are (KIP-699). It leaves out the groups that the mirror's user may no
+// longer see.
+func (s *source) findGroups(ctx context.Context, v *view, names []string) (addresses map[string]string, err error) {
+	answers, err := askInParts(ctx, names, groupsInRequest,
+		func(ctx context.Context, part []string) (map[string]kmsg.FindCoordinatorResponseCoordinator, error) {
+			req := &kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: part}
+			resp, err := ask[*kmsg.FindCoordinatorResponse](ctx, s, v.from, req)
+			if err != nil {
+				return nil, err
+			}
+			all := map[string]kmsg.FindCoordinatorResponseCoordinator{}
+			for _, c := range resp.Coordinators {
+				all[c.Key] = c
+			}
+			return all, nil
+		})
+	if err != nil {
+		return nil, err
+	}
+	addresses = map[string]string{}
+	for _, name := range names {
+		c, ok := answers[name]
+		if errorOf(c.ErrorCode) == protocol.ErrGroupAuthorizationFailed {
+			continue
+		}
+		if !ok || c.ErrorCode != 0 || v.brokers[c.NodeID] == "" {
+			return nil, protocol.ErrCoordinatorNotAvailable
+		}
+		addresses[name] = v.brokers[c.NodeID]
+	}
+	return addresses, nil
 }
 
 // hiddenGroups says that the source refuses the groups of a pattern. The text goes into the status unfiltered, so only

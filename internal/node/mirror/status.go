@@ -65,10 +65,10 @@ func (l *link) report(image *metadata.Image, minAge time.Duration) mirrorapi.Rep
 	}
 
 	// Each round waits for a moment. A hold is shown only if it lasts, and is a problem only after longHold.
-	for _, what := range sortedKeys(l.holds) {
+	for _, what := range slices.Sorted(maps.Keys(l.holds)) {
 		h := l.holds[what]
 		if age := time.Since(h.since); age >= l.patience() || (h.isLasting && age >= minAge) {
-			r.Holds = append(r.Holds, mirrorapi.Hold{What: what, Topic: h.topic, Reason: h.reason,
+			r.Holds = append(r.Holds, mirrorapi.Hold{What: what.String(), Topic: h.topic, Reason: h.reason,
 				IsProblem: h.isLasting || age >= longHold})
 		}
 	}
@@ -87,7 +87,7 @@ func (l *link) fullReport(image *metadata.Image) mirrorapi.Report {
 // describeTopic returns what the metadata says of a topic.
 func describeTopic(m *metadata.Mirror, t *metadata.Topic) mirrorapi.Topic {
 	return mirrorapi.Topic{Name: t.Name, ID: t.ID.String(), TopicMirror: *t.Mirror, Encrypted: t.IsEncrypted(),
-		HasPositions: hasPositions(m, t.Name), Replicas: len(t.Partitions[0].Replicas),
+		HasPositions: rankOf(m, t.Name) > resultsRank, Replicas: len(t.Partitions[0].Replicas),
 		PartitionCount: len(t.Partitions), Ends: endsOf(t)}
 }
 

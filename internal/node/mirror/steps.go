@@ -64,6 +64,7 @@ func (s *Service) beginStep(in mirrorapi.Topics) (*step, error) {
 		maps.Copy(st.values[t.Name], asked.Values)
 		topic := describeTopic(&st.report.Mirror, t)
 		topic.Led = l.describeLed(t, 0)
+		topic.Fence = nil // the source decides its size, and this answer has no pages
 		st.report.TopicStates = append(st.report.TopicStates, topic)
 	}
 	return st, nil
@@ -290,8 +291,8 @@ func (s *step) comparePartition(p ledPartition, theirs sourceOffsets, at leader,
 	}
 
 	// Such a partition is a round behind, and the command should not wait for the next round.
-	if last.assignment.hasPositions {
-		signal(s.positionsDue)
+	if last.assignment.rank > resultsRank {
+		signal(s.limitsDue[last.assignment.rank])
 	}
 	switch stable := min(theirs.stable, p.log.LastStableOffset()); {
 	case last.err != nil:
@@ -372,7 +373,7 @@ func (s *step) checkResults(ctx context.Context) error {
 	defer cancel()
 	var last *hold
 	var timer *time.Timer // it starts with the first reason to wait, because the questions alone may take longer
-	err := s.awaitResultsTelling(ctx, offsetsWait, func(h *hold) {
+	err := s.awaitResultsTelling(ctx, offsetsRank, func(h *hold) {
 		last = h
 		if h != nil && timer == nil {
 			timer = time.AfterFunc(resultsWait, cancel)

@@ -53,7 +53,7 @@ func TestSwitchWithoutWritesIsUndoneWithoutFiles(t *testing.T) {
 	contains(t, target.run("mirror resume m"), "does not copy 1 of 1 topic: see `barnabas mirror undo m`")
 	contains(t, target.run(createLine(source, "orders --replace")), "does not copy 1 of 1 topic")
 	source.write("later")
-	target.run("mirror undo m --wait 1s -x") // the offsets of groups would wait for the transaction
+	target.awaitPrinted("mirror undo m --wait 100ms -x", "the topics follow the source")
 	target.awaitEqual(source)
 }
 
@@ -97,6 +97,7 @@ func TestPartitionWithoutLeaderHoldsUpNoOtherTopic(t *testing.T) {
 	source.CreateTopics(brokertest.Topic{Name: "logs", Partitions: 3})
 	target.run(createLine(source, "logs --no-groups --replication-factor 1"))
 	target.run(createLine(source, "logs orders --no-groups --replication-factor 3 --replace"))
+	target.await("the topic", func() bool { return target.topic("orders") != nil })
 	target.Cause(brokertest.Event{Kind: brokertest.BrokerDown, Broker: 3})
 	var out string
 	target.await("the other topic", func() bool {
@@ -169,11 +170,11 @@ func TestRightsToWriteThatFenceTheSourceCanBeGivenBack(t *testing.T) {
 	source.run("acl create --operation Write --topic orders --deny-principal User:denied")
 
 	plan := target.run("mirror promote m")
-	contains(t, plan, "--restore-writes 'User:shop' gives it back")
-	contains(t, plan, "--restore-writes 'User:denied' gives it back")
+	contains(t, plan, "--restore-writes User:shop gives it back")
+	contains(t, plan, "--restore-writes User:denied gives it back")
 	equal(t, "writers before the promotion", writers(), "")
 	out := target.run("mirror promote m --still 0s --restore-writes User:shop --restore-writes User:denied -x")
-	contains(t, out, "--restore-writes 'User:thief' gives it back")
+	contains(t, out, "--restore-writes User:thief gives it back")
 	equal(t, "writers after the promotion", writers(), "User:shop User:denied ")
 
 	target.run("mirror undo m -x")
@@ -240,4 +241,37 @@ func TestPromotionWaitsForRecordsAboveTheHighWatermark(t *testing.T) {
 	client := source.connect(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	must(client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).First())
 	target.awaitPrinted("mirror promote m", "the source has not replicated its offsets 1 to 1 yet")
+}
+
+// Kafka Streams stops without leaving its group, so its member stays until its session ends.
+func TestUndoWaitsForTheMembersOfTheRehearsal(t *testing.T) {
+	source, target := startJob(t, "", "group.initial.rebalance.delay.ms=0")
+	target.run("mirror failover m -x")
+	member := target.connect(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
+	must(0, member.CommitRecords(t.Context(), member.PollFetches(t.Context()).Records()...))
+	source.commit("billing", 2)
+
+	const undo = "mirror undo m -x --wait "
+	target.awaitPrinted(undo+"200ms", "would skip work after another failover")
+	target.awaitDescribed("it follows again when its members are gone")
+	target.refuses(undo+"200ms", "run the command again to wait for the groups")
+	equal(t, "offset while it has a member", target.committed("billing"), 3)
+	member.Close()
+	target.run(undo + "1m")
+	equal(t, "offset", target.committed("billing"), 2)
+}
+
+// The source's log starts beyond the copy, so nothing shows whether it has ever had the copy's last records.
+func TestFailedTopicIsSavedBeforeItIsEmptied(t *testing.T) {
+	source, target := startPair(t)
+	source.write("a", "only here")
+	target.run(createLine(source, "orders"))
+	target.awaitEqual(source)
+	target.change(metadata.FailTopics, nil)
+	source.write("c")
+	source.deleteRecords(3)
+	target.refuses("mirror recopy m -x", "needs --save-to")
+	dir := t.TempDir()
+	target.run("mirror recopy m -x --save-to " + dir)
+	contains(t, filesIn(dir), "only here")
 }
