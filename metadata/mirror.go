@@ -36,8 +36,8 @@ type Mirror struct {
 	// Barrier is a version of the metadata that all brokers must have before a topic is created, or 0. A mirror can
 	// bring a deleted topic's id back, and a broker that has missed the deletion would keep the old log.
 	Barrier int64 `json:"-"`
-	// AheadUntilMs is when a topic was last truncated or stopped being ignored. Offsets that were read before may be
-	// ahead of their results.
+	// AheadUntilMs is when a topic was last truncated, passed a hole or stopped being ignored. Offsets that were read
+	// before may be ahead of their results.
 	AheadUntilMs int64 `json:"-"`
 	// Kept has the own settings of topics that are being copied anew, by "topic/key".
 	Kept map[string]string `json:"-"`
@@ -51,7 +51,9 @@ type TopicMirror struct {
 	// Reason says why the topic has failed, or what the source has got after a promotion.
 	Reason string `json:"reason,omitempty"`
 	// Anew says that a truncation cannot make the topic follow its source again. A failover does not change that.
-	Anew       bool  `json:"anew,omitempty"`
+	Anew bool `json:"anew,omitempty"`
+	// Differs says that copied batches may not be the source's. Only the way back changes that.
+	Differs    bool  `json:"differs,omitempty"`
 	Planned    bool  `json:"planned,omitempty"`    // the switch is a promotion, and not a failover
 	SwitchedMs int64 `json:"switchedMs,omitempty"` // when the switch began; 0 before it
 	// Hole describes the last range of offsets that the source deleted before they were copied.
@@ -221,6 +223,8 @@ type MirrorTopicChange struct {
 	Values  map[int32]int64 `json:"values,omitempty"` // by partition
 	Reason  string          `json:"reason,omitempty"`
 	Anew    bool            `json:"anew,omitempty"`
+	// IsStopped says that a command fails the topic, which does not differ from the source.
+	IsStopped bool `json:"stopped,omitempty"`
 
 	Losses     map[int32]PartitionLoss `json:"losses,omitempty"` // by partition
 	Principals []string                `json:"principals,omitempty"`

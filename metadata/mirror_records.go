@@ -63,6 +63,7 @@ func (r *TopicMirrorRecord) codeFields(c *codec) {
 	codeInteger(c, &r.Version)
 	c.string(&r.Reason)
 	c.bool(&r.Anew)
+	c.bool(&r.Differs)
 	c.bool(&r.Planned)
 	codeInteger(c, &r.SwitchedMs)
 	c.string(&r.Hole)

@@ -165,7 +165,7 @@ func (d *mirrorDecision) reverseTopic(t *metadata.Topic, change metadata.MirrorT
 		return nil, invalidRequest("The topic '%s' has another id, is tiered, or is a mirror already.", change.Name)
 	}
 	next := metadata.TopicMirror{Mirror: d.mirror.Name, SinceMs: d.c.opts.Now().UnixMilli(), Reason: "it has not been compared with its new source yet",
-		Settings: maps.Clone(here), Partitions: make([]metadata.PartitionMirror, len(t.Partitions))}
+		Differs: true, Settings: maps.Clone(here), Partitions: make([]metadata.PartitionMirror, len(t.Partitions))}
 	maps.DeleteFunc(next.Settings, func(key, _ string) bool { return change.Settings[key] == "" })
 	return d.enter(metadata.MirrorFailed, t, next, 1), nil
 }
@@ -186,11 +186,12 @@ func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic,
 	switch op {
 	case metadata.FailTopics:
 		next.Reason, next.Anew = change.Reason, change.Anew
+		next.Differs = !change.IsStopped
 		return d.enter(state, t, next, 1), nil
 	case metadata.RestartTopics:
 		d.mirror.Closed = false // a mirror that copies must also take the source's new topics
 		d.mirror.AheadUntilMs = d.c.opts.Now().UnixMilli()
-		next.Reason = ""
+		next.Reason, next.Differs = "", false
 		return d.enter(state, t, next, 1), nil
 	case metadata.DropTopics:
 		d.mirror.Closed = false
@@ -217,6 +218,8 @@ func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic,
 			next.Partitions[n].CaughtUpMs = ms
 		}
 	case metadata.NoteHole:
+		// The results of the missing records may be in a changelog, for which other changelogs do not wait.
+		d.mirror.AheadUntilMs = d.c.opts.Now().UnixMilli()
 		next.Hole = change.Reason
 	case metadata.NoteStaleKeys:
 		next.StaleKeys = change.Reason

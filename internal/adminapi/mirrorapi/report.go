@@ -166,7 +166,8 @@ func (g Group) Remark() string {
 	case g.InUse:
 		return "it is in use here"
 	case g.MayBeAhead:
-		return "a topic was new, truncated or ignored when these offsets were read, and may lack their results"
+		return "a topic is new, was truncated or ignored, or has got a hole since these offsets were read, " +
+			"and may lack their results"
 	case g.LacksOffsets:
 		return "it has no offset in a partition with records, and starts there by its auto.offset.reset"
 	case g.CopiedMs == 0:

@@ -53,13 +53,10 @@ func (c *Client) recopy(selection Selection, o SaveOptions) *wayBack {
 		reason: "`barnabas mirror recopy` has stopped it"}
 }
 
-// stoppedByUndo is the reason of a topic whose switch is being undone.
-const stoppedByUndo = "`barnabas mirror undo` has stopped it"
-
 // undo is the way back of the selected topics that do not follow the source.
 func (c *Client) undo(selection Selection, o SaveOptions) *wayBack {
 	return &wayBack{Client: c, selection: selection, wants: isNotMirroring, saveTo: o,
-		reason: stoppedByUndo}
+		reason: "`barnabas mirror undo` has stopped it"}
 }
 
 // PlanRecopy says what topics must give up in order to follow the source again: those that the selection names, or else
@@ -124,7 +121,7 @@ func (c *Client) checkGroupsFollow(ctx context.Context, selection Selection, sin
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.list(ctx, selection)
+	r, err := c.list(ctx, nil) // a topic that is copied anew may not exist just now
 	switch {
 	case err != nil:
 		return nil, err
@@ -133,7 +130,8 @@ func (c *Client) checkGroupsFollow(ctx context.Context, selection Selection, sin
 	case !isCopied:
 		return nil, errors.New("the offsets of groups are copied when the topics have caught up")
 	}
-	groups, err := c.inspectGroups(ctx, r.ReadOnly())
+	topics := slices.DeleteFunc(r.ReadOnly(), func(t mirrorapi.Topic) bool { return !selection.has(t.Name) })
+	groups, err := c.inspectGroups(ctx, topics)
 	if err != nil {
 		return nil, err
 	}
@@ -185,15 +183,8 @@ func (w *wayBack) plan(ctx context.Context) (mirrorapi.Report, error) {
 		t := &r.TopicStates[i]
 		t.Anew = slices.ContainsFunc(t.Led, func(p mirrorapi.Partition) bool { return p.Cut.Anew })
 		t.Anew = t.Anew || (w.renewsStaleKeys && t.StaleKeys != "")
-
-		// A log is emptied if the source has deleted the batches that would show where the logs part. The source has
-		// had these records only if the topic has never differed.
-		isTakenBack := t.Reason == stoppedByUndo || t.Reason == promotionTakenBack
-		mayDiffer := t.State == metadata.MirrorFailed && !isTakenBack
 		for n := range t.Led {
-			cut := &t.Led[n].Cut
-			cut.Anew = t.Anew
-			cut.HasOnlyCopy = cut.HasOnlyCopy || (cut.Empty && mayDiffer)
+			t.Led[n].Cut.Anew = t.Anew
 		}
 	}
 	return r, err
@@ -309,7 +300,7 @@ func (w *wayBack) stop(ctx context.Context, r mirrorapi.Report) error {
 		commandFor(metadata.ReturnTopics, r.In(metadata.MirrorSwitching, metadata.MirrorWritable), nil),
 	} {
 		for i := range command.Topics {
-			command.Topics[i].Reason = w.reason
+			command.Topics[i].Reason, command.Topics[i].IsStopped = w.reason, true
 		}
 		if err := w.change(ctx, command); err != nil {
 			return err

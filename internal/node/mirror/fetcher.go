@@ -45,6 +45,8 @@ type partition struct {
 	protocol.TopicPartition
 	ledSinceMs int64
 	limit      atomic.Int64 // conditions.limit, if its topic has progress; raised by link.limitLoop
+	// listedEnd is where that loop has last seen the source end, or 0. No fetch tells that while the partition is held.
+	listedEnd atomic.Int64
 
 	// Used only by link.assign.
 	// noted waits to be replicated, and notedHole is the last hole that was sent to the controller.

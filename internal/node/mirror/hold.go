@@ -391,7 +391,20 @@ func (l *link) limitLoop(ctx context.Context, what rank) {
 		if !l.mirror.Load().Paused {
 			l.noteRound("copy "+what.String(), l.raiseLimits(ctx, what))
 		}
-		pace.SleepUnlessWoken(ctx, l.interval()-minRefreshInterval, l.limitsDue[what])
+		if time.Now().UnixNano() > l.hurriesUntilNs.Load() {
+			pace.SleepUnlessWoken(ctx, l.interval()-minRefreshInterval, l.limitsDue[what])
+		}
+	}
+}
+
+// hurry lets the rounds of limitLoop follow each other without a pause for some seconds.
+//
+// A promotion waits for partitions that are a round behind, also for those of other brokers and of topics that go on
+// copying. Each of its steps goes to all brokers, so they all hurry.
+func (l *link) hurry() {
+	l.hurriesUntilNs.Store(time.Now().Add(2 * resultsWait).UnixNano())
+	for _, due := range l.limitsDue {
+		signal(due)
 	}
 }
 
@@ -406,6 +419,11 @@ func (l *link) raiseLimits(ctx context.Context, what rank) error {
 	}
 	// Each partition reports its own trouble with the source, so those without an answer are only left out.
 	ends, _ := l.source.listOffsets(ctx, leaders, log.TimestampLatest, readUncommitted)
+	for tp, p := range held {
+		if end, ok := ends[tp]; ok {
+			p.listedEnd.Store(end.Offset)
+		}
+	}
 	maps.DeleteFunc(held, func(tp protocol.TopicPartition, p *partition) bool { return ends[tp].Offset <= p.limit.Load() })
 	if len(held) == 0 {
 		l.setHold(what, nil)

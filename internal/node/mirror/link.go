@@ -56,6 +56,8 @@ type link struct {
 	stale     chan struct{}          // wakes refreshLoop
 	limitsDue map[rank]chan struct{} // each wakes a limitLoop
 
+	hurriesUntilNs atomic.Int64 // Unix time; see hurry
+
 	limiter pace.Limiter // for the bytes of all fetchers
 	// hasStartWaiting says that a log start offset waits for offsetsReadMs to rise; see startLoop.
 	hasStartWaiting atomic.Bool

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/brokertest"
+	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -252,4 +253,26 @@ func TestPlanNamesGroupsWithoutAnOffsetInANewPartition(t *testing.T) {
 	equal(t, "a warning for an empty partition", strings.Contains(target.run("mirror failover m"), remark), false)
 	must(source.connect().ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1}).First())
 	target.awaitPrinted("mirror failover m", remark)
+}
+
+func TestLagOfAHeldChangelogGrows(t *testing.T) {
+	source, target := startJob(t, "")
+	source.CreateTopics(brokertest.Topic{Name: "sums-changelog", Partitions: 1})
+	target.change(metadata.FailTopics, nil)
+	source.writeTo("sums-changelog", "a")
+	target.awaitDescribed("the changelogs wait for orders: it has failed")
+	target.awaitPrinted("mirror failover m", "1 are known to be")
+	source.writeTo("sums-changelog", "b", "c")
+	target.awaitPrinted("mirror failover m", "3 are known to be")
+}
+
+// The rounds of this mirror never come by themselves.
+func TestPromotionDoesNotWaitForTheRoundsOfOtherChangelogs(t *testing.T) {
+	source, target := startPair(t)
+	source.CreateTopics(brokertest.Topic{Name: "other-changelog", Partitions: 1})
+	source.commit("billing", 0)
+	target.run(createLine(source, "* --refresh 1h"))
+	time.Sleep(500 * time.Millisecond) // the first round does come, and would let the test pass by chance
+	source.writeTo("other-changelog", "a")
+	target.run("mirror promote m orders --still 0s --wait 30s -x")
 }

@@ -50,6 +50,8 @@ func rankOf(m *metadata.Mirror, name string) rank {
 	switch {
 	case mirrorapi.Matches(slices.Concat(usualPositions, m.Positions), name):
 		return positionsRank
+	case len(m.Groups) == 0:
+		return resultsRank // no job of Kafka Streams can go on here
 	case mirrorapi.Matches(slices.Concat(usualChangelogs, m.Positions), name): // only its exclusions can still apply
 		return changelogsRank
 	}

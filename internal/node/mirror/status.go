@@ -115,6 +115,9 @@ func (l *link) describeLed(t *metadata.Topic, minAge time.Duration) (led []mirro
 			last := p.load()
 			state.SourceEnd, state.IsStale = last.sourceEnd, last.err != nil || nowMs-last.answeredMs > staleAfterMs
 			state.CaughtUpMs, state.CopiedMs = last.caughtUpMs, last.copiedMs
+			if last.heldBelow > 0 {
+				state.SourceEnd = max(state.SourceEnd, p.listedEnd.Load())
+			}
 
 			// The lag in time needs no answer of the source, so it grows while the link is down.
 			state.LagMs = max(0, nowMs-cmp.Or(last.caughtUpMs, p.ledSinceMs))

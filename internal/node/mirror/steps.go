@@ -219,6 +219,7 @@ type sourceOffsets struct{ start, stable, end int64 }
 // It asks the source's leaders themselves, and not what the fetchers have last seen. Their answer may be seconds old,
 // and a switching topic has no fetcher.
 func (s *step) compare(ctx context.Context) error {
+	s.hurry()
 	v, err := s.refreshView(ctx)
 	if err != nil {
 		return err
@@ -289,11 +290,6 @@ func (s *step) comparePartition(p ledPartition, theirs sourceOffsets, at leader,
 	if copied != nil {
 		last = copied.load()
 	}
-
-	// Such a partition is a round behind, and the command should not wait for the next round.
-	if last.assignment.rank > resultsRank {
-		signal(s.limitsDue[last.assignment.rank])
-	}
 	switch stable := min(theirs.stable, p.log.LastStableOffset()); {
 	case last.err != nil:
 		return last.err
@@ -335,6 +331,7 @@ func (s *step) forGroups(f func() error) error {
 // copyOffsets copies the offsets in topics that are being promoted. For topics that still copy, the step only checks
 // that the offsets can be read and written.
 func (s *step) copyOffsets(ctx context.Context) error {
+	s.hurry()
 	v, err := s.refreshView(ctx)
 	if err != nil {
 		return err
@@ -454,7 +451,12 @@ func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs) (mirrora
 	if err != nil {
 		return mirrorapi.Cut{}, err
 	}
-	return planCut(p.log, logs.of(p.name(), at), p.log.Config().Compact)
+	cut, err := planCut(p.log, logs.of(p.name(), at), p.log.Config().Compact)
+
+	// A log is emptied if the source has deleted the batches that would show where the logs part. So the source may
+	// never have had its records.
+	cut.HasOnlyCopy = cut.HasOnlyCopy || (cut.Empty && t.Mirror.Differs)
+	return cut, err
 }
 
 // refusalOfCut says why a partition may not make its planned cut, or returns "". theirs is the state of its topic at

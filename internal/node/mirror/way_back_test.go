@@ -271,7 +271,33 @@ func TestFailedTopicIsSavedBeforeItIsEmptied(t *testing.T) {
 	source.write("c")
 	source.deleteRecords(3)
 	target.refuses("mirror recopy m -x", "needs --save-to")
+	target.run("mirror failover m -x")
+	target.refuses("mirror undo m -x", "needs --save-to")
 	dir := t.TempDir()
-	target.run("mirror recopy m -x --save-to " + dir)
+	target.run("mirror undo m -x --save-to " + dir)
 	contains(t, filesIn(dir), "only here")
+}
+
+func TestTopicThatHasNotDifferedIsEmptiedWithoutAFile(t *testing.T) {
+	source, target := startPair(t)
+	source.write("a")
+	target.run(createLine(source, "orders"))
+	target.awaitEqual(source)
+	target.pause()
+	source.write("b")
+	source.deleteRecords(2)
+	target.run("mirror recopy m orders -x")
+}
+
+func TestUndoOfANamedTopicThatIsCopiedAnewWaitsForTheGroups(t *testing.T) {
+	source, target := startPair(t)
+	source.set("cleanup.policy", "compact")
+	source.write("a")
+	source.commit("g", 1)
+	target.run(createLine(source, "orders"))
+	target.awaitOffset("g", 1)
+	target.run("mirror failover m -x")
+	target.write("a")
+	target.run("mirror undo m orders -x --save-to " + t.TempDir())
+	equal(t, "offset", target.committed("g"), 1)
 }
