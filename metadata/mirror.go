@@ -33,11 +33,14 @@ type Mirror struct {
 	Paused  bool     `json:"paused"`
 	Closed  bool     `json:"closed"`            // the whole mirror was promoted or failed over, so it takes no new topics
 	Deleted []string `json:"deleted,omitempty"` // topics that were deleted here, and are not created again
+	// Dropped has the topics that were deleted to be copied anew, and do not exist yet. Clients cannot take their names
+	// unless the mirror is closed.
+	Dropped []string `json:"dropped,omitempty"`
 	// Barrier is a version of the metadata that all brokers must have before a topic is created, or 0. A mirror can
 	// bring a deleted topic's id back, and a broker that has missed the deletion would keep the old log.
 	Barrier int64 `json:"-"`
-	// AheadUntilMs is when a topic was last truncated, passed a hole or stopped being ignored. Offsets that were read
-	// before may be ahead of their results.
+	// AheadUntilMs is when a topic was last truncated or stopped being ignored. Offsets that were read before
+	// may be ahead of their results.
 	AheadUntilMs int64 `json:"-"`
 	// Kept has the own settings of topics that are being copied anew, by "topic/key".
 	Kept map[string]string `json:"-"`
@@ -57,7 +60,8 @@ type TopicMirror struct {
 	Planned    bool  `json:"planned,omitempty"`    // the switch is a promotion, and not a failover
 	SwitchedMs int64 `json:"switchedMs,omitempty"` // when the switch began; 0 before it
 	// Hole describes the last range of offsets that the source deleted before they were copied.
-	Hole string `json:"hole,omitempty"`
+	Hole   string `json:"hole,omitempty"`
+	HoleMs int64  `json:"holeMs,omitempty"` // when it was noted
 	// StaleKeys says why a compacted topic may have keys that the source has deleted. Only a new copy ends that.
 	StaleKeys string `json:"staleKeys,omitempty"`
 	// Fence has the latest changes of ACLs by which the mirror has taken away a right to write, oldest first.

@@ -49,6 +49,7 @@ func (r *MirrorRecord) codeFields(c *codec) {
 	c.bool(&r.Paused)
 	c.bool(&r.Closed)
 	codeList(c, &r.Deleted, 1, c.string)
+	codeList(c, &r.Dropped, 1, c.string)
 	codeInteger(c, &r.Barrier)
 	c.stringMap(&r.Kept)
 	codeInteger(c, &r.AheadUntilMs)
@@ -67,6 +68,7 @@ func (r *TopicMirrorRecord) codeFields(c *codec) {
 	c.bool(&r.Planned)
 	codeInteger(c, &r.SwitchedMs)
 	c.string(&r.Hole)
+	codeInteger(c, &r.HoleMs)
 	c.string(&r.StaleKeys)
 	codeList(c, &r.Fence, 5, func(f *FenceEntry) {
 		c.string(&f.Principal)

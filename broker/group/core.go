@@ -167,6 +167,8 @@ func (c *core) step(now eventTime, event any) actions {
 		c.leave(e)
 	case commitEvent:
 		c.commit(e)
+	case mirroredDeleteEvent:
+		c.deleteMirrored(e)
 	case mirroredCommitEvent:
 		c.commitMirrored(e)
 	case zooKeeperCommitEvent:

@@ -40,12 +40,17 @@ type mirroredCommitEvent struct {
 // CommitMirrored commits the offsets that a group has at the source of a mirror. inUse reports that some were left out, because the
 // group has members or offsets of its own here.
 func (c *Coordinator) CommitMirrored(groupID string, offsets []MirroredOffset) (inUse bool, err error) {
+	return c.awaitMirrored(groupID, func(done func(bool, error)) any { return mirroredCommitEvent{groupID, offsets, done} })
+}
+
+// awaitMirrored passes an event to the group's core, and waits for its result.
+func (c *Coordinator) awaitMirrored(groupID string, newEvent func(done func(bool, error)) any) (inUse bool, err error) {
 	result := make(chan error, 1)
 	done := func(isInUse bool, err error) {
 		inUse = isInUse
 		result <- err
 	}
-	if code := c.Do(groupID, mirroredCommitEvent{groupID, offsets, done}); code != protocol.None {
+	if code := c.Do(groupID, newEvent(done)); code != protocol.None {
 		return false, code
 	}
 	err = <-result // a write ends within offsets.commit.timeout.ms
@@ -67,14 +72,13 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 		exists = exists && !old.topicGone
 		isMirrored := exists && old.expireTimestampMs == mirroredExpiry
 		next := offsetAndMetadata{metadata: o.Metadata, commitTimestampMs: c.now.wallMs, expireTimestampMs: mirroredExpiry}
-		isCommittedHere := exists && !isMirrored && old.commitTimestampMs >= o.SinceMs
 		switch {
 		case o.IsLimit && (!exists || old.offset <= o.Offset):
 			continue
 		case o.IsLimit:
 			next = old.offsetAndMetadata
 			next.metadata = "" // it may name finished offsets, which new records will get
-		case !g.isUnused() || g.hasPendingOffset(key) || g.pendingCommits[key] > 0 || isCommittedHere:
+		case g.usesOffset(key, o.SinceMs):
 			inUse = true
 			continue
 		case isMirrored && o.OnlyForward && old.offset > o.Offset:
@@ -105,6 +109,50 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 	c.reserve(g.id, w, more)
 	g.writes++
 	c.commitNonTransactional(g, w, &commit)
+}
+
+// usesOffset reports whether clients of this cluster have used the group since a partition became a mirror, so that its offset
+// there is left alone.
+func (g *group) usesOffset(key partitionKey, sinceMs int64) bool {
+	old, exists := g.offsets[key]
+	isOwn := exists && !old.topicGone && old.expireTimestampMs != mirroredExpiry
+	isCommittedHere := isOwn && old.commitTimestampMs >= sinceMs
+	isCommitting := g.hasPendingOffset(key) || g.pendingCommits[key] > 0
+	return !g.isUnused() || isCommitting || isCommittedHere
+}
+
+type mirroredDeleteEvent mirroredCommitEvent
+
+// DeleteMirrored deletes a group's offsets in partitions in which it has none at the source of a mirror. Only their
+// partitions and SinceMs count. inUse is as for [Coordinator.CommitMirrored].
+func (c *Coordinator) DeleteMirrored(groupID string, offsets []MirroredOffset) (inUse bool, err error) {
+	return c.awaitMirrored(groupID, func(done func(bool, error)) any { return mirroredDeleteEvent{groupID, offsets, done} })
+}
+
+func (c *core) deleteMirrored(e mirroredDeleteEvent) {
+	g, inUse := c.groups[e.groupID], false
+	var remove []partitionKey
+	for _, o := range e.offsets {
+		key := partitionKey{topic: o.Topic, partition: o.Partition}
+		switch {
+		case g == nil || !g.hasOffset(key):
+		case g.usesOffset(key, o.SinceMs):
+			inUse = true
+		default:
+			remove = append(remove, key)
+		}
+	}
+	if len(remove) == 0 {
+		c.reply(func() { e.done(inUse, nil) })
+		return
+	}
+	c.removeOffsets(g, remove, func(c *core, code protocol.ErrorCode) {
+		var err error
+		if code != protocol.None {
+			err = code
+		}
+		c.reply(func() { e.done(inUse, err) })
+	})
 }
 
 // MirrorShareOffsets sets the start offsets that a share group has at the source of a mirror, unless the group is in use here: it

@@ -189,7 +189,7 @@ var (
 		Name: "mirror.peer-offsets-age", Doc: "tells another broker the age of the copied offsets",
 		OnCluster: all(acl.ClusterAction),
 	}, nil)
-	MirrorPeerSkips = newPaged[mirrorapi.Name](Info{
+	MirrorPeerSkips = newPaged[mirrorapi.SkipsQuestion](Info{
 		Name: "mirror.peer-skips", Doc: "tells another broker when this one last passed offsets that the source had removed",
 		OnCluster: all(acl.ClusterAction),
 	}, nil, func(s mirrorapi.Skip) string { return s.Topic })

@@ -71,12 +71,20 @@ func mirrorActivity(r mirrorapi.Report) string {
 	if idle == 0 {
 		return "the mirror " + r.Name + " is copying"
 	}
-	return fmt.Sprintf("the mirror does not copy %d of %s: see `barnabas mirror undo %s`",
-		idle, ops.FormatCount(len(r.TopicStates), "topic"), r.Name)
+	remedy := "undo"
+	if idle == len(r.In(metadata.MirrorFailed)) {
+		remedy = "recopy"
+	}
+	return fmt.Sprintf("the mirror does not copy %d of %s: see `barnabas mirror %s %s`",
+		idle, ops.FormatCount(len(r.TopicStates), "topic"), remedy, r.Name)
 }
 
 // writeLeftOut names the topics that stay at the source, and warns of those that a copied group seems to need.
 func writeLeftOut(w io.Writer, r mirrorapi.Report) {
+	if len(r.Dropped) > 0 {
+		sayf(w, "warning: these topics were deleted to be copied anew, and the mirror has not created them again: %s",
+			someNames(r.Dropped))
+	}
 	if len(r.LeftOut) > 0 {
 		sayf(w, "left out, %s of the source: %s", ops.FormatCount(len(r.LeftOut), "topic"), someNames(r.LeftOut))
 	}
@@ -281,6 +289,11 @@ func writePromotion(w io.Writer, r mirrorapi.Report) {
 	}
 	sayf(w, "%s: %d the same as at the source, %d writable already, %d not ready", ops.FormatCount(len(r.TopicStates), "topic"),
 		counts[comparedEqual], counts[alreadyWritable], len(r.TopicStates)-counts[comparedEqual]-counts[alreadyWritable])
+	for _, topic := range r.In(metadata.MirrorWritable) {
+		if topic.Reason != "" {
+			sayf(w, "warning: %s: %s", topic.Name, topic.Reason)
+		}
+	}
 	writeFences(w, r)
 	writeLeftOut(w, r)
 	t.writeTo(w)
@@ -374,7 +387,7 @@ func writeFailoverWarnings(w io.Writer, r mirrorapi.Report) {
 	for _, g := range r.GroupStates {
 		unread += g.Unread
 		isUnsure := g.CopiedMs == 0 || g.MayBeAhead || g.LacksOffsets
-		if isUnsure || g.HasProblem() {
+		if isUnsure || g.InUse || g.HasProblem() {
 			notCopied = append(notCopied, g.Name)
 		}
 	}

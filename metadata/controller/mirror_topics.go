@@ -102,6 +102,7 @@ func (d *mirrorDecision) createTopic(change metadata.MirrorTopicChange) ([]metad
 		return nil, err
 	}
 	d.mirror.Kept = kept
+	d.mirror.Dropped = slices.DeleteFunc(slices.Clone(d.mirror.Dropped), func(name string) bool { return name == change.Name })
 	return append(records, &metadata.TopicMirrorRecord{TopicID: change.ID, TopicMirror: metadata.TopicMirror{
 		Mirror: d.mirror.Name, State: metadata.Mirroring, Version: d.version, SinceMs: d.c.opts.Now().UnixMilli(),
 		Settings: change.Settings, Partitions: d.emptyPartitions(int(change.Partitions)),
@@ -218,9 +219,7 @@ func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic,
 			next.Partitions[n].CaughtUpMs = ms
 		}
 	case metadata.NoteHole:
-		// The results of the missing records may be in a changelog, for which other changelogs do not wait.
-		d.mirror.AheadUntilMs = d.c.opts.Now().UnixMilli()
-		next.Hole = change.Reason
+		next.Hole, next.HoleMs = change.Reason, d.c.opts.Now().UnixMilli()
 	case metadata.NoteStaleKeys:
 		next.StaleKeys = change.Reason
 	case metadata.NoteLateWrite:
@@ -317,5 +316,6 @@ func (d *mirrorDecision) dropTopic(t *metadata.Topic) []metadata.Record {
 		kept[t.Name+"/"+metadata.EncryptionKey] = "true"
 	}
 	d.mirror.Kept, d.mirror.Barrier = kept, d.version
+	d.mirror.Dropped = append(slices.Clip(d.mirror.Dropped), t.Name)
 	return []metadata.Record{&metadata.RemoveTopicRecord{ID: t.ID}}
 }

@@ -84,7 +84,8 @@ func (d *mirrorDecision) put(cmd metadata.MirrorChange) (records []metadata.Reco
 	next.Paused = old.Paused && !old.Closed
 	next.Kept, next.Ignored = old.Kept, old.Ignored
 	next.AheadUntilMs = old.AheadUntilMs
-	next.Closed, next.Deleted, next.Barrier = false, nil, 0
+	next.Closed, next.Barrier = false, 0
+	next.Deleted, next.Dropped = nil, nil
 
 	check := *d
 	check.mirror, check.room = next, d.c.opts.MaxPartitionsPerCommand
@@ -146,6 +147,17 @@ func withMirrorDeletions(m *metadata.Image, removals []metadata.Record) []metada
 		}
 	}
 	return records
+}
+
+// checkNotDropped refuses the name of a topic that a mirror is about to copy anew. A producer that still runs would
+// otherwise create it, and its records would be on the wrong site.
+func checkNotDropped(m *metadata.Image, name string) error {
+	for _, mirror := range m.Mirrors() {
+		if !mirror.Closed && slices.Contains(mirror.Dropped, name) {
+			return metadata.ErrMirrorTopic
+		}
+	}
+	return nil
 }
 
 // checkMirrorConfig refuses the settings that a mirror topic cannot have.

@@ -30,7 +30,11 @@ func (c *Controller) CreateTopics(m *metadata.Image, cmd metadata.CreateTopics) 
 			continue
 		}
 		result := metadata.CreateTopicResult{Name: t.Name, Partitions: -1, ReplicationFactor: -1}
-		made, err := maker.create(&t, &result)
+		var made []metadata.Record
+		err := checkNotDropped(m, t.Name)
+		if err == nil {
+			made, err = maker.create(&t, &result)
+		}
 		if err != nil {
 			result = metadata.CreateTopicResult{Name: t.Name, Partitions: -1, ReplicationFactor: -1, Err: err}
 		}

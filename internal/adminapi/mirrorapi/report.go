@@ -138,10 +138,12 @@ type Group struct {
 	CopiedMs int64 `json:"copiedMs"`
 	// InUse says that it has members or offsets of its own here, which are left alone. It is Detached if that concerns
 	// a read-only topic.
-	InUse    bool   `json:"inUse"`
-	Detached bool   `json:"detached,omitempty"`
-	Problem  string `json:"problem,omitempty"`
-	Note     string `json:"note,omitempty"`
+	InUse    bool `json:"inUse"`
+	Detached bool `json:"detached,omitempty"`
+	// Topics has those in which the source has offsets, if the group is InUse. Only its coordinator knows them.
+	Topics  map[string]bool `json:"-"`
+	Problem string          `json:"problem,omitempty"`
+	Note    string          `json:"note,omitempty"`
 	// Lacks has topics that the group's application seems to need, and that the mirror leaves out.
 	Lacks []string `json:"lacks,omitempty"`
 	// Unread is set in the plan of a failover: the number of offsets from the group's offsets to the ends of the copied

@@ -36,6 +36,14 @@ type OffsetsAge struct {
 	Coordinated []int32 `json:"coordinated"`
 }
 
+// SkipsQuestion asks a broker for its skips.
+type SkipsQuestion struct {
+	Mirror string `json:"mirror"`
+	// Hurry says that skips keep the asking broker waiting. The other one then shortens the rounds of its changelogs and
+	// positions, so that a wait can end before the next skip.
+	Hurry bool `json:"hurry,omitempty"`
+}
+
 // Skip says when a broker last passed offsets of a topic that the source had deleted or compacted.
 type Skip struct {
 	Topic string `json:"topic"`

@@ -69,8 +69,9 @@ func (c *Client) PlanRecopy(ctx context.Context, selection Selection) (mirrorapi
 //
 // It does not wait for the new copy, which can take hours.
 func (c *Client) Recopy(ctx context.Context, selection Selection, o SaveOptions) (mirrorapi.Report, error) {
-	r, err := c.recopy(selection, o).run(ctx)
-	if len(r.TopicStates) > 0 && len(r.Groups) > 0 {
+	back := c.recopy(selection, o)
+	r, err := back.run(ctx)
+	if len(back.followed) > 0 && len(r.Groups) > 0 {
 		r.Notes = append(r.Notes, "until the topics have caught up, groups may be ahead of their results, "+
 			"and would skip work after a failover")
 	}

@@ -294,8 +294,6 @@ func (c *creation) planTopic(change metadata.MirrorTopicChange, theirs mirrorapi
 		return errors.New("it is tiered here, and records in the object store cannot be truncated")
 	case t.IsEncrypted() && !c.InClear:
 		return errors.New("it is encrypted, and the files with the records that it gives up would not be: add --save-in-clear")
-	case c.isTrusted(t.Name):
-		return errors.New("the schema registry cannot follow a truncation: use `barnabas mirror schemas`")
 	}
 	c.reversed = append(c.reversed, change)
 	return nil
@@ -347,6 +345,9 @@ func (c *creation) noteWhatIsGivenUp(ctx context.Context, states map[string]mirr
 			continue
 		}
 		c.report.TopicStates[i].Reason = "it becomes read-only here, and gives up the records that the source lacks"
+		if c.Config().Topic(c.image.Config(metadata.TopicResource, row.Name)).Compact {
+			c.report.TopicStates[i].Reason += "; if there are any, it is saved whole and copied anew, because it is compacted"
+		}
 		for n, from := range states[row.Name].Ends {
 			tp := protocol.TopicPartition{Topic: row.Name, Partition: int32(n)}
 			if end, ok := ends[tp]; ok && end > from {

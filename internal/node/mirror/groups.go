@@ -44,14 +44,18 @@ type reading struct {
 	coordinated []int32
 	groups      map[string]*readGroup
 	listed      map[string]sourceGroup // all groups of this broker; nil if the source may have others
-	failure     error                  // why groups or offsets may be missing
+	// lacksTopic says that a group has offsets in a topic that is yet to be created here, so these are missing.
+	lacksTopic bool
+	failure    error // why groups or offsets may be missing
 }
 
 // readGroup is a group in a reading.
 type readGroup struct {
 	mirrorapi.Group // as it will be reported; the commit completes it
 	offsets         []sourceOffset
-	settings        map[string]string
+	// leftOver has the offsets that clients have committed here, as in a rehearsal, and that the source lacks.
+	leftOver []group.MirroredOffset
+	settings map[string]string
 }
 
 // copiedShare is what this broker has last written for a share group, and the group's epoch afterwards.
@@ -103,7 +107,7 @@ func (l *link) copyGroups(ctx context.Context, r *reading) error {
 			return cmp.Or(r.failure, err)
 		}
 	}
-	err := l.commit(ctx, r, r.failure == nil)
+	err := l.commit(ctx, r, r.failure == nil && !r.lacksTopic)
 	return cmp.Or(r.failure, err)
 }
 
@@ -147,6 +151,10 @@ func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int3
 
 	// A group is kept if it has offsets in copied topics, or if the plans have to warn of it.
 	gaps := newGaps(m, v)
+	var own map[string][]group.MirroredOffset
+	if readErr == nil { // otherwise the source may have offsets that it has not sent
+		own = l.ownOffsets(r.image, v, only)
+	}
 	for name, all := range offsets {
 		g := &readGroup{Group: mirrorapi.Group{Name: name, IsShare: listed[name].isShare(),
 			Lacks: gaps.lacks(name, listed[name], all)}}
@@ -158,14 +166,55 @@ func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int3
 			if isWanted && !isTooLate && int(o.Partition) < len(t.Mirror.Partitions) {
 				g.offsets = append(g.offsets, o)
 			}
+			if t == nil && o.offset > 0 && isAwaited(m, v, o.Topic) {
+				r.lacksTopic = true
+			}
 		}
-		if len(g.offsets)+len(g.Lacks) > 0 {
+		g.leftOver = withoutPartitionsOf(own[name], all)
+		if len(g.offsets)+len(g.leftOver)+len(g.Lacks) > 0 {
 			r.groups[name] = g
+		} else if len(all) == 0 && readErr == nil {
+			delete(r.listed, name) // so it is forgotten, even while no round is complete
 		}
 	}
 	settingsErr := l.readGroupSettings(ctx, v, r)
 	r.failure = cmp.Or(listErr, topicErr, readErr, settingsErr)
 	return r
+}
+
+// ownOffsets returns, by group, the partitions of read-only topics in which a client has committed the offset here.
+func (l *link) ownOffsets(image *metadata.Image, v *view, only map[string]map[int32]int64) map[string][]group.MirroredOffset {
+	own := map[string][]group.MirroredOffset{}
+	for _, o := range l.Groups.CommittedOffsets() {
+		if o.IsMirrored {
+			continue
+		}
+		t := image.Topic(o.Topic)
+		isWanted := l.takesOffsets(t, v) && (only == nil || only[o.Topic] != nil)
+		if isWanted && t.IsMirror() {
+			tp := protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+			own[o.Group] = append(own[o.Group], group.MirroredOffset{TopicPartition: tp, SinceMs: t.Mirror.SinceMs})
+		}
+	}
+	return own
+}
+
+// withoutPartitionsOf removes those of own in whose partitions the source has an offset.
+func withoutPartitionsOf(own []group.MirroredOffset, theirs []sourceOffset) []group.MirroredOffset {
+	if len(own) == 0 {
+		return nil
+	}
+	has := map[protocol.TopicPartition]bool{}
+	for _, o := range theirs {
+		has[o.TopicPartition] = true
+	}
+	return slices.DeleteFunc(own, func(o group.MirroredOffset) bool { return has[o.TopicPartition] })
+}
+
+// isAwaited reports whether a topic that this cluster lacks will be created, and offsets wait for it.
+func isAwaited(m *metadata.Mirror, v *view, topic string) bool {
+	isSelected := v.topics[topic] != nil && selects(m, topic)
+	return isSelected && willGetRecords(m, nil, topic) && !mirrorapi.Matches(m.Ignored, topic)
 }
 
 // addUnlistedGroups adds the groups of the last round that no broker of the source has listed.
@@ -374,10 +423,20 @@ func (l *link) commitGroup(ctx context.Context, r *reading, g *readGroup, ends m
 	} else {
 		g.InUse, err = l.commitOffsets(g.Name, offsets)
 	}
+	// The group would skip the records below a left-over offset. Their results were given up with the way back.
+	if len(g.leftOver) > 0 && !g.InUse && err == nil {
+		g.InUse, err = l.Groups.DeleteMirrored(g.Name, g.leftOver)
+	}
 
 	// A group that runs here is expected after a switch. Before it, that is a mistake which would show only at the
 	// failover.
-	g.Detached = g.InUse && isCopying
+	g.Detached = g.InUse && (isCopying || len(g.leftOver) > 0)
+	if g.InUse {
+		g.Topics = map[string]bool{}
+		for _, o := range slices.Concat(offsets, g.leftOver) {
+			g.Topics[o.Topic] = true
+		}
+	}
 	if !g.InUse && err == nil {
 		g.CopiedMs = r.atMs
 	}
@@ -539,7 +598,14 @@ func (l *link) inspectGroups(image *metadata.Image, ends map[string]map[int32]in
 	l.committing.Lock()
 	defer l.committing.Unlock()
 	groups := map[string]mirrorapi.Group{}
-	maps.Copy(groups, l.groups)
+	isAsked := func(topic string) bool { return ends[topic] != nil }
+	for name, g := range l.groups {
+		if !slices.ContainsFunc(sortedKeys(g.Topics), isAsked) {
+			g.InUse, g.Detached = false, false // the offsets that it keeps are in other topics
+		}
+		groups[name] = g
+	}
+
 	// filled counts, by group and topic, the partitions that have both an offset and records.
 	filled := map[string]map[string]int{}
 	add := func(g mirrorapi.Group, topic string, end, offset int64) {
@@ -587,12 +653,14 @@ func (l *link) inspectGroups(image *metadata.Image, ends map[string]map[int32]in
 
 // aheadUntilMs returns the last time at which a topic has begun to copy, has given up records or has stopped being
 // ignored. Offsets that were read before have not waited for its results.
+//
+// A hole counts too. The results of its records may be in a changelog, for which other changelogs do not wait.
 func (l *link) aheadUntilMs(image *metadata.Image) int64 {
 	m := image.Mirror(l.name)
 	latest := m.AheadUntilMs
 	for _, t := range topicsOf(image, l.name) {
 		if !mirrorapi.Matches(m.Ignored, t.Name) {
-			latest = max(latest, t.Mirror.SinceMs)
+			latest = max(latest, t.Mirror.SinceMs, t.Mirror.HoleMs)
 		}
 	}
 	return latest

@@ -116,7 +116,8 @@ func (l *link) awaitResultsTelling(ctx context.Context, what rank, tell func(*ho
 		if err := l.awaitEnds(ctx, what, first, maps.Clone(ends), tell); err != nil {
 			return err
 		}
-		h := l.findSkip(ctx, before, listedAt, ends)
+		q := mirrorapi.SkipsQuestion{Mirror: l.name, Hurry: tries > 1 && what > changelogsRank}
+		h := l.findSkip(ctx, q, before, listedAt, ends)
 		tell(h)
 		if h == nil {
 			return nil
@@ -172,7 +173,10 @@ func (l *link) noteSkip(topic string) {
 }
 
 // skips returns what noteSkip has noted.
-func (l *link) skips() (all []mirrorapi.Skip) {
+func (l *link) skips(q mirrorapi.SkipsQuestion) (all []mirrorapi.Skip) {
+	if q.Hurry {
+		l.hurry()
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for topic, at := range l.skippedAt {
@@ -183,8 +187,8 @@ func (l *link) skips() (all []mirrorapi.Skip) {
 
 // findSkip is step 4. It returns a hold unless it is sure that none of the partitions has passed removed offsets since
 // listedAt. before is the image of that time.
-func (l *link) findSkip(ctx context.Context, before *metadata.Image, listedAt time.Time,
-	partitions map[protocol.TopicPartition]int64) *hold {
+func (l *link) findSkip(ctx context.Context, q mirrorapi.SkipsQuestion, before *metadata.Image, listedAt time.Time,
+	partitions map[protocol.TopicPartition]int64) (h *hold) {
 	// Only the memory of a leader knows of a skip, so that leader must have led all the time.
 	now, topicsByLeader := l.Image(), map[int32]map[string]bool{}
 	for tp := range partitions {
@@ -194,8 +198,9 @@ func (l *link) findSkip(ctx context.Context, before *metadata.Image, listedAt ti
 		}
 		putNested(topicsByLeader, p.Leader, tp.Topic, true)
 	}
+	// All leaders are asked even after a skip is found, because the question may make them hurry.
 	for id, topics := range topicsByLeader {
-		skips, err := l.askForSkips(ctx, id)
+		skips, err := l.askForSkips(ctx, id, q)
 		if err != nil {
 			return &hold{topic: sortedKeys(topics)[0],
 				reason: fmt.Sprintf("its leader, broker %d, does not answer: %s", id, describe(err))}
@@ -204,19 +209,19 @@ func (l *link) findSkip(ctx context.Context, before *metadata.Image, listedAt ti
 		// which is safe.
 		for _, skip := range skips {
 			if topics[skip.Topic] && skip.AgeMs <= time.Since(listedAt).Milliseconds() {
-				return &hold{topic: skip.Topic, reason: "the source deletes or compacts its records before they are copied"}
+				h = &hold{topic: skip.Topic, reason: "the source deletes or compacts its records before they are copied"}
 			}
 		}
 	}
-	return nil
+	return h
 }
 
 // askForSkips returns the skips of a broker of this cluster.
-func (l *link) askForSkips(ctx context.Context, broker int32) ([]mirrorapi.Skip, error) {
+func (l *link) askForSkips(ctx context.Context, broker int32, q mirrorapi.SkipsQuestion) ([]mirrorapi.Skip, error) {
 	if broker == l.NodeID {
-		return l.skips(), nil
+		return l.skips(q), nil
 	}
-	return adminapi.MirrorPeerSkips.All(ctx, l.peers.of(broker), mirrorapi.Name{Mirror: l.name})
+	return adminapi.MirrorPeerSkips.All(ctx, l.peers.of(broker), q)
 }
 
 // hasStateChanged reports whether a topic of an earlier image has since been deleted, or has changed its state.
@@ -392,9 +397,22 @@ func (l *link) limitLoop(ctx context.Context, what rank) {
 			l.noteRound("copy "+what.String(), l.raiseLimits(ctx, what))
 		}
 		if time.Now().UnixNano() > l.hurriesUntilNs.Load() {
-			pace.SleepUnlessWoken(ctx, l.interval()-minRefreshInterval, l.limitsDue[what])
+			pace.SleepUnlessWoken(ctx, l.limitInterval()-minRefreshInterval, l.limitsDue[what])
 		}
 	}
+}
+
+// limitInterval returns the time between two rounds of limitLoop.
+//
+// Each rank waits for a round or two of the one below, so these rounds must be shorter than that of the offsets. But
+// each asks the source about all partitions, with some 100 bytes for each. A millisecond for each partition keeps that
+// below 100 kB a second.
+func (l *link) limitInterval() time.Duration {
+	partitions := 0
+	for _, t := range topicsOf(l.Image(), l.name) {
+		partitions += len(t.Partitions)
+	}
+	return min(l.interval(), max(l.interval()/10, time.Duration(partitions)*time.Millisecond))
 }
 
 // hurry lets the rounds of limitLoop follow each other without a pause for some seconds.

@@ -147,12 +147,12 @@ func (s *Service) offsetsAgeOf(_ context.Context, in mirrorapi.Name) (mirrorapi.
 	return l.offsetsAge(), nil
 }
 
-func (s *Service) skipsOf(_ context.Context, in mirrorapi.Name) ([]mirrorapi.Skip, error) {
+func (s *Service) skipsOf(_ context.Context, in mirrorapi.SkipsQuestion) ([]mirrorapi.Skip, error) {
 	l, _, err := s.existingLink(in.Mirror)
 	if err != nil {
 		return nil, err
 	}
-	return l.skips(), nil
+	return l.skips(in), nil
 }
 
 // groupsAtEnds serves the plan of a failover. The values of the request are the ends of the partitions.

@@ -204,9 +204,12 @@ func TestPlanNamesGroupsWhoseResultsWereGivenUp(t *testing.T) {
 func TestUnlistedGroupHoldsTheLogStartUntilItsCoordinatorAnswers(t *testing.T) {
 	source, target := startJob(t, "")
 	source.AddRule(brokertest.Rule{API: "FindCoordinator", ClientID: "barnabas-mirror-m", Error: "COORDINATOR_NOT_AVAILABLE"})
+	// A round that has listed the group must not learn from its coordinator that it is gone.
+	source.AddRule(brokertest.Rule{API: "OffsetFetch", Group: "billing", Error: "NOT_COORDINATOR"})
+	target.awaitDescribed("NOT_COORDINATOR")
 	source.run("group delete billing")
 	source.deleteRecords(3)
-	target.awaitDescribed("cannot copy the offsets of groups")
+	target.awaitDescribed("COORDINATOR_NOT_AVAILABLE")
 	equal(t, "log start", target.startOf("orders"), 0)
 	source.RemoveRules()
 	target.await("the log start", func() bool { return target.startOf("orders") == 3 })

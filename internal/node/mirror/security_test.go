@@ -100,17 +100,52 @@ func TestEncryptedTopicAndLoginStaySecret(t *testing.T) {
 	equal(t, "a secret is in clear", strings.Contains(shown+filesIn(data), "top-secret"), false)
 }
 
+func startRegistry(t *testing.T) (s *site, registry *sr.Client, url string) {
+	address := fmt.Sprint("127.0.0.1:", must(peers.FreePorts(1))[0])
+	return startSite(t, "barnabas.http.listeners=HTTP://"+address), must(sr.NewClient(sr.URLs(address))), "http://" + address
+}
+
+// Both sites give the same id to another schema. The site that goes back must forget its own.
+func TestRegistryFollowsAWayBack(t *testing.T) {
+	t.Parallel()
+	east, eastRegistry, _ := startRegistry(t)
+	west, westRegistry, _ := startRegistry(t)
+	register := func(registry *sr.Client, subject, schema string) int {
+		return must(registry.CreateSchema(t.Context(), subject, sr.Schema{Schema: schema})).ID
+	}
+	awaitSchema := func(s *site, registry *sr.Client, id int, want string) {
+		t.Helper()
+		s.await(want, func() bool {
+			got, _ := registry.SchemaByID(t.Context(), id)
+			return got.Schema == want
+		})
+	}
+	first := register(eastRegistry, "a", `"int"`)
+	west.run(createLine(east, "_schemas"))
+	awaitSchema(west, westRegistry, first, `"int"`)
+
+	west.run("mirror failover m -x")
+	id := register(westRegistry, "rehearsed", `"float"`)
+	equal(t, "id", register(eastRegistry, "real", `"long"`), id)
+	west.run("mirror undo m -x --save-to " + t.TempDir())
+	awaitSchema(west, westRegistry, id, `"long"`)
+
+	west.run("mirror failover m -x")
+	id = register(eastRegistry, "lost", `"bytes"`)
+	equal(t, "id", register(westRegistry, "later", `"double"`), id)
+	dir := t.TempDir()
+	east.run(createLine(west, "_schemas --reverse --save-to "+dir))
+	awaitSchema(east, eastRegistry, id, `"double"`)
+	contains(t, filesIn(dir), "lost")
+}
+
 func TestSchemasKeepTheirIDs(t *testing.T) {
 	t.Parallel()
-	start := func() (*site, *sr.Client, string) {
-		address := fmt.Sprint("127.0.0.1:", must(peers.FreePorts(1))[0])
-		return startSite(t, "barnabas.http.listeners=HTTP://"+address), must(sr.NewClient(sr.URLs(address))), "http://" + address
-	}
-	source, registry, from := start()
+	source, registry, from := startRegistry(t)
 	must(registry.CreateSchema(t.Context(), "other", sr.Schema{Schema: `"int"`}))
 	id := must(registry.CreateSchema(t.Context(), "orders-value", sr.Schema{Schema: `"string"`})).ID
 	for _, line := range []string{createLine(source, "_schemas"), "mirror schemas orders* -x --from-registry " + from} {
-		target, registry, _ := start()
+		target, registry, _ := startRegistry(t)
 		target.run(line)
 		target.await("the schema", func() bool {
 			s, _ := registry.SchemaByID(t.Context(), id)

@@ -188,7 +188,7 @@ func hideNames(r *mirrorapi.Report, may adminapi.Filter) {
 			return p != "*" && isHidden(resource(strings.TrimPrefix(p, "!")))
 		})
 	}
-	for _, list := range []*[]string{&r.Topics, &r.Positions, &r.Ignored, &r.Deleted, &r.LeftOut} {
+	for _, list := range []*[]string{&r.Topics, &r.Positions, &r.Ignored, &r.Deleted, &r.Dropped, &r.LeftOut} {
 		*list = shown(*list, acl.Topic)
 	}
 	r.Groups = shown(r.Groups, acl.Group)

@@ -425,7 +425,7 @@ func (s *step) planCuts(ctx context.Context) error {
 		s.eachLed(func(p ledPartition) (err error) {
 			p.Cut, err = s.planPartition(p, v, logs)
 			if err == nil {
-				p.Cut.Refusal = s.refusalOfCut(p, v, states[p.topic.Name])
+				p.Cut.Refusal = s.refusalOfCut(p, states[p.topic.Name])
 			}
 			// A read-only log takes no marker, so it would never learn that the transaction was committed.
 			if err == nil && !p.topic.IsMirror() && len(p.log.openProducers()) > 0 {
@@ -451,7 +451,9 @@ func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs) (mirrora
 	if err != nil {
 		return mirrorapi.Cut{}, err
 	}
-	cut, err := planCut(p.log, logs.of(p.name(), at), p.log.Config().Compact)
+	// The registry cannot follow a truncation, but reads its topic again when that is copied anew.
+	isCompacted := p.log.Config().Compact || t.Name == metadata.SchemasTopic
+	cut, err := planCut(p.log, logs.of(p.name(), at), isCompacted)
 
 	// A log is emptied if the source has deleted the batches that would show where the logs part. So the source may
 	// never have had its records.
@@ -463,17 +465,13 @@ func (s *step) planPartition(p ledPartition, v *view, logs *sourceLogs) (mirrora
 // the source.
 //
 // A refusal is final, unlike a problem: the command ends before it has changed anything.
-func (s *step) refusalOfCut(p ledPartition, v *view, theirs mirrorapi.TopicState) string {
+func (s *step) refusalOfCut(p ledPartition, theirs mirrorapi.TopicState) string {
 	t := p.topic
-	givesUp := p.GivesUpFrom() < p.End
-	hasSameID := v.topics[t.Name].TopicID == t.ID // the registry reads its topic again only if the id changes
 	switch {
 	case theirs.SourceCluster == s.image.ClusterID():
 		return "the source follows this cluster now, so neither would take writes: promote it there first"
 	case metadata.IsTrue(s.image.Config(metadata.TopicResource, t.Name)[metadata.RemoteStorageKey]):
 		return "it is tiered here, and records in the object store cannot be truncated"
-	case s.isTrusted(t.Name) && givesUp && hasSameID:
-		return "the schema registry cannot follow a truncation: fail the topic over, and use `barnabas mirror schemas`"
 	}
 	return ""
 }

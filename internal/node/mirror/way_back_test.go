@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/acl"
@@ -300,4 +301,50 @@ func TestUndoOfANamedTopicThatIsCopiedAnewWaitsForTheGroups(t *testing.T) {
 	target.write("a")
 	target.run("mirror undo m orders -x --save-to " + t.TempDir())
 	equal(t, "offset", target.committed("g"), 1)
+}
+
+func TestUndoOfATopicDoesNotWaitForTheGroupsOfOthers(t *testing.T) {
+	source, target := startJob(t, "")
+	target.commit("billing", 3)
+	source.commit("billing", 2)
+	target.awaitDescribed("it is in use here")
+	target.run("mirror failover m invoices -x")
+	target.run("mirror undo m invoices --wait 20s -x")
+}
+
+func TestUndoRemovesOffsetsThatTheSourceLacks(t *testing.T) {
+	source, target := startJob(t, "")
+	source.writeTo("invoices", "a")
+	target.await("the record", func() bool { return target.endOf("invoices") == 1 })
+	target.run("mirror failover m -x")
+	var offsets kadm.Offsets
+	offsets.AddOffset("invoices", 0, 1, -1)
+	must(0, target.admin.CommitAllOffsets(t.Context(), "billing", offsets))
+	target.commit("tried", 1)
+	time.Sleep(2 * time.Millisecond) // a commit in the millisecond of the undoing counts as a later one
+
+	target.run("mirror undo m -x")
+	_, isKept := must(target.admin.FetchOffsets(t.Context(), "billing")).Lookup("invoices", 0)
+	equal(t, "the rehearsal's offset is kept", isKept, false)
+	equal(t, "offset", target.committed("billing"), 1)
+	contains(t, target.run("mirror failover m"), "may not be the source's: tried")
+}
+
+func TestDroppedTopicKeepsItsNameAndIsNamedByAFailover(t *testing.T) {
+	_, target := startJob(t, "")
+	target.pause() // so the topic does not come back
+	target.change(metadata.FailTopics, nil)
+	target.awaitDescribed("failed-read-only")
+	target.change(metadata.DropTopics, nil)
+	target.refuses("topic create orders", "The topic is a mirror")
+	contains(t, target.run("mirror failover m"), "has not created them again: orders")
+	target.run("mirror failover m -x")
+	target.run("topic create orders")
+}
+
+func TestSecondPromotionNamesLateRecords(t *testing.T) {
+	source, target := startJob(t, "")
+	target.run("mirror promote m --still 0s -x")
+	source.write("late")
+	target.awaitPrinted("mirror promote m --still 0s -x", "warning: orders: in partition 0, the source has got records")
 }

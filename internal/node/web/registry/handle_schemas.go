@@ -237,7 +237,9 @@ func (c *apiRequest) schemaInPath() (*Schema, error) {
 		isOwn = len(found) == 1 && found[0].Context == context
 		isCertain = isOwn && (!searches || found[0].subjects[subject])
 	}
-	c.h.store.View(look)
+	if c.h.store.IsLoaded() {
+		c.h.store.View(look)
+	}
 	if isCertain {
 		return found[0], nil
 	}

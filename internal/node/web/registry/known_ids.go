@@ -40,7 +40,9 @@ func removeKnown[ID comparable](ctx context.Context, s *Store, subject string, i
 		s.readToEnd(brief) // on failure, use the last known State
 		cancel()
 	}
-	removeKnownSchemaIDs(s, subject, ids, idOf)
+	if s.IsLoaded() {
+		removeKnownSchemaIDs(s, subject, ids, idOf)
+	}
 	if len(ids) == 0 {
 		return nil
 	}

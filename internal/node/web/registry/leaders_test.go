@@ -54,6 +54,15 @@ func (t *changingTopic) end(batches int) int64 {
 	return h.NextOffset()
 }
 
+func (t *changingTopic) ID() protocol.UUID {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.batches) == 0 {
+		return protocol.UUID{}
+	}
+	return protocol.UUID{1}
+}
+
 func (t *changingTopic) End(context.Context) (protocol.UUID, int64, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

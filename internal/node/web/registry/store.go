@@ -19,8 +19,10 @@ import (
 // Log is the topic that stores the schemas, with a single partition. At most one goroutine at a time reads, and one appends.
 // An error of type [Error] is permanent; after any other error a retry may succeed.
 type Log interface {
-	// End returns the topic's id, zero if the topic does not exist, and the offset up to which its records are
-	// replicated.
+	// ID returns an id that changes whenever the topic is replaced, or zero if it does not exist. It asks no other
+	// broker, and may be called at any time.
+	ID() protocol.UUID
+	// End returns that id, and the offset up to which the topic's records are replicated.
 	End(ctx context.Context) (topic protocol.UUID, end int64, err error)
 	// Read returns replicated batches, starting with the one that contains the given offset, and the leader's high
 	// watermark. The last batch may be incomplete. Read returns no batches if compaction has removed all remaining records,
@@ -57,6 +59,8 @@ type Store struct {
 	mu     sync.RWMutex // guards the field state; a writer must also hold Store.turn
 	state  *State
 	loaded bool // the State has been up to date at least once; also guarded by mu
+	// loadedFrom is the topic that the State was read from; also guarded by mu.
+	loadedFrom protocol.UUID
 
 	// These two channels are locks that a request can stop waiting for when its context ends. A channel holds a value while
 	// it is locked. Lock order: writing, then turn.
@@ -140,11 +144,12 @@ func (s *Store) readToEnd(ctx context.Context) error {
 	return s.catchUp(ctx)
 }
 
-// IsLoaded reports whether the State has been up to date at some time.
+// IsLoaded reports whether the State has been up to date at some time, and its topic has not been replaced since. Only
+// then do its ids mean the right schemas.
 func (s *Store) IsLoaded() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.loaded
+	return s.loaded && s.loadedFrom == s.log.ID()
 }
 
 // Close ends the use of the topic. No other method may be called afterwards.
@@ -226,7 +231,7 @@ func (s *Store) readOn(ctx context.Context) error {
 	if s.loading != nil {
 		s.state, s.loading = s.loading, nil
 	}
-	s.loaded = true
+	s.loaded, s.loadedFrom = true, s.topic
 	return nil
 }
 

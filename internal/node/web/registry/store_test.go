@@ -36,6 +36,12 @@ type fakeTopic struct {
 	ends, reads int
 }
 
+func (t *fakeTopic) ID() protocol.UUID {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.id
+}
+
 func (t *fakeTopic) End(context.Context) (protocol.UUID, int64, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

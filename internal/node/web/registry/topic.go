@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"time"
 
@@ -38,6 +39,14 @@ type leaderConn struct {
 	leader int32
 }
 
+// ID implements Log.
+func (t *Topic) ID() (id protocol.UUID) {
+	if topic := t.Image().Topic(TopicName); topic != nil {
+		id = incarnationOf(topic)
+	}
+	return id
+}
+
 // End implements Log.
 func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error) {
 	topic := t.Image().Topic(TopicName)
@@ -52,7 +61,7 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 		if !t.Replicas.Get(TopicName, 0).IsCaughtUp() {
 			return id, 0, protocol.ErrOffsetNotAvailable // this broker has just become leader; its high watermark may be stale
 		}
-		return topic.ID, local.HighWatermark(), nil
+		return incarnationOf(topic), local.HighWatermark(), nil
 	}
 	if err != nil {
 		return id, 0, err
@@ -71,7 +80,17 @@ func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error
 		return id, 0, protocol.ErrUnknownServerError
 	}
 	answer := topics[0].Partitions[0]
-	return topic.ID, answer.Offset, errorForCode(answer.ErrorCode)
+	return incarnationOf(topic), answer.Offset, errorForCode(answer.ErrorCode)
+}
+
+// incarnationOf returns an id that changes whenever the topic may have got other records at the same offsets. The topic's
+// id does not: a mirror that copies it anew gives it the same one.
+func incarnationOf(topic *metadata.Topic) protocol.UUID {
+	id := topic.ID
+	if topic.Mirror != nil {
+		binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(id[:])^uint64(topic.Mirror.SinceMs))
+	}
+	return id
 }
 
 // DeleteRetention implements Log.
