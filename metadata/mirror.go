@@ -154,6 +154,11 @@ func (m *Image) Mirror(name string) *Mirror {
 	return nil
 }
 
+// IsDropped reports whether a mirror has deleted a topic with this name, and is about to copy it anew.
+func (m *Image) IsDropped(topic string) bool {
+	return slices.ContainsFunc(m.mirrors, func(x *Mirror) bool { return !x.Closed && slices.Contains(x.Dropped, topic) })
+}
+
 // MirrorReplicas returns the replication factor of a new topic of a mirror. Unless the mirror has one of its own, it is
 // that at the source, as far as this cluster has brokers.
 func (m *Image) MirrorReplicas(mirror *Mirror, atSource int16) int16 {

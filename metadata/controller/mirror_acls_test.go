@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,5 +35,15 @@ func TestFenceHasNoLargeEntry(t *testing.T) {
 	d.noteInFence(fences, a, true)
 	if len(fences["orders"]) > 0 {
 		t.Error("the fence has the entry")
+	}
+}
+
+func TestReplacedMirrorKeepsTheDroppedTopicsThatTheSourceHas(t *testing.T) {
+	old := metadata.Mirror{Name: "m", SourceCluster: "east", RefreshMs: 1000, Dropped: []string{"gone", "orders"}}
+	c := &Controller{opts: Options{Now: time.Now, Rand: rand.New(rand.NewPCG(1, 1))}}
+	d := mirrorDecision{topicMaker: topicMaker{c: c, m: metadata.EmptyImage()}, mirror: old}
+	_, _, err := d.put(metadata.MirrorChange{Mirror: old, Topics: []metadata.MirrorTopicChange{{Name: "orders"}}})
+	if err != nil || !slices.Equal(d.mirror.Dropped, []string{"orders"}) {
+		t.Errorf("got %v, %v", d.mirror.Dropped, err)
 	}
 }

@@ -86,6 +86,11 @@ func (d *mirrorDecision) put(cmd metadata.MirrorChange) (records []metadata.Reco
 	next.AheadUntilMs = old.AheadUntilMs
 	next.Closed, next.Barrier = false, 0
 	next.Deleted, next.Dropped = nil, nil
+	for _, t := range cmd.Topics { // a dropped topic that the source no longer has is forgotten
+		if slices.Contains(old.Dropped, t.Name) {
+			next.Dropped = append(next.Dropped, t.Name)
+		}
+	}
 
 	check := *d
 	check.mirror, check.room = next, d.c.opts.MaxPartitionsPerCommand
@@ -147,17 +152,6 @@ func withMirrorDeletions(m *metadata.Image, removals []metadata.Record) []metada
 		}
 	}
 	return records
-}
-
-// checkNotDropped refuses the name of a topic that a mirror is about to copy anew. A producer that still runs would
-// otherwise create it, and its records would be on the wrong site.
-func checkNotDropped(m *metadata.Image, name string) error {
-	for _, mirror := range m.Mirrors() {
-		if !mirror.Closed && slices.Contains(mirror.Dropped, name) {
-			return metadata.ErrMirrorTopic
-		}
-	}
-	return nil
 }
 
 // checkMirrorConfig refuses the settings that a mirror topic cannot have.

@@ -30,9 +30,10 @@ func (c *Controller) CreateTopics(m *metadata.Image, cmd metadata.CreateTopics) 
 			continue
 		}
 		result := metadata.CreateTopicResult{Name: t.Name, Partitions: -1, ReplicationFactor: -1}
+		// A producer that still runs must not create a mirror's topic, because its records would be on the wrong site.
 		var made []metadata.Record
-		err := checkNotDropped(m, t.Name)
-		if err == nil {
+		err := metadata.ErrMirrorTopic
+		if !m.IsDropped(t.Name) {
 			made, err = maker.create(&t, &result)
 		}
 		if err != nil {

@@ -144,3 +144,12 @@ func TestFirstCopyAsksNoQuestionForEachPartition(t *testing.T) {
 		t.Errorf("%d partitions have needed %d ListOffsets", partitions, questions)
 	}
 }
+
+func TestDetachedGroupThatTheSourceDeletesIsForgotten(t *testing.T) {
+	source, target := startJob(t, "")
+	target.commit("billing", 3)
+	target.awaitDescribed("it is in use here")
+	source.run("group delete billing")
+	target.awaitDescribed("0 groups")
+	equal(t, "offset", target.committed("billing"), 3)
+}

@@ -150,7 +150,7 @@ func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int3
 	offsets, readErr := l.source.readOffsets(ctx, v, listed)
 
 	// A group is kept if it has offsets in copied topics, or if the plans have to warn of it.
-	gaps := newGaps(m, v)
+	gaps, absent := newGaps(m, v), map[string]bool{}
 	var own map[string][]group.MirroredOffset
 	if readErr == nil { // otherwise the source may have offsets that it has not sent
 		own = l.ownOffsets(r.image, v, only)
@@ -166,17 +166,20 @@ func (l *link) readGroups(ctx context.Context, v *view, only map[string]map[int3
 			if isWanted && !isTooLate && int(o.Partition) < len(t.Mirror.Partitions) {
 				g.offsets = append(g.offsets, o)
 			}
-			if t == nil && o.offset > 0 && isAwaited(m, v, o.Topic) {
-				r.lacksTopic = true
+			if t == nil && o.offset > 0 {
+				absent[o.Topic] = true
 			}
 		}
-		g.leftOver = withoutPartitionsOf(own[name], all)
+		if isAtSource := len(all) > 0 || !listed[name].isUnlisted; isAtSource {
+			g.leftOver = withoutPartitionsOf(own[name], all)
+		}
 		if len(g.offsets)+len(g.leftOver)+len(g.Lacks) > 0 {
 			r.groups[name] = g
 		} else if len(all) == 0 && readErr == nil {
 			delete(r.listed, name) // so it is forgotten, even while no round is complete
 		}
 	}
+	r.lacksTopic = slices.ContainsFunc(sortedKeys(absent), func(topic string) bool { return isAwaited(m, v, topic) })
 	settingsErr := l.readGroupSettings(ctx, v, r)
 	r.failure = cmp.Or(listErr, topicErr, readErr, settingsErr)
 	return r
@@ -232,7 +235,7 @@ func (l *link) addUnlistedGroups(ctx context.Context, v *view, listed map[string
 	})
 	addresses, err := l.source.findGroups(ctx, v, unlisted)
 	for name, address := range addresses {
-		g := sourceGroup{coordinator: address}
+		g := sourceGroup{coordinator: address, isUnlisted: true}
 		if known[name].IsShare {
 			g.protocolType = shareProtocol
 		}

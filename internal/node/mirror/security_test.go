@@ -2,11 +2,13 @@ package mirror_test
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -137,6 +139,22 @@ func TestRegistryFollowsAWayBack(t *testing.T) {
 	east.run(createLine(west, "_schemas --reverse --save-to "+dir))
 	awaitSchema(east, eastRegistry, id, `"double"`)
 	contains(t, filesIn(dir), "lost")
+}
+
+func TestRegistryIsNotEmptyWhileItsTopicIsDropped(t *testing.T) {
+	t.Parallel()
+	east, eastRegistry, _ := startRegistry(t)
+	west, _, url := startRegistry(t)
+	must(eastRegistry.CreateSchema(t.Context(), "a", sr.Schema{Schema: `"int"`}))
+	west.run(createLine(east, "_schemas"))
+	west.pause() // so the topic does not come back
+	west.changeTopic("_schemas", metadata.FailTopics, nil)
+	west.changeTopic("_schemas", metadata.DropTopics, nil)
+	impatient := http.Client{Timeout: 300 * time.Millisecond}
+	if response, err := impatient.Get(url + "/schemas/ids/1"); err == nil {
+		response.Body.Close()
+		t.Errorf("it answers %s", response.Status)
+	}
 }
 
 func TestSchemasKeepTheirIDs(t *testing.T) {

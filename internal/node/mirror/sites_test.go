@@ -136,7 +136,11 @@ func (s *site) awaitDescribed(text string) {
 
 // change sends one change of the topic orders to the controller, as a command does that is then interrupted.
 func (s *site) change(op metadata.MirrorOp, values map[int32]int64) {
-	topic := metadata.MirrorTopicChange{Name: "orders", Version: s.topic("orders").Mirror.Version, Values: values}
+	s.changeTopic("orders", op, values)
+}
+
+func (s *site) changeTopic(name string, op metadata.MirrorOp, values map[int32]int64) {
+	topic := metadata.MirrorTopicChange{Name: name, Version: s.topic(name).Mirror.Version, Values: values}
 	command := mirrorctl.Command{MirrorChange: metadata.MirrorChange{Op: op, Topics: []metadata.MirrorTopicChange{topic}}}
 	must((&mirrorctl.Client{Kafka: s.client, Name: "m", Timeout: time.Minute}).Send(s.t.Context(), command))
 }

@@ -28,6 +28,7 @@ const (
 type sourceGroup struct {
 	coordinator  string
 	protocolType string
+	isUnlisted   bool // only an earlier round has listed it, so it may be gone
 }
 
 // shareProtocol is the protocol type of a share group.
@@ -64,7 +65,7 @@ func (s *source) listGroups(ctx context.Context, v *view,
 		}
 		for _, g := range resp.Groups {
 			if mirrorapi.Matches(patterns, g.Group) {
-				groups[g.Group] = sourceGroup{address, g.ProtocolType}
+				groups[g.Group] = sourceGroup{coordinator: address, protocolType: g.ProtocolType}
 			}
 		}
 		if len(groups) > maxGroups {

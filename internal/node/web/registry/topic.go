@@ -49,7 +49,11 @@ func (t *Topic) ID() (id protocol.UUID) {
 
 // End implements Log.
 func (t *Topic) End(ctx context.Context) (id protocol.UUID, end int64, err error) {
-	topic := t.Image().Topic(TopicName)
+	image := t.Image()
+	topic := image.Topic(TopicName)
+	if topic == nil && image.IsDropped(TopicName) {
+		return id, 0, protocol.ErrLeaderNotAvailable // an empty registry would deny schemas that are about to come back
+	}
 	if topic == nil {
 		return id, 0, nil
 	}
