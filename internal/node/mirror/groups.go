@@ -629,9 +629,11 @@ func (l *link) inspectGroups(image *metadata.Image, ends map[string]map[int32]in
 	}
 	for name, share := range l.shares {
 		for _, p := range share.offsets {
-			g := groups[name]
-			g.Name, g.IsShare = name, true
-			add(g, p.Topic, ends[p.Topic][p.Partition], p.StartOffset)
+			if end, ok := ends[p.Topic][p.Partition]; ok {
+				g := groups[name]
+				g.Name, g.IsShare = name, true
+				add(g, p.Topic, end, p.StartOffset)
+			}
 		}
 	}
 
@@ -645,10 +647,14 @@ func (l *link) inspectGroups(image *metadata.Image, ends map[string]map[int32]in
 	}
 	aheadUntilMs := l.aheadUntilMs(image)
 	for name, g := range groups {
-		g.MayBeAhead = g.CopiedMs > 0 && g.CopiedMs <= aheadUntilMs
+		untilMs := aheadUntilMs
 		for topic, count := range filled[name] {
 			g.LacksOffsets = g.LacksOffsets || count < withRecords[topic]
+			// The group may have put the records of a hole into a changelog, for which its other changelogs do not
+			// wait.
+			untilMs = max(untilMs, image.Topic(topic).Mirror.HoleMs)
 		}
+		g.MayBeAhead = g.CopiedMs > 0 && g.CopiedMs <= untilMs
 		groups[name] = g
 	}
 	return slices.Collect(maps.Values(groups))
@@ -656,14 +662,12 @@ func (l *link) inspectGroups(image *metadata.Image, ends map[string]map[int32]in
 
 // aheadUntilMs returns the last time at which a topic has begun to copy, has given up records or has stopped being
 // ignored. Offsets that were read before have not waited for its results.
-//
-// A hole counts too. The results of its records may be in a changelog, for which other changelogs do not wait.
 func (l *link) aheadUntilMs(image *metadata.Image) int64 {
 	m := image.Mirror(l.name)
 	latest := m.AheadUntilMs
 	for _, t := range topicsOf(image, l.name) {
 		if !mirrorapi.Matches(m.Ignored, t.Name) {
-			latest = max(latest, t.Mirror.SinceMs, t.Mirror.HoleMs)
+			latest = max(latest, t.Mirror.SinceMs)
 		}
 	}
 	return latest

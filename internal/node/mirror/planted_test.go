@@ -46,6 +46,8 @@ var plantedBugs = []plantedBug{
 		"TestOffsetsPositionsAndLogStartWaitForATransaction"},
 	{"failover: skips are not looked at", "hold.go", "if topics[skip.Topic] &&", "if false && topics[skip.Topic] &&",
 		"TestOffsetsWaitForTheResultsOfPurgedRecords"},
+	{"failover: changelogs do not wait", "selection.go", "return changelogsRank", "return resultsRank",
+		"TestChangelogsWaitForResultsAndPositionsForChangelogs"},
 	{"failover: a lowered offset keeps its metadata", "groups.go", `min(o.offset, end), ""`, "min(o.offset, end), o.metadata",
 		"TestLoweredOffsetLosesItsMetadata"},
 	{"failover: offsets are not lowered", "groups.go", "!ok || o.Offset <= end", "!ok || o.Offset <= end+100",

@@ -279,3 +279,26 @@ func TestPromotionDoesNotWaitForTheRoundsOfOtherChangelogs(t *testing.T) {
 	source.writeTo("other-changelog", "a")
 	target.run("mirror promote m orders --still 0s --wait 30s -x")
 }
+
+func TestPlanNamesOnlyTheReadersOfAHole(t *testing.T) {
+	source, target := startJob(t, "")
+	var offsets kadm.Offsets
+	offsets.AddOffset("invoices", 0, 0, -1)
+	must(0, source.admin.CommitAllOffsets(t.Context(), "other", offsets))
+	target.await("the other group", func() bool {
+		all, _ := target.admin.FetchOffsets(t.Context(), "other")
+		return len(all) > 0
+	})
+	target.await("a round after the creation of all topics", func() bool {
+		return !strings.Contains(target.run("mirror failover m"), "may not be the source's")
+	})
+	source.beginTransactionIn("bookmarks")
+	target.awaitDescribed("wait for bookmarks") // no newer offsets count
+	target.pause()
+	source.write("purged")
+	source.deleteRecords(4)
+	source.write("later")
+	target.run("mirror resume m")
+	target.awaitDescribed("the source deleted the offsets 3 to 3")
+	contains(t, target.run("mirror failover m"), "may not be the source's: billing\n")
+}
