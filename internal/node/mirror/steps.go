@@ -422,16 +422,18 @@ func (s *step) planCuts(ctx context.Context) error {
 
 	// Each pass takes every partition up to its next question about an epoch. One request then asks for all of them.
 	for isOpen := true; isOpen; isOpen = logs.askCollected() {
-		s.eachLed(func(p ledPartition) (err error) {
-			p.Cut, err = s.planPartition(p, v, logs)
-			if err == nil {
-				p.Cut.Refusal = s.refusalOfCut(p, states[p.topic.Name])
+		s.eachLed(func(p ledPartition) error {
+			cut, err := s.planPartition(p, v, logs)
+			if err != nil {
+				return err // the cut means nothing then, and the command must not refuse it
 			}
+			p.Cut = cut
+			p.Cut.Refusal = s.refusalOfCut(p, states[p.topic.Name])
 			// A read-only log takes no marker, so it would never learn that the transaction was committed.
-			if err == nil && !p.topic.IsMirror() && len(p.log.openProducers()) > 0 {
+			if !p.topic.IsMirror() && len(p.log.openProducers()) > 0 {
 				return errors.New("a transaction is open: stop the applications that write here")
 			}
-			return err
+			return nil
 		})
 	}
 	return nil

@@ -348,3 +348,10 @@ func TestSecondPromotionNamesLateRecords(t *testing.T) {
 	source.write("late")
 	target.awaitPrinted("mirror promote m --still 0s -x", "warning: orders: in partition 0, the source has got records")
 }
+
+func TestPassingErrorOfTheSourceDoesNotRefuseAnUndo(t *testing.T) {
+	source, target := startJob(t, "")
+	target.run("mirror failover m -x")
+	source.AddRule(brokertest.Rule{API: "OffsetForLeaderEpoch", Error: "FENCED_LEADER_EPOCH", Count: 1})
+	target.run("mirror undo m -x")
+}
