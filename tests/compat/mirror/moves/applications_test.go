@@ -257,7 +257,7 @@ type flink struct {
 
 func (f *flink) start(at *site, why occasion) {
 	settings := map[string]string{
-		"source.uid": "source", "sink.uid": "sink",
+		"source.uid": "source", "sink.uid": "sink", "sink.naming": "INCREMENTING",
 		"kafka.group.id":                       f.group,
 		"kafka.transaction.timeout.ms":         "600000",
 		"execution.checkpointing.interval":     "2 s",
@@ -268,7 +268,8 @@ func (f *flink) start(at *site, why occasion) {
 		guideFor(why).says(f.t, "`execution.state-recovery.ignore-unclaimed-state=true`")
 		settings["execution.state-recovery.ignore-unclaimed-state"] = "true"
 		settings["execution.state-recovery.path"] = "file://" + f.restoreFrom
-		settings["sink.uid"] = "new-sink"
+		guideFor(why).says(f.t, "the naming strategy POOLING")
+		settings["sink.uid"], settings["sink.naming"] = "new-sink", "POOLING"
 	}
 	switch why {
 	case byPromotion:

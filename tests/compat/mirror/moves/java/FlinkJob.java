@@ -9,6 +9,7 @@ import org.apache.flink.configuration.Configuration;
 import org.apache.flink.connector.base.DeliveryGuarantee;
 import org.apache.flink.connector.kafka.sink.KafkaRecordSerializationSchema;
 import org.apache.flink.connector.kafka.sink.KafkaSink;
+import org.apache.flink.connector.kafka.sink.TransactionNamingStrategy;
 import org.apache.flink.connector.kafka.source.KafkaSource;
 import org.apache.flink.connector.kafka.source.enumerator.initializer.OffsetsInitializer;
 import org.apache.flink.core.execution.SavepointFormatType;
@@ -68,6 +69,7 @@ public class FlinkJob {
             .setKafkaProducerConfig(kafka)
             .setDeliveryGuarantee(DeliveryGuarantee.EXACTLY_ONCE)
             .setTransactionalIdPrefix(kafka.getProperty("group.id"))
+            .setTransactionNamingStrategy(TransactionNamingStrategy.valueOf(settings.getProperty("sink.naming")))
             .setRecordSerializer(KafkaRecordSerializationSchema.<String>builder()
                 .setTopic(output)
                 .setKeySerializationSchema(new SimpleStringSchema())
