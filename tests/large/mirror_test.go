@@ -41,6 +41,8 @@ func TestMirrorOfFullSize(t *testing.T) {
 		mirror("create", definition+" "+execute, topics).with("--from", c.sourceAddress),
 	})
 	c.waitFor(t, mirror("describe", "", both, has("; 0 problems"), without("unknown")))
+	wayBack := []string{"-b", c.sourceAddress, "--command-config", "plain.properties",
+		"--from", c.brokers[0].Addr, "--from-config", "client.properties"}
 	c.loadPages(t, []visit{get("/mirrors", has("Partitions: %s.", number(s.partitions())))})
 	c.runCommands(t, []commandLine{
 		command("mirror list", has(mirrorName)),
@@ -57,6 +59,9 @@ func TestMirrorOfFullSize(t *testing.T) {
 		mirror("undo", "", partitions),
 		mirror("undo", execute, has("follow the source again"), without("do not have the source's offsets")),
 		mirror("promote", execute, both, has("the topics are writable")),
+		command("mirror create back "+c.mirrored.prefix+"* --reverse --save-to lost", topics).with(wayBack...),
+		command("mirror create back "+c.mirrored.prefix+"* --reverse --save-to lost "+execute, topics, has("is copying")).
+			with(wayBack...),
 		mirror("delete", "", has("deleted")),
 	})
 	c.checkBrokers(t)
