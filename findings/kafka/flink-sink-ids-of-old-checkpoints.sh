@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # flink-connector-kafka 5.0.0-2.2 with Apache Flink 2.2.0.
-# Surprise: An exactly-once sink with a new uid can create a transactional id for each checkpoint that its job has ever made.
+# Surprise: An exactly-once sink with a new uid can create a transactional id for each past checkpoint of its job.
 #
 # A job that is restored from a savepoint goes on with the next checkpoint id. A sink that has no state in the savepoint,
 # and is not chained to an operator that has, counts from 0. It fills the gap by initializing one transactional id after
