@@ -38,7 +38,7 @@ func TestMirrorOfFullSize(t *testing.T) {
 	const execute = "--execute --wait 10m"
 	c.runCommands(t, []commandLine{
 		mirror("create", definition, topics).with("--from", c.sourceAddress),
-		mirror("create", definition+" "+execute, topics).with("--from", c.sourceAddress),
+		mirror("create", definition+" "+execute, all(c.mirrored)).with("--from", c.sourceAddress),
 	})
 	c.waitFor(t, mirror("describe", "", both, has("; 0 problems"), without("unknown")))
 	wayBack := []string{"-b", c.sourceAddress, "--command-config", "plain.properties",
@@ -59,8 +59,8 @@ func TestMirrorOfFullSize(t *testing.T) {
 		mirror("undo", "", partitions),
 		mirror("undo", execute, has("follow the source again"), without("do not have the source's offsets")),
 		mirror("promote", execute, both, has("the topics are writable")),
-		command("mirror create back "+c.mirrored.prefix+"* --reverse --save-to lost", topics).with(wayBack...),
-		command("mirror create back "+c.mirrored.prefix+"* --reverse --save-to lost "+execute, topics, has("is copying")).
+		command("mirror create back "+c.mirrored.prefix+"* --reverse --save-to lost", all(c.mirrored)).with(wayBack...),
+		command("mirror create back "+c.mirrored.prefix+"* --reverse --save-to lost "+execute, all(c.mirrored), has("is copying")).
 			with(wayBack...),
 		mirror("delete", "", has("deleted")),
 	})
