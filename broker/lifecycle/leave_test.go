@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -35,7 +36,7 @@ func imageOfThree(t *testing.T, replicas, isr []int32, away int32) *metadata.Ima
 
 // laggingStore is a store whose image is old until a heartbeat has been answered.
 type laggingStore struct {
-	fixedStore
+	metadatatest.FixedStore
 	current  *metadata.Image
 	failures int // how many heartbeats fail first, as during the election of a controller
 	answer   metadata.BrokerHeartbeatResult
@@ -46,7 +47,7 @@ func (s *laggingStore) Heartbeat(context.Context, metadata.BrokerHeartbeat) (met
 	if s.failures >= 0 {
 		return metadata.BrokerHeartbeatResult{}, protocol.ErrRequestTimedOut
 	}
-	s.image = s.current
+	s.Served = s.current
 	return s.answer, nil
 }
 
@@ -82,7 +83,7 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 		{"no controller answers", inSync, 1000, undecided, controllerSilenceLimit + stopRequestInterval},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1, Metadata: &laggingStore{fixedStore{image: inSync}, tt.current, tt.failures, tt.answer},
+			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1, Metadata: &laggingStore{metadatatest.FixedStore{Served: inSync}, tt.current, tt.failures, tt.answer},
 				Config: func() *config.Config { return c }, Replicas: replicas, Logger: slog.New(slog.DiscardHandler)}}
 			start := time.Now()
 			n.awaitPermissionToStop(t.Context())
@@ -95,7 +96,7 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 
 // slowStore delays the first heartbeat until it is released, and notes WantShutDown in the order in which heartbeats arrive.
 type slowStore struct {
-	fixedStore
+	metadatatest.FixedStore
 	isUnderWay, release chan struct{}
 	arrived             chan bool
 }
@@ -123,7 +124,7 @@ func TestNoEarlierHeartbeatFollowsTheRequestToShutDown(t *testing.T) {
 	replicas := replication.NewManager(replication.Options{BrokerID: 1, Logs: logs, NoBackground: true})
 	defer replicas.Close()
 	all := []int32{1, 2, 3}
-	store := &slowStore{fixedStore{image: imageOfThree(t, all, all, 0)}, make(chan struct{}), make(chan struct{}), make(chan bool, 2)}
+	store := &slowStore{metadatatest.FixedStore{Served: imageOfThree(t, all, all, 0)}, make(chan struct{}), make(chan struct{}), make(chan bool, 2)}
 	n := &Node{opts: Options{Logs: logs, Clustered: true, Ready: func() bool { return true }}, Context: &request.Context{NodeID: 1,
 		Metadata: store, Config: func() *config.Config { return c }, Replicas: replicas, Logger: slog.New(slog.DiscardHandler)}}
 

@@ -7,18 +7,11 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
-
-// fixedStore is a store whose image never changes.
-type fixedStore struct {
-	metadata.Store
-	image *metadata.Image
-}
-
-func (s fixedStore) Image() *metadata.Image { return s.image }
 
 func TestEmptiedDiskIsLoggedWithWhatItCosts(t *testing.T) {
 	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 1, NoBackground: true})
@@ -45,7 +38,7 @@ func TestEmptiedDiskIsLoggedWithWhatItCosts(t *testing.T) {
 		}
 		image, _ := draft.Finish(1)
 		var logged strings.Builder
-		n := &Node{Context: &request.Context{NodeID: 1, Metadata: fixedStore{image: image}, Logger: slog.New(slog.NewTextHandler(&logged, nil))}, opts: Options{Logs: logs}}
+		n := &Node{Context: &request.Context{NodeID: 1, Metadata: metadatatest.FixedStore{Served: image}, Logger: slog.New(slog.NewTextHandler(&logged, nil))}, opts: Options{Logs: logs}}
 		if absent := n.absentLogDirs(nil); len(absent) != 1 || !strings.Contains(logged.String(), tt.want) {
 			t.Errorf("in sync %v: %v are absent, and the log has %s", tt.isr, absent, &logged)
 		}

@@ -5,16 +5,13 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/auth"
+	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-type storeWithoutUsers struct{ MetadataStore }
-
-func (storeWithoutUsers) Image() *metadata.Image { return metadata.EmptyImage() }
-
 func TestPasswordChangeDuringLogin(t *testing.T) {
 	for _, binds := range []bool{true, false} {
-		m := &liveMechanism{manager: &Manager{opts: Options{Store: storeWithoutUsers{}}}, name: auth.MechanismPlain, bindsSessions: binds}
+		m := &liveMechanism{manager: &Manager{opts: Options{Store: metadatatest.FixedStore{Served: metadata.EmptyImage()}}}, name: auth.MechanismPlain, bindsSessions: binds}
 		set := func(password string) {
 			users := map[string]string{"user_alice": password}
 			m.replace(preparedMechanism{Mechanism: auth.NewPlain(auth.NewPlainUsers(users)), plain: users})

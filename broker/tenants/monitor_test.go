@@ -9,17 +9,10 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/request"
 	"github.com/barnabas-broker/barnabas/internal/config"
+	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 )
-
-// fixedStore is a store whose image never changes.
-type fixedStore struct {
-	metadata.Store
-	image *metadata.Image
-}
-
-func (s fixedStore) Image() *metadata.Image { return s.image }
 
 // Mirrors and dead letters write past the meters, so only a measurement finds their bytes. The offsets of a group stand
 // for such bytes here.
@@ -36,7 +29,7 @@ func TestUnmeteredGrowthIsFoundAfterFiveSeconds(t *testing.T) {
 	}
 	image, _ := draft.Finish(1)
 	synctest.Test(t, func(t *testing.T) {
-		c := &request.Context{Metadata: fixedStore{image: image}, Config: func() *config.Config { return settings },
+		c := &request.Context{Metadata: metadatatest.FixedStore{Served: image}, Config: func() *config.Config { return settings },
 			Logger: slog.New(slog.DiscardHandler)}
 		var storedBytes atomic.Int64
 		m := New(c)

@@ -5,17 +5,10 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
-
-// fixedStore is a store that has one image and takes no commands.
-type fixedStore struct {
-	metadata.Store
-	image *metadata.Image
-}
-
-func (s fixedStore) Image() *metadata.Image { return s.image }
 
 // Only a deleted partition needs no marker. For a partition without a leader the write must fail, so that the coordinator tries
 // again. Otherwise the producer's next commit would make aborted records readable; see findings/kafka/kafka-abort-without-leader.sh.
@@ -30,7 +23,7 @@ func TestMarkerFailsWhilePartitionHasNoLeader(t *testing.T) {
 		}
 	}
 	image, _ := draft.Finish(1)
-	h := &Handlers{Context: &request.Context{NodeID: 1, Metadata: fixedStore{image: image}}}
+	h := &Handlers{Context: &request.Context{NodeID: 1, Metadata: metadatatest.FixedStore{Served: image}}}
 	for topic, want := range map[string]error{"offline": protocol.ErrLeaderNotAvailable, "deleted": nil} {
 		got := errors.New("no answer")
 		h.WriteMarker(protocol.TopicPartition{Topic: topic}, Marker{}, func(err error) { got = err })

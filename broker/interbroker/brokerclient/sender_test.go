@@ -9,14 +9,10 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/interbroker"
 	"github.com/barnabas-broker/barnabas/broker/request"
+	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// emptyStore knows no brokers.
-type emptyStore struct{ metadata.Store }
-
-func (emptyStore) Image() *metadata.Image { return new(metadata.Image) }
 
 // If the other broker does not support a request, for example because it has an older version, no connection to it is
 // kept.
@@ -50,7 +46,7 @@ func TestConnectionOfNoUseIsClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	s := NewSender(New(&request.Context{Ctx: t.Context(), Metadata: emptyStore{}}, nil), SenderOptions[int]{Request: func([]int) kmsg.Request { return kmsg.NewPtrReadShareGroupStateRequest() }})
+	s := NewSender(New(&request.Context{Ctx: t.Context(), Metadata: metadatatest.FixedStore{Served: new(metadata.Image)}}, nil), SenderOptions[int]{Request: func([]int) kmsg.Request { return kmsg.NewPtrReadShareGroupStateRequest() }})
 	q := &sendQueue[int]{conn: &Connection{Conn: conn}}
 	if _, err := s.roundTrip(2, q, []int{1}); err == nil {
 		t.Fatal("the request was answered")
