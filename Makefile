@@ -6,7 +6,10 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo deve
 LDFLAGS := -s -w -X main.version=$(VERSION)
 BIN     ?= bin/barnabas
 
-.NOTPARALLEL: # tests measure, and tools come before what uses them
+# Tests measure, and tools come before what uses them. Only test-peers sets TWO_AT_ONCE, for targets that need no order.
+ifndef TWO_AT_ONCE
+.NOTPARALLEL:
+endif
 
 .PHONY: build run cluster test test-peers check clean help help-tests
 
@@ -21,7 +24,12 @@ cluster: build ## three brokers on this machine, until interrupted; it says how 
 
 test: check go-tests ## checks, and all Go tests that need only Go: no root, no other program
 
-test-peers: tools race deploy-test interop-short security-short conformance-short diskdiff suites-short faults-short torture-short robustness-short ## the rest of CI: the race detector, Java, Python, Kerberos, images; installs them as root or by sudo
+# These wait for servers half of the time, so two run at once, the longest first. robustness-short measures latencies, and runs alone.
+SAMPLES := faults-short interop-short deploy-test suites-short conformance-short torture-short diskdiff security-short
+
+test-peers: tools race ## the rest of CI: the race detector, Java, Python, Kerberos, images; installs them as root or by sudo
+	$(MAKE) --jobs=2 --output-sync=target --no-print-directory TWO_AT_ONCE=true $(SAMPLES)
+	$(MAKE) --no-print-directory robustness-short
 
 check: fmt vet vet-others lint ## format, vet, lint
 
