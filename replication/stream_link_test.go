@@ -92,7 +92,15 @@ func (s *testStream) push(frame *StreamFrame) error {
 	}
 }
 
+// sleepUntil returns at the given time, or with errConnection if the stream is closed. Keep its early returns: without them,
+// the race detector of Go 1.26.8 has crashed.
 func (s *testStream) sleepUntil(at time.Time) error {
+	if s.ctx.Err() != nil {
+		return errConnection
+	}
+	if !at.After(time.Now()) {
+		return nil
+	}
 	select {
 	case <-time.After(time.Until(at)):
 		return nil
