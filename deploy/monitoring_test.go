@@ -31,7 +31,7 @@ func TestEveryRuleIsSeenToFireForOneCluster(t *testing.T) {
 	}
 	for _, m := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(string(rules), -1) {
 		label := "cluster_id: west"
-		if m[1] == "BarnabasBrokerDown" { // a target that does not answer tells no id
+		if m[1] == "BarnabasBrokerDown" { // a target that does not respond reports no id
 			label = "instance: a"
 		}
 		if !regexp.MustCompile(`- alertname: ` + m[1] + `\s+eval_time: \w+\s+exp_alerts:\s+- exp_labels: .*` + label).Match(tests) {

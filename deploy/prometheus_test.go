@@ -60,17 +60,17 @@ func TestPrometheusReadsTheBroker(t *testing.T) {
 	s.await(panels(t, s.clusterOf(s.east))[0][0] + " == 1")
 	s.await(panels(t, s.clusterOf(s.west[0]))[0][0] + " == 3")
 	s.eventually(func() error {
-		var answer struct {
+		var response struct {
 			Data struct {
 				Groups []struct {
 					Rules []struct{ Name, Health, State, LastError string }
 				}
 			}
 		}
-		if err := s.ask("rules", &answer); err != nil || len(answer.Data.Groups) == 0 {
-			return fmt.Errorf("rules: %+v, %v", answer, err)
+		if err := s.ask("rules", &response); err != nil || len(response.Data.Groups) == 0 {
+			return fmt.Errorf("rules: %+v, %v", response, err)
 		}
-		for _, r := range answer.Data.Groups[0].Rules {
+		for _, r := range response.Data.Groups[0].Rules {
 			// Other programs write to this machine's disk, and a few seconds of it are taken for a day.
 			if r.Health != "ok" || (r.State != "inactive" && (r.Name != "BarnabasDiskFillsUp" || r.State != "pending")) {
 				return fmt.Errorf("alert %s is %s, %s %s", r.Name, r.State, r.Health, r.LastError)

@@ -249,7 +249,7 @@ func (r *release) checkServes(t *testing.T, command []string) {
 	}
 	broker.Process.Signal(syscall.SIGTERM)
 	if err := broker.Wait(); err != nil {
-		t.Errorf("the broker ended with %v\n%s", err, read(t, log.Name()))
+		t.Errorf("the broker exited with %v\n%s", err, read(t, log.Name()))
 	}
 }
 

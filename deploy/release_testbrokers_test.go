@@ -56,7 +56,7 @@ func (r *release) testNPM(t *testing.T, p target) {
 	project := t.TempDir()
 	install := []string{"install", "--prefix", project, "--offline", "--no-audit", "--cache", t.TempDir(), r.file(t, "barnabas-test-broker-VERSION-"+p.npm+".tgz")}
 	if p != linuxTargets[0] {
-		install = append(install, "--force") // npm refuses a package for another platform
+		install = append(install, "--force") // npm rejects a package for another platform
 	}
 	run(t, "npm", install...)
 	installed := filepath.Join(project, "node_modules/barnabas-test-broker")

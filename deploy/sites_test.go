@@ -90,33 +90,33 @@ scrape_configs:
 }
 
 // ask calls the API of Prometheus.
-func (s *sites) ask(path string, answer any) error {
+func (s *sites) ask(path string, response any) error {
 	resp, err := http.Get("http://" + s.prometheus + "/api/v1/" + path)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	return json.NewDecoder(resp.Body).Decode(answer)
+	return json.NewDecoder(resp.Body).Decode(response)
 }
 
 // await waits until an expression has series, and returns the labels of each.
 func (s *sites) await(expr string) (series []map[string]string) {
 	s.t.Helper()
 	s.eventually(func() error {
-		var answer struct {
+		var response struct {
 			Error string
 			Data  struct {
 				Result []struct{ Metric map[string]string }
 			}
 		}
-		if err := s.ask("query?query="+url.QueryEscape(expr), &answer); err != nil {
+		if err := s.ask("query?query="+url.QueryEscape(expr), &response); err != nil {
 			return err
 		}
-		for _, r := range answer.Data.Result {
+		for _, r := range response.Data.Result {
 			series = append(series, r.Metric)
 		}
 		if len(series) == 0 {
-			return fmt.Errorf("nothing to show for %s %s", expr, answer.Error)
+			return fmt.Errorf("nothing to show for %s %s", expr, response.Error)
 		}
 		return nil
 	})

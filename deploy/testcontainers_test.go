@@ -19,7 +19,7 @@ import (
 )
 
 // The Kafka modules of Testcontainers start the image's second tag with their own scripts. Podman
-// answers them in Docker's place.
+// serves them in Docker's place.
 func TestTestcontainersModulesStartTheImage(t *testing.T) {
 	tools.Need(t, "podman", "netavark", "runc", "iptables", "pip", "mvn", "java", "kcat")
 	if os.Geteuid() != 0 {
@@ -33,7 +33,7 @@ func TestTestcontainersModulesStartTheImage(t *testing.T) {
 	if out, err := p.command("run", "--rm", "-p", "127.0.0.1::9092", "--entrypoint", "/bin/sh", image, "-c", "true").CombinedOutput(); err != nil {
 		t.Skipf("podman runs no container with a forwarded port here: %v\n%s", err, out)
 	}
-	p.run("tag", image, "localhost/barnabas:8.0") // the module for Python refuses KRaft for versions before 7.0
+	p.run("tag", image, "localhost/barnabas:8.0") // the module for Python rejects KRaft for versions before 7.0
 	t.Run("docs", func(t *testing.T) { p.runDocumented(t, archive) })
 	t.Run("Go", func(t *testing.T) {
 		cmd := exec.Command("go", "run", ".", image)
@@ -140,7 +140,7 @@ type podman struct {
 }
 
 func startPodman(t *testing.T) *podman {
-	dir, err := os.MkdirTemp("", "podman") // which refuses paths as long as those of TempDir
+	dir, err := os.MkdirTemp("", "podman") // which rejects paths as long as those of TempDir
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -219,7 +219,7 @@ func TestBrokerDependsOnNoWebAndNoSchemas(t *testing.T) {
 	}
 }
 
-// A service attaches to the node, and answers through the table of methods. TestImportsGoDown keeps its package out of the
+// A service attaches to the node, and serves requests through the table of methods. TestImportsGoDown keeps its package out of the
 // broker. This test keeps out its methods, its types and its commands.
 func TestBrokerNamesNoService(t *testing.T) {
 	ofServices := regexp.MustCompile(`^(tiering|health|statsapi|mirrorapi|mirrorctl)\.|^adminapi\.\w*(Mirror|Statistics|Remote)|` +

@@ -7,10 +7,10 @@ export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(GOFLAGS))
 race: export CGO_ENABLED := 1
 
-##@ Answers and files, beside Apache Kafka's
+##@ Responses and files, beside Apache Kafka's
 .PHONY: conformance conformance-secured conformance-cluster conformance-kraft conformance-tiered conformance-short diskdiff kafkadisk kraft-store zookeeper-upgrade
 
-conformance: ## every answer beside Apache Kafka's, field by field; writes docs/reference/conformance.md
+conformance: ## every response beside Apache Kafka's, field by field; writes docs/reference/conformance.md
 	go run ./tests/compat/conformance -generate 250 -docs docs/reference/conformance.md $(CONFORMANCE_FLAGS)
 
 conformance-secured: ## every API as principals with and without ACLs, beside Apache Kafka's
@@ -117,7 +117,7 @@ upgrade: ## a build with a planted record of the next level and this tree, or th
 	$(FAULTS) next-level $(if $(FROM),-upgrade-from $(FROM)) $(FAULTS_FLAGS)
 
 .PHONY: mirror-faults mirror-clients mirror-moves bench-mirror bench-mirror-link
-mirror-faults: ## two clusters and a mirror for an hour: power cuts, unclean elections, failover, undoing, the way back; needs root; MIRROR_FLAGS="-d 2m" for less
+mirror-faults: ## two clusters and a mirror for an hour: power cuts, unclean elections, failover, undoing, failback; needs root; MIRROR_FLAGS="-d 2m" for less
 	unshare --mount go run ./tests/faults/mirror -power -d 1h $(MIRROR_FLAGS)
 
 mirror-clients: ## running applications of three clients are switched to a mirror, from Apache Kafka and from Barnabas
@@ -181,7 +181,7 @@ security-short: ## a sample of it, for CI
 security-rotation: ## certificates, passwords and ACLs changed under load
 	go run ./tests/security -rotate $(SECURITY_FLAGS)
 
-security-cost: ## what ten thousand ACLs and TLS cost the broker's processor; the authorizer's own benchmarks
+security-cost: ## what ten thousand ACLs and TLS cost the broker in CPU time; the authorizer's own benchmarks
 	go test -run '^$$' -bench Decision ./acl
 	go run ./tests/security -cost $(SECURITY_FLAGS)
 
@@ -223,7 +223,7 @@ rest-stream: ## a stream of records outlasts the time limits of other HTTP reque
 schemas-lookups: ## only the look-ups among 10,000 subjects; needs no Karapace
 	$(SCHEMAS) ./tests/compat/schemas -run TestSpeedOfLookUps -measure 1s
 
-schemas-cost: ## processor time and memory for hostile schemas: one second and 64 MB at most
+schemas-cost: ## CPU time and memory for hostile schemas: one second and 64 MB at most
 	$(SCHEMAS) ./internal/node/web/registry -run TestCostOfHostileSchemas -timed
 
 ##@ Pages of the documentation, run as written
@@ -266,7 +266,7 @@ bench-other: ## all rows of make bench for this tree and OTHER=v1.2.3 or OTHER=P
 bench-distance: ## only the rows of make bench with three nodes 20 ms and 2 ms apart; BENCH_FLAGS="-only steady-20ms" chooses; needs root
 	go run ./tests/bench -distance -brokers apache-4.4.0,apache-4.4.0-tuned,barnabas$(AND_OTHER) $(PAGE_FLAGS) $(BENCH_FLAGS)
 
-bench-scale: ## processor time of 40 brokers: idle, for the creation of 8,000 partitions, and idle with them; BENCH_FLAGS="-profiles DIR" saves profiles
+bench-scale: ## CPU time of 40 brokers: idle, for the creation of 8,000 partitions, and idle with them; BENCH_FLAGS="-profiles DIR" saves profiles
 	go run ./tests/bench -scale -nodes 40 -partitions 8000 -brokers barnabas$(AND_OTHER) $(BENCH_FLAGS)
 
 bench-encryption: ## the load of applications over TLS on encrypted topics, beside plain ones and Apache Kafka
@@ -318,5 +318,5 @@ bench-locks: ## how long a request holds each lock and counter that partitions o
 large: ## every command that reads and every page against 10,000 partitions, 5,000 groups and 20,000 ACLs; go test runs a small cluster
 	go test -count=1 -v -timeout 3h ./tests/large -full $(LARGE_FLAGS)
 
-console-large: ## time, memory and processor share of the console with 5,000 topics, 50,000 partitions and 1,000 groups
+console-large: ## time, memory and CPU share of the console with 5,000 topics, 50,000 partitions and 1,000 groups
 	go test ./internal/node/web/console -run TestLargeCluster -count=1 -timeout 30m -v -args -large 5000

@@ -61,7 +61,7 @@ func TestReleaseNotesComeFromChangelog(t *testing.T) {
 	}
 }
 
-// The build and the tests run the code of many libraries. None of them may get the right to publish or to sign.
+// The build and the tests run the code of many libraries. None of them may get the permission to publish or to sign.
 func TestJobsThatMayWriteHaveNoSources(t *testing.T) {
 	paths, _ := filepath.Glob("../.github/workflows/*.yml")
 	writers := 0

@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// KafkaTools are the scripts of Apache Kafka that the binary answers for when it is called by
+// KafkaTools are the scripts of Apache Kafka that the binary stands in for when it is called by
 // their names.
 var KafkaTools = []string{"kafka-acls.sh", "kafka-broker-api-versions.sh", "kafka-configs.sh", "kafka-console-consumer.sh", "kafka-console-producer.sh",
 	"kafka-consumer-perf-test.sh", "kafka-producer-perf-test.sh",
 	"kafka-consumer-groups.sh", "kafka-delegation-tokens.sh", "kafka-dump-log.sh", "kafka-get-offsets.sh", "kafka-log-dirs.sh", "kafka-reassign-partitions.sh", "kafka-server-start.sh", "kafka-storage.sh", "kafka-topics.sh"}
 
-// Binary compiles the static binary for Linux on one processor architecture from the repository at source
+// Binary compiles the static binary for Linux on one CPU architecture from the repository at source
 // and writes it to path. The same sources give the same bytes.
 func Binary(source, arch, version, path string) error {
 	return BinaryFor(source, "linux", arch, version, path)

@@ -46,7 +46,7 @@ func schemaOf(t *testing.T, kind, version string) *jsonschema.Schema {
 	}
 	compiler := jsonschema.NewCompiler()
 	for _, v := range definition.Spec.Versions {
-		refuseUnknownFields(v.Schema.OpenAPIV3Schema)
+		rejectUnknownFields(v.Schema.OpenAPIV3Schema)
 		if err := compiler.AddResource("crd:"+v.Name, v.Schema.OpenAPIV3Schema); err != nil {
 			t.Fatal(err)
 		}
@@ -58,15 +58,15 @@ func schemaOf(t *testing.T, kind, version string) *jsonschema.Schema {
 	return schema
 }
 
-// refuseUnknownFields makes a schema as strict as kubectl is.
-func refuseUnknownFields(schema map[string]any) {
+// rejectUnknownFields makes a schema as strict as kubectl is.
+func rejectUnknownFields(schema map[string]any) {
 	if items, ok := schema["items"].(map[string]any); ok {
-		refuseUnknownFields(items)
+		rejectUnknownFields(items)
 	}
 	if properties, ok := schema["properties"].(map[string]any); ok {
 		schema["additionalProperties"] = false
 		for _, p := range properties {
-			refuseUnknownFields(p.(map[string]any))
+			rejectUnknownFields(p.(map[string]any))
 		}
 	}
 }

@@ -229,7 +229,7 @@ func TestOnlyBrokersReachTheirListener(t *testing.T) {
 	}
 }
 
-func TestValuesThatUndoSecurityAreRefused(t *testing.T) {
+func TestValuesThatUndoSecurityAreRejected(t *testing.T) {
 	for values, name := range map[string]string{
 		"env: [{name: KAFKA_CONFIG_PROVIDERS, value: env}]":                 "KAFKA_CONFIG_PROVIDERS",
 		"secretConfig: {config.providers: {name: a, key: b}}":               "KAFKA_CONFIG_PROVIDERS",

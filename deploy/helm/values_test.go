@@ -155,7 +155,7 @@ extraVolumeMounts: [{name: scratch, mountPath: /scratch}]
 	}
 }
 
-func TestWrongValuesAreRefusedByName(t *testing.T) {
+func TestWrongValuesAreRejectedByName(t *testing.T) {
 	for values, name := range map[string]string{
 		"replica: 3":                                                                    "replica",
 		"replicas: 2":                                                                   "replicas=2",

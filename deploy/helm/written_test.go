@@ -42,7 +42,7 @@ config: {a: 9007199254740991, b: "9223372036854775807", c: [20261228, 0.00001], 
 	}
 }
 
-func TestValuesThatWouldChangeAreRefused(t *testing.T) {
+func TestValuesThatWouldChangeAreRejected(t *testing.T) {
 	for values, name := range map[string]string{
 		"config: {log.flush.interval.messages: 9223372036854775807}":            "config.log.flush.interval.messages",
 		"config: {a: [1, -9007199254740993]}":                                   "config.a.1",

@@ -1,5 +1,5 @@
 // Command image writes the container image of Barnabas as an OCI layout with an image for
-// each processor architecture, and a tar archive for each that `docker load` and `podman load` read. It
+// each CPU architecture, and a tar archive for each that `docker load` and `podman load` read. It
 // needs no container daemon. The same sources give the same bytes.
 //
 // There are two tags. The second has a shell, and the files that libraries which test with
@@ -38,7 +38,7 @@ func main() {
 	flag.StringVar(&o.source, "source", "..", "root of the Barnabas repository")
 	flag.StringVar(&o.out, "out", "../dist", "directory to write to")
 	flag.StringVar(&o.version, "version", "devel", "version of the image")
-	arches := flag.String("arch", "amd64,arm64", "processor architectures, separated by commas")
+	arches := flag.String("arch", "amd64,arm64", "CPU architectures, separated by commas")
 	flag.StringVar(&o.program, "program", "", "a program that is built already, for the one architecture of -arch; by default the sources are compiled")
 	flag.BoolVar(&o.fips, "fips", false, "also write the tag whose program has the validated module of FIPS 140-3")
 	flag.Parse()

@@ -191,7 +191,7 @@ spec:
               containerPort: 9093
             - name: metrics
               containerPort: 9644
-          startupProbe: # recovery after a crash may take long; the process answers meanwhile
+          startupProbe: # recovery after a crash may take long; the process responds during it
             httpGet:
               path: /livez
               port: metrics

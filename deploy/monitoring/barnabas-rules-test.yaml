@@ -16,7 +16,7 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: critical, job: barnabas, instance: a}
-            exp_annotations: {summary: "Broker a does not answer."}
+            exp_annotations: {summary: "Broker a does not respond."}
   - interval: 1m
     input_series:
       - {series: 'barnabas_cluster_info{job="barnabas",instance="a",cluster_id="west"}', values: '1x4 stale'}
@@ -98,7 +98,7 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: critical, job: barnabas, cluster_id: west}
-            exp_annotations: {summary: "3 partitions have fewer in-sync replicas than min.insync.replicas: writes with acks=all are refused."}
+            exp_annotations: {summary: "3 partitions have fewer in-sync replicas than min.insync.replicas: writes with acks=all are rejected."}
   - interval: 1m
     input_series:
       - *west
@@ -139,7 +139,7 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: critical, job: barnabas, cluster_id: west, instance: a, dir: /data}
-            exp_annotations: {summary: "The disk of /data on a is full: records for its partitions are refused."}
+            exp_annotations: {summary: "The disk of /data on a is full: records for its partitions are rejected."}
   - interval: 1m
     input_series:
       - *west
@@ -181,7 +181,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: barnabas, cluster_id: west, instance: a}
-            exp_annotations: {summary: "a refuses 2 logins a second."}
+            exp_annotations: {summary: "a rejects 2 logins a second."}
   - interval: 1m
     input_series:
       - *west

@@ -6,13 +6,13 @@
 groups:
   - name: barnabas
     rules:
-      # A target that does not answer tells no cluster_id. This alert has its job and its instance.
+      # A target that does not respond reports no cluster_id. This alert has its job and its instance.
       - alert: BarnabasBrokerDown
         expr: up{job=~".*barnabas.*"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Broker {{ $labels.instance }} does not answer."
+          summary: "Broker {{ $labels.instance }} does not respond."
       # A pod that is gone is no target, and has no series "up". This alert and BarnabasBrokerIsFenced cover that.
       - alert: BarnabasClusterIsSilent
         expr: |-
@@ -65,7 +65,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions have fewer in-sync replicas than min.insync.replicas: writes with acks=all are refused."
+          summary: "{{ $value }} partitions have fewer in-sync replicas than min.insync.replicas: writes with acks=all are rejected."
       - alert: BarnabasUnderReplicatedPartitions
         expr: |-
           kafka_server_replicamanager_underreplicatedpartitions
@@ -87,7 +87,7 @@ groups:
           * on (job, instance) group_left (cluster_id) barnabas_cluster_info > 0
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.dir }} on {{ $labels.instance }} is full: records for its partitions are refused."
+          summary: "The disk of {{ $labels.dir }} on {{ $labels.instance }} is full: records for its partitions are rejected."
       - alert: BarnabasDiskFillsUp
         expr: |-
           (barnabas_log_dir_usable_bytes / barnabas_log_dir_total_bytes < 0.1
@@ -117,7 +117,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses {{ $value }} logins a second."
+          summary: "{{ $labels.instance }} rejects {{ $value }} logins a second."
       - alert: BarnabasAuditEventsAreLost
         expr: |-
           increase(barnabas_audit_events_lost_total[10m])

@@ -23,7 +23,7 @@ func main() {
 	source := flag.String("source", "..", "root of the Barnabas repository")
 	out := flag.String("out", "../dist", "directory to write to")
 	version := flag.String("version", "0.0.0", "version of the packages")
-	arches := flag.String("arch", "amd64,arm64", "processor architectures, separated by commas")
+	arches := flag.String("arch", "amd64,arm64", "CPU architectures, separated by commas")
 	flag.Parse()
 	if err := run(*source, *out, *version, strings.Split(*arches, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "packages:", err)

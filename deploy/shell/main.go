@@ -19,7 +19,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// stopTimeout is how long a program has to end when the shell is told to stop.
+// stopTimeout is how long a program has to exit after the shell gets a stop signal.
 const stopTimeout = 30 * time.Second
 
 // copyTimeout is how long the copy of a script into the container may take.
@@ -30,7 +30,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	err := run(ctx, filepath.Base(os.Args[0]), os.Args[1:])
-	if ctx.Err() != nil { // told to stop, and so was what ran
+	if ctx.Err() != nil { // the shell got a stop signal, and passed it on
 		os.Exit(128 + int(syscall.SIGTERM))
 	}
 	var status interp.ExitStatus

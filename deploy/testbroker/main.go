@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/deploy/build"
 )
 
-// platform is an operating system with a processor architecture, and what the ecosystems call it.
+// platform is an operating system with a CPU architecture, and what the ecosystems call it.
 type platform struct {
 	system, arch  string // Go's names, which the jar uses too
 	wheel         string // platform tags, separated by dots

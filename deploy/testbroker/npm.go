@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/deploy/archive"
 )
 
-// writeNPMPackages writes one package for each platform, as `npm pack` does. All have the same name, and npm refuses one of another platform.
+// writeNPMPackages writes one package for each platform, as `npm pack` does. All have the same name, and npm rejects one of another platform.
 // Published packages choose their platform by optional dependencies, but npm would look for these in a registry.
 func writeNPMPackages(c contents, dir string) error {
 	sources, err := archive.ReadDir(filepath.Join(c.sources, "node"), "package")

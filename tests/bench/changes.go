@@ -42,7 +42,7 @@ func (b *clusterBench) fill(ctx context.Context) (*steadyLoad, error) {
 	var wg sync.WaitGroup
 	for i := range clusterSize {
 		load := replay.Load{Addr: b.brokers[i].Addr, Topic: topics[i], Acks: -1, Partitions: changePartitions, Connections: changePartitions,
-			InFlight: 1, Records: 64, RecordSize: 1024, MaxBytes: b.fillBytes * int64(i+1) / 6, Duration: patience}
+			InFlight: 1, Records: 64, RecordSize: 1024, MaxBytes: b.fillBytes * int64(i+1) / 6, Duration: waitTimeout}
 		wg.Go(func() { _, errs[i] = replay.Produce(ctx, load) })
 	}
 	wg.Wait()

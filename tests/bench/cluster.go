@@ -71,11 +71,11 @@ type clusterScenario struct {
 
 // clusterScenarios are those of -cluster.
 var clusterScenarios = []clusterScenario{
-	{"produce", "acks=all to partitions that all brokers lead: processor time of all three, latency", func(ctx context.Context, b *clusterBench) error { return b.produce(ctx) }},
+	{"produce", "acks=all to partitions that all brokers lead: CPU time of all three, latency", func(ctx context.Context, b *clusterBench) error { return b.produce(ctx) }},
 	{"latency", "from the producer to a consumer at a fixed rate", func(ctx context.Context, b *clusterBench) error { return b.latency(ctx) }},
 	{"memory", "of all three brokers after these loads", func(ctx context.Context, b *clusterBench) error { return b.memory(ctx) }},
 	{"failover", "kill -9 of a broker that leads many partitions: when each takes a write with acks=all again", func(ctx context.Context, b *clusterBench) error { return b.failover(ctx) }},
-	{"idle", "processor time of a cluster with many partitions that nobody uses", func(ctx context.Context, b *clusterBench) error { return b.idleCost(ctx) }},
+	{"idle", "CPU time of a cluster with many unused partitions", func(ctx context.Context, b *clusterBench) error { return b.idleCost(ctx) }},
 }
 
 func (b *clusterBench) add(name, unit string, value float64) {
@@ -257,12 +257,12 @@ func (b *clusterBench) topic(ctx context.Context, leader, partitions int) (strin
 	if err := b.awaitInSync(ctx, name, partitions); err != nil {
 		return "", err
 	}
-	c, err := replay.Dial(b.brokers[leader].Addr, patience) // others may know of the topic first
+	c, err := replay.Dial(b.brokers[leader].Addr, waitTimeout) // others may know of the topic first
 	if err != nil {
 		return "", err
 	}
 	defer c.Close()
-	return name, c.WaitLed(name, partitions, patience)
+	return name, c.WaitLed(name, partitions, waitTimeout)
 }
 
 func (b *clusterBench) awaitInSync(ctx context.Context, name string, partitions int) error {
@@ -294,7 +294,7 @@ func (b *clusterBench) quorumLeader(ctx context.Context) (int, error) {
 	return int(response.Topics[0].Partitions[0].LeaderID), nil
 }
 
-// sample returns the processor time and the anonymous memory of all brokers together.
+// sample returns the CPU time and the anonymous memory of all brokers together.
 func (b *clusterBench) sample() (procfs.Sample, error) {
 	var sum procfs.Sample
 	for _, broker := range b.brokers {
@@ -308,7 +308,7 @@ func (b *clusterBench) sample() (procfs.Sample, error) {
 	return sum, nil
 }
 
-// used is the processor time of all brokers during a load.
+// used is the CPU time of all brokers during a load.
 func (b *clusterBench) used(load func() error) (time.Duration, error) {
 	first, err := b.sample()
 	if err != nil {

@@ -60,7 +60,7 @@ func (b *bench) transactions(ctx context.Context) error {
 		return err
 	}
 	b.add("transactions of one producer", "per second", float64(count)/after.At.Sub(before.At).Seconds())
-	b.add("transactions: processor time", "cpu µs each", (after.CPU-before.CPU).Seconds()*1e6/float64(count))
+	b.add("transactions: CPU time", "cpu µs each", (after.CPU-before.CPU).Seconds()*1e6/float64(count))
 	return nil
 }
 
@@ -118,9 +118,9 @@ func (b *bench) groups(ctx context.Context) error {
 			stable = owned == partitions && time.Since(changed) > quiet
 			count := owned
 			mu.Unlock()
-			if time.Since(before.At) > patience {
+			if time.Since(before.At) > waitTimeout {
 				closeAll()
-				return fmt.Errorf("group of the %s protocol: %d of %d partitions have an owner after %v", protocol.name, count, partitions, patience)
+				return fmt.Errorf("group of the %s protocol: %d of %d partitions have an owner after %v", protocol.name, count, partitions, waitTimeout)
 			}
 		}
 		after, err := procfs.Read(b.pid)
@@ -131,7 +131,7 @@ func (b *bench) groups(ctx context.Context) error {
 		}
 		name := fmt.Sprintf("group of %d members, %s protocol", members, protocol.name)
 		b.add(name, "s until stable", took.Seconds())
-		b.add(name+": processor time", "cpu-s", (after.CPU - before.CPU).Seconds())
+		b.add(name+": CPU time", "cpu-s", (after.CPU - before.CPU).Seconds())
 	}
 	return nil
 }

@@ -203,7 +203,7 @@ func (b *linkBench) measureMirror(s linkScenario, kind peers.Kind) (err error) {
 	defer client.Close()
 	duration := b.measure
 	if s.link.BytesPerSecond > 0 || s.link.Loss > 0 {
-		duration *= 4 // one answer can take half a minute
+		duration *= 4 // one response can take half a minute
 	}
 	time.Sleep(b.warm)
 	began := time.Now()
@@ -216,7 +216,7 @@ func (b *linkBench) measureMirror(s linkScenario, kind peers.Kind) (err error) {
 		b.table.add(string(kind), "mirror: "+s.about, "MB/s", rate/1e6)
 		return nil
 	}
-	// The second figure tells a mirror that leaves the link idle from one that fetches bytes twice.
+	// The second figure distinguishes a mirror that leaves the link idle from one that fetches bytes twice.
 	_, carried := b.links[s.name].Carried()
 	percent := 100 / float64(s.link.BytesPerSecond)
 	b.table.add(string(kind), "mirror: "+s.about, "% of link", percent*rate)

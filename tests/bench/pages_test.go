@@ -46,7 +46,7 @@ func TestIncompleteRunWritesNothing(t *testing.T) {
 		written bool
 	}{
 		{"complete", complete, true},
-		{"a failed scenario", append(slices.Clone(complete), &figure{Broker: "barnabas", Name: "kill", Error: "the broker ended"}), false},
+		{"a failed scenario", append(slices.Clone(complete), &figure{Broker: "barnabas", Name: "kill", Error: "the broker exited"}), false},
 		{"a missing figure", slices.DeleteFunc(slices.Clone(complete), func(f *figure) bool { return f.Name == "stop, idle" }), false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -48,7 +48,7 @@ func (b *bench) manyPartitions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c, err := replay.Dial(broker.Addr, patience)
+	c, err := replay.Dial(broker.Addr, waitTimeout)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (b *bench) manyPartitions(ctx context.Context) error {
 	}
 	b.add(name+": create", "s", time.Since(begun).Seconds())
 	begun = time.Now()
-	if err := broker.Stop(patience); err != nil {
+	if err := broker.Stop(waitTimeout); err != nil {
 		return err
 	}
 	b.add(name+": stop", "s", time.Since(begun).Seconds())
@@ -100,15 +100,15 @@ const partitionsPerRequest = 5000
 // createInSteps creates a topic and grows it to its size. It returns when all partitions have a leader.
 func createInSteps(c *replay.Conn, topic string, partitions int) error {
 	size := min(partitions, partitionsPerRequest)
-	err := c.CreateTopic(topic, int32(size), nil, patience)
+	err := c.CreateTopic(topic, int32(size), nil, waitTimeout)
 	for err == nil && size < partitions {
 		size = min(partitions, size+partitionsPerRequest)
-		err = c.GrowTopic(topic, int32(size), patience)
+		err = c.GrowTopic(topic, int32(size), waitTimeout)
 	}
 	if err != nil {
 		return err
 	}
-	return c.WaitLed(topic, partitions, patience)
+	return c.WaitLed(topic, partitions, waitTimeout)
 }
 
 // heapOf is what a broker of ours has in use on its heap, after a collection. Without an
@@ -159,17 +159,17 @@ func (b *bench) kill(ctx context.Context) error {
 	}
 	defer func() { broker.Close() }()
 	const partitions, connections, records = 100, 8, 64
-	c, err := replay.Dial(broker.Addr, patience)
+	c, err := replay.Dial(broker.Addr, waitTimeout)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(c.CreateTopic("full", partitions, nil, patience), c.WaitLed("full", partitions, patience)); err != nil {
+	if err := errors.Join(c.CreateTopic("full", partitions, nil, waitTimeout), c.WaitLed("full", partitions, waitTimeout)); err != nil {
 		c.Close()
 		return err
 	}
 	c.Close()
 	load := replay.Load{Addr: broker.Addr, Topic: "full", Acks: 1, Partitions: partitions, Connections: partitions,
-		InFlight: 1, Records: records, RecordSize: 1024, MaxBytes: b.fillBytes, Duration: patience}
+		InFlight: 1, Records: records, RecordSize: 1024, MaxBytes: b.fillBytes, Duration: waitTimeout}
 	filled, err := replay.Produce(ctx, load)
 	if err != nil {
 		return fmt.Errorf("fill: %w", err)
@@ -194,24 +194,24 @@ func (b *bench) kill(ctx context.Context) error {
 	}
 	name := killFigure(b.fillBytes)
 	b.add(name+": first ack", "s", at.Sub(broker.Started).Seconds())
-	if c, err = replay.Dial(broker.Addr, patience); err != nil {
+	if c, err = replay.Dial(broker.Addr, waitTimeout); err != nil {
 		return err
 	}
 	defer c.Close()
 	batch := replay.Batch(1, 100)
 	for p := range partitions {
 		for {
-			if err = c.ProduceOnce("full", int32(p), batch, patience); err == nil {
+			if err = c.ProduceOnce("full", int32(p), batch, waitTimeout); err == nil {
 				break
 			}
-			if time.Since(broker.Started) > patience {
+			if time.Since(broker.Started) > waitTimeout {
 				return fmt.Errorf("partition %d: %w", p, err)
 			}
 			time.Sleep(5 * time.Millisecond)
 		}
 	}
 	b.add(name+": all partitions", "s", time.Since(broker.Started).Seconds())
-	ends, err := c.EndOffsets("full", partitions, patience)
+	ends, err := c.EndOffsets("full", partitions, waitTimeout)
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ const (
 func (r results) pageRows() []row { return append(applicationRows(), r.syntheticRows()...) }
 
 func applicationRows() []row {
-	cost := []row{{label: "Applications: processor time for a record"}}
+	cost := []row{{label: "Applications: CPU time for a record"}}
 	latency := []row{{label: "Applications: producer to consumer, p99"}}
 	for _, a := range applications {
 		cost = append(cost, row{a.label, a.name, "µs", lower})
@@ -82,8 +82,8 @@ func distanceRowsAt(roundTrip time.Duration) []row {
 func (r results) syntheticRows() []row {
 	paced := fmt.Sprintf("produce, %d requests of 16 KB a second", r.EqualRate)
 	return []row{
-		{label: "Processor time"},
-		{"idle", "idle processor", "% of a core", lower},
+		{label: "CPU time"},
+		{"idle", "idle CPU", "% of a core", lower},
 		{"produce, 16 KB requests", produce16KFigure, "s per GB", lower},
 		{"produce, 1 MB requests", produce1MFigure, "s per GB", lower},
 		{"produce one record, 1 connection", produceOneFigure + "1×5", "µs", lower},
@@ -149,10 +149,10 @@ func (r results) readmeRows() []row {
 		{r.killLabel(), killFigure(r.FillBytes) + ": all partitions", "s", lower},
 		{"memory when idle", "idle RSS", "MB", lower},
 		{"highest memory under load", "peak RSS", "MB", lower},
-		{"processor time for a record, 500 partitions", "wide", "µs", lower},
+		{"CPU time for a record, 500 partitions", "wide", "µs", lower},
 		{"producer to consumer at 1000 records a second, p99", endToEndFigure + ": p99", "ms", lower},
 		{label: "Three brokers, `acks=all`"},
-		{"processor time for a record, 500 partitions", "replicated", "µs", lower},
+		{"CPU time for a record, 500 partitions", "replicated", "µs", lower},
 		{"`kill -9` of a broker, until all partitions take writes", "crash", "s", lower},
 	}
 	if r.hasDistances() {
@@ -169,7 +169,7 @@ func (r results) killLabel() string {
 func (r results) charts() []chart {
 	paced := fmt.Sprintf("produce 16 KB, %d/s", r.EqualRate)
 	return []chart{
-		{"applications.svg", "Loads of applications, µs of processor time for a record", []row{
+		{"applications.svg", "Loads of applications, µs of CPU time for a record", []row{
 			{label: "12 partitions, franz-go", figure: "orders"},
 			{label: "12 partitions, Java", figure: "orders-java"},
 			{label: "12 partitions, librdkafka", figure: "orders-librdkafka"},
@@ -177,7 +177,7 @@ func (r results) charts() []chart {
 			{label: "500 partitions, Java", figure: "wide-java"},
 			{label: "500 partitions, librdkafka", figure: "wide-librdkafka"},
 		}},
-		{"processor-time.svg", "Processor time, seconds per GB", []row{
+		{"cpu-time.svg", "CPU time, seconds per GB", []row{
 			{label: "produce, 16 KB requests", figure: produce16KFigure},
 			{label: "produce, 1 MB requests", figure: produce1MFigure},
 			{label: "fetch, 16 KB requests", figure: fetch16KFigure},

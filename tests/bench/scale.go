@@ -17,7 +17,7 @@ import (
 const (
 	scaleTopicPartitions = 100
 
-	// The processor time of all brokers is sampled once in a window. So many quiet windows end a phase, and give the idle cost.
+	// The CPU time of all brokers is sampled once in a window. So many quiet windows end a phase, and give the idle cost.
 	scaleWindow  = 5 * time.Second
 	quietWindows = 4
 )
@@ -98,9 +98,9 @@ func (b *scaleBench) measurePhases(ctx context.Context) error {
 }
 
 // createTopics creates one topic after the other, and waits until all replicas are in sync. It asks for little metadata,
-// because the answers count as the brokers' time.
+// because the responses count as the brokers' time.
 func (b *scaleBench) createTopics(ctx context.Context) error {
-	b.admin.SetTimeoutMillis(int32(patience.Milliseconds())) // the brokers can keep all cores busy
+	b.admin.SetTimeoutMillis(int32(waitTimeout.Milliseconds())) // the brokers can keep all cores busy
 	var sizes []int
 	for left := b.partitions; left > 0; left -= scaleTopicPartitions {
 		sizes = append(sizes, min(left, scaleTopicPartitions))
@@ -122,7 +122,7 @@ func (b *scaleBench) createTopics(ctx context.Context) error {
 func (b *scaleBench) awaitQuiet() (before, after procfs.Sample, err error) {
 	var samples []procfs.Sample
 	var cores []float64 // between each two samples
-	for deadline := time.Now().Add(2 * patience); time.Now().Before(deadline); time.Sleep(scaleWindow) {
+	for deadline := time.Now().Add(2 * waitTimeout); time.Now().Before(deadline); time.Sleep(scaleWindow) {
 		if after, err = b.sampleNow(); err != nil {
 			return before, after, err
 		}

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// profilePart is a processor profile of one scaleWindow. A broker must be told the length of a profile before it begins, and the
+// profilePart is a CPU profile of one scaleWindow. A broker needs the length of a profile before it begins, and the
 // length of a phase is not known then. So a phase has several parts, which go tool pprof adds up.
 type profilePart struct {
 	path  string
@@ -66,7 +66,7 @@ func (b *scaleBench) startProfiles(ctx context.Context, phase string) (stop func
 
 // profileUntil takes one part after the other. It finishes the part during which ctx ends.
 func profileUntil(ctx context.Context, adminAddr, prefix string) (parts []profilePart, err error) {
-	client := http.Client{Timeout: patience}
+	client := http.Client{Timeout: waitTimeout}
 	for ctx.Err() == nil {
 		part := profilePart{path: fmt.Sprintf("%s-%03d.pprof", prefix, len(parts)+1), began: time.Now()}
 		response, err := client.Get(fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", adminAddr, scaleWindow.Seconds()))

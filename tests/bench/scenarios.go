@@ -61,7 +61,7 @@ type scenario struct {
 
 var scenarios = []scenario{
 	{name: "start", about: "exec to the first acknowledged produce, on no data", run: func(ctx context.Context, b *bench) error { return b.start(ctx) }},
-	{name: "idle", about: "memory and processor of a broker that nobody asks", run: func(ctx context.Context, b *bench) error { return b.idle(ctx) }},
+	{name: "idle", about: "memory and CPU time of an idle broker", run: func(ctx context.Context, b *bench) error { return b.idle(ctx) }},
 	{name: "produce-16k", about: "16 records of 1 KB per request, 4 connections, 5 in flight", floor: true,
 		run: func(ctx context.Context, b *bench) error { return b.produce16K(ctx) }},
 	{name: "produce-1m", about: "1000 records of 1 KB per request, 2 connections, 3 in flight", floor: true,
@@ -69,7 +69,7 @@ var scenarios = []scenario{
 			return b.perByte(ctx, produce1MFigure, replay.Load{Partitions: 2, Connections: 2, InFlight: 3, Records: 1000, RecordSize: 1024})
 		}},
 	{name: "produce-one", about: "one record of 100 B per request: 16 × 5, 1 × 5, 256 × 1", floor: true, run: func(ctx context.Context, b *bench) error { return b.produceOne(ctx) }},
-	{name: "durable", about: "every answer waits for the disk: 64 producers of one record on 1 and on 64 partitions; 16 KB per request", run: func(ctx context.Context, b *bench) error { return b.durable(ctx) }},
+	{name: "durable", about: "every response waits for the disk: 64 producers of one record on 1 and on 64 partitions; 16 KB per request", run: func(ctx context.Context, b *bench) error { return b.durable(ctx) }},
 	{name: "storm", about: "256 connections at once, one request each", run: func(ctx context.Context, b *bench) error { return b.storm(ctx) }},
 	{name: "fetch", about: "fetch from the page cache, 1 MB and 16 KB per request, 4 connections", run: func(ctx context.Context, b *bench) error { return b.fetch(ctx) }},
 	{name: "e2e", about: "end to end latency at 1,000 records a second", run: func(ctx context.Context, b *bench) error { return b.endToEnd(ctx) }},
@@ -84,7 +84,7 @@ var scenarios = []scenario{
 	{name: "kill", about: "kill -9 under load with data on disk, and start again", once: true, run: func(ctx context.Context, b *bench) error { return b.kill(ctx) }},
 }
 
-const patience = 5 * time.Minute
+const waitTimeout = 5 * time.Minute
 
 func (b *bench) add(name, unit string, value float64) { b.table.add(string(b.kind), name, unit, value) }
 
@@ -160,17 +160,17 @@ func (b *bench) topicWith(name string, partitions int, settings map[string]strin
 	if isFloor(b.kind) {
 		return func() { b.dropFloorTopic(name) }, waitForPort(b.addr)
 	}
-	c, err := replay.Dial(b.addr, patience)
+	c, err := replay.Dial(b.addr, waitTimeout)
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(c.CreateTopic(name, int32(partitions), settings, patience), c.WaitLed(name, partitions, patience)); err != nil {
+	if err := errors.Join(c.CreateTopic(name, int32(partitions), settings, waitTimeout), c.WaitLed(name, partitions, waitTimeout)); err != nil {
 		c.Close()
 		return nil, err
 	}
 	return func() {
 		defer c.Close()
-		if err := c.DeleteTopic(name, patience); err == nil {
+		if err := c.DeleteTopic(name, waitTimeout); err == nil {
 			time.Sleep(topicGone)
 		}
 	}, nil
@@ -213,7 +213,7 @@ func (b *bench) start(ctx context.Context) error {
 	defer func() { broker.Close() }()
 	// The first start has formatted the directory and installed everything; what counts is
 	// the start of a process on an empty directory, so take it away again where we may.
-	if err := broker.Stop(patience); err != nil {
+	if err := broker.Stop(waitTimeout); err != nil {
 		return err
 	}
 	if !b.kind.IsApache() {
@@ -233,7 +233,7 @@ func (b *bench) start(ctx context.Context) error {
 	}
 	b.add(startFigure, "ms", ms(at.Sub(broker.Started)))
 	begun := time.Now()
-	if err := broker.Stop(patience); err != nil {
+	if err := broker.Stop(waitTimeout); err != nil {
 		return err
 	}
 	b.add("stop, idle", "ms", ms(time.Since(begun)))
@@ -244,12 +244,12 @@ func (b *bench) start(ctx context.Context) error {
 // the way, and returns when that was. It gives up when the broker has ended.
 func firstAck(addr string, ended <-chan struct{}, topic string, partition int32) (time.Time, error) {
 	batch := replay.Batch(1, 100)
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	var last error
 	for time.Now().Before(deadline) {
 		select {
 		case <-ended:
-			return time.Time{}, errors.New("the broker ended")
+			return time.Time{}, errors.New("the broker exited")
 		default:
 		}
 		if last = tryProduce(addr, topic, partition, batch); last == nil {
@@ -294,7 +294,7 @@ func (b *bench) idle(ctx context.Context) error {
 	}
 	b.add("idle anonymous memory", "MB", mb(after.RSSAnon))
 	b.add("idle RSS", "MB", mb(after.RSS))
-	b.add("idle processor", "% of a core", 100*(after.CPU-before.CPU).Seconds()/after.At.Sub(before.At).Seconds())
+	b.add("idle CPU", "% of a core", 100*(after.CPU-before.CPU).Seconds()/after.At.Sub(before.At).Seconds())
 	return nil
 }
 
@@ -355,7 +355,7 @@ func (b *bench) warmUp(ctx context.Context) error {
 // fetchWarmUp is how long a load with fetches runs before it is measured. [bench.warmUp] only produces.
 func (b *bench) fetchWarmUp() time.Duration { return max(b.measure/2, b.warm/5) }
 
-// usage is what the broker's processor time in a load was spent on. What the kernel takes
+// usage is what the broker's CPU time in a load was spent on. What the kernel takes
 // to write into memory that it has not had before is large on a virtual machine, and as
 // random as the machine; user time is the broker's own.
 type usage struct {
@@ -452,7 +452,7 @@ func (b *bench) storm(ctx context.Context) error {
 	defer done()
 	stats := replay.Storm(ctx, replay.Load{Addr: b.addr, Topic: "storm", Partitions: 4, Connections: 256, Records: 1, RecordSize: 100})
 	b.add("256 connections at once: dropped", "connections", float64(stats.Dropped))
-	b.add("256 connections at once: all answered", "ms", ms(stats.Elapsed))
+	b.add("256 connections at once: all served", "ms", ms(stats.Elapsed))
 	return nil
 }
 
@@ -467,14 +467,14 @@ func (b *bench) fetch(ctx context.Context) error {
 	defer done()
 	// Fill 4 partitions with 128 MB each: they stay in the page cache.
 	if _, err := replay.Produce(ctx, replay.Load{Addr: b.addr, Topic: "fetch", Acks: 1, Partitions: 4, Connections: 4, InFlight: 5,
-		Records: 16, RecordSize: 1024, MaxBytes: 512 << 20, Duration: patience}); err != nil {
+		Records: 16, RecordSize: 1024, MaxBytes: 512 << 20, Duration: waitTimeout}); err != nil {
 		return err
 	}
-	c, err := replay.Dial(b.addr, patience)
+	c, err := replay.Dial(b.addr, waitTimeout)
 	if err != nil {
 		return err
 	}
-	ends, err := c.EndOffsets("fetch", 4, patience)
+	ends, err := c.EndOffsets("fetch", 4, waitTimeout)
 	c.Close()
 	if err != nil {
 		return err
@@ -579,19 +579,19 @@ func (b *bench) compaction(ctx context.Context) error {
 		return err
 	}
 	defer broker.Close()
-	c, err := replay.Dial(broker.Addr, patience)
+	c, err := replay.Dial(broker.Addr, waitTimeout)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	const topic, requests, generations, perRequest = "compacted", 580, 4, 1000
 	settings := map[string]string{"segment.bytes": strconv.Itoa(32 << 20), "min.cleanable.dirty.ratio": "0.01", "max.message.bytes": strconv.Itoa(2 << 20), "file.delete.delay.ms": "0"}
-	if err := errors.Join(c.CreateTopic(topic, 1, settings, patience), c.WaitLed(topic, 1, patience)); err != nil {
+	if err := errors.Join(c.CreateTopic(topic, 1, settings, waitTimeout), c.WaitLed(topic, 1, waitTimeout)); err != nil {
 		return err
 	}
 	for n := range requests {
 		first := n % (requests / generations) * perRequest
-		if err := c.ProduceOnce(topic, 0, replay.KeyedBatch(perRequest, 1000, func(i int) []byte { return strconv.AppendInt(nil, int64(first+i), 10) }), patience); err != nil {
+		if err := c.ProduceOnce(topic, 0, replay.KeyedBatch(perRequest, 1000, func(i int) []byte { return strconv.AppendInt(nil, int64(first+i), 10) }), waitTimeout); err != nil {
 			return err
 		}
 	}
@@ -600,7 +600,7 @@ func (b *bench) compaction(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := c.SetTopic(topic, "cleanup.policy", "compact", patience); err != nil {
+	if err := c.SetTopic(topic, "cleanup.policy", "compact", waitTimeout); err != nil {
 		return err
 	}
 	// One generation is left, and as much as the active segment holds.
@@ -616,8 +616,8 @@ func (b *bench) compaction(ctx context.Context) error {
 		if size <= left && len(files) > 0 {
 			break
 		}
-		if time.Since(begun) > patience {
-			return fmt.Errorf("%d MB are left after %v", size>>20, patience)
+		if time.Since(begun) > waitTimeout {
+			return fmt.Errorf("%d MB are left after %v", size>>20, waitTimeout)
 		}
 	}
 	after, err := procfs.Read(broker.Pid)
@@ -625,7 +625,7 @@ func (b *bench) compaction(ctx context.Context) error {
 		return err
 	}
 	b.add("compaction of 580 MB to a quarter", "s", after.At.Sub(before.At).Seconds())
-	b.add("compaction of 580 MB to a quarter: processor", "cpu-s", (after.CPU - before.CPU).Seconds())
+	b.add("compaction of 580 MB to a quarter: CPU time", "cpu-s", (after.CPU - before.CPU).Seconds())
 	return nil
 }
 

@@ -201,7 +201,7 @@ func (s *sizeBench) heartbeat(group, topic string, epoch int32) error {
 	return errorOf(response.ErrorCode, err)
 }
 
-// used is the processor time of the broker during a load.
+// used is the CPU time of the broker during a load.
 func (s *sizeBench) used(load func() error) (time.Duration, error) {
 	first, err := procfs.Read(s.pid)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 const steadyInterval = time.Millisecond
 
 // steadyLoad writes records of 1 KB with acks=all to all partitions of some topics in turn. It keeps its pace however
-// slow the answers are, and follows leaders that change.
+// slow the responses are, and follows leaders that change.
 type steadyLoad struct {
 	before *period      // of the cluster before the change
 	stop   func() error // ends the load and returns the first error of a record; it may be called again
@@ -30,7 +30,7 @@ type period struct {
 	began        time.Time
 	took         time.Duration
 	large, small replay.Histogram // guarded by steadyLoad.mu until waiting is done
-	waiting      sync.WaitGroup   // records without an answer
+	waiting      sync.WaitGroup   // records without a response
 }
 
 func (p *period) all() *replay.Histogram {
@@ -111,7 +111,7 @@ func (l *steadyLoad) send(client *kgo.Client, r *kgo.Record, small bool) {
 	})
 }
 
-// during measures the records that are sent while do runs, and waits for their answers if it has succeeded.
+// during measures the records that are sent while do runs, and waits for their responses if it has succeeded.
 func (l *steadyLoad) during(do func() error) (*period, error) {
 	p := &period{began: time.Now()}
 	count := func(in *period) {

@@ -40,7 +40,7 @@ var tieringScenarios = []struct {
 	size        int // of the cluster; Apache Kafka and s3Barnabas run only as single brokers
 	run         func(*tieringBench, context.Context) error
 }{
-	{"history", "a new consumer reads -fill GB from the store: producers' p99, its rate beside a plain download, processor time", 1, (*tieringBench).history},
+	{"history", "a new consumer reads -fill GB from the store: producers' p99, its rate beside a plain download, CPU time", 1, (*tieringBench).history},
 	{"emptied", "a broker with -fill GB is emptied, before and after the topic is tiered: the time until it is in sync", clusterSize, (*tieringBench).emptied},
 }
 
@@ -104,7 +104,7 @@ func (b *tieringBench) openStore() (err error) {
 
 // createTopics creates both topics with these replicas.
 func (b *tieringBench) createTopics(ctx context.Context, replicas ...int32) (err error) {
-	if b.conn, err = replay.Dial(b.brokers[0].Addr, patience); err != nil {
+	if b.conn, err = replay.Dial(b.brokers[0].Addr, waitTimeout); err != nil {
 		return err
 	}
 	for _, name := range []string{historyTopic, otherTopic} {
@@ -119,7 +119,7 @@ func (b *tieringBench) createTopics(ctx context.Context, replicas ...int32) (err
 			err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
 		}
 		if err == nil {
-			err = b.conn.WaitLed(name, changePartitions, patience)
+			err = b.conn.WaitLed(name, changePartitions, waitTimeout)
 		}
 		if err != nil {
 			return err
@@ -134,20 +134,20 @@ func (b *tieringBench) writeHistory(ctx context.Context) error {
 		Connections: changePartitions, InFlight: 4, Records: 64, RecordSize: 1024, MaxBytes: b.fillBytes, Duration: time.Hour})
 	if err == nil {
 		fmt.Fprintf(os.Stderr, "    (written in %.1f s)\n", stats.Elapsed.Seconds())
-		b.ends, err = b.conn.EndOffsets(historyTopic, changePartitions, patience)
+		b.ends, err = b.conn.EndOffsets(historyTopic, changePartitions, waitTimeout)
 	}
 	return err
 }
 
 // enableTiering has closed segments leave the disks as soon as they are copied.
 func (b *tieringBench) enableTiering() error {
-	return errors.Join(b.conn.SetTopic(historyTopic, "remote.storage.enable", "true", patience), b.conn.SetTopic(historyTopic, "local.retention.bytes", "1", patience))
+	return errors.Join(b.conn.SetTopic(historyTopic, "remote.storage.enable", "true", waitTimeout), b.conn.SetTopic(historyTopic, "local.retention.bytes", "1", waitTimeout))
 }
 
 // evictHistory waits until the history is only in the store, and the disk is idle. Later records stay local.
 func (b *tieringBench) evictHistory(ctx context.Context) error {
 	began := time.Now()
-	if err := b.conn.SetTopic(historyTopic, "local.retention.ms", "1", patience); err != nil {
+	if err := b.conn.SetTopic(historyTopic, "local.retention.ms", "1", waitTimeout); err != nil {
 		return err
 	}
 	if err := b.waitFor(ctx, "the history to leave the disk", func() bool {
@@ -161,7 +161,7 @@ func (b *tieringBench) evictHistory(ctx context.Context) error {
 	time.Sleep(2 * deleteDelay)
 	syscall.Sync()
 	fmt.Fprintf(os.Stderr, "    (tiered after %.1f s)\n", time.Since(began).Seconds())
-	return b.conn.SetTopic(historyTopic, "local.retention.ms", "3600000", patience)
+	return b.conn.SetTopic(historyTopic, "local.retention.ms", "3600000", waitTimeout)
 }
 
 func (b *tieringBench) history(ctx context.Context) error {
@@ -174,7 +174,7 @@ func (b *tieringBench) history(ctx context.Context) error {
 			return err
 		}
 	}
-	// The processor time is that of a shorter pass, without producers and with a warm compiler.
+	// The CPU time is that of a shorter pass, without producers and with a warm compiler.
 	var stats replay.Stats
 	cpu, err := b.used(func() (err error) {
 		stats, err = b.readForSomeTime(ctx, 0)
@@ -184,7 +184,7 @@ func (b *tieringBench) history(ctx context.Context) error {
 		return err
 	}
 	b.add("history: consumer alone", "MB/s", stats.BytesPerSecond()/1e6)
-	b.add("history: consumer alone, processor time", "cpu-s/GB", cpu.Seconds()/(float64(stats.Bytes)/1e9))
+	b.add("history: consumer alone, CPU time", "cpu-s/GB", cpu.Seconds()/(float64(stats.Bytes)/1e9))
 	return nil
 }
 
@@ -199,7 +199,7 @@ func (b *tieringBench) readForSomeTime(ctx context.Context, rate float64) (repla
 }
 
 func (b *tieringBench) readBesideProducers(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*waitTimeout)
 	defer cancel()
 	load, err := b.startSteady([]string{historyTopic, otherTopic})
 	if err != nil {
@@ -289,7 +289,7 @@ func (b *tieringBench) openObject(ctx context.Context, key string) (io.ReadClose
 	if err != nil {
 		return nil, err
 	}
-	return response.Body, nil // the text of a refusal is shorter than an object, which the caller notices
+	return response.Body, nil // the text of a rejection is shorter than an object, which the caller notices
 }
 
 // emptied uses two replicas, so that the disk needs room for twice -fill.

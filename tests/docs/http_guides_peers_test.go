@@ -50,7 +50,7 @@ func runWebGuide(t *testing.T, page, before, after string) string {
 	return runCurlWalk(t, w, "KAFKA_PORT="+strconv.Itoa(first), "WEB=https://"+web, "SETTINGS="+strings.Join(settings, "\n"))
 }
 
-// runCurlWalk runs a walk and returns its output. Some answers of HTTP lack a final newline, so curl adds one.
+// runCurlWalk runs a walk and returns its output. Some HTTP responses lack a final newline, so curl adds one.
 func runCurlWalk(t *testing.T, w walk.Walk, env ...string) string {
 	t.Helper()
 	w.Script = `curl() { command curl -w '\n' "$@"; }` + "\n" + w.Script
@@ -58,7 +58,7 @@ func runCurlWalk(t *testing.T, w walk.Walk, env ...string) string {
 	return run(t, dir, w, append(env, "TMPDIR="+dir)...)
 }
 
-// httpErrorBody matches the answer to a request that has failed. curl exits with 0 after such an answer.
+// httpErrorBody matches the response to a request that has failed. curl exits with 0 after such a response.
 var httpErrorBody = regexp.MustCompile(`"error_code":[45].*`)
 
 // otherBrokerPrologue starts a test broker with a registry, at $other_broker and $other_registry. It exits when the script
@@ -77,7 +77,7 @@ other_registry=http://$(echo "$line" | sed -E 's/.*"HTTP":"([^"]*)".*/\1/')
 func TestSchemasGuideRunsAsWritten(t *testing.T) {
 	t.Parallel()
 	out := runWebGuide(t, "schemas.md", otherBrokerPrologue+`
-send() { curl -fsS -H 'Content-Type: application/json' -o answer.json "$@"; }
+send() { curl -fsS -H 'Content-Type: application/json' -o response.json "$@"; }
 send -X PUT -d '{"mode":"IMPORT"}' "$other_registry/mode/counts-value"
 send -d '{"schema":"\"int\"","id":70,"version":5}' "$other_registry/subjects/counts-value/versions"
 `, "exec 7>&-\nwait $other\n")

@@ -84,7 +84,7 @@ configure() {
 	printf '%s\n' "log.dirs=$PWD/$1-data" "listeners=PLAINTEXT://$2" barnabas.admin.listener= \
 		offsets.topic.num.partitions=1 group.initial.rebalance.delay.ms=0 > "$1.properties"
 }
-# serve NAME ADDRESS starts that broker, and waits until it answers.
+# serve NAME ADDRESS starts that broker, and waits until it responds.
 serve() { launch "$1" barnabas start "$1.properties"; eventually barnabas cluster status --wait 1s -b "$2" > /dev/null; }
 # holds VALUES TOPIC [FLAG...] compares the records of a topic with a list.
 holds() { barnabas consume "${@:2}" --from-beginning --exit > holds.out && test "$(xargs < holds.out)" = "$1"; }

@@ -74,7 +74,7 @@ func (r *run) leaveTraces(topics map[string]int) error {
 	if err := r.untilDone("config", "set", "broker", "1", "listener.name.unused.ssl.key.password="+cluster.Marker); err != nil {
 		return err
 	}
-	args := []string{"backup", filepath.Join(r.Dir, "backup"), "--key-file", r.c.KeyFile(), "--timeout", cluster.Patience.String()}
+	args := []string{"backup", filepath.Join(r.Dir, "backup"), "--key-file", r.c.KeyFile(), "--timeout", cluster.WaitTimeout.String()}
 	for topic := range topics {
 		args = append(args, topic)
 	}

@@ -24,7 +24,7 @@ type fault struct {
 	least, most  time.Duration
 	served       bool
 	onlyByName   bool // it does not happen unless -only names it
-	sparesBroker bool // the broker that start is given stays healthy, unless its process ends
+	sparesBroker bool // the broker that start is given stays healthy, unless its process exits
 }
 
 // needs is what a fault needs of a cluster.
@@ -33,7 +33,7 @@ type needs int
 const (
 	machines       needs = 1 << iota // -machines
 	zookeeper                        // -zookeeper
-	others                           // three brokers or more: two go on while one is away
+	others                           // three brokers or more: two go on while one is offline
 	onlyOurs                         // no broker of Apache Kafka
 	controllers                      // three or more that are no brokers
 	encrypted                        // -encrypt
@@ -144,7 +144,7 @@ var faults = []fault{
 	{name: "freeze", what: "SIGSTOP for up to 15 s", served: true, least: time.Second, most: 15 * time.Second, start: freeze},
 	{name: "freezeController", what: "SIGSTOP of the active controller until another leads; it wakes up as the old leader", needs: controllers, served: true, most: 10 * time.Second, start: failOver(freeze)},
 	{name: "stop", what: "a clean stop and start", served: true, most: 5 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
-		return startAgain(r, n), n.Stop(cluster.Patience)
+		return startAgain(r, n), n.Stop(cluster.WaitTimeout)
 	}},
 	{name: "descriptors", what: "every open fails for a lack of descriptors", least: time.Second, most: 10 * time.Second, needs: onlyOurs, start: func(_ *run, n *cluster.Node) (func() error, error) {
 		return func() error { return errors.Join(n.LimitDescriptors(false), startIfEnded(n)) }, n.LimitDescriptors(true)
@@ -175,7 +175,7 @@ var faults = []fault{
 	// Operators.
 	{name: "roll", what: "a restart of all brokers, one by one", start: func(r *run, _ *cluster.Node) (func() error, error) {
 		for _, n := range r.c.Nodes() {
-			if err := errors.Join(n.Stop(cluster.Patience), n.Start(), r.c.WaitForReplicas()); err != nil {
+			if err := errors.Join(n.Stop(cluster.WaitTimeout), n.Start(), r.c.WaitForReplicas()); err != nil {
 				return nil, err
 			}
 		}
@@ -191,7 +191,7 @@ var faults = []fault{
 		})
 	}},
 	{name: "rotateKeys", what: "the keys are replaced and the old one is discarded, with kill -9 at each step", needs: encrypted, start: rotateKeys},
-	{name: "deletions", what: "looks when DeleteRecords is answered while a follower is frozen", needs: others, onlyByName: true, start: checkDeletions},
+	{name: "deletions", what: "checks when DeleteRecords returns while a follower is frozen", needs: others, onlyByName: true, start: checkDeletions},
 
 	// Networks.
 	{name: "cut", what: "all connections of a broker are closed, up to five times within two seconds", needs: machines | onlyOurs, start: func(r *run, n *cluster.Node) (func() error, error) {
@@ -235,7 +235,7 @@ var faults = []fault{
 	{name: "fullDisk", what: "no byte is left on a disk for some seconds; Apache Kafka is restarted after", needs: machines, least: time.Second, most: 10 * time.Second, start: fillDisk},
 	{name: "failLog", what: "writes to one replica fail, the disk and all others go on; the broker is restarted after", needs: machines | others, served: true, least: time.Second, most: 15 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 		repair, err := n.FailLog(replicas, r.c.Random)
-		return func() error { return errors.Join(repair(), n.Stop(cluster.Patience), n.Start()) }, err
+		return func() error { return errors.Join(repair(), n.Stop(cluster.WaitTimeout), n.Start()) }, err
 	}},
 	{name: "failDisk", what: "all writes to a disk fail; it is repaired, without what was not synced", needs: machines | others, served: true, least: time.Second, most: 20 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 		d := r.disk(n)
@@ -260,8 +260,8 @@ var faults = []fault{
 	}},
 
 	// The object store, beside the faults that it has all the time.
-	{name: "storeFails", what: "the object store refuses everything, and a broker comes back with empty disks", needs: tiered | others, least: 5 * time.Second, most: 15 * time.Second, start: loseStore(faultystore.Fail)},
-	{name: "storeHangs", what: "the same with a store that does not answer, at times beyond the brokers' deadline", needs: tiered | others, least: 15 * time.Second, most: 45 * time.Second, start: loseStore(faultystore.Hang)},
+	{name: "storeFails", what: "the object store rejects everything, and a broker comes back with empty disks", needs: tiered | others, least: 5 * time.Second, most: 15 * time.Second, start: loseStore(faultystore.Fail)},
+	{name: "storeHangs", what: "the same with a store that does not respond, at times beyond the brokers' deadline", needs: tiered | others, least: 15 * time.Second, most: 45 * time.Second, start: loseStore(faultystore.Hang)},
 	{name: "uncleanElection", what: "a replica that lacks uploaded records is elected by force", needs: tiered | others, start: electUncleanly},
 
 	// ZooKeeper.
@@ -276,7 +276,7 @@ var faults = []fault{
 			return r.waitForService(time.Now())
 		}, nil
 	}},
-	{name: "loseZooKeeper", what: "ZooKeeper is away for a minute, and all leaders go on", needs: zookeeper, start: func(r *run, _ *cluster.Node) (func() error, error) {
+	{name: "loseZooKeeper", what: "ZooKeeper is offline for a minute, and all leaders go on", needs: zookeeper, start: func(r *run, _ *cluster.Node) (func() error, error) {
 		// A leader that was paused before may yet put its followers out of the ISR, and could not take them back then.
 		time.Sleep(cluster.SessionTimeout / 2)
 		if err := r.c.WaitForReplicas(); err != nil {

@@ -33,7 +33,7 @@ func cutLastReplica(r *run, _ *cluster.Node) (heal func() error, err error) {
 	}
 	leader := r.c.Nodes()[p.Leader-1]
 	follower := r.c.Nodes()[p.Replicas[0]+p.Replicas[1]-p.Leader-1]
-	if err := follower.Stop(cluster.Patience); err != nil {
+	if err := follower.Stop(cluster.WaitTimeout); err != nil {
 		return nil, err
 	}
 	if _, err := r.waitForInSync(topic, 1); err != nil {

@@ -107,7 +107,7 @@ func parseFlags(args []string) (*settings, *flag.FlagSet, error) {
 	flags.StringVar(&s.apache, "apache", "", "with -controllers, the version of Apache Kafka that the controllers are of, and with -replace the brokers; apache-4.4.0 with -replace, else the controllers are ours")
 	flags.StringVar(&s.upgradeFrom, "upgrade-from", "", "upgrade brokers of this git revision or program to the program of this tree, one after the other, and back")
 	flags.BoolVar(&s.nextLevel, "next-level", false, "upgrade to this tree with a planted record of the next level, and back, and then raise the level; from this tree, or from -upgrade-from")
-	flags.DurationVar(&cluster.Patience, "patience", cluster.Patience, "how long a wait for the cluster may take")
+	flags.DurationVar(&cluster.WaitTimeout, "wait-timeout", cluster.WaitTimeout, "how long a wait for the cluster may take")
 	flags.BoolVar(&s.move, "move-controllers", false, "replace the controllers of Apache Kafka by ours while our brokers run under load")
 	flags.BoolVar(&s.DynamicQuorum, "dynamic-quorum", false, "give the controllers of Apache Kafka a dynamic quorum (KIP-853)")
 	flags.BoolVar(&s.keep, "keep", false, "keep the directory also when all is well")

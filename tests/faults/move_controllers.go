@@ -70,17 +70,17 @@ func moveControllers(r *run, _ *cluster.Node) (func() error, error) {
 	})
 }
 
-// startApacheAgain checks that Apache Kafka refuses the directory of a controller that has moved.
+// startApacheAgain checks that Apache Kafka rejects the directory of a controller that has moved.
 func startApacheAgain(r *run, _ *cluster.Node) (func() error, error) {
 	n := r.c.ControllerNodes()[0]
 	err := r.c.StartAs(r.ControllerKind, n) // it may listen for a moment
-	if err == nil && !n.EndsWithin(cluster.Patience) {
+	if err == nil && !n.EndsWithin(cluster.WaitTimeout) {
 		return nil, errors.New("a controller of Apache Kafka runs on a directory whose metadata has moved")
 	}
 	if n.Broker == nil || n.Process == nil { // it was never started
 		return nil, err
 	}
-	fmt.Printf("   Apache Kafka has refused the directory: %v\n", n.Err())
+	fmt.Printf("   Apache Kafka has rejected the directory: %v\n", n.Err())
 	return nil, r.c.StartAs(peers.Barnabas, n)
 }
 

@@ -144,7 +144,7 @@ func nextLevelSteps(brokers int) (steps []fault) {
 		fault{name: "the old program is tried", start: tryOldProgram})
 }
 
-// checkOldLevelHolds checks that each new broker refuses the planted record, and that an old one prevents the new level.
+// checkOldLevelHolds checks that each new broker rejects the planted record, and that an old one prevents the new level.
 func (r *run) checkOldLevelHolds() error {
 	hasOld := false
 	for _, n := range r.c.Nodes() {
@@ -154,16 +154,16 @@ func (r *run) checkOldLevelHolds() error {
 		}
 		err := r.setPlantedQuota(n)
 		if !errors.Is(err, protocol.ErrUnsupportedVersion) {
-			return fmt.Errorf("broker %d does not refuse the planted record: %v", n.ID, err)
+			return fmt.Errorf("broker %d does not reject the planted record: %v", n.ID, err)
 		}
-		fmt.Printf("   broker %d refuses the planted record: %v\n", n.ID, err)
+		fmt.Printf("   broker %d rejects the planted record: %v\n", n.ID, err)
 	}
 	if !hasOld {
 		return nil
 	}
 	said, err := r.changeFeatures(fmt.Sprintf("%s=%d", metadata.LevelFeature, metadata.NewestLevel+1))
 	if err == nil || !strings.Contains(said, "Invalid update version") {
-		return fmt.Errorf("the level is not refused beside an old broker: %s", said)
+		return fmt.Errorf("the level is not rejected beside an old broker: %s", said)
 	}
 	fmt.Printf("   %s\n", said)
 	return nil
@@ -186,12 +186,12 @@ func callBroker(n *cluster.Node, request kmsg.Request, response kmsg.Response) e
 }
 
 // setPlantedQuota sets a quota that no client of the load has. It asks again while the cluster has no controller.
-func (r *run) setPlantedQuota(n *cluster.Node) (answer error) {
+func (r *run) setPlantedQuota(n *cluster.Node) (result error) {
 	request := &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
 		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: new("planted")}},
 		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "producer_byte_rate", Value: 1e6}},
 	}}}
-	err := r.c.WaitFor("an answer about the planted record", func(context.Context) error {
+	err := r.c.WaitFor("a response about the planted record", func(context.Context) error {
 		response := kmsg.NewPtrAlterClientQuotasResponse()
 		if err := callBroker(n, request, response); err != nil {
 			return err
@@ -202,16 +202,16 @@ func (r *run) setPlantedQuota(n *cluster.Node) (answer error) {
 		case code == protocol.ErrRequestTimedOut:
 			return code
 		case entry.ErrorMessage != nil && code != protocol.None:
-			answer = &protocol.Error{Code: code, Message: *entry.ErrorMessage}
+			result = &protocol.Error{Code: code, Message: *entry.ErrorMessage}
 		case code != protocol.None:
-			answer = code
+			result = code
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return answer
+	return result
 }
 
 // awaitPlantedQuotas waits until each broker has so many quotas.
@@ -252,7 +252,7 @@ func tryOldProgram(r *run, n *cluster.Node) (heal func() error, err error) {
 	if n.Broker == nil {
 		return nil, failure
 	}
-	if !n.EndsWithin(cluster.Patience) { // it may have bound its port before it has got the newest metadata
+	if !n.EndsWithin(cluster.WaitTimeout) { // it may have bound its port before it has got the newest metadata
 		return nil, errors.New("the old program runs")
 	}
 	n.Broker.Close() // its error is the exit status

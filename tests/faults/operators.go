@@ -64,7 +64,7 @@ func replaceBy(kind peers.Kind, emptyDisks bool) fault {
 	return fault{name: name, start: func(_ *run, n *cluster.Node) (func() error, error) { return nil, n.Replace(kind, emptyDisks) }}
 }
 
-// checkDeletions looks when DeleteRecords is answered: when the followers have deleted too, unless their brokers are dead.
+// checkDeletions checks when DeleteRecords returns: when the followers have deleted too, unless their brokers are dead.
 func checkDeletions(r *run, _ *cluster.Node) (heal func() error, err error) {
 	topic := fmt.Sprint("deletions-", r.counts["deletions"])
 	if err := r.c.CreateTopic(topic, 1, nil); err != nil {
@@ -114,11 +114,11 @@ func checkDeletions(r *run, _ *cluster.Node) (heal func() error, err error) {
 			}
 		}
 		began := time.Now()
-		answer, err := deleteRecords(leader.Addr, topic, step.version, step.offset, step.timeout)
-		if err == nil && (protocol.ErrorCode(answer.ErrorCode) != step.code || answer.LowWatermark != step.low) {
+		response, err := deleteRecords(leader.Addr, topic, step.version, step.offset, step.timeout)
+		if err == nil && (protocol.ErrorCode(response.ErrorCode) != step.code || response.LowWatermark != step.low) {
 			err = fmt.Errorf("it should have been %v, low watermark %d", step.code, step.low)
 		}
-		fmt.Printf("   delete below %d, %s: %v, low watermark %d, after %v\n", step.offset, step.what, protocol.ErrorCode(answer.ErrorCode), answer.LowWatermark,
+		fmt.Printf("   delete below %d, %s: %v, low watermark %d, after %v\n", step.offset, step.what, protocol.ErrorCode(response.ErrorCode), response.LowWatermark,
 			time.Since(began).Round(time.Millisecond))
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s: %w", step.what, err), follower.Signal(syscall.SIGCONT))
@@ -128,10 +128,10 @@ func checkDeletions(r *run, _ *cluster.Node) (heal func() error, err error) {
 }
 
 // deleteRecords deletes what partition 0 has below an offset.
-func deleteRecords(leader, topic string, version int16, offset int64, timeout time.Duration) (answer kmsg.DeleteRecordsResponseTopicPartition, err error) {
+func deleteRecords(leader, topic string, version int16, offset int64, timeout time.Duration) (response kmsg.DeleteRecordsResponseTopicPartition, err error) {
 	conn, err := peers.Dial(leader, "deletions")
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	defer conn.Close()
 	r := kmsg.NewPtrDeleteRecordsRequest()
@@ -139,7 +139,7 @@ func deleteRecords(leader, topic string, version int16, offset int64, timeout ti
 	r.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}}}
 	response := kmsg.NewPtrDeleteRecordsResponse()
 	if err := conn.Call(r, response); err != nil {
-		return answer, err
+		return response, err
 	}
 	return response.Topics[0].Partitions[0], nil
 }

@@ -66,7 +66,7 @@ var scenarios = []scenario{
 	}},
 	{"encryption-short", "a sample of encryption: the rotation, with a kill at each step", []scenarioRun{{"-encrypt -only rotateKeys", "-n 1"}}},
 	{"tiering", "the faults of soak for an hour, with encrypted topics that are tiered to an S3 server with faults of its own; needs root", []scenarioRun{
-		{"-machines -disks 2 -tiering 3s -patience 30m " + tieredLoad, "-d 1h"},
+		{"-machines -disks 2 -tiering 3s -wait-timeout 30m " + tieredLoad, "-d 1h"},
 	}},
 	{"tiering-short", "a sample of tiering: all faults of the store, a kill and an emptied disk", []scenarioRun{
 		{"-tiering 400ms -calm 0s -only killAll,newDisk " + tieredLoad, "-each"},
@@ -77,7 +77,7 @@ var scenarios = []scenario{
 	{"upgrade", "three brokers of an earlier revision are upgraded under load, downgraded, and upgraded again", []scenarioRun{
 		{"-upgrade-from " + peers.EarlierRevision, ""},
 	}},
-	{"next-level", "the same with this tree and a build with a planted record of the next level, which is refused until the level is raised", []scenarioRun{
+	{"next-level", "the same with this tree and a build with a planted record of the next level, which is rejected until the level is raised", []scenarioRun{
 		{"-next-level", ""},
 	}},
 	{"transactions", "200,000 transactions, a fifth of them aborted, while brokers are killed and producers crash", []scenarioRun{
@@ -102,7 +102,7 @@ var scenarios = []scenario{
 		{underApache + " -only kill,killTwo,freeze,stop,killController", "-n 20"},
 	}},
 	{"kraft-soak", "the same cluster with networks and disks of its own, for an hour: also partitions, full disks and failovers; needs root", []scenarioRun{
-		{"-machines " + underApache + " -rate 10 -producers 2 -patience 10m " +
+		{"-machines " + underApache + " -rate 10 -producers 2 -wait-timeout 10m " +
 			"-only kill,killTwo,freeze,stop,killController,freezeController,isolateController,partControllers,isolate,partPair,fullDisk", "-d 1h"},
 	}},
 	{"kraft-replace", "three brokers under controllers of Apache Kafka 4.4.0 and 3.9.2 are replaced by ours, and back; no producer may wait more than a second", []scenarioRun{

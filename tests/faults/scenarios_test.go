@@ -57,7 +57,7 @@ func TestLaterFlagsOverrideScenario(t *testing.T) {
 	}
 }
 
-func TestUnknownScenarioIsRefused(t *testing.T) {
+func TestUnknownScenarioIsRejected(t *testing.T) {
 	if _, err := expandScenario("sock", nil); err == nil {
 		t.Error("an unknown scenario is accepted")
 	}

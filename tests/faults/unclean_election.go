@@ -30,7 +30,7 @@ func electUncleanly(r *run, _ *cluster.Node) (heal func() error, err error) {
 	}
 	leader := r.c.Nodes()[p.Leader-1]
 	follower := r.c.Nodes()[p.Replicas[0]+p.Replicas[1]-p.Leader-1]
-	if err := follower.Stop(cluster.Patience); err != nil {
+	if err := follower.Stop(cluster.WaitTimeout); err != nil {
 		return nil, err
 	}
 	if err := r.produceOneByOne(topic, records); err != nil {
@@ -93,7 +93,7 @@ func (r *run) readAllOf(topic string, end int64) error {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), cluster.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), cluster.WaitTimeout)
 	defer cancel()
 	var next int64
 	for next < end && ctx.Err() == nil {

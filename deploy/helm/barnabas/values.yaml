@@ -128,7 +128,7 @@ http:
 metrics:
   # Port on which a user with Describe on the cluster logs in; 0: off. It uses HTTPS if there is a certificate.
   port: 0
-  # true: port 9644 serves the metrics without a login. security.profile=strict refuses that.
+  # true: port 9644 serves the metrics without a login. security.profile=strict rejects that.
   anonymous: false
   # The headless Service NAME-metrics.
   service: {annotations: {}}
@@ -215,7 +215,7 @@ affinity: {}
 topologySpreadConstraints: []
 priorityClassName: ""
 
-# Of all objects; pods get the labels too. The chart's own labels are refused.
+# Of all objects; pods get the labels too. The chart's own labels are rejected.
 commonLabels: {}
 commonAnnotations: {}
 # Of the brokers' pods.
@@ -226,7 +226,7 @@ podAnnotations: {}
 service:
   annotations: {}
 
-# The brokers' account. Without a name, the chart makes one if it has annotations or needs rights.
+# The brokers' account. Without a name, the chart makes one if it has annotations or needs permissions.
 serviceAccount:
   name: ""
   annotations: {}

@@ -21,7 +21,7 @@ export interface Options {
   brokers?: number
 }
 
-/** A running broker, or a cluster. A call that it refuses is rejected with its message. */
+/** A running broker, or a cluster. If a call fails, its promise is rejected with the broker's message. */
 export interface Broker {
   /** The value for a client's `bootstrap.servers`. */
   readonly bootstrap: string
@@ -54,7 +54,7 @@ export interface Broker {
   stop(): Promise<void>
 }
 
-/** Conditions, and at most one of the failures `error`, `cut`, `noAnswer`, `halfAnswer` and `slowMs`. */
+/** Conditions, and at most one of the failures `error`, `cut`, `noResponse`, `halfResponse` and `slowMs`. */
 export interface Rule {
   /** Kafka's name of the request, such as `'Produce'`. */
   api?: string
@@ -78,12 +78,12 @@ export interface Rule {
   /** The connection is closed. */
   cut?: boolean
   /** The client gets nothing, and the connection stays open. */
-  noAnswer?: boolean
-  /** The client gets half of the answer, then the connection is closed. */
-  halfAnswer?: boolean
-  /** The bytes of the answer are spread over this time. */
+  noResponse?: boolean
+  /** The client gets half of the response, then the connection is closed. */
+  halfResponse?: boolean
+  /** The bytes of the response are spread over this time. */
   slowMs?: number
-  /** The answer or the failure comes so much later. */
+  /** The response or the failure comes so much later. */
   delayMs?: number
   /** The request has its effect first. */
   after?: boolean
@@ -143,7 +143,7 @@ export interface Request {
   version: number
   message: string
   /** Missing if there was none. */
-  answer?: string
+  response?: string
   tookMs?: number
   /** The id of the rule that applied. */
   rule?: number

@@ -66,9 +66,9 @@ class Broker {
     const response = await new Promise((resolve, reject) => {
       http.request(this.control + route, { method, agent: false }, resolve).on('error', reject).end(JSON.stringify(body))
     })
-    const answer = await text(response)
-    if (response.statusCode >= 300) throw new Error(answer.trim())
-    return answer ? JSON.parse(answer) : undefined
+    const content = await text(response)
+    if (response.statusCode >= 300) throw new Error(content.trim())
+    return content ? JSON.parse(content) : undefined
   }
 }
 
@@ -86,8 +86,8 @@ function encodeBytes (record) {
 
 function describe (r) {
   const rule = r.rule ? ` | rule ${r.rule}` : ''
-  const answer = r.answer ? `after ${r.tookMs ?? 0} ms: ${r.answer}` : 'no answer'
-  return `${r.time.slice(11, 23)} client "${r.clientId}" to broker ${r.broker}: ${r.api} v${r.version} ${r.message}${rule} | ${answer}`
+  const response = r.response ? `after ${r.tookMs ?? 0} ms: ${r.response}` : 'no response'
+  return `${r.time.slice(11, 23)} client "${r.clientId}" to broker ${r.broker}: ${r.api} v${r.version} ${r.message}${rule} | ${response}`
 }
 
 async function start ({ settings = {}, release, brokers = 1 } = {}) {
@@ -103,7 +103,7 @@ async function start ({ settings = {}, release, brokers = 1 } = {}) {
   const line = await new Promise((resolve, reject) => {
     createInterface(child.stdout).once('line', resolve)
     child.once('error', reject)
-    child.once('close', (code, signal) => reject(new Error(log.trim() || `the broker ended with status ${code ?? signal}`)))
+    child.once('close', (code, signal) => reject(new Error(log.trim() || `the broker exited with status ${code ?? signal}`)))
   })
   child.stderr.off('data', keepLog).on('data', chunk => process.stderr.write(chunk))
   // A broker that a test has not stopped does not keep this process alive. It ends with it.

@@ -24,7 +24,7 @@ func testFaults(t *testing.T, server *peers.ObjectStore) {
 	ctx, s, body, got := t.Context(), open(t, o), randomBytes(1000), make([]byte, 100)
 
 	// A write is tried once, whatever has become of it.
-	for key, f := range map[string]faultystore.Fault{"failed": faultystore.Fail, "half": faultystore.KeepHalf, "whole": faultystore.LoseAnswer} {
+	for key, f := range map[string]faultystore.Fault{"failed": faultystore.Fail, "half": faultystore.KeepHalf, "whole": faultystore.LoseResponse} {
 		only(f)
 		wantFailure(t, s.Put(ctx, key, body), key)
 		if tries := proxy.Injected()[f]; tries != 1 {

@@ -23,12 +23,12 @@ type Fault string
 
 // The faults.
 const (
-	Fail         Fault = "fail"          // the answer is 409, 429, 500 or 503, and the request has no effect
-	Hang         Fault = "hang"          // no answer and no effect; the next Set breaks the connection
-	HangInBody   Fault = "hang in body"  // the answer to a read or a list hangs after its first half
-	CutBody      Fault = "cut body"      // the connection breaks after the first half of such an answer
+	Fail         Fault = "fail"          // the response is 409, 429, 500 or 503, and the request has no effect
+	Hang         Fault = "hang"          // no response and no effect; the next Set breaks the connection
+	HangInBody   Fault = "hang in body"  // the response to a read or a list hangs after its first half
+	CutBody      Fault = "cut body"      // the connection breaks after the first half of such a response
 	Slow         Fault = "slow"          // the request takes effect after Delay, even if the client has given up
-	LoseAnswer   Fault = "lose answer"   // the request takes effect, and the connection breaks
+	LoseResponse   Fault = "lose response"   // the request takes effect, and the connection breaks
 	KeepHalf     Fault = "keep half"     // a PUT stores the first half of the object, and the connection breaks
 	AckHalf      Fault = "ack half"      // a PUT stores the first half and succeeds, as before a power cut of the server
 	IgnoreRange  Fault = "ignore range"  // a read gets the whole object
@@ -37,7 +37,7 @@ const (
 )
 
 // All lists the faults.
-var All = []Fault{Fail, Hang, HangInBody, CutBody, Slow, LoseAnswer, KeepHalf, AckHalf, IgnoreRange, ListLate, ListUnsorted}
+var All = []Fault{Fail, Hang, HangInBody, CutBody, Slow, LoseResponse, KeepHalf, AckHalf, IgnoreRange, ListLate, ListUnsorted}
 
 // Chances gives faults their probability for each request that they apply to, from 0 to 1.
 type Chances map[Fault]float64
@@ -145,30 +145,30 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 	if keepsHalf || (r.Method == http.MethodPut && p.draw(AckHalf)) {
 		body = body[:len(body)/2]
 	}
-	resp, answer, err := p.forward(r, body)
-	if err != nil || keepsHalf || p.draw(LoseAnswer) {
+	resp, respBody, err := p.forward(r, body)
+	if err != nil || keepsHalf || p.draw(LoseResponse) {
 		breakConnection()
 	}
 	if r.URL.Query().Has("list-type") {
-		answer = p.distortList(answer, p.draw(ListLate), p.draw(ListUnsorted))
-		resp.Header.Set("Content-Length", strconv.Itoa(len(answer)))
+		respBody = p.distortList(respBody, p.draw(ListLate), p.draw(ListUnsorted))
+		resp.Header.Set("Content-Length", strconv.Itoa(len(respBody)))
 	}
 	maps.Copy(w.Header(), resp.Header)
 	w.WriteHeader(resp.StatusCode)
 	hangs := r.Method == http.MethodGet && p.draw(HangInBody)
 	if hangs || (r.Method == http.MethodGet && p.draw(CutBody)) {
-		w.Write(answer[:len(answer)/2])
+		w.Write(respBody[:len(respBody)/2])
 		http.NewResponseController(w).Flush()
 		if hangs {
 			hang()
 		}
 		breakConnection()
 	}
-	w.Write(answer)
+	w.Write(respBody)
 }
 
 // forward passes a request on. It keeps the client's signature unless a fault changes the request.
-func (p *Proxy) forward(r *http.Request, body []byte) (resp *http.Response, answer []byte, err error) {
+func (p *Proxy) forward(r *http.Request, body []byte) (resp *http.Response, respBody []byte, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	out, err := http.NewRequestWithContext(ctx, r.Method, p.store.Endpoint+r.RequestURI, bytes.NewReader(body))
@@ -191,8 +191,8 @@ func (p *Proxy) forward(r *http.Request, body []byte) (resp *http.Response, answ
 		return nil, nil, err
 	}
 	defer resp.Body.Close()
-	answer, err = io.ReadAll(resp.Body)
-	return resp, answer, err
+	respBody, err = io.ReadAll(resp.Body)
+	return resp, respBody, err
 }
 
 var listEntry = regexp.MustCompile(`(?s)<Contents>.*?<Key>(.*?)</Key>.*?</Contents>`)

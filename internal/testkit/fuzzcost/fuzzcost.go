@@ -1,6 +1,6 @@
 // Package fuzzcost holds fuzz targets to a bound on what one input may cost.
 //
-// Fuzzing finds panics by itself. It does not see a short input that costs much memory or processor time, which for
+// Fuzzing finds panics by itself. It does not see a short input that costs much memory or CPU time, which for
 // bytes from a socket is as bad. A target defers [Bound] around its work.
 package fuzzcost
 
@@ -11,16 +11,16 @@ import (
 	"time"
 )
 
-// Every input may allocate this much, and take this much processor time, whatever its length: room for pools that fill, the
+// Every input may allocate this much, and take this much CPU time, whatever its length: room for pools that fill, the
 // collector and the test framework itself.
 const (
 	FixedBytes   = 8 << 20
 	FixedCPUTime = 5 * time.Second
 )
 
-// Bound begins to count the heap bytes and the processor time of the whole process, and returns what ends it: the test fails if
-// more than FixedBytes and perByte bytes for each of the size bytes of input were allocated, or more than FixedCPUTime of processor
-// time was used. Processor time does not pass while others have the machine, so a loaded machine fails nothing.
+// Bound begins to count the heap bytes and the CPU time of the whole process, and returns what ends it: the test fails if
+// more than FixedBytes and perByte bytes for each of the size bytes of input were allocated, or more than FixedCPUTime of CPU
+// time was used. CPU time does not pass while others have the machine, so a loaded machine fails nothing.
 //
 //	defer fuzzcost.Bound(t, len(data), 64)()
 func Bound(t testing.TB, size, perByte int) func() {
@@ -31,7 +31,7 @@ func Bound(t testing.TB, size, perByte int) func() {
 			t.Errorf("%d bytes of input allocated %d bytes, more than %d", size, got, limit)
 		}
 		if got := cpuTime() - used; got > FixedCPUTime {
-			t.Errorf("%d bytes of input took %v of processor time", size, got)
+			t.Errorf("%d bytes of input took %v of CPU time", size, got)
 		}
 	}
 }

@@ -41,7 +41,7 @@ type Client interface {
 	Produce(topic, codec string, records []Record, options ...string) error
 	// Consume reads count records as a member of the group, from its committed offsets or
 	// the beginning, and commits. Group "" reads everything without a group.
-	Consume(group string, topics []string, count int, patience time.Duration, options ...string) ([]Record, error)
+	Consume(group string, topics []string, count int, timeout time.Duration, options ...string) ([]Record, error)
 	// Close ends the client's process.
 	Close()
 }
@@ -50,7 +50,7 @@ type Client interface {
 type Transformer interface {
 	// Transform reads count committed records of a topic as a member of the group and writes
 	// them to another, in transactions of which some are aborted and repeated.
-	Transform(group, input, output string, count int, patience time.Duration) error
+	Transform(group, input, output string, count int, timeout time.Duration) error
 }
 
 // lineClient is a process that speaks the line protocol of tests/compat/interop/adapters.
@@ -109,24 +109,24 @@ func (c *lineClient) Produce(topic, codec string, records []Record, options ...s
 	return err
 }
 
-func (c *lineClient) Consume(group string, topics []string, count int, patience time.Duration, options ...string) ([]Record, error) {
+func (c *lineClient) Consume(group string, topics []string, count int, timeout time.Duration, options ...string) ([]Record, error) {
 	if group == "" {
 		group = "-"
 	}
 	words := append([]string{"consume", group, strings.Join(topics, ","), strconv.Itoa(count),
-		strconv.FormatInt(patience.Milliseconds(), 10)}, options...)
-	return c.call(patience+time.Minute, strings.Join(words, " ")+"\n")
+		strconv.FormatInt(timeout.Milliseconds(), 10)}, options...)
+	return c.call(timeout+time.Minute, strings.Join(words, " ")+"\n")
 }
 
-func (c *lineClient) Transform(group, input, output string, count int, patience time.Duration) error {
-	_, err := c.call(patience+time.Minute, fmt.Sprintf("transform %s %s %s %d %d\n", group, input, output, count, patience.Milliseconds()))
+func (c *lineClient) Transform(group, input, output string, count int, timeout time.Duration) error {
+	_, err := c.call(timeout+time.Minute, fmt.Sprintf("transform %s %s %s %d %d\n", group, input, output, count, timeout.Milliseconds()))
 	return err
 }
 
-// call sends one command and reads its answer. A client that does not answer in time is
+// call sends one command and reads its response. A client that does not respond in time is
 // killed, and every later call fails.
-func (c *lineClient) call(patience time.Duration, command string) ([]Record, error) {
-	late := time.AfterFunc(patience, func() { c.cmd.Process.Kill() })
+func (c *lineClient) call(timeout time.Duration, command string) ([]Record, error) {
+	late := time.AfterFunc(timeout, func() { c.cmd.Process.Kill() })
 	defer late.Stop()
 	sent := make(chan struct{})
 	go func() { // a client that died does not read
@@ -134,12 +134,12 @@ func (c *lineClient) call(patience time.Duration, command string) ([]Record, err
 		c.in.WriteString(command)
 		c.in.Flush()
 	}()
-	defer func() { <-sent }() // the answer may come before Flush has returned, and the next command needs the writer
+	defer func() { <-sent }() // the response may come before Flush has returned, and the next command needs the writer
 	var records []Record
 	for {
 		line, err := c.out.ReadString('\n')
 		if err != nil {
-			return records, fmt.Errorf("the client's process ended: %w", err)
+			return records, fmt.Errorf("the client's process exited: %w", err)
 		}
 		line = strings.TrimSuffix(line, "\n")
 		switch {

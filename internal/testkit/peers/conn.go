@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// connPatience is how long a Conn waits for its broker.
-const connPatience = 30 * time.Second
+// connTimeout is how long a Conn waits for its broker.
+const connTimeout = 30 * time.Second
 
 // Conn is one connection on which a test sends its own requests, where a client library
 // would do too much. It is for one goroutine.
@@ -23,7 +23,7 @@ type Conn struct {
 }
 
 // Dial connects to a broker.
-func Dial(addr, clientID string) (*Conn, error) { return DialTimeout(addr, clientID, connPatience) }
+func Dial(addr, clientID string) (*Conn, error) { return DialTimeout(addr, clientID, connTimeout) }
 
 // DialTimeout is Dial for a broker that may not be reached.
 func DialTimeout(addr, clientID string, timeout time.Duration) (*Conn, error) {
@@ -44,16 +44,16 @@ func (c *Conn) AppendFrame(b []byte, req kmsg.Request) []byte {
 	return b
 }
 
-// Send sends a request and does not wait for its answer.
+// Send sends a request and does not wait for its response.
 func (c *Conn) Send(req kmsg.Request) error {
-	c.SetWriteDeadline(time.Now().Add(connPatience))
+	c.SetWriteDeadline(time.Now().Add(connTimeout))
 	_, err := c.Write(c.AppendFrame(nil, req))
 	return err
 }
 
-// Receive reads one answer into resp.
+// Receive reads one response into resp.
 func (c *Conn) Receive(resp kmsg.Response) error {
-	c.SetReadDeadline(time.Now().Add(connPatience))
+	c.SetReadDeadline(time.Now().Add(connTimeout))
 	var size [4]byte
 	if _, err := io.ReadFull(c, size[:]); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (c *Conn) Receive(resp kmsg.Response) error {
 	return resp.ReadFrom(b)
 }
 
-// Call sends a request and reads its answer.
+// Call sends a request and reads its response.
 func (c *Conn) Call(req kmsg.Request, resp kmsg.Response) error {
 	if err := c.Send(req); err != nil {
 		return err
@@ -116,8 +116,8 @@ func (c *Conn) ListOffset(tp protocol.TopicPartition, timestamp int64) (int64, p
 	if err := c.Call(req, resp); err != nil {
 		return 0, 0, err
 	}
-	answer := resp.Topics[0].Partitions[0]
-	return answer.Offset, protocol.ErrorCode(answer.ErrorCode), nil
+	result := resp.Topics[0].Partitions[0]
+	return result.Offset, protocol.ErrorCode(result.ErrorCode), nil
 }
 
 // Fetch reads batches from an offset on, up to 1 MiB.
@@ -138,6 +138,6 @@ func (c *Conn) Fetch(tp protocol.TopicPartition, offset int64) ([]byte, protocol
 	if resp.ErrorCode != 0 {
 		return nil, protocol.ErrorCode(resp.ErrorCode), nil
 	}
-	answer := resp.Topics[0].Partitions[0]
-	return answer.RecordBatches, protocol.ErrorCode(answer.ErrorCode), nil
+	result := resp.Topics[0].Partitions[0]
+	return result.RecordBatches, protocol.ErrorCode(result.ErrorCode), nil
 }

@@ -57,7 +57,7 @@ func (k kcatClient) Produce(topic, codec string, records []Record, options ...st
 				args = append(args, "-X", "acks="+value)
 			case "idempotent":
 				args = append(args, "-X", "enable.idempotence="+value)
-			case "give.up.ms": // librdkafka goes on after a refusal until then
+			case "give.up.ms": // librdkafka goes on after a rejection until then
 				args = append(args, "-X", "message.timeout.ms="+value)
 			}
 		}
@@ -72,11 +72,11 @@ func (k kcatClient) Produce(topic, codec string, records []Record, options ...st
 // and value, whose lengths stand in the line.
 const kcatFormat = "%t %p %o %T %K %S %h\n%k%s\n"
 
-func (k kcatClient) Consume(group string, topics []string, count int, patience time.Duration, options ...string) ([]Record, error) {
+func (k kcatClient) Consume(group string, topics []string, count int, timeout time.Duration, options ...string) ([]Record, error) {
 	if group == "" {
 		var all []Record
 		for _, t := range topics {
-			out, err := k.run(patience, nil, "-C", "-q", "-b", k.addr, "-t", t, "-o", "beginning", "-e", "-f", kcatFormat,
+			out, err := k.run(timeout, nil, "-C", "-q", "-b", k.addr, "-t", t, "-o", "beginning", "-e", "-f", kcatFormat,
 				"-X", "fetch.wait.max.ms=100", "-X", "fetch.message.max.bytes=65536")
 			if err != nil {
 				return all, fmt.Errorf("%w: %s", err, tail(out, 500))
@@ -94,7 +94,7 @@ func (k kcatClient) Consume(group string, topics []string, count int, patience t
 	}
 	args := []string{"-G", group, "-q", "-b", k.addr, "-c", strconv.Itoa(count), "-f", kcatFormat,
 		"-X", "auto.offset.reset=earliest", "-X", "fetch.wait.max.ms=100"}
-	out, err := k.run(patience, nil, append(args, topics...)...)
+	out, err := k.run(timeout, nil, append(args, topics...)...)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s", err, tail(out, 500))
 	}
@@ -103,8 +103,8 @@ func (k kcatClient) Consume(group string, topics []string, count int, patience t
 
 func (k kcatClient) Close() {}
 
-func (k kcatClient) run(patience time.Duration, in io.Reader, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func (k kcatClient) run(timeout time.Duration, in io.Reader, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if k.as.ConfigFile != "" {
 		args = append([]string{"-F", k.as.ConfigFile}, args...)

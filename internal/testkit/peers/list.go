@@ -23,7 +23,7 @@ type Peer struct {
 	Text        bool // cannot produce all bytes
 	NoNullValue bool // cannot produce null values
 	NoEmpty     bool // cannot produce empty keys and values apart from null ones
-	BlurNull    bool // does not tell null and empty apart when reading
+	BlurNull    bool // does not distinguish null from empty when reading
 	Idempotent  bool // has an option for it
 	NewGroups   bool // knows the consumer protocol of KIP-848
 	Transforms  bool // its client is a [Transformer]

@@ -193,7 +193,7 @@ func (s *ObjectStore) writeFiles() error {
 }
 
 // Send sends a request for the bucket. path is empty, the key of an object after a slash, or a query such as
-// "?versioning". headers are names and values in turn. It returns the headers of a successful answer.
+// "?versioning". headers are names and values in turn. It returns the headers of a successful response.
 func (s *ObjectStore) Send(method, path, body string, headers ...string) (http.Header, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()

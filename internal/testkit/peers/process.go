@@ -46,7 +46,7 @@ func startProcess(logPath, dir string, env []string, program string, args ...str
 // Done is closed when the process has ended.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Err is how the process ended; nil for exit code 0. Only after Done.
+// Err is how the process exited; nil for exit code 0. Only after Done.
 func (p *Process) Err() error { return p.err }
 
 // Kill ends the process as a power cut would, and waits until it is gone.
@@ -55,22 +55,22 @@ func (p *Process) Kill() {
 	<-p.done
 }
 
-// Stop asks the process to end and waits for it; after the patience is spent it kills it
+// Stop asks the process to exit and waits for it; after the timeout it kills it
 // and says so.
-func (p *Process) Stop(patience time.Duration) error {
+func (p *Process) Stop(timeout time.Duration) error {
 	p.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-p.done:
 		return nil
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		p.Kill()
-		return fmt.Errorf("process %d did not stop within %v of SIGTERM", p.Pid, patience)
+		return fmt.Errorf("process %d did not stop within %v of SIGTERM", p.Pid, timeout)
 	}
 }
 
 // waitForPort waits until something listens on addr, as long as the process lives.
-func (p *Process) waitForPort(addr string, patience time.Duration) error {
-	deadline := time.Now().Add(patience)
+func (p *Process) waitForPort(addr string, timeout time.Duration) error {
+	deadline := time.Now().Add(timeout)
 	for {
 		conn, err := net.DialTimeout("tcp", addr, time.Second)
 		if err == nil {
@@ -79,11 +79,11 @@ func (p *Process) waitForPort(addr string, patience time.Duration) error {
 		}
 		select {
 		case <-p.done:
-			return fmt.Errorf("process ended before it listened on %s: %v\n%s", addr, p.err, p.logTail())
+			return fmt.Errorf("process exited before it listened on %s: %v\n%s", addr, p.err, p.logTail())
 		default:
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("nothing listens on %s after %v\n%s", addr, patience, p.logTail())
+			return fmt.Errorf("nothing listens on %s after %v\n%s", addr, timeout, p.logTail())
 		}
 		time.Sleep(2 * time.Millisecond)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // Request returns a request that names something in every field that can hold a name. The sweep tests send it for
-// every API, as principals with different rights.
+// every API, as principals with different permissions.
 func Request(key, version int16, name string) kmsg.Request {
 	req := protocol.RequestForKey(key)
 	req.SetVersion(version)
@@ -21,7 +21,7 @@ func Request(key, version int16, name string) kmsg.Request {
 	case *kmsg.FetchRequest:
 		r.ReplicaID, r.ReplicaState.ID, r.SessionEpoch, r.ForgottenTopics = -1, -1, -1, nil
 		if version >= 13 {
-			// In these versions topics are named by id, and an unknown id is reported before any right is checked.
+			// In these versions topics are named by id, and an unknown id is reported before any permission is checked.
 			r.Version = 12
 		}
 	case *kmsg.MetadataRequest:
@@ -31,7 +31,7 @@ func Request(key, version int16, name string) kmsg.Request {
 	case *kmsg.InitProducerIDRequest:
 		r.TransactionalID = nil
 	case *kmsg.ListTransactionsRequest:
-		r.StateFilters = nil // an unknown state would appear in the answer
+		r.StateFilters = nil // an unknown state would appear in the response
 	case *kmsg.DescribeConfigsRequest:
 		r.Resources[0].ResourceType = kmsg.ConfigResourceTypeTopic
 	case *kmsg.AlterConfigsRequest:

@@ -50,7 +50,7 @@ var list = []tool{
 	{"promtool", "prometheus", nil},
 	{"strace", "strace", nil},
 	{"runc", "runc", nil},     // runs the container image
-	{"podman", "podman", nil}, // answers Testcontainers in Docker's place
+	{"podman", "podman", nil}, // serves Testcontainers in Docker's place
 	{"netavark", "netavark", file("/usr/lib/podman/netavark")},
 	{"iptables", "iptables", nil}, // which that needs
 	{"dpkg-deb", "dpkg", nil},

@@ -11,7 +11,7 @@ import (
 )
 
 // followers are connections to floors that get what was appended here for acks=all. They get the request
-// as it came, with the batch sent from the file and acks=1, and answer it.
+// as it came, with the batch sent from the file and acks=1, and respond to it.
 type followers []follower
 
 type follower struct {

@@ -1,8 +1,8 @@
 // Command floor is a toy that does as little as a produce path can: it reads a frame,
-// checks the batch's CRC, patches its offset, appends it to a file and answers. What it
+// checks the batch's CRC, patches its offset, appends it to a file and responds. What it
 // costs is the floor that the broker's figures are held against. It knows nothing but
-// Produce of version 9 with one partition, the first answer of each connection included.
-// With -followers it has other floors write what comes with acks=all before it answers.
+// Produce of version 9 with one partition, the first response of each connection included.
+// With -followers it has other floors write what comes with acks=all before it responds.
 //
 //	floor [flags] LISTEN-ADDRESS DIRECTORY
 //
@@ -138,7 +138,7 @@ func (f *floor) serve(conn net.Conn) {
 			return
 		}
 		if pattern == nil {
-			pattern, offsetPos = answer(string(topic), index)
+			pattern, offsetPos = encodeResponse(string(topic), index)
 		}
 		copy(pattern[4:8], frame[4:8]) // correlation id
 		binary.BigEndian.PutUint64(pattern[offsetPos:], uint64(offset))
@@ -252,9 +252,9 @@ func (f *floor) removeOld() {
 	}
 }
 
-// answer encodes the answer to a request for one partition and says where the offset
+// encodeResponse encodes the response to a request for one partition and says where the offset
 // stands in it.
-func answer(topic string, index int32) (pattern []byte, offsetPos int) {
+func encodeResponse(topic string, index int32) (pattern []byte, offsetPos int) {
 	r := kmsg.NewPtrProduceResponse()
 	r.Version = 9
 	t := kmsg.NewProduceResponseTopic()

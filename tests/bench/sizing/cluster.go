@@ -20,7 +20,7 @@ import (
 
 const (
 	nodes    = 3
-	patience = 15 * time.Minute
+	waitTimeout = 15 * time.Minute
 )
 
 // cluster is three nodes. The measured one coordinates all groups and gets all connections.

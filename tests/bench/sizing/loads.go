@@ -36,7 +36,7 @@ func (c *cluster) addPartitions(ctx context.Context) error {
 		names = append(names, topicName(i))
 	}
 	admin := kadm.NewClient(c.client)
-	admin.SetTimeoutMillis(int32(patience.Milliseconds()))
+	admin.SetTimeoutMillis(int32(waitTimeout.Milliseconds()))
 	created, err := admin.CreateTopics(ctx, partitionsEach, nodes, nil, names...)
 	if err := errors.Join(err, created.Error()); err != nil {
 		return err
@@ -154,7 +154,7 @@ func fetchRequest(partition int32, maxBytes int) *kmsg.FetchRequest {
 	p.Partition, p.PartitionMaxBytes = partition, int32(maxBytes)
 	r := kmsg.NewPtrFetchRequest()
 	r.Version = 12
-	r.MinBytes, r.MaxWaitMillis = 1, int32(patience/time.Millisecond)
+	r.MinBytes, r.MaxWaitMillis = 1, int32(waitTimeout/time.Millisecond)
 	r.Topics = []kmsg.FetchRequestTopic{{Topic: connectionsTopic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	return r
 }

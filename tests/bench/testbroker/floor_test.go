@@ -32,7 +32,7 @@ func startFloor(b *testing.B) broker {
 	return broker{listener.Addr().String(), func() {}, func() { listener.Close() }, func() {}}
 }
 
-// acknowledge answers the requests of a producer until it closes the connection.
+// acknowledge responds to the requests of a producer until it closes the connection.
 func acknowledge(conn net.Conn) {
 	defer conn.Close()
 	be := binary.BigEndian
@@ -62,7 +62,7 @@ func acknowledge(conn net.Conn) {
 	}
 }
 
-// fixedResponse returns the answer to every request with this key.
+// fixedResponse returns the response to every request with this key.
 func fixedResponse(key kmsg.Key, port int32) kmsg.Response {
 	name, id := "orders", [16]byte{1}
 	switch key {

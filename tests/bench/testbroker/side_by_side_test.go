@@ -58,35 +58,35 @@ func startFake(b *testing.B) broker {
 	return broker{address, func() { c.Close(); c = start(netip.MustParseAddrPort(address).Port()) }, func() { c.Close() }, create}
 }
 
-// samples are the times of one step. Those of the processor are of the whole process, with the client.
+// samples are the times of one step. The CPU time is that of the whole process, including the client.
 type samples struct {
 	wall      []time.Duration
-	processor time.Duration
+	CPU time.Duration
 }
 
 func (s *samples) measure(f func()) {
-	used, began := processorTime(), time.Now()
+	used, began := cpuTime(), time.Now()
 	f()
 	s.wall = append(s.wall, time.Since(began))
-	s.processor += processorTime() - used
+	s.cpu += cpuTime() - used
 }
 
 func (s *samples) median() time.Duration { return slices.Sorted(slices.Values(s.wall))[len(s.wall)/2] }
 
 func (s *samples) String() string {
-	return fmt.Sprintf("%.2f ms (%.2f)", s.median().Seconds()*1000, s.processor.Seconds()*1000/float64(len(s.wall)))
+	return fmt.Sprintf("%.2f ms (%.2f)", s.median().Seconds()*1000, s.cpu.Seconds()*1000/float64(len(s.wall)))
 }
 
 // above returns what each round took more than the same round of floor.
 func (s *samples) above(floor *samples) *samples {
-	more := &samples{processor: s.processor - floor.processor}
+	more := &samples{cpu: s.cpu - floor.cpu}
 	for i, wall := range s.wall {
 		more.wall = append(more.wall, wall-floor.wall[i])
 	}
 	return more
 }
 
-func processorTime() time.Duration {
+func cpuTime() time.Duration {
 	var usage syscall.Rusage
 	syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
@@ -142,7 +142,7 @@ const (
 
 var starts = [sides]func(*testing.B) broker{ours: startOurs, fake: startFake, floor: startFloor}
 
-// turns returns the order of the sides in a round. All six orders are used in turn, because a side finds the processor's
+// turns returns the order of the sides in a round. All six orders are used in turn, because a side finds the CPU's
 // caches as the one before it has left them.
 func turns(round int) [sides]int {
 	first, step := round%sides, 1+round/sides%2
@@ -251,7 +251,7 @@ func BenchmarkSideBySide(b *testing.B) {
 		row(what, &s[ours], &s[fake], &s[floor], goal, s[ours].median() <= most)
 		fmt.Fprintf(table, "    above the floor\t%v\t%v\t\t\t\n", s[ours].above(&s[floor]), s[fake].above(&s[floor]))
 	}
-	fmt.Fprintln(table, "\nmedian time (mean processor time of the process)\tbrokertest\tkfake\tfloor\tgoal\t")
+	fmt.Fprintln(table, "\nmedian time (mean CPU time of the process)\tbrokertest\tkfake\tfloor\tgoal\t")
 	row(fmt.Sprintf("Start, %d brokers", brokers), &start[ours], &start[fake], "", "5 ms", start[ours].median() <= 5*time.Millisecond)
 	row("heap of each", fmt.Sprintf("%.2f MB", heapMB[ours]), fmt.Sprintf("%.2f MB", heapMB[fake]), "", "0.5 MB", heapMB[ours] <= 0.5)
 	row("Reset", &resets[ours], &resets[fake], "", "5 ms", resets[ours].median() <= 5*time.Millisecond)

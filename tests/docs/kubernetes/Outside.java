@@ -15,7 +15,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Writes and reads as the user shop until its input ends. It fails if a record is refused or lost. outside.py does the same. */
+/** Writes and reads as the user shop until its input ends. It fails if a record is rejected or lost. outside.py does the same. */
 public class Outside {
     public static void main(String[] args) throws Exception {
         var settings = new Properties();
@@ -30,7 +30,7 @@ public class Outside {
         settings.put("auto.offset.reset", "earliest");
         Set<String> acknowledged = ConcurrentHashMap.newKeySet();
         Set<String> read = new HashSet<>();
-        var refused = new AtomicInteger();
+        var rejected = new AtomicInteger();
         var input = CompletableFuture.runAsync(() -> {
             try {
                 System.in.transferTo(OutputStream.nullOutputStream());
@@ -48,7 +48,7 @@ public class Outside {
                 producer.send(new ProducerRecord<>("shop.orders", key, key), (metadata, error) -> {
                     if (error == null) {
                         acknowledged.add(key);
-                    } else if (refused.getAndIncrement() == 0) {
+                    } else if (rejected.getAndIncrement() == 0) {
                         error.printStackTrace();
                     }
                 });
@@ -61,7 +61,7 @@ public class Outside {
             }
         }
         long lost = acknowledged.stream().filter(key -> !read.contains(key)).count();
-        System.out.printf("Java: %d acknowledged, %d refused, %d lost%n", acknowledged.size(), refused.get(), lost);
-        System.exit(acknowledged.isEmpty() || refused.get() + lost > 0 ? 1 : 0);
+        System.out.printf("Java: %d acknowledged, %d rejected, %d lost%n", acknowledged.size(), rejected.get(), lost);
+        System.exit(acknowledged.isEmpty() || rejected.get() + lost > 0 ? 1 : 0);
     }
 }

@@ -72,7 +72,7 @@ wait $upgrading
 has_brokers 3`},
 		{"wrong setting", `fails 'has been rolled back' upgrade --set 'config.log\.retention\.hours=three' --rollback-on-failure --timeout 1m
 has_brokers 3`},
-		{"refusals", `fails 'keeps three at least' upgrade --set replicas=1
+		{"rejections", `fails 'keeps three at least' upgrade --set replicas=1
 fails 'security.enabled cannot change' upgrade --set security.enabled=false,external.allowInsecure=true
 fails 'recover.node is set' upgrade --set recover.name=a,recover.node=0
 has_brokers 3`},

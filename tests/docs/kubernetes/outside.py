@@ -1,4 +1,4 @@
-"""Writes and reads as the user shop until its input ends. It fails if a record is refused or lost. Outside.java does the same."""
+"""Writes and reads as the user shop until its input ends. It fails if a record is rejected or lost. Outside.java does the same."""
 import pathlib
 import sys
 import threading
@@ -18,12 +18,12 @@ settings = {
 producer = Producer({**settings, "enable.idempotence": True})
 consumer = Consumer({**settings, "group.id": "shop.librdkafka", "auto.offset.reset": "earliest"})
 consumer.subscribe(["shop.orders"])
-acknowledged, read, refused = set(), set(), []
+acknowledged, read, rejected = set(), set(), []
 
 
 def delivered(error, record):
     if error:
-        refused.append(error)
+        rejected.append(error)
     else:
         acknowledged.add(record.value())
 
@@ -35,7 +35,7 @@ def consume(seconds):
 producer.produce("shop.orders", "librdkafka-first", on_delivery=delivered)
 producer.flush(60)
 if not acknowledged:
-    sys.exit(f"librdkafka cannot write: {refused}")
+    sys.exit(f"librdkafka cannot write: {rejected}")
 print("writing", flush=True)
 reader = threading.Thread(target=sys.stdin.read)
 reader.start()
@@ -53,5 +53,5 @@ for _ in range(120):
     consume(1)
 consumer.close()
 lost = acknowledged - read
-print(f"librdkafka: {len(acknowledged)} acknowledged, {len(refused)} refused, {len(lost)} lost", *refused[:1])
-sys.exit(1 if refused or lost else 0)
+print(f"librdkafka: {len(acknowledged)} acknowledged, {len(rejected)} rejected, {len(lost)} lost", *rejected[:1])
+sys.exit(1 if rejected or lost else 0)

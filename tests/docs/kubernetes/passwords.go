@@ -21,21 +21,21 @@ END
   barnabas cluster brokers -b "$1" --command-config login.properties
 }
 
-is_refused() { fails 'SASL_AUTHENTICATION_FAILED\|UNSUPPORTED_SASL_MECHANISM' log_in "$@"; }
+is_rejected() { fails 'SASL_AUTHENTICATION_FAILED\|UNSUPPORTED_SASL_MECHANISM' log_in "$@"; }
 `
 
 // passwordChecks looks where the passwords work, after both have been changed.
 const passwordChecks = `save_password barnabas-node node-now
 save_password barnabas-job job-now
 log_in $replication SCRAM-SHA-512 barnabas-node node-now
-is_refused $replication SCRAM-SHA-512 barnabas-node node-before
-is_refused $clients SCRAM-SHA-512 barnabas-node node-now
-is_refused $external SCRAM-SHA-512 barnabas-node node-now
+is_rejected $replication SCRAM-SHA-512 barnabas-node node-before
+is_rejected $clients SCRAM-SHA-512 barnabas-node node-now
+is_rejected $external SCRAM-SHA-512 barnabas-node node-now
 log_in $external SCRAM-SHA-512 shop password
 log_in $clients SCRAM-SHA-256 barnabas-job job-now
-is_refused $clients SCRAM-SHA-256 barnabas-job job-before
-is_refused $external SCRAM-SHA-256 barnabas-job job-now
-is_refused $external SCRAM-SHA-512 barnabas-job job-now
+is_rejected $clients SCRAM-SHA-256 barnabas-job job-before
+is_rejected $external SCRAM-SHA-256 barnabas-job job-now
+is_rejected $external SCRAM-SHA-512 barnabas-job job-now
 rm cookies
 ` + openConsole + `browse $console/login -d "token=$token&next=/topics&user=barnabas-node" --data-urlencode password@node-now | grep -c 'the password is wrong'
 test "$(curl -sS --cacert ca.crt -u "barnabas-node:$(cat node-now)" -o /dev/null -w '%{http_code}' https://barnabas-http.default.svc:8081/subjects)" = 401

@@ -4,7 +4,7 @@
 //	load BOOTSTRAP [CLIENT.properties]
 //
 // It prints one line as soon as it writes. Each line of its input names the step that begins. At the end it prints a
-// line for each step. It fails if a record was refused, lost or is there twice, or if a partition took no records for
+// line for each step. It fails if a record was rejected, lost or is there twice, or if a partition took no records for
 // more than two seconds.
 package main
 
@@ -35,11 +35,11 @@ const (
 	maxPause = 2 * time.Second
 )
 
-// step is what the producer saw during one step. An answer counts for the step in which it arrives.
+// step is what the producer saw during one step. A response counts for the step in which it arrives.
 type step struct {
 	name         string
 	acknowledged []int // numbers of records
-	refused      int
+	rejected      int
 	pause        time.Duration // longest time without an acknowledgement in a partition
 	pauseEnded   time.Time
 }
@@ -74,12 +74,12 @@ func run(bootstrap, properties string) error {
 		}
 	}
 	fmt.Println("writing")
-	steps, refusal := write(client)
+	steps, rejection := write(client)
 	found, err := readAll(client)
 	if err != nil {
-		return errors.Join(refusal, err)
+		return errors.Join(rejection, err)
 	}
-	fmt.Printf("%-28s %12s %7s %4s %5s %13s\n", "step", "acknowledged", "refused", "lost", "twice", "longest pause")
+	fmt.Printf("%-28s %12s %7s %4s %5s %13s\n", "step", "acknowledged", "rejected", "lost", "twice", "longest pause")
 	var seen []string
 	for _, s := range steps {
 		lost, twice := 0, 0
@@ -90,19 +90,19 @@ func run(bootstrap, properties string) error {
 				twice++
 			}
 		}
-		fmt.Printf("%-28.28s %12d %7d %4d %5d %12.2fs\n", s.name, len(s.acknowledged), s.refused, lost, twice, s.pause.Seconds())
-		if s.refused+lost+twice > 0 || s.pause > maxPause {
+		fmt.Printf("%-28.28s %12d %7d %4d %5d %12.2fs\n", s.name, len(s.acknowledged), s.rejected, lost, twice, s.pause.Seconds())
+		if s.rejected+lost+twice > 0 || s.pause > maxPause {
 			seen = append(seen, s.name+", where the longest pause ended at "+s.pauseEnded.Format("15:04:05.000"))
 		}
 	}
 	if len(seen) > 0 {
-		return errors.Join(fmt.Errorf("the producer has noticed: %s", strings.Join(seen, "; ")), refusal)
+		return errors.Join(fmt.Errorf("the producer has noticed: %s", strings.Join(seen, "; ")), rejection)
 	}
 	return nil
 }
 
-// write writes until the standard input ends, and waits for all answers. refusal is the first error of a record.
-func write(client *kgo.Client) (steps []*step, refusal error) {
+// write writes until the standard input ends, and waits for all responses. rejection is the first error of a record.
+func write(client *kgo.Client) (steps []*step, rejection error) {
 	var mu sync.Mutex
 	current := &step{name: "before the first step"}
 	steps = append(steps, current)
@@ -120,18 +120,18 @@ func write(client *kgo.Client) (steps []*step, refusal error) {
 	for p := range last {
 		last[p] = time.Now()
 	}
-	var answers sync.WaitGroup
+	var responses sync.WaitGroup
 	for n := int(time.Now().UnixNano()); input.Err() == nil; n++ {
 		record := kgo.StringRecord(strconv.Itoa(n))
 		record.Partition = int32(n % loadPartitions)
-		answers.Add(1)
+		responses.Add(1)
 		client.Produce(context.Background(), record, func(record *kgo.Record, err error) {
-			defer answers.Done()
+			defer responses.Done()
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				current.refused++
-				refusal = cmp.Or(refusal, err)
+				current.rejected++
+				rejection = cmp.Or(rejection, err)
 				return
 			}
 			current.acknowledged = append(current.acknowledged, n)
@@ -142,8 +142,8 @@ func write(client *kgo.Client) (steps []*step, refusal error) {
 		})
 		time.Sleep(loadInterval)
 	}
-	answers.Wait()
-	return steps, refusal
+	responses.Wait()
+	return steps, rejection
 }
 
 // readAll counts how often each number is in the topic.

@@ -34,7 +34,7 @@ stand_in sudo <<'END'
 [ "$1" != -u ] || exec setpriv --reuid "$2" --regid "$2" --clear-groups "${@:3}"
 exec "$@"
 END
-# As with Type=notify, a start returns when the broker serves, and fails if the broker ends before.
+# As with Type=notify, a start returns when the broker serves, and fails if the broker exits before that.
 stand_in systemctl <<'END'
 case $1 in stop | restart | disable)
 	if [ -e ~/broker.pid ] && kill "$(cat ~/broker.pid)" 2> /dev/null; then

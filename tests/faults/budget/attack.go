@@ -109,20 +109,20 @@ func initProducer(c *peers.Conn, name string, i int) (int16, error) {
 	return resp.ErrorCode, err
 }
 
-// attack is the user's connections, one for each way. Each sends its next request as soon as it has an answer.
+// attack is the user's connections, one for each way. Each sends its next request as soon as it has a response.
 type attack struct {
 	running sync.WaitGroup
-	answers []map[protocol.ErrorCode]int // for each way
+	responses []map[protocol.ErrorCode]int // for each way
 }
 
 func startAttack(ctx context.Context, address, phase string) *attack {
 	a := new(attack)
 	for _, w := range ways() {
-		answers := map[protocol.ErrorCode]int{}
-		a.answers = append(a.answers, answers)
+		responses := map[protocol.ErrorCode]int{}
+		a.responses = append(a.responses, responses)
 		a.running.Go(func() {
 			for connection := 0; ctx.Err() == nil; connection++ {
-				w.repeat(ctx, address, fmt.Sprint(phase, " ", w.name, " ", connection), answers)
+				w.repeat(ctx, address, fmt.Sprint(phase, " ", w.name, " ", connection), responses)
 				time.Sleep(100 * time.Millisecond)
 			}
 		})
@@ -131,7 +131,7 @@ func startAttack(ctx context.Context, address, phase string) *attack {
 }
 
 // repeat sends requests on a new connection until that fails or ctx ends. It counts a failure as NETWORK_EXCEPTION.
-func (w *way) repeat(ctx context.Context, address, prefix string, answers map[protocol.ErrorCode]int) {
+func (w *way) repeat(ctx context.Context, address, prefix string, responses map[protocol.ErrorCode]int) {
 	c, err := peers.Dial(address, "budget")
 	if err == nil {
 		defer c.Close()
@@ -144,21 +144,21 @@ func (w *way) repeat(ctx context.Context, address, prefix string, answers map[pr
 		var code int16
 		code, err = w.send(c, fmt.Sprint(prefix, " ", i), i)
 		if err == nil {
-			answers[protocol.ErrorCode(code)]++
+			responses[protocol.ErrorCode(code)]++
 		}
 	}
 	if err != nil {
-		answers[protocol.ErrNetworkException]++
+		responses[protocol.ErrNetworkException]++
 	}
 }
 
-// wait returns, once the context of the attack has ended, the answers as lines of text and the number of refusals.
-func (a *attack) wait() (report string, refusals int) {
+// wait returns, once the context of the attack has ended, the responses as lines of text and the number of rejections.
+func (a *attack) wait() (report string, rejections int) {
 	a.running.Wait()
 	for i, w := range ways() {
-		answers := a.answers[i]
-		refusals += answers[protocol.ErrGroupMaxSizeReached] + answers[protocol.ErrInvalidCommitOffsetSize]
-		report += fmt.Sprintf("  %-24s %v\n", w.name, answers)
+		responses := a.responses[i]
+		rejections += responses[protocol.ErrGroupMaxSizeReached] + responses[protocol.ErrInvalidCommitOffsetSize]
+		report += fmt.Sprintf("  %-24s %v\n", w.name, responses)
 	}
-	return report, refusals
+	return report, rejections
 }

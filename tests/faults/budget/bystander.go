@@ -14,7 +14,7 @@ import (
 
 const (
 	recordsPerSecond = 2000
-	patience         = 2 * time.Minute
+	waitTimeout         = 2 * time.Minute
 )
 
 // bystander is the other user: a producer at a fixed rate, and a consumer in a group that commits after every poll.
@@ -70,7 +70,7 @@ func (b *bystander) consume(ctx context.Context, client *kgo.Client) {
 
 // awaitRecords returns when the consumer commits fresh records, so that a backlog does not raise the next rate.
 func (b *bystander) awaitRecords(ctx context.Context) error {
-	before, deadline := b.committed.Load(), time.Now().Add(patience)
+	before, deadline := b.committed.Load(), time.Now().Add(waitTimeout)
 	for b.committed.Load() == before || b.lagMs.Load() > 500 {
 		if ctx.Err() != nil || time.Now().After(deadline) {
 			return errors.Join(errors.New("the other user's consumer gets no fresh records"), context.Cause(ctx))
@@ -92,7 +92,7 @@ func (b *bystander) measureRate(ctx context.Context, d time.Duration) (float64, 
 
 // joinAndCommit reads and commits in a new group.
 func (b *bystander) joinAndCommit(ctx context.Context, group string) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	client, err := b.newClient(kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit())
 	if err != nil {

@@ -4,8 +4,8 @@
 //	go run ./tests/faults/budget            ten minutes with 400 MB
 //	go run ./tests/faults/budget -d 1m
 //
-// It fails if the broker ends, if another user's consumer falls below nine tenths of its rate, if that user cannot join a new
-// group and commit in it, if the first user is never refused, or if no incident names that user.
+// It fails if the broker exits, if another user's consumer falls below nine tenths of its rate, if that user cannot join a new
+// group and commit in it, if the first user is never rejected, or if no incident names that user.
 //
 // The limit is that of ulimit -d, which needs no privileges: beyond it the kernel gives the process no more memory.
 package main
@@ -105,7 +105,7 @@ func runPhase(ctx context.Context, name string, broker *peers.Broker, other *bys
 		err = ended
 	}
 	cancel(nil)
-	report, refusals := attack.wait()
+	report, rejections := attack.wait()
 	fmt.Printf("%s: at most %d MB of memory; the other user's consumer: %.0f records/s\n%s", name, <-peakBytes/1e6, rate, report)
 	logged, _ := os.ReadFile(filepath.Join(broker.Options.Dir, "broker.log"))
 	switch {
@@ -113,15 +113,15 @@ func runPhase(ctx context.Context, name string, broker *peers.Broker, other *bys
 		return fmt.Errorf("%s: %w", name, err)
 	case rate < alone*0.9:
 		return fmt.Errorf("%s: the other user's consumer has lost its rate", name)
-	case refusals == 0:
-		return fmt.Errorf("%s: the user was never refused", name)
+	case rejections == 0:
+		return fmt.Errorf("%s: the user was never rejected", name)
 	case !bytes.Contains(logged, []byte("User:mallory")) || !bytes.Contains(logged, []byte("used up its share")):
 		return fmt.Errorf("%s: no incident names the user", name)
 	}
 	return nil
 }
 
-// watchBroker returns the most anonymous memory that the process has had until ctx ends. It calls fail if the process ends.
+// watchBroker returns the most anonymous memory that the process has had until ctx ends. It calls fail if the process exits.
 func watchBroker(ctx context.Context, process *peers.Process, fail func(error)) (peakBytes int64) {
 	for {
 		if sample, err := procfs.Read(process.Pid); err == nil {

@@ -123,7 +123,7 @@ func (c *conversation) enter(v reflect.Value, field string) reflect.Value {
 	return v
 }
 
-// lengthen keeps the beginning of a string, which decides on rights, and keeps a list of replicas valid.
+// lengthen keeps the beginning of a string, which decides on permissions, and keeps a list of replicas valid.
 func lengthen(s string) string {
 	if s != "0:0" && s != "0:1" {
 		return s + strings.Repeat("a", protocol.MaxStringBytes-len(s))
@@ -169,7 +169,7 @@ func (s sweepCase) frame(c *conversation) ([]byte, error) {
 	return frame, nil
 }
 
-// multiply gives a list 10,000 different elements. Equal ones would mostly be refused as duplicates.
+// multiply gives a list 10,000 different elements. Equal ones would mostly be rejected as duplicates.
 func (c *conversation) multiply(list reflect.Value, field string) {
 	first := c.enter(list, field)
 	all := reflect.MakeSlice(list.Type(), listLength, listLength)

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	prefix      = "shop." // the user has all rights on the names that begin with it
+	prefix      = "shop." // the user has all permissions on the names that begin with it
 	sharedTopic = prefix + "orders"
 	listSetting = "follower.replication.throttled.replicas"
 )

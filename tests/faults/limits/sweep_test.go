@@ -43,12 +43,12 @@ var (
 const (
 	superUser  = "admin"
 	prefixUser = "shop"
-	patience   = 2 * time.Minute
+	waitTimeout   = 2 * time.Minute
 	sampleSize = 60
 )
 
 // counts are printed at the end of the full sweep.
-var counts struct{ cases, succeeded, refused, closed, describes atomic.Int64 }
+var counts struct{ cases, succeeded, rejected, closed, describes atomic.Int64 }
 
 // logWatcher fails the test if the broker logs a recovered panic, a response that it cannot encode, or any other error.
 type logWatcher struct{ testing.TB }
@@ -59,7 +59,7 @@ func (w logWatcher) Logf(format string, args ...any) {
 	}
 }
 
-// target is a broker with a super user, a user with all rights on one prefix, and a topic with a record.
+// target is a broker with a super user, a user with all permissions on one prefix, and a topic with a record.
 type target struct {
 	t        *testing.T
 	broker   *brokertest.Broker
@@ -81,12 +81,12 @@ func startTarget(t *testing.T) *target {
 		"share.coordinator.state.topic.num.partitions=1", "group.streams.initial.rebalance.delay.ms=0", "connection.failed.authentication.delay.ms=0",
 		"group.streams.topology.description.plugin.class=org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin")
 	store := inspect.Store(b.broker)
-	rights := []metadata.ACL{{ResourceType: 2}, {ResourceType: 3}, {ResourceType: 5}} // topics, groups, transactional ids
-	for i := range rights {
-		a := &rights[i]
+	permissions := []metadata.ACL{{ResourceType: 2}, {ResourceType: 3}, {ResourceType: 5}} // topics, groups, transactional ids
+	for i := range permissions {
+		a := &permissions[i]
 		a.ResourceName, a.PatternType, a.Principal, a.Host, a.Operation, a.Permission = prefix, 4, "User:"+prefixUser, "*", 2, 3
 	}
-	if errs, err := store.CreateACLs(t.Context(), rights); errors.Join(append(errs, err)...) != nil {
+	if errs, err := store.CreateACLs(t.Context(), permissions); errors.Join(append(errs, err)...) != nil {
 		t.Fatal(errs, err)
 	}
 	conn := b.connect(superUser)
@@ -138,7 +138,7 @@ func (b *target) must(conn net.Conn, req kmsg.Request) kmsg.Response {
 
 // send sends a frame, again while a coordinator is loading. It returns nil if the broker closes the connection.
 func (b *target) send(conn net.Conn, what string, key kmsg.Key, version int16, frame []byte) kmsg.Response {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	conn.SetDeadline(deadline)
 	for {
 		body, err := exchange(conn, frame)
@@ -246,7 +246,7 @@ func (b *target) run(s sweepCase, user string) error {
 	case errClosed:
 		counts.closed.Add(1)
 	default:
-		counts.refused.Add(1)
+		counts.rejected.Add(1)
 	}
 	return outcome
 }
@@ -272,7 +272,7 @@ func (b *target) sweep(cases []sweepCase) {
 	}
 	before := b.describeAll()
 	b.broker.Restart()
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 		after := b.listStored()
 		// Sessions end in the meantime, so a group may have another state.
 		lost := slices.DeleteFunc(slices.Clone(before), func(s stored) bool { return !s.isWritten || slices.ContainsFunc(after, s.isSame) })
@@ -368,13 +368,13 @@ func (b *target) describingRequests(key kmsg.Key, version int16, list []stored) 
 	return requests
 }
 
-// neverSucceeds has the APIs whose plain request a single broker refuses, but only after its handler has read it.
+// neverSucceeds has the APIs whose plain request a single broker rejects, but only after its handler has read it.
 var neverSucceeds = map[kmsg.Key]bool{
 	kmsg.AlterReplicaLogDirs: true, kmsg.ElectLeaders: true, kmsg.UpdateFeatures: true, kmsg.UnregisterBroker: true,
 	kmsg.RemoveRaftVoter: true, kmsg.UnregisterController: true,
 }
 
-// The sweep would prove little if its requests were refused for their other fields.
+// The sweep would prove little if its requests were rejected for their other fields.
 func TestPlainRequestsSucceed(t *testing.T) {
 	b := startTarget(t)
 	for _, s := range b.cases(b.keys...) {
@@ -436,7 +436,7 @@ func TestAllAtTheLimits(t *testing.T) {
 	keys := startTarget(t).keys
 	t.Cleanup(func() {
 		t.Logf("%d APIs, %d cases: %d succeeded, %d got an error code, %d closed the connection; %d describing requests", len(keys),
-			counts.cases.Load(), counts.succeeded.Load(), counts.refused.Load(), counts.closed.Load(), counts.describes.Load())
+			counts.cases.Load(), counts.succeeded.Load(), counts.rejected.Load(), counts.closed.Load(), counts.describes.Load())
 	})
 	for _, key := range keys {
 		t.Run(protocol.APIName(int16(key)), func(t *testing.T) {

@@ -28,8 +28,8 @@ var faults = []fault{
 	{"kill of the whole target", (*harness).killTarget},
 	{"cut link", (*harness).cutLink},
 	{"unclean election at the source", (*harness).electUncleanly},
-	{"failover, and the way back", (*harness).failOver},
-	{"promotion, and the way back", (*harness).promote},
+	{"failover, and failback", (*harness).failOver},
+	{"promotion, and failback", (*harness).promote},
 	{"rehearsal, and its undoing", (*harness).rehearse},
 }
 

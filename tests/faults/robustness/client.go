@@ -31,8 +31,7 @@ func (c *client) write(b []byte) error {
 	return err
 }
 
-// writeSome writes what is taken without reading: a broker that reads no further has
-// every right to.
+// writeSome writes as much as the broker accepts, and reads no response. The broker is allowed to stop reading.
 func (c *client) writeSome(b []byte) error {
 	c.SetWriteDeadline(time.Now().Add(20 * time.Millisecond))
 	if _, err := c.Write(b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -41,7 +40,7 @@ func (c *client) writeSome(b []byte) error {
 	return nil
 }
 
-// call sends one request and reads its answer.
+// call sends one request and reads its response.
 func (c *client) call(req kmsg.Request) (kmsg.Response, error) {
 	resp := req.ResponseKind()
 	return resp, c.Call(req, resp)

@@ -6,7 +6,7 @@
 //	go run ./tests/faults/robustness -run 'nothing read'     only scenarios whose name matches
 //	go run ./tests/faults/robustness -broker apache-3.9.2
 //
-// It fails if the broker ends, if a bystander's request fails, if a group keeps members that have vanished, or, for Barnabas, if memory
+// It fails if the broker exits, if a bystander's request fails, if a group keeps members that have vanished, or, for Barnabas, if memory
 // passes memoryLimit or descriptors or goroutines are left once the clients are gone. The other figures are for people to read.
 package main
 
@@ -62,7 +62,7 @@ type scenario struct {
 	groups int                   // how many groups the clients are in, which groupOf names
 }
 
-// memoryLimit is what the broker's anonymous memory may come to, whatever its clients do, in bytes: queued requests and answers are
+// memoryLimit is what the broker's anonymous memory may come to, whatever its clients do, in bytes: queued requests and responses are
 // bounded, and ten thousand connections are small.
 const memoryLimit = 512 << 20
 

@@ -43,7 +43,7 @@ func syncRequest(m member, assign bool) kmsg.Request {
 	return req
 }
 
-// joined reads the answer to a join.
+// joined reads the response to a join.
 func (c *client) joined(group string) (member, error) {
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.SetVersion(3)

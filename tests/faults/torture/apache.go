@@ -81,7 +81,7 @@ func (r *runner) apacheScenes() ([]*scene, error) {
 		return nil, err
 	}
 	defer func() { b.Close() }()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 	defer cancel()
 	if err := errors.Join(load(ctx, b.Addr), more(ctx, b.Addr)); err != nil {
 		return nil, err
@@ -89,9 +89,9 @@ func (r *runner) apacheScenes() ([]*scene, error) {
 	b.Kill()
 	killed := &scene{name: "killed", dir: filepath.Join(r.dir, "apache-killed")}
 	clean := &scene{name: "clean", dir: filepath.Join(r.dir, "apache-clean"), clean: true}
-	// Tells StartBroker that the directories are formatted.
+	// With this file, StartBroker takes the directories as formatted.
 	formatted := errors.Join(os.MkdirAll(filepath.Join(work, "data"), 0o755), os.WriteFile(filepath.Join(work, "data", "meta.properties"), nil, 0o644))
-	if err := errors.Join(formatted, copyTree(work, killed.dir, "a", "b", "data"), b.Start(), b.Stop(2*patience),
+	if err := errors.Join(formatted, copyTree(work, killed.dir, "a", "b", "data"), b.Start(), b.Stop(2*waitTimeout),
 		copyTree(work, clean.dir, "a", "b", "data")); err != nil {
 		return nil, err
 	}

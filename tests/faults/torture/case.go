@@ -19,11 +19,11 @@ import (
 const (
 	outIdentical  = "identical"
 	outTailCut    = "tail cut"
-	outUnreadable = "refused to readers"
+	outUnreadable = "unreadable"
 	outHole       = "hole"
 	outAside      = "set aside"
 	outOffline    = "offline"
-	outRefused    = "start refused"
+	outRejected    = "start rejected"
 	outChanged    = "explained"
 	outFailed     = "FAILED"
 )
@@ -108,7 +108,7 @@ func (c *caseRun) run() (outcome string, err error) {
 		return "", errors.New("the broker panicked")
 	}
 	if err != nil {
-		return c.refused(b, err, log)
+		return c.checkFailedStart(b, err, log)
 	}
 	defer func() { b.Close() }()
 	first, err := readView(b.Addr, c.scene.partitions())
@@ -128,7 +128,7 @@ func (c *caseRun) run() (outcome string, err error) {
 	if err != nil || expected == nil {
 		return c.worst, err
 	}
-	if err := b.Stop(patience); err != nil {
+	if err := b.Stop(waitTimeout); err != nil {
 		return "", err
 	}
 	if err := b.Start(); err != nil {
@@ -153,8 +153,8 @@ func (c *caseRun) brokerLog() string {
 	return string(b)
 }
 
-// refused looks at a start that failed.
-func (c *caseRun) refused(b *peers.Broker, startErr error, log string) (string, error) {
+// checkFailedStart examines a start that failed.
+func (c *caseRun) checkFailedStart(b *peers.Broker, startErr error, log string) (string, error) {
 	if b == nil || b.Process == nil {
 		return "", startErr
 	}
@@ -162,13 +162,13 @@ func (c *caseRun) refused(b *peers.Broker, startErr error, log string) (string, 
 	if !errors.As(b.Err(), &exit) || exit.ExitCode() != 1 {
 		return "", fmt.Errorf("the start failed, but not with exit code 1: %w", startErr)
 	}
-	if !c.damage.refusal {
-		return "", fmt.Errorf("the start was refused: %s", lastLine(log))
+	if !c.damage.failsStart {
+		return "", fmt.Errorf("the start was rejected: %s", lastLine(log))
 	}
 	if !c.named(lastLine(log)) {
-		return "", fmt.Errorf("the start was refused without the file's name: %s", lastLine(log))
+		return "", fmt.Errorf("the start was rejected without the file's name: %s", lastLine(log))
 	}
-	return outRefused, nil
+	return outRejected, nil
 }
 
 func lastLine(log string) string {

@@ -28,7 +28,7 @@ type damage struct {
 	// offline.
 	from map[protocol.TopicPartition]int64
 
-	refusal   bool // the broker may refuse to start
+	failsStart bool // the broker may fail to start
 	swapped   bool // batches may come at wrong offsets: what says them is under no checksum
 	foreign   bool // sound batches of another partition are in the file
 	startsMay bool // log start offsets of a whole data directory may have fallen
@@ -359,9 +359,9 @@ func (d *damage) onDirFile(s *scene, dir string, random *rand.Rand) error {
 	d.from = map[protocol.TopicPartition]int64{}
 	switch d.file {
 	case "meta.properties":
-		d.refusal, d.offline = true, a
+		d.failsStart, d.offline = true, a
 	case ".lock":
-		d.offline, d.refusal = a, true
+		d.offline, d.failsStart = a, true
 	case ".kafka_cleanshutdown":
 		d.offline = a
 	case "log-start-offset-checkpoint":
@@ -399,7 +399,7 @@ func (d *damage) onPartitionDirectory(s *scene, dir string, random *rand.Rand) e
 		d.from[tp] = never
 		return errors.Join(os.Rename(path, filepath.Join(dir, "moved")), os.Symlink(filepath.Join(dir, "moved"), path))
 	case "partition directory twice":
-		d.from[tp], d.refusal = never, true
+		d.from[tp], d.failsStart = never, true
 		other := filepath.Join(dir, map[byte]string{'a': "b", 'b': "a"}[t.dir[0]], filepath.Base(t.dir))
 		return copyTree(path, other)
 	case "partition directory foreign files":
@@ -456,7 +456,7 @@ func (d *damage) onDataDirectory(s *scene, dir string, random *rand.Rand) error 
 	case "symlink":
 		return errors.Join(os.Rename(path, path+"-moved"), os.Symlink(path+"-moved", path))
 	case "no directory":
-		d.refusal, d.offline = true, d.path
+		d.failsStart, d.offline = true, d.path
 		return errors.Join(os.RemoveAll(path), os.WriteFile(path, nil, 0o644))
 	}
 	errs := []error{foreignFiles(path, random), os.WriteFile(filepath.Join(path, "plain-7"), nil, 0o644)}
@@ -467,7 +467,7 @@ func (d *damage) onDataDirectory(s *scene, dir string, random *rand.Rand) error 
 }
 
 func (d *damage) onMetadataStore(dir string, random *rand.Rand) error {
-	d.refusal = true
+	d.failsStart = true
 	store := filepath.Join("a", "__cluster_metadata-1")
 	pattern := map[string]string{"raft segment": "*.log", "raft state": "meta.[01]", "raft snapshot": "snapshots/*/*", "scram-salts": "scram-salts"}[d.file]
 	if pattern == "" {

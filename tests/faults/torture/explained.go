@@ -18,7 +18,7 @@ func explain(d *damage, s *scene, tp protocol.TopicPartition, verdict string, ap
 	return ""
 }
 
-const stops = "nobody looks at old segments at a start. Where the damage begins ours answers CORRUPT_MESSAGE, or with the batch whose checksum does not " +
+const stops = "neither broker reads old segments at a start. Where the damage begins ours returns CORRUPT_MESSAGE, or with the batch whose checksum does not " +
 	"match, and readers come no further by themselves. Apache goes on with what it finds behind, and leaves out what is lost without a word"
 
 const endByIndex = "after a clean stop Apache looks for the end of the log behind the last entry of the active segment's offset index. Where the entry is " +

@@ -20,7 +20,7 @@
 // descriptors, syncs and writes fail; or the broker is killed, or one of its system calls fails,
 // at some change on the disk that a compaction, retention, DeleteRecords, a move between
 // directories or a roll makes. Whatever was acknowledged is served after the next start, and
-// /readyz is degraded exactly while records are refused. These cases need strace, and root for a
+// /readyz is degraded exactly while records are rejected. These cases need strace, and root for a
 // file system of their own; without, they are left out.
 //
 // In further cases a broker with barnabas.durable loses power during these operations: its ext4

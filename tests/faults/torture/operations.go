@@ -132,12 +132,12 @@ func (c *systemCase) runOperation(random *rand.Rand) error {
 	if err != nil {
 		return err
 	}
-	for end := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
-		c.refused = ""
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(200 * time.Millisecond) {
+		c.rejected = ""
 		if err := c.appendToAll(1); err != nil {
 			return err
 		}
-		if err = c.healthy(); (err == nil && (c.refused == "" || d.what == "error=EIO")) || time.Now().After(end) {
+		if err = c.healthy(); (err == nil && (c.rejected == "" || d.what == "error=EIO")) || time.Now().After(end) {
 			return err
 		}
 	}
@@ -145,7 +145,7 @@ func (c *systemCase) runOperation(random *rand.Rand) error {
 
 // operate starts the operation and appends until it should be over, or the broker is.
 func (c *systemCase) operate(random *rand.Rand) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	go func() {
 		select {

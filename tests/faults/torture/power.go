@@ -51,8 +51,8 @@ func (c *systemCase) cutPower(random *rand.Rand) (err error) {
 		return err
 	}
 	c.broker.Kill()
-	if c.refused != "" {
-		return fmt.Errorf("before the power cut: %s", c.refused)
+	if c.rejected != "" {
+		return fmt.Errorf("before the power cut: %s", c.rejected)
 	}
 	if panicked.MatchString(c.log()) { // the power cut takes the end of the log
 		return errors.New("the broker panicked")

@@ -24,7 +24,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 // scene is the data directories, a and b, of a broker that was stopped, and what it held.
 type scene struct {
@@ -141,12 +141,12 @@ func fill(cache *peers.Cache, work string, killed, clean *scene) error {
 		return err
 	}
 	defer func() { b.Close() }()
-	ctx, cancel := context.WithTimeout(context.Background(), 3*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*waitTimeout)
 	defer cancel()
 	if err := load(ctx, b.Addr); err != nil {
 		return err
 	}
-	if err := b.Stop(patience); err != nil {
+	if err := b.Stop(waitTimeout); err != nil {
 		return err
 	}
 	if err := byHand(ctx, work); err != nil {
@@ -166,7 +166,7 @@ func fill(cache *peers.Cache, work string, killed, clean *scene) error {
 	if b, err = startBroker(cache, work); err != nil {
 		return err
 	}
-	if err := errors.Join(deleteTopic(ctx, b.Addr, "doomed-later"), b.Stop(patience)); err != nil {
+	if err := errors.Join(deleteTopic(ctx, b.Addr, "doomed-later"), b.Stop(waitTimeout)); err != nil {
 		return err
 	}
 	return copyTree(work, clean.dir, "a", "b")
@@ -250,15 +250,15 @@ func more(ctx context.Context, addr string) error {
 	}
 	var trim kadm.Offsets
 	trim.AddOffset("trimmed", 0, 77, -1)
-	if answer, err := admin.DeleteRecords(ctx, trim); err != nil || answer.Error() != nil {
-		return fmt.Errorf("delete records: %w", errors.Join(err, answer.Error()))
+	if response, err := admin.DeleteRecords(ctx, trim); err != nil || response.Error() != nil {
+		return fmt.Errorf("delete records: %w", errors.Join(err, response.Error()))
 	}
 	var offsets kadm.Offsets
 	offsets.AddOffset("codec-none", 0, 77, -1)
 	offsets.AddOffset("codec-zstd", 1, 100, -1)
 	for _, group := range []string{"group-one", "group-two", "group-three", "group-four"} {
-		if answer, err := admin.CommitOffsets(ctx, group, offsets); err != nil || answer.Error() != nil {
-			return fmt.Errorf("commit: %w", errors.Join(err, answer.Error()))
+		if response, err := admin.CommitOffsets(ctx, group, offsets); err != nil || response.Error() != nil {
+			return fmt.Errorf("commit: %w", errors.Join(err, response.Error()))
 		}
 	}
 	if err := deleteTopic(ctx, addr, "doomed-now"); err != nil {

@@ -39,7 +39,7 @@ func configure(ctx context.Context, admin *kadm.Client, topic string) error {
 
 // readSettings returns a line for each ACL, and for each setting in the metadata of the scene's topics and of the brokers.
 func (s *scene) readSettings(addr string) (lines []string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	admin, err := kadm.NewOptClient(kgo.SeedBrokers(addr))
 	if err != nil {

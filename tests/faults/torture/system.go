@@ -31,7 +31,7 @@ type systemCase struct {
 	padding  string                              // of appended records
 	acked    map[protocol.TopicPartition][]int64 // offsets
 	mayBegin map[protocol.TopicPartition]int64   // logs of which records are deleted: the highest offset that they may begin with
-	refused  string                              // the last append that was refused since refusals were looked at
+	rejected  string                              // the last append that was rejected since rejections were looked at
 }
 
 // runSystemCase appends before, during and after a shortage or failure, kills the broker, and
@@ -120,9 +120,9 @@ func (c *systemCase) run(random *rand.Rand) (outcome string, err error) {
 		return "", errors.New("the broker panicked")
 	}
 	outcome = outIdentical
-	if (c.refused != "" || err != nil) && (strings.HasPrefix(c.damage, "failed ") || c.file == "failed during") {
+	if (c.rejected != "" || err != nil) && (strings.HasPrefix(c.damage, "failed ") || c.file == "failed during") {
 		if !strings.Contains(c.log(), "input/output error") {
-			return "", fmt.Errorf("refused without an I/O error in the log: %s %w", c.refused, err)
+			return "", fmt.Errorf("rejected without an I/O error in the log: %s %w", c.rejected, err)
 		}
 		outcome, err = outOffline, nil
 	}
@@ -155,8 +155,8 @@ func (c *systemCase) appendThrough(random *rand.Rand) (err error) {
 	if err := c.appendToAll(3); err != nil || strings.HasPrefix(c.damage, "failed ") {
 		return errors.Join(err, c.appendToAll(10), c.healthy())
 	}
-	if c.refused != "" {
-		return fmt.Errorf("before the shortage: %s", c.refused)
+	if c.rejected != "" {
+		return fmt.Errorf("before the shortage: %s", c.rejected)
 	}
 	var over func() error
 	if c.damage == "no descriptors" {
@@ -165,27 +165,27 @@ func (c *systemCase) appendThrough(random *rand.Rand) (err error) {
 		return err
 	}
 	taken := c.damage == "no descriptors"
-	for began := time.Now(); c.refused == "" && time.Since(began) < patience && !(taken && time.Since(began) > 3*time.Second); {
+	for began := time.Now(); c.rejected == "" && time.Since(began) < waitTimeout && !(taken && time.Since(began) > 3*time.Second); {
 		if err := c.appendToAll(1); err != nil {
 			return err
 		}
 	}
-	if taken != (c.refused == "") {
-		return fmt.Errorf("during the shortage: refused: %q", c.refused)
+	if taken != (c.rejected == "") {
+		return fmt.Errorf("during the shortage: rejected: %q", c.rejected)
 	}
 	if err := errors.Join(c.healthy(), over()); err != nil {
 		return err
 	}
-	for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
-		c.refused = ""
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
+		c.rejected = ""
 		if err := c.appendToAll(1); err != nil {
 			return err
 		}
-		if c.refused == "" {
+		if c.rejected == "" {
 			return c.healthy()
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("long after the shortage: %s", c.refused)
+			return fmt.Errorf("long after the shortage: %s", c.rejected)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func (c *systemCase) appendToAll(rounds int) error {
 				return fmt.Errorf("append to %v: %w", tp, err)
 			}
 			if code != 0 {
-				c.refused = fmt.Sprintf("%v: %v", tp, code)
+				c.rejected = fmt.Sprintf("%v: %v", tp, code)
 				continue
 			}
 			c.acked[tp] = append(c.acked[tp], offset)
@@ -211,11 +211,11 @@ func (c *systemCase) appendToAll(rounds int) error {
 	return nil
 }
 
-// healthy checks that the administration port reports a problem if, and only if, appends are refused.
+// healthy checks that the administration port reports a problem if, and only if, appends are rejected.
 func (c *systemCase) healthy() error {
 	ready, err := askAdmin(c.dir, "/readyz")
-	if err == nil && strings.Contains(ready, "degraded:") != (c.refused != "") {
-		err = fmt.Errorf("/readyz says %q; refused: %q", ready, c.refused)
+	if err == nil && strings.Contains(ready, "degraded:") != (c.rejected != "") {
+		err = fmt.Errorf("/readyz says %q; rejected: %q", ready, c.rejected)
 	}
 	return err
 }

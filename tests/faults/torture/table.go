@@ -29,7 +29,7 @@ func (t table) total() (n int) {
 }
 
 func (t table) print(w io.Writer) {
-	columns := []string{outIdentical, outTailCut, outUnreadable, outHole, outAside, outOffline, outRefused, outChanged, outFailed}
+	columns := []string{outIdentical, outTailCut, outUnreadable, outHole, outAside, outOffline, outRejected, outChanged, outFailed}
 	sums := map[string]int{}
 	fmt.Fprintf(w, "\n| file | damage | cases | %s |\n|---|---|%s\n", strings.Join(columns, " | "), strings.Repeat("---|", len(columns)+1))
 	for _, p := range slices.SortedFunc(maps.Keys(t), func(a, b pair) int {

@@ -69,7 +69,7 @@ func (v *view) untilLoaded(ask func() (protocol.ErrorCode, error)) (protocol.Err
 	for tp, p := range v.partitions {
 		offline = offline || (isInternal(tp) && p.code != 0)
 	}
-	for deadline := time.Now().Add(patience); ; time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(2 * time.Millisecond) {
 		code, err := ask()
 		switch {
 		case err != nil, code != protocol.ErrCoordinatorLoadInProgress, offline:
@@ -237,6 +237,6 @@ func (c client) produceOne(tp protocol.TopicPartition, padding string) (int64, p
 	if err := c.Call(req, resp); err != nil {
 		return 0, 0, err
 	}
-	answer := resp.Topics[0].Partitions[0]
-	return answer.BaseOffset, protocol.ErrorCode(answer.ErrorCode), nil
+	result := resp.Topics[0].Partitions[0]
+	return result.BaseOffset, protocol.ErrorCode(result.ErrorCode), nil
 }

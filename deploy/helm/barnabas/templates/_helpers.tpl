@@ -144,7 +144,7 @@ KAFKA_{{ . | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
 {{- end -}}
 
 {{/*
-Refuses the numbers that floating point may have rounded: those from 2^53 on. --set keeps them exact, but only until the next
+Rejects the numbers that floating point may have rounded: those from 2^53 on. --set keeps them exact, but only until the next
 --reuse-values. The argument is a list of a path and its value.
 */}}
 {{- define "barnabas.checkNumbers" -}}

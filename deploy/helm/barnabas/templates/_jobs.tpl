@@ -52,7 +52,7 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- end -}}
 
 {{/*
-A job that runs commands against the cluster, with the brokers' rights. The argument is a map: root, name, hook, weight, retries, steps
+A job that runs commands against the cluster, with the brokers' permissions. The argument is a map: root, name, hook, weight, retries, steps
 (commands, which run in their order), and optionally volumes, mounts, env, account, and isEarly. An early job runs before the other
 objects of the release are created, so its pod does not wait for Secrets and ConfigMaps.
 
@@ -94,7 +94,7 @@ metadata:
   {{- include "barnabas.metadata" (list . (include "barnabas.jobHook" (list $job.hook $job.weight) | fromYaml)) | nindent 2 }}
 spec:
   backoffLimit: {{ $job.retries }}
-  podFailurePolicy: # a refusal is not tried again
+  podFailurePolicy: # a rejected change is not retried
     rules: [{action: FailJob, onExitCodes: {operator: In, values: [78]}}]
   template:
     metadata: {{- include "barnabas.jobPodMetadata" . | nindent 6 }}

@@ -1,4 +1,4 @@
-{{- /* Values that contradict each other are refused here, before anything is installed. values.schema.json refuses unknown ones. */ -}}
+{{- /* Values that contradict each other are rejected here, before anything is installed. values.schema.json rejects unknown ones. */ -}}
 {{- $external := .Values.external | default dict }}
 {{- $type := $external.type | default "" }}
 {{- $isSecure := (.Values.security).enabled }}
@@ -25,7 +25,7 @@
 
 {{- if $isSecure }}
 {{- if not (has (.Values.listener.securityProtocol | default "") (list "" "SASL_SSL")) }}{{ fail "security.enabled needs listener.securityProtocol empty or SASL_SSL" }}{{ end }}
-{{- if (.Values.metrics).anonymous }}{{ fail "security.enabled refuses metrics.anonymous: use metrics.port" }}{{ end }}
+{{- if (.Values.metrics).anonymous }}{{ fail "security.enabled rejects metrics.anonymous: use metrics.port" }}{{ end }}
 {{- if hasKey (.Values.secretConfig | default dict) "super.users" }}{{ fail "security.enabled needs super.users in config, where it adds the brokers' user" }}{{ end }}
 {{- range list "security.profile" "barnabas.scram.users" "barnabas.node.principals" "inter.broker.listener.name"
   "listener.name.clients.scram-sha-512.sasl.jaas.config" "listener.name.replication.scram-sha-512.sasl.jaas.config" }}

@@ -1,5 +1,5 @@
 {{- /*
-Before each upgrade and rollback, a job compares these values with the StatefulSet that runs. It refuses what would stop the cluster, and
+Before each upgrade and rollback, a job compares these values with the StatefulSet that runs. It rejects what would stop the cluster, and
 empties the brokers that go. Afterwards another one has the cluster forget them. Before an installation, it looks for kept volumes.
 
 Neither may depend on lookup. Argo CD renders without a cluster, and a rollback renders nothing: Helm runs the hooks that it has stored with

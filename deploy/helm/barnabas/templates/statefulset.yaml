@@ -52,7 +52,7 @@ spec:
             - name: {{ $name }}
               containerPort: {{ $port }}
             {{- end }}
-          startupProbe: # recovery after a crash may take long; the process answers meanwhile
+          startupProbe: # recovery after a crash may take long; the process responds during it
             httpGet:
               path: /livez
               port: metrics
@@ -68,7 +68,7 @@ spec:
               port: metrics
             periodSeconds: 2
       {{- $volumes := print (include "barnabas.volumes" .) (include "barnabas.prepareVolumes" .) | fromYamlArray }}
-      {{- /* The mode is 0440: security.profile=strict refuses a key that every user can read. */}}
+      {{- /* The mode is 0440: security.profile=strict rejects a key that every user can read. */}}
       {{- with include "barnabas.keyFiles" . | fromYamlArray }}{{ $volumes = append $volumes (dict "name" "keys" "projected" (dict "defaultMode" 288 "sources" .)) }}{{ end }}
       {{- with concat $volumes (.Values.extraVolumes | default list) }}
       volumes: {{- toYaml . | nindent 8 }}

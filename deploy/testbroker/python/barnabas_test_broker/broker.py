@@ -25,7 +25,7 @@ Event = Literal[
 
 
 class BrokerError(Exception):
-    """The broker did not start, or it refused a call. The message is the broker's."""
+    """The broker did not start, or it rejected a call. The message is the broker's."""
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,7 @@ class Record:
 
 @dataclass(frozen=True)
 class Request:
-    """A request that a client has sent. answer is None if there was none, and rule is the id of the rule that applied."""
+    """A request that a client has sent. response is None if there was none, and rule is the id of the rule that applied."""
 
     time: str
     broker: int
@@ -58,14 +58,14 @@ class Request:
     api: str
     version: int
     message: str
-    answer: str | None
+    response: str | None
     took_ms: float
     rule: int | None
 
     def __str__(self) -> str:
         rule = f" | rule {self.rule}" if self.rule else ""
-        answer = f"after {self.took_ms} ms: {self.answer}" if self.answer else "no answer"
-        return f'{self.time[11:23]} client "{self.client_id}" to broker {self.broker}: {self.api} v{self.version} {self.message}{rule} | {answer}'
+        response = f"after {self.took_ms} ms: {self.response}" if self.response else "no response"
+        return f'{self.time[11:23]} client "{self.client_id}" to broker {self.broker}: {self.api} v{self.version} {self.message}{rule} | {response}'
 
 
 @dataclass(frozen=True)
@@ -113,7 +113,7 @@ class Broker:
         while not (line := self._process.stdout.readline()).startswith("{"):
             if not line:
                 self._process.communicate()
-                raise BrokerError(output.strip() or f"the broker ended with status {self._process.returncode}")
+                raise BrokerError(output.strip() or f"the broker exited with status {self._process.returncode}")
             output += line
         threading.Thread(target=self._forward_log, daemon=True).start()
         started = json.loads(line)
@@ -124,14 +124,14 @@ class Broker:
         api: str | None = None, topic: str | None = None, partition: int | None = None, group: str | None = None,
         client_id: str | None = None, principal: str | None = None, broker: int | None = None,
         count: int | None = None, probability: float | None = None, seed: int | None = None,
-        error: str | None = None, cut: bool | None = None, no_answer: bool | None = None, half_answer: bool | None = None,
+        error: str | None = None, cut: bool | None = None, no_response: bool | None = None, half_response: bool | None = None,
         slow_ms: int | None = None, delay_ms: int | None = None, after: bool | None = None,
     ) -> Rule:
         """Makes the requests fail that all conditions match. With after, they have their effect first."""
         rule = _fields(
             api=api, topic=topic, partition=partition, group=group, clientId=client_id, principal=principal, broker=broker,
             count=count, probability=probability, seed=seed,
-            error=error, cut=cut, noAnswer=no_answer, halfAnswer=half_answer, slowMs=slow_ms, delayMs=delay_ms, after=after,
+            error=error, cut=cut, noResponse=no_response, halfResponse=half_response, slowMs=slow_ms, delayMs=delay_ms, after=after,
         )
         return Rule(self, self._call("POST", "/rules", rule)["id"])
 
@@ -178,7 +178,7 @@ class Broker:
     def requests(self) -> list[Request]:
         """Returns the newest requests of each client, the oldest first."""
         return [
-            Request(r["time"], r["broker"], r["clientId"], r["api"], r["version"], r["message"], r.get("answer"), r.get("tookMs", 0), r.get("rule"))
+            Request(r["time"], r["broker"], r["clientId"], r["api"], r["version"], r["message"], r.get("response"), r.get("tookMs", 0), r.get("rule"))
             for r in self._call("GET", "/requests")
         ]
 

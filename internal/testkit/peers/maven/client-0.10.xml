@@ -9,7 +9,7 @@
       <artifactId>kafka-clients</artifactId>
       <version>${peer.version}</version>
     </dependency>
-    <!-- Base64 in SCRAM messages, which Java has had elsewhere since 9. Without it the client's thread dies in the login, and nobody is told. -->
+    <!-- Base64 in SCRAM messages, which Java has had elsewhere since 9. Without it the client's thread dies in the login, without an error message. -->
     <dependency>
       <groupId>javax.xml.bind</groupId>
       <artifactId>jaxb-api</artifactId>

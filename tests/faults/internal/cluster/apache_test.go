@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-func TestBrokerOfApacheIsLostAfterItsOwnRefusalOnly(t *testing.T) {
+func TestBrokerOfApacheIsLostAfterItsOwnRejectionOnly(t *testing.T) {
 	c := &Cluster{Options: Options{Brokers: 3}}
 	for i, kind := range []peers.Kind{"barnabas", "apache-3.9.2-zk", "apache-3.9.2-zk"} {
 		c.nodes = append(c.nodes, &Node{ID: int32(i + 1), Kind: kind, Broker: &peers.Broker{Process: &peers.Process{LogPath: filepath.Join(t.TempDir(), "log")}}})
@@ -29,19 +29,19 @@ func TestBrokerOfApacheIsLostAfterItsOwnRefusalOnly(t *testing.T) {
 	behind := kadm.PartitionDetail{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{3, 1}}
 	check := func(what string, want *Node) {
 		t.Helper()
-		if got := c.lostByApache(behind, Patience); got != want {
+		if got := c.lostByApache(behind, WaitTimeout); got != want {
 			t.Errorf("%s: %v, want %v", what, got, want)
 		}
 	}
-	const refusal = "ERROR [KafkaApi-2] Unexpected error handling request RequestHeader(apiKey=LEADER_AND_ISR, apiVersion=7)\n"
+	const rejection = "ERROR [KafkaApi-2] Unexpected error handling request RequestHeader(apiKey=LEADER_AND_ISR, apiVersion=7)\n"
 	log("INFO started\n")
-	check("it has not refused anything", nil)
-	log(refusal)
-	check("it has refused", suspect)
+	check("it has not rejected anything", nil)
+	log(rejection)
+	check("it has rejected", suspect)
 	suspect.noteLog() // all replicas are in sync
 	log("INFO goes on\n")
-	check("it refused before", nil)
-	if got := c.lostByApache(behind, Patience/3); got != nil {
+	check("it rejected before", nil)
+	if got := c.lostByApache(behind, WaitTimeout/3); got != nil {
 		t.Errorf("too early: broker %d", got.ID)
 	}
 }

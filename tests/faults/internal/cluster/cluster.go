@@ -26,8 +26,8 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/internal/longlink"
 )
 
-// Patience is how long a wait for the cluster may take. It is not changed after Start.
-var Patience = 3 * time.Minute
+// WaitTimeout is how long a wait for the cluster may take. It is not changed after Start.
+var WaitTimeout = 3 * time.Minute
 
 // Options say which nodes there are.
 type Options struct {
@@ -181,15 +181,15 @@ func (c *Cluster) StopNodes(nodes ...*Node) error {
 	errs := make([]error, len(nodes))
 	var stopping sync.WaitGroup
 	for i, n := range nodes {
-		stopping.Go(func() { errs[i] = n.Stop(Patience) })
+		stopping.Go(func() { errs[i] = n.Stop(WaitTimeout) })
 	}
 	stopping.Wait()
 	return errors.Join(errs...)
 }
 
-// MayAnswerLate says that brokers may answer before they know of a topic themselves that they have just created. Those of Apache Kafka do so
+// MayLearnTopicsLate reports whether brokers may respond to CreateTopics before their own metadata has the topic. Those of Apache Kafka do so
 // with KRaft.
-func (c *Cluster) MayAnswerLate() bool {
+func (c *Cluster) MayLearnTopicsLate() bool {
 	return !c.ZooKeeper && (c.ControllerKind.IsApache() || slices.ContainsFunc(c.Kinds, peers.Kind.IsApache))
 }
 
@@ -221,7 +221,7 @@ func (c *Cluster) ClientOptions(name string, more ...kgo.Opt) []kgo.Opt {
 // CreateTopic creates a topic with as many replicas as there are brokers, at most three.
 func (c *Cluster) CreateTopic(name string, partitions int32, config map[string]*string) error {
 	return c.WaitFor("the topic "+name, func(ctx context.Context) error {
-		listed, err := c.Admin.ListTopics(ctx, name) // an earlier attempt may have been answered too late
+		listed, err := c.Admin.ListTopics(ctx, name) // an earlier attempt may have succeeded after its timeout
 		if err == nil && listed.Has(name) && listed[name].Err == nil {
 			return nil
 		}
@@ -264,8 +264,8 @@ func (c *Cluster) WaitFor(what string, reached func(context.Context) error) erro
 		now := time.Now()
 		waited += min(now.Sub(last), 12*time.Second)
 		last = now
-		if waited > Patience {
-			return fmt.Errorf("waited %v for %s: %w", Patience, what, err)
+		if waited > WaitTimeout {
+			return fmt.Errorf("waited %v for %s: %w", WaitTimeout, what, err)
 		}
 	}
 }
@@ -289,7 +289,7 @@ func (c *Cluster) WaitForReplicas() error {
 				if n := c.lostByApache(p, time.Since(began)); n != nil {
 					began = time.Now()
 					fmt.Printf("   broker %d stays out of sync for a fault of Apache Kafka, and is started again\n", n.ID)
-					if err := errors.Join(n.Stop(Patience), n.Start()); err != nil {
+					if err := errors.Join(n.Stop(WaitTimeout), n.Start()); err != nil {
 						return err
 					}
 				}

@@ -84,7 +84,7 @@ func (d *Disk) Repair() error {
 	}
 	// A mount namespace that was made while the disk was mounted has a copy of the mount. Until that namespace ends, a
 	// new mount of the image would be the file system that has failed.
-	for deadline := time.Now().Add(Patience); d.isAttached(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(WaitTimeout); d.isAttached(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("%s is still mounted in another namespace", d.image)
 		}

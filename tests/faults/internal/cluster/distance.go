@@ -11,7 +11,7 @@ import (
 // HasDistance reports whether packets between nodes are delayed or lost.
 func (o Options) HasDistance() bool { return o.RoundTrip != 0 || o.Loss != 0 }
 
-// CheckDistance refuses a distance that the cluster cannot have.
+// CheckDistance rejects a distance that the cluster cannot have.
 func (o Options) CheckDistance() error {
 	switch {
 	case o.HasDistance() && !o.Machines:

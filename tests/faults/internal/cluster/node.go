@@ -242,7 +242,7 @@ func (n *Node) RepairDisks() error {
 // Signal sends a signal to the process.
 func (n *Node) Signal(s syscall.Signal) error { return syscall.Kill(n.Pid, s) }
 
-// EndsWithin says whether the process ends by itself within some time.
+// EndsWithin says whether the process exits by itself within some time.
 func (n *Node) EndsWithin(d time.Duration) bool {
 	select {
 	case <-n.Done():
@@ -337,22 +337,22 @@ func (n *Node) noteLog() {
 }
 
 // lostByApache returns a broker of Apache Kafka that has long been out of sync for a fault of Apache Kafka, or nil. A broker of 3.9.2 that was
-// frozen while a topic was created can refuse all that its controller says about what it follows, until it is started again. The leader
-// is another broker of Apache Kafka, or the broker has refused its controller.
+// frozen while a topic was created can reject all that its controller says about what it follows, until it is started again. The leader
+// is another broker of Apache Kafka, or the broker has rejected its controller.
 func (c *Cluster) lostByApache(p kadm.PartitionDetail, waited time.Duration) *Node {
-	if waited < Patience/2 || p.Leader < 1 {
+	if waited < WaitTimeout/2 || p.Leader < 1 {
 		return nil
 	}
 	for _, n := range c.Nodes() {
-		if n.Kind.IsApache() && slices.Contains(p.Replicas, n.ID) && !slices.Contains(p.ISR, n.ID) && (c.nodes[p.Leader-1].Kind.IsApache() || n.refusedController()) {
+		if n.Kind.IsApache() && slices.Contains(p.Replicas, n.ID) && !slices.Contains(p.ISR, n.ID) && (c.nodes[p.Leader-1].Kind.IsApache() || n.rejectedController()) {
 			return n
 		}
 	}
 	return nil
 }
 
-// refusedController says whether the broker has logged, since all replicas were last in sync, that it could not carry out a LeaderAndIsr request.
-func (n *Node) refusedController() bool {
+// rejectedController says whether the broker has logged, since all replicas were last in sync, that it could not apply a LeaderAndIsr request.
+func (n *Node) rejectedController() bool {
 	log, err := os.ReadFile(n.LogPath)
 	return err == nil && bytes.Contains(log[min(int64(len(log)), n.logged):], []byte("Unexpected error handling request RequestHeader(apiKey=LEADER_AND_ISR"))
 }

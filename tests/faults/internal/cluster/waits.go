@@ -48,7 +48,7 @@ type note struct {
 }
 
 // Pace pauses a client that would else repeat its work as fast as it can, if Planned or Tiering is set. Such a client uses up
-// the processors that all nodes share. The waits would then be those for a processor, whatever the brokers do.
+// the CPUs that all nodes share. The waits would then be those for a CPU, whatever the brokers do.
 func (c *Cluster) Pace() {
 	if c.Planned || c.Store != nil {
 		time.Sleep(pace)

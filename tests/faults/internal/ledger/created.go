@@ -19,7 +19,7 @@ import (
 const createdPrefix = "created-"
 
 // Created creates topics while brokers fail, the controller among them. Each topic is asked for at one broker, which must know it
-// at once when it has said that the topic exists (see Cluster.MayAnswerLate), and so must all in the end.
+// at once when it has said that the topic exists (see Cluster.MayLearnTopicsLate), and so must all in the end.
 type Created struct {
 	base
 	c       *cluster.Cluster
@@ -50,7 +50,7 @@ func (l *Created) Start() error {
 	return nil
 }
 
-// create creates a topic through a client that knows one broker alone. That the broker is away is no error.
+// create creates a topic through a client that knows one broker alone. An offline broker is not an error.
 func (l *Created) create(name, seed string) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(seed), kgo.RequestRetries(0), kgo.MetadataMinAge(10*time.Millisecond))
 	if err != nil {
@@ -74,7 +74,7 @@ func (l *Created) create(name, seed string) error {
 	if err != nil {
 		return nil
 	}
-	if code := response.(*kmsg.MetadataResponse).Topics[0].ErrorCode; code == kerr.UnknownTopicOrPartition.Code && !l.c.MayAnswerLate() {
+	if code := response.(*kmsg.MetadataResponse).Topics[0].ErrorCode; code == kerr.UnknownTopicOrPartition.Code && !l.c.MayLearnTopicsLate() {
 		return fmt.Errorf("broker %d has created topic %s and does not know it", brokers.Controller, name)
 	}
 	l.created.Add(1)

@@ -25,7 +25,7 @@ func TestMembersFindsBrokenPromises(t *testing.T) {
 		c := new(cluster.Cluster)
 		l := NewMembers(&Input{c: c}, nil)
 		l.own("a", []int32{0})
-		l.noteCommit(l.read("a", at(0)), errors.New("no answer"))
+		l.noteCommit(l.read("a", at(0)), errors.New("no response"))
 		l.noteCommit(l.read("a", at(1)), nil)
 		test.then(l)
 		if (c.Err() != nil) != test.broken {

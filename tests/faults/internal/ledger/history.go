@@ -89,7 +89,7 @@ func (l *History) produce(ctx context.Context) {
 		for partition := range int32(partitionCount) {
 			l.client.Produce(context.Background(), l.record(partition, offset), func(r *kgo.Record, err error) {
 				if err != nil || r.Offset != offset {
-					l.c.Fail(errors.Join(fmt.Errorf("%s-%d: record %d is answered with offset %d", history, partition, offset, r.Offset), err))
+					l.c.Fail(errors.Join(fmt.Errorf("%s-%d: record %d is acknowledged with offset %d", history, partition, offset, r.Offset), err))
 				}
 				l.ends[partition].Store(offset + 1)
 			})
@@ -97,14 +97,14 @@ func (l *History) produce(ctx context.Context) {
 	}
 }
 
-// localStart returns the first offset on the leader's disk, or 0 if the leader does not answer.
+// localStart returns the first offset on the leader's disk, or 0 if the leader does not respond.
 func (l *History) localStart(ctx context.Context, partition int32) int64 {
 	starts, _ := l.c.Admin.ListLocalLogStartOffsets(ctx, history)
 	return max(0, starts[history][partition].Offset)
 }
 
 // readSample searches for a random record that has left the leader's disk, and reads from there. Every other sample crosses the
-// border to the local part. A broker or a store that does not answer is no error.
+// border to the local part. A broker or a store that does not respond is no error.
 func (l *History) readSample(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()

@@ -64,8 +64,8 @@ func readTopics(c *cluster.Cluster, topics []string, take func(*kgo.Record) erro
 				return err
 			}
 		}
-		if time.Since(newest) > cluster.Patience {
-			return fmt.Errorf("nothing more can be read for %v, and it lacks %s; the last error: %w", cluster.Patience, left(), last)
+		if time.Since(newest) > cluster.WaitTimeout {
+			return fmt.Errorf("nothing more can be read for %v, and it lacks %s; the last error: %w", cluster.WaitTimeout, left(), last)
 		}
 	}
 	return nil
@@ -73,10 +73,10 @@ func readTopics(c *cluster.Cluster, topics []string, take func(*kgo.Record) erro
 
 // flush waits until all that a client was given is acknowledged.
 func flush(client *kgo.Client) error {
-	ctx, cancel := context.WithTimeout(context.Background(), cluster.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), cluster.WaitTimeout)
 	defer cancel()
 	if err := client.Flush(ctx); err != nil {
-		return fmt.Errorf("records are not acknowledged for %v: %w", cluster.Patience, err)
+		return fmt.Errorf("records are not acknowledged for %v: %w", cluster.WaitTimeout, err)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ type memberPartition struct {
 	owner     string
 	read      int64          // one past the highest offset that was read
 	committed int64          // the newest offset that was acknowledged
-	uncertain map[int64]bool // commits without an answer: a broker that was frozen may carry them out late
+	uncertain map[int64]bool // commits without a response: a broker that was frozen may apply them late
 }
 
 // NewMembers returns a ledger for a group of the consumer protocol.

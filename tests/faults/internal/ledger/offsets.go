@@ -22,7 +22,7 @@ type Offsets struct {
 
 	mu        sync.Mutex
 	committed int64
-	uncertain map[int64]bool // commits without an answer: a broker that was frozen may carry them out late
+	uncertain map[int64]bool // commits without a response: a broker that was frozen may apply them late
 }
 
 // NewOffsets returns a ledger for committed offsets.
@@ -40,10 +40,10 @@ func (l *Offsets) Start() error {
 			var offsets kadm.Offsets
 			offsets.AddOffset(committedGroup, 0, next, -1)
 			one, cancel := context.WithTimeout(ctx, 3*time.Second)
-			answer, err := l.c.Admin.CommitOffsets(one, committedGroup, offsets)
+			response, err := l.c.Admin.CommitOffsets(one, committedGroup, offsets)
 			cancel()
 			l.mu.Lock()
-			if err == nil && answer.Error() == nil {
+			if err == nil && response.Error() == nil {
 				l.committed = next
 			} else {
 				l.uncertain[next] = true

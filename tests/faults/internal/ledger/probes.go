@@ -20,12 +20,12 @@ import (
 const (
 	probed       = "probed"
 	probePause   = 50 * time.Millisecond
-	probeTimeout = 500 * time.Millisecond // for one answer
+	probeTimeout = 500 * time.Millisecond // for one response
 	probeRespite = 3 * time.Second
-	// replicaTimeout is how long a leader waits for its followers. It answers in time when one of them is frozen.
+	// replicaTimeout is how long a leader waits for its followers. It responds in time when one of them is frozen.
 	replicaTimeout = 200 * time.Millisecond
 	// A probe that was not served for slowAfter, which is longer than a failover takes, may be on an overloaded machine. Its timeouts are
-	// slowFactor times as long until it gets a quick answer again.
+	// slowFactor times as long until it gets a quick response again.
 	slowAfter  = 15 * time.Second
 	slowFactor = 20
 )
@@ -123,7 +123,7 @@ type probe struct {
 	conn      *peers.Conn // to the leader; nil before it is found
 	asked     int         // how often brokers were asked for the leader
 	address   string      // that conn leads to
-	// silent are brokers that have not answered, and until when they are left alone: what a frozen one costs here is not what it costs the cluster.
+	// silent are brokers that have not responded, and until when they are left alone: what a frozen one costs here is not what it costs the cluster.
 	silent map[string]time.Time
 	slow   bool // see slowAfter
 }
@@ -165,7 +165,7 @@ func (p *probe) once() error {
 			return err
 		}
 		if p.isSilent(leader) {
-			return errors.New("the leader does not answer")
+			return errors.New("the leader does not respond")
 		}
 		if p.conn, err = p.dial(leader); err != nil {
 			return err
@@ -229,7 +229,7 @@ func (p *probe) dial(address string) (*peers.Conn, error) {
 	return conn, err
 }
 
-// call ends the connection if the answer takes too long.
+// call ends the connection if the response takes too long.
 func (p *probe) call(address string, conn *peers.Conn, r kmsg.Request, response kmsg.Response) error {
 	timer := time.AfterFunc(p.timeout(probeTimeout), func() { conn.Close() })
 	err := conn.Call(r, response)

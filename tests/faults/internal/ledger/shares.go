@@ -152,7 +152,7 @@ func (l *Shares) String() string {
 // shareMember is what the client of one member reports by its callbacks.
 type shareMember struct {
 	mu sync.Mutex
-	// When the oldest ShareFetch was sent among those answered since the last poll, and among those before that poll. Zero
+	// When the oldest ShareFetch was sent among those completed since the last poll, and among those before that poll. Zero
 	// stands for none.
 	asked, askedBefore time.Time
 	results            map[int32]bool // by partition: all its acknowledgements have succeeded
@@ -169,7 +169,7 @@ func (m *shareMember) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE
 }
 
 // polled returns a time before which the fetches of the poll that has just returned were not sent. A fetch may have been
-// answered just before the previous poll, and too late for it.
+// completed just before the previous poll, and too late for it.
 func (m *shareMember) polled() time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -24,7 +24,7 @@ const (
 // What became of a transaction.
 const (
 	notCommitted int32 = iota // its client has not asked for that: no reader may see it
-	asked                     // to commit, without an answer: all of it or nothing
+	asked                     // to commit, without a response: all of it or nothing
 	committed
 )
 
@@ -53,7 +53,7 @@ type Transactions struct {
 	producers         [][]*transaction
 	newest            time.Time // when one ended
 	count, aborted    int       // committed and aborted ones
-	crashes, failures int       // failures are transactions that ended with an error, because a broker was away
+	crashes, failures int       // failures are transactions that ended with an error, because a broker was offline
 }
 
 // NewTransactions returns a ledger for the transactions of some producers.
@@ -283,7 +283,7 @@ func (l *Transactions) Finish() error {
 		}
 	}
 	l.finished.Store(true)
-	late := time.AfterFunc(cluster.Patience, l.stopReading)
+	late := time.AfterFunc(cluster.WaitTimeout, l.stopReading)
 	l.reader.Wait()
 	late.Stop()
 	l.check()
@@ -297,7 +297,7 @@ func (l *Transactions) ReadAgain() error {
 			clear(tx.seen[:])
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), cluster.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), cluster.WaitTimeout)
 	defer cancel()
 	if err := l.read(ctx, l.lastSeen); err != nil {
 		return fmt.Errorf("the transactions cannot be read again: %w", err)

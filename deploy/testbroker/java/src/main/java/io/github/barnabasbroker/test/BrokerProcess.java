@@ -20,7 +20,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 
-/** A process of {@code barnabas test-broker}, and its control API. The process ends when its standard input is closed, so also with the JVM. */
+/** A process of {@code barnabas test-broker}, and its control API. The process exits when its standard input is closed, so also with the JVM. */
 final class BrokerProcess {
     private static final Gson GSON = new Gson();
     private static Path program; // guarded by the class
@@ -60,17 +60,17 @@ final class BrokerProcess {
                 }
             }
             int status = connection.getResponseCode();
-            String answer;
+            String response;
             try (InputStream in = status < 400 ? connection.getInputStream() : connection.getErrorStream()) {
-                answer = new String(in.readAllBytes(), UTF_8).strip();
+                response = new String(in.readAllBytes(), UTF_8).strip();
             }
             if (status == HttpURLConnection.HTTP_GATEWAY_TIMEOUT) {
-                throw new AssertionError(answer);
+                throw new AssertionError(response);
             }
             if (status >= 400) {
-                throw status < 500 ? new IllegalArgumentException(answer) : new IllegalStateException(answer);
+                throw status < 500 ? new IllegalArgumentException(response) : new IllegalStateException(response);
             }
-            return JsonParser.parseString(answer);
+            return JsonParser.parseString(response);
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }

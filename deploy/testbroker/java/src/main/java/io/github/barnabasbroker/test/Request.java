@@ -35,9 +35,9 @@ public final class Request {
         return json.get("message").getAsString();
     }
 
-    /** Returns the fields of the answer as text, or "" if there was none. */
-    public String answer() {
-        return json.has("answer") ? json.get("answer").getAsString() : "";
+    /** Returns the fields of the response as text, or "" if there was none. */
+    public String response() {
+        return json.has("response") ? json.get("response").getAsString() : "";
     }
 
     /** Returns the id of the rule that applied, or 0. */
@@ -49,7 +49,7 @@ public final class Request {
     public String toString() {
         String time = json.get("time").getAsString();
         String applied = rule() == 0 ? "" : " | rule " + rule();
-        String result = answer().isEmpty() ? "no answer" : "after " + (json.has("tookMs") ? json.get("tookMs") : 0) + " ms: " + answer();
+        String result = response().isEmpty() ? "no response" : "after " + (json.has("tookMs") ? json.get("tookMs") : 0) + " ms: " + response();
         return String.format("%.12s client \"%s\" to broker %d: %s v%d %s%s | %s",
             time.substring(11), clientId(), broker(), api(), version(), message(), applied, result);
     }

@@ -5,7 +5,7 @@ import java.math.BigInteger;
 import java.time.Duration;
 
 /**
- * Makes the requests fail that all of its conditions match. It has at most one of the failures error, cut, noAnswer, halfAnswer and slow.
+ * Makes the requests fail that all of its conditions match. It has at most one of the failures error, cut, noResponse, halfResponse and slow.
  *
  * <pre>broker.addRule(new Rule().api("Produce").count(1).cut().after());</pre>
  */
@@ -67,7 +67,7 @@ public final class Rule {
         return this;
     }
 
-    /** Answers with an error of Kafka, such as "NOT_LEADER_OR_FOLLOWER". */
+    /** Responds with an error of Kafka, such as "NOT_LEADER_OR_FOLLOWER". */
     public Rule error(String error) {
         json.addProperty("error", error);
         return this;
@@ -80,24 +80,24 @@ public final class Rule {
     }
 
     /** Sends nothing, and keeps the connection open. */
-    public Rule noAnswer() {
-        json.addProperty("noAnswer", true);
+    public Rule noResponse() {
+        json.addProperty("noResponse", true);
         return this;
     }
 
-    /** Sends half of the answer, and closes the connection. */
-    public Rule halfAnswer() {
-        json.addProperty("halfAnswer", true);
+    /** Sends half of the response, and closes the connection. */
+    public Rule halfResponse() {
+        json.addProperty("halfResponse", true);
         return this;
     }
 
-    /** Spreads the bytes of the answer over a time. */
+    /** Spreads the bytes of the response over a time. */
     public Rule slow(Duration duration) {
         json.addProperty("slowMs", duration.toMillis());
         return this;
     }
 
-    /** Delays the answer or the failure. */
+    /** Delays the response or the failure. */
     public Rule delay(Duration duration) {
         json.addProperty("delayMs", duration.toMillis());
         return this;

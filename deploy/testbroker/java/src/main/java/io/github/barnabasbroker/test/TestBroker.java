@@ -23,7 +23,7 @@ import org.opentest4j.TestAbortedException;
  * static final TestBroker broker = new TestBroker().setting("num.partitions", 3);</pre>
  *
  * In a static field it serves all tests of the class and is reset after each, so they must not run in parallel. In an instance field each test
- * has its own. If a test fails, the requests of all clients are printed. Several threads may use it. A call that the broker refuses
+ * has its own. If a test fails, the requests of all clients are printed. Several threads may use it. A call that the broker rejects
  * throws IllegalArgumentException with the broker's message.
  */
 public final class TestBroker implements BeforeAllCallback, AfterEachCallback, AfterAllCallback, AutoCloseable {
