@@ -18,8 +18,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -71,7 +71,7 @@ func checkImageServes(t *testing.T, image v1.Image) string {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { container.Process.Kill() })
-		waitFor(t, address, log.Name())
+		waitForPort(t, address, log.Name())
 		if file, err := image.ConfigFile(); err != nil || (file.Config.Healthcheck == nil) != (file.Config.Entrypoint == nil) {
 			t.Errorf("only the tag without a shell has an entry point, and it needs a health check: %v", err)
 		} else if file.Config.Healthcheck != nil {
@@ -240,15 +240,17 @@ func unpack(t *testing.T, image v1.Image, dir string) {
 	}
 }
 
-func waitFor(t *testing.T, address, log string) {
+func waitForPort(t *testing.T, address, log string) {
 	t.Helper()
-	for range 600 {
-		if c, err := net.Dial("tcp", address); err == nil {
-			c.Close()
-			return
+	err := testkit.Poll(t.Context(), "a listener on "+address, func() error {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			return err
 		}
-		time.Sleep(100 * time.Millisecond)
+		return conn.Close()
+	})
+	if err != nil {
+		content, _ := os.ReadFile(log)
+		t.Fatalf("%v\n%s", err, content)
 	}
-	content, _ := os.ReadFile(log)
-	t.Fatalf("nothing listens on %s\n%s", address, content)
 }

@@ -59,7 +59,7 @@ func TestPrometheusReadsTheBroker(t *testing.T) {
 	// The first panel counts the brokers of the chosen cluster alone.
 	s.await(panels(t, s.clusterOf(s.east))[0][0] + " == 1")
 	s.await(panels(t, s.clusterOf(s.west[0]))[0][0] + " == 3")
-	s.eventually(func() error {
+	s.waitForPrometheus(func() error {
 		var response struct {
 			Data struct {
 				Groups []struct {

@@ -242,7 +242,7 @@ func (r *release) checkServes(t *testing.T, command []string) {
 		t.Fatal(err)
 	}
 	defer broker.Process.Kill()
-	waitFor(t, address, log.Name())
+	waitForPort(t, address, log.Name())
 	barnabas("produce", "greetings", "hello", "--bootstrap-server", address)
 	if got := run(t, "kcat", "-b", address, "-t", "greetings", "-C", "-e", "-q"); got != "hello\n" {
 		t.Errorf("read %q", got)

@@ -28,7 +28,10 @@ func (r *release) prepareTestBroker(t *testing.T, p target, dir string) bool {
 	}
 	if p.arch == "arm64" {
 		script := fmt.Sprintf("#!/bin/sh\nexec %s \"$@\"\n", strings.Join(p.command(`"$0.arm64"`), " "))
-		if err := errors.Join(os.Rename(program, program+".arm64"), os.WriteFile(program, []byte(script), 0o755)); err != nil {
+		if err := os.Rename(program, program+".arm64"); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -61,7 +62,7 @@ func (s *sites) startNode(address string, settings ...string) node {
 		s.t.Fatal(err)
 	}
 	n.process = start(s.t, dir, s.program, "start", file)
-	waitFor(s.t, n.admin, filepath.Join(dir, "barnabas.log"))
+	waitForPort(s.t, n.admin, filepath.Join(dir, "barnabas.log"))
 	return n
 }
 
@@ -102,7 +103,7 @@ func (s *sites) ask(path string, response any) error {
 // await waits until an expression has series, and returns the labels of each.
 func (s *sites) await(expr string) (series []map[string]string) {
 	s.t.Helper()
-	s.eventually(func() error {
+	s.waitForPrometheus(func() error {
 		var response struct {
 			Error string
 			Data  struct {
@@ -123,16 +124,13 @@ func (s *sites) await(expr string) (series []map[string]string) {
 	return series
 }
 
-// eventually repeats a check until it passes. Prometheus reads and evaluates once a second, and a rate needs two readings.
-func (s *sites) eventually(check func() error) {
+// waitForPrometheus waits until a check of Prometheus passes, and shows its log after a timeout. Prometheus reads and evaluates
+// once a second, and a rate needs two readings.
+func (s *sites) waitForPrometheus(check func() error) {
 	s.t.Helper()
-	deadline := time.Now().Add(2 * time.Minute)
-	for err := check(); err != nil; err = check() {
-		if time.Now().After(deadline) {
-			log, _ := os.ReadFile(filepath.Join(s.dir, "prometheus.log"))
-			s.t.Fatalf("%v\n%s", err, log)
-		}
-		time.Sleep(200 * time.Millisecond)
+	if err := testkit.Poll(s.t.Context(), "Prometheus", check, testkit.Within(2*time.Minute), testkit.Every(200*time.Millisecond)); err != nil {
+		log, _ := os.ReadFile(filepath.Join(s.dir, "prometheus.log"))
+		s.t.Fatalf("%v\n%s", err, log)
 	}
 }
 

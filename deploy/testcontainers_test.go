@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
@@ -91,14 +92,14 @@ func (p *podman) runDocumented(t *testing.T, archive string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 100 {
-		if out, _ := exec.Command("kcat", "-b", strings.TrimSpace(string(address)), "-L", "-m", "1").Output(); bytes.Contains(out, []byte("1 brokers")) {
-			return
-		}
-		time.Sleep(100 * time.Millisecond)
+	err = testkit.Poll(t.Context(), "the container to serve", func() bool {
+		out, _ := exec.Command("kcat", "-b", strings.TrimSpace(string(address)), "-L", "-m", "1").Output()
+		return bytes.Contains(out, []byte("1 brokers"))
+	}, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
+	if err != nil {
+		log, _ := p.command("logs", container).CombinedOutput()
+		t.Errorf("%v\n%s", err, log)
 	}
-	log, _ := p.command("logs", container).CombinedOutput()
-	t.Errorf("the container does not serve\n%s", log)
 }
 
 // installed is the directory that an installation fills. It is kept with what other tests install.
@@ -174,11 +175,12 @@ func startPodman(t *testing.T) *podman {
 			t.Error(err)
 		}
 	})
-	for range 300 {
-		if _, err := os.Stat(socket); err == nil {
-			return p
-		}
-		time.Sleep(100 * time.Millisecond)
+	hasSocket := func() error {
+		_, err := os.Stat(socket)
+		return err
+	}
+	if testkit.Poll(t.Context(), "the socket of podman", hasSocket) == nil {
+		return p
 	}
 	service.Process.Kill()
 	service.Wait()

@@ -1,4 +1,4 @@
-// Command packages writes the .deb and .rpm packages of Barnabas for each processor
+// Command packages writes the .deb and .rpm packages of Barnabas for each CPU
 // architecture. It needs neither dpkg nor rpm.
 package main
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 )
@@ -171,10 +172,10 @@ func (b *clusterBench) deleteTopic(ctx context.Context, name string, partitions 
 	if _, err := b.admin.DeleteTopic(ctx, name); err != nil {
 		return err
 	}
-	return b.waitFor(ctx, fmt.Sprint("the deletion of ", partitions, " partitions"), func() bool {
+	return testkit.Poll(ctx, fmt.Sprint("the deletion of ", partitions, " partitions"), func() bool {
 		left, _ := filepath.Glob(filepath.Join(b.dir, "broker-*", "data", name+"-*"))
 		return len(left) == 0
-	})
+	}, clusterWait...)
 }
 
 // crashScenarios kill one of three nodes, each of which leads a third of a topic.

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -83,10 +84,10 @@ func (b *clusterBench) replicas(ctx context.Context, visit func(topic string, p 
 
 // waitForAll waits until something holds for every partition of the load.
 func (b *clusterBench) waitForAll(ctx context.Context, what string, holds func(*kmsg.MetadataResponseTopicPartition) bool) error {
-	return b.waitFor(ctx, what, func() bool {
+	return testkit.Poll(ctx, what, func() bool {
 		all := true
 		return b.replicas(ctx, func(_ string, p *kmsg.MetadataResponseTopicPartition) { all = all && holds(p) }) == nil && all
-	})
+	}, clusterWait...)
 }
 
 // stored returns the bytes of the segments of the replicas that each broker has, by its place in brokers.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
@@ -128,10 +129,10 @@ func (b *clusterBench) open(ctx context.Context) error {
 		return err
 	}
 	b.admin = kadm.NewClient(b.metadata)
-	return b.waitFor(ctx, "all brokers", func() bool {
+	return testkit.Poll(ctx, "all brokers", func() bool {
 		m, err := b.admin.ListBrokers(ctx)
 		return err == nil && len(m) == b.size
-	})
+	}, clusterWait...)
 }
 
 // addTLSListener adds a listener to config, with a certificate of a new authority.
@@ -150,7 +151,10 @@ func (b *clusterBench) addTLSListener(config map[string]string, port int) error 
 	config["advertised.listeners"] += ",SSL://" + b.tlsAddr
 	config["listener.security.protocol.map"] += ",SSL:SSL"
 	config["ssl.keystore.type"], config["ssl.keystore.location"] = "PEM", path
-	return errors.Join(os.MkdirAll(b.dir, 0o755), os.WriteFile(path, pair.Joined(), 0o600))
+	if err := os.MkdirAll(b.dir, 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(path, pair.Joined(), 0o600)
 }
 
 // encryptedBarnabas encrypts all topics. Only -applications, -cluster and -tiering know it.
@@ -209,14 +213,8 @@ func (b *clusterBench) close() {
 	}
 }
 
-func (b *clusterBench) waitFor(ctx context.Context, what string, done func() bool) error {
-	for deadline := time.Now().Add(3 * time.Minute); !done(); time.Sleep(50 * time.Millisecond) {
-		if ctx.Err() != nil || time.Now().After(deadline) {
-			return fmt.Errorf("wait for %s: too long", what)
-		}
-	}
-	return nil
-}
+// clusterWait is the schedule of waits for the cluster. The pause is fixed, because some of these waits are measured.
+var clusterWait = []testkit.Option{testkit.Within(3 * time.Minute), testkit.Every(50 * time.Millisecond)}
 
 // topic creates a topic whose partitions are all led by one broker, counted from 0, and waits until they are.
 func (b *clusterBench) topic(ctx context.Context, leader, partitions int) (string, error) {
@@ -266,7 +264,7 @@ func (b *clusterBench) topic(ctx context.Context, leader, partitions int) (strin
 }
 
 func (b *clusterBench) awaitInSync(ctx context.Context, name string, partitions int) error {
-	return b.waitFor(ctx, "replicas in sync", func() bool {
+	return testkit.Poll(ctx, "replicas in sync", func() bool {
 		topics, err := b.admin.ListTopics(ctx, name)
 		if err != nil || len(topics[name].Partitions) != partitions {
 			return false
@@ -277,7 +275,7 @@ func (b *clusterBench) awaitInSync(ctx context.Context, name string, partitions 
 			}
 		}
 		return true
-	})
+	}, clusterWait...)
 }
 
 // quorumLeader returns the id of the node that leads the metadata.

@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -38,7 +38,10 @@ func (b *bench) transactions(ctx context.Context) error {
 			for i := range records {
 				batch = append(batch, &kgo.Record{Partition: int32(i % partitions), Value: value})
 			}
-			if err := errors.Join(client.ProduceSync(ctx, batch...).FirstErr(), client.EndTransaction(ctx, kgo.TryCommit)); err != nil {
+			if err := client.ProduceSync(ctx, batch...).FirstErr(); err != nil {
+				return count, err
+			}
+			if err := client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 				return count, err
 			}
 		}
@@ -113,15 +116,17 @@ func (b *bench) groups(ctx context.Context) error {
 			}
 			clients = append(clients, c)
 		}
-		for stable := false; !stable; time.Sleep(100 * time.Millisecond) {
+		err = testkit.Poll(context.Background(), "a stable group of the "+protocol.name+" protocol", func() error {
 			mu.Lock()
-			stable = owned == partitions && time.Since(changed) > quiet
-			count := owned
-			mu.Unlock()
-			if time.Since(before.At) > waitTimeout {
-				closeAll()
-				return fmt.Errorf("group of the %s protocol: %d of %d partitions have an owner after %v", protocol.name, count, partitions, waitTimeout)
+			defer mu.Unlock()
+			if owned != partitions || time.Since(changed) <= quiet {
+				return fmt.Errorf("%d of %d partitions have an owner", owned, partitions)
 			}
+			return nil
+		}, testkit.Within(waitTimeout), testkit.Every(100*time.Millisecond))
+		if err != nil {
+			closeAll()
+			return err
 		}
 		after, err := procfs.Read(b.pid)
 		took := changed.Sub(before.At)

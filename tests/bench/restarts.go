@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
@@ -163,7 +164,11 @@ func (b *bench) kill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(c.CreateTopic("full", partitions, nil, waitTimeout), c.WaitLed("full", partitions, waitTimeout)); err != nil {
+	if err := c.CreateTopic("full", partitions, nil, waitTimeout); err != nil {
+		c.Close()
+		return err
+	}
+	if err := c.WaitLed("full", partitions, waitTimeout); err != nil {
 		c.Close()
 		return err
 	}
@@ -200,14 +205,11 @@ func (b *bench) kill(ctx context.Context) error {
 	defer c.Close()
 	batch := replay.Batch(1, 100)
 	for p := range partitions {
-		for {
-			if err = c.ProduceOnce("full", int32(p), batch, waitTimeout); err == nil {
-				break
-			}
-			if time.Since(broker.Started) > waitTimeout {
-				return fmt.Errorf("partition %d: %w", p, err)
-			}
-			time.Sleep(5 * time.Millisecond)
+		err := testkit.Poll(ctx, fmt.Sprint("partition ", p), func() error {
+			return c.ProduceOnce("full", int32(p), batch, waitTimeout)
+		}, testkit.Within(waitTimeout), testkit.Every(5*time.Millisecond))
+		if err != nil {
+			return err
 		}
 	}
 	b.add(name+": all partitions", "s", time.Since(broker.Started).Seconds())

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
@@ -164,7 +165,11 @@ func (b *bench) topicWith(name string, partitions int, settings map[string]strin
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(c.CreateTopic(name, int32(partitions), settings, waitTimeout), c.WaitLed(name, partitions, waitTimeout)); err != nil {
+	if err := c.CreateTopic(name, int32(partitions), settings, waitTimeout); err != nil {
+		c.Close()
+		return nil, err
+	}
+	if err := c.WaitLed(name, partitions, waitTimeout); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -189,13 +194,13 @@ func (b *bench) dropFloorTopic(name string) {
 const topicGone = 2500 * time.Millisecond
 
 func waitForPort(addr string) error {
-	for range 200 {
-		if c, err := replay.Dial(addr, time.Second); err == nil {
-			return c.Close()
+	return testkit.Poll(context.Background(), "a listener on "+addr, func() error {
+		c, err := replay.Dial(addr, time.Second)
+		if err != nil {
+			return err
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	return fmt.Errorf("nothing listens on %s", addr)
+		return c.Close()
+	})
 }
 
 const startFigure = "exec to first acknowledged produce"
@@ -244,20 +249,15 @@ func (b *bench) start(ctx context.Context) error {
 // the way, and returns when that was. It gives up when the broker has ended.
 func firstAck(addr string, ended <-chan struct{}, topic string, partition int32) (time.Time, error) {
 	batch := replay.Batch(1, 100)
-	deadline := time.Now().Add(waitTimeout)
-	var last error
-	for time.Now().Before(deadline) {
+	err := testkit.Poll(context.Background(), "the first acknowledgement", func() error {
 		select {
 		case <-ended:
-			return time.Time{}, errors.New("the broker exited")
+			return testkit.Permanent(errors.New("the broker exited"))
 		default:
+			return tryProduce(addr, topic, partition, batch)
 		}
-		if last = tryProduce(addr, topic, partition, batch); last == nil {
-			return time.Now(), nil
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
-	return time.Time{}, fmt.Errorf("no produce was acknowledged: %w", last)
+	}, testkit.Within(waitTimeout), testkit.Every(2*time.Millisecond))
+	return time.Now(), err
 }
 
 func tryProduce(addr, topic string, partition int32, batch []byte) error {
@@ -266,16 +266,16 @@ func tryProduce(addr, topic string, partition int32, batch []byte) error {
 		return err
 	}
 	defer c.Close()
-	for {
+	return testkit.Poll(context.Background(), "a produce to "+topic, func() error {
 		led, err := c.Led(topic, 30*time.Second)
 		if err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
-		if led > int(partition) {
-			return c.ProduceOnce(topic, partition, batch, 30*time.Second)
+		if led <= int(partition) {
+			return errors.New("the partition has no leader")
 		}
-		time.Sleep(2 * time.Millisecond)
-	}
+		return testkit.Permanent(c.ProduceOnce(topic, partition, batch, 30*time.Second))
+	}, testkit.Within(waitTimeout), testkit.Every(2*time.Millisecond))
 }
 
 func (b *bench) idle(ctx context.Context) error {
@@ -586,7 +586,10 @@ func (b *bench) compaction(ctx context.Context) error {
 	defer c.Close()
 	const topic, requests, generations, perRequest = "compacted", 580, 4, 1000
 	settings := map[string]string{"segment.bytes": strconv.Itoa(32 << 20), "min.cleanable.dirty.ratio": "0.01", "max.message.bytes": strconv.Itoa(2 << 20), "file.delete.delay.ms": "0"}
-	if err := errors.Join(c.CreateTopic(topic, 1, settings, waitTimeout), c.WaitLed(topic, 1, waitTimeout)); err != nil {
+	if err := c.CreateTopic(topic, 1, settings, waitTimeout); err != nil {
+		return err
+	}
+	if err := c.WaitLed(topic, 1, waitTimeout); err != nil {
 		return err
 	}
 	for n := range requests {
@@ -605,7 +608,7 @@ func (b *bench) compaction(ctx context.Context) error {
 	}
 	// One generation is left, and as much as the active segment holds.
 	const left = requests/generations*perRequest*1030 + 32<<20
-	for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+	err = testkit.Poll(ctx, "compaction", func() error {
 		files, _ := filepath.Glob(filepath.Join(broker.DataDir, topic+"-0", "*.log"))
 		size := int64(0)
 		for _, f := range files {
@@ -614,11 +617,12 @@ func (b *bench) compaction(ctx context.Context) error {
 			}
 		}
 		if size <= left && len(files) > 0 {
-			break
+			return nil
 		}
-		if time.Since(begun) > waitTimeout {
-			return fmt.Errorf("%d MB are left after %v", size>>20, waitTimeout)
-		}
+		return fmt.Errorf("%d MB are left", size>>20)
+	}, testkit.Within(waitTimeout), testkit.Every(20*time.Millisecond))
+	if err != nil {
+		return err
 	}
 	after, err := procfs.Read(broker.Pid)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
@@ -94,14 +95,8 @@ func (s *sizeBench) growTo(topics int) error {
 }
 
 // retryWhileLoading repeats a request until the coordinator of groups is ready.
-func retryWhileLoading(request func() error) (err error) {
-	for range 300 {
-		if err = request(); err == nil {
-			return nil
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	return err
+func retryWhileLoading(request func() error) error {
+	return testkit.Poll(context.Background(), "the group coordinator", request, testkit.Every(100*time.Millisecond))
 }
 
 func (s *sizeBench) measureRequests() error {
@@ -123,7 +118,10 @@ func (s *sizeBench) measureRequests() error {
 			return s.conn.Call(&kmsg.OffsetFetchRequest{Version: 5, Group: topic}, new(kmsg.OffsetFetchResponse))
 		}},
 		{"a member joins and leaves", func() error {
-			return errors.Join(s.heartbeat("passing", topic, 0), s.heartbeat("passing", topic, -1))
+			if err := s.heartbeat("passing", topic, 0); err != nil {
+				return err
+			}
+			return s.heartbeat("passing", topic, -1)
 		}},
 		{"a connection", func() error {
 			c, err := s.connect()
@@ -136,7 +134,10 @@ func (s *sizeBench) measureRequests() error {
 		{"create and delete a topic", func() error {
 			name := newName()
 			deletion := &kmsg.DeleteTopicsRequest{Version: 4, TopicNames: []string{name}, TimeoutMillis: 60_000}
-			return errors.Join(s.createTopics(name), s.conn.Call(deletion, new(kmsg.DeleteTopicsResponse)))
+			if err := s.createTopics(name); err != nil {
+				return err
+			}
+			return s.conn.Call(deletion, new(kmsg.DeleteTopicsResponse))
 		}},
 	} {
 		count := 0

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -141,7 +142,10 @@ func (b *tieringBench) writeHistory(ctx context.Context) error {
 
 // enableTiering has closed segments leave the disks as soon as they are copied.
 func (b *tieringBench) enableTiering() error {
-	return errors.Join(b.conn.SetTopic(historyTopic, "remote.storage.enable", "true", waitTimeout), b.conn.SetTopic(historyTopic, "local.retention.bytes", "1", waitTimeout))
+	if err := b.conn.SetTopic(historyTopic, "remote.storage.enable", "true", waitTimeout); err != nil {
+		return err
+	}
+	return b.conn.SetTopic(historyTopic, "local.retention.bytes", "1", waitTimeout)
 }
 
 // evictHistory waits until the history is only in the store, and the disk is idle. Later records stay local.
@@ -150,12 +154,12 @@ func (b *tieringBench) evictHistory(ctx context.Context) error {
 	if err := b.conn.SetTopic(historyTopic, "local.retention.ms", "1", waitTimeout); err != nil {
 		return err
 	}
-	if err := b.waitFor(ctx, "the history to leave the disk", func() bool {
+	if err := testkit.Poll(ctx, "the history to leave the disk", func() bool {
 		starts, err := b.admin.ListLocalLogStartOffsets(ctx, historyTopic)
 		isGone := err == nil && len(starts[historyTopic]) == len(b.ends)
 		starts.Each(func(start kadm.ListedOffset) { isGone = isGone && start.Offset >= b.ends[start.Partition] })
 		return isGone
-	}); err != nil {
+	}, clusterWait...); err != nil {
 		return err
 	}
 	time.Sleep(2 * deleteDelay)
@@ -304,7 +308,12 @@ func (b *tieringBench) emptied(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	with, err := b.emptyLastBroker(ctx, "with tiering", func() error { return errors.Join(b.enableTiering(), b.evictHistory(ctx)) })
+	with, err := b.emptyLastBroker(ctx, "with tiering", func() error {
+		if err := b.enableTiering(); err != nil {
+			return err
+		}
+		return b.evictHistory(ctx)
+	})
 	if err == nil {
 		b.add("emptied: with / without tiering", "times", with.Seconds()/without.Seconds())
 	}
@@ -321,7 +330,13 @@ func (b *tieringBench) emptyLastBroker(ctx context.Context, name string, prepare
 		})
 	}
 	broker.Kill()
-	if err := errors.Join(os.RemoveAll(broker.DataDir), await(false), prepare()); err != nil {
+	if err := os.RemoveAll(broker.DataDir); err != nil {
+		return 0, err
+	}
+	if err := await(false); err != nil {
+		return 0, err
+	}
+	if err := prepare(); err != nil {
 		return 0, err
 	}
 	syscall.Sync()

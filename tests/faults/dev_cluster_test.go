@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
@@ -68,15 +69,18 @@ func (l *lines) all() []string {
 // waitFor returns the first line that has text in it.
 func (l *lines) waitFor(t *testing.T, text string) string {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		for _, line := range l.all() {
+	var found string
+	testkit.Eventually(t, fmt.Sprintf("a line with %q", text), func() error {
+		all := l.all()
+		for _, line := range all {
 			if strings.Contains(line, text) {
-				return line
+				found = line
+				return nil
 			}
 		}
-	}
-	t.Fatalf("%q has not been printed; the end of what was:\n%s", text, strings.Join(l.all()[max(0, len(l.all())-20):], "\n"))
-	return ""
+		return fmt.Errorf("the output ends with:\n%s", strings.Join(all[max(0, len(all)-20):], "\n"))
+	}, testkit.Within(2*time.Minute), testkit.Every(50*time.Millisecond))
+	return found
 }
 
 func start(t *testing.T, output *lines, program string, args ...string) (*exec.Cmd, io.WriteCloser) {

@@ -20,7 +20,10 @@ func rotateKeys(r *run, n *cluster.Node) (func() error, error) {
 		for _, n := range nodes {
 			n.Kill()
 		}
-		return errors.Join(r.c.StartNodes(nodes...), r.c.WaitForReplicas())
+		if err := r.c.StartNodes(nodes...); err != nil {
+			return err
+		}
+		return r.c.WaitForReplicas()
 	}
 	interrupt := func(args ...string) error {
 		controller, err := r.c.Controller()

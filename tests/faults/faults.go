@@ -100,14 +100,20 @@ func fillDisk(r *run, n *cluster.Node) (func() error, error) {
 	free, err := r.disk(n).Fill()
 	return func() error {
 		if !n.Kind.IsApache() {
-			return errors.Join(free(), startIfEnded(n))
+			if err := free(); err != nil {
+				return err
+			}
+			return startIfEnded(n)
 		}
 		// Apache Kafka takes a directory offline for good at the first failed write. It ends if that was its last one, or held the metadata.
 		if n.EndsWithin(time.Second) {
 			fmt.Printf("   broker %d has ended: %v\n", n.ID, n.Err())
 		}
 		n.Kill()
-		return errors.Join(free(), n.Start())
+		if err := free(); err != nil {
+			return err
+		}
+		return n.Start()
 	}, err
 }
 
@@ -175,14 +181,23 @@ var faults = []fault{
 	// Operators.
 	{name: "roll", what: "a restart of all brokers, one by one", start: func(r *run, _ *cluster.Node) (func() error, error) {
 		for _, n := range r.c.Nodes() {
-			if err := errors.Join(n.Stop(cluster.WaitTimeout), n.Start(), r.c.WaitForReplicas()); err != nil {
+			if err := n.Stop(cluster.WaitTimeout); err != nil {
+				return nil, err
+			}
+			if err := n.Start(); err != nil {
+				return nil, err
+			}
+			if err := r.c.WaitForReplicas(); err != nil {
 				return nil, err
 			}
 		}
 		return nil, nil
 	}},
 	{name: "reassign", what: "partitions get two replicas, then three in another order", sparesBroker: true, needs: others, start: func(r *run, _ *cluster.Node) (func() error, error) {
-		return nil, errors.Join(r.reassign(2), r.reassign(3))
+		if err := r.reassign(2); err != nil {
+			return nil, err
+		}
+		return nil, r.reassign(3)
 	}},
 	{name: "elect", what: "preferred leaders are elected", sparesBroker: true, needs: others, start: func(r *run, _ *cluster.Node) (func() error, error) {
 		return nil, r.c.WaitFor("an election", func(ctx context.Context) error {
@@ -235,7 +250,15 @@ var faults = []fault{
 	{name: "fullDisk", what: "no byte is left on a disk for some seconds; Apache Kafka is restarted after", needs: machines, least: time.Second, most: 10 * time.Second, start: fillDisk},
 	{name: "failLog", what: "writes to one replica fail, the disk and all others go on; the broker is restarted after", needs: machines | others, served: true, least: time.Second, most: 15 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 		repair, err := n.FailLog(replicas, r.c.Random)
-		return func() error { return errors.Join(repair(), n.Stop(cluster.WaitTimeout), n.Start()) }, err
+		return func() error {
+			if err := repair(); err != nil {
+				return err
+			}
+			if err := n.Stop(cluster.WaitTimeout); err != nil {
+				return err
+			}
+			return n.Start()
+		}, err
 	}},
 	{name: "failDisk", what: "all writes to a disk fail; it is repaired, without what was not synced", needs: machines | others, served: true, least: time.Second, most: 20 * time.Second, start: func(r *run, n *cluster.Node) (func() error, error) {
 		d := r.disk(n)
@@ -244,7 +267,10 @@ var faults = []fault{
 				fmt.Printf("   broker %d goes on without a disk\n", n.ID)
 			}
 			n.Kill()
-			return errors.Join(d.Repair(), n.Start())
+			if err := d.Repair(); err != nil {
+				return err
+			}
+			return n.Start()
 		}, d.Cut()
 	}},
 	{name: "powerCut", what: "the machine loses its power: what was not synced is gone", needs: machines | others, served: true, most: 5 * time.Second, start: func(_ *run, n *cluster.Node) (func() error, error) {

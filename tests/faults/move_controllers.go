@@ -44,7 +44,10 @@ func undoMove(r *run, _ *cluster.Node) (func() error, error) {
 			return err
 		}
 		if len(all) > 1 {
-			if err := errors.Join(r.c.StartAs(peers.Barnabas, all[1:]...), r.waitForLogs("waits for the other controllers")); err != nil {
+			if err := r.c.StartAs(peers.Barnabas, all[1:]...); err != nil {
+				return err
+			}
+			if err := r.waitForLogs("waits for the other controllers"); err != nil {
 				return err
 			}
 		}
@@ -64,7 +67,10 @@ func moveControllers(r *run, _ *cluster.Node) (func() error, error) {
 			return err
 		}
 		stopped := time.Now()
-		err := errors.Join(r.c.StartAs(peers.Barnabas, all...), r.waitForLogs("The metadata has moved"))
+		if err := r.c.StartAs(peers.Barnabas, all...); err != nil {
+			return err
+		}
+		err := r.waitForLogs("The metadata has moved")
 		fmt.Printf("   Apache Kafka stopped in %v, and all brokers had moved %v later\n", stopped.Sub(began).Round(time.Millisecond), time.Since(stopped).Round(time.Millisecond))
 		return err
 	})
@@ -88,7 +94,10 @@ func startApacheAgain(r *run, _ *cluster.Node) (func() error, error) {
 // pause of metadata changes, and the longest wait of a producer.
 func (r *run) whileMoving(step func() error) error {
 	const topic = "moving" // its configuration changes all the time
-	if err := errors.Join(r.c.CreateTopic(topic, 1, nil), r.c.WaitForReplicas()); err != nil {
+	if err := r.c.CreateTopic(topic, 1, nil); err != nil {
+		return err
+	}
+	if err := r.c.WaitForReplicas(); err != nil {
 		return err
 	}
 	before, err := r.c.Admin.ListTopicsWithInternal(context.Background())

@@ -106,7 +106,12 @@ func checkDeletions(r *run, _ *cluster.Node) (heal func() error, err error) {
 		{"again", nil, 2, 3, 0, 0, 3},
 		{"a follower is frozen", func() error { return follower.Signal(syscall.SIGSTOP) }, 2, 4, time.Second, protocol.ErrRequestTimedOut, 3},
 		{"until its session is over", nil, 2, 5, 25 * time.Second, 0, 5},
-		{"it is back", func() error { return errors.Join(follower.Signal(syscall.SIGCONT), r.c.WaitForReplicas()) }, 2, -1, 10 * time.Second, 0, 10},
+		{"it is back", func() error {
+			if err := follower.Signal(syscall.SIGCONT); err != nil {
+				return err
+			}
+			return r.c.WaitForReplicas()
+		}, 2, -1, 10 * time.Second, 0, 10},
 	} {
 		if step.before != nil {
 			if err := step.before(); err != nil {
@@ -114,11 +119,11 @@ func checkDeletions(r *run, _ *cluster.Node) (heal func() error, err error) {
 			}
 		}
 		began := time.Now()
-		response, err := deleteRecords(leader.Addr, topic, step.version, step.offset, step.timeout)
-		if err == nil && (protocol.ErrorCode(response.ErrorCode) != step.code || response.LowWatermark != step.low) {
+		result, err := deleteRecords(leader.Addr, topic, step.version, step.offset, step.timeout)
+		if err == nil && (protocol.ErrorCode(result.ErrorCode) != step.code || result.LowWatermark != step.low) {
 			err = fmt.Errorf("it should have been %v, low watermark %d", step.code, step.low)
 		}
-		fmt.Printf("   delete below %d, %s: %v, low watermark %d, after %v\n", step.offset, step.what, protocol.ErrorCode(response.ErrorCode), response.LowWatermark,
+		fmt.Printf("   delete below %d, %s: %v, low watermark %d, after %v\n", step.offset, step.what, protocol.ErrorCode(result.ErrorCode), result.LowWatermark,
 			time.Since(began).Round(time.Millisecond))
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s: %w", step.what, err), follower.Signal(syscall.SIGCONT))
@@ -128,10 +133,10 @@ func checkDeletions(r *run, _ *cluster.Node) (heal func() error, err error) {
 }
 
 // deleteRecords deletes what partition 0 has below an offset.
-func deleteRecords(leader, topic string, version int16, offset int64, timeout time.Duration) (response kmsg.DeleteRecordsResponseTopicPartition, err error) {
+func deleteRecords(leader, topic string, version int16, offset int64, timeout time.Duration) (result kmsg.DeleteRecordsResponseTopicPartition, err error) {
 	conn, err := peers.Dial(leader, "deletions")
 	if err != nil {
-		return response, err
+		return result, err
 	}
 	defer conn.Close()
 	r := kmsg.NewPtrDeleteRecordsRequest()
@@ -139,7 +144,7 @@ func deleteRecords(leader, topic string, version int16, offset int64, timeout ti
 	r.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}}}
 	response := kmsg.NewPtrDeleteRecordsResponse()
 	if err := conn.Call(r, response); err != nil {
-		return response, err
+		return result, err
 	}
 	return response.Topics[0].Partitions[0], nil
 }

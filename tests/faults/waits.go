@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -19,11 +18,17 @@ func (r *run) noteWaits(step string) error {
 	if !r.Planned {
 		return nil
 	}
-	if err := errors.Join(r.c.WaitForReplicas(), r.waitForProgress()); err != nil {
+	if err := r.c.WaitForReplicas(); err != nil {
+		return err
+	}
+	if err := r.waitForProgress(); err != nil {
 		return err
 	}
 	if r.replace && r.Brokers > 1 {
-		if err := errors.Join(r.c.ReturnLeaderships(), r.waitForProgress()); err != nil {
+		if err := r.c.ReturnLeaderships(); err != nil {
+			return err
+		}
+		if err := r.waitForProgress(); err != nil {
 			return err
 		}
 	}

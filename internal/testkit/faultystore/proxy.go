@@ -28,7 +28,7 @@ const (
 	HangInBody   Fault = "hang in body"  // the response to a read or a list hangs after its first half
 	CutBody      Fault = "cut body"      // the connection breaks after the first half of such a response
 	Slow         Fault = "slow"          // the request takes effect after Delay, even if the client has given up
-	LoseResponse   Fault = "lose response"   // the request takes effect, and the connection breaks
+	LoseResponse Fault = "lose response" // the request takes effect, and the connection breaks
 	KeepHalf     Fault = "keep half"     // a PUT stores the first half of the object, and the connection breaks
 	AckHalf      Fault = "ack half"      // a PUT stores the first half and succeeds, as before a power cut of the server
 	IgnoreRange  Fault = "ignore range"  // a read gets the whole object

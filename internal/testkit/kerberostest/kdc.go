@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
@@ -70,15 +70,17 @@ func StartKDC(t testing.TB) *KDC {
 		cmd.Process.Kill()
 		cmd.Wait()
 	})
-	for range 200 {
-		if c, err := net.Dial("tcp", address); err == nil {
-			c.Close()
-			return k
+	listens := func() error {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			return err
 		}
-		time.Sleep(25 * time.Millisecond)
+		return conn.Close()
 	}
-	t.Fatalf("krb5kdc does not listen: %s", log.String())
-	return nil
+	if err := testkit.Poll(t.Context(), "krb5kdc to listen", listens); err != nil {
+		t.Fatalf("%v\n%s", err, log.String())
+	}
+	return k
 }
 
 func (k *KDC) path(name string) string { return filepath.Join(k.Dir, name) }

@@ -85,7 +85,7 @@ func (s *ObjectStore) startGarage(installed string, ports []int) error {
 		return err
 	}
 	var id []byte
-	if err := s.waitUntil(func() (err error) {
+	if err := s.retryStartStep(func() (err error) {
 		id, err = exec.Command(program, "-c", config, "node", "id", "-q").Output()
 		return err
 	}); err != nil {
@@ -95,7 +95,7 @@ func (s *ObjectStore) startGarage(installed string, ports []int) error {
 	for _, command := range []string{"layout assign -z a -c 100G " + node, "layout apply --version 1",
 		"key import --yes " + s.AccessKey + " " + s.SecretKey, "key allow --create-bucket " + s.AccessKey} {
 		args := append([]string{"-c", config}, strings.Fields(command)...)
-		if err := s.waitUntil(func() error { return run(s.dir, program, args...) }); err != nil {
+		if err := s.retryStartStep(func() error { return run(s.dir, program, args...) }); err != nil {
 			return err
 		}
 	}

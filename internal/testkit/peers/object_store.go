@@ -26,6 +26,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
 
@@ -232,7 +233,7 @@ func (s *ObjectStore) NewBucket(headers ...string) (*ObjectStore, error) {
 
 // createBucket returns when the bucket stores objects.
 func (s *ObjectStore) createBucket(headers ...string) error {
-	return s.waitUntil(func() error {
+	return s.retryStartStep(func() error {
 		_, created := s.Send(http.MethodPut, "", "", headers...) // fails if an earlier try has created the bucket
 		// A new SeaweedFS takes one write, and holds the next for up to 20 seconds. The content needs the server's disk.
 		for range 2 {
@@ -259,21 +260,21 @@ func (s *ObjectStore) SetLifecycleRule(prefix, action string) error {
 	return err
 }
 
-// waitUntil repeats a step until it succeeds, as long as the server lives.
-func (s *ObjectStore) waitUntil(step func() error) error {
-	for deadline := time.After(startTimeout); ; {
+// retryStartStep repeats a step until it succeeds, as long as the server lives.
+func (s *ObjectStore) retryStartStep(step func() error) error {
+	err := testkit.Poll(context.Background(), "the S3 server to start", func() error {
 		err := step()
-		if err == nil {
-			return nil
-		}
 		select {
-		case <-time.After(100 * time.Millisecond):
-			continue
 		case <-s.Done():
-		case <-deadline:
+			return testkit.Permanent(err)
+		default:
+			return err
 		}
-		return fmt.Errorf("the S3 server has not started: %w\n%s", err, s.logTail())
+	}, testkit.Within(startTimeout), testkit.Every(100*time.Millisecond))
+	if err != nil {
+		return fmt.Errorf("%w\n%s", err, s.logTail())
 	}
+	return nil
 }
 
 func loopbackAddress(port int) string { return fmt.Sprint("127.0.0.1:", port) }

@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -8,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // Process is one started program whose output goes to a file.
@@ -70,8 +73,7 @@ func (p *Process) Stop(timeout time.Duration) error {
 
 // waitForPort waits until something listens on addr, as long as the process lives.
 func (p *Process) waitForPort(addr string, timeout time.Duration) error {
-	deadline := time.Now().Add(timeout)
-	for {
+	err := testkit.Poll(context.Background(), "a listener on "+addr, func() error {
 		conn, err := net.DialTimeout("tcp", addr, time.Second)
 		if err == nil {
 			conn.Close()
@@ -79,14 +81,15 @@ func (p *Process) waitForPort(addr string, timeout time.Duration) error {
 		}
 		select {
 		case <-p.done:
-			return fmt.Errorf("process exited before it listened on %s: %v\n%s", addr, p.err, p.logTail())
+			return testkit.Permanent(fmt.Errorf("the process exited before it listened: %v", p.err))
 		default:
+			return err
 		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("nothing listens on %s after %v\n%s", addr, timeout, p.logTail())
-		}
-		time.Sleep(2 * time.Millisecond)
+	}, testkit.Within(timeout), testkit.Every(2*time.Millisecond))
+	if err != nil {
+		return fmt.Errorf("%w\n%s", err, p.logTail())
 	}
+	return nil
 }
 
 func (p *Process) logTail() []byte {

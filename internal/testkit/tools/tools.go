@@ -142,7 +142,10 @@ func Install(log io.Writer, names ...string) error {
 	install := append([]string{"install", "-y", "--no-install-recommends"}, packages...)
 	if err := apt(install...); err != nil {
 		// A new machine has no package lists yet, or old ones.
-		if err := errors.Join(apt("update"), apt(install...)); err != nil {
+		if err := apt("update"); err != nil {
+			return fmt.Errorf("%s not installed, and installing failed; run as root: %s\n%w", describe(missing), byHand, err)
+		}
+		if err := apt(install...); err != nil {
 			return fmt.Errorf("%s not installed, and installing failed; run as root: %s\n%w", describe(missing), byHand, err)
 		}
 	}

@@ -13,13 +13,14 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const (
-	nodes    = 3
+	nodes       = 3
 	waitTimeout = 15 * time.Minute
 )
 
@@ -80,7 +81,7 @@ func (c *cluster) start(ctx context.Context, dir string) error {
 	if c.client, err = kgo.NewClient(kgo.SeedBrokers(address(0, 0)), kgo.RecordPartitioner(kgo.ManualPartitioner())); err != nil {
 		return err
 	}
-	for {
+	return testkit.Poll(ctx, "the group coordinator", func() error {
 		found := kadm.NewClient(c.client).FindGroupCoordinators(ctx, groupName(0))[groupName(0)]
 		if found.Err == nil && found.NodeID > 0 {
 			i := int(found.NodeID) - 1
@@ -88,11 +89,8 @@ func (c *cluster) start(ctx context.Context, dir string) error {
 			c.tlsAddress, c.admin = address(2, i), address(3, i)
 			return nil
 		}
-		if ctx.Err() != nil {
-			return fmt.Errorf("find the coordinator: %w", errors.Join(found.Err, ctx.Err()))
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+		return errors.Join(errors.New("no broker is the coordinator"), found.Err)
+	}, testkit.Within(waitTimeout), testkit.Every(100*time.Millisecond))
 }
 
 // writeKeyStore writes a broker's key and certificate, and returns the configuration of a client that trusts them.

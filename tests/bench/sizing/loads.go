@@ -132,7 +132,10 @@ func (c *cluster) addConnections(withTLS bool) error {
 		}
 		var produced kmsg.ProduceResponse
 		var fetched kmsg.FetchResponse
-		if err := errors.Join(conn.Call(produce, &produced), conn.Call(fetchRequest(0, len(batch)), &fetched)); err != nil {
+		if err := conn.Call(produce, &produced); err != nil {
+			return err
+		}
+		if err := conn.Call(fetchRequest(0, len(batch)), &fetched); err != nil {
 			return err
 		}
 		if err := kerr.ErrorForCode(produced.Topics[0].Partitions[0].ErrorCode); err != nil {

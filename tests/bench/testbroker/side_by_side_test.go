@@ -60,8 +60,8 @@ func startFake(b *testing.B) broker {
 
 // samples are the times of one step. The CPU time is that of the whole process, including the client.
 type samples struct {
-	wall      []time.Duration
-	CPU time.Duration
+	wall []time.Duration
+	cpu  time.Duration
 }
 
 func (s *samples) measure(f func()) {

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/client/clientconf"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -39,7 +40,7 @@ const (
 type step struct {
 	name         string
 	acknowledged []int // numbers of records
-	rejected      int
+	rejected     int
 	pause        time.Duration // longest time without an acknowledgement in a partition
 	pauseEnded   time.Time
 }
@@ -79,7 +80,7 @@ func run(bootstrap, properties string) error {
 	if err != nil {
 		return errors.Join(rejection, err)
 	}
-	fmt.Printf("%-28s %12s %7s %4s %5s %13s\n", "step", "acknowledged", "rejected", "lost", "twice", "longest pause")
+	fmt.Printf("%-28s %12s %8s %4s %5s %13s\n", "step", "acknowledged", "rejected", "lost", "twice", "longest pause")
 	var seen []string
 	for _, s := range steps {
 		lost, twice := 0, 0
@@ -90,7 +91,7 @@ func run(bootstrap, properties string) error {
 				twice++
 			}
 		}
-		fmt.Printf("%-28.28s %12d %7d %4d %5d %12.2fs\n", s.name, len(s.acknowledged), s.rejected, lost, twice, s.pause.Seconds())
+		fmt.Printf("%-28.28s %12d %8d %4d %5d %12.2fs\n", s.name, len(s.acknowledged), s.rejected, lost, twice, s.pause.Seconds())
 		if s.rejected+lost+twice > 0 || s.pause > maxPause {
 			seen = append(seen, s.name+", where the longest pause ended at "+s.pauseEnded.Format("15:04:05.000"))
 		}
@@ -150,12 +151,13 @@ func write(client *kgo.Client) (steps []*step, rejection error) {
 func readAll(client *kgo.Client) (map[int]int, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, loadTopic)
-	for cmp.Or(err, ends.Error()) != nil && ctx.Err() == nil { // the last step may have just stopped a broker
-		time.Sleep(100 * time.Millisecond)
+	var ends kadm.ListedOffsets
+	// The last step may have just stopped a broker.
+	err := testkit.Poll(ctx, "the end offsets", func() (err error) {
 		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, loadTopic)
-	}
-	if err = cmp.Or(err, ends.Error()); err != nil {
+		return cmp.Or(err, ends.Error())
+	}, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
+	if err != nil {
 		return nil, fmt.Errorf("list the end offsets: %w", err)
 	}
 	left := map[int32]int64{}

@@ -111,7 +111,7 @@ func initProducer(c *peers.Conn, name string, i int) (int16, error) {
 
 // attack is the user's connections, one for each way. Each sends its next request as soon as it has a response.
 type attack struct {
-	running sync.WaitGroup
+	running   sync.WaitGroup
 	responses []map[protocol.ErrorCode]int // for each way
 }
 

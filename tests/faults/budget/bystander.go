@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -10,11 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 const (
 	recordsPerSecond = 2000
-	waitTimeout         = 2 * time.Minute
+	waitTimeout      = 2 * time.Minute
 )
 
 // bystander is the other user: a producer at a fixed rate, and a consumer in a group that commits after every poll.
@@ -70,14 +71,10 @@ func (b *bystander) consume(ctx context.Context, client *kgo.Client) {
 
 // awaitRecords returns when the consumer commits fresh records, so that a backlog does not raise the next rate.
 func (b *bystander) awaitRecords(ctx context.Context) error {
-	before, deadline := b.committed.Load(), time.Now().Add(waitTimeout)
-	for b.committed.Load() == before || b.lagMs.Load() > 500 {
-		if ctx.Err() != nil || time.Now().After(deadline) {
-			return errors.Join(errors.New("the other user's consumer gets no fresh records"), context.Cause(ctx))
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	return nil
+	before := b.committed.Load()
+	return testkit.Poll(ctx, "fresh records at the other user's consumer", func() bool {
+		return b.committed.Load() != before && b.lagMs.Load() <= 500
+	}, testkit.Within(waitTimeout), testkit.Every(50*time.Millisecond))
 }
 
 // measureRate returns how many records the consumer reads and commits per second.

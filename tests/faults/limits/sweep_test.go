@@ -28,6 +28,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/brokertest"
 	"github.com/barnabas-broker/barnabas/internal/adminapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/inspect"
 	"github.com/barnabas-broker/barnabas/internal/testkit/sweep"
 	"github.com/barnabas-broker/barnabas/metadata"
@@ -41,10 +42,10 @@ var (
 )
 
 const (
-	superUser  = "admin"
-	prefixUser = "shop"
-	waitTimeout   = 2 * time.Minute
-	sampleSize = 60
+	superUser   = "admin"
+	prefixUser  = "shop"
+	waitTimeout = 2 * time.Minute
+	sampleSize  = 60
 )
 
 // counts are printed at the end of the full sweep.
@@ -272,17 +273,15 @@ func (b *target) sweep(cases []sweepCase) {
 	}
 	before := b.describeAll()
 	b.broker.Restart()
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
+	testkit.Eventually(b.t, "the stored state after the restart", func() error {
 		after := b.listStored()
 		// Sessions end in the meantime, so a group may have another state.
 		lost := slices.DeleteFunc(slices.Clone(before), func(s stored) bool { return !s.isWritten || slices.ContainsFunc(after, s.isSame) })
 		if len(lost) == 0 {
-			break
+			return nil
 		}
-		if time.Now().After(deadline) {
-			b.t.Fatalf("the restart has lost %d things, the first is the %s %.60s", len(lost), lost[0].kind, lost[0].name)
-		}
-	}
+		return fmt.Errorf("%d items are lost, the first is the %s %.60s", len(lost), lost[0].kind, lost[0].name)
+	}, testkit.Within(waitTimeout), testkit.Every(50*time.Millisecond))
 	b.describeAll()
 }
 

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -79,23 +81,23 @@ func (c *client) stable(group string) (member, error) {
 
 // untilRebalance sends heartbeats until the group has another member that wants to join.
 func (c *client) untilRebalance(m member) error {
-	for {
+	return testkit.Poll(context.Background(), "a rebalance", func() error {
 		req := kmsg.NewPtrHeartbeatRequest()
 		req.SetVersion(2)
 		req.Group, req.MemberID, req.Generation = m.group, m.id, m.generation
 		resp := kmsg.NewPtrHeartbeatResponse()
 		if err := c.Call(req, resp); err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
 		switch code := protocol.ErrorCode(resp.ErrorCode); code {
 		case protocol.ErrRebalanceInProgress:
 			return nil
 		case protocol.None:
-			time.Sleep(time.Millisecond)
+			return errors.New("the group is stable")
 		default:
-			return fmt.Errorf("heartbeat: %w", code)
+			return testkit.Permanent(fmt.Errorf("heartbeat: %w", code))
 		}
-	}
+	}, testkit.Every(time.Millisecond))
 }
 
 // rebalances are the scenarios of members that vanish. What they left is looked at by groupsAreEmpty.
@@ -126,7 +128,13 @@ func rebalances(count int) []scenario {
 			return second.Send(joinRequest(its.group, "")) // waits for the other member, which never comes back
 		}),
 		pairs("followers gone while they sync", func(first, second *client, its member) error {
-			if err := errors.Join(second.Send(joinRequest(its.group, "")), first.untilRebalance(its), first.Send(joinRequest(its.group, its.id))); err != nil {
+			if err := second.Send(joinRequest(its.group, "")); err != nil {
+				return err
+			}
+			if err := first.untilRebalance(its); err != nil {
+				return err
+			}
+			if err := first.Send(joinRequest(its.group, its.id)); err != nil {
 				return err
 			}
 			if _, err := first.joined(its.group); err != nil {
@@ -148,21 +156,19 @@ func findCoordinator(addr string) error {
 		return err
 	}
 	defer c.Close()
-	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+	return testkit.Poll(context.Background(), "the group coordinator", func() error {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.CoordinatorKey = "robustness"
 		resp := kmsg.NewPtrFindCoordinatorResponse()
 		if err := c.Call(req, resp); err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
 		code := protocol.ErrorCode(resp.ErrorCode)
 		if code == protocol.None {
 			return nil
 		}
-		if time.Since(began) > time.Minute {
-			return fmt.Errorf("FindCoordinator: %w", code)
-		}
-	}
+		return fmt.Errorf("FindCoordinator: %w", code)
+	}, testkit.Every(100*time.Millisecond))
 }
 
 func groupOf(scenario string, number int) string { return fmt.Sprintf("%s %d", scenario, number) }
@@ -174,7 +180,7 @@ func groupsAreEmpty(addr, scenario string, groups int) error {
 		return err
 	}
 	defer c.Close()
-	for began := time.Now(); ; time.Sleep(250 * time.Millisecond) {
+	return testkit.Poll(context.Background(), "empty groups", func() error {
 		req := kmsg.NewPtrDescribeGroupsRequest()
 		req.SetVersion(1)
 		for number := range groups {
@@ -182,19 +188,13 @@ func groupsAreEmpty(addr, scenario string, groups int) error {
 		}
 		resp := kmsg.NewPtrDescribeGroupsResponse()
 		if err := c.Call(req, resp); err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
-		left := ""
 		for _, g := range resp.Groups {
 			if g.ErrorCode != 0 || (g.State != "Empty" && g.State != "Dead") {
-				left = fmt.Sprintf("group %q is %q with %d members, error %d", g.Group, g.State, len(g.Members), g.ErrorCode)
+				return fmt.Errorf("group %q is %q with %d members, error %d", g.Group, g.State, len(g.Members), g.ErrorCode)
 			}
 		}
-		if left == "" {
-			return nil
-		}
-		if time.Since(began) > 2*time.Minute {
-			return errors.New(left + ", two minutes after its members vanished")
-		}
-	}
+		return nil
+	}, testkit.Within(2*time.Minute), testkit.Every(250*time.Millisecond))
 }

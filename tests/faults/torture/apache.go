@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -83,16 +84,32 @@ func (r *runner) apacheScenes() ([]*scene, error) {
 	defer func() { b.Close() }()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 	defer cancel()
-	if err := errors.Join(load(ctx, b.Addr), more(ctx, b.Addr)); err != nil {
+	if err := load(ctx, b.Addr); err != nil {
+		return nil, err
+	}
+	if err := more(ctx, b.Addr); err != nil {
 		return nil, err
 	}
 	b.Kill()
 	killed := &scene{name: "killed", dir: filepath.Join(r.dir, "apache-killed")}
 	clean := &scene{name: "clean", dir: filepath.Join(r.dir, "apache-clean"), clean: true}
 	// With this file, StartBroker takes the directories as formatted.
-	formatted := errors.Join(os.MkdirAll(filepath.Join(work, "data"), 0o755), os.WriteFile(filepath.Join(work, "data", "meta.properties"), nil, 0o644))
-	if err := errors.Join(formatted, copyTree(work, killed.dir, "a", "b", "data"), b.Start(), b.Stop(2*waitTimeout),
-		copyTree(work, clean.dir, "a", "b", "data")); err != nil {
+	if err := os.MkdirAll(filepath.Join(work, "data"), 0o755); err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(filepath.Join(work, "data", "meta.properties"), nil, 0o644); err != nil {
+		return nil, err
+	}
+	if err := copyTree(work, killed.dir, "a", "b", "data"); err != nil {
+		return nil, err
+	}
+	if err := b.Start(); err != nil {
+		return nil, err
+	}
+	if err := b.Stop(2 * waitTimeout); err != nil {
+		return nil, err
+	}
+	if err := copyTree(work, clean.dir, "a", "b", "data"); err != nil {
 		return nil, err
 	}
 	for _, s := range []*scene{killed, clean} {
@@ -206,7 +223,10 @@ type apacheRound struct {
 func (a *apacheRound) start(damaged []protocol.TopicPartition) (*view, error) {
 	a.reason, a.named = "", nil
 	tried := filepath.Join(a.dir, "tried")
-	if err := errors.Join(os.RemoveAll(tried), copyTree(filepath.Join(a.dir, "apache"), tried)); err != nil {
+	if err := os.RemoveAll(tried); err != nil {
+		return nil, err
+	}
+	if err := copyTree(filepath.Join(a.dir, "apache"), tried); err != nil {
 		return nil, err
 	}
 	for tp := range a.scene.truth {
@@ -256,7 +276,10 @@ func (a *apacheRound) start(damaged []protocol.TopicPartition) (*view, error) {
 // heal puts a partition back as it was.
 func (a *apacheRound) heal(in string, tp protocol.TopicPartition) error {
 	dir := a.scene.truth[tp].dir
-	return errors.Join(os.RemoveAll(filepath.Join(in, dir)), copyTree(filepath.Join(a.scene.dir, dir), filepath.Join(in, dir)))
+	if err := os.RemoveAll(filepath.Join(in, dir)); err != nil {
+		return err
+	}
+	return copyTree(filepath.Join(a.scene.dir, dir), filepath.Join(in, dir))
 }
 
 // guilty are partitions that keep Apache from serving: those that it named, or one that is
@@ -310,19 +333,21 @@ func firstLine(text string) string {
 }
 
 // settledView waits until all partitions have their leaders.
-func settledView(addr string, tps []protocol.TopicPartition) (*view, error) {
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(200 * time.Millisecond) {
-		v, err := readView(addr, tps)
-		waiting := false
-		if err == nil {
-			for _, p := range v.partitions {
-				waiting = waiting || p.isSettling()
+// After a timeout it returns the last view, because damage can leave a partition without a leader.
+func settledView(addr string, tps []protocol.TopicPartition) (v *view, err error) {
+	_ = testkit.Poll(context.Background(), "all leaders", func() bool {
+		v, err = readView(addr, tps)
+		if err != nil {
+			return false
+		}
+		for _, p := range v.partitions {
+			if p.isSettling() {
+				return false
 			}
 		}
-		if (err == nil && !waiting) || time.Now().After(deadline) {
-			return v, err
-		}
-	}
+		return true
+	}, testkit.Within(30*time.Second), testkit.Every(200*time.Millisecond))
+	return v, err
 }
 
 // isSettling says whether the partition has no leader, as for a moment after a start.

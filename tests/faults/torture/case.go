@@ -23,7 +23,7 @@ const (
 	outHole       = "hole"
 	outAside      = "set aside"
 	outOffline    = "offline"
-	outRejected    = "start rejected"
+	outRejected   = "start rejected"
 	outChanged    = "explained"
 	outFailed     = "FAILED"
 )

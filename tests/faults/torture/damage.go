@@ -29,11 +29,11 @@ type damage struct {
 	from map[protocol.TopicPartition]int64
 
 	failsStart bool // the broker may fail to start
-	swapped   bool // batches may come at wrong offsets: what says them is under no checksum
-	foreign   bool // sound batches of another partition are in the file
-	startsMay bool // log start offsets of a whole data directory may have fallen
-	dirMay    string
-	offline   string // the data directory that may be offline: a or b
+	swapped    bool // batches may come at wrong offsets: what says them is under no checksum
+	foreign    bool // sound batches of another partition are in the file
+	startsMay  bool // log start offsets of a whole data directory may have fallen
+	dirMay     string
+	offline    string // the data directory that may be offline: a or b
 }
 
 // The damages that can be done to the bytes of any file, and to its name.
@@ -173,10 +173,16 @@ func (d *damage) bytes(dir, other string, random *rand.Rand) (at int64, err erro
 		return 0, os.Remove(path)
 	case "directory":
 		d.note = "a directory, with something in it"
-		return 0, errors.Join(os.Remove(path), os.MkdirAll(filepath.Join(path, "something"), 0o755))
+		if err := os.Remove(path); err != nil {
+			return 0, err
+		}
+		return 0, os.MkdirAll(filepath.Join(path, "something"), 0o755)
 	case "symlink":
 		d.note = "a symbolic link to nothing"
-		return 0, errors.Join(os.Remove(path), os.Symlink("/nonexistent/nothing", path))
+		if err := os.Remove(path); err != nil {
+			return 0, err
+		}
+		return 0, os.Symlink("/nonexistent/nothing", path)
 	case "other's file":
 		if other == "" {
 			return 0, errNotHere
@@ -394,10 +400,16 @@ func (d *damage) onPartitionDirectory(s *scene, dir string, random *rand.Rand) e
 		return os.RemoveAll(path)
 	case "partition directory no directory":
 		d.from[tp] = 0
-		return errors.Join(os.RemoveAll(path), os.WriteFile(path, []byte("not a directory"), 0o644))
+		if err := os.RemoveAll(path); err != nil {
+			return err
+		}
+		return os.WriteFile(path, []byte("not a directory"), 0o644)
 	case "partition directory symlink":
 		d.from[tp] = never
-		return errors.Join(os.Rename(path, filepath.Join(dir, "moved")), os.Symlink(filepath.Join(dir, "moved"), path))
+		if err := os.Rename(path, filepath.Join(dir, "moved")); err != nil {
+			return err
+		}
+		return os.Symlink(filepath.Join(dir, "moved"), path)
 	case "partition directory twice":
 		d.from[tp], d.failsStart = never, true
 		other := filepath.Join(dir, map[byte]string{'a': "b", 'b': "a"}[t.dir[0]], filepath.Base(t.dir))
@@ -431,7 +443,10 @@ func (d *damage) onPartitionDirectory(s *scene, dir string, random *rand.Rand) e
 	case "missing":
 		return os.RemoveAll(path)
 	case "no directory":
-		return errors.Join(os.RemoveAll(path), os.WriteFile(path, nil, 0o644))
+		if err := os.RemoveAll(path); err != nil {
+			return err
+		}
+		return os.WriteFile(path, nil, 0o644)
 	}
 	return foreignFiles(path, random)
 }
@@ -454,10 +469,16 @@ func (d *damage) onDataDirectory(s *scene, dir string, random *rand.Rand) error 
 	path := filepath.Join(dir, d.path)
 	switch d.damage {
 	case "symlink":
-		return errors.Join(os.Rename(path, path+"-moved"), os.Symlink(path+"-moved", path))
+		if err := os.Rename(path, path+"-moved"); err != nil {
+			return err
+		}
+		return os.Symlink(path+"-moved", path)
 	case "no directory":
 		d.failsStart, d.offline = true, d.path
-		return errors.Join(os.RemoveAll(path), os.WriteFile(path, nil, 0o644))
+		if err := os.RemoveAll(path); err != nil {
+			return err
+		}
+		return os.WriteFile(path, nil, 0o644)
 	}
 	errs := []error{foreignFiles(path, random), os.WriteFile(filepath.Join(path, "plain-7"), nil, 0o644)}
 	for _, name := range []string{"plain-99", "unknown-0", "no-number-x", "-1", "a-b-", "plain-4294967296", "x-0.zz-delete", "x-0-stray"} {
@@ -477,7 +498,10 @@ func (d *damage) onMetadataStore(dir string, random *rand.Rand) error {
 		case "missing":
 			return os.RemoveAll(path)
 		case "no directory":
-			return errors.Join(os.RemoveAll(path), os.WriteFile(path, nil, 0o644))
+			if err := os.RemoveAll(path); err != nil {
+				return err
+			}
+			return os.WriteFile(path, nil, 0o644)
 		}
 		return foreignFiles(path, random)
 	}

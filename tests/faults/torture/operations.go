@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -132,15 +133,16 @@ func (c *systemCase) runOperation(random *rand.Rand) error {
 	if err != nil {
 		return err
 	}
-	for end := time.Now().Add(waitTimeout); ; time.Sleep(200 * time.Millisecond) {
+	// After a timeout, the result is that of the last health check.
+	_ = testkit.Poll(context.Background(), "successful appends", func() bool {
 		c.rejected = ""
-		if err := c.appendToAll(1); err != nil {
-			return err
+		if err = c.appendToAll(1); err != nil {
+			return true
 		}
-		if err = c.healthy(); (err == nil && (c.rejected == "" || d.what == "error=EIO")) || time.Now().After(end) {
-			return err
-		}
-	}
+		err = c.healthy()
+		return err == nil && (c.rejected == "" || d.what == "error=EIO")
+	}, testkit.Within(waitTimeout), testkit.Every(200*time.Millisecond))
+	return err
 }
 
 // operate starts the operation and appends until it should be over, or the broker is.

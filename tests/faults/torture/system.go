@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -31,7 +33,7 @@ type systemCase struct {
 	padding  string                              // of appended records
 	acked    map[protocol.TopicPartition][]int64 // offsets
 	mayBegin map[protocol.TopicPartition]int64   // logs of which records are deleted: the highest offset that they may begin with
-	rejected  string                              // the last append that was rejected since rejections were looked at
+	rejected string                              // the last append that was rejected since rejections were looked at
 }
 
 // runSystemCase appends before, during and after a shortage or failure, kills the broker, and
@@ -176,18 +178,16 @@ func (c *systemCase) appendThrough(random *rand.Rand) (err error) {
 	if err := errors.Join(c.healthy(), over()); err != nil {
 		return err
 	}
-	for end := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
+	return testkit.Poll(context.Background(), "recovery from the shortage", func() error {
 		c.rejected = ""
 		if err := c.appendToAll(1); err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
-		if c.rejected == "" {
-			return c.healthy()
+		if c.rejected != "" {
+			return errors.New(c.rejected)
 		}
-		if time.Now().After(end) {
-			return fmt.Errorf("long after the shortage: %s", c.rejected)
-		}
-	}
+		return testkit.Permanent(c.healthy())
+	}, testkit.Within(waitTimeout), testkit.Every(100*time.Millisecond))
 }
 
 // appendToAll appends some records to each partition.

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -69,15 +71,15 @@ func (v *view) untilLoaded(ask func() (protocol.ErrorCode, error)) (protocol.Err
 	for tp, p := range v.partitions {
 		offline = offline || (isInternal(tp) && p.code != 0)
 	}
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(2 * time.Millisecond) {
-		code, err := ask()
-		switch {
-		case err != nil, code != protocol.ErrCoordinatorLoadInProgress, offline:
-			return code, err
-		case time.Now().After(deadline):
-			return code, errors.New("a coordinator is loading for ever")
+	var code protocol.ErrorCode
+	err := testkit.Poll(context.Background(), "a coordinator to load", func() (err error) {
+		code, err = ask()
+		if err == nil && code == protocol.ErrCoordinatorLoadInProgress && !offline {
+			return code
 		}
-	}
+		return testkit.Permanent(err)
+	}, testkit.Within(waitTimeout))
+	return code, err
 }
 
 // readTransaction asks for the state of the last transaction of transactionalID.

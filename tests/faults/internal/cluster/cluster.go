@@ -289,7 +289,10 @@ func (c *Cluster) WaitForReplicas() error {
 				if n := c.lostByApache(p, time.Since(began)); n != nil {
 					began = time.Now()
 					fmt.Printf("   broker %d stays out of sync for a fault of Apache Kafka, and is started again\n", n.ID)
-					if err := errors.Join(n.Stop(WaitTimeout), n.Start()); err != nil {
+					if err := n.Stop(WaitTimeout); err != nil {
+						return err
+					}
+					if err := n.Start(); err != nil {
 						return err
 					}
 				}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +15,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // Disk is one of a node's data directories. On a machine of its own it has a file system of its own.
@@ -42,8 +45,16 @@ func MountDisk(at string) (*Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d, errors.Join(image.Truncate(imageSize), image.Close(), os.MkdirAll(d.mount, 0o755),
-		run("mkfs.ext4", "-q", "-F", "-E", "lazy_itable_init=1,lazy_journal_init=1", d.image), d.attach(), os.MkdirAll(d.Dir, 0o755))
+	if err := errors.Join(image.Truncate(imageSize), image.Close(), os.MkdirAll(d.mount, 0o755)); err != nil {
+		return d, err
+	}
+	if err := run("mkfs.ext4", "-q", "-F", "-E", "lazy_itable_init=1,lazy_journal_init=1", d.image); err != nil {
+		return d, err
+	}
+	if err := d.attach(); err != nil {
+		return d, err
+	}
+	return d, os.MkdirAll(d.Dir, 0o755)
 }
 
 func (d *Disk) attach() error { return run("mount", "-o", "loop", d.image, d.mount) }
@@ -56,7 +67,10 @@ func (d *Disk) Unmount() {
 }
 
 func (d *Disk) empty() error {
-	return errors.Join(os.RemoveAll(d.Dir), os.MkdirAll(d.Dir, 0o755))
+	if err := os.RemoveAll(d.Dir); err != nil {
+		return err
+	}
+	return os.MkdirAll(d.Dir, 0o755)
 }
 
 // Sync writes all that the file system has in memory to its image.
@@ -84,10 +98,9 @@ func (d *Disk) Repair() error {
 	}
 	// A mount namespace that was made while the disk was mounted has a copy of the mount. Until that namespace ends, a
 	// new mount of the image would be the file system that has failed.
-	for deadline := time.Now().Add(WaitTimeout); d.isAttached(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			return fmt.Errorf("%s is still mounted in another namespace", d.image)
-		}
+	isDetached := func() bool { return !d.isAttached() }
+	if err := testkit.Poll(context.Background(), "other namespaces to unmount "+d.image, isDetached, testkit.Within(WaitTimeout), testkit.Every(50*time.Millisecond)); err != nil {
+		return err
 	}
 	return d.attach()
 }

@@ -24,7 +24,13 @@ func TestDiskIsRepairedWhileAnotherNamespaceHasItsMount(t *testing.T) {
 	}
 	defer other.Wait()
 	bufio.NewScanner(out).Scan() // the namespace exists
-	if err := errors.Join(d.Cut(), d.Repair(), os.WriteFile(filepath.Join(d.Dir, "file"), nil, 0o644)); err != nil {
+	if err := d.Cut(); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.Repair(); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(d.Dir, "file"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
