@@ -15,7 +15,7 @@ import (
 
 var (
 	apacheLibs = flag.String("acl.apache", "", "directory of Apache Kafka's jars: ask its StandardAuthorizer new questions")
-	update     = flag.Bool("acl.update", false, "with -acl.apache: write its answers to testdata")
+	update     = flag.Bool("acl.update", false, "with -acl.apache: write its decisions to testdata")
 )
 
 // This test asks Apache's class itself, if its jars are installed.

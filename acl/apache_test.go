@@ -25,7 +25,7 @@ func script(r *rand.Rand, rounds, acls, questions int) []string {
 	var lines []string
 	for range rounds {
 		lines = append(lines, "reset\tUser:root; Role:x\t"+strconv.FormatBool(r.IntN(2) == 0))
-		seen := map[string]bool{} // Apache's index refuses an ACL that it has
+		seen := map[string]bool{} // Apache's index rejects an ACL that it has
 		for range 1 + r.IntN(acls) {
 			line := strings.Join([]string{"acl", kind(), w.name(), pick(w, "3", "4"), w.principal(), w.host(), op(), pick(w, "3", "3", "3", "2")}, "\t")
 			if !seen[line] {
@@ -49,8 +49,8 @@ func script(r *rand.Rand, rounds, acls, questions int) []string {
 	return lines
 }
 
-// answers runs a script with this package. For each answer, at has the line of the question.
-func answers(t *testing.T, lines []string) (letters []byte, at []int) {
+// runScript runs a script with this package. For each decision, at has the line of the query.
+func runScript(t *testing.T, lines []string) (letters []byte, at []int) {
 	t.Helper()
 	var a *StandardAuthorizer
 	have := map[Binding]bool{}
@@ -97,9 +97,9 @@ func javaAddr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
 func compare(t *testing.T, lines []string, want []byte) {
 	t.Helper()
-	got, at := answers(t, lines)
+	got, at := runScript(t, lines)
 	if len(got) != len(want) {
-		t.Fatalf("%d answers, Apache gave %d", len(got), len(want))
+		t.Fatalf("%d decisions, Apache gave %d", len(got), len(want))
 	}
 	wrong := 0
 	for i := range got {
@@ -121,10 +121,10 @@ func compare(t *testing.T, lines []string, want []byte) {
 			t.Errorf("%s: %c, Apache says %c, with\n%s", lines[at[i]], got[i], want[i], strings.Join(acls, "\n"))
 		}
 	}
-	t.Logf("%d of %d answers are Apache's", len(got)-wrong, len(got))
+	t.Logf("%d of %d decisions are Apache's", len(got)-wrong, len(got))
 }
 
-// The expected answers in testdata are those of the class in Apache Kafka 4.4.0.
+// The expected decisions in testdata are those of the class in Apache Kafka 4.4.0.
 func TestDecisionsAreThoseThatApacheGave(t *testing.T) {
 	text, err := os.ReadFile(goldenFile)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Authorizer decides whether a principal may do an operation. Implementations answer from memory
+// Authorizer decides whether a principal may do an operation. Implementations decide from memory
 // and may be called by any number of goroutines at once.
 type Authorizer interface {
 	// Authorize decides whether the principal, connected from host, may do op to resource.
@@ -17,7 +17,7 @@ type Authorizer interface {
 	// AuthorizeAny decides whether the principal may do op to at least one resource of the type.
 	AuthorizeAny(who auth.Principal, host netip.Addr, op Operation, t ResourceType) Decision
 	// Enabled is false when no authorizer is configured: everything is allowed, and the
-	// ACL APIs answer SECURITY_DISABLED.
+	// ACL APIs return SECURITY_DISABLED.
 	Enabled() bool
 }
 
@@ -38,11 +38,11 @@ func (AllowAll) AuthorizeAny(auth.Principal, netip.Addr, Operation, ResourceType
 func (AllowAll) Enabled() bool { return false }
 
 // Options of a StandardAuthorizer. The zero value is Apache's default: no super users,
-// and what no ACL allows is refused.
+// and what no ACL allows is denied.
 type Options struct {
 	SuperUsers                []auth.Principal // super.users
 	AllowEveryoneIfNoACLFound bool             // allow.everyone.if.no.acl.found
-	// DryRun allows operations that the ACLs refuse, and sets Decision.DryRun for them.
+	// DryRun allows operations that the ACLs deny, and sets Decision.DryRun for them.
 	DryRun bool
 	// Groups maps each principal to the groups that it belongs to. An ACL for Group:name applies to every member of that
 	// group. Apache Kafka has no such feature. [Snapshot.WithGroups] overrides it.
@@ -140,7 +140,7 @@ const anyName = "hardcode"
 
 // AuthorizeAny decides whether the principal may do op to at least one resource of the type, whether or not that resource
 // exists. It follows Apache Kafka: implied operations (such as Describe, which Read implies) are ignored, and if
-// allow.everyone.if.no.acl.found is true, the answer depends on whether an ACL covers the fixed name anyName.
+// allow.everyone.if.no.acl.found is true, the decision depends on whether an ACL covers the fixed name anyName.
 func (a *StandardAuthorizer) AuthorizeAny(who auth.Principal, host netip.Addr, op Operation, t ResourceType) Decision {
 	if len(a.superUsers) > 0 && a.superUsers[who.WithoutGroups()] {
 		return Decision{Allowed: true, Reason: SuperUser}

@@ -43,7 +43,7 @@ func BenchmarkDecision(b *testing.B) {
 			r    Resource
 		}{
 			{"allowed", who, Write, topic},
-			{"refused", who, Delete, topic},
+			{"denied", who, Delete, topic},
 			{"unknown", auth.Principal{Type: "User", Name: "nobody"}, Read, Topic("company.division.team-199.nothing")},
 		} {
 			b.Run(fmt.Sprintf("acls=%d/%s", n, tt.name), func(b *testing.B) {

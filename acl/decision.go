@@ -11,7 +11,7 @@ import (
 // Reason is the kind of rule that decided.
 type Reason uint8
 
-// The reasons. The zero value is the one that refuses.
+// The reasons. The zero value is the one that denies.
 const (
 	// DefaultDeny: ACLs cover the resource and none of them applies to the principal, or no ACL
 	// covers it and allow.everyone.if.no.acl.found is false.
@@ -28,19 +28,19 @@ const (
 	ProtectedTopic
 )
 
-// Decision is the result of one authorization check. Its zero value refuses.
+// Decision is the result of one authorization check. Its zero value denies.
 type Decision struct {
 	Allowed bool
-	// DryRun is true if the ACLs refuse the operation, but it is allowed anyway because [Options.DryRun] is set.
+	// DryRun is true if the ACLs deny the operation, but it is allowed anyway because [Options.DryRun] is set.
 	DryRun  bool
 	Reason  Reason
 	Binding *Binding // the ACL that matched, if Reason is MatchingACL
-	// Covered is true if an ACL covers the resource, even if none matches. When AuthorizeAny refuses, it always sets
+	// Covered is true if an ACL covers the resource, even if none matches. When AuthorizeAny denies, it always sets
 	// Covered, whether or not such an ACL exists.
 	Covered bool
 }
 
-// Refused reports whether the rule refuses the operation, even if dry run mode allows it.
+// Denied reports whether the rule denies the operation, even if dry run mode allows it.
 func (d Decision) Refused() bool { return !d.Allowed || d.DryRun }
 
 // Rule names what decided, as Apache's log does.
@@ -129,8 +129,8 @@ func appendEscaped(dst []byte, text string) []byte {
 	return dst
 }
 
-// GrantCommand returns the command that would allow what d refuses, by adding an ACL or removing a denial. It returns "" if
-// d refuses nothing.
+// GrantCommand returns the command that would allow what d denies, by adding an ACL or removing a denial. It returns "" if
+// d denies nothing.
 func (a *Action) GrantCommand(d Decision) string {
 	if !d.Refused() {
 		return ""
@@ -146,8 +146,8 @@ func (a *Action) GrantCommand(d Decision) string {
 	return b.commandLine("create", "")
 }
 
-// IsProducerIDRequest reports whether the action is the first request of an idempotent producer. It is refused as
-// IdempotentWrite on the cluster, but Write on any topic allows it too (KIP-679), and the producer needs that right anyway.
+// IsProducerIDRequest reports whether the action is the first request of an idempotent producer. It is denied as
+// IdempotentWrite on the cluster, but Write on any topic allows it too (KIP-679), and the producer needs that permission anyway.
 // The request does not name the topic.
 func (a *Action) IsProducerIDRequest() bool {
 	return a.Operation == IdempotentWrite && a.API == "InitProducerId"

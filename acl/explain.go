@@ -13,7 +13,7 @@ type Explanation struct {
 	Action   Action
 	Decision Decision
 	ACLs     []Considered // every ACL that covers the resource, in the order of Binding.Compare
-	Grant    string       // for a refused action, the command that would allow it
+	Grant    string       // for a denied action, the command that would allow it
 }
 
 // Considered is one ACL that covers the resource.
@@ -49,7 +49,7 @@ func (x Explanation) HasOtherGroups() bool {
 func (a *StandardAuthorizer) mismatchReason(s *Snapshot, b *Binding, q *Action) string {
 	who, ok := parsePrincipal(b.Principal)
 	query := a.newQuery(s, q.Principal, q.Host, q.Operation)
-	mine := ok && (who == query.who || who == everybody || query.anyGroup(func(group auth.Principal) bool { return who == group }))
+	mine := ok && (who == query.who || who == wildcardPrincipal || query.anyGroup(func(group auth.Principal) bool { return who == group }))
 	if !mine {
 		return "it is for " + b.Principal
 	}

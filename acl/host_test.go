@@ -2,7 +2,7 @@ package acl
 
 import "testing"
 
-// The refusals are those of Apache Kafka 4.4.
+// The errors are those of Apache Kafka 4.4.
 func TestHostsThatCannotBeStored(t *testing.T) {
 	for host, ok := range map[string]bool{
 		"*": true, "10.0.0.1": true, "10.0.0.0/8": true, "10.1.2.3/8": true, "2001:db8::/32": true, "example.org": true,

@@ -29,7 +29,7 @@ const (
 type LintOptions struct {
 	// TopicExists, if set, is called for the topic of each literal topic ACL.
 	TopicExists func(name string) bool
-	// HidesTokenSecrets says that the right to describe a delegation token does not give its secret.
+	// HidesTokenSecrets says that the permission to describe a delegation token does not give its secret.
 	HidesTokenSecrets bool
 }
 
@@ -56,7 +56,7 @@ func (s *Snapshot) Lint(o LintOptions) []Finding {
 			add(HalfDeny, nil, "denies "+b.Operation.Name()+" but not Describe: names and offsets stay visible if Describe is otherwise allowed")
 		}
 		if b.ResourceType == TopicResource && b.Permission == Allow && b.Operation == Read && !groupReaders[b.Principal] && !groupReaders[WildcardPrincipal] {
-			add(Incomplete, nil, "may read the topic, but no group: a consumer that joins a group or commits offsets is refused")
+			add(Incomplete, nil, "may read the topic, but no group: a consumer that joins a group or commits offsets is denied")
 		}
 		if o.TopicExists != nil && b.ResourceType == TopicResource && b.PatternType == Literal && b.ResourceName != Wildcard && !o.TopicExists(b.ResourceName) {
 			add(Homeless, nil, "there is no topic of that name")
@@ -79,7 +79,7 @@ func (s *Snapshot) lintSingleACL(b *Binding, o LintOptions, add func(kind string
 		add(Inert, nil, "its principal is not of the form Type:name, so it matches no client")
 	case who.Name == Wildcard && who.Type != "User":
 		add(Inert, nil, "only User:* matches all principals")
-	case strings.HasSuffix(who.Name, "*") && who != everybody:
+	case strings.HasSuffix(who.Name, "*") && who != wildcardPrincipal:
 		add(Inert, nil, "a * at the end of a principal is not a wildcard")
 	}
 	if b.PatternType == Literal && strings.HasSuffix(b.ResourceName, "*") && b.ResourceName != Wildcard && b.ResourceType != UserResource {
@@ -97,8 +97,8 @@ func (s *Snapshot) lintSingleACL(b *Binding, o LintOptions, add func(kind string
 	everything := b.PatternType == Literal && b.ResourceName == Wildcard
 	changes := slices.Contains([]Operation{All, Write, Delete, Alter, AlterConfigs}, b.Operation)
 	readsTopics := b.ResourceType == TopicResource && b.Operation == Read
-	switch gain := b.furtherRights(o); {
-	case who == everybody && b.Operation != Describe && b.Operation != DescribeConfigs:
+	switch gain := b.privilegeEscalation(o); {
+	case who == wildcardPrincipal && b.Operation != Describe && b.Operation != DescribeConfigs:
 		add(TooWide, nil, "allows "+b.Operation.Name()+" to all principals, including anonymous connections")
 	case gain != "":
 		add(TooWide, nil, gain)
@@ -109,18 +109,18 @@ func (s *Snapshot) lintSingleACL(b *Binding, o LintOptions, add func(kind string
 	}
 }
 
-// furtherRights says how the holder of an ALLOW can get rights that it does not name. It returns "" if there is no such way.
-func (b *Binding) furtherRights(o LintOptions) string {
+// privilegeEscalation says how the holder of an ALLOW can get permissions that it does not name. It returns "" if there is no such way.
+func (b *Binding) privilegeEscalation(o LintOptions) string {
 	allows := func(t ResourceType, op Operation) bool {
 		return b.ResourceType == t && (b.Operation.namedOperations()|b.Operation.impliedOperations())&(1<<op) != 0
 	}
 	switch {
 	case allows(ClusterResource, Alter), allows(ClusterResource, ClusterAction):
-		return b.Operation.Name() + " on the cluster gives the rights of a broker or an administrator"
+		return b.Operation.Name() + " on the cluster gives the permissions of a broker or an administrator"
 	case allows(ClusterResource, AlterConfigs):
 		return "AlterConfigs on the cluster can change trust stores and the users of PLAIN, and so log in as a super user"
 	case allows(UserResource, CreateTokens):
-		return "can create a delegation token that logs in as that user, with all its rights"
+		return "can create a delegation token that logs in as that user, with all its permissions"
 	case !o.HidesTokenSecrets && (allows(UserResource, DescribeTokens) || allows(DelegationTokenResource, Describe)):
 		return "gets the secrets of delegation tokens, which log in as their owners, unless barnabas.delegation.token.hide.hmac is true"
 	}

@@ -51,7 +51,7 @@ func TestLintFindsWhatDoesNothingAndWhatDoesTooMuch(t *testing.T) {
 		{"a star in a name", []Binding{{TopicResource, "orders-*", Literal, "User:a", "*", Write, Allow}}, []string{Inert}},
 		{"a star in a principal", []Binding{{TopicResource, "t", Literal, "User:a*", "*", Write, Allow}}, []string{Inert}},
 		{"a prefixed star", []Binding{{TopicResource, "*", Prefixed, "User:a", "*", Write, Allow}}, []string{Inert, TooWide}},
-		{"everybody writes", []Binding{{TopicResource, "t", Literal, "User:*", "*", Write, Allow}}, []string{TooWide}},
+		{"all users may write", []Binding{{TopicResource, "t", Literal, "User:*", "*", Write, Allow}}, []string{TooWide}},
 		{"all of every topic", []Binding{{TopicResource, "*", Literal, "User:a", "*", All, Allow}}, []string{TooWide}},
 		{"cluster action", []Binding{{ClusterResource, ClusterName, Literal, "User:a", "*", ClusterAction, Allow}}, []string{TooWide}},
 		{"settings of brokers", []Binding{{ClusterResource, ClusterName, Literal, "User:a", "*", AlterConfigs, Allow}}, []string{TooWide}},

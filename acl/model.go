@@ -19,7 +19,7 @@ const (
 	resourceTypeCount = 8
 )
 
-// Denied is the error code that a refused request for a resource of this type carries.
+// Denied is the error code that a denied request for a resource of this type carries.
 func (t ResourceType) Denied() protocol.ErrorCode {
 	switch t {
 	case TopicResource:

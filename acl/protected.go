@@ -16,7 +16,7 @@ func (a *StandardAuthorizer) Protects(topic string) bool {
 	})
 }
 
-// lacksProtectedTopicACL reports whether an action that the ordinary rules allow must be refused, because it changes a protected
+// lacksProtectedTopicACL reports whether an action that the ordinary rules allow must be denied, because it changes a protected
 // topic and no ACL with the topic's name allows it. A principal with ClusterAction needs no such ACL for Write: it is a
 // broker, and brokers write these topics through each other. Options.AllowEveryoneIfNoACLFound makes no principal a broker,
 // and with Options.BrokersProveSecret no ACL does.
@@ -34,7 +34,7 @@ func (a *StandardAuthorizer) lacksProtectedTopicACL(s *Snapshot, q Action) bool 
 	})
 }
 
-// CannotTellBrokersFromClients reports whether brokers would be refused when they write the protected topics through each
+// CannotDistinguishBrokersFromClients reports whether brokers would be denied when they write the protected topics through each
 // other, because they have ClusterAction only as every client has it: by Options.AllowEveryoneIfNoACLFound.
 func (a *StandardAuthorizer) CannotTellBrokersFromClients() bool {
 	o := &a.opts

@@ -32,7 +32,7 @@ type reference struct {
 }
 
 func (m *reference) matches(b *Binding, who auth.Principal, host netip.Addr, op Operation, implied bool) bool {
-	principals := append([]auth.Principal{who, everybody}, m.opts.Groups[who]...)
+	principals := append([]auth.Principal{who, wildcardPrincipal}, m.opts.Groups[who]...)
 	kind, name, ok := strings.Cut(b.Principal, ":")
 	if !ok || !slices.Contains(principals, auth.Principal{Type: kind, Name: name}) {
 		return false

@@ -274,7 +274,7 @@ type accessQuery struct {
 	loginGroups string           // auth.Principal.Groups
 }
 
-var everybody = auth.Principal{Type: "User", Name: "*"}
+var wildcardPrincipal = auth.Principal{Type: "User", Name: "*"}
 
 // prefixWalk finds the patterns that cover a name, except the literal *. It goes down the tree along
 // the name. Each node on the way is a prefix of the name, so its prefixed ACLs cover the name. Literal ACLs apply only at
@@ -378,7 +378,7 @@ func (c *hostACLs) decision(p Permission, op Operation) Decision {
 // User:* and for the principal's groups. It returns true if one of them denies the operation.
 func (v *matchState) checkPattern(e *patternACLs, q *accessQuery) bool {
 	v.covered = true
-	if v.checkPrincipal(e, q.who, q) || v.checkPrincipal(e, everybody, q) {
+	if v.checkPrincipal(e, q.who, q) || v.checkPrincipal(e, wildcardPrincipal, q) {
 		return true
 	}
 	return q.anyGroup(func(group auth.Principal) bool { return v.checkPrincipal(e, group, q) })
@@ -430,7 +430,7 @@ func (s *Snapshot) decideForAnyName(q *accessQuery, t ResourceType) Decision {
 	if r := x.findUndeniedAllow(q, q.who); r != nil {
 		return r.markUsedAndAllow()
 	}
-	if r := x.findUndeniedAllow(q, everybody); r != nil {
+	if r := x.findUndeniedAllow(q, wildcardPrincipal); r != nil {
 		return r.markUsedAndAllow()
 	}
 	var r *indexedACL

@@ -40,7 +40,7 @@ func TestKcatGetsIn(t *testing.T) {
 			}
 			out, err := exec.Command("kcat", args...).CombinedOutput()
 			if (err == nil) != tt.ok || (len(server.Identities()) > 0) != tt.ok {
-				t.Fatalf("%v\n%s\ngot in: %v, refused: %v", err, out, server.Identities(), server.Errors())
+				t.Fatalf("%v\n%s\ngot in: %v, rejected: %v", err, out, server.Identities(), server.Errors())
 			}
 		})
 	}
@@ -81,6 +81,6 @@ func TestJavaGetsIn(t *testing.T) {
 		"PLAIN Authentication failed: Invalid username or password",
 	}
 	if got := strings.TrimSpace(string(out)); got != strings.Join(want, "\n") {
-		t.Fatalf("got\n%s\nwant\n%s\nrefused: %v", got, strings.Join(want, "\n"), server.Errors())
+		t.Fatalf("got\n%s\nwant\n%s\nrejected: %v", got, strings.Join(want, "\n"), server.Errors())
 	}
 }

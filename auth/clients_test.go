@@ -78,7 +78,7 @@ func TestFranzGoGetsIn(t *testing.T) {
 			defer cancel()
 			_, err = kmsg.NewPtrMetadataRequest().RequestWith(ctx, c)
 			if (err == nil) != tt.ok || (len(server.Identities()) > 0) != tt.ok {
-				t.Fatalf("%v; got in: %v, refused: %v", err, server.Identities(), server.Errors())
+				t.Fatalf("%v; got in: %v, rejected: %v", err, server.Identities(), server.Errors())
 			}
 		})
 	}

@@ -56,7 +56,7 @@ type Identity struct {
 	// TokenID is the id of the delegation token that was used, else "". Principal is then
 	// the token's owner.
 	TokenID string
-	// ScramKey is the stored key that the proof of a SCRAM login has matched. It tells a user's old password from the new one.
+	// ScramKey is the stored key that the proof of a SCRAM login has matched. It distinguishes a user's old password from the new one.
 	ScramKey Secret
 	// ByOldPassword is true if that key was the user's old one at the time of the login.
 	ByOldPassword bool
@@ -84,14 +84,14 @@ type Exchange interface {
 	Step(token []byte) (Step, error)
 }
 
-// Step is an exchange's answer to one token.
+// Step is an exchange's response to one token.
 type Step struct {
 	// Token is the token to send to the client. When tokens are sent as bare frames (SaslHandshake v0), an empty token is
 	// sent as an empty frame, and a nil token is not sent at all.
 	Token []byte
 	// Done is the authenticated identity, and ends the exchange. If it is nil, the exchange expects another token.
 	Done *Identity
-	// Refused is set to the reason if Token is a rejection message for the client. The exchange itself fails only when the
+	// Rejected is set to the reason if Token is a rejection message for the client. The exchange itself fails only when the
 	// client sends its next token, and the client may close the connection instead.
 	Refused error
 }
@@ -103,7 +103,7 @@ type Failure struct {
 	Message string
 	// Reason is for our log.
 	Reason error
-	// Retriable failures close the connection without an answer, so that the client tries
+	// Retriable failures close the connection without a response, so that the client tries
 	// again with the same credentials (some errors of Kerberos).
 	Retriable bool
 }

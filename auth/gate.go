@@ -34,7 +34,7 @@ type GateOptions struct {
 	// MaxReceiveBytes is sasl.server.max.receive.size (default 512 KiB). A Gate applies a lower limit if the mechanism needs
 	// less.
 	MaxReceiveBytes int
-	// APIVersionsMax is the highest supported version of ApiVersions. A higher version is answered with UNSUPPORTED_VERSION
+	// APIVersionsMax is the highest supported version of ApiVersions. A higher version gets UNSUPPORTED_VERSION
 	// and does not count as the one ApiVersions request that is allowed before authentication.
 	APIVersionsMax int16
 	// Anonymous lets clients send ordinary requests before they authenticate. The caller chooses the principal for those
@@ -70,12 +70,12 @@ type gateState int8
 
 const (
 	expectAnything   gateState = iota // the first frame: a request, or a bare GSSAPI token as Kafka 0.9 clients send it
-	expectVersions                    // a request has arrived, but ApiVersions has not been answered yet
-	expectHandshake                   // ApiVersions has been answered
+	expectVersions                    // a request has arrived, but ApiVersions has not been handled yet
+	expectHandshake                   // ApiVersions has been handled
 	expectToken                       // a mechanism is chosen
 	expectWrongToken                  // a re-authentication chose a different mechanism; the next token is rejected
 	gateOpen                          // authenticated
-	gateClosed                        // failed; all further frames are refused
+	gateClosed                        // failed; all further frames are rejected
 )
 
 // Gate decides for each frame of a connection to a SASL listener whether it is a request that
@@ -132,7 +132,7 @@ func (g *Gate) AllowsRequests() bool {
 // ExpiresAt returns when the session expires, or false if it never does.
 func (g *Gate) ExpiresAt() (time.Time, bool) { return g.expiresAt, g.expires }
 
-// AddDelay tells the gate for how long the broker itself has delayed reading the next frame. If
+// AddDelay records for how long the broker itself has delayed reading the next frame. If
 // the session expired in that time, the frame is still served.
 func (g *Gate) AddDelay(d time.Duration) { g.delayed = d }
 
@@ -199,7 +199,7 @@ func (g *Gate) handleFrameWhenOpen(frame []byte) Verdict {
 }
 
 // mayReauthenticate reports whether a SaslHandshake begins a re-authentication. If not, the SaslHandshake is passed to the
-// broker like any other request, and the broker answers ILLEGAL_SASL_STATE.
+// broker like any other request, and the broker returns ILLEGAL_SASL_STATE.
 func (g *Gate) mayReauthenticate() bool {
 	if !g.expires && g.options.ChangePrincipal == nil {
 		return false
@@ -249,7 +249,7 @@ func (g *Gate) beginExchange(m Mechanism, framed bool) {
 }
 
 // handleAPIVersions handles an ApiVersions request before authentication. A client may send only one that succeeds. Requests that
-// are answered with an error, such as those of an unknown version, do not count toward that limit.
+// get an error, such as those of an unknown version, do not count toward that limit.
 func (g *Gate) handleAPIVersions(h protocol.RequestHeader, frame []byte) Verdict {
 	if g.state == expectHandshake {
 		return g.close(CloseNow, errors.New("a second ApiVersions before authentication"))
@@ -319,7 +319,7 @@ func (g *Gate) handleToken(frame []byte) Verdict {
 		return g.close(CloseNow, err)
 	}
 	if h.Key != protocol.KeySASLAuthenticate {
-		return g.refuseUnexpectedRequest(h)
+		return g.rejectUnexpectedRequest(h)
 	}
 	var req protocol.SASLAuthenticateRequest
 	if err := req.Decode(h.Version, frame[h.BodyPos:]); err != nil {
@@ -393,7 +393,7 @@ func (g *Gate) setSessionLifetime(now time.Time) {
 	g.expiresAt = now.Add(g.lifetime)
 }
 
-// onStepFailed answers a SaslAuthenticate whose token was refused.
+// onStepFailed responds to a SaslAuthenticate whose token was rejected.
 func (g *Gate) onStepFailed(h protocol.RequestHeader, err error) Verdict {
 	var failure *Failure
 	if !errors.As(err, &failure) {
@@ -415,10 +415,10 @@ func (g *Gate) onStepFailed(h protocol.RequestHeader, err error) Verdict {
 	return v
 }
 
-// refuseUnexpectedRequest refuses a request that came instead of a SaslAuthenticate. The client expects the
+// rejectUnexpectedRequest rejects a request that came instead of a SaslAuthenticate. The client expects the
 // response of the API that it called. The gate can build those of SaslHandshake and ApiVersions;
 // for any other API it leaves the response to its caller, see Verdict.Code.
-func (g *Gate) refuseUnexpectedRequest(h protocol.RequestHeader) Verdict {
+func (g *Gate) rejectUnexpectedRequest(h protocol.RequestHeader) Verdict {
 	v := g.close(CloseDelayed, &Failure{Message: "Unexpected Kafka request of type " + apacheAPIName(h.Key) + " during SASL authentication."})
 	switch {
 	case h.Key == protocol.KeySASLHandshake && (h.Version == 0 || h.Version == 1):

@@ -82,7 +82,7 @@ func TestAFirstFrameThatIsNoRequestNeedsGSSAPI(t *testing.T) {
 	}
 }
 
-func TestAnswersOfTheGate(t *testing.T) {
+func TestGateResponses(t *testing.T) {
 	o := testOptions(newClock())
 	g := NewGate(o, Peer{})
 	v := g.HandleFrame(handshakeFrame(1, "NTLM"))
@@ -321,7 +321,7 @@ func TestReauthenticationExtendsTheSession(t *testing.T) {
 		}
 	}
 	_, v := script(g, handshakeFrame(1, "PLAIN"))
-	if v.Do != Serve { // and is answered with 34 there
+	if v.Do != Serve { // and gets error 34 there
 		t.Fatalf("%+v", v)
 	}
 	c.advance(time.Second)
@@ -413,7 +413,7 @@ func checkGate(t *testing.T, g *Gate, v Verdict, vouched, closed *bool) {
 	case (v.Do == CloseNow || v.Do == CloseDelayed) && (v.Err == nil || g.Open()):
 		t.Fatalf("closed without a reason, or not closed: %+v", v)
 	case v.Do != Reply && v.Do != CloseDelayed && v.Answer != nil:
-		t.Fatalf("an answer with %v", v.Do)
+		t.Fatalf("a response with %v", v.Do)
 	}
 	*closed = *closed || v.Do == CloseNow || v.Do == CloseDelayed
 }
@@ -432,19 +432,19 @@ func propertyOptions(c *clock) *GateOptions {
 		Mechanisms: []Mechanism{NewPlain(users), NewScram(ScramOptions{
 			Hash:       ScramSHA256,
 			Credential: func(user string) (ScramCredential, bool) { return credential, user == "alice" },
-		}), refuseAll{}},
+		}), rejectAll{}},
 		APIVersionsMax: 4, Now: c.now,
 		MaxReauth: func(string) time.Duration { return time.Minute },
 	}
 }
 
-// refuseAll is a GSSAPI that exchanges some tokens and then refuses the client.
-type refuseAll struct{}
+// rejectAll is a GSSAPI that exchanges some tokens and then rejects the client.
+type rejectAll struct{}
 
-func (refuseAll) Name() string        { return "GSSAPI" }
-func (refuseAll) MaxTokenBytes() int  { return 60 << 10 }
-func (refuseAll) Start(Peer) Exchange { return refuseAll{} }
-func (refuseAll) Step(token []byte) (Step, error) {
+func (rejectAll) Name() string        { return "GSSAPI" }
+func (rejectAll) MaxTokenBytes() int  { return 60 << 10 }
+func (rejectAll) Start(Peer) Exchange { return rejectAll{} }
+func (rejectAll) Step(token []byte) (Step, error) {
 	if len(token)%3 == 0 {
 		return Step{}, &Failure{Reason: errors.New("no")}
 	}

@@ -77,32 +77,32 @@ func versionsFrame(version int16) []byte {
 
 func metadataFrame() []byte { return request(protocol.KeyMetadata, 1, 0, 0, 0, 0) }
 
-// authenticateAnswer takes a SaslAuthenticate answer v1 apart.
-type authenticateAnswer struct {
+// authenticateResponse takes a SaslAuthenticate response v1 apart.
+type authenticateResponse struct {
 	code     protocol.ErrorCode
 	message  string
 	token    string
 	lifetime int64
 }
 
-func parseAuthenticate(t *testing.T, answer []byte) authenticateAnswer {
+func parseAuthenticate(t *testing.T, response []byte) authenticateResponse {
 	t.Helper()
-	if len(answer) < 8 || int(binary.BigEndian.Uint32(answer)) != len(answer)-4 {
-		t.Fatalf("answer %x", answer)
+	if len(response) < 8 || int(binary.BigEndian.Uint32(response)) != len(response)-4 {
+		t.Fatalf("response %x", response)
 	}
-	r := protocol.NewReader(answer[8:])
-	a := authenticateAnswer{code: protocol.ErrorCode(r.Int16())}
+	r := protocol.NewReader(response[8:])
+	a := authenticateResponse{code: protocol.ErrorCode(r.Int16())}
 	a.message = string(r.NullableString(false))
 	a.token = string(r.Bytes(false))
 	a.lifetime = r.Int64()
 	return a
 }
 
-// handshakeCode is the error code of a SaslHandshake answer.
-func handshakeCode(t *testing.T, answer []byte) protocol.ErrorCode {
+// handshakeCode is the error code of a SaslHandshake response.
+func handshakeCode(t *testing.T, response []byte) protocol.ErrorCode {
 	t.Helper()
-	if len(answer) < 10 {
-		t.Fatalf("answer %x", answer)
+	if len(response) < 10 {
+		t.Fatalf("response %x", response)
 	}
-	return protocol.ErrorCode(int16(binary.BigEndian.Uint16(answer[8:])))
+	return protocol.ErrorCode(int16(binary.BigEndian.Uint16(response[8:])))
 }

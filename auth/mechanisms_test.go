@@ -4,7 +4,7 @@ import "testing"
 
 // Apache's PLAIN and SCRAM once let a client act for any user that it named as its
 // authorization id. The rule for GSSAPI is tested in package kerberos.
-func TestForeignAuthorizationIDIsRefused(t *testing.T) {
+func TestForeignAuthorizationIDIsRejected(t *testing.T) {
 	if _, err := NewPlain(testUsers()).Start(Peer{}).Step([]byte("bob\x00alice\x00secret")); err == nil {
 		t.Error("PLAIN: alice acts for bob")
 	}
@@ -19,8 +19,8 @@ func TestForeignAuthorizationIDIsRefused(t *testing.T) {
 }
 
 // Other servers checked only the credentials that a client sent. Here a client that sends
-// none, or only a part of them, is refused.
-func TestMissingCredentialsAreRefused(t *testing.T) {
+// none, or only a part of them, is rejected.
+func TestMissingCredentialsAreRejected(t *testing.T) {
 	withoutPassword := NewPlain(NewPlainUsers(map[string]string{"user_alice": ""}))
 	scram := testScram(t, ScramSHA256, newClock())
 	for _, tt := range []struct {

@@ -19,15 +19,15 @@ type BearerToken struct {
 	Groups    []string // empty unless the operator has named a claim for them
 }
 
-// BearerValidator checks access tokens. It answers from memory and does not block. If it lacks a
-// key, it refuses the token and fetches the key in the background, for the client's next attempt.
+// BearerValidator checks access tokens. It works from memory and does not block. If it lacks a
+// key, it rejects the token and fetches the key in the background, for the client's next attempt.
 type BearerValidator interface {
 	// ValidateBearer returns the token, or an error if it is not valid. If the error is a *BearerError, its status is sent
 	// to the client.
 	ValidateBearer(token string) (BearerToken, error)
 }
 
-// BearerError is a refusal of an access token with the status of RFC 7628 that the client
+// BearerError is a rejection of an access token with the status of RFC 7628 that the client
 // sees.
 type BearerError struct {
 	Status string // e.g. insufficient_scope; errors of other types are reported as invalid_token
@@ -60,15 +60,15 @@ func (o *OAuthBearer) Start(peer Peer) Exchange {
 type bearerExchange struct {
 	validator BearerValidator
 	peer      Peer
-	refused   string // the JSON error sent to the client, if any; the next token then ends the exchange
+	rejected  string // the JSON error sent to the client, if any; the next token then ends the exchange
 	reason    error
 }
 
-// Step takes the client's message. If the token is refused, the client is told so in a challenge, which it acknowledges with
+// Step takes the client's message. If the token is rejected, the client gets the error in a challenge, which it acknowledges with
 // the single byte 0x01. Only then does the exchange fail.
 func (e *bearerExchange) Step(message []byte) (Step, error) {
-	if e.refused != "" {
-		return Step{}, &Failure{Message: e.refused, Reason: e.reason}
+	if e.rejected != "" {
+		return Step{}, &Failure{Message: e.rejected, Reason: e.reason}
 	}
 	first, err := parseBearerClientFirst(message)
 	if err != nil {
@@ -76,13 +76,13 @@ func (e *bearerExchange) Step(message []byte) (Step, error) {
 	}
 	token, err := e.validator.ValidateBearer(first.token)
 	if err != nil {
-		return e.refuse(err), nil
+		return e.reject(err), nil
 	}
 	if token.Principal == "" || token.ExpiresAt.IsZero() {
-		return e.refuse(errors.New("the token has no principal or no expiry time")), nil
+		return e.reject(errors.New("the token has no principal or no expiry time")), nil
 	}
 	if err := e.peer.CheckAdmission(User(token.Principal)); err != nil {
-		return e.refuse(err), nil
+		return e.reject(err), nil
 	}
 	if first.authzid != "" && first.authzid != token.Principal {
 		return Step{}, &Failure{
@@ -92,25 +92,25 @@ func (e *bearerExchange) Step(message []byte) (Step, error) {
 	}
 	who, err := User(token.Principal).WithGroups(token.Groups)
 	if err != nil {
-		return e.refuse(err), nil
+		return e.reject(err), nil
 	}
 	return Step{Token: []byte{}, Done: &Identity{Principal: who, Mechanism: MechanismOAuthBearer, ExpiresAt: token.ExpiresAt}}, nil
 }
 
-func (e *bearerExchange) refuse(reason error) Step {
-	answer := struct {
+func (e *bearerExchange) reject(reason error) Step {
+	response := struct {
 		Status string `json:"status"`
 		Scope  string `json:"scope,omitempty"`
 	}{Status: "invalid_token"}
-	var told *BearerError
-	if errors.As(reason, &told) {
-		answer.Status, answer.Scope = told.Status, told.Scope
+	var bearerErr *BearerError
+	if errors.As(reason, &bearerErr) {
+		response.Status, response.Scope = bearerErr.Status, bearerErr.Scope
 	}
-	text, err := json.Marshal(answer)
+	text, err := json.Marshal(response)
 	if err != nil {
 		text = []byte(`{"status":"invalid_token"}`)
 	}
-	e.refused, e.reason = string(text), reason
+	e.rejected, e.reason = string(text), reason
 	return Step{Token: text, Refused: reason}
 }
 

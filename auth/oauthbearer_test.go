@@ -47,7 +47,7 @@ func TestOAuthBearerWithFranzGo(t *testing.T) {
 	}
 }
 
-func TestARefusedTokenIsExplainedAndThenFails(t *testing.T) {
+func TestARejectedTokenIsExplainedAndThenFails(t *testing.T) {
 	for _, tt := range []struct{ token, json string }{
 		{"bad", `{"status":"invalid_token"}`},
 		{"unscoped", `{"status":"insufficient_scope","scope":"kafka\"write"}`},
@@ -63,7 +63,7 @@ func TestARefusedTokenIsExplainedAndThenFails(t *testing.T) {
 			t.Fatalf("%v", err)
 		}
 	}
-	// There is no second try after a refusal.
+	// There is no second try after a rejection.
 	e := testBearer().Start(Peer{})
 	e.Step([]byte("n,,\x01auth=Bearer bad\x01\x01"))
 	if step, err := e.Step([]byte("n,,\x01auth=Bearer good.token==\x01\x01")); err == nil {

@@ -7,7 +7,7 @@ import (
 
 // A tool asks a broker for the minimum length of passwords with a DescribeUserScramCredentials request that names only the
 // user PasswordRuleUser. The response then has the tagged field protocol.TagPasswordRule. DescribeConfigs
-// would not do, because a principal that may set passwords can lack the right to it.
+// would not do, because a principal that may set passwords can lack the permission for it.
 const PasswordRuleUser = "barnabas.password.min.length"
 
 // CheckPasswordLength returns an error if a user's new password has fewer than minLength characters.

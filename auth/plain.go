@@ -24,9 +24,9 @@ type PlainVerifier interface {
 
 // PlainUsers is the user table of a PlainLoginModule.
 type PlainUsers struct {
-	key     [sha256.Size]byte // random; mixed into each digest, so that digests differ between processes
-	digests map[string][sha256.Size]byte
-	nobody  [sha256.Size]byte // a random digest to compare with if the user does not exist
+	key         [sha256.Size]byte // random; mixed into each digest, so that digests differ between processes
+	digests     map[string][sha256.Size]byte
+	dummyDigest [sha256.Size]byte // a random digest to compare with if the user does not exist
 
 	hashed  map[string]*hashedPassword // users whose password is stored only as a hash
 	costly  *hashedPassword            // a dummy hash, see VerifyPlain; nil if no password is hashed
@@ -38,7 +38,7 @@ type PlainUsers struct {
 func NewPlainUsers(options map[string]string) *PlainUsers {
 	u := &PlainUsers{digests: make(map[string][sha256.Size]byte)}
 	rand.Read(u.key[:])
-	rand.Read(u.nobody[:])
+	rand.Read(u.dummyDigest[:])
 	for name, password := range options {
 		if user, ok := strings.CutPrefix(name, "user_"); ok && user != "" && password != "" {
 			u.digests[user] = u.digest([]byte(password))
@@ -67,7 +67,7 @@ func (u *PlainUsers) VerifyPlain(peer *Peer, user string, password []byte) (bool
 	}
 	want, known := u.digests[user]
 	if !known {
-		want = u.nobody
+		want = u.dummyDigest
 	}
 	if subtle.ConstantTimeCompare(got[:], want[:]) == 1 && known {
 		return true, nil
@@ -116,16 +116,16 @@ func (e *plainExchange) Step(token []byte) (Step, error) {
 	case !utf8.Valid(token):
 		return Step{}, invalidPasswordFailure(errors.New("the token is not UTF-8"))
 	}
-	checked, refusal := user, e.peer.CheckAdmission(User(user))
-	if refusal != nil {
+	checked, rejection := user, e.peer.CheckAdmission(User(user))
+	if rejection != nil {
 		checked = "" // no user has this name, so the check takes as long for the right password as for a wrong one
 	}
 	fits, err := e.verifier.VerifyPlain(&e.peer, checked, password)
 	switch {
 	case err != nil:
 		return Step{}, &Failure{Reason: err, Retriable: true}
-	case refusal != nil:
-		return Step{}, invalidPasswordFailure(refusal)
+	case rejection != nil:
+		return Step{}, invalidPasswordFailure(rejection)
 	case !fits:
 		return Step{}, invalidPasswordFailure(fmt.Errorf("unknown user %.128q or wrong password", user))
 	case len(authzid) > 0 && string(authzid) != user:

@@ -26,7 +26,7 @@ func TestPlain(t *testing.T) {
 		{"alice\x00secret", "Invalid SASL/PLAIN response: expected 3 tokens, got 2"},
 		{"\x00alice\x00secret\x00", "Invalid SASL/PLAIN response: expected 3 tokens, got 4"},
 		{"\x00a\x00b\x00c\x00d\x00e", "Invalid SASL/PLAIN response: expected 3 tokens, got 4"},
-		// A foreign authorization id is named in the answer only if the password is right.
+		// A foreign authorization id is named in the response only if the password is right.
 		{"bob\x00alice\x00secret", differentAuthorizationID},
 		{"bob\x00alice\x00wrong", invalid},
 	} {

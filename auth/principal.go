@@ -10,7 +10,7 @@ import (
 
 // Principal is the authenticated identity of a connection, like Kafka's KafkaPrincipal.
 //
-// Two logins of one user can have different groups, and then their principals differ. So a cache of rights uses the whole
+// Two logins of one user can have different groups, and then their principals differ. So a cache of permissions uses the whole
 // value as its key. Code that asks whether it is the same user compares the results of [Principal.WithoutGroups].
 type Principal struct {
 	Type string // "User", always, for Kafka's own mechanisms

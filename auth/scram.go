@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// scramMinIterations is Kafka's minimum; a stored credential with fewer iterations is refused.
+	// scramMinIterations is Kafka's minimum; a stored credential with fewer iterations is rejected.
 	scramMinIterations = 4096
 	// scramMaxTokenBytes is far above any message of a real client.
 	scramMaxTokenBytes = 4 << 10
@@ -95,7 +95,7 @@ type ScramOptions struct {
 	// It should match the count of most existing users. If the function is nil or returns less than 4096, 4096 is used.
 	Iterations func() int32
 	// Pepper is the secret from which fake salts are derived. The broker sends a fake salt for a user that does not exist,
-	// so that clients cannot tell which users exist. Like a real salt, it must be the same in every attempt, so all brokers
+	// so that clients cannot find out which users exist. Like a real salt, it must be the same in every attempt, so all brokers
 	// of a cluster should have the same Pepper. If it is empty, a random one is used.
 	Pepper Secret
 	// Rand is the source of nonces. The default is crypto/rand.
@@ -136,7 +136,7 @@ func (s *Scram) MaxTokenBytes() int { return scramMaxTokenBytes }
 // Start begins an exchange.
 func (s *Scram) Start(peer Peer) Exchange { return &scramExchange{scram: s, peer: peer} }
 
-// scramExchange gives a user that does not exist the same answers as one that exists, until the
+// scramExchange gives a user that does not exist the same responses as one that exists, until the
 // proof fails. So a client cannot find out which users exist.
 type scramExchange struct {
 	scram *Scram
@@ -176,13 +176,13 @@ func (e *scramExchange) handleClientFirst(token []byte) (Step, error) {
 	}
 	e.nonce = first.nonce + base64.RawStdEncoding.EncodeToString(ours)
 	e.clientNonce, e.gs2Header = first.nonce, first.gs2Header
-	answer := "r=" + e.nonce + ",s=" + base64.StdEncoding.EncodeToString(e.credential.Salt) +
+	response := "r=" + e.nonce + ",s=" + base64.StdEncoding.EncodeToString(e.credential.Salt) +
 		",i=" + strconv.Itoa(int(e.credential.Iterations))
 	e.authMessage = append(e.authMessage, first.bare...)
 	e.authMessage = append(e.authMessage, ',')
-	e.authMessage = append(e.authMessage, answer...)
+	e.authMessage = append(e.authMessage, response...)
 	e.authMessage = append(e.authMessage, ',')
-	return Step{Token: []byte(answer)}, nil
+	return Step{Token: []byte(response)}, nil
 }
 
 // lookUpCredentialOrFake finds the user's credential. If there is none, it substitutes a fake one that looks real but matches no password.
@@ -290,7 +290,7 @@ func (e *scramExchange) handleClientFinal(token []byte) (Step, error) {
 }
 
 // matchProof returns the keys of the password that a proof was made from. It always checks two keys, so that its duration does
-// not tell whether the user has an old password.
+// not reveal whether the user has an old password.
 func (c *ScramCredential) matchProof(h ScramHash, authMessage, proof []byte) (storedKey, serverKey []byte, matches bool) {
 	oldStoredKey, oldServerKey := c.StoredKey, c.ServerKey
 	if c.OldStoredKey != nil {

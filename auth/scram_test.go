@@ -57,7 +57,7 @@ func drive(t testing.TB, m Mechanism, client sasl.Mechanism) (*Identity, error) 
 		}
 		done, next, err := session.Challenge(step.Token)
 		if err != nil {
-			return nil, fmt.Errorf("the client refused us: %w", err)
+			return nil, fmt.Errorf("the client rejected us: %w", err)
 		}
 		if step.Done != nil {
 			if !done {
@@ -85,7 +85,7 @@ func TestScramWithFranzGo(t *testing.T) {
 		for _, tt := range []struct {
 			name string
 			auth scram.Auth
-			want string // "" is a refusal
+			want string // "" is a rejection
 		}{
 			{"good", scram.Auth{User: "alice", Pass: "pässword,="}, "alice"},
 			{"a name that needs escaping", scram.Auth{User: "a,b=c", Pass: "pässword,="}, "a,b=c"},
@@ -114,7 +114,7 @@ func TestScramWithFranzGo(t *testing.T) {
 	}
 }
 
-func TestExpiredTokensAreRefused(t *testing.T) {
+func TestExpiredTokensAreRejected(t *testing.T) {
 	c := newClock()
 	m := testScram(t, ScramSHA256, c)
 	password := base64.StdEncoding.EncodeToString(NewTokenSecrets(NewSecret("token secret")).HMAC("token-id"))
@@ -148,7 +148,7 @@ func TestUnknownUsersLookLikeWrongPasswords(t *testing.T) {
 	other := NewScram(ScramOptions{Hash: ScramSHA256, Pepper: NewSecret("pepper"), Credential: func(string) (ScramCredential, bool) { return ScramCredential{}, false }})
 	step, _ := other.Start(Peer{}).Step([]byte("n,,n=nobody,r=abc"))
 	if !strings.Contains(string(step.Token), "s="+salt("nobody")+",") {
-		t.Fatal("brokers with the same pepper answer differently")
+		t.Fatal("brokers with the same pepper respond differently")
 	}
 	var messages []string
 	for _, user := range []string{"alice", "nobody", "weak"} {
@@ -164,7 +164,7 @@ func TestUnknownUsersLookLikeWrongPasswords(t *testing.T) {
 	}
 }
 
-// clientFinal makes a right final message, and lets change alter it before the proof.
+// clientFinal makes a correct final message, and lets change alter it before the proof.
 func clientFinal(h ScramHash, password, firstBare, serverFirst string, change func(withoutProof string) string) []byte {
 	fields := map[byte]string{}
 	for _, f := range strings.Split(serverFirst, ",") {

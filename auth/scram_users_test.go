@@ -34,7 +34,7 @@ func TestScramUsersAreReadAsKafkaWritesThem(t *testing.T) {
 	}
 }
 
-func TestScramUsersThatAreNotGoodAreRefusedWithoutShowingSecrets(t *testing.T) {
+func TestScramUsersThatAreNotGoodAreRejectedWithoutShowingSecrets(t *testing.T) {
 	for _, text := range []string{
 		"hush", "SCRAM-SHA-1=[name=a,password=hush]", "SCRAM-SHA-256=name=a,password=hush", "SCRAM-SHA-256=[password=hush]",
 		"SCRAM-SHA-256=[name=a]", "SCRAM-SHA-256=[name=a,password=]", "SCRAM-SHA-256=[name=a,password=hush,saltedpassword=aHVzaA==]",

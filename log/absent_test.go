@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The high watermark checkpoint tells the next start which partitions had records. One that was deleted must not stay in
+// The high watermark checkpoint shows the next start which partitions had records. One that was deleted must not stay in
 // it, or a topic of the same name that is created while the broker is down would seem to have lost its records.
 func TestDeletedPartitionIsNotAbsent(t *testing.T) {
 	for _, noted := range []bool{false, true} { // killed before and after the checkpoint is written again

@@ -225,7 +225,7 @@ func (l *Log) checkReplicated(records []byte, leaderEpoch int32) (replicatedBatc
 			break
 		}
 		if err == nil && h.epoch > leaderEpoch && leaderEpoch != noLeaderEpoch {
-			l.manager.opts.Logger.Warn("Leader sent a batch of a later epoch, ignoring the rest of the fetched records",
+			l.manager.opts.Logger.Warn("leader sent a batch of a later epoch, ignoring the rest of the fetched records",
 				"partition", l.partition, "leaderEpoch", leaderEpoch, "batchEpoch", h.epoch, "offset", h.baseOffset)
 			break
 		}
@@ -354,7 +354,7 @@ func (l *Log) writeLocked(s *segment, cfg *Config, batches []byte, lastOffset in
 	if _, err := o.file.f.WriteAt(batches, pos); err != nil {
 		return l.undoWriteLocked(s, pos, err)
 	}
-	if l.location.Load().dir.space.refusal.Load() != nil {
+	if l.location.Load().dir.space.fullErr.Load() != nil {
 		l.location.Load().dir.recheckSpaceIfFull()
 	}
 	if err := s.indexWrittenBatches(x, cfg.IndexInterval, pos, batches); err != nil {

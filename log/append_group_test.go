@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// groupBatch makes the records of one request: good ones, or records that Append refuses, recognizes as a duplicate or
+// groupBatch makes the records of one request: good ones, or records that Append rejects, recognizes as a duplicate or
 // rewrites.
 func groupBatch(t *testing.T, r *rand.Rand, sequences map[int64]int32, nowMs int64) []byte {
 	t.Helper()
@@ -140,7 +140,7 @@ func sameFiles(t *testing.T, a, b string) {
 }
 
 // If the write of a group fails, no batch is acknowledged that is not in the log.
-func TestAGroupThatCannotBeWrittenIsRefused(t *testing.T) {
+func TestAGroupThatCannotBeWrittenIsRejected(t *testing.T) {
 	fsys := newFaultyFS()
 	m := testManager(t, "/data", func(o *ManagerOptions) { o.FS = fsys })
 	l := testLog(t, m, configWith(func(c *Config) { c.SegmentSize = 1 << 10 }))
@@ -167,7 +167,7 @@ func TestAGroupThatCannotBeWrittenIsRefused(t *testing.T) {
 
 // After a failed write the producers' state includes batches that are not in the log. The log must be out of service
 // before the next request, otherwise a retry on another connection would count as a duplicate.
-func TestALogIsOutOfServiceBeforeAnybodyAsksAfterAFailedWrite(t *testing.T) {
+func TestLogIsOutOfServiceImmediatelyAfterFailedWrite(t *testing.T) {
 	fsys := newFaultyFS()
 	var l *Log
 	failures := 0
@@ -198,7 +198,7 @@ func TestALogIsOutOfServiceBeforeAnybodyAsksAfterAFailedWrite(t *testing.T) {
 	}
 }
 
-func TestGroupTellsWhichOfItsAppendsWereWritten(t *testing.T) {
+func TestGroupReportsWhichOfItsAppendsWereWritten(t *testing.T) {
 	fsys := &errorFS{}
 	m := testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS = fsys })
 	l := testLog(t, m, nil)

@@ -128,7 +128,7 @@ func (m *Manager) RunRetention() {
 			continue
 		}
 		if _, err := l.DeleteOldSegments(); err != nil && !errors.Is(err, protocol.ErrKafkaStorageError) {
-			m.opts.Logger.Error("Retention failed", "partition", l.partition, "err", err)
+			m.opts.Logger.Error("retention failed", "partition", l.partition, "err", err)
 		}
 	}
 	m.wakeBackground()
@@ -279,7 +279,7 @@ func pruneMidSegmentSnapshots(p *ProducerStateManager, segments segmentList) err
 }
 
 // RunDeletions removes the files whose file.delete.delay.ms has passed. The removals are not synced: if a power cut brings
-// such a file back, its name tells the next start to remove it.
+// such a file back, the next start recognizes it by its name and removes it.
 func (m *Manager) RunDeletions() {
 	for _, d := range m.onlineDirs() {
 		if err := d.deletions.removeDue(m.opts.Now()); err != nil {

@@ -235,7 +235,7 @@ func (c *cleanedSegment) Discard() error {
 }
 
 // ReplaceSegments replaces the old segments with the sealed segment that compaction has made from them. The names of the files
-// tell a start how far it got (see [logLoad.finishSwaps]):
+// show the next start how far it got (see [logLoad.finishSwaps]):
 //
 //	some .cleaned file   the new segment may be incomplete; it is removed, and the old segments stay
 //	only .swap files     the new segment is complete and synced; it replaces the old segments that are left

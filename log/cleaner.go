@@ -159,7 +159,7 @@ func NewCleaner(opts CleanerOptions) (*Cleaner, error) {
 		d := &cleanerDir{file: NewCheckpointFile(o.FS, filepath.Join(dir, CleanerOffsetCheckpointName))}
 		offsets, err := d.file.Read()
 		if err != nil {
-			o.Logger.Error("Cleaner checkpoint cannot be read, compaction starts over", "dir", dir, "err", err)
+			o.Logger.Error("cleaner checkpoint cannot be read, compaction starts over", "dir", dir, "err", err)
 			offsets = make(map[protocol.TopicPartition]int64)
 		}
 		d.offsets = offsets
@@ -226,7 +226,7 @@ func (c *Cleaner) run(ctx context.Context, backoff time.Duration) {
 	for ctx.Err() == nil {
 		cleaned, err := c.CleanOnce(ctx)
 		if err != nil && ctx.Err() == nil {
-			c.opts.Logger.Error("Compaction failed", "err", err)
+			c.opts.Logger.Error("compaction failed", "err", err)
 		}
 		if !cleaned || err != nil {
 			pace.Sleep(ctx, backoff)
@@ -289,7 +289,7 @@ func (c *Cleaner) grabFilthiest() (*logToClean, error) {
 		}
 		if l.checkpointInvalid {
 			if !log.Config().Delete {
-				c.opts.Logger.Warn("Cleaner checkpoint is outside the log's offset range, compaction starts over", "partition", tp, "offset", checkpoint)
+				c.opts.Logger.Warn("cleaner checkpoint is outside the log's offset range, compaction starts over", "partition", tp, "offset", checkpoint)
 			}
 			errs = append(errs, c.setCheckpoint(log.DataDir(), tp, l.firstDirtyOffset))
 		}
@@ -418,10 +418,10 @@ func (c *Cleaner) compact(ctx context.Context, l *logToClean) error {
 	switch {
 	case err == nil:
 		s := &pass.stats
-		c.opts.Logger.Info("Compacted", "partition", l.partition, "from", l.firstDirtyOffset, "to", next, "keys", s.Keys,
+		c.opts.Logger.Info("compacted log", "partition", l.partition, "from", l.firstDirtyOffset, "to", next, "keys", s.Keys,
 			"recordsRead", s.RecordsRead, "recordsKept", s.RecordsKept, "bytesRead", s.BytesRead, "bytesWritten", s.BytesWritten)
 		if g := &pass.removals; g.heldRecords > 0 {
-			c.opts.Logger.Info("Kept expired tombstones and transaction markers that a replica still needs", "partition", l.partition,
+			c.opts.Logger.Info("kept expired tombstones and transaction markers that a replica still needs", "partition", l.partition,
 				"records", g.heldRecords, "broker", g.limit.Replica)
 		}
 		return nil

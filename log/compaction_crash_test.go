@@ -21,7 +21,7 @@ type compactionCrash struct {
 	last   map[int64][]byte  // last batch of each producer, as sent
 	seq    map[int64]int32   // next sequence of each producer
 	end    int64
-	label  string // tells which history failed
+	label  string // names the history that failed
 }
 
 func (c *compactionCrash) open(boot string) (*Manager, *Log) {

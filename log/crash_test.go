@@ -47,7 +47,7 @@ func TestAnIOErrorTakesItsDirectoryOffline(t *testing.T) {
 		t.Errorf("the failed append moved the log end to %d", bad.LogEndOffset())
 	}
 	if len(failed) != 1 || failed[0] != "/bad" {
-		t.Errorf("told of failures: %v", failed)
+		t.Errorf("reported failures: %v", failed)
 	}
 	for _, d := range m.Dirs() {
 		if (d.Err != nil) != (d.Path == "/bad") {

@@ -69,7 +69,7 @@ func lastSegment(t *testing.T, partition string) string {
 	return names[len(names)-1]
 }
 
-func TestSegmentCutAfterCleanStop(t *testing.T) {
+func TestSegmentTruncatedAfterCleanStop(t *testing.T) {
 	for _, size := range []int64{0, 500} {
 		dir, partition := damagedDir(t)
 		if err := os.Truncate(lastSegment(t, partition), size); err != nil {
@@ -248,7 +248,7 @@ func TestADamagedFirstBatchDoesNotStopAppends(t *testing.T) {
 	}
 }
 
-func TestEmptyMetaPropertiesAreRefusedByName(t *testing.T) {
+func TestEmptyMetaPropertiesAreRejectedByName(t *testing.T) {
 	dir, _ := damagedDir(t)
 	path := filepath.Join(dir, MetaPropertiesName)
 	if err := os.WriteFile(path, []byte("#\n"), 0o644); err != nil {

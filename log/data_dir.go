@@ -106,7 +106,7 @@ func (d *dataDir) fail(op string, err error) error {
 		return failure
 	}
 	d.manager.failures.Add(1)
-	d.manager.opts.Logger.Error("Data directory is offline, its partitions are not served until it is repaired and the broker restarted",
+	d.manager.opts.Logger.Error("data directory is offline, its partitions are not served until it is repaired and the broker restarted",
 		"dir", d.path, "operation", op, "err", err)
 	if d.manager.cleaner != nil {
 		d.manager.cleaner.DropDir(d.path)
@@ -123,7 +123,7 @@ func (d *dataDir) warnRateLimited(op string, err error) {
 	if last := d.warnedMs.Load(); (last != 0 && now-last < 60_000) || !d.warnedMs.CompareAndSwap(last, now) {
 		return
 	}
-	d.manager.opts.Logger.Warn("An operation failed in a data directory and will be retried", "dir", d.path, "operation", op, "err", err)
+	d.manager.opts.Logger.Warn("an operation failed in a data directory and will be retried", "dir", d.path, "operation", op, "err", err)
 }
 
 // queueForProgressNote queues the log so that the next [Manager.RunProgress] records how far it has been written.

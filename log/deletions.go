@@ -11,10 +11,10 @@ import (
 
 // deletion is a log file, or a whole log directory, that is scheduled for removal.
 type deletion struct {
-	due  time.Time
-	log  *Log   // the log that owns the file; its directory may be renamed before the removal
-	name string // file name; "" means the whole directory of a deleted log
-	told bool   // a failure to remove it has been logged
+	due           time.Time
+	log           *Log   // the log that owns the file; its directory may be renamed before the removal
+	name          string // file name; "" means the whole directory of a deleted log
+	failureLogged bool   // a failure to remove it has been logged
 }
 
 // deletionQueue holds the files of a data directory that are waiting for file.delete.delay.ms to pass. They have already been
@@ -82,10 +82,10 @@ func (d *deletionQueue) removeDue(now time.Time) error {
 		if err == nil {
 			continue
 		}
-		if !x.told {
-			x.log.manager.opts.Logger.Warn("A file that is no longer needed cannot be removed, it is tried again every minute", "path", path, "err", err)
+		if !x.failureLogged {
+			x.log.manager.opts.Logger.Warn("a file that is no longer needed cannot be removed, it is tried again every minute", "path", path, "err", err)
 		}
-		x.told, x.due = true, now.Add(deletionRetry)
+		x.failureLogged, x.due = true, now.Add(deletionRetry)
 		d.add(x)
 	}
 	return nil

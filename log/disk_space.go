@@ -22,13 +22,13 @@ type DiskFullError struct {
 
 func (e *DiskFullError) Error() string {
 	if e.Err != nil {
-		return fmt.Sprintf("data directory %s is full, records are refused until a write succeeds: %v", e.Dir, e.Err)
+		return fmt.Sprintf("data directory %s is full, records are rejected until a write succeeds: %v", e.Dir, e.Err)
 	}
 	if e.NeededInodes > 0 {
-		return fmt.Sprintf("data directory %s is full, records are refused while fewer than %d inodes are free (free now: %d)",
+		return fmt.Sprintf("data directory %s is full, records are rejected while fewer than %d inodes are free (free now: %d)",
 			e.Dir, e.NeededInodes, e.FreeInodes)
 	}
-	return fmt.Sprintf("data directory %s is full, records are refused while less than %d MiB are free (free now: %d MiB)", e.Dir, e.Needed>>20, e.Usable>>20)
+	return fmt.Sprintf("data directory %s is full, records are rejected while less than %d MiB are free (free now: %d MiB)", e.Dir, e.Needed>>20, e.Usable>>20)
 }
 
 // Unwrap returns KAFKA_STORAGE_ERROR.
@@ -43,7 +43,7 @@ func minFreeInodes(total int64) int64 { return min(max(total/100, 64), 1<<16) }
 
 // diskSpace records whether a data directory has room for records.
 type diskSpace struct {
-	refusal atomic.Pointer[DiskFullError] // why records are refused, or nil
+	fullErr atomic.Pointer[DiskFullError] // why records are rejected, or nil
 	tryAtMs atomic.Int64                  // after a failed write: when the next attempt is allowed
 
 	hadFreeInodes atomic.Bool // the file system has reported a free inode since the start
@@ -51,10 +51,10 @@ type diskSpace struct {
 
 const fullRetryMs = 1000
 
-// checkRoomForAppend returns an error if an append must be refused now. The batches of coordinators are small, so they are
+// checkRoomForAppend returns an error if an append must be rejected now. The batches of coordinators are small, so they are
 // accepted as long as there is any room.
 func (d *dataDir) checkRoomForAppend(origin AppendOrigin) error {
-	r := d.space.refusal.Load()
+	r := d.space.fullErr.Load()
 	switch {
 	case r == nil, r.Err == nil && origin == OriginCoordinator:
 		return d.replaceCheckpoints()
@@ -68,50 +68,50 @@ func (d *dataDir) checkRoomForAppend(origin AppendOrigin) error {
 	return r
 }
 
-// noteFull records that a write failed for lack of space, so that further appends are refused.
+// noteFull records that a write failed for lack of space, so that further appends are rejected.
 func (d *dataDir) noteFull(err error) {
 	d.space.tryAtMs.Store(d.manager.nowMs() + fullRetryMs)
 	_, usable := d.totalAndFreeBytes()
 	r := &DiskFullError{Dir: d.path, Usable: usable, Err: err}
-	if before := d.space.refusal.Swap(r); before == nil {
-		d.manager.opts.Logger.Error("Data directory is full, records are refused until space is freed", "dir", d.path, "usable", usable, "err", err)
+	if before := d.space.fullErr.Swap(r); before == nil {
+		d.manager.opts.Logger.Error("data directory is full, records are rejected until space is freed", "dir", d.path, "usable", usable, "err", err)
 	}
 }
 
-// recheckSpaceIfFull is called after a successful write. If appends are being refused because an earlier write failed, it checks
+// recheckSpaceIfFull is called after a successful write. If appends are being rejected because an earlier write failed, it checks
 // whether they can be accepted again.
 func (d *dataDir) recheckSpaceIfFull() {
-	if r := d.space.refusal.Load(); r != nil && r.Err != nil {
+	if r := d.space.fullErr.Load(); r != nil && r.Err != nil {
 		d.updateSpace(r)
 	}
 }
 
-// checkSpace measures the free space and updates whether records are refused.
+// checkSpace measures the free space and updates whether records are rejected.
 func (d *dataDir) checkSpace() {
-	if r := d.space.refusal.Load(); r == nil || r.Err == nil {
+	if r := d.space.fullErr.Load(); r == nil || r.Err == nil {
 		d.updateSpace(r)
 	}
 }
 
 func (d *dataDir) updateSpace(before *DiskFullError) {
-	refusal := d.findShortage(before != nil && before.Err == nil)
-	if refusal == nil {
-		if before != nil && d.space.refusal.CompareAndSwap(before, nil) {
+	fullErr := d.findShortage(before != nil && before.Err == nil)
+	if fullErr == nil {
+		if before != nil && d.space.fullErr.CompareAndSwap(before, nil) {
 			_, usable := d.totalAndFreeBytes()
-			d.manager.opts.Logger.Info("Data directory has free space again, records are accepted", "dir", d.path, "usable", usable)
+			d.manager.opts.Logger.Info("data directory has free space again, records are accepted", "dir", d.path, "usable", usable)
 		}
 		return
 	}
-	if d.space.refusal.CompareAndSwap(before, refusal) && before == nil {
-		figures := []any{"dir", d.path, "usable", refusal.Usable, "needed", refusal.Needed}
-		if refusal.NeededInodes > 0 {
-			figures = append(figures, "freeInodes", refusal.FreeInodes, "neededInodes", refusal.NeededInodes)
+	if d.space.fullErr.CompareAndSwap(before, fullErr) && before == nil {
+		figures := []any{"dir", d.path, "usable", fullErr.Usable, "needed", fullErr.Needed}
+		if fullErr.NeededInodes > 0 {
+			figures = append(figures, "freeInodes", fullErr.FreeInodes, "neededInodes", fullErr.NeededInodes)
 		}
-		d.manager.opts.Logger.Error("Data directory is full, records are refused until space is freed", figures...)
+		d.manager.opts.Logger.Error("data directory is full, records are rejected until space is freed", figures...)
 	}
 }
 
-// findShortage returns the refusal if too few bytes or inodes are free, and otherwise nil. After a shortage a quarter
+// findShortage returns an error if too few bytes or inodes are free, and otherwise nil. After a shortage a quarter
 // more must be free, so that the state does not flap.
 func (d *dataDir) findShortage(wasShort bool) *DiskFullError {
 	total, usable := d.totalAndFreeBytes()

@@ -22,11 +22,11 @@ func (m *Manager) resolveDuplicates() {
 		m.mu.Lock()
 		m.logMapFor(kept)[kept.partition] = kept
 		m.mu.Unlock()
-		m.opts.Logger.Warn("A partition has two logs in the data directories, one of them is taken out of service",
+		m.opts.Logger.Warn("a partition has two logs in the data directories, one of them is taken out of service",
 			"partition", kept.partition, "kept", kept.Dir(), "logEndOffset", kept.LogEndOffset(), "leaderEpoch", kept.LatestEpoch(),
 			"other", other.Dir(), "otherLogEndOffset", other.LogEndOffset(), "otherLeaderEpoch", other.LatestEpoch(), "renamedTo", suffix)
 		if err := m.closeAndRenameLogs(suffix, other); err != nil {
-			m.opts.Logger.Error("Cannot rename the second log of a partition", "partition", other.partition, "dir", other.Dir(), "err", err)
+			m.opts.Logger.Error("cannot rename the second log of a partition", "partition", other.partition, "dir", other.Dir(), "err", err)
 		}
 	}
 	m.duplicates = nil

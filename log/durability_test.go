@@ -320,17 +320,17 @@ func TestMoveFollowsTruncationBelowTheLogStart(t *testing.T) {
 }
 
 // A sync of the old log ends during the swap, and the swap fails.
-func TestFailedMoveAnswersWaitingProducer(t *testing.T) {
+func TestFailedMoveNotifiesWaitingProducer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l *Log
-		answered := make(chan error, 1)
+		result := make(chan error, 1)
 		m := testManager(t, "", func(o *ManagerOptions) {
 			o.Dirs, o.NoBackground = []string{"/a", "/b"}, false
 			o.FS = crashfs.WithFaults(twoDisks(), func(op crashfs.Op) error {
 				if op.To != fmt.Sprint("/b/", testPartition) {
 					return nil
 				}
-				l.WaitDurable(1, func(err error) { answered <- err })
+				l.WaitDurable(1, func(err error) { result <- err })
 				synctest.Wait()
 				return syscall.ENOSPC
 			})
@@ -340,11 +340,11 @@ func TestFailedMoveAnswersWaitingProducer(t *testing.T) {
 		if _, err := finishMove(t, m); err == nil {
 			t.Fatal("the move has succeeded")
 		}
-		noError(t, <-answered)
+		noError(t, <-result)
 	})
 }
 
-func TestRefusedMoveIsNotResumed(t *testing.T) {
+func TestRejectedMoveIsNotResumed(t *testing.T) {
 	for n, failed := 1, true; failed; n++ {
 		synctest.Test(t, func(t *testing.T) { // repetitions wait
 			fsys := faultyOn(twoDisks())

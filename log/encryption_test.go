@@ -123,7 +123,7 @@ func TestChangedBitOfEncryptedLogIsNeverServed(t *testing.T) {
 	}
 }
 
-func TestEncryptedLogRefusesForeignBatches(t *testing.T) {
+func TestEncryptedLogRejectsForeignBatches(t *testing.T) {
 	cfg := encryptedConfig()
 	batch := testBatch(t, 1, 8, 1000)
 	for name, foreign := range map[string][]byte{

@@ -176,8 +176,8 @@ func TestShortageTakesNothingOffline(t *testing.T) {
 	}
 }
 
-// A full disk refuses records and nothing else, and takes them again when there is room.
-func TestFullDiskRefusesRecordsUntilThereIsRoom(t *testing.T) {
+// A full disk rejects records and nothing else, and takes them again when there is room.
+func TestFullDiskRejectsRecordsUntilThereIsRoom(t *testing.T) {
 	dir, fsys, clock := t.TempDir(), &errorFS{}, newTestClock()
 	open := func() *Manager { return testManager(t, dir, func(o *ManagerOptions) { o.FS, o.Now = fsys, clock.Now }) }
 	m := open()
@@ -239,7 +239,7 @@ func TestFullDiskRefusesRecordsUntilThereIsRoom(t *testing.T) {
 	checkBatches(t, l)
 }
 
-func TestRecordsAreRefusedBeforeTheDiskIsFull(t *testing.T) {
+func TestRecordsAreRejectedBeforeTheDiskIsFull(t *testing.T) {
 	fsys := &errorFS{free: 100 << 20}
 	m := testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS = fsys })
 	l := testLog(t, m, nil)
@@ -251,14 +251,14 @@ func TestRecordsAreRefusedBeforeTheDiskIsFull(t *testing.T) {
 		t.Errorf("a coordinator's append: %v", err)
 	}
 	for _, step := range []struct {
-		free    int64
-		refused bool
+		free     int64
+		rejected bool
 	}{{1<<30 + 1, true}, {2 << 30, false}, {1<<30 + 1, false}, {1<<30 - 1, true}, {2 << 30, false}} {
 		fsys.mu.Lock()
 		fsys.free = step.free
 		fsys.mu.Unlock()
 		m.RunSpaceCheck()
-		if full := m.Dirs()[0].Full; (full != nil) != step.refused {
+		if full := m.Dirs()[0].Full; (full != nil) != step.rejected {
 			t.Errorf("with %d bytes free: %v", step.free, full)
 		}
 	}

@@ -80,7 +80,7 @@ func (p *process) create(part *partitionModel) *violation {
 }
 
 // checkCheckpoints asserts that no checkpoint on the disk has an offset above the log's own. It is called after the operations
-// that lower offsets. A start on a full disk is exempt, because it refuses appends until it has written the checkpoints.
+// that lower offsets. A start on a full disk is exempt, because it rejects appends until it has written the checkpoints.
 func (p *process) checkCheckpoints(part *partitionModel, l *Log) {
 	d := l.location.Load().dir
 	if p.concurrent || !d.claimed.Load() {

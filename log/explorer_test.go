@@ -264,7 +264,7 @@ func (p *process) fail(part *partitionModel, v *violation) {
 }
 
 // checkSynced asserts the rule that only an append may be lazy, for an operation that has just returned (see unsyncedBy).
-// It cannot tell whose changes it sees if other goroutines run, or after an injected error.
+// It cannot know whose changes it sees if other goroutines run, or after an injected error.
 func (p *process) checkSynced(operation string, since int, dir string) {
 	if (p.concurrent && !p.isCopy) || !p.failUntil.IsZero() {
 		return
@@ -367,7 +367,7 @@ func (p *process) inject(op crashfs.Op) error {
 		return nil
 	case err == syscall.ENOSPC && op.Grows, err == syscall.EMFILE && op.NeedsDescriptor():
 	case err == syscall.EIO && op.Changes && (!p.diskFailed || op.Kind == crashfs.Sync):
-		// The process lives on for a while: a kill before it has noted the failure cannot be told from a plain kill.
+		// The process lives on for a while: a kill before it has noted the failure cannot be distinguished from a plain kill.
 		p.diskFailed, p.dieAt = true, max(p.dieAt, p.changes+50)
 	default:
 		return nil
@@ -501,7 +501,7 @@ func (p *process) stop() {
 		}
 	}
 	if p.next == nil && p.diskFailed && !p.has["syncall"] {
-		// Only the mark in the progress file tells the next start of a failed sync, see inject.
+		// Only the mark in the progress file informs the next start of a failed sync, see inject.
 		p.m.cancel()
 		p.m.wg.Wait()
 	}

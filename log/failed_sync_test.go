@@ -53,9 +53,9 @@ func (f cachedFile) WritebackError() error {
 func TestStartAfterAFailedSyncChecksTheLog(t *testing.T) {
 	for _, tt := range []struct {
 		name, boot string
-		told       bool // the process was told of the failure
+		reported   bool // the process was notified of the failure
 	}{
-		{"same boot", "boot-1", true}, {"another boot", "boot-2", true}, {"nobody was told", "boot-1", false},
+		{"same boot", "boot-1", true}, {"another boot", "boot-2", true}, {"failure not reported", "boot-1", false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -67,7 +67,7 @@ func TestStartAfterAFailedSyncChecksTheLog(t *testing.T) {
 			}
 			m.RunUrgent()
 			m.RunProgress()
-			if tt.told {
+			if tt.reported {
 				disk.failing.Store(true)
 				m.RunRolledFlush()
 				if l.Err() == nil {

@@ -91,7 +91,7 @@ func (l *Log) syncFiles(f *flush) error {
 	var names []string
 	for _, s := range f.segments {
 		if s.size.Load() == 0 {
-			names = append(names, segmentName(s.baseOffset, logSuffix)) // it may have been cut, or may not exist
+			names = append(names, segmentName(s.baseOffset, logSuffix)) // it may have been truncated, or may not exist
 		} else if err := l.syncSegment(s); err != nil {
 			return err
 		}
@@ -366,7 +366,7 @@ func (l *Log) WaitDurable(offset int64, done func(error)) {
 	}
 }
 
-// raiseSyncedOffsetLocked records that the batches below offset are synced in the log's own files. The flusher then answers
+// raiseSyncedOffsetLocked records that the batches below offset are synced in the log's own files. The flusher then notifies
 // the waiters.
 func (l *Log) raiseSyncedOffsetLocked(offset int64) {
 	l.syncedOffset.Store(max(l.syncedOffset.Load(), offset))
@@ -408,7 +408,7 @@ func (l *Log) takeWaitersLocked(which func(durableWaiter) bool) (taken []durable
 }
 
 // setSuccessor names the log that is about to replace this one, or nil if the replacement has failed. A log with a
-// successor refuses appends and truncations.
+// successor rejects appends and truncations.
 func (l *Log) setSuccessor(next *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

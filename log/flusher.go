@@ -141,7 +141,7 @@ func (f *flusher) syncAll(logs []*Log) {
 			continue
 		}
 		// The next journal write does not wait for these syncs. A log never has two of them running, because it is queued
-		// again only after its waiters have been answered.
+		// again only after its waiters have been notified.
 		f.syncing.Go(func() {
 			f.slots <- struct{}{}
 			err := l.syncBatches()
@@ -151,7 +151,7 @@ func (f *flusher) syncAll(logs []*Log) {
 	}
 }
 
-// notifyDurableWaiters answers the waiters whose batches are durable now.
+// notifyDurableWaiters notifies the waiters whose batches are durable now.
 func (f *flusher) notifyDurableWaiters(l *Log, err error) {
 	if err != nil {
 		failure := l.fail("sync", err)
@@ -163,7 +163,7 @@ func (f *flusher) notifyDurableWaiters(l *Log, err error) {
 	f.notifyWaiters(l, err)
 }
 
-// notifyWaiters passes err to all waiters of the log or, if err is nil, answers those whose batches are durable.
+// notifyWaiters passes err to all waiters of the log or, if err is nil, notifies those whose batches are durable.
 func (f *flusher) notifyWaiters(l *Log, err error) {
 	waiters, again := l.takeDurableWaiters(err != nil)
 	for _, w := range waiters {

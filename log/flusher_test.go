@@ -44,7 +44,7 @@ func TestRolledSegmentsAreFlushedWhileThereAreAlwaysWaiters(t *testing.T) {
 
 // Records are truncated while callers wait for them to be synced. The callers must get an error, even if other records
 // take the same offsets.
-func TestWhoWaitsForWhatIsCutOffIsToldSo(t *testing.T) {
+func TestWaitersForTruncatedRecordsFail(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		cut  func(*Log) error
@@ -64,23 +64,23 @@ func TestWhoWaitsForWhatIsCutOffIsToldSo(t *testing.T) {
 		l := testLog(t, testManager(t, "/d", func(o *ManagerOptions) { o.FS, o.NoBackground = fsys, false }), nil)
 		holds.Store(true)
 		waits := func(offset int64) chan error {
-			answer := make(chan error, 1)
-			l.WaitDurable(offset, func(err error) { answer <- err })
-			return answer
+			result := make(chan error, 1)
+			l.WaitDurable(offset, func(err error) { result <- err })
+			return result
 		}
-		var answers []chan error
+		var results []chan error
 		for range 3 {
-			answers = append(answers, waits(mustAppend(t, l, testBatch(t, 1, 100, 1)).LastOffset+1))
+			results = append(results, waits(mustAppend(t, l, testBatch(t, 1, 100, 1)).LastOffset+1))
 		}
 		<-held // the first sync is under way
 		if err := tt.cut(l); err != nil {
 			t.Fatal(tt.name, err)
 		}
-		answers = append(answers, waits(12))
+		results = append(results, waits(12))
 		mustAppend(t, l, testBatch(t, 1, 100, 1))
 		close(letGo)
-		for i, answer := range answers {
-			if err := <-answer; errors.Is(err, protocol.ErrNotLeaderOrFollower) != (i >= tt.kept) {
+		for i, result := range results {
+			if err := <-result; errors.Is(err, protocol.ErrNotLeaderOrFollower) != (i >= tt.kept) {
 				t.Errorf("%s: waiter %d got %v", tt.name, i, err)
 			}
 		}

@@ -97,7 +97,7 @@ func (OS) SyncDir(name string) error { return platform.SyncDir(name) }
 // MountID identifies the present mount of the file system that holds name, see [platform.MountID].
 func (OS) MountID(name string) string { return platform.MountID(name) }
 
-// syncFile waits until a file's content is on the disk. It wraps an error in a syncError, so that callers can tell a
+// syncFile waits until a file's content is on the disk. It wraps an error in a syncError, so that callers can distinguish a
 // failed sync from other errors.
 func syncFile(f File) error {
 	if err := f.Sync(); err != nil {

@@ -46,7 +46,7 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 				}
 				data.Region.Release()
 				if got := data.AbortedTransactions; len(got) != 2 || got[0] != (AbortedTransaction{1, 0}) || got[1] != (AbortedTransaction{2, 2}) {
-					t.Errorf("%s: readers are told of %v", when, got)
+					t.Errorf("%s: readers get %v", when, got)
 				}
 			}
 			abort(1)
@@ -78,7 +78,7 @@ func TestAbortOnFullDiskKeepsThePartitionInService(t *testing.T) {
 	}
 }
 
-// A start on a full disk cuts the transaction index and cannot write it again. Its progress note must not tell the next
+// A start on a full disk truncates the transaction index and cannot write it again. Its progress note must not suggest to the next
 // start that the index is complete.
 func TestAbortsSurviveAKillAfterAStartOnAFullDisk(t *testing.T) {
 	dir, fsys := t.TempDir(), &errorFS{}
@@ -113,6 +113,6 @@ func TestAbortsSurviveAKillAfterAStartOnAFullDisk(t *testing.T) {
 	}
 	data.Region.Release()
 	if got := data.AbortedTransactions; len(got) != 1 {
-		t.Errorf("readers are told of %v", got)
+		t.Errorf("readers get %v", got)
 	}
 }

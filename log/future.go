@@ -49,7 +49,7 @@ func (m *Manager) CreateFuture(tp protocol.TopicPartition, dir string) (*Log, er
 	}
 	if start := current.LocalStartOffset(); start > 0 {
 		if err := future.RestartCopyOf(current, start); err != nil {
-			future.undoCreation() // otherwise the next start would resume a move that has been refused
+			future.undoCreation() // otherwise the next start would resume a move that has been rejected
 			return nil, err
 		}
 	}
@@ -189,7 +189,7 @@ func (m *Manager) SwapFuture(tp protocol.TopicPartition, taken func(*Log)) (*Log
 	taken(future)
 	if m.cleaner != nil {
 		if err := m.cleaner.MoveCheckpoint(tp, from.path, to.path); err != nil {
-			m.opts.Logger.Warn("Cleaner checkpoint was not moved, compaction of the log starts over", "partition", tp, "err", err)
+			m.opts.Logger.Warn("cleaner checkpoint was not moved, compaction of the log starts over", "partition", tp, "err", err)
 		}
 	}
 	// All batches of the old log are durable in the new one.

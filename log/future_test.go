@@ -155,10 +155,10 @@ func TestWaitersForTheDiskGoAlongWithAMove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers := make(chan error, 10)
-	answered := func(err error) { answers <- err }
+	results := make(chan error, 10)
+	onDurable := func(err error) { results <- err }
 	for range 3 {
-		l.WaitDurable(mustAppend(t, l, testBatch(t, 1, 100, 1)).LastOffset+1, answered)
+		l.WaitDurable(mustAppend(t, l, testBatch(t, 1, 100, 1)).LastOffset+1, onDurable)
 	}
 	<-held.held
 	future, err := m.CreateFuture(testPartition, dirs[1])
@@ -167,18 +167,18 @@ func TestWaitersForTheDiskGoAlongWithAMove(t *testing.T) {
 	}
 	copyNext(t, l, future, 1<<20)
 	if _, err := m.SwapFuture(testPartition, func(*Log) {
-		l.WaitDurable(3, answered) // a caller that still has the old log
+		l.WaitDurable(3, onDurable) // a caller that still has the old log
 	}); err != nil {
 		t.Fatal(err)
 	}
-	l.WaitDurable(3, answered)
+	l.WaitDurable(3, onDurable)
 	for range 5 {
-		if err := <-answers; err != nil {
+		if err := <-results; err != nil {
 			t.Error(err)
 		}
 	}
 	if future.DurableOffset() != 3 {
-		t.Errorf("answered with the disk having all below %d", future.DurableOffset())
+		t.Errorf("notified when the durable offset was only %d", future.DurableOffset())
 	}
 	once.Do(func() { close(held.letGo) })
 }
@@ -360,7 +360,7 @@ func TestMoveDoesNotBringTruncatedRecordsBack(t *testing.T) {
 	mustAppend(t, l, testBatch(t, 1, 20, 1))
 }
 
-// unsyncedFS has no descriptors for the syncs of directories while it is told so.
+// unsyncedFS has no descriptors for the syncs of directories while that fault is switched on.
 type unsyncedFS struct {
 	OS
 	short *atomic.Bool

@@ -20,7 +20,7 @@ import (
 //
 // Apache Kafka, and earlier versions of this program, name a segment after its first batch, and compact batches that are not
 // synced. A checkpoint that they wrote is recognized by its lack of the checksum entry that this program adds
-// (checksumTopic). In that case recovery cannot tell whether a gap is a loss, and accepts it, except for an empty segment
+// (checksumTopic). In that case recovery cannot know whether a gap is a loss, and accepts it, except for an empty segment
 // that compaction cannot have left (see hasLostBatches). The same holds for a log that is not in the checkpoint. Such a log has been
 // moved here by hand, because a creation and a start add their logs to the checkpoint before the first append.
 //

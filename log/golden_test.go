@@ -19,7 +19,7 @@ import (
 
 // goldenCases returns the file systems with golden files of a kind: the committed ones
 // and, if BARNABAS_GOLDEN names a directory of freshly made ones, those.
-// testdata/apache/README.md tells how they are made.
+// testdata/apache/README.md describes how they are made.
 func goldenCases(t *testing.T, kind string) map[string]fs.FS {
 	t.Helper()
 	cases := make(map[string]fs.FS)
@@ -210,7 +210,7 @@ func compareSegments(t *testing.T, got, want []*memorySegment) string {
 	return ""
 }
 
-// TestProducerStateMatchesApache replays appends that Apache Kafka accepted or refused.
+// TestProducerStateMatchesApache replays appends that Apache Kafka accepted or rejected.
 func TestProducerStateMatchesApache(t *testing.T) {
 	for name, fsys := range goldenCases(t, "producers") {
 		t.Run(name, func(t *testing.T) {

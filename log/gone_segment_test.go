@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestReadersWaitForTheSegmentThatReplacesAGoneOne stops compaction between telling
+// TestReadersWaitForTheSegmentThatReplacesAGoneOne stops compaction between notifying
 // readers that a segment is gone and publishing the one in its place.
 func TestReadersWaitForTheSegmentThatReplacesAGoneOne(t *testing.T) {
 	for name, read := range map[string]func(*Log) error{
@@ -81,7 +81,7 @@ func (l *staleLog) LocalStartOffset() int64 {
 	return l.Log.LocalStartOffset()
 }
 
-func TestALogWhoseSegmentsWentMeanwhileIsStillCompactedLater(t *testing.T) {
+func TestLogWithConcurrentlyDeletedSegmentsIsCompactedLater(t *testing.T) {
 	m := testManager(t, t.TempDir(), nil)
 	cfg := configWith(func(c *Config) {
 		c.SegmentSize, c.Compact, c.Delete = 300, true, false

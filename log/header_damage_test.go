@@ -64,7 +64,7 @@ func restartDamaged(t *testing.T, stop stopKind, indexInterval int64, write func
 	return l
 }
 
-func TestBatchWithDamagedHeaderIsCutOff(t *testing.T) {
+func TestBatchWithDamagedHeaderIsTruncated(t *testing.T) {
 	offset := func(i int, offset uint64) func([][]byte) {
 		return func(b [][]byte) { binary.BigEndian.PutUint64(b[i], offset) }
 	}
@@ -187,7 +187,7 @@ func TestDamagedLeaderEpochKeepsTheEpochsOfTheLog(t *testing.T) {
 }
 
 // Recovery would cut the log at such a batch, and with it all that was acknowledged later.
-func TestFollowerRefusesOverlappingBatchesOfOneFetch(t *testing.T) {
+func TestFollowerRejectsOverlappingBatchesOfOneFetch(t *testing.T) {
 	l := testLog(t, testManager(t, "/d", func(o *ManagerOptions) { o.FS = newFaultyFS() }), nil)
 	fetch := func(second uint64) error {
 		a, b := testBatch(t, 3, 100, 1000), testBatch(t, 3, 100, 1000)

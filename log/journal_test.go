@@ -98,13 +98,13 @@ func TestPartitionsShareTheSyncsOfTheJournal(t *testing.T) {
 	logsBefore, journalBefore := syncs()
 	hold := make(chan struct{})
 	fsys.hold.Store(&hold)
-	answers := make(chan error, len(logs))
+	results := make(chan error, len(logs))
 	for _, l := range logs {
-		l.WaitDurable(mustAppend(t, l, testBatch(t, 1, 100, 1)).LastOffset+1, func(err error) { answers <- err })
+		l.WaitDurable(mustAppend(t, l, testBatch(t, 1, 100, 1)).LastOffset+1, func(err error) { results <- err })
 	}
 	close(hold)
 	for range logs {
-		if err := <-answers; err != nil {
+		if err := <-results; err != nil {
 			t.Error(err)
 		}
 	}
@@ -114,7 +114,7 @@ func TestPartitionsShareTheSyncsOfTheJournal(t *testing.T) {
 	}
 }
 
-// The power fails at any moment while producers wait for the disk on many partitions. What they were told to be there is there, through all
+// The power fails at any moment while producers wait for the disk on many partitions. Acknowledged records survive, through all
 // changes of the journal's files.
 func TestAcknowledgedRecordsOfManyPartitionsSurvivePowerCuts(t *testing.T) {
 	seed := rand.Uint64()

@@ -19,7 +19,7 @@ import (
 // logLoad holds the state needed while one log is loaded from its directory at startup.
 //
 // The batches are the truth, and all other files are derived from them. How much of a log is trusted without a check
-// depends on how the last process ended:
+// depends on how the last process exited:
 //
 //	clean shutdown          everything
 //	kill                    everything up to the log's progress note: the page cache is intact
@@ -152,7 +152,7 @@ func (r *logLoad) finishSwaps(files []fs.DirEntry) (swapped bool, err error) {
 		}
 	}
 	for _, name := range kept {
-		r.log.manager.opts.Logger.Info("Finishing an interrupted compaction", "partition", r.log.partition, "file", name)
+		r.log.manager.opts.Logger.Info("finishing an interrupted compaction", "partition", r.log.partition, "file", name)
 		if err := fsys.Rename(filepath.Join(r.dir, name), filepath.Join(r.dir, strings.TrimSuffix(name, swapSuffix))); err != nil {
 			return false, err
 		}
@@ -190,7 +190,7 @@ func (r *logLoad) removeLeftover(name string) error {
 	path := filepath.Join(r.dir, name)
 	err := removeIfExists(r.log.fs(), path)
 	if err != nil && isSingleFileError(err) {
-		r.log.manager.opts.Logger.Warn("A file that is no longer needed cannot be removed", "path", path, "err", err)
+		r.log.manager.opts.Logger.Warn("a file that is no longer needed cannot be removed", "path", path, "err", err)
 		return nil
 	}
 	return err
@@ -272,7 +272,7 @@ func (r *logLoad) listFiles(files []fs.DirEntry) error {
 		}
 		s := bySegment[base]
 		if s == nil {
-			l.manager.opts.Logger.Warn("Found an orphaned index file, with no log file, removing it", "partition", l.partition, "file", f.Name())
+			l.manager.opts.Logger.Warn("found an orphaned index file, with no log file, removing it", "partition", l.partition, "file", f.Name())
 			if err := r.removeLeftover(f.Name()); err != nil {
 				return err
 			}
@@ -314,7 +314,7 @@ func (r *logLoad) readEpochs() error {
 func (r *logLoad) setOffsetsAndProducers(end int64) error {
 	l := r.log
 	if len(r.segments) > 0 && end < r.logStart {
-		l.manager.opts.Logger.Warn("Deleting all segments because the log ends before its start, segment files must have been removed",
+		l.manager.opts.Logger.Warn("deleting all segments because the log ends before its start, segment files must have been removed",
 			"partition", l.partition, "logEndOffset", end, "logStartOffset", r.logStart)
 		if err := r.deleteSegmentsLater(r.segments); err != nil {
 			return err
@@ -335,7 +335,7 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 		had = max(had, r.note.logEndOffset)
 	}
 	if end < had {
-		l.manager.opts.Logger.Warn("The log ends before its last known end offset: records are missing",
+		l.manager.opts.Logger.Warn("the log ends before its last known end offset: records are missing",
 			"partition", l.partition, "dir", r.dir, "logEndOffset", end, "was", had)
 	}
 	start := max(r.logStart, r.segments[0].baseOffset)
@@ -378,7 +378,7 @@ func (r *logLoad) setOffsetsAndProducers(end int64) error {
 
 // rewriteAfterFailedSync writes the log's small files again after a failed sync. Their bytes may be in the page cache only,
 // and no later sync would write them. The journal finds a log by the topic id in partition.metadata. The modification time is
-// kept, because it tells which of two logs is newer (see duplicateLogs).
+// kept, because it shows which of two logs is newer (see duplicateLogs).
 func (r *logLoad) rewriteAfterFailedSync() error {
 	if !r.failed {
 		return nil
@@ -406,7 +406,7 @@ func (r *logLoad) rewriteAfterFailedSync() error {
 	return nil
 }
 
-// createFirstSegment creates the first segment of an empty log that starts at base. The file name tells the next start where the
+// createFirstSegment creates the first segment of an empty log that starts at base. The file name shows the next start where the
 // log begins, even after a power cut.
 func (r *logLoad) createFirstSegment(base int64) (*segment, error) {
 	l := r.log

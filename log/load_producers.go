@@ -28,7 +28,7 @@ func (r *logLoad) setAsideDamagedTxnIndexes() error {
 		}
 		err := x.SanityCheck(s.baseOffset)
 		if errors.Is(err, ErrCorruptTxnIndex) {
-			r.log.manager.opts.Logger.Warn("Transaction index is damaged and will be rebuilt", "partition", r.log.partition, "err", err)
+			r.log.manager.opts.Logger.Warn("transaction index is damaged and will be rebuilt", "partition", r.log.partition, "err", err)
 			r.txnsFrom, r.recovered = min(r.txnsFrom, s.baseOffset), true
 			r.damagedTxnIndexes = append(r.damagedTxnIndexes, s.baseOffset)
 			if err = r.log.fs().Rename(x.Path(), s.path(r.dir, damagedTxnIndexSuffix)); err == nil || isDiskFull(err) {
@@ -145,7 +145,7 @@ func (r *logLoad) reloadProducers(p *ProducerStateManager, end int64) error {
 	}
 	err := l.reloadProducersBelowLocked(p, end, r.txnsFrom+1, recall)
 	if isCorruptBatch(err) && r.txnsFrom != noTxnsDoubted {
-		l.manager.opts.Logger.Warn("Cannot scan for aborted transactions past a corrupt batch", "partition", l.partition, "err", err)
+		l.manager.opts.Logger.Warn("cannot scan for aborted transactions past a corrupt batch", "partition", l.partition, "err", err)
 		err = l.reloadProducersBelowLocked(p, end, math.MaxInt64, recall)
 	}
 	return err

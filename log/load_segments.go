@@ -37,21 +37,21 @@ func (r *logLoad) recoverSegments() (int64, error) {
 		if !last {
 			limit = r.segments[i+1].baseOffset
 		}
-		next, cut, err := r.recoverSegment(s, limit)
+		next, truncatedBytes, err := r.recoverSegment(s, limit)
 		if err != nil {
 			return 0, err
 		}
 		if restored, err := r.restoreFromJournal(s, next, limit); err != nil {
 			return 0, err
 		} else if restored {
-			if next, cut, err = r.recoverSegment(s, limit); err != nil {
+			if next, truncatedBytes, err = r.recoverSegment(s, limit); err != nil {
 				return 0, err
 			}
-			l.manager.opts.Logger.Info("Restored records from the journal", "partition", l.partition, "baseOffset", s.baseOffset, "nextOffset", next)
+			l.manager.opts.Logger.Info("restored records from the journal", "partition", l.partition, "baseOffset", s.baseOffset, "nextOffset", next)
 		}
 		end = next
-		if !last && ((cut > 0 && !r.overlapped) || r.hasLostBatches(s, next, limit)) {
-			l.manager.opts.Logger.Warn("A log segment is damaged or was lost, the segments after it are dropped",
+		if !last && ((truncatedBytes > 0 && !r.overlapped) || r.hasLostBatches(s, next, limit)) {
+			l.manager.opts.Logger.Warn("a log segment is damaged or was lost, the segments after it are dropped",
 				"partition", l.partition, "baseOffset", s.baseOffset, "offset", next, "segments", len(r.segments)-i-1)
 			if err := r.deleteSegmentsLater(r.segments[i+1:]); err != nil {
 				return 0, err
@@ -74,7 +74,7 @@ func (r *logLoad) recoverSegments() (int64, error) {
 // point, which a clean shutdown sets to the log end offset. The two can also differ without damage: after a truncation into
 // the middle of a batch, or if the files were replaced by hand. In those cases recovery runs but removes nothing, with one
 // exception. If the last batch follows an offset gap and the recovery point lies in that gap or in the batch, recovery
-// cannot tell this from damage.
+// cannot distinguish this from damage.
 func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err error) {
 	end, err = r.log.endOfSegment(s)
 	switch {
@@ -88,7 +88,7 @@ func (r *logLoad) endAfterCleanStop(s *segment) (end int64, sound bool, err erro
 	case !isCorruptBatch(err):
 		return 0, false, err
 	}
-	r.log.manager.opts.Logger.Warn("Found a corrupt segment although the shutdown was clean, checking it", "partition", r.log.partition, "baseOffset", s.baseOffset, "err", err)
+	r.log.manager.opts.Logger.Warn("found a corrupt segment although the shutdown was clean, checking it", "partition", r.log.partition, "baseOffset", s.baseOffset, "err", err)
 	sound, err = r.isDamagedOnlyInMiddle(s)
 	return r.recoveryPoint, sound, err
 }
@@ -166,7 +166,7 @@ func (r *logLoad) hadWritebackFailure(s *segment) bool {
 		return false
 	}
 	if err := f.WritebackError(); err != nil {
-		r.log.manager.opts.Logger.Warn("The operating system could not write a segment to the disk, checking and rewriting the log",
+		r.log.manager.opts.Logger.Warn("the operating system could not write a segment to the disk, checking and rewriting the log",
 			"partition", r.log.partition, "file", o.path, "err", err)
 		r.failed, r.note = true, nil
 		// The kernel reports the error only once. Record it in the progress file, so that the next startup still knows
@@ -176,7 +176,7 @@ func (r *logLoad) hadWritebackFailure(s *segment) bool {
 	return r.failed
 }
 
-func (r *logLoad) recoverSegment(s *segment, limit int64) (next, cut int64, err error) {
+func (r *logLoad) recoverSegment(s *segment, limit int64) (next, truncatedBytes int64, err error) {
 	r.recovered = true
 	if err := r.markDamagedIfIndexesMissing(s); err != nil {
 		return 0, 0, err
@@ -199,7 +199,7 @@ func (r *logLoad) recoverSegment(s *segment, limit int64) (next, cut int64, err 
 			rec.knownEnd, rec.knownSize = r.note.logEndOffset, r.note.size
 		}
 	}
-	next, cut, err = rec.run(r.epochs)
+	next, truncatedBytes, err = rec.run(r.epochs)
 	r.overlapped = rec.overlapped
 	if err != nil {
 		return 0, 0, fmt.Errorf("recover segment %d: %w", s.baseOffset, err)
@@ -207,7 +207,7 @@ func (r *logLoad) recoverSegment(s *segment, limit int64) (next, cut int64, err 
 	if err := r.dropSuspectTxnEntries(s, next, rec.markers); err != nil {
 		return 0, 0, err
 	}
-	return next, cut, nil
+	return next, truncatedBytes, nil
 }
 
 // deleteSegmentsLater renames the files of segments for later deletion.

@@ -65,7 +65,7 @@ type AppendInfo struct {
 	MustSync       bool // acknowledge only after WaitDurable(LastOffset+1), because of flush.messages
 }
 
-// AbortedTransaction tells a read_committed consumer to skip a producer's records from FirstOffset up to that producer's
+// AbortedTransaction makes a read_committed consumer skip a producer's records from FirstOffset up to that producer's
 // next abort marker.
 type AbortedTransaction struct {
 	ProducerID  int64
@@ -315,16 +315,17 @@ func (l *Log) takeOffline(failure *StorageError) error {
 	if err := dir.progress.invalidateNote(l); err != nil {
 		dir.fail("note progress", err)
 	}
-	message := "Partition is offline, it is not served until it is repaired and the broker restarted"
+	logger := l.manager.opts.Logger.With("partition", l.partition, "dir", l.Dir(), "operation", failure.Op, "err", failure.Err)
 	if failure.Temporary {
-		message = "Partition is offline until there is enough disk space, or enough file descriptors, to finish an interrupted operation"
+		logger.Error("partition is offline until there is enough disk space, or enough file descriptors, to finish an interrupted operation")
+	} else {
+		logger.Error("partition is offline, it is not served until it is repaired and the broker restarted")
 	}
-	l.manager.opts.Logger.Error(message, "partition", l.partition, "dir", l.Dir(), "operation", failure.Op, "err", failure.Err)
 	return failure
 }
 
 // LocalStartOffset is the first offset that this replica has on its disk: Kafka's local log start offset (KIP-405). A tiered
-// partition has older records in the object store, so clients are told [Log.LogStartOffset].
+// partition has older records in the object store, so clients get [Log.LogStartOffset].
 func (l *Log) LocalStartOffset() int64 { return l.logStartOffset.Load() }
 
 // HighWatermark is the first offset not known to be on every in-sync replica.
@@ -432,7 +433,7 @@ func (l *Log) EpochForOffset(offset int64) int32 {
 	return -1
 }
 
-// EndOffsetForEpoch answers OffsetForLeaderEpoch. It returns the largest known epoch that is not above the requested one,
+// EndOffsetForEpoch serves OffsetForLeaderEpoch. It returns the largest known epoch that is not above the requested one,
 // and that epoch's end offset. Both are -1 if there is none.
 func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64) {
 	c, err := l.epochCache()
@@ -443,7 +444,7 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64)
 		c = l.epochsWithRemote()
 	}
 	if latest := c.LatestEpoch(); epoch > latest && epoch <= l.LeaderEpoch() && l.Config().Mirror {
-		// A mirror's leader does not record its own epoch. It answers as if that epoch began at the log end offset.
+		// A mirror's leader does not record its own epoch. It responds as if that epoch began at the log end offset.
 		if latest < 0 {
 			return epoch, l.logStartOffset.Load()
 		}
@@ -453,9 +454,9 @@ func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64)
 }
 
 // DivergingOffset returns the offset to which a follower must truncate its log. epoch and endOffset are the leader's
-// answer to the follower's last leader epoch: in the leader's log, epoch ends at endOffset. The answer comes as the
+// response to the follower's last leader epoch: in the leader's log, epoch ends at endOffset. The response comes as the
 // diverging epoch of a Fetch response (KIP-595) or from OffsetForLeaderEpoch (KIP-101, KIP-279). If the follower does
-// not know that epoch, it truncates to the end of an earlier one and asks again. A negative endOffset is the answer of
+// not know that epoch, it truncates to the end of an earlier one and asks again. A negative endOffset is the response of
 // a leader without leader epochs. Then the result is the high watermark, because both logs are known to agree only up
 // to there.
 func (l *Log) DivergingOffset(epoch int32, endOffset int64) int64 {

@@ -286,7 +286,7 @@ func mustSize(t testing.TB, b []byte) int {
 	return h.Size()
 }
 
-func TestASecondManagerIsRefused(t *testing.T) {
+func TestASecondManagerIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	testManager(t, dir, nil)
 	_, err := OpenManager(context.Background(), ManagerOptions{Dirs: []string{dir}, NoBackground: true})
@@ -325,7 +325,7 @@ func TestAKillLosesNothingThatWasAppended(t *testing.T) {
 	}
 }
 
-func TestATornTailIsCutOffAtEveryByte(t *testing.T) {
+func TestTornTailIsTruncatedAtEveryByte(t *testing.T) {
 	dir := t.TempDir()
 	m := testManager(t, dir, nil)
 	l := testLog(t, m, nil)

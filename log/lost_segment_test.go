@@ -96,7 +96,7 @@ func TestGapOfTruncationIsNotTakenForLoss(t *testing.T) {
 // A recovery cuts off what a power cut has damaged, and other batches take its place. The next power cut can leave old
 // sectors among new ones. The checksum of a batch does not cover its base offset, so a batch whose first bytes are old
 // would seem to be sound, at an offset that was never its own.
-func TestPowerCutMixesNoBatchWithWhatRecoveryCutOff(t *testing.T) {
+func TestPowerCutMixesNoBatchWithWhatRecoveryTruncated(t *testing.T) {
 	const sector = 512
 	fsys := newFaultyFS()
 	open := func(boot string) *Manager {

@@ -490,7 +490,7 @@ func (m *Manager) Dirs() []DirStatus {
 		}
 		list[i].Total, list[i].Usable = d.totalAndFreeBytes()
 		list[i].Inodes, list[i].FreeInodes = d.totalAndFreeInodes()
-		if full := d.space.refusal.Load(); full != nil {
+		if full := d.space.fullErr.Load(); full != nil {
 			list[i].Full = full
 		}
 	}

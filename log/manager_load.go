@@ -124,7 +124,7 @@ func (r *dirLoad) voidPreviousRunState() {
 		d.claimed.Store(true) // a new directory has nothing to replace
 	}
 	d.replaceCheckpoints()
-	r.manager.opts.Logger.Info("Loaded logs", "dir", d.path, "count", len(r.names), "clean", r.clean)
+	r.manager.opts.Logger.Info("loaded logs", "dir", d.path, "count", len(r.names), "clean", r.clean)
 }
 
 // readDirStateFiles reads the files that belong to the directory itself. It removes the marker of the clean shutdown, so that a later
@@ -179,7 +179,7 @@ func (r *dirLoad) readDirStateFiles() error {
 		if r.notes, r.failed, err = d.progress.read(); isDiskError(err) {
 			return err
 		} else if err != nil {
-			r.manager.opts.Logger.Warn("Progress file cannot be read and is ignored", "dir", d.path, "err", err)
+			r.manager.opts.Logger.Warn("progress file cannot be read and is ignored", "dir", d.path, "err", err)
 		}
 		d.progress.failed = r.failed // the mark stays as it is until all logs have been written again
 	}
@@ -211,7 +211,7 @@ func (r *dirLoad) readDirStateFiles() error {
 func (r *dirLoad) readCheckpoint(c *CheckpointFile) (offsets map[protocol.TopicPartition]int64, isVerified bool) {
 	offsets, isVerified, err := c.read()
 	if err != nil {
-		r.manager.opts.Logger.Warn("Checkpoint file cannot be read and is ignored", "dir", r.dir.path, "err", err)
+		r.manager.opts.Logger.Warn("checkpoint file cannot be read and is ignored", "dir", r.dir.path, "err", err)
 	}
 	return offsets, isVerified
 }
@@ -227,12 +227,12 @@ func (r *dirLoad) loadOne(name string) {
 	switch {
 	case !ok || tp.Topic == "__cluster_metadata":
 		if !ok {
-			m.opts.Logger.Warn("Directory is not named like a partition directory and is ignored", "dir", d.path, "name", name)
+			m.opts.Logger.Warn("directory is not named like a partition directory and is ignored", "dir", d.path, "name", name)
 		}
 		return
 	case suffix == straySuffix:
 		if path := filepath.Join(d.path, name); holdsNoData(m.opts.FS, path) && m.opts.FS.RemoveAll(path) == nil {
-			m.opts.Logger.Info("Removed a stray partition directory without records", "dir", d.path, "name", name)
+			m.opts.Logger.Info("removed a stray partition directory without records", "dir", d.path, "name", name)
 		} else if aside, isAside := m.loadAside(path, tp.Partition); isAside {
 			m.noteAside(aside)
 		} else if stale, isStale := d.loadStale(name, tp); isStale {
@@ -240,7 +240,7 @@ func (r *dirLoad) loadOne(name string) {
 		} else if isSavedTail(name) {
 			m.noteSavedTail(path)
 		} else {
-			m.opts.Logger.Warn("Stray partition directory is left alone", "dir", d.path, "name", name)
+			m.opts.Logger.Warn("stray partition directory is left alone", "dir", d.path, "name", name)
 		}
 		return
 	case suffix == deleteSuffix:
@@ -283,7 +283,7 @@ func (r *dirLoad) loadOne(name string) {
 		return
 	}
 	if load.recovered && !r.clean {
-		m.opts.Logger.Info("Recovered log", "partition", tp, "dir", d.path, "logStartOffset", l.LocalStartOffset(), "logEndOffset", l.LogEndOffset(), "segments", l.SegmentCount())
+		m.opts.Logger.Info("recovered log", "partition", tp, "dir", d.path, "logStartOffset", l.LocalStartOffset(), "logEndOffset", l.LogEndOffset(), "segments", l.SegmentCount())
 	}
 	l.loadBounds(r.boundsOf(tp))
 	r.addLoaded(l, !r.clean || load.recovered || load.tidied)
@@ -356,7 +356,7 @@ func (r *dirLoad) handleLoadFailure(l *Log, err error) {
 			failure.offsets[file] = offset
 		}
 	}
-	m.opts.Logger.Error("Partition is offline, its log could not be loaded", "partition", l.partition, "dir", r.dir.path, "err", err)
+	m.opts.Logger.Error("partition is offline, its log could not be loaded", "partition", l.partition, "dir", r.dir.path, "err", err)
 	m.mu.Lock()
 	other := m.broken[l.partition]
 	if other == nil || other.log.IsFuture() {

@@ -32,7 +32,7 @@ func (m *Manager) chooseDirForNewLog(hint string) (*dataDir, error) {
 			live = open
 		}
 		return slices.MinFunc(live, func(a, b *dataDir) int {
-			if aFull, bFull := a.space.refusal.Load() != nil, b.space.refusal.Load() != nil; aFull != bFull {
+			if aFull, bFull := a.space.fullErr.Load() != nil, b.space.fullErr.Load() != nil; aFull != bFull {
 				if aFull {
 					return 1
 				}
@@ -134,7 +134,7 @@ func (m *Manager) beginCreation(spec NewLog) (*Log, error) {
 	return l, m.createDir(l, spec.TopicID)
 }
 
-// commitCreation makes new logs durable and puts them in service. Their entries in the recovery point checkpoint tell a later
+// commitCreation makes new logs durable and puts them in service. Their entries in the recovery point checkpoint show a later
 // start that gaps in them are losses (see gaps.go). Writing that file also syncs the names of their directories.
 func (d *dataDir) commitCreation(logs []*Log) error {
 	if len(logs) == 0 {
@@ -215,7 +215,7 @@ func (m *Manager) setAsideLeftover(l *Log) error {
 			continue
 		}
 		name := filepath.Join(l.DataDir(), suffixedName(l.partition, straySuffix))
-		m.opts.Logger.Warn("Found existing files in the place of a new log, setting them aside", "partition", l.partition, "dir", l.Dir(), "renamedTo", name)
+		m.opts.Logger.Warn("found existing files in the place of a new log, setting them aside", "partition", l.partition, "dir", l.Dir(), "renamedTo", name)
 		if err := m.opts.FS.Rename(l.Dir(), name); err != nil {
 			return err
 		}
@@ -241,7 +241,7 @@ func (m *Manager) Delete(partitions ...protocol.TopicPartition) error {
 		m.mu.Unlock()
 		if err := m.deleteFuture(tp); err != nil && err != ErrUnknownLog {
 			// The future log's data directory may have failed. Delete the current log anyway.
-			m.opts.Logger.Error("Cannot delete the future log of a deleted partition", "partition", tp, "err", err)
+			m.opts.Logger.Error("cannot delete the future log of a deleted partition", "partition", tp, "err", err)
 		}
 		if l == nil {
 			for _, d := range m.onlineDirs() {
@@ -307,7 +307,7 @@ func (m *Manager) MarkStray(tp protocol.TopicPartition) error {
 		// Remove the cleaner checkpoint. It would be wrong for a new log of the same partition, which is not compacted
 		// yet.
 		if err := m.cleaner.RemoveCheckpoint(l.DataDir(), tp); err != nil {
-			m.opts.Logger.Warn("Cleaner checkpoint of a stray log was not removed", "partition", tp, "err", err)
+			m.opts.Logger.Warn("cleaner checkpoint of a stray log was not removed", "partition", tp, "err", err)
 		}
 	}
 	return m.closeAndRenameLogs(straySuffix, l)

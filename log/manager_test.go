@@ -315,11 +315,11 @@ func TestAReplicaThatMovesBackIsAsOnDiskAsItWas(t *testing.T) {
 				t.Fatal(err)
 			}
 			if point := points[testPartition]; j == (i+1)%2 && point > l.RecoveryPoint() {
-				t.Errorf("%d: the checkpoint tells of %d as synced, it is so up to %d", i, point, l.RecoveryPoint())
+				t.Errorf("%d: the checkpoint has the recovery point %d, the log has %d", i, point, l.RecoveryPoint())
 			}
 		}
 		if points, err := l.location.Load().dir.recoveryPoints.Read(); err != nil || points[testPartition] != l.RecoveryPoint() {
-			t.Errorf("%d: the checkpoint tells of %d as synced, it is so up to %d, %v", i, points[testPartition], l.RecoveryPoint(), err)
+			t.Errorf("%d: the checkpoint has the recovery point %d, the log has %d, %v", i, points[testPartition], l.RecoveryPoint(), err)
 		}
 	}
 }

@@ -125,7 +125,7 @@ func TestDeletedKeyStaysDeletedAfterMove(t *testing.T) {
 	}
 }
 
-// A leader epoch without records is in no batch that a move copies. Without it, the leader cannot tell a follower where
+// A leader epoch without records is in no batch that a move copies. Without it, the leader cannot report to a follower where
 // the epochs before it end.
 func TestMovedLeaderKnowsWhereItsEpochBegins(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir()}

@@ -38,7 +38,7 @@ func (l *Log) closeVanishedTxns(p *ProducerStateManager) error {
 		}
 		producer.txnFirstOffset = -1
 		p.table.ongoing = slices.DeleteFunc(p.table.ongoing, func(o openTxn) bool { return o == txn })
-		l.manager.opts.Logger.Info("Closed a transaction of which no record is left",
+		l.manager.opts.Logger.Info("closed a transaction of which no record is left",
 			"partition", l.partition, "producerId", txn.producerID, "offset", txn.firstOffset)
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// After a broker was killed, a producer sends its unanswered batches again, up to five. A snapshot has only the last
+// After a broker was killed, a producer sends its unacknowledged batches again, up to five. A snapshot has only the last
 // one, and the start must find the others.
 func TestRetriesAreKnownAfterAStart(t *testing.T) {
 	for name, snapshot := range map[string]func(*Log){

@@ -51,7 +51,7 @@ func (m *Manager) RunProducerLimit() {
 		l.mu.Unlock()
 	}
 	m.producerCount -= forgotten
-	m.opts.Logger.Warn("Too many producer ids are in use, the oldest are forgotten", "limit", limit, "forgotten", forgotten)
+	m.opts.Logger.Warn("too many producer ids are in use, the oldest are forgotten", "limit", limit, "forgotten", forgotten)
 }
 
 // maxMinFairCap returns the largest cap such that, if every element of counts is reduced to at most that cap, their sum is at

@@ -182,7 +182,7 @@ func (m *ProducerStateManager) snapshotPath(offset int64) string {
 	return filepath.Join(m.dir, ProducerSnapshotName(offset))
 }
 
-// SetSnapshots tells the manager the offsets of the snapshot files in its directory, for
+// SetSnapshots gives the manager the offsets of the snapshot files in its directory, for
 // callers that have listed it anyway.
 func (m *ProducerStateManager) SetSnapshots(offsets []int64) {
 	m.snapshots = slices.Clone(offsets)
@@ -264,7 +264,7 @@ func (m *ProducerStateManager) loadNewestSnapshot(logStartOffset, below, nowMs i
 		if !errors.Is(err, ErrCorruptSnapshot) && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
-		m.logger.Warn("Producer snapshot cannot be read, the one before it will be used", "partition", m.partition, "offset", offset, "err", err)
+		m.logger.Warn("producer snapshot cannot be read, the one before it will be used", "partition", m.partition, "offset", offset, "err", err)
 		if err := m.RemoveSnapshot(offset); err != nil {
 			return err
 		}
@@ -351,7 +351,7 @@ func (m *ProducerStateManager) removeSnapshots(remove func(offset int64) bool) e
 		switch {
 		case err == nil, errors.Is(err, os.ErrNotExist):
 		case isSingleFileError(err):
-			m.logger.Warn("A producer snapshot cannot be deleted", "partition", m.partition, "offset", offset, "err", err)
+			m.logger.Warn("a producer snapshot cannot be deleted", "partition", m.partition, "offset", offset, "err", err)
 		default:
 			errs = append(errs, fmt.Errorf("delete producer snapshot: %w", err))
 			return false

@@ -212,7 +212,7 @@ type pendingProducer struct {
 
 // NewProducerStateManager returns the manager of a partition whose directory is dir. It
 // reads nothing; [ProducerStateManager.SetSnapshots] or
-// [ProducerStateManager.ListSnapshots] tells it which snapshots there are.
+// [ProducerStateManager.ListSnapshots] finds out which snapshots there are.
 func NewProducerStateManager(partition protocol.TopicPartition, dir string, fsys FS, config *ProducerStateConfig, logger *slog.Logger) *ProducerStateManager {
 	return &ProducerStateManager{partition: partition, dir: dir, fs: fsys, config: config, logger: logger}
 }
@@ -223,7 +223,7 @@ func (m *ProducerStateManager) EndOffset() int64 { return m.endOffset }
 // SetEndOffset says that the state reflects the log up to offset.
 func (m *ProducerStateManager) SetEndOffset(offset int64) { m.endOffset = offset }
 
-// SetDir tells the manager that its directory was renamed.
+// SetDir notifies the manager that its directory was renamed.
 func (m *ProducerStateManager) SetDir(dir string) { m.dir = dir }
 
 // IsEmpty reports whether no producer is known and no transaction marker is still waiting to be replicated.
@@ -371,7 +371,7 @@ func (m *ProducerStateManager) prepareData(origin AppendOrigin, h *protocol.Reco
 	return nil
 }
 
-// checkEpoch refuses an epoch older than the latest known one. Since Kafka 2.7 the error is INVALID_PRODUCER_EPOCH,
+// checkEpoch rejects an epoch older than the latest known one. Since Kafka 2.7 the error is INVALID_PRODUCER_EPOCH,
 // from which a transactional producer recovers by aborting, and not the fatal PRODUCER_FENCED.
 func (m *ProducerStateManager) checkEpoch(origin AppendOrigin, h *protocol.RecordBatch, p *pendingProducer) error {
 	if h.ProducerEpoch >= p.next.epoch || origin == OriginReplication {
@@ -590,7 +590,7 @@ func (m *ProducerStateManager) ActiveProducers() []ActiveProducer {
 	return list
 }
 
-// LastRecords tells compaction which batch of each active producer it must keep.
+// LastRecords returns, for each active producer, the batch that compaction must keep.
 func (m *ProducerStateManager) LastRecords() map[int64]LastRecord {
 	if m.table == nil {
 		return nil

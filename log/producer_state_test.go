@@ -186,7 +186,7 @@ func TestSeveralBatchesOfOneAppendBuildOnEachOther(t *testing.T) {
 		t.Fatalf("a gap behind prepared batches: %v", err)
 	}
 	if !slices.Equal(r.manager.ActiveProducers(), before) {
-		t.Error("an append that was refused has changed the state")
+		t.Error("an append that was rejected has changed the state")
 	}
 }
 

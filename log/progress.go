@@ -66,7 +66,7 @@ type progressNote struct {
 	epochs       []EpochEntry
 }
 
-// Special values of progressNote.base for a log that could not be loaded. They tell a later startup that the log has not
+// Special values of progressNote.base for a log that could not be loaded. They show a later startup that the log has not
 // been checked since the page cache was lost (baseLostMemory) or since the directory failed (baseFailed).
 const (
 	baseLostMemory = -2

@@ -67,7 +67,7 @@ func (l *Log) changedSince(v readerView, err error) bool {
 		return false
 	}
 	if errors.Is(err, errSegmentGone) || v.truncating {
-		// The goroutine that removes segments or cuts their files holds mu until it is done. Wait for that.
+		// The goroutine that removes segments or truncates their files holds mu until it is done. Wait for that.
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.Err() == nil
@@ -141,7 +141,7 @@ func (l *Log) read(offset int64, maxBytes int, sizes sizeRule, upTo UpTo, minOne
 	return data, nil
 }
 
-// segmentRead finds the region of one segment that answers a read.
+// segmentRead finds the region of one segment that serves a read.
 type segmentRead struct {
 	log         *Log
 	segment     *segment
@@ -215,7 +215,7 @@ func (r *segmentRead) run() (found bool, err error) {
 }
 
 // wholeBatchesSize returns the total size of the whole batches that fit into maxBytes, starting with the batch first. If that batch
-// alone is too large, cut returns its full size when minOneBatch is set, and otherwise maxBytes.
+// alone is too large, it returns its full size when minOneBatch is set, and otherwise maxBytes.
 func (r *segmentRead) wholeBatchesSize(o *openSegment, scan *batchScanner, first batchHeader) (int64, error) {
 	if first.size > r.maxBytes {
 		r.nextOffset = first.lastOffset + 1
@@ -341,7 +341,7 @@ func (l *Log) collectAborted(segments segmentList, first, end int64) ([]AbortedT
 }
 
 // BytesFrom returns the total number of bytes that can be read between offset and the limit that upTo selects. Callers use
-// it to decide whether a waiting fetch can be answered. It does no I/O while offset is at the limit. It returns
+// it to decide whether a waiting fetch can be completed. It does no I/O while offset is at the limit. It returns
 // [EnoughBytes] if the first records are in an earlier segment than the limit: a read stops at the end of its segment, so
 // waiting longer would not make it larger. It also returns EnoughBytes if a read would fail.
 func (l *Log) BytesFrom(offset int64, upTo UpTo) int64 {

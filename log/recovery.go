@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// segmentRecovery checks the batches of a segment that a crash may have damaged. It cuts off everything from the first
+// segmentRecovery checks the batches of a segment that a crash may have damaged. It truncates everything from the first
 // incomplete or damaged batch on, and completes the indexes.
 //
 // The scan begins at the last offset index entry below the recovery point, and takes the largest timestamp before it from
@@ -47,8 +47,8 @@ type segmentRecovery struct {
 	buf []byte // a whole batch
 }
 
-// run returns the offset after the last valid batch and how many bytes were cut off.
-func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, cut int64, err error) {
+// run returns the offset after the last valid batch and how many bytes were truncated.
+func (r *segmentRecovery) run(epochs *LeaderEpochCache) (nextOffset, truncatedBytes int64, err error) {
 	l, s := r.log, r.segment
 	o, err := l.acquireSegment(s, true)
 	if err != nil {
@@ -177,7 +177,7 @@ func (r *segmentRecovery) resetMaxTimestamp(x *activeIndexes) {
 	r.segment.maxTimestampOffset = r.segment.baseOffset
 }
 
-// truncateAndOpenIndex cuts an index file after its first count entries and opens it.
+// truncateAndOpenIndex truncates an index file after its first count entries and opens it.
 func truncateAndOpenIndex(fsys FS, path string, entrySize, count int) (*sparseIndex, error) {
 	x := newSparseIndex(fsys, path, entrySize)
 	f, err := fsys.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
@@ -227,7 +227,7 @@ func (r *segmentRecovery) scan(o *openSegment, x *activeIndexes, epochs *LeaderE
 			if end == from && from > 0 {
 				return 0, 0, fmt.Errorf("%w: %w", errUnsoundIndex, err)
 			}
-			l.manager.opts.Logger.Warn("Found invalid messages in log segment, truncating them",
+			l.manager.opts.Logger.Warn("found invalid messages in log segment, truncating them",
 				"partition", l.partition, "file", o.path, "pos", end, "size", size, "err", corrupt.Err)
 			return end, nextOffset, nil
 		}
@@ -376,7 +376,7 @@ func (l *Log) rebuildEpochsFromBatches(segments segmentList) (*LeaderEpochCache,
 			return nil
 		})
 		if isCorruptBatch(err) {
-			l.manager.opts.Logger.Warn("Found a corrupt segment, leader epochs that start after the corruption are unknown", "partition", l.partition, "baseOffset", s.baseOffset, "err", err)
+			l.manager.opts.Logger.Warn("found a corrupt segment, leader epochs that start after the corruption are unknown", "partition", l.partition, "baseOffset", s.baseOffset, "err", err)
 		} else if err != nil {
 			return nil, err
 		}

@@ -42,7 +42,7 @@ func (r *Region) AppendStored(dst []byte) ([]byte, error) {
 	return r.file.appendRange(dst, r.pos, r.size)
 }
 
-// Limit cuts the region to at most size bytes.
+// Limit shortens the region to at most size bytes.
 func (r *Region) Limit(size int64) { r.size = min(r.size, size) }
 
 // Release drops the region's reference to the file. The region is empty afterwards.

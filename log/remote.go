@@ -66,7 +66,7 @@ var ErrGapBeforeLog = fmt.Errorf("%w", ErrRemoteUnavailable)
 // PendingError says that records are on their way from the object store. The caller asks again when Ready is closed.
 type PendingError struct{ Ready <-chan struct{} }
 
-func (*PendingError) Error() string { return "the object store has not answered yet" }
+func (*PendingError) Error() string { return "the object store has not responded yet" }
 
 // Unwrap returns REQUEST_TIMED_OUT, for a caller that has given up.
 func (*PendingError) Unwrap() error { return protocol.ErrRequestTimedOut }
@@ -156,7 +156,7 @@ func (l *Log) UnneededByFollower() (unneeded, deleted int64) {
 	return unneeded, min(unneeded, remote.earliest(unneeded))
 }
 
-// ReadForFollower is [Log.ReadLocal] up to the log end. Below the local part it answers OFFSET_MOVED_TO_TIERED_STORAGE.
+// ReadForFollower is [Log.ReadLocal] up to the log end. Below the local part it returns OFFSET_MOVED_TO_TIERED_STORAGE.
 func (l *Log) ReadForFollower(offset int64, maxBytes int, minOneBatch bool) (FetchData, error) {
 	data, err := l.ReadLocal(offset, maxBytes, UpToLogEnd, minOneBatch)
 	if err != nil && offset < data.LogStartOffset && offset >= l.LogStartOffset() {
@@ -321,7 +321,7 @@ func (l *Log) continueRemote(leaderEpoch int32) error {
 			return err
 		}
 	}
-	l.manager.opts.Logger.Warn("The log of the new leader begins again after the records in the object store, as is normal after a restore",
+	l.manager.opts.Logger.Warn("the log of the new leader begins again after the records in the object store, as is normal after a restore",
 		"partition", l.partition, "logEndOffset", l.LogEndOffset(), "offset", remote.Next)
 	if err := l.BecomeFollower(leaderEpoch); err != nil {
 		return err

@@ -293,7 +293,7 @@ func (l *Log) deleteSegmentLocked(s *segment, producers *ProducerStateManager, r
 			producers.addSnapshot(s.baseOffset) // a truncation must remove it, or a start would apply it to other batches
 		}
 	}
-	l.manager.opts.Logger.Info("Deleted log segment", "partition", l.partition, "baseOffset", s.baseOffset, "size", s.size.Load(), "reason", reason)
+	l.manager.opts.Logger.Info("deleted log segment", "partition", l.partition, "baseOffset", s.baseOffset, "size", s.size.Load(), "reason", reason)
 	return nil
 }
 

@@ -16,7 +16,7 @@ const noLeaderEpoch int32 = -1
 
 // BecomeLeader gives the log the role of the leader in leaderEpoch. The epoch begins at the log end offset, which is
 // returned. From now on [Log.Append] with that epoch is the only way to change the log's end. When BecomeLeader
-// returns, no append of an earlier role is still running. An epoch below the current one is refused with
+// returns, no append of an earlier role is still running. An epoch below the current one is rejected with
 // [ErrStaleLeaderEpoch].
 func (l *Log) BecomeLeader(leaderEpoch int32) (startOffset int64, err error) {
 	if err := l.continueRemote(leaderEpoch); err != nil {
@@ -41,7 +41,7 @@ func (l *Log) BecomeLeader(leaderEpoch int32) (startOffset int64, err error) {
 
 // BecomeFollower gives the log the role of a follower in leaderEpoch. From now on it accepts [Log.AppendAsFollower],
 // [Log.TruncateTo] and [Log.TruncateFullyAndStartAt] with that epoch, and no appends of clients. When BecomeFollower
-// returns, no append of an earlier role is still running. An epoch below the current one is refused with
+// returns, no append of an earlier role is still running. An epoch below the current one is rejected with
 // [ErrStaleLeaderEpoch].
 func (l *Log) BecomeFollower(leaderEpoch int32) error {
 	l.mu.Lock()
@@ -65,7 +65,7 @@ func (l *Log) LeadsIn(leaderEpoch int32) bool {
 	return l.leading.Load() && l.leaderEpoch.Load() == leaderEpoch
 }
 
-// checkRoleLocked refuses a call that does not fit the log's current role and epoch, and every call while the log is out
+// checkRoleLocked rejects a call that does not fit the log's current role and epoch, and every call while the log is out
 // of service or another log is replacing it.
 func (l *Log) checkRoleLocked(leading bool, leaderEpoch int32) error {
 	if err := l.Err(); err != nil {

@@ -44,7 +44,7 @@ func TestLogAcceptsOnlyWhatFitsItsRole(t *testing.T) {
 		take    func() error
 		epoch   int32
 		accepts []func(int32) error
-		refuses []func(int32) error
+		rejects []func(int32) error
 	}{
 		{"no role", func() error { return nil }, -1, follower, leader},
 		{"leader of epoch 0", func() error { _, err := l.BecomeLeader(0); return err }, 0, leader, follower},
@@ -68,7 +68,7 @@ func TestLogAcceptsOnlyWhatFitsItsRole(t *testing.T) {
 				t.Errorf("%s: operation %d: %v", role.name, i, err)
 			}
 		}
-		for i, do := range role.refuses {
+		for i, do := range role.rejects {
 			if err := do(role.epoch); !errors.Is(err, ErrStaleLeaderEpoch) || !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 				t.Errorf("%s: operation %d of the other role: %v", role.name, i, err)
 			}
@@ -161,8 +161,8 @@ func TestFollowerFindsWhereItsLogParts(t *testing.T) {
 		want             int64
 	}{
 		{"nothing to cut", []int64{0, 0}, []int64{0, 0}, 10, 20, 10},
-		{"records that nobody copied", []int64{0, 0}, []int64{0, 0, 1, 10}, 15, 20, 10},
-		{"leaders changed twice meanwhile", []int64{0, 0, 1, 10}, []int64{0, 0, 2, 8}, 15, 20, 8},
+		{"records that no follower copied", []int64{0, 0}, []int64{0, 0, 1, 10}, 15, 20, 10},
+		{"leaders changed twice in the meantime", []int64{0, 0, 1, 10}, []int64{0, 0, 2, 8}, 15, 20, 8},
 		{"an epoch that only the follower has", []int64{0, 0, 1, 10, 3, 20}, []int64{0, 0, 1, 10, 2, 15, 4, 18}, 30, 30, 15},
 		{"epochs take turns", []int64{1, 0, 3, 10, 5, 20}, []int64{1, 0, 2, 5, 4, 12, 6, 22}, 30, 30, 5},
 		{"an older epoch than the leader knows", []int64{0, 0}, []int64{3, 5}, 10, 20, 5},

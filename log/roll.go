@@ -130,7 +130,7 @@ func (l *Log) rollLocked(cfg *Config, firstOffset, lastOffset, nowMs int64) (*se
 		l.setHighWatermarkLocked(l.logEndOffset.Load())
 	}
 	l.location.Load().dir.flusher.requestFlush(l, base)
-	l.manager.opts.Logger.Info("Rolled new log segment", "partition", l.partition, "offset", base)
+	l.manager.opts.Logger.Info("rolled new log segment", "partition", l.partition, "offset", base)
 	return s, nil
 }
 

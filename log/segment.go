@@ -255,7 +255,7 @@ func (o *openSegment) seekScannerToOffset(scan *batchScanner, offset, end int64)
 		return err
 	}
 	if !o.doubted.Swap(true) {
-		o.log.manager.opts.Logger.Warn("Offset index is invalid and is ignored", "partition", o.log.partition,
+		o.log.manager.opts.Logger.Warn("offset index is invalid and is ignored", "partition", o.log.partition,
 			"file", o.segment.path(o.log.Dir(), indexSuffix), "offset", offset, "entry", e.value)
 	}
 	scan.reset(o.file.f, o.path, 0, end)
@@ -349,7 +349,7 @@ func (l *Log) closeSegmentLocked(s *segment) error {
 	return err
 }
 
-// markSegmentGone tells readers that the segment's files are about to be renamed.
+// markSegmentGone notifies readers that the segment's files are about to be renamed.
 func (l *Log) markSegmentGone(s *segment) {
 	l.openMu.Lock()
 	defer l.openMu.Unlock()

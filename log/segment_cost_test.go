@@ -17,13 +17,13 @@ type inodeFS struct {
 
 func (f *inodeFS) Inodes(string) (total, free int64, err error) { return f.inodes, f.freeInodes, nil }
 
-func TestRecordsAreRefusedBeforeTheInodesAreGone(t *testing.T) {
+func TestRecordsAreRejectedBeforeTheInodesAreGone(t *testing.T) {
 	fsys := &inodeFS{}
 	m := testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS = fsys })
 	l := testLog(t, m, nil)
 	for _, step := range []struct {
 		inodes, free int64
-		refused      bool
+		rejected     bool
 	}{
 		// These file systems do not count inodes.
 		{0, 0, false}, {100_000, 0, false}, {999, 1, false}, {100_000, -1, false},
@@ -32,7 +32,7 @@ func TestRecordsAreRefusedBeforeTheInodesAreGone(t *testing.T) {
 		fsys.inodes, fsys.freeInodes = step.inodes, step.free
 		m.RunSpaceCheck()
 		_, err := appendAsLeader(l, testBatch(t, 1, 10, 1), AppendOptions{RequestVersion: 9})
-		if errors.Is(err, protocol.ErrKafkaStorageError) != step.refused || (m.Dirs()[0].Full != nil) != step.refused {
+		if errors.Is(err, protocol.ErrKafkaStorageError) != step.rejected || (m.Dirs()[0].Full != nil) != step.rejected {
 			t.Errorf("%d of %d inodes are free: %v", step.free, step.inodes, err)
 		}
 	}

@@ -4,7 +4,7 @@ import "math"
 
 // Each segment takes memory and inodes, and the settings of a topic can make each batch a segment. So the segments of
 // all logs together are limited. Beyond the limit, the logs with the most segments roll only those that have reached
-// minCrowdedSegmentSize, whatever segment.ms, segment.bytes and segment.index.bytes say. No record is refused or
+// minCrowdedSegmentSize, whatever segment.ms, segment.bytes and segment.index.bytes say. No record is rejected or
 // deleted for that, and a log follows its settings again when retention or compaction has left it few enough segments.
 
 const (
@@ -40,7 +40,7 @@ func (m *Manager) RunSegmentLimit() {
 	}
 	most := max(min(maxMinFairCap(counts, m.opts.MaxSegments-1), math.MaxInt32), minSegmentsPerLog)
 	if before := m.segmentsPerLog.Swap(int32(most)); before == 0 {
-		m.opts.Logger.Warn("Too many segments, the partitions with the most roll none below 1 MiB", "limit", m.opts.MaxSegments,
+		m.opts.Logger.Warn("too many segments, the partitions with the most roll none below 1 MiB", "limit", m.opts.MaxSegments,
 			"partition", logs[largest].partition, "segments", counts[largest])
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// SegmentOffsetsBefore answers ListOffsets v0. It returns at most maxCount offsets, newest first: the base offsets of
+// SegmentOffsetsBefore serves ListOffsets v0. It returns at most maxCount offsets, newest first: the base offsets of
 // the segments whose files were not written after timestamp, preceded by the log end offset if timestamp is not in the
 // past. TimestampLatest selects all of these offsets and TimestampEarliest only the oldest. Offsets above the limit
 // that upTo names are replaced by one entry with the limit.

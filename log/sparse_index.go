@@ -322,7 +322,7 @@ func (f indexFile) name() string {
 
 // indexPiece is a run of entries of an index file. The result of a lookup lies in this piece if the target is not
 // below the first entry and is below the last one. The last entry is a copy of the next piece's first entry or, if the
-// file is complete, a sentinel. The first piece also answers lookups below its first entry.
+// file is complete, a sentinel. The first piece also serves lookups below its first entry.
 type indexPiece struct {
 	base    int
 	entries []indexEntry
@@ -383,7 +383,7 @@ func readIndexPiece(fsys FS, path string, entrySize, count int, target int64, by
 		}
 	}
 	// Find the last piece whose first entry is not above target.
-	low, high := 0, (count+pieceSize-1)/pieceSize // the answer lies in [low, high)
+	low, high := 0, (count+pieceSize-1)/pieceSize // the result lies in [low, high)
 	var b [timeEntrySize]byte
 	for high-low > 1 {
 		mid := int(uint(low+high) / 2)

@@ -13,7 +13,7 @@ import (
 )
 
 // The cleaner of Apache Kafka before 2.0 could write a segment with offsets that do not fit its indexes (KAFKA-6264). Such a
-// segment can be read, but compaction fails on it and recovery would cut it. So it is split at startup:
+// segment can be read, but compaction fails on it and recovery would truncate it. So it is split at startup:
 //
 //  1. The batches from the first one that does not fit are copied to a temporary file, which is synced.
 //  2. The transaction indexes of both parts are marked as damaged, and the segment's indexes are removed.
@@ -104,7 +104,7 @@ func baseOfSplit(h *batchHeader, end int64) int64 {
 // split moves the batches of r.segments[i] from the file position pos on to a segment with the given base offset.
 func (r *logLoad) split(i int, pos, base int64) error {
 	l, fsys, s := r.log, r.log.fs(), r.segments[i]
-	l.manager.opts.Logger.Info("Splitting a segment whose offsets are more than 2^31 apart", "partition", l.partition, "baseOffset", s.baseOffset, "at", base)
+	l.manager.opts.Logger.Info("splitting a segment whose offsets are more than 2^31 apart", "partition", l.partition, "baseOffset", s.baseOffset, "at", base)
 	r.recovered = true
 	path := s.path(r.dir, logSuffix)
 	temporary := path + ".tmp"

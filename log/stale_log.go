@@ -175,7 +175,7 @@ func (m *Manager) LogForLeader(l *Log) (*Log, error) {
 		if err != nil {
 			return nil, err
 		}
-		m.opts.Logger.Warn("Replica leads with its old log, because the new copy is incomplete", "partition", l.partition, "logEndOffset", l.LogEndOffset())
+		m.opts.Logger.Warn("replica leads with its old log, because the new copy is incomplete", "partition", l.partition, "logEndOffset", l.LogEndOffset())
 	}
 	for _, stale := range m.StaleLogsOf(l) {
 		if stale.IsCoveredBy(l) || stale.dir.err() != nil {
@@ -198,7 +198,7 @@ func (m *Manager) restoreStale(stale StaleLog, tp protocol.TopicPartition, cfg *
 	l.SetConfig(cfg)
 	var err error
 	if m.cleaner != nil {
-		err = m.cleaner.setCheckpoint(d.path, tp, 0) // tells a start after a crash that the gaps in the log are not losses
+		err = m.cleaner.setCheckpoint(d.path, tp, 0) // so that recovery knows that the gaps in the log are not losses
 	}
 	if err == nil {
 		err = m.opts.FS.Rename(stale.Path, l.Dir())
@@ -302,7 +302,7 @@ func (m *Manager) SaveStale(stale StaleLog) error {
 	}
 	path := filepath.Join(stale.dir.path, name)
 	m.noteSavedTail(path)
-	m.opts.Logger.Error("Saved another log of a partition, because the log in service may lack its records", "partition", stale.Partition, "savedTo", path)
+	m.opts.Logger.Error("saved another log of a partition, because the log in service may lack its records", "partition", stale.Partition, "savedTo", path)
 	return nil
 }
 

@@ -37,7 +37,7 @@ func TestCleanerLeavesUnreplicatedRecordsAfterATruncation(t *testing.T) {
 	}
 }
 
-// Without leader epochs nothing tells where a truncated log and its copy diverge.
+// Without leader epochs nothing shows where a truncated log and its copy diverge.
 func TestMoveWithoutLeaderEpochsSeesATruncation(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir()}
 	m := testManager(t, "", func(o *ManagerOptions) { o.Dirs = dirs })

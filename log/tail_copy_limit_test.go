@@ -17,7 +17,7 @@ func TestTailCopyIsMadeOnlyBelowTheLimit(t *testing.T) {
 	}
 	last, surplus := &tailCopy{count: &count}, &tailCopy{count: &count}
 	if !hasCopy(last) || hasCopy(surplus) || count.Load() != maxTailCopies {
-		t.Fatalf("the last copy is refused or one more is made; the count is %d", count.Load())
+		t.Fatalf("the last copy is rejected or one more is made; the count is %d", count.Load())
 	}
 	last.free()
 	if !hasCopy(surplus) {

@@ -154,7 +154,7 @@ func (l *Log) findMaxTimestamp(s *segment) (largest, offset int64, err error) {
 		if err == nil && confirmed && largest <= e.key {
 			return e.key, s.baseOffset + int64(e.value), nil
 		}
-		l.manager.opts.Logger.Warn("Time index is invalid, reading the timestamps from the segment", "partition", l.partition, "baseOffset", s.baseOffset)
+		l.manager.opts.Logger.Warn("time index is invalid, reading the timestamps from the segment", "partition", l.partition, "baseOffset", s.baseOffset)
 	}
 	largest, offset, err = o.largestTimestampFrom(0, count > 0)
 	if isCorruptBatch(err) {

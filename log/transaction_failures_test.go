@@ -128,8 +128,8 @@ func (h *shortageHistory) check(when string) {
 		}
 		read.Region.Release()
 		aborted := slices.ContainsFunc(h.aborted, func(a AbortedTransaction) bool { return a.FirstOffset == at })
-		if told := len(read.AbortedTransactions) > 0; told != aborted {
-			h.t.Fatalf("%s, %s: readers at %d are told of %v, aborted are %v", h.label, when, at, read.AbortedTransactions, h.aborted)
+		if reported := len(read.AbortedTransactions) > 0; reported != aborted {
+			h.t.Fatalf("%s, %s: readers at %d get %v, aborted are %v", h.label, when, at, read.AbortedTransactions, h.aborted)
 		}
 	}
 }

@@ -21,8 +21,8 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 	if offset < l.logEndOffset.Load() {
 		defer l.pauseCleanerForTruncation(offset)()
 	}
-	var cut []durableWaiter
-	defer func() { failTruncatedWaiters(cut) }()
+	var waiters []durableWaiter
+	defer func() { failTruncatedWaiters(waiters) }()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.checkRoleLocked(false, leaderEpoch); err != nil {
@@ -43,7 +43,7 @@ func (l *Log) TruncateTo(offset int64, leaderEpoch int32) (bool, error) {
 	if l.rest != nil { // the truncation will be finished later and may not have lowered the end yet
 		end = min(end, offset)
 	}
-	cut = l.takeTruncatedWaitersLocked(end)
+	waiters = l.takeTruncatedWaitersLocked(end)
 	if err != nil {
 		return false, l.fail("truncate", err)
 	}
@@ -62,7 +62,7 @@ func failTruncatedWaiters(waiters []durableWaiter) {
 }
 
 // pauseCleanerForTruncation pauses compaction until the function that it returns is called. That function also lowers the
-// cleaner's checkpoint to the segment that was cut.
+// cleaner's checkpoint to the segment that was truncated.
 func (l *Log) pauseCleanerForTruncation(offset int64) (done func()) {
 	m := l.manager
 	if m.cleaner == nil || l.IsFuture() {
@@ -72,7 +72,7 @@ func (l *Log) pauseCleanerForTruncation(offset int64) (done func()) {
 	return func() {
 		base := min(offset, l.segments.Load().active().baseOffset)
 		if err := m.cleaner.TruncateCheckpoint(l.DataDir(), l.partition, base); err != nil {
-			m.opts.Logger.Warn("Cleaner checkpoint was not lowered", "partition", l.partition, "err", err)
+			m.opts.Logger.Warn("cleaner checkpoint was not lowered", "partition", l.partition, "err", err)
 		}
 		resume()
 	}
@@ -91,14 +91,14 @@ func (l *Log) truncateLocked(offset int64) error {
 	if offset, err = l.offsetBeforeDamage(segments[keep-1], offset); err != nil {
 		return err
 	}
-	cut := &truncation{log: l, offset: offset, producers: producers, removed: segments[keep:], kept: segments[keep-1], committed: offset < l.HighWatermark()}
+	t := &truncation{log: l, offset: offset, producers: producers, removed: segments[keep:], kept: segments[keep-1], committed: offset < l.HighWatermark()}
 	l.truncating.Store(true)
 	defer l.truncating.Store(false)
-	// The segment that is cut must be synced again, as a whole.
-	if err := l.invalidateSyncRecordsAbove(cut.kept.baseOffset); err != nil {
+	// The segment that is truncated must be synced again, as a whole.
+	if err := l.invalidateSyncRecordsAbove(t.kept.baseOffset); err != nil {
 		return err
 	}
-	if cut.size, err = l.positionOf(cut.kept, offset, cut.kept.size.Load(), -1); err != nil {
+	if t.size, err = l.positionOf(t.kept, offset, t.kept.size.Load(), -1); err != nil {
 		return err
 	}
 	// Update the state that readers see before changing any file. A reader that is already inside the removed part detects
@@ -107,17 +107,17 @@ func (l *Log) truncateLocked(offset int64) error {
 	l.truncations.Add(1)
 	l.endVersion.Add(1)
 	l.segments.Store(&kept)
-	cut.kept.size.Store(cut.size)
+	t.kept.size.Store(t.size)
 	l.logEndOffset.Store(offset)
 	l.endVersion.Add(1)
 	// Increment again, because a concurrent sync may have read the new counter together with the old end offset.
 	l.truncations.Add(1)
-	return l.finishOrGoOfflineLocked("truncate", cut.finish)
+	return l.finishOrGoOfflineLocked("truncate", t.finish)
 }
 
 // offsetBeforeDamage returns the offset to truncate a segment to, which is normally the given one. But the search for it stops
 // early at a batch whose offsets damage has raised, and that batch overlaps the next. The log must then end where the batch before
-// it ends, so that the follower fetches all that is cut off.
+// it ends, so that the follower fetches all that is removed.
 func (l *Log) offsetBeforeDamage(s *segment, offset int64) (int64, error) {
 	damagedPos := int64(-1)
 	err := l.scanSegment(s, offset, func(scan *batchScanner) error {
@@ -149,10 +149,10 @@ func (l *Log) offsetBeforeDamage(s *segment, offset int64) (int64, error) {
 // A truncation gives offsets a new meaning, so every file that names a removed offset must be void before the next append:
 //
 //  1. What calls the removed part complete is voided: the progress note, the journal records and the recovery point. From
-//     here on, a start checks the segment that is cut.
+//     here on, a start checks the segment that is truncated.
 //  2. Readers see the new end.
 //  3. The log start offset is lowered, if it lies above the new end.
-//  4. Later segments and producer snapshots are removed, and the segment is cut.
+//  4. Later segments and producer snapshots are removed, and the segment is truncated.
 //  5. The log is flushed.
 //
 // A crash in steps 1 to 4 leaves a log without holes that is at least as long as it should be. The follower truncates it again.
@@ -182,7 +182,7 @@ func (t *truncation) finish() error {
 	if err := t.producers.RemoveSnapshotsAfter(t.offset); err != nil {
 		return err
 	}
-	// The later segments must be gone for good before this one is cut, or a power cut could leave a hole before them.
+	// The later segments must be gone for good before this one is truncated, or a power cut could leave a hole before them.
 	if err := l.syncLogDir(); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (t *truncation) finish() error {
 	if err := l.commitTruncationLocked(t.committed); err != nil {
 		return err
 	}
-	l.manager.opts.Logger.Info("Truncated log", "partition", l.partition, "offset", t.offset)
+	l.manager.opts.Logger.Info("truncated log", "partition", l.partition, "offset", t.offset)
 	return nil
 }
 
@@ -358,8 +358,8 @@ func (l *Log) rescanMaxTimestampLocked(s *segment, x *activeIndexes, o *openSegm
 // The records of a tiered partition below offset are not deleted, but set aside: see [SetAside].
 func (l *Log) TruncateFullyAndStartAt(offset int64, leaderEpoch int32) error {
 	defer l.pauseCleanerForTruncation(offset)()
-	var cut []durableWaiter
-	defer func() { failTruncatedWaiters(cut) }()
+	var waiters []durableWaiter
+	defer func() { failTruncatedWaiters(waiters) }()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.checkRoleLocked(false, leaderEpoch); err != nil {
@@ -368,7 +368,7 @@ func (l *Log) TruncateFullyAndStartAt(offset int64, leaderEpoch int32) error {
 	err := l.truncateFullyLocked(offset)
 	if err == nil || l.rest != nil { // it is truncated, or will be
 		// This includes waiters for offsets below the new start offset, because their records are gone too.
-		cut = l.takeWaitersLocked(func(durableWaiter) bool { return true })
+		waiters = l.takeWaitersLocked(func(durableWaiter) bool { return true })
 	}
 	if err != nil {
 		return l.fail("truncate", err)
@@ -508,7 +508,7 @@ func (l *Log) raiseLogStartLocked(offset int64, reason string) error {
 		l.updateFirstUnstableLocked()
 	}
 	l.location.Load().dir.logStarts.changed.Store(true)
-	l.manager.opts.Logger.Info("Incremented log start offset", "partition", l.partition, "offset", offset, "reason", reason)
+	l.manager.opts.Logger.Info("incremented log start offset", "partition", l.partition, "offset", offset, "reason", reason)
 	return nil
 }
 

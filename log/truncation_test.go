@@ -56,7 +56,7 @@ func idempotentBatch(t *testing.T, producer int64, sequence int32) []byte {
 
 // A power cut must not bring back files that a truncation has removed: a producer snapshot would have batches that are
 // no longer in the log, and old segments would continue the new log.
-func TestPowerCutBringsBackNothingThatWasCutOff(t *testing.T) {
+func TestPowerCutBringsBackNoTruncatedRecords(t *testing.T) {
 	for seed := range uint64(40) {
 		fsys := newFaultyFS()
 		open := func(boot string) (*Manager, *Log) {
@@ -156,8 +156,8 @@ func TestFlushDuringAnUnfinishedTruncationSaysNothing(t *testing.T) {
 }
 
 // A leader was replaced while a client waited for a sync. The log is truncated below all of its segments, and there
-// are no descriptors to finish that. The client must get its answer at once.
-func TestWriterIsAnsweredWhenATruncationHasToWait(t *testing.T) {
+// are no descriptors to finish that. The client must get its response at once.
+func TestWriterIsNotifiedWhenATruncationHasToWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // repetitions wait
 		fsys := newFaultyFS()
 		m := testManager(t, "/data", func(o *ManagerOptions) { o.FS = fsys })
@@ -171,10 +171,10 @@ func TestWriterIsAnsweredWhenATruncationHasToWait(t *testing.T) {
 		}
 		fsys.failIn = "/data/t-0"
 		fsys.failOpensAfter(1, 1<<30, syscall.EMFILE)
-		var told []error
-		l.WaitDurable(13, func(err error) { told = append(told, err) })
-		if _, err := truncateTo(l, 5); err == nil || l.Err() == nil || len(told) != 1 || !errors.Is(told[0], ErrTruncated) {
-			t.Fatalf("the truncation: %v, %v; the writer is told %v", err, l.Err(), told)
+		var reported []error
+		l.WaitDurable(13, func(err error) { reported = append(reported, err) })
+		if _, err := truncateTo(l, 5); err == nil || l.Err() == nil || len(reported) != 1 || !errors.Is(reported[0], ErrTruncated) {
+			t.Fatalf("the truncation: %v, %v; the writer gets %v", err, l.Err(), reported)
 		}
 		fsys.repair()
 		m.RunUrgent()

@@ -58,7 +58,7 @@ func parseAbortedTxn(b []byte) (AbortedTxn, error) {
 	}, nil
 }
 
-// ParseTxnIndex reads the contents of a transaction index. A cut-off entry at the end is
+// ParseTxnIndex reads the contents of a transaction index. A partial entry at the end is
 // left out, as Apache does.
 func ParseTxnIndex(b []byte) ([]AbortedTxn, error) {
 	txns := make([]AbortedTxn, 0, len(b)/abortedTxnSize)
@@ -174,7 +174,7 @@ func (x *TransactionIndex) Append(t AbortedTxn) error {
 }
 
 // addPending adds an aborted transaction in memory only, because there is no disk space, memory or descriptor to write it.
-// Its marker is in the log, so readers must be told of it. After a kill, the next start adds the missing entries from
+// Its marker is in the log, so readers must learn of it. After a kill, the next start adds the missing entries from
 // the batches that follow its producer snapshot. So no snapshot may be taken above the marker until
 // [TransactionIndex.flushPending] has succeeded.
 func (x *TransactionIndex) addPending(t AbortedTxn) {

@@ -84,7 +84,7 @@ func appendTxn(t *testing.T, l *Log, r *rand.Rand, i int32) endedTxn {
 	return x
 }
 
-// wantAborted fails unless readers of committed records are told of the aborted transactions that are still in the log, and of no others.
+// wantAborted fails unless readers of committed records learn of the aborted transactions that are still in the log, and of no others.
 func wantAborted(t *testing.T, label string, l *Log, txns []endedTxn) {
 	t.Helper()
 	l.setHighWatermark(l.LogEndOffset())
@@ -97,8 +97,8 @@ func wantAborted(t *testing.T, label string, l *Log, txns []endedTxn) {
 			t.Fatalf("%s: %v", label, err)
 		}
 		data.Region.Release()
-		if told := slices.Contains(data.AbortedTransactions, AbortedTransaction{x.producer, x.first}); told != x.aborted {
-			t.Errorf("%s: transaction %+v, log %d..%d: readers are told of %v", label, x, l.LocalStartOffset(), l.LogEndOffset(), data.AbortedTransactions)
+		if reported := slices.Contains(data.AbortedTransactions, AbortedTransaction{x.producer, x.first}); reported != x.aborted {
+			t.Errorf("%s: transaction %+v, log %d..%d: readers get %v", label, x, l.LocalStartOffset(), l.LogEndOffset(), data.AbortedTransactions)
 			return
 		}
 	}
@@ -208,7 +208,7 @@ func TestCompactionKeepsCommittedValuesWithoutTheTransactionIndex(t *testing.T) 
 				t.Fatal(err)
 			}
 			if !strings.Contains(string(b), "100, committed") {
-				t.Errorf("the committed value is gone from the disk; the aborted one is there: %v, readers are told of %v",
+				t.Errorf("the committed value is gone from the disk; the aborted one is there: %v, readers get %v",
 					strings.Contains(string(b), "0, aborted"), read.AbortedTransactions)
 			}
 		})

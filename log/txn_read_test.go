@@ -59,7 +59,7 @@ func TestAFollowerNamesTheNextAbortedTransactionOfAProducer(t *testing.T) {
 }
 
 // A follower copies, in one fetch, an aborted transaction and a later one that is open. Then another broker leads, the later one is cut off,
-// and a new transaction is aborted in its place. Readers must be told of that too.
+// and a new transaction is aborted in its place. Readers must learn of that too.
 func TestTruncationKeepsLaterAbortedTransactionsFindable(t *testing.T) {
 	m := testManager(t, t.TempDir(), nil)
 	l := testLog(t, m, nil)
@@ -105,7 +105,7 @@ func TestTruncationKeepsLaterAbortedTransactionsFindable(t *testing.T) {
 }
 
 // All transactions are aborted, each while their data is read, and their markers lie in the next segment.
-func TestReadersOfTheNewestCommittedRecordsAreToldOfAbortedOnes(t *testing.T) {
+func TestReadOfNewestCommittedRecordsListsAbortedTransactions(t *testing.T) {
 	m := testManager(t, t.TempDir(), nil)
 	l := testLog(t, m, configWith(func(c *Config) { c.SegmentSize = 100 }))
 	var wg sync.WaitGroup

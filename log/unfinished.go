@@ -85,13 +85,13 @@ func (l *Log) retryRemainingStepsLocked(dir *dataDir) {
 		l.failure.Store(nil)
 		l.manager.recoveries.Add(1)
 		dir.queueForProgressNote(l)
-		l.manager.opts.Logger.Info("Partition is in service again", "partition", l.partition, "dir", l.Dir(), "operation", failure.Op)
+		l.manager.opts.Logger.Info("partition is in service again", "partition", l.partition, "dir", l.Dir(), "operation", failure.Op)
 	case isDiskError(err):
 		dir.fail(failure.Op, err)
 	case !isResourceShortage(err):
 		l.rest = nil
 		l.failure.Store(&StorageError{Dir: dir.path, Op: failure.Op, Err: err})
-		l.manager.opts.Logger.Error("Partition stays offline until it is repaired and the broker restarted",
+		l.manager.opts.Logger.Error("partition stays offline until it is repaired and the broker restarted",
 			"partition", l.partition, "dir", l.Dir(), "operation", failure.Op, "err", err)
 	}
 }
@@ -107,7 +107,7 @@ func (d *dataDir) retryUnfinishedLogs() {
 func (l *Log) notePendingTxnsLocked(err error) {
 	dir := l.location.Load().dir
 	if isDiskFull(err) {
-		dir.noteFull(err) // refuses appends, so that few entries accumulate in memory
+		dir.noteFull(err) // rejects appends, so that few entries accumulate in memory
 	}
 	if !l.hasPendingTxns.Load() {
 		l.hasPendingTxns.Store(true)

@@ -9,7 +9,7 @@ import (
 
 // Verification covers the append of a transactional batch. It begins before the broker asks the transaction's
 // coordinator whether the partition is part of the transaction, and ends when the batch is in the log. If a marker
-// ends the producer's transaction in between, the verification becomes void and the append is refused. Otherwise the
+// ends the producer's transaction in between, the verification becomes void and the append is rejected. Otherwise the
 // batch would open a new transaction that is never ended (KIP-890).
 type Verification struct {
 	log        *Log
@@ -65,7 +65,7 @@ func (l *Log) voidAllVerificationsLocked() {
 	}
 }
 
-// checkTransactionLocked refuses batches that would leave a transaction open for ever or end the wrong one. The first
+// checkTransactionLocked rejects batches that would leave a transaction open for ever or end the wrong one. The first
 // kind is a batch whose verification is void. The second is a late marker (KIP-1228): the producer has already begun
 // its next transaction, with the epoch that the marker has.
 func (l *Log) checkTransactionLocked(producers *ProducerStateManager, h *protocol.RecordBatch, opts *AppendOptions) error {

@@ -11,7 +11,7 @@ import (
 )
 
 // If a transaction ends after its coordinator has confirmed a batch and before the batch is appended, the batch must
-// be refused: it would open a transaction that is never ended.
+// be rejected: it would open a transaction that is never ended.
 func TestMarkerVoidsVerifications(t *testing.T) {
 	l := testLog(t, testManager(t, t.TempDir(), nil), nil)
 	send := func(v *Verification, epoch int16, sequence int32) error {

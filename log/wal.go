@@ -20,7 +20,7 @@ import (
 //
 //   - An append or a truncation is on the disk when it returns.
 //   - Every read verifies the batch's checksum.
-//   - Opening it repairs nothing. Only the caller knows which records were acknowledged, so only the caller can tell a torn
+//   - Opening it repairs nothing. Only the caller knows which records were acknowledged, so only the caller can distinguish a torn
 //     write from damage. It calls [WAL.CheckTail] and [WAL.Recover] before the first append.
 //
 // It has no index files, and keeps the position of each batch in memory.

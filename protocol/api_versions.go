@@ -16,7 +16,7 @@ type APIVersionsRequest struct {
 	NodeID                int32  // v5+; -1 if the client does not say which broker it means
 }
 
-// Decode reads a request body into r. It refuses versions above 5. The broker answers those with UNSUPPORTED_VERSION
+// Decode reads a request body into r. It rejects versions above 5. The broker responds to those with UNSUPPORTED_VERSION
 // in the form of v0, without reading the body.
 func (r *APIVersionsRequest) Decode(version int16, body []byte) (err error) {
 	defer fault.Recover(&err)
@@ -45,7 +45,7 @@ func (r *APIVersionsRequest) Decode(version int16, body []byte) (err error) {
 
 // Valid reports whether a decoded request follows the rules of its version in Apache Kafka: from v3 on, name and
 // version of the client software have a valid form, and from v5 on, cluster id and node id are both present or both
-// absent. The broker answers other requests with INVALID_REQUEST.
+// absent. The broker rejects other requests with INVALID_REQUEST.
 func (r *APIVersionsRequest) Valid(version int16) bool {
 	if version < 3 {
 		return true
@@ -54,7 +54,7 @@ func (r *APIVersionsRequest) Valid(version int16) bool {
 }
 
 // ValidSoftware reports whether the name or version of a client's software has the form that Apache Kafka requires
-// from v3 on: letters and digits, with dots and dashes in between. The broker answers others with INVALID_REQUEST.
+// from v3 on: letters and digits, with dots and dashes in between. The broker rejects others with INVALID_REQUEST.
 func ValidSoftware(s []byte) bool {
 	for i, c := range s {
 		switch {
@@ -94,7 +94,7 @@ type FinalizedFeature struct {
 	Min, Max int16 // Apache sends the level in both
 }
 
-// AppendFrame appends the whole answer: frame size, response header, body.
+// AppendFrame appends the whole response: frame size, response header, body.
 func (r *APIVersionsResponse) AppendFrame(dst []byte, version int16, correlationID int32) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)

@@ -19,7 +19,7 @@ const (
 	CodecZstd   Codec = 4
 )
 
-// TimestampType tells whether the producer or the broker set the timestamps of a batch.
+// TimestampType says whether the producer or the broker set the timestamps of a batch.
 type TimestampType int8
 
 // The timestamp types. Magic 0 has none.

@@ -3,7 +3,7 @@
 // it may be used by any number of goroutines at once.
 //
 // Bytes that come in here are untrusted: every parser checks lengths and counts against
-// the bytes that are there before it allocates, and refuses with an error, never a panic.
+// the bytes that are there before it allocates, and rejects with an error, never a panic.
 //
 // This package depends only on the standard library, kmsg, kerr and its own sub-packages. The codecs are in
 // protocol/compress. The request schemas, and the check that runs before kmsg's decoders, are in protocol/schema.

@@ -12,7 +12,7 @@ import (
 )
 
 // MaxStringBytes is the length limit of a string, in every version of every message. The compact form of flexible versions
-// could hold more, but Apache Kafka and kmsg refuse that. kmsg then encodes the whole message as nil, so the broker
+// could hold more, but Apache Kafka and kmsg reject that. kmsg then encodes the whole message as nil, so the broker
 // encodes kmsg's messages only through [AppendResponse] and [AppendRequest].
 const MaxStringBytes = math.MaxInt16
 
@@ -66,7 +66,7 @@ func AppendRequest(dst []byte, req kmsg.Request, clientID string, correlationID 
 	return out, nil
 }
 
-// describesStored reports whether the response of an API lists what is stored. The broker refuses to store a string that is
+// describesStored reports whether the response of an API lists what is stored. The broker rejects to store a string that is
 // too long, but an earlier release, a file or another writer of ZooKeeper can have left one. An error would then hide all
 // other entries too, and the entry that has to be deleted.
 func describesStored(key int16) bool {

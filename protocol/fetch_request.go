@@ -166,7 +166,7 @@ func (r *FetchRequest) decodePartition(b *Reader, p *FetchPartition) {
 			p.ReplicaDirectoryID = value.UUID()
 		case tag == 1 && r.Version >= 18:
 			p.HighWatermark = value.Int64()
-		case tag <= 1: // the tag is newer than the request version, which Apache refuses
+		case tag <= 1: // the tag is newer than the request version, which Apache rejects
 			b.fail(ErrMalformed)
 		default:
 			continue
@@ -211,7 +211,7 @@ func (r *FetchRequest) decodeTags(b *Reader) {
 			r.ReplicaID = value.Int32()
 			r.ReplicaEpoch = value.Int64()
 			value.SkipTags()
-		case tag == 1: // the tag is newer than the request version, which Apache refuses
+		case tag == 1: // the tag is newer than the request version, which Apache rejects
 			b.fail(ErrMalformed)
 		default:
 			continue

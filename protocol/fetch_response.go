@@ -10,7 +10,7 @@ import (
 // from regions of the log files. Fill it with AddTopic and AddPartition. After Reset it can be filled again and reuses its
 // slices.
 //
-// AppendFrame lays out the whole answer as bytes with gaps:
+// AppendFrame lays out the whole response as bytes with gaps:
 //
 //	frame size, header, ... records length | records of the first partition | ...
 //
@@ -33,7 +33,7 @@ type FetchResponseTopic struct {
 	PartitionCount int
 }
 
-// FetchResponsePartition is the answer for one partition.
+// FetchResponsePartition is the response for one partition.
 type FetchResponsePartition struct {
 	Partition            int32
 	ErrorCode            ErrorCode
@@ -55,7 +55,7 @@ type AbortedTransaction struct {
 	FirstOffset int64
 }
 
-// EpochEndOffset is a leader epoch and its end offset. In a Fetch response it tells a follower where its log diverges from
+// EpochEndOffset is a leader epoch and its end offset. In a Fetch response it shows a follower where its log diverges from
 // the leader's.
 type EpochEndOffset struct {
 	Epoch     int32

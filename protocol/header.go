@@ -26,7 +26,7 @@ type RequestHeader struct {
 // versions, including later ones that this broker does not know, use header version 2, which has tagged fields. All other
 // requests use header version 1.
 //
-// It does not check that the version is supported, because an ApiVersions request of any version gets an answer. With
+// It does not check that the version is supported, because an ApiVersions request of any version gets a response. With
 // ErrUnknownAPI, the key, the version and the correlation id are still set.
 func ParseRequestHeader(frame []byte) (RequestHeader, error) {
 	r := NewReader(frame)

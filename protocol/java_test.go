@@ -251,7 +251,7 @@ func codeOf(err error) ErrorCode {
 	return code
 }
 
-func TestRequestsAreRefusedAsJavaDoes(t *testing.T) {
+func TestRequestsAreRejectedAsJavaDoes(t *testing.T) {
 	capturedLines(t, "request", func(f []string) {
 		version := int16(atoi(f[1]))
 		var err error
@@ -283,7 +283,7 @@ func TestValidationIsJavas(t *testing.T) {
 		name := strings.Join(f[:7], " ")
 		s := ValidateSettings{
 			Partition:            TopicPartition{"t", 3},
-			RequestVersion:       2, // later ones refuse some inputs before the LogValidator sees them
+			RequestVersion:       2, // later ones reject some inputs before the LogValidator sees them
 			TargetCodec:          codecByName[f[1]],
 			TimestampBeforeMaxMs: atoi(f[4]),
 			TimestampAfterMaxMs:  atoi(f[5]),

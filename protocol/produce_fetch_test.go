@@ -198,7 +198,7 @@ func TestDecodeKeepsToTheAdmittedMemory(t *testing.T) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejects(t *testing.T) {
 	var produce protocol.ProduceRequest
 	var fetch protocol.FetchRequest
 	for _, tt := range []struct {
@@ -228,7 +228,7 @@ func TestDecodeRefuses(t *testing.T) {
 				t.Fatalf("got %v, want %v", err, tt.want)
 			}
 			if len(produce.Topics) > 0 || len(fetch.Topics) > 0 || len(fetch.Forgotten) > 0 {
-				t.Fatal("a refused request left topics behind")
+				t.Fatal("a rejected request left topics behind")
 			}
 		})
 	}

@@ -46,7 +46,7 @@ type ProducePartition struct {
 // Decode.
 const keepElements = 1024
 
-// Decode reads a request body into r. It refuses the same bodies as schema.Check, and the error includes the byte position.
+// Decode reads a request body into r. It rejects the same bodies as schema.Check, and the error includes the byte position.
 // It returns ErrRequestMemory if the topics and partitions need more than memoryMax bytes (0: no limit). Because slices grow
 // in steps, the actual allocation can be twice that limit. The limit is needed because the smallest topic has 3 bytes on the
 // wire and 72 in memory. Bytes after the last field are ignored, as in Apache Kafka.

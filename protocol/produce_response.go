@@ -2,7 +2,7 @@ package protocol
 
 import "encoding/binary"
 
-// LeaderIDAndEpoch tells a client which broker to ask instead (KIP-951).
+// LeaderIDAndEpoch names the broker that a client should ask instead (KIP-951).
 type LeaderIDAndEpoch struct {
 	LeaderID    int32 // -1 if unknown
 	LeaderEpoch int32 // -1 if unknown
@@ -74,7 +74,7 @@ func (r *ProduceResponse) AddPartition(index int32) *ProduceResponsePartition {
 	return &r.Partitions[len(r.Partitions)-1]
 }
 
-// AppendFrame appends the whole answer: frame size, response header, body.
+// AppendFrame appends the whole response: frame size, response header, body.
 func (r *ProduceResponse) AppendFrame(dst []byte, version int16, correlationID int32) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)

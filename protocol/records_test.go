@@ -86,7 +86,7 @@ func TestBuiltRecordsReadBack(t *testing.T) {
 	}
 }
 
-func TestBuilderRefusesWhatTheFormatCannotHold(t *testing.T) {
+func TestBuilderRejectsWhatTheFormatCannotHold(t *testing.T) {
 	var w BatchBuilder
 	w.Reset(nil, BatchOptions{BaseOffset: 10})
 	for _, tt := range []struct {
@@ -139,7 +139,7 @@ func resealed(b []byte) []byte {
 	return b
 }
 
-func TestMalformedRecordsAreRefused(t *testing.T) {
+func TestMalformedRecordsAreRejected(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		count   uint32
@@ -344,7 +344,7 @@ func TestWalkEndsWithTheCallersError(t *testing.T) {
 	}
 }
 
-func TestMalformedControlRecordsAreRefused(t *testing.T) {
+func TestMalformedControlRecordsAreRejected(t *testing.T) {
 	good := []byte{0, 0, 0, 1}
 	for _, tt := range []struct{ key, value []byte }{
 		{nil, nil},
@@ -363,7 +363,7 @@ func TestMalformedControlRecordsAreRefused(t *testing.T) {
 	}
 }
 
-// FuzzWalkRecords gives the walk any records of any codec. It may refuse them, but
+// FuzzWalkRecords gives the walk any records of any codec. It may reject them, but
 // skimming and reading must agree, and what was read must build and read the same again.
 func FuzzWalkRecords(f *testing.F) {
 	for _, codec := range allCodecs() {

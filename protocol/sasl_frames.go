@@ -35,7 +35,7 @@ type SASLHandshakeResponse struct {
 	Mechanisms []string // the mechanisms that are enabled on the listener
 }
 
-// AppendFrame appends the whole answer: frame size, response header, body.
+// AppendFrame appends the whole response: frame size, response header, body.
 func (r *SASLHandshakeResponse) AppendFrame(dst []byte, version int16, correlationID int32) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
@@ -88,7 +88,7 @@ type SASLAuthenticateResponse struct {
 	SessionLifetimeMs int64  // v1+, 0 for no limit
 }
 
-// AppendFrame appends the whole answer: frame size, response header, body.
+// AppendFrame appends the whole response: frame size, response header, body.
 func (r *SASLAuthenticateResponse) AppendFrame(dst []byte, version int16, correlationID int32) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)

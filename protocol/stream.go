@@ -17,7 +17,7 @@ import (
 //	  3 cancel       nothing
 //	  4 ping         nothing
 //
-// From the leader, which answers a ping with any frame, also an empty one:
+// From the leader, which responds to a ping with any frame, also an empty one:
 //
 //	subscription uint32 | high watermark int64 | log start int64 | size int32 | record batches of that size
 //

@@ -19,6 +19,6 @@ const (
 	// response it holds the reason to wait, and is empty if the broker may stop.
 	//
 	// Kafka has no request for this question, and a controller that does not know it would take a ControlledShutdown request
-	// for the shutdown itself. An earlier version of Barnabas skips the tag, changes nothing, and answers without it.
+	// for the shutdown itself. An earlier version of Barnabas skips the tag, changes nothing, and responds without it.
 	TagStopRequest = 10_000
 )

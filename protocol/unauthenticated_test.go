@@ -157,7 +157,7 @@ func TestUnauthenticatedDecodeAllocatesNothing(t *testing.T) {
 	var u protocol.SASLAuthenticateRequest
 	if n := testing.AllocsPerRun(100, func() {
 		if a.Decode(4, versions) != nil || h.Decode(1, handshake) != nil || u.Decode(2, authenticate) != nil {
-			t.Fatal("refused")
+			t.Fatal("rejected")
 		}
 	}); n != 0 {
 		t.Fatalf("%v allocations", n)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// RecordError says what is wrong with one record of a refused batch.
+// RecordError says what is wrong with one record of a rejected batch.
 type RecordError struct {
 	BatchIndex int32 // index of the record in the batch
 	Message    string

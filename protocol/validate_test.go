@@ -29,7 +29,7 @@ func clientSettings() ValidateSettings {
 	}
 }
 
-// TestChecksComeInKafkasOrder breaks several rules at once; the first in order answers.
+// TestChecksComeInKafkasOrder breaks several rules at once; the first in order determines the error.
 func TestChecksComeInKafkasOrder(t *testing.T) {
 	set := func(b []byte, pos int, v uint32) []byte {
 		binary.BigEndian.PutUint32(b[pos:], v)
@@ -322,7 +322,7 @@ func TestRewritingReusesItsMemory(t *testing.T) {
 	}
 }
 
-func TestRefusedRewriteReleasesMemory(t *testing.T) {
+func TestRejectedRewriteReleasesMemory(t *testing.T) {
 	value := make([]byte, maxKeptWindow)
 	good, err := AppendBatch(nil, BatchOptions{Codec: CodecGzip}, Record{Timestamp: captureTime, Value: value},
 		Record{Timestamp: captureTime, Value: value})
@@ -485,7 +485,7 @@ func TestMagic1WrapperOffsets(t *testing.T) {
 	}
 }
 
-func TestMalformedWrapperMessagesAreRefused(t *testing.T) {
+func TestMalformedWrapperMessagesAreRejected(t *testing.T) {
 	wrap := func(magic int8, codec Codec, value []byte) []byte {
 		b := AppendMessage(nil, magic, 0, captureTime, nil, value)
 		b[messageAttrPos] = byte(codec)

@@ -21,7 +21,7 @@ func AppendUvarint(dst []byte, v uint32) []byte {
 func UvarintSize(v uint32) int { return (bits.Len32(v|1) + 6) / 7 }
 
 // AppendString appends a string, in the compact form if flexible is set. The caller has checked that it has at most
-// [MaxStringBytes]: a [Reader] refuses a longer one.
+// [MaxStringBytes]: a [Reader] rejects a longer one.
 func AppendString[T string | []byte](dst []byte, flexible bool, s T) []byte {
 	if flexible {
 		dst = AppendUvarint(dst, uint32(len(s))+1)

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Acknowledgement describes what must be true before a writer is told that its records are stored. See [Partition.When].
+// Acknowledgement describes what must be true before a writer is notified that its records are stored. See [Partition.When].
 type Acknowledgement struct {
 	LeaderEpoch int32 // the leader epoch in which the records were appended
 	Offset      int64 // one past the last record

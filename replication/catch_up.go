@@ -15,7 +15,7 @@ const (
 
 // catchUpPacer spreads the work of a catch-up fetcher, so that clients of both brokers hardly notice it. It does no I/O.
 //
-// A step is one fetch and the appends of its records. A response of 10 MiB occupies a processor and the network for many
+// A step is one fetch and the appends of its records. A response of 10 MiB occupies a CPU and the network for many
 // milliseconds, and the requests of clients wait behind it. So a paced fetcher takes short steps, and rests after each for
 // half of the time that it worked. The fastest step so far stands for the round-trip time, which is not work. Steps grow
 // until they take several round trips, so that a distant leader is not copied slowly.
@@ -74,7 +74,7 @@ func (p *catchUpPacer) noteRest(took time.Duration) {
 }
 
 // isPaced reports whether the fetcher's next step follows its pace. It does not while the fetcher copies a partition that
-// refuses producers with acks=all for lack of in-sync replicas.
+// rejects producers with acks=all for lack of in-sync replicas.
 func (f *fetcher) isPaced(now time.Time) bool {
 	gently := f.manager.opts.CatchUpGently
 	return f.source.CatchUp && !f.pace.isOutpaced && !now.Before(f.urgentUntil) && gently != nil && gently()

@@ -77,5 +77,5 @@ func TestCatchUpIsGentleUnlessThatIsHarmful(t *testing.T) {
 		role.MinISR = 2
 		p.role.Store(&role)
 	}
-	step(catchUpSource, 0, f.opts.FetchMaxBytes) // producers are refused until this replica is in sync
+	step(catchUpSource, 0, f.opts.FetchMaxBytes) // producers are rejected until this replica is in sync
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // testCluster is three brokers in one process with one partition on each, a controller whose commands come late, and a
-// network that loses requests and answers.
+// network that loses requests and responses.
 type testCluster struct {
 	t           *testing.T
 	dirs        [4]string
@@ -144,7 +144,7 @@ func (c *testCluster) commandFor(id int32) Command {
 // AlterPartition implements Controller.
 func (c *testCluster) AlterPartition(_ context.Context, r metadata.AlterPartition) ([]metadata.AlterPartitionResult, error) {
 	if c.fails(5) {
-		return nil, errors.New("no answer")
+		return nil, errors.New("no response")
 	}
 	c.delay(5 * time.Millisecond)
 	results := make([]metadata.AlterPartitionResult, len(r.Partitions))
@@ -152,7 +152,7 @@ func (c *testCluster) AlterPartition(_ context.Context, r metadata.AlterPartitio
 		results[i].State, results[i].Err = c.alter(&r, change)
 	}
 	if c.fails(5) {
-		return nil, errors.New("the answer is lost")
+		return nil, errors.New("the response is lost")
 	}
 	return results, nil
 }
@@ -300,13 +300,13 @@ func (c *testConnection) Fetch(ctx context.Context, r *kmsg.FetchRequest) (*kmsg
 		topic.Topic, topic.TopicID = testTopic.Topic, protocol.UUID{}
 	}
 	for n, asked := range c.asked {
-		answer := c.read(r, &asked)
-		for answer.ErrorCode == 0 && len(answer.RecordBatches) == 0 && answer.DivergingEpoch.EndOffset < 0 && time.Now().Before(deadline) {
+		result := c.read(r, &asked)
+		for result.ErrorCode == 0 && len(result.RecordBatches) == 0 && result.DivergingEpoch.EndOffset < 0 && time.Now().Before(deadline) {
 			time.Sleep(time.Millisecond)
-			answer = c.read(r, &asked)
+			result = c.read(r, &asked)
 		}
-		answer.Partition = n
-		topic.Partitions = append(topic.Partitions, answer)
+		result.Partition = n
+		topic.Partitions = append(topic.Partitions, result)
 	}
 	response.Topics = append(response.Topics, topic)
 	if !c.reachable() || c.cluster.fails(30) {
@@ -316,13 +316,13 @@ func (c *testConnection) Fetch(ctx context.Context, r *kmsg.FetchRequest) (*kmsg
 }
 
 func (c *testConnection) read(r *kmsg.FetchRequest, asked *kmsg.FetchRequestTopicPartition) kmsg.FetchResponseTopicPartition {
-	return answerFetch(c.cluster.partitionOf(c.to), r, asked)
+	return serveFetch(c.cluster.partitionOf(c.to), r, asked)
 }
 
-// answerFetch reads a partition for a follower. p is nil if the leader does not have it.
-func answerFetch(p *Partition, r *kmsg.FetchRequest, asked *kmsg.FetchRequestTopicPartition) kmsg.FetchResponseTopicPartition {
-	answer := kmsg.NewFetchResponseTopicPartition()
-	answer.Partition = asked.Partition
+// serveFetch reads a partition for a follower. p is nil if the leader does not have it.
+func serveFetch(p *Partition, r *kmsg.FetchRequest, asked *kmsg.FetchRequestTopicPartition) kmsg.FetchResponseTopicPartition {
+	result := kmsg.NewFetchResponseTopicPartition()
+	result.Partition = asked.Partition
 	err := func() error {
 		if p == nil {
 			return protocol.ErrUnknownTopicID
@@ -336,7 +336,7 @@ func answerFetch(p *Partition, r *kmsg.FetchRequest, asked *kmsg.FetchRequestTop
 			return err
 		}
 		if diverging != nil {
-			answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset = diverging.Epoch, diverging.EndOffset
+			result.DivergingEpoch.Epoch, result.DivergingEpoch.EndOffset = diverging.Epoch, diverging.EndOffset
 			return nil
 		}
 		data, err := l.ReadLocal(asked.FetchOffset, int(asked.PartitionMaxBytes), log.UpToLogEnd, true)
@@ -348,37 +348,37 @@ func answerFetch(p *Partition, r *kmsg.FetchRequest, asked *kmsg.FetchRequestTop
 			return err
 		}
 		defer data.Region.Release()
-		answer.RecordBatches, err = data.Region.AppendStored(nil)
+		result.RecordBatches, err = data.Region.AppendStored(nil)
 		if err != nil {
 			return err
 		}
 		err = p.NoteFetch(role.LeaderEpoch, FollowerFetch{
 			Broker: r.ReplicaState.ID, BrokerEpoch: r.ReplicaState.Epoch, Offset: asked.FetchOffset, LogStartOffset: asked.LogStartOffset,
 		})
-		answer.HighWatermark, answer.LogStartOffset = l.HighWatermark(), l.LocalStartOffset()
+		result.HighWatermark, result.LogStartOffset = l.HighWatermark(), l.LocalStartOffset()
 		return err
 	}()
 	if err != nil {
 		code := protocol.ErrUnknownServerError
 		errors.As(err, &code)
-		answer.ErrorCode = int16(code)
+		result.ErrorCode = int16(code)
 	}
-	return answer
+	return result
 }
 
 func (c *testConnection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsRequest) (*kmsg.ListOffsetsResponse, error) {
 	asked := r.Topics[0].Partitions[0]
 	response := kmsg.NewPtrListOffsetsResponse()
-	topic, answer := kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
+	topic, result := kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
 	p := c.cluster.partitionOf(c.to)
 	if l, _, err := p.Leader(asked.CurrentLeaderEpoch); err != nil {
-		answer.ErrorCode = int16(protocol.ErrNotLeaderOrFollower)
+		result.ErrorCode = int16(protocol.ErrNotLeaderOrFollower)
 	} else if asked.Timestamp == log.TimestampEarliest {
-		answer.Offset = l.LocalStartOffset()
+		result.Offset = l.LocalStartOffset()
 	} else {
-		answer.Offset = l.LogEndOffset()
+		result.Offset = l.LogEndOffset()
 	}
-	topic.Partitions = append(topic.Partitions, answer)
+	topic.Partitions = append(topic.Partitions, result)
 	response.Topics = append(response.Topics, topic)
 	return response, nil
 }
@@ -390,7 +390,7 @@ func (c *testConnection) DescribeCompaction(_ context.Context, r metadata.Compac
 	return c.cluster.partitionOf(c.to).manager.DescribeCompaction(r), nil
 }
 
-// Brokers stop and start, with records lost that were not synced, leaders change, the network loses requests and answers: no record
+// Brokers stop and start, with records lost that were not synced, leaders change, the network loses requests and responses: no record
 // that was acknowledged is lost, and in the end all replicas are equal, byte for byte.
 func TestReplicasLoseNothing(t *testing.T) {
 	seed := testSeed(t)

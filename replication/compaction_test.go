@@ -152,7 +152,7 @@ func (c *compactedTopic) fetchUntil(id int32, isDone func(*log.Log) bool) {
 		source := sources[step%len(sources)]
 		if r, _, _ := m.NextFetch(source); r != nil {
 			response, err := m.fetcherOf(source).send(c.t.Context(), r)
-			m.FetchAnswered(source, response, err)
+			m.HandleFetchResponse(source, response, err)
 		}
 	}
 	c.t.Fatalf("broker %d stays at offset %d", id, c.logOf(id).LogEndOffset())

@@ -27,21 +27,21 @@ func (p *Partition) comparisonStartOffset() int64 {
 
 // compareAndAppend appends the records of a fetch response. If the log is still being compared with the leader's, it compares
 // them first.
-func (f *fetcher) compareAndAppend(ctx context.Context, p *followedPartition, answer *kmsg.FetchResponseTopicPartition) (err, connErr error) {
+func (f *fetcher) compareAndAppend(ctx context.Context, p *followedPartition, fetched *kmsg.FetchResponseTopicPartition) (err, connErr error) {
 	if p.compared < 0 {
-		return p.appendFetched(p.leaderEpoch, answer), nil
+		return p.appendFetched(p.leaderEpoch, fetched), nil
 	}
-	if len(answer.RecordBatches) == 0 {
-		if atEnd, err, connErr := f.comparisonReachedLeaderEnd(ctx, p, answer); err != nil || connErr != nil || !atEnd {
+	if len(fetched.RecordBatches) == 0 {
+		if atEnd, err, connErr := f.comparisonReachedLeaderEnd(ctx, p, fetched); err != nil || connErr != nil || !atEnd {
 			return err, connErr // the next response may have room for this partition
 		}
 	}
-	rest := answer.RecordBatches
+	rest := fetched.RecordBatches
 	err = p.withFollowerLog(func(l *log.Log) (err error) {
 		if rest, p.compared, err = skipMatchingBatches(l, p.compared, rest); err != nil {
 			return err
 		}
-		if len(rest) == 0 && len(answer.RecordBatches) > 0 {
+		if len(rest) == 0 && len(fetched.RecordBatches) > 0 {
 			return nil // all batches match; the comparison continues with the next response
 		}
 		err = p.truncateFollowerLog(l, p.compared, p.leaderEpoch)
@@ -51,7 +51,7 @@ func (f *fetcher) compareAndAppend(ctx context.Context, p *followedPartition, an
 	if err != nil {
 		return err, nil
 	}
-	next := *answer
+	next := *fetched
 	next.RecordBatches = rest
 	if len(rest) > 0 && p.needsSourceCheck(&next, f.manager.opts.Now) {
 		next.RecordBatches = nil // the next fetch brings them again, and gets the check
@@ -67,8 +67,8 @@ func (f *fetcher) compareAndAppend(ctx context.Context, p *followedPartition, an
 // response without records. Such a response proves nothing by itself, because the leader also sends one if other
 // partitions filled the response or if it is throttling this follower. The high watermark in the response is no proof
 // either, because a new leader may have an older high watermark than this follower.
-func (f *fetcher) comparisonReachedLeaderEnd(ctx context.Context, p *followedPartition, answer *kmsg.FetchResponseTopicPartition) (atEnd bool, err, connErr error) {
-	if answer.HighWatermark > p.compared {
+func (f *fetcher) comparisonReachedLeaderEnd(ctx context.Context, p *followedPartition, fetched *kmsg.FetchResponseTopicPartition) (atEnd bool, err, connErr error) {
+	if fetched.HighWatermark > p.compared {
 		return false, nil, nil
 	}
 	end, err, connErr := f.listOffset(ctx, p, log.TimestampLatest)

@@ -9,16 +9,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// getsAnswer sends a fetch, and answers it with the given partition.
-func (f steppedFollower) getsAnswer(answer kmsg.FetchResponseTopicPartition) {
+// getsResponse sends a fetch, and responds to it with the given partition.
+func (f steppedFollower) getsResponse(fetched kmsg.FetchResponseTopicPartition) {
 	f.t.Helper()
 	if _, _, err := f.NextFetch(mainSource); err != nil {
 		f.t.Fatal(err)
 	}
 	response, topic := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic()
-	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, answer)
+	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, fetched)
 	response.Topics = append(response.Topics, topic)
-	f.FetchAnswered(mainSource, response, nil)
+	f.HandleFetchResponse(mainSource, response, nil)
 }
 
 // A follower has an open transaction from epoch 0, and the leader of epoch 1 has deleted everything below offset 2. If the
@@ -26,18 +26,18 @@ func (f steppedFollower) getsAnswer(answer kmsg.FetchResponseTopicPartition) {
 func TestFollowerDropsProducersThatItCannotCompareWithItsLeader(t *testing.T) {
 	for _, tt := range []struct {
 		end, highWatermark int64
-		compared           bool // the new leader has answered before it deleted the records
+		compared           bool // the new leader has responded before it deleted the records
 	}{
 		{end: 2}, {end: 3}, {end: 2, highWatermark: 2}, {end: 3, highWatermark: 3}, {end: 2, compared: true},
 	} {
 		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
 			f := newSteppedFollower(t)
-			answer := func(start, highWatermark int64) kmsg.FetchResponseTopicPartition {
+			newResponse := func(start, highWatermark int64) kmsg.FetchResponseTopicPartition {
 				a := kmsg.NewFetchResponseTopicPartition()
 				a.LogStartOffset, a.HighWatermark = start, highWatermark
 				return a
 			}
-			old := answer(0, tt.highWatermark)
+			old := newResponse(0, tt.highWatermark)
 			for offset := range tt.end {
 				opts := protocol.BatchOptions{BaseOffset: offset, Transactional: true, Producer: &protocol.Producer{ID: 7, BaseSequence: int32(offset)}}
 				var err error
@@ -45,21 +45,21 @@ func TestFollowerDropsProducersThatItCannotCompareWithItsLeader(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			f.getsAnswer(old)
+			f.getsResponse(old)
 
 			l, err := mustApply(t, f.Manager, command(1, 2, 1, 1, 1)).Log()
 			if err != nil || l.LogEndOffset() != tt.end {
 				t.Fatal(l.LogEndOffset(), err)
 			}
 			if tt.compared {
-				f.getsAnswer(answer(0, 0))
+				f.getsResponse(newResponse(0, 0))
 			}
 			if tt.end > 2 {
-				diverging := answer(2, 2)
+				diverging := newResponse(2, 2)
 				diverging.DivergingEpoch.Epoch, diverging.DivergingEpoch.EndOffset = 0, 2
-				f.getsAnswer(diverging)
+				f.getsResponse(diverging)
 			}
-			f.getsAnswer(answer(2, 2))
+			f.getsResponse(newResponse(2, 2))
 			if known := l.ActiveProducers(); (len(known) > 0) != tt.compared || l.LocalStartOffset() != 2 || l.LogEndOffset() != 2 {
 				t.Errorf("the log is %d..%d and knows %+v", l.LocalStartOffset(), l.LogEndOffset(), known)
 			}

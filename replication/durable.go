@@ -20,7 +20,7 @@ import (
 // The third also holds, with any setting, when the ISR falls below min.insync.replicas. Nothing more is committed then, so one
 // sync puts all committed records on the disk.
 
-// mustSyncBeforeAck reports whether the leader's log l must be synced up to the offset of a before a writer gets its answer.
+// mustSyncBeforeAck reports whether the leader's log l must be synced up to the offset of a before a writer gets its response.
 func (p *Partition) mustSyncBeforeAck(l *log.Log, a Acknowledgement) bool {
 	c := l.Config()
 	if a.Synced || c.FlushMessages <= 1 {
@@ -38,7 +38,7 @@ func (p *followedPartition) mustSyncBeforeFetch(l *log.Log) bool {
 // mustSyncBeforeReport reports whether the follower's log l has unsynced records of which the leader must not learn yet.
 // lacksCommitted says that the report cannot let the follower join the ISR.
 //
-// Apache Kafka's controller on ZooKeeper does not tell a follower that it has joined the ISR. With "auto", such a follower
+// Apache Kafka's controller on ZooKeeper does not notify a follower that it has joined the ISR. With "auto", such a follower
 // goes on syncing until its next command.
 func (p *Partition) mustSyncBeforeReport(l *log.Log, lacksCommitted bool) bool {
 	if l.DurableOffset() >= l.LogEndOffset() {

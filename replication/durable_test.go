@@ -40,11 +40,11 @@ func TestAcknowledgedRecordsAreOnDiskOrOnAnotherReplica(t *testing.T) {
 			if p.CanAcknowledge(ack) == tt.want {
 				t.Errorf("acknowledged at once: %v", !tt.want)
 			}
-			answered := false
-			p.When(ack, func(err error) { answered = err == nil })
+			acknowledged := false
+			p.When(ack, func(err error) { acknowledged = err == nil })
 			l, err := p.Log()
-			if err != nil || !answered {
-				t.Fatalf("answered: %v, %v", answered, err)
+			if err != nil || !acknowledged {
+				t.Fatalf("acknowledged: %v, %v", acknowledged, err)
 			}
 			if synced := l.DurableOffset() == 1; synced != tt.want {
 				t.Errorf("on the disk: %v", synced)

@@ -9,7 +9,7 @@ import (
 
 // The leader may not have had the partition yet: it must hear of it again, though nothing has changed
 // on the follower's side.
-func TestRefusedPartitionIsNamedAgain(t *testing.T) {
+func TestRejectedPartitionIsNamedAgain(t *testing.T) {
 	var s FetchSession
 	s.Restart(true)
 	key := FetchKey{TopicID: protocol.UUID{1}}
@@ -28,7 +28,7 @@ func TestRefusedPartitionIsNamedAgain(t *testing.T) {
 	}
 	s.resendPartition(key)
 	if r := request(state); len(r.Topics) != 1 {
-		t.Errorf("%d topics after a refusal", len(r.Topics))
+		t.Errorf("%d topics after a rejection", len(r.Topics))
 	}
 	s.resendPartition(key)
 	if r := request(FetchState{TopicID: key.TopicID, IsNotFetched: true}); len(r.ForgottenTopics) != 1 {

@@ -126,7 +126,7 @@ func (f *fetcher) run(ctx context.Context) {
 // to wait for the next change.
 //
 // Changes come first, so that no request is sent for a leader epoch that has ended. Syncs come before the request is built,
-// because its fetch offsets tell the leader which records this replica has.
+// because its fetch offsets show the leader which records this replica has.
 func (f *fetcher) nextRequest(now time.Time) (r *kmsg.FetchRequest, until time.Time) {
 	f.applyQueuedChanges()
 	f.awaitSynced()

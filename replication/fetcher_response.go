@@ -72,13 +72,13 @@ func (f *fetcher) raiseLogStarts(response *kmsg.FetchResponse) {
 			key = FetchKey{TopicID: topic.TopicID}
 		}
 		for j := range topic.Partitions {
-			answer := &topic.Partitions[j]
-			key.Partition = answer.Partition
+			fetched := &topic.Partitions[j]
+			key.Partition = fetched.Partition
 			p := f.byKey[key]
-			if p == nil || !p.isContinuedBy(answer) {
+			if p == nil || !p.isContinuedBy(fetched) {
 				continue
 			}
-			changes.add(p.Partition, answer.LogStartOffset)
+			changes.add(p.Partition, fetched.LogStartOffset)
 		}
 	}
 	changes.apply()
@@ -90,15 +90,15 @@ func (p *followedPartition) isContinuedBy(response *kmsg.FetchResponseTopicParti
 }
 
 // handlePartition processes the response for one partition. After an error the connection must be closed.
-func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, answer *kmsg.FetchResponseTopicPartition) error {
+func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, fetched *kmsg.FetchResponseTopicPartition) error {
 	var err error
-	switch code := protocol.ErrorCode(answer.ErrorCode); {
+	switch code := protocol.ErrorCode(fetched.ErrorCode); {
 	case code == protocol.ErrOffsetOutOfRange:
 		var connErr error
 		if err, connErr = f.handleOffsetOutOfRange(ctx, p); connErr != nil {
 			return connErr
 		}
-	case code == protocol.ErrOffsetMovedToTieredStorage && p.isTiered(), code == protocol.None && p.cannotBeCompared(answer) && p.isTiered():
+	case code == protocol.ErrOffsetMovedToTieredStorage && p.isTiered(), code == protocol.None && p.cannotBeCompared(fetched) && p.isTiered():
 		var connErr error
 		if err, connErr = f.restartAtLocalStart(ctx, p); connErr != nil {
 			return connErr
@@ -108,22 +108,22 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, ans
 		return nil
 	case code != protocol.None:
 		err = code
-	case answer.DivergingEpoch.EndOffset >= 0:
-		err = p.truncateDiverging(p.leaderEpoch, answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset)
-	case p.compared < 0 && beginsAfterEpoch(answer.RecordBatches, p.leaderEpoch):
+	case fetched.DivergingEpoch.EndOffset >= 0:
+		err = p.truncateDiverging(p.leaderEpoch, fetched.DivergingEpoch.Epoch, fetched.DivergingEpoch.EndOffset)
+	case p.compared < 0 && beginsAfterEpoch(fetched.RecordBatches, p.leaderEpoch):
 		err = errLaterEpoch // the log would take nothing, and the next fetch would bring the same
-	case p.cannotBeCompared(answer):
-		err = p.withFollowerLog(func(l *log.Log) error { return l.TruncateFullyAndStartAt(answer.LogStartOffset, p.leaderEpoch) })
+	case p.cannotBeCompared(fetched):
+		err = p.withFollowerLog(func(l *log.Log) error { return l.TruncateFullyAndStartAt(fetched.LogStartOffset, p.leaderEpoch) })
 	default:
 		p.inRangeErrors, p.accepted = 0, true
 		lag, highWatermark := p.Lag(), p.leaderHighWatermark.Load()
 		var connErr error
-		if err, connErr = f.compareAndAppend(ctx, p, answer); connErr != nil {
+		if err, connErr = f.compareAndAppend(ctx, p, fetched); connErr != nil {
 			return connErr
 		}
 		if f.source.CatchUp && err == nil {
-			written := max(0, answer.HighWatermark-highWatermark)
-			f.noteCatchUpProgress(p, int64(len(answer.RecordBatches)), max(0, lag+written-p.Lag()), written)
+			written := max(0, fetched.HighWatermark-highWatermark)
+			f.noteCatchUpProgress(p, int64(len(fetched.RecordBatches)), max(0, lag+written-p.Lag()), written)
 		}
 		p.lacksCommitted = err == nil && p.Lag() > 0
 		now := f.manager.opts.Now()
@@ -132,7 +132,7 @@ func (f *fetcher) handlePartition(ctx context.Context, p *followedPartition, ans
 			err = p.noteCaughtUp(now)
 		}
 		if f.manager.opts.Throttle != nil {
-			f.manager.opts.Throttle.Record(p.TopicPartition, int64(len(answer.RecordBatches)), now)
+			f.manager.opts.Throttle.Record(p.TopicPartition, int64(len(fetched.RecordBatches)), now)
 		}
 	}
 	f.noteResult(p, err)
@@ -172,15 +172,15 @@ func beginsAfterEpoch(batches []byte, leaderEpoch int32) bool {
 // but it has deleted the epochs that would show whether the records below it are its own. If they are not, their producers
 // would stay in this replica, and their open transactions would hold back its last stable offset for ever. So the follower
 // begins again at that offset. It loses only records that the leader has deleted.
-func (p *followedPartition) cannotBeCompared(answer *kmsg.FetchResponseTopicPartition) bool {
+func (p *followedPartition) cannotBeCompared(fetched *kmsg.FetchResponseTopicPartition) bool {
 	if p.accepted || p.compared >= 0 {
 		return false
 	}
 	l, err := p.Log()
-	if err != nil || l.IsRemote(answer.LogStartOffset-1) {
+	if err != nil || l.IsRemote(fetched.LogStartOffset-1) {
 		return false // the leader has compared the epochs of the remote log, and this replica may have the last copy of its records
 	}
-	return l.LogEndOffset() == answer.LogStartOffset && l.LocalStartOffset() < answer.LogStartOffset && l.LatestEpoch() != p.leaderEpoch
+	return l.LogEndOffset() == fetched.LogStartOffset && l.LocalStartOffset() < fetched.LogStartOffset && l.LatestEpoch() != p.leaderEpoch
 }
 
 // handleOffsetOutOfRange handles OFFSET_OUT_OF_RANGE. If the follower has more records than the leader, as after an unclean election,
@@ -212,7 +212,7 @@ func (f *fetcher) handleOffsetOutOfRange(ctx context.Context, p *followedPartiti
 	return p.withFollowerLog(func(l *log.Log) error { return l.TruncateFullyAndStartAt(start, p.leaderEpoch) }), nil
 }
 
-// handleUnknownEpoch handles a leader that refuses an offset although it is inside its log. Such a leader does not know the
+// handleUnknownEpoch handles a leader that rejects an offset although it is inside its log. Such a leader does not know the
 // leader epoch of the follower's last record: Apache Kafka keeps no epochs for topics in old message formats. After three
 // such errors, fetches stop sending the last fetched epoch. Only committed records are certain to match, so the log is
 // then compared with the leader's, starting at the high watermark.

@@ -38,7 +38,7 @@ type Source struct {
 //   - A stream takes the partitions whose replicas are in sync, if the leader is a Barnabas; see streams.go.
 //
 // Invariant: within a leader epoch, only the copier that has a partition gives it away, and only while it has no request or append
-// under way for it. So two copiers never work on a partition in the same epoch. The log refuses what a copier of an earlier epoch
+// under way for it. So two copiers never work on a partition in the same epoch. The log rejects what a copier of an earlier epoch
 // appends or truncates.
 type fetcherSet struct {
 	manager *Manager
@@ -196,15 +196,15 @@ func (fs *fetcherSet) fetcherLocked(source Source) *fetcher {
 	return f
 }
 
-// belongsInOtherFetcher reports whether a partition belongs in the other fetcher of its leader, given the answer that it has just
+// belongsInOtherFetcher reports whether a partition belongs in the other fetcher of its leader, given the response that it has just
 // processed without an error. A partition stays while the fetcher has state about its missing epochs, and after
 // OFFSET_OUT_OF_RANGE, which comes without a high watermark.
-func (f *fetcher) belongsInOtherFetcher(p *followedPartition, answer *kmsg.FetchResponseTopicPartition) bool {
+func (f *fetcher) belongsInOtherFetcher(p *followedPartition, fetched *kmsg.FetchResponseTopicPartition) bool {
 	l, err := p.Log()
-	if err != nil || answer.ErrorCode != 0 || p.compared >= 0 || (p.noEpochs && !f.source.CatchUp) {
+	if err != nil || fetched.ErrorCode != 0 || p.compared >= 0 || (p.noEpochs && !f.source.CatchUp) {
 		return false
 	}
-	if l.LogEndOffset() >= answer.HighWatermark {
+	if l.LogEndOffset() >= fetched.HighWatermark {
 		return f.source.CatchUp
 	}
 	return !f.source.CatchUp && !p.isJoining(f.manager.opts.Now())

@@ -54,18 +54,18 @@ func (f steppedFollower) asks(source Source, want int64) {
 	}
 }
 
-// gets answers a fetcher with the record at an offset.
+// gets responds to a fetcher with the record at an offset.
 func (f steppedFollower) gets(source Source, offset, highWatermark int64) {
 	f.getsOfEpoch(source, offset, highWatermark, 0)
 }
 
 func (f steppedFollower) getsOfEpoch(source Source, offset, highWatermark int64, leaderEpoch int32) {
-	response, topic, answer := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-	answer.RecordBatches, answer.HighWatermark = testBatch(f.t, "a"), highWatermark
-	protocol.SetBatchOffset(answer.RecordBatches, offset, leaderEpoch)
-	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, answer)
+	response, topic, fetched := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+	fetched.RecordBatches, fetched.HighWatermark = testBatch(f.t, "a"), highWatermark
+	protocol.SetBatchOffset(fetched.RecordBatches, offset, leaderEpoch)
+	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, fetched)
 	response.Topics = append(response.Topics, topic)
-	f.FetchAnswered(source, response, nil)
+	f.HandleFetchResponse(source, response, nil)
 }
 
 func TestReplicaThatIsBehindHasAnotherFetcher(t *testing.T) {
@@ -142,7 +142,7 @@ func TestReplicaThatHasJustCaughtUpIsNotDelayed(t *testing.T) {
 	}
 }
 
-// Retention overtakes a replica that is behind. The leader's refusal has no high watermark.
+// Retention overtakes a replica that is behind. The leader's error response has no high watermark.
 func TestReplicaThatBeginsAnewStaysInTheCatchUpFetcher(t *testing.T) {
 	f := newSteppedFollower(t)
 	f.opts.Connect = func(context.Context, int32) (LeaderConnection, error) {
@@ -151,16 +151,16 @@ func TestReplicaThatBeginsAnewStaysInTheCatchUpFetcher(t *testing.T) {
 	f.asks(mainSource, 0)
 	f.gets(mainSource, 0, 20)
 	f.asks(catchUpSource, 1)
-	response, topic, refused := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-	refused.ErrorCode, refused.HighWatermark = int16(protocol.ErrOffsetOutOfRange), -1
-	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, refused)
+	response, topic, rejected := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+	rejected.ErrorCode, rejected.HighWatermark = int16(protocol.ErrOffsetOutOfRange), -1
+	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, rejected)
 	response.Topics = append(response.Topics, topic)
-	f.FetchAnswered(catchUpSource, response, nil)
+	f.HandleFetchResponse(catchUpSource, response, nil)
 	f.asks(catchUpSource, 10)
 	f.asks(mainSource, -1)
 }
 
-// A leader has such batches after its metadata was restored from an older copy. It answers each fetch with them at once.
+// A leader has such batches after its metadata was restored from an older copy. It responds to each fetch with them at once.
 func TestFollowerPausesAtBatchOfLaterEpoch(t *testing.T) {
 	f := newSteppedFollower(t)
 	now := start
@@ -192,11 +192,11 @@ func TestPartitionIsFetchedAgainAfterAnError(t *testing.T) {
 	now := start
 	f.opts.Now = func() time.Time { return now }
 	f.asks(mainSource, 0)
-	response, topic, answer := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-	answer.ErrorCode = int16(protocol.ErrNotLeaderOrFollower)
-	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, answer)
+	response, topic, fetched := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+	fetched.ErrorCode = int16(protocol.ErrNotLeaderOrFollower)
+	topic.TopicID, topic.Partitions = protocol.UUID{1}, append(topic.Partitions, fetched)
 	response.Topics = append(response.Topics, topic)
-	f.FetchAnswered(mainSource, response, nil)
+	f.HandleFetchResponse(mainSource, response, nil)
 
 	_, until, _ := f.NextFetch(mainSource)
 	if !until.After(now) {

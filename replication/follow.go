@@ -9,8 +9,8 @@ import (
 )
 
 // appendFetched is appendFromLeader for a partition of a fetch response. It also follows the leader's log start offset.
-func (p *Partition) appendFetched(leaderEpoch int32, answer *kmsg.FetchResponseTopicPartition) error {
-	_, err := p.appendFromLeader(leaderEpoch, answer.RecordBatches, answer.HighWatermark, answer.LogStartOffset)
+func (p *Partition) appendFetched(leaderEpoch int32, fetched *kmsg.FetchResponseTopicPartition) error {
+	_, err := p.appendFromLeader(leaderEpoch, fetched.RecordBatches, fetched.HighWatermark, fetched.LogStartOffset)
 	if err != nil {
 		return err
 	}
@@ -20,7 +20,7 @@ func (p *Partition) appendFetched(leaderEpoch int32, answer *kmsg.FetchResponseT
 	if err != nil {
 		return err
 	}
-	hasDeleted, err := l.FollowLeaderStart(answer.LogStartOffset)
+	hasDeleted, err := l.FollowLeaderStart(fetched.LogStartOffset)
 	if hasDeleted {
 		p.Wake()
 	}
@@ -57,7 +57,7 @@ func (m *Manager) maxAppendBytes(l *log.Log) int32 {
 }
 
 // logStartChanges follows the log start offsets of a leader's partitions with one write to the disk. It ignores errors: a
-// partition whose offset is still lower tries again with the leader's next answer.
+// partition whose offset is still lower tries again with the leader's next response.
 type logStartChanges struct {
 	changes    []log.StartChange
 	partitions []*Partition

@@ -57,7 +57,7 @@ func TestFollowerCopiesSegmentsLargerThanItsOwn(t *testing.T) {
 	}
 }
 
-// rateThrottle lets so many bytes pass in a second, one answer at a time.
+// rateThrottle lets so many bytes pass in a second, one response at a time.
 type rateThrottle struct {
 	perSecond int64
 	until     time.Time
@@ -122,7 +122,7 @@ func TestFollowerKeepsToItsThrottle(t *testing.T) {
 	})
 }
 
-// offsetsConnection answers ListOffsets for a leader whose log is from start to end. It says that it was asked, and waits.
+// offsetsConnection serves ListOffsets for a leader whose log is from start to end. It says that it was asked, and waits.
 type offsetsConnection struct {
 	LeaderConnection
 	start, end int64
@@ -131,14 +131,14 @@ type offsetsConnection struct {
 }
 
 func (c *offsetsConnection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsRequest) (*kmsg.ListOffsetsResponse, error) {
-	response, topic, answer := kmsg.NewPtrListOffsetsResponse(), kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
-	answer.Offset = c.end
+	response, topic, result := kmsg.NewPtrListOffsetsResponse(), kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
+	result.Offset = c.end
 	if r.Topics[0].Partitions[0].Timestamp == log.TimestampEarliest {
-		answer.Offset = c.start
+		result.Offset = c.start
 		close(c.asked)
 		<-c.wait
 	}
-	topic.Partitions = append(topic.Partitions, answer)
+	topic.Partitions = append(topic.Partitions, result)
 	response.Topics = append(response.Topics, topic)
 	return response, nil
 }
@@ -154,7 +154,7 @@ func TestFollowerBeginsAnewWhileItsLogMoves(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer logs.Close(context.Background())
-	asked, swapping, answered := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	asked, swapping, handled := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	m := NewManager(Options{BrokerID: 2, Logs: logs, NoBackground: true, Connect: func(context.Context, int32) (LeaderConnection, error) {
 		return &offsetsConnection{start: 10, end: 20, asked: asked, wait: swapping}, nil
 	}})
@@ -164,13 +164,13 @@ func TestFollowerBeginsAnewWhileItsLogMoves(t *testing.T) {
 	if err != nil || r == nil {
 		t.Fatal(r, err)
 	}
-	response, topic, refused := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-	refused.ErrorCode = int16(protocol.ErrOffsetOutOfRange)
-	topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, refused)
+	response, topic, rejected := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+	rejected.ErrorCode = int16(protocol.ErrOffsetOutOfRange)
+	topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, rejected)
 	response.SessionID, response.Topics = 1, append(response.Topics, topic)
 	go func() {
-		defer close(answered)
-		m.FetchAnswered(Source{Broker: 1}, response, nil)
+		defer close(handled)
+		m.HandleFetchResponse(Source{Broker: 1}, response, nil)
 	}()
 	<-asked
 	l, err := p.Log()
@@ -189,7 +189,7 @@ func TestFollowerBeginsAnewWhileItsLogMoves(t *testing.T) {
 			taken(l)
 			close(swapping)
 			select {
-			case <-answered:
+			case <-handled:
 			case <-time.After(50 * time.Millisecond): // it waits for the move
 			}
 		})
@@ -198,14 +198,14 @@ func TestFollowerBeginsAnewWhileItsLogMoves(t *testing.T) {
 	if err != nil || !moved {
 		t.Fatal(moved, err)
 	}
-	<-answered
+	<-handled
 	if r, _, err = m.NextFetch(Source{Broker: 1}); err != nil || r == nil || len(r.Topics) == 0 || r.Topics[0].Partitions[0].FetchOffset != 10 {
 		t.Errorf("the follower asks for %+v, %v", r, err)
 	}
 }
 
 // Old message formats have no leader epochs, by which a follower could detect that its log diverges from that of a new leader. It keeps what it has,
-// also above its high watermark, which comes late, and compares that with what the leader answers. Only what differs is removed.
+// also above its high watermark, which comes late, and compares that with what the leader returns. Only what differs is removed.
 func TestFollowerWithoutEpochsKeepsWhatItsLeaderHas(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
@@ -261,7 +261,7 @@ func compareWithLeader(t *testing.T, highWatermark, segmentSize int64) {
 			t.Fatal(err)
 		}
 	}
-	// exchange answers a request of the follower, which is to ask for an offset, and checks where its log ends then.
+	// exchange responds to a request of the follower, which is to ask for an offset, and checks where its log ends then.
 	exchange := func(leader int32, asked int64, records []byte, logEnd int64) {
 		t.Helper()
 		r, _, err := m.NextFetch(Source{Broker: leader})
@@ -271,11 +271,11 @@ func compareWithLeader(t *testing.T, highWatermark, segmentSize int64) {
 		if offset := r.Topics[0].Partitions[0].FetchOffset; offset != asked {
 			t.Fatalf("the follower goes on from offset %d, not %d", offset, asked)
 		}
-		response, topic, answer := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-		answer.RecordBatches, answer.HighWatermark = records, highWatermark
-		topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, answer)
+		response, topic, result := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+		result.RecordBatches, result.HighWatermark = records, highWatermark
+		topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, result)
 		response.Topics = append(response.Topics, topic)
-		m.FetchAnswered(Source{Broker: leader}, response, nil)
+		m.HandleFetchResponse(Source{Broker: leader}, response, nil)
 		if l.LogEndOffset() != logEnd {
 			t.Fatalf("the follower's log ends at %d, not %d", l.LogEndOffset(), logEnd)
 		}
@@ -339,11 +339,11 @@ func TestFollowerWithoutEpochsPassesOverWhatItsLeaderHasDeleted(t *testing.T) {
 			if asked = r.Topics[0].Partitions[0].FetchOffset; asked >= start {
 				break
 			}
-			response, topic, refused := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-			refused.ErrorCode = int16(protocol.ErrOffsetOutOfRange)
-			topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, refused)
+			response, topic, rejected := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+			rejected.ErrorCode = int16(protocol.ErrOffsetOutOfRange)
+			topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, rejected)
 			response.Topics = append(response.Topics, topic)
-			m.FetchAnswered(Source{Broker: 3}, response, nil)
+			m.HandleFetchResponse(Source{Broker: 3}, response, nil)
 		}
 		if asked != start {
 			t.Errorf("the leader's log begins at %d, and the follower asks for offset %d", start, asked)
@@ -377,12 +377,12 @@ func TestFollowerReportsItsLogStartOffset(t *testing.T) {
 		response := kmsg.NewPtrFetchResponse()
 		response.SessionID = 1
 		if len(records) > 0 {
-			topic, answer := kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-			answer.HighWatermark, answer.RecordBatches = 1, records
-			topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, answer)
+			topic, result := kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+			result.HighWatermark, result.RecordBatches = 1, records
+			topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, result)
 			response.Topics = append(response.Topics, topic)
 		}
-		m.FetchAnswered(Source{Broker: 1}, response, nil)
+		m.HandleFetchResponse(Source{Broker: 1}, response, nil)
 		return r
 	}
 	exchange(testBatch(t, "a"))
@@ -422,11 +422,11 @@ func TestFollowerWithoutDiskFetchesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	logs.FailDir(l.DataDir(), syscall.EIO)
-	response, topic, answer := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-	answer.HighWatermark, answer.RecordBatches = 1, testBatch(t, "a")
-	topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, answer)
+	response, topic, result := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+	result.HighWatermark, result.RecordBatches = 1, testBatch(t, "a")
+	topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, result)
 	response.SessionID, response.Topics = 1, append(response.Topics, topic)
-	m.FetchAnswered(Source{Broker: 1}, response, nil)
+	m.HandleFetchResponse(Source{Broker: 1}, response, nil)
 	for range 5 {
 		now = now.Add(2 * time.Second)
 		r, _, err := m.NextFetch(Source{Broker: 1})
@@ -439,7 +439,7 @@ func TestFollowerWithoutDiskFetchesNothing(t *testing.T) {
 		if len(r.Topics) != 0 {
 			t.Fatalf("the follower asks for %+v", r.Topics)
 		}
-		m.FetchAnswered(Source{Broker: 1}, kmsg.NewPtrFetchResponse(), nil)
+		m.HandleFetchResponse(Source{Broker: 1}, kmsg.NewPtrFetchResponse(), nil)
 	}
 }
 
@@ -465,7 +465,7 @@ func TestQuietPartitionLeavesTheSessionWhenItsLogFails(t *testing.T) {
 		if r, _, err := m.NextFetch(Source{Broker: 1}); err != nil || r == nil || len(r.Topics) != named || len(r.ForgottenTopics) != 0 {
 			t.Fatal(r, err)
 		}
-		m.FetchAnswered(Source{Broker: 1}, response, nil)
+		m.HandleFetchResponse(Source{Broker: 1}, response, nil)
 	}
 	logs.FailDir(l.DataDir(), syscall.EIO)
 	if r, _, err := m.NextFetch(Source{Broker: 1}); err != nil || r == nil || len(r.ForgottenTopics) != 1 {
@@ -480,19 +480,19 @@ type rangeConnection struct {
 }
 
 func (c rangeConnection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsRequest) (*kmsg.ListOffsetsResponse, error) {
-	response, topic, answer := kmsg.NewPtrListOffsetsResponse(), kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
-	answer.Offset = c.end
+	response, topic, result := kmsg.NewPtrListOffsetsResponse(), kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
+	result.Offset = c.end
 	if r.Topics[0].Partitions[0].Timestamp == log.TimestampEarliest {
-		answer.Offset = c.start
+		result.Offset = c.start
 	}
-	topic.Partitions = append(topic.Partitions, answer)
+	topic.Partitions = append(topic.Partitions, result)
 	response.Topics = append(response.Topics, topic)
 	return response, nil
 }
 
 func (rangeConnection) Close() error { return nil }
 
-// A broker of Apache Kafka keeps no leader epochs of a topic in an old message format. It answers OFFSET_OUT_OF_RANGE to
+// A broker of Apache Kafka keeps no leader epochs of a topic in an old message format. It returns OFFSET_OUT_OF_RANGE to
 // a fetch that names one, as the fetch of a follower does that has led the partition.
 func TestFollowerOfALeaderWithoutEpochs(t *testing.T) {
 	logs, err := log.OpenManager(t.Context(), log.ManagerOptions{Dirs: []string{t.TempDir()}, NodeID: 2, NoBackground: true})
@@ -521,11 +521,11 @@ func TestFollowerOfALeaderWithoutEpochs(t *testing.T) {
 			}
 			return
 		}
-		response, topic, refused := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-		refused.ErrorCode = int16(protocol.ErrOffsetOutOfRange)
-		topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, refused)
+		response, topic, rejected := kmsg.NewPtrFetchResponse(), kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
+		rejected.ErrorCode = int16(protocol.ErrOffsetOutOfRange)
+		topic.TopicID, topic.Partitions = p.TopicID, append(topic.Partitions, rejected)
 		response.Topics = append(response.Topics, topic)
-		m.FetchAnswered(Source{Broker: 3}, response, nil)
+		m.HandleFetchResponse(Source{Broker: 3}, response, nil)
 	}
 	t.Error("the follower asks by its leader epoch again and again")
 }

@@ -34,7 +34,7 @@ func TestLeaderSyncsWhenISRFallsBelowMinimum(t *testing.T) {
 	}
 }
 
-// savingFS refuses to complete a saved tail while isBroken is set.
+// savingFS fails to complete a saved tail while isBroken is set.
 type savingFS struct {
 	log.OS
 	isBroken bool

@@ -87,7 +87,7 @@ func (u *isrUpdates) sendPending(ctx context.Context) (done bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, isrRequestTimeout)
 	defer cancel()
-	return r.Answered(u.manager.opts.Controller.AlterPartition(ctx, r.AlterPartition)) && !waits
+	return r.HandleResponse(u.manager.opts.Controller.AlterPartition(ctx, r.AlterPartition)) && !waits
 }
 
 // ISRRequest is an AlterPartition request with the ISR changes that this broker's partition leaders propose.
@@ -103,7 +103,7 @@ type ISRRequest struct {
 //
 // The proposal of a leader whose log has failed is postponed: its followers cannot fetch, but they must stay in the ISR
 // because one of them has to take over. The proposal is not discarded, for two reasons. The log may return to service before
-// there is a new leader, and the leader makes no other proposal until this one is answered. Also, the controller may already
+// there is a new leader, and the leader makes no other proposal until this one has a response. Also, the controller may already
 // have accepted it even though no response arrived.
 func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	u.mu.Lock()
@@ -113,7 +113,7 @@ func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	r = &ISRRequest{updates: u, pending: pending}
 	for p, update := range pending {
 		switch {
-		case !p.awaitsAnswerTo(update):
+		case !p.awaitsResponseTo(update):
 		case p.Err() != nil:
 			u.requeue(pending, p)
 			waits = true
@@ -148,10 +148,10 @@ func (u *isrUpdates) nextRequest() (r *ISRRequest, waits bool) {
 	return r, waits
 }
 
-// Answered processes the controller's answer. It reports false if a proposal must be sent again.
-func (r *ISRRequest) Answered(results []metadata.AlterPartitionResult, err error) (done bool) {
+// HandleResponse processes the controller's response. It reports false if a proposal must be sent again.
+func (r *ISRRequest) HandleResponse(results []metadata.AlterPartitionResult, err error) (done bool) {
 	if err != nil || len(results) != len(r.asked) {
-		r.updates.manager.opts.Logger.Warn("the controller did not answer an ISR change, will try again", "partitions", len(r.asked), "err", err)
+		r.updates.manager.opts.Logger.Warn("the controller did not respond to an ISR change, will try again", "partitions", len(r.asked), "err", err)
 		r.updates.requeue(r.pending, r.asked...)
 		return false
 	}
@@ -189,8 +189,8 @@ func (u *isrUpdates) requeue(updates map[*Partition]isrUpdate, partitions ...*Pa
 	}
 }
 
-// awaitsAnswerTo reports whether the leader still waits for the answer to an update.
-func (p *Partition) awaitsAnswerTo(u isrUpdate) bool {
+// awaitsResponseTo reports whether the leader still waits for the response to an update.
+func (p *Partition) awaitsResponseTo(u isrUpdate) bool {
 	p.leaderMu.Lock()
 	defer p.leaderMu.Unlock()
 	return p.leader != nil && p.role.Load().LeaderEpoch == u.leaderEpoch && p.leader.proposed != nil &&
@@ -202,10 +202,10 @@ func (u *isrUpdate) isApplied(r metadata.AlterPartitionResult) bool {
 	return r.Err == nil && r.State != nil && r.State.PartitionEpoch > u.proposal.partitionEpoch
 }
 
-// handleISRResponse processes the controller's answer for one partition. It reports false if the update must be sent again.
+// handleISRResponse processes the controller's response for one partition. It reports false if the update must be sent again.
 func (p *Partition) handleISRResponse(u isrUpdate, r metadata.AlterPartitionResult) bool {
 	logger := p.manager.opts.Logger.With("topic", p.Topic, "partition", p.Partition, "isr", u.proposal.isr)
-	refused := event{kind: proposalRefused, partitionEpoch: u.proposal.partitionEpoch}
+	rejected := event{kind: proposalRejected, partitionEpoch: u.proposal.partitionEpoch}
 	var code protocol.ErrorCode
 	switch {
 	case u.isApplied(r):
@@ -217,12 +217,12 @@ func (p *Partition) handleISRResponse(u isrUpdate, r metadata.AlterPartitionResu
 		}
 		p.adoptISR(r.State)
 	case r.Err == nil:
-		p.stepLeader(u.leaderEpoch, refused, 0) // the controller already had that ISR
+		p.stepLeader(u.leaderEpoch, rejected, 0) // the controller already had that ISR
 	case !errors.As(r.Err, &code):
 		return false
 	case code == protocol.ErrIneligibleReplica, code == protocol.ErrOperationNotAttempted:
-		logger.Info("the controller refused a change of in-sync replicas", "err", r.Err)
-		p.stepLeader(u.leaderEpoch, refused, 0)
+		logger.Info("the controller rejected a change of in-sync replicas", "err", r.Err)
+		p.stepLeader(u.leaderEpoch, rejected, 0)
 	case code == protocol.ErrNotController, code == protocol.ErrRequestTimedOut, code == protocol.ErrUnknownServerError:
 		return false
 	default:

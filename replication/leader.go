@@ -90,7 +90,7 @@ type event struct {
 
 	subscription subscriptionID // subscribed, acknowledged; disconnected: only the stream, if the connection was one
 
-	partitionEpoch int32   // controllerDecided, proposalRefused
+	partitionEpoch int32   // controllerDecided, proposalRejected
 	isr, replicas  []int32 // controllerDecided
 	minInSync      int     // controllerDecided, minInSyncChanged
 }
@@ -105,7 +105,7 @@ const (
 	disconnected                       // a follower has closed its connection
 	ticked                             // time has passed
 	controllerDecided                  // a command, or the response to a proposal, has delivered a new ISR
-	proposalRefused                    // the controller has refused the proposal made in this partition epoch
+	proposalRejected                   // the controller has rejected the proposal made in this partition epoch
 	minInSyncChanged                   // min.insync.replicas has changed
 )
 
@@ -118,8 +118,8 @@ type isrProposal struct {
 	isAfterDataLoss bool // the replica that leaves lacks committed records
 }
 
-// refusedBackoff is how long a leader waits after a rejected proposal before it makes another.
-const refusedBackoff = 500 * time.Millisecond
+// rejectedBackoff is how long a leader waits after a rejected proposal before it makes another.
+const rejectedBackoff = 500 * time.Millisecond
 
 // newLeader begins a leader epoch at logEnd, with the ISR of a controllerDecided event.
 func newLeader(self int32, e event, logEnd, highWatermark int64, maxLag time.Duration, eligible func(int32, int64) bool) *leader {
@@ -170,9 +170,9 @@ func (l *leader) step(e event) (highWatermark int64, isrChange *isrProposal) {
 		isrChange = l.shrinkISR(e.now)
 	case controllerDecided:
 		l.applyControllerState(&e)
-	case proposalRefused:
+	case proposalRejected:
 		if e.partitionEpoch == l.partitionEpoch && l.proposed != nil {
-			l.proposed, l.proposeFrom = nil, e.now.Add(refusedBackoff)
+			l.proposed, l.proposeFrom = nil, e.now.Add(rejectedBackoff)
 		}
 	case minInSyncChanged:
 		l.setMinInSync(e.minInSync)

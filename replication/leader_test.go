@@ -151,7 +151,7 @@ func TestLeaderExpandsISR(t *testing.T) {
 			{fetchAt(1, 2, 4, 10), 10, nil},
 			{fetchAt(1, 2, 10, 10), 10, []int32{1, 2}},
 			{event{kind: appended, now: at(2), logEnd: 12}, 10, nil},
-			{event{kind: proposalRefused, now: at(100), partitionEpoch: 0}, 12, nil},
+			{event{kind: proposalRejected, now: at(100), partitionEpoch: 0}, 12, nil},
 		}},
 		{"a follower joins only when it has the start of the leader epoch", testLeader(10, 4, 1, 1, 2), []leaderStep{
 			{fetchAt(1, 3, 5, 10), 4, nil},
@@ -190,7 +190,7 @@ func TestLeaderExpandsISR(t *testing.T) {
 		}},
 		{"a follower that reconnects with an empty disk does not hold back the high watermark", testLeader(10, 10, 1, 1), []leaderStep{
 			{fetchAt(1, 2, 10, 10), 10, []int32{1, 2}},
-			{event{kind: proposalRefused, now: at(1), partitionEpoch: 0}, 10, nil},
+			{event{kind: proposalRejected, now: at(1), partitionEpoch: 0}, 10, nil},
 			{event{kind: disconnected, now: at(2), broker: 2}, 10, nil},
 			{fetchAt(3, 2, 0, 10), 10, nil},
 			{event{kind: appended, now: at(3), logEnd: 12}, 12, nil},
@@ -256,7 +256,7 @@ func TestRestartedFollowerIsAskedAgainIfItsFirstFetchWasIgnored(t *testing.T) {
 }
 
 // replicaWorld is one leader, its followers' logs and a controller, which requests reach late,
-// as answers reach the leader.
+// as responses reach the leader.
 type replicaWorld struct {
 	t       *testing.T
 	rand    *rand.Rand
@@ -270,8 +270,8 @@ type replicaWorld struct {
 	epoch   int32    // of the partition
 	minimum int
 
-	requests []*isrProposal // on their way to the controller
-	answers  []event        // on their way to the leader
+	requests  []*isrProposal // on their way to the controller
+	responses []event        // on their way to the leader
 }
 
 func newReplicaWorld(t *testing.T, seed uint64) *replicaWorld {
@@ -319,7 +319,7 @@ func (w *replicaWorld) check() {
 
 func (w *replicaWorld) fetch(broker int32) {
 	w.stepLeader(event{kind: fetched, asked: w.now, broker: broker, brokerEpoch: w.epochs[broker], offset: w.have[broker]})
-	if w.rand.IntN(4) > 0 { // else the answer is lost
+	if w.rand.IntN(4) > 0 { // else the response is lost
 		w.have[broker] += w.rand.Int64N(w.logEnd - w.have[broker] + 1)
 	}
 }
@@ -336,13 +336,13 @@ func (w *replicaWorld) decide() {
 	}
 	for i, broker := range p.isr {
 		if broker != 1 && (!w.alive[broker] || p.brokerEpochs[i] != w.epochs[broker]) {
-			w.answers = append(w.answers, event{kind: proposalRefused, partitionEpoch: p.partitionEpoch})
+			w.responses = append(w.responses, event{kind: proposalRejected, partitionEpoch: p.partitionEpoch})
 			return
 		}
 	}
 	w.isr, w.epoch = slices.Clone(p.isr), w.epoch+1
 	w.check()
-	w.answers = append(w.answers, w.decision())
+	w.responses = append(w.responses, w.decision())
 }
 
 func (w *replicaWorld) crash(broker int32) {
@@ -370,9 +370,9 @@ func (w *replicaWorld) stepAtRandom() {
 	case 8:
 		w.decide()
 	case 9:
-		if len(w.answers) > 0 {
-			e := w.answers[0]
-			w.answers = w.answers[1:]
+		if len(w.responses) > 0 {
+			e := w.responses[0]
+			w.responses = w.responses[1:]
 			w.stepLeader(e)
 		}
 	case 10:
@@ -403,10 +403,10 @@ func TestLeaderCommitsOnlyWhatTheISRHas(t *testing.T) {
 			for len(w.requests) > 0 {
 				w.decide()
 			}
-			for _, answer := range w.answers {
-				w.stepLeader(answer)
+			for _, response := range w.responses {
+				w.stepLeader(response)
 			}
-			w.answers = nil
+			w.responses = nil
 			w.stepLeader(w.decision())
 			w.now = w.now.Add(time.Second)
 			for broker := int32(2); broker <= 3; broker++ {

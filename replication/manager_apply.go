@@ -211,7 +211,7 @@ func (m *Manager) deleteUnhosted(c *Command) error {
 }
 
 // createPartition opens the log of a partition that is new on this broker. If that fails, it still returns a Partition, which
-// answers every request with the error.
+// responds to every request with the error.
 func (m *Manager) createPartition(c *Command, cfg *log.Config, traffic *Traffic) *Partition {
 	p := &Partition{TopicPartition: c.TopicPartition, TopicID: c.TopicID, brokerID: m.opts.BrokerID, manager: m, Traffic: traffic}
 	p.role.Store(&Role{Leader: noLeader, LeaderEpoch: -1, PartitionEpoch: -1})
@@ -276,7 +276,7 @@ func (m *Manager) retryUnreadyPartitions() {
 }
 
 // openLog returns the log of a partition, and creates it if there is none. If the replica was in sync, it may have had
-// records that no other replica has. In that case openLog refuses to create an empty log if the old one might be in an
+// records that no other replica has. In that case openLog does not create an empty log if the old one might be in an
 // offline data directory.
 func (m *Manager) openLog(p *Partition, cfg *log.Config, inSync bool) (*log.Log, error) {
 	if l := m.opts.Logs.Get(p.TopicPartition); l != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // The leader of a mirror partition leads its followers as usual, but its log has the role of a follower. So the log takes batches
-// unchanged, refuses clients, and has only the source's leader epochs.
+// unchanged, rejects clients, and has only the source's leader epochs.
 
 // beginLogEpoch gives the log its role, and returns its end offset.
 func beginLogEpoch(l *log.Log, role *Role, leads bool) (int64, error) {
@@ -30,7 +30,7 @@ func beginLogEpoch(l *log.Log, role *Role, leads bool) (int64, error) {
 	return l.LogEndOffset(), err
 }
 
-// checkWritable refuses the appends that the state of a mirror does not allow.
+// checkWritable rejects the appends that the state of a mirror does not allow.
 func (r *Role) checkWritable(origin log.AppendOrigin) error {
 	switch {
 	case r.Mirror.IsReadOnly():
@@ -77,7 +77,7 @@ func (p *Partition) AppendMirrored(leaderEpoch int32, batches []byte, records in
 	return err
 }
 
-// CutMirror makes the log of a mirror end at offset, even below the high watermark. If empty is true, the log also starts there.
+// TruncateMirror makes the log of a mirror end at offset, even below the high watermark. If empty is true, the log also starts there.
 // Followers find the difference with their next fetch.
 func (p *Partition) CutMirror(leaderEpoch int32, offset int64, empty bool) error {
 	defer p.Wake()
@@ -111,7 +111,7 @@ func (p *Partition) FollowersHaveFetched(leaderEpoch int32, offset int64) bool {
 	})
 }
 
-// restartAt forgets what the followers have proven, because the log of a mirror was cut.
+// restartAt forgets what the followers have proven, because the log of a mirror was truncated.
 func (l *leader) restartAt(logEnd, highWatermark int64, now time.Time) {
 	for i := range l.followers {
 		f := &l.followers[i]

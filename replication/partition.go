@@ -54,7 +54,7 @@ type Partition struct {
 	mu sync.Mutex // serializes role changes
 
 	gate      sync.RWMutex // read-locked by appends, write-locked while the log is being replaced
-	handsOver atomic.Bool  // appends are refused until another leader epoch begins; set with gate held
+	handsOver atomic.Bool  // appends are rejected until another leader epoch begins; set with gate held
 
 	leaderMu  sync.Mutex
 	leader    *leader     // nil while another broker leads
@@ -379,7 +379,7 @@ func (p *Partition) stepLeader(leaderEpoch int32, e event, written int64) {
 	}
 	p.leaderMu.Unlock()
 
-	// The log has its new high watermark before any writer is answered, so a producer can read what was acknowledged to it.
+	// The log has its new high watermark before any writer is notified, so a producer can read what was acknowledged to it.
 	if moved {
 		p.committed.completeUpTo(leaderEpoch, reached)
 	}

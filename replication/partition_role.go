@@ -51,7 +51,7 @@ func (r *Role) event(now time.Time) event {
 	return event{kind: controllerDecided, partitionEpoch: r.PartitionEpoch, isr: r.ISR, replicas: r.Replicas, minInSync: r.MinISR, now: now}
 }
 
-// beginEpoch applies a role with a new leader epoch. From then on the log refuses appends from the previous epoch, and the
+// beginEpoch applies a role with a new leader epoch. From then on the log rejects appends from the previous epoch, and the
 // writers still waiting in that epoch get an error.
 //
 // The role, the log's epoch, the state machine and the list of writers change together under leaderMu, so stepLeader never

@@ -203,15 +203,15 @@ func TestWaitingWriterFailsWhenLeadershipEnds(t *testing.T) {
 	p := mustApply(t, m, command(1, 1, 0, 0, 1, 2))
 	info := appendTo(t, p, "v")
 	ack := Acknowledgement{LeaderEpoch: info.LeaderEpoch, Offset: info.LastOffset + 1, Replicated: true}
-	told := make(chan error, 2)
-	p.When(ack, func(err error) { told <- err })
+	reported := make(chan error, 2)
+	p.When(ack, func(err error) { reported <- err })
 	mustApply(t, m, command(2, 1, 1, 1, 2))
-	p.When(ack, func(err error) { told <- err }) // this one comes after the end
+	p.When(ack, func(err error) { reported <- err }) // this one comes after the end
 	for range 2 {
 		select {
-		case err := <-told:
+		case err := <-reported:
 			if !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-				t.Errorf("told %v", err)
+				t.Errorf("got %v", err)
 			}
 		default:
 			t.Fatal("the leadership has ended, and a writer waits on")
@@ -224,7 +224,7 @@ func TestWaitingWriterFailsWhenLeadershipEnds(t *testing.T) {
 	}
 }
 
-func TestManagerRefusesOldCommands(t *testing.T) {
+func TestManagerRejectsOldCommands(t *testing.T) {
 	m := testManager(t, 1)
 	first := command(1, 1, 5, 5, 1)
 	first.ControllerEpoch = 3
@@ -258,7 +258,7 @@ func TestManagerStopsAndDeletes(t *testing.T) {
 	stop.Action, stop.TopicDeleted = StopAndDelete, true
 	mustApply(t, m, stop)
 	if _, err := p.Log(); !errors.Is(err, protocol.ErrUnknownTopicOrPartition) {
-		t.Errorf("a deleted partition answers %v", err)
+		t.Errorf("a deleted partition returns %v", err)
 	}
 	if m.opts.Logs.Get(testTopic) != nil || m.GetByID(protocol.UUID{1}, 0) != nil {
 		t.Error("the log or the topic id is still there")

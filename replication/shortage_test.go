@@ -93,7 +93,7 @@ func failForAMoment(t *testing.T, p *Partition, disk *fullDisk) (repair func()) 
 }
 
 // The disk is full for a moment when the leader is about to ask for another ISR. It asks when its log is back in service: it proposes nothing else
-// until it has an answer, and writers wait for all members of both ISRs.
+// until it has a response, and writers wait for all members of both ISRs.
 func TestLeaderAsksForItsISRAfterAShortage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // the log tries again for two seconds
 		disk := &fullDisk{}

@@ -14,7 +14,7 @@ import (
 // on the same manager.
 
 // NextISRRequest returns the next request for the controller, or nil if no ISR change is pending. The caller passes the
-// response to [ISRRequest.Answered].
+// response to [ISRRequest.HandleResponse].
 func (m *Manager) NextISRRequest() *ISRRequest {
 	r, _ := m.isrs.nextRequest()
 	return r
@@ -54,9 +54,9 @@ func (m *Manager) NextFetch(source Source) (r *kmsg.FetchRequest, until time.Tim
 	return r, until, nil
 }
 
-// FetchAnswered processes the response to the request, or its error. It returns when to call NextFetch. Other sources
+// HandleFetchResponse processes the response to the request, or its error. It returns when to call NextFetch. Other sources
 // with the same broker may have a request afterwards, and a stream may have been opened.
-func (m *Manager) FetchAnswered(source Source, response *kmsg.FetchResponse, err error) (at time.Time) {
+func (m *Manager) HandleFetchResponse(source Source, response *kmsg.FetchResponse, err error) (at time.Time) {
 	f := m.fetcherOf(source)
 	if err == nil {
 		err = f.handleResponse(context.Background(), response)

@@ -154,7 +154,7 @@ type distantCluster struct {
 	files      slowCheckpoints // of the followers
 
 	fetchers       atomic.Int32
-	refusesStreams atomic.Bool
+	rejectsStreams atomic.Bool
 	fetches        atomic.Int64
 	attempts       atomic.Int64 // to open a stream
 
@@ -216,7 +216,7 @@ func (c *distantCluster) AlterPartition(_ context.Context, r metadata.AlterParti
 func (c *distantCluster) openStream(follower int32) (StreamConnection, error) {
 	c.attempts.Add(1)
 	time.Sleep(6 * testRoundTrip) // for TCP, TLS and a login
-	if c.refusesStreams.Load() {
+	if c.rejectsStreams.Load() {
 		return nil, errors.ErrUnsupported
 	}
 	s := openTestStream(c.brokers[1].NewStreamSender(follower, -1), func() time.Duration { return testRoundTrip / 2 }, func() bool { return false })
@@ -300,7 +300,7 @@ func (c *distantConnection) Fetch(_ context.Context, r *kmsg.FetchRequest) (*kms
 	for _, asked := range r.Topics {
 		for i := range asked.Partitions {
 			p := c.cluster.brokers[1].Get(testTopic.Topic, asked.Partitions[i].Partition)
-			topic.Partitions = append(topic.Partitions, answerFetch(p, r, &asked.Partitions[i]))
+			topic.Partitions = append(topic.Partitions, serveFetch(p, r, &asked.Partitions[i]))
 		}
 	}
 	response.Topics = append(response.Topics, topic)

@@ -32,10 +32,10 @@ func (s *StreamSender) activate(sub *subscription) error {
 		return errMayDiverge
 	}
 	if earlier := s.active[p]; earlier != nil {
-		s.endAndTell(earlier, errNotSubscribed)
+		s.endAndNotify(earlier, errNotSubscribed)
 	}
 	p.stepLeader(asked.LeaderEpoch, s.eventOf(subscribed, sub, asked, s.manager.opts.Now()), 0)
-	// The log of a mirror may have been cut since the check. A later cut ends the subscription.
+	// The log of a mirror may have been truncated since the check. A later truncation ends the subscription.
 	if !continuesLog(l, asked) {
 		return errMayDiverge
 	}

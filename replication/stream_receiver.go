@@ -43,7 +43,7 @@ type streamReceiver struct {
 	manager     *Manager
 	source      Source
 	conn        StreamConnection
-	brokerEpoch int64         // that the leader was told
+	brokerEpoch int64         // as reported to the leader
 	fetchers    int           // Options.Fetchers when it was opened
 	startsWake  chan struct{} // signaled when startsDue gets an entry
 	changeQueue
@@ -201,7 +201,7 @@ func (r *streamReceiver) noteLeaderStart(p *streamedPartition, l *log.Log) {
 }
 
 // followLogStarts raises the log start offsets that are due. Frames go on during its write to the disk, and all changes that they
-// bring share the next one. The leader learns of an offset only after that write, because it then answers DeleteRecords.
+// bring share the next one. The leader learns of an offset only after that write, because it then responds to DeleteRecords.
 func (r *streamReceiver) followLogStarts() error {
 	var starts logStartChanges
 	r.mu.Lock()
@@ -228,7 +228,7 @@ func (r *streamReceiver) followLogStarts() error {
 	return r.flush()
 }
 
-// sendChanges applies the queued changes and the syncs that have ended, and tells the leader.
+// sendChanges applies the queued changes and the syncs that have ended, and reports them to the leader.
 func (r *streamReceiver) sendChanges() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -139,7 +139,7 @@ func (m *Manager) NewStreamSender(follower int32, brokerEpoch int64) *StreamSend
 	return s
 }
 
-// Close ends all subscriptions, and tells the partitions that the follower has closed its connection.
+// Close ends all subscriptions, and notifies the partitions that the follower has closed its connection.
 func (s *StreamSender) Close() {
 	all := &s.manager.senders
 	all.mu.Lock()
@@ -353,11 +353,11 @@ func (s *StreamSender) look(sub *subscription) {
 	case errors.Is(err, errEarlySubscription):
 		s.early[sub] = struct{}{}
 	case err != nil:
-		s.endAndTell(sub, err)
+		s.endAndNotify(sub, err)
 	}
 }
 
-func (s *StreamSender) endAndTell(sub *subscription, reason error) {
+func (s *StreamSender) endAndNotify(sub *subscription, reason error) {
 	s.manager.opts.Logger.Debug("ending a subscription", "topicId", sub.asked.TopicID, "partition", sub.asked.Partition,
 		"broker", s.follower, "reason", reason)
 	s.end(sub)

@@ -170,7 +170,7 @@ func TestDivergingLogLeavesStream(t *testing.T) {
 func TestFetchGoesOnWithoutStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newDistantCluster(t, 2, 2).start()
-		c.refusesStreams.Store(true)
+		c.rejectsStreams.Store(true)
 		write := c.write(0, "a record that is under way")
 		c.streamOf(2).Close()
 		c.streamOf(3).Close()
@@ -182,7 +182,7 @@ func TestFetchGoesOnWithoutStream(t *testing.T) {
 		if attempts := c.attempts.Load() - before; attempts > 2*12 {
 			t.Errorf("%d attempts to open a stream in a minute", attempts)
 		}
-		c.refusesStreams.Store(false)
+		c.rejectsStreams.Store(false)
 		time.Sleep(2 * time.Minute)
 		c.wantStreamed(2)
 		if held := c.brokers[1].senders.subscriptions.Load(); held != 2*2 {
@@ -281,10 +281,10 @@ func TestFollowerOfTieredPartitionKeepsRecordsWithoutProof(t *testing.T) {
 
 // num.replica.fetchers changes under load.
 func TestPartitionsAreSpreadOverConnections(t *testing.T) {
-	for _, refusesStreams := range []bool{false, true} {
+	for _, rejectsStreams := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newDistantCluster(t, 12, 2)
-			c.refusesStreams.Store(refusesStreams)
+			c.rejectsStreams.Store(rejectsStreams)
 			c.start()
 			for _, fetchers := range []int{4, 3, 1} {
 				c.fetchers.Store(int32(fetchers))
@@ -299,7 +299,7 @@ func TestPartitionsAreSpreadOverConnections(t *testing.T) {
 				}
 				fs.mu.Unlock()
 				for copier, count := range counts {
-					if _, isFetcher := copier.(*fetcher); count != 12/fetchers || isFetcher != refusesStreams {
+					if _, isFetcher := copier.(*fetcher); count != 12/fetchers || isFetcher != rejectsStreams {
 						t.Errorf("with %d fetchers, a %T has %d partitions", fetchers, copier, count)
 					}
 				}
@@ -308,7 +308,7 @@ func TestPartitionsAreSpreadOverConnections(t *testing.T) {
 	}
 }
 
-func TestSenderRefusesWrongMessages(t *testing.T) {
+func TestSenderRejectsWrongMessages(t *testing.T) {
 	subscribe := protocol.FollowerMessage{Kind: protocol.StreamSubscribe, Subscription: 1, TopicID: protocol.UUID{1}, LastEpoch: -1, MaxBytes: 1}
 	withoutEpoch, early := subscribe, subscribe
 	withoutEpoch.LeaderEpoch = -1
@@ -443,7 +443,7 @@ func TestLeaderTakesOnlyAcknowledgementsOfPresentSubscription(t *testing.T) {
 	})
 }
 
-func TestCutOfMirrorEndsSubscriptions(t *testing.T) {
+func TestMirrorTruncationEndsSubscriptions(t *testing.T) {
 	l := testLeader(9, 0, 1, 1, 2)
 	l.step(streamEventAt(subscribed, 1, 2, 1, 2, 9))
 	l.restartAt(2, 2, at(1))

@@ -10,7 +10,7 @@ import (
 )
 
 // This file opens and closes the streams of a follower, and moves partitions between them and the main fetchers. A partition
-// only ever goes to a stream that is open. So Fetch goes on by itself if a leader refuses streams, or the connection fails.
+// only ever goes to a stream that is open. So Fetch goes on by itself if a leader rejects streams, or the connection fails.
 
 const (
 	// streamRetry is how long a partition stays with its fetcher after a stream has given it back.

@@ -180,10 +180,10 @@ func (c *testCluster) checkTransactions() {
 			}
 			read.Region.Release()
 			_, is := aborted[h.ProducerID]
-			if told := slices.ContainsFunc(read.AbortedTransactions, func(a log.AbortedTransaction) bool { return a.ProducerID == h.ProducerID }); told != is {
+			if reported := slices.ContainsFunc(read.AbortedTransactions, func(a log.AbortedTransaction) bool { return a.ProducerID == h.ProducerID }); reported != is {
 				wrong++
 				if wrong == 1 {
-					t.Errorf("broker %d: the transaction of producer %d at %d is aborted=%v, but readers get %v: %v", id, h.ProducerID, h.BaseOffset, is, told, read.AbortedTransactions)
+					t.Errorf("broker %d: the transaction of producer %d at %d is aborted=%v, but readers get %v: %v", id, h.ProducerID, h.BaseOffset, is, reported, read.AbortedTransactions)
 				}
 			}
 		}

@@ -149,7 +149,7 @@ func TestLoginSendsAnAssertion(t *testing.T) {
 	}
 }
 
-func TestWrongAssertionSettingsAreRefused(t *testing.T) {
+func TestWrongAssertionSettingsAreRejected(t *testing.T) {
 	w := newAssertionWorld(t)
 	w.write("password", "hush-hush")
 	for settings, want := range map[string]string{

@@ -190,7 +190,7 @@ func TestEveryAlgorithm(t *testing.T) {
 	}
 }
 
-func TestInvalidTokensAreRefused(t *testing.T) {
+func TestInvalidTokensAreRejected(t *testing.T) {
 	rsaSigner, p256 := testSigners()["RSA"], testSigners()["P-256"]
 	foreignKey, _ := rsa.GenerateKey(rand.Reader, 2048)
 	foreign := signer{"rsa-1", foreignKey}
@@ -321,7 +321,7 @@ func TestParseKeySet(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		text string
-		keys int // -1: refused
+		keys int // -1: rejected
 	}{
 		{"all kinds", string(jwks(all...)), 5},
 		{"none", `{"keys":[]}`, -1},
@@ -377,13 +377,13 @@ func TestUnsecured(t *testing.T) {
 	}
 	u.RequiredScope = []string{"a", "b"}
 	_, err := u.ValidateBearer(make(`{"alg":"none"}`, fmt.Sprintf(`{"sub":"alice","scope":"a c","exp":%d}`, now+1)))
-	var told *auth.BearerError
-	if !errors.As(err, &told) || told.Status != "insufficient_scope" || told.Scope != "a b" {
+	var bearerErr *auth.BearerError
+	if !errors.As(err, &bearerErr) || bearerErr.Status != "insufficient_scope" || bearerErr.Scope != "a b" {
 		t.Errorf("%v", err)
 	}
 }
 
-// transport answers without a network.
+// transport responds without a network.
 type transport struct {
 	mu    sync.Mutex
 	calls int
@@ -567,7 +567,7 @@ func TestKeySourcesOfFilesAndServers(t *testing.T) {
 	}
 }
 
-// The URL of the key endpoint may be wrong, and what it leads to may be secret. If a file or an answer is not a
+// The URL of the key endpoint may be wrong, and what it leads to may be secret. If a file or a response is not a
 // key set, no part of it may appear in an error or in the log.
 func TestKeySourceErrorsHideTheContent(t *testing.T) {
 	const content = "not a key set"

@@ -5,7 +5,7 @@
 // The library go-jose reads tokens and keys and verifies signatures. This package bounds its input, chooses the algorithms
 // and the keys, and checks the claims.
 //
-// A Validator answers from memory and may be used by any number of goroutines; only a
+// A Validator works from memory and may be used by any number of goroutines; only a
 // KeySource's Load and Run read files or the network. [Unsecured] accepts tokens without a
 // signature and is for tests.
 //

@@ -23,19 +23,19 @@ func TestGroupsFromClaims(t *testing.T) {
 		{"scope", `"scope":"a b"`, "a|b"},
 		{"resource_access.my.app.roles", `"resource_access":{"my.app":{"roles":["a"]}}`, "a"},
 		{"https://example.com/roles", `"https://example.com/roles":["a"]`, "a"},
-		{"groups", `"groups":["a",1]`, "refused"},
-		{"groups", `"groups":{"a":true}`, "refused"},
-		{"groups", `"groups":["a\nops"]`, "refused"},
-		{"groups", `"_claim_names":{"groups":"src1"}`, "refused"},
-		{"groups", `"hasgroups":true`, "refused"},
-		{"groups", `"groups":[` + many + `]`, "refused"},
-		{"groups", `"groups":"` + strings.Repeat("a", auth.MaxGroupsBytes+1) + `"`, "refused"},
+		{"groups", `"groups":["a",1]`, "rejected"},
+		{"groups", `"groups":{"a":true}`, "rejected"},
+		{"groups", `"groups":["a\nops"]`, "rejected"},
+		{"groups", `"_claim_names":{"groups":"src1"}`, "rejected"},
+		{"groups", `"hasgroups":true`, "rejected"},
+		{"groups", `"groups":[` + many + `]`, "rejected"},
+		{"groups", `"groups":"` + strings.Repeat("a", auth.MaxGroupsBytes+1) + `"`, "rejected"},
 	} {
 		part := base64.RawURLEncoding.EncodeToString
 		text := part([]byte(`{"alg":"none"}`)) + "." + part(fmt.Appendf(nil, `{"sub":"u","exp":%d,%s}`, time.Now().Unix()+3600, tt.claims)) + "."
 		exchange := auth.NewOAuthBearer(Unsecured{GroupClaims: strings.Fields(tt.names)}).Start(auth.Peer{})
 		step, err := exchange.Step([]byte("n,,\x01auth=Bearer " + text + "\x01\x01"))
-		got := "refused"
+		got := "rejected"
 		if step.Done != nil {
 			got = strings.Join(step.Done.Principal.GroupNames(), "|")
 		}

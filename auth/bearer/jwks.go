@@ -103,7 +103,7 @@ var coordinateBytes = map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}
 
 // toPublicKey builds the public key. It returns nil for unsupported key types, which include symmetric keys.
 //
-// The library gets only the public numbers, bounded and in canonical form. Otherwise it would refuse keys that Apache Kafka
+// The library gets only the public numbers, bounded and in canonical form. Otherwise it would reject keys that Apache Kafka
 // accepts: those with padding, with coordinates of another length, or with a thumbprint in another encoding.
 func (k *jwk) toPublicKey() (crypto.PublicKey, error) {
 	members := map[string]string{"kty": k.Kind, "crv": k.Curve}

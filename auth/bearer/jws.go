@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/go-jose/go-jose/v4"
-	josejson "github.com/go-jose/go-jose/v4/json" // refuses duplicate members, and matches names by case
+	josejson "github.com/go-jose/go-jose/v4/json" // rejects duplicate members, and matches names by case
 )
 
 const (

@@ -37,7 +37,7 @@ func (s signer) members() map[string]any {
 }
 
 // Each of these tokens has good claims and a signature by the issuer's key.
-func TestSignedTokensInOtherFormsAreRefused(t *testing.T) {
+func TestSignedTokensInOtherFormsAreRejected(t *testing.T) {
 	s := testSigners()["RSA"]
 	v, _ := testValidator(t, nil)
 	claims, _ := json.Marshal(goodClaims(nil))

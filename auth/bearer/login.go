@@ -111,15 +111,15 @@ func (l *Login) Authenticate(ctx context.Context, host string) (_ sasl.Session, 
 	return l, message, err
 }
 
-// Challenge implements [sasl.Session]. The broker's answer is empty if it accepts the token.
-func (l *Login) Challenge(answer []byte) (done bool, _ []byte, err error) {
-	if len(answer) == 0 {
+// Challenge implements [sasl.Session]. The broker's response is empty if it accepts the token.
+func (l *Login) Challenge(response []byte) (done bool, _ []byte, err error) {
+	if len(response) == 0 {
 		return true, nil, nil
 	}
 	if l.cache != nil {
 		l.cache.refreshSoon()
 	}
-	return false, nil, fmt.Errorf("the access token was refused: %.200q", answer)
+	return false, nil, fmt.Errorf("the access token was rejected: %.200q", response)
 }
 
 // unsecuredToken returns an unsigned token with the claims from the options of the login module.

@@ -39,22 +39,22 @@ func TestLoginRefreshesItsToken(t *testing.T) {
 		old.cache.client.Transport = e
 		l.KeepToken(old)
 		for _, step := range []struct {
-			name             string
-			after, delay     time.Duration
-			status, requests int64
-			isRefused, fails bool
-			maxWait          time.Duration
+			name              string
+			after, delay      time.Duration
+			status, requests  int64
+			isRejected, fails bool
+			maxWait           time.Duration
 		}{
 			{name: "the first token", status: 200, requests: 1},
 			{name: "before 80% of its lifetime", after: 47 * time.Minute, status: 200},
 			{name: "after 85%", after: 5 * time.Minute, status: 200, requests: 1},
-			{name: "a slow failure", after: 52 * time.Minute, delay: 5 * time.Second, status: 503, requests: 1, maxWait: refreshPatience},
+			{name: "a slow failure", after: 52 * time.Minute, delay: 5 * time.Second, status: 503, requests: 1, maxWait: refreshWaitTimeout},
 			{name: "retries after the expiry", after: 9 * time.Minute, status: 503, requests: 6, fails: true, maxWait: 10 * time.Second},
 			{name: "a wrong secret", after: time.Minute, status: 401, requests: 1, fails: true},
 			{name: "the issuer is back", after: time.Minute, status: 200, requests: 1},
-			{name: "a broker has refused the token", isRefused: true, after: time.Minute, status: 200, requests: 1},
+			{name: "a broker has rejected the token", isRejected: true, after: time.Minute, status: 200, requests: 1},
 		} {
-			if step.isRefused {
+			if step.isRejected {
 				l.Challenge([]byte("{}"))
 			}
 			time.Sleep(step.after)

@@ -151,18 +151,18 @@ func (s *KeySource) read(ctx context.Context) ([]byte, error) {
 	}
 	// The API server of Kubernetes offers only the type of RFC 7517.
 	r.Header.Set("Accept", "application/jwk-set+json, application/json, */*;q=0.1")
-	answer, err := s.client.Do(r)
+	response, err := s.client.Do(r)
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err // the outer error quotes the URL, whose user or query may be a secret
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("status %d", answer.StatusCode) // leave out the body, which is untrusted
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("status %d", response.StatusCode) // leave out the body, which is untrusted
 	}
-	return io.ReadAll(io.LimitReader(answer.Body, keySetMaxBytes+1))
+	return io.ReadAll(io.LimitReader(response.Body, keySetMaxBytes+1))
 }
 
 // Run refreshes the keys until ctx is done: in regular intervals, when a token names an

@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// refreshPatience is how long logins wait for a new token while the old one is valid.
-	refreshPatience = 250 * time.Millisecond
+	// refreshWaitTimeout is how long logins wait for a new token while the old one is valid.
+	refreshWaitTimeout = 250 * time.Millisecond
 	// unknownLifetime is how long a token is used if its expiry cannot be read, or has passed by this machine's clock.
 	unknownLifetime = time.Second
 )
@@ -51,7 +51,7 @@ const (
 )
 
 // chooseProof sets the fields proof and assertions. Apache Kafka ignores the keys of an assertion that it does not send; here
-// they are refused.
+// they are rejected.
 func (s *endpointSettings) chooseProof(setting func(key string) string) (err error) {
 	switch key := firstAssertionKey(setting); {
 	case retrieverClass(setting) == jwtBearerRetriever && key == "":
@@ -184,13 +184,13 @@ func (c *tokenCache) poll(giveUp time.Time) (token string, pending <-chan struct
 		c.pending, c.lastRequest = make(chan struct{}), now
 		go c.refresh()
 	}
-	isValid, patience := now.Before(c.expiresAt), c.lastRequest.Add(refreshPatience).Sub(now)
+	isValid, maxWait := now.Before(c.expiresAt), c.lastRequest.Add(refreshWaitTimeout).Sub(now)
 	_, isPermanent := errors.AsType[permanentError](c.err)
 	switch {
-	case isValid && (c.pending == nil || c.err != nil || patience <= 0):
+	case isValid && (c.pending == nil || c.err != nil || maxWait <= 0):
 		return c.token, nil, nil, nil
 	case isValid:
-		wake = time.After(patience)
+		wake = time.After(maxWait)
 	case c.pending != nil:
 	case c.err != nil && (isPermanent || c.nextRequest.After(giveUp)):
 		return "", nil, nil, c.err
@@ -232,7 +232,7 @@ func (s *endpointSettings) refreshAfter(lifetime time.Duration) time.Duration {
 	return min(max(age, s.minPeriod), lifetime-s.buffer)
 }
 
-// refreshSoon is called when a broker has refused the token. The issuer may have withdrawn the key that signed it.
+// refreshSoon is called when a broker has rejected the token. The issuer may have withdrawn the key that signed it.
 func (c *tokenCache) refreshSoon() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -268,19 +268,19 @@ func (c *tokenCache) request() (string, error) {
 	}
 	defer resp.Body.Close()
 	if code := resp.StatusCode; code != http.StatusOK {
-		err := fmt.Errorf("the endpoint answered %d %s", code, http.StatusText(code))
+		err := fmt.Errorf("the endpoint returned %d %s", code, http.StatusText(code))
 		if code < http.StatusInternalServerError && code != http.StatusRequestTimeout && code != http.StatusTooManyRequests {
 			return "", permanentError{err}
 		}
 		return "", err
 	}
-	var answer struct {
+	var response struct {
 		Token string `json:"access_token"`
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, 2*tokenMaxBytes)).Decode(&answer); err != nil || answer.Token == "" {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, 2*tokenMaxBytes)).Decode(&response); err != nil || response.Token == "" {
 		return "", permanentError{errors.New("the response has no access_token")}
 	}
-	return answer.Token, nil
+	return response.Token, nil
 }
 
 // expiryOf returns the exp claim of a token without verifying it, or the zero time.

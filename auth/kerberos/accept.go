@@ -272,9 +272,9 @@ func (c *securityContext) buildAPRep(sequence uint64) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make the AP-REP: %w", err)
 	}
-	answer, err := asn1.Marshal(messages.APRep{PVNO: iana.PVNO, MsgType: msgtype.KRB_AP_REP, EncPart: sealed})
+	response, err := asn1.Marshal(messages.APRep{PVNO: iana.PVNO, MsgType: msgtype.KRB_AP_REP, EncPart: sealed})
 	if err != nil {
 		return nil, fmt.Errorf("make the AP-REP: %w", err)
 	}
-	return frameContextToken(tokenAPRep, asn1tools.AddASNAppTag(answer, asnAppTag.APREP)), nil
+	return frameContextToken(tokenAPRep, asn1tools.AddASNAppTag(response, asnAppTag.APREP)), nil
 }

@@ -55,7 +55,7 @@ func TestInitiatorsOfEveryKindGetIn(t *testing.T) {
 	}
 }
 
-func TestInvalidTicketsAreRefused(t *testing.T) {
+func TestInvalidTicketsAreRejected(t *testing.T) {
 	kt := testKeytab(t, 18, 23)
 	m := testMechanism(t, kt, nil)
 	for _, tt := range []struct {
@@ -146,7 +146,7 @@ func TestOnlyPermittedEncryptionTypesAreAccepted(t *testing.T) {
 	}
 }
 
-func TestPrincipalThatIsNotAdmittedIsRefused(t *testing.T) {
+func TestPrincipalThatIsNotAdmittedIsRejected(t *testing.T) {
 	kt := testKeytab(t, 18)
 	i := newInitiator(t, kt, 18)
 	i.admit = func(p auth.Principal) error { return errors.New(p.String()) }
@@ -181,7 +181,7 @@ func TestCrossRealmTicketsMapByTheirOwnRealm(t *testing.T) {
 	}
 }
 
-func TestRC4IsRefused(t *testing.T) {
+func TestRC4IsRejected(t *testing.T) {
 	data, _ := testKeytab(t, 23).Marshal()
 	rules, _ := ParseRules(testRealm, nil)
 	if _, err := New(Options{Principal: testService, Keytab: data, Rules: rules}); err == nil {
@@ -239,7 +239,7 @@ func TestReplayCache(t *testing.T) {
 		}
 	}
 	if fresh != replayShards*4 || fresh+full != 2000 {
-		t.Fatalf("%d fresh, %d refused", fresh, full)
+		t.Fatalf("%d fresh, %d rejected", fresh, full)
 	}
 	if got := c.checkAndRemember(Name{}, authenticator(0), now.Add(keep), keep); got != replayFresh {
 		t.Fatalf("after its time it is %v", got)
@@ -248,7 +248,7 @@ func TestReplayCache(t *testing.T) {
 
 // The library does not check the length of what it decrypts, so decrypt does: here one byte is
 // missing of the shortest ciphertext that there can be.
-func TestShortCiphertextIsRefused(t *testing.T) {
+func TestShortCiphertextIsRejected(t *testing.T) {
 	kt := testKeytab(t, 17, 18, 19, 20, 23)
 	for _, etype := range []int32{17, 18, 19, 20, 23} {
 		key, _, err := kt.GetEncryptionKey(types.NewPrincipalName(1, "kafka/broker.example.com"), testRealm, 3, etype)
@@ -285,7 +285,7 @@ func TestBadKeytabsKeepTheOldKeys(t *testing.T) {
 	}
 }
 
-func TestTokensOutOfOrderAreRefused(t *testing.T) {
+func TestTokensOutOfOrderAreRejected(t *testing.T) {
 	kt := testKeytab(t, 18)
 	m := testMechanism(t, kt, nil)
 	i := newInitiator(t, kt, 18)
@@ -309,8 +309,8 @@ func TestTokensOutOfOrderAreRefused(t *testing.T) {
 	}
 }
 
-// Every single bit matters: a token with one changed is refused, wherever it is.
-func TestFlippedBitsAreRefused(t *testing.T) {
+// Every single bit matters: a token with one changed is rejected, wherever it is.
+func TestFlippedBitsAreRejected(t *testing.T) {
 	kt := testKeytab(t, 18)
 	m := testMechanism(t, kt, nil)
 	rng := rand.New(rand.NewPCG(1, 2))

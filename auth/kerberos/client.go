@@ -178,7 +178,7 @@ func (c *Client) Begin(host string) (*ClientSession, []byte, error) {
 
 // Challenge implements sasl.Session. The first call takes the broker's offer of security layers and chooses none, because
 // TLS protects the connection. The next call returns true and an empty token.
-func (s *ClientSession) Challenge(token []byte) (done bool, answer []byte, err error) {
+func (s *ClientSession) Challenge(token []byte) (done bool, response []byte, err error) {
 	if s.done {
 		return true, nil, nil
 	}

@@ -2,7 +2,7 @@ package kerberos
 
 import "testing"
 
-func TestClientRefusesChangedOffer(t *testing.T) {
+func TestClientRejectsChangedOffer(t *testing.T) {
 	key := randomKey(t, 18)
 	good, err := wrapToken(noSecurityLayer, key, 7)
 	if err != nil {

@@ -140,6 +140,6 @@ func undoRightRotation(b []byte, count int) []byte {
 	return append(bytes.Clone(b[count:]), b[:count]...)
 }
 
-// checkFIPS refuses Kerberos in FIPS 140-3 mode. The library has its own key derivation and cipher mode for every
+// checkFIPS rejects Kerberos in FIPS 140-3 mode. The library has its own key derivation and cipher mode for every
 // encryption type, outside the validated module.
 func checkFIPS() error { return fips.Refuse("Kerberos (GSSAPI)") }

@@ -54,7 +54,7 @@ func wantLast(t *testing.T, s *authtest.Server, user string) {
 	t.Helper()
 	ids := s.Identities()
 	if len(ids) == 0 || ids[len(ids)-1].Principal != auth.User(user) {
-		t.Fatalf("got in: %v, refused: %v; want %s", ids, s.Errors(), user)
+		t.Fatalf("got in: %v, rejected: %v; want %s", ids, s.Errors(), user)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestRealKDCAndClients(t *testing.T) {
 	}
 }
 
-func TestTicketsOfOtherServicesAndUsersWithoutARuleAreRefused(t *testing.T) {
+func TestTicketsOfOtherServicesAndUsersWithoutARuleAreRejected(t *testing.T) {
 	kdc, _, server := kdcServer(t, "RULE:[2:$1]")
 	kdc.AddUser("alice", "secret")
 	kdc.AddUser("someone/else", "secret")
@@ -234,7 +234,7 @@ func kcat(t *testing.T, kdc *kerberostest.KDC, server *authtest.Server) {
 	cmd.Env = kdc.Env()
 	out, err := cmd.CombinedOutput()
 	if err != nil || len(server.Identities()) == before {
-		t.Fatalf("kcat: %v\n%s\nrefused: %v", err, out, server.Errors())
+		t.Fatalf("kcat: %v\n%s\nrejected: %v", err, out, server.Errors())
 	}
 }
 
@@ -258,7 +258,7 @@ func java(t *testing.T, kdc *kerberostest.KDC, server *authtest.Server, user, pa
 	cmd.Env = kdc.Env()
 	out, err := cmd.CombinedOutput()
 	if err != nil || len(server.Identities()) == before {
-		t.Fatalf("java: %v\n%s\nrefused: %v", err, out, server.Errors())
+		t.Fatalf("java: %v\n%s\nrejected: %v", err, out, server.Errors())
 	}
 }
 
@@ -289,7 +289,7 @@ func TestReplayedTicketOfARealClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers := func() int {
+	countResponses := func() int {
 		c, err := net.Dial("tcp", server.Addr)
 		if err != nil {
 			t.Fatal(err)
@@ -300,11 +300,11 @@ func TestReplayedTicketOfARealClient(t *testing.T) {
 		n, _ := io.ReadFull(c, make([]byte, 4))
 		return n
 	}
-	if answers() != 4 {
-		t.Fatalf("the first use was refused: %v", server.Errors())
+	if countResponses() != 4 {
+		t.Fatalf("the first use was rejected: %v", server.Errors())
 	}
-	if answers() != 0 {
-		t.Fatal("the second use was answered")
+	if countResponses() != 0 {
+		t.Fatal("the second use got a response")
 	}
 }
 
@@ -362,12 +362,12 @@ func TestSelfTest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nobody := l.Addr().String()
+	closedAddress := l.Addr().String()
 	l.Close()
 	lines := strings.Split(string(conf), "\n")
 	for i, line := range lines {
 		if strings.Contains(line, "kdc =") {
-			lines[i] = "  kdc = " + nobody
+			lines[i] = "  kdc = " + closedAddress
 		}
 	}
 	dead := filepath.Join(t.TempDir(), "krb5.conf")

@@ -159,18 +159,18 @@ func (e *exchange) Step(token []byte) (step auth.Step, err error) {
 }
 
 func (e *exchange) step(token []byte) (auth.Step, error) {
-	var answer []byte
+	var response []byte
 	var err error
 	at := e.stage
 	e.stage = ended
 	switch at {
 	case expectTicket:
-		answer, err = e.handleTicket(token)
+		response, err = e.handleTicket(token)
 	case expectEmpty:
 		if len(token) != 0 {
 			return auth.Step{}, authFailuref("got a token of %d bytes, expected an empty one", len(token))
 		}
-		answer, err = e.offerSecurityLayers()
+		response, err = e.offerSecurityLayers()
 	case expectChoice:
 		return e.handleLayerChoice(token)
 	default:
@@ -183,7 +183,7 @@ func (e *exchange) step(token []byte) (auth.Step, error) {
 		}
 		return auth.Step{}, err
 	}
-	return auth.Step{Token: answer}, nil
+	return auth.Step{Token: response}, nil
 }
 
 func authFailuref(format string, args ...any) *auth.Failure {
@@ -208,12 +208,12 @@ func (e *exchange) handleTicket(token []byte) ([]byte, error) {
 	var random [4]byte
 	rand.Read(random[:])
 	e.sequence = uint64(binary.BigEndian.Uint32(random[:]) & 0x3fffffff)
-	answer, err := context.buildAPRep(e.sequence)
+	response, err := context.buildAPRep(e.sequence)
 	if err != nil {
 		return nil, err
 	}
 	e.stage = expectEmpty
-	return answer, nil
+	return response, nil
 }
 
 func (e *exchange) offerSecurityLayers() ([]byte, error) {

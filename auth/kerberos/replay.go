@@ -37,7 +37,7 @@ type replayVerdict int8
 const (
 	replayFresh replayVerdict = iota
 	replaySeen
-	replayFull // no room to remember it, so it has to be refused
+	replayFull // no room to remember it, so it has to be rejected
 )
 
 // NewReplayCache returns an empty replay cache.
@@ -53,7 +53,7 @@ func newReplayCache(limit int) *ReplayCache {
 
 // checkAndRemember looks up an authenticator by the hash of its ciphertext, and remembers a new one for the given duration. Call it
 // last, for authenticators that are otherwise valid, so that only clients with a ticket can fill the cache. A shard has room
-// for twice c.limit entries. Once it is half full, it refuses any client that already holds at least an eighth as many
+// for twice c.limit entries. Once it is half full, it rejects any client that already holds at least an eighth as many
 // entries as are still free, so that one client cannot lock the others out.
 func (c *ReplayCache) checkAndRemember(from Name, ciphertext []byte, now time.Time, keep time.Duration) replayVerdict {
 	sum := sha256.Sum256(ciphertext)

@@ -32,7 +32,7 @@ func TestParseName(t *testing.T) {
 }
 
 // ruleCases are rules (parted by a blank line's |) with names and what they become; "!" is a
-// refusal.
+// rejection.
 var ruleCases = []struct{ rules, name, want string }{
 	{"DEFAULT", "alice@R", "alice"},
 	{"DEFAULT", "alice/host@R", "alice"},
@@ -78,8 +78,8 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// A name is refused if Java's patterns and ours could read it differently.
-func TestOddNamesAreRefused(t *testing.T) {
+// A name is rejected if Java's patterns and ours could read it differently.
+func TestOddNamesAreRejected(t *testing.T) {
 	for _, tt := range []struct {
 		rule string
 		ok   bool
@@ -98,7 +98,7 @@ func TestOddNamesAreRefused(t *testing.T) {
 	}
 }
 
-func TestBadRulesAreRefused(t *testing.T) {
+func TestBadRulesAreRejected(t *testing.T) {
 	for _, text := range []string{
 		"", "default", "RULE:", "RULE:[:$1]", "RULE:[1:$1", "RULE:[1:$2]", "RULE:[1:$]", "RULE:[1:$1]s/a/b",
 		"RULE:[1:$1](a(b)c)", "RULE:[1:$1]s/(/x/", "RULE:[1:$1]s/a/$1/", "RULE:[1:$1]s/a/b/x", "RULE:[1:$1](a++)",

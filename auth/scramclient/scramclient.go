@@ -71,11 +71,11 @@ type conversation struct{ *scram.ClientConversation }
 
 // Challenge implements sasl.Session.
 func (c conversation) Challenge(message []byte) (bool, []byte, error) {
-	answer, err := c.Step(string(message))
+	response, err := c.Step(string(message))
 	if err != nil {
 		return false, nil, fmt.Errorf("SCRAM: %q", err.Error()) // quoted, because the error may contain text from the server
 	}
-	return c.Done(), []byte(answer), nil
+	return c.Done(), []byte(response), nil
 }
 
 const (
@@ -94,7 +94,7 @@ func (s serverCheckingSession) Challenge(message []byte) (bool, []byte, error) {
 	}
 	for _, field := range strings.Split(string(message), ",") {
 		if text, ok := strings.CutPrefix(field, "s="); ok {
-			salt, _ := base64.StdEncoding.DecodeString(text) // the library refuses a malformed salt
+			salt, _ := base64.StdEncoding.DecodeString(text) // the library rejects a malformed salt
 			if err := fips.CheckSalt(salt); err != nil {
 				return false, nil, fmt.Errorf("SCRAM: %w; set the password again", err)
 			}

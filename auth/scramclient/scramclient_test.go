@@ -69,8 +69,8 @@ func TestServerCannotAskForMuchWork(t *testing.T) {
 			}
 			_, nonce, _ := bytes.Cut(first, []byte(",r="))
 			nonce, _, _ = bytes.Cut(nonce, []byte(","))
-			if _, answer, err := session.Challenge(fmt.Appendf(nil, "r=%sserver,s=c2FsdA==,%s", nonce, message)); err == nil {
-				t.Errorf("%.40s: the client answers %q", message, answer)
+			if _, response, err := session.Challenge(fmt.Appendf(nil, "r=%sserver,s=c2FsdA==,%s", nonce, message)); err == nil {
+				t.Errorf("%.40s: the client responds with %q", message, response)
 			} else if strings.Contains(err.Error(), "secret") {
 				t.Error(err)
 			}

@@ -56,7 +56,7 @@ func subjectOfUnreadableCert(der []byte) string {
 // that in s.Skipped.
 func (s *KeyStore) addTrusted(alias string, c *x509.Certificate, err error) {
 	if err != nil {
-		s.Skipped = append(s.Skipped, fmt.Sprintf("certificate %q %v; clients that it has signed are refused", alias, err))
+		s.Skipped = append(s.Skipped, fmt.Sprintf("certificate %q %v; clients that it has signed are rejected", alias, err))
 		return
 	}
 	s.Trusted = append(s.Trusted, TrustedCertificate{alias, c})
@@ -69,7 +69,7 @@ func (s *KeyStore) warnings() (list []string) {
 	}
 	for _, t := range s.Trusted {
 		if t.Certificate.SerialNumber.Sign() < 0 {
-			list = append(list, fmt.Sprintf("the trust store's certificate %q (%s) has a negative serial number: it is accepted here, other programs may refuse it",
+			list = append(list, fmt.Sprintf("the trust store's certificate %q (%s) has a negative serial number: it is accepted here, other programs may reject it",
 				t.Alias, subjectOfUnreadableCert(t.Certificate.Raw)))
 		}
 	}

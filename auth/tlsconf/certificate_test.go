@@ -145,7 +145,7 @@ func TestUnreadableCertificateInATrustStoreIsSkipped(t *testing.T) {
 	}
 }
 
-func TestRefusalOfAnUnreadableClientCertificateIsExplained(t *testing.T) {
+func TestRejectionOfAnUnreadableClientCertificateIsExplained(t *testing.T) {
 	ca := mustCA(t, "test CA")
 	_, o := pemFiles(t, ca)
 	s := mustServer(t, o)

@@ -1,6 +1,6 @@
 package tlsconf
 
-//lint:file-ignore SA1019 x509.ParseRevocationList refuses lists of version 1, which `openssl ca -gencrl` writes without a crlnumber file.
+//lint:file-ignore SA1019 x509.ParseRevocationList rejects lists of version 1, which `openssl ca -gencrl` writes without a crlnumber file.
 
 import (
 	"bytes"
@@ -60,7 +60,7 @@ func splitCRLFile(data []byte) (lists [][]byte, certificates []*x509.Certificate
 	return lists, certificates, err
 }
 
-// sha1Signatures are the signature algorithms with SHA-1. Go refuses them for certificates, but not for lists.
+// sha1Signatures are the signature algorithms with SHA-1. Go rejects them for certificates, but not for lists.
 var sha1Signatures = []string{"1.2.840.113549.1.1.5", "1.3.14.3.2.29", "1.2.840.10040.4.3", "1.2.840.10045.4.1"}
 
 // oidIssuingDistributionPoint limits which certificates a list covers. It does not change the meaning of an entry.

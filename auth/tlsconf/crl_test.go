@@ -40,7 +40,7 @@ func clientCertificate(t *testing.T, ca *DevCA) tls.Certificate {
 	return orPanic(tls.X509KeyPair(pair.Chain, pair.Key))
 }
 
-// wantRevoked connects with a certificate, and checks that the server refuses it as revoked or accepts it.
+// wantRevoked connects with a certificate, and checks that the server rejects it as revoked or accepts it.
 func wantRevoked(t *testing.T, s *Server, c tls.Certificate, want bool) {
 	t.Helper()
 	address, who := listen(t, s, orPanic(ParseMapper("DEFAULT")))
@@ -150,7 +150,7 @@ func TestStaleRevocationListTakesEffectInTime(t *testing.T) {
 	})
 }
 
-func TestClientRefusesRevokedServer(t *testing.T) {
+func TestClientRejectsRevokedServer(t *testing.T) {
 	for _, verifyHost := range []bool{true, false} {
 		ca := mustCA(t, "authority")
 		f, o := pemFiles(t, ca)
@@ -167,9 +167,9 @@ func TestClientRefusesRevokedServer(t *testing.T) {
 			t.Error("a server of another authority is accepted")
 		}
 		f.set("crl", orPanic(ca.Revoke(s.current.Load().keys[0].Chain[0])))
-		refused, own := dial(address, c.Config()), mustServer(t, o).CheckOwnCertificates()
+		rejected, own := dial(address, c.Config()), mustServer(t, o).CheckOwnCertificates()
 		f.set("crl", nil)
-		for i, err := range []error{refused, own, dial(address, orPanic(c.Successor(o, verifyHost)).Config())} {
+		for i, err := range []error{rejected, own, dial(address, orPanic(c.Successor(o, verifyHost)).Config())} {
 			if !errors.Is(err, ErrRevoked) {
 				t.Errorf("verifyHost %t, check %d: %v", verifyHost, i, err)
 			}
@@ -177,7 +177,7 @@ func TestClientRefusesRevokedServer(t *testing.T) {
 	}
 }
 
-func TestPostQuantumOnlyClientRefusesClassicServer(t *testing.T) {
+func TestPostQuantumOnlyClientRejectsClassicServer(t *testing.T) {
 	_, o := pemFiles(t, mustCA(t, "authority"))
 	o.ClientAuth = "none"
 	s := mustServer(t, o)

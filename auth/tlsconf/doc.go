@@ -7,12 +7,12 @@
 // make the process panic or allocate more than a small multiple of the file's size.
 //
 // The formats are read by this package itself, because two libraries that were tried do not read every store in testdata.
-// github.com/pavlo-v-chernykh/keystore-go/v4 4.6.0 refuses a JKS store without a password (trust.jks), which Java and Kafka
-// accept. software.sslmate.com/src/go-pkcs12 0.8.0 refuses a store with several keys, or with keys and trusted certificates
+// github.com/pavlo-v-chernykh/keystore-go/v4 4.6.0 rejects a JKS store without a password (trust.jks), which Java and Kafka
+// accept. software.sslmate.com/src/go-pkcs12 0.8.0 rejects a store with several keys, or with keys and trusted certificates
 // (default.jks, as keytool writes it), and keys under two-key triple DES (legacy2.p12). It also loses the aliases, has no
 // limit on the iterations that a file asks for, and does not read the encrypted keys of PEM.
 //
-// A Server and a [Client] also refuse the certificates that revocation lists name, and check open connections against them.
+// A Server and a [Client] also reject the certificates that revocation lists name, and check open connections against them.
 //
 // Stores and Mappers are immutable. A Server may be used by any number of goroutines.
 package tlsconf

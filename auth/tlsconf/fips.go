@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/fips"
 )
 
-// checkFIPS refuses the settings and keys that FIPS 140-3 mode forbids. Package crypto/tls would leave such settings out
+// checkFIPS rejects the settings and keys that FIPS 140-3 mode forbids. Package crypto/tls would leave such settings out
 // without a message, and such a key would fail only in a handshake.
 func (o *Options) checkFIPS(keys []KeyEntry) error {
 	if !fips140.Enabled() {
@@ -38,7 +38,7 @@ func (o *Options) checkFIPS(keys []KeyEntry) error {
 	return nil
 }
 
-// checkFIPSChain refuses certificates with keys that FIPS 140-3 mode forbids.
+// checkFIPSChain rejects certificates with keys that FIPS 140-3 mode forbids.
 func checkFIPSChain(chain []*x509.Certificate) error {
 	for _, c := range chain {
 		switch key := c.PublicKey.(type) {
@@ -55,7 +55,7 @@ func checkFIPSChain(chain []*x509.Certificate) error {
 	return nil
 }
 
-// checkFIPSHash refuses SHA-1 in FIPS 140-3 mode. use says what the hash is for.
+// checkFIPSHash rejects SHA-1 in FIPS 140-3 mode. use says what the hash is for.
 func checkFIPSHash(use string, newHash func() hash.Hash) error {
 	if newHash().Size() == sha1.Size {
 		return fips.Refuse(use + " with SHA-1")

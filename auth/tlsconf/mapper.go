@@ -23,7 +23,7 @@ type Mapper struct {
 	// GroupAttributes are the attributes of a subject, such as OU, whose values are the groups of the principal.
 	GroupAttributes []string
 	// BySPIFFEID makes the rules apply to the certificate's SPIFFE ID in place of its subject. A certificate without one is
-	// refused.
+	// rejected.
 	BySPIFFEID bool
 }
 
@@ -163,7 +163,7 @@ func (m *Mapper) Principal(state tls.ConnectionState) (auth.Principal, error) {
 	var groups []string
 	for _, a := range state.PeerCertificates[0].Subject.Names {
 		if len(m.GroupAttributes) > 0 && slices.Contains(m.GroupAttributes, dnKeywords[a.Type.String()]) {
-			group, _ := a.Value.(string) // WithGroups refuses the empty name
+			group, _ := a.Value.(string) // WithGroups rejects the empty name
 			groups = append(groups, group)
 		}
 	}

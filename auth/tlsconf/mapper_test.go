@@ -11,7 +11,7 @@ import (
 
 const testDN = "CN=Kafka-1,OU=Dev,O=Acme\\, Inc,C=DE"
 
-// mapperCases are rules with names and what they become; "!" is a refusal.
+// mapperCases are rules with names and what they become; "!" is a rejection.
 var mapperCases = []struct{ rules, dn, want string }{
 	{"DEFAULT", testDN, testDN},
 	{"", testDN, testDN},
@@ -65,8 +65,8 @@ func TestMapper(t *testing.T) {
 	}
 }
 
-// A name is refused if Java's patterns and ours could read it differently.
-func TestOddNamesAreRefused(t *testing.T) {
+// A name is rejected if Java's patterns and ours could read it differently.
+func TestOddNamesAreRejected(t *testing.T) {
 	for _, tt := range []struct {
 		rules, dn string
 		ok        bool
@@ -87,7 +87,7 @@ func TestOddNamesAreRefused(t *testing.T) {
 	}
 }
 
-func TestBadMappingRulesAreRefused(t *testing.T) {
+func TestBadMappingRulesAreRejected(t *testing.T) {
 	for _, text := range []string{
 		"default", "RULE", "RULE:", "RULE:a", "RULE:a/b", "RULE:a/b/c", "RULE:(/x/", "RULE:a/$1/", "RULE:a/\\", "RULE:a/$/",
 		"RULE:(?=a)/x/", "RULE:(a)\\1/x/", "RULE:a++/x/", "RULE:[a&&[b]]/x/", "RULE:(a)/$x/", "RULE:(a)/${x}/", "DEFAULT,x",

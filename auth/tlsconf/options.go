@@ -33,7 +33,7 @@ type Options struct {
 	CipherSuites     []string
 	// StrongSuitesOnly leaves the suites with CBC out of the default that applies if CipherSuites is empty.
 	StrongSuitesOnly bool
-	// PostQuantumOnly refuses peers without a post-quantum key exchange (barnabas.tls.post.quantum.required).
+	// PostQuantumOnly rejects peers without a post-quantum key exchange (barnabas.tls.post.quantum.required).
 	PostQuantumOnly bool
 	// CRLFiles are the files with revocation lists (barnabas.tls.crl.files). Only NewServer and NewClient read this field.
 	CRLFiles []string

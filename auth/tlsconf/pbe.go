@@ -25,7 +25,7 @@ import (
 // maxIterations limits the iterations of a key derivation. Java has the same limit.
 const maxIterations = 5_000_000
 
-// errPassword covers both a wrong password and a damaged store, because the two cannot be told apart.
+// errPassword covers both a wrong password and a damaged store, because the two cannot be distinguished.
 var errPassword = errors.New("the password is wrong, or the store is damaged")
 
 // encryptedPrivateKeyInfo is the PKCS#8 structure of that name (RFC 5958).

@@ -149,7 +149,7 @@ func (s *revokedSet) check(chain []*x509.Certificate) error {
 	return nil
 }
 
-// enforce makes the handshakes of a config refuse revoked certificates. r may be nil.
+// enforce makes the handshakes of a config reject revoked certificates. r may be nil.
 func (r *revocations) enforce(config *tls.Config) {
 	if r == nil {
 		return

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTrustStoreWithRevocationListIsRefused(t *testing.T) {
+func TestTrustStoreWithRevocationListIsRejected(t *testing.T) {
 	ca := mustCA(t, "authority")
 	f, o := pemFiles(t, ca)
 	running := mustServer(t, o)

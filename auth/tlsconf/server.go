@@ -87,7 +87,7 @@ func (s *Server) Alter(options Options) error {
 	return nil
 }
 
-// Check returns the error that Alter would return, and changes nothing. It also refuses a trust store that does not
+// Check returns the error that Alter would return, and changes nothing. It also rejects a trust store that does not
 // fit the revocation lists, because NewServer would.
 func (s *Server) Check(options Options) error {
 	next, err := options.load()
@@ -136,7 +136,7 @@ func (s *Server) Watch(ctx context.Context, interval time.Duration, logger *slog
 		case err != nil:
 			logger.Error("the changed TLS files are invalid; the old ones stay in use", "err", err)
 		case changed:
-			logger.Info("TLS files reloaded", "expires", s.NextExpiry())
+			logger.Info("reloaded TLS files", "expires", s.NextExpiry())
 		}
 	}
 }

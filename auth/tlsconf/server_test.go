@@ -82,7 +82,7 @@ func mustServer(t testing.TB, o Options) *Server {
 	return s
 }
 
-// listen serves TLS; what a client is, or why it was refused, comes on the channel.
+// listen serves TLS; what a client is, or why it was rejected, comes on the channel.
 func listen(t *testing.T, s *Server, m *Mapper) (addr string, who chan string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -102,12 +102,12 @@ func listen(t *testing.T, s *Server, m *Mapper) (addr string, who chan string) {
 				c.SetDeadline(time.Now().Add(time.Minute))
 				tc := tls.Server(c, s.Config())
 				if err := tc.Handshake(); err != nil {
-					who <- "refused: " + err.Error()
+					who <- "rejected: " + err.Error()
 					return
 				}
 				p, err := m.Principal(tc.ConnectionState())
 				if err != nil {
-					who <- "refused: " + err.Error()
+					who <- "rejected: " + err.Error()
 					return
 				}
 				tc.Write([]byte("hello"))
@@ -161,7 +161,7 @@ func TestClientAuthModes(t *testing.T) {
 		mode    string
 		version uint16
 		certs   []tls.Certificate
-		want    string // "" is a refusal
+		want    string // "" is a rejection
 	}{
 		{"none", 0, nil, "User:ANONYMOUS"},
 		{"none", 0, alice, "User:ANONYMOUS"},
@@ -186,7 +186,7 @@ func TestClientAuthModes(t *testing.T) {
 		}})
 		got := <-who
 		if tt.want == "" {
-			if err == nil || !strings.HasPrefix(got, "refused") {
+			if err == nil || !strings.HasPrefix(got, "rejected") {
 				t.Errorf("%s: got in as %s", tt.mode, got)
 			}
 		} else if err != nil || got != tt.want {
@@ -297,13 +297,13 @@ func TestVersionsAndSuites(t *testing.T) {
 		{[]string{"SSLv3", "TLSv1.2", "TLSv1.3"}, "", nil, tls.VersionTLS12, tls.VersionTLS13, 0, 1},
 		{[]string{"TLSv1", "TLSv1.2", "TLSv1.3"}, "", nil, tls.VersionTLS12, tls.VersionTLS13, 0, 1},
 	} {
-		lowest, highest, told, err := tlsVersionRange(tt.enabled, tt.protocol)
+		lowest, highest, versionWarnings, err := tlsVersionRange(tt.enabled, tt.protocol)
 		if err != nil {
 			t.Errorf("%v: %v", tt, err)
 			continue
 		}
 		ids, lowest, highest, warnings, err := cipherSuiteIDs(tt.suites, lowest, highest)
-		if err != nil || lowest != tt.lowest || highest != tt.highest || len(ids) != tt.ids || len(told)+len(warnings) != tt.warnings {
+		if err != nil || lowest != tt.lowest || highest != tt.highest || len(ids) != tt.ids || len(versionWarnings)+len(warnings) != tt.warnings {
 			t.Errorf("%v: %x %x %v %v %v", tt, lowest, highest, ids, warnings, err)
 		}
 	}

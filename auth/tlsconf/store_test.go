@@ -57,7 +57,7 @@ func TestStoresOfKeytoolAndOpenSSL(t *testing.T) {
 	for _, tt := range []struct {
 		file      string
 		passwords Passwords
-		want      string // "" is a refusal
+		want      string // "" is a rejection
 	}{
 		{"true.jks", passwords("password", "keypassword"), "JKS another: another, broker: broker, trusted! broker"},
 		{"true.jks", passwords("password", ""), ""},

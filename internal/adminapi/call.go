@@ -20,7 +20,7 @@ import (
 // lacks the API.
 var ErrNotSupported = errors.New("only Barnabas can do this, and the broker is Apache Kafka or an earlier version")
 
-// Error is a broker's refusal. It wraps a *kerr.Error.
+// Error is a broker's error response. It wraps a *kerr.Error.
 type Error struct {
 	Code    *kerr.Error
 	Message string // the broker's own; may be empty
@@ -71,34 +71,34 @@ func (p Paged[In, Item]) All(ctx context.Context, broker kmsg.Requestor, in In) 
 	}
 }
 
-// exchange sends one request, decodes the answer into out, and returns the cursor of the next page.
+// exchange sends one request, decodes the response into out, and returns the cursor of the next page.
 func (m *Info) exchange(ctx context.Context, broker kmsg.Requestor, in any, cursor []byte, out any) ([]byte, error) {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return nil, err
 	}
-	answer, err := broker.Request(ctx, &protocol.AdminRequest{Method: m.Name, Cursor: cursor, Body: body})
+	response, err := broker.Request(ctx, &protocol.AdminRequest{Method: m.Name, Cursor: cursor, Body: body})
 	if err != nil {
 		if lacksAPI(err) {
 			return nil, ErrNotSupported
 		}
 		return nil, err
 	}
-	resp := answer.(*protocol.AdminResponse)
+	resp := response.(*protocol.AdminResponse)
 	switch {
 	case resp.ErrorCode == kerr.UnsupportedEndpointType.Code:
 		return nil, ErrNotSupported
 	case resp.ErrorCode != 0:
-		refusal := &Error{Code: kerr.TypedErrorForCode(resp.ErrorCode)}
+		rejection := &Error{Code: kerr.TypedErrorForCode(resp.ErrorCode)}
 		if resp.ErrorMessage != nil {
-			refusal.Message = *resp.ErrorMessage
+			rejection.Message = *resp.ErrorMessage
 		}
-		return nil, refusal
-	case len(resp.Body) > maxAnswerBytes:
-		return nil, fmt.Errorf("the answer of %s has %d bytes, which is too much", m.Name, len(resp.Body))
+		return nil, rejection
+	case len(resp.Body) > maxResponseBytes:
+		return nil, fmt.Errorf("the response of %s has %d bytes, which is too much", m.Name, len(resp.Body))
 	}
 	if err := json.Unmarshal(resp.Body, out); err != nil {
-		return nil, fmt.Errorf("read the answer of %s: %w", m.Name, err)
+		return nil, fmt.Errorf("read the response of %s: %w", m.Name, err)
 	}
 	return resp.NextCursor, nil
 }

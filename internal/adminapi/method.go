@@ -10,15 +10,15 @@ import (
 const (
 	// MaxRequestBytes bounds the JSON of a request, unless its method has a limit of its own.
 	MaxRequestBytes = 256 << 10
-	// MaxTopics is how many topics a request may name if its method needs a right on each.
+	// MaxTopics is how many topics a request may name if its method needs a permission on each.
 	MaxTopics = 500
 	// PageBytes is the size at which a page ends. The item that reaches it is the last one of the page.
 	PageBytes = 1 << 20
-	// maxAnswerBytes bounds the JSON that a client decodes.
-	maxAnswerBytes = 64 << 20
+	// maxResponseBytes bounds the JSON that a client decodes.
+	maxResponseBytes = 64 << 20
 )
 
-// Right is an operation on a type of resource.
+// Permission is an operation on a type of resource.
 type Right struct {
 	Operation acl.Operation
 	Resource  acl.ResourceType
@@ -29,14 +29,14 @@ type Info struct {
 	Name string
 	Doc  string // what the method does, for the reference
 
-	// A caller needs all that these three fields ask for. A method that asks for nothing is refused to all callers.
+	// A caller needs all that these three fields ask for. A method that asks for nothing is denied to all callers.
 	OnCluster   []acl.Operation
 	OnTopics    acl.Operation // on each topic that the request names; 0 for none
 	ConsoleOnly bool          // the connection must be one that a broker has opened for a user of its HTTP listeners
 
-	// Filters lists the rights by which the handler leaves names out of its answer. A check for any other right is denied.
+	// Filters lists the permissions by which the handler leaves names out of its response. A check for any other permission is denied.
 	Filters []Right
-	// MaxBytes replaces MaxRequestBytes if it is not 0. Only callers with the rights of OnCluster get their JSON decoded.
+	// MaxBytes replaces MaxRequestBytes if it is not 0. Only callers with the permissions of OnCluster get their JSON decoded.
 	MaxBytes int
 
 	// These follow from the rest of the row.
@@ -48,17 +48,17 @@ type Info struct {
 // Change is what the audit log records of a request.
 type Change struct{ Resource, What string }
 
-// None is the request or the answer of a method that has none.
+// None is the request or the response of a method that has none.
 type None struct{}
 
-// Method is a method whose answer comes in one piece.
+// Method is a method whose response comes in one piece.
 type Method[In, Out any] struct {
 	*Info
 	// audit returns what a request asks for, without its secrets. It is nil if the method is not audited.
 	audit func(In) []Change
 }
 
-// Paged is a method whose answer is a list that grows with the cluster. The broker runs the handler once for each page, so
+// Paged is a method whose response is a list that grows with the cluster. The broker runs the handler once for each page, so
 // the handler must have no effect that may not be repeated.
 type Paged[In, Item any] struct {
 	method Method[In, Item]

@@ -14,7 +14,7 @@ import (
 
 // Caller is the client behind a request.
 type Caller interface {
-	// Authorize reports whether the client may do op to a resource. It logs and audits a refusal.
+	// Authorize reports whether the client may do op to a resource. It logs and audits a denial.
 	Authorize(op acl.Operation, resource acl.Resource) bool
 	// MayQuietly is Authorize without a record.
 	MayQuietly(op acl.Operation, resource acl.Resource) bool
@@ -24,10 +24,10 @@ type Caller interface {
 	Audit(changes []Change, act func() error) error
 }
 
-// Filter reports whether the caller has one of the rights of Info.Filters.
+// Filter reports whether the caller has one of the permissions of Info.Filters.
 type Filter func(acl.Operation, acl.Resource) bool
 
-// Handler carries out a request that the [Mux] has authorized and decoded. Only the code and the message of a
+// Handler executes a request that the [Mux] has authorized and decoded. Only the code and the message of a
 // [*protocol.Error] reach the client.
 type Handler[In, Out any] func(ctx context.Context, may Filter, in In) (Out, error)
 
@@ -37,10 +37,10 @@ type Mux struct{ routes map[string]route }
 
 type route func(context.Context, Caller, *protocol.AdminRequest) (*protocol.AdminResponse, error)
 
-// errUnknownMethod has a code that no handler returns, so that a client can tell it from their errors.
+// errUnknownMethod has a code that no handler returns, so that a client can distinguish it from their errors.
 var errUnknownMethod = protocol.Errorf(protocol.ErrUnsupportedEndpointType, "This broker does not have the method.")
 
-// Serve answers a request. The error of a refusal has a code.
+// Serve handles a request. If it rejects the request, the error has a code.
 func (x *Mux) Serve(ctx context.Context, caller Caller, req *protocol.AdminRequest) (*protocol.AdminResponse, error) {
 	serve := x.routes[req.Method]
 	if serve == nil {
@@ -82,7 +82,7 @@ func HandlePaged[In, Item any](x *Mux, p Paged[In, Item], handler Handler[In, []
 	})
 }
 
-// run is the one way to a handler. The rights on the cluster are checked before a byte of the JSON is read.
+// run is the one way to a handler. The permissions on the cluster are checked before a byte of the JSON is read.
 func run[In, Out any](ctx context.Context, caller Caller, req *protocol.AdminRequest, m *Info, audit func(In) []Change,
 	handler Handler[In, Out]) (out Out, err error) {
 	if err := m.authorizeOnCluster(caller); err != nil {
@@ -142,7 +142,7 @@ func (m *Info) authorizeOnTopics(caller Caller, in any) error {
 	return nil
 }
 
-// decode refuses a field that it does not know, because the field may change what is asked for. Its error does not quote
+// decode rejects a field that it does not know, because the field may change what is asked for. Its error does not quote
 // the body, which can hold secrets.
 func (m *Info) decode(req *protocol.AdminRequest, in any) error {
 	if most := cmp.Or(m.MaxBytes, MaxRequestBytes); len(req.Body) > most {

@@ -19,13 +19,13 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// client has all rights or none. It sends its requests to a mux, and keeps what is audited.
+// client has all permissions or none. It sends its requests to a mux, and keeps what is audited.
 type client struct {
 	mux      Mux
 	allowed  bool
 	audited  []Change
 	requests int
-	largest  int // bytes of the largest answer
+	largest  int // bytes of the largest response
 }
 
 func (c *client) Authorize(acl.Operation, acl.Resource) bool  { return c.allowed }
@@ -40,14 +40,14 @@ func (c *client) Audit(changes []Change, act func() error) error {
 func (c *client) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	c.requests++
 	resp, err := c.mux.Serve(ctx, c, req.(*protocol.AdminRequest))
-	if refusal, ok := errors.AsType[*protocol.Error](err); ok {
-		return &protocol.AdminResponse{ErrorCode: int16(refusal.Code), ErrorMessage: &refusal.Message}, nil
+	if rejection, ok := errors.AsType[*protocol.Error](err); ok {
+		return &protocol.AdminResponse{ErrorCode: int16(rejection.Code), ErrorMessage: &rejection.Message}, nil
 	}
 	c.largest = max(c.largest, len(resp.Body))
 	return resp, err
 }
 
-func TestEachRowHasItsOwnNameAndAsksForARight(t *testing.T) {
+func TestEachRowHasUniqueNameAndRequiresPermission(t *testing.T) {
 	names := map[string]bool{}
 	for _, m := range Methods() {
 		if names[m.Name] || m.Doc == "" {
@@ -55,18 +55,18 @@ func TestEachRowHasItsOwnNameAndAsksForARight(t *testing.T) {
 		}
 		names[m.Name] = true
 		if m.In.Implements(reflect.TypeFor[topicNamer]()) != (m.OnTopics != 0) {
-			t.Errorf("%s: its request and its rights disagree on whether it names topics", m.Name)
+			t.Errorf("%s: its request and its permissions disagree on whether it names topics", m.Name)
 		}
 		if m.MaxBytes != 0 && len(m.OnCluster) == 0 {
-			t.Errorf("%s decodes a large request of a caller without rights", m.Name)
+			t.Errorf("%s decodes a large request of a caller without permissions", m.Name)
 		}
 	}
 	if err := new(Info).authorizeOnCluster(&client{allowed: true}); err == nil {
-		t.Error("a method that asks for no right is allowed")
+		t.Error("a method that asks for no permission is allowed")
 	}
 }
 
-func TestRefusedRequestReachesNoHandler(t *testing.T) {
+func TestRejectedRequestReachesNoHandler(t *testing.T) {
 	c := new(client)
 	Handle(&c.mux, RotateTopicKey, func(context.Context, Filter, TopicKeyRotation) (None, error) {
 		t.Error("the handler has run")
@@ -77,8 +77,8 @@ func TestRefusedRequestReachesNoHandler(t *testing.T) {
 		allowed            bool
 		want               protocol.ErrorCode
 	}{
-		{"no rights", "", `{"topic":"t"}`, false, protocol.ErrClusterAuthorizationFailed},
-		{"no rights and no JSON", "", `{`, false, protocol.ErrClusterAuthorizationFailed},
+		{"no permissions", "", `{"topic":"t"}`, false, protocol.ErrClusterAuthorizationFailed},
+		{"no permissions and no JSON", "", `{`, false, protocol.ErrClusterAuthorizationFailed},
 		{"no topic", "", `{}`, true, protocol.ErrInvalidRequest},
 		{"an unknown field", "", `{"topic":"t","dryRun":true}`, true, protocol.ErrInvalidRequest},
 		{"two documents", "", `{"topic":"t"}{"validateOnly":true}`, true, protocol.ErrInvalidRequest},
@@ -96,7 +96,7 @@ func TestRefusedRequestReachesNoHandler(t *testing.T) {
 	}
 }
 
-func TestHandlerCanCheckOnlyTheRightsOfItsRow(t *testing.T) {
+func TestHandlerCanCheckOnlyThePermissionsOfItsRow(t *testing.T) {
 	c := &client{allowed: true}
 	HandlePaged(&c.mux, Incidents, func(_ context.Context, may Filter, _ None) ([]incident.Incident, error) {
 		if !may(acl.DescribeConfigs, acl.Topic("t")) || may(acl.Read, acl.Topic("t")) {

@@ -33,7 +33,7 @@ func all(operations ...acl.Operation) []acl.Operation { return operations }
 // byDescribeConfigs leaves out the topics and groups on which the caller lacks DescribeConfigs.
 var byDescribeConfigs = []Right{{acl.DescribeConfigs, acl.TopicResource}, {acl.DescribeConfigs, acl.GroupResource}}
 
-// TenantGroupsSuffix follows a prefix in the answer of [TenantBytes], for the number of its groups. No prefix has a colon.
+// TenantGroupsSuffix follows a prefix in the response of [TenantBytes], for the number of its groups. No prefix has a colon.
 const TenantGroupsSuffix = ":groups"
 
 // The state of a broker.
@@ -49,7 +49,7 @@ var (
 	}, nil)
 
 	Statistics = newMethod[statsapi.Question, *statsapi.Answer](Info{
-		Name: "statistics.query", Doc: "the charts, refusals and lists of the console, each of a bounded length",
+		Name: "statistics.query", Doc: "the charts, denials and lists of the console, each of a bounded length",
 		ConsoleOnly: true,
 		Filters: []Right{
 			{acl.Describe, acl.ClusterResource}, {acl.Describe, acl.TopicResource}, {acl.Describe, acl.GroupResource},
@@ -185,7 +185,7 @@ var (
 )
 
 // mirrorRow returns the row of a command of `barnabas mirror`. A mirror makes brokers connect to any address, and creates
-// topics, offsets and ACLs. So it needs Alter on the cluster, with which a principal can grant itself every right. A request
+// topics, offsets and ACLs. So it needs Alter on the cluster, with which a principal can grant itself every permission. A request
 // can have an offset for each partition of the mirror.
 func mirrorRow(name, doc string) Info {
 	return Info{Name: "mirror." + name, Doc: doc, OnCluster: all(acl.AlterConfigs, acl.Alter), MaxBytes: 16 << 20}
@@ -203,7 +203,7 @@ func mirrorStep(name, doc string, audit func(mirrorapi.Topics) []Change) Method[
 	return newMethod[mirrorapi.Topics, mirrorapi.Report](mirrorRow(name, doc), audit)
 }
 
-// Whole mirrors. Any broker can answer, except that the first and ListMirror have only the partitions that it leads.
+// Whole mirrors. Any broker can serve these methods, except that the first and ListMirror have only the partitions that it leads.
 var (
 	MirrorStatus = newPaged[None](Info{
 		Name: "mirror.status", Doc: "the broker's view of all mirrors",
@@ -211,7 +211,7 @@ var (
 	}, nil, mirrorapi.Part.Key)
 
 	MirrorTopicStates = newMethod[Topics, map[string]mirrorapi.TopicState](Info{
-		Name: "mirror.topic-states", Doc: "tells another site whether this one has taken topics over",
+		Name: "mirror.topic-states", Doc: "reports to another site whether this one has taken topics over",
 		OnTopics: acl.DescribeConfigs,
 	}, nil)
 
@@ -227,7 +227,7 @@ var (
 	IgnoreMirrorTopics = newMethod[mirrorapi.Ignored, None](
 		mirrorRow("ignore", "sets the topics for which the offsets of groups do not wait"), auditMirrorIgnored)
 
-	ProbeMirror = newMethod[mirrorapi.Name, bool](mirrorRow("probe", "says whether the source answers"), nil)
+	ProbeMirror = newMethod[mirrorapi.Name, bool](mirrorRow("probe", "reports whether the source responds"), nil)
 
 	MirrorOffsetsAge = newMethod[mirrorapi.Name, mirrorapi.OffsetsAge](Info{
 		Name: "mirror.offsets-age", Doc: "the age of the offsets that the broker has copied for its groups",
@@ -236,11 +236,11 @@ var (
 
 	// Brokers ask each other these two. ClusterAction is the only right that a broker is sure to have.
 	MirrorPeerOffsetsAge = newMethod[mirrorapi.Name, mirrorapi.OffsetsAge](Info{
-		Name: "mirror.peer-offsets-age", Doc: "tells another broker the age of the copied offsets",
+		Name: "mirror.peer-offsets-age", Doc: "reports to another broker the age of the copied offsets",
 		OnCluster: all(acl.ClusterAction),
 	}, nil)
 	MirrorPeerSkips = newPaged[mirrorapi.SkipsQuestion](Info{
-		Name: "mirror.peer-skips", Doc: "tells another broker when this one last passed offsets that the source had removed",
+		Name: "mirror.peer-skips", Doc: "reports to another broker when this one last passed offsets that the source had removed",
 		OnCluster: all(acl.ClusterAction),
 	}, nil, func(s mirrorapi.Skip) string { return s.Topic })
 
@@ -249,7 +249,7 @@ var (
 		auditMirrorName, mirrorapi.Part.Key)
 )
 
-// The steps that each broker carries out for the partitions that it leads, or the groups that it coordinates. An answer has
+// The steps that each broker executes for the partitions that it leads, or the groups that it coordinates. A response has
 // only the topics that the request names.
 var (
 	InspectMirror      = mirrorStep("inspect", "lists open transactions", nil)
@@ -273,5 +273,5 @@ var (
 	FailOverMirrorTopics = mirrorTopicChange("failover", "begins the failover of topics")
 	OpenMirrorTopics     = mirrorTopicChange("open", "makes switching topics writable")
 	ReturnMirrorTopics   = mirrorTopicChange("return", "takes a promotion or a failover back, and makes the topics read-only")
-	RestoreMirrorWrites  = mirrorTopicChange("restore-writes", "gives back rights to write that the mirror has taken away")
+	RestoreMirrorWrites  = mirrorTopicChange("restore-writes", "restores the write permissions that the mirror has revoked")
 )

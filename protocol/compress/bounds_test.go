@@ -46,7 +46,7 @@ func TestDeclaredLengthsAreBounded(t *testing.T) {
 			append(binary.LittleEndian.AppendUint32([]byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0}, testMaxSize+1), 9, 0, 0, 'x')},
 		{"gzip: file name without an end", Gzip, append([]byte{0x1f, 0x8b, 8, 8, 0, 0, 0, 0, 0, 3}, text...)},
 	} {
-		checkRefusedWithinLimit(t, tt.name, tt.codec, tt.data)
+		checkRejectedWithinLimit(t, tt.name, tt.codec, tt.data)
 	}
 }
 
@@ -56,13 +56,13 @@ func TestDecompressionStopsAtTheLimit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		checkRefusedWithinLimit(t, codecName(codec), codec, data)
+		checkRejectedWithinLimit(t, codecName(codec), codec, data)
 	}
 }
 
-// checkRefusedWithinLimit decompresses data, which must fail and cost little more than
+// checkRejectedWithinLimit decompresses data, which must fail and cost little more than
 // testMaxSize bytes of memory.
-func checkRefusedWithinLimit(t *testing.T, name string, codec int8, data []byte) {
+func checkRejectedWithinLimit(t *testing.T, name string, codec int8, data []byte) {
 	t.Helper()
 	AppendDecompress(nil, codec, data, testMaxSize) // fills the pools of decoders
 	var before, after runtime.MemStats

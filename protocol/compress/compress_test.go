@@ -94,7 +94,7 @@ func TestOutputIsBounded(t *testing.T) {
 	}
 }
 
-func TestLevelsOutsideKafkasAreRefused(t *testing.T) {
+func TestLevelsOutsideKafkasAreRejected(t *testing.T) {
 	for codec, levels := range map[int8][]int{Gzip: {-2, 10}, LZ4: {-1, 18}, Zstd: {23, -131073}} {
 		for _, level := range levels {
 			if _, err := AppendCompress(nil, codec, level, []byte("x")); err == nil {
@@ -104,7 +104,7 @@ func TestLevelsOutsideKafkasAreRefused(t *testing.T) {
 	}
 }
 
-func TestUnknownCodecsAreRefused(t *testing.T) {
+func TestUnknownCodecsAreRejected(t *testing.T) {
 	for _, codec := range []int8{-1, 5, 6, 7, 127} {
 		if _, err := AppendDecompress(nil, codec, []byte("x"), 10); !errors.Is(err, ErrCodec) {
 			t.Errorf("codec %d: %v", codec, err)
@@ -143,7 +143,7 @@ func TestOnlyMagic0AcceptsTheWrongLZ4HeaderChecksum(t *testing.T) {
 	}
 	for _, frame := range [][]byte{right, wrong} {
 		if got, err := AppendDecompress(nil, LZ4Legacy, frame, 1000); err != nil || !bytes.Equal(got, data) {
-			t.Errorf("magic 0 refused a frame: %v", err)
+			t.Errorf("magic 0 rejected a frame: %v", err)
 		}
 	}
 }

@@ -94,7 +94,7 @@ func (r *Reader) startZstd() error {
 }
 
 // decompressZstdAtOnce decompresses all of src into the block memory. It fails if the output is much larger than limit. A decoder
-// refuses a frame whose window is larger than the decoder's bound. To avoid that, decompressZstdAtOnce patches the header of such a
+// rejects a frame whose window is larger than the decoder's bound. To avoid that, decompressZstdAtOnce patches the header of such a
 // frame to declare the bound as its window. This is safe, because a back-reference cannot reach further than the output,
 // which the bound limits.
 func (r *Reader) decompressZstdAtOnce(limit int, window uint64) error {

@@ -7,7 +7,7 @@ import (
 	"math"
 )
 
-// The reasons why Check refuses a body. A FieldError wraps them.
+// The reasons why Check rejects a body. A FieldError wraps them.
 var (
 	ErrVersion    = errors.New("version is not served")
 	ErrTruncated  = errors.New("body ends before the value does")
@@ -20,7 +20,7 @@ var (
 	ErrMemory     = errors.New("decoded request exceeds the memory limit")
 )
 
-// FieldError names the message and the field for which Check has refused a body.
+// FieldError names the message and the field for which Check has rejected a body.
 type FieldError struct {
 	Message string // "FetchRequest"
 	Version int16
@@ -61,14 +61,14 @@ const ordinaryNameBytes = 256
 func Repeated(nameBytes, elements int) int { return max(0, nameBytes-ordinaryNameBytes) * elements }
 
 // Check walks the body of a request, which begins after the request header. It returns an error if the body cannot be
-// decoded, and otherwise an estimate of what decoding costs. It allocates nothing unless it refuses the body. Its
+// decoded, and otherwise an estimate of what decoding costs. It allocates nothing unless it rejects the body. Its
 // running time is linear in the size of the body, whatever counts the body claims.
 //
 // Check is as strict as Apache Kafka's decoders: every count and length must fit into the bytes that are left, null
 // must be allowed where it is used, and a known tagged field must not be newer than the version. Unknown tags are
 // skipped. It is stricter in cases that do not occur with real clients. A known tagged field must fill exactly the
-// size it declares; Apache Kafka does not check that. A length or tag count of 2^31 or more is refused; Apache Kafka
-// reads it as negative. A variable-length integer of more than 32 bits is refused; Apache Kafka drops the excess bits.
+// size it declares; Apache Kafka does not check that. A length or tag count of 2^31 or more is rejected; Apache Kafka
+// reads it as negative. A variable-length integer of more than 32 bits is rejected; Apache Kafka drops the excess bits.
 // The marker of a nullable struct must be -1 or not negative. As in Apache Kafka, tags may come in any order and more
 // than once, and bytes after the last field are only counted.
 func Check(key, version int16, body []byte, limits Limits) (Estimate, error) {
@@ -272,7 +272,7 @@ func (w *walker) walkTags(fields []Field) bool {
 		if !f.Tagged.Contain(w.version) {
 			return w.fail(f, ErrTagVersion)
 		}
-		// The field must end where its size says. Cut the body there for a moment, so
+		// A tagged field must end where its size says. Cut the body there for a moment, so
 		// that no count inside can reach beyond.
 		whole, end := w.body, w.pos+int(size)
 		w.body = whole[:end]

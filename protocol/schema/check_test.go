@@ -16,7 +16,7 @@ func unhex(t *testing.T, s string) []byte {
 	return b
 }
 
-func TestCheckRefuses(t *testing.T) {
+func TestCheckRejects(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		key     int16
@@ -82,8 +82,8 @@ func TestCheckAccepts(t *testing.T) {
 }
 
 // A decoder that allocates the elements of an array before it reads them lets a small body
-// take any amount of memory. Check refuses the count first, and allocates only its error.
-func TestCheckRefusesCountsWithoutAllocating(t *testing.T) {
+// take any amount of memory. Check rejects the count first, and allocates only its error.
+func TestCheckRejectsCountsWithoutAllocating(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
 		key, version int16

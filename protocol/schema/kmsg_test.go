@@ -235,7 +235,7 @@ func TestKmsgDecodesWithinTheEstimate(t *testing.T) {
 		for range 20 {
 			body := randomMessage(r, kmsg.RequestForKey(api.Key), version)
 			if !checkThenDecode(t, api, version, body) {
-				t.Fatalf("v%d: a good body is refused: %x", version, body)
+				t.Fatalf("v%d: a good body is rejected: %x", version, body)
 			}
 			for range 10 {
 				body = mutate(r, body)

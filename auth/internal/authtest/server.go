@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Server authenticates clients with a Gate. It answers ApiVersions and Metadata, and sends an empty response to all other
+// Server authenticates clients with a Gate. It serves ApiVersions and Metadata, and sends an empty response to all other
 // requests.
 type Server struct {
 	Addr string
@@ -60,7 +60,7 @@ func (s *Server) Identities() []auth.Identity {
 	return out
 }
 
-// Errors returns why connections were refused so far.
+// Errors returns why connections were rejected so far.
 func (s *Server) Errors() []error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +113,7 @@ func (s *Server) serve(c net.Conn) {
 		s.mu.Unlock()
 		switch v.Do {
 		case auth.Serve, auth.ServeAPIVersions:
-			err = s.answer(c, frame)
+			err = s.respond(c, frame)
 		default:
 			_, err = c.Write(v.Answer)
 		}
@@ -140,8 +140,8 @@ func readFrame(c net.Conn, gate *auth.Gate) ([]byte, auth.Verdict, error) {
 	return frame, auth.Verdict{}, err
 }
 
-// answer answers a request as a broker without topics.
-func (s *Server) answer(c net.Conn, frame []byte) error {
+// respond handles a request as a broker without topics.
+func (s *Server) respond(c net.Conn, frame []byte) error {
 	h, err := protocol.ParseRequestHeader(frame)
 	if err != nil {
 		return err

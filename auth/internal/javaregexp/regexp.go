@@ -35,7 +35,7 @@ func Compile(text string) (*Regexp, error) {
 
 // Check returns an error for the few texts that Java and RE2 may match differently. Such a text contains a character that is
 // a line terminator only in Java (RE2's dot and $ do not stop there), or white space only in Java. If the pattern ignores
-// case, the two non-ASCII letters that RE2 folds to k and s are refused too. A principal's name contains none of these
+// case, the two non-ASCII letters that RE2 folds to k and s are rejected too. A principal's name contains none of these
 // characters, unless a client is trying to impersonate another.
 func (r *Regexp) Check(s string) error {
 	odd := "\n\v\r\u0085\u2028\u2029"

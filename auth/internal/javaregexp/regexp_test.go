@@ -52,7 +52,7 @@ func TestReplacement(t *testing.T) {
 	}
 }
 
-func TestSyntaxThatDiffersInRE2IsRefused(t *testing.T) {
+func TestSyntaxThatDiffersInRE2IsRejected(t *testing.T) {
 	for _, pattern := range []string{
 		"(?=a)", "(?!a)", "(?<=a)", "(?<!a)", `(a)\1`, "a++", "a*+", "a?+", "(?>a)", "[a-z&&[^b]]", "[a[b]]", `\v`, "(?U)a*", "(?iU)a",
 		"(?x)a", `\Z`, `\h`, `\R`, `\X`, `\G`, "[]a]", "[^]a]", "(", "*",
@@ -68,7 +68,7 @@ func TestSyntaxThatDiffersInRE2IsRefused(t *testing.T) {
 	}
 }
 
-func TestBadReplacementsAreRefused(t *testing.T) {
+func TestBadReplacementsAreRejected(t *testing.T) {
 	r, err := Compile("(a)(?<n>b)")
 	if err != nil {
 		t.Fatal(err)

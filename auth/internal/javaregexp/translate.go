@@ -9,8 +9,8 @@ import (
 const notFolded = `(?i) is not supported together with \x, \p, or non-ASCII letters in [ ] or \Q \E, because Java ignores case only for ASCII`
 
 // translateToRE2 returns the pattern for RE2, and whether (?i) is in it. If the pattern has a part that
-// RE2 accepts but reads differently from Java, it returns that part in refused.
-func translateToRE2(pattern string) (out string, folds bool, refused string) {
+// RE2 accepts but reads differently from Java, it returns that part in rejected.
+func translateToRE2(pattern string) (out string, folds bool, rejected string) {
 	var b strings.Builder
 	inClass, foldsOtherwise := false, false
 	for i, size := 0, 0; i < len(pattern); i += size {

@@ -5,30 +5,30 @@ import (
 	"testing"
 )
 
-// The expected answers are those of Java 17. Where RE2 alone would give another, the text or the
-// pattern is refused, or the pattern is translated so that the answers agree.
+// The expected results are those of Java 17. Where RE2 alone would give another, the text or the
+// pattern is rejected, or the pattern is translated so that the results agree.
 func TestNoMatchIsOtherThanJavas(t *testing.T) {
-	const refused = "refused"
+	const rejected = "rejected"
 	for _, tt := range []struct {
 		pattern, text string
 		matches       bool // in Java
 		want          string
 	}{
-		{".", "\r", false, refused},
-		{".", "\n", false, refused},
-		{".", "\u0085", false, refused},
-		{".", "\u2028", false, refused},
-		{".", "\u2029", false, refused},
-		{"(?s).", "\n", true, refused},
-		{"a$\\n?", "a\n", true, refused},
-		{"(?m)^a\\r^b", "a\rb", true, refused},
-		{"\\s", "\v", true, refused},
-		{"\\S", "\v", false, refused},
-		{"[^\\s]", "\v", false, refused},
-		{"(?i)k", "\u212a", false, refused},
-		{"(?i)[^k]", "\u212a", true, refused},
-		{"(?i)[a-z]", "\u212a", false, refused},
-		{"a|(?-s:(?i:s))", "\u017f", false, refused},
+		{".", "\r", false, rejected},
+		{".", "\n", false, rejected},
+		{".", "\u0085", false, rejected},
+		{".", "\u2028", false, rejected},
+		{".", "\u2029", false, rejected},
+		{"(?s).", "\n", true, rejected},
+		{"a$\\n?", "a\n", true, rejected},
+		{"(?m)^a\\r^b", "a\rb", true, rejected},
+		{"\\s", "\v", true, rejected},
+		{"\\S", "\v", false, rejected},
+		{"[^\\s]", "\v", false, rejected},
+		{"(?i)k", "\u212a", false, rejected},
+		{"(?i)[^k]", "\u212a", true, rejected},
+		{"(?i)[a-z]", "\u212a", false, rejected},
+		{"a|(?-s:(?i:s))", "\u017f", false, rejected},
 		{"(?i)k", "K", true, ""},
 		{"k", "\u212a", false, ""},
 		{"\u212a", "\u212a", true, ""},
@@ -38,18 +38,18 @@ func TestNoMatchIsOtherThanJavas(t *testing.T) {
 		{"(?i)xä+y", "Xääy", true, ""},
 		{"ä{2}", "ää", true, ""},
 		{"[ä-ö]", "ö", true, ""},
-		{"(?i)[ä]", "Ä", false, refused},
-		{"(?i)\\Qä\\E", "Ä", false, refused},
+		{"(?i)[ä]", "Ä", false, rejected},
+		{"(?i)\\Qä\\E", "Ä", false, rejected},
 		{"(?i)\\Qa.b\\E", "A.B", true, ""},
-		{"(?i)\\x{e4}", "Ä", false, refused},
-		{"(?i)\\p{Lu}", "a", true, refused},
-		{"\\101", "A", false, refused},
-		{"(a)\\101", "aa01", true, refused},
+		{"(?i)\\x{e4}", "Ä", false, rejected},
+		{"(?i)\\p{Lu}", "a", true, rejected},
+		{"\\101", "A", false, rejected},
+		{"(a)\\101", "aa01", true, rejected},
 		{"\\p{L}", "ä", true, ""},
 		{"\\w", "ä", false, ""},
 		{"(?i)cn=[^,]*,ou=.*", "CN=Kafka,OU=Dev", true, ""},
 	} {
-		got := refused
+		got := rejected
 		r, err := Compile(tt.pattern)
 		if err == nil && r.Check(tt.text) == nil {
 			got = ""
@@ -68,8 +68,8 @@ func FuzzTranslate(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		out, _, refused := translateToRE2(text)
-		if refused == "" && strings.ReplaceAll(strings.ReplaceAll(out, "(?-i:", ""), ")", "") !=
+		out, _, rejected := translateToRE2(text)
+		if rejected == "" && strings.ReplaceAll(strings.ReplaceAll(out, "(?-i:", ""), ")", "") !=
 			strings.ReplaceAll(strings.ReplaceAll(text, "(?-i:", ""), ")", "") {
 			t.Fatalf("%q became %q", text, out)
 		}

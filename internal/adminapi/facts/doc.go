@@ -1,2 +1,2 @@
-// Package facts is what a broker tells `barnabas security report` about itself. It has no secret.
+// Package facts is what a broker sends to `barnabas security report` about itself. It has no secret.
 package facts

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// Broker is the answer of one broker.
+// Broker is the response of one broker.
 type Broker struct {
 	Summary
 	Weaknesses []config.Weakness
@@ -44,7 +44,7 @@ type Mirror struct {
 	CopiesACLs bool
 }
 
-// Summary is the part of an answer that a report shows as it is.
+// Summary is the part of a response that a report shows as it is.
 type Summary struct {
 	ID            int32       `json:"id"`
 	Version       string      `json:"version"`

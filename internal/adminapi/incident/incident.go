@@ -15,14 +15,14 @@ import (
 )
 
 // ListName is the name by which other clients ask DescribeConfigs for the open incidents of a broker. It is not a setting, and is
-// listed only if it is asked for. The answer has one entry for each [Incident], with JSON as its value; a long one continues
+// listed only if it is asked for. The response has one entry for each [Incident], with JSON as its value; a long one continues
 // in the next entries. Every Kafka client can send this request, and brokers of Apache Kafka return nothing for it.
 const ListName = "barnabas.incidents"
 
 // The kinds of incidents on which tools act.
 const (
-	KindQuorum     = "quorum"     // the node reaches no active controller, or no ZooKeeper, so its metadata and rights may be old
-	KindUnreadable = "unreadable" // znodes with rights cannot be read
+	KindQuorum     = "quorum"     // the node reaches no active controller, or no ZooKeeper, so its metadata and ACLs may be old
+	KindUnreadable = "unreadable" // znodes with permissions cannot be read
 	KindBroker     = "broker"     // a broker is down
 	KindLeaderless = "leaderless" // partitions have no leader
 	KindBehind     = "behind"     // partitions have replicas that are not in sync
@@ -67,7 +67,7 @@ func (i Incident) Kind() string {
 // IsNotice reports whether the incident does no harm yet, or no more. Tools show it, but call the cluster healthy.
 func (i Incident) IsNotice() bool { return i.Kind() == KindSpace || i.Kind() == KindSaved }
 
-// Headline returns the part of Cause that may be shown to a reader whose rights are not known.
+// Headline returns the part of Cause that may be shown to a reader whose permissions are not known.
 func (i Incident) Headline() string {
 	headline, _, _ := strings.Cut(i.Cause, ": ")
 	return headline

@@ -52,11 +52,11 @@ func reword(text string, err error) string {
 func plainWords(err error) string {
 	switch err {
 	case context.DeadlineExceeded, os.ErrDeadlineExceeded:
-		return "no answer came in time"
+		return "no response came in time"
 	case context.Canceled:
 		return "the request was given up"
 	case io.EOF, io.ErrUnexpectedEOF:
-		return "the answer ended early"
+		return "the response ended early"
 	}
 	network, ok := err.(*net.OpError)
 	if !ok {
@@ -69,7 +69,7 @@ func plainWords(err error) string {
 	case network.Addr == nil: // such as an alert of TLS
 		return ""
 	case network.Timeout():
-		return fmt.Sprint(network.Addr, " does not answer")
+		return fmt.Sprint(network.Addr, " does not respond")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Sprint(network.Addr, " refuses connections")
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):

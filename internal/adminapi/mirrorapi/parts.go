@@ -2,7 +2,7 @@ package mirrorapi
 
 import "fmt"
 
-// Part is an item of a paged answer: one piece of a [Report]. One of the fields after Mirror is set.
+// Part is an item of a paged response: one piece of a [Report]. One of the fields after Mirror is set.
 type Part struct {
 	Mirror  string   `json:"mirror"`
 	Head    *Report  `json:"head,omitempty"` // all that the other parts do not have

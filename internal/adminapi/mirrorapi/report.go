@@ -22,8 +22,8 @@ type Report struct {
 	Holds           []Hold            `json:"holds,omitempty"`
 	Problems        []string          `json:"problems,omitempty"` // they name no topic and no group
 	Notes           []string          `json:"notes,omitempty"`
-	// SourceAnswers is set in the plan of a failover, if the source has just answered a request.
-	SourceAnswers bool `json:"sourceAnswers,omitempty"`
+	// SourceResponds is set in the plan of a failover, if the source has just responded to a request.
+	SourceAnswers bool `json:"sourceResponds,omitempty"`
 	// Coordinators is the number of partitions of __consumer_offsets, and Coordinated are those that a step has
 	// covered.
 	Coordinators int     `json:"coordinators,omitempty"`
@@ -56,7 +56,7 @@ type Topic struct {
 	HasPositions   bool        `json:"hasPositions,omitempty"` // or is a changelog; it is held back like offsets
 	Replicas       int         `json:"replicas"`
 	PartitionCount int         `json:"partitionCount"`
-	Led            []Partition `json:"partitions"`     // those whose leaders have answered; none once the topic is writable
+	Led            []Partition `json:"partitions"`     // those whose leaders have responded; none once the topic is writable
 	Ends           []End       `json:"ends,omitempty"` // only once the topic is writable
 }
 
@@ -69,7 +69,7 @@ type Partition struct {
 	End           int64 `json:"end"`
 	SourceStart   int64 `json:"sourceStart,omitempty"` // only in a comparison
 	SourceEnd     int64 `json:"sourceEnd"`             // as last seen by this leader, or -1
-	IsStale       bool  `json:"stale,omitempty"`       // the source has not answered for some seconds, and may have more
+	IsStale       bool  `json:"stale,omitempty"`       // the source has not responded for some seconds, and may have more
 	LagMs         int64 `json:"lagMs"`
 	// CaughtUpMs is a time at which the source had nothing that the log lacks now, and CopiedMs is when the last batch
 	// came. They are 0 if this leader does not know them.
@@ -113,7 +113,7 @@ type Cut struct {
 	Anew   bool  `json:"anew,omitempty"`  // the whole topic is deleted and created again
 	// HasOnlyCopy says that the source may lack records that are given up. The markers of a failover do not count.
 	HasOnlyCopy bool   `json:"hasOnlyCopy,omitempty"`
-	Refusal     string `json:"refusal,omitempty"` // why the topic cannot follow the source again
+	Refusal     string `json:"rejection,omitempty"` // why the topic cannot follow the source again
 }
 
 // GivesUpFrom returns the first offset that the cut removes. All up to End follow.
@@ -187,7 +187,7 @@ func (t Topic) Lag() (lag int64) {
 }
 
 // LagTime returns the time since all partitions were known to have all records of the source. It grows while the source
-// does not answer.
+// does not respond.
 func (t Topic) LagTime() (lag time.Duration) {
 	for _, p := range t.Led {
 		lag = max(lag, time.Duration(p.LagMs)*time.Millisecond)
@@ -195,13 +195,13 @@ func (t Topic) LagTime() (lag time.Duration) {
 	return lag.Round(100 * time.Millisecond)
 }
 
-// IsLagExact reports whether the source has lately told where all partitions end. If not, [Topic.Lag] is only the
+// IsLagExact reports whether the source has recently sent the end offsets of all partitions. If not, [Topic.Lag] is only the
 // least.
 func (t Topic) IsLagExact() bool {
 	return t.IsComplete() && !slices.ContainsFunc(t.Led, func(p Partition) bool { return p.SourceEnd < 0 || p.IsStale })
 }
 
-// IsComplete reports whether exactly one leader has answered for each partition.
+// IsComplete reports whether exactly one leader has responded for each partition.
 func (t Topic) IsComplete() bool { return t.firstWithoutLeader() < 0 }
 
 func (t Topic) firstWithoutLeader() int {
@@ -231,7 +231,7 @@ func (t Topic) Problem() string {
 // PartitionProblem says what is wrong with a partition of the topic, or returns "".
 func (t Topic) PartitionProblem() string {
 	if n := t.firstWithoutLeader(); n >= 0 {
-		return fmt.Sprintf("partition %d has no leader that answers", n)
+		return fmt.Sprintf("partition %d has no leader that responds", n)
 	}
 	for _, p := range t.Led {
 		if p.Problem != "" {

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Limits of an Answer. They keep it below the size of the largest response that the console reads.
+// Limits of a Response. They keep it below the size of the largest response that the console reads.
 const (
 	MaxMeasured = 20_000 // topics in Measures: the first by name
 	MaxLags     = 2000   // groups in Lags
@@ -23,13 +23,13 @@ type Search struct {
 	Part     string  // substring of the name, case-insensitive
 	Trouble  bool    // only topics with a leaderless or under-replicated partition, including internal topics
 	Internal bool    // only internal topics instead of only ordinary ones; ignored with Trouble
-	Measure  Measure // if set, the answer has this figure of up to MaxMeasured topics in the place of their names
+	Measure  Measure // if set, the response has this figure of up to MaxMeasured topics in the place of their names
 }
 
 // Measure names a figure by which topics can be sorted.
 type Measure string
 
-// Every broker has the same answer for the first two measures. The others must be added up over the brokers.
+// Every broker returns the same values for the first two measures. The others must be added up over the brokers.
 const (
 	ByPartitions Measure = "partitions"
 	ByReplicas   Measure = "replicas" // the most replicas of a partition

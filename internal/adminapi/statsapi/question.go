@@ -1,5 +1,5 @@
-// Package statsapi has the questions that the console asks a broker, and their answers. Package stats records what they
-// show, and describes the rights that each part needs.
+// Package statsapi has the queries that the console sends to a broker, and their responses. Package stats records what they
+// show, and describes the permissions that each part needs.
 package statsapi
 
 import (
@@ -12,12 +12,12 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// MaxPartitions is the maximum number of partitions whose lag an Answer reports for a group. The partitions with the
+// MaxPartitions is the maximum number of partitions whose lag a Response reports for a group. The partitions with the
 // highest lag are chosen.
 const MaxPartitions = 200
 
-// Question selects the parts of an Answer to return. The comment on each field names the Answer fields that it selects.
-// Questions and answers are sent between brokers as JSON.
+// Question selects the parts of a Response to return. The comment on each field names the Response fields that it selects.
+// Questions and responses are sent between brokers as JSON.
 type Question struct {
 	Broker   bool     `json:",omitempty"` // Version and Listeners
 	Size     bool     `json:",omitempty"` // Bytes
@@ -34,7 +34,7 @@ type Question struct {
 	Tenants  bool     `json:",omitempty"`
 }
 
-// Answer is what one broker has recorded, limited to what the requesting user may see.
+// Response is what one broker has recorded, limited to what the requesting user may see.
 type Answer struct {
 	Version   string
 	Listeners []Listener
@@ -83,7 +83,7 @@ type PartitionLag struct {
 	Curve Series
 }
 
-// Refusal is an action that a client has been denied, once or repeatedly.
+// Denial is an action that a client has been denied, once or repeatedly.
 type Refusal struct {
 	Principal auth.Principal
 	Host      netip.Addr
@@ -94,7 +94,7 @@ type Refusal struct {
 	Last      time.Time
 	DryRun    bool // the most recent denial was only reported, not enforced
 
-	// The fields below are set only in an Answer. They reflect the current ACLs.
+	// The fields below are set only in a Response. They reflect the current ACLs.
 	Allowed bool         // the action is allowed now
 	Denial  *acl.Binding // the ACL that denies it, if there is one
 	NoACL   bool         // no ACL can allow the action: it requires the cluster secret

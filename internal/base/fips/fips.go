@@ -29,7 +29,7 @@ func Mode() string {
 	return mode + ", Go Cryptographic Module " + fips140.Version()
 }
 
-// Refuse returns an error that names an algorithm, or a use of one, which is not approved.
+// Reject returns an error that names an algorithm, or a use of one, which is not approved.
 func Refuse(what string) error {
 	if !fips140.Enabled() {
 		return nil
@@ -37,10 +37,10 @@ func Refuse(what string) error {
 	return fmt.Errorf("%s is %w", what, ErrForbidden)
 }
 
-// CheckKey refuses a key that is too short for HMAC. what names the key, as in "a salted password".
+// CheckKey rejects a key that is too short for HMAC. what names the key, as in "a salted password".
 func CheckKey(what string, size int) error { return checkSize(what, size, minKeyBytes) }
 
-// CheckSalt refuses a salt that is too short for PBKDF2.
+// CheckSalt rejects a salt that is too short for PBKDF2.
 func CheckSalt(salt []byte) error { return checkSize("a salt", len(salt), minSaltBytes) }
 
 func checkSize(what string, size, least int) error {

@@ -39,14 +39,14 @@ func must[T any](v T, err error) T {
 
 func errorOf[T any](_ T, err error) error { return err }
 
-func wantRefusal(t *testing.T, name string, err error) {
+func wantRejection(t *testing.T, name string, err error) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), "not allowed in FIPS 140-3 mode") {
-		t.Errorf("want a refusal of %s, got %v", name, err)
+		t.Errorf("want a rejection of %s, got %v", name, err)
 	}
 }
 
-func TestOldStoresAreRefusedByName(t *testing.T) {
+func TestOldStoresAreRejectedByName(t *testing.T) {
 	fipstest.Run(t, func() {
 		parse := func(file, password string) error {
 			return errorOf(tlsconf.ParseKeyStore(must(os.ReadFile(stores+file)), tlsconf.Passwords{Store: auth.NewSecret(password), Key: auth.NewSecret(password)}))
@@ -55,9 +55,9 @@ func TestOldStoresAreRefusedByName(t *testing.T) {
 			"true.jks": "JKS", "trust.jks": "JKS", "legacy.p12": "SHA-1", "legacy2.p12": "SHA-1", "oldjava.p12": "SHA-1",
 			"openssl.p12": "salt", "joined.pem": "salt", "des3.key.pem": "SHA-1", "v1.key.pem": "Triple DES",
 		} {
-			wantRefusal(t, name, parse(file, "password"))
+			wantRejection(t, name, parse(file, "password"))
 		}
-		wantRefusal(t, "RC2", parse("legacy.p12", "")) // without a password the MAC is not checked
+		wantRejection(t, "RC2", parse("legacy.p12", "")) // without a password the MAC is not checked
 		for _, file := range []string{"default.jks", "trust.p12", "bare.p12", "chain.pem"} {
 			if err := parse(file, "password"); err != nil {
 				t.Errorf("%s: %v", file, err)
@@ -66,41 +66,41 @@ func TestOldStoresAreRefusedByName(t *testing.T) {
 	})
 }
 
-func TestWeakTLSIsRefusedByName(t *testing.T) {
+func TestWeakTLSIsRejectedByName(t *testing.T) {
 	fipstest.Run(t, func() {
 		for _, suite := range []string{"TLS_CHACHA20_POLY1305_SHA256", "TLS_RSA_WITH_AES_128_GCM_SHA256", "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA"} {
-			wantRefusal(t, suite, errorOf(tlsconf.NewClient(tlsconf.Options{CipherSuites: []string{"TLS_AES_128_GCM_SHA256", suite}}, true)))
+			wantRejection(t, suite, errorOf(tlsconf.NewClient(tlsconf.Options{CipherSuites: []string{"TLS_AES_128_GCM_SHA256", suite}}, true)))
 		}
-		wantRefusal(t, "TLSv1.1", errorOf(tlsconf.NewClient(tlsconf.Options{EnabledProtocols: []string{"TLSv1.1", "TLSv1.2"}}, true)))
+		wantRejection(t, "TLSv1.1", errorOf(tlsconf.NewClient(tlsconf.Options{EnabledProtocols: []string{"TLSv1.1", "TLSv1.2"}}, true)))
 		encode := func(kind string, der []byte) auth.Secret {
 			return auth.NewSecret(string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})))
 		}
 		key, c := must(ecdsa.GenerateKey(elliptic.P224(), rand.Reader)), new(x509.Certificate)
-		wantRefusal(t, "P-224", errorOf(tlsconf.NewClient(tlsconf.Options{KeystoreType: "PEM",
+		wantRejection(t, "P-224", errorOf(tlsconf.NewClient(tlsconf.Options{KeystoreType: "PEM",
 			KeystoreKey:              encode("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(key))),
 			KeystoreCertificateChain: encode("CERTIFICATE", must(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)))}, true)))
 	})
 }
 
-func TestWeakLoginsAreRefusedByName(t *testing.T) {
+func TestWeakLoginsAreRejectedByName(t *testing.T) {
 	fipstest.Run(t, func() {
 		const short, long = "MTIzNDU2Nzg=", "MTIzNDU2NzgxMjM0NTY3OA==" // 8 and 16 bytes
-		wantRefusal(t, "Kerberos", errorOf(kerberos.New(kerberos.Options{})))
-		wantRefusal(t, "Kerberos", errorOf(kerberos.NewClient(kerberos.ClientOptions{})))
-		wantRefusal(t, "a salt ", errorOf(auth.ParseScramUsers("SCRAM-SHA-256=[name=a,password=a-long-password,salt="+short+"]")))
-		wantRefusal(t, "salted password", errorOf(auth.ParseScramUsers("SCRAM-SHA-256=[name=a,saltedpassword="+short+",salt="+long+"]")))
-		wantRefusal(t, "a salt ", errorOf(auth.ParsePlainUsers(map[string]string{"user_a": "{pbkdf2-sha256}10000$" + short + "$" + long}, nil)))
+		wantRejection(t, "Kerberos", errorOf(kerberos.New(kerberos.Options{})))
+		wantRejection(t, "Kerberos", errorOf(kerberos.NewClient(kerberos.ClientOptions{})))
+		wantRejection(t, "a salt ", errorOf(auth.ParseScramUsers("SCRAM-SHA-256=[name=a,password=a-long-password,salt="+short+"]")))
+		wantRejection(t, "salted password", errorOf(auth.ParseScramUsers("SCRAM-SHA-256=[name=a,saltedpassword="+short+",salt="+long+"]")))
+		wantRejection(t, "a salt ", errorOf(auth.ParsePlainUsers(map[string]string{"user_a": "{pbkdf2-sha256}10000$" + short + "$" + long}, nil)))
 		session, _, _ := scramclient.New(auth.MechanismScramSHA256, scramclient.Login{User: "a", Password: "b"}).Authenticate(t.Context(), "")
 		_, _, err := session.Challenge([]byte("r=n,s=" + short + ",i=4096"))
-		wantRefusal(t, "a salt ", err)
+		wantRejection(t, "a salt ", err)
 		for key, value := range map[string]string{"delegation.token.secret.key": "short", "password.encoder.keyfactory.algorithm": "PBKDF2WithHmacSHA1"} {
-			wantRefusal(t, key, errorOf(brokertest.Open(key+"="+value)))
+			wantRejection(t, key, errorOf(brokertest.Open(key+"="+value)))
 		}
 		jaas := filepath.Join(t.TempDir(), "jaas.conf")
 		must(0, os.WriteFile(jaas, []byte(`Client { org.apache.zookeeper.server.auth.DigestLoginModule required username="a" password="b"; };`), 0o600))
 		c := must(config.Load(config.Options{Overrides: []string{"zookeeper.connect=127.0.0.1:1", "log.dirs=" + t.TempDir()},
 			Environ: []string{"KAFKA_OPTS=-Djava.security.auth.login.config=" + jaas}}))
-		wantRefusal(t, "DIGEST-MD5", errorOf(node.Open(t.Context(), node.Options{Config: c})))
+		wantRejection(t, "DIGEST-MD5", errorOf(node.Open(t.Context(), node.Options{Config: c})))
 	})
 }
 

@@ -88,7 +88,7 @@ func TestKeyFileKeepsItsKeysAndItsMode(t *testing.T) {
 	}
 }
 
-func TestBadSourceIsRefusedWithoutItsText(t *testing.T) {
+func TestBadSourceIsRejectedWithoutItsText(t *testing.T) {
 	for _, c := range []struct{ file, command, want string }{
 		{"a", "b", "not from both"},
 		{"", "cat a | b", "without a shell"},

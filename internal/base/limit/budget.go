@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The refusals of [Account.Take].
+// The errors of [Account.Take].
 var (
 	// ErrOverBudget means that the owner would hold more than its share.
 	ErrOverBudget = errors.New("the principal has used up its share of the broker's memory for groups and transactions")
@@ -17,7 +17,7 @@ var (
 )
 
 // An owner may hold a multiple of what is still free. So it always leaves something for the others, however many owners
-// there are, and the owner that holds the most is the first to be refused. An owner alone gets three quarters of the
+// there are, and the owner that holds the most is the first to be rejected. An owner alone gets three quarters of the
 // budget for new things, and another eighth for things that exist to grow.
 const (
 	newFactor    = 3
@@ -28,14 +28,14 @@ const (
 // this bound, each restart would give an owner a fresh share until its stored state is counted.
 const uncountedDivisor = 16
 
-// refusalMemory is how long [Budget.Usage] lists an owner after its last refusal.
-const refusalMemory = time.Minute
+// rejectionMemory is how long [Budget.Usage] lists an owner after its last rejection.
+const rejectionMemory = time.Minute
 
-// Budget divides memory among the owners of long-lived state, such as the principals that have created groups. It refuses
+// Budget divides memory among the owners of long-lived state, such as the principals that have created groups. It rejects
 // growth, and never asks for anything to be dropped: state that is loaded counts even if it is more than the budget.
 //
 // The state is counted in an [Account] for each part of it that is loaded and dropped as a whole. A Budget and its accounts
-// are safe for concurrent use, and their lock is a leaf. A nil Budget has nil accounts, which count and refuse nothing.
+// are safe for concurrent use, and their lock is a leaf. A nil Budget has nil accounts, which count and reject nothing.
 type Budget struct {
 	limitBytes int64
 
@@ -43,8 +43,8 @@ type Budget struct {
 	totalBytes int64                // Invariant: the sum of held
 	held       map[string]int64     // Invariant: the sum of the open accounts; owners with nothing are removed
 	loading    int                  // accounts that are open and not yet loaded
-	refusals   int64                // claims that got ErrOverBudget
-	refused    map[string]time.Time // the last refusal of each owner
+	rejections int64                // claims that got ErrOverBudget
+	rejected   map[string]time.Time // the last rejection of each owner
 
 	// excessBytes is what loads have brought beyond the share of one owner, as when a broker takes over the state of another.
 	// Invariant: it is at most aboveShareLocked.
@@ -53,7 +53,7 @@ type Budget struct {
 
 // NewBudget returns a budget of limitBytes.
 func NewBudget(limitBytes int64) *Budget {
-	return &Budget{limitBytes: limitBytes, held: map[string]int64{}, refused: map[string]time.Time{}}
+	return &Budget{limitBytes: limitBytes, held: map[string]int64{}, rejected: map[string]time.Time{}}
 }
 
 // Usage is the state of a [Budget] at one moment.
@@ -67,24 +67,24 @@ type Usage struct {
 type Holding struct {
 	Owner     string
 	Bytes     int64
-	IsRefused bool // a claim of the owner was refused in the last minute
+	IsRefused bool // a claim of the owner was rejected in the last minute
 }
 
 // Usage returns the present state.
 func (b *Budget) Usage() Usage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	u := Usage{LimitBytes: b.limitBytes, HeldBytes: b.totalBytes, Refusals: b.refusals}
-	for owner, at := range b.refused {
-		if time.Since(at) > refusalMemory {
-			delete(b.refused, owner)
+	u := Usage{LimitBytes: b.limitBytes, HeldBytes: b.totalBytes, Refusals: b.rejections}
+	for owner, at := range b.rejected {
+		if time.Since(at) > rejectionMemory {
+			delete(b.rejected, owner)
 		} else if b.held[owner] == 0 {
 			u.Owners = append(u.Owners, Holding{Owner: owner, IsRefused: true})
 		}
 	}
 	for owner, bytes := range b.held {
-		_, isRefused := b.refused[owner]
-		u.Owners = append(u.Owners, Holding{Owner: owner, Bytes: bytes, IsRefused: isRefused})
+		_, isRejected := b.rejected[owner]
+		u.Owners = append(u.Owners, Holding{Owner: owner, Bytes: bytes, IsRefused: isRejected})
 	}
 	slices.SortFunc(u.Owners, func(x, y Holding) int {
 		return cmp.Or(cmp.Compare(y.Bytes, x.Bytes), cmp.Compare(x.Owner, y.Owner))
@@ -143,7 +143,7 @@ type Claim struct {
 	Bytes int64 // the growth
 	IsNew bool  // the thing does not exist yet
 
-	// IsOptional means that no request fails if the claim is refused, so [Budget.Usage] does not report that.
+	// IsOptional means that no request fails if the claim is rejected, so [Budget.Usage] does not report that.
 	IsOptional bool
 
 	// FormerBytes of the thing count for FormerOwner so far. If the claim is granted, they count for Owner.
@@ -168,8 +168,8 @@ func (a *Account) Take(c Claim) error {
 	}
 	if !b.hasRoomLocked(c.Owner, held, b.totalBytes+c.Bytes, factor) {
 		if !c.IsOptional {
-			b.refusals++
-			b.refused[c.Owner] = time.Now()
+			b.rejections++
+			b.rejected[c.Owner] = time.Now()
 		}
 		return ErrOverBudget
 	}
@@ -181,7 +181,7 @@ func (a *Account) Take(c Claim) error {
 	return nil
 }
 
-// Add counts more bytes for an owner, or fewer if the number is negative. It never refuses.
+// Add counts more bytes for an owner, or fewer if the number is negative. It never rejects.
 func (a *Account) Add(owner string, bytes int64) {
 	if a == nil || bytes == 0 {
 		return
@@ -191,7 +191,7 @@ func (a *Account) Add(owner string, bytes int64) {
 	a.addLocked(owner, bytes)
 }
 
-// Move lets bytes that count for one owner count for another. It never refuses.
+// Move lets bytes that count for one owner count for another. It never rejects.
 func (a *Account) Move(from, to string, bytes int64) {
 	if a == nil || from == to {
 		return

@@ -2,8 +2,8 @@ package limit
 
 import "net/netip"
 
-// Client is the key under which the use of a shared resource is counted. The resource's owner chooses what tells clients
-// apart, with [ByPrincipal], [ByNetwork] or [ByPrincipalAndNetwork]. The other fields are zero.
+// Client is the key under which the use of a shared resource is counted. The resource's owner chooses what distinguishes clients
+// with [ByPrincipal], [ByNetwork] or [ByPrincipalAndNetwork]. The other fields are zero.
 type Client struct {
 	Principal Principal // Invariant: it has no groups, so that all logins of a user count together
 	Listener  string

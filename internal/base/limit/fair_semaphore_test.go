@@ -15,7 +15,7 @@ func TestTurnsAreSharedOutByOrigin(t *testing.T) {
 	turns := NewFairSemaphore(1, 3)
 	flood, honest, other := clientAt("A", "10.0.0.1"), clientAt("A", "10.0.0.2"), clientAt("B", "10.0.0.1")
 	if !turns.Acquire(flood) {
-		t.Fatal("a free turn was refused")
+		t.Fatal("a free slot was not granted")
 	}
 	type caller struct {
 		name string

@@ -163,7 +163,7 @@ func (s *stateSet) add(pc uint32) bool {
 	return true
 }
 
-// estimateInstructions is about how many instructions an expression becomes. The parser refuses repetitions that multiply to more than 1000.
+// estimateInstructions is about how many instructions an expression becomes. The parser rejects repetitions that multiply to more than 1000.
 func estimateInstructions(e *syntax.Regexp) int {
 	n := 1
 	switch e.Op {

@@ -37,7 +37,7 @@ func matches(p *Pattern, s string) bool {
 	return p.NewMatcher().Match(s, &steps)
 }
 
-// The answers are those of package regexp.
+// The results are those of package regexp.
 func TestMatchesAsRegexp(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)

@@ -33,7 +33,7 @@ func Inodes(path string) (total, free int64, err error) {
 func Writable(dir string) bool { return unix.Access(dir, unix.W_OK|unix.X_OK) == nil }
 
 // LockFile locks a file, or fails at once if another process holds the lock. The lock is released when the file is closed or
-// the process ends.
+// the process exits.
 func LockFile(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
 
 // SyncDir makes the creations, renames and removals in a directory durable.

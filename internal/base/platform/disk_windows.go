@@ -40,5 +40,5 @@ func LockFile(*os.File) error { return errors.ErrUnsupported }
 // wait for that.
 func SyncDir(string) error { return nil }
 
-// ChownLike does nothing: a new file inherits the rights of its directory.
+// ChownLike does nothing: a new file inherits the permissions of its directory.
 func ChownLike(*os.File, os.FileInfo) error { return nil }

@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
-// Every question has an answer, or errors.ErrUnsupported.
-func TestPlatformAnswers(t *testing.T) {
+// Every function returns a result, or errors.ErrUnsupported.
+func TestPlatformFunctions(t *testing.T) {
 	dir := t.TempDir()
 	if total, usable, err := platform.DiskSpace(dir); err != nil || usable > total || total <= 0 {
 		t.Errorf("disk space: %d of %d, %v", usable, total, err)
@@ -22,7 +22,7 @@ func TestPlatformAnswers(t *testing.T) {
 		t.Errorf("memory: %d, %v", memory, err)
 	}
 	if used, err := platform.ProcessorTime(); err != nil || used < 0 {
-		t.Errorf("processor time: %v, %v", used, err)
+		t.Errorf("CPU time: %v, %v", used, err)
 	}
 	if !platform.Writable(dir) || platform.Writable(filepath.Join(dir, "missing")) {
 		t.Error("a directory that is there is not writable, or a missing one is")

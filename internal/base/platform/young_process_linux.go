@@ -13,7 +13,7 @@ import (
 const clockTick = 10 * time.Millisecond
 
 // HasYoungProcess reports whether a process runs that has the name of this program, has the given first argument, and began
-// less than maxAge ago. It returns false if it cannot tell.
+// less than maxAge ago. It returns false if that is unknown.
 func HasYoungProcess(firstArgument string, maxAge time.Duration) bool {
 	own, _ := processNameAndStart("self")
 	data, _ := os.ReadFile("/proc/uptime")

@@ -103,8 +103,8 @@ func TestStoredSchemasAreReadLeniently(t *testing.T) {
 		`{"type":"enum","name":"E","symbols":["A","B"],"default":"C"}`:                           `"B"`,
 	} {
 		stored, err := ParseWith(document.Stored(), text)
-		if _, refusal := Parse(text); refusal == nil || err != nil {
-			t.Errorf("%s: new: %v; stored: %v", text, refusal, err)
+		if _, rejection := Parse(text); rejection == nil || err != nil {
+			t.Errorf("%s: new: %v; stored: %v", text, rejection, err)
 			continue
 		}
 		if got, err := stored.Decode([]byte{2}, 100); string(got) != want || stored.Text(false) != text {
@@ -126,7 +126,7 @@ func TestImportedTypeMayBeDefinedAgain(t *testing.T) {
 	}
 }
 
-func TestInvalidSchemasAreRefused(t *testing.T) {
+func TestInvalidSchemasAreRejected(t *testing.T) {
 	record := func(fields string) string { return `{"type":"record","name":"N","fields":[` + fields + `]}` }
 	for _, text := range []string{
 		``, `{`, `"int" "int"`, `"nothing"`, `1`, `{}`, `{"type":"record","fields":[]}`, `{"type":"record","name":"1N","fields":[]}`,

@@ -27,7 +27,7 @@ func FuzzParse(f *testing.F) {
 		defer fuzzcost.Bound(t, len(text), 4096)()
 		s, err := Parse(text)
 		if err != nil {
-			return // refusing is a fine answer
+			return // the input may be invalid
 		}
 		for _, normalize := range []bool{false, true} {
 			stored := s.Text(normalize)

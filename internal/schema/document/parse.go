@@ -23,7 +23,7 @@ func Parse(text string, budget *Budget) (Value, error) {
 	return v, err
 }
 
-// ParseData reads the JSON of a key or a value of a record. It refuses an object that has a key twice, because the reader of
+// ParseData reads the JSON of a key or a value of a record. It rejects an object that has a key twice, because the reader of
 // the record might use the value that was not checked.
 func ParseData(data []byte) (Value, error) {
 	if len(data) > MaxDataBytes {

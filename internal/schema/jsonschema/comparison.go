@@ -417,7 +417,7 @@ func (c *comparison) meetsArray(reader, writer *node, at *document.Place) bool {
 		return all
 	}
 	if len(reader.tuple) > 0 && len(writer.tuple) == 0 && writer.items != nil && reader.items == nil {
-		// The values may stay valid, but the registries of Confluent and Karapace both refuse this.
+		// The values may stay valid, but the registries of Confluent and Karapace both reject this.
 		all = c.Fail(at, "ITEM_ADDED_TO_OPEN_CONTENT_MODEL: the reader has an open tuple where the writer has a list")
 	}
 	inside := &document.Place{In: at, Field: "items"}

@@ -150,7 +150,7 @@ func TestReferencesAreResolved(t *testing.T) {
 	}
 }
 
-func TestInvalidSchemasAreRefused(t *testing.T) {
+func TestInvalidSchemasAreRejected(t *testing.T) {
 	for _, text := range []string{
 		``, `1`, `"string"`, `{"type":"text"}`, `{"type":1}`, `{"properties":[]}`, `{"properties":{"a":1}}`, `{"required":"a"}`, `{"anyOf":[]}`,
 		`{"maxLength":"3"}`, `{"$ref":"#/definitions/a"}`, `{"$ref":"file:///etc/hostname"}`, `{"$ref":"https://example.com/schema.json"}`, `{"definitions":{"a":{"type":"text"}}}`,
@@ -170,8 +170,8 @@ func TestStoredSchemasAreReadLeniently(t *testing.T) {
 	} {
 		text := `{"minProperties":1,` + keywords + `}`
 		stored, err := ParseWith(document.Stored(), text)
-		if _, refusal := Parse(text); refusal == nil || err != nil {
-			t.Errorf("%s: new: %v; stored: %v", text, refusal, err)
+		if _, rejection := Parse(text); rejection == nil || err != nil {
+			t.Errorf("%s: new: %v; stored: %v", text, rejection, err)
 			continue
 		}
 		for reader, want := range map[*Schema]bool{stored: true, mustParse(t, `{"minProperties":1}`): true, mustParse(t, `{"minProperties":2}`): false} {

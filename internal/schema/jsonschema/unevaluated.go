@@ -160,7 +160,7 @@ func (c *comparison) meetsUnevaluated(reader, writer *node, at *document.Place) 
 			written = [...]*node{ofObjects: writer.additional, ofArrays: writer.items}[kind]
 		}
 		if !c.Try(func() bool { return c.canRead(rest, written, at) && c.evaluatesAll(reader, writer, kind, nil, at) }) {
-			all = c.Fail(at, "UNEVALUATED_NARROWED: the reader's %s refuses members that the writer accepts", unevaluatedKeywords[kind])
+			all = c.Fail(at, "UNEVALUATED_NARROWED: the reader's %s rejects members that the writer accepts", unevaluatedKeywords[kind])
 		}
 	}
 	return all

@@ -36,7 +36,7 @@ type Validator struct {
 	fatal    error // ends the validation, even if other alternatives could still match
 }
 
-// NewValidator reads a stored schema. It refuses unevaluatedItems and unevaluatedProperties if the members to which they apply
+// NewValidator reads a stored schema. It rejects unevaluatedItems and unevaluatedProperties if the members to which they apply
 // depend on the value.
 func NewValidator(text string, imports ...document.Import) (*Validator, error) {
 	s, err := ParseWith(document.Stored(), text, imports...)
@@ -166,7 +166,7 @@ func (c *Validator) isAmong(values map[string]bool, v *document.Value) bool {
 		return false
 	}
 	number, _ := strconv.ParseFloat(v.Text, 64)
-	// Compare numerically, so that 1.0 equals 1. Above 2^53 that is unsafe, because a float64 cannot tell integers apart.
+	// Compare numerically, so that 1.0 equals 1. Above 2^53 that is unsafe, because a float64 cannot represent every integer.
 	for text := range values {
 		other, err := strconv.ParseFloat(text, 64)
 		isEqual := err == nil && other == number && math.Abs(number) < 1<<53

@@ -15,7 +15,7 @@ type checker struct {
 	err     error
 }
 
-// checkFile applies the rules for a new schema. It refuses what makes data ambiguous or unreadable. It accepts what only
+// checkFile applies the rules for a new schema. It rejects what makes data ambiguous or unreadable. It accepts what only
 // code generators mind, as Confluent's registry does: equal names of values in two enums, a first value that is not 0, and
 // equal JSON names.
 func checkFile(f *file, t *symbols) error {

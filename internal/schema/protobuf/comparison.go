@@ -103,7 +103,7 @@ func (c *comparison) compareFields(reader, writer *definition) {
 	c.checkRemovedChoices(reader, writer)
 }
 
-// checkJoinedFields refuses a oneof of the reader with two fields that the writer can set together. The reader would keep
+// checkJoinedFields rejects a oneof of the reader with two fields that the writer can set together. The reader would keep
 // only one of them.
 func (c *comparison) checkJoinedFields(reader, writer *definition) {
 	first := map[*oneof]*field{} // for a oneof of the reader, the first of its fields that the writer has
@@ -121,7 +121,7 @@ func (c *comparison) checkJoinedFields(reader, writer *definition) {
 	}
 }
 
-// checkRemovedChoices refuses the removal of a field from a oneof that stays. The reader would take the oneof for not set.
+// checkRemovedChoices rejects the removal of a field from a oneof that stays. The reader would take the oneof for not set.
 func (c *comparison) checkRemovedChoices(reader, writer *definition) {
 	stays := map[string]bool{} // by name, or under another name with one of its fields
 	for _, f := range reader.fields {
@@ -179,7 +179,7 @@ func (c *comparison) compareField(reader, writer *field, inWriter *definition) {
 }
 
 // readsLabel reports whether a number field may have the reader's label in place of the writer's. As in Confluent's
-// registry, a field may get a label or lose it. Two of these changes are refused here, because they break the reader: it
+// registry, a field may get a label or lose it. Two of these changes are rejected here, because they break the reader: it
 // skips a packed list, and it fails without a required field.
 func readsLabel(reader, writer *field) bool {
 	if (writer.isRepeated() && !reader.isRepeated()) || (reader.isRequired() && !writer.isRequired()) {

@@ -13,7 +13,7 @@ import (
 // descriptorWriter writes a linked file as a FileDescriptorProto in the binary format.
 type descriptorWriter struct {
 	symbols *symbols
-	// forData writes only what the conversion of data needs, and avoids what the Protobuf library refuses although
+	// forData writes only what the conversion of data needs, and avoids what the Protobuf library rejects although
 	// Confluent's registry accepts it.
 	forData bool
 

@@ -5,7 +5,7 @@
 // one model (file.go), whose names are then resolved (link.go). The model is printed as text, written as a descriptor, or
 // compared: [Schema.Reads] reports why data of another schema cannot be read, by the rules of Confluent's registry.
 //
-// The package has its own parser for two reasons. Confluent's tools write schemas that a compiler refuses. And schemas come
+// The package has its own parser for two reasons. Confluent's tools write schemas that a compiler rejects. And schemas come
 // from clients, so each part is counted against a budget of memory before it is allocated. The Protobuf library sees a
 // schema only to convert data.
 //

@@ -32,7 +32,7 @@ func FuzzParse(f *testing.F) {
 	builtInFiles() // not part of the cost of the first input
 	f.Fuzz(func(t *testing.T, text string) {
 		defer fuzzcost.Bound(t, len(text), 4096)()
-		if s, err := Parse(text); err == nil { // refusing is a fine answer
+		if s, err := Parse(text); err == nil { // the input may be invalid
 			checkTexts(t, s)
 			s.Decode([]byte{0}, 1000)
 		}

@@ -217,7 +217,7 @@ func TestIndexOfANestedMessage(t *testing.T) {
 	}
 }
 
-func TestInvalidSchemasAreRefused(t *testing.T) {
+func TestInvalidSchemasAreRejected(t *testing.T) {
 	for _, text := range []string{
 		`syntax`, `syntax = "proto4";`, `edition = "2099";`, `message M { string a = 1 }`, `message M {`, `/* a`, `option a = "b`, `option = 1;`,
 		`bad-message M {}`, `message M { oneof o { repeated int32 a = 1; } }`, `abcd`, "AAAA",
@@ -233,7 +233,7 @@ func TestInvalidSchemasAreRefused(t *testing.T) {
 }
 
 func TestStoredSchemasAreReadMoreLenientlyThanNewOnes(t *testing.T) {
-	for text, refusal := range map[string]string{
+	for text, rejection := range map[string]string{
 		`message M { N a = 1; }`:                       "shop.M: the type N is not in the schema or in its references",
 		`service S { rpc Call(N) returns (N); }`:       "the type N",
 		`message M { string a = 1; string b = 1; }`:    "the same number",
@@ -246,8 +246,8 @@ func TestStoredSchemasAreReadMoreLenientlyThanNewOnes(t *testing.T) {
 		`enum E {}`: "no value",
 		`message M { string a = 1; } enum M { A = 0; }`: "two types",
 	} {
-		if _, err := Parse(head + text); err == nil || !strings.Contains(err.Error(), refusal) {
-			t.Errorf("%s: got %v, want %q", text, err, refusal)
+		if _, err := Parse(head + text); err == nil || !strings.Contains(err.Error(), rejection) {
+			t.Errorf("%s: got %v, want %q", text, err, rejection)
 		}
 		stored, err := ParseWith(document.Stored(), head+text)
 		if err != nil {

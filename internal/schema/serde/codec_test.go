@@ -75,7 +75,7 @@ func TestDataAndJSON(t *testing.T) {
 	}
 }
 
-func TestDataThatDoesNotMatchSchemaIsRefused(t *testing.T) {
+func TestDataThatDoesNotMatchSchemaIsRejected(t *testing.T) {
 	for _, tt := range []struct {
 		kind               sr.SchemaType
 		schema, text, want string
@@ -176,7 +176,7 @@ func TestLargeSchemaIsNotHeldBetweenConversions(t *testing.T) {
 	}
 }
 
-// Data may be refused. If it is not, its JSON stands for data with the same JSON.
+// Data may be rejected. If it is not, its JSON stands for data with the same JSON.
 func FuzzDecode(f *testing.F) {
 	codecs := []*Codec{codecOf(f, sr.TypeAvro, list), codecOf(f, sr.TypeProtobuf, order)}
 	f.Add([]byte("\x06\x02\x02\x00"))

@@ -35,7 +35,7 @@ type cacheEntry struct {
 	err   error
 }
 
-// NewSchemas returns a Schemas that reads through the given registry client, and so has that client's rights.
+// NewSchemas returns a Schemas that reads through the given registry client, and so has that client's permissions.
 func NewSchemas(registry *sr.Client) *Schemas {
 	return &Schemas{registry: registry, known: map[Name]cacheEntry{}}
 }
@@ -51,7 +51,7 @@ func (s *Schemas) Decode(ctx context.Context, part Part, maxBytes int) (json.Raw
 	return text, c, err
 }
 
-// Codec returns the codec for an id. If the registry refuses, the error wraps a [sr.ResponseError]. It fails when ctx has
+// Codec returns the codec for an id. If the registry rejects the request, the error wraps a [sr.ResponseError]. It fails when ctx has
 // ended, which bounds a loop over many records.
 func (s *Schemas) Codec(ctx context.Context, id int) (*Codec, error) {
 	return s.codec(ctx, Name{ID: id})
@@ -93,7 +93,7 @@ func (s *Schemas) codec(ctx context.Context, name Name) (*Codec, error) {
 	if k.err != nil {
 		k = cacheEntry{err: fmt.Errorf("schema %s: %w", name, k.err)}
 	}
-	if refusal, ok := errors.AsType[*sr.ResponseError](err); err != nil && (!ok || refusal.StatusCode >= http.StatusInternalServerError) {
+	if rejection, ok := errors.AsType[*sr.ResponseError](err); err != nil && (!ok || rejection.StatusCode >= http.StatusInternalServerError) {
 		return nil, k.err // the next attempt may succeed
 	}
 	size := len(schema.Schema) + l.size

@@ -17,7 +17,7 @@ import org.apache.kafka.storage.internals.utils.Throttler;
 
 /**
  * Makes golden files with Apache Kafka 3.9's own log and cleaner, on a clock of our own.
- * README.md beside it tells how to run it.
+ * README.md beside it describes how to run it.
  *
  *   Golden compact DIR SEED CODEC OPS   rounds of appends and compactions; per round a copy of the
  *                                       log before (inN) and after (outN), and meta lines

@@ -15,8 +15,8 @@ import org.apache.kafka.server.util.Scheduler;
 import org.apache.kafka.storage.internals.log.*;
 
 /**
- * Writes a log with Apache Kafka 3.9's UnifiedLog, on a clock of our own, and tells in trace.txt all
- * that was done to it and what came of it. README.md beside it tells how to run it.
+ * Writes a log with Apache Kafka 3.9's UnifiedLog, on a clock of our own, and records in trace.txt all
+ * that was done to it and what came of it. README.md beside it describes how to run it.
  *
  *   Segments DIR SEED OPS
  */

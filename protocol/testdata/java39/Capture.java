@@ -15,7 +15,7 @@ import org.apache.kafka.server.common.MetadataVersion;
 import org.apache.kafka.server.record.*;
 import org.apache.kafka.storage.internals.log.*;
 
-/** Writes what Apache Kafka's own classes write, read and refuse, one line a case. README.md says how it is run. */
+/** Writes what Apache Kafka's own classes write, read and reject, one line a case. README.md says how it is run. */
 public class Capture {
     static PrintStream out;
     static final long T = 1_700_000_000_000L;
@@ -233,7 +233,7 @@ public class Capture {
         }
     }
 
-    /** Reads batches written by somebody else, hex in a file, and prints what Java finds. */
+    /** Reads batches written by another implementation, hex in a file, and prints what Java finds. */
     static void read(String file) throws Exception {
         for (String line : java.nio.file.Files.readAllLines(java.nio.file.Paths.get(file))) {
             String[] f = line.split("\t");

@@ -309,7 +309,7 @@ func compareIDs(a, b protocol.UUID) int { return slices.Compare(a[:], b[:]) }
 
 // afterEvent does what the broker's goroutines do when something has changed.
 func (b *broker) afterEvent() {
-	b.answerFollowers()
+	b.completeFollowerFetches()
 	b.runStreams()
 	b.askISR()
 	b.cluster.checker.look(b)
@@ -329,19 +329,19 @@ func (b *broker) askISR() {
 	decide := func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
 		return c.AlterPartition(m, r.AlterPartition)
 	}
-	// A leader repeats a request that has no answer, so the first attempt can reach the controller long after the second.
+	// A leader repeats a request that has no response, so the first attempt can reach the controller long after the second.
 	// Late messages alone bring that about too seldom.
 	if b.world.chance(4) {
 		b.after(b.world.between(0, 2*sessionTimeout), func() {
 			command(b, 2*time.Second, decide, func(results []metadata.AlterPartitionResult, err error) {
-				b.world.logf("a late copy of a request of broker %d is answered %+v, %v", b.id, results, err)
+				b.world.logf("a late copy of a request of broker %d gets the response %+v, %v", b.id, results, err)
 			})
 		})
 	}
 	command(b, 2*time.Second, decide, func(results []metadata.AlterPartitionResult, err error) {
-		b.world.logf("broker %d is answered %+v, %v", b.id, results, err)
+		b.world.logf("broker %d gets the response %+v, %v", b.id, results, err)
 		backoff := time.Duration(0)
-		if !r.Answered(results, err) {
+		if !r.HandleResponse(results, err) {
 			backoff = 50 * time.Millisecond
 		}
 		b.after(backoff, func() { b.askingISR = false })

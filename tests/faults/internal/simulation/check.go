@@ -78,8 +78,8 @@ func (k *checker) begin() {
 	}
 }
 
-// register remembers a batch that is about to be sent. It returns false if another has the same checksum, by which the checker tells them
-// apart: that happens in one of some thousand histories.
+// register remembers a batch that is about to be sent. It returns false if another has the same checksum, by which the checker identifies
+// batches. That happens in one of some thousand histories.
 func (k *checker) register(b *batch) bool {
 	b.crc = crcOf(b.bytes)
 	if k.batches[b.crc] != nil {
@@ -220,7 +220,7 @@ func (k *checker) firstBatch(batches []byte) (header protocol.RecordBatch, data 
 func (k *checker) checkEpochs(b *broker, h *history, l *log.Log, records []recordID) {
 	known := max(h.deletable, h.removedBelow)
 	if !l.LeadsIn(l.LeaderEpoch()) {
-		known = max(known, h.offloaded) // only a leader answers from the epochs of the copies
+		known = max(known, h.offloaded) // only a leader uses the epochs of the copies
 	}
 	for end := len(records); int64(end) > known; {
 		epoch := records[end-1].leaderEpoch()
@@ -332,8 +332,8 @@ func (k *checker) acknowledge(b *broker, p *replication.Partition, sent *batch, 
 	}
 }
 
-// refused checks an error that a producer gets.
-func (k *checker) refused(b *broker, p *replication.Partition, sent *batch, err error) {
+// checkRejection checks an error that a producer gets.
+func (k *checker) checkRejection(b *broker, p *replication.Partition, sent *batch, err error) {
 	if sent.producer.sending != sent || p.TopicID != k.topic || sent.topics != k.cluster.topics {
 		return // it came late, and no caller waits for it
 	}
@@ -447,7 +447,7 @@ func (k *checker) finish() {
 	}
 	for _, p := range k.cluster.producers {
 		if p.sending != nil {
-			k.fail("producer %d gets no answer for batch %x in partition %d", p.number, p.sending.crc, p.sending.partition)
+			k.fail("producer %d gets no response for batch %x in partition %d", p.number, p.sending.crc, p.sending.partition)
 		}
 	}
 }

@@ -127,13 +127,13 @@ func (p *producer) send(b *batch) {
 		return
 	}
 	to := p.cluster.broker(leader)
-	type answer struct {
+	type response struct {
 		offset int64
 		err    error
 	}
-	call(p.cluster.network, &p.host, &to.host, produceTimeout+time.Second, func(reply func(answer)) {
-		to.produce(b, func(offset int64, err error) { reply(answer{offset, err}) })
-	}, func(a answer, err error) {
+	call(p.cluster.network, &p.host, &to.host, produceTimeout+time.Second, func(reply func(response)) {
+		to.produce(b, func(offset int64, err error) { reply(response{offset, err}) })
+	}, func(a response, err error) {
 		if err = errors.Join(err, a.err); err != nil {
 			p.world.logf("producer %d: batch %x to %d, attempt %d: %v", p.number, b.crc, leader, b.attempts, err)
 			p.retry(b)
@@ -169,7 +169,7 @@ func (c *Cluster) findLeader(client *host, partition int32) int32 {
 // produce is the handler of Produce requests.
 func (b *broker) produce(batch *batch, done func(offset int64, err error)) {
 	if !b.serving {
-		done(-1, errNoAnswer)
+		done(-1, errNoResponse)
 		return
 	}
 	p := b.replicas.Get(topicName, batch.partition)
@@ -186,7 +186,7 @@ func (b *broker) produce(batch *batch, done func(offset int64, err error)) {
 	}
 	info, err := p.Append(slices.Clone(batch.bytes), batch.producer.acks, options)
 	if err != nil {
-		b.cluster.checker.refused(b, p, batch, err)
+		b.cluster.checker.checkRejection(b, p, batch, err)
 		done(-1, err)
 		return
 	}
@@ -238,16 +238,16 @@ func (c *consumer) consume() {
 		return
 	}
 	to := c.cluster.broker(from)
-	type answer struct {
+	type response struct {
 		records []byte
 		next    int64
 		err     error
 	}
 	offset := c.offset
-	call(c.cluster.network, &c.host, &to.host, 2*time.Second, func(reply func(answer)) {
+	call(c.cluster.network, &c.host, &to.host, 2*time.Second, func(reply func(response)) {
 		records, next, err := to.consume(c.partition, offset, c.committed)
-		reply(answer{records, next, err})
-	}, func(a answer, err error) {
+		reply(response{records, next, err})
+	}, func(a response, err error) {
 		var outside *log.OffsetOutOfRangeError
 		if errors.As(a.err, &outside) && c.topics == c.cluster.topics {
 			c.offset = max(c.offset, outside.LogStart) // records were deleted
@@ -275,7 +275,7 @@ func (c *consumer) consume() {
 // consume is the handler of consumers' Fetch requests.
 func (b *broker) consume(partition int32, offset int64, committed bool) (records []byte, next int64, err error) {
 	if !b.serving {
-		return nil, 0, errNoAnswer
+		return nil, 0, errNoResponse
 	}
 	p := b.replicas.Get(topicName, partition)
 	if p == nil {

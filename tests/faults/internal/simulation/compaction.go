@@ -58,7 +58,7 @@ func (b *broker) compact() {
 func (c *connection) DescribeCompaction(_ context.Context, r metadata.CompactionRequest) ([]metadata.ReplicaCompaction, error) {
 	switch {
 	case !c.works():
-		return nil, errNoAnswer
+		return nil, errNoResponse
 	case c.to.cluster.hidesCompaction:
 		return nil, errors.ErrUnsupported
 	}

@@ -26,7 +26,7 @@ func (d *disk) open() log.FS {
 		if process != d.process {
 			return syscall.EIO
 		}
-		return d.troubles.refuse(op)
+		return d.troubles.injectedError(op)
 	})
 }
 

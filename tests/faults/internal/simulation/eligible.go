@@ -66,7 +66,7 @@ func (f *faults) cutPowerOfLastReplica() bool {
 	for _, id := range p.ISR {
 		b := c.broker(id)
 		if id != p.Leader {
-			b.world.logf("broker %d is told to stop", b.id)
+			b.world.logf("broker %d is asked to stop", b.id)
 			b.stopping, b.disturbed = true, b.world.now
 			b.handOver()
 		}

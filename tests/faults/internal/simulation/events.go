@@ -38,7 +38,7 @@ func (w *world) after(d time.Duration, run func()) {
 	}
 }
 
-// step carries out the next event. It reports false if there is none before a time.
+// step runs the next event. It reports false if there is none before a time.
 func (w *world) step(until time.Duration) bool {
 	if len(w.events) == 0 || w.events[0].at > until {
 		return false

@@ -61,7 +61,7 @@ func (b *broker) fetchFrom(id replication.Source) {
 	call(b.cluster.network, &b.host, &leader.host, time.Duration(r.MaxWaitMillis)*time.Millisecond+fetchTimeout, func(reply func(*kmsg.FetchResponse)) {
 		leader.serveFollower(conn, r, reply)
 	}, func(response *kmsg.FetchResponse, err error) {
-		at := b.replicas.FetchAnswered(id, response, err)
+		at := b.replicas.HandleFetchResponse(id, response, err)
 		b.cluster.faults.interruptRefill(b, leader)
 		b.after(at.Sub(b.clock()), func() {
 			s.busy = false
@@ -95,7 +95,7 @@ type sessionPartition struct {
 func (b *broker) connect(_ context.Context, id int32) (replication.LeaderConnection, error) {
 	to := b.cluster.broker(id)
 	if !to.up || !to.serving || !b.cluster.network.connected(&b.host, &to.host) {
-		return nil, errNoAnswer
+		return nil, errNoResponse
 	}
 	b.connected = &connection{from: b, to: to, life: to.life}
 	return b.connected, nil
@@ -115,24 +115,24 @@ func (c *connection) works() bool {
 // ListOffsets takes no time.
 func (c *connection) ListOffsets(_ context.Context, r *kmsg.ListOffsetsRequest) (*kmsg.ListOffsetsResponse, error) {
 	if !c.works() {
-		return nil, errNoAnswer
+		return nil, errNoResponse
 	}
-	topic, answer := kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
+	topic, result := kmsg.NewListOffsetsResponseTopic(), kmsg.NewListOffsetsResponseTopicPartition()
 	asked := &r.Topics[0].Partitions[0]
 	err := error(protocol.ErrUnknownTopicOrPartition)
 	if p := c.to.replicas.Get(r.Topics[0].Topic, asked.Partition); p != nil {
 		var l *log.Log
 		if l, _, err = p.Leader(asked.CurrentLeaderEpoch); err == nil {
-			answer.Offset = map[int64]int64{log.TimestampLatest: l.LogEndOffset(), log.TimestampEarliest: l.LogStartOffset(),
+			result.Offset = map[int64]int64{log.TimestampLatest: l.LogEndOffset(), log.TimestampEarliest: l.LogStartOffset(),
 				log.TimestampEarliestLocal: l.LocalStartOffset()}[asked.Timestamp]
 			if replication.AsksForProducers(asked) {
-				err = replication.AttachProducers(l, &answer)
+				err = replication.AttachProducers(l, &result)
 			}
 		}
 	}
-	answer.ErrorCode = int16(codeOf(err))
+	result.ErrorCode = int16(codeOf(err))
 	response := kmsg.NewPtrListOffsetsResponse()
-	topic.Partitions = append(topic.Partitions, answer)
+	topic.Partitions = append(topic.Partitions, result)
 	response.Topics = append(response.Topics, topic)
 	return response, nil
 }
@@ -161,9 +161,9 @@ type followerFetch struct {
 	seen     []partitionState // at the last look
 }
 
-// serveFollower answers a fetch as package broker does.
+// serveFollower handles a fetch as package broker does.
 func (b *broker) serveFollower(c *connection, r *kmsg.FetchRequest, reply func(*kmsg.FetchResponse)) {
-	refuse := func(code protocol.ErrorCode) {
+	reject := func(code protocol.ErrorCode) {
 		response := kmsg.NewPtrFetchResponse()
 		response.ErrorCode = int16(code)
 		reply(response)
@@ -173,10 +173,10 @@ func (b *broker) serveFollower(c *connection, r *kmsg.FetchRequest, reply func(*
 		b.cluster.sessions++
 		c.session, c.epoch, c.partitions = b.cluster.sessions, 0, nil
 	case r.SessionID != c.session || b.world.chance(2000):
-		refuse(protocol.ErrFetchSessionIDNotFound)
+		reject(protocol.ErrFetchSessionIDNotFound)
 		return
 	case r.SessionEpoch != c.epoch:
-		refuse(protocol.ErrInvalidFetchSessionEpoch)
+		reject(protocol.ErrInvalidFetchSessionEpoch)
 		return
 	}
 	c.epoch++
@@ -206,12 +206,12 @@ func (b *broker) serveFollower(c *connection, r *kmsg.FetchRequest, reply func(*
 		return int(p.asked.Partition - q.asked.Partition)
 	})
 	f := &followerFetch{conn: c, request: r, reply: reply, received: b.world.now}
-	if b.look(f) {
+	if b.tryComplete(f) {
 		return
 	}
 	b.fetches = append(b.fetches, f)
-	b.after(time.Duration(r.MaxWaitMillis)*time.Millisecond, func() { b.answer(f) })
-	b.after(earlyHold, func() { b.look(f) })
+	b.after(time.Duration(r.MaxWaitMillis)*time.Millisecond, func() { b.respond(f) })
+	b.after(earlyHold, func() { b.tryComplete(f) })
 }
 
 func (c *connection) find(topic protocol.UUID, partition int32) *sessionPartition {
@@ -223,12 +223,12 @@ func (c *connection) find(topic protocol.UUID, partition int32) *sessionPartitio
 	return nil
 }
 
-// answerFollowers looks again at the fetches that wait, where something has changed.
-func (b *broker) answerFollowers() {
+// completeFollowerFetches looks again at the fetches that wait, where something has changed.
+func (b *broker) completeFollowerFetches() {
 	waiting := b.fetches
 	for _, f := range waiting {
 		if !f.over && b.hasChanged(f) {
-			b.look(f)
+			b.tryComplete(f)
 		}
 	}
 	if len(waiting) > 0 {
@@ -263,12 +263,12 @@ func (b *broker) stateOf(s *sessionPartition) partitionState {
 
 func (b *broker) hurryFollowers() {
 	for _, f := range b.fetches {
-		b.after(hurriedWait, func() { b.answer(f) })
+		b.after(hurriedWait, func() { b.respond(f) })
 	}
 }
 
-// look answers a fetch if there is something to say.
-func (b *broker) look(f *followerFetch) bool {
+// tryComplete responds to a fetch if there is something to send.
+func (b *broker) tryComplete(f *followerFetch) bool {
 	if f.over {
 		return true
 	}
@@ -279,7 +279,7 @@ func (b *broker) look(f *followerFetch) bool {
 	return enough
 }
 
-func (b *broker) answer(f *followerFetch) {
+func (b *broker) respond(f *followerFetch) {
 	if !f.over {
 		response, _ := b.read(f)
 		f.end(response)
@@ -289,17 +289,17 @@ func (b *broker) answer(f *followerFetch) {
 func (f *followerFetch) end(response *kmsg.FetchResponse) {
 	f.over = true
 	for i := range response.Topics {
-		answer := &response.Topics[i].Partitions[0]
-		p := f.conn.find(response.Topics[i].TopicID, answer.Partition)
-		p.highWatermark, p.logStart = answer.HighWatermark, answer.LogStartOffset
-		if answer.DivergingEpoch.EndOffset >= 0 {
+		result := &response.Topics[i].Partitions[0]
+		p := f.conn.find(response.Topics[i].TopicID, result.Partition)
+		p.highWatermark, p.logStart = result.HighWatermark, result.LogStartOffset
+		if result.DivergingEpoch.EndOffset >= 0 {
 			p.highWatermark = -1
 		}
 	}
 	f.reply(response)
 }
 
-// read makes the answer, and says whether it can go out before the time is over. It is
+// read makes the response, and says whether it can go out before the time is over. It is
 // fetch.read of package broker.
 func (b *broker) read(f *followerFetch) (response *kmsg.FetchResponse, enough bool) {
 	response = kmsg.NewPtrFetchResponse()
@@ -308,22 +308,22 @@ func (b *broker) read(f *followerFetch) (response *kmsg.FetchResponse, enough bo
 	}
 	left, enough := int(f.request.MaxBytes), len(f.conn.partitions) == 0
 	for _, p := range f.conn.partitions {
-		answer := kmsg.NewFetchResponseTopicPartition()
-		answer.Partition, answer.HighWatermark, answer.LogStartOffset = p.asked.Partition, -1, -1
-		err := b.readPartition(f, p, &answer, left)
+		result := kmsg.NewFetchResponseTopicPartition()
+		result.Partition, result.HighWatermark, result.LogStartOffset = p.asked.Partition, -1, -1
+		err := b.readPartition(f, p, &result, left)
 		code := codeOf(err)
 		if err != nil {
-			answer.ErrorCode = int16(code)
+			result.ErrorCode = int16(code)
 			enough = enough || code != protocol.ErrUnknownLeaderEpoch || b.world.now-f.received >= earlyHold
-		} else if len(answer.RecordBatches) > 0 || answer.DivergingEpoch.EndOffset >= 0 || p.highWatermark < 0 || answer.LogStartOffset != p.logStart {
+		} else if len(result.RecordBatches) > 0 || result.DivergingEpoch.EndOffset >= 0 || p.highWatermark < 0 || result.LogStartOffset != p.logStart {
 			enough = true
-		} else if answer.HighWatermark == p.highWatermark { // a new one is sent, but ends no wait
+		} else if result.HighWatermark == p.highWatermark { // a new one is sent, but ends no wait
 			continue
 		}
-		left -= len(answer.RecordBatches)
+		left -= len(result.RecordBatches)
 		topic := kmsg.NewFetchResponseTopic()
 		topic.TopicID = p.topic
-		topic.Partitions = append(topic.Partitions, answer)
+		topic.Partitions = append(topic.Partitions, result)
 		response.Topics = append(response.Topics, topic)
 	}
 	f.noted, f.seen = true, f.seen[:0]
@@ -333,7 +333,7 @@ func (b *broker) read(f *followerFetch) (response *kmsg.FetchResponse, enough bo
 	return response, enough
 }
 
-func (b *broker) readPartition(f *followerFetch, s *sessionPartition, answer *kmsg.FetchResponseTopicPartition, left int) error {
+func (b *broker) readPartition(f *followerFetch, s *sessionPartition, result *kmsg.FetchResponseTopicPartition, left int) error {
 	p := b.replicas.GetByID(s.topic, s.asked.Partition)
 	if p == nil {
 		return protocol.ErrUnknownTopicID
@@ -354,8 +354,8 @@ func (b *broker) readPartition(f *followerFetch, s *sessionPartition, answer *km
 		return err
 	}
 	if diverging != nil {
-		answer.DivergingEpoch.Epoch, answer.DivergingEpoch.EndOffset = diverging.Epoch, diverging.EndOffset
-		answer.HighWatermark, answer.LogStartOffset = l.HighWatermark(), l.LocalStartOffset()
+		result.DivergingEpoch.Epoch, result.DivergingEpoch.EndOffset = diverging.Epoch, diverging.EndOffset
+		result.HighWatermark, result.LogStartOffset = l.HighWatermark(), l.LocalStartOffset()
 		return nil
 	}
 	data, err := l.ReadForFollower(s.asked.FetchOffset, min(int(s.asked.PartitionMaxBytes), left), left == int(f.request.MaxBytes))
@@ -364,7 +364,7 @@ func (b *broker) readPartition(f *followerFetch, s *sessionPartition, answer *km
 	}
 	defer data.Region.Release()
 	if data.Region.Size() > 0 && !data.FirstBatchTooBig {
-		if answer.RecordBatches, err = data.Region.AppendStored(nil); err != nil {
+		if result.RecordBatches, err = data.Region.AppendStored(nil); err != nil {
 			return err
 		}
 	}
@@ -373,6 +373,6 @@ func (b *broker) readPartition(f *followerFetch, s *sessionPartition, answer *km
 			Broker: follower, BrokerEpoch: f.request.ReplicaState.Epoch, Offset: s.asked.FetchOffset, LogStartOffset: s.asked.LogStartOffset,
 		})
 	}
-	answer.HighWatermark, answer.LogStartOffset = l.HighWatermark(), l.LocalStartOffset()
+	result.HighWatermark, result.LogStartOffset = l.HighWatermark(), l.LocalStartOffset()
 	return err
 }

@@ -151,7 +151,7 @@ func (q *quorum) append(records []metadata.Record) {
 	}
 }
 
-// submit queues a decision at a broker, which refuses it if it does not lead.
+// submit queues a decision at a broker, which rejects it if it does not lead.
 func (q *quorum) submit(b *broker, d *decision) {
 	if q.leader != b || !b.controls {
 		d.done(0, protocol.ErrNotController)
@@ -249,9 +249,9 @@ func (b *broker) fenceStale() {
 }
 
 // command has the controller decide, wherever it is, as the commands of metadata.Store do. When
-// done is called without an error, the broker serves the image that the answer rests on.
+// done is called without an error, the broker serves the image that the response rests on.
 func command[T any](b *broker, timeout time.Duration, decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, T, error), done func(T, error)) {
-	type answer struct {
+	type response struct {
 		result  T
 		version int64
 		err     error
@@ -275,8 +275,8 @@ func command[T any](b *broker, timeout time.Duration, decide func(*controller.Co
 			b.after(commandRetry, attempt)
 			return
 		}
-		call(b.cluster.network, &b.host, &target.host, timeout, func(reply func(answer)) {
-			var a answer
+		call(b.cluster.network, &b.host, &target.host, timeout, func(reply func(response)) {
+			var a response
 			b.cluster.quorum.submit(target, &decision{
 				decide: func(c *controller.Controller, m *metadata.Image, version int64) (records []metadata.Record, err error) {
 					records, a.result, err = decide(c, m, version)
@@ -287,9 +287,9 @@ func command[T any](b *broker, timeout time.Duration, decide func(*controller.Co
 					reply(a)
 				},
 			})
-		}, func(a answer, err error) {
+		}, func(a response, err error) {
 			switch {
-			case errors.Is(err, errNoAnswer):
+			case errors.Is(err, errNoResponse):
 				finish(none, protocol.ErrRequestTimedOut)
 			case errors.Is(a.err, protocol.ErrNotController):
 				b.after(commandRetry, attempt)

@@ -12,7 +12,7 @@ type host struct {
 	index  int
 	life   int // of the process; 0 before the first one
 	up     bool
-	paused bool       // the process does not run: SIGSTOP, or no processor
+	paused bool       // the process does not run: SIGSTOP, or no CPU time
 	missed []func()   // what it will do when it runs again
 	calls  []*pending // that others wait for
 	settle func()     // called after everything that the process did; may be nil
@@ -124,7 +124,7 @@ func (n *network) attempt(from, to *host, life, attempt int, receive func()) {
 	})
 }
 
-var errNoAnswer = errors.New("no answer")
+var errNoResponse = errors.New("no response")
 
 // pending is a call whose end the caller has yet to hear of.
 type pending struct {
@@ -141,26 +141,26 @@ func (n *network) hangUp(h *host) {
 }
 
 // call sends a request from one process to another. serve gets a function that sends the
-// answer. done is called once: with the answer, or with an error when it has not come in time or the other
+// response. done is called once: with the response, or with an error when it has not come in time or the other
 // process is not there.
 func call[T any](n *network, from, to *host, timeout time.Duration, serve func(reply func(T)), done func(T, error)) {
 	var none T
 	c := &pending{}
 	caller, life := from.life, to.life
-	finish := func(answer T, err error) {
+	finish := func(response T, err error) {
 		if !c.over {
 			c.over = true
-			done(answer, err)
+			done(response, err)
 		}
 	}
 	c.fail = func() {
 		if !c.over && n.connected(from, to) {
-			n.world.after(n.latency(to, from), func() { from.do(caller, func() { finish(none, errNoAnswer) }) })
+			n.world.after(n.latency(to, from), func() { from.do(caller, func() { finish(none, errNoResponse) }) })
 		}
 	}
-	from.after(timeout, func() { finish(none, errNoAnswer) })
+	from.after(timeout, func() { finish(none, errNoResponse) })
 	if !to.up {
-		c.fail() // refused
+		c.fail() // connection refused
 		return
 	}
 	if len(to.calls) == cap(to.calls) {
@@ -168,9 +168,9 @@ func call[T any](n *network, from, to *host, timeout time.Duration, serve func(r
 	}
 	to.calls = append(to.calls, c)
 	n.send(from, to, func() {
-		serve(func(answer T) {
+		serve(func(response T) {
 			if from.life == caller && to.life == life && to.up {
-				n.send(to, from, func() { finish(answer, nil) })
+				n.send(to, from, func() { finish(response, nil) })
 			}
 		})
 	})

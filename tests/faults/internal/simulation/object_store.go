@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
 )
 
-// objectStore does what S3 servers were seen to do: it fails, hangs, loses answers, keeps half an object, loses an object that it
+// objectStore does what S3 servers were seen to do: it fails, hangs, loses responses, keeps half an object, loses an object that it
 // has just taken, lists late, and ends lists early.
 type objectStore struct {
 	cluster  *Cluster
@@ -37,7 +37,7 @@ func (s *objectStore) fails(kind string) bool {
 
 // request runs serve some time after a task has called, even if its process has died by then.
 func (s *objectStore) request(ctx context.Context, name string, serve func() error) error {
-	_, err := callOutside(ctx, name, func(h *host, answer func(struct{}, error)) {
+	_, err := callOutside(ctx, name, func(h *host, reply func(struct{}, error)) {
 		delay := func() time.Duration {
 			isRestore := h.index < 0 // its writes are often slow enough for a whole sweep of the old cluster
 			if (isRestore && strings.HasPrefix(name, "put") && h.world.chance(2)) || (h.world.chance(8) && s.fails("hangs")) {
@@ -46,15 +46,15 @@ func (s *objectStore) request(ctx context.Context, name string, serve func() err
 			return h.world.between(0, 10*time.Millisecond)
 		}
 		h.world.after(delay(), func() {
-			err := errNoAnswer
-			if !s.fails("refuses") {
+			err := errNoResponse
+			if !s.fails("rejects a request") {
 				err = serve()
 			}
 			h.world.logf("host %d: %s: %v", h.index+1, name, err)
-			if s.fails("loses an answer") {
-				err = errNoAnswer
+			if s.fails("loses a response") {
+				err = errNoResponse
 			}
-			h.world.after(delay(), func() { answer(struct{}{}, err) })
+			h.world.after(delay(), func() { reply(struct{}{}, err) })
 		})
 	})
 	return err
@@ -81,7 +81,7 @@ func (s *objectStore) Put(ctx context.Context, key string, body []byte) error {
 	})
 }
 
-// Read answers the downloads for consumers at once.
+// Read serves the downloads for consumers at once.
 func (s *objectStore) Read(ctx context.Context, key string, pos int64, dst []byte) error {
 	read := func() error {
 		o, exists := s.objects[key]

@@ -288,7 +288,7 @@ func (o *operators) loseObject() {
 	}
 }
 
-// emptyStore is followed by the operator's command for one site. The others are stopped, because nothing tells them apart any more.
+// emptyStore is followed by the operator's command for one site. The others are stopped, because nothing distinguishes them any more.
 func (o *operators) emptyStore() {
 	for _, object := range o.store.list("") {
 		o.remove(object.Key)
@@ -341,7 +341,7 @@ func (s siteStore) enter(ctx context.Context) error {
 		other.step()
 	}
 	if o.world.chance(100) {
-		return errNoAnswer
+		return errNoResponse
 	}
 	return nil
 }

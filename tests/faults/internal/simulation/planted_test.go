@@ -27,13 +27,13 @@ var plantedBugs = []plantedBug{
 	{"commits by the new ISR before the controller has agreed", "replication/leader.go", "	l.proposed = isr\n", "	l.proposed = isr\n	if BUG {\n		l.isr = isr\n	}\n"},
 	{"lets a follower join the ISR that lacks committed records", "replication/leader.go",
 		"!l.hasKeptUp(f, now) ||\n		f.provenOffset < 0 || f.provenOffset < l.highWatermark || f.provenOffset < l.epochStart ||", "!BUG && (!l.hasKeptUp(f, now) ||\n		f.provenOffset < 0 || f.provenOffset < l.highWatermark || f.provenOffset < l.epochStart) ||"},
-	{"does not tell followers where their logs part", "replication/partition.go", "	if lastFetchedEpoch < 0 {", "	if lastFetchedEpoch < 0 || BUG {"},
+	{"does not report to followers where their logs diverge", "replication/partition.go", "	if lastFetchedEpoch < 0 {", "	if lastFetchedEpoch < 0 || BUG {"},
 	{"truncates to the high watermark", "replication/partition_role.go", "		_, err = beginLogEpoch(l, role, false)\n",
 		"		_, err = beginLogEpoch(l, role, false)\n		if BUG {\n			l.TruncateTo(l.HighWatermark(), role.LeaderEpoch)\n		}\n"},
 	{"commits with too few replicas in sync", "replication/leader.go", "	if len(l.isr) < l.minInSync {", "	if len(l.isr) < l.minInSync && !BUG {"},
 	{"two leaders in one epoch", "replication/command.go", "case p.Leader == brokerID:", "case p.Leader == brokerID, BUG && p.Replicas[0] == brokerID:"},
 	{"does not ask again for an ISR", "replication/isr_updates.go", "if _, newer := u.pending[p]; !newer {", "if _, newer := u.pending[p]; !newer && !BUG {"},
-	{"tells the leader of records that are not synced", "replication/durable.go", "metadata.MirrorSwitching:\n		return true\n", "metadata.MirrorSwitching:\n		return !BUG\n"},
+	{"acknowledges records to the leader that are not synced", "replication/durable.go", "metadata.MirrorSwitching:\n		return true\n", "metadata.MirrorSwitching:\n		return !BUG\n"},
 	{"lets a replica join the ISR before it has synced", "replication/durable.go", "		return !lacksCommitted &&", "		return !BUG && !lacksCommitted &&"},
 
 	// Replica streams.
@@ -50,12 +50,12 @@ var plantedBugs = []plantedBug{
 	{"does not recognize repeated batches", "log/producer_state.go", "	if m.table == nil {\n		return DuplicateBatch{}, false", "	if m.table == nil || BUG {\n		return DuplicateBatch{}, false"},
 	{"followers forget producers", "log/append.go", "_, _, err = producers.Prepare(OriginReplication, &h, records[:size])",
 		"if !BUG {\n					_, _, err = producers.Prepare(OriginReplication, &h, records[:size])\n				}"},
-	{"remembers producers' batches that were cut off", "log/truncate.go", "if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {",
+	{"remembers producers' batches that were truncated", "log/truncate.go", "if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {",
 		"if BUG {\n			t.producers.SetEndOffset(t.offset)\n		} else if err := l.reloadProducersLocked(t.producers, t.offset); err != nil {"},
-	{"keeps the leader epochs of what was cut off", "log/truncate.go", "	l.epochs.Load().TruncateFromEnd(t.offset)\n", "	if !BUG {\n		l.epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
+	{"keeps the leader epochs of what was truncated", "log/truncate.go", "	l.epochs.Load().TruncateFromEnd(t.offset)\n", "	if !BUG {\n		l.epochs.Load().TruncateFromEnd(t.offset)\n	}\n"},
 	{"forgets leader epochs when it is killed", "log/load_segments.go", "		r.epochs.replaceRange(r.note.epochs, r.note.logEndOffset)\n",
 		"		if !BUG {\n			r.epochs.replaceRange(r.note.epochs, r.note.logEndOffset)\n		}\n"},
-	{"cuts too little where logs part", "log/log.go", "		return min(own, endOffset, end)\n", "		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
+	{"truncates too little where logs diverge", "log/log.go", "		return min(own, endOffset, end)\n", "		if BUG {\n			return end\n		}\n		return min(own, endOffset, end)\n"},
 	{"trusts the page cache after a power cut", "log/progress.go", "	b, err := readFile(p.fs, p.path, progressMaxSize)\n",
 		"	b, err := readFile(p.fs, p.path, progressMaxSize)\n	if i := bytes.IndexByte(b, '\\n'); BUG && i > 0 && bytes.HasPrefix(b, []byte(progressMagic)) {\n		b = append(p.header(), b[i+1:]...)\n	}\n"},
 
@@ -89,7 +89,7 @@ var plantedBugs = []plantedBug{
 		"	o, x, err := l.openForAppendLocked(s)\n	if BUG && isDescriptorOrMemoryShortage(err) {\n		return nil\n	}\n"},
 
 	// A disk that is full for seconds.
-	{"refuses records for ever after a full disk", "log/disk_space.go", "now >= at && d.space.tryAtMs", "!BUG && now >= at && d.space.tryAtMs"},
+	{"rejects records for ever after a full disk", "log/disk_space.go", "now >= at && d.space.tryAtMs", "!BUG && now >= at && d.space.tryAtMs"},
 	{"forgets aborted transactions on a full disk", "log/append.go", "		x.addPending(t)\n", "		if !BUG {\n			x.addPending(t)\n		}\n"},
 
 	// DeleteRecords.

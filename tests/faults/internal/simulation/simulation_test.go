@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	oneSeed       = flag.Uint64("seed", 0, "run the history of this seed alone, and tell everything that happens")
+	oneSeed       = flag.Uint64("seed", 0, "run the history of this seed alone, and log everything that happens")
 	firstSeed     = flag.Uint64("from", 1, "the first seed; 0 chooses a new one")
 	seedStep      = flag.Uint64("step", 1, "multiplies each seed; with 5, all histories have tiered storage")
 	withOperators = flag.Bool("operators", false, "the histories are those of operators with an object store")

@@ -11,9 +11,9 @@ import (
 
 // The limits of the steps of a clean stop. A broker that reaches one goes on with the next step.
 const (
-	shutdownWait     = 5 * time.Second // barnabas.shutdown.wait.ms
-	handOverTime     = 300 * time.Millisecond
-	shutdownPatience = 3 * time.Second
+	shutdownWait    = 5 * time.Second // barnabas.shutdown.wait.ms
+	handOverTime    = 300 * time.Millisecond
+	shutdownTimeout = 3 * time.Second
 )
 
 // stopCleanly is SIGTERM, for one broker or for two at the same moment.
@@ -24,7 +24,7 @@ func (f *faults) stopCleanly() (made bool) {
 			continue
 		}
 		made, b.stopping = true, true
-		b.world.logf("broker %d is told to stop", b.id)
+		b.world.logf("broker %d is asked to stop", b.id)
 		if b.world.chance(4) {
 			b.handOver() // barnabas.shutdown.wait.ms is 0
 		} else {
@@ -74,14 +74,14 @@ func (k *checker) checkPermissionToStop(b *broker, m *metadata.Image) {
 	}
 }
 
-// handOver is Node.Resign. The broker refuses records, gives its followers some time, and asks for the controlled shutdown.
+// handOver is Node.Resign. The broker rejects records, gives its followers some time, and asks for the controlled shutdown.
 func (b *broker) handOver() {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel() // the simulation cannot block, so it waits by a timer
 	b.replicas.PrepareHandOver(ended)
 	b.after(b.world.between(0, handOverTime), func() {
 		b.wantsShutdown = true
-		b.after(shutdownPatience, b.exit)
+		b.after(shutdownTimeout, b.exit)
 		b.heartbeat()
 	})
 }

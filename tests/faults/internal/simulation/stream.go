@@ -87,7 +87,7 @@ type stream struct {
 func (b *broker) openStream(_ context.Context, source replication.Source, brokerEpoch int64) (replication.StreamConnection, error) {
 	leader, n := b.cluster.broker(source.Broker), b.cluster.network
 	if !leader.up || !leader.serving || !n.connected(&b.host, &leader.host) || b.world.chance(10) {
-		return nil, errNoAnswer
+		return nil, errNoResponse
 	}
 	s := &stream{
 		source: source, follower: b, leader: leader, heard: b.world.now, window: 1 + b.world.rand.IntN(20),
@@ -129,7 +129,7 @@ func (s *stream) Send(frames []byte) error {
 	return nil
 }
 
-// checkSynced checks barnabas.durable=on: a follower tells its leader only of records that are on its disk.
+// checkSynced checks barnabas.durable=on: a follower acknowledges only records that are on its disk.
 func (s *stream) checkSynced(frame []byte) {
 	b := s.follower
 	for r := protocol.NewReader(frame); r.Remaining() > 0 && b.cluster.logConfig.Durable == log.DurableOn; {
@@ -189,7 +189,7 @@ func (s *stream) runChanges() {
 
 func (s *stream) tick() {
 	if s.follower.world.now-s.heard >= streamTimeout {
-		s.receive(nil, errNoAnswer)
+		s.receive(nil, errNoResponse)
 	}
 	s.step(func(m *replication.Manager) { m.RunStreamTick(s.source) })
 	if !s.isClosed {
@@ -197,10 +197,10 @@ func (s *stream) tick() {
 	}
 }
 
-// reset ends the connection at the leader, as a proxy or a change of the rights can. The follower learns of it later.
+// reset ends the connection at the leader, as a proxy or a change of the ACLs can. The follower learns of it later.
 func (s *stream) reset() {
 	s.closeLeaderEnd()
-	s.down.send(func() { s.receive(nil, errNoAnswer) })
+	s.down.send(func() { s.receive(nil, errNoResponse) })
 }
 
 // sendFrames is replication.StreamSender.Run.
@@ -264,6 +264,6 @@ func (b *broker) hangUpStreams() {
 		s.up.send(s.closeLeaderEnd)
 	}
 	for _, s := range b.served {
-		s.down.send(func() { s.receive(nil, errNoAnswer) })
+		s.down.send(func() { s.receive(nil, errNoResponse) })
 	}
 }

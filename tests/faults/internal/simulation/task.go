@@ -50,23 +50,23 @@ func (t *task) advance() {
 	}
 }
 
-// callOutside blocks a task while begin and the events that follow from it run in the simulation. They end by calling answer.
-func callOutside[T any](ctx context.Context, name string, begin func(h *host, answer func(T, error))) (result T, err error) {
-	t, answered := ctx.Value(taskKey{}).(*task), make(chan struct{})
+// callOutside blocks a task while begin and the events that follow from it run in the simulation. They end by calling reply.
+func callOutside[T any](ctx context.Context, name string, begin func(h *host, reply func(T, error))) (result T, err error) {
+	t, replied := ctx.Value(taskKey{}).(*task), make(chan struct{})
 	t.add(taskCall{name, func() {
 		life := t.host.life
 		begin(t.host, func(r T, e error) {
 			t.host.world.after(0, func() {
 				t.host.do(life, func() {
 					result, err = r, e
-					close(answered)
+					close(replied)
 					t.advance()
 				})
 			})
 		})
 	}})
 	select {
-	case <-answered:
+	case <-replied:
 		return result, err
 	case <-ctx.Done():
 		return result, ctx.Err()

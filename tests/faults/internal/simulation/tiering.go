@@ -114,23 +114,23 @@ func (b *broker) repeat(interval time.Duration, step func(context.Context) (bool
 type tieringStore struct{ b *broker }
 
 func (s tieringStore) CatchUp(ctx context.Context) error {
-	_, err := callOutside(ctx, "catch up", func(_ *host, answer func(bool, error)) {
+	_, err := callOutside(ctx, "catch up", func(_ *host, reply func(bool, error)) {
 		command(s.b, 2*time.Second, func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, bool, error) {
 			return nil, false, nil
-		}, answer)
+		}, reply)
 	})
 	return err
 }
 
 // taskCommand is command for a task. Some commands time out, and reach the controller much later.
 func taskCommand[T any](ctx context.Context, b *broker, decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, T, error)) (T, error) {
-	return callOutside(ctx, "command", func(_ *host, answer func(T, error)) {
-		if !b.cluster.tiered.store.fails("is told late to the controller") {
-			command(b, 2*time.Second, decide, answer)
+	return callOutside(ctx, "command", func(_ *host, reply func(T, error)) {
+		if !b.cluster.tiered.store.fails("is reported late to the controller") {
+			command(b, 2*time.Second, decide, reply)
 			return
 		}
 		b.after(b.world.between(0, 10*time.Second), func() {
-			command(b, 2*time.Second, decide, func(r T, _ error) { answer(r, protocol.ErrRequestTimedOut) })
+			command(b, 2*time.Second, decide, func(r T, _ error) { reply(r, protocol.ErrRequestTimedOut) })
 		})
 	})
 }

@@ -68,7 +68,7 @@ func (p *producer) sendMarker(t *transaction, partition int32) {
 	p.send(b)
 }
 
-// readCommitted does with an answer what a client does that reads committed records, and holds what is left against the outcomes.
+// readCommitted filters a response as a read_committed consumer does, and compares what is left with the outcomes.
 func (k *checker) readCommitted(b *broker, p *replication.Partition, batches []byte, aborted []log.AbortedTransaction) {
 	if p.TopicID != k.topic {
 		return

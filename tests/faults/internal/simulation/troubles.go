@@ -43,8 +43,8 @@ type activeTrouble struct {
 // changes are the operations that change a file or a directory.
 var changes = []crashfs.Kind{crashfs.Create, crashfs.Write, crashfs.Truncate, crashfs.Rename, crashfs.Remove, crashfs.Mkdir, crashfs.SetModTime}
 
-// refuse returns the error of an operation, or nil.
-func (t *troubles) refuse(op crashfs.Op) error {
+// injectedError returns the error of an operation, or nil.
+func (t *troubles) injectedError(op crashfs.Op) error {
 	if t.ignored {
 		return nil
 	}
