@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/fuzzcost"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -399,9 +400,7 @@ func TestPauseStopsAPassAndKeepsTheCheckpoint(t *testing.T) {
 		reads++
 		if reads == 20 {
 			go func() { c.Pause(l.partition); close(paused) }()
-			for !pauseAsked(c, l.partition) {
-				time.Sleep(time.Millisecond)
-			}
+			testkit.Eventually(t, "the request to pause", func() bool { return pauseAsked(c, l.partition) })
 		}
 	}
 	cleanOnce(t, c)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -68,11 +69,12 @@ func TestFollowerCopiesABatchInWhichTheLeadersLogBegins(t *testing.T) {
 			}
 
 			mustApply(t, follows, command(1, 2, 1, 1, 1))
-			for deadline := time.Now().Add(time.Minute); oldLog.LogEndOffset() != leader.LogEndOffset() || oldLog.LocalStartOffset() != leader.LocalStartOffset(); time.Sleep(time.Millisecond) {
-				if time.Now().After(deadline) {
-					t.Fatalf("after a minute the follower's log is %d..%d, the leader's %d..%d", oldLog.LocalStartOffset(), oldLog.LogEndOffset(), leader.LocalStartOffset(), leader.LogEndOffset())
+			testkit.Eventually(t, "the follower to have the leader's offsets", func() error {
+				if oldLog.LogEndOffset() != leader.LogEndOffset() || oldLog.LocalStartOffset() != leader.LocalStartOffset() {
+					return fmt.Errorf("the follower's log is %d..%d, the leader's %d..%d", oldLog.LocalStartOffset(), oldLog.LogEndOffset(), leader.LocalStartOffset(), leader.LogEndOffset())
 				}
-			}
+				return nil
+			})
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -50,11 +51,7 @@ func TestFollowerCopiesSegmentsLargerThanItsOwn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); follower.LogEndOffset() < leader.LogEndOffset(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the follower has %d of %d records", follower.LogEndOffset(), leader.LogEndOffset())
-		}
-	}
+	testkit.Eventually(t, "the follower to catch up", func() bool { return follower.LogEndOffset() >= leader.LogEndOffset() })
 }
 
 // rateThrottle lets so many bytes pass in a second, one response at a time.
@@ -101,22 +98,18 @@ func TestFollowerKeepsToItsThrottle(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		waitFor := func(end int64) time.Duration {
-			for l.LogEndOffset() < end {
-				if time.Since(began) > time.Hour {
-					t.Fatalf("the follower has %d of %d records", l.LogEndOffset(), end)
-				}
-				time.Sleep(time.Millisecond)
-			}
+		timeToReach := func(end int64) time.Duration {
+			testkit.Eventually(t, "the follower to catch up", func() bool { return l.LogEndOffset() >= end },
+				testkit.Within(time.Hour), testkit.Every(time.Millisecond))
 			return time.Since(began)
 		}
-		took := waitFor(50)
+		took := timeToReach(50)
 		synctest.Wait() // until what came last has been counted
 		if least := time.Duration(throttle.bytes-2000) * time.Second / 1000; took < least || took > least+10*time.Second {
 			t.Errorf("%d bytes took %v", throttle.bytes, took)
 		}
 		appendTo(t, p, "one more")
-		if more := waitFor(51) - took; more > time.Second {
+		if more := timeToReach(51) - took; more > time.Second {
 			t.Errorf("a replica that had everything was held up for %v", more)
 		}
 	})
