@@ -97,9 +97,8 @@ func TestLastSegmentWithEarlierOffsetsHidesNoOtherSegments(t *testing.T) {
 	}
 	_, _, size, err := protocol.PeekBatch(first)
 	last := lastSegment(t, partition)
-	if err := errors.Join(err, os.WriteFile(last, first[:size], 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
+	noError(t, os.WriteFile(last, first[:size], 0o644))
 	base, _, _ := parseSegmentName(filepath.Base(last))
 	l := testManager(t, dir, nil).Get(testPartition)
 	if end := l.LogEndOffset(); end != base {
@@ -113,14 +112,11 @@ func TestADirectoryOrADeadLinkForAFileTakesOnlyItsPartitionOffline(t *testing.T)
 		for _, what := range []string{"directory", "link"} {
 			dir, partition := damagedDir(t)
 			path := strings.TrimSuffix(lastSegment(t, partition), logSuffix) + suffix
-			err := os.Remove(path)
+			noError(t, os.Remove(path))
 			if what == "directory" {
-				err = errors.Join(err, os.MkdirAll(filepath.Join(path, "x"), 0o755))
+				noError(t, os.MkdirAll(filepath.Join(path, "x"), 0o755))
 			} else {
-				err = errors.Join(err, os.Symlink("/nonexistent/x", path))
-			}
-			if err != nil {
-				t.Fatal(err)
+				noError(t, os.Symlink("/nonexistent/x", path))
 			}
 			m := testManager(t, dir, nil)
 			if err := m.Broken()[testPartition]; err == nil || !strings.Contains(err.Error(), path) {
@@ -153,9 +149,8 @@ func TestAnErrorOfOneFileTakesOnlyItsPartitionOffline(t *testing.T) {
 
 func TestAFileInAPartitionsPlaceTakesOnlyThatPartitionOffline(t *testing.T) {
 	dir, partition := damagedDir(t)
-	if err := errors.Join(os.RemoveAll(partition), os.WriteFile(partition, nil, 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, os.RemoveAll(partition))
+	noError(t, os.WriteFile(partition, nil, 0o644))
 	m := testManager(t, dir, nil)
 	if _, err := m.Create(testPartition, protocol.NewUUID(), nil, ""); !errors.Is(err, protocol.ErrKafkaStorageError) || !strings.Contains(err.Error(), partition) {
 		t.Errorf("a log where a file is: %v", err)
@@ -166,9 +161,8 @@ func TestAFileInAPartitionsPlaceTakesOnlyThatPartitionOffline(t *testing.T) {
 func TestALinkedPartitionIsLoaded(t *testing.T) {
 	dir, partition := damagedDir(t)
 	elsewhere := filepath.Join(t.TempDir(), "elsewhere")
-	if err := errors.Join(os.Rename(partition, elsewhere), os.Symlink(elsewhere, partition)); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, os.Rename(partition, elsewhere))
+	noError(t, os.Symlink(elsewhere, partition))
 	m := testManager(t, dir, nil)
 	l := m.Get(testPartition)
 	if l == nil {
@@ -281,9 +275,8 @@ func TestADirectoryWithoutAnIDGetsOne(t *testing.T) {
 func TestWhatCouldNotBeLoadedCanBeDeleted(t *testing.T) {
 	dir, partition := damagedDir(t)
 	path := strings.TrimSuffix(lastSegment(t, partition), logSuffix) + indexSuffix
-	if err := errors.Join(os.Remove(path), os.Mkdir(path, 0o755)); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, os.Remove(path))
+	noError(t, os.Mkdir(path, 0o755))
 	m := testManager(t, dir, nil)
 	if len(m.Broken()) != 1 {
 		t.Fatal(m.Broken())
@@ -311,9 +304,8 @@ func TestWhatCouldNotBeLoadedIsRecoveredLater(t *testing.T) {
 	}
 	mustClose(t, m)
 	path := strings.TrimSuffix(lastSegment(t, partition), logSuffix) + indexSuffix
-	if err := errors.Join(os.Remove(path), os.Mkdir(path, 0o755)); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, os.Remove(path))
+	noError(t, os.Mkdir(path, 0o755))
 	m = testManager(t, dir, nil)
 	if len(m.Broken()) != 1 {
 		t.Fatal(m.Broken())

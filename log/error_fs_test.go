@@ -390,9 +390,8 @@ func TestFailedWriteOfFollowerLeavesNoEpochs(t *testing.T) {
 		_, err := l.AppendAsFollower(slices.Concat(batches...), 3)
 		return err
 	}
-	if err := errors.Join(l.BecomeFollower(3), append1(batchOf(1, 0), batchOf(2, 1))); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, l.BecomeFollower(3))
+	noError(t, append1(batchOf(1, 0), batchOf(2, 1)))
 	fsys.set(failsWith(syscall.ENOSPC, "write"))
 	if err := append1(batchOf(2, 2), batchOf(3, 3)); err == nil {
 		t.Fatal("the write did not fail")
@@ -415,9 +414,9 @@ func TestFailedWriteOfFollowerLeavesNoEpochs(t *testing.T) {
 func TestFollowerBeginsInsideBatchAfterFullDisk(t *testing.T) {
 	fsys, clock := &errorFS{}, newTestClock()
 	l := testLog(t, testManager(t, t.TempDir(), func(o *ManagerOptions) { o.FS, o.Now = fsys, clock.Now }), nil)
-	if err := errors.Join(l.BecomeFollower(0), l.TruncateFullyAndStartAt(1, 0), l.manager.dirs[0].writeCheckpoints()); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, l.BecomeFollower(0))
+	noError(t, l.TruncateFullyAndStartAt(1, 0))
+	noError(t, l.manager.dirs[0].writeCheckpoints())
 	batch := testBatch(t, 2, 10, 1) // offsets 0 and 1; the leader has deleted the first
 	binary.BigEndian.PutUint32(batch[12:], 0)
 	fsys.set(failsWith(syscall.ENOSPC, "write"))

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -126,9 +125,8 @@ func TestGapsOutlastAKilledTruncationAndAPowerCut(t *testing.T) {
 	}
 	l.setHighWatermark(l.LogEndOffset())
 	_, err := m.Cleaner().CleanOnce(t.Context())
-	if err = errors.Join(err, l.invalidateSyncRecordsAbove(0)); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
+	noError(t, l.invalidateSyncRecordsAbove(0))
 	for _, boot := range []string{"1", "2"} {
 		kill(m)
 		if m, l = open(boot); l.LogEndOffset() != 20 {

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"math/rand/v2"
 	"syscall"
 	"testing"
@@ -16,9 +15,7 @@ func TestCheckpointHasNoRecoveryPointAboveTheLog(t *testing.T) {
 	}
 	must := func(errs ...error) {
 		t.Helper()
-		if err := errors.Join(errs...); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, errs...)
 	}
 	for name, shorten := range map[string]func(*faultyFS, *Manager, *Log) (*Manager, *Log){
 		"truncation that is repeated after a full disk": func(fsys *faultyFS, m *Manager, l *Log) (*Manager, *Log) {
@@ -79,9 +76,8 @@ func TestSegmentBelowRecoveryPointOutlastsKillAndPowerCut(t *testing.T) {
 		mustAppend(t, l, testBatch(t, 10, 100, 1))
 	}
 	_, err := truncateTo(l, 15)
-	if err = errors.Join(err, l.Flush()); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
+	noError(t, l.Flush())
 	m.RunCheckpoint()
 	l.SetConfig(configWith(func(c *Config) { c.SegmentSize = 500 }))
 	mustAppend(t, l, testBatch(t, 1, 100, 1))

@@ -2,7 +2,6 @@ package log
 
 import (
 	"encoding/binary"
-	"errors"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -90,9 +89,9 @@ func TestKillAtTheEndOfAMoveKeepsTheStartOffset(t *testing.T) {
 		}
 		copyNext(t, l, future, 1<<20)
 		_, err = l.DeleteRecordsTo(2)
-		if err = errors.Join(err, l.Flush(), future.Flush()); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
+		noError(t, l.Flush())
+		noError(t, future.Flush())
 		m.RunStartCheckpoint()
 		fsys.dieAfter(change)
 		m.SwapFuture(testPartition, func(*Log) {})

@@ -18,7 +18,10 @@ func TestAppendResponseCutsMessages(t *testing.T) {
 	resp := &kmsg.DescribeGroupsResponse{Version: 6, Groups: []kmsg.DescribeGroupsResponseGroup{{ErrorCode: 69, ErrorMessage: &message, Group: name}}}
 	body, err := AppendResponse(nil, resp)
 	got := kmsg.DescribeGroupsResponse{Version: 6}
-	if err := errors.Join(err, got.ReadFrom(body)); err != nil {
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := got.ReadFrom(body); err != nil {
 		t.Fatal(err)
 	}
 	if g := got.Groups[0]; g.ErrorCode != 69 || g.Group != name || *g.ErrorMessage != CutMessage(tooLong) {
@@ -37,7 +40,10 @@ func TestAppendResponseMarksCutSettings(t *testing.T) {
 			Resources: []kmsg.DescribeConfigsResponseResource{{Configs: []kmsg.DescribeConfigsResponseResourceConfig{entry}}}}
 		body, err := AppendResponse(nil, resp)
 		got := kmsg.DescribeConfigsResponse{Version: version}
-		if err := errors.Join(err, got.ReadFrom(body)); err != nil {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := got.ReadFrom(body); err != nil {
 			t.Fatal(err)
 		}
 		if s := *got.Resources[0].Configs[0].Value; !utf8.ValidString(s) || !strings.HasSuffix(s, "ä...(cut from 40000 bytes)") {
@@ -115,7 +121,10 @@ func TestSettingIsCutAbove32767Bytes(t *testing.T) {
 		body, err := AppendResponse(nil, &kmsg.DescribeConfigsResponse{
 			Resources: []kmsg.DescribeConfigsResponseResource{{Configs: []kmsg.DescribeConfigsResponseResourceConfig{entry}}}})
 		var got kmsg.DescribeConfigsResponse
-		if err := errors.Join(err, got.ReadFrom(body)); err != nil {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := got.ReadFrom(body); err != nil {
 			t.Fatal(err)
 		}
 		if s := *got.Resources[0].Configs[0].Value; len(s) != 32_767 || !strings.HasSuffix(s, ending) {

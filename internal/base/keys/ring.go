@@ -132,10 +132,16 @@ func writeNewFile(path string, text []byte, like os.FileInfo) error {
 		return err
 	}
 	_, err = f.Write(text)
-	if like != nil {
-		err = errors.Join(err, platform.ChownLike(f, like), f.Chmod(like.Mode().Perm()))
+	if err == nil && like != nil {
+		err = platform.ChownLike(f, like)
+		if err == nil {
+			err = f.Chmod(like.Mode().Perm())
+		}
 	}
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
 		os.Remove(path)
 	}
 	return err

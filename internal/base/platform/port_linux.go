@@ -3,7 +3,6 @@
 package platform
 
 import (
-	"errors"
 	"net/netip"
 
 	"golang.org/x/sys/unix"
@@ -26,7 +25,11 @@ func HoldPort(address netip.AddrPort) (release func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1), unix.Bind(fd, to)); err != nil {
+	err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
+	if err == nil {
+		err = unix.Bind(fd, to)
+	}
+	if err != nil {
 		unix.Close(fd)
 		return nil, err
 	}
