@@ -66,7 +66,7 @@ func AppendRequest(dst []byte, req kmsg.Request, clientID string, correlationID 
 	return out, nil
 }
 
-// describesStored reports whether the response of an API lists what is stored. The broker rejects to store a string that is
+// describesStored reports whether the response of an API lists what is stored. The broker does not store a string that is
 // too long, but an earlier release, a file or another writer of ZooKeeper can have left one. An error would then hide all
 // other entries too, and the entry that has to be deleted.
 func describesStored(key int16) bool {

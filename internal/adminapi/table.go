@@ -258,7 +258,7 @@ var (
 	SettleMirror       = mirrorStep("settle", "aborts open transactions, and says where the copied batches end", auditMirrorTopics)
 	CopyMirrorOffsets  = mirrorStep("copy-offsets", "copies the offsets of groups now, and lowers them", auditMirrorTopics)
 	LowerMirrorOffsets = mirrorStep("lower-offsets", "lowers committed offsets that lie beyond the copied batches", auditMirrorTopics)
-	ApplyMirrorCuts    = newMethod[mirrorapi.Cuts, mirrorapi.Report](mirrorRow("apply-cuts", "truncates failed topics"), auditMirrorCuts)
+	ApplyMirrorCuts    = newMethod[mirrorapi.Cuts, mirrorapi.Report](mirrorRow("apply-cuts", "truncates failed topics"), auditMirrorTruncations)
 
 	InspectMirrorGroups = newPaged[mirrorapi.Topics](mirrorRow("inspect-groups", "says how much groups read after a failover"),
 		nil, func(g mirrorapi.Group) string { return g.Name })

@@ -106,7 +106,7 @@ func (p Partition) Loss() metadata.PartitionLoss {
 	return loss
 }
 
-// Cut says what a partition gives up in order to follow its source again.
+// Truncation says what a partition gives up in order to follow its source again.
 type Cut struct {
 	Offset int64 `json:"offset"`          // the new log end offset
 	Empty  bool  `json:"empty,omitempty"` // the log also starts there
@@ -116,7 +116,7 @@ type Cut struct {
 	Refusal     string `json:"rejection,omitempty"` // why the topic cannot follow the source again
 }
 
-// GivesUpFrom returns the first offset that the cut removes. All up to End follow.
+// GivesUpFrom returns the first offset that the truncation removes. All up to End follow.
 func (p Partition) GivesUpFrom() int64 {
 	if p.Cut.Anew || p.Cut.Empty {
 		return p.Start
@@ -124,7 +124,7 @@ func (p Partition) GivesUpFrom() int64 {
 	return p.Cut.Offset
 }
 
-// MustSave reports whether the cut may be made only after its records are saved.
+// MustSave reports whether the truncation may be made only after its records are saved.
 func (p Partition) MustSave() bool {
 	return p.GivesUpFrom() < p.End && (p.Cut.Anew || p.Cut.HasOnlyCopy)
 }

@@ -56,7 +56,7 @@ type Topics struct {
 	Topics []metadata.MirrorTopicChange `json:"topics"`
 }
 
-// Cuts says where to truncate the partitions of topics.
+// Truncations says where to truncate the partitions of topics.
 type Cuts struct {
 	Topics
 	Cuts map[string]map[int32]Cut `json:"cuts"` // by topic and partition

@@ -181,7 +181,7 @@ func (a *Account) Take(c Claim) error {
 	return nil
 }
 
-// Add counts more bytes for an owner, or fewer if the number is negative. It never rejects.
+// Add counts more bytes for an owner, or fewer if the number is negative. It always succeeds.
 func (a *Account) Add(owner string, bytes int64) {
 	if a == nil || bytes == 0 {
 		return
@@ -191,7 +191,7 @@ func (a *Account) Add(owner string, bytes int64) {
 	a.addLocked(owner, bytes)
 }
 
-// Move lets bytes that count for one owner count for another. It never rejects.
+// Move lets bytes that count for one owner count for another. It always succeeds.
 func (a *Account) Move(from, to string, bytes int64) {
 	if a == nil || from == to {
 		return

@@ -106,7 +106,7 @@ func TestPartitionWithoutLeaderHoldsUpNoOtherTopic(t *testing.T) {
 		return !target.topic("orders").IsMirror()
 	})
 	contains(t, out, "logs: partition")
-	contains(t, out, "has no leader that answers")
+	contains(t, out, "has no leader that responds")
 	target.run("mirror failover m -x --exclude logs")
 	target.write("own")
 }
