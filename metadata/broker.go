@@ -139,7 +139,7 @@ type BrokerHeartbeatResult struct {
 	IsCaughtUp     bool
 	IsFenced       bool
 	ShouldShutDown bool
-	// MayStop and WaitReason answer AsksToStop. If neither is set, the controller has not decided: it is Apache Kafka's, or
+	// MayStop and WaitReason are the response to AsksToStop. If neither is set, the controller has not decided: it is Apache Kafka's, or
 	// ours of an earlier version, which sets MayStop only if all brokers want to stop.
 	MayStop    bool
 	WaitReason string

@@ -35,7 +35,7 @@ type BucketOwnership struct {
 
 	State      BucketState
 	Generation int32 // rises with each takeover
-	Claim      int64 // random; it tells two clusters of one generation apart
+	Claim      int64 // random; it distinguishes two clusters of one generation
 	// Ancestors has the last claims from which this one descends, the oldest first.
 	Ancestors []BucketOwner
 	Claimer   int32         // the one broker that may write the claim, because brokers may have different stores
@@ -48,7 +48,7 @@ type BucketOwnership struct {
 	Predecessor SnapshotRef
 
 	Round        int64       // rises with each garbage collection
-	Floor        int64       // the controller refuses objects whose upload began in an earlier round
+	Floor        int64       // the controller rejects objects whose upload began in an earlier round
 	GCSnapshot   SnapshotRef // the metadata snapshot by which the next GC decides
 	GCSnapshotMs int64       // a time at which the object store had that snapshot
 }

@@ -49,9 +49,9 @@ func AllCapabilities() []Capability {
 
 // capabilities says which store can do what. It also writes docs/reference/stores.md.
 var capabilities = [...]struct {
-	title   string      // for the page
-	others  []StoreKind // the stores that have it, beside the embedded one
-	refusal error       // with the code that the requests for it use
+	title     string      // for the page
+	others    []StoreKind // the stores that have it, beside the embedded one
+	rejection error       // with the code that the requests for it use
 }{
 	Encryption: {"[encryption at rest](../guides/encryption.md)", nil, ErrNoKey},
 	TieredStorage: {"[tiered storage](../guides/tiered-storage.md), and the restore from a bucket", nil,
@@ -82,55 +82,59 @@ func needsOurControllers(code protocol.ErrorCode, subject string) error {
 		Message: subject + " the controllers of Barnabas, and this cluster has ZooKeeper or Apache Kafka's controllers."}
 }
 
-// Supports is [Store.Supports] for all stores of a kind. [StoreUndecided] refuses nothing.
+// Supports is [Store.Supports] for all stores of a kind. [StoreUndecided] rejects nothing.
 func (k StoreKind) Supports(c Capability) error {
 	if k == StoreUndecided || k == StoreEmbedded || slices.Contains(capabilities[c].others, k) {
 		return nil
 	}
-	return capabilities[c].refusal
+	return capabilities[c].rejection
 }
 
 // UnsupportedCommands is embedded by a [Store] that lacks [Encryption], [TieredStorage], [Mirrors] and [OldPasswords]. It
-// refuses their commands.
+// rejects their commands.
 type UnsupportedCommands struct{}
 
 // RequireKey implements [Store].
-func (UnsupportedCommands) RequireKey(context.Context) error { return capabilities[Encryption].refusal }
+func (UnsupportedCommands) RequireKey(context.Context) error {
+	return capabilities[Encryption].rejection
+}
 
 // CatchUp implements [Store].
-func (UnsupportedCommands) CatchUp(context.Context) error { return capabilities[TieredStorage].refusal }
+func (UnsupportedCommands) CatchUp(context.Context) error {
+	return capabilities[TieredStorage].rejection
+}
 
 // KeyStatus implements [Store].
 func (UnsupportedCommands) KeyStatus(context.Context) (KeyStatus, error) {
-	return KeyStatus{}, capabilities[Encryption].refusal
+	return KeyStatus{}, capabilities[Encryption].rejection
 }
 
 // RotateKey implements [Store].
 func (UnsupportedCommands) RotateKey(context.Context, KeyRotation) error {
-	return capabilities[Encryption].refusal
+	return capabilities[Encryption].rejection
 }
 
 // ChangeRemoteLogs implements [Store].
 func (UnsupportedCommands) ChangeRemoteLogs(context.Context, []RemoteLogChange) ([]error, error) {
-	return nil, capabilities[TieredStorage].refusal
+	return nil, capabilities[TieredStorage].rejection
 }
 
 // CreateObjectKey implements [Store].
 func (UnsupportedCommands) CreateObjectKey(context.Context, protocol.UUID) error {
-	return capabilities[TieredStorage].refusal
+	return capabilities[TieredStorage].rejection
 }
 
 // ChangeBucketOwnership implements [Store].
 func (UnsupportedCommands) ChangeBucketOwnership(context.Context, BucketOwnership) error {
-	return capabilities[TieredStorage].refusal
+	return capabilities[TieredStorage].rejection
 }
 
 // ChangeMirror implements [Store].
 func (UnsupportedCommands) ChangeMirror(context.Context, MirrorChange) ([]error, error) {
-	return nil, capabilities[Mirrors].refusal
+	return nil, capabilities[Mirrors].rejection
 }
 
 // ChangePassword implements [Store].
 func (UnsupportedCommands) ChangePassword(context.Context, PasswordChange) (int64, error) {
-	return 0, capabilities[OldPasswords].refusal
+	return 0, capabilities[OldPasswords].rejection
 }

@@ -26,8 +26,8 @@ func TestStoresDocumentIsCurrent(t *testing.T) {
 	var page strings.Builder
 	page.WriteString(storesPageHead)
 	for c, row := range capabilities {
-		if row.title == "" || row.refusal == nil {
-			t.Errorf("capability %d has no title or no refusal", c)
+		if row.title == "" || row.rejection == nil {
+			t.Errorf("capability %d has no title or no rejection", c)
 		}
 		fmt.Fprintf(&page, "| %s |", row.title)
 		for _, kind := range []StoreKind{StoreEmbedded, StoreZooKeeper, StoreApache} {

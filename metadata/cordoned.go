@@ -36,7 +36,7 @@ func CordonedDirs(value string, dirs []string) (cordoned, unknown []string) {
 // is the path of a data directory. Its Max is 1 if the broker's own configuration file cordons the directory.
 const dirFeaturePrefix = "barnabas.log.dir:"
 
-// DirRanges returns the entries for the features of a registration that tell the controller the paths in log.dirs, and
+// DirRanges returns the entries for the features of a registration that report to the controller the paths in log.dirs, and
 // which of them the broker's own configuration file cordons.
 func DirRanges(dirs, cordoned []string) (ranges []FeatureRange) {
 	for _, dir := range dirs {

@@ -51,9 +51,9 @@ func (d PartitionDelta) LeaderChanged() bool {
 	return d.Before == nil || d.Before.Leader != d.After.Leader || d.Before.LeaderEpoch != d.After.LeaderEpoch
 }
 
-// WithRightsOf returns the same change, made to another image. That image may differ from d.Before only in its rights: ACLs,
-// SCRAM credentials, quotas and delegation tokens. The delta itself must change no rights, and no secret may be sealed.
-func (d *Delta) WithRightsOf(before *Image) *Delta {
+// WithSecurityOf returns the same change, made to another image. That image may differ from d.Before only in its security data: ACLs,
+// SCRAM credentials, quotas and delegation tokens. The delta itself must change none of these, and no secret may be sealed.
+func (d *Delta) WithSecurityOf(before *Image) *Delta {
 	after := *d.After
 	after.acls = before.acls
 	after.scram = before.scram

@@ -13,6 +13,6 @@
 //
 // Slices and maps that an image hands out are part of it and must not be modified.
 //
-// The decisions (where replicas go, which replica leads, which command is refused and with which Kafka error message) are
+// The decisions (where replicas go, which replica leads, which command is rejected and with which Kafka error message) are
 // made in metadata/controller, which does no I/O and is shared by all stores.
 package metadata

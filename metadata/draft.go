@@ -62,7 +62,7 @@ func (d *Draft) sortedEdits() []topicEdit {
 }
 
 // Apply applies a record to the draft. It does not retain the record. A record above the [Level] that the earlier
-// records have set is refused as by [Image.RequireLevel].
+// records have set is rejected as by [Image.RequireLevel].
 func (d *Draft) Apply(r Record) error {
 	if err := d.checkLevel(r); err != nil {
 		return err

@@ -74,7 +74,7 @@ type ReplicaLog struct {
 // Apache Kafka's controllers store features that they do not know.
 const staticMinISRFeature = "barnabas.static.min.insync.replicas"
 
-// StaticMinISRRange returns the entry for the features of a registration that tells the controller min.insync.replicas
+// StaticMinISRRange returns the entry for the features of a registration that reports min.insync.replicas
 // of the broker's own configuration file. It also shows that the broker can read records with [EligibleReplicas].
 func StaticMinISRRange(n int) FeatureRange {
 	return FeatureRange{Name: staticMinISRFeature, Max: int16(min(n, math.MaxInt16))}

@@ -2,7 +2,7 @@ package metadata
 
 // ZooKeeperStatus describes a store's session with ZooKeeper.
 type ZooKeeperStatus struct {
-	// IsConnected is true while the store has a session that has read all ACLs, users and quotas, and that is told of changes.
+	// IsConnected is true while the store has a session that has read all ACLs, users and quotas, and that is notified of changes.
 	IsConnected bool
 	// These count events since the store was opened.
 	Connects, Disconnects, Expirations, AuthFailures int64
@@ -13,11 +13,11 @@ type ZooKeeperStatus struct {
 // ZooKeeperStore is a Store that keeps the metadata in ZooKeeper.
 type ZooKeeperStore interface {
 	Store
-	// ZooKeeperStatus returns at once, also while ZooKeeper does not answer.
+	// ZooKeeperStatus returns at once, also while ZooKeeper does not respond.
 	ZooKeeperStatus() ZooKeeperStatus
 }
 
-// IsCutOff reports whether changes of the metadata do not reach a store at present. Its image may then have rights that were
+// IsCutOff reports whether changes of the metadata do not reach a store at present. Its image may then have permissions that were
 // revoked. It asks no other node.
 func IsCutOff(store Store) bool {
 	switch store := store.(type) {

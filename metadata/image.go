@@ -118,7 +118,7 @@ func (m *Image) Partition(tp protocol.TopicPartition) *Partition {
 }
 
 // CollidingTopic returns a topic whose name differs from name only in dots and underscores, which Kafka's metrics cannot
-// tell apart, or nil. A topic collides with itself.
+// distinguish, or nil. A topic collides with itself.
 func (m *Image) CollidingTopic(name string) *Topic {
 	if !HasCollisionCharacters(name) {
 		return nil

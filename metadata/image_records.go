@@ -26,7 +26,7 @@ func (m *Image) Records() iter.Seq[Record] {
 }
 
 func (m *Image) clusterRecords(yield func(Record) bool) bool {
-	// The level comes first: it allows the other records, or tells an older program why it cannot read them.
+	// The level comes first: it allows the other records, or lets an older program report why it cannot read them.
 	if m.Feature(LevelFeature) != 0 && !yield(LevelRecord(m.Level())) {
 		return false
 	}

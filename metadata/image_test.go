@@ -249,7 +249,7 @@ func TestRecordsSurviveTheirEncoding(t *testing.T) {
 		}
 		for n := range wire {
 			if _, _, err := ParseRecord(wire[:n]); err == nil {
-				t.Errorf("%T is accepted when cut to %d of %d bytes", r, n, len(wire))
+				t.Errorf("%T is accepted when truncated to %d of %d bytes", r, n, len(wire))
 			}
 		}
 	}
@@ -309,7 +309,7 @@ func FuzzParseRecord(f *testing.F) {
 	})
 }
 
-// Records that can be decoded are applied or refused, without a panic and without damage to the image.
+// Records that can be decoded are applied or rejected, without a panic and without damage to the image.
 func FuzzApplyRecords(f *testing.F) {
 	f.Add(AppendRecords(nil, sampleRecords()))
 	f.Fuzz(func(t *testing.T, wire []byte) {

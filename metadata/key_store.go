@@ -9,7 +9,7 @@ import (
 )
 
 // EncryptionKey is the setting that asks for the encryption of a topic, or of all topics that do not set it. The controller
-// answers it with a key; [Topic.IsEncrypted] is the result.
+// then creates a key; [Topic.IsEncrypted] is the result.
 const EncryptionKey = "barnabas.encryption"
 
 // IsTrue reports whether the value of a boolean setting is true. It trims as Java and package config do.
@@ -18,7 +18,7 @@ func IsTrue(value string) bool {
 }
 
 // WantsEncryption reports whether a topic with these settings of its own must have a key. Only the metadata has the default, so
-// that the answer is the same on all nodes.
+// that the result is the same on all nodes.
 func (m *Image) WantsEncryption(own map[string]string) bool {
 	value, isSet := own[EncryptionKey]
 	if !isSet {
@@ -33,7 +33,7 @@ func (m *Image) LacksKey(t *Topic) bool {
 	return t != nil && !t.IsEncrypted() && m.WantsEncryption(m.Config(TopicResource, t.Name))
 }
 
-// ErrNoKey refuses encryption in a cluster that has no key.
+// ErrNoKey rejects encryption in a cluster that has no key.
 var ErrNoKey error = &protocol.Error{Code: protocol.ErrInvalidConfig, Message: "Encryption needs a key, and the cluster has none: " +
 	"set barnabas.encryption.key.file on all nodes. A cluster with ZooKeeper or with nodes of Apache Kafka cannot have one."}
 
@@ -58,7 +58,7 @@ type KeyRotation struct {
 type KeyStatus struct {
 	InUse string     `json:"inUse"` // an id; empty if the cluster has no key
 	Nodes []NodeKeys `json:"nodes"`
-	// MetadataSnapshot is nil if the cluster has no key or no object store. The broker that answers a client fills it in.
+	// MetadataSnapshot is nil if the cluster has no key or no object store. The broker that responds to a client fills it in.
 	MetadataSnapshot *MetadataSnapshotKey `json:"checkpoint,omitempty"`
 }
 
@@ -79,8 +79,8 @@ type NodeKeys struct {
 	StartProblems []string `json:"startProblems,omitempty"`
 }
 
-// NoAnswer is the [NodeKeys.Problem] of a node that has not answered in time.
-const NoAnswer = "it does not answer"
+// NoResponse is the [NodeKeys.Problem] of a node that has not responded in time.
+const NoAnswer = "it does not respond"
 
 // NextKey returns the id of the key that is the first one of every node. The error names a node that differs.
 func (s KeyStatus) NextKey() (id string, err error) {

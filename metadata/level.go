@@ -54,7 +54,7 @@ func (m *Image) WithNewestLevel(newest Level) *Image {
 type NodeLevel struct {
 	Node     int32
 	Newest   Level
-	IsSilent bool // the node has not answered
+	IsSilent bool // the node has not responded
 }
 
 // LevelRecord returns the record that gives a cluster a level.

@@ -49,7 +49,7 @@ func openNode(t *testing.T, opts raftstore.Options, founder string) (store *raft
 }
 
 // Quotas stand for a record that the next release adds.
-func TestRecordAboveTheLevelIsRefusedUntilItIsRaised(t *testing.T) {
+func TestRecordAboveTheLevelIsRejectedUntilItIsRaised(t *testing.T) {
 	metadata.PlantRecordLevel(t, &metadata.QuotaRecord{}, nextLevel)
 	first, second := raftstore.Options{NodeID: 1, Dir: t.TempDir()}, raftstore.Options{NodeID: 2, Dir: t.TempDir()}
 	_, _, stop := openNode(t, first, "")
@@ -73,7 +73,7 @@ func TestRecordAboveTheLevelIsRefusedUntilItIsRaised(t *testing.T) {
 		t.Fatalf("the old node does not go on: %v", err)
 	}
 	if old.Image().DelegationToken("later") == nil || old.Image().Quotas(user) != nil {
-		t.Fatal("the old node lacks the later record, or has the refused one")
+		t.Fatal("the old node lacks the later record, or has the rejected one")
 	}
 
 	stop()

@@ -55,7 +55,7 @@ type TopicMirror struct {
 	Reason string `json:"reason,omitempty"`
 	// Anew says that a truncation cannot make the topic follow its source again. A failover does not change that.
 	Anew bool `json:"anew,omitempty"`
-	// Differs says that copied batches may not be the source's. Only the way back changes that.
+	// Differs says that copied batches may not be the source's. Only a failback changes that.
 	Differs    bool  `json:"differs,omitempty"`
 	Planned    bool  `json:"planned,omitempty"`    // the switch is a promotion, and not a failover
 	SwitchedMs int64 `json:"switchedMs,omitempty"` // when the switch began; 0 before it
@@ -64,7 +64,7 @@ type TopicMirror struct {
 	HoleMs int64  `json:"holeMs,omitempty"` // when it was noted
 	// StaleKeys says why a compacted topic may have keys that the source has deleted. Only a new copy ends that.
 	StaleKeys string `json:"staleKeys,omitempty"`
-	// Fence has the latest changes of ACLs by which the mirror has taken away a right to write, oldest first.
+	// Fence has the latest changes of ACLs by which the mirror has revoked a write permission, oldest first.
 	Fence []FenceEntry `json:"fence,omitempty"`
 
 	SinceMs  int64             `json:"-"` // when it became a mirror, or last stopped being writable
@@ -98,10 +98,10 @@ type FenceEntry struct {
 	AtMs      int64         `json:"atMs"`
 }
 
-// MaxFenceAge is how long before a switch the source may have taken a right away, for that to count as its fence.
+// MaxFenceAge is how long before a switch the source may have revoked a permission, for that to count as its fence.
 const MaxFenceAge = 24 * time.Hour
 
-// IsRestorable reports whether a switch that begins at a time may give the right to write back. An older entry is a
+// IsRestorable reports whether a switch that begins at a time may restore the write permission. An older entry is a
 // revocation for another reason. A DENY of all operations cannot be removed for writes alone. For an ALLOW of all, only
 // Write comes back.
 func (f FenceEntry) IsRestorable(switchedMs int64) bool {
@@ -109,7 +109,7 @@ func (f FenceEntry) IsRestorable(switchedMs int64) bool {
 	return !deniesAll && switchedMs-f.AtMs <= MaxFenceAge.Milliseconds()
 }
 
-// IsMirror reports whether the topic exists and refuses the writes of clients.
+// IsMirror reports whether the topic exists and rejects the writes of clients.
 func (t *Topic) IsMirror() bool {
 	return t != nil && t.Mirror != nil && t.Mirror.State != MirrorWritable
 }
@@ -168,7 +168,7 @@ func (m *Image) MirrorReplicas(mirror *Mirror, atSource int16) int16 {
 	return int16(max(1, min(int(atSource), len(m.Brokers()))))
 }
 
-// ErrMirrorTopic refuses a change that only the source can make.
+// ErrMirrorTopic rejects a change that only the source can make.
 var ErrMirrorTopic error = &protocol.Error{Code: protocol.ErrPolicyViolation,
 	Message: "The topic is a mirror, and is read-only until `barnabas mirror promote` or `barnabas mirror failover`."}
 

@@ -24,7 +24,7 @@ func InvalidTopicName(name string) string {
 }
 
 // HasCollisionCharacters reports whether the name has a dot or an underscore, which Kafka's
-// metric names cannot tell apart.
+// metric names cannot distinguish.
 func HasCollisionCharacters(name string) bool { return strings.ContainsAny(name, "._") }
 
 // collisionName normalizes a topic name, so that names that differ only in dots and underscores become equal.

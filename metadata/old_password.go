@@ -43,7 +43,7 @@ type PasswordCommands interface {
 //
 //   - If the new password is the present one, nothing changes. So the command can be repeated.
 //   - If it is the valid old password, the two change places.
-//   - Any other password is refused while an old one is valid, because clients may still use that one.
+//   - Any other password is rejected while an old one is valid, because clients may still use that one.
 //
 // Without Keys, it only sets the expiry of the user's old password.
 type PasswordChange struct {

@@ -35,6 +35,6 @@ type QuorumStore interface {
 	// ControllerAddresses returns host and port of each node, as this node knows them. The address of a node that others
 	// cannot reach is empty.
 	ControllerAddresses() map[int32]string
-	// RemoveVoter removes a node that is gone for good from the quorum. It refuses to remove a running node.
+	// RemoveVoter removes a node that is gone for good from the quorum. It fails for a running node.
 	RemoveVoter(ctx context.Context, node int32, directory protocol.UUID) error
 }

@@ -4,7 +4,7 @@ import "github.com/barnabas-broker/barnabas/internal/base/keys"
 
 // recordKind describes a record type.
 type recordKind struct {
-	name  string // in refusals
+	name  string // in error messages
 	level Level  // the lowest level of a cluster in which the record is written
 	make  func() Record
 }

@@ -134,7 +134,7 @@ type RemoteLogRecord struct {
 	Accepted     []OffsetRange  // are added, and are no longer lost
 }
 
-// RemoteLogChange is what the leader of a partition asks of the controller. Its conditions refuse a change of the
+// RemoteLogChange is what the leader of a partition asks of the controller. Its conditions reject a change of the
 // objects that arrives late or twice.
 type RemoteLogChange struct {
 	RemoteLogRecord

@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// ObjectID tells one upload from all others.
+// ObjectID uniquely identifies an upload.
 type ObjectID struct {
 	Generation int32 // of the [BucketOwnership] when the upload began
 	Round      int64 // likewise

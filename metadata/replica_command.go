@@ -2,7 +2,7 @@ package metadata
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// ReplicaCommand tells a broker what to do with one of its replicas. In clusters on ZooKeeper the controller sends these
+// ReplicaCommand is an instruction to a broker about one of its replicas. In clusters on ZooKeeper the controller sends these
 // commands. Elsewhere each broker derives them from the metadata, see [Delta.ReplicaCommands].
 type ReplicaCommand struct {
 	protocol.TopicPartition

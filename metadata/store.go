@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Store keeps the cluster's metadata and carries out changes to it. The suite in internal/testkit/metadatatest checks the contract
+// Store keeps the cluster's metadata and applies changes to it. The suite in internal/testkit/metadatatest checks the contract
 // described here.
 //
 // Images. Image never returns nil once the store is open, and never returns an older image: the Version of what it returns
@@ -22,14 +22,14 @@ import (
 // broker.
 //
 // Commands. The controller decides a command on the newest state. When the command returns, its effects are durable and
-// can be read at once: whether it succeeded or was refused, Image() of the same store contains all the effects and all the
+// can be read at once: whether it succeeded or was rejected, Image() of the same store contains all the effects and all the
 // state that the decision was based on, and all subscribers have been called with them. Every item has its own result,
 // whose error is nil, a protocol.ErrorCode, or a *protocol.Error with the message that Kafka's controller would send.
 // Results are in request order unless a method says otherwise. The items of one command succeed or fail independently; the
 // effects of all successful items become visible together.
 //
 // The error that is returned alongside the results means that the outcome of all items is unknown, or that none was
-// attempted. It is ErrRequestTimedOut if ctx ended before the answer arrived (the change may still happen, unless ctx had
+// attempted. It is ErrRequestTimedOut if ctx ended before the response arrived (the change may still happen, unless ctx had
 // already ended at the time of the call), ErrNotController if the command must go to another broker, and ErrClosed after
 // Close.
 //
@@ -47,7 +47,7 @@ type Store interface {
 	Subscribe(fn func(*Delta, *Image)) (cancel func())
 	// Close stops the store and waits for its goroutines. The image stays readable.
 	Close() error
-	// Supports returns nil if the store has the capability, and otherwise an error that says why not. The answer can change
+	// Supports returns nil if the store has the capability, and otherwise an error that says why not. The result can change
 	// while the node runs, so callers ask each time. A command that needs a missing capability returns the same error.
 	Supports(c Capability) error
 
@@ -93,9 +93,9 @@ type PartitionCommands interface {
 
 // ConfigCommands change configurations.
 type ConfigCommands interface {
-	// IncrementalAlterConfigs changes individual keys. If a resource appears twice, all its entries are refused.
+	// IncrementalAlterConfigs changes individual keys. If a resource appears twice, all its entries are rejected.
 	IncrementalAlterConfigs(ctx context.Context, c IncrementalAlterConfigs) ([]ConfigResult, error)
-	// AlterConfigs replaces all keys of each resource. If a resource appears twice, all its entries are refused.
+	// AlterConfigs replaces all keys of each resource. If a resource appears twice, all its entries are rejected.
 	AlterConfigs(ctx context.Context, c AlterConfigs) ([]ConfigResult, error)
 }
 
@@ -267,7 +267,7 @@ type Reassignment struct {
 // AlterReassignments starts, replaces and cancels reassignments.
 type AlterReassignments struct {
 	Reassignments []Reassignment
-	// KeepReplicationFactor refuses reassignments that would change the number of replicas
+	// KeepReplicationFactor rejects reassignments that would change the number of replicas
 	// (AllowReplicationFactorChange=false in request version 1).
 	KeepReplicationFactor bool
 }

@@ -48,7 +48,7 @@ apply-pairs: ## 1,000 random pairs of declarations: a plan that passes is execut
 
 .PHONY: zookeeper-rights
 zookeeper-rights: ## 20,000 ACLs and 1,000 changes with cut connections and killed brokers; a revocation while 10,000 partitions are deleted
-	go test -tags peers -count=1 -v -timeout 30m ./zkstore -run 'CachesEqualZooKeeper|DeletionHoldsUpNo' -rights.full
+	go test -tags peers -count=1 -v -timeout 30m ./zkstore -run 'CachesEqualZooKeeper|DeletionHoldsUpNo' -security.full
 
 zookeeper-upgrade: ## a Barnabas among brokers of Apache Kafka that keep an old inter.broker.protocol.version, until it is raised
 	go test -tags peers -count=1 -v ./tests/compat/zookeeper -run TopicsWithoutIDs -long

@@ -38,7 +38,7 @@ func (s *Store) readPartitions(path string) (entries []partitionEntry, stat *zk.
 	}
 	var node partitionsNode
 	if err := decode(path, data, &node); err != nil {
-		s.logger.Error("The controller cannot parse a request that an admin tool wrote to ZooKeeper", "err", err)
+		s.logger.Error("the controller cannot parse a request that an admin tool wrote to ZooKeeper", "err", err)
 		return nil, stat, nil
 	}
 	return node.Partitions, stat, nil
@@ -68,7 +68,7 @@ func (s *Store) runRequestedElections() error {
 			records, results, err := c.ElectLeaders(m, in)
 			for _, r := range results {
 				if r.Err != nil && r.Err != protocol.ErrElectionNotNeeded {
-					s.logger.Warn("A preferred leader cannot be elected", "partition", r.TopicPartition.String(), "err", r.Err)
+					s.logger.Warn("a preferred leader cannot be elected", "partition", r.TopicPartition.String(), "err", r.Err)
 				}
 			}
 			return records, err
@@ -88,14 +88,14 @@ func (s *Store) runRequestedReassignments() error {
 	for {
 		entries, stat, err := s.readPartitions(reassignPath)
 		if err != nil || stat == nil {
-			s.reassigning = 0
+			s.reassignmentMzxid = 0
 			return err
 		}
-		if s.reassigning != stat.Mzxid {
+		if s.reassignmentMzxid != stat.Mzxid {
 			if err := s.beginReassignments(entries); err != nil {
 				return err
 			}
-			s.reassigning = stat.Mzxid
+			s.reassignmentMzxid = stat.Mzxid
 		}
 		image := s.Image()
 		left := slices.DeleteFunc(slices.Clone(entries), func(e partitionEntry) bool {
@@ -125,7 +125,7 @@ func (s *Store) rewriteReassignmentZnode(left []partitionEntry, version int32) e
 	}
 	_, stat, err := s.session.getOrWatch(reassignPath)
 	if stat != nil {
-		s.reassigning = stat.Mzxid
+		s.reassignmentMzxid = stat.Mzxid
 	}
 	return err
 }
@@ -144,7 +144,7 @@ func (s *Store) beginReassignments(entries []partitionEntry) error {
 		records, results := c.AlterPartitionReassignments(m, in)
 		for _, r := range results {
 			if r.Err != nil {
-				s.logger.Warn("A partition reassignment that an admin tool requested cannot be started", "partition", r.TopicPartition.String(), "err", r.Err)
+				s.logger.Warn("a partition reassignment that an admin tool requested cannot be started", "partition", r.TopicPartition.String(), "err", r.Err)
 			}
 		}
 		return records, nil
@@ -154,7 +154,7 @@ func (s *Store) beginReassignments(entries []partitionEntry) error {
 // electPreferredLeaders elects preferred leaders for brokers that lead too few of their preferred partitions. It also elects leaders for
 // leaderless partitions in topics that allow unclean elections. The caller must hold mu.
 func (s *Store) electPreferredLeaders() error {
-	if !s.leads.Load() {
+	if !s.isController.Load() {
 		return nil
 	}
 	err := s.electUnclean()

@@ -44,29 +44,29 @@ func (s *Store) writeAssignments(in metadata.CreateTopics) (results []metadata.C
 		}
 	}
 	_, delta := draft.Finish(image.Version() + 1)
-	refused := map[string]error{}
+	rejected := map[string]error{}
 	for _, topic := range delta.TopicsCreated {
 		t := &transaction{store: s}
 		t.writeNewTopics(delta.After, []*metadata.Topic{topic})
-		var lasting *refusedError
+		var lasting *rejectedError
 		switch err := t.commit(); {
 		case err == nil:
 			assigned = append(assigned, topic)
 		case errors.Is(err, zk.ErrNodeExists):
-			refused[topic.Name] = protocol.ErrTopicAlreadyExists
+			rejected[topic.Name] = protocol.ErrTopicAlreadyExists
 			// The topic exists and is not being deleted, so another broker created it first.
 			if _, mark, err := s.session.get(deleteTopicsPath + "/" + topic.Name); err == nil && mark == nil {
 				assigned = append(assigned, topic)
 			}
 		case errors.As(err, &lasting):
-			refused[topic.Name] = lasting.reason
+			rejected[topic.Name] = lasting.reason
 		default:
-			s.logger.Warn("A topic cannot be created in ZooKeeper", "topic", topic.Name, "err", err)
-			refused[topic.Name] = protocol.ErrRequestTimedOut
+			s.logger.Warn("a topic cannot be created in ZooKeeper", "topic", topic.Name, "err", err)
+			rejected[topic.Name] = protocol.ErrRequestTimedOut
 		}
 	}
 	for i := range results {
-		if err := refused[results[i].Name]; err != nil {
+		if err := rejected[results[i].Name]; err != nil {
 			results[i].Err = err
 		}
 	}

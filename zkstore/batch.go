@@ -79,8 +79,8 @@ func isConflict(err error) bool {
 		errors.Is(err, zk.ErrNotEmpty)
 }
 
-// commit carries out steps in one transaction. If fence is not nil and fails, the error is errNotController. If ZooKeeper
-// refuses an operation for a reason that lasts, the error is a *refusedError, and failed is the index of its step.
+// commit executes steps in one transaction. If fence is not nil and fails, the error is errNotController. If ZooKeeper
+// rejects an operation for a reason that lasts, the error is a *rejectedError, and failed is the index of its step.
 func (s *session) commit(fence *zk.CheckVersionRequest, steps []step) (failed int, err error) {
 	var operations []any
 	var owners []int // for each operation the index of its step, or -1
@@ -94,7 +94,7 @@ func (s *session) commit(fence *zk.CheckVersionRequest, steps []step) (failed in
 	}
 	responses, err := s.multi(operations...)
 	if tooLarge, ok := errors.AsType[*protocol.Error](err); ok { // batchLength gives a large step its own transaction
-		return 0, &refusedError{path: steps[0].largestPath(), reason: tooLarge}
+		return 0, &rejectedError{path: steps[0].largestPath(), reason: tooLarge}
 	}
 	at := slices.IndexFunc(responses, func(r zk.MultiResponse) bool { return r.Error != nil })
 	switch {
@@ -107,5 +107,5 @@ func (s *session) commit(fence *zk.CheckVersionRequest, steps []step) (failed in
 	}
 	path, _ := pathAndData(operations[at])
 	subject, _ := pathAndData(steps[owners[at]][0])
-	return owners[at], &refusedError{path: subject, reason: errNotPermitted(path, err)}
+	return owners[at], &rejectedError{path: subject, reason: errNotPermitted(path, err)}
 }

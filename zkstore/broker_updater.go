@@ -33,12 +33,12 @@ const updateRetryPause = 100 * time.Millisecond
 func (s *Store) reconcileUpdaters() {
 	image := s.Image()
 	for id, d := range s.updaters {
-		if b := image.Broker(id); !s.leads.Load() || b == nil || b.Epoch != d.broker.Epoch || d.epoch != image.ControllerEpoch() {
+		if b := image.Broker(id); !s.isController.Load() || b == nil || b.Epoch != d.broker.Epoch || d.epoch != image.ControllerEpoch() {
 			d.cancel()
 			delete(s.updaters, id)
 		}
 	}
-	if !s.leads.Load() || s.opts.Dial == nil || s.closed {
+	if !s.isController.Load() || s.opts.Dial == nil || s.closed {
 		return
 	}
 	for _, b := range image.Brokers() {
@@ -54,7 +54,7 @@ func (s *Store) reconcileUpdaters() {
 
 // run sends changes until ctx ends or another controller has taken over.
 func (d *brokerUpdater) run(ctx context.Context) {
-	// Invariant: sent is the last image for which the broker has answered all requests. After a failure the difference is
+	// Invariant: sent is the last image for which the broker has acknowledged all requests. After a failure the difference is
 	// computed from it again, so the broker may get a change twice but never misses one. The first difference is the whole state.
 	sent := metadata.EmptyImage()
 	var conn Conn
@@ -90,7 +90,7 @@ func (d *brokerUpdater) run(ctx context.Context) {
 		if err != nil {
 			failures++
 			if failures&(failures-1) == 0 && ctx.Err() == nil {
-				d.store.logger.Warn("The controller's requests to a broker are failing", "broker", d.broker.ID, "failures", failures, "err", err)
+				d.store.logger.Warn("the controller's requests to a broker are failing", "broker", d.broker.ID, "failures", failures, "err", err)
 			}
 			if conn != nil {
 				conn.Close()
@@ -122,25 +122,25 @@ func (d *brokerUpdater) send(ctx context.Context, conn Conn, delta *metadata.Del
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
-		answer, err := conn.Request(ctx, r)
+		resp, err := conn.Request(ctx, r)
 		cancel()
 		if err != nil {
 			return err
 		}
 		var code int16
-		switch answer := answer.(type) {
+		switch resp := resp.(type) {
 		case *kmsg.LeaderAndISRResponse:
-			code = answer.ErrorCode
-			if err := d.store.noteFailedReplicas(d.broker, answer); err != nil {
+			code = resp.ErrorCode
+			if err := d.store.noteFailedReplicas(d.broker, resp); err != nil {
 				return err // the requests will be sent again
 			}
 		case *kmsg.UpdateMetadataResponse:
-			code = answer.ErrorCode
+			code = resp.ErrorCode
 		case *kmsg.StopReplicaResponse:
-			code = answer.ErrorCode
+			code = resp.ErrorCode
 		}
 		if code != 0 {
-			return fmt.Errorf("answer to %s: %w", protocol.APIName(r.Key()), protocol.ErrorCode(code))
+			return fmt.Errorf("response to %s: %w", protocol.APIName(r.Key()), protocol.ErrorCode(code))
 		}
 	}
 	return nil
@@ -277,7 +277,7 @@ func (s *Store) markDelivered(broker int32, version int64, topics []*metadata.To
 	defer s.mu.Unlock()
 	close(s.progress)
 	s.progress = make(chan struct{})
-	if !s.leads.Load() {
+	if !s.isController.Load() {
 		return
 	}
 	s.controller.NoteServedVersion(broker, version)
@@ -294,10 +294,10 @@ func (s *Store) markDelivered(broker int32, version int64, topics []*metadata.To
 }
 
 // noteFailedReplicas removes a broker from the ISRs of partitions whose logs it cannot open.
-func (s *Store) noteFailedReplicas(broker *metadata.Broker, answer *kmsg.LeaderAndISRResponse) error {
+func (s *Store) noteFailedReplicas(broker *metadata.Broker, resp *kmsg.LeaderAndISRResponse) error {
 	image := s.Image()
 	var failed []protocol.TopicPartition
-	for _, t := range answer.Topics {
+	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if topic := image.TopicByID(t.TopicID); topic != nil && protocol.ErrorCode(p.ErrorCode) == protocol.ErrKafkaStorageError {
 				failed = append(failed, protocol.TopicPartition{Topic: topic.Name, Partition: p.Partition})
@@ -307,7 +307,7 @@ func (s *Store) noteFailedReplicas(broker *metadata.Broker, answer *kmsg.LeaderA
 	if len(failed) == 0 {
 		return nil
 	}
-	s.logger.Warn("A broker cannot open logs", "broker", broker.ID, "partitions", len(failed), "first", failed[0].String())
+	s.logger.Warn("a broker cannot open logs", "broker", broker.ID, "partitions", len(failed), "first", failed[0].String())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
@@ -315,12 +315,12 @@ func (s *Store) noteFailedReplicas(broker *metadata.Broker, answer *kmsg.LeaderA
 	})
 }
 
-// deliveryPatience is the longest time that a command waits for the other brokers to acknowledge its changes.
-const deliveryPatience = 500 * time.Millisecond
+// deliveryTimeout is the longest time that a command waits for the other brokers to acknowledge its changes.
+const deliveryTimeout = 500 * time.Millisecond
 
-// awaitDelivery waits until all other brokers have acknowledged the current image, for at most deliveryPatience.
+// awaitDelivery waits until all other brokers have acknowledged the current image, for at most deliveryTimeout.
 func (s *Store) awaitDelivery(ctx context.Context) {
-	timeout := time.NewTimer(deliveryPatience)
+	timeout := time.NewTimer(deliveryTimeout)
 	defer timeout.Stop()
 	version := s.Image().Version()
 	for {

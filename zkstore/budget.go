@@ -97,7 +97,7 @@ func (s *Store) admitTokenChange(owner string, shortens bool) error {
 	if s.Budget() == 0 {
 		return nil
 	}
-	stored := countNotifications(s.current.Load(), tokenChangesPath)
+	stored := countNotifications(s.currentSession.Load(), tokenChangesPath)
 	return s.recentChanges.admit(s.Budget(), stored, changeSubject{dir: tokenChangesPath, name: owner, shortensToken: shortens}, 1)
 }
 
@@ -113,7 +113,7 @@ func (s *Store) limitTopicSettings(m *metadata.Image, records []metadata.Record,
 	if s.Budget() == 0 || len(values) == 0 {
 		return records, results
 	}
-	stored, rejected := countNotifications(s.session, configChangesPath), refusals{}
+	stored, rejected := countNotifications(s.session, configChangesPath), rejections{}
 	for topic, count := range values {
 		err := s.recentChanges.admit(s.Budget(), stored, changeSubject{dir: configChangesPath, name: topic.Name}, count)
 		if err != nil {
@@ -121,7 +121,7 @@ func (s *Store) limitTopicSettings(m *metadata.Image, records []metadata.Record,
 		}
 	}
 	for i := range results {
-		refuseConfig(&results[i], rejected)
+		rejectConfig(&results[i], rejected)
 	}
 	return rejected.dropRecords(m, records), results
 }
@@ -171,7 +171,8 @@ func (s *Store) admitOffsets(session *session, group string, more int64) error {
 		return nil
 	}
 	if isDue { // the response has no message
-		s.logger.Warn("OffsetCommit v0 is rejected for new partitions: delete unused groups below "+consumersPath+" in ZooKeeper, or raise "+metadata.BudgetKey,
+		s.logger.Warn("rejecting OffsetCommit v0 for new partitions: delete unused groups below the znode in ZooKeeper, or raise the setting",
+			"znode", consumersPath, "setting", metadata.BudgetKey,
 			"group", group[:min(len(group), 200)], "bytes", b.measured, "limit", limit)
 	}
 	return protocol.ErrInvalidCommitOffsetSize

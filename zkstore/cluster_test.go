@@ -31,7 +31,7 @@ type cluster struct {
 
 	mu     sync.Mutex
 	stores map[int32]*zkstore.Store
-	frozen map[int32]bool // they take requests and never answer
+	frozen map[int32]bool // they accept requests and never respond
 	held   chan struct{}  // has one element for each of these requests
 }
 
@@ -47,7 +47,7 @@ func newCluster(t *testing.T, brokers int32, options ...func(*zkstore.Options)) 
 	}
 	t.Cleanup(other.Close)
 	c.other = other
-	waitFor(t, c.stores[1], "all brokers", func(m *metadata.Image) bool { return len(m.Brokers()) == int(brokers) })
+	waitForImage(t, c.stores[1], "all brokers", func(m *metadata.Image) bool { return len(m.Brokers()) == int(brokers) })
 	return c
 }
 
@@ -134,7 +134,7 @@ func (c *cluster) follow() {
 	if err != nil {
 		c.Fatal(err)
 	}
-	waitFor(c.T, c.stores[1], "the other controller", func(m *metadata.Image) bool { return m.ControllerID() == 9 })
+	waitForImage(c.T, c.stores[1], "the other controller", func(m *metadata.Image) bool { return m.ControllerID() == 9 })
 }
 
 func (c *cluster) exists(path string) bool {
@@ -146,27 +146,27 @@ func (c *cluster) exists(path string) bool {
 	return there
 }
 
-func (c *cluster) waitForEnd(path string) {
+func (c *cluster) waitForDeletion(path string) {
 	c.Helper()
-	waitFor(c.T, c.stores[1], "the end of "+path, func(*metadata.Image) bool { return !c.exists(path) })
+	waitForImage(c.T, c.stores[1], "the end of "+path, func(*metadata.Image) bool { return !c.exists(path) })
 }
 
-// A controller that is frozen takes requests and answers none. A broker that waits for its answer must ask the next
+// A controller that is frozen accepts requests and never responds. A broker that waits for its response must ask the next
 // controller as soon as there is one.
 func TestRequestToLostControllerEnds(t *testing.T) {
 	c := newCluster(t, 2)
 	first, second := c.stores[1], c.stores[2]
-	waitFor(t, second, "the controller", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.Broker(1) != nil })
+	waitForImage(t, second, "the controller", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.Broker(1) != nil })
 	c.freeze(1)
-	answer := make(chan error, 1)
+	result := make(chan error, 1)
 	go func() {
 		_, err := second.AllocateProducerIDs(context.Background(), 2, second.Image().Broker(2).Epoch)
-		answer <- err
+		result <- err
 	}()
 	<-c.held
 	first.Close()
 	select {
-	case err := <-answer:
+	case err := <-result:
 		if err != nil && err != protocol.ErrNotController {
 			t.Error(err)
 		}
@@ -181,7 +181,7 @@ func TestControllerRegistersWithTheEpochOfItsZnode(t *testing.T) {
 	s := c.stores[1]
 	before := s.Image().Broker(1).Epoch
 	s.EndSession()
-	waitFor(t, s, "a new broker epoch", func(m *metadata.Image) bool { return m.Broker(1).Epoch > before })
+	waitForImage(t, s, "a new broker epoch", func(m *metadata.Image) bool { return m.Broker(1).Epoch > before })
 	other := c.start(2)
 	if here, there := s.Image().Broker(1).Epoch, other.Image().Broker(1).Epoch; there != metadata.UnknownEpoch && here != there {
 		t.Errorf("broker 1 has the epoch %d, and %d in ZooKeeper", here, there)
@@ -196,7 +196,7 @@ func TestUnreadableZnodeDoesNotHideBrokers(t *testing.T) {
 	c.write("/brokers/topics/broken", "{")
 	c.write("/brokers/ids/7", `{"version":5,"host":"localhost","port":9007,"endpoints":["PLAINTEXT://localhost:9007"],"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT"},"features":{},"jmx_port":-1,"timestamp":"1","program":"barnabas"}`)
 	resume()
-	waitFor(t, s, "the other broker", func(m *metadata.Image) bool { return m.Broker(7) != nil })
+	waitForImage(t, s, "the other broker", func(m *metadata.Image) bool { return m.Broker(7) != nil })
 }
 
 func TestUnreadableTopicIsAlone(t *testing.T) {
@@ -206,10 +206,10 @@ func TestUnreadableTopicIsAlone(t *testing.T) {
 	c.write("/brokers/topics/broken", "{")
 	c.write("/brokers/topics/whole", `{"version":3,"partitions":{"0":[1]},"topic_id":"`+protocol.NewUUID().String()+`"}`)
 	resume()
-	waitFor(t, s, "the other topic", func(m *metadata.Image) bool { return m.Topic("whole") != nil })
+	waitForImage(t, s, "the other topic", func(m *metadata.Image) bool { return m.Topic("whole") != nil })
 	epoch := s.Image().ControllerEpoch()
 	s.EndSession()
-	waitFor(t, s, "a new session", func(m *metadata.Image) bool { return m.ControllerEpoch() > epoch })
+	waitForImage(t, s, "a new session", func(m *metadata.Image) bool { return m.ControllerEpoch() > epoch })
 }
 
 // A topic that is missing in ZooKeeper may have been lost there, and its records may be all that is left.
@@ -246,7 +246,7 @@ func TestLeaderThatWasReplacedHearsOfItFromTheNextController(t *testing.T) {
 	c := newCluster(t, 3)
 	first, second := c.stores[1], c.stores[2]
 	c.createTopic("orders", 2)
-	waitFor(t, second, "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
+	waitForImage(t, second, "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
 	stopped := make(chan struct{}, 100)
 	second.Direct(func(_ *metadata.Image, commands []metadata.ReplicaCommand) []error {
 		for _, command := range commands {
@@ -266,7 +266,7 @@ func TestLeaderThatWasReplacedHearsOfItFromTheNextController(t *testing.T) {
 	if p := first.Image().Topic("orders").Partitions[0]; p.Leader != 3 || p.IsReassigning() {
 		t.Fatalf("the partition is %+v", p)
 	}
-	<-c.held // the first controller waits for the answer, and sends nothing more
+	<-c.held // the first controller waits for the response, and sends nothing more
 	c.setFrozen(2, false)
 	first.Close()
 	select {
@@ -283,7 +283,7 @@ func TestToolAddsPartitions(t *testing.T) {
 	if _, err := c.other.Set(c.path("/brokers/topics/orders"), []byte(`{"version":2,"partitions":{"0":[1],"1":[1]},"adding_replicas":{},"removing_replicas":{}}`), -1); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, c.stores[1], "the partition", func(m *metadata.Image) bool {
+	waitForImage(t, c.stores[1], "the partition", func(m *metadata.Image) bool {
 		p := m.Topic("orders").Partition(1)
 		return p != nil && p.Leader == 1
 	})
@@ -296,7 +296,7 @@ func TestPartitionsThatAreAddedInPartFollow(t *testing.T) {
 	c.createTopic("orders", 1)
 	c.write("/brokers/topics/orders/partitions/299", "")
 	s.CreatePartitions(t.Context(), metadata.CreatePartitions{Topics: []metadata.NewPartitions{{Topic: "orders", Count: 300}}})
-	waitFor(t, s, "300 partitions", func(m *metadata.Image) bool {
+	waitForImage(t, s, "300 partitions", func(m *metadata.Image) bool {
 		all := m.Topic("orders").Partitions
 		return len(all) == 300 && !slices.ContainsFunc(all, func(p *metadata.Partition) bool { return p.Leader != 1 })
 	})
@@ -314,7 +314,7 @@ func TestReplicasInSyncNeedNotBeAssigned(t *testing.T) {
 	if err := c.other.Delete(c.path("/controller"), -1); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, s, "a new controller", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.ControllerEpoch() > epoch })
+	waitForImage(t, s, "a new controller", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.ControllerEpoch() > epoch })
 	if p := s.Image().Topic("orders").Partition(0); p == nil || p.Leader != 1 || !p.HasReplica(2) {
 		t.Errorf("the partition is %+v", p)
 	}
@@ -330,14 +330,14 @@ func TestProtectedTopicIsAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.write("/brokers/topics/beside-"+id, node(protocol.NewUUID().String()))
-		waitFor(t, s, "the leader of another topic than protected-"+id, func(m *metadata.Image) bool {
+		waitForImage(t, s, "the leader of another topic than protected-"+id, func(m *metadata.Image) bool {
 			p := m.Topic("beside-" + id).Partition(0)
 			return p != nil && p.Leader == 1
 		})
 	}
 	epoch := s.Image().ControllerEpoch()
 	s.EndSession()
-	waitFor(t, s, "a new session", func(m *metadata.Image) bool { return m.ControllerEpoch() > epoch })
+	waitForImage(t, s, "a new session", func(m *metadata.Image) bool { return m.ControllerEpoch() > epoch })
 }
 
 // createTopic creates a topic of one partition with these replicas.
@@ -381,7 +381,7 @@ func (c *cluster) loseLeader(topic string) {
 	c.createTopic(topic, 2, 1)
 	before := s.Image().Broker(2).Epoch
 	c.stores[2].EndSession()
-	waitFor(c.T, s, "the return of broker 2", func(m *metadata.Image) bool {
+	waitForImage(c.T, s, "the return of broker 2", func(m *metadata.Image) bool {
 		return m.Broker(2) != nil && m.Broker(2).Epoch > before && m.Topic(topic).Partitions[0].Leader == 1
 	})
 	c.setISR(topic, 1, 2)
@@ -391,14 +391,14 @@ func TestToolElectsPreferredLeaders(t *testing.T) {
 	c := newCluster(t, 2)
 	c.loseLeader("orders")
 	c.write("/admin/preferred_replica_election", `{"version":1,"partitions":[{"topic":"unknown","partition":0},{"topic":"orders","partition":0}]}`)
-	waitFor(t, c.stores[1], "the preferred leader", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].Leader == 2 })
-	c.waitForEnd("/admin/preferred_replica_election")
+	waitForImage(t, c.stores[1], "the preferred leader", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].Leader == 2 })
+	c.waitForDeletion("/admin/preferred_replica_election")
 }
 
 func TestControllerBalancesLeaders(t *testing.T) {
 	c := newCluster(t, 2, func(o *zkstore.Options) { o.NoRebalance, o.RebalanceInterval = false, 10*time.Millisecond })
 	c.loseLeader("orders")
-	waitFor(t, c.stores[1], "the preferred leader", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].Leader == 2 })
+	waitForImage(t, c.stores[1], "the preferred leader", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].Leader == 2 })
 }
 
 // Elections that one check of the controller leaves over must not wait for the next check, which comes after minutes.
@@ -416,30 +416,30 @@ func TestControllerElectsAllUncleanLeaders(t *testing.T) {
 	}
 	s := c.stores[1]
 	c.stores[2].Close()
-	waitFor(t, s, "the loss of the leaders", hasLeaders(metadata.NoLeader))
+	waitForImage(t, s, "the loss of the leaders", hasLeaders(metadata.NoLeader))
 	value := "true"
 	results, err := s.IncrementalAlterConfigs(t.Context(), metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{{
 		Resource: metadata.ConfigResource{Type: metadata.BrokerResource}, Changes: []metadata.ConfigChange{{Name: "unclean.leader.election.enable", Value: &value}}}}})
 	if err != nil || results[0].Err != nil {
 		t.Fatal(err, results)
 	}
-	waitFor(t, s, "new leaders", hasLeaders(1))
+	waitForImage(t, s, "new leaders", hasLeaders(1))
 }
 
 func TestToolReassignsPartitions(t *testing.T) {
 	c := newCluster(t, 2)
 	c.createTopic("orders", 1)
 	c.write("/admin/reassign_partitions", `{"version":1,"partitions":[{"topic":"unknown","partition":0,"replicas":[1]},{"topic":"orders","partition":0,"replicas":[2]}]}`)
-	waitFor(t, c.stores[1], "the reassignment", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].IsReassigning() })
+	waitForImage(t, c.stores[1], "the reassignment", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].IsReassigning() })
 	if !c.exists("/admin/reassign_partitions") {
 		t.Error("the request ended before the reassignment was complete")
 	}
 	c.setISR("orders", 1, 2)
-	waitFor(t, c.stores[1], "the new replica", func(m *metadata.Image) bool {
+	waitForImage(t, c.stores[1], "the new replica", func(m *metadata.Image) bool {
 		p := m.Topic("orders").Partitions[0]
 		return !p.IsReassigning() && len(p.Replicas) == 1 && p.Leader == 2
 	})
-	c.waitForEnd("/admin/reassign_partitions")
+	c.waitForDeletion("/admin/reassign_partitions")
 }
 
 // The znode shows the tool, and the next controller, which reassignments are not complete.
@@ -448,16 +448,16 @@ func TestCompleteReassignmentsLeaveTheRequest(t *testing.T) {
 	c.createTopic("one", 1)
 	c.createTopic("two", 1)
 	c.write("/admin/reassign_partitions", `{"version":1,"partitions":[{"topic":"one","partition":0,"replicas":[2]},{"topic":"two","partition":0,"replicas":[2]}]}`)
-	waitFor(t, c.stores[1], "the reassignments", func(m *metadata.Image) bool {
+	waitForImage(t, c.stores[1], "the reassignments", func(m *metadata.Image) bool {
 		return m.Topic("one").Partitions[0].IsReassigning() && m.Topic("two").Partitions[0].IsReassigning()
 	})
 	c.setISR("one", 1, 2)
-	waitFor(t, c.stores[1], "the rest of the request", func(*metadata.Image) bool {
+	waitForImage(t, c.stores[1], "the rest of the request", func(*metadata.Image) bool {
 		data, _, err := c.other.Get(c.path("/admin/reassign_partitions"))
 		return err == nil && string(data) == `{"version":1,"partitions":[{"topic":"two","partition":0,"replicas":[2]}]}`
 	})
 	c.setISR("two", 1, 2)
-	c.waitForEnd("/admin/reassign_partitions")
+	c.waitForDeletion("/admin/reassign_partitions")
 }
 
 // The tool takes no other request as long as the znode is there.
@@ -465,9 +465,9 @@ func TestReassignmentOfADeletedTopicEnds(t *testing.T) {
 	c := newCluster(t, 2)
 	c.createTopic("orders", 1)
 	c.write("/admin/reassign_partitions", `{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[2]}]}`)
-	waitFor(t, c.stores[1], "the reassignment", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].IsReassigning() })
+	waitForImage(t, c.stores[1], "the reassignment", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].IsReassigning() })
 	c.deleteTopic("orders")
-	c.waitForEnd("/admin/reassign_partitions")
+	c.waitForDeletion("/admin/reassign_partitions")
 }
 
 // KRaft controllers of Apache's leave the znode /migration when they start, with the controller -1, also if nothing is migrated then.
@@ -477,10 +477,10 @@ func TestBrokerReturnsThoughAMigrationWasPrepared(t *testing.T) {
 	c.write("/migration", `{"version":0,"kraft_metadata_offset":-1,"kraft_controller_id":-1,"kraft_metadata_epoch":-1,"kraft_controller_epoch":-1}`)
 	epoch := s.Image().ControllerEpoch()
 	s.EndSession()
-	waitFor(t, s, "a new session", func(m *metadata.Image) bool { return m.ControllerEpoch() > epoch })
+	waitForImage(t, s, "a new session", func(m *metadata.Image) bool { return m.ControllerEpoch() > epoch })
 }
 
-// While ZooKeeper is away, nothing else can be read or written.
+// While ZooKeeper is offline, nothing else can be read or written.
 func TestTopicOnDemandDoesNotWaitLongerThanItsClient(t *testing.T) {
 	c := newCluster(t, 2)
 	second := c.stores[2]
@@ -488,13 +488,13 @@ func TestTopicOnDemandDoesNotWaitLongerThanItsClient(t *testing.T) {
 	defer resume()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	answer := make(chan error, 1)
+	result := make(chan error, 1)
 	go func() {
 		_, err := second.CreateTopics(ctx, metadata.CreateTopics{OnDemand: true, Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}}})
-		answer <- err
+		result <- err
 	}()
 	select {
-	case err := <-answer:
+	case err := <-result:
 		if err != protocol.ErrRequestTimedOut {
 			t.Error(err)
 		}
@@ -509,9 +509,9 @@ func TestTopicOnDemandDoesNotWaitForADeletion(t *testing.T) {
 	second := c.stores[2]
 	c.createTopic("orders", 1, 3)
 	c.stores[3].Close()
-	waitFor(t, c.stores[1], "the end of broker 3", func(m *metadata.Image) bool { return m.Broker(3) == nil })
+	waitForImage(t, c.stores[1], "the end of broker 3", func(m *metadata.Image) bool { return m.Broker(3) == nil })
 	c.deleteTopic("orders")
-	waitFor(t, second, "the end of the topic", func(m *metadata.Image) bool { return m.Topic("orders") == nil })
+	waitForImage(t, second, "the end of the topic", func(m *metadata.Image) bool { return m.Topic("orders") == nil })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	results, err := second.CreateTopics(ctx, metadata.CreateTopics{OnDemand: true, Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}}})
@@ -580,7 +580,7 @@ func TestProducerIDsAreNotGivenTwice(t *testing.T) {
 func TestControllerGivesNoTopicIDs(t *testing.T) {
 	c := newCluster(t, 1)
 	s := c.stores[1]
-	tell := func(version int16, epoch int32, ids ...protocol.UUID) {
+	sendUpdate := func(version int16, epoch int32, ids ...protocol.UUID) {
 		t.Helper()
 		r := kmsg.NewPtrUpdateMetadataRequest()
 		r.Version, r.ControllerID, r.ControllerEpoch, r.BrokerEpoch = version, 9, epoch, -1
@@ -593,7 +593,7 @@ func TestControllerGivesNoTopicIDs(t *testing.T) {
 		}
 	}
 	c.follow()
-	tell(6, 100, protocol.UUID{}, protocol.UUID{})
+	sendUpdate(6, 100, protocol.UUID{}, protocol.UUID{})
 	for i := range 2 {
 		if topic := s.Image().Topic(fmt.Sprint("topic-", i)); topic == nil || !topic.GivenID().IsZero() || topic.Partition(0).Leader != 1 {
 			t.Errorf("topic %d is %+v", i, topic)
@@ -606,7 +606,7 @@ func TestControllerGivesNoTopicIDs(t *testing.T) {
 	})
 	defer cancel()
 	given := []protocol.UUID{protocol.NewUUID(), protocol.NewUUID()}
-	tell(7, 101, given...)
+	sendUpdate(7, 101, given...)
 	for i, id := range given {
 		if topic := s.Image().Topic(fmt.Sprint("topic-", i)); topic.GivenID() != id || topic.Partition(0) == nil {
 			t.Errorf("topic %d is %+v, and has been given the id %v", i, topic, id)
@@ -618,7 +618,7 @@ func TestControllerGivesNoTopicIDs(t *testing.T) {
 func TestControllerGivesTopicIDs(t *testing.T) {
 	c := newCluster(t, 1)
 	c.write("/brokers/topics/old", `{"version":1,"partitions":{"0":[1]}}`)
-	waitFor(t, c.stores[1], "the topic", func(m *metadata.Image) bool { return m.Topic("old") != nil && m.Topic("old").Partition(0).Leader == 1 })
+	waitForImage(t, c.stores[1], "the topic", func(m *metadata.Image) bool { return m.Topic("old") != nil && m.Topic("old").Partition(0).Leader == 1 })
 	id := c.stores[1].Image().Topic("old").GivenID()
 	c.stores[1].Close()
 	if again := c.start(1).Image().Topic("old").GivenID(); id.IsZero() || again != id {
@@ -630,55 +630,55 @@ func TestControllerGivesTopicIDs(t *testing.T) {
 func TestReelectedControllerUpdatesOtherBrokers(t *testing.T) {
 	c := newCluster(t, 2)
 	first, second := c.stores[1], c.stores[2]
-	waitFor(t, second, "the controller", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.Broker(1) != nil })
+	waitForImage(t, second, "the controller", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.Broker(1) != nil })
 	epoch := first.Image().ControllerEpoch()
 	resume := second.HoldChanges()
 	err := c.other.Delete(c.path("/controller"), -1)
 	if err == nil {
-		waitFor(t, first, "the election", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.ControllerEpoch() > epoch })
+		waitForImage(t, first, "the election", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.ControllerEpoch() > epoch })
 	}
 	resume()
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.createTopic("orders", 2)
-	waitFor(t, second, "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
+	waitForImage(t, second, "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
 }
 
 // No other broker takes over in this case, and the others follow no controller with a lower epoch.
 func TestControllerReturnsWhenItsEpochIsGone(t *testing.T) {
 	c := newCluster(t, 2)
 	first, second := c.stores[1], c.stores[2]
-	waitFor(t, second, "the controller", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.Broker(1) != nil })
+	waitForImage(t, second, "the controller", func(m *metadata.Image) bool { return m.ControllerID() == 1 && m.Broker(1) != nil })
 	if err := c.other.Delete(c.path("/controller"), -1); err != nil { // so that the epoch is not the first
 		t.Fatal(err)
 	}
 	isController := func(m *metadata.Image) bool { return m.ControllerID() == 1 || m.ControllerID() == 2 }
-	waitFor(t, first, "a controller", func(m *metadata.Image) bool { return isController(m) && m.ControllerEpoch() == 2 })
+	waitForImage(t, first, "a controller", func(m *metadata.Image) bool { return isController(m) && m.ControllerEpoch() == 2 })
 	if err := c.other.Delete(c.path("/controller_epoch"), -1); err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range c.stores {
 		s.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 2}}})
 	}
-	waitFor(t, second, "the next epoch", func(m *metadata.Image) bool { return isController(m) && m.ControllerEpoch() == 3 })
+	waitForImage(t, second, "the next epoch", func(m *metadata.Image) bool { return isController(m) && m.ControllerEpoch() == 3 })
 	for _, s := range c.stores {
 		s.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 2}}})
 	}
 	for _, s := range c.stores {
-		waitFor(t, s, "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
+		waitForImage(t, s, "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
 	}
 }
 
-func TestMendedTopicZnodeIsTakenUp(t *testing.T) {
+func TestRepairedTopicZnodeIsLoaded(t *testing.T) {
 	c := newCluster(t, 1)
 	c.write("/brokers/topics/broken", "{")
 	c.write("/brokers/topics/next", `{"version":1,"partitions":{"0":[1]}}`)
-	waitFor(t, c.stores[1], "the topic that was read with it or after it", func(m *metadata.Image) bool { return m.Topic("next") != nil })
+	waitForImage(t, c.stores[1], "the topic that was read with it or after it", func(m *metadata.Image) bool { return m.Topic("next") != nil })
 	if _, err := c.other.Set(c.path("/brokers/topics/broken"), []byte(`{"version":1,"partitions":{"0":[1]}}`), -1); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, c.stores[1], "the leader", func(m *metadata.Image) bool {
+	waitForImage(t, c.stores[1], "the leader", func(m *metadata.Image) bool {
 		p := m.Topic("broken").Partition(0)
 		return p != nil && p.Leader == 1
 	})
@@ -698,7 +698,7 @@ func TestNewControllerElectsThoughADeletionFails(t *testing.T) {
 	}
 	c.write("/admin/delete_topics/locked", "")
 	c.stores[1].Close()
-	waitFor(t, second, "the leader", func(m *metadata.Image) bool {
+	waitForImage(t, second, "the leader", func(m *metadata.Image) bool {
 		p := m.Topic("orders").Partition(0)
 		return m.ControllerID() == 2 && p != nil && p.Leader == 2
 	})
@@ -717,17 +717,17 @@ func TestUnfinishedDeletionGoesOn(t *testing.T) {
 	}
 	protect(zk.PermAll &^ zk.PermDelete)
 	c.deleteTopic("orders")
-	c.waitForEnd("/brokers/topics/orders/partitions/0/state") // the next to go is protected
+	c.waitForDeletion("/brokers/topics/orders/partitions/0/state") // the next to go is protected
 	c.write("/brokers/topics/other", `{"version":1,"partitions":{"0":[1]}}`)
-	waitFor(t, s, "the other topic", func(m *metadata.Image) bool { return m.Topic("other") != nil })
+	waitForImage(t, s, "the other topic", func(m *metadata.Image) bool { return m.Topic("other") != nil })
 	if s.Image().Topic("orders") != nil {
 		t.Error("the deleted topic is back")
 	}
 	protect(zk.PermAll)
-	c.waitForEnd("/admin/delete_topics/orders")
+	c.waitForDeletion("/admin/delete_topics/orders")
 }
 
-// The last step may have been done though its answer was lost.
+// The last step may have been done though its response was lost.
 func TestDeletionEndsThoughItsMarkIsGone(t *testing.T) {
 	c := newCluster(t, 2)
 	c.createTopic("orders", 1, 2)
@@ -736,7 +736,7 @@ func TestDeletionEndsThoughItsMarkIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.deleteTopic("orders")
-	c.waitForEnd("/brokers/topics/orders/partitions/0/state") // the next to go is protected
+	c.waitForDeletion("/brokers/topics/orders/partitions/0/state") // the next to go is protected
 	resume := c.stores[1].HoldChanges()
 	_, err := c.other.SetACL(partitions, zk.WorldACL(zk.PermAll), -1)
 	err = errors.Join(err, c.other.Delete(c.path("/admin/delete_topics/orders"), -1))
@@ -744,7 +744,7 @@ func TestDeletionEndsThoughItsMarkIsGone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.waitForEnd("/brokers/topics/orders")
+	c.waitForDeletion("/brokers/topics/orders")
 	c.createTopic("orders", 1)
 }
 
@@ -776,12 +776,12 @@ func TestPartitionsLeaveAFailedDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		waitFor(t, c.stores[1], "another leader", func(m *metadata.Image) bool {
+		waitForImage(t, c.stores[1], "another leader", func(m *metadata.Image) bool {
 			return m.Topic("orders").Partitions[0].Leader == 3-broker && m.Topic("alone").Partitions[0].Leader == metadata.NoLeader
 		})
 		// The broker reports again that it cannot serve them, before the controller sends the next change.
 		c.createTopic("next", 3-broker)
-		waitFor(t, s, "the next topic", func(m *metadata.Image) bool { return m.Topic("next") != nil })
+		waitForImage(t, s, "the next topic", func(m *metadata.Image) bool { return m.Topic("next") != nil })
 		if p := c.stores[1].Image().Topic("alone").Partitions[0]; p.LeaderEpoch > 1 {
 			t.Errorf("the leader epoch of a partition without another replica is %d", p.LeaderEpoch)
 		}
@@ -793,7 +793,7 @@ func TestControllerAsksAgainWhenAReplicaIsBack(t *testing.T) {
 	c := newCluster(t, 2)
 	c.createTopic("orders", 2, 1)
 	s := c.stores[2]
-	waitFor(t, s, "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
+	waitForImage(t, s, "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
 	asked := make(chan struct{}, 1000)
 	s.Direct(func(_ *metadata.Image, commands []metadata.ReplicaCommand) []error {
 		asked <- struct{}{}
@@ -845,7 +845,7 @@ func TestFailedReplicaLeavesWhenZooKeeperTakesIt(t *testing.T) {
 		<-asked
 	}
 	protect(zk.PermAll)
-	waitFor(t, c.stores[1], "another leader", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].Leader == 1 })
+	waitForImage(t, c.stores[1], "another leader", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].Leader == 1 })
 }
 
 // A znode in which nothing is left is removed. A broker that had no session then got no notification, and has to notice
@@ -866,7 +866,7 @@ func TestRevocationWithoutSessionTakesEffect(t *testing.T) {
 			return m.ScramCredential("al/ice", metadata.ScramSHA256) != nil == want && m.DelegationToken("token") != nil == want && acls > 0 == want && quotas > 0 == want
 		}
 	}
-	waitFor(t, second, "all that is to be revoked", has(true))
+	waitForImage(t, second, "all that is to be revoked", has(true))
 	user, client := "al/ice", "app 1"
 	second.EndSessionAnd(func() {
 		if _, err := first.DeleteACLs(t.Context(), []acl.Filter{{ResourceType: 1, PatternType: 1, Operation: 1, Permission: 1}}); err != nil {
@@ -888,7 +888,7 @@ func TestRevocationWithoutSessionTakesEffect(t *testing.T) {
 			t.Error("not all is revoked at the broker that was asked")
 		}
 	})
-	waitFor(t, second, "the end of what was revoked", has(false))
+	waitForImage(t, second, "the end of what was revoked", has(false))
 }
 
 // A broker that is slow hears in one request that a topic was deleted and that there is a new one of its name.
@@ -896,7 +896,7 @@ func TestTopicThatIsMadeAgainReachesASlowBroker(t *testing.T) {
 	c := newCluster(t, 2)
 	first, second := c.stores[1], c.stores[2]
 	c.createTopic("orders", 1)
-	waitFor(t, second, "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
+	waitForImage(t, second, "the topic", func(m *metadata.Image) bool { return m.Topic("orders") != nil })
 	resume := second.HoldChanges()
 	c.createTopic("other", 1) // the request about it is under way until resume
 	if results, err := first.DeleteTopics(t.Context(), []metadata.TopicRef{{Name: "orders"}}); err != nil || results[0].Err != nil {
@@ -909,7 +909,7 @@ func TestTopicThatIsMadeAgainReachesASlowBroker(t *testing.T) {
 	if err != nil || results[0].Err != nil {
 		t.Fatal(err, results)
 	}
-	waitFor(t, second, "the new topic", func(m *metadata.Image) bool {
+	waitForImage(t, second, "the new topic", func(m *metadata.Image) bool {
 		return m.Topic("orders") != nil && m.Topic("orders").ID == results[0].ID && m.Config(metadata.TopicResource, "orders")["retention.ms"] == value
 	})
 }
@@ -924,7 +924,7 @@ func TestTopicDeletedWhileABrokerStartsIsGone(t *testing.T) {
 	}
 	c.deleteTopic("orders")
 	c.register(3, third)
-	waitFor(t, third, "the end of the topic", func(m *metadata.Image) bool { return m.Topic("orders") == nil })
+	waitForImage(t, third, "the end of the topic", func(m *metadata.Image) bool { return m.Topic("orders") == nil })
 }
 
 // The znodes of a deleted topic stay until all brokers that have replicas of it are there.
@@ -932,10 +932,10 @@ func TestTopicThatIsBeingDeletedIsUnknownToNewBrokers(t *testing.T) {
 	c := newCluster(t, 2)
 	c.createTopic("orders", 1, 2)
 	c.stores[2].Close()
-	waitFor(t, c.stores[1], "the end of broker 2", func(m *metadata.Image) bool { return m.Broker(2) == nil })
+	waitForImage(t, c.stores[1], "the end of broker 2", func(m *metadata.Image) bool { return m.Broker(2) == nil })
 	c.deleteTopic("orders")
 	third := c.start(3)
-	waitFor(t, third, "the end of the topic", func(m *metadata.Image) bool { return m.Topic("orders") == nil })
+	waitForImage(t, third, "the end of the topic", func(m *metadata.Image) bool { return m.Topic("orders") == nil })
 }
 
 // Apache's brokers read whole numbers into 64 bits, and do not start with one that is larger.
@@ -958,7 +958,7 @@ func TestTopicsStayWhereDeletionIsDisabled(t *testing.T) {
 	c := newCluster(t, 1, func(o *zkstore.Options) { o.NoTopicDeletion = true })
 	c.createTopic("orders", 1)
 	c.write("/admin/delete_topics/orders", "")
-	c.waitForEnd("/admin/delete_topics/orders")
+	c.waitForDeletion("/admin/delete_topics/orders")
 	if c.stores[1].Image().Topic("orders") == nil || !c.exists("/brokers/topics/orders") {
 		t.Error("the topic was deleted")
 	}
@@ -968,7 +968,7 @@ func TestTopicsStayWhereDeletionIsDisabled(t *testing.T) {
 func TestOldControllerNamesPartitionsOneByOne(t *testing.T) {
 	c := newCluster(t, 1)
 	s := c.stores[1]
-	tell := func(topic string, partitions ...int32) {
+	sendUpdate := func(topic string, partitions ...int32) {
 		t.Helper()
 		r := kmsg.NewPtrUpdateMetadataRequest()
 		r.Version, r.ControllerID, r.ControllerEpoch = 4, 9, 100
@@ -982,7 +982,7 @@ func TestOldControllerNamesPartitionsOneByOne(t *testing.T) {
 	c.follow()
 	for name, order := range map[string][]int32{"up": {0, 1, 2}, "down": {2, 1, 0}} {
 		c.write("/brokers/topics/"+name, `{"version":1,"partitions":{"0":[9],"1":[9],"2":[9]}}`)
-		tell(name, order...)
+		sendUpdate(name, order...)
 		for n := range int32(3) {
 			if p := s.Image().Topic(name).Partition(n); p == nil || p.Leader != 9 {
 				t.Errorf("partition %d of %s is %+v", n, name, p)

@@ -30,7 +30,7 @@ func runDecision[T any](ctx context.Context, run decisionRunner, decide func(*co
 
 // CreateTopics implements metadata.Store.
 func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
-	if in.OnDemand && !s.leads.Load() {
+	if in.OnDemand && !s.isController.Load() {
 		return s.createTopicsWithoutController(ctx, in)
 	}
 	var names []string
@@ -38,38 +38,38 @@ func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 		names = append(names, t.Name)
 	}
 	s.awaitRemoval(ctx, names)
-	refuse := func(r *metadata.CreateTopicResult, all refusals) {
+	reject := func(r *metadata.CreateTopicResult, all rejections) {
 		if err := all.ofTopic(r.Name); r.Err == nil && err != nil {
 			*r = metadata.CreateTopicResult{Name: r.Name, Err: err}
 		}
 	}
-	return runItems(ctx, s.runAndAwaitDelivery, refuse, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.CreateTopicResult) {
+	return runItems(ctx, s.runAndAwaitDelivery, reject, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.CreateTopicResult) {
 		kept := metadata.CreateTopics{ValidateOnly: in.ValidateOnly}
-		var refused []metadata.CreateTopicResult
+		var rejected []metadata.CreateTopicResult
 		for _, t := range in.Topics {
 			if s.deletions[t.Name] != nil {
-				refused = append(refused, metadata.CreateTopicResult{Name: t.Name, Err: protocol.Errorf(protocol.ErrTopicAlreadyExists, "Topic '%s' already exists.", t.Name)})
+				rejected = append(rejected, metadata.CreateTopicResult{Name: t.Name, Err: protocol.Errorf(protocol.ErrTopicAlreadyExists, "Topic '%s' already exists.", t.Name)})
 			} else {
 				kept.Topics = append(kept.Topics, t)
 			}
 		}
 		records, out := c.CreateTopics(m, kept)
-		return records, append(out, refused...)
+		return records, append(out, rejected...)
 	})
 }
 
 // DeleteTopics implements metadata.Store.
 func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([]metadata.DeleteTopicResult, error) {
-	refuse := func(r *metadata.DeleteTopicResult, all refusals) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Name)) }
-	results, err := runItems(ctx, s.runAndAwaitDelivery, refuse, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.DeleteTopicResult) {
+	reject := func(r *metadata.DeleteTopicResult, all rejections) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Name)) }
+	results, err := runItems(ctx, s.runAndAwaitDelivery, reject, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.DeleteTopicResult) {
 		return c.DeleteTopics(m, topics)
 	})
 	var names []string
 	for _, r := range results {
 		names = append(names, r.Name)
 	}
-	// The topics are deleted, so the answer does not wait long for their znodes. CreateTopics waits for the rest.
-	waiting, cancel := context.WithTimeout(ctx, deliveryPatience)
+	// The topics are deleted, so the response does not wait long for their znodes. CreateTopics waits for the rest.
+	waiting, cancel := context.WithTimeout(ctx, deliveryTimeout)
 	defer cancel()
 	s.awaitRemoval(waiting, names)
 	return results, err
@@ -77,8 +77,8 @@ func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([
 
 // CreatePartitions implements metadata.Store.
 func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitions) ([]metadata.TopicResult, error) {
-	refuse := func(r *metadata.TopicResult, all refusals) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Topic)) }
-	return runItems(ctx, s.runAndAwaitDelivery, refuse, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.TopicResult) {
+	reject := func(r *metadata.TopicResult, all rejections) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Topic)) }
+	return runItems(ctx, s.runAndAwaitDelivery, reject, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.TopicResult) {
 		return c.CreatePartitions(m, in)
 	})
 }
@@ -86,7 +86,7 @@ func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitio
 // AlterPartition implements metadata.Store.
 func (s *Store) AlterPartition(ctx context.Context, in metadata.AlterPartition) ([]metadata.AlterPartitionResult, error) {
 	in = replacePlaceholderTopicIDs(s.Image(), in)
-	if !s.leads.Load() {
+	if !s.isController.Load() {
 		return s.sendISRChanges(ctx, in)
 	}
 	return runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.AlterPartitionResult, error) {
@@ -125,15 +125,15 @@ func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]m
 
 // AlterPartitionReassignments implements metadata.Store.
 func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.AlterReassignments) ([]metadata.PartitionResult, error) {
-	refuse := func(r *metadata.PartitionResult, all refusals) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Topic)) }
-	return runItems(ctx, s.runAndAwaitDelivery, refuse, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult) {
+	reject := func(r *metadata.PartitionResult, all rejections) { r.Err = cmp.Or(r.Err, all.ofTopic(r.Topic)) }
+	return runItems(ctx, s.runAndAwaitDelivery, reject, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.PartitionResult) {
 		return c.AlterPartitionReassignments(m, in)
 	})
 }
 
 // ListPartitionReassignments implements metadata.Store.
 func (s *Store) ListPartitionReassignments(ctx context.Context, partitions []protocol.TopicPartition) ([]metadata.ReassignmentState, error) {
-	if !s.leads.Load() {
+	if !s.isController.Load() {
 		return nil, protocol.ErrNotController
 	}
 	if ctx.Err() != nil {
@@ -165,7 +165,7 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	return alterConfigs(in.Alterations, check,
 		func(kept []metadata.ConfigAlteration) ([]metadata.ConfigResult, error) {
 			in.Alterations = kept
-			return runItems(ctx, s.runOnAnyBroker, refuseConfig, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult) {
+			return runItems(ctx, s.runOnAnyBroker, rejectConfig, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult) {
 				records, results := c.IncrementalAlterConfigs(m, in)
 				return s.limitTopicSettings(m, records, results)
 			})
@@ -185,22 +185,22 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 	return alterConfigs(in.Replacements, check,
 		func(kept []metadata.ConfigReplacement) ([]metadata.ConfigResult, error) {
 			in.Replacements = kept
-			return runItems(ctx, s.runOnAnyBroker, refuseConfig, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult) {
+			return runItems(ctx, s.runOnAnyBroker, rejectConfig, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, []metadata.ConfigResult) {
 				records, results := c.AlterConfigs(m, in)
 				return s.limitTopicSettings(m, records, results)
 			})
 		})
 }
 
-func refuseConfig(r *metadata.ConfigResult, all refusals) { r.Err = cmp.Or(r.Err, all[r.Resource]) }
+func rejectConfig(r *metadata.ConfigResult, all rejections) { r.Err = cmp.Or(r.Err, all[r.Resource]) }
 
 // alterConfigs rejects the items for which the check function returns an error, and passes the remaining items to the
 // alter function.
 func alterConfigs[T any](all []T, check func(*T) (metadata.ConfigResource, error), alter func([]T) ([]metadata.ConfigResult, error)) ([]metadata.ConfigResult, error) {
-	kept, refused := make([]T, 0, len(all)), make([]metadata.ConfigResult, len(all))
+	kept, rejected := make([]T, 0, len(all)), make([]metadata.ConfigResult, len(all))
 	for i := range all {
-		refused[i].Resource, refused[i].Err = check(&all[i])
-		if refused[i].Err == nil {
+		rejected[i].Resource, rejected[i].Err = check(&all[i])
+		if rejected[i].Err == nil {
 			kept = append(kept, all[i])
 		}
 	}
@@ -208,16 +208,16 @@ func alterConfigs[T any](all []T, check func(*T) (metadata.ConfigResource, error
 	if err != nil || len(kept) == len(all) {
 		return altered, err
 	}
-	for i := range refused {
-		if refused[i].Err == nil {
-			refused[i], altered = altered[0], altered[1:]
+	for i := range rejected {
+		if rejected[i].Err == nil {
+			rejected[i], altered = altered[0], altered[1:]
 		}
 	}
-	return refused, nil
+	return rejected, nil
 }
 
 // checkResourceStorable returns an error if the settings of this kind of resource cannot be stored in ZooKeeper. Resources that are
-// invalid for other reasons are left for the controller to refuse.
+// invalid for other reasons are left for the controller to reject.
 func checkResourceStorable(r metadata.ConfigResource) error {
 	if r.Name == "" || (r.Type != metadata.GroupResource && r.Type != metadata.ClientMetricsResource) {
 		return nil
@@ -230,7 +230,7 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 	if err := s.reportLogFailures(ctx, &h); err != nil {
 		return metadata.BrokerHeartbeatResult{}, err
 	}
-	if !s.leads.Load() { // no heartbeat is sent: the ZooKeeper session shows that the broker is alive
+	if !s.isController.Load() { // no heartbeat is sent: the ZooKeeper session shows that the broker is alive
 		if h.WantShutDown {
 			return s.requestControlledShutdown(ctx)
 		}
@@ -246,7 +246,7 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 
 // AllocateProducerIDs implements metadata.Store.
 func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int64) (metadata.ProducerIDBlock, error) {
-	if !s.leads.Load() {
+	if !s.isController.Load() {
 		return s.askProducerIDs(ctx)
 	}
 	return runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.ProducerIDBlock, error) {

@@ -22,23 +22,23 @@ import (
 // it can authenticate before the client library sends anything else.
 type connection struct {
 	net.Conn
-	host      string // the server's host name, as given in zookeeper.connect
-	mechanism sasl.Mechanism
-	lease     *sessionLease
-	refused   chan<- error  // receives the first authentication failure
-	failed    func(error)   // called with the reason if the handshake fails
-	patience  time.Duration // timeout for the server's handshake responses
-	asked     bool          // the session request has been sent
-	begun     bool
-	ahead     bytes.Reader // bytes read during the handshake that the client library has not consumed yet
-	answers   frameReader
+	host       string // the server's host name, as given in zookeeper.connect
+	mechanism  sasl.Mechanism
+	lease      *sessionLease
+	authFailed chan<- error  // receives the first authentication failure
+	failed     func(error)   // called with the reason if the handshake fails
+	timeout    time.Duration // timeout for the server's handshake responses
+	asked      bool          // the session request has been sent
+	begun      bool
+	ahead      bytes.Reader // bytes read during the handshake that the client library has not consumed yet
+	responses  frameReader
 }
 
 // handshakeMaxBytes limits the size of a server's handshake responses.
 const handshakeMaxBytes = 64 << 10
 
 // handshakeTimeout returns how long to wait for a server's handshake responses, given the number of failed attempts so
-// far. It is short at first, because a server that is starting accepts connections and never answers on them. It grows,
+// far. It is short at first, because a server that is starting accepts connections and never responds on them. It grows,
 // because a busy ensemble needs more time.
 func handshakeTimeout(failures int32) time.Duration {
 	return pace.Backoff{First: time.Second, Max: 10 * time.Second}.After(1 + int(failures))
@@ -48,19 +48,19 @@ func handshakeTimeout(failures int32) time.Duration {
 func (c *connection) Read(b []byte) (int, error) {
 	if !c.begun {
 		c.begun = true
-		answer, err := c.establishSession()
+		resp, err := c.establishSession()
 		if err != nil {
 			c.failed(err)
 			c.Conn.Close()
 			return 0, err
 		}
-		c.ahead.Reset(answer)
+		c.ahead.Reset(resp)
 	}
 	if c.ahead.Len() > 0 {
 		return c.ahead.Read(b)
 	}
 	n, err := c.Conn.Read(b)
-	c.answers.read(b[:n], func(id int32) {
+	c.responses.read(b[:n], func(id int32) {
 		if id == pingID {
 			c.lease.noteResponse()
 		}
@@ -108,15 +108,15 @@ func (r *frameReader) read(b []byte, found func(id int32)) {
 }
 
 // establishSession reads the response to the session request, and then authenticates the session.
-func (c *connection) establishSession() (answer []byte, err error) {
-	c.SetDeadline(time.Now().Add(c.patience))
+func (c *connection) establishSession() (resp []byte, err error) {
+	c.SetDeadline(time.Now().Add(c.timeout))
 	defer c.SetDeadline(time.Time{})
 	body, err := c.readFrame()
 	if err != nil {
 		return nil, err
 	}
 	if len(body) < 16 {
-		return nil, errors.New("the answer of the ZooKeeper server is too short")
+		return nil, errors.New("the response of the ZooKeeper server is too short")
 	}
 	timeout, session := int32(binary.BigEndian.Uint32(body[4:])), binary.BigEndian.Uint64(body[8:])
 	if session != 0 { // 0 means that the session has expired
@@ -126,7 +126,7 @@ func (c *connection) establishSession() (answer []byte, err error) {
 				err = fmt.Errorf("authenticate at ZooKeeper by %s: %w", c.mechanism.Name(), err)
 				if errors.Is(err, errAuthentication) {
 					select {
-					case c.refused <- err:
+					case c.authFailed <- err:
 					default:
 					}
 				}
@@ -144,7 +144,7 @@ func (c *connection) readFrame() ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	if size > handshakeMaxBytes {
-		return nil, fmt.Errorf("the ZooKeeper server answers with %d bytes", size)
+		return nil, fmt.Errorf("the ZooKeeper server responded with %d bytes", size)
 	}
 	body := make([]byte, size)
 	_, err := io.ReadFull(c.Conn, body)
@@ -154,7 +154,7 @@ func (c *connection) readFrame() ([]byte, error) {
 // saslRequest is ZooKeeper's opcode for a request that carries a SASL token.
 const saslRequest = 102
 
-// authenticate carries out the SASL exchange.
+// authenticate performs the SASL exchange.
 func (c *connection) authenticate() error {
 	exchange, token, err := c.mechanism.Authenticate(context.Background(), c.host)
 	if err != nil {
@@ -174,7 +174,7 @@ func (c *connection) authenticate() error {
 			return err
 		}
 		if len(body) < 16 {
-			return errors.New("the answer is too short")
+			return errors.New("the response is too short")
 		}
 		if code := int32(binary.BigEndian.Uint32(body[12:])); code != 0 {
 			return fmt.Errorf("%w (error %d)", errAuthentication, code)
@@ -195,7 +195,7 @@ func (c *connection) authenticate() error {
 }
 
 // errAuthentication means that ZooKeeper rejected this broker's credentials.
-var errAuthentication = errors.New("the server refuses the credentials")
+var errAuthentication = errors.New("the server rejected the credentials")
 
 // sessionLease tracks how long a session is guaranteed to last. A server ends a session when it has heard nothing from the client
 // for the session timeout. The lease counts that timeout from the send time of the newest ping that is known to have
@@ -209,7 +209,7 @@ type sessionLease struct {
 	heard   atomic.Pointer[time.Time] // send time of the newest ping that is known to have arrived
 
 	mu   sync.Mutex
-	sent []time.Time // send times of the unanswered session request and pings, oldest first
+	sent []time.Time // send times of the pending session request and pings, oldest first
 }
 
 func (l *sessionLease) begin(timeout time.Duration) {
@@ -217,7 +217,7 @@ func (l *sessionLease) begin(timeout time.Duration) {
 	l.noteResponse()
 }
 
-// noteConnect records when a new connection requests the session. Pings on the previous connection will never be answered.
+// noteConnect records when a new connection requests the session. Pings on the previous connection will never get a response.
 func (l *sessionLease) noteConnect(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,24 +8,24 @@ import (
 	"time"
 )
 
-// scripted is a connection whose server has answered already.
+// scripted is a connection whose server has responded already.
 type scripted struct {
 	net.Conn
-	answers bytes.Buffer
+	responses bytes.Buffer
 }
 
-func (s *scripted) Read(b []byte) (int, error)  { return s.answers.Read(b[:min(3, len(b))]) }
+func (s *scripted) Read(b []byte) (int, error)  { return s.responses.Read(b[:min(3, len(b))]) }
 func (s *scripted) Write(b []byte) (int, error) { return len(b), nil }
 
-func (s *scripted) answer(id int32, body string) {
-	s.answers.Write(binary.BigEndian.AppendUint32(nil, uint32(4+len(body))))
-	s.answers.Write(binary.BigEndian.AppendUint32(nil, uint32(id)))
-	s.answers.WriteString(body)
+func (s *scripted) respond(id int32, body string) {
+	s.responses.Write(binary.BigEndian.AppendUint32(nil, uint32(4+len(body))))
+	s.responses.Write(binary.BigEndian.AppendUint32(nil, uint32(id)))
+	s.responses.WriteString(body)
 }
 
-// A process that was paused reads answers from before the pause after it has sent new requests. They do not prove that the
+// A process that was paused reads responses from before the pause after it has sent new requests. They do not prove that the
 // session still lasts.
-func TestAnswersFromBeforeAPauseProveNothing(t *testing.T) {
+func TestResponsesFromBeforeAPauseProveNothing(t *testing.T) {
 	server := &scripted{}
 	l := &sessionLease{}
 	l.timeout.Store(int64(time.Minute))
@@ -36,25 +36,25 @@ func TestAnswersFromBeforeAPauseProveNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	read := func() {
-		for b := make([]byte, 64); server.answers.Len() > 0; {
+		for b := make([]byte, 64); server.responses.Len() > 0; {
 			if _, err := c.Read(b); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	server.answer(7, "a request from before the pause")
-	server.answer(-1, "a change of a znode")
-	server.answer(pingID, "the ping from before the pause")
+	server.respond(7, "a request from before the pause")
+	server.respond(-1, "a change of a znode")
+	server.respond(pingID, "the ping from before the pause")
 	read()
 	if l.isCertainlyAlive() {
 		t.Error("the session is taken for one that lasts")
 	}
-	server.answer(pingID, "the new ping")
+	server.respond(pingID, "the new ping")
 	read()
 	if !l.isCertainlyAlive() {
 		t.Error("the session lasts, and that is not known")
 	}
-	l.notePing(time.Now().Add(-time.Hour)) // gets no answer: the connection is lost
+	l.notePing(time.Now().Add(-time.Hour)) // gets no response: the connection is lost
 	l.noteConnect(time.Now())
 	l.begin(time.Minute)
 	if !l.isCertainlyAlive() {

@@ -186,7 +186,7 @@ func (s *Store) requestOffset(ctx context.Context, f func(*session) error) error
 func (s *Store) retryOnConnectionLoss(ctx context.Context, f func(*session) error) error {
 	connects := &s.opts.events.connects
 	for first := connects.Load(); ctx.Err() == nil && connects.Load()-first <= maxLostConnections; {
-		err := f(s.current.Load())
+		err := f(s.currentSession.Load())
 		isLost := isConnectionLoss(err) || errors.Is(err, errUnknown) || errors.Is(err, errSessionEnded)
 		if !isLost {
 			return err

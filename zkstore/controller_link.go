@@ -53,7 +53,7 @@ func (l *controllerLink) requestContext(ctx context.Context) (context.Context, c
 }
 
 // cancelRequest cancels the request in flight. It is called when the controller changes, because the old controller may never
-// answer.
+// response.
 func (l *controllerLink) cancelRequest() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -85,14 +85,14 @@ func (s *Store) askController(ctx context.Context, request kmsg.Request) (kmsg.R
 	if l.conn == nil {
 		conn, err := s.opts.Dial(ctx, broker)
 		if err != nil {
-			s.logger.Warn("The controller cannot be reached", "controller", broker.ID, "err", err)
+			s.logger.Warn("the controller cannot be reached", "controller", broker.ID, "err", err)
 			return nil, protocol.ErrNotController
 		}
 		l.conn, l.controller, l.epoch = conn, broker.ID, image.ControllerEpoch()
 	}
 	response, err := l.conn.Request(ctx, request)
 	if err != nil && !errors.Is(err, protocol.ErrUnsupportedVersion) {
-		s.logger.Warn("The controller does not answer", "controller", broker.ID, "err", err)
+		s.logger.Warn("the controller does not respond", "controller", broker.ID, "err", err)
 		l.disconnect()
 		return nil, protocol.ErrNotController
 	}
@@ -138,11 +138,11 @@ func (s *Store) sendISRChanges(ctx context.Context, in metadata.AlterPartition) 
 	if len(request.Topics) == 0 {
 		return results, nil
 	}
-	answer, err := s.askController(ctx, request)
+	reply, err := s.askController(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	response := answer.(*kmsg.AlterPartitionResponse)
+	response := reply.(*kmsg.AlterPartitionResponse)
 	if response.ErrorCode != 0 {
 		return nil, protocol.ErrorCode(response.ErrorCode)
 	}
@@ -176,7 +176,7 @@ func (s *Store) sendISRChanges(ctx context.Context, in metadata.AlterPartition) 
 func (s *Store) askProducerIDs(ctx context.Context) (block metadata.ProducerIDBlock, err error) {
 	request := kmsg.NewPtrAllocateProducerIDsRequest()
 	request.BrokerID, request.BrokerEpoch = s.opts.NodeID, s.epochOfBroker()
-	answer, err := s.askController(ctx, request)
+	reply, err := s.askController(ctx, request)
 	if errors.Is(err, protocol.ErrUnsupportedVersion) {
 		var taken metadata.ProducerIDBlock
 		if err := s.withLock(ctx, func() (err error) {
@@ -190,7 +190,7 @@ func (s *Store) askProducerIDs(ctx context.Context) (block metadata.ProducerIDBl
 	if err != nil {
 		return block, err
 	}
-	response := answer.(*kmsg.AllocateProducerIDsResponse)
+	response := reply.(*kmsg.AllocateProducerIDsResponse)
 	if response.ErrorCode != 0 {
 		return block, protocol.ErrorCode(response.ErrorCode)
 	}
@@ -238,18 +238,18 @@ func (s *Store) requestControlledShutdown(ctx context.Context) (metadata.BrokerH
 	for try := 1; ; try++ {
 		request := kmsg.NewPtrControlledShutdownRequest()
 		request.Version, request.BrokerID, request.BrokerEpoch = 3, s.opts.NodeID, s.epochOfBroker()
-		answer, err := s.askController(ctx, request)
+		reply, err := s.askController(ctx, request)
 		if err != nil {
 			return result, err
 		}
-		response := answer.(*kmsg.ControlledShutdownResponse)
+		response := reply.(*kmsg.ControlledShutdownResponse)
 		if response.ErrorCode != 0 {
 			return result, protocol.ErrorCode(response.ErrorCode)
 		}
 		left := response.PartitionsRemaining
 		if len(left) == 0 || try == shutdownTries {
 			if len(left) > 0 {
-				s.logger.Warn("Some partitions stay with this broker, because they have no other in-sync replica", "partitions", len(left), "first",
+				s.logger.Warn("some partitions stay with this broker, because they have no other in-sync replica", "partitions", len(left), "first",
 					protocol.TopicPartition{Topic: left[0].Topic, Partition: left[0].Partition}.String())
 			}
 			result.ShouldShutDown = true

@@ -24,8 +24,8 @@ type deletedTopic struct {
 	topic    *metadata.Topic
 	waitsFor []int32       // guarded by Store.mu
 	tried    chan struct{} // closed after the first attempt at step 3
-	// The field created is the Czxid of the topic's znode at the first attempt, or 0. Only Store.removalLoop uses it.
-	created int64
+	// topicCzxid is the Czxid of the topic's znode at the first attempt, or 0. Only Store.removalLoop uses it.
+	topicCzxid int64
 }
 
 // beginDeletion starts to track the deletion of a topic, and records which other brokers have replicas of it.
@@ -54,7 +54,7 @@ func (s *Store) deleteMarkedTopics() error {
 	}
 	if s.opts.NoTopicDeletion {
 		for _, name := range names {
-			s.logger.Warn("An admin tool requested a topic deletion, but delete.topic.enable is false", "topic", name)
+			s.logger.Warn("an admin tool requested a topic deletion, but delete.topic.enable is false", "topic", name)
 			err = errors.Join(err, s.deleteAsController(deleteTopicsPath+"/"+name))
 		}
 		return err
@@ -122,7 +122,7 @@ func (s *Store) awaitRemoval(ctx context.Context, names []string) {
 
 func (s *Store) wakeRemoval() {
 	select {
-	case s.removable <- struct{}{}:
+	case s.removalWake <- struct{}{}:
 	default:
 	}
 }
@@ -139,7 +139,7 @@ func (s *Store) removalLoop() {
 		select {
 		case <-s.closing:
 			return
-		case <-s.removable:
+		case <-s.removalWake:
 		case <-retry:
 		}
 		err := s.removeAcknowledgedDeletions()
@@ -149,7 +149,7 @@ func (s *Store) removalLoop() {
 		}
 		failures++
 		if failures&(failures-1) == 0 {
-			s.logger.Warn("What is left of deleted topics cannot be removed from ZooKeeper yet", "failures", failures, "err", err)
+			s.logger.Warn("what is left of deleted topics cannot be removed from ZooKeeper yet", "failures", failures, "err", err)
 		}
 		retry = time.After(retryPause(failures))
 	}
@@ -207,10 +207,10 @@ func (r topicRemover) remove(d *deletedTopic) error {
 		return err
 	}
 	if topic := stats[0]; topic != nil {
-		if d.created != 0 && d.created != topic.Czxid {
-			return nil // the answer to the last step was lost, and this is a new topic
+		if d.topicCzxid != 0 && d.topicCzxid != topic.Czxid {
+			return nil // the response to the last step was lost, and this is a new topic
 		}
-		d.created = topic.Czxid
+		d.topicCzxid = topic.Czxid
 		if err := r.removePartitions(roots[0] + "/partitions"); err != nil {
 			return err
 		}
@@ -247,8 +247,8 @@ func (r topicRemover) removePartitions(dir string) error {
 			steps = append(steps, deletionOf(dir+"/"+number+"/state"), deletionOf(dir+"/"+number))
 		}
 		_, err := r.session.commit(r.fence, steps)
-		var refused *refusedError
-		if err != nil && !isConflict(err) && !errors.As(err, &refused) {
+		var rejected *rejectedError
+		if err != nil && !isConflict(err) && !errors.As(err, &rejected) {
 			return err
 		}
 	}

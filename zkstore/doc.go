@@ -7,8 +7,8 @@
 // and commands for its replicas; this broker in turn sends requests such as ISR changes to the controller. Every broker
 // writes settings, users, quotas, ACLs and tokens itself, and uses watches to notice the changes that other brokers make.
 //
-// ACLs, users, quotas and tokens are called rights here. They have a lock and goroutines of their own, so that no work on
-// topics holds up a revocation; see rightsCache.
+// ACLs, users, quotas and tokens are called security data here. They have a lock and goroutines of their own, so that no work on
+// topics holds up a revocation; see securityCache.
 //
 // A [Store] outlives its ZooKeeper sessions. A write that was meant for an ended session is never sent in the next one.
 //

@@ -30,17 +30,17 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 	if migration.ControllerID >= 0 { // negative until a KRaft controller takes over the cluster
 		return fmt.Errorf("the metadata of this cluster has been migrated to KRaft, or is being migrated; if that was given up, remove the znode %s", migrationPath)
 	}
-	patience, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
 	defer cancel()
 	for attempts := 0; attempts < maxAttempts; {
 		data, stat, err := s.session.getOrWatch(controllerPath)
 		if err != nil {
 			return err
 		}
-		if s.leads.Load() && stat != nil && stat.EphemeralOwner == s.session.conn.SessionID() {
+		if s.isController.Load() && stat != nil && stat.EphemeralOwner == s.session.conn.SessionID() {
 			return nil
 		}
-		s.leads.Store(false)
+		s.isController.Store(false)
 		// This broker does not act as the controller. If the znode is missing, it runs for election. A lost race and a lost
 		// response both lead to another read of the znode.
 		if stat == nil {
@@ -81,7 +81,7 @@ func (s *Store) findOrBecomeController(ctx context.Context, isNewSession bool) e
 		// Otherwise the znode belongs to an earlier process of this broker. It disappears when that process's session
 		// expires.
 		select {
-		case <-patience.Done():
+		case <-waitCtx.Done():
 			return errors.New("an earlier process of this broker is still the controller in ZooKeeper")
 		case <-time.After(200 * time.Millisecond):
 		}
@@ -128,7 +128,7 @@ func (s *Store) controllerEpoch() (epoch, version int32, err error) {
 // another broker has created the znode after it was read. Store.epochVersion would not do: it is not set if the response to
 // an election was lost.
 func (s *Store) resign() error {
-	s.leads.Store(false)
+	s.isController.Store(false)
 	_, version, err := s.controllerEpoch()
 	if err != nil {
 		return err
@@ -156,23 +156,23 @@ func (s *Store) ownsController(stat *zk.Stat) bool {
 // startAsController makes this broker act as the controller. It reloads the image from ZooKeeper and completes what the previous
 // controller left unfinished. The caller must hold mu.
 func (s *Store) startAsController(epoch int32) error {
-	s.logger.Info("This broker is the controller", "controllerEpoch", epoch)
+	s.logger.Info("this broker is the controller", "controllerEpoch", epoch)
 	if err := s.readAllMetadata(s.opts.NodeID, epoch); err != nil {
 		return err
 	}
 	// The epoch was raised before the metadata was read, so the fenced writes of the previous controller have failed since
 	// then. The image is a safe basis for decisions.
-	s.leads.Store(true)
+	s.isController.Store(true)
 	image := s.Image()
 	s.commandLocalReplicas(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(s.opts.NodeID))
-	s.replaced.Store(false)
+	s.mayBeReplaced.Store(false)
 	s.controller.Activate(image)
 	s.reconcileUpdaters()
-	s.balancing.Reset(min(firstBalance, s.opts.RebalanceInterval))
-	s.reassigning = 0
+	s.balanceTimer.Reset(min(firstBalance, s.opts.RebalanceInterval))
+	s.reassignmentMzxid = 0
 	s.takeoverFinished = false
 	if err := s.finishTakeover(); err != nil {
-		s.logger.Warn("The new controller cannot finish its initialization yet", "err", err)
+		s.logger.Warn("the new controller cannot finish its initialization yet", "err", err)
 		s.session.noteChange(controllerPath) // makes Store.rereadChanged try again
 	}
 	return nil
@@ -181,6 +181,7 @@ func (s *Store) startAsController(epoch int32) error {
 // finishTakeover completes what an earlier controller has left unfinished: deletions, partitions without a first leader,
 // elections and reassignments. The caller must hold mu.
 func (s *Store) finishTakeover() error {
+	// The steps are independent. One that fails, for example on a malformed znode, must not hold up the others.
 	err := errors.Join(s.deleteMarkedTopics(), s.electInitialLeaders(), s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 		return c.TakeOver(m), nil
 	}), s.handleFailedDirReports(), s.runRequestedElections(), s.runRequestedReassignments())
@@ -199,7 +200,7 @@ func (s *Store) beginFollowing(controller int32, isNewSession bool) error {
 	}
 	epoch = max(epoch, s.Image().ControllerEpoch())
 	if image := s.Image(); isNewSession || image.ControllerID() != controller || image.ControllerEpoch() != epoch {
-		s.logger.Info("This broker follows the controller", "controller", controller, "controllerEpoch", epoch)
+		s.logger.Info("this broker follows the controller", "controller", controller, "controllerEpoch", epoch)
 	}
 	if !isNewSession {
 		return s.apply([]metadata.Record{&metadata.ControllerRecord{ID: controller, Epoch: epoch}})

@@ -13,7 +13,7 @@ func (s *Store) EndSession() {
 	s.session.close()
 }
 
-// HoldChanges has the store take up nothing but rights from ZooKeeper until resume is called.
+// HoldChanges makes the store apply only changes of security data from ZooKeeper until resume is called.
 func (s *Store) HoldChanges() (resume func()) {
 	s.mu.Lock()
 	return s.mu.Unlock
@@ -29,20 +29,20 @@ func (s *Store) EndSessionAnd(f func()) {
 
 // WriteAndRemove creates, changes and deletes a znode in one transaction, without the checks of commands.
 func (s *Store) WriteAndRemove(path string, data []byte) error {
-	_, err := s.current.Load().multi(s.creation(path, data), &zk.SetDataRequest{Path: path, Version: -1},
+	_, err := s.currentSession.Load().multi(s.creation(path, data), &zk.SetDataRequest{Path: path, Version: -1},
 		&zk.CheckVersionRequest{Path: path, Version: -1}, &zk.DeleteRequest{Path: path, Version: -1})
 	return err
 }
 
 // Peek reads a znode.
 func (s *Store) Peek(path string) error {
-	_, _, err := s.current.Load().peek(path)
+	_, _, err := s.currentSession.Load().peek(path)
 	return err
 }
 
 // CountConnection counts a new connection, without the second that the client library waits before one.
 func (s *Store) CountConnection() {
-	s.current.Load().connects.Add(1)
+	s.currentSession.Load().connects.Add(1)
 	s.opts.events.connects.Add(1)
 }
 
@@ -50,4 +50,6 @@ func (s *Store) CountConnection() {
 func (s *Store) Resign() error { return s.resign() }
 
 // PurgeNotifications removes the change notifications that were created before the given time.
-func (s *Store) PurgeNotifications(before time.Time) { s.purgeNotifications(s.current.Load(), before) }
+func (s *Store) PurgeNotifications(before time.Time) {
+	s.purgeNotifications(s.currentSession.Load(), before)
+}

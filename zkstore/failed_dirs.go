@@ -27,10 +27,10 @@ type failedDirNode struct {
 // replicas are back in service. The latter matters because an Apache Kafka controller does not elect a replica that was
 // offline when the controller last checked.
 func (s *Store) reportLogFailures(ctx context.Context, h *metadata.BrokerHeartbeat) error {
-	count, told := int32(len(h.OfflineDirs)), s.toldReplicas.Load()
-	isNew := func(tp protocol.TopicPartition) bool { return told == nil || !slices.Contains(*told, tp) }
-	if count <= s.toldDirs.Load() && !slices.ContainsFunc(h.FailedReplicas, isNew) && h.RecoveredReplicas <= s.toldRecoveries.Load() {
-		s.toldReplicas.Store(&h.FailedReplicas) // forget recovered replicas, so that a second failure is reported
+	count, reported := int32(len(h.OfflineDirs)), s.reportedFailedReplicas.Load()
+	isNew := func(tp protocol.TopicPartition) bool { return reported == nil || !slices.Contains(*reported, tp) }
+	if count <= s.reportedFailedDirs.Load() && !slices.ContainsFunc(h.FailedReplicas, isNew) && h.RecoveredReplicas <= s.reportedRecoveries.Load() {
+		s.reportedFailedReplicas.Store(&h.FailedReplicas) // forget recovered replicas, so that a second failure is reported
 		return nil
 	}
 	report := s.creation(failedDirsPath+"/log_dir_event_", encode(&failedDirNode{Version: 1, Broker: s.opts.NodeID, Event: 1}))
@@ -40,9 +40,9 @@ func (s *Store) reportLogFailures(ctx context.Context, h *metadata.BrokerHeartbe
 		return err
 	})
 	if err == nil {
-		s.toldDirs.Store(max(count, s.toldDirs.Load()))
-		s.toldReplicas.Store(&h.FailedReplicas)
-		s.toldRecoveries.Store(h.RecoveredReplicas)
+		s.reportedFailedDirs.Store(max(count, s.reportedFailedDirs.Load()))
+		s.reportedFailedReplicas.Store(&h.FailedReplicas)
+		s.reportedRecoveries.Store(h.RecoveredReplicas)
 	}
 	return err
 }
@@ -73,13 +73,13 @@ func (s *Store) handleFailedDirReports() error {
 
 // leaveISRsOfFailedLogs removes this broker from the ISRs of partitions whose logs it cannot serve.
 func (s *Store) leaveISRsOfFailedLogs() error {
-	if s.carryOut == nil {
+	if s.applyReplicaCommands == nil {
 		return nil
 	}
 	image := s.Image()
 	commands := metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(s.opts.NodeID)
 	var failed []protocol.TopicPartition
-	for i, err := range s.carryOut(image, commands) {
+	for i, err := range s.applyReplicaCommands(image, commands) {
 		if errors.Is(err, protocol.ErrKafkaStorageError) {
 			failed = append(failed, commands[i].TopicPartition)
 		}

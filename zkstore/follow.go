@@ -41,15 +41,15 @@ func (s *Store) watchLoop() {
 			}
 			failures++
 			if failures&(failures-1) == 0 {
-				s.logger.Error("Cannot apply a change from ZooKeeper, will try again", "failures", failures, "err", err)
+				s.logger.Error("cannot apply a change from ZooKeeper, will try again", "failures", failures, "err", err)
 			}
 			session.watches.cluster.requeue(changed, retryPause(failures))
-		case <-s.balancing.C:
+		case <-s.balanceTimer.C:
 			s.mu.Lock()
 			if err := s.electPreferredLeaders(); err != nil {
-				s.logger.Warn("The leaders of partitions cannot be balanced", "err", err)
+				s.logger.Warn("the leaders of partitions cannot be balanced", "err", err)
 			}
-			s.balancing.Reset(s.opts.RebalanceInterval)
+			s.balanceTimer.Reset(s.opts.RebalanceInterval)
 			s.mu.Unlock()
 		case <-session.ended:
 			s.renewSession(ctx)
@@ -70,23 +70,23 @@ func (s *Store) renewSession(ctx context.Context) {
 		return // Close ended the session
 	default:
 	}
-	s.logger.Warn("The ZooKeeper session has expired")
+	s.logger.Warn("the ZooKeeper session has expired")
 	s.opts.events.expirations.Add(1)
-	s.replaced.Store(true)
+	s.mayBeReplaced.Store(true)
 	for ctx.Err() == nil {
 		s.mu.Lock()
 		s.session.close()
 		if id := s.session.conn.SessionID(); id != 0 {
 			s.lastSession = id
 		}
-		s.brokerEpoch = math.MaxInt64 // refuse all requests that were meant for the old registration
+		s.brokerEpoch = math.MaxInt64 // reject all requests that were meant for the old registration
 		err := s.beginSession(ctx)
 		s.mu.Unlock()
 		if err == nil {
-			s.logger.Info("A new ZooKeeper session has begun")
+			s.logger.Info("a new ZooKeeper session has begun")
 			return
 		}
-		s.logger.Warn("No new ZooKeeper session", "err", err)
+		s.logger.Warn("no new ZooKeeper session", "err", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(time.Second):
@@ -102,7 +102,7 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 			return err
 		}
 	}
-	leads := s.leads.Load()
+	leads := s.isController.Load()
 	var failed error
 	// Apply each result before reading the next znode, because that read may depend on it. Collect errors and continue: a
 	// malformed znode must not keep the controller from noticing broker changes.
@@ -129,7 +129,7 @@ func (s *Store) rereadChanged(ctx context.Context, changed map[string]struct{}) 
 	if brokersChanged {
 		failed = errors.Join(failed, s.handleBrokerChange(ctx))
 	}
-	if !s.leads.Load() {
+	if !s.isController.Load() {
 		return failed
 	}
 	if !s.takeoverFinished {
@@ -160,7 +160,7 @@ func isBelowConfig(path string) bool {
 // handleBrokerChange is called when a broker has registered or disappeared. The controller applies that change. Any other
 // broker only checks whether a controller must be elected.
 func (s *Store) handleBrokerChange(ctx context.Context) error {
-	if !s.leads.Load() {
+	if !s.isController.Load() {
 		if s.Image().ControllerID() == metadata.NoLeader {
 			return s.findOrBecomeController(ctx, false)
 		}
@@ -171,7 +171,7 @@ func (s *Store) handleBrokerChange(ctx context.Context) error {
 		return err
 	}
 	if foreign := s.nonBarnabasBrokerID(all); foreign >= 0 {
-		s.logger.Info("A broker of Apache Kafka has registered and is to become the controller", "broker", foreign)
+		s.logger.Info("a broker of Apache Kafka has registered and is to become the controller", "broker", foreign)
 		return s.resign()
 	}
 	for _, b := range s.Image().Brokers() {
@@ -179,7 +179,7 @@ func (s *Store) handleBrokerChange(ctx context.Context) error {
 		if b.ID == s.opts.NodeID || (ok && now.Epoch <= b.Epoch) {
 			continue
 		}
-		s.logger.Info("A broker has gone", "broker", b.ID)
+		s.logger.Info("a broker has gone", "broker", b.ID)
 		if err := s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 			return c.UnregisterBroker(m, b.ID)
 		}); err != nil {
@@ -200,7 +200,7 @@ func (s *Store) handleBrokerChange(ctx context.Context) error {
 			}
 			continue
 		}
-		s.logger.Info("A broker has registered", "broker", id)
+		s.logger.Info("a broker has registered", "broker", id)
 		if err := s.changeAsController(func(c *controller.Controller, m *metadata.Image, _ int64) ([]metadata.Record, error) {
 			records, _, err := c.RegisterBroker(m, metadata.BrokerRegistration{ID: id, Endpoints: now.Endpoints, Rack: now.Rack, PreviousEpoch: -1}, now.Epoch)
 			return records, err

@@ -100,7 +100,7 @@ func TestNewReplicaHasTheSettingsThatItsServerHasYetToHearOf(t *testing.T) {
 	first := c.start(1)
 	c.connect = observer.Addr + "/kafka"
 	second := c.start(2)
-	waitFor(t, first, "the other broker", func(m *metadata.Image) bool { return m.Broker(2) != nil })
+	waitForImage(t, first, "the other broker", func(m *metadata.Image) bool { return m.Broker(2) != nil })
 	found := make(chan string, 10)
 	second.Direct(func(image *metadata.Image, commands []metadata.ReplicaCommand) []error {
 		found <- image.Config(metadata.TopicResource, commands[0].Topic)["cleanup.policy"]

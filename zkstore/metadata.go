@@ -72,11 +72,11 @@ func ReadMetadata(ctx context.Context, opts Options) (*Metadata, error) {
 	if err != nil {
 		return nil, err
 	}
-	rights, err := readAllRightsStrictly(session)
+	securityRecords, err := readAllSecurityStrictly(session)
 	if err != nil {
 		return nil, err
 	}
-	records = append(records, rights...)
+	records = append(records, securityRecords...)
 	draft := metadata.NewDraft(r.image)
 	for _, record := range append([]metadata.Record{&metadata.ClusterIDRecord{ClusterID: node.ID}}, records...) {
 		if topic, ok := record.(*metadata.TopicRecord); ok && metadata.IsIDOfName(topic.ID) {

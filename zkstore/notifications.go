@@ -17,7 +17,7 @@ import (
 // notificationAge is how long change notifications are kept.
 const notificationAge = 15 * time.Minute
 
-// notification returns the operation that tells all brokers of a change of the znode with the given path. It belongs in one
+// notification returns the operation that notifies all brokers of a change of the znode with the given path. It belongs in one
 // step with that change.
 func (s *Store) notification(path string) *zk.CreateRequest {
 	resource, isACL := aclResourceOf(path)
@@ -64,7 +64,7 @@ func notifiedPath(dir string, data []byte) (string, error) {
 		path = aclResource{acl.ParseResourceType(kind), acl.Literal, name}.path()
 	}
 	_, isConfig := configResourceOf(path)
-	isKnown := isConfig || isRightsZnode(path)
+	isKnown := isConfig || isSecurityZnode(path)
 	if !isKnown || checkZnodePath(path) != nil {
 		return "", fmt.Errorf("it names the unknown znode %q", path)
 	}
@@ -98,7 +98,7 @@ func cursorAtEnd(stat *zk.Stat) notificationCursor {
 
 // readNotifications returns the paths that the new notifications below dir refer to. If one is missing or cannot be
 // understood, it has everything read again. The caller must hold f.mu.
-func (f *rightsFollower) readNotifications(dir string) ([]string, error) {
+func (f *securityFollower) readNotifications(dir string) ([]string, error) {
 	names, stat, err := f.session.childrenOrWatch(dir)
 	if err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func (f *rightsFollower) readNotifications(dir string) ([]string, error) {
 			paths[i], err = notifiedPath(dir, data)
 		}
 		if err != nil {
-			f.store.logger.Error("Cannot process a change notification from ZooKeeper", "znode", dir+"/"+names[i], "err", err)
+			f.store.logger.Error("cannot process a change notification from ZooKeeper", "znode", dir+"/"+names[i], "err", err)
 		}
 		return nil
 	})
@@ -125,7 +125,7 @@ func (f *rightsFollower) readNotifications(dir string) ([]string, error) {
 	f.cursors[dir] = end
 	paths = slices.DeleteFunc(paths, func(path string) bool { return path == "" })
 	if end.created != cursor.created || len(paths) != end.next-cursor.next {
-		f.store.logger.Warn("Change notifications in ZooKeeper were missed, so all rights and settings are read again", "znode", dir)
+		f.store.logger.Warn("change notifications in ZooKeeper were missed, so all ACLs, users, quotas, tokens and settings are read again", "znode", dir)
 		f.session.watches.noteEverything()
 	}
 	return paths, nil
@@ -145,7 +145,7 @@ func (s *Store) purgeNotifications(session *session, before time.Time) {
 		err := purgeDir(session, dir, before)
 		isExpected := err == nil || isConflict(err) || session.dead.Load() // all brokers purge, so they may collide
 		if !isExpected {
-			s.logger.Warn("Old change notifications cannot be removed from ZooKeeper", "znode", dir, "err", err)
+			s.logger.Warn("old change notifications cannot be removed from ZooKeeper", "znode", dir, "err", err)
 		}
 	}
 }

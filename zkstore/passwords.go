@@ -227,7 +227,7 @@ func (s *Store) decryptPasswords(path string, config map[string]string) map[stri
 		return config
 	}
 	return s.opts.Passwords.decodeAll(config, func(key string, err error) {
-		s.logger.Error("A password in ZooKeeper is ignored", "key", key, "err", err)
+		s.logger.Error("a password in ZooKeeper is ignored", "key", key, "err", err)
 	})
 }
 
@@ -309,7 +309,7 @@ func (s *Store) reencryptPasswords() error {
 		case err != nil:
 			return err
 		default:
-			s.logger.Info("Passwords have been encrypted with the new secret", "passwords", renewed)
+			s.logger.Info("passwords have been encrypted with the new secret", "passwords", renewed)
 			return nil
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestDamagedPasswordsAreRefused(t *testing.T) {
+func TestDamagedPasswordsAreRejected(t *testing.T) {
 	for _, e := range []PasswordEncoder{{Secret: "s"}, {Secret: "s", Cipher: cipherGCM, KeyLength: 256, KeyFactory: "PBKDF2WithHmacSHA1", Iterations: 1024}} {
 		for _, password := range []string{"", "p", "sixteen letters!", "Grüße 😀"} {
 			text, err := e.encode(password)

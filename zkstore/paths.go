@@ -142,21 +142,21 @@ func aclDirs() (dirs []string) {
 	return dirs
 }
 
-// rightsDirs are the znodes that always exist and whose children hold rights: ACLs, users, quotas and tokens.
-var rightsDirs = append(aclDirs(), usersPath, configPath+"/clients", configPath+"/ips", tokensPath)
+// securityDirs are the znodes that always exist and whose children hold security data: ACLs, users, quotas and tokens.
+var securityDirs = append(aclDirs(), usersPath, configPath+"/clients", configPath+"/ips", tokensPath)
 
 // notificationDirs are the znodes whose sequential children announce changes.
 var notificationDirs = []string{aclChangesPath, prefixedChangesPath, configChangesPath, tokenChangesPath}
 
-// isRightsZnode reports whether a znode holds ACLs, a user, quotas or a token.
-func isRightsZnode(path string) bool {
+// isSecurityZnode reports whether a znode holds ACLs, a user, quotas or a token.
+func isSecurityZnode(path string) bool {
 	dir := parent(path)
-	return slices.Contains(rightsDirs, dir) || isClientsOfUser(dir)
+	return slices.Contains(securityDirs, dir) || isClientsOfUser(dir)
 }
 
-// isRightsDir reports whether there can be rights below a znode.
-func isRightsDir(path string) bool {
-	return slices.Contains(rightsDirs, path) || parent(path) == usersPath || isClientsOfUser(path)
+// isSecurityDir reports whether there can be security data below a znode.
+func isSecurityDir(path string) bool {
+	return slices.Contains(securityDirs, path) || parent(path) == usersPath || isClientsOfUser(path)
 }
 
 // isClientsOfUser reports whether a path has the form /config/users/<user>/clients.

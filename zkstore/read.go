@@ -25,14 +25,14 @@ type reader struct {
 	// prepare creates a topic's "partitions" znode, which must exist before the topic's first leaders are elected. The
 	// function is nil unless this broker is the controller.
 	prepare func(path string) error
-	// The function unclear is called for each znode of a topic or of this broker's settings that cannot be parsed or prepared.
+	// unclear is called for each znode of a topic or of this broker's settings that cannot be parsed or prepared.
 	// The image keeps what it has of them. If the function is nil, the read fails instead.
 	unclear func(error)
-	// The function skip is like unclear, for the znodes without which a broker can start.
+	// skip is like unclear, for the znodes without which a broker can start.
 	skip func(error)
 	// ownConfig is the path below /config of this broker's settings.
 	ownConfig string
-	// The function readable decrypts the passwords among the settings of a broker.
+	// readable decrypts the passwords among the settings of a broker.
 	readable func(path string, config map[string]string) map[string]string
 }
 
@@ -104,7 +104,7 @@ func isUnusable(err error) bool {
 	return errors.As(err, &unusable)
 }
 
-// readAll reads all znodes that make up the image, except those of the brokers, the controller and the rights.
+// readAll reads all znodes that make up the image, except those of the brokers, the controller and the security data.
 func (r *reader) readAll() ([]metadata.Record, error) {
 	return readSequentially(r.readNewTopics, r.readBrokerConfigs, func() ([]metadata.Record, error) {
 		records, err := r.readProducerIDs()

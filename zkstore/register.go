@@ -42,7 +42,7 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 	if r.ID == s.opts.NodeID {
 		s.brokerEpoch = created
 	}
-	if !s.leads.Load() {
+	if !s.isController.Load() {
 		broker := metadata.Broker{ID: r.ID, Epoch: created, Incarnation: r.Incarnation, Endpoints: r.Endpoints, Rack: r.Rack}
 		if err := s.apply([]metadata.Record{&metadata.BrokerRecord{Broker: broker}}); err != nil {
 			return 0, err
@@ -79,7 +79,7 @@ func (s *Store) register(ctx context.Context, r *metadata.BrokerRegistration) (e
 func (s *Store) createBrokerZnode(ctx context.Context, r *metadata.BrokerRegistration) (epoch int64, err error) {
 	path := brokersPath + "/" + strconv.Itoa(int(r.ID))
 	node := encode(brokerNodeOf(r, time.Now().UnixMilli()))
-	patience, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, 2*s.opts.SessionTimeout)
 	defer cancel()
 	for {
 		responses, err := s.session.multi(&zk.CreateRequest{Path: path, Acl: s.aclFor(path), Flags: zk.FlagEphemeral}, &zk.SetDataRequest{Path: path, Data: node, Version: 0})
@@ -106,7 +106,7 @@ func (s *Store) createBrokerZnode(ctx context.Context, r *metadata.BrokerRegistr
 			}
 		}
 		select {
-		case <-patience.Done():
+		case <-waitCtx.Done():
 			return 0, protocol.Errorf(protocol.ErrDuplicateBrokerRegistration, "Another broker is registered with the id %d.", r.ID)
 		case <-time.After(200 * time.Millisecond):
 		}

@@ -15,11 +15,8 @@ import (
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
-// ZooKeeper's opcodes for a sync and for a transaction.
-const (
-	opSync  = 9
-	opMulti = 14
-)
+// opMulti is ZooKeeper's opcode for a transaction.
+const opMulti = 14
 
 // zkRequest is a request to ZooKeeper with its size.
 type zkRequest []byte
@@ -31,7 +28,7 @@ func (r zkRequest) has(text string) bool { return bytes.Contains(r, []byte(text)
 type relay struct {
 	listener net.Listener
 	isDown   atomic.Bool // it refuses connections
-	// The function in filter gets each request but the first of a connection. If it returns true, the relay sends the request.
+	// filter gets each request but the first of a connection. If it returns true, the relay sends the request.
 	// Otherwise the function may send it later.
 	filter atomic.Pointer[func(r zkRequest, send func()) bool]
 

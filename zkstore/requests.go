@@ -28,7 +28,7 @@ func (s *Store) HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
 		return s.controlledShutdown(ctx, r)
 	case *kmsg.AlterPartitionRequest:
 		if _, ok := stopRequestField(&r.UnknownTags); ok {
-			return s.answerStopRequest(ctx, r)
+			return s.handleStopRequest(ctx, r)
 		}
 		return s.alterPartition(ctx, r)
 	case *kmsg.AllocateProducerIDsRequest:
@@ -110,13 +110,13 @@ func (s *Store) alterPartition(ctx context.Context, r *kmsg.AlterPartitionReques
 	return resp
 }
 
-// handOverPatience limits the wait until all other brokers know that a stopping broker no longer leads any partition.
-const handOverPatience = 5 * time.Second
+// handoverTimeout limits the wait until all other brokers know that a stopping broker no longer leads any partition.
+const handoverTimeout = 5 * time.Second
 
 // controlledShutdown moves the leaderships of a broker that wants to stop to other brokers.
 func (s *Store) controlledShutdown(ctx context.Context, r *kmsg.ControlledShutdownRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.ControlledShutdownResponse)
-	ctx, cancel := context.WithTimeout(ctx, handOverPatience)
+	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
 	for {
 		result, err := runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, metadata.BrokerHeartbeatResult, error) {
@@ -144,7 +144,7 @@ func (s *Store) controlledShutdown(ctx context.Context, r *kmsg.ControlledShutdo
 	}
 }
 
-// checkControllerRequest returns an error code if a controller's request must be refused, because it comes from an earlier controller or is
+// checkControllerRequest returns an error code if a controller's request must be rejected, because it comes from an earlier controller or is
 // meant for an earlier registration of this broker. If it comes from a newer controller, it records that controller in the
 // image. The caller must hold mu.
 func (s *Store) checkControllerRequest(controller, controllerEpoch int32, brokerEpoch int64, isKRaft bool) protocol.ErrorCode {
@@ -157,10 +157,10 @@ func (s *Store) checkControllerRequest(controller, controllerEpoch int32, broker
 		return protocol.None
 	}
 	if controller != s.opts.NodeID {
-		s.leads.Store(false) // the other broker was elected after this one
+		s.isController.Store(false) // the other broker was elected after this one
 	}
 	if err := s.apply([]metadata.Record{&metadata.ControllerRecord{ID: controller, Epoch: controllerEpoch}}); err != nil {
-		s.logger.Error("Cannot apply the new controller id and epoch", "err", err)
+		s.logger.Error("cannot apply the new controller id and epoch", "err", err)
 		return protocol.ErrUnknownServerError
 	}
 	return protocol.None
@@ -194,45 +194,45 @@ func (s *Store) handleLeaderAndISR(r *kmsg.LeaderAndISRRequest) kmsg.Response {
 	if code == protocol.None {
 		// Without its topic's settings, a log would apply the default retention and might delete records.
 		if err := s.readTopicConfigs(names); err != nil {
-			s.logger.Warn("Cannot read the topic settings, so the controller's request is not applied", "err", err)
+			s.logger.Warn("cannot read the topic settings, so the controller's request is not applied", "err", err)
 			code = protocol.ErrUnknownServerError
 			resp.ErrorCode = int16(code)
 		}
 	}
 	errs := s.executeReplicaCommands(code, commands)
 	if code == protocol.None {
-		s.replaced.Store(false)
+		s.mayBeReplaced.Store(false)
 	}
 	at := 0
 	for _, t := range topics {
-		answered := kmsg.LeaderAndISRResponseTopic{TopicID: t.TopicID}
+		topicResp := kmsg.LeaderAndISRResponseTopic{TopicID: t.TopicID}
 		for _, p := range t.PartitionStates {
 			out := kmsg.LeaderAndISRResponseTopicPartition{Topic: t.Topic, Partition: p.Partition, ErrorCode: int16(errs[at])}
 			at++
 			if r.Version >= 5 {
-				answered.Partitions = append(answered.Partitions, out)
+				topicResp.Partitions = append(topicResp.Partitions, out)
 			} else {
 				resp.Partitions = append(resp.Partitions, out)
 			}
 		}
 		if r.Version >= 5 {
-			resp.Topics = append(resp.Topics, answered)
+			resp.Topics = append(resp.Topics, topicResp)
 		}
 	}
 	return resp
 }
 
 // executeReplicaCommands executes the controller's commands for this broker's replicas, and returns an error code for each. If the first
-// argument is an error, the whole request was refused: no command is executed, and each gets that code.
-func (s *Store) executeReplicaCommands(refused protocol.ErrorCode, commands []metadata.ReplicaCommand) []protocol.ErrorCode {
+// argument is an error, the whole request was rejected: no command is executed, and each gets that code.
+func (s *Store) executeReplicaCommands(rejected protocol.ErrorCode, commands []metadata.ReplicaCommand) []protocol.ErrorCode {
 	codes := make([]protocol.ErrorCode, len(commands))
 	var kept []metadata.ReplicaCommand
 	var places []int
 	for i, c := range commands {
 		switch {
-		case refused != protocol.None:
-			codes[i] = refused
-		case s.carryOut == nil:
+		case rejected != protocol.None:
+			codes[i] = rejected
+		case s.applyReplicaCommands == nil:
 			codes[i] = protocol.ErrStaleBrokerEpoch // the broker has not finished starting
 		case c.State != nil && !c.State.HasReplica(s.opts.NodeID):
 			codes[i] = protocol.ErrUnknownTopicOrPartition
@@ -243,7 +243,7 @@ func (s *Store) executeReplicaCommands(refused protocol.ErrorCode, commands []me
 	if len(kept) == 0 {
 		return codes
 	}
-	for i, err := range s.carryOut(s.Image(), kept) {
+	for i, err := range s.applyReplicaCommands(s.Image(), kept) {
 		var code protocol.ErrorCode
 		switch {
 		case err == nil:
@@ -362,7 +362,7 @@ func (s *Store) updateMetadata(r *kmsg.UpdateMetadataRequest) kmsg.Response {
 	code := s.checkControllerRequest(r.ControllerID, r.ControllerEpoch, brokerEpochOf(r.Version >= 5, r.BrokerEpoch), r.IsKRaftController)
 	if code == protocol.None {
 		if err := s.applyBrokersAndTopics(r.LiveBrokers, topics); err != nil {
-			s.logger.Error("Cannot apply the metadata update from the controller", "err", err)
+			s.logger.Error("cannot apply the metadata update from the controller", "err", err)
 			code = protocol.ErrUnknownServerError
 		}
 	}

@@ -60,12 +60,12 @@ func (s *session) read(rooted string, request readRequest) error {
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
-	s.logger.Error("The connection to ZooKeeper fails at each read of a znode, so the broker ends its session", "znode", rooted)
+	s.logger.Error("the connection to ZooKeeper fails at each read of a znode, so the broker ends its session", "znode", rooted)
 	s.close()
 	return errSessionEnded
 }
 
-// errUnknown says that a write may or may not have been carried out, because the connection was lost before the response.
+// errUnknown says that a write may or may not have been executed, because the connection was lost before the response.
 var errUnknown = errors.New("the connection to ZooKeeper was lost during a write")
 
 // maxAttempts limits how often a change is tried after a conflict or a lost connection.

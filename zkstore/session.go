@@ -26,11 +26,11 @@ const (
 )
 
 // errSessionEnded means that the ZooKeeper session has expired or was closed. Requests that were sent in it may have been
-// carried out.
+// executed.
 var errSessionEnded = errors.New("the ZooKeeper session has ended")
 
 // session is one ZooKeeper session. When a session expires, the client library would begin a new one by itself, and send
-// writes there that were meant for the old one. This type prevents that by refusing to reconnect.
+// writes there that were meant for the old one. This type prevents that by not reconnecting.
 type session struct {
 	conn   *zk.Conn // only session.send makes requests on it
 	logger *slog.Logger
@@ -75,7 +75,7 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 		return nil, fmt.Errorf("zookeeper.connect %q names no server", opts.Connect)
 	}
 	s := &session{logger: opts.Logger, chroot: chroot, ended: make(chan struct{}), watches: newWatches()}
-	ready, refused := make(chan struct{}), make(chan error, 1)
+	ready, authFailed := make(chan struct{}), make(chan error, 1)
 	var failure atomic.Pointer[error] // error of the last connection attempt
 	var once sync.Once
 	conn, _, err := zk.Connect(servers, opts.SessionTimeout,
@@ -100,8 +100,8 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 				failure.Store(&err)
 				return nil, err
 			}
-			return &connection{Conn: c, host: host, mechanism: opts.SASL, lease: &s.lease, refused: refused, failed: func(err error) { failure.Store(&err) },
-				patience: handshakeTimeout(s.attempts.Add(1) - 1)}, nil
+			return &connection{Conn: c, host: host, mechanism: opts.SASL, lease: &s.lease, authFailed: authFailed, failed: func(err error) { failure.Store(&err) },
+				timeout: handshakeTimeout(s.attempts.Add(1) - 1)}, nil
 		}),
 		zk.WithLogger(clientLogger{opts.Logger}), zk.WithLogInfo(false),
 		zk.WithMaxBufferSize(int(max(responseMaxBytes, opts.Controller.Budget/2))), zk.WithMaxConnBufferSize(int32Bytes+requestMaxBytes))
@@ -112,7 +112,7 @@ func connect(ctx context.Context, opts *Options) (*session, error) {
 	select {
 	case <-ready:
 		return s, nil
-	case err = <-refused:
+	case err = <-authFailed:
 		opts.events.authFailures.Add(1)
 	case <-ctx.Done():
 		err = ctx.Err()
@@ -133,7 +133,7 @@ func (s *session) noteState(state zk.State, opts *Options) {
 		s.connected.Store(true)
 		opts.events.connects.Add(1)
 		if s.wasDisconnected.Load() {
-			opts.Logger.Info("The connection to ZooKeeper is back")
+			opts.Logger.Info("the connection to ZooKeeper is back")
 			// The library sets its watches again in the background. If the connection is lost once more before it has
 			// finished, the changes of the first gap fire no watch.
 			s.watches.noteEverything()
@@ -142,7 +142,7 @@ func (s *session) noteState(state zk.State, opts *Options) {
 		if s.connected.Swap(false) && !s.dead.Load() {
 			s.wasDisconnected.Store(true)
 			opts.events.disconnects.Add(1)
-			opts.Logger.Warn("The connection to ZooKeeper is lost; ACLs, users and quotas stay as they are until it is back")
+			opts.Logger.Warn("the connection to ZooKeeper is lost; ACLs, users and quotas stay as they are until it is back")
 		}
 	case zk.StateAuthFailed:
 		opts.events.authFailures.Add(1)
@@ -158,7 +158,7 @@ func (s *session) isConnected() bool {
 }
 
 // endWhenAbandoned ends the session when its lease has been over for another session timeout. Only a server can say that a
-// session has expired, and it may never do so: a server that was restored from an older copy refuses a client that has seen
+// session has expired, and it may never do so: a server that was restored from an older copy rejects a client that has seen
 // newer transactions. It returns when the session has ended.
 func (s *session) endWhenAbandoned() {
 	for {
@@ -415,5 +415,5 @@ func (s *session) missingPaths(paths []string) (missing []string, err error) {
 type clientLogger struct{ logger *slog.Logger }
 
 func (l clientLogger) Printf(format string, args ...any) {
-	l.logger.Debug(fmt.Sprintf(format, args...))
+	l.logger.Debug("message from the ZooKeeper client", "text", fmt.Sprintf(format, args...))
 }

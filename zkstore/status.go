@@ -22,6 +22,6 @@ func (s *Store) ZooKeeperStatus() metadata.ZooKeeperStatus {
 		Disconnects:  events.disconnects.Load(),
 		Expirations:  events.expirations.Load(),
 		AuthFailures: events.authFailures.Load(),
-		Unreadable:   slices.Sorted(maps.Keys(s.rights.unreadableZnodes())),
+		Unreadable:   slices.Sorted(maps.Keys(s.security.unreadableZnodes())),
 	}
 }

@@ -24,11 +24,11 @@ func (s *Store) askToStop(ctx context.Context) (metadata.BrokerHeartbeatResult, 
 	request.Version = 3
 	request.BrokerID, request.BrokerEpoch = s.opts.NodeID, s.epochOfBroker()
 	request.UnknownTags.Set(protocol.TagStopRequest, nil)
-	answer, err := s.askController(ctx, request)
+	reply, err := s.askController(ctx, request)
 	if err != nil {
 		return result, err
 	}
-	response := answer.(*kmsg.AlterPartitionResponse)
+	response := reply.(*kmsg.AlterPartitionResponse)
 	if response.ErrorCode != 0 {
 		return result, protocol.ErrorCode(response.ErrorCode)
 	}
@@ -58,8 +58,8 @@ func (s *Store) isControllerOurs(ctx context.Context) (isOurs bool, err error) {
 	return isOurs, err
 }
 
-// answerStopRequest decides, as the controller, whether another broker may stop.
-func (s *Store) answerStopRequest(ctx context.Context, r *kmsg.AlterPartitionRequest) kmsg.Response {
+// handleStopRequest decides, as the controller, whether another broker may stop.
+func (s *Store) handleStopRequest(ctx context.Context, r *kmsg.AlterPartitionRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.AlterPartitionResponse)
 	reason, err := runDecision(ctx, s.runAsController, func(c *controller.Controller, m *metadata.Image) ([]metadata.Record, string, error) {
 		return c.RequestStop(m, r.BrokerID, r.BrokerEpoch)

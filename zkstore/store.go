@@ -74,7 +74,7 @@ type Conn interface {
 // ZooKeeper, but it is never ahead.
 //
 // The image has two parts with a lock each, so that work on topics never holds up a revocation. ACLs, users, quotas and tokens
-// change under rights.mu, and all else under mu. Lock order: mu or rights.growing, rightsFollower.mu, rights.mu,
+// change under security.mu, and all else under mu. Lock order: mu or security.growing, securityFollower.mu, security.mu,
 // publishing.
 type Store struct {
 	metadata.UnsupportedCommands
@@ -89,25 +89,25 @@ type Store struct {
 	closeOnce sync.Once
 	wg        sync.WaitGroup
 
-	// The flag leads is true while this broker is the controller. Written with mu held.
+	// isController is true while this broker is the controller. Written with mu held.
 	// It can still be true after another broker has taken over, so safety does not rest on it: transaction.commit checks
 	// epochVersion in ZooKeeper, which every election changes.
-	leads atomic.Bool
-	// The field current holds the same value as the session field, for goroutines that must not wait for mu.
-	current atomic.Pointer[session]
-	// The flag replaced is true while other brokers may have taken over this broker's partitions: from the end of a session
+	isController atomic.Bool
+	// currentSession holds the same value as the session field, for goroutines that must not wait for mu.
+	currentSession atomic.Pointer[session]
+	// mayBeReplaced is true while other brokers may have taken over this broker's partitions: from the end of a session
 	// until the controller has sent this broker's current leaderships.
-	replaced atomic.Bool
-	// toldDirs, toldReplicas and toldRecoveries record what has been reported to the controller: the number of failed
+	mayBeReplaced atomic.Bool
+	// reportedFailedDirs, reportedFailedReplicas and reportedRecoveries record what has been reported to the controller: the number of failed
 	// directories, the replicas that failed individually, and the number of replicas that returned to service.
-	toldDirs       atomic.Int32
-	toldReplicas   atomic.Pointer[[]protocol.TopicPartition]
-	toldRecoveries atomic.Int64
-	// The timer balancing fires when leaders are to be balanced.
-	balancing *time.Timer
+	reportedFailedDirs     atomic.Int32
+	reportedFailedReplicas atomic.Pointer[[]protocol.TopicPartition]
+	reportedRecoveries     atomic.Int64
+	// balanceTimer fires when leaders are to be balanced.
+	balanceTimer *time.Timer
 
-	// The channel removable holds one token while the znodes of a deleted topic may be ready for removal.
-	removable chan struct{}
+	// removalWake holds one token while the znodes of a deleted topic may be ready for removal.
+	removalWake chan struct{}
 
 	recentChanges recentChanges
 
@@ -115,13 +115,13 @@ type Store struct {
 	// offsetRequests limits the requests for the offsets of all clients together, so that a revocation waits behind few of them.
 	offsetRequests semaphore
 
-	rights rightsCache
-	// The field follower belongs to the last session that has read all rights.
-	follower atomic.Pointer[rightsFollower]
+	security securityCache
+	// follower belongs to the last session that has read all security data.
+	follower atomic.Pointer[securityFollower]
 
 	// publishing is held while an image is made the current one, and never during a request to ZooKeeper.
 	publishing sync.Mutex
-	// The channel in published is closed and replaced after each new image.
+	// published holds a channel that is closed and replaced after each new image.
 	published atomic.Pointer[chan struct{}]
 
 	// mu serializes changes of brokers, topics and settings, from the decision to the publication of the new image. It is held
@@ -135,10 +135,10 @@ type Store struct {
 	brokerEpoch  int64 // epoch of this broker's registration
 	lastSession  int64 // the id of the session before this one, 0 if none is known
 	registered   int64 // the highest broker epoch seen so far
-	// The field clusterCreated is the Ctime of the znode /cluster/id in the first session, or 0 before that.
-	clusterCreated int64
-	// carryOut executes commands for this broker's replicas. It is nil until Direct is called.
-	carryOut func(*metadata.Image, []metadata.ReplicaCommand) []error
+	// clusterCtime is the Ctime of the znode /cluster/id in the first session, or 0 before that.
+	clusterCtime int64
+	// applyReplicaCommands executes commands for this broker's replicas. It is nil until Direct is called.
+	applyReplicaCommands func(*metadata.Image, []metadata.ReplicaCommand) []error
 	// updaters has an entry for each other broker, while this broker is the controller.
 	updaters map[int32]*brokerUpdater
 	// progress is closed and replaced when a broker acknowledges an image.
@@ -146,9 +146,9 @@ type Store struct {
 	// takeoverFinished is true once this controller has completed what the previous one left unfinished.
 	takeoverFinished bool
 	deletions        map[string]*deletedTopic // topic deletions in progress, by topic name
-	// The field reassigning identifies the last reassignment request of an admin tool that this controller has started. It
+	// reassignmentMzxid identifies the last reassignment request of an admin tool that this controller has started. It
 	// is the Mzxid (last modification id) of the request's znode, or 0 if there is no request.
-	reassigning int64
+	reassignmentMzxid int64
 }
 
 // errNotController says that another controller has taken over.
@@ -169,13 +169,13 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	opts.Controller.LocalBroker = opts.NodeID
 	s := &Store{opts: opts, logger: opts.Logger, publisher: metadata.NewPublisher(metadata.EmptyImage()), failed: make(chan error, 1), link: newControllerLink(),
 		closing: make(chan struct{}), controller: controller.New(opts.Controller), updaters: map[int32]*brokerUpdater{},
-		progress: make(chan struct{}), deletions: map[string]*deletedTopic{}, balancing: time.NewTimer(opts.RebalanceInterval),
-		removable: make(chan struct{}, 1)}
-	s.rights.controller = controller.New(controller.Options{Budget: opts.Controller.Budget})
-	s.rights.growing = make(semaphore, 1)
+		progress: make(chan struct{}), deletions: map[string]*deletedTopic{}, balanceTimer: time.NewTimer(opts.RebalanceInterval),
+		removalWake: make(chan struct{}, 1)}
+	s.security.controller = controller.New(controller.Options{Budget: opts.Controller.Budget})
+	s.security.growing = make(semaphore, 1)
 	s.offsets.creating = make(semaphore, 1)
 	s.offsetRequests = make(semaphore, maxReads)
-	s.rights.znodes = map[string][]metadata.ACL{}
+	s.security.znodes = map[string][]metadata.ACL{}
 	s.published.Store(new(make(chan struct{})))
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -206,11 +206,11 @@ func (s *Store) Supports(c metadata.Capability) error { return metadata.StoreZoo
 // outage lasts.
 func (s *Store) Failed() <-chan error { return s.failed }
 
-// Close implements metadata.Store. It ends the session, which tells others that the broker is gone.
+// Close implements metadata.Store. It ends the session, which notifies the other brokers that the broker is gone.
 func (s *Store) Close() error {
 	s.closeOnce.Do(func() {
 		close(s.closing)
-		session := s.current.Load()
+		session := s.currentSession.Load()
 		session.close() // before locking mu, because the holder of mu may be blocked on ZooKeeper
 		s.mu.Lock()
 		s.closed = true
@@ -252,10 +252,10 @@ func (s *Store) beginSession(ctx context.Context) error {
 		return err
 	}
 	s.session = session
-	s.current.Store(session)
+	s.currentSession.Store(session)
 	s.wg.Go(session.endWhenAbandoned)
 	if err := writeSessionFile(s.opts.SessionFile, session.conn.SessionID()); err != nil {
-		s.logger.Warn("Cannot store the ZooKeeper session id; after kill -9, the next start waits for the session to expire", "err", err)
+		s.logger.Warn("cannot store the ZooKeeper session id; after kill -9, the next start waits for the session to expire", "err", err)
 	}
 	if err := s.session.ensurePaths(s.aclFor, slices.Concat(basePaths, aclDirs())...); err != nil {
 		return err
@@ -276,7 +276,7 @@ func (s *Store) beginSession(ctx context.Context) error {
 	if err := s.apply([]metadata.Record{&metadata.ClusterIDRecord{ClusterID: clusterID}}); err != nil {
 		return err
 	}
-	if err := s.beginFollowingRights(session); err != nil {
+	if err := s.beginFollowingSecurity(session); err != nil {
 		return err
 	}
 	// The controller is settled, and all metadata read, before the broker registers. A controller sends commands as soon as it
@@ -294,9 +294,9 @@ func (s *Store) beginSession(ctx context.Context) error {
 
 func (s *Store) reader() *reader {
 	r := &reader{session: s.session, image: s.Image(), readable: s.decryptPasswords, isDeleted: func(topic string) bool { return s.deletions[topic] != nil }}
-	r.skip = func(err error) { s.logger.Error("A znode is ignored until it is repaired", "err", err) }
+	r.skip = func(err error) { s.logger.Error("a znode is ignored until it is repaired", "err", err) }
 	r.ownConfig = s.ownConfigPath()
-	if s.leads.Load() {
+	if s.isController.Load() {
 		s.enableTopicRepair(r)
 	}
 	// Before registration an unreadable topic must be an error. If it were skipped, the broker would assume that the topic's
@@ -354,8 +354,8 @@ func (s *Store) clusterID() (string, error) {
 		if err != nil {
 			return "", err
 		}
-		isSameZnode := stat != nil && stat.Ctime == s.clusterCreated
-		if s.clusterCreated != 0 && !isSameZnode {
+		isSameZnode := stat != nil && stat.Ctime == s.clusterCtime
+		if s.clusterCtime != 0 && !isSameZnode {
 			return "", errDataLost
 		}
 		if data != nil {
@@ -366,7 +366,7 @@ func (s *Store) clusterID() (string, error) {
 			if s.opts.ClusterID != "" && node.ID != s.opts.ClusterID {
 				return "", fmt.Errorf("the data directories belong to cluster %s, and ZooKeeper at %s to cluster %s", s.opts.ClusterID, s.opts.Connect, node.ID)
 			}
-			s.clusterCreated = stat.Ctime
+			s.clusterCtime = stat.Ctime
 			return node.ID, nil
 		}
 		if err := s.session.ensurePaths(s.aclFor, "/cluster"); err != nil {
@@ -404,7 +404,7 @@ func (s *Store) apply(records []metadata.Record) error {
 // publish makes image the current one, after applying the changes to this broker's replicas. The caller must hold mu.
 func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 	commands := delta.ReplicaCommands(s.opts.NodeID)
-	if s.leads.Load() {
+	if s.isController.Load() {
 		for i := range commands {
 			if c := &commands[i]; c.TopicDeleted && s.deletions[c.Topic] == nil {
 				c.Delete = false // keep the log: the znode is gone, but no deletion was requested
@@ -422,17 +422,17 @@ func (s *Store) publish(delta *metadata.Delta, image *metadata.Image) {
 	s.commandLocalReplicas(image, commands)
 	s.publishing.Lock()
 	if current := s.Image(); current != delta.Before {
-		delta = delta.WithRightsOf(current)
+		delta = delta.WithSecurityOf(current)
 	}
 	s.publishLocked(delta)
 	s.publishing.Unlock()
 	if delta.Controller {
 		s.link.cancelRequest()
 	}
-	if s.leads.Load() && len(delta.Brokers) > 0 {
+	if s.isController.Load() && len(delta.Brokers) > 0 {
 		s.reconcileUpdaters()
 	}
-	if s.reassigning != 0 && len(delta.Partitions)+len(delta.TopicsDeleted) > 0 {
+	if s.reassignmentMzxid != 0 && len(delta.Partitions)+len(delta.TopicsDeleted) > 0 {
 		s.session.noteChange(reassignPath) // the reassignments may be complete now
 	}
 }
@@ -459,7 +459,7 @@ func (s *Store) decideAndWrite(decide decision) error {
 		draft := metadata.NewDraft(image)
 		for _, r := range records {
 			if err := draft.Apply(r); err != nil {
-				s.logger.Error("A record from the controller cannot be applied to the current metadata", "err", err)
+				s.logger.Error("a record from the controller cannot be applied to the current metadata", "err", err)
 				return protocol.ErrUnknownServerError
 			}
 		}
@@ -467,7 +467,7 @@ func (s *Store) decideAndWrite(decide decision) error {
 		// The next image is valid but not published. It is dropped unless ZooKeeper accepts the whole change.
 		err = s.write(delta)
 		var stale *staleError
-		var refused *refusedError
+		var rejected *rejectedError
 		switch {
 		case err == nil:
 			s.publish(delta, next)
@@ -476,31 +476,31 @@ func (s *Store) decideAndWrite(decide decision) error {
 			}
 			return nil
 		case errors.Is(err, errNotController):
-			s.leads.Store(false)
+			s.isController.Store(false)
 			s.session.noteChange(controllerPath) // find out which broker is the controller now, if any
 			return protocol.ErrNotController
 		case errors.As(err, &stale):
 			if err := s.apply(stale.records); err != nil {
 				return err
 			}
-		case errors.As(err, &refused):
-			if refused.isPartial {
+		case errors.As(err, &rejected):
+			if rejected.isPartial {
 				if err := s.reload(); err != nil {
-					s.logger.Warn("The metadata could not be read from ZooKeeper", "err", err)
+					s.logger.Warn("the metadata could not be read from ZooKeeper", "err", err)
 				}
 			}
-			return refused
+			return rejected
 		case isConflict(err):
 			// Another program has written to the same znodes. Read them, and decide again.
-			s.logger.Info("ZooKeeper was changed concurrently; retrying the controller's decision", "err", err)
+			s.logger.Info("concurrent change in ZooKeeper; retrying the controller's decision", "err", err)
 			if err := s.reload(); err != nil {
 				return protocol.ErrRequestTimedOut
 			}
 		default:
-			s.logger.Warn("The metadata could not be written to ZooKeeper", "err", err)
+			s.logger.Warn("the metadata could not be written to ZooKeeper", "err", err)
 			if errors.Is(err, errUnknown) { // the response was lost, so the write may have succeeded
 				if err := s.reload(); err != nil {
-					s.logger.Warn("The metadata could not be read from ZooKeeper", "err", err)
+					s.logger.Warn("the metadata could not be read from ZooKeeper", "err", err)
 				}
 			}
 			return protocol.ErrRequestTimedOut
@@ -512,7 +512,7 @@ func (s *Store) decideAndWrite(decide decision) error {
 // reload updates topics and settings from ZooKeeper. The caller must hold mu.
 func (s *Store) reload() error {
 	r := s.reader()
-	if !s.leads.Load() {
+	if !s.isController.Load() {
 		records, err := r.readBrokerConfigs()
 		if err != nil {
 			return err
@@ -539,23 +539,23 @@ func (s *Store) ownedByPreviousSession(stat *zk.Stat) bool {
 // MayBeReplaced reports whether other brokers may have taken over partitions that this broker believes it leads. That is
 // possible from the moment its ZooKeeper session may have expired until the controller has sent its current leaderships.
 func (s *Store) MayBeReplaced() bool {
-	return s.replaced.Load() || !s.current.Load().lease.isCertainlyAlive()
+	return s.mayBeReplaced.Load() || !s.currentSession.Load().lease.isCertainlyAlive()
 }
 
-// commandLocalReplicas carries out commands for this broker's own replicas.
+// commandLocalReplicas executes commands for this broker's own replicas.
 func (s *Store) commandLocalReplicas(image *metadata.Image, commands []metadata.ReplicaCommand) {
-	if s.carryOut != nil && len(commands) > 0 {
-		s.carryOut(image, commands)
+	if s.applyReplicaCommands != nil && len(commands) > 0 {
+		s.applyReplicaCommands(image, commands)
 	}
 }
 
-// Direct sets the function that carries out the controller's commands for the replicas of this broker. The errors of f
+// Direct sets the function that executes the controller's commands for the replicas of this broker. The errors of f
 // are in the order of the commands.
 func (s *Store) Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.carryOut = f
-	if s.leads.Load() {
+	s.applyReplicaCommands = f
+	if s.isController.Load() {
 		image := s.Image()
 		s.commandLocalReplicas(image, metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(s.opts.NodeID))
 	}
@@ -564,7 +564,7 @@ func (s *Store) Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []erro
 // decision computes the records for a metadata change, based on the image m.
 type decision func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error)
 
-// runAsController carries out a command that only the controller may decide. It returns when ctx ends, even if there is no result yet.
+// runAsController executes a command that only the controller may decide. It returns when ctx ends, even if there is no result yet.
 func (s *Store) runAsController(ctx context.Context, decide decision) error {
 	return s.runOnAnyBroker(ctx, s.requireController(decide))
 }
@@ -582,7 +582,7 @@ func (s *Store) runAndAwaitDelivery(ctx context.Context, decide decision) error 
 // requireController makes a decision fail with ErrNotController while this broker is not the controller.
 func (s *Store) requireController(decide decision) decision {
 	return func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error) {
-		if !s.leads.Load() {
+		if !s.isController.Load() {
 			return nil, protocol.ErrNotController
 		}
 		return decide(c, m, version)

@@ -17,6 +17,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/barnabas-broker/barnabas/acl"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/fipstest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
@@ -77,16 +78,10 @@ func TestStoreKeepsItsContract(t *testing.T) {
 	})
 }
 
-// waitFor waits until the image is as f wants it.
-func waitFor(t *testing.T, s *zkstore.Store, what string, f func(*metadata.Image) bool) {
+// waitForImage waits until the store's image satisfies f.
+func waitForImage(t *testing.T, s *zkstore.Store, what string, f func(*metadata.Image) bool) {
 	t.Helper()
-	for range 6000 {
-		if f(s.Image()) {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatalf("%s: not after a minute", what)
+	testkit.Eventually(t, what, func() bool { return f(s.Image()) })
 }
 
 func register(t *testing.T, s *zkstore.Store) metadata.BrokerRegistration {
@@ -174,7 +169,7 @@ func TestExpiredSessionIsReplaced(t *testing.T) {
 	fill(t, s)
 	epoch := s.Image().ControllerEpoch()
 	s.EndSession()
-	waitFor(t, s, "a new controller epoch", func(m *metadata.Image) bool { return m.ControllerEpoch() == epoch+1 })
+	waitForImage(t, s, "a new controller epoch", func(m *metadata.Image) bool { return m.ControllerEpoch() == epoch+1 })
 	if out, err := s.CreateTopics(context.Background(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "later", Partitions: 1, ReplicationFactor: 1}}}); err != nil || out[0].Err != nil {
 		t.Error(err, out)
 	}
@@ -199,20 +194,20 @@ func TestTopicOfAnotherProgramGetsLeaders(t *testing.T) {
 	}
 	write("/config/topics/old", `{"version":1,"config":{"cleanup.policy":"compact"}}`)
 	write("/brokers/topics/old", `{"version":1,"partitions":{"1":[1],"0":[1]}}`)
-	waitFor(t, s, "a leader", func(m *metadata.Image) bool {
+	waitForImage(t, s, "a leader", func(m *metadata.Image) bool {
 		p := m.Topic("old").Partition(1)
 		return p != nil && p.Leader == 1 && p.LeaderEpoch == 0 && m.Config(metadata.TopicResource, "old")["cleanup.policy"] == "compact"
 	})
 	write("/admin/delete_topics/old", "")
-	waitFor(t, s, "the deletion", func(m *metadata.Image) bool { return m.Topic("old") == nil })
-	waitFor(t, s, "the end of the mark", func(*metadata.Image) bool {
+	waitForImage(t, s, "the deletion", func(m *metadata.Image) bool { return m.Topic("old") == nil })
+	waitForImage(t, s, "the end of the mark", func(*metadata.Image) bool {
 		there, _, err := other.Exists("/" + chroot + "/admin/delete_topics/old")
 		return err == nil && !there
 	})
 }
 
-// A slash separates znodes, so an ACL on a name with a slash would not be found again. Apache Kafka refuses it too.
-func TestACLsWithASlashAreRefused(t *testing.T) {
+// A slash separates znodes, so an ACL on a name with a slash would not be found again. Apache Kafka rejects it too.
+func TestACLsWithASlashAreRejected(t *testing.T) {
 	s := open(t, zkstore.Options{Connect: newConnect(t), NodeID: 1})
 	register(t, s)
 	deny := metadata.ACL{ResourceType: 3, ResourceName: "team/app", PatternType: 3, Principal: "User:bob", Host: "*", Operation: 3, Permission: 2}
@@ -266,5 +261,5 @@ func TestControllerThatResignsIsElectedAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, s, "a new controller epoch", func(m *metadata.Image) bool { return m.ControllerEpoch() > epoch })
+	waitForImage(t, s, "a new controller epoch", func(m *metadata.Image) bool { return m.ControllerEpoch() > epoch })
 }

@@ -11,9 +11,9 @@ import (
 
 // watches tracks the watches of a session, and sorts the paths of those that fire by who reads them again.
 type watches struct {
-	cluster    *changeQueue // brokers, the controller, topics and settings; for Store.watchLoop
-	rights     *changeQueue // znodes with rights, and notificationDirs; for rightsFollower.follow
-	rightsDirs *changeQueue // znodes below which rights may have been created, or allRights; for rightsFollower.heal
+	cluster      *changeQueue // brokers, the controller, topics and settings; for Store.watchLoop
+	security     *changeQueue // security znodes, and notificationDirs; for securityFollower.follow
+	securityDirs *changeQueue // znodes below which security data may have been created, or allSecurityZnodes; for securityFollower.resync
 
 	mu sync.Mutex
 	// The set armed has the watches that are set and have not fired. The client library allocates for each request with a
@@ -33,11 +33,11 @@ const (
 	childWatch
 )
 
-// allRights stands in watches.rightsDirs for every znode with rights, whether it is cached or not.
-const allRights = "/"
+// allSecurityZnodes stands in watches.securityDirs for every security znode, whether it is cached or not.
+const allSecurityZnodes = "/"
 
 func newWatches() *watches {
-	return &watches{cluster: newChangeQueue(), rights: newChangeQueue(), rightsDirs: newChangeQueue(), armed: map[watchKey]struct{}{}}
+	return &watches{cluster: newChangeQueue(), security: newChangeQueue(), securityDirs: newChangeQueue(), armed: map[watchKey]struct{}{}}
 }
 
 // arm records a watch, and reports whether the caller has to set it.
@@ -72,25 +72,25 @@ func (w *watches) fire(event zk.EventType, path string) {
 	if children {
 		w.disarm(watchKey{path, childWatch})
 	}
-	isZnode, isDir := isRightsZnode(path), isRightsDir(path) // the znode of a user is both
+	isZnode, isDir := isSecurityZnode(path), isSecurityDir(path) // the znode of a user is both
 	switch {
 	case slices.Contains(notificationDirs, path):
-		w.rights.add(path)
+		w.security.add(path)
 	case !isZnode && !isDir:
 		w.cluster.add(path)
 	}
 	if isZnode && data {
-		w.rights.add(path)
+		w.security.add(path)
 	}
 	if isDir && children {
-		w.rightsDirs.add(path)
+		w.securityDirs.add(path)
 	}
 }
 
-// noteEverything has all rights and settings read again, because a change may have been missed.
+// noteEverything has all security data and settings read again, because a change may have been missed.
 func (w *watches) noteEverything() {
-	w.rights.add(notificationDirs...)
-	w.rightsDirs.add(allRights)
+	w.security.add(notificationDirs...)
+	w.securityDirs.add(allSecurityZnodes)
 	w.cluster.add(configPath)
 }
 

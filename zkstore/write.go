@@ -53,11 +53,11 @@ func (e *staleError) Error() string { return "ZooKeeper was changed concurrently
 func (t *transaction) statIfNotStale(path string, read func() ([]metadata.Record, error)) (*zk.Stat, error) {
 	_, stat, err := t.store.session.get(path)
 	if err != nil {
-		return nil, refusalOfRead(path, err)
+		return nil, rejectionOfRead(path, err)
 	}
 	records, err := read()
 	if err != nil {
-		return nil, refusalOfRead(path, err)
+		return nil, rejectionOfRead(path, err)
 	}
 	if len(records) > 0 {
 		return nil, &staleError{records}
@@ -76,7 +76,7 @@ func parent(path string) string {
 
 // write updates ZooKeeper to match delta.After. A change that fits in one ZooKeeper transaction is atomic. A larger one is
 // split into several transactions, ordered so that the next controller can complete an interrupted change of
-// topics. Rights do not take this way; see Store.changeRights.
+// topics. Security data is written separately; see Store.changeSecurity.
 func (s *Store) write(delta *metadata.Delta) error {
 	t := &transaction{store: s}
 	after := delta.After
@@ -130,7 +130,7 @@ func (t *transaction) writeNewTopics(image *metadata.Image, topics []*metadata.T
 		_, stat, err := t.store.session.peek(path) // an earlier topic with the same name may have left it behind
 		steps[i] = step{t.store.put(path, configData(image.Config(metadata.TopicResource, topic.Name)), stat),
 			t.store.creation(topicsPath+"/"+topic.Name, encode(topicNodeOf(topic)))}
-		return refusalOfRead(path, err)
+		return rejectionOfRead(path, err)
 	})
 	t.steps = append(t.steps, steps...)
 	t.err = errors.Join(t.err, err)
@@ -238,7 +238,7 @@ func quotaText(key string, value float64) string {
 	return text
 }
 
-// commit carries out the collected steps, in as many ZooKeeper transactions as the server's limit requires. It writes nothing
+// commit executes the collected steps, in as many ZooKeeper transactions as the server's limit requires. It writes nothing
 // if a step is too large. If this broker is the controller, each transaction checks the controller epoch and fails if another
 // controller has taken over.
 func (t *transaction) commit() error {
@@ -249,7 +249,7 @@ func (t *transaction) commit() error {
 	t.steps = nil
 	for _, s := range steps {
 		if size := s.size(session.chroot); size > maxStepBytes {
-			return &refusedError{path: s.largestPath(), reason: errTooLarge(s.largestPath(), size, maxStepBytes), isPartial: t.committed}
+			return &rejectedError{path: s.largestPath(), reason: errTooLarge(s.largestPath(), size, maxStepBytes), isPartial: t.committed}
 		}
 	}
 	if err := session.ensurePaths(t.store.aclFor, t.parents...); err != nil {
@@ -258,13 +258,13 @@ func (t *transaction) commit() error {
 	for len(steps) > 0 {
 		count := batchLength(steps, session.chroot)
 		var fence *zk.CheckVersionRequest
-		if t.store.leads.Load() {
+		if t.store.isController.Load() {
 			fence = t.store.fence()
 		}
 		_, err := session.commit(fence, steps[:count])
-		var refused *refusedError
-		if errors.As(err, &refused) {
-			refused.isPartial = t.committed
+		var rejected *rejectedError
+		if errors.As(err, &rejected) {
+			rejected.isPartial = t.committed
 		}
 		if err != nil {
 			return err

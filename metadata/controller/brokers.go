@@ -164,7 +164,7 @@ func (c *Controller) LeaveISRs(m *metadata.Image, broker int32, partitions []pro
 	for _, tp := range partitions {
 		if p := m.Partition(tp); p != nil && p.InISR(broker) {
 			b := c.newDeparture(m, m.Topic(tp.Topic), tp.Partition, broker)
-			b.distrust(broker)
+			b.markIneligible(broker)
 			records = b.appendRecord(records)
 		}
 	}
@@ -346,7 +346,7 @@ func (c *Controller) removeFailedDirectories(m *metadata.Image, b *metadata.Brok
 			hasFailed := slices.Contains(b.LogDirs, dir) && !slices.Contains(online, dir)
 			if hasFailed && mayBeElected(p, b.ID) {
 				change := c.newDeparture(m, t, int32(i), b.ID)
-				change.distrust(b.ID)
+				change.markIneligible(b.ID)
 				records = change.appendRecord(records)
 			}
 		}

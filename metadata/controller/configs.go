@@ -23,7 +23,7 @@ func (c *Controller) IncrementalAlterConfigs(m *metadata.Image, cmd metadata.Inc
 	return withoutStaleEligible(m, c.withTopicKeys(m, records)), results
 }
 
-// alterEach carries out the alterations of a request. A resource that appears twice in the request is not altered.
+// alterEach executes the alterations of a request. A resource that appears twice in the request is not altered.
 func alterEach[A any](alterations []A, validateOnly bool, resourceOf func(A) metadata.ConfigResource, alter func(A) ([]metadata.Record, error)) ([]metadata.Record, []metadata.ConfigResult) {
 	asked := map[metadata.ConfigResource]int{}
 	for _, a := range alterations {
@@ -256,7 +256,7 @@ func (c *Controller) validateConfig(m *metadata.Image, r metadata.ConfigResource
 	return nil
 }
 
-// checkNodeTakesConfig refuses settings for a node that is no broker. A voter may be left without any, because Apache Kafka's
+// checkNodeTakesConfig rejects settings for a node that is no broker. A voter may be left without any, because Apache Kafka's
 // tool for reassignments also removes the throttles of controllers.
 func (c *Controller) checkNodeTakesConfig(m *metadata.Image, id int32, values map[string]string) error {
 	switch {

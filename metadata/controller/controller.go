@@ -23,7 +23,7 @@ type Options struct {
 	// Schema validates configurations. Without it every value is valid and no key is a list.
 	Schema metadata.ConfigSchema
 	// TenantSettings lets the controller enforce the rules for tenants. It must be nil unless this controller decides all
-	// changes of the cluster. Without it, rules are refused when they are set.
+	// changes of the cluster. Without it, rules are rejected when they are set.
 	TenantSettings tenant.Settings
 	// Features are the features and levels this program supports.
 	Features []metadata.FeatureRange

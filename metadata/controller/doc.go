@@ -1,7 +1,7 @@
 // Package controller decides on changes of a cluster's metadata: where replicas are placed, which replica leads a
-// partition, and which command is carried out or refused, with the error codes and messages of Kafka's own controller.
+// partition, and which command is executed or rejected, with the error codes and messages of Kafka's own controller.
 //
-// It does no I/O. Every method of [Controller] takes the image to decide on, and returns the records that carry out the
+// It does no I/O. Every method of [Controller] takes the image to decide on, and returns the records that implement the
 // decision and the result for the caller. It changes no metadata and never blocks. Time, randomness and new ids come from
 // [Options]. A store applies the records, or drops them.
 //

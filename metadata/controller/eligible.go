@@ -116,16 +116,16 @@ func (b *partitionChange) loadEligible() {
 	}
 }
 
-// distrust notes that a replica may lack committed records. It does not become or stay eligible.
-func (b *partitionChange) distrust(broker int32) {
-	b.distrusted = append(b.distrusted, broker)
+// markIneligible notes that a replica may lack committed records. It does not become or stay eligible.
+func (b *partitionChange) markIneligible(broker int32) {
+	b.ineligible = append(b.ineligible, broker)
 	b.eligible = without(b.eligible, []int32{broker})
 }
 
 // replaceLog notes that a replica may have lost records, and how far its log goes now. The argument end is nil if the log is
 // gone. If the replica is the last one in sync, a better one takes its place.
 func (b *partitionChange) replaceLog(broker int32, end *metadata.LogEnd) {
-	b.distrust(broker)
+	b.markIneligible(broker)
 	b.forgetLastKnown(broker)
 	if end != nil {
 		// Among equal logs the replica that was heard of last comes first: it is the most likely to run.
@@ -198,7 +198,7 @@ func (b *partitionChange) eligibleAfter(next *metadata.Partition) (lists metadat
 		return lists
 	}
 	isOutside := func(id int32) bool { return next.HasReplica(id) && !next.InISR(id) }
-	for _, id := range slices.Concat(without(b.partition.ISR, b.distrusted), b.eligible) {
+	for _, id := range slices.Concat(without(b.partition.ISR, b.ineligible), b.eligible) {
 		if isBelow && isOutside(id) && b.hasWorkingLog(id) {
 			lists.Leaders = append(lists.Leaders, id)
 		}
@@ -282,7 +282,7 @@ func clearEligibleRecord(t *metadata.Topic, partition int) metadata.Record {
 	return &metadata.PartitionChangeRecord{TopicID: t.ID, Partition: int32(partition), Eligible: &metadata.EligibleReplicas{}}
 }
 
-// imageAfter returns the image that records lead to. If one does not fit, it returns m: the store refuses such records.
+// imageAfter returns the image that records lead to. If one does not fit, it returns m: the store rejects such records.
 func imageAfter(m *metadata.Image, records []metadata.Record) *metadata.Image {
 	draft := metadata.NewDraft(m)
 	for _, r := range records {

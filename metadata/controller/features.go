@@ -9,27 +9,27 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// UpdateFeatures changes finalized feature levels; see metadata.Store. If one update is refused, all are. nodes is
+// UpdateFeatures changes finalized feature levels; see metadata.Store. If one update is rejected, all are. nodes is
 // needed only for an update of [metadata.LevelFeature].
 func (c *Controller) UpdateFeatures(m *metadata.Image, updates []metadata.FeatureUpdate, nodes []metadata.NodeLevel,
 	validateOnly bool) ([]metadata.Record, []metadata.FeatureResult) {
 	var records []metadata.Record
 	results := make([]metadata.FeatureResult, len(updates))
-	var refused error // the first error, which names its feature; the valid updates get it too
+	var rejected error // the first error, which names its feature; the valid updates get it too
 	for i, u := range updates {
 		results[i].Name = u.Name
-		if reason := c.featureRefusalReason(m, u, nodes); reason != "" {
+		if reason := c.featureRejectionReason(m, u, nodes); reason != "" {
 			results[i].Err = protocol.Errorf(protocol.ErrInvalidUpdateVersion, "%s", reason)
-			refused = cmp.Or(refused, results[i].Err)
+			rejected = cmp.Or(rejected, results[i].Err)
 			continue
 		}
 		if m.Feature(u.Name) != u.Level {
 			records = append(records, &metadata.FeatureRecord{Name: u.Name, Level: u.Level})
 		}
 	}
-	if refused != nil {
+	if rejected != nil {
 		for i := range results {
-			results[i].Err = cmp.Or(results[i].Err, refused)
+			results[i].Err = cmp.Or(results[i].Err, rejected)
 		}
 		return nil, results
 	}
@@ -39,8 +39,8 @@ func (c *Controller) UpdateFeatures(m *metadata.Image, updates []metadata.Featur
 	return withoutStaleEligible(m, records), results
 }
 
-// featureRefusalReason returns the reason to refuse an update, or "" if it is allowed.
-func (c *Controller) featureRefusalReason(m *metadata.Image, u metadata.FeatureUpdate, nodes []metadata.NodeLevel) string {
+// featureRejectionReason returns the reason to reject an update, or "" if it is allowed.
+func (c *Controller) featureRejectionReason(m *metadata.Image, u metadata.FeatureUpdate, nodes []metadata.NodeLevel) string {
 	if reason := c.invalidLevelReason(m, u, nodes); reason != "" {
 		return fmt.Sprintf("Invalid update version %d for feature %s. %s", u.Level, u.Name, reason)
 	}
@@ -62,7 +62,7 @@ const (
 )
 
 // levelsWithNewRecords are the levels of metadata.version that changed Apache Kafka's metadata records. A downgrade that
-// goes below one of them is refused.
+// goes below one of them is rejected.
 var levelsWithNewRecords = []int16{7, 8, 11, 13, 14, 15, 17, 23, 30, 32, 33}
 
 func (c *Controller) invalidLevelReason(m *metadata.Image, u metadata.FeatureUpdate, nodes []metadata.NodeLevel) string {
@@ -73,7 +73,7 @@ func (c *Controller) invalidLevelReason(m *metadata.Image, u metadata.FeatureUpd
 	case u.Level < 0:
 		return "A feature version cannot be less than 0."
 	case u.Name == metadata.LevelFeature:
-		return levelRefusalReason(m, u, nodes)
+		return levelRejectionReason(m, u, nodes)
 	}
 	if u.Level == 0 && current == 0 && !slices.ContainsFunc(c.opts.Features, func(f metadata.FeatureRange) bool { return f.Name == u.Name }) {
 		return fmt.Sprintf("Feature %s not found.", u.Name)

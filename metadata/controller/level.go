@@ -7,11 +7,11 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// levelRefusalReason returns the reason to refuse an update of [metadata.LevelFeature], or "" if it is allowed. nodes are
-// all members of the cluster, also those without a broker, with what they have just answered.
+// levelRejectionReason returns the reason to reject an update of [metadata.LevelFeature], or "" if it is allowed. nodes are
+// all members of the cluster, also those without a broker, with the levels that they have just reported.
 //
-// A node that does not answer prevents the update. What it could read earlier proves nothing: it may be down for a downgrade.
-func levelRefusalReason(m *metadata.Image, u metadata.FeatureUpdate, nodes []metadata.NodeLevel) string {
+// A node that does not respond prevents the update. What it could read earlier proves nothing: it may be down for a downgrade.
+func levelRejectionReason(m *metadata.Image, u metadata.FeatureUpdate, nodes []metadata.NodeLevel) string {
 	switch current := m.Feature(metadata.LevelFeature); {
 	case u.Level < current:
 		return "The level cannot be lowered, because the cluster may have data in its formats."
@@ -24,7 +24,7 @@ func levelRefusalReason(m *metadata.Image, u metadata.FeatureUpdate, nodes []met
 	}
 	for _, n := range nodes {
 		if n.IsSilent {
-			return fmt.Sprintf("Node %d does not answer: start it, or remove it from the cluster.", n.Node)
+			return fmt.Sprintf("Node %d does not respond: start it, or remove it from the cluster.", n.Node)
 		}
 		if n.Newest < metadata.Level(u.Level) {
 			return fmt.Sprintf("Node %d can read the levels up to %d: upgrade it first.", n.Node, n.Newest)

@@ -17,7 +17,7 @@ func (listSchema) DefaultValue(metadata.ResourceType, string) (string, bool) { r
 
 func (listSchema) Validate(_ metadata.ConfigResource, _, _ map[string]string) error { return nil }
 
-func TestLongSettingIsRefusedAndCanBeDeleted(t *testing.T) {
+func TestLongSettingIsRejectedAndCanBeDeleted(t *testing.T) {
 	group := metadata.ConfigResource{Type: metadata.GroupResource, Name: "g"}
 	fits := strings.Repeat("a", protocol.MaxStringBytes)
 	draft := metadata.NewDraft(metadata.EmptyImage())

@@ -14,7 +14,7 @@ import (
 const (
 	// maxFenceBytes bounds the TopicMirror.Fence of a topic. The oldest entries go first.
 	maxFenceBytes = 16 << 10
-	// maxFenceEntryBytes bounds one entry. A larger one is not noted, so only `barnabas acl` gives its right back.
+	// maxFenceEntryBytes bounds one entry. A larger one is not noted, so only `barnabas acl` restores its permission.
 	maxFenceEntryBytes = 1 << 10
 )
 
@@ -43,7 +43,7 @@ func (d *mirrorDecision) followsSource(a *metadata.ACL, withGroups bool) bool {
 	return a.ResourceType == acl.TopicResource && t.BelongsTo(d.mirror.Name) && t.IsMirror()
 }
 
-// isOwnAllow reports whether an ACL grants a right, and no mirror has created it.
+// isOwnAllow reports whether an ACL grants a permission, and no mirror has created it.
 func (d *mirrorDecision) isOwnAllow(a *metadata.ACL) bool {
 	isCreator := func(m *metadata.Mirror) bool { return a.ID == copiedACLID(m.Name, *a) }
 	return a.Permission == acl.Allow && !slices.ContainsFunc(d.m.Mirrors(), isCreator)
@@ -201,9 +201,9 @@ func removeCopiedACLs(m *metadata.Image, mirror string, topics map[string]bool) 
 	return records
 }
 
-// noteInFence updates the fence of a topic for an ACL that is added or removed. takesRight says that this change takes
-// a right away. The opposite change removes the entry again.
-func (d *mirrorDecision) noteInFence(fences map[string][]metadata.FenceEntry, a *metadata.ACL, takesRight bool) {
+// noteInFence updates the fence of a topic for an ACL that is added or removed. revokes says that this change revokes
+// a permission. The opposite change removes the entry again.
+func (d *mirrorDecision) noteInFence(fences map[string][]metadata.FenceEntry, a *metadata.ACL, revokes bool) {
 	isForWrites := a.Operation == acl.Write || a.Operation == acl.All
 	if a.ResourceType != acl.TopicResource || !isForWrites {
 		return
@@ -217,7 +217,7 @@ func (d *mirrorDecision) noteInFence(fences map[string][]metadata.FenceEntry, a 
 		old.AtMs = 0
 		return old == entry
 	})
-	if takesRight && fenceEntryBytes(entry) <= maxFenceEntryBytes {
+	if revokes && fenceEntryBytes(entry) <= maxFenceEntryBytes {
 		entry.AtMs = d.c.opts.Now().UnixMilli()
 		fence = append(fence, entry)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-func TestRightThatWasRevokedLongBeforeASwitchStaysAway(t *testing.T) {
+func TestPermissionRevokedLongBeforeASwitchStaysRevoked(t *testing.T) {
 	switchedMs := 2 * metadata.MaxFenceAge.Milliseconds()
 	old := metadata.FenceEntry{Principal: "User:shop", Host: "old", Operation: acl.Write, AtMs: 1}
 	fence := metadata.FenceEntry{Principal: "User:shop", Host: "*", Operation: acl.Write, AtMs: switchedMs - 1}

@@ -206,7 +206,7 @@ func (d *mirrorDecision) changeTopic(op metadata.MirrorOp, t *metadata.Topic,
 		}
 		return d.enter(state, t, next, 1), nil
 	case metadata.ReturnTopics:
-		d.takeSwitchBack(&next, t, change.Reason)
+		d.rollBackSwitch(&next, t, change.Reason)
 		return d.enter(state, t, next, 1), nil
 	case metadata.RaiseEpochs:
 		return raiseEpochs(t, change.Values), nil
@@ -263,9 +263,9 @@ func (d *mirrorDecision) beginSwitch(next *metadata.TopicMirror, t *metadata.Top
 	}
 }
 
-// takeSwitchBack removes a promotion or a failover from next. The logs keep their records until a command truncates
+// rollBackSwitch removes a promotion or a failover from next. The logs keep their records until a command truncates
 // them.
-func (d *mirrorDecision) takeSwitchBack(next *metadata.TopicMirror, t *metadata.Topic, reason string) {
+func (d *mirrorDecision) rollBackSwitch(next *metadata.TopicMirror, t *metadata.Topic, reason string) {
 	if next.State == metadata.MirrorWritable {
 		next.SinceMs = d.c.opts.Now().UnixMilli() // the source's offsets replace those that groups have committed here so far
 	}

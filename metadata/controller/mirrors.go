@@ -157,7 +157,7 @@ func withMirrorDeletions(m *metadata.Image, removals []metadata.Record) []metada
 	return records
 }
 
-// checkMirrorConfig refuses the settings that a mirror topic cannot have.
+// checkMirrorConfig rejects the settings that a mirror topic cannot have.
 func checkMirrorConfig(m *metadata.Image, r metadata.ConfigResource, values map[string]string) error {
 	if r.Type == metadata.TopicResource && m.Topic(r.Name).IsMirror() && metadata.IsTrue(values["remote.storage.enable"]) {
 		return protocol.Errorf(protocol.ErrInvalidConfig, "The topic '%s' is a mirror, whose log may have to be truncated. It can be tiered after its promotion.", r.Name)

@@ -46,7 +46,7 @@ type partitionChange struct {
 	// See eligible.go.
 	eligible     []int32
 	lastKnown    []lastKnownReplica // the furthest log first
-	distrusted   []int32            // replicas that do not become eligible when they leave the ISR
+	ineligible   []int32            // replicas that do not become eligible when they leave the ISR
 	isUnclean    bool               // the new ISR may lack committed records, so that no other replica is eligible any more
 	isFromLeader bool               // the leader proposes the change, so it runs
 }
@@ -189,8 +189,8 @@ func (b *partitionChange) mayLead(id int32) bool {
 	if b.controller.hasFailed(id, protocol.TopicPartition{Topic: b.topic, Partition: b.number}) {
 		return false
 	}
-	dir, told := b.directories[id]
-	if !told {
+	dir, isAssigned := b.directories[id]
+	if !isAssigned {
 		dir = b.partition.Directory(id)
 	}
 	if b.active != nil && b.active.ID == id {
@@ -216,9 +216,9 @@ func (b *partitionChange) setReplicas(r *metadata.PartitionChangeRecord) {
 	if r.Replicas != nil || len(b.directories) > 0 {
 		dirs := make([]protocol.UUID, len(b.replicas))
 		for i, id := range b.replicas {
-			switch told, ok := b.directories[id]; {
+			switch assigned, ok := b.directories[id]; {
 			case ok:
-				dirs[i] = told
+				dirs[i] = assigned
 			case old.HasReplica(id):
 				dirs[i] = old.Directory(id)
 			default:

@@ -67,7 +67,7 @@ func (c *Controller) alterPartition(m *metadata.Image, leader int32, change *met
 	b.isr, b.recovery = isr, change.Recovery
 	b.isFromLeader = true
 	if change.IsAfterDataLoss {
-		b.distrusted = without(partition.ISR, isr)
+		b.ineligible = without(partition.ISR, isr)
 	}
 	record := b.build()
 	if record == nil {
@@ -352,7 +352,7 @@ func (c *Controller) AssignReplicasToDirs(m *metadata.Image, cmd metadata.Assign
 		if !broker.HasDirectory(a.Directory) {
 			// The replica is in a directory that is offline, so it leaves the ISR.
 			b.isr = without(p.ISR, []int32{cmd.Broker})
-			b.distrust(cmd.Broker)
+			b.markIneligible(cmd.Broker)
 			b.acceptable = func(id int32) bool { return id != cmd.Broker && isActive(m, id) }
 			b.allowUncleanByConfig()
 		}

@@ -99,10 +99,10 @@ func newPlacer(m *metadata.Image, rng *rand.Rand) *replicaPlacer {
 	return p
 }
 
-// refusalReason returns the reason why replicationFactor replicas cannot be placed, or "" if they can. A drained broker is treated
+// rejectionReason returns the reason why replicationFactor replicas cannot be placed, or "" if they can. A drained broker is treated
 // as if it had already left. It is not used even if there are too few other brokers, because the operator could not remove
 // it once it had replicas again. Apache Kafka treats a broker whose directories are all cordoned in the same way.
-func (p *replicaPlacer) refusalReason(replicationFactor int) string {
+func (p *replicaPlacer) rejectionReason(replicationFactor int) string {
 	switch {
 	case replicationFactor <= 0:
 		return fmt.Sprintf("Invalid replication factor %d: the replication factor must be positive.", replicationFactor)

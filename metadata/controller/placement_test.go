@@ -24,7 +24,7 @@ func placed(t *testing.T, racks []string, fenced []int32, partitions, replicas i
 	}
 	image, _ := d.Finish(1)
 	p := newPlacer(image, rand.New(rand.NewPCG(1, 2)))
-	if reason := p.refusalReason(replicas); reason != "" {
+	if reason := p.rejectionReason(replicas); reason != "" {
 		t.Fatal(reason)
 	}
 	leaders, all = map[int32]int{}, map[int32]int{}
@@ -87,7 +87,7 @@ func TestDrainedBrokersGetNoReplicas(t *testing.T) {
 	}
 	image, _ := d.Finish(1)
 	p := newPlacer(image, rand.New(rand.NewPCG(1, 2)))
-	if reason := p.refusalReason(3); !strings.Contains(reason, "only 2 broker(s) are registered that are not drained (drained: 0,2). \"barnabas cluster balance --drained --execute\" gives") {
+	if reason := p.rejectionReason(3); !strings.Contains(reason, "only 2 broker(s) are registered that are not drained (drained: 0,2). \"barnabas cluster balance --drained --execute\" gives") {
 		t.Error(reason)
 	}
 	for range 20 {

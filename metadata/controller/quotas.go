@@ -150,22 +150,22 @@ func alterQuotas(m *metadata.Image, budget *commandBudget, e metadata.QuotaEntit
 }
 
 func checkQuota(kind quotaKind, key string, value float64) error {
-	refuse := func(format string) error { return protocol.Errorf(protocol.ErrInvalidRequest, format, key) }
+	reject := func(format string) error { return protocol.Errorf(protocol.ErrInvalidRequest, format, key) }
 	switch {
 	case kind == quotaUnknown:
-		return refuse("Invalid configuration key %s")
+		return reject("Invalid configuration key %s")
 	case math.IsNaN(value) || math.IsInf(value, 0):
-		return refuse("Quota %s must be a finite number")
+		return reject("Quota %s must be a finite number")
 	case value <= 0:
-		return refuse("Quota %s must be greater than 0")
+		return reject("Quota %s must be greater than 0")
 	case kind == quotaDouble:
 		return nil
 	case kind == quotaInt && value > math.MaxInt32:
-		return refuse("Proposed value for %s is too large for an INT.")
+		return reject("Proposed value for %s is too large for an INT.")
 	case value > math.MaxInt64:
-		return refuse("Proposed value for %s is too large for a LONG.")
+		return reject("Proposed value for %s is too large for a LONG.")
 	case math.Mod(value, 1) > 1e-6:
-		return refuse("%s cannot be a fractional value.")
+		return reject("%s cannot be a fractional value.")
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ const (
 	maxScramIterations = 16384
 )
 
-// AlterUserScramCredentials changes credentials; see metadata.Store. A user that is named twice is refused, whatever the
+// AlterUserScramCredentials changes credentials; see metadata.Store. A user that is named twice is rejected, whatever the
 // mechanisms. If there are several errors for a user, the first one is returned.
 func (c *Controller) AlterUserScramCredentials(m *metadata.Image, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.Record, []metadata.UserResult) {
 	var users []string

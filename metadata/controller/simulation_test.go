@@ -269,7 +269,7 @@ func (w *world) alterISR(topic *metadata.Topic, n int32) {
 	w.apply(records)
 	if state := out[0].State; state != nil && out[0].Err == nil {
 		if now := w.image.TopicByID(topic.ID).Partitions[n]; now.PartitionEpoch != state.PartitionEpoch || !slices.Equal(now.ISR, state.ISR) {
-			w.t.Fatalf("answered %+v, became %+v", state, now)
+			w.t.Fatalf("returned %+v, became %+v", state, now)
 		}
 	}
 }

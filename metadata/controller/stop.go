@@ -10,7 +10,7 @@ import (
 )
 
 // RequestStop decides whether a broker may stop now (barnabas.shutdown.wait.ms). It returns the records that grant the
-// request, or the reason to wait. The broker repeats a refused request, and a granted request stays granted.
+// request, or the reason to wait. The broker repeats a rejected request, and a granted request stays granted.
 //
 // A broker that stops goes through these states:
 //

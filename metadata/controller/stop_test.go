@@ -66,7 +66,7 @@ func TestBrokerIsNeededWhileOthersAreBehind(t *testing.T) {
 		name          string
 		replicas, isr []int32
 		minISR        int
-		away          int32 // a broker that is fenced although it is in the ISR
+		offline       int32 // a broker that is fenced although it is in the ISR
 		needed        bool
 	}{
 		{"all are in sync", []int32{1, 2, 3}, []int32{1, 2, 3}, 2, 0, false},
@@ -78,7 +78,7 @@ func TestBrokerIsNeededWhileOthersAreBehind(t *testing.T) {
 		{"the only replica", []int32{1}, []int32{1}, 1, 0, false},
 		{"waiting would not help", []int32{1, 2}, []int32{1, 2}, 2, 0, false},
 	} {
-		image := newStopCluster(t, tt.replicas, tt.isr, tt.away).image
+		image := newStopCluster(t, tt.replicas, tt.isr, tt.offline).image
 		if reason := ReasonToDelayStop(image, 1, nil, func(string) int { return tt.minISR }); (reason != "") != tt.needed || (tt.needed && !strings.Contains(reason, "orders-0")) {
 			t.Errorf("%s: %q", tt.name, reason)
 		}

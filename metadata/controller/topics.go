@@ -249,7 +249,7 @@ func (k *topicMaker) createPlaced(t *metadata.NewTopic, configs map[string]strin
 
 func (k *topicMaker) place(count, replicationFactor int) ([]*metadata.Partition, error) {
 	k.placer = newPlacer(k.m, k.c.opts.Rand)
-	if reason := k.placer.refusalReason(replicationFactor); reason != "" {
+	if reason := k.placer.rejectionReason(replicationFactor); reason != "" {
 		return nil, protocol.Errorf(protocol.ErrInvalidReplicationFactor, "Unable to replicate the partition %d time(s): %s",
 			replicationFactor, reason)
 	}
@@ -336,9 +336,9 @@ func checkAssignment(m *metadata.Image, brokers, present []int32, replicationFac
 // DeleteTopics removes topics; see metadata.Store.
 func (c *Controller) DeleteTopics(m *metadata.Image, refs []metadata.TopicRef) ([]metadata.Record, []metadata.DeleteTopicResult) {
 	var records []metadata.Record
-	var results, refused []metadata.DeleteTopicResult
+	var results, rejected []metadata.DeleteTopicResult
 	fail := func(ref metadata.TopicRef, message string) {
-		refused = append(refused, metadata.DeleteTopicResult{Name: ref.Name, ID: ref.ID,
+		rejected = append(rejected, metadata.DeleteTopicResult{Name: ref.Name, ID: ref.ID,
 			Err: &protocol.Error{Code: protocol.ErrInvalidRequest, Message: message}})
 	}
 	// The map "asked" counts how often each exact reference occurs. The map "meant" counts the references to each topic,
@@ -357,7 +357,7 @@ func (c *Controller) DeleteTopics(m *metadata.Image, refs []metadata.TopicRef) (
 		n := asked[ref]
 		asked[ref] = 0
 		switch t := resolveTopic(m, ref); {
-		case n == 0: // a repetition, answered at its first mention
+		case n == 0: // a duplicate; its first occurrence has the result
 		case ref.Name == "" && ref.ID.IsZero():
 			fail(ref, "Neither topic name nor id were specified.")
 		case ref.Name != "" && !ref.ID.IsZero():
@@ -379,7 +379,7 @@ func (c *Controller) DeleteTopics(m *metadata.Image, refs []metadata.TopicRef) (
 			results = append(results, metadata.DeleteTopicResult{Name: t.Name, ID: t.ID})
 		}
 	}
-	return withMirrorDeletions(m, records), append(results, refused...)
+	return withMirrorDeletions(m, records), append(results, rejected...)
 }
 
 // resolveTopic returns the topic that ref names, nil if there is none or if ref has both a name and an id.
@@ -478,7 +478,7 @@ func (k *topicMaker) addPartitions(t *metadata.NewPartitions) (*metadata.Partiti
 	record := &metadata.PartitionsRecord{TopicID: topic.ID, First: int32(have)}
 	if t.Assignments == nil {
 		k.placer = newPlacer(k.m, k.c.opts.Rand)
-		if reason := k.placer.refusalReason(replicationFactor); reason != "" {
+		if reason := k.placer.rejectionReason(replicationFactor); reason != "" {
 			return nil, &protocol.Error{Code: protocol.ErrInvalidReplicationFactor, Message: reason}
 		}
 		partitions, err := k.place(additional, replicationFactor)

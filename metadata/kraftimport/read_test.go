@@ -193,7 +193,7 @@ func TestMissingOrCorruptDataIsAnError(t *testing.T) {
 	}
 }
 
-// Any bytes in a record are refused or taken, with no panic.
+// Any bytes in a record are rejected or taken, with no panic.
 func FuzzRecord(f *testing.F) {
 	r := &reader{model: newModel()}
 	for name, file := range apacheDirectory(f) {

@@ -17,7 +17,7 @@ import (
 
 // RegisterBroker implements metadata.Store. A newly registered broker always starts out fenced.
 //
-// After a restart, even a clean one, the controllers refuse the new process until the session of the old one has expired, 9
+// After a restart, even a clean one, the controllers reject the new process until the session of the old one has expired, 9
 // seconds after its last heartbeat. Reusing the old incarnation id would avoid this wait. But the controllers would then
 // keep the old registration, which is marked as in controlled shutdown, so no leader would add the broker to an ISR.
 func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistration) (epoch int64, err error) {
@@ -51,11 +51,11 @@ func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistrati
 			r.LogDirs = append(r.LogDirs, id)
 		}
 	}
-	answer, _, err := s.runBrokerCommand(ctx, r)
+	resp, _, err := s.runBrokerCommand(ctx, r)
 	if err != nil {
 		return 0, err
 	}
-	registered := answer.(*kmsg.BrokerRegistrationResponse)
+	registered := resp.(*kmsg.BrokerRegistrationResponse)
 	if registered.ErrorCode != 0 {
 		return 0, protocol.ErrorCode(registered.ErrorCode)
 	}
@@ -67,7 +67,7 @@ func (s *Store) RegisterBroker(ctx context.Context, in metadata.BrokerRegistrati
 func (s *Store) BrokerEpoch() int64 { return s.registered.Load() }
 
 // checkEndpoints returns an error for a listener that the controllers would not accept. Some controllers do not reject such
-// a registration, but treat it as an internal fault and resign.
+// a registration, but treat it as an internal error and resign.
 func checkEndpoints(endpoints []metadata.Endpoint) error {
 	if len(endpoints) == 0 {
 		return protocol.Errorf(protocol.ErrInvalidRegistration, "no listener is advertised")
@@ -100,11 +100,11 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 	for _, id := range h.OfflineDirs {
 		r.OfflineLogDirs = append(r.OfflineLogDirs, id)
 	}
-	answer, _, err := s.quorum.askController(ctx, r)
+	resp, _, err := s.quorum.askController(ctx, r)
 	if err != nil {
 		return metadata.BrokerHeartbeatResult{}, commandError(err)
 	}
-	beat := answer.(*kmsg.BrokerHeartbeatResponse)
+	beat := resp.(*kmsg.BrokerHeartbeatResponse)
 	if beat.ErrorCode != 0 {
 		return metadata.BrokerHeartbeatResult{}, protocol.ErrorCode(beat.ErrorCode)
 	}
@@ -117,7 +117,7 @@ func (s *Store) Heartbeat(ctx context.Context, h metadata.BrokerHeartbeat) (meta
 // heartbeatWarnings is how long reportFailedReplicas must have been free of errors before its next error is logged.
 const heartbeatWarnings = 10 * time.Second
 
-// reportFailedReplicas tells the controllers about replicas that have failed individually. The heartbeat can only report the
+// reportFailedReplicas notifies the controllers of replicas that have failed individually. The heartbeat can only report the
 // failure of a whole directory. So these replicas are assigned to the special directory id DirectoryLost, which makes the
 // controllers move leadership to other replicas. When a replica is back in service, the broker assigns it to its real
 // directory again.
@@ -146,11 +146,11 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 	r := kmsg.NewPtrUnregisterBrokerRequest()
 	r.BrokerID = id
 	known := s.Image().Broker(id)
-	answer, mayRepeat, err := s.runCommand(ctx, r)
+	resp, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return err
 	}
-	removed := answer.(*kmsg.UnregisterBrokerResponse)
+	removed := resp.(*kmsg.UnregisterBrokerResponse)
 	if mayRepeat && protocol.ErrorCode(removed.ErrorCode) == protocol.ErrBrokerIDNotRegistered && known != nil {
 		return nil // an earlier attempt removed it
 	}
@@ -162,23 +162,23 @@ func (s *Store) UnregisterBroker(ctx context.Context, id int32) error {
 func (s *Store) AllocateProducerIDs(ctx context.Context, broker int32, epoch int64) (metadata.ProducerIDBlock, error) {
 	r := kmsg.NewPtrAllocateProducerIDsRequest()
 	r.BrokerID, r.BrokerEpoch = broker, epoch
-	answer, _, err := s.runBrokerCommand(ctx, r)
+	resp, _, err := s.runBrokerCommand(ctx, r)
 	if err != nil {
 		return metadata.ProducerIDBlock{}, err
 	}
-	block := answer.(*kmsg.AllocateProducerIDsResponse)
+	block := resp.(*kmsg.AllocateProducerIDsResponse)
 	if block.ErrorCode != 0 {
 		return metadata.ProducerIDBlock{}, protocol.ErrorCode(block.ErrorCode)
 	}
 	if block.ProducerIDStart < 0 || block.ProducerIDLen <= 0 {
-		return metadata.ProducerIDBlock{}, errAnswer
+		return metadata.ProducerIDBlock{}, errBadResponse
 	}
 	return metadata.ProducerIDBlock{First: block.ProducerIDStart, Count: block.ProducerIDLen}, nil
 }
 
-// refusedFeature is the prefix of a controller's message for a refused update. It is stripped here because our request
+// featureErrorPrefix is the prefix of a controller's message for a rejected update. It is stripped here because our request
 // handler adds it again.
-const refusedFeature = "The update failed for all features since the following feature had an error: "
+const featureErrorPrefix = "The update failed for all features since the following feature had an error: "
 
 // UpdateFeatures implements metadata.Store.
 func (s *Store) UpdateFeatures(ctx context.Context, updates []metadata.FeatureUpdate, validateOnly bool) ([]metadata.FeatureResult, error) {
@@ -189,14 +189,14 @@ func (s *Store) UpdateFeatures(ctx context.Context, updates []metadata.FeatureUp
 		update.Feature, update.MaxVersionLevel, update.UpgradeType = u.Name, u.Level, int8(u.Upgrade)
 		r.FeatureUpdates = append(r.FeatureUpdates, update)
 	}
-	answer, _, err := s.runCommand(ctx, r)
+	resp, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	updated := answer.(*kmsg.UpdateFeaturesResponse)
+	updated := resp.(*kmsg.UpdateFeaturesResponse)
 	whole := errorOf(updated.ErrorCode, updated.ErrorMessage)
-	if refused := (*protocol.Error)(nil); errors.As(whole, &refused) {
-		whole = &protocol.Error{Code: refused.Code, Message: strings.TrimPrefix(refused.Message, refusedFeature)}
+	if rejected := (*protocol.Error)(nil); errors.As(whole, &rejected) {
+		whole = &protocol.Error{Code: rejected.Code, Message: strings.TrimPrefix(rejected.Message, featureErrorPrefix)}
 	}
 	errs := map[string]error{}
 	for _, f := range updated.Results {
@@ -204,8 +204,8 @@ func (s *Store) UpdateFeatures(ctx context.Context, updates []metadata.FeatureUp
 	}
 	results := make([]metadata.FeatureResult, len(updates))
 	for i, u := range updates {
-		err, answered := errs[u.Name]
-		if !answered || err == nil {
+		err, found := errs[u.Name]
+		if !found || err == nil {
 			err = whole
 		}
 		results[i] = metadata.FeatureResult{Name: u.Name, Err: err}
@@ -218,11 +218,11 @@ const describeTimeout = 5 * time.Second
 
 // Quorum implements metadata.QuorumStore.
 func (s *Store) Quorum() metadata.Quorum {
-	answer, err := s.describeQuorum()
+	resp, err := s.describeQuorum()
 	if err != nil {
 		return s.LocalQuorum()
 	}
-	p := &answer.Topics[0].Partitions[0]
+	p := &resp.Topics[0].Partitions[0]
 	q := metadata.Quorum{LeaderID: p.LeaderID, LeaderEpoch: p.LeaderEpoch, HighWatermark: p.HighWatermark}
 	replica := func(r *kmsg.DescribeQuorumResponseTopicPartitionReplicaState) metadata.QuorumReplica {
 		return metadata.QuorumReplica{NodeID: r.ReplicaID, DirectoryID: r.ReplicaDirectoryID, LogEndOffset: r.LogEndOffset,
@@ -250,16 +250,16 @@ func (s *Store) describeQuorum() (*kmsg.DescribeQuorumResponse, error) {
 	r := kmsg.NewPtrDescribeQuorumRequest()
 	r.Version = r.MaxVersion()
 	r.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	answer, _, err := s.quorum.askController(ctx, r)
+	resp, _, err := s.quorum.askController(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	q := answer.(*kmsg.DescribeQuorumResponse)
+	q := resp.(*kmsg.DescribeQuorumResponse)
 	switch {
 	case q.ErrorCode != 0:
 		return nil, protocol.ErrorCode(q.ErrorCode)
 	case len(q.Topics) != 1 || len(q.Topics[0].Partitions) != 1:
-		return nil, errAnswer
+		return nil, errBadResponse
 	case q.Topics[0].Partitions[0].ErrorCode != 0:
 		return nil, protocol.ErrorCode(q.Topics[0].Partitions[0].ErrorCode)
 	}
@@ -293,11 +293,11 @@ func (s *Store) ControllerAddresses() map[int32]string {
 		}
 		return addresses
 	}
-	answer, err := s.describeQuorum()
+	resp, err := s.describeQuorum()
 	if err != nil {
 		return addresses
 	}
-	for _, n := range answer.Nodes {
+	for _, n := range resp.Nodes {
 		for _, l := range n.Listeners {
 			if l.Name == s.opts.Listener {
 				addresses[n.NodeID] = net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port)))
@@ -312,11 +312,11 @@ func (s *Store) ControllerAddresses() map[int32]string {
 func (s *Store) RemoveVoter(ctx context.Context, node int32, directory protocol.UUID) error {
 	r := kmsg.NewPtrRemoveRaftVoterRequest()
 	r.ClusterID, r.VoterID, r.VoterDirectoryID = kmsg.StringPtr(s.Image().ClusterID()), node, directory
-	answer, _, err := s.runCommand(ctx, r)
+	resp, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return fmt.Errorf("remove controller %d: %w", node, err)
 	}
-	removed := answer.(*kmsg.RemoveRaftVoterResponse)
+	removed := resp.(*kmsg.RemoveRaftVoterResponse)
 	return errorOf(removed.ErrorCode, removed.ErrorMessage)
 }
 
@@ -324,10 +324,10 @@ func (s *Store) RemoveVoter(ctx context.Context, node int32, directory protocol.
 func (s *Store) UnregisterController(ctx context.Context, id int32) error {
 	r := kmsg.NewPtrUnregisterControllerRequest()
 	r.ControllerID = id
-	answer, _, err := s.runCommand(ctx, r)
+	resp, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return err
 	}
-	removed := answer.(*kmsg.UnregisterControllerResponse)
+	removed := resp.(*kmsg.UnregisterControllerResponse)
 	return errorOf(removed.ErrorCode, removed.ErrorMessage)
 }

@@ -14,7 +14,7 @@ type imageBuilder struct {
 	draft    *metadata.Draft
 	features []metadata.FeatureRange // the feature levels that this program supports
 	changed  bool                    // the image differs from the one before
-	// The map early buffers partitions that arrived before a lower-numbered one, by topic id and partition number. A
+	// early buffers partitions that arrived before a lower-numbered one, by topic id and partition number. A
 	// snapshot lists the partitions of a topic in any order, but an image must not have gaps.
 	early map[protocol.UUID]map[int32]*metadata.Partition
 }

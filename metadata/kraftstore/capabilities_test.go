@@ -1,7 +1,6 @@
 package kraftstore
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/testkit/metadatatest"
@@ -31,7 +30,10 @@ func TestCapabilitiesBeforeAndAfterTheMove(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(moving.Retire(), moving.Continue(embedded)); err != nil {
+	if err := moving.Retire(); err != nil {
+		t.Fatal(err)
+	}
+	if err := moving.Continue(embedded); err != nil {
 		t.Fatal(err)
 	}
 	metadatatest.CheckCapabilities(t, moving, metadata.StoreEmbedded)

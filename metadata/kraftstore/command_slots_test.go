@@ -28,10 +28,10 @@ func topicsNamed(names ...string) (c metadata.CreateTopics) {
 	return c
 }
 
-// answerEnvelopes opens a store whose controller answers each Envelope with the result of fn, and counts them.
-func answerEnvelopes(t *testing.T, fn func() (kmsg.Response, error)) (*Store, *atomic.Int32) {
+// serveEnvelopes opens a store whose controller responds to each Envelope with the result of fn, and counts them.
+func serveEnvelopes(t *testing.T, fn func() (kmsg.Response, error)) (*Store, *atomic.Int32) {
 	c, sent := newControllers(), new(atomic.Int32)
-	c.answer = func(r kmsg.Request) (kmsg.Response, error) {
+	c.intercept = func(r kmsg.Request) (kmsg.Response, error) {
 		if r.Key() != protocol.KeyEnvelope {
 			return nil, nil
 		}
@@ -43,9 +43,9 @@ func answerEnvelopes(t *testing.T, fn func() (kmsg.Response, error)) (*Store, *a
 
 func TestSlowCommandsOfOneClientDoNotDelayOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		answer := make(chan struct{})
-		s, sent := answerEnvelopes(t, func() (kmsg.Response, error) {
-			<-answer
+		release := make(chan struct{})
+		s, sent := serveEnvelopes(t, func() (kmsg.Response, error) {
+			<-release
 			return nil, protocol.ErrUnsupportedVersion
 		})
 		var waiting sync.WaitGroup
@@ -74,7 +74,7 @@ func TestSlowCommandsOfOneClientDoNotDelayOthers(t *testing.T) {
 		if out, err := s.CreateTopics(t.Context(), topicsNamed(metadata.OffsetsTopic)); err != nil || out[0].Err != nil {
 			t.Errorf("the broker's own command: %v, %v", out, err)
 		}
-		close(answer)
+		close(release)
 		waiting.Wait()
 		if len(s.turns.shares)+len(s.turns.all) > 0 {
 			t.Errorf("%d shares and %d slots are left", len(s.turns.shares), len(s.turns.all))
@@ -84,7 +84,7 @@ func TestSlowCommandsOfOneClientDoNotDelayOthers(t *testing.T) {
 
 // The handler does not authorize a topic that is named twice, so any client can send such a command.
 func TestTopicNamedTwiceDoesNotReachTheController(t *testing.T) {
-	s, sent := answerEnvelopes(t, func() (kmsg.Response, error) { return nil, protocol.ErrUnsupportedVersion })
+	s, sent := serveEnvelopes(t, func() (kmsg.Response, error) { return nil, protocol.ErrUnsupportedVersion })
 	out, err := s.CreateTopics(userContext(t, "bob", "10.0.0.1"), topicsNamed("twice", "twice"))
 	if err != nil || len(out) != 1 || !errors.Is(out[0].Err, protocol.ErrInvalidRequest) || sent.Load() != 0 {
 		t.Errorf("%v, %v, sent %d times", out, err, sent.Load())
@@ -102,20 +102,20 @@ func TestCommandOfAClientIsRepeatedOnlyAFewTimes(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		request *kmsg.CreateDelegationTokenRequest
-		answer  kmsg.Response // nil: the controller closes the connection
+		resp    kmsg.Response // nil: the controller closes the connection
 		most    int32
 	}{
 		{"the connection breaks", &kmsg.CreateDelegationTokenRequest{Version: 3}, nil, 10},
-		{"the answer is empty", &kmsg.CreateDelegationTokenRequest{Version: 3}, &kmsg.EnvelopeResponse{}, 1},
-		{"the answer is short", &kmsg.CreateDelegationTokenRequest{Version: 3}, &kmsg.EnvelopeResponse{ResponseData: make([]byte, 6)}, 1},
+		{"the response is empty", &kmsg.CreateDelegationTokenRequest{Version: 3}, &kmsg.EnvelopeResponse{}, 1},
+		{"the response is short", &kmsg.CreateDelegationTokenRequest{Version: 3}, &kmsg.EnvelopeResponse{ResponseData: make([]byte, 6)}, 1},
 		{"the request is larger than any token", large, nil, 0},
 	} {
 		run := func(t *testing.T) {
-			s, sent := answerEnvelopes(t, func() (kmsg.Response, error) {
-				if tt.answer == nil {
+			s, sent := serveEnvelopes(t, func() (kmsg.Response, error) {
+				if tt.resp == nil {
 					return nil, io.ErrUnexpectedEOF
 				}
-				return tt.answer, nil
+				return tt.resp, nil
 			})
 			if _, err := s.Forward(userContext(t, "bob", "10.0.0.1"), tt.request); err == nil || sent.Load() != tt.most {
 				t.Errorf("sent %d times, want %d: %v", sent.Load(), tt.most, err)

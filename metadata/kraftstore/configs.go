@@ -12,14 +12,14 @@ import (
 )
 
 // Apache Kafka's controllers validate the settings of topics and groups, but store broker settings unchecked. In Apache
-// Kafka, the broker that receives the request validates those, and also refuses null values for every kind of resource. This
+// Kafka, the broker that receives the request validates those, and also rejects null values for every kind of resource. This
 // store does the same. It also resolves append and subtract operations on settings that only this program has, because the
 // controllers do not know that these settings are lists.
 
 // ownPrefix is the prefix of the settings that only this program has.
 const ownPrefix = "barnabas."
 
-// errNamedTwice is how Apache Kafka's brokers refuse a resource that a request names twice.
+// errNamedTwice is how Apache Kafka's brokers reject a resource that a request names twice.
 var errNamedTwice = protocol.Errorf(protocol.ErrInvalidRequest, "Each resource must appear at most once.")
 
 // IncrementalAlterConfigs implements metadata.Store.
@@ -82,12 +82,12 @@ func (s *Store) IncrementalAlterConfigs(ctx context.Context, in metadata.Increme
 	if len(sent) == 0 {
 		return results, nil
 	}
-	answer, _, err := s.runCommand(ctx, r)
+	resp, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	errs := map[metadata.ConfigResource]error{}
-	for _, a := range answer.(*kmsg.IncrementalAlterConfigsResponse).Resources {
+	for _, a := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
 		errs[metadata.ConfigResource{Type: metadata.ResourceType(a.ResourceType), Name: a.ResourceName}] = errorOf(a.ErrorCode, a.ErrorMessage)
 	}
 	setErrors(results, sent, errs)
@@ -105,8 +105,8 @@ func editsBarnabasOnlyList(a metadata.ConfigAlteration) bool {
 // setErrors copies the controller's errors into the results of the resources that were sent to it.
 func setErrors(results []metadata.ConfigResult, sent []int, errs map[metadata.ConfigResource]error) {
 	for _, i := range sent {
-		err, answered := errs[results[i].Resource]
-		if !answered {
+		err, found := errs[results[i].Resource]
+		if !found {
 			err = protocol.ErrUnknownServerError
 		}
 		results[i].Err = err
@@ -148,12 +148,12 @@ func (s *Store) AlterConfigs(ctx context.Context, in metadata.AlterConfigs) ([]m
 	if len(sent) == 0 {
 		return results, nil
 	}
-	answer, _, err := s.runCommand(ctx, r)
+	resp, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	errs := map[metadata.ConfigResource]error{}
-	for _, a := range answer.(*kmsg.AlterConfigsResponse).Resources {
+	for _, a := range resp.(*kmsg.AlterConfigsResponse).Resources {
 		errs[metadata.ConfigResource{Type: metadata.ResourceType(a.ResourceType), Name: a.ResourceName}] = errorOf(a.ErrorCode, a.ErrorMessage)
 	}
 	setErrors(results, sent, errs)
@@ -174,12 +174,12 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 		}
 		r.Entries = append(r.Entries, entry)
 	}
-	answer, _, err := s.runCommand(ctx, r)
+	resp, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	errs := map[string]error{}
-	for _, e := range answer.(*kmsg.AlterClientQuotasResponse).Entries {
+	for _, e := range resp.(*kmsg.AlterClientQuotasResponse).Entries {
 		var entity []metadata.QuotaComponent
 		for _, part := range e.Entity {
 			entity = append(entity, metadata.QuotaComponent{Type: part.Type, Name: part.Name})
@@ -194,8 +194,8 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 			continue
 		}
 		seen[key] = true
-		err, answered := errs[key]
-		if !answered {
+		err, found := errs[key]
+		if !found {
 			err = protocol.ErrUnknownServerError
 		}
 		results = append(results, metadata.QuotaResult{Entity: a.Entity, Err: err})

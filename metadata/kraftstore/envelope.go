@@ -27,9 +27,9 @@ type forwardedRequest struct {
 // does not know are forwarded too. The handler limits the token itself to half of this.
 const maxForwardBytes = 128 << 10
 
-// Forward sends a client's request to the controller as it is, in the version that is set, and returns the answer when the
+// Forward sends a client's request to the controller as it is, in the version that is set, and returns the response when the
 // image shows its effects. It is for delegation tokens, whose ids and times the controller chooses. The context must have an
-// [metadata.Client]. If the controller changes during the request, the request may be carried out twice.
+// [metadata.Client]. If the controller changes during the request, the request may be executed twice.
 func (s *Store) Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
 	if _, ok := metadata.ClientOf(ctx); !ok {
 		return nil, protocol.Errorf(protocol.ErrUnknownServerError, "A request without a client cannot be forwarded.")
@@ -41,13 +41,13 @@ func (s *Store) Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, err
 	if len(frame) > maxForwardBytes {
 		return nil, protocol.Errorf(protocol.ErrInvalidRequest, "The request is larger than %d bytes.", maxForwardBytes)
 	}
-	answer, _, err := s.runCommand(ctx, r)
-	return answer, err
+	resp, _, err := s.runCommand(ctx, r)
+	return resp, err
 }
 
-// send sends a request on a connection. The answer to a forwarded request is the one inside the Envelope, or the
-// EnvelopeResponse itself if the controller has refused the Envelope. The error is errAnswer if the controller has answered
-// with bytes that cannot be read: the command may have taken effect, and another attempt would get the same answer.
+// send sends a request on a connection. The response to a forwarded request is the one inside the Envelope, or the
+// EnvelopeResponse itself if the controller has rejected the Envelope. The error is errBadResponse if the controller has responded
+// with bytes that cannot be read: the command may have taken effect, and another attempt would get the same response.
 func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
 	f, ok := r.(forwardedRequest)
 	if !ok {
@@ -60,18 +60,18 @@ func send(ctx context.Context, c Conn, r kmsg.Request) (kmsg.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := c.Request(ctx, request)
+	resp, err := c.Request(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	envelope := answer.(*kmsg.EnvelopeResponse)
+	envelope := resp.(*kmsg.EnvelopeResponse)
 	if envelope.ErrorCode != 0 {
 		return envelope, nil
 	}
-	if answer, err = f.decodeResponse(envelope.ResponseData); err != nil {
-		return nil, errors.Join(errAnswer, err)
+	if resp, err = f.decodeResponse(envelope.ResponseData); err != nil {
+		return nil, errors.Join(errBadResponse, err)
 	}
-	return answer, nil
+	return resp, nil
 }
 
 // encodeEnvelope encodes the request and its client.
@@ -95,7 +95,7 @@ func (f forwardedRequest) encodeEnvelope() (*kmsg.EnvelopeRequest, error) {
 	e.RequestPrincipal = append(e.RequestPrincipal, byToken, 0)
 
 	host := f.client.Host.Unmap()
-	if !host.IsValid() { // the controller refuses an Envelope without an address
+	if !host.IsValid() { // the controller rejects an Envelope without an address
 		host = netip.IPv4Unspecified()
 	}
 	e.ClientHostAddress = host.AsSlice()
@@ -104,22 +104,22 @@ func (f forwardedRequest) encodeEnvelope() (*kmsg.EnvelopeRequest, error) {
 
 // decodeResponse decodes the response in an Envelope.
 func (f forwardedRequest) decodeResponse(data []byte) (kmsg.Response, error) {
-	answer := f.ResponseKind()
-	answer.SetVersion(f.GetVersion())
+	resp := f.ResponseKind()
+	resp.SetVersion(f.GetVersion())
 	header := 4 // the correlation id
-	if answer.IsFlexible() {
+	if resp.IsFlexible() {
 		header++ // the number of tags
 	}
-	if len(data) < header || (answer.IsFlexible() && data[4] != 0) {
+	if len(data) < header || (resp.IsFlexible() && data[4] != 0) {
 		return nil, errors.New("the header of the response is invalid")
 	}
 	if _, err := schema.CheckResponse(f.Key(), f.GetVersion(), data[header:]); err != nil {
 		return nil, err
 	}
-	return answer, answer.ReadFrom(data[header:])
+	return resp, resp.ReadFrom(data[header:])
 }
 
-// envelopeError returns the error for an Envelope that the controller has refused. That is a fault of the cluster's
+// envelopeError returns the error for an Envelope that the controller has rejected. That is an error in the cluster's
 // configuration, so the client does not get the controller's code: CLUSTER_AUTHORIZATION_FAILED would be about the broker.
 func envelopeError(e *kmsg.EnvelopeResponse) error {
 	return protocol.Errorf(protocol.ErrUnknownServerError, "The controller does not accept requests that this broker forwards: %s. "+

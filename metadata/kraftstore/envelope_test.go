@@ -11,14 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A refused Envelope is sent again if the controller was not active. The command is never sent under the broker's principal
+// A rejected Envelope is sent again if the controller was not active. The command is never sent under the broker's principal
 // instead. tests/compat/kraft has the Envelopes that a real controller accepts.
-func TestRefusedEnvelopeFailsTheCommand(t *testing.T) {
+func TestRejectedEnvelopeFailsTheCommand(t *testing.T) {
 	c := newControllers()
 	s := openTest(t, c)
 	codes := []protocol.ErrorCode{protocol.ErrNotController, protocol.ErrClusterAuthorizationFailed}
 	c.mu.Lock()
-	c.answer = func(r kmsg.Request) (kmsg.Response, error) {
+	c.intercept = func(r kmsg.Request) (kmsg.Response, error) {
 		e, ok := r.(*kmsg.EnvelopeRequest)
 		if !ok || len(codes) == 0 {
 			t.Errorf("sent %T", r)
@@ -28,17 +28,17 @@ func TestRefusedEnvelopeFailsTheCommand(t *testing.T) {
 		if got := fmt.Sprintf("%x %x", e.RequestPrincipal, e.ClientHostAddress); got != "0000055573657206616c6963650100 0a000007" {
 			t.Errorf("principal and address: %s", got)
 		}
-		answer := &kmsg.EnvelopeResponse{ErrorCode: int16(codes[0])}
+		resp := &kmsg.EnvelopeResponse{ErrorCode: int16(codes[0])}
 		codes = codes[1:]
-		return answer, nil
+		return resp, nil
 	}
 	c.mu.Unlock()
 	ctx := metadata.WithClient(t.Context(), metadata.Client{PrincipalType: "User", PrincipalName: "alice", ByToken: true, Host: netip.MustParseAddr("::ffff:10.0.0.7")})
 	if _, err := s.CreateTopics(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "orders"}}}); !errors.Is(err, protocol.ErrUnknownServerError) || len(codes) > 0 {
-		t.Errorf("%v, with the answers %v left", err, codes)
+		t.Errorf("%v, with the responses %v left", err, codes)
 	}
 
-	// A request whose topics were all refused by the broker does not reach the controller.
+	// A request whose topics were all rejected by the broker does not reach the controller.
 	_, created := s.CreateTopics(ctx, metadata.CreateTopics{})
 	_, deleted := s.DeleteTopics(ctx, nil)
 	_, grown := s.CreatePartitions(ctx, metadata.CreatePartitions{})

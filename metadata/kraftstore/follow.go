@@ -52,7 +52,7 @@ func (f *logFollower) run(ctx context.Context) {
 		f.quorum.markLost(address)
 		var fatal fatalError
 		if errors.As(err, &fatal) {
-			f.logger.Error("Cannot replicate the metadata of the cluster", "controller", address, "err", err)
+			f.logger.Error("cannot replicate the metadata of the cluster", "controller", address, "err", err)
 			f.failed <- err
 			return
 		}
@@ -61,7 +61,7 @@ func (f *logFollower) run(ctx context.Context) {
 		}
 		failures++
 		if err != nil && failures&(failures-1) == 0 && time.Since(since) > time.Second && ctx.Err() == nil {
-			f.logger.Warn("No active controller is found", "asked", address, "attempts", failures, "err", err)
+			f.logger.Warn("no active controller is found", "asked", address, "attempts", failures, "err", err)
 		}
 		// The pause doubles only with every fourth attempt, because the attempts go to the controllers in turn.
 		pace.Sleep(ctx, pace.Backoff{First: retryPause, Max: maxSearchPause}.After(1+failures/4))
@@ -100,16 +100,16 @@ func (f *logFollower) followController(ctx context.Context, address string) (ser
 
 // fetch asks a controller once for records and applies them. The error is nil only if the controller is the active one.
 func (f *logFollower) fetch(ctx context.Context, conn Conn, epoch int32) error {
-	answer, err := sendWithTimeout(ctx, conn, f.fetchRequest(f.replica.position(), epoch))
+	resp, err := sendWithTimeout(ctx, conn, f.fetchRequest(f.replica.position(), epoch))
 	if err != nil {
 		return err
 	}
-	p, err := onlyFetchedPartition(answer)
+	p, err := onlyFetchedPartition(resp)
 	if err != nil {
 		return err
 	}
 	if p.CurrentLeader.LeaderEpoch >= 0 {
-		f.quorum.noteLeader(p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, answer.(*kmsg.FetchResponse).Brokers)
+		f.quorum.noteLeader(p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch, resp.(*kmsg.FetchResponse).Brokers)
 	}
 	if code := protocol.ErrorCode(p.ErrorCode); code != protocol.None {
 		return fmt.Errorf("fetch the metadata log: %w", code)
@@ -155,30 +155,30 @@ func (f *logFollower) applyFetched(p *kmsg.FetchResponseTopicPartition) error {
 }
 
 // readSnapshot replaces the replica with the snapshot that ends at the given position. The controller sends a snapshot when
-// the broker starts, and when the broker was away so long that the records it needs have been deleted.
+// the broker starts, and when the broker was offline for so long that the records it needs have been deleted.
 func (f *logFollower) readSnapshot(ctx context.Context, conn Conn, end position, epoch int32) error {
 	s, err := f.replica.beginSnapshot(end)
 	if err != nil {
 		return fatalError{err}
 	}
 	for at, size := int64(0), int64(1); at < size; {
-		answer, err := sendWithTimeout(ctx, conn, f.snapshotRequest(end, epoch, at))
+		resp, err := sendWithTimeout(ctx, conn, f.snapshotRequest(end, epoch, at))
 		if err != nil {
 			return err
 		}
-		r := answer.(*kmsg.FetchSnapshotResponse)
+		r := resp.(*kmsg.FetchSnapshotResponse)
 		if r.ErrorCode != 0 {
 			return fmt.Errorf("fetch a snapshot of the metadata: %w", protocol.ErrorCode(r.ErrorCode))
 		}
 		if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			return errAnswer
+			return errBadResponse
 		}
 		p := &r.Topics[0].Partitions[0]
 		if p.ErrorCode != 0 { // the snapshot may have been replaced by a newer one
 			return fmt.Errorf("fetch a snapshot of the metadata: %w", protocol.ErrorCode(p.ErrorCode))
 		}
 		if p.Position != at || (len(p.Bytes) == 0 && at < p.Size) {
-			return errAnswer
+			return errBadResponse
 		}
 		if err := s.add(p.Bytes); err != nil {
 			return fatalError{err}
@@ -202,9 +202,9 @@ func (f *logFollower) readSnapshot(ctx context.Context, conn Conn, end position,
 	return nil
 }
 
-var errAnswer = errors.New("the controller's response does not match the request")
+var errBadResponse = errors.New("the controller's response does not match the request")
 
-// sendWithTimeout sends one of the follower's requests, with a timeout in case the controller does not answer.
+// sendWithTimeout sends one of the follower's requests, with a timeout in case the controller does not respond.
 func sendWithTimeout(ctx context.Context, conn Conn, r kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchWait+fetchTimeout)
 	defer cancel()
@@ -245,9 +245,9 @@ func (s *Store) snapshotRequest(end position, epoch int32, at int64) *kmsg.Fetch
 	return r
 }
 
-// onlyFetchedPartition returns the only partition of an answer to Fetch.
-func onlyFetchedPartition(answer kmsg.Response) (*kmsg.FetchResponseTopicPartition, error) {
-	r := answer.(*kmsg.FetchResponse)
+// onlyFetchedPartition returns the only partition of a response to Fetch.
+func onlyFetchedPartition(resp kmsg.Response) (*kmsg.FetchResponseTopicPartition, error) {
+	r := resp.(*kmsg.FetchResponse)
 	if code := protocol.ErrorCode(r.ErrorCode); code != protocol.None {
 		err := fmt.Errorf("fetch the metadata log: %w", code)
 		if code == protocol.ErrInconsistentClusterID {
@@ -256,7 +256,7 @@ func onlyFetchedPartition(answer kmsg.Response) (*kmsg.FetchResponseTopicPartiti
 		return nil, err
 	}
 	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-		return nil, errAnswer
+		return nil, errBadResponse
 	}
 	return &r.Topics[0].Partitions[0], nil
 }

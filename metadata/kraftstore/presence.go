@@ -36,7 +36,7 @@ func (q *controllerTracker) awaitController(ctx context.Context, active bool) er
 	}
 }
 
-// contextWhileActive returns a context that also ends when no controller is active. It is for questions that this broker can answer
+// contextWhileActive returns a context that also ends when no controller is active. It is for queries that this broker can serve
 // from its own image, so that operators can look at a cluster whose controllers are down.
 func (q *controllerTracker) contextWhileActive(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)

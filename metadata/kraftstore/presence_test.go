@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// What `barnabas cluster status` asks for is answered while no controller is active, and the broker knows what it has seen.
-func TestQuestionsAreAnsweredWithoutAController(t *testing.T) {
+// The queries of `barnabas cluster status` are served while no controller is active, and the broker knows what it has seen.
+func TestQueriesAreServedWithoutAController(t *testing.T) {
 	c := newControllers()
 	var down atomic.Bool
 	dial := func(ctx context.Context, address string) (Conn, error) {

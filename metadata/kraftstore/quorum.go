@@ -97,7 +97,7 @@ func (q *controllerTracker) noteLeader(id, epoch int32, endpoints []kmsg.FetchRe
 		}
 	}
 	if epoch == q.epoch && q.leaderID == id && (address == "" || slices.Contains(q.addresses, address)) {
-		// The answer contains nothing new, so set no hint. The reported leader may have died without the other controllers
+		// The response contains nothing new, so set no hint. The reported leader may have died without the other controllers
 		// knowing yet, and q.next tries every known address in turn anyway.
 		return
 	}
@@ -113,7 +113,7 @@ func (q *controllerTracker) markActive(address string) {
 	}
 }
 
-// markLost notes that the controller at an address does not answer or is not active any more.
+// markLost notes that the controller at an address does not respond or is not active any more.
 func (q *controllerTracker) markLost(address string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -123,7 +123,7 @@ func (q *controllerTracker) markLost(address string) {
 }
 
 // setActive records the active controller and wakes the goroutines that wait for one. It closes the connections to the
-// previous controller, which may never answer the requests in flight. The caller must hold mu.
+// previous controller, which may never respond to the requests in flight. The caller must hold mu.
 func (q *controllerTracker) setActive(address string) {
 	q.active = address
 	close(q.changed)
@@ -232,15 +232,15 @@ func (q *controllerTracker) close() {
 // retryPause is the pause before a controller is asked again.
 const retryPause = 50 * time.Millisecond
 
-// maxBroken is how often a client's command is sent without getting an answer. A controller closes the connection at every
+// maxBroken is how often a client's command is sent without getting a response. A controller closes the connection at every
 // attempt if the request is larger than it accepts. The limit is above maxIdle, because idle connections may all be closed.
 const maxBroken = maxIdle + 6
 
-// askController sends a request to the active controller and returns its answer. If the connection breaks or the controller is no
+// askController sends a request to the active controller and returns its response. If the connection breaks or the controller is no
 // longer active, ask retries with the next active controller until ctx ends. After a retry, mayRepeat is true: an earlier
-// attempt may have taken effect without being acknowledged, so the answer may say that there was nothing left to do. A
+// attempt may have taken effect without being acknowledged, so the response may say that there was nothing left to do. A
 // client's command also ends after maxBroken broken connections.
-func (q *controllerTracker) askController(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
+func (q *controllerTracker) askController(ctx context.Context, r kmsg.Request) (resp kmsg.Response, mayRepeat bool, err error) {
 	_, ofClient := r.(forwardedRequest)
 	for broken := 0; ; {
 		if ctx.Err() != nil || (ofClient && broken == maxBroken) {
@@ -253,15 +253,15 @@ func (q *controllerTracker) askController(ctx context.Context, r kmsg.Request) (
 		if err != nil {
 			continue
 		}
-		answer, err := send(ctx, c, r)
+		resp, err := send(ctx, c, r)
 		cannotBeSent := errors.Is(err, protocol.ErrUnsupportedVersion) || errors.Is(err, protocol.ErrInvalidRequest)
-		if cannotBeSent || errors.Is(err, errAnswer) {
+		if cannotBeSent || errors.Is(err, errBadResponse) {
 			q.release(c, true)
 			return nil, mayRepeat, err
 		}
 		q.release(c, err != nil)
-		if err == nil && !isNotControllerResponse(answer) {
-			return answer, mayRepeat, nil
+		if err == nil && !isNotControllerResponse(resp) {
+			return resp, mayRepeat, nil
 		}
 		if err != nil {
 			broken++
@@ -274,11 +274,11 @@ func (q *controllerTracker) askController(ctx context.Context, r kmsg.Request) (
 	}
 }
 
-// isNotControllerResponse reports whether an answer says that the controller is not the active one. A controller that loses its
+// isNotControllerResponse reports whether a response says that the controller is not the active one. A controller that loses its
 // leadership returns this error for all requests that it has not finished.
-func isNotControllerResponse(answer kmsg.Response) bool {
+func isNotControllerResponse(resp kmsg.Response) bool {
 	const code = int16(protocol.ErrNotController)
-	switch r := answer.(type) {
+	switch r := resp.(type) {
 	case *kmsg.EnvelopeResponse:
 		return r.ErrorCode == code
 	case *kmsg.CreateDelegationTokenResponse:

@@ -190,7 +190,7 @@ func TestTransactionsAreAppliedAsAWhole(t *testing.T) {
 }
 
 // Partitions may come in any order. The in-sync replicas may be empty while others are eligible to lead. To clear these raises
-// the partition epoch, without which the controllers would refuse every later change of the in-sync replicas.
+// the partition epoch, without which the controllers would reject every later change of the in-sync replicas.
 func TestPartitionsWithEligibleReplicas(t *testing.T) {
 	r := newTestReplica(t)
 	a := protocol.UUID{1}
@@ -213,8 +213,8 @@ func TestPartitionsWithEligibleReplicas(t *testing.T) {
 	}
 }
 
-// What is not known is refused, and never skipped.
-func TestUnknownMetadataIsRefused(t *testing.T) {
+// What is not known is rejected, and never skipped.
+func TestUnknownMetadataIsRejected(t *testing.T) {
 	a := protocol.UUID{1}
 	for name, test := range map[string]struct {
 		record []byte

@@ -32,12 +32,12 @@ func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metad
 		mention(u.User)
 	}
 	before := s.Image()
-	answer, mayRepeat, err := s.runCommand(ctx, r)
+	resp, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	errs := map[string]error{}
-	for _, u := range answer.(*kmsg.AlterUserSCRAMCredentialsResponse).Results {
+	for _, u := range resp.(*kmsg.AlterUserSCRAMCredentialsResponse).Results {
 		errs[u.User] = errorOf(u.ErrorCode, u.ErrorMessage)
 		if d, isDeletion := deleted[u.User]; mayRepeat && isDeletion && protocol.ErrorCode(u.ErrorCode) == protocol.ErrResourceNotFound &&
 			before.ScramCredential(d.User, d.Mechanism) != nil {
@@ -46,8 +46,8 @@ func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metad
 	}
 	results := make([]metadata.UserResult, len(users))
 	for i, user := range users {
-		err, answered := errs[user]
-		if !answered {
+		err, found := errs[user]
+		if !found {
 			err = protocol.ErrUnknownServerError
 		}
 		results[i] = metadata.UserResult{User: user, Err: err}
@@ -64,13 +64,13 @@ func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, e
 			ResourcePatternType: kmsg.ACLResourcePatternType(a.PatternType), Principal: a.Principal, Host: a.Host,
 			Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission)})
 	}
-	answer, _, err := s.runCommand(ctx, r)
+	resp, _, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	created := answer.(*kmsg.CreateACLsResponse).Results
+	created := resp.(*kmsg.CreateACLsResponse).Results
 	if len(created) != len(acls) {
-		return nil, errAnswer
+		return nil, errBadResponse
 	}
 	errs := make([]error, len(acls))
 	for i := range created {
@@ -89,13 +89,13 @@ func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadat
 			Operation: kmsg.ACLOperation(f.Operation), PermissionType: kmsg.ACLPermissionType(f.Permission)})
 	}
 	before := s.Image()
-	answer, mayRepeat, err := s.runCommand(ctx, r)
+	resp, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	answered := answer.(*kmsg.DeleteACLsResponse).Results
-	if len(answered) != len(filters) {
-		return nil, errAnswer
+	filterResults := resp.(*kmsg.DeleteACLsResponse).Results
+	if len(filterResults) != len(filters) {
+		return nil, errBadResponse
 	}
 	ids := map[metadata.ACL]protocol.UUID{} // the response does not include ACL ids
 	for a := range before.ACLs() {
@@ -105,10 +105,10 @@ func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadat
 	}
 	now := s.Image()
 	results := make([]metadata.ACLDeletion, len(filters))
-	for i := range answered {
+	for i := range filterResults {
 		out := &results[i]
-		out.Err = errorOf(answered[i].ErrorCode, answered[i].ErrorMessage)
-		for _, m := range answered[i].MatchingACLs {
+		out.Err = errorOf(filterResults[i].ErrorCode, filterResults[i].ErrorMessage)
+		for _, m := range filterResults[i].MatchingACLs {
 			if m.ErrorCode != 0 {
 				out.Err = errorOf(m.ErrorCode, m.ErrorMessage)
 				continue

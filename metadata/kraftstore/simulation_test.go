@@ -115,7 +115,7 @@ func (l *quorumLog) cut(offset int64) {
 	}
 }
 
-// serve lets a replica fetch from a leader, whose answer has up to a number of batches.
+// serve lets a replica fetch from a leader, whose response has up to a number of batches.
 func (l *quorumLog) serve(r *replica, most int) (*replica, error) {
 	at := r.position()
 	if l.start.offset > 0 && (at.offset < l.start.offset || (at.offset == l.start.offset && at.epoch != l.start.epoch) || at.epoch < l.start.epoch) {
@@ -151,7 +151,7 @@ func (l *quorumLog) serve(r *replica, most int) (*replica, error) {
 	return r, err
 }
 
-// Controllers follow each other, also before all have heard of the one before, and cut their logs. Whatever a broker gets from
+// Controllers follow each other, also before all have heard of the one before, and truncate their logs. Whatever a broker gets from
 // them, its image has exactly what was committed, and it never stands still.
 func TestReplicaHasWhatWasCommitted(t *testing.T) {
 	for range 100 {

@@ -26,8 +26,8 @@ type Options struct {
 	Listener  string
 	NodeID    int32
 	ClusterID string
-	// DirectoryID is the id of a data directory, which is sent in fetch requests so that the controllers can tell the
-	// followers of the metadata log apart.
+	// DirectoryID is the id of a data directory, which is sent in fetch requests so that the controllers can distinguish the
+	// followers of the metadata log.
 	DirectoryID protocol.UUID
 	// StoppedEpoch is the broker epoch at this broker's last shutdown, or -1 if that shutdown was not clean.
 	StoppedEpoch int64
@@ -156,7 +156,7 @@ func (s *Store) waitApplied(ctx context.Context, offset int64) error {
 	}
 }
 
-// catchUp waits until the image contains every record that was committed when catchUp was called. A controller answers a
+// catchUp waits until the image contains every record that was committed when catchUp was called. A controller responds to a
 // command only after the command's effects, and the state on which the decision was based, are committed. So calling catchUp
 // after a command makes both visible in the image.
 func (s *Store) catchUp(ctx context.Context) error {
@@ -166,11 +166,11 @@ func (s *Store) catchUp(ctx context.Context) error {
 		request := s.fetchRequest(at, epoch)
 		// Fetch without a replica id: the controllers need not track the position of this request.
 		request.ReplicaState.ID, request.MaxWaitMillis, request.MaxBytes = -1, 0, 1
-		answer, _, err := s.quorum.askController(ctx, request)
+		resp, _, err := s.quorum.askController(ctx, request)
 		if err != nil {
 			return commandError(err)
 		}
-		p, err := onlyFetchedPartition(answer)
+		p, err := onlyFetchedPartition(resp)
 		if err != nil {
 			return err
 		}
@@ -185,10 +185,10 @@ func (s *Store) catchUp(ctx context.Context) error {
 	}
 }
 
-// runCommand sends a command of a client to the controller and returns its answer when the image shows its effects. The result
+// runCommand sends a command of a client to the controller and returns its response when the image shows its effects. The result
 // mayRepeat is true if the command was retried, so that an earlier attempt may already have taken effect. If ctx has an
 // [metadata.Client], the command is sent in the name of that client.
-func (s *Store) runCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
+func (s *Store) runCommand(ctx context.Context, r kmsg.Request) (resp kmsg.Response, mayRepeat bool, err error) {
 	ctx, done, err := s.acquireSlot(ctx, senderOf(ctx, thisBroker))
 	if err != nil {
 		return nil, false, err
@@ -197,15 +197,15 @@ func (s *Store) runCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Res
 	if client, ok := metadata.ClientOf(ctx); ok {
 		r = forwardedRequest{r, client}
 	}
-	answer, mayRepeat, err = s.runBrokerCommand(ctx, r)
-	if refused, ok := answer.(*kmsg.EnvelopeResponse); ok {
-		return nil, mayRepeat, envelopeError(refused)
+	resp, mayRepeat, err = s.runBrokerCommand(ctx, r)
+	if rejected, ok := resp.(*kmsg.EnvelopeResponse); ok {
+		return nil, mayRepeat, envelopeError(rejected)
 	}
-	return answer, mayRepeat, err
+	return resp, mayRepeat, err
 }
 
 // acquireSlot waits for a slot for one command of a sender. The returned context ends after commandTimeout at the
-// latest, because a controller may never answer a request, for example one that is larger than it accepts. The caller must
+// latest, because a controller may never respond to a request, for example one that is larger than it accepts. The caller must
 // call done.
 func (s *Store) acquireSlot(ctx context.Context, from limit.Client) (_ context.Context, done func(), err error) {
 	if ctx.Err() != nil {
@@ -231,12 +231,12 @@ func (s *Store) catchUpForClient(ctx context.Context) error {
 }
 
 // runBrokerCommand is like runCommand, but for the broker's own requests. It needs no slot, so clients cannot delay it.
-func (s *Store) runBrokerCommand(ctx context.Context, r kmsg.Request) (answer kmsg.Response, mayRepeat bool, err error) {
-	answer, mayRepeat, err = s.quorum.askController(ctx, r)
+func (s *Store) runBrokerCommand(ctx context.Context, r kmsg.Request) (resp kmsg.Response, mayRepeat bool, err error) {
+	resp, mayRepeat, err = s.quorum.askController(ctx, r)
 	if err != nil {
 		return nil, mayRepeat, commandError(err)
 	}
-	return answer, mayRepeat, s.catchUp(ctx)
+	return resp, mayRepeat, s.catchUp(ctx)
 }
 
 // commandTimeoutMs returns how long the controller may work on a command, in milliseconds.

@@ -25,17 +25,17 @@ type controllers struct {
 	start   int64 // of the log; what comes before is in a snapshot only
 	topics  map[string]protocol.UUID
 	changed chan struct{} // closed and replaced with each change
-	// failNext makes the active controller die after it has carried out the next command, before it answers.
+	// failNext makes the active controller die after it has executed the next command, before it responds.
 	failNext bool
 	created  int
 	conns    []*conn
-	// unreachable is the address of a controller whose machine does not answer.
+	// unreachable is the address of a controller whose machine does not respond.
 	unreachable string
 	dialing     chan struct{} // gets an element when it is dialed
 	// newLeader is how many fetches get no high watermark: a new controller does not know it yet.
 	newLeader int
-	// answer replaces the answers to some requests. After an error the controller closes the connection.
-	answer func(kmsg.Request) (kmsg.Response, error)
+	// intercept replaces the responses to some requests. After an error the controller closes the connection.
+	intercept func(kmsg.Request) (kmsg.Response, error)
 	// lost are the replicas that brokers have assigned to a lost directory.
 	lost []metadata.DirAssignment
 }
@@ -117,27 +117,27 @@ func (c *conn) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, erro
 		return c.fetch(ctx, r)
 	}
 	c.mu.Lock()
-	replaced := c.answer
+	replaced := c.intercept
 	c.mu.Unlock()
 	if replaced != nil {
-		if answer, err := replaced(r); answer != nil || err != nil {
-			return answer, err
+		if resp, err := replaced(r); resp != nil || err != nil {
+			return resp, err
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var answer kmsg.Response
+	var resp kmsg.Response
 	switch r := r.(type) {
 	case *kmsg.CreateTopicsRequest:
-		answer = c.createTopic(r.Topics[0].Topic)
+		resp = c.createTopic(r.Topics[0].Topic)
 	case *kmsg.DeleteTopicsRequest:
-		answer = c.deleteTopic(*r.Topics[0].Topic)
+		resp = c.deleteTopic(*r.Topics[0].Topic)
 	case *kmsg.FetchSnapshotRequest:
-		answer = c.snapshot(r.Topics[0].Partitions[0].Position)
+		resp = c.snapshot(r.Topics[0].Partitions[0].Position)
 	case *kmsg.AssignReplicasToDirsRequest:
-		answer = c.assign(r)
+		resp = c.assign(r)
 	case *kmsg.BrokerHeartbeatRequest:
-		answer = &kmsg.BrokerHeartbeatResponse{IsCaughtUp: true, IsFenced: true}
+		resp = &kmsg.BrokerHeartbeatResponse{IsCaughtUp: true, IsFenced: true}
 	default:
 		return nil, fmt.Errorf("unexpected %T", r)
 	}
@@ -146,7 +146,7 @@ func (c *conn) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, erro
 		c.fail()
 		return nil, io.ErrUnexpectedEOF
 	}
-	return answer, nil
+	return resp, nil
 }
 
 func (c *conn) createTopic(name string) kmsg.Response {
@@ -181,7 +181,7 @@ func (c *conn) snapshot(at int64) kmsg.Response {
 
 // assign writes the directories of a broker's replicas to the log.
 func (c *conn) assign(r *kmsg.AssignReplicasToDirsRequest) kmsg.Response {
-	answer := &kmsg.AssignReplicasToDirsResponse{}
+	resp := &kmsg.AssignReplicasToDirsResponse{}
 	for _, d := range r.Directories {
 		out := kmsg.AssignReplicasToDirsResponseDirectory{ID: d.ID}
 		for _, t := range d.Topics {
@@ -193,9 +193,9 @@ func (c *conn) assign(r *kmsg.AssignReplicasToDirsRequest) kmsg.Response {
 			}
 			out.Topics = append(out.Topics, topic)
 		}
-		answer.Directories = append(answer.Directories, out)
+		resp.Directories = append(resp.Directories, out)
 	}
-	return answer
+	return resp
 }
 
 func (c *conn) deleteTopic(name string) kmsg.Response {
@@ -274,9 +274,9 @@ func openTest(t *testing.T, c *controllers, addresses ...string) *Store {
 	return s
 }
 
-// A controller may die after it has carried out a command and before it answers. The next one then says that there is nothing
+// A controller may die after it has executed a command and before it responds. The next one then says that there is nothing
 // to do, which is a success for the client.
-func TestCommandIsCarriedOutOnceWhenTheControllerDies(t *testing.T) {
+func TestCommandIsExecutedOnceWhenTheControllerDies(t *testing.T) {
 	c := newControllers()
 	s := openTest(t, c)
 	topics := []metadata.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1}}
@@ -383,7 +383,7 @@ func TestBrokerStaysAliveWhenAFailureCannotBeReported(t *testing.T) {
 	s := openTest(t, c)
 	createTopic(t, s, "orders")
 	c.mu.Lock()
-	c.answer = func(r kmsg.Request) (kmsg.Response, error) {
+	c.intercept = func(r kmsg.Request) (kmsg.Response, error) {
 		if _, ok := r.(*kmsg.AssignReplicasToDirsRequest); ok {
 			return &kmsg.AssignReplicasToDirsResponse{ErrorCode: int16(protocol.ErrUnknownServerError)}, nil
 		}
@@ -413,7 +413,7 @@ func TestImageIsCurrentAfterHeartbeatOfLeavingBroker(t *testing.T) {
 	}
 }
 
-// A broker that was away for so long that the log has been cut gets a snapshot in the middle of its life. What is not in it is
+// A broker that was offline for so long that the log has been truncated gets a snapshot while it runs. What is not in it is
 // gone.
 func TestBrokerBehindTheLogGetsASnapshot(t *testing.T) {
 	c := newControllers()
@@ -502,11 +502,11 @@ func TestCommandLeavesAControllerThatCannotBeReached(t *testing.T) {
 }
 
 // A controller may close the connection at every attempt, for example because a request is larger than it accepts.
-func TestCommandWithoutAnAnswerEnds(t *testing.T) {
+func TestCommandWithoutAResponseTimesOut(t *testing.T) {
 	c := newControllers()
 	s := openTest(t, c)
 	c.mu.Lock()
-	c.answer = func(r kmsg.Request) (kmsg.Response, error) {
+	c.intercept = func(r kmsg.Request) (kmsg.Response, error) {
 		if _, ok := r.(*kmsg.CreateTopicsRequest); ok {
 			return nil, io.ErrUnexpectedEOF
 		}
@@ -519,18 +519,18 @@ func TestCommandWithoutAnAnswerEnds(t *testing.T) {
 	}
 }
 
-// Questions of clients about the quorum count as commands: there may be many at once, and each needs a connection.
+// Client queries about the quorum count as commands: there may be many at once, and each needs a connection.
 func TestQuestionsAboutTheQuorumAreBounded(t *testing.T) {
 	c := newControllers()
 	s := openTest(t, c)
-	asked, answer := make(chan struct{}, 2*maxCommands), make(chan struct{})
+	asked, release := make(chan struct{}, 2*maxCommands), make(chan struct{})
 	c.mu.Lock()
-	c.answer = func(r kmsg.Request) (kmsg.Response, error) {
+	c.intercept = func(r kmsg.Request) (kmsg.Response, error) {
 		if _, ok := r.(*kmsg.DescribeQuorumRequest); !ok {
 			return nil, nil
 		}
 		asked <- struct{}{}
-		<-answer
+		<-release
 		return &kmsg.DescribeQuorumResponse{ErrorCode: int16(protocol.ErrClusterAuthorizationFailed)}, nil
 	}
 	c.mu.Unlock()
@@ -544,7 +544,7 @@ func TestQuestionsAboutTheQuorumAreBounded(t *testing.T) {
 	if len(s.turns.all) != maxSenderCommands {
 		t.Errorf("%d commands are under way", len(s.turns.all))
 	}
-	close(answer)
+	close(release)
 	asking.Wait()
 }
 
@@ -553,12 +553,12 @@ func TestElectionResultsAreInTheOrderAsked(t *testing.T) {
 	c := newControllers()
 	s := openTest(t, c)
 	c.mu.Lock()
-	c.answer = func(r kmsg.Request) (kmsg.Response, error) {
+	c.intercept = func(r kmsg.Request) (kmsg.Response, error) {
 		asked, ok := r.(*kmsg.ElectLeadersRequest)
 		if !ok {
 			return nil, nil
 		}
-		answer := &kmsg.ElectLeadersResponse{}
+		resp := &kmsg.ElectLeadersResponse{}
 		for _, t := range asked.Topics {
 			topic := kmsg.ElectLeadersResponseTopic{Topic: t.Topic}
 			for _, n := range t.Partitions {
@@ -568,9 +568,9 @@ func TestElectionResultsAreInTheOrderAsked(t *testing.T) {
 				}
 				topic.Partitions = append(topic.Partitions, p)
 			}
-			answer.Topics = append(answer.Topics, topic)
+			resp.Topics = append(resp.Topics, topic)
 		}
-		return answer, nil
+		return resp, nil
 	}
 	c.mu.Unlock()
 	asked := []protocol.TopicPartition{{Topic: "a"}, {Topic: "b"}, {Topic: "a", Partition: 1}, {Topic: "a"}}
@@ -590,7 +590,7 @@ func TestAlterationsAreCheckedBeforeTheyAreSent(t *testing.T) {
 	c := newControllers()
 	s := openTest(t, c)
 	c.mu.Lock()
-	c.answer = func(r kmsg.Request) (kmsg.Response, error) {
+	c.intercept = func(r kmsg.Request) (kmsg.Response, error) {
 		switch r := r.(type) {
 		case *kmsg.IncrementalAlterConfigsRequest, *kmsg.AlterConfigsRequest:
 			t.Errorf("sent %+v", r)
@@ -641,7 +641,7 @@ func TestListIsExtendedByWhatAnotherBrokerHasJustAdded(t *testing.T) {
 	c.mu.Lock()
 	c.newLeader = 3
 	c.write(configRecord(metadata.BrokerResource, "", metadata.DrainedBrokersKey, "1"))
-	c.answer = func(r kmsg.Request) (kmsg.Response, error) {
+	c.intercept = func(r kmsg.Request) (kmsg.Response, error) {
 		asked, ok := r.(*kmsg.IncrementalAlterConfigsRequest)
 		if !ok {
 			return nil, nil
@@ -667,12 +667,12 @@ func (lists) DefaultValue(metadata.ResourceType, string) (string, bool)        {
 func (lists) Validate(_ metadata.ConfigResource, _, _ map[string]string) error { return nil }
 
 // What a client gets must be as if it had asked the controller itself: one result for an entity that is named twice, and the reason
-// for a refused feature without the words that are added to it later.
-func TestAnswersAreAsTheControllers(t *testing.T) {
+// for a rejected feature without the words that are added to it later.
+func TestResultsMatchTheControllerResponses(t *testing.T) {
 	c := newControllers()
 	s := openTest(t, c)
 	c.mu.Lock()
-	c.answer = func(r kmsg.Request) (kmsg.Response, error) {
+	c.intercept = func(r kmsg.Request) (kmsg.Response, error) {
 		switch r := r.(type) {
 		case *kmsg.AlterClientQuotasRequest:
 			entity := []kmsg.AlterClientQuotasResponseEntryEntity{{Type: "user", Name: r.Entries[0].Entity[0].Name}}
@@ -690,7 +690,7 @@ func TestAnswersAreAsTheControllers(t *testing.T) {
 		t.Errorf("quotas: %+v, %v", altered, err)
 	}
 	updated, err := s.UpdateFeatures(t.Context(), []metadata.FeatureUpdate{{Name: "x", Level: 9}}, false)
-	if refused := (*protocol.Error)(nil); err != nil || !errors.As(updated[0].Err, &refused) || refused.Message != "Invalid update version 9 for feature x." {
+	if rejected := (*protocol.Error)(nil); err != nil || !errors.As(updated[0].Err, &rejected) || rejected.Message != "Invalid update version 9 for feature x." {
 		t.Errorf("features: %+v, %v", updated, err)
 	}
 }
@@ -701,17 +701,17 @@ func TestControllerIsUnregistered(t *testing.T) {
 	s := openTest(t, c)
 	removed := map[int32]bool{}
 	c.mu.Lock()
-	c.answer = func(r kmsg.Request) (kmsg.Response, error) {
+	c.intercept = func(r kmsg.Request) (kmsg.Response, error) {
 		asked, ok := r.(*kmsg.UnregisterControllerRequest)
 		if !ok {
 			return nil, nil
 		}
-		answer := &kmsg.UnregisterControllerResponse{}
+		resp := &kmsg.UnregisterControllerResponse{}
 		if removed[asked.ControllerID] {
-			answer.ErrorCode = int16(protocol.ErrControllerIDNotRegistered)
+			resp.ErrorCode = int16(protocol.ErrControllerIDNotRegistered)
 		}
 		removed[asked.ControllerID] = true
-		return answer, nil
+		return resp, nil
 	}
 	c.mu.Unlock()
 	for _, want := range []error{nil, protocol.ErrControllerIDNotRegistered} {

@@ -31,7 +31,7 @@ func namesInResultOrder[T any](items []T, name func(*T) string) []string {
 }
 
 // CreateTopics implements metadata.Store. The handler does not authorize a topic that is named twice, so such a topic is
-// refused here and is not sent to the controller.
+// rejected here and is not sent to the controller.
 func (s *Store) CreateTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
 	named := map[string]int{}
 	for i := range in.Topics {
@@ -53,7 +53,7 @@ var errDuplicateTopic = protocol.Errorf(protocol.ErrInvalidRequest, "Duplicate t
 
 // createTopics creates topics whose names differ.
 func (s *Store) createTopics(ctx context.Context, in metadata.CreateTopics) ([]metadata.CreateTopicResult, error) {
-	if len(in.Topics) == 0 { // all were refused: a client without rights must not use up the slots for commands
+	if len(in.Topics) == 0 { // all were rejected: a client without permissions must not use up the slots for commands
 		return nil, nil
 	}
 	r := kmsg.NewPtrCreateTopicsRequest()
@@ -70,12 +70,12 @@ func (s *Store) createTopics(ctx context.Context, in metadata.CreateTopics) ([]m
 		r.Topics = append(r.Topics, topic)
 	}
 	before := s.Image()
-	answer, mayRepeat, err := s.runCommand(ctx, r)
+	resp, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	made := map[string]*kmsg.CreateTopicsResponseTopic{}
-	topics := answer.(*kmsg.CreateTopicsResponse).Topics
+	topics := resp.(*kmsg.CreateTopicsResponse).Topics
 	for i := range topics {
 		made[topics[i].Topic] = &topics[i]
 	}
@@ -140,12 +140,12 @@ func (s *Store) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) ([]m
 		}
 		r.Topics = append(r.Topics, topic)
 	}
-	answer, mayRepeat, err := s.runCommand(ctx, r)
+	resp, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	var results []metadata.DeleteTopicResult
-	for _, t := range answer.(*kmsg.DeleteTopicsResponse).Topics {
+	for _, t := range resp.(*kmsg.DeleteTopicsResponse).Topics {
 		out := metadata.DeleteTopicResult{ID: t.TopicID, Err: errorOf(t.ErrorCode, t.ErrorMessage)}
 		if t.Topic != nil {
 			out.Name = *t.Topic
@@ -162,12 +162,12 @@ func (s *Store) DeleteTopics(ctx context.Context, refs []metadata.TopicRef) ([]m
 		}
 		results = append(results, out)
 	}
-	sortAsAsked(results, refs)
+	sortInRequestOrder(results, refs)
 	return results, nil
 }
 
-// sortAsAsked puts results into the order in which their topics were first named. The controller shuffles them.
-func sortAsAsked(results []metadata.DeleteTopicResult, refs []metadata.TopicRef) {
+// sortInRequestOrder puts results into the order in which their topics were first named. The controller shuffles them.
+func sortInRequestOrder(results []metadata.DeleteTopicResult, refs []metadata.TopicRef) {
 	first := map[metadata.TopicRef]int{}
 	for i, ref := range slices.Backward(refs) {
 		first[ref] = i
@@ -205,12 +205,12 @@ func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitio
 		wanted[t.Topic] = t.Count
 	}
 	before := s.Image()
-	answer, mayRepeat, err := s.runCommand(ctx, r)
+	resp, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	errs := map[string]error{}
-	for _, t := range answer.(*kmsg.CreatePartitionsResponse).Topics {
+	for _, t := range resp.(*kmsg.CreatePartitionsResponse).Topics {
 		errs[t.Topic] = errorOf(t.ErrorCode, t.ErrorMessage)
 		old, now := before.Topic(t.Topic), s.Image().Topic(t.Topic)
 		if mayRepeat && protocol.ErrorCode(t.ErrorCode) == protocol.ErrInvalidPartitions && old != nil && now != nil &&
@@ -220,8 +220,8 @@ func (s *Store) CreatePartitions(ctx context.Context, in metadata.CreatePartitio
 	}
 	var results []metadata.TopicResult
 	for _, name := range namesInResultOrder(in.Topics, func(t *metadata.NewPartitions) string { return t.Topic }) {
-		err, answered := errs[name]
-		if !answered {
+		err, found := errs[name]
+		if !found {
 			err = protocol.ErrUnknownServerError
 		}
 		results = append(results, metadata.TopicResult{Topic: name, Err: err})
@@ -252,15 +252,15 @@ func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]m
 			r.Topics = append(r.Topics, kmsg.ElectLeadersRequestTopic{Topic: name, Partitions: numbers[name]})
 		}
 	}
-	answer, mayRepeat, err := s.runCommand(ctx, r)
+	resp, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	elected := answer.(*kmsg.ElectLeadersResponse)
+	elected := resp.(*kmsg.ElectLeadersResponse)
 	if elected.ErrorCode != 0 {
 		return nil, protocol.ErrorCode(elected.ErrorCode)
 	}
-	var answered []metadata.PartitionResult
+	var partitionResults []metadata.PartitionResult
 	errs := map[protocol.TopicPartition]error{}
 	for _, t := range elected.Topics {
 		for _, p := range t.Partitions {
@@ -268,12 +268,12 @@ func (s *Store) ElectLeaders(ctx context.Context, in metadata.ElectLeaders) ([]m
 			if mayRepeat && protocol.ErrorCode(p.ErrorCode) == protocol.ErrElectionNotNeeded {
 				out.Err = nil // the requested leader is in place, perhaps through an earlier attempt
 			}
-			answered = append(answered, out)
+			partitionResults = append(partitionResults, out)
 			errs[out.TopicPartition] = out.Err
 		}
 	}
 	if in.All {
-		return answered, nil
+		return partitionResults, nil
 	}
 	results := make([]metadata.PartitionResult, len(in.Partitions))
 	for i, tp := range in.Partitions {
@@ -303,11 +303,11 @@ func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.Alt
 		}
 		r.Topics[i].Partitions = append(r.Topics[i].Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: a.Partition, Replicas: a.Replicas})
 	}
-	answer, mayRepeat, err := s.runCommand(ctx, r)
+	resp, mayRepeat, err := s.runCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	altered := answer.(*kmsg.AlterPartitionAssignmentsResponse)
+	altered := resp.(*kmsg.AlterPartitionAssignmentsResponse)
 	if err := errorOf(altered.ErrorCode, altered.ErrorMessage); err != nil {
 		return nil, err
 	}
@@ -323,8 +323,8 @@ func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.Alt
 	}
 	results := make([]metadata.PartitionResult, len(in.Reassignments))
 	for i, a := range in.Reassignments {
-		err, answered := errs[a.TopicPartition]
-		if !answered {
+		err, found := errs[a.TopicPartition]
+		if !found {
 			err = protocol.ErrUnknownServerError
 		}
 		results[i] = metadata.PartitionResult{TopicPartition: a.TopicPartition, Err: err}
@@ -332,7 +332,7 @@ func (s *Store) AlterPartitionReassignments(ctx context.Context, in metadata.Alt
 	return results, nil
 }
 
-// ListPartitionReassignments implements metadata.Store. Without an active controller, it answers from the last image.
+// ListPartitionReassignments implements metadata.Store. Without an active controller, it reads the last image.
 func (s *Store) ListPartitionReassignments(ctx context.Context, partitions []protocol.TopicPartition) ([]metadata.ReassignmentState, error) {
 	active, cancel := s.quorum.contextWhileActive(ctx)
 	defer cancel()
@@ -367,11 +367,11 @@ func (s *Store) AlterPartition(ctx context.Context, in metadata.AlterPartition) 
 		}
 		r.Topics[i].Partitions = append(r.Topics[i].Partitions, p)
 	}
-	answer, _, err := s.runBrokerCommand(ctx, r)
+	resp, _, err := s.runBrokerCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	altered := answer.(*kmsg.AlterPartitionResponse)
+	altered := resp.(*kmsg.AlterPartitionResponse)
 	if altered.ErrorCode != 0 {
 		return nil, protocol.ErrorCode(altered.ErrorCode)
 	}
@@ -434,11 +434,11 @@ func (s *Store) AssignReplicasToDirs(ctx context.Context, in metadata.AssignRepl
 		}
 		dir.Topics[t].Partitions = append(dir.Topics[t].Partitions, kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{Partition: a.Partition})
 	}
-	answer, _, err := s.runBrokerCommand(ctx, r)
+	resp, _, err := s.runBrokerCommand(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	assigned := answer.(*kmsg.AssignReplicasToDirsResponse)
+	assigned := resp.(*kmsg.AssignReplicasToDirsResponse)
 	if assigned.ErrorCode != 0 {
 		return nil, protocol.ErrorCode(assigned.ErrorCode)
 	}
@@ -452,8 +452,8 @@ func (s *Store) AssignReplicasToDirs(ctx context.Context, in metadata.AssignRepl
 	}
 	results := make([]metadata.AssignDirResult, len(in.Assignments))
 	for i, a := range in.Assignments {
-		err, answered := errs[a]
-		if !answered {
+		err, found := errs[a]
+		if !found {
 			err = protocol.ErrUnknownServerError
 		}
 		results[i] = metadata.AssignDirResult{DirAssignment: a, Err: err}

@@ -26,7 +26,7 @@ type committedEntry struct {
 
 // applyTracker runs on the leader and tracks which image version each of the other nodes serves. A node serves a version once it
 // has applied it and shows it to clients. The tracker notifies the nodes of each committed entry at once, so that the
-// answer to a command can wait until every live broker serves the change. A client that then queries another broker sees the
+// response to a command can wait until every live broker serves the change. A client that then queries another broker sees the
 // effect.
 type applyTracker struct {
 	store *Store
@@ -135,8 +135,8 @@ func (a *applyTracker) waitUntilAllServe(version uint64) {
 	if len(others) == 0 {
 		return
 	}
-	patience := time.NewTimer(applyTimeout)
-	defer patience.Stop()
+	timeout := time.NewTimer(applyTimeout)
+	defer timeout.Stop()
 	for {
 		a.mu.Lock()
 		var late []*nodeProgress
@@ -156,7 +156,7 @@ func (a *applyTracker) waitUntilAllServe(version uint64) {
 		case <-changed:
 		case <-a.store.closing:
 			return
-		case <-patience.C:
+		case <-timeout.C:
 			a.mu.Lock()
 			for _, m := range late {
 				m.slow = m.served < version

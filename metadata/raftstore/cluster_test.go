@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/kraftimport"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -139,21 +140,10 @@ func openCluster(tb testing.TB) []*Store {
 	return openAll(tb, network, clusterOptions(tb, network, 3))
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for range 6000 {
-		if ok() {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatalf("%s: not within a minute", what)
-}
-
 // leaderOf returns the store that leads and the others.
 func leaderOf(t *testing.T, stores []*Store) (leader *Store, others []*Store) {
 	t.Helper()
-	eventually(t, "there is a leader", func() bool {
+	testkit.Eventually(t, "a leader", func() bool {
 		leader, others = nil, nil
 		for _, s := range stores {
 			if s.IsLeader() {
@@ -186,12 +176,12 @@ func TestCommandsWorkOnEveryNodeAndSurviveTheLeader(t *testing.T) {
 		create(t, s, name, 3)
 		for _, other := range stores {
 			if other.Image().Topic(name) == nil {
-				t.Errorf("node %d does not serve %s, which has been answered by node %d", other.opts.NodeID, name, s.opts.NodeID)
+				t.Errorf("node %d does not serve %s, which has been acknowledged by node %d", other.opts.NodeID, name, s.opts.NodeID)
 			}
 		}
 		out, err := s.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}})
-		var refused *protocol.Error
-		if err != nil || !errors.As(out[0].Err, &refused) || refused.Code != protocol.ErrTopicAlreadyExists || refused.Message == "" {
+		var rejected *protocol.Error
+		if err != nil || !errors.As(out[0].Err, &rejected) || rejected.Code != protocol.ErrTopicAlreadyExists || rejected.Message == "" {
 			t.Errorf("a second topic of that name: %+v, %v", out, err)
 		}
 	}
@@ -204,11 +194,11 @@ func TestCommandsWorkOnEveryNodeAndSurviveTheLeader(t *testing.T) {
 		t.Errorf("controller %d in epoch %d after epoch %d", m.ControllerID(), m.ControllerEpoch(), reign)
 	}
 	for _, s := range rest {
-		eventually(t, "all topics are everywhere", func() bool { return s.Image().TopicCount() == 5 })
+		testkit.Eventually(t, "all topics on all nodes", func() bool { return s.Image().TopicCount() == 5 })
 	}
 }
 
-// A single node becomes a cluster, a node loses its disk, and nodes that do not belong to the cluster are refused.
+// A single node becomes a cluster, a node loses its disk, and nodes that do not belong to the cluster are rejected.
 func TestClusterGrowsAndReplacesADisk(t *testing.T) {
 	network := &memoryNetwork{}
 	opts := clusterOptions(t, network, 3)
@@ -225,7 +215,7 @@ func TestClusterGrowsAndReplacesADisk(t *testing.T) {
 	stores := openAll(t, network, opts)
 	registerAll(t, stores[1:])
 	for _, s := range stores {
-		eventually(t, "three nodes vote", func() bool { return len(s.Quorum().Voters) == 3 })
+		testkit.Eventually(t, "three voters", func() bool { return len(s.Quorum().Voters) == 3 })
 		if s.Image().Topic("from-before") == nil {
 			t.Fatal("the topic of the single node is gone")
 		}
@@ -236,7 +226,7 @@ func TestClusterGrowsAndReplacesADisk(t *testing.T) {
 	if stores[2], err = openNode(t, network, opts[2]); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the new disk has the vote of the old one", func() bool {
+	testkit.Eventually(t, "the new disk to have the vote of the old one", func() bool {
 		voters := stores[2].Quorum().Voters
 		for _, v := range voters {
 			if v.NodeID == 3 && v.DirectoryID != opts[2].DirectoryID {
@@ -255,7 +245,7 @@ func TestClusterGrowsAndReplacesADisk(t *testing.T) {
 		if s, err := openNode(t, network, o); err == nil {
 			t.Errorf("node %d-%s was taken in", s.opts.NodeID, s.opts.DirectoryID)
 		} else if !strings.Contains(err.Error(), reason) {
-			t.Errorf("refused with %v, not %q", err, reason)
+			t.Errorf("rejected with %v, not %q", err, reason)
 		}
 	}
 }
@@ -270,7 +260,7 @@ func TestLeaderComesBackAtOnceWithAnotherDisk(t *testing.T) {
 	stores := openAll(t, network, opts)
 	registerAll(t, stores)
 	leader := -1
-	eventually(t, "there is a leader", func() bool {
+	testkit.Eventually(t, "a leader", func() bool {
 		leader = slices.IndexFunc(stores, (*Store).IsLeader)
 		return leader >= 0
 	})
@@ -384,9 +374,9 @@ func TestNodeWithoutInboundConnectionsFollows(t *testing.T) {
 	create(t, s, "from-outside", 1)
 	create(t, stores[0], "from-inside", 1)
 	if s.Image().Topic("from-inside") == nil {
-		t.Error("the follower does not serve what has been answered")
+		t.Error("the follower does not serve an acknowledged change")
 	}
-	eventually(t, "all nodes have the whole log", func() bool {
+	testkit.Eventually(t, "all nodes to have the whole log", func() bool {
 		q := s.Quorum()
 		return len(q.Voters) == 3 && len(q.Observers) == 1 && !slices.ContainsFunc(append(q.Voters, q.Observers...), func(r metadata.QuorumReplica) bool {
 			return r.LogEndOffset < q.HighWatermark || r.LastFetch <= 0 || r.LastCaughtUp <= 0
@@ -406,7 +396,7 @@ func TestNodeWithoutInboundConnectionsFollows(t *testing.T) {
 	}
 }
 
-// A machine that has lost its power answers no attempt to connect, for minutes.
+// An attempt to connect to a machine that has lost its power hangs for minutes.
 func TestNodeJoinsThoughAVoterIsSilent(t *testing.T) {
 	network := &memoryNetwork{}
 	opts := clusterOptions(t, network, 3)
@@ -430,7 +420,7 @@ func TestFollowerComesBackAtAnotherAddress(t *testing.T) {
 	registerAll(t, stores)
 	leader, others := leaderOf(t, stores)
 	stopNode(others[0])
-	create(t, leader, "meanwhile", 1)
+	create(t, leader, "during-outage", 1)
 	moved := opts[others[0].opts.NodeID-1]
 	moved.Address = "elsewhere:1"
 	back, err := openNode(t, network, moved)
@@ -438,7 +428,7 @@ func TestFollowerComesBackAtAnotherAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	create(t, leader, "afterwards", 1)
-	eventually(t, "the node follows at its new address", func() bool { return back.Image().Topic("afterwards") != nil })
+	testkit.Eventually(t, "the node to follow at its new address", func() bool { return back.Image().Topic("afterwards") != nil })
 }
 
 // By its own log it still belongs to the cluster.
@@ -493,7 +483,7 @@ func TestControllersMeetAfterAllHaveMoved(t *testing.T) {
 			opts[2].Voters = slices.Clone(voters)
 			opts[2].Voters[0].Address = voters[1].Address
 			for _, s := range openAll(t, network, opts) {
-				eventually(t, "the metadata has the new addresses", func() bool {
+				testkit.Eventually(t, "the metadata to have the new addresses", func() bool {
 					return !slices.ContainsFunc(s.servers(), func(server raft.Server) bool { return !strings.Contains(string(server.Address), "@moved-") })
 				})
 				if s.Image().Topic("from-before") == nil {

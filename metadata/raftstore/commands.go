@@ -21,10 +21,10 @@ type (
 type command[In, Out any] struct {
 	// number identifies the command in calls between nodes. It must never change.
 	number procedureNumber
-	// The field everywhere is true if clients expect to see the change on any broker right after the response. The response
+	// waitsForAllBrokers is true if clients expect to see the change on any broker right after the response. The response
 	// then waits, for a limited time, until every live broker has applied the change.
-	everywhere bool
-	decide     func(c *decider, m *image, version int64, in In) (records, Out, error)
+	waitsForAllBrokers bool
+	decide             func(c *decider, m *image, version int64, in In) (records, Out, error)
 }
 
 // noResult is the result of commands that return only an error.

@@ -20,7 +20,7 @@ import (
 //
 //  1. A node sees the end of a connection that another node has opened. It goes on only if one of the two leads Raft.
 //  2. It connects to the other node's listeners. It goes on only if all of them refuse. A slow or frozen process accepts, and a
-//     silent machine does not answer; both are left to the timeouts.
+//     silent machine does not respond; both are left to the timeouts.
 //  3. It asks other nodes to try the same. Those that are refused too are its witnesses.
 //  4. If the node that is gone led Raft, a majority of the voters must have been refused. The one with the longest log starts an
 //     election at once.
@@ -159,11 +159,11 @@ func serveProbe(ctx context.Context, s *Store, _ string, body []byte) ([]byte, e
 // findWitnesses asks other nodes, voters first, and returns those that the suspect refuses too. It returns with the first one, unless
 // all is set.
 func (s *Store) findWitnesses(ctx context.Context, suspect raft.ServerID, all bool) (witnesses []probeResult) {
-	patience := s.opts.RequestTimeout // the leader has no faster way to fence a broker
+	timeout := s.opts.RequestTimeout // the leader has no faster way to fence a broker
 	if all {
-		patience = s.raft.ReloadableConfig().HeartbeatTimeout / 2 // then Raft's own election is as fast
+		timeout = s.raft.ReloadableConfig().HeartbeatTimeout / 2 // then Raft's own election is as fast
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	asked := slices.DeleteFunc(s.otherServers(), func(server raft.Server) bool { return server.ID == suspect || (all && server.Suffrage != raft.Voter) })
 	slices.SortStableFunc(asked, func(a, b raft.Server) int { return cmp.Compare(a.Suffrage, b.Suffrage) })
@@ -208,7 +208,7 @@ func (s *Store) campaign(term uint64) bool {
 	if s.raft.CurrentTerm() != term || s.raft.State() != raft.Follower {
 		return false
 	}
-	s.opts.Logger.Warn("The leader of the metadata quorum has closed its connections and refuses new ones, starting an election")
+	s.opts.Logger.Warn("the leader of the metadata quorum has closed its connections and refuses new ones, starting an election")
 	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.serverID())}}
 	return s.network.TimeoutNow(s.serverID(), s.network.LocalAddr(), request, new(raft.TimeoutNowResponse)) == nil
 }

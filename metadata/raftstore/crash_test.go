@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // mortalNode is the end of a node in a memoryNetwork. It can lose its connections.
@@ -107,13 +109,13 @@ func openCrashCluster(t *testing.T) *crashCluster {
 	return c
 }
 
-func (c *crashCluster) letRefuse(from, to *Store) {
+func (c *crashCluster) refuseProbes(from, to *Store) {
 	c.refuses.Or(1 << (4*(from.opts.NodeID-1) + to.opts.NodeID - 1))
 }
 
 func (c *crashCluster) kill(s *Store) {
 	for _, other := range c.stores {
-		c.letRefuse(other, s)
+		c.refuseProbes(other, s)
 	}
 	node := s.opts.Network.(*mortalNode)
 	node.Close()
@@ -132,7 +134,7 @@ func TestCrashedNodeIsFencedWithoutATimeout(t *testing.T) {
 				victim = leader
 			}
 			c.kill(victim)
-			eventually(t, "the broker is fenced", func() bool { return survivor.Image().Broker(victim.opts.NodeID).Fenced })
+			testkit.Eventually(t, "the broker to be fenced", func() bool { return survivor.Image().Broker(victim.opts.NodeID).Fenced })
 			create(t, survivor, "after", 1)
 		})
 	}
@@ -141,8 +143,8 @@ func TestCrashedNodeIsFencedWithoutATimeout(t *testing.T) {
 func TestNodeThatOnlyOneOtherCannotReachIsNotFenced(t *testing.T) {
 	c := openCrashCluster(t)
 	leader, others := leaderOf(t, c.stores)
-	c.letRefuse(leader, others[0])
-	c.letRefuse(others[0], leader)
+	c.refuseProbes(leader, others[0])
+	c.refuseProbes(others[0], leader)
 	term := leader.raft.CurrentTerm()
 	leader.checkForCrash(others[0].serverID())
 	others[0].checkForCrash(leader.serverID())

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore/internal/storage"
 )
@@ -152,7 +153,7 @@ func TestVoterThatLostACommittedEntryElectsNoLeaderWithoutIt(t *testing.T) {
 	network := &memoryNetwork{}
 	stores := openAll(t, network, clusterOptions(t, network, 3))
 	for _, s := range stores {
-		eventually(t, "three nodes vote", func() bool { return len(s.Quorum().Voters) == 3 })
+		testkit.Eventually(t, "three voters", func() bool { return len(s.Quorum().Voters) == 3 })
 	}
 	healthy, others := leaderOf(t, stores)
 	damaged, behind := others[0], others[1]
@@ -183,7 +184,7 @@ func TestVoterThatLostACommittedEntryElectsNoLeaderWithoutIt(t *testing.T) {
 			started <- s
 		}()
 	}
-	eventually(t, "the repaired node is asked for the old voter's vote", func() bool {
+	testkit.Eventually(t, "the repaired node to be asked for the old voter's vote", func() bool {
 		return logged.has("The connection is meant for node") || len(started) > 0
 	})
 	if len(started) > 0 {
@@ -193,10 +194,10 @@ func TestVoterThatLostACommittedEntryElectsNoLeaderWithoutIt(t *testing.T) {
 	check(t, err)
 	for _, s := range []*Store{healthy, <-started, <-started} {
 		if s != nil {
-			eventually(t, "the node has the entry and a vote", func() bool { return s.Image().Topic("committed") != nil && s.isMember() })
+			testkit.Eventually(t, "the node to have the entry and a vote", func() bool { return s.Image().Topic("committed") != nil && s.isMember() })
 		}
 	}
-	eventually(t, "the discarded files are removed", func() bool {
+	testkit.Eventually(t, "the discarded files to be removed", func() bool {
 		left, _ := filepath.Glob(filepath.Join(damaged.opts.Dir, storage.DiscardedPrefix+"*"))
 		return len(left) == 0
 	})

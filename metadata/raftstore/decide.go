@@ -22,10 +22,10 @@ type request struct {
 	// if the whole command fails. The argument version is the lowest version that the image can have once the records are
 	// applied.
 	decide func(c *controller.Controller, m *metadata.Image, version int64) ([]metadata.Record, error)
-	// If everywhere is true, the response waits until all live brokers have applied the change, see [applyTracker].
-	everywhere bool
-	err        error         // read after done is closed
-	done       chan struct{} // closed when the command is over
+	// If waitsForAllBrokers is true, the response waits until all live brokers have applied the change, see [applyTracker].
+	waitsForAllBrokers bool
+	err                error         // read after done is closed
+	done               chan struct{} // closed when the command is over
 }
 
 func (r *request) finish(err error) {
@@ -33,12 +33,12 @@ func (r *request) finish(err error) {
 	close(r.done)
 }
 
-// run carries out one command.
-func (s *Store) run(ctx context.Context, everywhere bool, decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, error)) error {
+// run executes one command.
+func (s *Store) run(ctx context.Context, waitsForAllBrokers bool, decide func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, error)) error {
 	if ctx.Err() != nil {
 		return protocol.ErrRequestTimedOut
 	}
-	r := &request{ctx: ctx, decide: decide, everywhere: everywhere, done: make(chan struct{})}
+	r := &request{ctx: ctx, decide: decide, waitsForAllBrokers: waitsForAllBrokers, done: make(chan struct{})}
 	select {
 	case <-s.closing:
 		return metadata.ErrClosed
@@ -62,7 +62,7 @@ func (s *Store) run(ctx context.Context, everywhere bool, decide func(*controlle
 	case <-r.done:
 		return r.err
 	default:
-		return metadata.ErrClosed // the request was queued after Store.refuseWaitingCommands had run
+		return metadata.ErrClosed // the request was queued after Store.rejectWaitingCommands had run
 	}
 }
 
@@ -82,8 +82,8 @@ var errTooLarge = &protocol.Error{Code: protocol.ErrPolicyViolation, Message: "T
 // several brokers, it calls tick every second.
 func (s *Store) decisionLoop() {
 	defer close(s.decided)
-	defer s.answering.Wait()
-	defer s.refuseWaitingCommands()
+	defer s.responders.Wait()
+	defer s.rejectWaitingCommands()
 	ticker := &leaderTicker{timer: time.NewTimer(time.Hour)}
 	ticker.timer.Stop()
 	defer ticker.timer.Stop()
@@ -141,8 +141,8 @@ func (a *leaderTicker) arm(wanted bool) {
 	a.set = wanted
 }
 
-// refuseWaitingCommands refuses the commands that still wait when the store closes.
-func (s *Store) refuseWaitingCommands() {
+// rejectWaitingCommands rejects the commands that still wait when the store closes.
+func (s *Store) rejectWaitingCommands() {
 	for {
 		select {
 		case r := <-s.requests:
@@ -258,7 +258,7 @@ type commandBatch struct {
 	decided []*request
 }
 
-// decideBatch decides the given command and other queued commands, proposes their records as one entry, and answers the
+// decideBatch decides the given command and other queued commands, proposes their records as one entry, and responds to the
 // commands.
 func (s *Store) decideBatch(first *request) {
 	if !s.leading {
@@ -298,14 +298,14 @@ func (s *Store) decideBatch(first *request) {
 		if err != nil {
 			r.err = err
 		}
-		if r.everywhere && version > 0 && !s.isAlone() {
+		if r.waitsForAllBrokers && version > 0 && !s.isAlone() {
 			waiting = append(waiting, r)
 			continue
 		}
 		r.finish(r.err)
 	}
 	if waiting != nil {
-		s.answering.Go(func() {
+		s.responders.Go(func() {
 			s.tracker.waitUntilAllServe(version)
 			for _, r := range waiting {
 				r.finish(r.err)
@@ -338,7 +338,7 @@ func (s *Store) decideOne(b *commandBatch, r *request) {
 // the controller proposes passes here.
 //
 // Every node must be able to apply the records, now and in every replay, so they are applied to a draft first. The draft
-// refuses a record above the cluster's level.
+// rejects a record above the cluster's level.
 func (s *Store) addToBatch(b *commandBatch, records []metadata.Record, maxBytes int) error {
 	encoded := b.encoded
 	for _, record := range records {
@@ -354,7 +354,7 @@ func (s *Store) addToBatch(b *commandBatch, records []metadata.Record, maxBytes 
 			return aboveLevel
 		}
 		if err != nil {
-			s.opts.Logger.Error("A record from the controller cannot be applied to the current metadata", "err", err)
+			s.opts.Logger.Error("a record from the controller cannot be applied to the current metadata", "err", err)
 			return protocol.ErrUnknownServerError
 		}
 	}
@@ -412,7 +412,7 @@ func (s *Store) proposeBatch(b *commandBatch) (version uint64, err error) {
 	return future.Index(), nil
 }
 
-// proposalError returns the answer to a command whose proposal Raft did not commit. It also notes if this node has lost
+// proposalError returns the error for a command whose proposal Raft did not commit. It also notes if this node has lost
 // the leadership. Only the deciding goroutine calls it.
 func (s *Store) proposalError(err error) error {
 	switch {
@@ -423,7 +423,7 @@ func (s *Store) proposalError(err error) error {
 		s.leading = false
 		return protocol.ErrRequestTimedOut // the command may have been applied, or may still be
 	}
-	s.opts.Logger.Error("The metadata log cannot be written", "err", err)
+	s.opts.Logger.Error("the metadata log cannot be written", "err", err)
 	return protocol.ErrUnknownServerError
 }
 
@@ -435,7 +435,7 @@ const controllerPause = 4 * time.Second
 // could not receive heartbeats in that time, so it would otherwise fence healthy brokers.
 func (s *Store) renewSessionsAfterPause(pause time.Duration) {
 	if pause > controllerPause {
-		s.opts.Logger.Warn("The controller was paused, so the sessions of all brokers are renewed", "pause", pause.Round(time.Millisecond).String())
+		s.opts.Logger.Warn("the controller was paused, so the sessions of all brokers are renewed", "pause", pause.Round(time.Millisecond).String())
 		s.controller.Activate(s.Image())
 	}
 }
@@ -473,8 +473,8 @@ func (s *Store) proposeWithoutCommand(records []metadata.Record) bool {
 	if err == nil {
 		s.logFencingChanges(before, s.Image())
 	}
-	if refused, ok := errors.AsType[*protocol.Error](err); ok { // no client gets this refusal
-		s.opts.Logger.Error("A decision of the controller is refused", "err", refused)
+	if rejected, ok := errors.AsType[*protocol.Error](err); ok { // no client gets this rejection
+		s.opts.Logger.Error("a decision of the controller is rejected", "err", rejected)
 	}
 	s.renewSessionsAfterPause(s.now().Sub(began))
 	return err == nil

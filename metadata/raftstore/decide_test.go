@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -25,8 +26,8 @@ func TestNoEntryIsTooLargeToBeRead(t *testing.T) {
 	token := func(id string, size int) error {
 		return s.CreateDelegationToken(ctx, metadata.DelegationToken{ID: id, Owner: "User:a", Renewers: []string{strings.Repeat("r", size)}})
 	}
-	var refused *protocol.Error
-	if err := token("huge", maxCommandBytes+1); !errors.As(err, &refused) || refused.Code != protocol.ErrPolicyViolation {
+	var rejected *protocol.Error
+	if err := token("huge", maxCommandBytes+1); !errors.As(err, &rejected) || rejected.Code != protocol.ErrPolicyViolation {
 		t.Errorf("a command of more than %d bytes: %v", maxCommandBytes, err)
 	}
 	if err := s.propose(s.Image(), []metadata.Record{&metadata.DelegationTokenRecord{
@@ -52,9 +53,7 @@ func TestNoEntryIsTooLargeToBeRead(t *testing.T) {
 			}
 		})
 	}
-	for len(s.requests) < commands {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, "all commands to be queued", func() bool { return len(s.requests) >= commands })
 	close(gate)
 	wg.Wait()
 	for _, snapshot := range []bool{false, true} {
@@ -73,8 +72,8 @@ func TestNoEntryIsTooLargeToBeRead(t *testing.T) {
 	}
 }
 
-// A command that is queued after the store has closed is refused.
-func TestCommandBehindTheLastIsRefused(t *testing.T) {
+// A command that is queued after the store has closed is rejected.
+func TestCommandBehindTheLastIsRejected(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	s.Close()
 	s.closing = make(chan struct{}) // as it was when the command looked
@@ -119,7 +118,7 @@ func TestAllLeadersAreBalancedInOneInterval(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	passed.Store(int64(s.opts.RebalanceInterval))
-	eventually(t, "the preferred replicas lead", func() bool {
+	testkit.Eventually(t, "the preferred replicas to lead", func() bool {
 		return !slices.ContainsFunc(s.Image().Topic("t").Partitions, func(p *metadata.Partition) bool { return p.Leader != 2 })
 	})
 }
@@ -149,7 +148,7 @@ func TestSlowLogFencesNoBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	passed.Store(int64(10 * time.Second))
-	eventually(t, "broker 2 is fenced", func() bool { return s.Image().Broker(2).Fenced })
+	testkit.Eventually(t, "broker 2 to be fenced", func() bool { return s.Image().Broker(2).Fenced })
 	err := s.run(t.Context(), false, func(*controller.Controller, *metadata.Image, int64) ([]metadata.Record, error) { return nil, nil })
 	if err != nil {
 		t.Fatal(err)

@@ -3,7 +3,7 @@
 //
 // A [Store] has one deciding goroutine. It takes the queued commands, has metadata/controller decide each one on the state
 // that the earlier ones produce, and proposes all their records as one Raft entry. So commands that arrive together share
-// an fsync and become visible together. The goroutine answers them when the entry is committed and applied, and only then
+// an fsync and become visible together. The goroutine responds to them when the entry is committed and applied, and only then
 // takes the next commands, so that every batch starts from committed state.
 //
 // The store's second main part is the state machine, which Raft calls from a goroutine of its own. It applies entries to the
@@ -12,7 +12,7 @@
 //
 // With a [Network] there can be other nodes. The log defines which nodes belong to the cluster; the configuration only
 // lists the addresses to contact (membership.go). A node that is not the leader forwards commands to the leader
-// (forward.go), and returns once its own image contains the result. A change that clients rely on is answered when every
+// (forward.go), and returns once its own image contains the result. A change that clients rely on is acknowledged when every
 // live broker has applied it, within a time limit (apply_tracker.go). link.go has the connections, wire.go the encoding.
 // A node that has crashed is replaced without waiting for a timeout (crash.go).
 //

@@ -68,7 +68,7 @@ func TestFailedWriteIsReported(t *testing.T) {
 				t.Fatal("a topic was made in a log that cannot be written")
 			}
 			if err := <-s.Failed(); !errors.Is(err, errDisk) || !strings.Contains(err.Error(), dir) {
-				t.Errorf("told %v", err)
+				t.Errorf("reported %v", err)
 			}
 			s.Close()
 			s = open(t, testOptions(t, dir))

@@ -81,19 +81,19 @@ func (c *command[In, Out]) sendToLeader(ctx context.Context, s *Store, in In) (o
 		return out, reply.Err
 	}
 	if err := decodeValue(reply.Body, &out); err != nil {
-		s.opts.Logger.Error("cannot read the controller's answer", "controller", id, "err", err)
+		s.opts.Logger.Error("cannot read the controller's response", "controller", id, "err", err)
 		return out, protocol.ErrUnknownServerError
 	}
 	return out, nil
 }
 
-// leaderInput is the input of a command whose decision needs answers of other nodes. The leader gets them before the command
+// leaderInput is the input of a command whose decision needs responses from other nodes. The leader gets them before the command
 // is queued, so that the deciding goroutine does not wait. It calls done when the command has ended.
 type leaderInput interface {
 	completeOnLeader(context.Context, *Store) (done func())
 }
 
-// decideHere carries out the command on this node, if it is the leader. The deciding goroutine writes the result to a
+// decideHere executes the command on this node, if it is the leader. The deciding goroutine writes the result to a
 // separate variable, because the caller may already have timed out and returned by then.
 func (c *command[In, Out]) decideHere(ctx context.Context, s *Store, in In) (Out, error) {
 	if incomplete, ok := any(&in).(leaderInput); ok {
@@ -101,7 +101,7 @@ func (c *command[In, Out]) decideHere(ctx context.Context, s *Store, in In) (Out
 		defer done()
 	}
 	result := new(Out)
-	err := s.run(ctx, c.everywhere, func(d *decider, m *image, version int64) (records, error) {
+	err := s.run(ctx, c.waitsForAllBrokers, func(d *decider, m *image, version int64) (records, error) {
 		r, out, err := c.decide(d, m, version, in)
 		*result = out
 		return r, err
@@ -175,7 +175,7 @@ var procedures = func() map[procedureNumber]rpcHandler {
 	return all
 }()
 
-// serveCall answers a call of another node.
+// serveCall handles a call from another node.
 func (s *Store) serveCall(ctx context.Context, from string, c callFrame) replyFrame {
 	p := procedures[c.Procedure]
 	if p == nil {

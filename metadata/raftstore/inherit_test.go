@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -31,7 +32,7 @@ func TestClusterBeginsWithTheNewestInheritedMetadata(t *testing.T) {
 	// From now on the copies do not matter.
 	opts[1].Inherited = func() (*Inherited, error) { t.Error("asked again"); return nil, nil }
 	for _, s := range openAll(t, network, opts) {
-		eventually(t, "the cluster is the same", func() bool { return s.Image().Topic("newest") != nil })
+		testkit.Eventually(t, "the cluster to be the same", func() bool { return s.Image().Topic("newest") != nil })
 	}
 }
 
@@ -41,7 +42,7 @@ func TestFounderHasWhatWasCommitted(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		known   []bootstrapCandidate
-		founder int32 // 0 if refused
+		founder int32 // 0 if rejected
 	}{
 		{"nothing inherited", []bootstrapCandidate{{3, nil}, {1, nil}, {2, nil}}, 1},
 		{"equal copies", []bootstrapCandidate{{3, &Inherited{1, 5, all}}, {2, &Inherited{1, 5, all}}, {1, nil}}, 2},
@@ -59,7 +60,7 @@ func TestFounderHasWhatWasCommitted(t *testing.T) {
 	}
 }
 
-func TestTooFewCopiesAreRefused(t *testing.T) {
+func TestTooFewCopiesAreRejected(t *testing.T) {
 	network := &memoryNetwork{}
 	opts := clusterOptions(t, network, 3)
 	opts[2].Inherited = func() (*Inherited, error) { return &Inherited{Epoch: 1, End: 9, Voters: []int32{1, 2, 3}}, nil }
@@ -78,17 +79,17 @@ func TestTooFewCopiesAreRefused(t *testing.T) {
 			errs <- err
 		}()
 	}
-	refused := false // by the first node that has asked all others; the rest miss it then
+	rejected := false // by the first node that has asked all others; the rest miss it then
 	for range opts {
 		err := <-errs
 		if err == nil {
 			t.Error("a node has a cluster")
 		} else if strings.Contains(err.Error(), "only [3] of them are here") {
-			refused = true
+			rejected = true
 		}
 		cancel()
 	}
-	if !refused {
-		t.Error("no node has refused the copy")
+	if !rejected {
+		t.Error("no node has rejected the copy")
 	}
 }

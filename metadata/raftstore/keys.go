@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// nodeKeysTimeout is how long the leader waits for the keys of a node. It leaves time for the answer to the asking node.
+// nodeKeysTimeout is how long the leader waits for the keys of a node. It leaves time for the response to the asking node.
 const nodeKeysTimeout = commandTimeout - 5*time.Second
 
 // RequireKey returns an error if this node lacks the cluster's key. After it has returned nil, no locked image is published: the
@@ -33,7 +33,7 @@ func (s *Store) RequireKey(ctx context.Context) error {
 		if ctx.Err() != nil || !errors.Is(err, protocol.ErrRequestTimedOut) {
 			return cmp.Or(ctx.Err(), err)
 		}
-		s.opts.Logger.Warn("Waiting for the controller, to learn which key the cluster uses", "err", cmp.Or(s.Image().CheckUnlocked(), err))
+		s.opts.Logger.Warn("waiting for the controller, to learn which key the cluster uses", "err", cmp.Or(s.Image().CheckUnlocked(), err))
 	}
 	s.machine.mu.Lock()
 	defer s.machine.mu.Unlock()
@@ -121,7 +121,7 @@ func (s *Store) collectKeyStatus(ctx context.Context) metadata.KeyStatus {
 			} else if reply, err := s.links.call(ctx, server.Address, nodeKeysProcedure, body); err != nil {
 				nodes[i].Problem = metadata.NoAnswer
 			} else if reply.Err != nil || decodeValue(reply.Body, &nodes[i]) != nil {
-				nodes[i] = metadata.NodeKeys{Problem: "its answer cannot be used"}
+				nodes[i] = metadata.NodeKeys{Problem: "its response cannot be used"}
 			}
 			nodes[i].Node, _ = parseServerID(server.ID)
 		})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
@@ -17,7 +18,7 @@ func TestRotationNeedsTheKeyOnEveryNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	refused := func(want string, err error) {
+	rejected := func(want string, err error) {
 		t.Helper()
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Fatalf("%v, want %q", err, want)
@@ -50,7 +51,7 @@ func TestRotationNeedsTheKeyOnEveryNode(t *testing.T) {
 	}
 	// A busy machine changes the leader at any time, so each attempt is repeated.
 	rotate := func(want string) {
-		eventually(t, "the answer "+want, func() bool {
+		testkit.Eventually(t, "the result "+want, func() bool {
 			err := stores[1].RotateKey(t.Context(), metadata.KeyRotation{OperatorKey: next.String()})
 			return (err == nil && want == "") || (err != nil && want != "" && strings.Contains(err.Error(), want))
 		})
@@ -60,12 +61,12 @@ func TestRotationNeedsTheKeyOnEveryNode(t *testing.T) {
 	install(1, newFile)
 	rotate("that of node 3")
 	stopNode(stores[2])
-	rotate("node 3 are not known: it does not answer")
+	rotate("node 3 are not known: it does not respond")
 	must(restart(2))
 	install(2, newFile)
 	rotate("")
 
-	eventually(t, "the status of all nodes", func() bool {
+	testkit.Eventually(t, "the status of all nodes", func() bool {
 		status, _ := stores[0].KeyStatus(t.Context())
 		id, _ := status.NextKey()
 		return id == next.String()
@@ -79,5 +80,5 @@ func TestRotationNeedsTheKeyOnEveryNode(t *testing.T) {
 	stopNode(alone)
 	must(restart(2))
 	install(2, oldFile)
-	refused("the cluster is encrypted with the key "+next.String(), restart(2))
+	rejected("the cluster is encrypted with the key "+next.String(), restart(2))
 }

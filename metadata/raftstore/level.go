@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Each node names the newest [metadata.Level] that it can read when it joins, and in its answer to each hello. The leader
+// Each node names the newest [metadata.Level] that it can read when it joins, and in its response to each hello. The leader
 // admits no node that cannot read the cluster's level, and asks all members before it raises the level. A node that is
-// downgraded between its answer and the entry ends when it gets that entry.
+// downgraded after it reported its level exits when it applies the level record.
 
 // completeOnLeader implements leaderInput. It asks the nodes for their levels if the update needs them. No node joins
 // until the update has ended, because it would be admitted at the old level.
@@ -38,8 +38,8 @@ func (s *Store) askForLevels(ctx context.Context) []metadata.NodeLevel {
 			continue
 		}
 		asking.Go(func() {
-			answer, err := s.sendHello(ctx, string(server.Address))
-			nodes[i].Newest = answer.NewestLevel
+			resp, err := s.sendHello(ctx, string(server.Address))
+			nodes[i].Newest = resp.NewestLevel
 			nodes[i].IsSilent = err != nil
 		})
 	}

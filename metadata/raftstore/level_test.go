@@ -6,18 +6,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const nextLevel = metadata.NewestLevel + 1
 
-// setLevel returns the controller's answer. It asks again after a timeout, which a change of the leader can cause.
+// setLevel returns the controller's response. It asks again after a timeout, which a change of the leader can cause.
 func setLevel(t *testing.T, s *Store, level metadata.Level, kind metadata.FeatureUpgrade) error {
 	t.Helper()
 	update := []metadata.FeatureUpdate{{Name: metadata.LevelFeature, Level: int16(level), Upgrade: kind}}
 	var results []metadata.FeatureResult
-	eventually(t, "an answer to the update", func() bool {
+	testkit.Eventually(t, "a response to the update", func() bool {
 		var err error
 		results, err = s.UpdateFeatures(t.Context(), update, false)
 		return err == nil
@@ -76,10 +77,10 @@ func TestRaisingTheLevelNeedsAllNodes(t *testing.T) {
 		}
 		return err
 	}
-	// A busy machine can make any node miss the question, so each answer is asked for until it comes.
+	// A busy machine can make any node miss the query, so the update is retried until it has the expected result.
 	raise := func(want string) {
 		t.Helper()
-		eventually(t, "the answer "+want, func() bool {
+		testkit.Eventually(t, "the result "+want, func() bool {
 			err := setLevel(t, stores[0], nextLevel, metadata.FeatureUpgradeOnly)
 			if err == nil && want != "" {
 				t.Fatalf("the level is raised, want %q", want)
@@ -94,7 +95,7 @@ func TestRaisingTheLevelNeedsAllNodes(t *testing.T) {
 	}
 	raise("Node 3 can read the levels up to")
 	stopNode(stores[2])
-	raise("Node 3 does not answer")
+	raise("Node 3 does not respond")
 	if err := restart(2, nextLevel); err != nil {
 		t.Fatal(err)
 	}

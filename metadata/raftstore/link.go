@@ -32,7 +32,7 @@ type Network interface {
 	Accept() (net.Conn, error)
 }
 
-// Every connection begins with a hello message and its answer. After that Raft uses it, or it carries remote procedure
+// Every connection begins with a hello message and its response. After that Raft uses it, or it carries remote procedure
 // calls, or it is parked: kept idle for later use (see parked_conns.go).
 const (
 	linkVersion = 1
@@ -45,7 +45,7 @@ const (
 const (
 	maxHelloBytes = 8 << 10
 	helloTimeout  = 10 * time.Second
-	lastAnswers   = time.Second // how long close waits for calls that are being served
+	drainTimeout  = time.Second // how long close waits for calls that are being served
 	maxIdleLinks  = 4           // idle connections kept per node
 	maxFrameBytes = maxCommandBytes + 1<<20
 )
@@ -59,10 +59,10 @@ type hello struct {
 	To        string // the name of the wanted node; empty accepts any node at the address
 }
 
-// helloResponse answers a hello. After an error the connection is closed.
+// helloResponse is the response to a hello. After an error the connection is closed.
 type helloResponse struct {
 	Err       error
-	Name      string // Raft name of the node that answers
+	Name      string // Raft name of the node that responds
 	ClusterID string
 	// InCluster is true if the node is part of a cluster, or was.
 	InCluster bool
@@ -90,32 +90,32 @@ func splitAddress(a raft.ServerAddress) (name, hostPort string) {
 // nodeConnections manages this node's connections to other nodes.
 type nodeConnections struct {
 	network Network
-	// The function greeting returns this node's description of itself. The function check returns an error if this node
-	// refuses a hello.
-	greeting func() helloResponse
-	check    func(hello) error
-	learn    func(helloResponse) bool // reports whether a refused hello is worth another try
-	called   func(from string)        // called for each Raft connection that another node opens
-	lost     func(from string)        // called when a connection ends that another node has opened and used; must not block
-	serve    func(ctx context.Context, from string, c callFrame) replyFrame
-	raftIn   chan net.Conn // passes accepted Raft connections to Raft's transport
-	patience time.Duration // how long to wait for a node that does not accept a connection
-	parking  parkedConns
+	// greeting returns this node's description of itself. check returns an error if this node
+	// rejects a hello.
+	greeting    func() helloResponse
+	check       func(hello) error
+	learn       func(helloResponse) bool // reports whether a rejected hello is worth another try
+	called      func(from string)        // called for each Raft connection that another node opens
+	lost        func(from string)        // called when a connection ends that another node has opened and used; must not block
+	serve       func(ctx context.Context, from string, c callFrame) replyFrame
+	raftIn      chan net.Conn // passes accepted Raft connections to Raft's transport
+	dialTimeout time.Duration // how long to wait for a node that does not accept a connection
+	parking     parkedConns
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	calls  sync.WaitGroup // incoming calls in progress
 
-	// The function configured returns the address that the configuration has for a node, empty if it has none.
+	// configured returns the address that the configuration has for a node, empty if it has none.
 	configured func(name string) string
 
-	rights peerAccess
+	access peerAccess
 
 	mu    sync.Mutex
 	open  map[net.Conn]struct{} // connections that this node serves; nodeConnections.close closes them
 	idle  map[string][]*callConn
-	found map[string]string // by name: the address at which a node last answered
+	found map[string]string // by name: the address at which a node last responded
 	ended bool
 }
 
@@ -163,14 +163,14 @@ func (l *nodeConnections) close() {
 	l.mu.Lock()
 	l.ended = true
 	l.mu.Unlock()
-	answered := make(chan struct{})
+	drained := make(chan struct{})
 	go func() {
 		l.calls.Wait()
-		close(answered)
+		close(drained)
 	}()
 	select {
-	case <-answered:
-	case <-time.After(lastAnswers):
+	case <-drained:
+	case <-time.After(drainTimeout):
 	}
 	l.mu.Lock()
 	for conn := range l.open {
@@ -186,7 +186,7 @@ func (l *nodeConnections) close() {
 	l.parking.close()
 }
 
-// serveIncoming serves a connection that another node has opened: it answers the hello, and then gives the connection to Raft,
+// serveIncoming serves a connection that another node has opened: it responds to the hello, and then gives the connection to Raft,
 // parks it, or serves calls on it.
 func (l *nodeConnections) serveIncoming(conn net.Conn) {
 	defer l.untrack(conn)
@@ -203,7 +203,7 @@ func (l *nodeConnections) serveIncoming(conn net.Conn) {
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	l.rights.noteLogin(h.From, conn)
+	l.access.noteLogin(h.From, conn)
 	if h.Kind == raftLink {
 		l.called(h.From)
 		select {
@@ -242,7 +242,7 @@ func (c *watchedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// serveOneCall carries out a call and answers it. It returns false if the connection cannot be used for further calls.
+// serveOneCall executes a call and sends the reply. It returns false if the connection cannot be used for further calls.
 func (l *nodeConnections) serveOneCall(conn net.Conn, from string, c callFrame) bool {
 	l.mu.Lock()
 	if l.ended {
@@ -258,11 +258,11 @@ func (l *nodeConnections) serveOneCall(conn net.Conn, from string, c callFrame) 
 	return writeMessage(conn, &reply) == nil
 }
 
-// dial opens a connection and sends the hello message. If the other node refuses, its refusal is the error.
+// dial opens a connection and sends the hello message. If the other node rejects it, its reason is the error.
 //
 // The address in the metadata may be out of date. If most controllers have new addresses, they cannot elect the leader
-// that would update the metadata. So dial also tries the address where the node last answered and the one in the
-// configuration. A wrong address does no harm, because a node refuses a hello that is meant for another node.
+// that would update the metadata. So dial also tries the address where the node last responded and the one in the
+// configuration. A wrong address does no harm, because a node rejects a hello that is meant for another node.
 func (l *nodeConnections) dial(ctx context.Context, kind uint8, to raft.ServerAddress) (conn net.Conn, w helloResponse, err error) {
 	name, hostPort := splitAddress(to)
 	addresses := l.addresses(name, hostPort)
@@ -273,14 +273,14 @@ func (l *nodeConnections) dial(ctx context.Context, kind uint8, to raft.ServerAd
 		if err == nil {
 			l.noteAddress(name, w.Name, address)
 		}
-		if err == nil || (w.Name != "" && w.Name == name) { // the right node answered, so a refusal is final
+		if err == nil || (w.Name != "" && w.Name == name) { // the intended node responded, so a rejection is final
 			break
 		}
 	}
 	return conn, w, err
 }
 
-// addresses returns the addresses at which to try a node: where it last answered, then the configured address, then the
+// addresses returns the addresses at which to try a node: where it last responded, then the configured address, then the
 // one in the metadata.
 func (l *nodeConnections) addresses(name, hostPort string) []string {
 	if name == "" || hostPort == "" {
@@ -297,7 +297,7 @@ func (l *nodeConnections) addresses(name, hostPort string) []string {
 	return slices.DeleteFunc(list, func(address string) bool { return address == "" })
 }
 
-// noteAddress records the address at which a node has answered. The argument asked is the node name that was dialed, or empty if
+// noteAddress records the address at which a node has responded. asked is the node name that was dialed, or empty if
 // any node was acceptable. Such an address may be shared by several nodes, so it never replaces an address that is already
 // recorded.
 func (l *nodeConnections) noteAddress(asked, name, address string) {
@@ -323,7 +323,7 @@ func (l *nodeConnections) dialWithDeadlineShare(ctx context.Context, shares int,
 }
 
 func (l *nodeConnections) dialOnce(ctx context.Context, kind uint8, name, hostPort string) (net.Conn, helloResponse, error) {
-	if err := l.rights.checkAllowed(name); err != nil {
+	if err := l.access.checkAllowed(name); err != nil {
 		return nil, helloResponse{}, err
 	}
 	var conn net.Conn
@@ -355,10 +355,10 @@ func (l *nodeConnections) dialOnce(ctx context.Context, kind uint8, name, hostPo
 		return nil, w, err
 	}
 	conn.SetDeadline(time.Time{})
-	return l.rights.trackOutgoing(w.Name, conn), w, nil
+	return l.access.trackOutgoing(w.Name, conn), w, nil
 }
 
-// callFrame asks the other node to carry out a procedure. One call is under way on a
+// callFrame asks the other node to execute a procedure. One call is under way on a
 // connection at a time.
 type callFrame struct {
 	Procedure procedureNumber
@@ -366,7 +366,7 @@ type callFrame struct {
 	Body      []byte
 }
 
-// replyFrame answers a call. Version is the version of the image on which the answer is based.
+// replyFrame is the reply to a call. Version is the version of the image on which the reply is based.
 type replyFrame struct {
 	Err     error
 	Version int64
@@ -424,7 +424,7 @@ func (l *nodeConnections) idleOrNewConn(ctx context.Context, to raft.ServerAddre
 		}
 		c.Close()
 	}
-	ctx, cancel := context.WithTimeout(ctx, l.patience) // the caller may have other nodes to try
+	ctx, cancel := context.WithTimeout(ctx, l.dialTimeout) // the caller may have other nodes to try
 	defer cancel()
 	conn, _, err := l.dial(ctx, callLink, to)
 	if err != nil {
@@ -529,7 +529,7 @@ type raftAddr raft.ServerAddress
 func (raftAddr) Network() string  { return "barnabas" }
 func (a raftAddr) String() string { return string(a) }
 
-// checkHello returns an error if this node refuses a hello.
+// checkHello returns an error if this node rejects a hello.
 func (s *Store) checkHello(h hello) error {
 	us := s.selfDescription()
 	switch {

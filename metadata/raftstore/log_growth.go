@@ -60,7 +60,7 @@ func (s *Store) snapshotLoop() {
 		select {
 		case <-s.closing:
 		case <-time.After(time.Second):
-			s.opts.Logger.Warn("Cannot write a snapshot of the metadata", "err", err)
+			s.opts.Logger.Warn("cannot write a snapshot of the metadata", "err", err)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -29,7 +30,7 @@ func TestRewrittenSettingsLeaveAShortLogAndTheNodeStartsAgain(t *testing.T) {
 		if err := set("g", i); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "a snapshot", func() bool { return s.machine.growth.bytes.Load() < minSnapshotBytes })
+		testkit.Eventually(t, "a snapshot", func() bool { return s.machine.growth.bytes.Load() < minSnapshotBytes })
 	}
 	if first, err := s.log.FirstIndex(); err != nil || s.raft.LastIndex()-first > 45 {
 		t.Errorf("the log has the entries %d to %d: %v", first, s.raft.LastIndex(), err)

@@ -114,7 +114,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 		}
 	}
 	if to := l.level(level); l.logger.Enabled(context.Background(), to) {
-		l.logger.Log(context.Background(), to, "Raft: "+msg, args...)
+		l.logger.Log(context.Background(), to, "raft: "+msg, args...) //nolint:sloglint // The message is the Raft library's.
 	}
 }
 

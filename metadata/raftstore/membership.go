@@ -34,7 +34,7 @@ type Voter struct {
 // findCluster decides how an empty store starts. It returns the voters of the new cluster if this node has to create one. It
 // returns nil if another node will create the cluster, or if one already exists.
 //
-// The node with the lowest id creates the cluster, once every voter has answered that it knows of no existing cluster. A
+// The node with the lowest id creates the cluster, once every voter has reported that it knows of no existing cluster. A
 // majority is not enough: the missing voter may be the one that has the data. If voters have inherited metadata (see
 // Inherited), the voter with the newest copy creates the cluster.
 func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
@@ -51,7 +51,7 @@ func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
 		}
 		if time.Since(logged) > waitingLogInterval {
 			logged = time.Now()
-			s.opts.Logger.Info("Waiting for all controllers: a new cluster starts only when all of them are reachable", "missing", strings.Join(missing, ","), "do", askDoctor)
+			s.opts.Logger.Info("waiting for all controllers: a new cluster starts only when all of them are reachable", "missing", strings.Join(missing, ","), "do", askDoctor)
 		}
 		select {
 		case <-ctx.Done():
@@ -62,7 +62,7 @@ func (s *Store) findCluster(ctx context.Context) ([]raft.Server, error) {
 }
 
 // probeVotersForCluster asks every configured voter once whether it already belongs to a cluster. It returns the voters if this node has
-// to create the cluster. The result missing describes the voters that did not answer.
+// to create the cluster. missing describes the voters that did not respond.
 func (s *Store) probeVotersForCluster(ctx context.Context) (voters []raft.Server, missing []string, err error) {
 	self := raft.Server{Suffrage: raft.Voter, ID: s.serverID(), Address: s.transport.LocalAddr()}
 	voters = []raft.Server{self}
@@ -74,10 +74,10 @@ func (s *Store) probeVotersForCluster(ctx context.Context) (voters []raft.Server
 			continue
 		}
 		w, err := s.sendHello(ctx, v.Address)
-		var refused *protocol.Error
+		var rejected *protocol.Error
 		switch {
-		case errors.As(err, &refused):
-			return nil, nil, refused
+		case errors.As(err, &rejected):
+			return nil, nil, rejected
 		case err != nil:
 			missing = append(missing, describeMissingVoter(v, err))
 			continue
@@ -134,7 +134,7 @@ func (s *Store) sendHello(ctx context.Context, address string) (helloResponse, e
 	return w, nil
 }
 
-// selfDescription returns this node's description of itself, for hellos and their answers.
+// selfDescription returns this node's description of itself, for hellos and their responses.
 func (s *Store) selfDescription() helloResponse {
 	image := s.Image()
 	w := helloResponse{Name: string(s.serverID()), ClusterID: image.ClusterID(), Inherited: s.inherited,
@@ -147,8 +147,8 @@ func (s *Store) selfDescription() helloResponse {
 	if w.ClusterID == "" {
 		w.ClusterID = s.opts.ClusterID
 	}
-	if told := s.told.Load(); told != nil && image.ClusterID() == "" {
-		w.ClusterID = *told
+	if peerID := s.peerClusterID.Load(); peerID != nil && image.ClusterID() == "" {
+		w.ClusterID = *peerID
 	}
 	return w
 }
@@ -164,14 +164,14 @@ func stripRecoverySuffix(id string) string {
 	return id
 }
 
-// adoptRecoveryID lets a node without metadata adopt the recovery id from another node's answer. It reports whether this changes the
+// adoptRecoveryID lets a node without metadata adopt the recovery id from another node's response. It reports whether this changes the
 // hello that the node sends, in which case a retry may succeed.
 func (s *Store) adoptRecoveryID(other helloResponse) bool {
 	us := s.selfDescription()
 	if !s.log.IsEmpty() || us.ClusterID == other.ClusterID || stripRecoverySuffix(us.ClusterID) != stripRecoverySuffix(other.ClusterID) {
 		return false
 	}
-	s.told.Store(&other.ClusterID)
+	s.peerClusterID.Store(&other.ClusterID)
 	return true
 }
 
@@ -185,22 +185,22 @@ type joinRequest struct {
 	NewestLevel metadata.Level // the highest level that the sender can read
 }
 
-// joinReply answers a joinRequest.
+// joinReply is the reply to a joinRequest.
 type joinReply struct {
 	Leader       string // the leader's address, if the request went to a node that is not the leader
 	VoteWithheld bool   // see errVoteWithheld; the sender goes on asking
 }
 
 // join asks the leader to add this node to the cluster, and repeats the request until Raft's configuration lists the node
-// with its current address and, if it is to vote, as a voter. It asks at least once, which also tells the leader that the
+// with its current address and, if it is to vote, as a voter. It asks at least once, which also notifies the leader that the
 // node is up.
 func (s *Store) join() {
 	var logged time.Time
-	for answered := false; ; {
-		if s.isMember() && (answered || s.IsLeader()) {
+	for responded := false; ; {
+		if s.isMember() && (responded || s.IsLeader()) {
 			s.inCluster.Store(true)
 			if err := s.log.FinishRejoin(); err != nil {
-				s.opts.Logger.Warn("Cannot remove the discarded metadata", "err", err)
+				s.opts.Logger.Warn("cannot remove the discarded metadata", "err", err)
 			}
 			return
 		}
@@ -213,20 +213,20 @@ func (s *Store) join() {
 			continue
 		}
 		err := s.askToJoin()
-		var refused *protocol.Error
-		// ErrBrokerNotAvailable is not a final refusal. The other nodes may still believe that the node that was previously
+		var rejected *protocol.Error
+		// ErrBrokerNotAvailable is not a final rejection. The other nodes may still believe that the node that was previously
 		// at this address is the leader. They will elect a new one.
-		isRefused := errors.As(err, &refused) && refused.Code != protocol.ErrBrokerNotAvailable
-		// Until the leader has answered, this node may have been removed from the cluster without knowing it.
-		answered = err == nil || isRefused
-		if isRefused {
+		isRejected := errors.As(err, &rejected) && rejected.Code != protocol.ErrBrokerNotAvailable
+		// Until the leader has responded, this node may have been removed from the cluster without knowing it.
+		responded = err == nil || isRejected
+		if isRejected {
 			if time.Since(logged) > waitingLogInterval {
 				logged = time.Now()
-				s.opts.Logger.Error("The cluster refuses to let this node join", "err", refused)
+				s.opts.Logger.Error("the cluster rejected this node's request to join", "err", rejected)
 			}
-			s.finishStart(refused) // makes Open fail, if it has not returned yet
-			if refused.Code == protocol.ErrUnsupportedVersion {
-				s.reportFatal(refused) // a node that was removed gets no entry that would end it
+			s.finishStart(rejected) // makes Open fail, if it has not returned yet
+			if rejected.Code == protocol.ErrUnsupportedVersion {
+				s.reportFatal(rejected) // a node that was removed gets no entry that would make it exit
 			}
 		}
 		select {
@@ -281,9 +281,9 @@ func (s *Store) askToJoin() error {
 		var out joinReply
 		if reply.Err != nil {
 			last = reply.Err
-			var refused *protocol.Error
-			if errors.As(reply.Err, &refused) {
-				return refused
+			var rejected *protocol.Error
+			if errors.As(reply.Err, &rejected) {
+				return rejected
 			}
 		} else if err := decodeValue(reply.Body, &out); err != nil {
 			last = err
@@ -298,7 +298,7 @@ func (s *Store) askToJoin() error {
 	return last
 }
 
-// serveJoin answers a joinRequest.
+// serveJoin handles a joinRequest.
 func serveJoin(ctx context.Context, s *Store, _ string, body []byte) ([]byte, error) {
 	var request joinRequest
 	if err := decodeValue(body, &request); err != nil {
@@ -323,7 +323,7 @@ func serveJoin(ctx context.Context, s *Store, _ string, body []byte) ([]byte, er
 
 // addNode adds a node to the cluster. The node starts as a non-voter and becomes a voter once it has the whole log, so that
 // commits never wait for it. A node that comes back with a new disk replaces the old member with the same node id, unless
-// that member still answers. returning.go describes what happens to a node that was removed.
+// that member still responds. returning.go describes what happens to a node that was removed.
 func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 	s.admitting.Lock()
 	defer s.admitting.Unlock()
@@ -357,11 +357,11 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 	isVoter := known.ID == id && known.Suffrage == raft.Voter
 	if isVoter && known.Address != address {
 		_, before := splitAddress(known.Address)
-		s.opts.Logger.Info("The address of a controller has changed", "node", node, "address", r.Address, "before", before)
+		s.opts.Logger.Info("the address of a controller has changed", "node", node, "address", r.Address, "before", before)
 		return s.awaitConfigChange(s.raft.AddVoter(id, address, 0, configChangeTimeout))
 	}
 	if !isVoter && known.Address != address {
-		s.opts.Logger.Info("A node joins the cluster", "node", node, "address", r.Address)
+		s.opts.Logger.Info("a node joins the cluster", "node", node, "address", r.Address)
 		if err := s.awaitConfigChange(s.raft.AddNonvoter(id, address, 0, configChangeTimeout)); err != nil {
 			return err
 		}
@@ -381,7 +381,7 @@ func (s *Store) addNode(ctx context.Context, r joinRequest) error {
 }
 
 // removeOldIdentity removes a node's old identity, from before its disk was replaced, from Raft's configuration. It returns an error
-// if the old node still answers.
+// if the old node still responds.
 func (s *Store) removeOldIdentity(ctx context.Context, old raft.Server, r joinRequest) error {
 	node, _ := parseServerID(old.ID)
 	_, hostPort := splitAddress(old.Address)
@@ -389,7 +389,7 @@ func (s *Store) removeOldIdentity(ctx context.Context, old raft.Server, r joinRe
 	if old.ID == s.serverID() || err == nil {
 		return protocol.Errorf(protocol.ErrDuplicateBrokerRegistration, "Node id %d is taken by the node at %s.", node, hostPort)
 	}
-	s.opts.Logger.Warn("A node has rejoined with a different disk", "node", node, "address", r.Address)
+	s.opts.Logger.Warn("a node has rejoined with a different disk", "node", node, "address", r.Address)
 	return s.awaitConfigChange(s.raft.RemoveServer(old.ID, 0, configChangeTimeout))
 }
 
@@ -451,7 +451,7 @@ func (s *Store) removeNodeAsLeader(ctx context.Context, r removeNodeRequest) err
 			return errNodeRuns
 		}
 		found = true
-		s.opts.Logger.Info("A node is permanently removed from the cluster", "node", node)
+		s.opts.Logger.Info("a node is permanently removed from the cluster", "node", node)
 		if err := s.awaitConfigChange(s.raft.RemoveServer(server.ID, 0, configChangeTimeout)); err != nil {
 			return err
 		}
@@ -470,7 +470,7 @@ func formatReplicaKey(node int32, directory protocol.UUID) string {
 // awaitConfigChange waits for a change of Raft's configuration to complete.
 func (s *Store) awaitConfigChange(future raft.IndexFuture) error {
 	if err := s.await(future); err != nil {
-		s.opts.Logger.Warn("The nodes of the cluster cannot be changed", "err", err)
+		s.opts.Logger.Warn("the nodes of the cluster cannot be changed", "err", err)
 		return protocol.ErrRequestTimedOut // the change may have been applied; the caller retries
 	}
 	return s.noteConfiguration()

@@ -13,7 +13,7 @@ import (
 
 // DirName is the name of the store's directory within metadata.log.dir.
 //
-// Apache Kafka must be able to open our data directories. It refuses to start if a directory name does not have the form
+// Apache Kafka must be able to open our data directories. It fails to start if a directory name does not have the form
 // topic-partition, and it would load a directory with such a name as a partition. It skips only directories of the topic
 // __cluster_metadata. Its own metadata log is partition 0 of that topic, so ours is partition 1.
 const DirName = "__cluster_metadata-1"

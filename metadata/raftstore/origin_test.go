@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -40,12 +41,12 @@ func TestClusterContinuesTheInheritedLog(t *testing.T) {
 				t.Errorf("round %d: node %d has the origin %v", round, s.opts.NodeID, origin)
 			}
 		}
-		eventually(t, "a heartbeat with the old broker epoch is accepted", func() bool {
+		testkit.Eventually(t, "a heartbeat with the old broker epoch to be accepted", func() bool {
 			beat, err := stores[0].Heartbeat(t.Context(), metadata.BrokerHeartbeat{ID: 7, Epoch: 60_000, ImageVersion: newestCopy.End - 1})
 			return err == nil && beat.IsCaughtUp && !beat.IsFenced
 		})
 		for _, s := range stores {
-			eventually(t, "the image has more than the first snapshot", func() bool { return s.Image().Version() > newestCopy.End })
+			testkit.Eventually(t, "the image to have more than the first snapshot", func() bool { return s.Image().Version() > newestCopy.End })
 			if round == 0 {
 				if err := s.Raft().Snapshot().Error(); err != nil {
 					t.Fatal(err)
@@ -58,16 +59,16 @@ func TestClusterContinuesTheInheritedLog(t *testing.T) {
 	}
 }
 
-// A broker can tell a controller that waits for the others from one whose cluster exists, and asking does not make it a member.
+// A broker can distinguish a controller that waits for the others from one whose cluster exists, and asking does not make it a member.
 func TestAskShowsWhetherTheClusterExists(t *testing.T) {
 	network := &memoryNetwork{}
 	opts := continuing(t, network)
-	asker := network.node("broker:1")
-	defer asker.Close()
+	client := network.node("broker:1")
+	defer client.Close()
 	ask := func() (Peer, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		return Ask(ctx, asker, opts[0].Address, 7)
+		return Ask(ctx, client, opts[0].Address, 7)
 	}
 	opened := make(chan error, 1)
 	go func() {
@@ -75,7 +76,7 @@ func TestAskShowsWhetherTheClusterExists(t *testing.T) {
 		opened <- err
 	}()
 	var peer Peer
-	eventually(t, "the first node answers", func() bool {
+	testkit.Eventually(t, "the first node to respond", func() bool {
 		var err error
 		peer, err = ask()
 		return err == nil

@@ -19,7 +19,7 @@ const (
 	parkedPerVoter = 4  // how many connections a node keeps parked at each controller
 	maxParked      = 16 // most connections that a controller keeps per node
 	parkInterval   = 200 * time.Millisecond
-	parkPatience   = 500 * time.Millisecond // how long to wait for a node to park another connection
+	parkTimeout    = 500 * time.Millisecond // how long to wait for a node to park another connection
 	parkPoll       = 2 * time.Millisecond
 )
 
@@ -47,7 +47,7 @@ func (p *parkedConns) park(name string, conn net.Conn) {
 // take returns the newest parked connection of a node that can still be written to. If there is none, it waits for a
 // moment, because the node may be about to open one.
 func (p *parkedConns) take(ctx context.Context, name string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, parkPatience)
+	ctx, cancel := context.WithTimeout(ctx, parkTimeout)
 	defer cancel()
 	for {
 		p.mu.Lock()

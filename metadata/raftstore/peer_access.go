@@ -33,7 +33,7 @@ type incomingConn interface{ Allowed() error }
 type outgoingConn struct {
 	net.Conn
 	name   string
-	rights *peerAccess
+	access *peerAccess
 }
 
 // noteLogin remembers the login of a node that has connected.
@@ -68,7 +68,7 @@ func (r *peerAccess) checkAllowed(name string) error {
 
 // trackOutgoing wraps and registers a connection that this node has opened, so that recheck can close it.
 func (r *peerAccess) trackOutgoing(name string, conn net.Conn) net.Conn {
-	w := &outgoingConn{Conn: conn, name: name, rights: r}
+	w := &outgoingConn{Conn: conn, name: name, access: r}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.opened == nil {
@@ -80,9 +80,9 @@ func (r *peerAccess) trackOutgoing(name string, conn net.Conn) net.Conn {
 
 // Close implements net.Conn.
 func (w *outgoingConn) Close() error {
-	w.rights.mu.Lock()
-	delete(w.rights.opened, w)
-	w.rights.mu.Unlock()
+	w.access.mu.Lock()
+	delete(w.access.opened, w)
+	w.access.mu.Unlock()
 	return w.Conn.Close()
 }
 
@@ -93,25 +93,25 @@ func (w *outgoingConn) Expiring() bool {
 }
 
 // closeUnauthorized closes the connections to nodes that may no longer act for the cluster, and returns the names of these nodes.
-func (r *peerAccess) closeUnauthorized() (refused map[string]error) {
+func (r *peerAccess) closeUnauthorized() (denied map[string]error) {
 	r.mu.Lock()
 	names := map[string][]*outgoingConn{}
 	for w := range r.opened {
 		names[w.name] = append(names[w.name], w)
 	}
 	r.mu.Unlock()
-	refused = map[string]error{}
+	denied = map[string]error{}
 	for name, conns := range names {
 		err := r.checkAllowed(name)
 		if err == nil {
 			continue
 		}
-		refused[name] = err
+		denied[name] = err
 		for _, w := range conns {
 			w.Conn.Close() // its owner gets an error and calls Close
 		}
 	}
-	return refused
+	return denied
 }
 
 // Recheck closes the connections to nodes that may no longer act for the cluster, for example after a change of ACLs. These
@@ -120,8 +120,8 @@ func (s *Store) Recheck() {
 	if s.links == nil {
 		return
 	}
-	for name, err := range s.links.rights.closeUnauthorized() {
-		s.opts.Logger.Warn("A node no longer receives metadata. If it was a controller, it still counts toward the quorum: remove it from the cluster", "node", name, "err", err)
+	for name, err := range s.links.access.closeUnauthorized() {
+		s.opts.Logger.Warn("a node no longer receives metadata. If it was a controller, it still counts toward the quorum: remove it from the cluster", "node", name, "err", err)
 	}
 }
 
@@ -147,7 +147,7 @@ func (r *peerAccess) mayConnectBack(name string) bool {
 // connectBackWithLogin connects back to a node that has opened a Raft connection, so that the other node learns this node's login.
 func (s *Store) connectBackWithLogin(name string) {
 	node := s.running.Load()
-	if node == nil || !s.links.rights.mayConnectBack(name) {
+	if node == nil || !s.links.access.mayConnectBack(name) {
 		return
 	}
 	for _, server := range node.GetConfiguration().Configuration().Servers {

@@ -9,6 +9,8 @@ import (
 
 // logFencingChanges logs which other brokers a decision has fenced or unfenced, one line for each. The wording matters:
 // alerts written for Apache Kafka's controller match "Fencing broker".
+//
+//nolint:sloglint // Apache Kafka's lines, which alerts and scripts match.
 func (s *Store) logFencingChanges(before, after *metadata.Image) {
 	for _, b := range after.Brokers() {
 		was := before.Broker(b.ID)
@@ -22,7 +24,7 @@ func (s *Store) logFencingChanges(before, after *metadata.Image) {
 		moved, lost := leadershipsLost(before, after, b.ID)
 		switch {
 		case b.Epoch != was.Epoch:
-			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because it ended without a shutdown and starts again", b.ID), "newLeaders", moved, "withoutLeader", lost)
+			s.opts.Logger.Warn(fmt.Sprintf("Fencing broker %d because it exited without a shutdown and starts again", b.ID), "newLeaders", moved, "withoutLeader", lost)
 		case b.InControlledShutdown: // its partitions have other leaders already
 			s.opts.Logger.Info(fmt.Sprintf("Fencing broker %d because it shuts down", b.ID), "withoutLeader", lost)
 		case s.controller.IsFencedEarly(b.ID):

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 	"github.com/barnabas-broker/barnabas/protocol"
@@ -59,7 +60,7 @@ func TestControllerLogsBrokersThatGoAndComeBack(t *testing.T) {
 	}
 	expect := func(text string, count int, more string) {
 		t.Helper()
-		eventually(t, text, func() bool { return len(log.with(text)) >= count })
+		testkit.Eventually(t, text, func() bool { return len(log.with(text)) >= count })
 		if found := log.with(text); len(found) != count || !strings.Contains(found[count-1], more) {
 			t.Errorf("not %d lines with %q, the last with %q: %q", count, text, more, found)
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // Quorum implements metadata.QuorumStore. It asks the leader, which knows the progress of the other nodes. If the leader
-// does not answer, Quorum returns this node's own view.
+// does not respond, Quorum returns this node's own view.
 func (s *Store) Quorum() metadata.Quorum {
 	q := s.LocalQuorum()
 	address := s.leaderAddress()
@@ -107,7 +107,7 @@ type contact struct {
 	caughtUp  time.Time // when the follower last had every entry of the leader's log
 }
 
-// recordResponse records the answer of a follower. Raft contacts each follower several times per heartbeat timeout.
+// recordResponse records the response of a follower. Raft contacts each follower several times per heartbeat timeout.
 func (c *followerContacts) recordResponse(follower raft.ServerID, term, lastIndex uint64) {
 	node := c.store.running.Load()
 	if node == nil {

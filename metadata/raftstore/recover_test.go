@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore/internal/storage"
@@ -92,7 +93,7 @@ func TestRecoverFromOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range []*Store{first, second, third} {
-		eventually(t, "three nodes vote", func() bool { return len(s.Quorum().Voters) == 3 })
+		testkit.Eventually(t, "three voters", func() bool { return len(s.Quorum().Voters) == 3 })
 		if s.Image().Topic("before") == nil || s.Image().Topic("after") == nil {
 			t.Errorf("node %d does not have all topics", s.opts.NodeID)
 		}
@@ -103,7 +104,7 @@ func TestRecoverFromOneNode(t *testing.T) {
 		stopNode(s)
 	}
 	for _, s := range openAll(t, network, opts) {
-		eventually(t, "the cluster has all topics", func() bool { return s.Image().Topic("after") != nil })
+		testkit.Eventually(t, "the cluster to have all topics", func() bool { return s.Image().Topic("after") != nil })
 	}
 }
 
@@ -136,7 +137,7 @@ func TestInterruptedRejoinContinues(t *testing.T) {
 			}
 			check(t, files.Close())
 			for _, s := range openAll(t, network, opts) {
-				eventually(t, "both nodes vote", func() bool { return len(s.Quorum().Voters) == 2 })
+				testkit.Eventually(t, "two voters", func() bool { return len(s.Quorum().Voters) == 2 })
 			}
 		})
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // A follower has joined by a snapshot. The leader then repeats the snapshot and the first append, as after late responses.
@@ -25,7 +27,7 @@ func TestFollowerAcceptsRepeatedRequestsAfterASnapshot(t *testing.T) {
 	follower, err := openNode(t, network, opts[1])
 	check(t, err)
 	create(t, leader, "later", 1)
-	eventually(t, "the follower has the topic", func() bool { return follower.Image().Topic("later") != nil })
+	testkit.Eventually(t, "the follower to have the topic", func() bool { return follower.Image().Topic("later") != nil })
 
 	id, address := follower.serverID(), follower.transport.LocalAddr()
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.serverID()), Addr: []byte(leader.transport.LocalAddr())}

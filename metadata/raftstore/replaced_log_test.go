@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -19,7 +18,10 @@ func TestAKillWhileASnapshotReplacesTheLog(t *testing.T) {
 	stopped := openOffline(t, opts.Dir)
 	_, transport := raft.NewInmemTransport("local")
 	sink, err := stopped.snapshots.Create(raft.SnapshotVersionMax, 1000, term, raft.Configuration{Servers: servers}, 1, transport)
-	if err = errors.Join(err, (&snapshot{image: image}).Persist(sink)); err != nil {
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := (&snapshot{image: image}).Persist(sink); err != nil {
 		t.Fatal(err)
 	}
 	stopped.Close()

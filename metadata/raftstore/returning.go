@@ -13,7 +13,7 @@ import (
 )
 
 // A node that was removed from the cluster can start again, for example when its machine reboots. It must not get a vote or
-// replicas by that accident, because the operator may switch the machine off at any time. It is not refused either: Apache
+// replicas by that accident, because the operator may switch the machine off at any time. It is not rejected either: Apache
 // Kafka lets an unregistered broker return, and so does a StatefulSet that shrinks and grows. So the leader marks it as
 // drained, and it gets no vote while it is drained. A node with an empty disk is a new node, whatever its id.
 
@@ -47,7 +47,7 @@ func (s *Store) drainIfRemoved(ctx context.Context, node int32, r joinRequest) e
 	if results[0].Err != nil {
 		return results[0].Err
 	}
-	s.opts.Logger.Warn("A node that was removed has started again. It is drained and has no vote", "node", node,
+	s.opts.Logger.Warn("a node that was removed has started again. It is drained and has no vote", "node", node,
 		"do", "stop it and run `barnabas cluster remove "+value+" --execute` again, or use it with `"+metadata.UndrainCommand+"`")
 	return nil
 }

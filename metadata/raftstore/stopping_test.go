@@ -13,11 +13,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// A node that stops refuses the commands of other nodes as if it were not the controller: nothing has happened, and the
+// A node that stops rejects the commands of other nodes as if it were not the controller: nothing has happened, and the
 // next controller decides on them.
 func TestStoppingControllerSendsCommandsOfOthersOn(t *testing.T) {
 	stores := openCluster(t)
@@ -25,7 +26,7 @@ func TestStoppingControllerSendsCommandsOfOthersOn(t *testing.T) {
 	leader.Close()
 	number, allocate := allocateProducerIDsCommand.procedure()
 	if _, err := allocate(t.Context(), leader, "", appendValue(nil, reflect.ValueOf(allocateIDs{1, 1}))); !errors.Is(err, protocol.ErrNotController) {
-		t.Errorf("procedure %d is answered with %v", number, err)
+		t.Errorf("procedure %d returned %v", number, err)
 	}
 }
 
@@ -49,7 +50,7 @@ func TestCommandsAreDoneThoughTheirNodeStops(t *testing.T) {
 			_, errs[i] = leader.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: fmt.Sprint("t", i), Partitions: 1, ReplicationFactor: 1}}})
 		})
 	}
-	eventually(t, "all topics are there", func() bool { return leader.Image().TopicCount() == count })
+	testkit.Eventually(t, "all topics", func() bool { return leader.Image().TopicCount() == count })
 	leader.Close()
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
@@ -57,16 +58,16 @@ func TestCommandsAreDoneThoughTheirNodeStops(t *testing.T) {
 	}
 }
 
-// A call that is being served while the links close gets its answer. Without it the caller cannot know whether the call
-// was carried out.
-func TestCallsAreAnsweredBeforeTheLinksClose(t *testing.T) {
+// A call that is being served while the links close gets its reply. Without it the caller cannot know whether the call
+// was executed.
+func TestCallsGetRepliesBeforeTheLinksClose(t *testing.T) {
 	network := &memoryNetwork{}
 	began := make(chan struct{})
 	var ends []*nodeConnections
 	for _, address := range []string{"a:1", "b:1"} {
 		node := network.node(address)
 		l := newLinks(node)
-		l.patience = time.Minute
+		l.dialTimeout = time.Minute
 		l.greeting, l.check = func() helloResponse { return helloResponse{} }, func(hello) error { return nil }
 		l.serve = func(ctx context.Context, _ string, _ callFrame) replyFrame {
 			close(began)
@@ -85,7 +86,7 @@ func TestCallsAreAnsweredBeforeTheLinksClose(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if reply, err := ends[0].call(ctx, "b:1", 1, nil); err != nil || reply.Version != 7 {
-			t.Errorf("answer %+v, %v", reply, err)
+			t.Errorf("reply %+v, %v", reply, err)
 		}
 	})
 	<-began
@@ -93,21 +94,21 @@ func TestCallsAreAnsweredBeforeTheLinksClose(t *testing.T) {
 }
 
 // The deciding goroutine may propose something while the store closes, which waits for it.
-func TestRaftAnswersProposalsAfterItHasStopped(t *testing.T) {
+func TestProposalsReturnAfterRaftHasStopped(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
 	s.raft.Shutdown().Error()
 	for range 30 {
-		answered := make(chan error, 1)
-		go func() { answered <- s.raft.Apply(nil, 0).Error() }()
+		result := make(chan error, 1)
+		go func() { result <- s.raft.Apply(nil, 0).Error() }()
 		select {
-		case <-answered:
+		case <-result:
 		case <-time.After(time.Minute):
-			t.Fatal("a proposal is never answered")
+			t.Fatal("a proposal never returns")
 		}
 	}
 }
 
-// Raft drops the entries that wait for the state machine when it stops, and never answers their proposers. It picks at random
+// Raft drops the entries that wait for the state machine when it stops, and never responds to their proposers. It picks at random
 // between the next entry and the stop, so many entries wait before the command's.
 func TestCloseEndsACommandThatRaftHasDropped(t *testing.T) {
 	s := open(t, testOptions(t, t.TempDir()))
@@ -115,18 +116,18 @@ func TestCloseEndsACommandThatRaftHasDropped(t *testing.T) {
 	for range 30 {
 		last := s.raft.LastIndex()
 		s.raft.Apply(binary.AppendUvarint(new(entry).appendHeader(nil), 0), 0)
-		eventually(t, "the entry is committed", func() bool { return s.raft.CommitIndex() > last })
+		testkit.Eventually(t, "the entry to be committed", func() bool { return s.raft.CommitIndex() > last })
 	}
 	last := s.raft.LastIndex()
 	proposal := s.raft.Barrier(0)
 	s.wg.Go(func() { s.await(proposal) })
-	eventually(t, "the barrier is committed", func() bool { return s.raft.CommitIndex() > last })
+	testkit.Eventually(t, "the barrier to be committed", func() bool { return s.raft.CommitIndex() > last })
 	var closed atomic.Bool
 	go func() {
 		s.Close()
 		closed.Store(true)
 	}()
-	eventually(t, "Raft stops", func() bool { return s.raft.State() == raft.Shutdown })
+	testkit.Eventually(t, "Raft to stop", func() bool { return s.raft.State() == raft.Shutdown })
 	s.machine.mu.Unlock()
-	eventually(t, "the store is closed", closed.Load)
+	testkit.Eventually(t, "the store to be closed", closed.Load)
 }

@@ -35,14 +35,14 @@ func TestFailedWriteOfTermIsReported(t *testing.T) {
 		if err := raft.BootstrapCluster(config, logs, logs, snapshots, transport, voters); err != nil {
 			t.Fatal(err)
 		}
-		told := make(chan error, 9)
-		stable := &failureReportingStableStore{StableStore: &brokenStable{logs, left}, failed: func(err error) { told <- err }}
+		reported := make(chan error, 9)
+		stable := &failureReportingStableStore{StableStore: &brokenStable{logs, left}, failed: func(err error) { reported <- err }}
 		node, err := newRaft(config, nil, logs, stable, snapshots, transport)
 		if left == 0 != errors.Is(err, errStorageFailed) {
 			t.Fatalf("after %d writes: %v", left, err)
 		}
-		if err := <-told; !errors.Is(err, errDisk) {
-			t.Errorf("told %v", err)
+		if err := <-reported; !errors.Is(err, errDisk) {
+			t.Errorf("reported %v", err)
 		}
 		if node != nil {
 			if err := node.Shutdown().Error(); err != nil {

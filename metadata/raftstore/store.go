@@ -28,7 +28,7 @@ import (
 //
 // As a controller, a store is in one of three states:
 //
-//   - It follows. The deciding goroutine refuses commands with NOT_CONTROLLER.
+//   - It follows. The deciding goroutine rejects commands with NOT_CONTROLLER.
 //   - It takes over. Raft has made it the leader, and becomeController waits until all earlier entries are applied and a
 //     new controller epoch is committed. Commands stay in the queue.
 //   - It leads. It decides commands until Raft reports a change of leader, or a proposal fails for lack of leadership.
@@ -52,8 +52,8 @@ type Store struct {
 	opened    chan struct{} // closed when the Raft node has been created, or its creation has failed
 	ready     chan struct{} // closed when the image can be served, or startErr says why it cannot
 	closing   chan struct{}
-	abandoned chan struct{} // closed when Raft has stopped, and the answers that it gave have had time to arrive
-	decided   chan struct{} // closed when the deciding goroutine has ended and all commands are answered
+	abandoned chan struct{} // closed when Raft has stopped, and its last results have had time to arrive
+	decided   chan struct{} // closed when the deciding goroutine has ended and all commands have their results
 	failed    chan error    // holds the first fatal error
 	// requests is the queue of the deciding goroutine (see Store.decisionLoop). When it is full, callers wait until their
 	// context ends.
@@ -71,9 +71,9 @@ type Store struct {
 	alone     atomic.Bool               // this node is the whole cluster, according to the log
 	inCluster atomic.Bool               // this node is or was a member of a cluster
 	admitting sync.Mutex                // serializes changes of the cluster's membership
-	// The field told holds the cluster id, with its recovery suffix (see recoveryMark), as other nodes report it. It is used
+	// peerClusterID holds the cluster id, with its recovery suffix (see recoveryMark), as other nodes report it. It is used
 	// while this node has no metadata.
-	told atomic.Pointer[string]
+	peerClusterID atomic.Pointer[string]
 
 	snapshotKey atomic.Value // id of the operator's key of the newest snapshot, if that is known
 
@@ -82,9 +82,9 @@ type Store struct {
 	request    requestID // id of this node's last proposal
 	// Invariant: leading is true only after this node has committed its own controller epoch. It may stay true for a moment
 	// after Raft has elected another leader; Raft or the state machine then rejects what this node proposes.
-	leading   bool
-	scratch   []byte
-	answering sync.WaitGroup // goroutines that delay responses until all live brokers have the change, see decideBatch
+	leading    bool
+	scratch    []byte
+	responders sync.WaitGroup // goroutines that delay responses until all live brokers have the change, see decideBatch
 }
 
 var _ metadata.Store = (*Store)(nil)
@@ -110,7 +110,7 @@ func Open(ctx context.Context, opts Options) (*Store, error) {
 	}
 	empty := metadata.EmptyImageWith(opts.Controller.OperatorKeys).WithNewestLevel(opts.NewestLevel)
 	s.machine = newMachine(empty, func(err error) {
-		opts.Logger.Error("Metadata can no longer be applied", "err", err)
+		opts.Logger.Error("metadata can no longer be applied", "err", err)
 		s.reportFatal(err)
 	})
 	opts.Controller.Voters = s.voterIDs
@@ -189,7 +189,7 @@ func (s *Store) openRaft(ctx context.Context) (err error) {
 	s.createTransport(logger)
 	founded := false
 	if !existing {
-		if founded, err = s.foundOrFindCluster(ctx, config, snapshots); err != nil {
+		if founded, err = s.createOrFindCluster(ctx, config, snapshots); err != nil {
 			return err
 		}
 	}
@@ -255,14 +255,14 @@ func (s *Store) openStorage(logger *raftLogger) (_ raft.SnapshotStore, err error
 	}
 	s.opts.DirectoryID = s.log.DirectoryID()
 	if err := snapshots.RemoveUnused(); err != nil {
-		s.opts.Logger.Warn("Cannot remove an unused snapshot of the metadata", "err", err)
+		s.opts.Logger.Warn("cannot remove an unused snapshot of the metadata", "err", err)
 	}
 	return failureReportingSnapshots{SnapshotStore: snapshots, failed: s.failRead}, nil
 }
 
-// foundOrFindCluster runs on a node that has no Raft state. It reports whether the node has founded a cluster, by writing
+// createOrFindCluster runs on a node that has no Raft state. It reports whether the node has founded a cluster, by writing
 // the first list of voters. If it has not, the cluster exists already, and its leader will send that list.
-func (s *Store) foundOrFindCluster(ctx context.Context, config *raft.Config, snapshots raft.SnapshotStore) (founded bool, err error) {
+func (s *Store) createOrFindCluster(ctx context.Context, config *raft.Config, snapshots raft.SnapshotStore) (founded bool, err error) {
 	voters := []raft.Server{{Suffrage: raft.Voter, ID: config.LocalID, Address: s.transport.LocalAddr()}}
 	if s.log.Rejoins() {
 		s.links.start()
@@ -303,7 +303,7 @@ func (s *Store) makeDir() error {
 		return err
 	}
 	if err := os.Chmod(s.opts.Dir, 0o700); err != nil { // a volume may have another owner
-		s.opts.Logger.Warn("Other users of this machine may read passwords in the metadata", "dir", s.opts.Dir, "mode", info.Mode().String(), "err", err)
+		s.opts.Logger.Warn("other users of this machine may read passwords in the metadata", "dir", s.opts.Dir, "mode", info.Mode().String(), "err", err)
 	}
 	return nil
 }
@@ -315,7 +315,7 @@ func (s *Store) createTransport(logger *raftLogger) {
 		return
 	}
 	s.links = newLinks(s.opts.Network)
-	s.links.patience, s.links.configured = s.opts.RequestTimeout, s.configuredAddress
+	s.links.dialTimeout, s.links.configured = s.opts.RequestTimeout, s.configuredAddress
 	s.links.greeting = s.selfDescription
 	s.links.check = s.checkHello
 	s.links.learn = s.adoptRecoveryID
@@ -325,7 +325,7 @@ func (s *Store) createTransport(logger *raftLogger) {
 	stream := &raftStream{links: s.links, address: nodeAddress(s.serverID(), s.opts.Address), closed: make(chan struct{})}
 	s.network = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream, MaxPool: maxIdleLinks, Timeout: s.opts.RequestTimeout, Logger: logger, MsgpackUseNewTimeFormat: true,
-		// No pipeline: its sender can block for ever once a follower has refused an entry. The controller waits for each entry anyway.
+		// No pipeline: its sender can block for ever once a follower has rejected an entry. The controller waits for each entry anyway.
 		MaxRPCsInFlight: 1,
 	})
 	retrying := &retryingTransport{NetworkTransport: s.network, closed: stream.closed, heard: s.contacts.recordResponse, leads: func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool {
@@ -367,7 +367,7 @@ func (s *Store) raftConfig(logger *raftLogger) *raft.Config {
 	config.SnapshotThreshold = s.opts.SnapshotThreshold
 	config.TrailingLogs = aloneTrailingLogs
 	config.MaxAppendEntries = 512
-	config.BatchApplyCh = false // on shutdown Raft never answers buffered proposals, and Close would wait for them
+	config.BatchApplyCh = false // on shutdown Raft never responds to buffered proposals, and Close would wait for them
 	config.NoLegacyTelemetry = true
 	return config
 }
@@ -454,7 +454,7 @@ func (s *Store) Failed() <-chan error { return s.failed }
 // IsLeader reports whether this node is Raft's leader.
 func (s *Store) IsLeader() bool { return s.raft.State() == raft.Leader }
 
-// await returns the result of a call of Raft. When hashicorp/raft 1.7.3 stops, it never answers for the entries that are
+// await returns the result of a call of Raft. When hashicorp/raft 1.7.3 stops, it returns no result for the entries that are
 // committed and not yet applied.
 func (s *Store) await(future raft.Future) error {
 	result := make(chan error, 1)
@@ -475,7 +475,7 @@ func (s *Store) Close() error {
 			// Transfer the leadership. Otherwise the other nodes would notice only after a timeout that their leader is
 			// gone.
 			if err := s.raft.LeadershipTransfer().Error(); err != nil {
-				s.opts.Logger.Info("Cannot transfer the leadership of the metadata quorum before the shutdown", "err", err)
+				s.opts.Logger.Info("cannot transfer the leadership of the metadata quorum before the shutdown", "err", err)
 			}
 		}
 		close(s.closing)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/log"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/metadata/raftstore/internal/storage"
@@ -96,7 +97,7 @@ func TestSnapshotTakesThePlaceOfTheLog(t *testing.T) {
 	}
 }
 
-func TestForeignDirectoryIsRefused(t *testing.T) {
+func TestForeignDirectoryIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	opts := testOptions(t, dir)
 	opts.ClusterID = "aaaaaaaaaaaaaaaaaaaaaA"
@@ -193,11 +194,9 @@ func TestCloseLeavesNoGoroutine(t *testing.T) {
 			t.Errorf("command after Close: %v", err)
 		}
 	}
-	for range 6000 {
-		if runtime.NumGoroutine() <= before {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
+	err := testkit.Poll(t.Context(), "the goroutines to exit", func() bool { return runtime.NumGoroutine() <= before })
+	if err == nil {
+		return
 	}
 	buf := make([]byte, 1<<16)
 	t.Errorf("%d goroutines, %d before\n%s", runtime.NumGoroutine(), before, buf[:runtime.Stack(buf, true)])
@@ -327,7 +326,7 @@ func TestAKillWhileTheStoreIsMade(t *testing.T) {
 }
 
 // A segment that is missing, or whose beginning is zeroed, must not be taken for one that a crash kept from being written.
-func TestALogThatHasBecomeShorterIsRefused(t *testing.T) {
+func TestALogThatHasBecomeShorterIsRejected(t *testing.T) {
 	for name, damage := range map[string]func(path string) error{
 		"missing": os.Remove,
 		"empty":   func(path string) error { return os.Truncate(path, 0) },

@@ -19,9 +19,9 @@ import (
 const (
 	// waitingLogInterval is the time between repeated log messages about the same wait.
 	waitingLogInterval = 10 * time.Second
-	// waitingPatience is the number of heartbeat timeouts without a leader before a warning is logged. A normal election
+	// timeoutsBeforeWarning is the number of heartbeat timeouts without a leader before a warning is logged. A normal election
 	// finishes sooner.
-	waitingPatience = 3
+	timeoutsBeforeWarning = 3
 	// askDoctor is the advice that is logged for the operator while a node waits for other nodes.
 	askDoctor = "start the controllers that are down; `barnabas doctor server.properties` checks the names, ports and secrets of all"
 	// rejoinAdvice ends the error for two nodes of one cluster, of which only one has its recovered metadata.
@@ -47,7 +47,7 @@ func (s *Store) logWhyNotJoined() {
 			if !logged.IsZero() {
 				_, leader := s.raft.LeaderWithID()
 				node, _ := parseServerID(leader)
-				s.opts.Logger.Info("The cluster has an active controller", "controller", node)
+				s.opts.Logger.Info("the cluster has an active controller", "controller", node)
 			}
 			since, logged = time.Time{}, time.Time{}
 			if !s.isAlone() || saidAlone != "" {
@@ -55,13 +55,13 @@ func (s *Store) logWhyNotJoined() {
 			}
 			if others := s.describeVoters(); others != "" {
 				saidAlone = others
-				s.opts.Logger.Warn("This node is a cluster of its own, and the configuration names other controllers", "controllers", others)
+				s.opts.Logger.Warn("this node is a cluster of its own, and the configuration names other controllers", "controllers", others)
 			}
 		case since.IsZero():
 			since = now
-		case now.Sub(since) >= waitingPatience*s.opts.HeartbeatTimeout && now.Sub(logged) >= waitingLogInterval:
+		case now.Sub(since) >= timeoutsBeforeWarning*s.opts.HeartbeatTimeout && now.Sub(logged) >= waitingLogInterval:
 			logged = now
-			s.opts.Logger.Warn("Waiting for a controller to become active", "controllers", s.describeVoters(), "do", s.waitingAdvice())
+			s.opts.Logger.Warn("waiting for a controller to become active", "controllers", s.describeVoters(), "do", s.waitingAdvice())
 			if s.opts.Forming != nil && now.Sub(since) >= s.opts.FormingAfter && s.isForming() {
 				s.opts.Forming()
 			}
@@ -78,9 +78,9 @@ func (s *Store) waitingAdvice() string {
 		"on one of them. If none has metadata, stop this node and run " + undoCommand(s.opts.Dir)
 }
 
-// checkNoForeignCluster refuses to open a single-node cluster if a configured controller belongs to another cluster. This happens when
+// checkNoForeignCluster keeps a single-node cluster from opening if a configured controller belongs to another cluster. This happens when
 // both nodes were first started on their own. Clients that know both nodes would write to two different clusters. Only the
-// node with the higher id refuses, so the older node, which usually has the lower id and the data, can always be started.
+// node with the higher id fails, so the older node, which usually has the lower id and the data, can always be started.
 func (s *Store) checkNoForeignCluster(ctx context.Context) error {
 	if s.links == nil {
 		return nil
@@ -93,9 +93,9 @@ func (s *Store) checkNoForeignCluster(ctx context.Context) error {
 		}
 		asking.Go(func() {
 			w, err := s.sendHello(ctx, v.Address)
-			var refused *protocol.Error
-			if node, _ := parseServerID(raft.ServerID(w.Name)); node >= 0 && node < s.opts.NodeID && errors.As(err, &refused) &&
-				refused.Code == protocol.ErrInconsistentClusterID && stripRecoverySuffix(w.ClusterID) != stripRecoverySuffix(s.selfDescription().ClusterID) {
+			var rejected *protocol.Error
+			if node, _ := parseServerID(raft.ServerID(w.Name)); node >= 0 && node < s.opts.NodeID && errors.As(err, &rejected) &&
+				rejected.Code == protocol.ErrInconsistentClusterID && stripRecoverySuffix(w.ClusterID) != stripRecoverySuffix(s.selfDescription().ClusterID) {
 				errs[i] = errors.New(describeConnectionFailure(v.Address, err))
 			}
 		})
@@ -105,7 +105,7 @@ func (s *Store) checkNoForeignCluster(ctx context.Context) error {
 }
 
 // isForming reports whether a new cluster is still being formed: neither this node nor any reachable configured controller
-// belongs to a cluster. A controller that refuses this node may belong to one, so a refusal gives false.
+// belongs to a cluster. A controller that rejects this node may belong to one, so a rejection gives false.
 func (s *Store) isForming() bool {
 	if s.selfDescription().InCluster {
 		return false
@@ -116,36 +116,36 @@ func (s *Store) isForming() bool {
 		}
 		w, err := s.sendHello(s.links.ctx, v.Address)
 		var dialed *net.OpError
-		isAway := (errors.As(err, &dialed) && dialed.Op == "dial") || errors.Is(err, syscall.ECONNREFUSED)
-		if (err != nil && !isAway) || w.InCluster {
+		isOffline := (errors.As(err, &dialed) && dialed.Op == "dial") || errors.Is(err, syscall.ECONNREFUSED)
+		if (err != nil && !isOffline) || w.InCluster {
 			return false
 		}
 	}
 	return true
 }
 
-// describeVoters asks every other controller that this node knows for its state, and returns a text with the answers and
+// describeVoters asks every other controller that this node knows for its state, and returns a text with the responses and
 // errors.
 func (s *Store) describeVoters() string {
 	addresses := slices.DeleteFunc(s.voterAddresses(), func(address string) bool { return address == s.opts.Address })
-	answers := make([]string, len(addresses))
+	states := make([]string, len(addresses))
 	var asking sync.WaitGroup
 	for i, address := range addresses {
 		asking.Go(func() {
 			w, err := s.sendHello(s.links.ctx, address)
 			switch {
 			case err != nil:
-				answers[i] = address + ": " + describeConnectionFailure(address, err)
+				states[i] = address + ": " + describeConnectionFailure(address, err)
 			case w.Name == string(s.serverID()): // another address of this node
 			case w.InCluster:
-				answers[i] = address + ": reached, knows no leader either"
+				states[i] = address + ": reached, knows no leader either"
 			default:
-				answers[i] = address + ": reached, waits for other controllers"
+				states[i] = address + ": reached, waits for other controllers"
 			}
 		})
 	}
 	asking.Wait()
-	return strings.Join(slices.DeleteFunc(answers, func(a string) bool { return a == "" }), "; ")
+	return strings.Join(slices.DeleteFunc(states, func(a string) bool { return a == "" }), "; ")
 }
 
 // describeConnectionFailure describes the root cause of a failed connection in terms that an operator can act on.
@@ -153,7 +153,7 @@ func describeConnectionFailure(address string, err error) string {
 	var name *net.DNSError
 	var dialed *net.OpError
 	var system syscall.Errno
-	var refused *protocol.Error
+	var rejected *protocol.Error
 	switch {
 	case errors.As(err, &name):
 		return fmt.Sprintf("the name %s cannot be resolved", name.Name)
@@ -162,17 +162,17 @@ func describeConnectionFailure(address string, err error) string {
 			return system.Error() + " by " + dialed.Addr.String()
 		}
 		return system.Error()
-	case errors.As(err, &refused) && strings.HasSuffix(refused.Message, rejoinAdvice):
-		return refused.Message
-	case errors.As(err, &refused) && refused.Code == protocol.ErrInconsistentClusterID:
-		return refused.Message + " To make them one, stop the node whose data is not needed, empty its log.dirs, and start it."
+	case errors.As(err, &rejected) && strings.HasSuffix(rejected.Message, rejoinAdvice):
+		return rejected.Message
+	case errors.As(err, &rejected) && rejected.Code == protocol.ErrInconsistentClusterID:
+		return rejected.Message + " To make them one, stop the node whose data is not needed, empty its log.dirs, and start it."
 	case errors.Is(err, context.DeadlineExceeded):
-		return "no answer"
+		return "no response"
 	}
 	return err.Error()
 }
 
-// describeMissingVoter describes a voter that does not answer.
+// describeMissingVoter describes a voter that does not respond.
 func describeMissingVoter(v Voter, err error) string {
 	return fmt.Sprintf("%s (%s)", v.Address, describeConnectionFailure(v.Address, err))
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -65,11 +66,11 @@ func TestEveryNodeLogsWhichControllersItWaitsFor(t *testing.T) {
 		})
 	}
 	for id, log := range logs {
-		eventually(t, fmt.Sprintf("node %d names the missing controller and the reason", id), func() bool {
+		testkit.Eventually(t, fmt.Sprintf("node %d to name the missing controller and the reason", id), func() bool {
 			return log.has("node-3:1 (connection refused)") || log.has("node-3:1: connection refused")
 		})
 	}
-	eventually(t, "nodes that the first one does not wait for know that there is no cluster", func() bool { return forming.Load() == 1<<2|1<<4 })
+	testkit.Eventually(t, "the nodes that the first one does not wait for to learn that there is no cluster", func() bool { return forming.Load() == 1<<2|1<<4 })
 }
 
 // Both nodes would serve clients, which would write to two clusters.
@@ -110,7 +111,7 @@ func TestReasonsOfFailedConnections(t *testing.T) {
 	for want, err := range map[string]error{
 		"the name kafka-1 cannot be resolved": dial(&net.DNSError{Name: "kafka-1", IsNotFound: true}),
 		"connection refused by 10.0.0.1:9093": dial(os.NewSyscallError("connect", syscall.ECONNREFUSED)),
-		"no answer":                           dial(context.DeadlineExceeded),
+		"no response":                         dial(context.DeadlineExceeded),
 		"the other node has another secret":   errors.New("the other node has another secret"),
 		protocol.ErrNotController.Error():     protocol.ErrNotController,
 	} {

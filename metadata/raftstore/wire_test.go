@@ -84,7 +84,7 @@ func TestEveryCommandTravelsUnchanged(t *testing.T) {
 			if err := decodeValue(b, got.Interface()); err != nil || !reflect.DeepEqual(got.Interface(), want.Interface()) {
 				t.Fatalf("seed %d: %v: %+v came back as %+v, %v", seed, typ, want.Elem(), got.Elem(), err)
 			}
-			for range 20 { // what is damaged is refused or read as something else
+			for range 20 { // what is damaged is rejected or read as something else
 				damaged := append([]byte{}, b...)
 				if len(damaged) > 0 {
 					damaged[r.IntN(len(damaged))] ^= byte(1 << r.IntN(8))

@@ -123,7 +123,7 @@ func (s *Store) Close() error {
 // waitLimit limits how long a command waits for a store with a controller, even if the caller sets no deadline.
 const waitLimit = 30 * time.Second
 
-// runOnOneStore carries out a command on one of the two stores, never on both.
+// runOnOneStore executes a command on one of the two stores, never on both.
 func runOnOneStore[Out any](ctx context.Context, s *Store, command func(context.Context, metadata.QuorumStore) (Out, error)) (nothing Out, err error) {
 	if isClosed(s.continued) {
 		return command(ctx, s.second)

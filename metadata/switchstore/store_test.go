@@ -67,7 +67,10 @@ func (f *fake) RemoveDelegationToken(ctx context.Context, id string) error {
 
 func change(t *testing.T, s *Store, second *fake) {
 	t.Helper()
-	if err := errors.Join(s.Retire(), s.Continue(second)); err != nil {
+	if err := s.Retire(); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Continue(second); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -13,13 +13,13 @@ import (
 var clusterDefault = metadata.ConfigResource{Type: metadata.BrokerResource}
 
 // Checker checks the items of one command, in their order. Each item is checked against the image together with the items
-// that were accepted before it, so that two items cannot pass where only one fits. A refusal is a *protocol.Error.
+// that were accepted before it, so that two items cannot pass where only one fits. A rejection is a *protocol.Error.
 type Checker struct {
 	image    *metadata.Image
 	settings Settings
 	rules    *Rules
 	// unreadable is the reason why the stored rules cannot be read. That happens if another program or a later release has
-	// stored them. The topics that they were meant for are then not known, so changes of all topics are refused.
+	// stored them. The topics that they were meant for are then not known, so changes of all topics are rejected.
 	unreadable error
 
 	use     map[*Tenant]*Use                              // counted when first needed
@@ -29,7 +29,7 @@ type Checker struct {
 }
 
 // NewChecker returns a Checker for a command that is decided on an image. If settings is nil, the caller does not see all
-// changes of the cluster and cannot enforce rules. The Checker then refuses to store rules, and allows everything else.
+// changes of the cluster and cannot enforce rules. The Checker then rejects attempts to store rules, and allows everything else.
 func NewChecker(image *metadata.Image, settings Settings) *Checker {
 	c := &Checker{image: image, settings: settings, rules: &Rules{}}
 	if value := Stored(image); value != "" && settings != nil {
@@ -79,12 +79,12 @@ func (c *Checker) checkGrowth(tenants []*Tenant, topic string, added Use, replic
 		}
 		if most, ok := t.Limits[MaxTopics]; ok && added.Topics > 0 {
 			if n := c.useOf(t).Topics + added.Topics; n > most {
-				return t.refuse(MaxTopics, "with topic '%s' there would be %d topics", topic, n)
+				return t.reject(MaxTopics, "with topic '%s' there would be %d topics", topic, n)
 			}
 		}
 		if most, ok := t.Limits[MaxPartitions]; ok {
 			if n := c.useOf(t).Partitions + added.Partitions; n > most {
-				return t.refuse(MaxPartitions, "with %d more for topic '%s' there would be %d partitions", added.Partitions, topic, n)
+				return t.reject(MaxPartitions, "with %d more for topic '%s' there would be %d partitions", added.Partitions, topic, n)
 			}
 		}
 	}

@@ -109,11 +109,11 @@ func (c *cluster) reassign(name string, replicas ...int32) error {
 func (c *cluster) allowed(err error) {
 	c.t.Helper()
 	if err != nil {
-		c.t.Errorf("refused: %v", err)
+		c.t.Errorf("rejected: %v", err)
 	}
 }
 
-func (c *cluster) refused(err error, message string) {
+func (c *cluster) rejected(err error, message string) {
 	c.t.Helper()
 	if !errors.Is(err, protocol.ErrPolicyViolation) || !strings.Contains(err.Error(), message) {
 		c.t.Errorf("got %v, want POLICY_VIOLATION with %q", err, message)
@@ -126,13 +126,13 @@ func TestDeletedFilesCannotOutlastALimit(t *testing.T) {
 	c.allowed(c.create("full.old", 1, 1, day))
 	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=full. max.stored.bytes=1MB, brief. max.retention.ms=30d, few. max.topics=5"))
 
-	c.refused(c.create("full.a", 1, 1, day), "Rule max.stored.bytes=1048576 for prefix 'full.': topic 'full.a' would keep deleted files")
+	c.rejected(c.create("full.a", 1, 1, day), "Rule max.stored.bytes=1048576 for prefix 'full.': topic 'full.a' would keep deleted files")
 	c.allowed(c.create("few.a", 1, 1, day))
 	c.allowed(c.create("brief.a", 1, 1, "file.delete.delay.ms=0"))
 	c.allowed(c.alter(topicResource("brief.a"), "file.delete.delay.ms=60000"))
-	c.refused(c.alter(topicResource("brief.a"), "file.delete.delay.ms=60001"), "Rule max.retention.ms")
+	c.rejected(c.alter(topicResource("brief.a"), "file.delete.delay.ms=60001"), "Rule max.retention.ms")
 	c.allowed(c.alter(topicResource("full.old"), "segment.ms=1000"))
-	c.refused(c.alter(topicResource("full.old"), day+"0"), "at most 86400000")
+	c.rejected(c.alter(topicResource("full.old"), day+"0"), "at most 86400000")
 }
 
 func TestOlderTopicMayChangeButNotGetWorse(t *testing.T) {
@@ -142,14 +142,14 @@ func TestOlderTopicMayChangeButNotGetWorse(t *testing.T) {
 
 	c.allowed(c.alter(old, "segment.ms=1000", "compression.type= lz4"))
 	c.allowed(c.alter(old, "retention.ms=4000", "cleanup.policy+=compact"))
-	c.refused(c.alter(old, "retention.ms=4001"), "Rule max.retention.ms=1000 for prefix 'shop.': topic 'shop.old' would have retention.ms=4001.")
-	c.refused(c.alter(old, "cleanup.policy-=delete"), "forever")
-	c.refused(c.alter(old, "cleanup.policy="), "forever")
-	c.refused(c.alter(old, "min.insync.replicas"), "would have min.insync.replicas=1")
-	c.refused(c.alter(old, "compression.type"), "locked=compression.type")
-	c.refused(c.grow("shop.old", 5), "min.replicas=3")
+	c.rejected(c.alter(old, "retention.ms=4001"), "Rule max.retention.ms=1000 for prefix 'shop.': topic 'shop.old' would have retention.ms=4001.")
+	c.rejected(c.alter(old, "cleanup.policy-=delete"), "forever")
+	c.rejected(c.alter(old, "cleanup.policy="), "forever")
+	c.rejected(c.alter(old, "min.insync.replicas"), "would have min.insync.replicas=1")
+	c.rejected(c.alter(old, "compression.type"), "locked=compression.type")
+	c.rejected(c.grow("shop.old", 5), "min.replicas=3")
 
-	c.refused(c.reassign("shop.old", 1), "replication factor of 1")
+	c.rejected(c.reassign("shop.old", 1), "replication factor of 1")
 	c.allowed(c.reassign("shop.old", 1, 2, 3))
 	c.allowed(c.reassign("shop.old")) // a cancellation returns to two replicas
 	c.allowed(c.reassign("shop.old", 3, 1))
@@ -158,8 +158,8 @@ func TestOlderTopicMayChangeButNotGetWorse(t *testing.T) {
 func TestLockCoversKeysThatOverrideTheSetting(t *testing.T) {
 	c := newCluster(t)
 	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=* locked=segment.bytes locked=message.timestamp.after.max.ms"))
-	c.refused(c.create("a", 1, 1, "internal.segment.bytes=100"), "locked=segment.bytes")
-	c.refused(c.create("a", 1, 1, "message.timestamp.difference.max.ms=99999999999"), "locked=message.timestamp.after.max.ms")
+	c.rejected(c.create("a", 1, 1, "internal.segment.bytes=100"), "locked=segment.bytes")
+	c.rejected(c.create("a", 1, 1, "message.timestamp.difference.max.ms=99999999999"), "locked=message.timestamp.after.max.ms")
 	c.allowed(c.create("a", 1, 1, "segment.bytes=+1073741824"))
 	c.allowed(c.create("b", 1, 1))
 	c.allowed(c.alter(clusterDefault, "log.segment.bytes=2000000"))
@@ -171,17 +171,17 @@ func TestRequiredValueHoldsOnEveryWay(t *testing.T) {
 	c.allowed(c.create("a.old", 1, 1))
 	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=a. required=barnabas.audit.access=TRUE required="+key+"=false, b. required=segment.bytes=2000000"))
 	const audited = "barnabas.audit.access=true"
-	c.refused(c.create("a.new", 1, 1), "Rule required=barnabas.audit.access=true for prefix 'a.': topic 'a.new' would have barnabas.audit.access=false")
-	c.refused(c.create("a.new", 1, 1, audited, key+"=true"), key+"=true")
+	c.rejected(c.create("a.new", 1, 1), "Rule required=barnabas.audit.access=true for prefix 'a.': topic 'a.new' would have barnabas.audit.access=false")
+	c.rejected(c.create("a.new", 1, 1, audited, key+"=true"), key+"=true")
 	c.allowed(c.create("a.new", 1, 1, audited))
-	c.refused(c.alter(topicResource("a.new"), "barnabas.audit.access"), "required=")
-	c.refused(c.alter(clusterDefault, key+"=true"), key+"=true")
-	c.refused(c.create("b.new", 1, 1, "segment.bytes=2000000", "internal.segment.bytes=100"), "internal.segment.bytes")
+	c.rejected(c.alter(topicResource("a.new"), "barnabas.audit.access"), "required=")
+	c.rejected(c.alter(clusterDefault, key+"=true"), key+"=true")
+	c.rejected(c.create("b.new", 1, 1, "segment.bytes=2000000", "internal.segment.bytes=100"), "internal.segment.bytes")
 
 	// A topic that is older than the rule can be changed, and can come to keep the rule.
 	c.allowed(c.alter(topicResource("a.old"), "retention.ms=5"))
 	c.allowed(c.alter(topicResource("a.old"), audited))
-	c.refused(c.alter(topicResource("a.old"), "barnabas.audit.access=false"), "required=")
+	c.rejected(c.alter(topicResource("a.old"), "barnabas.audit.access=false"), "required=")
 }
 
 func TestDefaultsCannotTakeTopicsPastARule(t *testing.T) {
@@ -189,15 +189,15 @@ func TestDefaultsCannotTakeTopicsPastARule(t *testing.T) {
 	broker2 := metadata.ConfigResource{Type: metadata.BrokerResource, Name: "2"}
 	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=shop. max.retention.ms=1h"))
 	c.allowed(c.create("shop.a", 1, 1))
-	c.refused(c.alter(clusterDefault, "log.retention.ms=-1"), "forever")
-	c.refused(c.alter(broker2, "log.cleanup.policy=compact"), "forever")
+	c.rejected(c.alter(clusterDefault, "log.retention.ms=-1"), "forever")
+	c.rejected(c.alter(broker2, "log.cleanup.policy=compact"), "forever")
 
 	// Each of the two changes is allowed alone.
 	c.allowed(c.alter(topicResource("shop.a"), "retention.ms=1000"))
 	_, results := c.controller.IncrementalAlterConfigs(c.image, metadata.IncrementalAlterConfigs{Alterations: []metadata.ConfigAlteration{
 		{Resource: broker2, Changes: changesOf("log.retention.ms=-1")}, {Resource: topicResource("shop.a"), Changes: changesOf("retention.ms")}}})
 	c.allowed(results[0].Err)
-	c.refused(results[1].Err, "forever")
+	c.rejected(results[1].Err, "forever")
 
 	if err := c.alter(broker2, tenant.RulesKey+"=shop. max.topics=1"); err == nil || !strings.Contains(err.Error(), "only at default cluster level") {
 		t.Errorf("rules for one broker: %v", err)
@@ -210,18 +210,18 @@ func TestSeparateControllerTrustsOnlyTheMetadata(t *testing.T) {
 		"listeners=CONTROLLER://localhost:9093", "controller.listener.names=CONTROLLER")
 	c.allowed(c.create("shop.old", 1, 1))
 	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=shop. max.retention.ms=30d"))
-	c.refused(c.create("shop.a", 1, 1), "does not read the brokers' files")
-	c.refused(c.create("shop.a", 1, 1, "retention.ms=1000"), "its own cleanup.policy")
+	c.rejected(c.create("shop.a", 1, 1), "does not read the brokers' files")
+	c.rejected(c.create("shop.a", 1, 1, "retention.ms=1000"), "its own cleanup.policy")
 	c.allowed(c.create("shop.a", 1, 1, "retention.ms=1000", "cleanup.policy=delete"))
 	c.allowed(c.alter(topicResource("shop.old"), "segment.ms=1000"))
-	c.refused(c.alter(topicResource("shop.old"), "retention.ms=-1"), "forever")
-	c.refused(c.alter(topicResource("shop.old"), "retention.ms=9999999999"), "retention.ms")
+	c.rejected(c.alter(topicResource("shop.old"), "retention.ms=-1"), "forever")
+	c.rejected(c.alter(topicResource("shop.old"), "retention.ms=9999999999"), "retention.ms")
 	c.allowed(c.alter(clusterDefault, "log.retention.ms=1000", "log.cleanup.policy=delete"))
 	c.allowed(c.create("shop.b", 1, 1))
 }
 
 // The stores for ZooKeeper and for Apache Kafka's controllers have a Controller without TenantSettings.
-func TestRulesAreRefusedWhereTheyWouldNotHold(t *testing.T) {
+func TestRulesAreRejectedWhereTheyWouldNotHold(t *testing.T) {
 	c := newCluster(t)
 	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=a max.topics=1"))
 	c.controller = controller.New(controller.Options{Schema: &config.Schema{Current: func() *config.Config { return c.static }}})
@@ -236,7 +236,7 @@ func TestRulesAreRefusedWhereTheyWouldNotHold(t *testing.T) {
 func TestUnreadableRulesStopChangesUntilTheyAreCorrected(t *testing.T) {
 	c := newCluster(t)
 	c.apply([]metadata.Record{&metadata.ConfigRecord{Resource: clusterDefault, Name: tenant.RulesKey, Value: new("shop. max.widgets=1")}})
-	c.refused(c.create("any", 1, 1), "max.widgets")
+	c.rejected(c.create("any", 1, 1), "max.widgets")
 	c.allowed(c.create(metadata.OffsetsTopic, 1, 1))
 	c.allowed(c.alter(clusterDefault, "log.retention.ms=1000"))
 	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=shop. max.topics=1"))

@@ -6,7 +6,7 @@
 // sees all changes in one order. Stored bytes are not metadata: brokers measure them, and [Rules.Full] says which tenants
 // have reached their limit.
 //
-// A topic can break a rule that is newer than the topic. A change of such a topic is refused only if it takes the topic
+// A topic can break a rule that is newer than the topic. A change of such a topic is rejected only if it takes the topic
 // further from the rule.
 //
 // The package does no I/O. Rules are immutable. A Checker is used by one goroutine.

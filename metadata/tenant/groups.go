@@ -23,7 +23,7 @@ func (r *Rules) OfGroup(groupID string) (tenants []*Tenant) {
 // CheckGroups returns POLICY_VIOLATION if the tenant may not have so many groups.
 func (t *Tenant) CheckGroups(groups int64) error {
 	if most, ok := t.Limits[MaxGroups]; ok && groups > most {
-		return t.refuse(MaxGroups, "there would be %d groups", groups)
+		return t.reject(MaxGroups, "there would be %d groups", groups)
 	}
 	return nil
 }
@@ -33,7 +33,7 @@ func (t *Tenant) CheckOffsets(storedBytes, offsetBytes int64) error {
 	most, ok := t.Limits[MaxStoredBytes]
 	isFull := ok && storedBytes > most
 	if isFull && offsetBytes > most/offsetsDivisor {
-		return t.refuse(MaxStoredBytes, "the prefix would hold %d bytes, %d of them in committed offsets", storedBytes, offsetBytes)
+		return t.reject(MaxStoredBytes, "the prefix would hold %d bytes, %d of them in committed offsets", storedBytes, offsetBytes)
 	}
 	return nil
 }

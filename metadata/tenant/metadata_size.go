@@ -71,7 +71,7 @@ func (c *Checker) acceptGroupConfig(r metadata.ConfigResource, values map[string
 	}
 	for _, t := range tenants {
 		if most, ok := t.Limits[MaxGroups]; ok && c.configuredGroups[t.Prefix] >= most {
-			return t.refuse(MaxGroups, "%d groups would have settings", c.configuredGroups[t.Prefix]+1)
+			return t.reject(MaxGroups, "%d groups would have settings", c.configuredGroups[t.Prefix]+1)
 		}
 	}
 	for _, t := range tenants {

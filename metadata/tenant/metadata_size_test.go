@@ -122,7 +122,7 @@ func TestEveryKindOfMetadataIsBounded(t *testing.T) {
 		},
 		"replicas": func(c *cluster) error {
 			c.allowed(c.create("t", 64, 3))
-			c.refused(c.create("u", 1, 1), "65 replicas")
+			c.rejected(c.create("u", 1, 1), "65 replicas")
 			return c.grow("t", 65)
 		},
 		"settings of new topics": func(c *cluster) error { return c.create("t", 1, 1, fmt.Sprintf("retention.ms=%013000d", 1)) },
@@ -152,7 +152,7 @@ func TestEveryKindOfMetadataIsBounded(t *testing.T) {
 	} {
 		t.Run(kind, func(t *testing.T) {
 			c := newCluster(t).withBudget(smallBudget)
-			c.refused(fill(c), "metadata budget")
+			c.rejected(fill(c), "metadata budget")
 			for share := range metadata.ShareCount {
 				if size := c.image.Size()[share]; size > smallBudget.Limit(share) {
 					t.Errorf("%s have %d bytes", share, size)
@@ -166,8 +166,8 @@ func TestOneOwnerLeavesRoomForOthers(t *testing.T) {
 	c := newCluster(t).withBudget(smallBudget)
 	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=shop. min.replicas=1, bank. min.replicas=1, * min.replicas=1"))
 	for _, add := range []func([]string) error{c.addTopics, c.addGroups, c.addTokens} {
-		c.refused(add(numbered("shop.", 100)), "three quarters")
-		c.refused(add(numbered("shop.more", 1)), "three quarters")
+		c.rejected(add(numbered("shop.", 100)), "three quarters")
+		c.rejected(add(numbered("shop.more", 1)), "three quarters")
 		c.allowed(add(numbered("bank.", 3)))
 	}
 }
@@ -175,8 +175,8 @@ func TestOneOwnerLeavesRoomForOthers(t *testing.T) {
 func TestGroupsWithSettingsCountForMaxGroups(t *testing.T) {
 	c, names := newCluster(t), numbered("shop.", 3)
 	c.allowed(c.alter(clusterDefault, tenant.RulesKey+"=shop. max.groups=2"))
-	c.refused(c.addGroups(names), "3 groups would have settings")
-	c.refused(c.alter(groupResource(names[2]), groupSetting), "max.groups=2")
+	c.rejected(c.addGroups(names), "3 groups would have settings")
+	c.rejected(c.alter(groupResource(names[2]), groupSetting), "max.groups=2")
 	c.allowed(c.alter(groupResource(names[1]), "consumer.heartbeat.interval.ms=6000"))
 	c.allowed(c.alter(groupResource("bank.a"), groupSetting))
 	c.allowed(c.alter(groupResource(names[0]), "consumer.session.timeout.ms"))
@@ -204,7 +204,7 @@ func TestFullBudgetBlocksNoProtectionOrRepair(t *testing.T) {
 	c.withBudget(8 << 10) // the share is still full, but a mirror may have one Deny
 	wanted := append(groupACLs(acl.Allow, []string{"granted"}), groupACLs(acl.Deny, []string{"denied"})...)
 	c.allowed(c.changeMirror(metadata.SyncACLs, "m", wanted))
-	c.refused(c.changeMirror(metadata.SyncACLs, "m", wanted), "metadata budget")
+	c.rejected(c.changeMirror(metadata.SyncACLs, "m", wanted), "metadata budget")
 	has := map[string]bool{}
 	for a := range c.image.ACLs() {
 		has[a.ResourceName] = true
@@ -214,11 +214,11 @@ func TestFullBudgetBlocksNoProtectionOrRepair(t *testing.T) {
 	}
 
 	c.withBudget(16)
-	c.refused(c.create(metadata.OffsetsTopic, 50, 3), "metadata budget")
+	c.rejected(c.create(metadata.OffsetsTopic, 50, 3), "metadata budget")
 	_, created := c.controller.CreateTopics(c.image, metadata.CreateTopics{OnDemand: true, Topics: []metadata.NewTopic{
 		{Name: metadata.OffsetsTopic, Partitions: 50, ReplicationFactor: 3}, {Name: "u", Partitions: 1, ReplicationFactor: 1}}})
 	c.allowed(created[0].Err)
-	c.refused(created[1].Err, "metadata budget")
+	c.rejected(created[1].Err, "metadata budget")
 
 	size, replicas := c.image.Size(), c.image.Topic("t").Partitions[0].Replicas
 	c.allowed(c.reassign("t", replicas[1], replicas[0], replicas[2]))
@@ -243,7 +243,7 @@ func TestFullBudgetTakesShortUrgentSettingsOfATopic(t *testing.T) {
 	}
 	for _, setting := range []string{"flush.messages=1", fmt.Sprintf("retention.ms=%0100d", 1),
 		"leader.replication.throttled.replicas=0:" + strings.Repeat("0", 100)} {
-		c.refused(c.alter(topic, setting), "metadata budget")
+		c.rejected(c.alter(topic, setting), "metadata budget")
 	}
 }
 
@@ -272,7 +272,7 @@ func TestMirroredDeniesAreBoundedAndFailClosed(t *testing.T) {
 	if !isClosed() {
 		t.Error("a group has lost its last ACL, so allow.everyone.if.no.acl.found opens it")
 	}
-	c.refused(c.changeMirror(metadata.SyncACLs, "m", wanted), "metadata budget")
+	c.rejected(c.changeMirror(metadata.SyncACLs, "m", wanted), "metadata budget")
 
 	c.allowed(c.changeMirror(metadata.SyncACLs, "m", wanted[90:]))
 	if isClosed() {
@@ -290,11 +290,11 @@ func TestSmallestBrokerSetsTheBudget(t *testing.T) {
 	records, _, err := c.controller.RegisterBroker(c.image, metadata.BrokerRegistration{ID: 4, Fenced: true, Budget: smallBudget}, 9)
 	c.allowed(err)
 	c.apply(records)
-	c.refused(c.addGroups(names), "metadata budget")
+	c.rejected(c.addGroups(names), "metadata budget")
 	for _, name := range names[:96] {
 		c.allowed(c.reassign(name, 4))
 	}
-	c.refused(c.reassign(names[96], 4), "Broker 4 would have 97 replicas")
+	c.rejected(c.reassign(names[96], 4), "Broker 4 would have 97 replicas")
 }
 
 // The cluster has more of everything than that of tests/large. The budget is the default in a container of 1 GiB.

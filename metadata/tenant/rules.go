@@ -61,12 +61,12 @@ type Tenant struct {
 	Required map[string]string
 }
 
-// refuse returns POLICY_VIOLATION with the limit and the reason.
-func (t *Tenant) refuse(limit Limit, format string, args ...any) error {
-	return t.refuseByRule(fmt.Sprintf("%s=%d", limit, t.Limits[limit]), format, args...)
+// reject returns POLICY_VIOLATION with the limit and the reason.
+func (t *Tenant) reject(limit Limit, format string, args ...any) error {
+	return t.rejectByRule(fmt.Sprintf("%s=%d", limit, t.Limits[limit]), format, args...)
 }
 
-func (t *Tenant) refuseByRule(rule, format string, args ...any) error {
+func (t *Tenant) rejectByRule(rule, format string, args ...any) error {
 	return protocol.Errorf(protocol.ErrPolicyViolation, "Rule %s for prefix '%s': %s.", rule, t.Prefix, fmt.Sprintf(format, args...))
 }
 

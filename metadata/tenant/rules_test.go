@@ -20,7 +20,7 @@ func settingsOf(t testing.TB, overrides ...string) config.TenantSettings {
 	return config.TenantSettings{Current: func() *config.Config { return c }}
 }
 
-func TestWrongRulesAreRefusedWithTheReason(t *testing.T) {
+func TestWrongRulesAreRejectedWithTheReason(t *testing.T) {
 	settings := settingsOf(t)
 	for value, want := range map[string]string{
 		"shop.":                                 "has no rule",

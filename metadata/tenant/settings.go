@@ -64,39 +64,39 @@ func figuresOf(settings Settings, from Layers) figures {
 	return f
 }
 
-// notKnown is the reason for a refusal, with a topic and a key.
+// notKnown is the reason for a rejection, with a topic and a key.
 const notKnown = "the controller does not read the brokers' files, so topic '%s' needs its own %s, or the cluster a dynamic default"
 
-// checkFigures refuses figures that break a limit, unless those before the change were at least as far from it. An unknown
+// checkFigures rejects figures that break a limit, unless those before the change were at least as far from it. An unknown
 // figure may break a limit, so it may only stay as it is or change to one that keeps the limit.
 func (t *Tenant) checkFigures(topic string, before, after figures) error {
 	if least, ok := t.Limits[MinInSyncReplicas]; ok && after.minInSync != before.minInSync {
 		switch n := after.minInSync; {
 		case n == unknown:
-			return t.refuse(MinInSyncReplicas, notKnown, topic, minInSyncKey)
+			return t.reject(MinInSyncReplicas, notKnown, topic, minInSyncKey)
 		case n < least && (n < before.minInSync || before.minInSync == unknown):
-			return t.refuse(MinInSyncReplicas, "topic '%s' would have min.insync.replicas=%d", topic, n)
+			return t.reject(MinInSyncReplicas, "topic '%s' would have min.insync.replicas=%d", topic, n)
 		}
 	}
 	most, ok := t.Limits[MaxRetentionMs]
 	if ok && before.knowsPolicy && !after.knowsPolicy {
-		return t.refuse(MaxRetentionMs, notKnown, topic, policyKey)
+		return t.reject(MaxRetentionMs, notKnown, topic, policyKey)
 	}
 	if ok && after.retentionMs != before.retentionMs {
 		switch ms := after.retentionMs; {
 		case ms == unknown:
-			return t.refuse(MaxRetentionMs, notKnown, topic, retentionKey)
+			return t.reject(MaxRetentionMs, notKnown, topic, retentionKey)
 		case ms <= most || ms < before.retentionMs:
 		case ms == forever:
-			return t.refuse(MaxRetentionMs, "topic '%s' would keep records forever, by retention.ms=-1 or a cleanup.policy without delete", topic)
+			return t.reject(MaxRetentionMs, "topic '%s' would keep records forever, by retention.ms=-1 or a cleanup.policy without delete", topic)
 		default:
-			return t.refuse(MaxRetentionMs, "topic '%s' would have retention.ms=%d", topic, ms)
+			return t.reject(MaxRetentionMs, "topic '%s' would have retention.ms=%d", topic, ms)
 		}
 	}
 	return nil
 }
 
-// checkLocked refuses a change of the value in force of a locked setting.
+// checkLocked rejects a change of the value in force of a locked setting.
 func (t *Tenant) checkLocked(settings Settings, topic string, before, after Layers) error {
 	for _, locked := range t.Locked {
 		for _, key := range settings.KeysThatSet(locked) {
@@ -105,16 +105,16 @@ func (t *Tenant) checkLocked(settings Settings, topic string, before, after Laye
 			rule := lockedRule + "=" + locked
 			switch {
 			case known != knewIt:
-				return t.refuseByRule(rule, "topic '%s' may not change %s", topic, key)
+				return t.rejectByRule(rule, "topic '%s' may not change %s", topic, key)
 			case value != was:
-				return t.refuseByRule(rule, "topic '%s' would have %s=%s in place of '%s'", topic, key, value, was)
+				return t.rejectByRule(rule, "topic '%s' would have %s=%s in place of '%s'", topic, key, value, was)
 			}
 		}
 	}
 	return nil
 }
 
-// checkRequired refuses a topic whose value in force of a required setting is another one, or is not known. A topic that is
+// checkRequired rejects a topic whose value in force of a required setting is another one, or is not known. A topic that is
 // older than the rule may keep the value that it has.
 func (t *Tenant) checkRequired(settings Settings, topic string, before, after Layers, isNew bool) error {
 	for _, key := range slices.Sorted(maps.Keys(t.Required)) {
@@ -124,15 +124,15 @@ func (t *Tenant) checkRequired(settings Settings, topic string, before, after La
 		switch stays := !isNew && value == was && known == knewIt; {
 		case stays:
 		case !known:
-			return t.refuseByRule(requiredRule+"="+setting, notKnown, topic, key)
+			return t.rejectByRule(requiredRule+"="+setting, notKnown, topic, key)
 		case value != t.Required[key]:
-			return t.refuseByRule(requiredRule+"="+setting, "topic '%s' would have %s=%s", topic, key, value)
+			return t.rejectByRule(requiredRule+"="+setting, "topic '%s' would have %s=%s", topic, key, value)
 		}
 	}
 	return nil
 }
 
-// checkDeleteDelay refuses a longer file.delete.delay.ms than the topic has, or than a new topic would get. Deleted files stay
+// checkDeleteDelay rejects a longer file.delete.delay.ms than the topic has, or than a new topic would get. Deleted files stay
 // on disk for that time, where neither max.stored.bytes nor max.retention.ms sees them.
 func (t *Tenant) checkDeleteDelay(settings Settings, topic string, before, after Layers) error {
 	const key, kafkaDefaultMs = "file.delete.delay.ms", 60_000
@@ -147,18 +147,18 @@ func (t *Tenant) checkDeleteDelay(settings Settings, topic string, before, after
 	ms, most := delayMs(after), max(delayMs(before), kafkaDefaultMs)
 	for _, limit := range []Limit{MaxStoredBytes, MaxRetentionMs} {
 		if _, ok := t.Limits[limit]; ok && ms > most {
-			return t.refuse(limit, "topic '%s' would keep deleted files with %s=%d, and at most %d is allowed", topic, key, ms, most)
+			return t.reject(limit, "topic '%s' would keep deleted files with %s=%d, and at most %d is allowed", topic, key, ms, most)
 		}
 	}
 	return nil
 }
 
-// checkReplicas refuses too few replicas. A partition with fewer replicas than min.insync.replicas acknowledges records with
+// checkReplicas rejects too few replicas. A partition with fewer replicas than min.insync.replicas acknowledges records with
 // those that it has, so that limit is a least number of replicas too.
 func (t *Tenant) checkReplicas(topic string, replicas int) error {
 	for _, limit := range []Limit{MinReplicas, MinInSyncReplicas} {
 		if int64(replicas) < t.Limits[limit] {
-			return t.refuse(limit, "topic '%s' would get a replication factor of %d", topic, replicas)
+			return t.reject(limit, "topic '%s' would get a replication factor of %d", topic, replicas)
 		}
 	}
 	return nil

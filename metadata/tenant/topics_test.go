@@ -23,7 +23,7 @@ func TestTopicsOfATenantAreThoseWithItsRules(t *testing.T) {
 	}
 	c := newCluster(t)
 	for range 300 {
-		c.create(randomName(6), 1, 1) // a name that collides with an earlier one is refused
+		c.create(randomName(6), 1, 1) // a name that collides with an earlier one is rejected
 	}
 	prefixes := []string{tenant.AllTopics}
 	for range 100 {

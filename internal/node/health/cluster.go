@@ -155,7 +155,7 @@ func (w *Watch) checkZnodes() []finding {
 	}
 	return []finding{{key: incident.KindUnreadable, over: "All znodes with ACLs, users and quotas can be read again",
 		cause: incident.Count(count, "znode", "znodes") + " with ACLs, users or quotas cannot be read, and can grant no right",
-		do:    `repair or delete them in ZooKeeper; the broker's log names each in a line with "grants no right"`}}
+		do:    `repair or delete them in ZooKeeper; the broker's log names each in a line with "grants no permissions"`}}
 }
 
 // clockState holds the result of the last comparison with the controller's clock.

@@ -13,7 +13,7 @@ import (
 // that do not expire during a test.
 func RunUnderApache(t *testing.T, open Open) { run(t, open, metadata.StoreApache) }
 
-// exception is a check that Apache Kafka's controllers do not pass. If they refuse a command in another way, code and text are
+// exception is a check that Apache Kafka's controllers do not pass. If they reject a command in another way, code and text are
 // checked instead of what the suite has. Otherwise the check is left out.
 type exception struct {
 	why  string
@@ -29,19 +29,19 @@ var apacheExceptions = map[string]exception{
 	"delegation tokens":                       {why: "the controllers choose ids and times, so the broker forwards the client's request; tests/compat/kraft checks that"},
 
 	// Checks that are left out.
-	"brokers register, unfence, fence and go: a restart": {why: "the controllers refuse an id until its session has expired; tests/compat/kraft restarts a real broker"},
+	"brokers register, unfence, fence and go: a restart": {why: "the controllers reject an id until its session has expired; tests/compat/kraft restarts a real broker"},
 	"reassignment: a new target without a cancellation":  {why: "the controllers keep the replicas of the earlier target"},
 	"ACLs: invalid entries beside valid ones":            {why: "the controllers fail the whole request; the broker's handlers check the entries first"},
 	"CreateTopics: too many":                             {why: "the limit is that of our controller"},
 	"CreatePartitions: too many":                         {why: "the limit is that of our controller"},
 
-	// Commands that are refused in another way.
-	"brokers register, unfence, fence and go: another cluster":               {"the store refuses it without a message", protocol.ErrInconsistentClusterID, ""},
+	// Commands that are rejected in another way.
+	"brokers register, unfence, fence and go: another cluster":               {"the store rejects it without a message", protocol.ErrInconsistentClusterID, ""},
 	"brokers register, unfence, fence and go: a directory of another broker": {"the response has no message", protocol.ErrInvalidRegistration, ""},
 	"ElectLeaders: unknown type":                                             {"the response has no message for the whole request", protocol.ErrInvalidRequest, ""},
 	"IncrementalAlterConfigs: operation":                                     {"another code, which the broker's handler gives with every store", protocol.ErrUnknownServerError, ""},
 	"IncrementalAlterConfigs: code of the schema":                            {"the controllers check topic settings by their own table", protocol.ErrInvalidConfig, "Unknown topic config name"},
-	"IncrementalAlterConfigs: ConfigResource(type=UNKNOWN, name='x')":        {"another code; the broker's handler refuses it first", protocol.ErrUnsupportedVersion, "Unknown resource type 77"},
+	"IncrementalAlterConfigs: ConfigResource(type=UNKNOWN, name='x')":        {"another code; the broker's handler rejects it first", protocol.ErrUnsupportedVersion, "Unknown resource type 77"},
 	"AlterClientQuotas: key twice":                                           {"another message", protocol.ErrInvalidRequest, "Ignoring duplicate entity"},
 	"features: too far":                                                      {"the message has the id of the controller, which is not the broker's", protocol.ErrInvalidUpdateVersion, "only supports versions 0-2"},
 }

@@ -31,7 +31,7 @@ type Open func(t *testing.T, o Options) metadata.Store
 func Run(t *testing.T, open Open) { run(t, open, metadata.StoreEmbedded) }
 
 // RunOnZooKeeper runs the suite without what ZooKeeper has no znodes for: settings of groups and of
-// client metrics, and levels of features. These have to be refused.
+// client metrics, and levels of features. These have to be rejected.
 func RunOnZooKeeper(t *testing.T, open Open) { run(t, open, metadata.StoreZooKeeper) }
 
 func run(t *testing.T, open Open, kind metadata.StoreKind) {
@@ -61,7 +61,7 @@ func run(t *testing.T, open Open, kind metadata.StoreKind) {
 		{"ACLs", acls},
 		{"delegation tokens", tokens},
 		{"features", features},
-		{"a missing capability is refused by name", capabilities},
+		{"a missing capability is rejected by name", capabilities},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -265,18 +265,18 @@ func subscribersFirst(t *testing.T, e *env) {
 
 func readYourWrites(t *testing.T, e *env) {
 	e.broker(1)
-	var told sync.Map
+	var notified sync.Map
 	e.Subscribe(func(d *metadata.Delta, m *metadata.Image) {
 		time.Sleep(time.Millisecond)
 		for _, topic := range d.TopicsCreated {
-			told.Store(topic.Name, true)
+			notified.Store(topic.Name, true)
 		}
 	})
 	var wg sync.WaitGroup
 	for worker := range 8 {
 		wg.Go(func() {
 			for i := range 10 {
-				// Every name is asked for by two workers: the one that comes late is refused, and must
+				// Every name is asked for by two workers: the one that comes late is rejected, and must
 				// find the topic too.
 				name := fmt.Sprintf("topic-%d-%d", worker/2, i)
 				out, err := e.CreateTopics(e.ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: 1, ReplicationFactor: 1}}})
@@ -287,7 +287,7 @@ func readYourWrites(t *testing.T, e *env) {
 				if topic == nil || topic.Partitions[0].Leader != 1 {
 					t.Errorf("%s is not to be read", name)
 				}
-				if _, ok := told.Load(name); !ok {
+				if _, ok := notified.Load(name); !ok {
 					t.Errorf("no subscriber knows %s", name)
 				}
 			}
@@ -357,7 +357,7 @@ func createTopics(t *testing.T, e *env) {
 		e.is("too many", one(metadata.NewTopic{Name: "t", Partitions: 1 << 30, ReplicationFactor: 1}), protocol.ErrPolicyViolation, "excessively large")
 	}
 	if e.Image().Topic("t") != nil {
-		t.Error("a refused topic was made")
+		t.Error("a rejected topic was made")
 	}
 	out, err := e.CreateTopics(e.ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{
 		{Name: "twice", Partitions: 1, ReplicationFactor: 1},
@@ -412,7 +412,7 @@ func createTopicsByHand(t *testing.T, e *env) {
 			protocol.ErrInvalidReplicaAssignment, "includes the broker 1 more than once."},
 		{"with an unknown broker", -1, -1, []metadata.ReplicaAssignment{{Partition: 0, Brokers: []int32{9}}},
 			protocol.ErrInvalidReplicaAssignment, "includes broker 9, but no such broker is registered."},
-		{"with nobody", -1, -1, []metadata.ReplicaAssignment{{Partition: 0}}, protocol.ErrInvalidReplicaAssignment, "includes an empty replica list."},
+		{"with no replicas", -1, -1, []metadata.ReplicaAssignment{{Partition: 0}}, protocol.ErrInvalidReplicaAssignment, "includes an empty replica list."},
 	} {
 		out, err := e.CreateTopics(e.ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{
 			{Name: "t", Partitions: tt.partitions, ReplicationFactor: tt.replicas, Assignments: tt.assignments}}})

@@ -10,8 +10,8 @@ import (
 
 func capabilities(t *testing.T, e *env) { CheckCapabilities(t, e.Store, e.kind) }
 
-// CheckCapabilities checks that a store has the capabilities of its kind, and that each command that needs one is carried out or
-// refused as Supports has announced. It may change the store's metadata.
+// CheckCapabilities checks that a store has the capabilities of its kind, and that each command that needs one is executed or
+// rejected as Supports has announced. It may change the store's metadata.
 func CheckCapabilities(t *testing.T, store metadata.Store, kind metadata.StoreKind) {
 	t.Helper()
 	for _, c := range metadata.AllCapabilities() {
@@ -19,11 +19,11 @@ func CheckCapabilities(t *testing.T, store metadata.Store, kind metadata.StoreKi
 			t.Errorf("Supports(%d) returns %v, want %v", c, got, want)
 		}
 	}
-	// The commands name things that do not exist, so a store with the capability may refuse them for that reason.
+	// The commands name things that do not exist, so a store with the capability may reject them for that reason.
 	check := func(c metadata.Capability, command string, err error) {
 		t.Helper()
-		isRefused := errors.Is(err, metadata.StoreApache.Supports(c))
-		if isRefused != (store.Supports(c) != nil) {
+		isRejected := errors.Is(err, metadata.StoreApache.Supports(c))
+		if isRejected != (store.Supports(c) != nil) {
 			t.Errorf("%s returns %v, and Supports(%d) returns %v", command, err, c, store.Supports(c))
 		}
 	}

@@ -140,7 +140,7 @@ func electLeaders(t *testing.T, e *env) {
 	e.is("unknown topic", elect(metadata.ElectPreferred, protocol.TopicPartition{Topic: "u"}), protocol.ErrUnknownTopicOrPartition, "No such topic as u")
 	e.is("unknown partition", elect(metadata.ElectPreferred, protocol.TopicPartition{Topic: "t", Partition: 5}), protocol.ErrUnknownTopicOrPartition, "No such partition as t-5")
 	e.fence(1)
-	e.is("preferred is away", elect(metadata.ElectPreferred, zero), protocol.ErrPreferredLeaderNotAvailable, "")
+	e.is("preferred is offline", elect(metadata.ElectPreferred, zero), protocol.ErrPreferredLeaderNotAvailable, "")
 	e.unfence(1)
 	e.is("preferred is not in sync", elect(metadata.ElectPreferred, zero), protocol.ErrPreferredLeaderNotAvailable, "")
 	p := e.partition("t", 0)
@@ -164,7 +164,7 @@ func electLeaders(t *testing.T, e *env) {
 	e.fence(2)
 	e.fence(1)
 	u := protocol.TopicPartition{Topic: "u"}
-	e.is("nobody", elect(metadata.ElectUnclean, u), protocol.ErrEligibleLeadersNotAvailable, "")
+	e.is("no live replica", elect(metadata.ElectUnclean, u), protocol.ErrEligibleLeadersNotAvailable, "")
 	e.unfence(2)
 	e.is("unclean", elect(metadata.ElectUnclean, u), protocol.None, "")
 	if p := e.partition("u", 0); p.Leader != 2 || !slices.Equal(p.ISR, []int32{2}) || p.Recovery != metadata.LeaderRecovering {

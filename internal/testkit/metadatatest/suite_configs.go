@@ -50,7 +50,7 @@ func incrementalAlterConfigs(t *testing.T, e *env) {
 	e.is("unknown key", alter(topic, set("unknown", "1")), protocol.ErrInvalidConfig, "Unknown topic config name: unknown")
 	e.is("code of the schema", alter(topic, set("read.only", "1")), protocol.ErrInvalidRequest, "")
 	if value("flush.ms") != "" || value("retention.ms") != "5" {
-		t.Error("a refused resource was changed")
+		t.Error("a rejected resource was changed")
 	}
 	for _, tt := range []struct {
 		resource metadata.ConfigResource

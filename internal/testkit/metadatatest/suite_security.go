@@ -24,8 +24,8 @@ func clientQuotas(t *testing.T, e *env) {
 	e.is("set", alter(user(ptr("alice")), rate), protocol.None, "")
 	e.is("default", alter(user(nil), metadata.QuotaChange{Key: "request_percentage", Value: 12.5}), protocol.None, "")
 	alice := metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: "alice"}}
-	everybody := metadata.QuotaEntity{User: metadata.QuotaName{Set: true}}
-	if e.Image().Quotas(alice)["producer_byte_rate"] != 1024 || e.Image().Quotas(everybody)["request_percentage"] != 12.5 {
+	defaultUser := metadata.QuotaEntity{User: metadata.QuotaName{Set: true}}
+	if e.Image().Quotas(alice)["producer_byte_rate"] != 1024 || e.Image().Quotas(defaultUser)["request_percentage"] != 12.5 {
 		t.Error("a quota that was set is not there")
 	}
 	bad := func(what string, entity []metadata.QuotaComponent, change metadata.QuotaChange, text string) {
@@ -38,7 +38,7 @@ func clientQuotas(t *testing.T, e *env) {
 	bad("key of an ip", user(ptr("a")), metadata.QuotaChange{Key: "connection_creation_rate", Value: 1}, "Invalid configuration key")
 	bad("empty name", user(ptr("")), rate, "Empty user not supported")
 	bad("unknown type", []metadata.QuotaComponent{{Type: "x", Name: ptr("a")}}, rate, "Unhandled client quota entity type: x")
-	bad("nobody", nil, rate, "Invalid empty client quota entity")
+	bad("empty entity", nil, rate, "Invalid empty client quota entity")
 	bad("ip and user", []metadata.QuotaComponent{{Type: "ip", Name: ptr("10.0.0.1")}, {Type: "user", Name: ptr("a")}}, rate, "Invalid quota entity combination")
 	e.is("key twice", alter(user(ptr("alice")), rate, rate), protocol.ErrInvalidRequest, "Duplicate quota key producer_byte_rate")
 	e.is("remove", alter(user(ptr("alice")), metadata.QuotaChange{Key: "producer_byte_rate", Remove: true}), protocol.None, "")
@@ -82,7 +82,7 @@ func scram(t *testing.T, e *env) {
 		t.Errorf("credential %+v", c)
 	}
 	if e.Image().ScramCredential("twice", metadata.ScramSHA256) != nil {
-		t.Error("a refused credential is there")
+		t.Error("a rejected credential is there")
 	}
 	out, err = e.AlterUserScramCredentials(e.ctx, []metadata.ScramDeletion{{User: "alice", Mechanism: metadata.ScramSHA512}}, nil)
 	if err != nil || out[0].Err != nil || e.Image().ScramCredential("alice", metadata.ScramSHA512) != nil {

@@ -108,7 +108,7 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 			}
 		}
 		log, err := os.ReadFile(broker.LogPath)
-		if isIgnored := strings.Contains(string(log), "A password in ZooKeeper is ignored"); err != nil || isIgnored != (step.config["password.encoder.secret"] == "wrong") {
+		if isIgnored := strings.Contains(string(log), "a password in ZooKeeper is ignored"); err != nil || isIgnored != (step.config["password.encoder.secret"] == "wrong") {
 			t.Errorf("%s: the log has %v\n%s", what, err, log)
 		}
 	}

@@ -107,7 +107,7 @@ func TestTLSAndPasswordToZooKeeper(t *testing.T) {
 		t.Error("a broker with a wrong password is still there after a minute")
 	}
 	log, err := os.ReadFile(broker.LogPath)
-	if err != nil || !strings.Contains(string(log), "the server refuses the credentials") {
+	if err != nil || !strings.Contains(string(log), "the server rejected the credentials") {
 		t.Errorf("the log does not tell of the refusal, %v:\n%s", err, log)
 	}
 }

@@ -194,7 +194,7 @@ func checkWithOneCopy(t *testing.T, disk *crashfs.Disk, damaged string, want con
 }
 
 // The same bad bytes in the last entry are a torn write before its append has returned, and damage afterwards.
-func TestTornWriteIsToldFromDamageAfterAPowerCut(t *testing.T) {
+func TestTornWriteIsDistinguishedFromDamageAfterAPowerCut(t *testing.T) {
 	disk := crashfs.New(crashfs.PerDirectory)
 	var unacknowledged *crashfs.Disk
 	l, err := start(crashfs.WithFaults(disk, func(op crashfs.Op) error {

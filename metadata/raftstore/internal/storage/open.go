@@ -121,10 +121,10 @@ func (l *Log) Recover(newID protocol.UUID, logger *slog.Logger) error {
 			return err
 		}
 		if l.files.invalid != "" {
-			logger.Warn("One copy of the metadata log's state is torn or damaged, and is replaced by the other", "file", l.files.invalid)
+			logger.Warn("one copy of the metadata log's state is torn or damaged, and is replaced by the other", "file", l.files.invalid)
 		}
 		if err := l.wal.CheckTail(int64(end)); err != nil {
-			logger.Warn("Removing a torn write from the end of the metadata log: it was never acknowledged", "err", err)
+			logger.Warn("removing a torn write from the end of the metadata log: it was never acknowledged", "err", err)
 		}
 		// Both copies must agree on all that is deleted below, and the log must be whole before a copy is replaced.
 		if err := l.files.syncNewer(); err != nil {

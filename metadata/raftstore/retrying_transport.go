@@ -15,7 +15,7 @@ const unreachableInterval = 100 * time.Millisecond
 type retryingTransport struct {
 	*raft.NetworkTransport
 	leads func(term uint64, follower raft.ServerID, at raft.ServerAddress) bool
-	// The function heard is called after each response, with the last index of the follower's log.
+	// heard is called after each response, with the last index of the follower's log.
 	heard  func(follower raft.ServerID, term, lastIndex uint64)
 	closed <-chan struct{}
 }

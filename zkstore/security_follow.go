@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// healPause is the least time between two listings of the rights. A creation has a notification, which is faster, so the
+	// resyncPause is the least time between two listings of the security znodes. A creation has a notification, which is faster, so the
 	// listing is needed only if that is lost.
-	healPause = time.Second
+	resyncPause = time.Second
 	// unreadableInterval is the time between two reads of the unreadable znodes. One that may not be read cannot be watched.
 	unreadableInterval = 5 * time.Second
 	purgeInterval      = time.Minute
 )
 
-// rightsFollower keeps the rights in the image equal to those in ZooKeeper, for as long as one session lasts.
-type rightsFollower struct {
+// securityFollower keeps the security data in the image equal to that in ZooKeeper, for as long as one session lasts.
+type securityFollower struct {
 	store   *Store
 	session *session
 
@@ -27,13 +27,13 @@ type rightsFollower struct {
 	cursors map[string]notificationCursor // by notificationDirs
 }
 
-// beginFollowingRights reads all rights, and starts the goroutines that follow them until the session ends.
-func (s *Store) beginFollowingRights(session *session) error {
-	// This server may be behind the one of the last session, and still have a right that was revoked.
+// beginFollowingSecurity reads all security data, and starts the goroutines that follow it until the session ends.
+func (s *Store) beginFollowingSecurity(session *session) error {
+	// This server may be behind the one of the last session, and still have a permission that was revoked.
 	if err := session.sync(aclPath); err != nil {
 		return err
 	}
-	f := &rightsFollower{store: s, session: session, cursors: map[string]notificationCursor{}}
+	f := &securityFollower{store: s, session: session, cursors: map[string]notificationCursor{}}
 	// Skip the existing notifications before reading everything. A change made during the read gets a newer notification, so
 	// it is not missed.
 	for _, dir := range notificationDirs {
@@ -47,22 +47,22 @@ func (s *Store) beginFollowingRights(session *session) error {
 	if err != nil {
 		return err
 	}
-	if err := s.refreshRights(session, paths); err != nil {
+	if err := s.refreshSecurity(session, paths); err != nil {
 		return err
 	}
 	s.follower.Store(f)
 	s.wg.Go(f.follow)
-	s.wg.Go(f.heal)
+	s.wg.Go(f.resync)
 	return nil
 }
 
-// listAll returns the znodes with rights that are in ZooKeeper or in the cache.
-func (f *rightsFollower) listAll() ([]string, error) {
-	paths, err := listRights(f.session, rightsDirs, true)
+// listAll returns the security znodes that are in ZooKeeper or in the cache.
+func (f *securityFollower) listAll() ([]string, error) {
+	paths, err := listSecurityZnodes(f.session, securityDirs, true)
 	if err != nil {
 		return nil, err
 	}
-	cache := &f.store.rights
+	cache := &f.store.security
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	for path := range cache.znodes {
@@ -72,12 +72,12 @@ func (f *rightsFollower) listAll() ([]string, error) {
 }
 
 // follow applies the changes that watches and notifications announce.
-func (f *rightsFollower) follow() {
+func (f *securityFollower) follow() {
 	for failures := 0; ; {
 		select {
 		case <-f.session.ended:
 			return
-		case <-f.session.watches.rights.wake:
+		case <-f.session.watches.security.wake:
 		}
 		err := f.applyChanges(retryPause(failures + 1))
 		failures = f.countFailure(failures, err)
@@ -85,20 +85,20 @@ func (f *rightsFollower) follow() {
 }
 
 // countFailure returns the number of failures in a row after an attempt, and logs some of them.
-func (f *rightsFollower) countFailure(failures int, err error) int {
+func (f *securityFollower) countFailure(failures int, err error) int {
 	if err == nil || errors.Is(err, errSessionEnded) {
 		return 0
 	}
 	failures++
 	if failures&(failures-1) == 0 {
-		f.store.logger.Error("Cannot read ACLs, users or quotas from ZooKeeper, will try again", "failures", failures, "err", err)
+		f.store.logger.Error("cannot read ACLs, users or quotas from ZooKeeper, will try again", "failures", failures, "err", err)
 	}
 	return failures
 }
 
-// catchUp returns when the image has the changes of rights that ZooKeeper had announced at the time of the call.
-func (f *rightsFollower) catchUp() error {
-	if err := f.session.sync(aclPath); err != nil { // the server sends the events of watches before this answer
+// catchUp returns when the image has the changes of security data that ZooKeeper had announced at the time of the call.
+func (f *securityFollower) catchUp() error {
+	if err := f.session.sync(aclPath); err != nil { // the server sends the events of watches before this response
 		return err
 	}
 	if err := f.applyChanges(retryPause(1)); err != nil {
@@ -113,10 +113,10 @@ func (f *rightsFollower) catchUp() error {
 
 // applyChanges reads the znodes whose watches have fired or that new notifications name. After an error, they are read again
 // when the pause has passed.
-func (f *rightsFollower) applyChanges(pause time.Duration) error {
+func (f *securityFollower) applyChanges(pause time.Duration) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	queue := f.session.watches.rights
+	queue := f.session.watches.security
 	changed := queue.take()
 	for _, dir := range notificationDirs {
 		if _, ok := changed[dir]; !ok {
@@ -128,38 +128,38 @@ func (f *rightsFollower) applyChanges(pause time.Duration) error {
 			return err
 		}
 		if err != nil { // the watches still work, so the other changes go on
-			f.store.logger.Debug("Cannot read the change notifications in ZooKeeper", "znode", dir, "err", err)
-			f.session.watches.rightsDirs.add(dir)
+			f.store.logger.Debug("cannot read the change notifications in ZooKeeper", "znode", dir, "err", err)
+			f.session.watches.securityDirs.add(dir)
 		}
 		for _, path := range paths {
-			if isRightsZnode(path) {
+			if isSecurityZnode(path) {
 				changed[path] = struct{}{}
 			} else {
 				f.session.noteChange(path)
 			}
 		}
 	}
-	err := f.store.refreshRights(f.session, slices.Collect(maps.Keys(changed)))
+	err := f.store.refreshSecurity(f.session, slices.Collect(maps.Keys(changed)))
 	if err != nil {
 		queue.requeue(changed, pause)
 	}
 	return err
 }
 
-// heal finds the changes for which no notification has come, and removes old notifications. That can take long, so it has a
+// resync finds the changes for which no notification has come, and removes old notifications. That can take long, so it has a
 // goroutine of its own.
-func (f *rightsFollower) heal() {
+func (f *securityFollower) resync() {
 	unreadable, purge := time.NewTicker(unreadableInterval), time.NewTicker(purgeInterval)
 	defer unreadable.Stop()
 	defer purge.Stop()
-	queue := f.session.watches.rightsDirs
+	queue := f.session.watches.securityDirs
 	for failures := 0; ; {
 		select {
 		case <-f.session.ended:
 			return
 		case <-unreadable.C:
-			if paths := f.store.rights.unreadableZnodes(); len(paths) > 0 {
-				f.session.watches.rights.add(slices.Collect(maps.Keys(paths))...)
+			if paths := f.store.security.unreadableZnodes(); len(paths) > 0 {
+				f.session.watches.security.add(slices.Collect(maps.Keys(paths))...)
 			}
 		case <-purge.C:
 			f.store.purgeNotifications(f.session, time.Now().Add(-notificationAge))
@@ -172,26 +172,26 @@ func (f *rightsFollower) heal() {
 			}
 			select {
 			case <-f.session.ended:
-			case <-time.After(healPause):
+			case <-time.After(resyncPause):
 			}
 		}
 	}
 }
 
-// readMissed reads the znodes below dirs that are not cached yet, or all znodes if dirs has allRights. One of notificationDirs
+// readMissed reads the znodes below dirs that are not cached yet, or all znodes if dirs has allSecurityZnodes. One of notificationDirs
 // among them could not be read, and is tried again.
-func (f *rightsFollower) readMissed(dirs map[string]struct{}) error {
+func (f *securityFollower) readMissed(dirs map[string]struct{}) error {
 	var listed []string
 	for dir := range dirs {
 		if slices.Contains(notificationDirs, dir) {
-			f.session.watches.rights.add(dir)
+			f.session.watches.security.add(dir)
 		} else {
 			listed = append(listed, dir)
 		}
 	}
 	var paths []string
 	var err error
-	if slices.Contains(listed, allRights) {
+	if slices.Contains(listed, allSecurityZnodes) {
 		paths, err = f.listAll()
 	} else {
 		paths, err = f.listUncached(listed)
@@ -199,20 +199,20 @@ func (f *rightsFollower) readMissed(dirs map[string]struct{}) error {
 	if err != nil {
 		return err
 	}
-	for batch := range slices.Chunk(paths, rightsBatch) {
-		if err := f.store.refreshRights(f.session, batch); err != nil {
+	for batch := range slices.Chunk(paths, securityBatchSize) {
+		if err := f.store.refreshSecurity(f.session, batch); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (f *rightsFollower) listUncached(dirs []string) (paths []string, err error) {
-	found, err := listRights(f.session, dirs, false)
+func (f *securityFollower) listUncached(dirs []string) (paths []string, err error) {
+	found, err := listSecurityZnodes(f.session, dirs, false)
 	if err != nil {
 		return nil, err
 	}
-	cache := &f.store.rights
+	cache := &f.store.security
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	for path := range found {

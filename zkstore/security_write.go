@@ -15,81 +15,81 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// rightsChange is what one command changes in one znode. The records are applied to the content that the znode has when it is
+// securityChange is what one command changes in one znode. The records are applied to the content that the znode has when it is
 // written, so commands on different brokers do not undo each other, and a second try has no second effect.
-type rightsChange struct {
+type securityChange struct {
 	path    string
 	records []metadata.Record
-	// If mustExist is true, the change is refused if the znode has gone. A renewal must not bring back a removed token.
+	// If mustExist is true, the change is rejected if the znode has gone. A renewal must not bring back a removed token.
 	mustExist bool
 
-	isDone  bool
-	refusal error // why the change is done without an effect
+	isDone    bool
+	rejection error // why the change is done without an effect
 }
 
-// rightsRefusals has the reason for each znode of a command that cannot be changed.
-type rightsRefusals map[string]error
+// securityRejections has the reason for each znode of a command that cannot be changed.
+type securityRejections map[string]error
 
-// changeRights carries out a command on ACLs, users, quotas or tokens. It needs neither the controller nor Store.mu. Each znode
+// changeSecurity executes a command on ACLs, users, quotas or tokens. It needs neither the controller nor Store.mu. Each znode
 // changes in one transaction with its notification, and many znodes in several transactions.
 //
 // It returns when ctx ends. The function decide may then still be running. It can be called twice, and its last
 // decision counts.
-func (s *Store) changeRights(ctx context.Context, decide func(*controller.Controller, *metadata.Image) []metadata.Record) (rightsRefusals, error) {
+func (s *Store) changeSecurity(ctx context.Context, decide func(*controller.Controller, *metadata.Image) []metadata.Record) (securityRejections, error) {
 	type outcome struct {
-		refusals rightsRefusals
-		err      error
+		rejections securityRejections
+		err        error
 	}
 	if ctx.Err() != nil {
 		return nil, protocol.ErrRequestTimedOut
 	}
 	done := make(chan outcome, 1)
 	go func() {
-		refusals, err := s.decideAndWriteRights(ctx, decide)
-		done <- outcome{refusals, err}
+		rejections, err := s.decideAndWriteSecurity(ctx, decide)
+		done <- outcome{rejections, err}
 	}()
 	select {
 	case o := <-done:
-		return o.refusals, o.err
+		return o.rejections, o.err
 	case <-ctx.Done():
 		return nil, protocol.ErrRequestTimedOut
 	}
 }
 
-func (s *Store) decideAndWriteRights(ctx context.Context, decide func(*controller.Controller, *metadata.Image) []metadata.Record) (rightsRefusals, error) {
-	// A revocation that is decided on old rights would miss what another broker has just granted, and report success.
-	session, err := s.awaitCurrentRights(ctx)
+func (s *Store) decideAndWriteSecurity(ctx context.Context, decide func(*controller.Controller, *metadata.Image) []metadata.Record) (securityRejections, error) {
+	// A revocation that is decided on a stale image would miss what another broker has just granted, and report success.
+	session, err := s.awaitCurrentSecurity(ctx)
 	if err != nil {
 		return nil, err
 	}
 	image := s.Image()
-	records := decide(s.rights.controller, image)
+	records := decide(s.security.controller, image)
 	if s.opts.Controller.Budget > 0 && needsRoom(image, records) {
-		if err := s.rights.growing.acquire(ctx); err != nil {
+		if err := s.security.growing.acquire(ctx); err != nil {
 			return nil, err
 		}
-		defer s.rights.growing.release()
-		session, err = s.awaitCurrentRights(ctx)
+		defer s.security.growing.release()
+		session, err = s.awaitCurrentSecurity(ctx)
 		if err != nil {
 			return nil, err
 		}
 		image = s.Image()
-		records = decide(s.rights.controller, image)
+		records = decide(s.security.controller, image)
 	}
 	changes := groupByZnode(image, records)
-	for batch := range slices.Chunk(changes, rightsBatch) {
-		if err := s.writeRights(session, batch); err != nil {
-			s.logger.Warn("ACLs, users or quotas could not be written to ZooKeeper", "err", err)
+	for batch := range slices.Chunk(changes, securityBatchSize) {
+		if err := s.writeSecurity(session, batch); err != nil {
+			s.logger.Warn("cannot write ACLs, users or quotas to ZooKeeper", "err", err)
 			return nil, protocol.ErrRequestTimedOut
 		}
 	}
-	refusals := rightsRefusals{}
+	rejections := securityRejections{}
 	for _, c := range changes {
-		if c.refusal != nil {
-			refusals[c.path] = c.refusal
+		if c.rejection != nil {
+			rejections[c.path] = c.rejection
 		}
 	}
-	return refusals, nil
+	return rejections, nil
 }
 
 // needsRoom reports whether the records of a decision on the image add an Allow ACL, a user, a quota or a token.
@@ -109,8 +109,8 @@ func needsRoom(image *metadata.Image, records []metadata.Record) bool {
 	})
 }
 
-// awaitCurrentRights waits until the image has the rights that ZooKeeper has, and returns the session that follows them.
-func (s *Store) awaitCurrentRights(ctx context.Context) (*session, error) {
+// awaitCurrentSecurity waits until the image has the security data that ZooKeeper has, and returns the session that follows it.
+func (s *Store) awaitCurrentSecurity(ctx context.Context) (*session, error) {
 	for {
 		select {
 		case <-s.closing:
@@ -130,19 +130,19 @@ func (s *Store) awaitCurrentRights(ctx context.Context) (*session, error) {
 }
 
 // groupByZnode returns one change for each znode that the records of a decision on the image concern. A change of a znode
-// that cannot have its name is refused already.
-func groupByZnode(image *metadata.Image, records []metadata.Record) (changes []*rightsChange) {
-	byPath := map[string]*rightsChange{}
+// that cannot have its name is rejected already.
+func groupByZnode(image *metadata.Image, records []metadata.Record) (changes []*securityChange) {
+	byPath := map[string]*securityChange{}
 	for _, record := range records {
 		var path string
-		var refusal error
+		var rejection error
 		mustExist := false
 		switch r := record.(type) {
 		case *metadata.ACLRecord:
 			r.ID = aclID(&r.ACL)
 			path = resourceOf(&r.ACL).path()
 			if err := checkZnodeName(r.ResourceName); err != nil {
-				refusal = protocol.Errorf(err.Code, "ACL binding contains invalid resource name. %s", err.Message)
+				rejection = protocol.Errorf(err.Code, "ACL binding contains invalid resource name. %s", err.Message)
 			}
 		case *metadata.RemoveACLRecord:
 			path = resourceOf(image.ACL(r.ID)).path()
@@ -158,12 +158,12 @@ func groupByZnode(image *metadata.Image, records []metadata.Record) (changes []*
 		case *metadata.RemoveDelegationTokenRecord:
 			path = tokenPath(r.ID)
 		}
-		if refusal == nil {
-			refusal = checkRightsPath(path)
+		if rejection == nil {
+			rejection = checkSecurityPath(path)
 		}
 		c := byPath[path]
 		if c == nil {
-			c = &rightsChange{path: path, mustExist: mustExist, isDone: refusal != nil, refusal: refusal}
+			c = &securityChange{path: path, mustExist: mustExist, isDone: rejection != nil, rejection: rejection}
 			byPath[path] = c
 			changes = append(changes, c)
 		}
@@ -172,12 +172,12 @@ func groupByZnode(image *metadata.Image, records []metadata.Record) (changes []*
 	return changes
 }
 
-// checkRightsPath returns an error unless rights can be stored at path and found there again.
-func checkRightsPath(path string) error {
+// checkSecurityPath returns an error unless security data can be stored at path and found there again.
+func checkSecurityPath(path string) error {
 	if err := checkZnodePath(path); err != nil {
 		return err
 	}
-	if !isRightsZnode(path) {
+	if !isSecurityZnode(path) {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "A name in ZooKeeper cannot have a slash: %q", path)
 	}
 	return nil
@@ -187,15 +187,15 @@ func entityPath(e metadata.QuotaEntity) string { return configPath + "/" + quota
 func userPath(user string) string              { return usersPath + "/" + escapeName(user) }
 func tokenPath(id string) string               { return tokensPath + "/" + id }
 
-// writeRights carries out a batch of changes. If it returns nil, all are done.
-func (s *Store) writeRights(session *session, batch []*rightsChange) (err error) {
+// writeSecurity executes a batch of changes. If it returns nil, all are done.
+func (s *Store) writeSecurity(session *session, batch []*securityChange) (err error) {
 	for range maxAttempts {
-		batch = slices.DeleteFunc(slices.Clone(batch), func(c *rightsChange) bool { return c.isDone })
-		err = s.tryWriteRights(session, batch)
+		batch = slices.DeleteFunc(slices.Clone(batch), func(c *securityChange) bool { return c.isDone })
+		err = s.tryWriteSecurity(session, batch)
 		switch {
 		case errors.Is(err, zk.ErrNoNode):
 			err = errors.Join(err, s.createParents(session, batch))
-		case errors.Is(err, errUnknown): // the next read must see the write if it was carried out
+		case errors.Is(err, errUnknown): // the next read must see the write if it was executed
 			err = errors.Join(err, session.sync(aclPath))
 		case !isConflict(err):
 			return err
@@ -204,10 +204,10 @@ func (s *Store) writeRights(session *session, batch []*rightsChange) (err error)
 	return err
 }
 
-// createParents creates the missing parents of the znodes and notifications of a batch. It refuses the changes for which
+// createParents creates the missing parents of the znodes and notifications of a batch. It rejects the changes for which
 // ZooKeeper does not permit that.
-func (s *Store) createParents(session *session, batch []*rightsChange) error {
-	needs := map[string][]*rightsChange{}
+func (s *Store) createParents(session *session, batch []*securityChange) error {
+	needs := map[string][]*securityChange{}
 	var dirs []string
 	for _, c := range batch {
 		if c.isDone {
@@ -226,34 +226,34 @@ func (s *Store) createParents(session *session, batch []*rightsChange) error {
 	for _, dir := range dirs {
 		if err := session.ensurePaths(s.aclFor, dir); errors.Is(err, zk.ErrNoAuth) {
 			for _, c := range needs[dir] {
-				c.refuse(errNotPermitted(dir, err))
+				c.reject(errNotPermitted(dir, err))
 			}
 		}
 	}
 	return nil
 }
 
-func (c *rightsChange) refuse(reason error) {
+func (c *securityChange) reject(reason error) {
 	c.isDone = true
-	c.refusal = reason
+	c.rejection = reason
 }
 
-// tryWriteRights reads the znodes of a batch, writes their new content, and publishes what ZooKeeper has taken.
-func (s *Store) tryWriteRights(session *session, batch []*rightsChange) error {
-	s.rights.mu.Lock()
-	defer s.rights.mu.Unlock()
+// tryWriteSecurity reads the znodes of a batch, writes their new content, and publishes what ZooKeeper has taken.
+func (s *Store) tryWriteSecurity(session *session, batch []*securityChange) error {
+	s.security.mu.Lock()
+	defer s.security.mu.Unlock()
 	var paths []string
 	var records []metadata.Record
 	for _, c := range batch {
 		paths = append(paths, c.path)
 		records = append(records, c.records...)
 	}
-	znodes, err := s.refreshRightsLocked(session, paths)
+	znodes, err := s.refreshSecurityLocked(session, paths)
 	if err != nil {
 		return err
 	}
-	after := applyRights(s.Image(), records).After
-	var writes []rightsWrite
+	after := applySecurityRecords(s.Image(), records).After
+	var writes []securityWrite
 	var steps []step
 	for i, c := range batch {
 		w, step := s.planWrite(c, &znodes[i], after, session.chroot)
@@ -265,9 +265,9 @@ func (s *Store) tryWriteRights(session *session, batch []*rightsChange) error {
 	for len(steps) > 0 {
 		count := batchLength(steps, session.chroot)
 		failed, err := session.commit(nil, steps[:count])
-		var refused *refusedError
-		if errors.As(err, &refused) {
-			writes[failed].change.refuse(refused.reason)
+		var rejected *rejectedError
+		if errors.As(err, &rejected) {
+			writes[failed].change.reject(rejected.reason)
 			writes = slices.Delete(writes, failed, failed+1)
 			steps = slices.Delete(steps, failed, failed+1)
 			continue
@@ -281,23 +281,23 @@ func (s *Store) tryWriteRights(session *session, batch []*rightsChange) error {
 	return nil
 }
 
-// rightsWrite is a change with the state in which it leaves its znode.
-type rightsWrite struct {
-	change    *rightsChange
+// securityWrite is a change with the state in which it leaves its znode.
+type securityWrite struct {
+	change    *securityChange
 	acls      []metadata.ACL
 	isRemoved bool
 }
 
-// planWrite returns the step that carries out a change of the znode z. The image after has the change. If nothing is to be
+// planWrite returns the step that executes a change of the znode z. The image after has the change. If nothing is to be
 // written, it marks the change as done.
-func (s *Store) planWrite(c *rightsChange, z *rightsZnode, after *metadata.Image, chroot string) (rightsWrite, step) {
-	w := rightsWrite{change: c}
+func (s *Store) planWrite(c *securityChange, z *securityZnode, after *metadata.Image, chroot string) (securityWrite, step) {
+	w := securityWrite{change: c}
 	if z.unreadable != nil { // a write would drop what is not understood
-		c.refuse(errUnreadable(z.unreadable))
+		c.reject(errUnreadable(z.unreadable))
 		return w, nil
 	}
 	if c.mustExist && z.stat == nil {
-		c.refuse(protocol.ErrDelegationTokenNotFound)
+		c.reject(protocol.ErrDelegationTokenNotFound)
 		return w, nil
 	}
 	var data []byte // nil removes the znode
@@ -338,7 +338,7 @@ func (s *Store) planWrite(c *rightsChange, z *rightsZnode, after *metadata.Image
 	}
 	// A znode above the limit comes from servers with a higher one. A revocation there is worth the try.
 	if size := write.size(chroot); size > limit && len(data) > len(z.data) {
-		c.refuse(errTooLarge(c.path, size, limit))
+		c.reject(errTooLarge(c.path, size, limit))
 	}
 	return w, write
 }
@@ -375,23 +375,23 @@ func entityConfig(image *metadata.Image, e metadata.QuotaEntity) map[string]stri
 	return config
 }
 
-// noteWritten publishes changes that ZooKeeper has taken. The caller must hold rights.mu.
-func (s *Store) noteWritten(session *session, writes []rightsWrite) {
+// noteWritten publishes changes that ZooKeeper has taken. The caller must hold security.mu.
+func (s *Store) noteWritten(session *session, writes []securityWrite) {
 	var records []metadata.Record
 	for _, w := range writes {
 		c := w.change
 		c.isDone = true
 		if _, isACL := aclResourceOf(c.path); isACL {
-			records = append(records, aclChanges(s.rights.znodes[c.path], w.acls)...)
+			records = append(records, aclChanges(s.security.znodes[c.path], w.acls)...)
 		} else {
 			records = append(records, c.records...)
 		}
 		if w.isRemoved {
-			delete(s.rights.znodes, c.path)
+			delete(s.security.znodes, c.path)
 		} else {
-			s.rights.znodes[c.path] = w.acls
-			session.watches.rights.add(c.path) // a new znode has no watch yet
+			s.security.znodes[c.path] = w.acls
+			session.watches.security.add(c.path) // a new znode has no watch yet
 		}
 	}
-	s.publishRights(records)
+	s.publishSecurity(records)
 }

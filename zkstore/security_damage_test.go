@@ -3,12 +3,17 @@
 package zkstore_test
 
 import (
+	"context"
 	"errors"
+	"runtime/pprof"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/zkstore"
@@ -33,7 +38,7 @@ func TestUserThatCannotBeDeletedCannotLogIn(t *testing.T) {
 }
 
 // An empty ZooKeeper has no Deny, and with allow.everyone.if.no.acl.found it would open every resource.
-func TestRunningBrokerRefusesZooKeeperThatLostItsData(t *testing.T) {
+func TestRunningBrokerRejectsZooKeeperThatLostItsData(t *testing.T) {
 	t.Parallel()
 	for name, isIDBack := range map[string]bool{"empty": false, "a restarted broker has written the cluster id": true} {
 		t.Run(name, func(t *testing.T) {
@@ -51,7 +56,7 @@ func TestRunningBrokerRefusesZooKeeperThatLostItsData(t *testing.T) {
 					c.write("/cluster/id", string(id))
 				}
 			})
-			waitFor(t, s, "the end of a try for a new session", func(*metadata.Image) bool {
+			waitForImage(t, s, "the end of a try for a new session", func(*metadata.Image) bool {
 				status := s.ZooKeeperStatus()
 				return status.IsConnected || status.Connects > before+1
 			})
@@ -68,31 +73,55 @@ func TestRevocationFailsWithoutNotifications(t *testing.T) {
 	c, relays := newRelayedCluster(t, 2, func(o *zkstore.Options) { o.SessionTimeout = 40 * time.Second })
 	s := c.stores[2]
 	// The session ends while broker 2 reads the notification of a grant, and the revocation waits for that read.
-	reading, synced := make(chan struct{}), make(chan struct{})
-	noteReading, noteSynced := sync.OnceFunc(func() { close(reading) }), sync.OnceFunc(func() { close(synced) })
+	reading := make(chan struct{})
+	noteReading := sync.OnceFunc(func() { close(reading) })
 	relays[2].setFilter(func(r zkRequest, _ func()) bool {
 		if r.has("/acl_changes_") {
 			noteReading()
-		}
-		if r.op() == opSync && r.has("/kafka-acl") {
-			noteSynced()
 		}
 		return !r.has("/acl_changes_") && !r.has("/kafka-acl/Topic/")
 	})
 	c.grant(1, allowRead("orders", "bob"))
 	<-reading
-	go func() {
-		<-synced
-		time.Sleep(200 * time.Millisecond) // for the answer; if it comes later, the test proves less and still passes
+	done := make(chan error, 1)
+	go pprof.Do(t.Context(), pprof.Labels("test", t.Name()), func(ctx context.Context) {
+		results, err := s.DeleteACLs(ctx, allOf("bob"))
+		if err == nil {
+			err = results[0].Err
+		}
+		done <- err
+	})
+	// If the session ended any earlier, the revocation's sync would fail, and it would retry for that reason alone.
+	testkit.Eventually(t, "the revocation to block behind the read", func() bool { return isInFunction(t, ".applyChanges") })
+	if countACLs(s.Image(), "bob") != 0 {
+		t.Fatal("broker 2 has the grant already, so its image is not stale")
+	}
+	s.EndSessionAnd(func() {
+		// A new session would load the grant, and so hide a decision on the stale image.
+		testkit.Eventually(t, "the revocation to return or to pause before a retry", func() bool {
+			return len(done) > 0 || isInFunction(t, "time.Sleep")
+		})
 		relays[2].filter.Store(nil)
-		s.EndSession()
-	}()
-	results, err := s.DeleteACLs(t.Context(), allOf("bob"))
-	if errors.Is(err, protocol.ErrRequestTimedOut) {
+	})
+	err := <-done
+	if errors.Is(err, protocol.ErrRequestTimedOut) { // the client knows that it must retry
 		return
 	}
 	c.must(err)
-	if results[0].Err == nil && c.exists("/kafka-acl/Topic/orders") {
+	if c.exists("/kafka-acl/Topic/orders") {
 		t.Error("the revocation succeeded, and ZooKeeper still has the ACL")
 	}
+}
+
+// isInFunction reports whether a goroutine with the test's name as a profiler label has the function on its stack.
+// Goroutines inherit labels, so this finds those of one call among those of parallel tests.
+func isInFunction(t *testing.T, function string) bool {
+	t.Helper()
+	var profile strings.Builder
+	if err := pprof.Lookup("goroutine").WriteTo(&profile, 1); err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(strings.Split(profile.String(), "\n\n"), func(stack string) bool {
+		return strings.Contains(stack, strconv.Quote(t.Name())) && strings.Contains(stack, function)
+	})
 }

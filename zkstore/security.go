@@ -17,35 +17,35 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/controller"
 )
 
-// rightsCache guards the rights in the image: ACLs, users, quotas and delegation tokens. Any broker or tool may change their
+// securityCache guards the security data in the image: ACLs, users, quotas and delegation tokens. Any broker or tool may change their
 // znodes.
 //
 // Invariant: each cached znode is watched, or is about to be read again. So the cache follows a change or a deletion even
-// without a notification. Watches on rightsDirs do the same for a creation.
+// without a notification. Watches on securityDirs do the same for a creation.
 //
 // A znode that cannot be read or parsed grants nothing: its resource is denied to all but super users, and its credentials or
 // its token are not accepted. Quotas stay as they were.
-type rightsCache struct {
-	// The controller decides commands on rights. These use none of its state, so they need no lock.
+type securityCache struct {
+	// The controller decides commands on security data. These use none of its state, so they need no lock.
 	controller *controller.Controller
 	// growing is held by a command that needs room in the budget, from its decision until it is published. Concurrent commands
 	// would otherwise each take the same room. A revocation does not wait for it.
 	growing semaphore
-	// The map unreadable has the reason for each cached znode that cannot be used. It is replaced with mu held.
+	// unreadable has the reason for each cached znode that cannot be used. It is replaced with mu held.
 	unreadable atomic.Pointer[map[string]error]
 
 	// mu is held from the read of a znode until its content is published, so that an older read never follows a newer one.
 	// Long work takes it for one batch at a time.
 	mu sync.Mutex
-	// The map znodes has each znode that existed when it was last read or written, with the ACLs that the image has of it.
+	// znodes has each znode that existed when it was last read or written, with the ACLs that the image has of it.
 	znodes map[string][]metadata.ACL
 }
 
-// rightsBatch is how many znodes long work reads or writes before it releases rightsCache.mu.
-const rightsBatch = maxOperations / 2
+// securityBatchSize is how many znodes long work reads or writes before it releases securityCache.mu.
+const securityBatchSize = maxOperations / 2
 
-// rightsZnode is the result of reading one znode with rights.
-type rightsZnode struct {
+// securityZnode is the result of reading one security znode.
+type securityZnode struct {
 	data       []byte
 	stat       *zk.Stat          // nil if the znode does not exist or may not be read
 	acls       []metadata.ACL    // the ACLs in force for it
@@ -53,8 +53,8 @@ type rightsZnode struct {
 	unreadable error
 }
 
-// readRightsZnode reads and watches a znode. The argument known has the ACLs that the image has of it.
-func readRightsZnode(s *session, image *metadata.Image, path string, known []metadata.ACL) (z rightsZnode, err error) {
+// readSecurityZnode reads and watches a znode. known has the ACLs that the image has of it.
+func readSecurityZnode(s *session, image *metadata.Image, path string, known []metadata.ACL) (z securityZnode, err error) {
 	z.data, z.stat, err = s.get(path)
 	var unreadable error
 	if errors.Is(err, zk.ErrNoAuth) {
@@ -147,7 +147,7 @@ func entityChanges(image *metadata.Image, e metadata.QuotaEntity, path string, d
 			records = append(records, &metadata.QuotaRecord{Entity: e, Key: key, Remove: true})
 		}
 	}
-	if failed != nil { // commands refuse to change this znode, so a credential in it could not be revoked
+	if failed != nil { // commands reject changes of this znode, so a credential in it could not be revoked
 		return append(records, removals...), &unusableZnodeError{path, failed}
 	}
 	return append(records, credentials...), nil
@@ -201,23 +201,23 @@ func tokenChanges(image *metadata.Image, path string, data []byte) ([]metadata.R
 	return []metadata.Record{token}, nil
 }
 
-// refreshRights reads znodes with rights, and publishes in one image what has changed. No path may occur twice.
-func (s *Store) refreshRights(session *session, paths []string) error {
+// refreshSecurity reads security znodes, and publishes in one image what has changed. No path may occur twice.
+func (s *Store) refreshSecurity(session *session, paths []string) error {
 	if len(paths) == 0 {
 		return nil
 	}
-	s.rights.mu.Lock()
-	defer s.rights.mu.Unlock()
-	_, err := s.refreshRightsLocked(session, paths)
+	s.security.mu.Lock()
+	defer s.security.mu.Unlock()
+	_, err := s.refreshSecurityLocked(session, paths)
 	return err
 }
 
-// refreshRightsLocked is refreshRights with rights.mu held. It returns the znodes in the order of the paths.
-func (s *Store) refreshRightsLocked(session *session, paths []string) ([]rightsZnode, error) {
+// refreshSecurityLocked is refreshSecurity with security.mu held. It returns the znodes in the order of the paths.
+func (s *Store) refreshSecurityLocked(session *session, paths []string) ([]securityZnode, error) {
 	image := s.Image()
-	znodes := make([]rightsZnode, len(paths))
+	znodes := make([]securityZnode, len(paths))
 	err := parallel(len(paths), func(i int) (err error) {
-		znodes[i], err = readRightsZnode(session, image, paths[i], s.rights.znodes[paths[i]])
+		znodes[i], err = readSecurityZnode(session, image, paths[i], s.security.znodes[paths[i]])
 		return err
 	})
 	if err != nil {
@@ -227,53 +227,53 @@ func (s *Store) refreshRightsLocked(session *session, paths []string) ([]rightsZ
 	for i, z := range znodes {
 		records = append(records, z.records...)
 		if z.stat == nil && z.unreadable == nil {
-			delete(s.rights.znodes, paths[i])
+			delete(s.security.znodes, paths[i])
 		} else {
-			s.rights.znodes[paths[i]] = z.acls
+			s.security.znodes[paths[i]] = z.acls
 		}
 	}
-	s.publishRights(records)
+	s.publishSecurity(records)
 	s.noteUnreadable(paths, znodes)
 	return znodes, nil
 }
 
 // noteUnreadable records which of the znodes cannot be used, and logs those for which that is new.
-func (s *Store) noteUnreadable(paths []string, znodes []rightsZnode) {
+func (s *Store) noteUnreadable(paths []string, znodes []securityZnode) {
 	now := map[string]error{}
-	maps.Copy(now, s.rights.unreadableZnodes())
+	maps.Copy(now, s.security.unreadableZnodes())
 	for i, z := range znodes {
 		if z.unreadable == nil {
 			delete(now, paths[i])
 			continue
 		}
 		if now[paths[i]] == nil {
-			s.logger.Error("A znode in ZooKeeper grants no right until it is repaired", "err", z.unreadable)
+			s.logger.Error("a znode in ZooKeeper grants no permissions until it is repaired", "err", z.unreadable)
 		}
 		now[paths[i]] = z.unreadable
 	}
-	s.rights.unreadable.Store(&now)
+	s.security.unreadable.Store(&now)
 }
 
 // unreadableZnodes returns the reason for each znode that cannot be used. The caller must not change the map.
-func (c *rightsCache) unreadableZnodes() map[string]error {
+func (c *securityCache) unreadableZnodes() map[string]error {
 	if all := c.unreadable.Load(); all != nil {
 		return *all
 	}
 	return nil
 }
 
-// publishRights publishes records of rights that ZooKeeper has. The caller must hold rights.mu.
-func (s *Store) publishRights(records []metadata.Record) {
+// publishSecurity publishes security records that ZooKeeper has. The caller must hold security.mu.
+func (s *Store) publishSecurity(records []metadata.Record) {
 	if len(records) == 0 {
 		return
 	}
 	s.publishing.Lock()
 	defer s.publishing.Unlock()
-	s.publishLocked(applyRights(s.Image(), records))
+	s.publishLocked(applySecurityRecords(s.Image(), records))
 }
 
-// applyRights applies records of rights, which fit every image.
-func applyRights(image *metadata.Image, records []metadata.Record) *metadata.Delta {
+// applySecurityRecords applies security records, which fit every image.
+func applySecurityRecords(image *metadata.Image, records []metadata.Record) *metadata.Delta {
 	draft := metadata.NewDraft(image)
 	for _, r := range records {
 		if err := draft.Apply(r); err != nil {
@@ -284,15 +284,15 @@ func applyRights(image *metadata.Image, records []metadata.Record) *metadata.Del
 	return delta
 }
 
-// listRights returns the znodes with rights below dirs, and watches for new ones. It skips the dirs further down that are
+// listSecurityZnodes returns the security znodes below dirs, and watches for new ones. It skips the dirs further down that are
 // watched already, unless isThorough is true.
-func listRights(s *session, dirs []string, isThorough bool) (map[string]struct{}, error) {
+func listSecurityZnodes(s *session, dirs []string, isThorough bool) (map[string]struct{}, error) {
 	found := map[string]struct{}{}
 	for len(dirs) > 0 {
 		below := make([][]string, len(dirs))
 		err := parallel(len(dirs), func(i int) (err error) {
 			var names []string
-			if slices.Contains(rightsDirs, dirs[i]) {
+			if slices.Contains(securityDirs, dirs[i]) {
 				names, _, err = s.childrenOrWatch(dirs[i])
 			} else if names, err = s.children(dirs[i]); errors.Is(err, zk.ErrNoAuth) {
 				return nil // only quotas are missed, and the user's own znode is reported as unreadable
@@ -308,10 +308,10 @@ func listRights(s *session, dirs []string, isThorough bool) (map[string]struct{}
 		}
 		dirs = nil
 		for _, path := range slices.Concat(below...) {
-			if isRightsZnode(path) {
+			if isSecurityZnode(path) {
 				found[path] = struct{}{}
 			}
-			if isRightsDir(path) && (isThorough || !s.watches.isArmed(watchKey{path, childWatch})) {
+			if isSecurityDir(path) && (isThorough || !s.watches.isArmed(watchKey{path, childWatch})) {
 				dirs = append(dirs, path)
 			}
 		}
@@ -319,15 +319,15 @@ func listRights(s *session, dirs []string, isThorough bool) (map[string]struct{}
 	return found, nil
 }
 
-// readAllRightsStrictly returns the records of all rights. It fails if a znode cannot be used.
-func readAllRightsStrictly(s *session) ([]metadata.Record, error) {
-	paths, err := listRights(s, rightsDirs, true)
+// readAllSecurityStrictly returns the records of all security data. It fails if a znode cannot be used.
+func readAllSecurityStrictly(s *session) ([]metadata.Record, error) {
+	paths, err := listSecurityZnodes(s, securityDirs, true)
 	if err != nil {
 		return nil, err
 	}
 	empty := metadata.EmptyImage()
 	return readEach(slices.Sorted(maps.Keys(paths)), func(path string) ([]metadata.Record, error) {
-		z, err := readRightsZnode(s, empty, path, nil)
+		z, err := readSecurityZnode(s, empty, path, nil)
 		return z.records, errors.Join(err, z.unreadable)
 	})
 }

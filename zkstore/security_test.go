@@ -61,7 +61,7 @@ func (c *cluster) revoke(broker int32, user string) {
 
 func (c *cluster) waitForACLs(broker int32, user string, n int) {
 	c.Helper()
-	waitFor(c.T, c.stores[broker], fmt.Sprintf("%d ACLs of %s on broker %d", n, user, broker), func(m *metadata.Image) bool { return countACLs(m, user) == n })
+	waitForImage(c.T, c.stores[broker], fmt.Sprintf("%d ACLs of %s on broker %d", n, user, broker), func(m *metadata.Image) bool { return countACLs(m, user) == n })
 }
 
 func (c *cluster) must(err error) {
@@ -153,15 +153,15 @@ func TestChangesWithoutNotificationsAreFound(t *testing.T) {
 	for id, s := range c.stores {
 		c.waitForACLs(id, "bob", 0)
 		c.waitForACLs(id, "eve", 2)
-		waitFor(t, s, "the user and its quota", func(m *metadata.Image) bool {
+		waitForImage(t, s, "the user and its quota", func(m *metadata.Image) bool {
 			return m.ScramCredential("eve", metadata.ScramSHA256) != nil && m.Quotas(app) != nil
 		})
-		waitFor(t, s, "the settings", func(m *metadata.Image) bool {
+		waitForImage(t, s, "the settings", func(m *metadata.Image) bool {
 			return m.Config(metadata.BrokerResource, "") != nil && m.Config(metadata.TopicResource, "orders") != nil
 		})
 	}
 	c.overwrite("/config/users/eve", `{"version":1,"config":{}}`)
-	waitFor(t, s, "the end of the user", func(m *metadata.Image) bool { return m.ScramCredential("eve", metadata.ScramSHA256) == nil })
+	waitForImage(t, s, "the end of the user", func(m *metadata.Image) bool { return m.ScramCredential("eve", metadata.ScramSHA256) == nil })
 }
 
 // The settings of a topic that had no znode for them have no watch, so only a notification or a gap leads to them.
@@ -171,19 +171,19 @@ func TestGapsAndRestartsOfNotificationsAreNoticed(t *testing.T) {
 	s := c.stores[1]
 	prepare := func(topic string) {
 		c.write("/brokers/topics/"+topic, `{"version":1,"partitions":{"0":[1]}}`)
-		waitFor(t, s, "a leader", func(m *metadata.Image) bool { return m.Topic(topic) != nil && m.Topic(topic).Partitions[0].Leader == 1 })
+		waitForImage(t, s, "a leader", func(m *metadata.Image) bool { return m.Topic(topic) != nil && m.Topic(topic).Partitions[0].Leader == 1 })
 		c.write("/config/topics/"+topic, `{"version":1,"config":{"retention.ms":"9"}}`)
 	}
 	prepare("gap")
 	_, err := c.other.Multi(&zk.CreateRequest{Path: c.path("/config/changes/config_change_"), Acl: zk.WorldACL(zk.PermAll), Flags: zk.FlagSequence},
 		&zk.DeleteRequest{Path: c.path("/config/changes/config_change_0000000000"), Version: -1})
 	c.must(err)
-	waitFor(t, s, "the settings after a gap", func(m *metadata.Image) bool { return m.Config(metadata.TopicResource, "gap") != nil })
+	waitForImage(t, s, "the settings after a gap", func(m *metadata.Image) bool { return m.Config(metadata.TopicResource, "gap") != nil })
 	prepare("restart")
 	c.must(c.other.Delete(c.path("/config/changes"), -1))
 	_, err = s.AlterUserScramCredentials(t.Context(), nil, []metadata.ScramUpsertion{password("bob", 1)})
 	c.must(err)
-	waitFor(t, s, "the settings after a restart", func(m *metadata.Image) bool { return m.Config(metadata.TopicResource, "restart") != nil })
+	waitForImage(t, s, "the settings after a restart", func(m *metadata.Image) bool { return m.Config(metadata.TopicResource, "restart") != nil })
 }
 
 func manyACLs(topic string, n int) (acls []metadata.ACL) {
@@ -193,7 +193,7 @@ func manyACLs(topic string, n int) (acls []metadata.ACL) {
 	return acls
 }
 
-func TestRightsOnTwoLargeResourcesAreRevoked(t *testing.T) {
+func TestACLsOnTwoLargeResourcesAreRevoked(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
 	c.grant(1, manyACLs("orders", 470)...)
@@ -259,7 +259,7 @@ func TestUnreadableZnodesGrantNothing(t *testing.T) {
 	c := newCluster(t, 2)
 	c.grant(1, allowRead("orders", "bob"), allowRead("prices", "bob"))
 	c.write("/config/users/bob", userData)
-	waitFor(t, c.stores[2], "the user", func(m *metadata.Image) bool { return m.ScramCredential("bob", metadata.ScramSHA256) != nil })
+	waitForImage(t, c.stores[2], "the user", func(m *metadata.Image) bool { return m.ScramCredential("bob", metadata.ScramSHA256) != nil })
 	c.overwrite("/kafka-acl/Topic/orders", "{")
 	c.overwrite("/config/users/bob", "{")
 	c.overwrite("/latest_producer_id_block", "{")
@@ -269,11 +269,11 @@ func TestUnreadableZnodesGrantNothing(t *testing.T) {
 	c.write("/kafka-acl/Topic/hidden", bobReads)
 	c.protect("/kafka-acl/Topic/hidden", zk.PermAdmin)
 	c.stores[1].Close()
-	waitFor(t, c.stores[2], "the takeover", func(m *metadata.Image) bool { return m.ControllerID() == 2 })
+	waitForImage(t, c.stores[2], "the takeover", func(m *metadata.Image) bool { return m.ControllerID() == 2 })
 	c.start(3)
 	c.waitForACLs(3, "*", 2)
 	for _, id := range []int32{2, 3} {
-		waitFor(t, c.stores[id], "the denial", func(m *metadata.Image) bool {
+		waitForImage(t, c.stores[id], "the denial", func(m *metadata.Image) bool {
 			return m.ScramCredential("bob", metadata.ScramSHA256) == nil && slices.ContainsFunc(slices.Collect(m.ACLs()), func(a *metadata.ACL) bool {
 				return a.ResourceName == "orders" && a.Principal == "User:*" && a.Operation == acl.All && a.Permission == acl.Deny
 			})
@@ -352,9 +352,9 @@ func TestDeletionHoldsUpNoRevocationAndNoElection(t *testing.T) {
 	resume := <-held
 	revoke("eve")
 	c.stores[3].Close()
-	waitFor(t, s, "the election", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].Leader == 1 })
+	waitForImage(t, s, "the election", func(m *metadata.Image) bool { return m.Topic("orders").Partitions[0].Leader == 1 })
 	resume()
-	c.waitForEnd("/admin/delete_topics/big")
+	c.waitForDeletion("/admin/delete_topics/big")
 	n := ofDeletion.Load()
 	t.Logf("the deletion of %d partitions took %d requests", partitions, n)
 	if n > 20+partitions/100 {
@@ -365,7 +365,7 @@ func TestDeletionHoldsUpNoRevocationAndNoElection(t *testing.T) {
 func second[T any](_ T, err error) error { return err }
 
 // A server that was restored from an older copy never says that the session has expired.
-func TestSessionIsGivenUpWhenNoServerAnswers(t *testing.T) {
+func TestSessionIsGivenUpWhenNoServerResponds(t *testing.T) {
 	t.Parallel()
 	c, relays := newRelayedCluster(t, 1, func(o *zkstore.Options) {
 		o.SessionTimeout = 4 * time.Second // the least that the server grants
@@ -375,16 +375,16 @@ func TestSessionIsGivenUpWhenNoServerAnswers(t *testing.T) {
 	c.grant(1, allowRead("orders", "bob"))
 	relays[1].isDown.Store(true)
 	relays[1].cut()
-	waitFor(t, s, "the loss", func(*metadata.Image) bool { return metadata.IsCutOff(s) })
+	waitForImage(t, s, "the loss", func(*metadata.Image) bool { return metadata.IsCutOff(s) })
 	c.must(c.other.Delete(c.path("/kafka-acl/Topic/orders"), -1))
-	waitFor(t, s, "the end of the session", func(*metadata.Image) bool { return s.ZooKeeperStatus().Expirations > 0 })
+	waitForImage(t, s, "the end of the session", func(*metadata.Image) bool { return s.ZooKeeperStatus().Expirations > 0 })
 	if status := s.ZooKeeperStatus(); status.IsConnected || status.Disconnects == 0 {
 		t.Errorf("%+v", status)
 	}
 	relays[1].isDown.Store(false)
-	waitFor(t, s, "a new session", func(*metadata.Image) bool { return !metadata.IsCutOff(s) })
+	waitForImage(t, s, "a new session", func(*metadata.Image) bool { return !metadata.IsCutOff(s) })
 	if countACLs(s.Image(), "bob") > 0 {
-		t.Error("the store calls its rights current, and has a revoked ACL")
+		t.Error("the store reports its ACLs as current, and has a revoked ACL")
 	}
 }
 

@@ -12,27 +12,28 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/metadata"
 	"github.com/barnabas-broker/barnabas/zkstore"
 )
 
 var (
-	fullSize   = flag.Bool("rights.full", false, "test rights with 20,000 ACLs, 1,000 changes and the deletion of 10,000 partitions")
-	rightsSeed = flag.Uint64("rights.seed", 0, "seed of the random changes of rights; 0 draws one")
+	fullSize     = flag.Bool("security.full", false, "test with 20,000 ACLs, 1,000 changes and the deletion of 10,000 partitions")
+	securitySeed = flag.Uint64("security.seed", 0, "seed of the random changes of security data; 0 draws one")
 )
 
-// randomRights makes random changes of rights.
-type randomRights struct {
+// randomSecurityChanges makes random changes of security data.
+type randomSecurityChanges struct {
 	*rand.Rand
 	resources int
 }
 
 const randomUsers = 40
 
-func (r randomRights) user() string { return fmt.Sprint("user", r.IntN(randomUsers)) }
+func (r randomSecurityChanges) user() string { return fmt.Sprint("user", r.IntN(randomUsers)) }
 
 // change makes one change through a store. Some changes need several transactions.
-func (r randomRights) change(ctx context.Context, s *zkstore.Store) error {
+func (r randomSecurityChanges) change(ctx context.Context, s *zkstore.Store) error {
 	user := r.user()
 	switch kind := r.IntN(20); {
 	case kind < 8:
@@ -62,8 +63,8 @@ func (r randomRights) change(ctx context.Context, s *zkstore.Store) error {
 	return second(s.AlterClientQuotas(ctx, []metadata.QuotaAlteration{{Entity: entity, Changes: []metadata.QuotaChange{change}}}, false))
 }
 
-// rightsDifferences counts the ACLs, credentials and quotas in which two images differ.
-func rightsDifferences(a, b *metadata.Image) (n int) {
+// securityDifferences counts the ACLs, credentials and quotas in which two images differ.
+func securityDifferences(a, b *metadata.Image) (n int) {
 	describe := func(m *metadata.Image) map[string]bool {
 		all := map[string]bool{}
 		for a := range m.ACLs() {
@@ -94,12 +95,12 @@ func TestCachesEqualZooKeeperAfterRandomChangesAndFaults(t *testing.T) {
 	if *fullSize {
 		resources, changes = 5000, 1000
 	}
-	seed := *rightsSeed
+	seed := *securitySeed
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
-	t.Logf("-rights.seed %d", seed)
-	r := randomRights{rand.New(rand.NewPCG(seed, 0)), resources}
+	t.Logf("-security.seed %d", seed)
+	r := randomSecurityChanges{rand.New(rand.NewPCG(seed, 0)), resources}
 	dir := t.TempDir()
 	c, relays := newRelayedCluster(t, 3, func(o *zkstore.Options) { o.SessionFile = filepath.Join(dir, fmt.Sprint(o.NodeID)) })
 	var acls []metadata.ACL
@@ -136,12 +137,12 @@ func TestCachesEqualZooKeeperAfterRandomChangesAndFaults(t *testing.T) {
 		}
 		if isFaulty {
 			left.Store(1 + r.Int32N(6))
-			losesAnswer := r.IntN(2) == 0
+			losesResponse := r.IntN(2) == 0
 			relay.setFilter(func(_ zkRequest, send func()) bool {
 				if left.Add(-1) != 0 {
 					return true
 				}
-				if losesAnswer {
+				if losesResponse {
 					send()
 				}
 				strike()
@@ -165,21 +166,19 @@ func TestCachesEqualZooKeeperAfterRandomChangesAndFaults(t *testing.T) {
 	for _, relay := range relays {
 		relay.filter.Store(nil)
 	}
-	// A write whose answer was lost may still be under way, so ZooKeeper is read anew for each comparison.
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	// A write whose response was lost may still be under way, so ZooKeeper is read anew for each comparison.
+	testkit.Eventually(t, "the caches to equal ZooKeeper", func() error {
 		stored, err := zkstore.ReadMetadata(t.Context(), zkstore.Options{Connect: c.connect})
 		c.must(err)
 		differences := 0
 		for _, s := range c.stores {
-			differences += rightsDifferences(stored.Image, s.Image())
+			differences += securityDifferences(stored.Image, s.Image())
 		}
-		if differences == 0 {
-			break
+		if differences > 0 {
+			return fmt.Errorf("%d ACLs, credentials or quotas differ", differences)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("the caches differ from ZooKeeper in %d rights", differences)
-		}
-	}
+		return nil
+	}, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
 	t.Logf("%d ACLs on %d resources, %d changes of which %d failed or went to the wrong broker, %d cuts, %d kills",
 		len(acls), resources, changes, failures, cuts.Load(), kills.Load())
 }

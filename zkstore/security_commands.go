@@ -15,7 +15,7 @@ import (
 // AlterClientQuotas implements metadata.Store.
 func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.QuotaAlteration, validateOnly bool) ([]metadata.QuotaResult, error) {
 	var results []metadata.QuotaResult
-	refusals, err := s.changeRights(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {
+	rejections, err := s.changeSecurity(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {
 		records, results = c.AlterClientQuotas(m, alterations, validateOnly)
 		return records
 	})
@@ -25,8 +25,8 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 	for i, r := range results {
 		if entity, err := controller.ParseQuotaEntity(r.Entity); err == nil {
 			path := entityPath(entity)
-			invalid := checkRightsPath(path) // a validation has no records to refuse
-			results[i].Err = cmp.Or(r.Err, refusals[path], invalid)
+			invalid := checkSecurityPath(path) // a validation has no records to reject
+			results[i].Err = cmp.Or(r.Err, rejections[path], invalid)
 		}
 	}
 	return results, nil
@@ -36,7 +36,7 @@ func (s *Store) AlterClientQuotas(ctx context.Context, alterations []metadata.Qu
 func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metadata.ScramDeletion, upsertions []metadata.ScramUpsertion) ([]metadata.UserResult, error) {
 	var results []metadata.UserResult
 	isController := false
-	refusals, err := s.changeRights(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {
+	rejections, err := s.changeSecurity(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {
 		// The image names the controller before Store.leads is set.
 		isController = m.ControllerID() == s.opts.NodeID
 		if isController {
@@ -51,15 +51,15 @@ func (s *Store) AlterUserScramCredentials(ctx context.Context, deletions []metad
 		return nil, protocol.ErrNotController
 	}
 	for i, r := range results {
-		results[i].Err = cmp.Or(r.Err, refusals[userPath(r.User)])
+		results[i].Err = cmp.Or(r.Err, rejections[userPath(r.User)])
 	}
 	return results, nil
 }
 
-// CreateACLs implements metadata.Store. The ACLs of one resource are stored or refused together.
+// CreateACLs implements metadata.Store. The ACLs of one resource are stored or rejected together.
 func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, error) {
 	var results []error
-	refusals, err := s.changeRights(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {
+	rejections, err := s.changeSecurity(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {
 		// The znode decides whether a Deny exists already: the one in the image may stand for an unreadable znode.
 		records, results = c.CreateMissingACLs(m, acls, func(a metadata.ACL) bool { return a.Permission == acl.Allow && m.ACL(aclID(&a)) != nil })
 		return records
@@ -69,30 +69,30 @@ func (s *Store) CreateACLs(ctx context.Context, acls []metadata.ACL) ([]error, e
 	}
 	for i := range acls {
 		if results[i] == nil {
-			results[i] = refusals[resourceOf(&acls[i]).path()]
+			results[i] = rejections[resourceOf(&acls[i]).path()]
 		}
 	}
 	return results, nil
 }
 
-// DeleteACLs implements metadata.Store. If ZooKeeper refuses to change a resource, the filters that match there get the error,
+// DeleteACLs implements metadata.Store. If ZooKeeper rejects the change of a resource, the filters that match there get the error,
 // and their other ACLs are deleted.
 func (s *Store) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]metadata.ACLDeletion, error) {
 	var results []metadata.ACLDeletion
-	refusals, err := s.changeRights(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {
+	rejections, err := s.changeSecurity(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {
 		records, results = c.DeleteACLs(m, filters)
 		return records
 	})
 	if err != nil {
 		return nil, err
 	}
-	unreadable := s.rights.unreadableZnodes()
+	unreadable := s.security.unreadableZnodes()
 	for i := range results {
 		r := &results[i]
 		r.Deleted = slices.DeleteFunc(r.Deleted, func(a metadata.ACL) bool {
-			refusal := refusals[resourceOf(&a).path()]
-			r.Err = cmp.Or(r.Err, refusal)
-			return refusal != nil
+			rejection := rejections[resourceOf(&a).path()]
+			r.Err = cmp.Or(r.Err, rejection)
+			return rejection != nil
 		})
 		// An unreadable znode may hold an ACL that the filter is meant to revoke, and that would return with the repair.
 		for path, err := range unreadable {
@@ -145,12 +145,12 @@ func (s *Store) RemoveDelegationToken(ctx context.Context, id string) error {
 
 func (s *Store) changeToken(ctx context.Context, id string, decide func(*controller.Controller, *metadata.Image) ([]metadata.Record, error)) error {
 	var result error
-	refusals, err := s.changeRights(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {
+	rejections, err := s.changeSecurity(ctx, func(c *controller.Controller, m *metadata.Image) (records []metadata.Record) {
 		records, result = decide(c, m)
 		return records
 	})
 	if err != nil {
 		return err
 	}
-	return cmp.Or(result, refusals[tokenPath(id)])
+	return cmp.Or(result, rejections[tokenPath(id)])
 }
