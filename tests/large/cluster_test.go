@@ -17,14 +17,14 @@ const (
 	brokerCount = 3
 	adminUser   = "admin"
 	password    = "a-password-for-this-test"
-	// patience bounds each wait. It is no measure of speed: the machine may be busy.
-	patience = 10 * time.Minute
+	// waitTimeout bounds each wait. It is no measure of speed: the machine may be busy.
+	waitTimeout = 10 * time.Minute
 )
 
 // cluster is three processes that are brokers and controllers, and a fourth that is the source of their mirror.
 type cluster struct {
 	size
-	dir     string // commands run in it, and their answers are kept there
+	dir     string // commands run in it, and their output is kept there
 	program string
 	brokers []*peers.Broker
 
@@ -162,8 +162,8 @@ func (c *cluster) environment() []string {
 	return []string{"BARNABAS_BOOTSTRAP=" + c.brokers[0].Addr, "BARNABAS_COMMAND_CONFIG=" + c.path("client.properties")}
 }
 
-// processorTime returns what the brokers have used together. A broker that has ended is reported by checkBrokers.
-func (c *cluster) processorTime() (sum time.Duration) {
+// cpuTime returns what the brokers have used together. A broker that has ended is reported by checkBrokers.
+func (c *cluster) cpuTime() (sum time.Duration) {
 	for _, b := range c.brokers {
 		used, _ := procfs.Read(b.Pid)
 		sum += used.CPU
@@ -188,7 +188,7 @@ func (c *cluster) checkBrokers(t *testing.T) {
 		}
 		used, err := procfs.Read(b.Pid)
 		must(t, err)
-		t.Logf("broker %d: %d MB at its peak, %d MB now, %d open files, %v of a processor",
+		t.Logf("broker %d: %d MB at its peak, %d MB now, %d open files, %v of CPU time",
 			i+1, used.PeakRSS/1e6, used.RSS/1e6, used.OpenFiles, used.CPU)
 		if used.PeakRSS > maxResidentBytes {
 			t.Errorf("broker %d has had more than %d MB", i+1, maxResidentBytes/1_000_000)
@@ -199,7 +199,7 @@ func (c *cluster) checkBrokers(t *testing.T) {
 // eventually calls try until it returns nil.
 func (c *cluster) eventually(t *testing.T, what string, try func() error) {
 	t.Helper()
-	end := time.Now().Add(patience)
+	end := time.Now().Add(waitTimeout)
 	pause := 20 * time.Millisecond
 	for {
 		err := try()

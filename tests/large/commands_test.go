@@ -132,16 +132,16 @@ func (c *cluster) clusterCommands() []commandLine {
 		command("cluster reassign --all-topics -r 2 --brokers 1,2", everyPartition),
 		command("cluster reassign --from-file plan.json -o json", everyPartition),
 		command("cluster reassign --cancel", has("nothing to change")),
-		command("cluster drain 3", hasReplicas).isRefused(),
+		command("cluster drain 3", hasReplicas).isRejected(),
 		command("cluster drain 3 --leaders", has("partitions, 0 B to copy")),
-		command("cluster remove 3", hasReplicas).isRefused(),
+		command("cluster remove 3", hasReplicas).isRejected(),
 		command("cluster balance", isPlan),
 		command("cluster balance --leaders", isPlan),
 		command("cluster elect", isPlan),
 		command("cluster features --latest", isPlan),
 		command("cluster move-logs 1", has("replicas, .* to move")).with("--from", c.dataDir(1, "a"), "--to", c.dataDir(1, "b")),
 		command("migrate plan", has(": %d partitions", c.allPartitions())),
-		command("migrate check 2", has("node 2 is a controller")).answersNo(),
+		command("migrate check 2", has("node 2 is a controller")).hasFindings(),
 	}
 }
 
@@ -166,23 +166,23 @@ func (c *cluster) securityCommands() []commandLine {
 	return []commandLine{
 		command("acl list", everyACL),
 		command("acl list -o json", everyACL),
-		command("acl delete", times(c.principals.name(0), aclsEach)).with("--principal", "User:"+c.principals.name(0)).isRefused(),
+		command("acl delete", times(c.principals.name(0), aclsEach)).with("--principal", "User:"+c.principals.name(0)).isRejected(),
 		command("acl explain", has("an ACL allows it")).with("User:"+c.principals.name(0), "Read", "topic:"+c.topics.name(0)),
-		command("acl lint", all(c.groups)).answersNo(),
-		command("acl lint --admin", times("has not decided any request", c.acls())).with(c.admin).answersNo(),
+		command("acl lint", all(c.groups)).hasFindings(),
+		command("acl lint --admin", times("has not decided any request", c.acls())).with(c.admin).hasFindings(),
 		command("user list", each(users, 1)),
 		command("quota list", each(users, 1)),
 		command("token list", each(users, 1)),
 		command("remote status", has("state: owned")),
 		command("remote take-over", has("owns the store already")),
-		command("remote leave", has("topics are tiered")).isRefused(),
+		command("remote leave", has("topics are tiered")).isRejected(),
 		command("remote accept-loss", has("no records of these topics")).with(c.topics.names()...),
 		command("remote move broker-1/server.properties moved.properties", has("would copy")),
 		command("key status", lines(3+brokerCount)),
 		command("key rotate --topic", has("would use a new key")).with(c.topics.name(1)),
-		command("security report", all(c.principals, c.topics)).answersNo(),
-		command("security report -o json", all(c.principals, c.topics)).answersNo(),
-		command("security report -o html", all(c.principals, c.topics)).answersNo(),
+		command("security report", all(c.principals, c.topics)).hasFindings(),
+		command("security report -o json", all(c.principals, c.topics)).hasFindings(),
+		command("security report -o html", all(c.principals, c.topics)).hasFindings(),
 		command("audit verify audit-1.log --key-file audit.key --node 1", has("are intact")),
 		command("audit search "+auditLogs+" --api CreateAcls --outcome succeeded", everyACL),
 	}
@@ -206,7 +206,7 @@ func (c *cluster) dataCommands() []commandLine {
 // restoreCommand lists the newest checkpoint in the object store.
 func (c *cluster) restoreCommand() commandLine {
 	return command("cluster restore broker-1/server.properties", each(c.topics, 1), has(`ACLs \(%d\)`, c.acls()),
-		has("a restore overwrites nothing")).isRefused()
+		has("a restore overwrites nothing")).isRejected()
 }
 
 func (c *cluster) nodeCommands() []commandLine {
@@ -250,7 +250,7 @@ func (c *cluster) kafkaToolCommands() []commandLine {
 			with("--topic", c.topics.name(c.topics.count-1), "--max-messages", fmt.Sprint(recordsEach*c.partitionsEach)),
 		// This one is the last, because it leaves a group with offsets.
 		command("kafka-consumer-perf-test.sh --group perf --include "+c.topics.prefix+".*", has(", %d, ", records)).
-			with("--messages", fmt.Sprint(records), "--timeout", fmt.Sprint(patience.Milliseconds())),
+			with("--messages", fmt.Sprint(records), "--timeout", fmt.Sprint(waitTimeout.Milliseconds())),
 	}
 }
 
@@ -283,7 +283,7 @@ func (c *cluster) commandsWithBrokerDown() []commandLine {
 	return []commandLine{
 		command("cluster status", has("%d partitions have a replica that is not in sync", c.allPartitions())),
 		command("cluster status -o json", has(`"underReplicated": %d,`, c.allPartitions())),
-		command("cluster can-restart 2", has("cannot")).answersNo(),
+		command("cluster can-restart 2", has("cannot")).hasFindings(),
 		command("topic describe --under-replicated", all(c.topics, c.mirrored, c.failed)),
 		command("kafka-topics.sh --describe --under-replicated-partitions", lines(c.allPartitions())),
 		command("cluster recover broker-3/a", has("%d partitions: node 3", c.allPartitions())),

@@ -29,7 +29,7 @@ const (
 func (c *cluster) fill(t *testing.T) {
 	client := c.connect(t)
 	admin := kadm.NewClient(client)
-	admin.SetTimeoutMillis(int32(patience.Milliseconds()))
+	admin.SetTimeoutMillis(int32(waitTimeout.Milliseconds()))
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T, *kgo.Client, *kadm.Client)
@@ -38,15 +38,15 @@ func (c *cluster) fill(t *testing.T) {
 		{"groups", c.commitOffsets}, {"a member", c.joinGroup}, {"ACLs", c.createACLs}, {"users", c.createUsers},
 		{"schemas", c.registerSchemas}, {"background tasks", c.waitForTasks},
 	} {
-		began, before := time.Now(), c.processorTime()
+		began, before := time.Now(), c.cpuTime()
 		step.run(t, client, admin)
-		t.Logf("%s: %.1f s, brokers %v", step.name, time.Since(began).Seconds(), c.processorTime()-before)
+		t.Logf("%s: %.1f s, brokers %v", step.name, time.Since(began).Seconds(), c.cpuTime()-before)
 	}
 }
 
 func newClient(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
 	common := []kgo.Opt{kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.RequestTimeoutOverhead(patience), kgo.RetryTimeout(patience), kgo.ProduceRequestTimeout(patience),
+		kgo.RequestTimeoutOverhead(waitTimeout), kgo.RetryTimeout(waitTimeout), kgo.ProduceRequestTimeout(waitTimeout),
 		kgo.MetadataMinAge(100 * time.Millisecond), kgo.UnknownTopicRetries(-1), kgo.DisableClientMetrics()}
 	client, err := kgo.NewClient(append(common, options...)...)
 	must(t, err)
@@ -124,7 +124,7 @@ func (c *cluster) produceRecords(t *testing.T, client *kgo.Client, _ *kadm.Clien
 func (c *cluster) createMirror(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 	client := newClient(t, c.sourceAddress)
 	admin := kadm.NewClient(client)
-	admin.SetTimeoutMillis(int32(patience.Milliseconds()))
+	admin.SetTimeoutMillis(int32(waitTimeout.Milliseconds()))
 	createTopics(t, admin, c.partitionsEach, nil, c.mirrored.names()...)
 	createTopics(t, admin, 1, nil, c.failed.names()...)
 	createTopics(t, admin, 1, nil, c.unmirrored.names()...)
@@ -180,7 +180,7 @@ func (c *cluster) joinGroup(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 	assigned := make(chan struct{})
 	isAssigned := sync.OnceFunc(func() { close(assigned) })
 	member := c.connect(t, kgo.ConsumerGroup(liveGroup), kgo.ConsumeTopics(c.topics.names()...), kgo.DisableAutoCommit(),
-		kgo.SessionTimeout(patience), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()),
+		kgo.SessionTimeout(waitTimeout), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, topics map[string][]int32) {
 			if len(topics) > 0 {
 				isAssigned()
@@ -189,7 +189,7 @@ func (c *cluster) joinGroup(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 	member.PauseFetchTopics(c.topics.names()...)
 	select {
 	case <-assigned:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the member has got no partitions")
 	}
 }
@@ -212,7 +212,7 @@ func (c *cluster) createACLs(t *testing.T, client *kgo.Client, _ *kadm.Client) {
 		must(t, err)
 		for _, result := range resp.Results {
 			if result.ErrorCode != 0 {
-				t.Fatalf("an ACL is refused with error %d", result.ErrorCode)
+				t.Fatalf("an ACL is rejected with error %d", result.ErrorCode)
 			}
 		}
 	}

@@ -1,5 +1,5 @@
 // Package large runs every tool against one large cluster: each command that reads, each method of package adminapi and each
-// page of the console. An answer must be complete, and no process may take more than 1 GB.
+// page of the console. The output must be complete, and no process may take more than 1 GB.
 //
 // The tests walk the command tree, the table of methods and the console's routes. A new entry in one of these fails them until it
 // has a line here, or a reason why it needs none. Without -full the same lines run against a small cluster.
@@ -18,7 +18,7 @@ import (
 
 var (
 	full = flag.Bool("full", false, "1,000 topics, 10,000 partitions, 5,000 groups and 20,000 ACLs")
-	hold = flag.Bool("hold", false, "keep the cluster and all answers after the tests, until an interrupt")
+	hold = flag.Bool("hold", false, "keep the cluster and all output after the tests, until an interrupt")
 )
 
 const (
@@ -101,7 +101,7 @@ func (s size) acls() int       { return s.groups.count * aclsEach }
 // offsets returns the number of committed offsets of all groups.
 func (s size) offsets() int { return s.partitions() + (s.groups.count-1)*s.partitionsEach }
 
-func TestToolsAnswerCompletely(t *testing.T) {
+func TestToolOutputIsComplete(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, chooseSize())
 	if *hold {
@@ -122,7 +122,7 @@ func TestToolsAnswerCompletely(t *testing.T) {
 	// The lists of problems are longest when a broker is down.
 	last := c.brokers[brokerCount-1]
 	c.brokers = c.brokers[:brokerCount-1]
-	must(t, last.Stop(patience))
+	must(t, last.Stop(waitTimeout))
 	c.waitFor(t, command("cluster info", has("0 without a leader, %d under-replicated", c.allPartitions())))
 	t.Run("pages with a broker down", func(t *testing.T) { c.loadPages(t, c.visitsWithBrokerDown()) })
 	t.Run("commands with a broker down", func(t *testing.T) { c.runCommands(t, c.commandsWithBrokerDown()) })
@@ -130,7 +130,7 @@ func TestToolsAnswerCompletely(t *testing.T) {
 }
 
 func (c *cluster) waitForInterrupt() {
-	fmt.Printf("Process %d holds the cluster. Its files and the answers are in %s.\nexport %s\nConsole: %s\n",
+	fmt.Printf("Process %d holds the cluster. Its files and the output are in %s.\nexport %s\nConsole: %s\n",
 		os.Getpid(), c.dir, strings.Join(c.environment(), " "), c.console)
 	interrupt := make(chan os.Signal, 1)
 	signal.Notify(interrupt, os.Interrupt, syscall.SIGTERM)

@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// call is a method that the test calls at each broker. The checks get the answers of all brokers, as JSON.
+// call is a method that the test calls at each broker. The checks get the responses of all brokers, as JSON.
 type call struct {
 	method *adminapi.Info
 	send   func(context.Context, kmsg.Requestor) (any, error)
@@ -36,15 +36,15 @@ func paged[In, Item any](m adminapi.Paged[In, Item], in In, checks ...check) cal
 // forTopics calls a method as often as it takes to name all topics.
 func forTopics[Out any](m adminapi.Method[adminapi.Topics, Out], topics []string, checks ...check) call {
 	send := func(ctx context.Context, b kmsg.Requestor) (any, error) {
-		var answers []Out
+		var responses []Out
 		for part := range slices.Chunk(topics, adminapi.MaxTopics) {
-			answer, err := m.Call(ctx, b, adminapi.Topics{Names: part})
+			response, err := m.Call(ctx, b, adminapi.Topics{Names: part})
 			if err != nil {
 				return nil, err
 			}
-			answers = append(answers, answer)
+			responses = append(responses, response)
 		}
-		return answers, nil
+		return responses, nil
 	}
 	return call{m.Info, send, checks}
 }
@@ -104,26 +104,26 @@ func (c *cluster) callMethods(t *testing.T) {
 	client := c.connect(t, adminapi.ClientOption())
 	for _, call := range c.calls() {
 		t.Run(call.method.Name, func(t *testing.T) {
-			began, before := time.Now(), c.processorTime()
-			var answers []any
+			began, before := time.Now(), c.cpuTime()
+			var responses []any
 			for id := 1; id <= brokerCount; id++ {
-				answer, err := call.send(t.Context(), client.Broker(id))
+				response, err := call.send(t.Context(), client.Broker(id))
 				must(t, err)
-				answers = append(answers, answer)
+				responses = append(responses, response)
 			}
-			text, err := json.Marshal(answers)
+			text, err := json.Marshal(responses)
 			must(t, err)
-			t.Logf("%d bytes in %.1f s; processor: brokers %v", len(text), time.Since(began).Seconds(), c.processorTime()-before)
+			t.Logf("%d bytes in %.1f s; CPU time: brokers %v", len(text), time.Since(began).Seconds(), c.cpuTime()-before)
 			c.keep(t, text)
 			if err := checkAll(text, call.checks); err != nil {
-				t.Errorf("%v\nthe answers begin with\n%s", err, excerpt(text))
+				t.Errorf("%v\nthe responses begin with\n%s", err, excerpt(text))
 			}
 		})
 	}
 }
 
 // checkMethodsWereCalled fails for each method that is not in calls, and that no command has called either. The audit logs
-// tell what the commands have called.
+// show what the commands have called.
 func (c *cluster) checkMethodsWereCalled(t *testing.T) {
 	var audited []byte
 	for id := 1; id <= brokerCount; id++ {

@@ -13,7 +13,7 @@ var mirrorReplicas = flag.Int("mirror-replicas", 3, "replication factor of the t
 // TestMirrorOfFullSize has all topics and groups in the mirror. The time of each command is in the log.
 func TestMirrorOfFullSize(t *testing.T) {
 	if !*full {
-		t.Skip("TestToolsAnswerCompletely has a small mirror; this one needs -full")
+		t.Skip("TestToolOutputIsComplete has a small mirror; this one needs -full")
 	}
 	s := chooseSize()
 	s.mirrored.count, s.mirroredGroups.count = s.topics.count, s.groups.count
@@ -22,7 +22,7 @@ func TestMirrorOfFullSize(t *testing.T) {
 
 	client := newClient(t, c.sourceAddress)
 	admin := kadm.NewClient(client)
-	admin.SetTimeoutMillis(int32(patience.Milliseconds()))
+	admin.SetTimeoutMillis(int32(waitTimeout.Milliseconds()))
 	createTopics(t, admin, c.partitionsEach, nil, c.mirrored.names()...)
 	produce(t, client, c.mirrored.names(), c.partitionsEach)
 	inParallel(t, c.mirroredGroups.count, func(n int) error {

@@ -209,17 +209,17 @@ func (b *browser) loadAll(t *testing.T, address string, form url.Values) (pages 
 func (c *cluster) loadPages(t *testing.T, visits []visit) {
 	jar, err := cookiejar.New(nil)
 	must(t, err)
-	b := &browser{client: http.Client{Jar: jar, Timeout: patience}}
+	b := &browser{client: http.Client{Jar: jar, Timeout: waitTimeout}}
 	defer b.client.CloseIdleConnections()
 	b.load(t, c.console+"/login", nil)
 	b.load(t, c.console+"/login", url.Values{"user": {adminUser}, "password": {password}})
 	for _, v := range visits {
 		name := strings.ReplaceAll(padding.ReplaceAllString(v.path, ""), "/", " ")
 		t.Run(fmt.Sprint(v.method(), name), func(t *testing.T) {
-			began, before := time.Now(), c.processorTime()
+			began, before := time.Now(), c.cpuTime()
 			pages, count := b.loadAll(t, c.console+v.path, v.form)
-			t.Logf("%d bytes on %d pages in %.1f s; processor: brokers %v", len(pages), count, time.Since(began).Seconds(),
-				c.processorTime()-before)
+			t.Logf("%d bytes on %d pages in %.1f s; CPU time: brokers %v", len(pages), count, time.Since(began).Seconds(),
+				c.cpuTime()-before)
 			c.keep(t, pages)
 			must(t, checkAll(pages, v.checks))
 		})

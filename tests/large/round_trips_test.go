@@ -27,7 +27,7 @@ func runInProcess(t *testing.T, b *brokertest.Broker, l commandLine) {
 	t.Helper()
 	var output bytes.Buffer
 	s := cli.Streams{Stdin: strings.NewReader(""), Stdout: &output, Stderr: &output, Getenv: func(string) string { return "" }}
-	exit := cli.Run(append(l.args(), "--bootstrap-server", b.Address(), "--timeout", patience.String()), s)
+	exit := cli.Run(append(l.args(), "--bootstrap-server", b.Address(), "--timeout", waitTimeout.String()), s)
 	if err := l.judge(result{output: output.Bytes(), exit: exit}); err != nil {
 		t.Errorf("%s: %v", l.line, err)
 	}
@@ -80,7 +80,7 @@ func TestSchemaListSendsNoRequestForEachSubject(t *testing.T) {
 	}{
 		{"the registry lists all", "", 2},
 		{"it ends the list early", "&limit=15", 2 + 5},
-		{"it refuses the list", "&unknown=1", 2 + 20},
+		{"it rejects the list", "&unknown=1", 2 + 20},
 	} {
 		var requests atomic.Int64
 		forward := httputil.NewSingleHostReverseProxy(address)
@@ -126,7 +126,7 @@ func TestTenantsAsksAllBrokersAtOnce(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	hook := &barrier{ctx: ctx, reached: make(chan struct{})}
-	admin := ops.NewAdmin(newClient(t, b.Address(), kgo.WithHooks(hook), kgo.MaxVersions(nil)), patience, nil)
+	admin := ops.NewAdmin(newClient(t, b.Address(), kgo.WithHooks(hook), kgo.MaxVersions(nil)), waitTimeout, nil)
 	_, err := admin.Tenants(ctx)
 	if calls := hook.calls.Load(); err != nil || calls != brokerCount {
 		t.Errorf("%d of %d brokers were asked at once: %v", calls, brokerCount, err)

@@ -38,14 +38,14 @@ func (l commandLine) with(args ...string) commandLine {
 	return l
 }
 
-// answersNo expects the exit code of a command that has found something.
-func (l commandLine) answersNo() commandLine {
+// hasFindings expects the exit code of a command that has found something.
+func (l commandLine) hasFindings() commandLine {
 	l.exit = 4
 	return l
 }
 
-// isRefused expects a plan that this cluster does not allow. The checks must name the reason.
-func (l commandLine) isRefused() commandLine {
+// isRejected expects a plan that this cluster does not allow. The checks must name the reason.
+func (l commandLine) isRejected() commandLine {
 	l.exit = 1
 	return l
 }
@@ -103,9 +103,9 @@ func checkCoverage(t *testing.T, existing, tested []string, excused map[string]s
 
 // result is what a command has printed and used.
 type result struct {
-	output        []byte
-	exit          int
-	processorTime time.Duration
+	output  []byte
+	exit    int
+	cpuTime time.Duration
 	// peakBytes is an upper bound: Linux counts the memory of this test until the child has loaded its program.
 	peakBytes int64
 }
@@ -113,9 +113,9 @@ type result struct {
 func (c *cluster) run(t *testing.T, args ...string) result {
 	t.Helper()
 	if _, takesTimeout := findCommand(commandTree(), args); takesTimeout {
-		args = append(slices.Clone(args), "--timeout", patience.String())
+		args = append(slices.Clone(args), "--timeout", waitTimeout.String())
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, c.program, args...)
@@ -128,7 +128,7 @@ func (c *cluster) run(t *testing.T, args ...string) result {
 	}
 	state := cmd.ProcessState
 	return result{output: append(stdout.Bytes(), stderr.Bytes()...), exit: state.ExitCode(),
-		processorTime: state.UserTime() + state.SystemTime(), peakBytes: state.SysUsage().(*syscall.Rusage).Maxrss << 10}
+		cpuTime: state.UserTime() + state.SystemTime(), peakBytes: state.SysUsage().(*syscall.Rusage).Maxrss << 10}
 }
 
 func (l commandLine) judge(got result) error {
@@ -154,12 +154,12 @@ func (c *cluster) waitFor(t *testing.T, l commandLine) {
 	c.eventually(t, l.line, func() error { return l.judge(c.run(t, l.args()...)) })
 }
 
-// keep saves an answer for a person who looks at a held cluster.
-func (c *cluster) keep(t *testing.T, answer []byte) {
+// keep saves the output for a person who looks at a held cluster.
+func (c *cluster) keep(t *testing.T, output []byte) {
 	if *hold {
-		must(t, os.MkdirAll(c.path("answers"), 0o700))
+		must(t, os.MkdirAll(c.path("output"), 0o700))
 		_, name, _ := strings.Cut(t.Name(), "/")
-		c.write(t, "answers/"+strings.ReplaceAll(name, "/", "_"), string(answer))
+		c.write(t, "output/"+strings.ReplaceAll(name, "/", "_"), string(output))
 	}
 }
 
@@ -167,10 +167,10 @@ func (c *cluster) keep(t *testing.T, answer []byte) {
 func (c *cluster) runCommands(t *testing.T, commands []commandLine) {
 	for _, l := range commands {
 		t.Run(l.line, func(t *testing.T) {
-			began, before := time.Now(), c.processorTime()
+			began, before := time.Now(), c.cpuTime()
 			got := c.run(t, l.args()...)
-			t.Logf("%d bytes in %.1f s; %d MB; processor: %v, brokers %v", len(got.output), time.Since(began).Seconds(),
-				got.peakBytes/1e6, got.processorTime.Round(time.Millisecond), c.processorTime()-before)
+			t.Logf("%d bytes in %.1f s; %d MB; CPU time: %v, brokers %v", len(got.output), time.Since(began).Seconds(),
+				got.peakBytes/1e6, got.cpuTime.Round(time.Millisecond), c.cpuTime()-before)
 			c.keep(t, got.output)
 			if got.peakBytes > maxResidentBytes {
 				t.Errorf("the command has had more than %d MB", maxResidentBytes/1_000_000)

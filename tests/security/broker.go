@@ -98,8 +98,8 @@ func openWorld(cache *peers.Cache, dir string, kind peers.Kind, principals []*pr
 
 // Counters of our broker's metrics.
 const (
-	refusedLogins   = "barnabas_broker_authentications_failed_total"
-	refusedRequests = "barnabas_broker_authorizations_refused_total"
+	failedLogins   = "barnabas_broker_authentications_failed_total"
+	deniedRequests = "barnabas_broker_authorizations_refused_total"
 )
 
 // counter reads one of them; Apache's brokers have none, which is -1.
@@ -107,12 +107,12 @@ func (w *world) counter(name string) int64 {
 	if w.kind.IsApache() {
 		return -1
 	}
-	answer, err := http.Get(w.metrics)
+	response, err := http.Get(w.metrics)
 	if err != nil {
 		return -1
 	}
-	defer answer.Body.Close()
-	for in := bufio.NewScanner(answer.Body); in.Scan(); {
+	defer response.Body.Close()
+	for in := bufio.NewScanner(response.Body); in.Scan(); {
 		if value, ok := strings.CutPrefix(in.Text(), name+" "); ok {
 			n, err := strconv.ParseInt(value, 10, 64)
 			if err == nil {
@@ -123,7 +123,7 @@ func (w *world) counter(name string) int64 {
 	return -1
 }
 
-// grown waits until a counter is above what it was: what did not work was refused by the
+// grown waits until a counter is above what it was: what did not work was rejected by the
 // broker, and not given up by the client.
 func (w *world) grown(name string, before int64) error {
 	if w.kind.IsApache() {
@@ -134,7 +134,7 @@ func (w *world) grown(name string, before int64) error {
 		time.Sleep(50 * time.Millisecond)
 	}
 	if now <= before {
-		return fmt.Errorf("the broker has refused nothing: %s is %d", name, now)
+		return fmt.Errorf("the broker has rejected nothing: %s is %d", name, now)
 	}
 	return nil
 }
@@ -261,7 +261,7 @@ func (w *world) prepare(principals []*principal) error {
 			return err
 		}
 	}
-	return errors.Join(w.allow(ctx, "somebody-else"), w.createTopic(ctx, "somebody-else-topic"))
+	return errors.Join(w.allow(ctx, "other-user"), w.createTopic(ctx, "other-user-topic"))
 }
 
 // allow lets a principal do what a client does with topics and groups that begin with its name.

@@ -34,7 +34,7 @@ var readyConfigs = []struct{ suffix, client string }{
 
 // configs has `barnabas cert` make an authority, a broker's certificate and those of three
 // clients, starts a broker with the lines that it wrote, and connects with the rest as it
-// stands. One of the clients may do nothing, and is refused.
+// stands. One of the clients has no permissions, and is denied.
 func (m *matrix) configs() {
 	r, err := m.world.startReady()
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
-// cost measures what security costs a broker's processor: ten thousand ACLs under
+// cost measures what security costs a broker in CPU time: ten thousand ACLs under
 // one-record produces, beside a broker without an authorizer; and TLS by the byte, beside
 // Apache Kafka. All brokers of a comparison run at once and are loaded in turn, so that the
 // machine's moods meet all of them; the medians of the rounds are printed.
@@ -72,22 +72,22 @@ func (c *cost) start(kind peers.Kind, name string, config map[string]string) (*c
 
 // topic makes a topic on a broker.
 func (b *costBroker) topic(name string, partitions int) error {
-	conn, err := replay.Dial(b.Addr, patience)
+	conn, err := replay.Dial(b.Addr, requestTimeout)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	return errors.Join(conn.CreateTopic(name, int32(partitions), nil, patience), conn.WaitLed(name, partitions, patience))
+	return errors.Join(conn.CreateTopic(name, int32(partitions), nil, requestTimeout), conn.WaitLed(name, partitions, requestTimeout))
 }
 
 // deleteTopic deletes a topic and waits until its files are gone too, after log.segment.delete.delay.ms.
 func (b *costBroker) deleteTopic(name string) error {
-	conn, err := replay.Dial(b.Addr, patience)
+	conn, err := replay.Dial(b.Addr, requestTimeout)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	if err := conn.DeleteTopic(name, patience); err != nil {
+	if err := conn.DeleteTopic(name, requestTimeout); err != nil {
 		return err
 	}
 	for range 100 {
@@ -99,7 +99,7 @@ func (b *costBroker) deleteTopic(name string) error {
 	return nil // it only takes room
 }
 
-// used is the processor time of a broker while something runs.
+// used is the CPU time of a broker while something runs.
 func (b *costBroker) used(load func() (replay.Stats, error)) (replay.Stats, time.Duration, time.Duration, error) {
 	before, err := procfs.Read(b.Pid)
 	if err != nil {
@@ -170,7 +170,7 @@ func (c *cost) acls(ctx context.Context) error {
 			return err
 		}
 	}
-	fmt.Printf("10,000 ACLs and one-record produces: processor time of the broker for one request. Medians, and what they lie between with 95 %% certainty.\n")
+	fmt.Printf("10,000 ACLs and one-record produces: CPU time of the broker for one request. Medians, and what they lie between with 95 %% certainty.\n")
 	fmt.Printf("%-42s %10s %26s %24s | %26s %26s\n", "", "a request", "10,000 ACLs", "which is", "broker with ACLs beside", "and a second one without")
 	fmt.Printf("%-42s %10s %26s %24s | %26s %26s\n", "", "without", "add, in one process", "", "one without", "beside the first")
 	failed := false
@@ -316,7 +316,7 @@ func manyACLs(ctx context.Context, addr string, count int) error {
 		}
 		return err
 	}
-	// The load's own ACL comes first: once there are others, a user without one is refused.
+	// The load's own ACL comes first: once there are others, a user without one is denied.
 	if err := create(kadm.NewACLs().Allow("User:ANONYMOUS").AllowHosts("*").Topics("load").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll)); err != nil {
 		return err
 	}
@@ -411,7 +411,7 @@ func (c *cost) encryption(ctx context.Context, apache bool) error {
 			}
 		}
 	}
-	fmt.Printf("Broker processor time in seconds a gigabyte (medians of %d rounds, least to most; of that, user time)\n%-24s", c.rounds, "")
+	fmt.Printf("Broker CPU time in seconds a gigabyte (medians of %d rounds, least to most; of that, user time)\n%-24s", c.rounds, "")
 	for _, b := range brokers {
 		fmt.Printf(" %34s", b.Kind)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // foreignWork is what a principal may not do with what is not its own, by raw requests on
-// a connection that it has logged in on; the answer is the error codes.
+// a connection that it has logged in on; the result is the error codes.
 type foreignWork struct {
 	name string
 	want string
@@ -20,11 +20,11 @@ type foreignWork struct {
 }
 
 func foreignWorks() []foreignWork {
-	const topic, group = "somebody-else-topic", "somebody-else-group"
+	const topic, group = "other-user-topic", "other-user-group"
 	ask := func(r kmsg.Request, version int16) func(c *wire) (kmsg.Response, error) {
 		return func(c *wire) (kmsg.Response, error) {
 			r.SetVersion(version)
-			return c.Ask(r, patience)
+			return c.Ask(r, requestTimeout)
 		}
 	}
 	produce := kmsg.NewPtrProduceRequest()
@@ -66,7 +66,7 @@ func foreignWorks() []foreignWork {
 	alter := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	alter.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "admin", Mechanism: 1, Iterations: 4096, Salt: []byte("salt and pepper"), SaltedPassword: make([]byte, 32)}}
 	transaction := kmsg.NewPtrInitProducerIDRequest()
-	id := "somebody-else-transaction"
+	id := "other-user-transaction"
 	transaction.TransactionalID, transaction.TransactionTimeoutMillis = &id, 1000
 	metadata := kmsg.NewPtrMetadataRequest()
 	name := topic
@@ -101,11 +101,11 @@ func (w *world) foreign(ctx context.Context, r *row, works []foreignWork) error 
 	}
 	defer c.Close()
 	for _, f := range works {
-		answer, askErr := f.ask(c)
+		response, askErr := f.ask(c)
 		if askErr != nil {
 			return errors.Join(err, fmt.Errorf("%s: %w", f.name, askErr))
 		}
-		if got := fmt.Sprint(f.code(answer)); got != f.want {
+		if got := fmt.Sprint(f.code(response)); got != f.want {
 			err = errors.Join(err, fmt.Errorf("%s: error %s, want %s", f.name, got, f.want))
 		}
 	}

@@ -10,8 +10,8 @@
 //	go run ./tests/security -cost                    what ten thousand ACLs and TLS cost, TLS beside Apache Kafka
 //
 // In every cell of the table a client produces, consumes in a group and gets back what it
-// wrote; is refused another principal's topic and group; and does not get in with what is
-// wrong in its row. A second table holds what is refused on the wire, with Kafka's own
+// wrote; is denied another principal's topic and group; and does not get in with what is
+// wrong in its row. A second table holds what is rejected on the wire, with Kafka's own
 // code and words. A third is one line a row: what a principal may not do with what is not
 // its own. The KDC is MIT's, the OpenID Connect issuer is our own over HTTPS, and the keys
 // come from openssl and keytool.
@@ -47,7 +47,7 @@ func run() int {
 		keep     = flag.Bool("keep", false, "keep the directory with the logs")
 		parts    = flag.String("parts", "", "which of clients, wire, configs, tools, tests; clients and wire with -short, -rows, -clients or Apache's broker, else all")
 		rotateIt = flag.Bool("rotate", false, "instead: change certificates, passwords and ACLs under load")
-		costs    = flag.Bool("cost", false, "instead: what ACLs and TLS cost the broker's processor")
+		costs    = flag.Bool("cost", false, "instead: what ACLs and TLS cost the broker in CPU time")
 		apache   = flag.Bool("apache", true, "with -cost: TLS on Apache Kafka 3.9.2 too")
 		rounds   = flag.Int("rounds", 5, "with -cost: rounds of each load; with -rotate: how often ACLs change each way")
 		measure  = flag.Duration("measure", 4*time.Second, "with -cost: how long a load is")
@@ -105,7 +105,7 @@ func run() int {
 		case "clients":
 			m.clients(table)
 		case "wire":
-			m.refusals(table, refusalCases(principals))
+			m.rejections(table, rejectionCases(principals))
 		case "configs":
 			m.configs()
 		case "tools":

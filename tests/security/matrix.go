@@ -37,13 +37,13 @@ type matrix struct {
 	problems []string
 	wire     [][3]string // row and case, what came, whether that is right
 	// By row and column: what came, in short. A dash has its reason below the table.
-	refusalCells   map[string]map[string]string
-	refusalReasons []string
-	checks         []check // of the other parts
-	passed         int
-	failed         int
-	empty          int
-	refused        int // logins and requests that clients were refused in passing cells
+	rejectionCells   map[string]map[string]string
+	rejectionReasons []string
+	checks           []check // of the other parts
+	passed           int
+	failed           int
+	empty            int
+	rejected         int // logins and requests that were rejected in passing cells
 }
 
 func (m *matrix) selected(r *row) bool { return m.wantRow(r.name) && (r.short || !m.short) }
@@ -84,7 +84,7 @@ func (m *matrix) cell(r *row, p *peers.Peer) {
 		}
 	case r.badWorks == p.Name:
 		text = "–*"
-		m.reasons = append(m.reasons, fmt.Sprintf("%s with %s: %s; that these are refused is checked", p.Name, r.name, reason))
+		m.reasons = append(m.reasons, fmt.Sprintf("%s with %s: %s; that these are rejected is checked", p.Name, r.name, reason))
 		err = m.tryBad(r, p)
 	default:
 		text = "–"
@@ -122,14 +122,14 @@ func cellRecords(name string) []peers.Record {
 // denied is how clients say that an ACL is wanting.
 var denied = regexp.MustCompile(`(?i)authoriz|not authorised`)
 
-// These make a client give up a produce that is refused, or that it cannot log in for.
+// These make a client give up a produce that is rejected, or that it cannot log in for.
 const (
 	quick   = "give.up.ms=4000"
 	quicker = "give.up.ms=2000"
 	patient = "give.up.ms=20000"
 )
 
-// try lets a client do its work and be refused what is not its own.
+// try checks that a client can do its work, and is denied the resources of another principal.
 func (m *matrix) try(r *row, p *peers.Peer) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -159,22 +159,22 @@ func (m *matrix) try(r *row, p *peers.Peer) error {
 	if err := sameRecords(want, got); err != nil {
 		return err
 	}
-	if err := c.Produce("somebody-else-topic", "none", want[:1], quick); err == nil || !denied.MatchString(err.Error()) {
+	if err := c.Produce("other-user-topic", "none", want[:1], quick); err == nil || !denied.MatchString(err.Error()) {
 		return fmt.Errorf("produced to another's topic: got %v, want an authorization error", err)
 	}
-	refusals := w.counter(refusedRequests)
-	for _, patience := range []time.Duration{3 * time.Second, 20 * time.Second} {
-		if got, err := c.Consume("somebody-else-group", []string{topic}, 1, patience); err == nil || len(got) > 0 {
+	rejections := w.counter(deniedRequests)
+	for _, timeout := range []time.Duration{3 * time.Second, 20 * time.Second} {
+		if got, err := c.Consume("other-user-group", []string{topic}, 1, timeout); err == nil || len(got) > 0 {
 			return fmt.Errorf("consumed in another's group: got %d records, %v", len(got), err)
 		}
-		if err = w.grown(refusedRequests, refusals); err == nil {
+		if err = w.grown(deniedRequests, rejections); err == nil {
 			break
 		}
-		if patience > 3*time.Second {
+		if timeout > 3*time.Second {
 			return fmt.Errorf("did not consume in another's group, but %w", err)
 		}
 	}
-	m.refused += 2
+	m.rejected += 2
 	return nil
 }
 
@@ -186,7 +186,7 @@ func (m *matrix) tryBad(r *row, p *peers.Peer) error {
 		return err
 	}
 	place := strings.NewReplacer(" ", "-", ",", "").Replace(r.name) + "-" + p.Name + "-bad"
-	refusals := w.counter(refusedLogins)
+	rejections := w.counter(failedLogins)
 	c, err := p.OpenAs(w.cache, w.addr[r.listener], filepath.Join(w.dir, place+".log"), as)
 	if err != nil {
 		return fmt.Errorf("%s: it could not even start: %w", r.badIs, err)
@@ -200,15 +200,15 @@ func (m *matrix) tryBad(r *row, p *peers.Peer) error {
 	if err := w.createTopic(context.Background(), topic); err != nil {
 		return err
 	}
-	for _, patience := range []string{quicker, patient} {
-		if err := c.Produce(topic, "none", cellRecords(place)[:1], patience); err == nil {
+	for _, timeout := range []string{quicker, patient} {
+		if err := c.Produce(topic, "none", cellRecords(place)[:1], timeout); err == nil {
 			return fmt.Errorf("%s: got in", r.badIs)
 		}
 		// On a machine that is busy the client may have given up too early.
-		if err = w.grown(refusedLogins, refusals); err == nil {
+		if err = w.grown(failedLogins, rejections); err == nil {
 			break
 		}
-		if patience == patient {
+		if timeout == patient {
 			return fmt.Errorf("%s: did not get in, but %w", r.badIs, err)
 		}
 	}
@@ -217,9 +217,9 @@ func (m *matrix) tryBad(r *row, p *peers.Peer) error {
 		return err
 	}
 	if after != before {
-		return fmt.Errorf("%s: refused, but %d records more are there", r.badIs, after-before)
+		return fmt.Errorf("%s: rejected, but %d records more are there", r.badIs, after-before)
 	}
-	m.refused++
+	m.rejected++
 	return nil
 }
 
@@ -250,9 +250,9 @@ func sameRecords(want, got []peers.Record) error {
 	return nil
 }
 
-// refusals tries on the wire what must not get in, on every listener of its rows, and what
+// rejections tries on the wire what must not get in, on every listener of its rows, and what
 // principals may not do.
-func (m *matrix) refusals(table []*row, cases []refusalCase) {
+func (m *matrix) rejections(table []*row, cases []rejectionCase) {
 	works := foreignWorks()
 	for _, r := range table {
 		if !m.wantRow(r.name) { // all of them also in the sample: they take no time
@@ -265,11 +265,11 @@ func (m *matrix) refusals(table []*row, cases []refusalCase) {
 			got := outcome(c.run(m.world, r))
 			ok := c.fits(m.world.kind, got)
 			m.judge(r.name+": "+c.name, got, ok, c.want)
-			m.refusal(r, c.column, got, ok)
+			m.rejection(r, c.column, got, ok)
 		}
 		m.nothingMissing(r)
 		err := m.world.foreign(context.Background(), r, works)
-		got := fmt.Sprintf("%d requests refused with 29, 30, 31, 53", len(works))
+		got := fmt.Sprintf("%d requests denied with 29, 30, 31, 53", len(works))
 		if err != nil {
 			got = strings.ReplaceAll(err.Error(), "\n", "; ")
 		}
@@ -277,17 +277,17 @@ func (m *matrix) refusals(table []*row, cases []refusalCase) {
 	}
 }
 
-// refusal notes what came for the table of refusals: the first of a column stands there, and
+// rejection notes what came for the table of rejections: the first of a column stands there, and
 // whatever went wrong.
-func (m *matrix) refusal(r *row, column, got string, ok bool) {
+func (m *matrix) rejection(r *row, column, got string, ok bool) {
 	if column == "" {
 		return
 	}
-	if m.refusalCells == nil {
-		m.refusalCells = map[string]map[string]string{}
+	if m.rejectionCells == nil {
+		m.rejectionCells = map[string]map[string]string{}
 	}
-	if m.refusalCells[r.name] == nil {
-		m.refusalCells[r.name] = map[string]string{}
+	if m.rejectionCells[r.name] == nil {
+		m.rejectionCells[r.name] = map[string]string{}
 	}
 	code, _, _ := strings.Cut(got, " ")
 	text := code
@@ -300,22 +300,22 @@ func (m *matrix) refusal(r *row, column, got string, ok bool) {
 	if !ok {
 		text = "FAIL"
 	}
-	if m.refusalCells[r.name][column] == "" || !ok {
-		m.refusalCells[r.name][column] = text
+	if m.rejectionCells[r.name][column] == "" || !ok {
+		m.rejectionCells[r.name][column] = text
 	}
 }
 
 // nothingMissing fails a row without something in each column, unless there is a reason.
 func (m *matrix) nothingMissing(r *row) {
-	for _, column := range refusalColumns {
-		if m.refusalCells[r.name][column] != "" {
+	for _, column := range rejectionColumns {
+		if m.rejectionCells[r.name][column] != "" {
 			continue
 		}
 		why := ""
 		if column == "wrong certificate" && r.listener == listenerClear {
 			why = "no certificates without TLS"
 		}
-		for prefix, reason := range nothingToRefuse[column] {
+		for prefix, reason := range nothingToReject[column] {
 			if strings.HasPrefix(r.name, prefix) {
 				why = reason
 			}
@@ -324,10 +324,10 @@ func (m *matrix) nothingMissing(r *row) {
 			m.judge(r.name+": "+column, "not tested", false, "")
 			continue
 		}
-		m.refusal(r, column, "–", true)
+		m.rejection(r, column, "–", true)
 		reason := fmt.Sprintf("%s: %s", column, why)
-		if !slices.Contains(m.refusalReasons, reason) {
-			m.refusalReasons = append(m.refusalReasons, reason)
+		if !slices.Contains(m.rejectionReasons, reason) {
+			m.rejectionReasons = append(m.rejectionReasons, reason)
 		}
 	}
 }
@@ -364,12 +364,12 @@ func (m *matrix) print(out io.Writer) {
 			}
 			fmt.Fprintln(out)
 		}
-		fmt.Fprintf(out, "\nEach ok is a client that wrote and read in a group, and was refused another's topic, another's group, and the wrong credentials of its row.\n")
+		fmt.Fprintf(out, "\nEach ok is a client that wrote and read in a group, was denied another's topic and group, and was rejected with the wrong credentials of its row.\n")
 	}
 	for _, r := range m.reasons {
 		fmt.Fprintln(out, "  –", r)
 	}
-	m.printRefusals(out)
+	m.printRejections(out)
 	fmt.Fprintln(out)
 	for _, line := range m.wire {
 		fmt.Fprintf(out, "%-4s %-74s %s\n", line[2], line[0], line[1])
@@ -394,28 +394,28 @@ func (m *matrix) print(out io.Writer) {
 	fmt.Fprintf(out, "%d passed, %d failed, %d cells that the client cannot do\n", m.passed, m.failed, m.empty)
 }
 
-// printRefusals prints what each row refuses, with the error code that the client gets.
-func (m *matrix) printRefusals(out io.Writer) {
-	if len(m.refusalCells) == 0 {
+// printRejections prints what each row rejects, with the error code that the client gets.
+func (m *matrix) printRejections(out io.Writer) {
+	if len(m.rejectionCells) == 0 {
 		return
 	}
-	fmt.Fprintf(out, "\nRefused, with error code (58 is SASL_AUTHENTICATION_FAILED) or otherwise:\n%-28s", "")
-	for _, c := range refusalColumns {
+	fmt.Fprintf(out, "\nRejected, with error code (58 is SASL_AUTHENTICATION_FAILED) or otherwise:\n%-28s", "")
+	for _, c := range rejectionColumns {
 		fmt.Fprintf(out, " %18s", c)
 	}
 	fmt.Fprintln(out)
 	table, _ := rows()
 	for _, r := range table {
-		if m.refusalCells[r.name] == nil {
+		if m.rejectionCells[r.name] == nil {
 			continue
 		}
 		fmt.Fprintf(out, "%-28s", r.name)
-		for _, c := range refusalColumns {
-			fmt.Fprintf(out, " %18s", m.refusalCells[r.name][c])
+		for _, c := range rejectionColumns {
+			fmt.Fprintf(out, " %18s", m.rejectionCells[r.name][c])
 		}
 		fmt.Fprintln(out)
 	}
-	for _, r := range m.refusalReasons {
+	for _, r := range m.rejectionReasons {
 		fmt.Fprintln(out, "  –", r)
 	}
 }

@@ -21,8 +21,8 @@ import (
 )
 
 // rotation changes certificates, passwords and ACLs under load, and counts what should not
-// have happened: a connection that ended, a request that was served or refused against what
-// held from before it was sent until after it was answered.
+// have happened: a connection that ended, a request that was served or denied against what
+// held from before it was sent until after its response arrived.
 type rotation struct {
 	w    *world
 	stop chan struct{}
@@ -33,10 +33,10 @@ type rotation struct {
 	phase   atomic.Int64
 	allowed atomic.Bool
 
-	lost, served, refused, wronglyServed, wronglyRefused atomic.Int64
-	acknowledged, consumed                               atomic.Int64 // by real clients
-	failures                                             []string
-	mu                                                   sync.Mutex
+	lost, served, denied, wronglyServed, wronglyDenied atomic.Int64
+	acknowledged, consumed                             atomic.Int64 // by real clients
+	failures                                           []string
+	mu                                                 sync.Mutex
 }
 
 func (r *rotation) fail(format string, args ...any) {
@@ -104,28 +104,28 @@ func rotate(w *world, principals []*principal, acls int, out io.Writer) error {
 	stopped()
 	r.wg.Wait()
 	fmt.Fprintf(out, "Certificates of three kinds of stores, a bad file and another authority; a SCRAM password 20 times; ACLs of all principals %d times, under load.\n", 4*acls)
-	fmt.Fprintf(out, "%d connections of %d kinds and 2 real clients; %d requests served, %d refused; real clients wrote %d records and read %d\n\n",
-		2*kinds, kinds, r.served.Load(), r.refused.Load(), r.acknowledged.Load(), r.consumed.Load())
+	fmt.Fprintf(out, "%d connections of %d kinds and 2 real clients; %d requests served, %d denied; real clients wrote %d records and read %d\n\n",
+		2*kinds, kinds, r.served.Load(), r.denied.Load(), r.acknowledged.Load(), r.consumed.Load())
 	for _, line := range []struct {
 		what string
 		n    int64
 	}{
 		{"connections lost that had to live", r.lost.Load()},
-		{"requests served that had to be refused", r.wronglyServed.Load()},
-		{"requests refused that had to be served", r.wronglyRefused.Load()},
+		{"requests served that had to be denied", r.wronglyServed.Load()},
+		{"requests denied that had to be served", r.wronglyDenied.Load()},
 	} {
 		fmt.Fprintf(out, "%-42s %6d, target 0\n", line.what, line.n)
 	}
 	for _, f := range r.failures {
 		fmt.Fprintln(out, "FAIL", f)
 	}
-	if len(r.failures) > 0 || r.lost.Load()+r.wronglyServed.Load()+r.wronglyRefused.Load() > 0 {
+	if len(r.failures) > 0 || r.lost.Load()+r.wronglyServed.Load()+r.wronglyDenied.Load() > 0 {
 		return errors.New("rotation: failed")
 	}
 	return nil
 }
 
-// writer produces on one connection until the end, and judges every answer.
+// writer produces on one connection until the end, and judges every response.
 func (r *rotation) writer(c *wire, name, topic string) {
 	defer r.wg.Done()
 	defer c.Close()
@@ -139,13 +139,13 @@ func (r *rotation) writer(c *wire, name, topic string) {
 		default:
 		}
 		before, allowed := r.phase.Load(), r.allowed.Load()
-		answer, err := c.Ask(request, time.Minute)
+		response, err := c.Ask(request, time.Minute)
 		if err != nil {
 			r.lost.Add(1)
 			r.fail("%s: the connection ended: %v", name, err)
 			return
 		}
-		code := answer.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
+		code := response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
 		settled := before%2 == 0 && r.phase.Load() == before
 		switch {
 		case code == 0:
@@ -155,10 +155,10 @@ func (r *rotation) writer(c *wire, name, topic string) {
 				r.fail("%s: served without an ACL", name)
 			}
 		case code == 29:
-			r.refused.Add(1)
+			r.denied.Add(1)
 			if settled && allowed {
-				r.wronglyRefused.Add(1)
-				r.fail("%s: refused with an ACL", name)
+				r.wronglyDenied.Add(1)
+				r.fail("%s: denied despite an ACL", name)
 			}
 		default:
 			r.fail("%s: error %d", name, code)
@@ -279,7 +279,7 @@ func (r *rotation) certificates(ctx context.Context) error {
 		if err := until("the new certificate, "+t, func() (bool, error) {
 			serial, err := r.newcomer(t, principalOf(t))
 			if err != nil {
-				r.fail("%s: a newcomer was refused while the certificate changed: %v", t, err)
+				r.fail("%s: a newcomer was rejected while the certificate changed: %v", t, err)
 			}
 			return err == nil && serial != old[t], err
 		}); err != nil {
@@ -353,7 +353,7 @@ func (r *rotation) passwords(ctx context.Context, p *principal) error {
 			r.fail("the password before the last one: %s", got)
 		}
 		if err := login(next); err != nil {
-			r.wronglyRefused.Add(1)
+			r.wronglyDenied.Add(1)
 			r.fail("the new password: %v", err)
 		}
 		last = next
@@ -363,8 +363,8 @@ func (r *rotation) passwords(ctx context.Context, p *principal) error {
 	return err
 }
 
-// acls takes the right to write away and gives it back, for all principals, many times. From
-// the answer on every request on every open connection must know.
+// acls revokes and grants the permission to write, for all principals, many times. Once the broker
+// has responded, the change must apply to every request on every open connection.
 func (r *rotation) acls(ctx context.Context, times int) error {
 	adm, err := kgo.NewClient(kgo.SeedBrokers(r.w.addr[listenerClear]), kgo.SASL(plain.Auth{User: "admin", Pass: adminPassword}.AsMechanism()))
 	if err != nil {

@@ -32,7 +32,7 @@ type row struct {
 	badIs     string
 	// cannot says for which clients the row does not exist, and why; by the beginning of a name.
 	cannot map[string]string
-	// badWorks says for which of these the refusal can be shown all the same.
+	// badWorks says for which of these the rejection can be shown all the same.
 	badWorks string
 }
 
@@ -172,7 +172,7 @@ func (w *world) delegationToken(owner *principal, life time.Duration) (id, hmac 
 		return "", "", err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	adm := kadm.NewClient(c)
 	token, err := adm.CreateDelegationToken(ctx, kadm.CreateDelegationToken{MaxLifetime: life})

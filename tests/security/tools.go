@@ -60,7 +60,7 @@ var apacheSteps = []toolStep{
 	{"kafka-delegation-tokens", []string{"--expire", "--expiry-time-period", "-1", "--hmac", "HMAC"}, `Completed expire`},
 }
 
-// login is the user that runs the commands. It has the rights for them.
+// login is the user that runs the commands. It has the permissions for them.
 type login struct {
 	name     string
 	listener string
@@ -116,7 +116,7 @@ func (m *matrix) tools() {
 		m.check(partTools, "barnabas acl, user, token: "+over, runSteps(ourSteps, func(s toolStep, args []string) (string, error) {
 			return command(env, "", program, append([]string{s.tool}, args...)...)
 		}))
-		m.check(partTools, "barnabas topic list: "+over+", wrong: refused", w.wrongTool(l, program, file))
+		m.check(partTools, "barnabas topic list: "+over+", wrong: rejected", w.wrongTool(l, program, file))
 		if !l.apache {
 			continue
 		}
@@ -163,12 +163,12 @@ func (w *world) wrongTool(l login, program, file string) error {
 	if err := writeProperties(file+".wrong", as.JavaProperties()); err != nil {
 		return err
 	}
-	refusals := w.counter(refusedLogins)
+	rejections := w.counter(failedLogins)
 	out, err := command(append(l.env(), "BARNABAS_BOOTSTRAP="+w.addr[l.listener], "BARNABAS_COMMAND_CONFIG="+file+".wrong"), "", program, "topic", "list")
 	if err == nil {
 		return fmt.Errorf("got in: %s", out)
 	}
-	if err := w.grown(refusedLogins, refusals); err != nil {
+	if err := w.grown(failedLogins, rejections); err != nil {
 		return fmt.Errorf("%w; it said %s", err, out)
 	}
 	return nil

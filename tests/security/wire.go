@@ -22,7 +22,7 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
-const patience = 20 * time.Second
+const requestTimeout = 20 * time.Second
 
 // wire is a connection of our own, for what no client sends.
 type wire struct{ *replay.Conn }
@@ -45,11 +45,11 @@ func (r recorded) Write(b []byte) (int, error) {
 
 // dialRecorded is dial, and keeps what goes over the wire if there is a buffer for it.
 func (w *world) dialRecorded(listener string, certificate *tls.Certificate, sent *bytes.Buffer) (*wire, error) {
-	c, err := net.DialTimeout("tcp", w.addr[listener], patience)
+	c, err := net.DialTimeout("tcp", w.addr[listener], requestTimeout)
 	if err != nil {
 		return nil, err
 	}
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(requestTimeout))
 	if sent != nil {
 		c = recorded{c, sent}
 	}
@@ -72,13 +72,13 @@ func (w *world) dialRecorded(listener string, certificate *tls.Certificate, sent
 	return &wire{&replay.Conn{Conn: t}}, nil
 }
 
-// refusal is an answer with an error, or the end of the connection in code 0.
-type refusal struct {
+// rejection is a response with an error, or the end of the connection in code 0.
+type rejection struct {
 	code    int16
 	message string
 }
 
-func (r *refusal) Error() string {
+func (r *rejection) Error() string {
 	if r.code == 0 {
 		return r.message
 	}
@@ -87,7 +87,7 @@ func (r *refusal) Error() string {
 
 // outcome is what came of an attempt, in the words of the table.
 func outcome(err error) string {
-	var r *refusal
+	var r *rejection
 	var alert tls.AlertError
 	switch {
 	case err == nil:
@@ -107,12 +107,12 @@ func outcome(err error) string {
 func (c *wire) handshake(mechanism string) error {
 	r := kmsg.NewPtrSASLHandshakeRequest()
 	r.Version, r.Mechanism = 1, mechanism
-	answer, err := c.Ask(r, patience)
+	response, err := c.Ask(r, requestTimeout)
 	if err != nil {
 		return err
 	}
-	if code := answer.(*kmsg.SASLHandshakeResponse).ErrorCode; code != 0 {
-		return &refusal{code, "handshake"}
+	if code := response.(*kmsg.SASLHandshakeResponse).ErrorCode; code != 0 {
+		return &rejection{code, "handshake"}
 	}
 	return nil
 }
@@ -121,26 +121,26 @@ func (c *wire) handshake(mechanism string) error {
 func (c *wire) token(token []byte) ([]byte, error) {
 	r := kmsg.NewPtrSASLAuthenticateRequest()
 	r.Version, r.SASLAuthBytes = 2, token
-	answer, err := c.Ask(r, patience)
+	response, err := c.Ask(r, requestTimeout)
 	if err != nil {
 		return nil, err
 	}
-	a := answer.(*kmsg.SASLAuthenticateResponse)
+	a := response.(*kmsg.SASLAuthenticateResponse)
 	if a.ErrorCode != 0 {
 		message := ""
 		if a.ErrorMessage != nil {
 			message = *a.ErrorMessage
 		}
-		return nil, &refusal{a.ErrorCode, message}
+		return nil, &rejection{a.ErrorCode, message}
 	}
 	return a.SASLAuthBytes, nil
 }
 
-// served says whether the broker answers a request now.
+// served reports whether the broker responds to a request now.
 func (c *wire) served() error {
 	r := kmsg.NewPtrMetadataRequest()
 	r.Version, r.Topics = 9, []kmsg.MetadataRequestTopic{}
-	_, err := c.Ask(r, patience)
+	_, err := c.Ask(r, requestTimeout)
 	return err
 }
 
@@ -238,7 +238,7 @@ func sum(newHash func() hash.Hash, key []byte, text string) []byte {
 }
 
 // bearer shows an access token. A broker says what is wrong with it in a token of its own,
-// and refuses once that was taken note of.
+// and rejects the login once the client has acknowledged that.
 func (c *wire) bearer(authzid, token string) error {
 	if err := c.handshake("OAUTHBEARER"); err != nil {
 		return err
@@ -246,12 +246,12 @@ func (c *wire) bearer(authzid, token string) error {
 	if authzid != "" {
 		authzid = "a=" + authzid
 	}
-	answer, err := c.token([]byte("n," + authzid + ",\x01auth=Bearer " + token + "\x01\x01"))
-	if err != nil || len(answer) == 0 {
+	response, err := c.token([]byte("n," + authzid + ",\x01auth=Bearer " + token + "\x01\x01"))
+	if err != nil || len(response) == 0 {
 		return err
 	}
 	if _, err = c.token([]byte("\x01")); err == nil {
-		return errors.New("let in after " + string(answer))
+		return errors.New("let in after " + string(response))
 	}
 	return err
 }

@@ -76,10 +76,10 @@ func unexplainedVersions(opts options, seen map[peers.Kind]*transcripts) (all []
 }
 
 // versionScripts compare what ApiVersions says beside the versions: errors, the order of
-// the keys, that every version of the answer has the same, and the features.
+// the keys, that every version of the response has the same, and the features.
 var versionScripts = []script{
 	{"apiversions: cluster and node", 18, 5, 0, func(t *T) {
-		known := &Answer{}
+		known := &Response{}
 		t.quiet(func() { known = t.do(metadataOf()) })
 		cluster, node := known.str("ClusterId"), int32(known.int("Brokers[0].NodeId"))
 		for _, c := range []struct {
@@ -90,7 +90,7 @@ var versionScripts = []script{
 			req.ClientSoftwareName, req.ClientSoftwareVersion = "conformance", "1"
 			req.ClusterID, req.NodeID = c.cluster, c.node
 			p := t.on("a").send(req)
-			tree, _ := p.receive(patience)
+			tree, _ := p.receive(responseTimeout)
 			t.note("error", wire.At(asAny(tree), "ErrorCode"))
 			list, _ := wire.At(asAny(tree), "ApiKeys").(wire.List)
 			t.note("has keys", wire.Raw(fmt.Sprint(len(list) > 0)))
@@ -104,11 +104,11 @@ var versionScripts = []script{
 			t.do(req)
 		}
 	}},
-	{"apiversions: the rest of the answer", 18, 0, 0, func(t *T) {
+	{"apiversions: the rest of the response", 18, 0, 0, func(t *T) {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.ClientSoftwareName, req.ClientSoftwareVersion = "conformance", "1"
 		p := t.on("a").send(req)
-		tree, state := p.receive(patience)
+		tree, state := p.receive(responseTimeout)
 		if tree == nil {
 			p.record(nil, state)
 			return

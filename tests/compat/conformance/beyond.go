@@ -30,15 +30,15 @@ func (g *generated) beyond(t *T) {
 		}
 		binary.BigEndian.PutUint32(b, uint32(len(b)-4))
 		c.raw.write(b)
-		frame, err := c.raw.read(patience)
-		e := event{Label: what, Key: key, Answer: wire.Raw("closed")}
+		frame, err := c.raw.read(responseTimeout)
+		e := event{Label: what, Key: key, Response: wire.Raw("closed")}
 		switch {
 		case err == errSilent:
-			e.Answer = wire.Raw("silent")
+			e.Response = wire.Raw("silent")
 		case err == nil && key == 18 && len(frame) > 6 && frame[3] == 1:
-			e.Answer = wire.Raw(sprintf("error %d", binary.BigEndian.Uint16(frame[4:])))
+			e.Response = wire.Raw(sprintf("error %d", binary.BigEndian.Uint16(frame[4:])))
 		case err == nil:
-			e.Answer = wire.Raw(sprintf("answered %x", frame))
+			e.Response = wire.Raw(sprintf("response %x", frame))
 		}
 		t.events = append(t.events, e)
 		c.raw.close()

@@ -22,7 +22,7 @@ type difference struct {
 	Theirs string
 	Ours   string
 
-	as peers.Kind // the other Apache, if it answers as we do
+	as peers.Kind // the other Apache, if it responds as we do
 }
 
 func (d difference) String() string {
@@ -42,10 +42,10 @@ func compare(peer peers.Kind, script string, theirs, ours []event) []difference 
 		d := difference{Peer: peer, Script: script, Event: i, Path: "event", Theirs: "nothing", Ours: "nothing"}
 		switch {
 		case i >= len(theirs):
-			d.Label, d.Key, d.Ours = ours[i].Label, ours[i].Key, wire.Text(ours[i].Answer)
+			d.Label, d.Key, d.Ours = ours[i].Label, ours[i].Key, wire.Text(ours[i].Response)
 			return append(all, d)
 		case i >= len(ours):
-			d.Label, d.Key, d.Theirs = theirs[i].Label, theirs[i].Key, wire.Text(theirs[i].Answer)
+			d.Label, d.Key, d.Theirs = theirs[i].Label, theirs[i].Key, wire.Text(theirs[i].Response)
 			return append(all, d)
 		}
 		a, b := theirs[i], ours[i]
@@ -54,7 +54,7 @@ func compare(peer peers.Kind, script string, theirs, ours []event) []difference 
 			d.Theirs, d.Ours = a.Label, b.Label
 			return append(all, d)
 		}
-		diffTrees("", withoutTails(a, b), b.Answer, func(path, theirs, ours string) {
+		diffTrees("", withoutTails(a, b), b.Response, func(path, theirs, ours string) {
 			d := d
 			d.Path, d.Theirs, d.Ours = path, theirs, ours
 			all = append(all, d)
@@ -180,21 +180,21 @@ func texts(list wire.List) []string {
 	return out
 }
 
-// withoutTails returns the answer of a, a Fetch below v4, with its records as b has them,
+// withoutTails returns the response of a, a Fetch below v4, with its records as b has them,
 // where they differ in this only: Apache gives a converted set the size of the stored one,
 // by padding or by cutting the last message, and we send it as it is.
 func withoutTails(a, b event) any {
 	if a.Key != 1 || !oldFetch.MatchString(a.Label) {
-		return a.Answer
+		return a.Response
 	}
-	tree := wire.Clone(a.Answer)
+	tree := wire.Clone(a.Response)
 	topics, _ := wire.At(tree, "Responses").(wire.List)
 	for t := range topics {
 		partitions, _ := wire.At(topics[t], "Partitions").(wire.List)
 		for i := range partitions {
 			path := fmt.Sprintf("Responses[%d].Partitions[%d].Records", t, i)
 			theirs, _ := wire.At(tree, path).(wire.List)
-			ours, _ := wire.At(b.Answer, path).(wire.List)
+			ours, _ := wire.At(b.Response, path).(wire.List)
 			whole := len(theirs)
 			if whole == 0 {
 				continue

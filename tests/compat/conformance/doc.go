@@ -2,7 +2,7 @@
 // 4.4.0 in KRaft mode and Barnabas side by side with the same settings, plays the same
 // scripts against each, and compares what comes back field by field: error codes,
 // nulls, defaults, order, throttle times, which tagged fields are there, records down to
-// their headers, which connections close and which requests stay unanswered.
+// their headers, which connections close and which requests get no response.
 //
 // Scripts are written by hand (scripts_*.go) or generated from the schema of the requests
 // (generate.go, kinds.go, values.go): valid, boundary, null, empty, duplicate, oversize,
@@ -19,7 +19,7 @@
 // happens within a second, and the machine may be busy for that long. Scripts named "alone:"
 // change what others may see, and run before all others.
 //
-// Of an answer only ids, times around now, hosts, ports and directories are made equal
+// In a response, only ids, times around now, hosts, ports and directories are made equal
 // before comparing (normalise.go), and the order of lists that Apache takes out of hash
 // maps. Differences that are meant stand in explained.go, each with its reason and
 // with whose way is followed where the two Apaches differ; any other fails the run.

@@ -17,7 +17,7 @@ import (
 func writeDocs(opts options, playings []playing, seen map[peers.Kind]*transcripts, explained map[string]int, unexplained int, calm []string) error {
 	var b strings.Builder
 	b.WriteString("# Conformance\n\n<!-- Written by go run ./tests/compat/conformance -docs. Do not edit. -->\n\n")
-	b.WriteString("Every answer of Barnabas beside the answers of Apache Kafka to the same bytes. `make conformance` repeats it.\n\n")
+	b.WriteString("Every response of Barnabas beside the responses of Apache Kafka to the same bytes. `make conformance` repeats it.\n\n")
 	byHand := map[string]bool{}
 	for _, p := range playings {
 		if !strings.HasPrefix(p.script.name, "generated: ") {
@@ -96,7 +96,7 @@ func writeDocs(opts options, playings []playing, seen map[peers.Kind]*transcript
 Ids that a broker makes (topics, members, producers, fetch sessions, the cluster), times within an hour of now, hosts, ports,
 data directories and disk sizes. Ids keep their identity: the same id must come back in the same places. Lists that Apache
 takes out of hash maps, or shuffles, are sorted: topics and partitions of Metadata, members of groups, offsets of a group,
-configuration keys, the answers of Produce, DeleteRecords and OffsetCommit, results of DeleteTopics, DeleteGroups and AlterReplicaLogDirs, quotas, the metrics that a client is asked for.
+configuration keys, the responses of Produce, DeleteRecords and OffsetCommit, results of DeleteTopics, DeleteGroups and AlterReplicaLogDirs, quotas, the metrics that a client is asked for.
 `)
 	return os.WriteFile(opts.docs, []byte(b.String()), 0o644)
 }

@@ -89,11 +89,11 @@ func (x *exchange) frame(correlationID int32, real *strings.Replacer) []byte {
 	return b
 }
 
-// pipelined is how many generated requests are sent before their answers are read.
+// pipelined is how many generated requests are sent before their responses are read.
 const pipelined = 10
 
-// exchanges sends requests one behind the other and takes down the answers. After one
-// that closes its connection, or is not answered, the next go over a new connection.
+// exchanges pipelines requests and records the responses. After a request
+// that closes its connection, or gets no response, the next ones use a new connection.
 func (t *T) exchanges(list []exchange) {
 	real := t.standIns()
 	for len(list) > 0 {
@@ -111,7 +111,7 @@ func (t *T) exchanges(list []exchange) {
 		c.raw.write(all.Bytes())
 		done := 0
 		for _, p := range waiting {
-			a := p.answer()
+			a := p.response()
 			done++
 			if a.State == "closed" || a.State == "silent" {
 				c.raw.close()

@@ -48,7 +48,7 @@ func (g *generated) scripts() []script {
 		}
 	}
 	if g.count > 0 {
-		all = append(all, script{name: "generated: keys and versions that nobody serves", key: -1, run: g.beyond})
+		all = append(all, script{name: "generated: keys and versions that no broker serves", key: -1, run: g.beyond})
 	}
 	return all
 }

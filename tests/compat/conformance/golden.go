@@ -17,8 +17,8 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/wire"
 )
 
-// golden is a script that showed a difference once, with what Apache answered. Requests
-// are kept as bytes, with stand-ins; answers as they are compared.
+// golden is a script that showed a difference once, with Apache's responses. Requests
+// are kept as bytes, with stand-ins; responses as they are compared.
 type golden struct {
 	title   string
 	from    string // the script that it was found by
@@ -36,7 +36,7 @@ func (g *golden) fileName(path string) string {
 	}
 	field := indexes.ReplaceAllString(path, "")
 	if field == "" {
-		field = "answer"
+		field = "response"
 	}
 	name := fmt.Sprintf("%s-v%d-%s-%04x.txt", schema.Lookup(g.key).Name, g.version, strings.ReplaceAll(field, ".", "-"), sum.Sum32()&0xffff)
 	return strings.ToLower(strings.ReplaceAll(name, " ", "-"))
@@ -51,7 +51,7 @@ func (g *golden) write(path string) error {
 		fmt.Fprintf(&b, "# %s\n", x)
 		for _, kind := range slices.Sorted(maps.Keys(g.events)) {
 			if kind.IsApache() && i < len(g.events[kind]) {
-				fmt.Fprintf(&b, "%s %s\n", kind, wire.Text(g.events[kind][i].Answer))
+				fmt.Fprintf(&b, "%s %s\n", kind, wire.Text(g.events[kind][i].Response))
 			}
 		}
 	}
@@ -104,12 +104,12 @@ func readGolden(path string) (*golden, error) {
 			}
 			g.list = append(g.list, exchange{key: g.key, version: g.version, body: b, header: headerKind(header)})
 		default:
-			answer, err := wire.Parse(rest)
+			response, err := wire.Parse(rest)
 			if err != nil {
 				return nil, fmt.Errorf("%s:%d: %w", path, n, err)
 			}
 			kind := peers.Kind(word)
-			g.events[kind] = append(g.events[kind], event{Label: sprintf("a: %s v%d", api.Name, g.version), Asked: asked, Key: g.key, Answer: answer})
+			g.events[kind] = append(g.events[kind], event{Label: sprintf("a: %s v%d", api.Name, g.version), Asked: asked, Key: g.key, Response: response})
 		}
 	}
 	return g, lines.Err()

@@ -10,9 +10,9 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 )
 
-// What once differed from Apache, made as small as it gets, is answered as Apache answered
+// Each golden script is a minimized case that once differed from Apache. We must respond as Apache did to
 // it, or in a way that explained.go has a reason for.
-func TestAnswersOfGoldenScriptsAreApaches(t *testing.T) {
+func TestGoldenResponsesMatchApache(t *testing.T) {
 	paths, err := filepath.Glob(filepath.Join("testdata", "golden", "*.txt"))
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no golden scripts: %v", err)

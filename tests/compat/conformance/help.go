@@ -88,7 +88,7 @@ func (t *T) leads(name string, partitions int32) bool {
 }
 
 // settle waits until what was changed shows: at Apache's brokers that is some time after
-// the answer, at ours before it. What is changed shows in the order of the changes, so it
+// the response, at ours before it. What is changed shows in the order of the changes, so it
 // changes a thing that can be asked for, and asks for it.
 func (t *T) settle() {
 	if !t.target.kind.IsApache() {

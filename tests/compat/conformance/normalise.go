@@ -21,7 +21,7 @@ type symbols struct {
 	count map[string]int
 	texts []string // pairs of id and name, for ids inside of other texts
 
-	answers int // that were normalised
+	responses int // that were normalised
 
 	// noSharedQuotas leaves out the quotas of the empty name and of IP addresses. These names cannot have a script's prefix, and
 	// generated AlterClientQuotas requests change their quotas while other scripts run.
@@ -58,18 +58,18 @@ func (s *symbols) topic(name string, id [16]byte) {
 	s.names[typed{"uuid", wire.UUID(id)}] = "<topic " + name + ">"
 }
 
-// learn names the ids of an answer that is not taken down.
+// learn names the ids of a response that is not recorded.
 func (s *symbols) learn(tree *wire.Struct) { s.normalise(-1, tree) }
 
-// normalise returns the answer as it is compared.
+// normalise returns the response as it is compared.
 func (s *symbols) normalise(key int16, tree *wire.Struct) any {
 	if key >= 0 { // one that is taken down
-		s.answers++
+		s.responses++
 	}
 	return s.value(key, "", tree)
 }
 
-// session names a fetch session after the answer in which it was seen first: the names do
+// session names a fetch session after the response in which it was seen first: the names do
 // not depend on how many there were before, so that one that only one broker makes is one
 // difference and not many.
 func (s *symbols) session(id int64) wire.Raw {
@@ -77,7 +77,7 @@ func (s *symbols) session(id int64) wire.Raw {
 	if name, ok := s.names[key]; ok {
 		return wire.Raw(name)
 	}
-	s.names[key] = fmt.Sprintf("<session of answer %d>", s.answers)
+	s.names[key] = fmt.Sprintf("<session of response %d>", s.responses)
 	return "<new session>"
 }
 
@@ -130,7 +130,7 @@ func (s *symbols) value(key int16, field string, v any) any {
 }
 
 // foreign says whether an element of a list, or what is in it, has a name that another
-// script gave: answers about everything that a broker has name those too.
+// script gave: responses about everything that a broker has name those too.
 func (s *symbols) foreign(v any) bool {
 	label, _, _ := strings.Cut(s.run, "-")
 	switch v := v.(type) {
@@ -155,7 +155,7 @@ func (s *symbols) foreign(v any) bool {
 // isSharedName reports whether generated requests of all scripts use a name as it is, without the script's prefix.
 func isSharedName(name string) bool { return name == "" || strings.HasPrefix(name, "127.") }
 
-// place is a field of an answer, wherever it stands in it.
+// place is a field of a response, wherever it stands in it.
 type place struct {
 	key   int16
 	field string
@@ -168,7 +168,7 @@ var hashOrdered = map[place]string{
 	{0, "PartitionResponses"}: "Index",
 	{2, "Topics"}:             "Name",
 	{2, "Partitions"}:         "PartitionIndex",
-	{8, "Topics"}:             "Name", // what is refused comes first
+	{8, "Topics"}:             "Name", // rejected topics come first
 	{8, "Partitions"}:         "PartitionIndex",
 	{21, "Topics"}:            "Name",
 	{21, "Partitions"}:        "PartitionIndex",

@@ -23,7 +23,7 @@ func report(opts options, playings []playing, seen map[peers.Kind]*transcripts, 
 			for kind, t := range seen {
 				fmt.Printf("== %s on %s\n", name, kind)
 				for _, e := range t.events[name] {
-					fmt.Printf("  %s\n    %s\n", e.Label, wire.Text(e.Answer))
+					fmt.Printf("  %s\n    %s\n", e.Label, wire.Text(e.Response))
 				}
 			}
 		}
@@ -67,7 +67,7 @@ func report(opts options, playings []playing, seen map[peers.Kind]*transcripts, 
 	for kind, t := range seen {
 		for _, events := range t.events {
 			for _, e := range events {
-				if e.Answer == wire.Raw("silent") {
+				if e.Response == wire.Raw("silent") {
 					quiet[string(kind)+" "+e.Label]++
 				}
 			}
@@ -96,13 +96,13 @@ type root struct {
 	difference
 }
 
-// judgement is what comes out of comparing what brokers answered to one script.
+// judgement is the result of comparing the brokers' responses to one script.
 type judgement struct {
 	explained   map[string]int // by reason
 	unexplained []difference
 }
 
-// judge compares what each broker answered to a script with what we did.
+// judge compares each broker's responses to a script with ours.
 func judge(kinds []peers.Kind, name string, events map[peers.Kind][]event) judgement {
 	j := judgement{explained: map[string]int{}}
 	ours, served := events[peers.Barnabas]
@@ -122,7 +122,7 @@ func judge(kinds []peers.Kind, name string, events map[peers.Kind][]event) judge
 			if why == "" {
 				d.as, _ = agreesWithOther(kinds, results, events, d)
 				if d.Peer == peers.Apache43 && d.as == peers.Apache44 {
-					why = "what 4.4 answers otherwise than 4.3: we answer as 4.4"
+					why = "responses that differ between 4.3 and 4.4: we respond as 4.4 does"
 				}
 			}
 			if why != "" {
@@ -135,7 +135,7 @@ func judge(kinds []peers.Kind, name string, events map[peers.Kind][]event) judge
 	return j
 }
 
-// agreesWithOther says whether another Apache answered as we do, but for what is explained, where this one differs.
+// agreesWithOther says whether another Apache responded as we do, but for what is explained, where this one differs.
 // The newest is asked first.
 func agreesWithOther(kinds []peers.Kind, results map[peers.Kind][]difference, events map[peers.Kind][]event, d difference) (peers.Kind, bool) {
 	for _, other := range slices.Backward(slices.Sorted(slices.Values(kinds))) {

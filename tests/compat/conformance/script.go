@@ -21,10 +21,10 @@ type script struct {
 
 // event is one thing that a script saw.
 type event struct {
-	Label  string // connection, API and version asked
-	Asked  string // what was asked, of generated requests
-	Key    int16
-	Answer any // a tree, or Raw: closed, silent
+	Label    string // connection, API and version asked
+	Asked    string // what was asked, of generated requests
+	Key      int16
+	Response any // a tree, or Raw: closed, silent
 }
 
 // playing is a script of one version.
@@ -107,8 +107,8 @@ func (t *T) on(name string) *Conn {
 	return c
 }
 
-// do sends a request on the first connection and waits for its answer.
-func (t *T) do(req kmsg.Request) *Answer { return t.on("a").do(req) }
+// do sends a request on the first connection and waits for its response.
+func (t *T) do(req kmsg.Request) *Response { return t.on("a").do(req) }
 
 // quiet runs fn without taking down what it sees: preparations.
 func (t *T) quiet(fn func()) {
@@ -117,10 +117,10 @@ func (t *T) quiet(fn func()) {
 	fn()
 }
 
-// note takes something down that is not an answer.
+// note records something that is not a response.
 func (t *T) note(label string, v any) {
 	if t.quietly == 0 {
-		t.events = append(t.events, event{Label: label, Key: -1, Answer: v})
+		t.events = append(t.events, event{Label: label, Key: -1, Response: v})
 	}
 }
 
@@ -139,7 +139,7 @@ func at(version int16, req kmsg.Request) kmsg.Request {
 // versioned marks a request whose version is meant.
 type versioned struct{ kmsg.Request }
 
-// Pending is a request that was sent and whose answer has not been looked at.
+// Pending is a request that was sent and whose response has not been looked at.
 type Pending struct {
 	c       *Conn
 	api     *schema.API
@@ -149,10 +149,10 @@ type Pending struct {
 	asked   string
 }
 
-// Answer is what came back.
-type Answer struct {
+// Response is the outcome of a request.
+type Response struct {
 	Tree  *wire.Struct // before normalising; nil if there was none
-	State string       // answered, silent, closed
+	State string       // responded, silent, closed
 }
 
 // send sends a request without waiting.
@@ -180,19 +180,19 @@ func (c *Conn) sendBody(key, version int16, body []byte) *Pending {
 	return p
 }
 
-// do sends a request and waits for its answer.
-func (c *Conn) do(req kmsg.Request) *Answer { return c.send(req).answer() }
+// do sends a request and waits for its response.
+func (c *Conn) do(req kmsg.Request) *Response { return c.send(req).response() }
 
-// patience is how long an answer may take before it counts as none.
-const patience = 10 * time.Second
+// responseTimeout limits the wait for a response. After it, the broker counts as silent.
+const responseTimeout = 10 * time.Second
 
-func (p *Pending) answer() *Answer { return p.answerWithin(patience) }
+func (p *Pending) response() *Response { return p.responseWithin(responseTimeout) }
 
-// answerWithin waits for the answer and takes it down.
-func (p *Pending) answerWithin(patience time.Duration) *Answer {
-	tree, state := p.receive(patience)
+// responseWithin waits for the response and records it.
+func (p *Pending) responseWithin(timeout time.Duration) *Response {
+	tree, state := p.receive(timeout)
 	p.record(tree, state)
-	return &Answer{Tree: tree, State: state}
+	return &Response{Tree: tree, State: state}
 }
 
 func (p *Pending) record(tree *wire.Struct, state string) {
@@ -203,19 +203,19 @@ func (p *Pending) record(tree *wire.Struct, state string) {
 		}
 		return
 	}
-	e := event{Label: p.label, Asked: p.asked, Key: p.api.Key, Answer: wire.Raw(state)}
+	e := event{Label: p.label, Asked: p.asked, Key: p.api.Key, Response: wire.Raw(state)}
 	if tree != nil {
-		e.Answer = t.ids.normalise(p.api.Key, tree)
+		e.Response = t.ids.normalise(p.api.Key, tree)
 	}
 	t.events = append(t.events, e)
 }
 
-func (p *Pending) receive(patience time.Duration) (*wire.Struct, string) {
+func (p *Pending) receive(timeout time.Duration) (*wire.Struct, string) {
 	c := p.c
-	frame, err := c.raw.read(patience)
+	frame, err := c.raw.read(timeout)
 	// A machine that is busy with other things is not a broker that says nothing.
-	for i := 0; err == errSilent && patience >= time.Second && i < 15 && c.t.target.isSlow(); i++ {
-		frame, err = c.raw.read(patience)
+	for i := 0; err == errSilent && timeout >= time.Second && i < 15 && c.t.target.isSlow(); i++ {
+		frame, err = c.raw.read(timeout)
 	}
 	switch {
 	case err == errSilent:
@@ -244,7 +244,7 @@ func (p *Pending) receive(patience time.Duration) (*wire.Struct, string) {
 	if err != nil {
 		return nil, fmt.Sprintf("unreadable: %v: %x", err, body)
 	}
-	return tree, "answered"
+	return tree, "responded"
 }
 
 // silent takes down whether the connection says nothing for a while, as it should while a
@@ -258,7 +258,7 @@ func (c *Conn) silent(d time.Duration) {
 		c.t.note(c.name+": waits", wire.Raw("closed"))
 	default:
 		_ = frame
-		c.t.note(c.name+": waits", wire.Raw("an answer came"))
+		c.t.note(c.name+": waits", wire.Raw("a response came"))
 	}
 }
 
@@ -266,12 +266,12 @@ func (c *Conn) silent(d time.Duration) {
 func (c *Conn) open() {
 	p := c.sendBody(18, 0, nil)
 	p.label = c.name + ": still open"
-	_, state := p.receive(patience)
+	_, state := p.receive(responseTimeout)
 	p.record(nil, state)
 }
 
-// int returns a number of the answer, -9999 if it is not there.
-func (a *Answer) int(path string) int64 {
+// int returns a number of the response, -9999 if it is not there.
+func (a *Response) int(path string) int64 {
 	n, ok := wire.At(asAny(a.Tree), path).(int64)
 	if !ok {
 		return -9999
@@ -279,12 +279,12 @@ func (a *Answer) int(path string) int64 {
 	return n
 }
 
-func (a *Answer) str(path string) string {
+func (a *Response) str(path string) string {
 	s, _ := wire.At(asAny(a.Tree), path).(string)
 	return s
 }
 
-func (a *Answer) uuid(path string) [16]byte {
+func (a *Response) uuid(path string) [16]byte {
 	u, _ := wire.At(asAny(a.Tree), path).(wire.UUID)
 	return u
 }
@@ -296,11 +296,11 @@ func asAny(s *wire.Struct) any {
 	return s
 }
 
-// onlyOurs leaves in a list of the answer only what has the script's names. Answers about
+// onlyOurs leaves in a list of the response only what has the script's names. Answers about
 // everything that a broker has would depend on the scripts before.
-func (t *T) onlyOurs(req kmsg.Request, list, name string) *Answer {
+func (t *T) onlyOurs(req kmsg.Request, list, name string) *Response {
 	p := t.on("a").send(req)
-	tree, state := p.receive(patience)
+	tree, state := p.receive(responseTimeout)
 	if all, ok := wire.At(asAny(tree), list).(wire.List); ok {
 		ours := wire.List{}
 		for _, x := range all {
@@ -311,5 +311,5 @@ func (t *T) onlyOurs(req kmsg.Request, list, name string) *Answer {
 		tree.Set(list, ours)
 	}
 	p.record(tree, state)
-	return &Answer{tree, state}
+	return &Response{tree, state}
 }

@@ -196,7 +196,7 @@ var adminScripts = []script{
 		t.do(req)
 		req.IncludeDocumentation = true
 		a := t.on("a").send(req)
-		a.answer()
+		a.response()
 		empty := describeConfigs(2, topic)
 		empty.Resources[0].ConfigNames = []string{}
 		t.do(empty)

@@ -21,7 +21,7 @@ func (t *T) set(topic, key, value string) {
 }
 
 // produceAs sends records of the newest format to partition 0.
-func (t *T) produceAs(topic string, id [16]byte, records []byte) *Answer {
+func (t *T) produceAs(topic string, id [16]byte, records []byte) *Response {
 	req := produce(topic, 0, records)
 	req.Topics[0].TopicID = id
 	return t.do(req)
@@ -253,7 +253,7 @@ var changeScripts = []script{
 			all = append(all, t.on("a").send(createTopic(name, 1, 1)), t.on("a").send(at(4, deleteTopic(name))))
 		}
 		for _, p := range all {
-			p.answer()
+			p.response()
 		}
 	}},
 	{"createtopics: settings as they come back", 19, 5, 0, func(t *T) {

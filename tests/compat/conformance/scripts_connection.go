@@ -18,17 +18,17 @@ func rawFrame(key, version int16, correlationID int32, rest []byte) []byte {
 	return append(b, rest...)
 }
 
-// sendRaw sends such a frame; its answer is read like any other.
+// sendRaw sends such a frame; its response is read like any other.
 func (c *Conn) sendRaw(key, version int16, correlationID int32, rest []byte, label string) *Pending {
 	api := lookup(key)
 	c.raw.write(rawFrame(key, version, correlationID, rest))
 	return &Pending{c: c, api: api, version: version, id: correlationID, label: sprintf("%s: %s v%d, %s", c.name, api.Name, version, label)}
 }
 
-// fate takes down what becomes of a connection: it is closed, says nothing, or answers.
+// fate records whether the broker closes the connection, stays silent or responds.
 func (c *Conn) fate(d time.Duration) { c.silent(d) }
 
-// stateWithin takes down only whether an answer came.
+// stateWithin records only whether a response came.
 func (p *Pending) stateWithin(d time.Duration) {
 	_, state := p.receive(d)
 	p.record(nil, state)
@@ -84,7 +84,7 @@ var connectionScripts = []script{
 			rest = append(rest, 0)
 		}
 		rest = append(rest, body(t.version, metadataOf(topic))...)
-		t.on("a").sendRaw(3, t.version, 5, rest, "client id null").answer()
+		t.on("a").sendRaw(3, t.version, 5, rest, "client id null").response()
 		t.on("a").open()
 	}},
 	{"connection: headers of another version", 3, 0, 0, func(t *T) {
@@ -102,9 +102,9 @@ var connectionScripts = []script{
 		for i, tags := range [][]byte{{1, 7, 2, 9, 9}, {2, 7, 0, 9, 1, 1}, {1, 0, 0}, {1, 0x80, 1, 0},
 			{2, 9, 0, 7, 0}, {2, 7, 0, 7, 0}, {1, 7, 200}} {
 			c := t.on(sprintf("h%d", i))
-			c.sendRaw(3, t.version, 5, append(append([]byte{0, 1, 'x'}, tags...), b...), sprintf("header tags %x", tags)).answerWithin(2 * time.Second)
+			c.sendRaw(3, t.version, 5, append(append([]byte{0, 1, 'x'}, tags...), b...), sprintf("header tags %x", tags)).responseWithin(2 * time.Second)
 			c = t.on(sprintf("b%d", i))
-			c.sendRaw(3, t.version, 6, append(append([]byte{0, 1, 'x', 0}, b[:len(b)-1]...), tags...), sprintf("body tags %x", tags)).answerWithin(2 * time.Second)
+			c.sendRaw(3, t.version, 6, append(append([]byte{0, 1, 'x', 0}, b[:len(b)-1]...), tags...), sprintf("body tags %x", tags)).responseWithin(2 * time.Second)
 		}
 	}},
 	{"connection: a frame byte by byte", -1, 0, 0, func(t *T) {
@@ -115,12 +115,12 @@ var connectionScripts = []script{
 			time.Sleep(time.Millisecond)
 		}
 		p := &Pending{c: c, api: lookup(3), version: 4, id: 9, label: "a: Metadata v4 byte by byte"}
-		p.answer()
+		p.response()
 	}},
 	{"connection: correlation ids", -1, 0, 0, func(t *T) {
 		t.offsetsTopic()
 		for _, id := range []int32{0, -1, -1 << 31, 1<<31 - 1, 7, 7} {
-			t.on("a").sendRaw(10, 0, id, append([]byte{0, 1, 'x'}, 0, 1, 'g'), sprintf("correlation id %d", id)).answer()
+			t.on("a").sendRaw(10, 0, id, append([]byte{0, 1, 'x'}, 0, 1, 'g'), sprintf("correlation id %d", id)).response()
 		}
 	}},
 	{"connection: many requests at once", -1, 0, 0, func(t *T) {
@@ -141,7 +141,7 @@ var connectionScripts = []script{
 			}
 		}
 		for _, p := range all {
-			p.answer()
+			p.response()
 		}
 	}},
 	{"connection: acks 0 among others", 0, 3, 0, func(t *T) {
@@ -157,11 +157,11 @@ var connectionScripts = []script{
 		send(0)
 		p2 := send(1)
 		p3 := c.send(at(7, listOffsets(topic, 0, -1)))
-		p1.answer()
-		p2.answer()
-		p3.answer()
+		p1.response()
+		p2.response()
+		p3.response()
 	}},
-	{"connection: no version that anybody has", -1, 0, 0, func(t *T) {
+	{"connection: a version that no broker has", -1, 0, 0, func(t *T) {
 		for key := range int16(93) {
 			if lookup(key) == nil || key == 18 {
 				continue
@@ -206,7 +206,7 @@ var connectionScripts = []script{
 			for _, rest := range [][]byte{{0, 1, 'x'}, {0xff, 0xff, 0, 1, 1, 0}, nil, {0, 200}} {
 				p := c.sendRaw(18, v, 3, rest, sprintf("%x", rest))
 				p.version = 0
-				p.answerWithin(2 * time.Second)
+				p.responseWithin(2 * time.Second)
 				if c.closed {
 					break
 				}
@@ -226,7 +226,7 @@ var connectionScripts = []script{
 			createPartitions(topic, 1), kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrListGroupsRequest()} {
 			version := auxiliary[req.Key()]
 			p := t.on(sprintf("c%d", i)).sendBody(req.Key(), version, append(body(version, req), 0xde, 0xad))
-			tree, state := p.receive(patience)
+			tree, state := p.receive(responseTimeout)
 			if req.Key() == 16 {
 				tree = nil // the groups of all scripts
 			}

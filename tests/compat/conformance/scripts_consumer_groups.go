@@ -44,7 +44,7 @@ func asInstance(id string) func(*kmsg.ConsumerGroupHeartbeatRequest) {
 }
 
 // do sends a heartbeat and keeps the member's state from the response.
-func (m *consumerMember) do(req *kmsg.ConsumerGroupHeartbeatRequest) *Answer {
+func (m *consumerMember) do(req *kmsg.ConsumerGroupHeartbeatRequest) *Response {
 	a := m.t.do(req)
 	if a.int("ErrorCode") != 0 {
 		return a
@@ -143,7 +143,7 @@ var consumerGroupScripts = []script{
 		m.do(m.join(topic))
 		m.do(m.confirm())
 	}},
-	{"consumer groups: heartbeats that are refused", 68, 0, 0, func(t *T) {
+	{"consumer groups: heartbeats that are rejected", 68, 0, 0, func(t *T) {
 		t.offsetsTopic()
 		topic, id := t.topic("t", 2)
 		t.settle()

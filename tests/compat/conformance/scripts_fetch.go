@@ -64,7 +64,7 @@ var fetchScripts = []script{
 		p := t.on("a").send(req)
 		t.on("a").silent(150e6)
 		t.fill(topic, 0, records("b"))
-		p.answer()
+		p.response()
 		req = fetch(topic, id, 0, 0)
 		req.MinBytes, req.MaxWaitMillis = 1<<20, 200
 		t.do(req)
@@ -207,7 +207,7 @@ var fetchScripts = []script{
 		req.SessionID = second
 		t.do(req)
 	}},
-	{"fetch: an incremental session tells errors and what is new", 1, 7, 0, func(t *T) {
+	{"fetch: an incremental session reports errors and what is new", 1, 7, 0, func(t *T) {
 		topic, id := t.topic("t", 2)
 		req := fetch(topic, id, 0, 5) // out of range
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, fetchPartition(1, 0))

@@ -27,8 +27,8 @@ func joinGroup(group, member string, protocols ...string) *kmsg.JoinGroupRequest
 	return req
 }
 
-// join joins, also where the broker first hands out the member id, and returns the answer.
-func (c *Conn) join(req *kmsg.JoinGroupRequest) *Answer {
+// join joins, also where the broker first hands out the member id, and returns the response.
+func (c *Conn) join(req *kmsg.JoinGroupRequest) *Response {
 	a := c.do(req)
 	if a.int("ErrorCode") == 79 {
 		req.MemberID = a.str("MemberId")
@@ -126,7 +126,7 @@ var groupScripts = []script{
 		t.do(leaveGroup(g, m))
 		t.do(describeGroups(g))
 	}},
-	{"join: what is refused", 11, 0, 0, func(t *T) {
+	{"join: what is rejected", 11, 0, 0, func(t *T) {
 		t.offsetsTopic()
 		g := t.name("g")
 		t.do(joinGroup("", ""))
@@ -159,7 +159,7 @@ var groupScripts = []script{
 		b := t.on("b")
 		p := b.send(req)
 		if t.version >= 4 {
-			req.MemberID = p.answer().str("MemberId")
+			req.MemberID = p.response().str("MemberId")
 			p = b.send(req)
 		}
 		b.silent(200 * time.Millisecond)
@@ -167,13 +167,13 @@ var groupScripts = []script{
 		t.do(offsetCommitTopicless(g, m1, 1))
 		t.do(syncGroup(g, m1, 1))
 		t.do(joinGroup(g, m1))
-		m2 := p.answer().str("MemberId")
+		m2 := p.response().str("MemberId")
 		t.do(heartbeat(g, m1, 2))
 		s2 := b.send(syncGroup(g, m2, 2))
 		b.silent(200 * time.Millisecond)
 		t.do(heartbeat(g, m1, 1))
 		t.do(syncGroup(g, m1, 2, m1, "one", m2, "two"))
-		s2.answer()
+		s2.response()
 		t.do(describeGroups(g))
 		t.do(syncGroup(g, m1, 2))
 		t.do(joinGroup(g, m2)) // on the wrong connection, but the same metadata: a follower
@@ -198,12 +198,12 @@ var groupScripts = []script{
 		req := joinGroup(g, "", "z", "y")
 		p := t.on("b").send(req)
 		if t.version >= 4 {
-			req.MemberID = p.answer().str("MemberId")
+			req.MemberID = p.response().str("MemberId")
 			p = t.on("b").send(req)
 		}
 		t.on("b").silent(150 * time.Millisecond)
 		t.do(joinGroup(g, m1, "x", "y", "z"))
-		p.answer()
+		p.response()
 	}},
 	{"join: metadata changes", 11, 0, 0, func(t *T) {
 		g := t.name("g")
@@ -265,7 +265,7 @@ var groupScripts = []script{
 			t.do(req)
 		}
 	}},
-	{"sync: what is refused", 14, 0, 0, func(t *T) {
+	{"sync: what is rejected", 14, 0, 0, func(t *T) {
 		g := t.name("g")
 		m, gen := t.stable(t.on("a"), g)
 		t.do(syncGroup("", m, gen))
@@ -285,14 +285,14 @@ var groupScripts = []script{
 			t.do(req)
 		}
 	}},
-	{"sync: assignments of strangers and of nobody", 14, 0, 0, func(t *T) {
+	{"sync: assignments of unknown members and of no member", 14, 0, 0, func(t *T) {
 		t.offsetsTopic()
 		g := t.name("g")
 		m := t.on("a").join(joinGroup(g, "")).str("MemberId")
 		t.do(syncGroup(g, m, 1, "stranger", "x"))
 		t.do(describeGroups(g))
 	}},
-	{"heartbeat: what is refused", 12, 0, 0, func(t *T) {
+	{"heartbeat: what is rejected", 12, 0, 0, func(t *T) {
 		g := t.name("g")
 		m, gen := t.stable(t.on("a"), g)
 		t.do(heartbeat("", m, gen))
@@ -411,7 +411,7 @@ var groupScripts = []script{
 			req.Topics[0].Partitions[0].Metadata = m
 			t.do(req)
 			a := t.on("a").send(offsetFetch(g, topic, id, 0))
-			a.answer()
+			a.response()
 		}
 	}},
 	{"alone: commit to the group without a name", 8, 0, 0, func(t *T) {

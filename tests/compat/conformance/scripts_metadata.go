@@ -93,7 +93,7 @@ var metadataScripts = []script{
 		topic, _ := t.topic("t", 1)
 		req := metadataOf(topic)
 		req.SetVersion(t.version)
-		t.on("a").sendBody(3, t.version, append(req.AppendTo(nil), 1, 2, 3)).answer()
+		t.on("a").sendBody(3, t.version, append(req.AppendTo(nil), 1, 2, 3)).response()
 		t.on("a").open()
 	}},
 	{"metadata: a body that ends early", 3, 0, 0, func(t *T) {
@@ -103,7 +103,7 @@ var metadataScripts = []script{
 		body := req.AppendTo(nil)
 		for cut := range len(body) {
 			c := t.on(sprintf("c%d", cut))
-			c.sendBody(3, t.version, body[:cut]).answer()
+			c.sendBody(3, t.version, body[:cut]).response()
 		}
 	}},
 	{"findcoordinator: groups", 10, 0, 3, func(t *T) {
@@ -142,7 +142,7 @@ var metadataScripts = []script{
 	{"describetopicpartitions: pages", 75, 0, 0, func(t *T) {
 		one, _ := t.topic("one", 3)
 		two, _ := t.topic("two", 2)
-		ask := func(limit int32, cursor *kmsg.DescribeTopicPartitionsRequestCursor, names ...string) *Answer {
+		ask := func(limit int32, cursor *kmsg.DescribeTopicPartitionsRequestCursor, names ...string) *Response {
 			req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 			req.ResponsePartitionLimit, req.Cursor = limit, cursor
 			for _, n := range names {
@@ -188,14 +188,14 @@ var metadataScripts = []script{
 			p := t.on("a").sendBody(18, v, []byte{1, 2, 3})
 			p.version = 0
 			p.label = "a: ApiVersions of an unknown version"
-			p.answer()
+			p.response()
 		}
 		t.on("a").open()
 	}},
 	{"connection: unknown keys and versions", -1, 0, 0, func(t *T) {
 		for i, kv := range [][2]int16{{0, 99}, {1, -1}, {3, 100}, {18, -1}, {8, 77}, {11, 50}} {
 			c := t.on(sprintf("c%d", i))
-			c.sendBody(kv[0], kv[1], nil).answer()
+			c.sendBody(kv[0], kv[1], nil).response()
 		}
 		for i, key := range []int16{-1, 95, 200, 32767} {
 			c := t.on(sprintf("k%d", i))
@@ -217,7 +217,7 @@ var metadataScripts = []script{
 		c := t.on("a")
 		c.raw.write([]byte{0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff})
 		p := &Pending{c: c, api: lookup(18), id: 1, label: "a: ApiVersions with a null client id"}
-		tree, state := p.receive(patience)
+		tree, state := p.receive(responseTimeout)
 		_ = tree
 		p.record(nil, state)
 	}},
@@ -231,16 +231,16 @@ var metadataScripts = []script{
 		c.raw.write([]byte{0, 0, 0, 20, 0, 60, 0, 0, 0, 0, 0, 1, 0, 1, 'x', 1, 7, 2, 9, 9, 0, 0, 0, 0})
 		c.silent(1e9)
 	}},
-	{"connection: answers in order", -1, 0, 0, func(t *T) {
+	{"connection: responses in order", -1, 0, 0, func(t *T) {
 		topic, id := t.topic("t", 1)
 		req := fetch(topic, id, 0, 0)
 		req.MaxWaitMillis = 400
 		p1 := t.on("a").send(req)
 		p2 := t.on("a").send(metadataOf(topic))
 		p3 := t.on("a").send(listOffsets(topic, 0, -1))
-		p1.answer()
-		p2.answer()
-		p3.answer()
+		p1.response()
+		p2.response()
+		p3.response()
 	}},
 	{"sasl: without it", 17, 0, 0, func(t *T) {
 		for _, m := range []string{"PLAIN", "", "GSSAPI"} {

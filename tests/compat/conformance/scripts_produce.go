@@ -43,7 +43,7 @@ var produceScripts = []script{
 		}
 		t.do(at(7, listOffsets(topic, 0, -1)))
 	}},
-	{"produce: acks 0 gets no answer", 0, 0, 0, func(t *T) {
+	{"produce: acks 0 gets no response", 0, 0, 0, func(t *T) {
 		topic, id := t.topic("t", 1)
 		req := produceAcks(0, topic, 0, recordsFor(t.version, "x"))
 		req.Topics[0].TopicID = id

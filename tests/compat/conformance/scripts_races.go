@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// waits is how long a request is watched that should not be answered yet.
+// waits is how long a script watches a request that must not get a response yet.
 const waits = 250 * time.Millisecond
 
 // sendJoin begins to join and returns with the join that waits: where the broker first
@@ -18,7 +18,7 @@ func (c *Conn) sendJoin(req *kmsg.JoinGroupRequest) *Pending {
 	}
 	p := c.send(req)
 	if version >= 4 && req.MemberID == "" && req.InstanceID == nil {
-		req.MemberID = p.answer().str("MemberId")
+		req.MemberID = p.response().str("MemberId")
 		p = c.send(req)
 	}
 	return p
@@ -42,10 +42,10 @@ func (t *T) pair(group string, change func(*kmsg.JoinGroupRequest)) (leader, fol
 		one = joinGroup(group, leader)
 		change(one)
 		generation = int32(a.do(one).int("GenerationId"))
-		follower = p.answer().str("MemberId")
+		follower = p.response().str("MemberId")
 		s := b.send(syncGroup(group, follower, generation))
 		a.do(syncGroup(group, leader, generation, leader, "one", follower, "two"))
-		s.answer()
+		s.response()
 	})
 	return leader, follower, generation
 }
@@ -64,11 +64,11 @@ var raceScripts = []script{
 		p := t.on("b").sendJoin(joinGroup(g, ""))
 		t.on("b").silent(waits)
 		t.do(joinGroup(g, m1))
-		m2 := p.answer().str("MemberId")
+		m2 := p.response().str("MemberId")
 		s := t.on("b").send(syncGroup(g, m2, 2, m2, "a follower's own wish"))
 		t.on("b").silent(waits)
 		t.do(syncGroup(g, m1, 2, m1, "one"))
-		s.answer()
+		s.response()
 		t.on("b").do(syncGroup(g, m2, 2))
 		t.on("b").do(syncGroup(g, m2, 1))
 		t.do(describeGroups(g))
@@ -80,11 +80,11 @@ var raceScripts = []script{
 		p := t.on("b").sendJoin(joinGroup(g, ""))
 		t.on("b").silent(waits)
 		t.do(joinGroup(g, m1))
-		m2 := p.answer().str("MemberId")
+		m2 := p.response().str("MemberId")
 		s := t.on("b").send(syncGroup(g, m2, 2))
 		t.on("b").silent(waits)
 		third := t.on("c").sendJoin(joinGroup(g, ""))
-		s.answer()
+		s.response()
 		t.do(syncGroup(g, m1, 2, m1, "late"))
 		t.do(heartbeat(g, m1, 2))
 		t.on("b").do(heartbeat(g, m2, 2))
@@ -92,8 +92,8 @@ var raceScripts = []script{
 		again := t.on("b").send(joinGroup(g, m2))
 		t.on("b").silent(waits)
 		t.do(joinGroup(g, m1))
-		again.answer()
-		third.answer()
+		again.response()
+		third.response()
 	}},
 	{"race: a member joins twice on two connections", 11, 0, 0, func(t *T) {
 		g := t.name("g")
@@ -109,8 +109,8 @@ var raceScripts = []script{
 		t.on("c").silent(waits)
 		t.do(heartbeat(g, m1, gen))
 		t.do(joinGroup(g, m1))
-		second.answer()
-		first.answerWithin(time.Second)
+		second.response()
+		first.responseWithin(time.Second)
 	}},
 	{"race: a member syncs twice on two connections", 14, 0, 0, func(t *T) {
 		t.offsetsTopic()
@@ -119,14 +119,14 @@ var raceScripts = []script{
 		p := t.on("b").send(joinGroup(g, m2, "range", "other"))
 		t.on("b").silent(waits)
 		t.do(joinGroup(g, m1))
-		p.answer()
+		p.response()
 		first := t.on("b").send(syncGroup(g, m2, gen+1))
 		t.on("b").silent(waits)
 		second := t.on("c").send(syncGroup(g, m2, gen+1))
 		t.on("c").silent(waits)
 		t.do(syncGroup(g, m1, gen+1, m1, "1", m2, "2"))
-		second.answer()
-		first.answerWithin(time.Second)
+		second.response()
+		first.responseWithin(time.Second)
 	}},
 	{"race: leaving while the join waits", 13, 0, 0, func(t *T) {
 		g := t.name("g")
@@ -138,7 +138,7 @@ var raceScripts = []script{
 		t.on("c").silent(waits)
 		t.do(heartbeat(g, m2, gen))
 		t.do(leaveGroup(g, m2))
-		p.answer()
+		p.response()
 		t.do(leaveGroup(g, m2))
 	}},
 	{"race: one leaves whose own join waits", 13, 0, 0, func(t *T) {
@@ -147,7 +147,7 @@ var raceScripts = []script{
 		p := t.on("b").send(joinGroup(g, m2, "range", "x"))
 		t.on("b").silent(waits)
 		t.on("c").do(leaveGroup(g, m2))
-		p.answer()
+		p.response()
 		t.do(heartbeat(g, m1, gen))
 		t.do(joinGroup(g, m1))
 	}},
@@ -157,11 +157,11 @@ var raceScripts = []script{
 		p := t.on("b").send(joinGroup(g, m2, "range", "x"))
 		t.on("b").silent(waits)
 		t.do(joinGroup(g, m1))
-		p.answer()
+		p.response()
 		s := t.on("b").send(syncGroup(g, m2, gen+1))
 		t.on("b").silent(waits)
 		t.on("c").do(leaveGroup(g, m2))
-		s.answer()
+		s.response()
 		t.do(syncGroup(g, m1, gen+1, m1, "1"))
 		t.do(heartbeat(g, m1, gen+1))
 	}},
@@ -181,10 +181,10 @@ var raceScripts = []script{
 		one := short(m1)
 		one.SessionTimeoutMillis = 1500
 		t.do(one)
-		m2 := p.answer().str("MemberId")
+		m2 := p.response().str("MemberId")
 		s := t.on("b").send(syncGroup(g, m2, 2))
 		t.on("b").silent(500 * time.Millisecond)
-		s.answer() // when the leader's session is over
+		s.response() // when the leader's session is over
 		t.on("b").do(joinGroup(g, m2))
 		t.on("b").do(syncGroup(g, m2, 3, m2, "all"))
 		t.do(heartbeat(g, m1, 2))
@@ -199,11 +199,11 @@ var raceScripts = []script{
 		p := t.on("b").send(again)
 		t.on("b").silent(waits)
 		t.do(heartbeat(g, m1, gen))
-		p.answer() // when the time to rejoin is over
+		p.response() // when the time to rejoin is over
 		t.do(heartbeat(g, m1, gen))
 		t.do(describeGroups(g))
 	}},
-	{"race: nobody syncs", -1, 0, 0, func(t *T) {
+	{"race: no member syncs", -1, 0, 0, func(t *T) {
 		t.offsetsTopic()
 		g := t.name("g")
 		req := joinGroup(g, "")
@@ -231,7 +231,7 @@ var raceScripts = []script{
 		t.on("b").silent(waits)
 		probe(gen)
 		t.do(joinGroup(g, m1))
-		p.answer()
+		p.response()
 		probe(gen)
 		probe(gen + 1)
 		t.do(syncGroup(g, m1, gen+1, m1, "1"))
@@ -240,7 +240,7 @@ var raceScripts = []script{
 		probe(gen + 1)
 		t.do(offsetFetch(g, topic, id, 0))
 	}},
-	{"race: the metadata of a follower changes, and of nobody", 11, 0, 0, func(t *T) {
+	{"race: the metadata of a follower changes, and of no member", 11, 0, 0, func(t *T) {
 		g := t.name("g")
 		m1, m2, gen := t.pair(g, nil)
 		t.on("b").do(joinGroup(g, m2)) // a follower that changes nothing
@@ -249,7 +249,7 @@ var raceScripts = []script{
 		t.on("a").silent(waits)
 		t.on("b").do(heartbeat(g, m2, gen))
 		t.on("b").do(joinGroup(g, m2))
-		p.answer()
+		p.response()
 		t.on("b").do(joinGroup(g, m2)) // while the others sync
 		t.do(joinGroup(g, m1))
 		t.do(describeGroups(g))
@@ -261,7 +261,7 @@ var raceScripts = []script{
 		p := t.on("b").sendJoin(joinGroup(g, "", "range"))
 		t.on("b").silent(waits)
 		t.do(joinGroup(g, m1, "cooperative-sticky", "range"))
-		m2 := p.answer().str("MemberId")
+		m2 := p.response().str("MemberId")
 		t.on("c").do(joinGroup(g, "", "cooperative-sticky"))
 		t.on("c").do(joinGroup(g, "", "sticky"))
 		t.do(joinGroup(g, m1, "cooperative-sticky"))
@@ -270,7 +270,7 @@ var raceScripts = []script{
 		p = t.on("c").sendJoin(joinGroup(g, "", "cooperative-sticky", "range"))
 		t.on("c").silent(waits)
 		t.do(joinGroup(g, m1, "range", "cooperative-sticky"))
-		p.answer()
+		p.response()
 	}},
 	{"race: an empty group and another protocol type", 11, 0, 0, func(t *T) {
 		g := t.name("g")
@@ -388,9 +388,9 @@ var raceScripts = []script{
 		t.on("b").silent(waits)
 		second := t.on("c").send(static(g, "", "two"))
 		t.on("c").silent(waits)
-		p.answerWithin(time.Second)
+		p.responseWithin(time.Second)
 		t.do(static(g, m1, "one"))
-		second.answer()
+		second.response()
 		t.do(describeGroups(g))
 	}},
 	{"static: is replaced while others sync", 11, 5, 0, func(t *T) {
@@ -400,15 +400,15 @@ var raceScripts = []script{
 		p := t.on("b").send(static(g, "", "two"))
 		t.on("b").silent(waits)
 		gen := int32(t.do(static(g, m1, "one")).int("GenerationId"))
-		m2 := p.answer().str("MemberId")
+		m2 := p.response().str("MemberId")
 		s := t.on("b").send(syncGroup(g, m2, gen))
 		t.on("b").silent(waits)
 		third := t.on("c").send(static(g, "", "two"))
-		s.answerWithin(time.Second)
+		s.responseWithin(time.Second)
 		t.on("c").silent(waits)
 		t.do(heartbeat(g, m1, gen))
 		t.do(static(g, m1, "one"))
-		third.answer()
+		third.response()
 	}},
 	{"static: the session ends", -1, 0, 0, func(t *T) {
 		t.offsetsTopic()

@@ -139,7 +139,7 @@ func sweepRequest(key, version int16, name string, id [16]byte) kmsg.Request {
 
 // sweepAPI asks an API about what is there and what is not, as a principal without ACLs, with
 // one ACL after the other, with all of them, with a deny over them, and as a super user;
-// and sees after every refusal whether anything is different.
+// and checks after every denial whether anything has changed.
 func sweepAPI(key int16, needs []need) func(t *T) {
 	return func(t *T) {
 		name, missing := t.name("n"), t.name("m")
@@ -193,9 +193,9 @@ func sweepAPI(key int16, needs []need) func(t *T) {
 	}
 }
 
-// recordOurs takes an answer down without what other scripts have, and returns it.
+// recordOurs records a response without what other scripts have, and returns it.
 func (t *T) recordOurs(p *Pending) *wire.Struct {
-	tree, state := p.receive(patience)
+	tree, state := p.receive(responseTimeout)
 	for list, name := range map[string]string{"Groups": "GroupId", "ConfigResources": "ResourceName"} {
 		if p.api.Key != 16 && p.api.Key != 74 {
 			break
@@ -408,7 +408,7 @@ var aclScripts = []script{
 		c.silent(waits)
 		t.revoke(user)
 		t.fill(topic, 0, records("a"))
-		p.answer()
+		p.response()
 		c.do(req)
 	}},
 	{"secured: no request before logging in", -1, 0, 0, func(t *T) {
@@ -436,7 +436,7 @@ var aclScripts = []script{
 			c.do(at(1, handshake))
 			req := kmsg.NewPtrSASLAuthenticateRequest()
 			req.SASLAuthBytes = []byte(token)
-			if a := c.do(req); a.State == "answered" {
+			if a := c.do(req); a.State == "responded" {
 				find := kmsg.NewPtrFindCoordinatorRequest()
 				find.CoordinatorKey = t.name("g")
 				c.send(at(1, find)).stateWithin(3 * time.Second)

@@ -8,8 +8,8 @@ import (
 )
 
 // sender sends batches of idempotent producers to partition 0 of a topic.
-func (t *T) sender(topic string, id [16]byte) func(producer int64, epoch int16, sequence int32, values ...string) *Answer {
-	return func(producer int64, epoch int16, sequence int32, values ...string) *Answer {
+func (t *T) sender(topic string, id [16]byte) func(producer int64, epoch int16, sequence int32, values ...string) *Response {
+	return func(producer int64, epoch int16, sequence int32, values ...string) *Response {
 		req := produce(topic, 0, idempotent(producer, epoch, sequence, values...))
 		req.Topics[0].TopicID = id
 		return t.do(req)
@@ -119,7 +119,7 @@ var sequenceScripts = []script{
 		send(4, 4, 4)
 		t.do(describeProducers(topic, 0, 1, 2))
 	}},
-	{"sequences: what is refused does not count", 0, 3, 0, func(t *T) {
+	{"sequences: what is rejected does not count", 0, 3, 0, func(t *T) {
 		topic, id := t.topic("t", 1, "max.message.bytes", "300")
 		pid, epoch := t.producerID()
 		send := t.sender(topic, id)
@@ -174,7 +174,7 @@ var sequenceScripts = []script{
 			all = append(all, t.on("a").send(req))
 		}
 		for _, p := range all {
-			p.answer()
+			p.response()
 		}
 		t.do(fetch(topic, id, 0, 0))
 	}},
@@ -186,7 +186,7 @@ var sequenceScripts = []script{
 			req.Topics[0].TopicID = id
 			p := t.on("a").send(req)
 			if acks != 0 {
-				p.answer()
+				p.response()
 			}
 		}
 		t.do(at(7, listOffsets(topic, 0, -1)))

@@ -29,7 +29,7 @@ func (s *fetchSession) request(topics ...kmsg.FetchRequestTopic) *kmsg.FetchRequ
 	return req
 }
 
-func (s *fetchSession) do(topics ...kmsg.FetchRequestTopic) *Answer {
+func (s *fetchSession) do(topics ...kmsg.FetchRequestTopic) *Response {
 	return s.c.do(s.request(topics...))
 }
 
@@ -143,7 +143,7 @@ var sessionScripts = []script{
 		s.do(epoch.Topics...)
 		s.do()
 	}},
-	{"fetch session: waits, and is told", 1, 7, 0, func(t *T) {
+	{"fetch session: waits, and is notified", 1, 7, 0, func(t *T) {
 		topic, id := t.topic("t", 3)
 		s := t.openSession(t.on("a"), fetchAll(topic, id, 3))
 		req := s.request()
@@ -151,14 +151,14 @@ var sessionScripts = []script{
 		p := t.on("a").send(req)
 		t.on("a").silent(waits)
 		t.fill(topic, 1, records("a"))
-		p.answer()
+		p.response()
 		s.do(fetch(topic, id, 1, 1).Topics...)
 		req = s.request()
 		req.MaxWaitMillis = 5000
 		p = t.on("a").send(req)
 		t.on("a").silent(waits)
 		t.fill(topic, 2, records("b"))
-		p.answer()
+		p.response()
 	}},
 	{"fetch session: its request comes twice at once", 1, 7, 0, func(t *T) {
 		topic, id := t.topic("t", 1)
@@ -169,7 +169,7 @@ var sessionScripts = []script{
 		t.on("a").silent(waits)
 		t.on("b").do(req)
 		req.SessionEpoch++
-		p.answer()
+		p.response()
 		t.on("b").do(req)
 	}},
 	{"fetch session: closed while it waits", 1, 7, 0, func(t *T) {
@@ -182,7 +182,7 @@ var sessionScripts = []script{
 		end := s.request()
 		end.SessionEpoch = -1
 		t.on("b").do(end)
-		p.answer()
+		p.response()
 		s.do()
 	}},
 	{"fetch session: several topics, some not there", 1, 7, 0, func(t *T) {
@@ -203,7 +203,7 @@ var sessionScripts = []script{
 			s.do()
 		}
 	}},
-	{"fetch session: ids that are nobody's", 1, 13, 0, func(t *T) {
+	{"fetch session: unknown ids", 1, 13, 0, func(t *T) {
 		topic, id := t.topic("t", 1)
 		t.fill(topic, 0, records("a"))
 		req := fetch("", [16]byte{9, 9}, 0, 0)
@@ -223,7 +223,7 @@ var sessionScripts = []script{
 		p := t.on("a").send(req)
 		t.on("a").silent(waits)
 		t.quiet(func() { t.on("setup").do(at(2, deleteRecords(topic, 0, -1))) })
-		p.answer()
+		p.response()
 		req = fetch(topic, id, 0, 1)
 		req.MinBytes, req.MaxWaitMillis = 1<<20, 300
 		t.do(req)
@@ -236,7 +236,7 @@ var sessionScripts = []script{
 		p := t.on("a").send(req)
 		t.on("a").silent(waits)
 		t.quiet(func() { t.on("setup").do(deleteTopic(topic)) })
-		p.answer()
+		p.response()
 	}},
 	{"fetch: one of many partitions gets records", 1, 3, 0, func(t *T) {
 		topic, id := t.topic("t", 5)
@@ -247,7 +247,7 @@ var sessionScripts = []script{
 		t.fill(topic, 3, records("few"))
 		t.on("a").silent(waits)
 		t.fill(topic, 1, records(strings.Repeat("x", 200)))
-		p.answer()
+		p.response()
 	}},
 	{"listoffsets: under changes", 2, 0, 0, func(t *T) {
 		topic, _ := t.topic("t", 1)

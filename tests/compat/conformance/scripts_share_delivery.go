@@ -61,10 +61,10 @@ func (w *shareWorker) fill(partition int32, batches, perBatch int, value string)
 }
 
 // call sends a request of the session.
-func (w *shareWorker) call(req kmsg.Request) (a *Answer) {
+func (w *shareWorker) call(req kmsg.Request) (a *Response) {
 	w.t.quiet(func() {
 		w.do(w.heartbeat())
-		a = w.conn.send(req).answerWithin(time.Minute)
+		a = w.conn.send(req).responseWithin(time.Minute)
 	})
 	if code := a.int("ErrorCode"); code != 0 {
 		w.t.fail("request %d of the share session: error %d", w.sessionEpoch, code)
@@ -275,7 +275,7 @@ var shareDeliveryScripts = []script{
 		pending := w.conn.send(req)
 		w.conn.silent(300 * time.Millisecond)
 		w.fill(0, 1, 1, strings.Repeat("x", 5000))
-		pending.answer()
+		pending.response()
 		req.ShareSessionEpoch++
 		req.MinBytes = 0 // there is nothing to wait for
 		w.conn.do(req)

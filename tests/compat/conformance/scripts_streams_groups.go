@@ -21,7 +21,7 @@ func describeStreamsGroups(names ...string) *kmsg.StreamsGroupDescribeRequest {
 
 // streamsGroupScripts are about groups of Kafka Streams applications.
 var streamsGroupScripts = []script{
-	{"streams groups: heartbeats that are refused", 88, 0, 0, func(t *T) {
+	{"streams groups: heartbeats that are rejected", 88, 0, 0, func(t *T) {
 		t.offsetsTopic()
 		topic, _ := t.topic("t", 2)
 		t.settle()

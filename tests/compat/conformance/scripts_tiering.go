@@ -177,7 +177,7 @@ func (t *T) specialOffsets(topic string) {
 	for timestamp := int64(-1); timestamp >= -6; timestamp-- {
 		p := t.on("a").send(listOffsets(topic, 0, timestamp))
 		p.asked = fmt.Sprint("timestamp ", timestamp)
-		p.answer()
+		p.response()
 	}
 }
 

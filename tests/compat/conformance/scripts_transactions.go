@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// transactionScripts are about transactional producers. Where an answer depends on whether the
+// transactionScripts are about transactional producers. Where a response depends on whether the
 // markers of the transaction before are written, the scripts wait for that.
 var transactionScripts = []script{
 	{"transactions: a producer that keeps its epoch", 26, 0, 4, func(t *T) {

@@ -54,7 +54,7 @@ func (s *shrinker) shrink(p playing, d difference) error {
 		return err
 	}
 	g := golden{key: p.script.key, version: p.version, list: list, events: events,
-		title: fmt.Sprintf("%s v%d, %s: %s answers %s, we %s", schema.Lookup(p.script.key).Name, p.version, d.Path, d.Peer, shortened(d.Theirs), shortened(d.Ours)),
+		title: fmt.Sprintf("%s v%d, %s: %s returns %s, we %s", schema.Lookup(p.script.key).Name, p.version, d.Path, d.Peer, shortened(d.Theirs), shortened(d.Ours)),
 		from:  fmt.Sprintf("%s v%d, exchange %d", p.script.name, p.version, d.Event)}
 	path := filepath.Join(s.dir, g.fileName(d.Path))
 	fmt.Printf("smallest, in %d trials, as %s:\n  %s\n", trials, path, g.title)
@@ -62,7 +62,7 @@ func (s *shrinker) shrink(p playing, d difference) error {
 		fmt.Printf("  %s\n", list[i].String())
 		for _, kind := range slices.Sorted(maps.Keys(events)) {
 			if i < len(events[kind]) {
-				fmt.Printf("    %-12s %s\n", kind, wire.Text(events[kind][i].Answer))
+				fmt.Printf("    %-12s %s\n", kind, wire.Text(events[kind][i].Response))
 			}
 		}
 	}
@@ -117,9 +117,9 @@ func (s *shrinker) playOn(p playing) map[peers.Kind][]event {
 const againMax = 250
 
 // playAgain plays the scripts that differ once more, each while nothing else runs. Many
-// are about what happens within a second or two, and a broker that gets no processor for
-// that long answers something else. What two times in a row shows no difference is taken
-// as its answer, and is printed; anything else stays as it was seen first.
+// are about what happens within a second or two, and a broker that gets no CPU time for
+// that long responds differently. A result that shows no difference twice in a row is taken
+// as its response, and is printed; anything else stays as it was seen first.
 func (s *shrinker) playAgain(kinds []peers.Kind, playings []playing, seen map[peers.Kind]*transcripts) {
 	var differ []playing
 	for _, p := range playings {
@@ -161,7 +161,7 @@ func (s *shrinker) playAgain(kinds []peers.Kind, playings []playing, seen map[pe
 	}
 }
 
-// eventsOf is what each broker answered to a script.
+// eventsOf returns each broker's responses to a script.
 func eventsOf(p playing, seen map[peers.Kind]*transcripts) map[peers.Kind][]event {
 	events := map[peers.Kind][]event{}
 	for kind, t := range seen {

@@ -37,11 +37,11 @@ func newTarget(kind peers.Kind, addr string) (*target, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ask %s for its versions: %w", kind, err)
 	}
-	answer, err := wire.DecodeResponse(schema.Lookup(18), 0, body[4:])
+	response, err := wire.DecodeResponse(schema.Lookup(18), 0, body[4:])
 	if err != nil {
 		return nil, err
 	}
-	for _, k := range answer.Get("ApiKeys").(wire.List) {
+	for _, k := range response.Get("ApiKeys").(wire.List) {
 		key := k.(*wire.Struct)
 		t.ranges[int16(key.Get("ApiKey").(int64))] = [2]int16{int16(key.Get("MinVersion").(int64)), int16(key.Get("MaxVersion").(int64))}
 	}
@@ -52,7 +52,7 @@ func newTarget(kind peers.Kind, addr string) (*target, error) {
 	return t, nil
 }
 
-// isSlow says whether the broker is slow to answer what costs it nothing.
+// isSlow reports whether the broker responds slowly to a trivial request.
 func (t *target) isSlow() bool {
 	start := time.Now()
 	c, err := dial(t.addr)
@@ -65,20 +65,20 @@ func (t *target) isSlow() bool {
 	return err != nil || time.Since(start) > 250*time.Millisecond
 }
 
-// question is a request whose answer holds an error code.
-type question struct {
+// probe is a request whose response holds an error code.
+type probe struct {
 	key, version int16
 	body         *wire.Struct
 	path         string
 }
 
 // warmUp waits until the broker hands out producer ids and coordinates groups: for the
-// first moments Apache answers that it is not ready, and clients try again.
+// first moments Apache responds that it is not ready, and clients try again.
 func (t *target) warmUp() error {
-	offsetsOf := func(group string) question {
-		return question{9, 5, (&wire.Struct{}).Set("GroupId", group).Set("Topics", wire.List{}), "ErrorCode"}
+	offsetsOf := func(group string) probe {
+		return probe{9, 5, (&wire.Struct{}).Set("GroupId", group).Set("Topics", wire.List{}), "ErrorCode"}
 	}
-	for _, ask := range []question{
+	for _, ask := range []probe{
 		{22, 1, (&wire.Struct{}).Set("TransactionalId", nil).Set("TransactionTimeoutMs", int64(60000)), "ErrorCode"},
 		{10, 1, (&wire.Struct{}).Set("Key", "x"), "ErrorCode"},
 		offsetsOf("x0"), offsetsOf("x1"), offsetsOf("x2"), offsetsOf("x3"), offsetsOf("x4"), // five partitions
@@ -112,9 +112,9 @@ func (t *target) warmUp() error {
 	return nil
 }
 
-// serves says whether the broker answers a version of an API. Those of client metrics
+// serves reports whether the broker supports a version of an API. Those of client metrics
 // are served and not said to be, without a receiver. 3.9 lists the requests of consumer groups and
-// refuses them until the feature is enabled.
+// rejects them until the feature is enabled.
 func (t *target) serves(key, version int16) bool {
 	if (key == 68 || key == 69) && t.kind == peers.Apache39 {
 		return false
@@ -145,7 +145,7 @@ func encodeFrame(api *schema.API, version int16, correlationID int32, clientID s
 	return b
 }
 
-// rawConn is a connection whose answers a goroutine collects.
+// rawConn is a connection whose responses a goroutine collects.
 type rawConn struct {
 	net    net.Conn
 	frames chan []byte // closed when the connection ends
@@ -167,7 +167,7 @@ func dial(addr string) (*rawConn, error) {
 			}
 			n := binary.BigEndian.Uint32(size[:])
 			if n > 200<<20 {
-				c.err = fmt.Errorf("the answer claims to have %d bytes", n)
+				c.err = fmt.Errorf("the response claims to have %d bytes", n)
 				return
 			}
 			frame := make([]byte, n)
@@ -182,12 +182,12 @@ func dial(addr string) (*rawConn, error) {
 
 func (c *rawConn) write(b []byte) { c.net.Write(b) } // a connection that is closed shows when reading
 
-var errSilent = errors.New("no answer")
+var errSilent = errors.New("no response")
 
-// read returns the next answer, errSilent if there is none in time, another error if the
+// read returns the next response, errSilent if there is none in time, another error if the
 // connection is closed.
-func (c *rawConn) read(patience time.Duration) ([]byte, error) {
-	timer := time.NewTimer(patience)
+func (c *rawConn) read(timeout time.Duration) ([]byte, error) {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case frame, ok := <-c.frames:

@@ -307,7 +307,7 @@ func consumerMetadata(data string) []byte {
 	return metadata.AppendTo(nil)
 }
 
-// records makes what is produced: good batches first, then such that a broker refuses.
+// records makes what is produced: good batches first, then batches that a broker rejects.
 func (m *maker) records() []byte {
 	good := func() []byte { return recordsFor(m.version, "a") }
 	changed := func(fn func(h *protocol.RecordBatch)) []byte {

@@ -15,7 +15,7 @@ func explain(kind, name, difference string) string {
 const (
 	recompressed = "old compressed messages are turned into a batch and compressed again, by another implementation of the codec: " +
 		"the sizes differ, and with them where index entries fall. The records do not"
-	commitTimes    = "an offset commit has the time of its arrival. Apache also writes base sequence 0 where no producer is, we -1; nobody reads it"
+	commitTimes    = "an offset commit has the time of its arrival. Apache also writes base sequence 0 where no producer is, we -1; it is never read"
 	commitTopicIDs = "an offset commit has the id of its topic, as with Apache Kafka 4.3: its records are longer than those of 3.9, and index entries fall elsewhere"
 	compactedFirst = "what comes first, compaction or retention, is a matter of time. A segment that compaction has emptied is as old as its file, and stays"
 )

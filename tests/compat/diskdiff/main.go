@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 func main() {
 	keep := flag.Bool("keep", false, "keep the directories also when all is well")
@@ -94,7 +94,7 @@ func fill(cache *peers.Cache, kind peers.Kind, dir string, script *script) (*lef
 	if err := script.send(b.Addr); err != nil {
 		return nil, err
 	}
-	if err := b.Stop(patience); err != nil {
+	if err := b.Stop(waitTimeout); err != nil {
 		return nil, err
 	}
 	l := &left{dir: filepath.Join(dir, "after-stop")}

@@ -143,7 +143,7 @@ func (s *script) add(topic string, version int16, records []byte) {
 
 // send makes the topics and sends everything, one request at a time.
 func (s *script) send(addr string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*waitTimeout)
 	defer cancel()
 	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
 	if err != nil {
@@ -174,15 +174,15 @@ func (s *script) send(addr string) error {
 	for topic, offset := range s.trims {
 		var trim kadm.Offsets
 		trim.AddOffset(topic, 0, offset, -1)
-		if answer, err := admin.DeleteRecords(ctx, trim); err != nil || answer.Error() != nil {
-			return fmt.Errorf("delete records: %w", errors.Join(err, answer.Error()))
+		if response, err := admin.DeleteRecords(ctx, trim); err != nil || response.Error() != nil {
+			return fmt.Errorf("delete records: %w", errors.Join(err, response.Error()))
 		}
 	}
 	for i := range 20 {
 		var offsets kadm.Offsets
 		offsets.AddOffset("codec-none", 0, int64(i), -1)
-		if answer, err := admin.CommitOffsets(ctx, fmt.Sprintf("group-%d", i%4), offsets); err != nil || answer.Error() != nil {
-			return fmt.Errorf("commit: %w", errors.Join(err, answer.Error()))
+		if response, err := admin.CommitOffsets(ctx, fmt.Sprintf("group-%d", i%4), offsets); err != nil || response.Error() != nil {
+			return fmt.Errorf("commit: %w", errors.Join(err, response.Error()))
 		}
 	}
 	return nil

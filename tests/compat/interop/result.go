@@ -50,12 +50,12 @@ func (s *suite) knownOnApache(peer, check string) string {
 	kraft := !strings.HasSuffix(string(s.kind), "-zk")
 	switch {
 	case peer == "2015":
-		return "the first Metadata for a new topic answers an error, on which the program dies"
+		return "the first Metadata for a new topic returns an error, on which the program dies"
 	case peer == "kafka-python-0.9.4" && check == "auto-create":
-		return "the first Metadata for a new topic answers an error, on which the client dies"
+		return "the first Metadata for a new topic returns an error, on which the client dies"
 	case peer == "kafka-python-0.9.4" && check == "reads all":
 		// The client asks for 4,096 bytes and for more only after a message cut short.
-		return "a Fetch v0 that is too small for the first batch is answered with nothing at all"
+		return "a Fetch v0 that is too small for the first batch returns nothing at all"
 	case peer == "kafka-python-0.9.4" && kraft:
 		return "KRaft has no offsets v0"
 	case check == "new-groups" && !s.kind.IsApache4():

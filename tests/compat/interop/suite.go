@@ -33,7 +33,7 @@ type suite struct {
 	topics   []string                  // keys of expected, in the order they were written
 }
 
-const patience = 60 * time.Second
+const waitTimeout = 60 * time.Second
 
 func (s *suite) peers() []*peers.Peer { return peers.All() }
 
@@ -207,7 +207,7 @@ func (s *suite) newGroups(p *peers.Peer, c peers.Client) error {
 	if err := c.Produce(topic, "none", records); err != nil {
 		return fmt.Errorf("produce: %w", err)
 	}
-	got, err := c.Consume("new-"+topic, []string{topic}, len(records), patience, "protocol=consumer")
+	got, err := c.Consume("new-"+topic, []string{topic}, len(records), waitTimeout, "protocol=consumer")
 	if err != nil {
 		return fmt.Errorf("consume: %w", err)
 	}
@@ -215,7 +215,7 @@ func (s *suite) newGroups(p *peers.Peer, c peers.Client) error {
 }
 
 func (s *suite) knowsNewGroups() bool {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	versions, err := s.admin.ApiVersions(ctx)
 	if err != nil {
@@ -246,7 +246,7 @@ func (s *suite) crossRead(p *peers.Peer) {
 			}
 		}
 		// Some clients open connections for each of hundreds of partitions, one after the other.
-		got, err := c.Consume("", topics, count, 4*patience)
+		got, err := c.Consume("", topics, count, 4*waitTimeout)
 		if err == nil {
 			return s.compareTopics(p, topics, got)
 		}
@@ -301,7 +301,7 @@ func (s *suite) readBack(p *peers.Peer, c peers.Client, group, topic string, wan
 	if p.NoConsume {
 		return nil
 	}
-	got, err := c.Consume(group, []string{topic}, len(want), patience)
+	got, err := c.Consume(group, []string{topic}, len(want), waitTimeout)
 	if err != nil {
 		return fmt.Errorf("consume: %w", err)
 	}
@@ -315,9 +315,9 @@ func (s *suite) written(topic, codec string, records []peers.Record) {
 }
 
 // newTopic creates a topic of three partitions and waits until it can be written to, which
-// on Apache is later than the answer to the creation.
+// on Apache is later than the response to the creation.
 func (s *suite) newTopic(topic string) (partitions int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if _, err := s.admin.CreateTopic(ctx, 3, 1, nil, topic); err != nil {
 		return 0, fmt.Errorf("create %s: %w", topic, err)
@@ -327,7 +327,7 @@ func (s *suite) newTopic(topic string) (partitions int, err error) {
 
 // waitForRecords waits until the end offsets of a topic add up to count.
 func (s *suite) waitForRecords(topic string, count int) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	for {
 		ends, err := s.admin.ListEndOffsets(ctx, topic)
@@ -348,7 +348,7 @@ func (s *suite) waitForRecords(topic string, count int) error {
 }
 
 func (s *suite) partitions(topic string) (int, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	for {
 		details, err := s.admin.ListTopics(ctx, topic)
@@ -361,7 +361,7 @@ func (s *suite) partitions(topic string) (int, error) {
 		if !s.kind.IsApache() || ctx.Err() != nil {
 			return 0, err
 		}
-		time.Sleep(20 * time.Millisecond) // only Apache may answer before it knows
+		time.Sleep(20 * time.Millisecond) // only Apache may respond before it knows
 	}
 }
 
@@ -370,7 +370,7 @@ func (s *suite) committed(p *peers.Peer, group, topic string, count int) error {
 	if p.OwnOffsets {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	offsets, err := s.admin.FetchOffsets(ctx, group)
 	if err != nil {

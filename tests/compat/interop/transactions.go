@@ -24,13 +24,13 @@ func (s *suite) transactions(p *peers.Peer, c peers.Client) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	want, err := s.writeTransactions(ctx, input)
 	if err != nil {
 		return fmt.Errorf("write the input: %w", err)
 	}
-	if err := c.(peers.Transformer).Transform("transform-"+p.Name, input, output, transactionRecords, patience); err != nil {
+	if err := c.(peers.Transformer).Transform("transform-"+p.Name, input, output, transactionRecords, waitTimeout); err != nil {
 		return fmt.Errorf("transform: %w", err)
 	}
 	got, err := s.readCommitted(ctx, output)
@@ -115,7 +115,7 @@ const openTransaction = "open-"
 
 // openTransaction leaves a transaction open until the client is closed.
 func (s *suite) openTransaction(name string) (*kgo.Client, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	name = openTransaction + name
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.addr), kgo.TransactionalID(name), kgo.DefaultProduceTopic(name),

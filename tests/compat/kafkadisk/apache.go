@@ -45,7 +45,7 @@ func (r *runner) intoApache(ctx context.Context, from string, before *state) err
 		return err
 	}
 	defer b.Close()
-	if err := b.Stop(patience); err != nil {
+	if err := b.Stop(waitTimeout); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(data); err != nil {

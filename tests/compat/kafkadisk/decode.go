@@ -41,12 +41,12 @@ func (r *runner) decode(ctx context.Context) error {
 		return err
 	}
 	defer b.Close()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	if err := loadCoordinators(ctx, b.Addr); err != nil {
 		return fmt.Errorf("load: %w", err)
 	}
-	if err := b.Stop(patience); err != nil {
+	if err := b.Stop(waitTimeout); err != nil {
 		return err
 	}
 	var wrong []error
@@ -274,11 +274,11 @@ func runStreams(ctx context.Context, addr string) error {
 	}}
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
 	for {
-		answer, err := client.Broker(int(brokers[0].NodeID)).Request(ctx, req)
+		response, err := client.Broker(int(brokers[0].NodeID)).Request(ctx, req)
 		if err != nil {
 			return err
 		}
-		resp := answer.(*kmsg.StreamsGroupHeartbeatResponse)
+		resp := response.(*kmsg.StreamsGroupHeartbeatResponse)
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ const compactedKeys = 50
 // load puts everything into a broker that leaves traces on disk. It kills the broker
 // twice on the way.
 func load(ctx context.Context, b *peers.Broker, seed int64) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*waitTimeout)
 	defer cancel()
 	admin, done, err := dial(b.Addr)
 	if err != nil {
@@ -75,15 +75,15 @@ func load(ctx context.Context, b *peers.Broker, seed int64) error {
 	}
 	var trim kadm.Offsets
 	trim.AddOffset("trimmed", 0, 1234, -1)
-	if answer, err := admin.DeleteRecords(ctx, trim); err != nil || answer.Error() != nil {
-		return fmt.Errorf("delete records: %w", errors.Join(err, answer.Error()))
+	if response, err := admin.DeleteRecords(ctx, trim); err != nil || response.Error() != nil {
+		return fmt.Errorf("delete records: %w", errors.Join(err, response.Error()))
 	}
 	var offsets kadm.Offsets
 	offsets.AddOffset("codec-none", 0, 77, -1)
 	offsets.AddOffset("codec-zstd", 1, 1000, -1)
 	for _, group := range []string{"group-one", "group-two"} {
-		if answer, err := admin.CommitOffsets(ctx, group, offsets); err != nil || answer.Error() != nil {
-			return fmt.Errorf("commit: %w", errors.Join(err, answer.Error()))
+		if response, err := admin.CommitOffsets(ctx, group, offsets); err != nil || response.Error() != nil {
+			return fmt.Errorf("commit: %w", errors.Join(err, response.Error()))
 		}
 	}
 	return nil
@@ -110,7 +110,7 @@ func create(ctx context.Context, admin *kadm.Client, topic string, partitions in
 func produce(ctx context.Context, addr, topic, codec string, partitions, from, count int) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(codecs[codec]), kgo.ProducerBatchMaxBytes(8192), kgo.UnknownTopicRetries(-1),
-		kgo.RequestRetries(1<<30), kgo.RetryTimeout(patience),
+		kgo.RequestRetries(1<<30), kgo.RetryTimeout(waitTimeout),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }))
 	if err != nil {
 		return err
@@ -149,7 +149,7 @@ func killUnderLoad(ctx context.Context, b *peers.Broker, after time.Duration) er
 // compact writes the same keys over and over, some tombstones among them, and waits until
 // the cleaner has been there.
 func compact(ctx context.Context, addr string) error {
-	ctx, cancel := context.WithTimeout(ctx, patience/3)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout/3)
 	defer cancel()
 	admin, done, err := dial(addr)
 	if err != nil {

@@ -32,7 +32,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 func main() {
 	only := flag.String("only", "restart,dump,out,in,decode,open,quorum", "what to do, parted by commas")
@@ -139,7 +139,7 @@ func (r *runner) fill(ctx context.Context, kind peers.Kind, dir string) (*state,
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", kind, err)
 	}
-	return s, b.Stop(patience)
+	return s, b.Stop(waitTimeout)
 }
 
 // reopen copies the data of a stopped broker, starts one on it, and compares.

@@ -119,7 +119,7 @@ func (q *quorum) close() {
 
 // load fills the cluster and ends it: one node first, so that it misses what comes after, then the other two, killed.
 func (q *quorum) load(ctx context.Context) (*clusterState, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*waitTimeout)
 	defer cancel()
 	addr := q.nodes[1].Addr
 	admin, done, err := dial(addr)
@@ -137,7 +137,7 @@ func (q *quorum) load(ctx context.Context) (*clusterState, error) {
 	if err := errors.Join(produce(ctx, addr, "early", "lz4", 2, 0, 3000), secure(ctx, admin, "early")); err != nil {
 		return nil, err
 	}
-	if err := q.nodes[0].Stop(patience); err != nil {
+	if err := q.nodes[0].Stop(waitTimeout); err != nil {
 		return nil, err
 	}
 	if _, err := admin.DeleteTopic(ctx, "deleted"); err != nil {
@@ -152,8 +152,8 @@ func (q *quorum) load(ctx context.Context) (*clusterState, error) {
 	var offsets kadm.Offsets
 	offsets.AddOffset("early", 0, 77, -1)
 	offsets.AddOffset("late", 1, 1000, -1)
-	if answer, err := admin.CommitOffsets(ctx, "group", offsets); err != nil || answer.Error() != nil {
-		return nil, fmt.Errorf("commit: %w", errors.Join(err, answer.Error()))
+	if response, err := admin.CommitOffsets(ctx, "group", offsets); err != nil || response.Error() != nil {
+		return nil, fmt.Errorf("commit: %w", errors.Join(err, response.Error()))
 	}
 	state, err := captureCluster(ctx, addr)
 	q.nodes[1].Kill()
@@ -241,7 +241,7 @@ func (q *quorum) waitForReplicas(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
 		topics, err := admin.ListTopicsWithInternal(ctx)
 		behind := 0
 		for _, t := range topics {
@@ -255,7 +255,7 @@ func (q *quorum) waitForReplicas(ctx context.Context) error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%d partitions are not in sync after %v: %w", behind, patience, errors.Join(err, os.ErrDeadlineExceeded))
+			return fmt.Errorf("%d partitions are not in sync after %v: %w", behind, waitTimeout, errors.Join(err, os.ErrDeadlineExceeded))
 		}
 	}
 }

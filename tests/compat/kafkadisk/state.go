@@ -39,7 +39,7 @@ type partitionState struct {
 // capture reads all that a broker holds, except its internal topics' records, whose
 // meaning is in the committed offsets.
 func capture(ctx context.Context, addr string) (*state, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	admin, done, err := dial(addr)
 	if err != nil {

@@ -19,7 +19,7 @@ const openTopic = "open"
 // openTransactions kills a broker of Apache Kafka that has transactions open, and has a Barnabas on the same port
 // go on with its directory: their producers end them as if nothing had happened.
 func (r *runner) openTransactions(ctx context.Context, kind peers.Kind) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	from, to := filepath.Join(r.dir, "open-"+string(kind)), filepath.Join(r.dir, "open-into-barnabas-"+string(kind))
 	apache, err := r.cache.StartBroker(kind, peers.BrokerOptions{Dir: from})

@@ -43,11 +43,11 @@ func (c *cluster) upgradeFeatures() {
 
 	ask := func(broker int, r kmsg.Request) kmsg.Response {
 		c.Helper()
-		answer, err := c.Client.Broker(broker).RetriableRequest(ctx, r)
+		response, err := c.Client.Broker(broker).RetriableRequest(ctx, r)
 		if err != nil {
 			c.Fatalf("%T: %v\n%s", r, err, c.Logs())
 		}
-		return answer
+		return response
 	}
 	versions := func(broker int) *kmsg.ApiVersionsResponse {
 		r := kmsg.NewPtrApiVersionsRequest()

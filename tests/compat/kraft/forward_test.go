@@ -50,8 +50,8 @@ super.users=User:node;User:ANONYMOUS;User:alice
 	return address
 }
 
-// asker returns a function that sends requests to one address.
-func (c *cluster) asker(address string, login ...sasl.Mechanism) func(kmsg.Request) kmsg.Response {
+// requester returns a function that sends requests to one address.
+func (c *cluster) requester(address string, login ...sasl.Mechanism) func(kmsg.Request) kmsg.Response {
 	c.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.SASL(login...), kgo.RequestTimeoutOverhead(2*time.Minute)) // a retry could create a second token
 	if err != nil {
@@ -60,34 +60,34 @@ func (c *cluster) asker(address string, login ...sasl.Mechanism) func(kmsg.Reque
 	c.Cleanup(client.Close)
 	return func(r kmsg.Request) kmsg.Response {
 		c.Helper()
-		answer, err := client.SeedBrokers()[0].RetriableRequest(c.Context(), r)
+		response, err := client.SeedBrokers()[0].RetriableRequest(c.Context(), r)
 		if err != nil {
 			c.Fatalf("%T: %v\n%s", r, err, c.Logs())
 		}
-		return answer
+		return response
 	}
 }
 
 var errorCodes = regexp.MustCompile(`"ErrorCode":(-?[1-9]\d*)`)
 
 // expect checks the first error code anywhere in a response.
-func (c *cluster) expect(answer kmsg.Response, want protocol.ErrorCode) {
+func (c *cluster) expect(response kmsg.Response, want protocol.ErrorCode) {
 	c.Helper()
-	text, err := json.Marshal(answer)
+	text, err := json.Marshal(response)
 	got := "0"
 	if found := errorCodes.FindSubmatch(text); found != nil {
 		got = string(found[1])
 	}
 	if err != nil || got != fmt.Sprint(int16(want)) {
-		c.Errorf("%T is %s, want error %d: %v", answer, text, int16(want), err)
+		c.Errorf("%T is %s, want error %d: %v", response, text, int16(want), err)
 	}
 }
 
 // checkForwarding sends commands that our broker allows, and the controller does not. In a cluster of Apache Kafka the
-// controller alone decides on them, so none may pass with the rights of the broker.
+// controller alone decides on them, so none may pass with the permissions of the broker.
 func (c *cluster) checkForwarding(address string) {
 	c.Helper()
-	ask := c.asker(address, plain.Auth{User: "alice", Pass: "alice-secret"}.AsMechanism())
+	ask := c.requester(address, plain.Auth{User: "alice", Pass: "alice-secret"}.AsMechanism())
 	const timeout = 30_000
 	orders, mine, user, value := "orders", "mine", "bob", "1"
 	create := &kmsg.CreateTopicsRequest{TimeoutMillis: timeout, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: mine, NumPartitions: 2, ReplicationFactor: 1}}}
@@ -127,7 +127,7 @@ func (c *cluster) checkForwarding(address string) {
 	c.expect(ask(&kmsg.CreateDelegationTokenRequest{OwnerPrincipalType: kmsg.StringPtr("User"), OwnerPrincipalName: &user}), protocol.ErrDelegationTokenAuthorizationFailed)
 
 	// An ACL for her name and her address lets the command pass. The controller's authorizer learns it a moment later.
-	c.expect(c.asker(c.Brokers[2].Addr)(grant), protocol.None)
+	c.expect(c.requester(c.Brokers[2].Addr)(grant), protocol.None)
 	var made kmsg.CreateTopicsResponseTopic
 	c.WaitUntil("alice has created her topic", func() bool {
 		made = ask(create).(*kmsg.CreateTopicsResponse).Topics[0]
@@ -136,7 +136,7 @@ func (c *cluster) checkForwarding(address string) {
 	if made.ErrorCode != 0 || made.NumPartitions != 2 {
 		c.Errorf("%+v", made)
 	}
-	c.expect(c.asker(c.Brokers[2].Addr)(&kmsg.DeleteTopicsRequest{TimeoutMillis: timeout, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &mine}}}), protocol.None)
+	c.expect(c.requester(c.Brokers[2].Addr)(&kmsg.DeleteTopicsRequest{TimeoutMillis: timeout, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &mine}}}), protocol.None)
 	c.checkTokens(address, ask)
 }
 
@@ -147,9 +147,9 @@ func (c *cluster) checkTokens(address string, ask func(kmsg.Request) kmsg.Respon
 	if token.ErrorCode != 0 || token.PrincipalName != "alice" || token.ExpiryTimestamp <= token.IssueTimestamp {
 		c.Fatalf("%+v", token)
 	}
-	byToken := c.asker(address, scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}.AsSha256Mechanism())
+	byToken := c.requester(address, scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}.AsSha256Mechanism())
 	c.expect(byToken(&kmsg.CreateDelegationTokenRequest{}), protocol.ErrDelegationTokenRequestNotAllowed)
-	c.expect(c.asker(c.Brokers[2].Addr)(&kmsg.RenewDelegationTokenRequest{HMAC: token.HMAC}), protocol.ErrDelegationTokenRequestNotAllowed)
+	c.expect(c.requester(c.Brokers[2].Addr)(&kmsg.RenewDelegationTokenRequest{HMAC: token.HMAC}), protocol.ErrDelegationTokenRequestNotAllowed)
 
 	described := func() []kmsg.DescribeDelegationTokenResponseTokenDetail {
 		return ask(&kmsg.DescribeDelegationTokenRequest{}).(*kmsg.DescribeDelegationTokenResponse).TokenDetails

@@ -51,7 +51,7 @@ func startBoth(t *testing.T, apache peers.Kind, ours int, common map[string]stri
 	start := func(id int, kind peers.Kind, port int, config map[string]string) {
 		settings := map[string]string{"offsets.topic.replication.factor": "2", "transaction.state.log.replication.factor": "2", "transaction.state.log.min.isr": "2",
 			"auto.leader.rebalance.enable": "false", "replica.lag.time.max.ms": "10000",
-			// The controller refuses a broker that starts again until the session before has expired.
+			// The controller rejects a broker that starts again until the session before has expired.
 			"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}
 		if !kind.IsApache() {
 			settings["barnabas.admin.listener"] = ""
@@ -249,7 +249,7 @@ func (c *cluster) checkGroups(address string) {
 }
 
 // administrate sends the commands of an administrator to our broker alone, which sends them on to the controller. Each can be
-// read there when it is answered.
+// read there when the response arrives.
 func (c *cluster) administrate() {
 	c.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers[2].Addr))
@@ -259,11 +259,11 @@ func (c *cluster) administrate() {
 	defer client.Close()
 	ask := func(r kmsg.Request) kmsg.Response {
 		c.Helper()
-		answer, err := client.Broker(2).Request(c.Context(), r)
+		response, err := client.Broker(2).Request(c.Context(), r)
 		if err != nil {
 			c.Fatalf("%T: %v\n%s", r, err, c.Logs())
 		}
-		return answer
+		return response
 	}
 	for round := range 5 {
 		create := kmsg.NewPtrCreateTopicsRequest()

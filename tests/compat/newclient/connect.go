@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// maxConnectionCost is what a connection may cost Barnabas, in processor time of Apache Kafka's broker.
+	// maxConnectionCost is what a connection may cost Barnabas, in CPU time of Apache Kafka's broker.
 	maxConnectionCost = 0.25
-	// maxBareCost is what it may cost where no Go program can be so cheap: in processor time of the bare server.
+	// maxBareCost is what it may cost where no Go program can be so cheap: in CPU time of the bare server.
 	maxBareCost = 1.5
 )
 
 // bareServerOf has this program be the bare server; its value is the address of a broker.
 const bareServerOf = "BARNABAS_BARE_SERVER_OF"
 
-// connect measures the brokers' processor time for connections that are opened one after the other, each
+// connect measures the brokers' CPU time for connections that are opened one after the other, each
 // until a producer could use it. As many connections before let Java compile what it runs.
 //
 // A bare server is measured beside them. It accepts, reads, writes the same bytes and closes, and does nothing
@@ -49,7 +49,7 @@ func (s *suite) connect() error {
 	ratio := float64(used[peers.Barnabas]) / float64(used[peers.Apache44])
 	overBare := float64(used[peers.Barnabas]) / float64(bare)
 	s.check(ratio <= maxConnectionCost || overBare <= maxBareCost,
-		"%d connections: %v of processor time with Barnabas, %v with Apache Kafka %s: %.2f, wanted %.2f; %v with a server that only accepts and answers: %.2f, at most %.2f",
+		"%d connections: %v of CPU time with Barnabas, %v with Apache Kafka %s: %.2f, wanted %.2f; %v with a server that only accepts and responds: %.2f, at most %.2f",
 		s.count, used[peers.Barnabas], used[peers.Apache44], version, ratio, maxConnectionCost, bare, overBare, maxBareCost)
 	return nil
 }
@@ -74,7 +74,7 @@ func (s *suite) connectTo(name, addr string, pid int) (time.Duration, error) {
 	return samples[1].CPU - samples[0].CPU, err
 }
 
-// connectToBareServer measures the bare server, which answers with the bytes of the broker at addr.
+// connectToBareServer measures the bare server, which responds with the bytes of the broker at addr.
 func (s *suite) connectToBareServer(addr string) (time.Duration, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -105,15 +105,15 @@ func serveBare(broker string) error {
 	if err != nil {
 		return err
 	}
-	var answer []byte
+	var response []byte
 	fmt.Println(l.Addr())
 	for {
 		c, err := l.Accept()
 		if err != nil {
 			return err
 		}
-		if answer == nil {
-			if answer, err = firstAnswer(c, broker); err != nil {
+		if response == nil {
+			if response, err = firstResponse(c, broker); err != nil {
 				return err
 			}
 			continue
@@ -121,7 +121,7 @@ func serveBare(broker string) error {
 		go func() {
 			defer c.Close()
 			request := make([]byte, 4096)
-			own := append([]byte(nil), answer...)
+			own := append([]byte(nil), response...)
 			for {
 				if n, err := c.Read(request); err != nil || n < 12 {
 					return
@@ -135,8 +135,8 @@ func serveBare(broker string) error {
 	}
 }
 
-// firstAnswer passes the first request on c to the broker, and its answer back.
-func firstAnswer(c net.Conn, broker string) ([]byte, error) {
+// firstResponse passes the first request on c to the broker, and its response back.
+func firstResponse(c net.Conn, broker string) ([]byte, error) {
 	defer c.Close()
 	b, err := net.Dial("tcp", broker)
 	if err != nil {
@@ -155,10 +155,10 @@ func firstAnswer(c net.Conn, broker string) ([]byte, error) {
 	if _, err := io.ReadFull(b, size); err != nil {
 		return nil, err
 	}
-	answer := append(size, make([]byte, binary.BigEndian.Uint32(size))...)
-	if _, err := io.ReadFull(b, answer[4:]); err != nil {
+	response := append(size, make([]byte, binary.BigEndian.Uint32(size))...)
+	if _, err := io.ReadFull(b, response[4:]); err != nil {
 		return nil, err
 	}
-	_, err = c.Write(answer)
-	return answer, err
+	_, err = c.Write(response)
+	return response, err
 }

@@ -7,7 +7,7 @@
 //	roll       groups that change from the classic protocol to the consumer protocol (KIP-848) and back, one
 //	           client after the other: each partition has one owner, and each record is read once
 //	streams    what kafka-streams-groups says of a Streams application with group.protocol=streams, and does with it
-//	connect    the broker's processor time for connections opened one after the other
+//	connect    the broker's CPU time for connections opened one after the other
 package main
 
 import (

@@ -70,14 +70,14 @@ func load(t *testing.T, url, format string, body []byte, d time.Duration) int64 
 	for range clients {
 		all.Go(func() {
 			for more := true; more; more = time.Now().Before(end) {
-				answer, err := client.Post(url, "application/vnd.kafka."+format+".v2+json", bytes.NewReader(body))
+				response, err := client.Post(url, "application/vnd.kafka."+format+".v2+json", bytes.NewReader(body))
 				if err != nil {
 					t.Error(err)
 					return
 				}
-				text, _ := io.ReadAll(answer.Body)
-				answer.Body.Close()
-				if answer.StatusCode != http.StatusOK {
+				text, _ := io.ReadAll(response.Body)
+				response.Body.Close()
+				if response.StatusCode != http.StatusOK {
 					t.Errorf("%s: %.300s", url, text)
 					return
 				}
@@ -92,7 +92,7 @@ func load(t *testing.T, url, format string, body []byte, d time.Duration) int64 
 	return written.Load()
 }
 
-func processorTime(t *testing.T, pid int) time.Duration {
+func cpuTime(t *testing.T, pid int) time.Duration {
 	s, err := procfs.Read(pid)
 	check(t, err)
 	return s.CPU
@@ -117,11 +117,11 @@ func TestSpeedOfREST(t *testing.T) {
 			check(t, err)
 			url, body := urlOf(port)+"/topics/"+topic, requestOf(t, format, id)
 			warm := load(t, url, format, body, *measure/4)
-			began, broker, theirs := time.Now(), processorTime(t, b.Pid), processorTime(t, proxy.Pid)
+			began, broker, theirs := time.Now(), cpuTime(t, b.Pid), cpuTime(t, proxy.Pid)
 			count := load(t, url, format, body, *measure)
 			rate[i] = float64(count) / time.Since(began).Seconds()
-			inBroker[i] = float64((processorTime(t, b.Pid) - broker).Microseconds()) / float64(count)
-			inKarapace[i] = float64((processorTime(t, proxy.Pid) - theirs).Microseconds()) / float64(count)
+			inBroker[i] = float64((cpuTime(t, b.Pid) - broker).Microseconds()) / float64(count)
+			inKarapace[i] = float64((cpuTime(t, proxy.Pid) - theirs).Microseconds()) / float64(count)
 			ends, err := admin.ListEndOffsets(t.Context(), topic)
 			check(t, err)
 			count += warm
@@ -136,7 +136,7 @@ func TestSpeedOfREST(t *testing.T) {
 		t.Logf("%-6s Barnabas: %6.0f records/s, %5.1f µs each. Karapace: %6.0f records/s, %5.1f µs each and %4.1f µs in the broker. Share: %.3f",
 			format, rate[0], inBroker[0], rate[1], inKarapace[1], inBroker[1], share)
 		if rate[0] < 20_000 || share > 0.1 {
-			t.Errorf("%s: the aim is 20,000 records a second at a tenth of the processor time", format)
+			t.Errorf("%s: the aim is 20,000 records a second at a tenth of the CPU time", format)
 		}
 	}
 }
@@ -153,15 +153,15 @@ func TestSpeedOfLookUps(t *testing.T) {
 	}
 	plain := plainClient(t, b.port)
 	median := func(what string, ask func(id int)) time.Duration {
-		times, before := make([]time.Duration, 0, subjects), processorTime(t, b.Pid)
+		times, before := make([]time.Duration, 0, subjects), cpuTime(t, b.Pid)
 		for _, i := range rand.Perm(subjects) {
 			began := time.Now()
 			ask(i + 1)
 			times = append(times, time.Since(began))
 		}
-		each := (processorTime(t, b.Pid) - before) / subjects
+		each := (cpuTime(t, b.Pid) - before) / subjects
 		slices.Sort(times)
-		t.Logf("%-42s median %v, 99%% %v; %v of the broker's processor time", what, times[subjects/2], times[subjects*99/100], each)
+		t.Logf("%-42s median %v, 99%% %v; %v of the broker's CPU time", what, times[subjects/2], times[subjects*99/100], each)
 		return times[subjects/2]
 	}
 	median("a request that looks nothing up:", func(int) { plain("/") })
@@ -175,20 +175,20 @@ func TestSpeedOfLookUps(t *testing.T) {
 	}
 }
 
-// plainClient returns a function that sends a GET request and reads the answer, on one connection and in the calling
-// goroutine. Go's HTTP client hands each request to one goroutine and gets the answer from another, and their wake-ups would
+// plainClient returns a function that sends a GET request and reads the response, on one connection and in the calling
+// goroutine. Go's HTTP client hands each request to one goroutine and gets the response from another, and their wake-ups would
 // count as time of the broker.
 func plainClient(t *testing.T, port int) func(path string) {
 	conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
 	check(t, err)
 	t.Cleanup(func() { conn.Close() })
-	answers := bufio.NewReader(conn)
+	responses := bufio.NewReader(conn)
 	return func(path string) {
 		_, err := io.WriteString(conn, "GET "+path+" HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
 		check(t, err)
-		answer, err := http.ReadResponse(answers, nil)
+		response, err := http.ReadResponse(responses, nil)
 		check(t, err)
-		if body, err := io.ReadAll(answer.Body); err != nil || answer.StatusCode != http.StatusOK {
+		if body, err := io.ReadAll(response.Body); err != nil || response.StatusCode != http.StatusOK {
 			t.Fatalf("%s: %s, %v", path, body, err)
 		}
 	}

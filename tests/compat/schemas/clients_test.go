@@ -28,7 +28,7 @@ const (
 var formats = []string{"avro", "json", "protobuf"}
 
 // Each client gets the registry's URL, the prefix of its topics and the three schemas. For each format it writes the order as
-// bob, reads it with another connection, and tries both as carl, a user without rights. It prints a line: the format, the data in
+// bob, reads it with another connection, and tries both as carl, a user without permissions. It prints a line: the format, the data in
 // hex, the id that it has read from the order, and the statuses of carl's two attempts.
 func TestSerializers(t *testing.T) {
 	if !*withPeers {
@@ -93,8 +93,8 @@ func checkData(t *testing.T, b *broker, topic string, data []byte) {
 func franzGo(t *testing.T, b *broker, prefix string) (lines []string) {
 	bob, carl := registryAt(t, b.port, sr.BasicAuth("bob", "bob-secret")), registryAt(t, b.port, sr.BasicAuth("carl", "carl-secret"))
 	status := func(err error) int {
-		if refusal, ok := errors.AsType[*sr.ResponseError](err); ok {
-			return refusal.StatusCode
+		if rejection, ok := errors.AsType[*sr.ResponseError](err); ok {
+			return rejection.StatusCode
 		}
 		return 0
 	}

@@ -294,23 +294,23 @@ func TestGeneratedJSONPairs(t *testing.T) {
 	}
 	dir, err := openCache(t).SchemaClient()
 	check(t, err)
-	answers := run(t, strings.NewReader(strings.Join(in, "\n")), "PYTHONPATH="+dir, "python3", "testdata/json_pairs.py")
-	if len(answers) != len(pairs) {
-		t.Fatalf("%d answers for %d pairs", len(answers), len(pairs))
+	results := run(t, strings.NewReader(strings.Join(in, "\n")), "PYTHONPATH="+dir, "python3", "testdata/json_pairs.py")
+	if len(results) != len(pairs) {
+		t.Fatalf("%d results for %d pairs", len(results), len(pairs))
 	}
 	var accepted, documented, broken int
 	var table strings.Builder
 	for i, p := range pairs {
-		fmt.Fprintf(&table, "%s\t%s\t%v\t%s\n", p.Before, p.After, p.IsAccepted, answers[i])
+		fmt.Fprintf(&table, "%s\t%s\t%v\t%s\n", p.Before, p.After, p.IsAccepted, results[i])
 		if p.IsAccepted {
 			accepted++
 		}
-		if answers[i] != "-" && p.isDocumentedException() {
+		if results[i] != "-" && p.isDocumentedException() {
 			documented++
-		} else if answers[i] != "-" {
+		} else if results[i] != "-" {
 			broken++
 			if broken <= 5 {
-				t.Errorf("accepted, but %s becomes invalid:\n%s\n%s", answers[i], p.Before, p.After)
+				t.Errorf("accepted, but %s becomes invalid:\n%s\n%s", results[i], p.Before, p.After)
 			}
 		}
 	}

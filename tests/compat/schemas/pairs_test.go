@@ -291,13 +291,13 @@ func TestGeneratedAvroPairs(t *testing.T) {
 			in.WriteString(p.line + "\n")
 		}
 	}
-	answers := run(t, strings.NewReader(in.String()), "", java(t)...)
-	if len(answers) != len(pairs) {
-		t.Fatalf("%d answers for %d pairs", len(answers), len(pairs))
+	results := run(t, strings.NewReader(in.String()), "", java(t)...)
+	if len(results) != len(pairs) {
+		t.Fatalf("%d results for %d pairs", len(results), len(pairs))
 	}
 	var compatible, differ, unread, moved, renamed, overflowed int
 	for i, p := range pairs {
-		verdict, data, _ := strings.Cut(answers[i], " ")
+		verdict, data, _ := strings.Cut(results[i], " ")
 		if p.compatible {
 			compatible++
 		}
@@ -309,7 +309,7 @@ func TestGeneratedAvroPairs(t *testing.T) {
 			moved++
 			continue
 		case p.compatible && strings.Contains(data, "Invalid default for field") && strings.Contains(p.line, `"aliases"`):
-			// The Java reader applies aliases to the writer's schema, but not to the defaults in it, and then refuses these.
+			// The Java reader applies aliases to the writer's schema, but not to the defaults in it, and then rejects these.
 			renamed++
 			continue
 		case strings.Contains(data, "StackOverflowError"): // the judge has given no verdict on the data
@@ -321,14 +321,14 @@ func TestGeneratedAvroPairs(t *testing.T) {
 			continue
 		}
 		if differ+unread <= 5 {
-			t.Errorf("compatible here: %v; Confluent's check and Avro's reader: %s\n%s", p.compatible, answers[i], strings.ReplaceAll(p.line, "\t", "\n"))
+			t.Errorf("compatible here: %v; Confluent's check and Avro's reader: %s\n%s", p.compatible, results[i], strings.ReplaceAll(p.line, "\t", "\n"))
 		}
 	}
 	t.Logf("%d pairs, %d compatible; %d verdicts differ from Confluent's; compatible pairs whose data is not read: %d with a changed namespace, %d with a renamed field in a default, %d others; %d that the reader could not judge",
 		len(pairs), compatible, differ, moved, renamed, unread, overflowed)
 }
 
-// The smallest pairs of each kind that docs/reference/schema-registry.md names: Avro's check accepts them, and its Java reader refuses the data.
+// The smallest pairs of each kind that docs/reference/schema-registry.md names: Avro's check accepts them, and its Java reader rejects the data.
 func TestCompatiblePairsThatJavaDoesNotRead(t *testing.T) {
 	if !*withPeers {
 		t.Skip("it installs Confluent's Java client: make schemas")
@@ -337,7 +337,7 @@ func TestCompatiblePairsThatJavaDoesNotRead(t *testing.T) {
 		return `{"type":"record","name":"` + name + `","fields":[` + field + `]}`
 	}
 	const old, renamed = `{"name":"a","type":"int"}`, `{"name":"b","aliases":["a"],"type":"int"}`
-	pairs := []struct{ before, after, data, refusal string }{
+	pairs := []struct{ before, after, data, rejection string }{
 		{`{"type":"enum","name":"x.E","symbols":["A"]}`, `["null",{"type":"enum","name":"y.E","symbols":["A"]}]`, "00", "expecting union"},
 		{`["null",{"type":"enum","name":"x.E","symbols":["A"]}]`, `["null",{"type":"enum","name":"y.E","symbols":["A","B"]}]`, "0200", "expecting union"},
 		{record("x.R", old), record("y.R", renamed), "02", "missing required field b"},
@@ -350,10 +350,10 @@ func TestCompatiblePairsThatJavaDoesNotRead(t *testing.T) {
 	for _, p := range pairs {
 		fmt.Fprintf(&in, "%s\t%s\t%s\n", p.before, p.after, p.data)
 	}
-	for i, answer := range run(t, strings.NewReader(in.String()), "", java(t)...) {
+	for i, result := range run(t, strings.NewReader(in.String()), "", java(t)...) {
 		p := pairs[i]
-		if !strings.HasPrefix(answer, "true ") || !strings.Contains(answer, p.refusal) || (answer == "true read") != (p.refusal == "") {
-			t.Errorf("%s, then %s: %s", p.before, p.after, answer)
+		if !strings.HasPrefix(result, "true ") || !strings.Contains(result, p.rejection) || (result == "true read") != (p.rejection == "") {
+			t.Errorf("%s, then %s: %s", p.before, p.after, result)
 		}
 	}
 }

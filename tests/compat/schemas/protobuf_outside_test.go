@@ -106,7 +106,7 @@ func TestOutsideGoogleAPIsAreReadAsByACompiler(t *testing.T) {
 		}
 		compiled, err := files.compile(t, folders[folder]...)
 		if err != nil {
-			t.Logf("the compiler refuses %s: %v", folder, err)
+			t.Logf("the compiler rejects %s: %v", folder, err)
 			continue
 		}
 		for _, fd := range compiled {
@@ -174,13 +174,13 @@ func TestOutsideOpenTelemetryHistory(t *testing.T) {
 		check(t, jar.Close())
 	}
 	r := rand.New(rand.NewPCG(1, 0))
-	accepted, refused := 0, 0
+	accepted, rejected := 0, 0
 	last := map[string]protoVersion{}
 	for i, files := range releases {
 		for _, name := range slices.Sorted(maps.Keys(files)) {
 			now, ok := readProtoVersion(t, files, name)
 			if !ok {
-				t.Fatalf("the compiler refuses %s of %s", name, openTelemetryReleases[i])
+				t.Fatalf("the compiler rejects %s of %s", name, openTelemetryReleases[i])
 			}
 			before, existed := last[name]
 			last[name] = now
@@ -191,7 +191,7 @@ func TestOutsideOpenTelemetryHistory(t *testing.T) {
 				problems, err := pair[0].ours.Reads(pair[1].ours)
 				check(t, err)
 				if len(problems) > 0 {
-					refused++
+					rejected++
 				} else if loss := findLoss(r, pair[0].compiled.Messages(), pair[1].compiled.Messages()); loss != "" {
 					t.Errorf("%s of %s is accepted, but %s", name, openTelemetryReleases[i], loss)
 				} else {
@@ -200,8 +200,8 @@ func TestOutsideOpenTelemetryHistory(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d changes are accepted and %d refused", accepted, refused)
-	if refused == 0 {
-		t.Error("no change is refused")
+	t.Logf("%d changes are accepted and %d rejected", accepted, rejected)
+	if rejected == 0 {
+		t.Error("no change is rejected")
 	}
 }

@@ -152,7 +152,7 @@ type protoVersion struct {
 	compiled protoreflect.FileDescriptor
 }
 
-// readProtoVersion reports false if the compiler refuses the file.
+// readProtoVersion reports false if the compiler rejects the file.
 func readProtoVersion(t *testing.T, files protoFiles, path string) (v protoVersion, ok bool) {
 	compiled, err := files.compile(t, path)
 	if err != nil {
@@ -194,7 +194,7 @@ func TestGeneratedProtobufPairs(t *testing.T) {
 		count = *pairCount
 	}
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
-	var accepted, required, refusedWithLoss int
+	var accepted, required, rejectedWithLoss int
 	for range count {
 		reader, writer := g.protoPair(t)
 		problems, err := reader.ours.Reads(writer.ours)
@@ -202,7 +202,7 @@ func TestGeneratedProtobufPairs(t *testing.T) {
 		switch loss := findLoss(g.Rand, reader.compiled.Messages(), writer.compiled.Messages()); {
 		case len(problems) > 0:
 			if loss != "" {
-				refusedWithLoss++
+				rejectedWithLoss++
 			}
 		case loss == "":
 			accepted++
@@ -212,9 +212,9 @@ func TestGeneratedProtobufPairs(t *testing.T) {
 			t.Fatalf("seed %d: the change is accepted, but %s\nwriter: %v\nreader: %v", seed, loss, writer.files, reader.files)
 		}
 	}
-	t.Logf("seed %d: of %d pairs %d are accepted without a loss, and %d with a string that becomes required; of the refused ones %d lose data",
-		seed, count, accepted, required, refusedWithLoss)
-	if accepted == 0 || refusedWithLoss == 0 {
+	t.Logf("seed %d: of %d pairs %d are accepted without a loss, and %d with a string that becomes required; of the rejected ones %d lose data",
+		seed, count, accepted, required, rejectedWithLoss)
+	if accepted == 0 || rejectedWithLoss == 0 {
 		t.Error("the pairs show nothing")
 	}
 }

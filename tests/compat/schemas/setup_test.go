@@ -52,7 +52,7 @@ type broker struct {
 	client *kgo.Client
 }
 
-// startBroker starts a broker. If it is secured, the users bob and carl log in by HTTP, and have no rights yet.
+// startBroker starts a broker. If it is secured, the users bob and carl log in by HTTP, and have no permissions yet.
 func startBroker(t *testing.T, secured bool) *broker {
 	b := &broker{port: peers.HoldPort(t)}
 	options := peers.BrokerOptions{Dir: t.TempDir(), Config: map[string]string{"barnabas.http.listeners": strings.ToUpper(urlOf(b.port))}}

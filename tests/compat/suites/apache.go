@@ -24,9 +24,9 @@ import (
 const apacheVersion = "4.4.0"
 
 const (
-	apacheLanes    = 2                // JVMs that run tests at the same time
-	apacheBatch    = 10               // classes that one JVM runs: its start takes longer than many of them
-	apachePatience = 10 * time.Minute // without a test that begins or ends
+	apacheLanes       = 2                // JVMs that run tests at the same time
+	apacheBatch       = 10               // classes that one JVM runs: its start takes longer than many of them
+	apacheIdleTimeout = 10 * time.Minute // without a test that begins or ends
 )
 
 // installApacheTests fetches Apache's tests and compiles what lies in the folder apache-kafka. Its part report prints what became of each
@@ -178,10 +178,10 @@ func (j *job) junit(ctx context.Context, lane int, name, wanted string, classes 
 	return results, os.RemoveAll(filepath.Join(dir, "tmp"))
 }
 
-// endWhenSilent calls end when nothing was written to a file for longer than the patience.
+// endWhenSilent calls end when nothing was written to a file for longer than apacheIdleTimeout.
 func endWhenSilent(ctx context.Context, end func(), path string) {
 	written := time.Now()
-	for size := int64(0); time.Since(written) < apachePatience; {
+	for size := int64(0); time.Since(written) < apacheIdleTimeout; {
 		select {
 		case <-ctx.Done():
 			return

@@ -44,7 +44,7 @@ func (j *job) startCluster() error {
 	var wg sync.WaitGroup
 	for i := range j.nodes {
 		config := j.clusterConfig(i+1, peers.CombinedNode(i+1, ports))
-		if config["authorizer.class.name"] != "" && config["super.users"] == "" { // else controllers refuse each other's votes
+		if config["authorizer.class.name"] != "" && config["super.users"] == "" { // else controllers reject each other's votes
 			if j.kind.IsApache() {
 				config["super.users"] = "User:ANONYMOUS"
 			} else {

@@ -16,13 +16,13 @@ import (
 
 // testProgram runs the program of a Go test to its end and returns what it printed of its
 // tests. Tests that began and did not end have failed.
-func (j *job) testProgram(log string, patience time.Duration, env []string, args ...string) ([]result, error) {
+func (j *job) testProgram(log string, timeout time.Duration, env []string, args ...string) ([]result, error) {
 	out, err := os.Create(filepath.Join(j.dir, log))
 	if err != nil {
 		return nil, err
 	}
 	defer out.Close()
-	args = append([]string{"-test.v", "-test.timeout", patience.String()}, args...)
+	args = append([]string{"-test.v", "-test.timeout", timeout.String()}, args...)
 	cmd := exec.Command(j.program.path, args...)
 	cmd.Dir = j.program.dir
 	cmd.Env = append(os.Environ(), env...)

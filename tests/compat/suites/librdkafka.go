@@ -23,7 +23,7 @@ import (
 const toolVersion = "3.9.2"
 
 // brokerVersion is what the tests of a number take the broker for. Of two of them a part
-// applies below 4.0 only: it writes message formats that a broker of Apache Kafka 4 refuses.
+// applies below 4.0 only: it writes message formats that a broker of Apache Kafka 4 rejects.
 func (j *job) brokerVersion(number string) string {
 	if (number == "0052" || number == "0092") && !slices.ContainsFunc(j.kinds, peers.Kind.IsApache4) {
 		return "3.9.2"
@@ -134,8 +134,8 @@ func (j *job) testRunner(lane int, addr, kafkaPath, number string) (map[string]r
 	return parseTestRunner(log)
 }
 
-// testRunnerPatience is how long the tests of one number may take.
-const testRunnerPatience = 15 * time.Minute
+// testRunnerTimeout is how long the tests of one number may take.
+const testRunnerTimeout = 15 * time.Minute
 
 func runTestRunner(dir, logPath string, env []string) error {
 	log, err := os.Create(logPath)
@@ -150,7 +150,7 @@ func runTestRunner(dir, logPath string, env []string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	overdue := time.AfterFunc(testRunnerPatience, func() { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) })
+	overdue := time.AfterFunc(testRunnerTimeout, func() { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) })
 	defer overdue.Stop()
 	var exit *exec.ExitError
 	if err := cmd.Wait(); err != nil && !errors.As(err, &exit) {

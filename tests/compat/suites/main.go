@@ -239,7 +239,7 @@ func (r *runner) run(s *suite) (*outcome, error) {
 	for _, b := range j.brokers {
 		select {
 		case <-b.Done():
-			return nil, fmt.Errorf("the broker ended while the suite ran; see %s", b.LogPath)
+			return nil, fmt.Errorf("the broker exited while the suite ran; see %s", b.LogPath)
 		default:
 		}
 	}

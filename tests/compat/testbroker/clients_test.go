@@ -25,7 +25,7 @@ func TestJavaPackageWithApacheClient(t *testing.T) {
 	t.Parallel()
 	command := "mvn --batch-mode --no-transfer-progress test -Dbarnabas.version=" + version
 	if !*all {
-		command += ` '-Dtest=RulesTest#lostAnswer*,EventsTest#fenced*+consumerFinds*,ExtensionTest'`
+		command += ` '-Dtest=RulesTest#lostResponse*,EventsTest#fenced*+consumerFinds*,ExtensionTest'`
 	}
 	runTests(t, "java", withJar(t), command)
 }

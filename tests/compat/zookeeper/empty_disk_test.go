@@ -72,7 +72,7 @@ func TestLastReplicaInSyncDoesNotStartWithOneEmptyDisk(t *testing.T) {
 	c.WaitForISR("orders", 1, 1)
 	must(one.Stop(time.Minute))
 
-	// A disk that is only added is no reason to refuse.
+	// Adding a disk does not prevent the start.
 	path := filepath.Join(one.Options.Dir, "server.properties")
 	settings, err := os.ReadFile(path)
 	must(err)

@@ -62,8 +62,8 @@ func TestMigrationAwayFromZooKeeper(t *testing.T) {
 	m.createMetadata()
 	c.Produce("orders", 4, "to Apache Kafka")
 	offsets := []oldOffset{{"orders", 3, 42, ""}}
-	if answer := c.answer(1, commitRequest("readers", offsets)); answer != "orders-3: error 0" {
-		t.Fatal(answer)
+	if response := c.responseText(1, commitRequest("readers", offsets)); response != "orders-3: error 0" {
+		t.Fatal(response)
 	}
 	if out, err := m.migrate("copy", m.properties(1)); err == nil || !strings.Contains(out, "stop all brokers first") {
 		t.Fatalf("the metadata is copied while brokers run: %v\n%s", err, out)
@@ -86,7 +86,7 @@ func TestMigrationAwayFromZooKeeper(t *testing.T) {
 	}
 	read := ""
 	for id := range c.Brokers { // one of them is the coordinator; clients of that time do not look it up
-		read += c.answer(id, fetchRequest("readers", offsets)) + "\n"
+		read += c.responseText(id, fetchRequest("readers", offsets)) + "\n"
 	}
 	if !strings.Contains(read, "orders-3: offset 42,") {
 		t.Errorf("the offset of an old client is not there:\n%s", read)
@@ -278,7 +278,7 @@ func (m *migration) leaveZooKeeper(staleCopy []byte) string {
 	if out, err := exec.Command("cp", m.properties(2), zooKeeperProperties).CombinedOutput(); err != nil {
 		t.Fatal(err, out)
 	}
-	// A copy that the cluster has outlived is refused.
+	// A copy that the cluster has outlived is rejected.
 	current, err := os.ReadFile(m.copyPath())
 	if err != nil {
 		t.Fatal(err)

@@ -247,7 +247,7 @@ func TestBrokersOfOursOnZooKeeper(t *testing.T) {
 	}
 }
 
-// Producing and consuming go on while ZooKeeper is away for longer than the sessions last, and a broker can stop. When it is back
+// Producing and consuming go on while ZooKeeper is offline for longer than the sessions last, and a broker can stop. When it is back
 // everything goes on.
 func TestZooKeeperAway(t *testing.T) {
 	t.Parallel()

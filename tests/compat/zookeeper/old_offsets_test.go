@@ -42,8 +42,8 @@ func fetchRequest(group string, offsets []oldOffset) *kmsg.OffsetFetchRequest {
 	return request
 }
 
-// answer is what a broker says to a request of version 0. Topics and partitions are sorted: the order is that of a hash map.
-func (c *mixedCluster) answer(broker int32, request kmsg.Request) string {
+// responseText formats a broker's response to a request of version 0. Topics and partitions are sorted: the order is that of a hash map.
+func (c *mixedCluster) responseText(broker int32, request kmsg.Request) string {
 	c.Helper()
 	conn, err := peers.Dial(c.Brokers[broker].Addr, "kafka-python")
 	if err != nil {
@@ -52,7 +52,7 @@ func (c *mixedCluster) answer(broker int32, request kmsg.Request) string {
 	defer conn.Close()
 	response := request.ResponseKind()
 	if err := conn.Call(request, response); err != nil {
-		c.Fatalf("broker %d does not answer %T: %v\n%s", broker, request, err, c.Logs())
+		c.Fatalf("broker %d does not respond to %T: %v\n%s", broker, request, err, c.Logs())
 	}
 	var lines []string
 	switch r := response.(type) {
@@ -74,7 +74,7 @@ func (c *mixedCluster) answer(broker int32, request kmsg.Request) string {
 }
 
 // What clients commit with version 0 is in ZooKeeper: a broker of Apache Kafka reads what ours has written and the other way round, and both
-// give the same answers.
+// give the same responses.
 func TestOffsetsOfOldClientsAreInZooKeeper(t *testing.T) {
 	c := startCluster(t, map[string]string{"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "allow.everyone.if.no.acl.found": "true"},
 		peers.Apache39OverZK, peers.Barnabas)
@@ -90,8 +90,8 @@ func TestOffsetsOfOldClientsAreInZooKeeper(t *testing.T) {
 	}
 	for broker := range c.Brokers {
 		c.WaitUntil("the ACLs are in force", func() bool {
-			return strings.Contains(c.answer(broker, fetchRequest("closed", []oldOffset{{topic: "orders"}})), "error 30") &&
-				strings.Contains(c.answer(broker, fetchRequest("g", []oldOffset{{topic: "secret"}})), "error 29")
+			return strings.Contains(c.responseText(broker, fetchRequest("closed", []oldOffset{{topic: "orders"}})), "error 30") &&
+				strings.Contains(c.responseText(broker, fetchRequest("g", []oldOffset{{topic: "secret"}})), "error 29")
 		})
 	}
 	tests := []struct {
@@ -116,22 +116,22 @@ func TestOffsetsOfOldClientsAreInZooKeeper(t *testing.T) {
 			if len(group) > 2 && group != "closed" {
 				group += []string{"", "-of-apache", "-of-ours"}[writer]
 			}
-			committed := c.answer(writer, commitRequest(group, tt.offsets))
-			again := c.answer(3-writer, commitRequest(group, tt.offsets))
+			committed := c.responseText(writer, commitRequest(group, tt.offsets))
+			again := c.responseText(3-writer, commitRequest(group, tt.offsets))
 			// We differ on purpose: a group must be the name of one znode, so that its offsets count in the budget.
 			if slices.Contains([]string{"a/b", "..", ""}, tt.group) {
 				if writer == 2 && committed != "orders-0: error 24" {
 					t.Errorf("%s: our response is not INVALID_GROUP_ID: %s", tt.name, committed)
 				}
 			} else if committed != again {
-				t.Errorf("%s: commit is answered by broker %d\n%s\nand by broker %d\n%s", tt.name, writer, committed, 3-writer, again)
+				t.Errorf("%s: commit response of broker %d\n%s\nand of broker %d\n%s", tt.name, writer, committed, 3-writer, again)
 			}
 		}
 	}
 	for writer, offset := range map[int32]int64{1: 10, 2: 20} {
 		one := []oldOffset{{"orders", 0, offset, ""}}
-		c.answer(writer, commitRequest("shared", one))
-		if read := c.answer(3-writer, fetchRequest("shared", one)); read != fmt.Sprintf(`orders-0: offset %d, "", error 0`, offset) {
+		c.responseText(writer, commitRequest("shared", one))
+		if read := c.responseText(3-writer, fetchRequest("shared", one)); read != fmt.Sprintf(`orders-0: offset %d, "", error 0`, offset) {
 			t.Errorf("broker %d has committed %d, and broker %d reads %s", writer, offset, 3-writer, read)
 		}
 	}
@@ -141,8 +141,8 @@ func TestOffsetsOfOldClientsAreInZooKeeper(t *testing.T) {
 	}{"a group without offsets", "nobody", []oldOffset{{"orders", 0, 0, ""}, {"secret", 0, 0, ""}}}) {
 		for _, suffix := range []string{"", "-of-apache", "-of-ours"} {
 			request := fetchRequest(tt.group+suffix, tt.offsets)
-			if apache, ours := c.answer(1, request), c.answer(2, request); apache != ours {
-				t.Errorf("%s: fetch is answered by Apache Kafka\n%s\nand by ours\n%s", tt.name, apache, ours)
+			if apache, ours := c.responseText(1, request), c.responseText(2, request); apache != ours {
+				t.Errorf("%s: fetch response of Apache Kafka\n%s\nand ours\n%s", tt.name, apache, ours)
 			}
 		}
 	}

@@ -68,9 +68,9 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 			t.Fatal(what, err)
 		}
 		defer broker.Close()
-		admin := func(user string, patience time.Duration) *kadm.Client {
+		admin := func(user string, timeout time.Duration) *kadm.Client {
 			t.Helper()
-			client, err := kgo.NewClient(kgo.SeedBrokers(fmt.Sprintf("127.0.0.1:%d", broker.Options.SASLPort)), kgo.RetryTimeout(patience),
+			client, err := kgo.NewClient(kgo.SeedBrokers(fmt.Sprintf("127.0.0.1:%d", broker.Options.SASLPort)), kgo.RetryTimeout(timeout),
 				kgo.SASL(plain.Auth{User: user, Pass: map[bool]string{true: "admin-secret", false: "of-" + user}[user == "adminplain"]}.AsMechanism()))
 			if err != nil {
 				t.Fatal(err)
@@ -80,7 +80,7 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 		}
 		isKnown := func(user string) bool {
 			cluster, err := admin(user, time.Second).BrokerMetadata(context.Background())
-			return err == nil && len(cluster.Brokers) > 0 // Apache's broker answers before it knows of itself
+			return err == nil && len(cluster.Brokers) > 0 // Apache's broker responds before it knows of itself
 		}
 		waitUntil(t, what+": "+step.knows+" logs in", func() bool { return isKnown(step.knows) })
 		if step.knows != "adminplain" && isKnown("adminplain") {

@@ -108,6 +108,6 @@ func TestTLSAndPasswordToZooKeeper(t *testing.T) {
 	}
 	log, err := os.ReadFile(broker.LogPath)
 	if err != nil || !strings.Contains(string(log), "the server rejected the credentials") {
-		t.Errorf("the log does not tell of the refusal, %v:\n%s", err, log)
+		t.Errorf("the log does not report the rejection, %v:\n%s", err, log)
 	}
 }

@@ -21,13 +21,13 @@ func Read(ctx context.Context, client *kgo.Client, broker int32, topic kadm.Topi
 		req.Topics = []kmsg.FetchRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{asked}}}
 		resp, err := req.RequestWith(ctx, client.Broker(int(broker)))
 		if err != nil || len(resp.Topics) != 1 {
-			return nil, fmt.Errorf("no answer of broker %d: %v", broker, err)
+			return nil, fmt.Errorf("no response from broker %d: %v", broker, err)
 		}
-		answer := resp.Topics[0].Partitions[0]
-		if err := kerr.ErrorForCode(answer.ErrorCode); err != nil || from >= answer.HighWatermark {
+		response := resp.Topics[0].Partitions[0]
+		if err := kerr.ErrorForCode(response.ErrorCode); err != nil || from >= response.HighWatermark {
 			return all, err
 		}
-		for rest := answer.RecordBatches; ; {
+		for rest := response.RecordBatches; ; {
 			h, err := protocol.ParseRecordBatch(rest)
 			if err != nil || h.Size() > len(rest) {
 				break

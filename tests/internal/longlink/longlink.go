@@ -7,7 +7,7 @@
 //	client ── device "outN" ──▶ queue, half a round trip ──▶ device "backN" ── server
 //	10.9.2N.1 → 10.9.2N+1.2                                  10.9.2N.2 → 10.9.2N+1.1
 //
-// The link exchanges the last bytes of a packet's two addresses, which leaves its checksums right. Answers take the opposite way,
+// The link exchanges the last bytes of a packet's two addresses, which leaves its checksums valid. Replies take the opposite way,
 // through a queue of their own. Brokers that are a round trip apart advertise DialHost to each other. They share one link, or each
 // has its own, which can then be broken alone.
 //
@@ -33,7 +33,7 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/internal/netns"
 )
 
-// LargePackets is an MTU with which the link takes little processor time, because there are few packets.
+// LargePackets is an MTU with which the link takes little CPU time, because there are few packets.
 const LargePackets = 65000
 
 // Options describe a link. Both directions are alike, and do not share the rate.
@@ -101,7 +101,7 @@ func OpenDetour(device string, o Options) (*Link, error) {
 	return l, nil
 }
 
-// SetBroken has all packets be lost, or ends that. As with a cut cable, neither side is told.
+// SetBroken starts or stops dropping all packets. As with a cut cable, neither side is notified.
 func (l *Link) SetBroken(isBroken bool) { l.isBroken.Store(isBroken) }
 
 // Carried returns the bytes of the packets that have arrived so far, with their headers.
@@ -169,7 +169,7 @@ func (l *Link) carry(from, to *os.File, arrived *atomic.Int64) {
 	l.running.Go(func() {
 		for p := range underWay {
 			sleepUntil(p.due)
-			to.Write(p.data) // a packet that the device refuses is lost
+			to.Write(p.data) // a packet that the device rejects is lost
 			arrived.Add(int64(len(p.data)))
 			select {
 			case free <- p.data[:cap(p.data)]:

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// ticksPerSecond is what Linux counts processor time in for user space, on all machines.
+// ticksPerSecond is what Linux counts CPU time in for user space, on all machines.
 const ticksPerSecond = 100
 
 // Sample is what a process has used so far, with its children that have ended.

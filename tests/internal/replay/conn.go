@@ -19,8 +19,8 @@ type Conn struct {
 }
 
 // Dial connects to a broker.
-func Dial(addr string, patience time.Duration) (*Conn, error) {
-	c, err := net.DialTimeout("tcp", addr, patience)
+func Dial(addr string, timeout time.Duration) (*Conn, error) {
+	c, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -28,12 +28,12 @@ func Dial(addr string, patience time.Duration) (*Conn, error) {
 }
 
 // DialTLS is Dial over TLS, or Dial if there is no configuration.
-func DialTLS(addr string, config *tls.Config, patience time.Duration) (*Conn, error) {
-	c, err := Dial(addr, patience)
+func DialTLS(addr string, config *tls.Config, timeout time.Duration) (*Conn, error) {
+	c, err := Dial(addr, timeout)
 	if err != nil || config == nil {
 		return c, err
 	}
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(timeout))
 	t := tls.Client(c.Conn, config)
 	if err := t.Handshake(); err != nil {
 		c.Close()
@@ -43,17 +43,17 @@ func DialTLS(addr string, config *tls.Config, patience time.Duration) (*Conn, er
 	return &Conn{t}, nil
 }
 
-// Ask sends a request at the version it holds and reads the answer to it.
-func (c *Conn) Ask(request kmsg.Request, patience time.Duration) (kmsg.Response, error) {
-	c.SetDeadline(time.Now().Add(patience))
+// Ask sends a request at the version it holds and reads the response to it.
+func (c *Conn) Ask(request kmsg.Request, timeout time.Duration) (kmsg.Response, error) {
+	c.SetDeadline(time.Now().Add(timeout))
 	if _, err := c.Write(frame(request)); err != nil {
 		return nil, err
 	}
-	answer, err := readFrame(c)
+	payload, err := readFrame(c)
 	if err != nil {
 		return nil, err
 	}
-	return decode(request, answer)
+	return decode(request, payload)
 }
 
 // frame encodes a request as it goes over the wire, with its length in front.
@@ -68,42 +68,42 @@ func readFrame(r io.Reader) ([]byte, error) {
 	}
 	n := binary.BigEndian.Uint32(size[:])
 	if n > 1<<30 {
-		return nil, fmt.Errorf("an answer of %d bytes", n)
+		return nil, fmt.Errorf("a response of %d bytes", n)
 	}
 	b := make([]byte, n)
 	_, err := io.ReadFull(r, b)
 	return b, err
 }
 
-// decode takes an answer apart, without its length.
-func decode(request kmsg.Request, answer []byte) (kmsg.Response, error) {
+// decode parses a response without its length prefix.
+func decode(request kmsg.Request, payload []byte) (kmsg.Response, error) {
 	header := 4
-	if request.IsFlexible() && request.Key() != 18 { // ApiVersions answers with the old header
+	if request.IsFlexible() && request.Key() != 18 { // ApiVersions responds with the old header
 		header = 5
 	}
-	if len(answer) < header {
-		return nil, fmt.Errorf("an answer of %d bytes", len(answer))
+	if len(payload) < header {
+		return nil, fmt.Errorf("a response of %d bytes", len(payload))
 	}
 	response := request.ResponseKind()
-	return response, response.ReadFrom(answer[header:])
+	return response, response.ReadFrom(payload[header:])
 }
 
-// CreateTopic creates a topic, and returns when it was answered. Configs may be nil.
-func (c *Conn) CreateTopic(name string, partitions int32, configs map[string]string, patience time.Duration) error {
+// CreateTopic creates a topic and waits for the response. Configs may be nil.
+func (c *Conn) CreateTopic(name string, partitions int32, configs map[string]string, timeout time.Duration) error {
 	r := kmsg.NewPtrCreateTopicsRequest()
 	r.Version = 5
-	r.TimeoutMillis = int32(patience.Milliseconds())
+	r.TimeoutMillis = int32(timeout.Milliseconds())
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, 1
 	for key, value := range configs {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
 	}
 	r.Topics = append(r.Topics, t)
-	answer, err := c.Ask(r, patience)
+	response, err := c.Ask(r, timeout)
 	if err != nil {
 		return err
 	}
-	for _, t := range answer.(*kmsg.CreateTopicsResponse).Topics {
+	for _, t := range response.(*kmsg.CreateTopicsResponse).Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
 			return fmt.Errorf("create topic %s: %w", name, err)
 		}
@@ -111,17 +111,17 @@ func (c *Conn) CreateTopic(name string, partitions int32, configs map[string]str
 	return nil
 }
 
-// GrowTopic raises the number of partitions of a topic, and returns when it was answered.
-func (c *Conn) GrowTopic(name string, partitions int32, patience time.Duration) error {
+// GrowTopic raises the number of partitions of a topic and waits for the response.
+func (c *Conn) GrowTopic(name string, partitions int32, timeout time.Duration) error {
 	r := kmsg.NewPtrCreatePartitionsRequest()
 	r.Version = 2
-	r.TimeoutMillis = int32(patience.Milliseconds())
+	r.TimeoutMillis = int32(timeout.Milliseconds())
 	r.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: partitions}}
-	answer, err := c.Ask(r, patience)
+	response, err := c.Ask(r, timeout)
 	if err != nil {
 		return err
 	}
-	for _, t := range answer.(*kmsg.CreatePartitionsResponse).Topics {
+	for _, t := range response.(*kmsg.CreatePartitionsResponse).Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
 			return fmt.Errorf("grow topic %s: %w", name, err)
 		}
@@ -130,17 +130,17 @@ func (c *Conn) GrowTopic(name string, partitions int32, patience time.Duration) 
 }
 
 // SetTopic changes one setting of a topic.
-func (c *Conn) SetTopic(name, key, value string, patience time.Duration) error {
+func (c *Conn) SetTopic(name, key, value string, timeout time.Duration) error {
 	r := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	t := kmsg.NewIncrementalAlterConfigsRequestResource()
 	t.ResourceType, t.ResourceName = kmsg.ConfigResourceTypeTopic, name
 	t.Configs = []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}}
 	r.Resources = append(r.Resources, t)
-	answer, err := c.Ask(r, patience)
+	response, err := c.Ask(r, timeout)
 	if err != nil {
 		return err
 	}
-	for _, t := range answer.(*kmsg.IncrementalAlterConfigsResponse).Resources {
+	for _, t := range response.(*kmsg.IncrementalAlterConfigsResponse).Resources {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
 			return fmt.Errorf("set %s of topic %s: %w", key, name, err)
 		}
@@ -149,16 +149,16 @@ func (c *Conn) SetTopic(name, key, value string, patience time.Duration) error {
 }
 
 // DeleteTopic deletes a topic.
-func (c *Conn) DeleteTopic(name string, patience time.Duration) error {
+func (c *Conn) DeleteTopic(name string, timeout time.Duration) error {
 	r := kmsg.NewPtrDeleteTopicsRequest()
 	r.Version = 4
-	r.TimeoutMillis = int32(patience.Milliseconds())
+	r.TimeoutMillis = int32(timeout.Milliseconds())
 	r.TopicNames = []string{name}
-	answer, err := c.Ask(r, patience)
+	response, err := c.Ask(r, timeout)
 	if err != nil {
 		return err
 	}
-	for _, t := range answer.(*kmsg.DeleteTopicsResponse).Topics {
+	for _, t := range response.(*kmsg.DeleteTopicsResponse).Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
 			return fmt.Errorf("delete topic %s: %w", name, err)
 		}
@@ -168,17 +168,17 @@ func (c *Conn) DeleteTopic(name string, patience time.Duration) error {
 
 // Led returns how many partitions of a topic have a leader. It creates the topic if the
 // broker does that.
-func (c *Conn) Led(name string, patience time.Duration) (int, error) {
+func (c *Conn) Led(name string, timeout time.Duration) (int, error) {
 	r := kmsg.NewPtrMetadataRequest()
 	r.Version = 9
 	r.AllowAutoTopicCreation = true
 	r.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
-	answer, err := c.Ask(r, patience)
+	response, err := c.Ask(r, timeout)
 	if err != nil {
 		return 0, err
 	}
 	led := 0
-	for _, t := range answer.(*kmsg.MetadataResponse).Topics {
+	for _, t := range response.(*kmsg.MetadataResponse).Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 && p.Leader >= 0 {
 				led++
@@ -189,10 +189,10 @@ func (c *Conn) Led(name string, patience time.Duration) (int, error) {
 }
 
 // WaitLed waits until a topic has so many partitions with a leader.
-func (c *Conn) WaitLed(name string, partitions int, patience time.Duration) error {
-	deadline := time.Now().Add(patience)
+func (c *Conn) WaitLed(name string, partitions int, timeout time.Duration) error {
+	deadline := time.Now().Add(timeout)
 	for {
-		led, err := c.Led(name, patience)
+		led, err := c.Led(name, timeout)
 		if err != nil {
 			return err
 		}
@@ -200,28 +200,28 @@ func (c *Conn) WaitLed(name string, partitions int, patience time.Duration) erro
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("after %v %d of %d partitions of %s have a leader", patience, led, partitions, name)
+			return fmt.Errorf("after %v %d of %d partitions of %s have a leader", timeout, led, partitions, name)
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
 }
 
-// ProduceOnce sends one batch to a partition and returns the code of the answer as an error.
-func (c *Conn) ProduceOnce(topic string, partition int32, batch []byte, patience time.Duration) error {
-	answer, err := c.Ask(produceRequest(topic, partition, batch, -1), patience)
+// ProduceOnce sends one batch to a partition and returns the code of the response as an error.
+func (c *Conn) ProduceOnce(topic string, partition int32, batch []byte, timeout time.Duration) error {
+	response, err := c.Ask(produceRequest(topic, partition, batch, -1), timeout)
 	if err != nil {
 		return err
 	}
-	for _, t := range answer.(*kmsg.ProduceResponse).Topics {
+	for _, t := range response.(*kmsg.ProduceResponse).Topics {
 		for _, p := range t.Partitions {
 			return kerr.ErrorForCode(p.ErrorCode)
 		}
 	}
-	return fmt.Errorf("an answer without the partition")
+	return fmt.Errorf("a response without the partition")
 }
 
 // EndOffsets returns the log end offset of each partition of a topic.
-func (c *Conn) EndOffsets(topic string, partitions int, patience time.Duration) ([]int64, error) {
+func (c *Conn) EndOffsets(topic string, partitions int, timeout time.Duration) ([]int64, error) {
 	r := kmsg.NewPtrListOffsetsRequest()
 	r.Version = 5
 	t := kmsg.NewListOffsetsRequestTopic()
@@ -232,12 +232,12 @@ func (c *Conn) EndOffsets(topic string, partitions int, patience time.Duration) 
 		t.Partitions = append(t.Partitions, p)
 	}
 	r.Topics = append(r.Topics, t)
-	answer, err := c.Ask(r, patience)
+	response, err := c.Ask(r, timeout)
 	if err != nil {
 		return nil, err
 	}
 	ends := make([]int64, partitions)
-	for _, t := range answer.(*kmsg.ListOffsetsResponse).Topics {
+	for _, t := range response.(*kmsg.ListOffsetsResponse).Topics {
 		for _, p := range t.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 				return nil, err

@@ -21,7 +21,7 @@ type FetchLoad struct {
 	Topic       string
 	Partitions  int
 	Connections int
-	MaxBytes    int32 // of one answer's records
+	MaxBytes    int32 // of one response's records
 	// Connection i reads partition i modulo Partitions from offset 0 up to End, in steps
 	// of Step records, and begins again. Step is how many records MaxBytes holds.
 	Step, End int64
@@ -143,10 +143,10 @@ func FanOut(ctx context.Context, addr, topic string, consumers, rate, size int, 
 	producer.SetDeadline(deadline)
 	batch := Batch(1, max(size, 8))
 	var wg sync.WaitGroup
-	var sendErr, answerErr error
+	var sendErr, readErr error
 	errs, stats := make([]error, consumers), make([]Stats, consumers)
 	start := time.Now()
-	wg.Go(func() { // sends when due, not when answered
+	wg.Go(func() { // sends when due, without waiting for responses
 		for i := range count {
 			due := time.Duration(i) * time.Second / time.Duration(rate)
 			time.Sleep(due - time.Since(start))
@@ -159,7 +159,7 @@ func FanOut(ctx context.Context, addr, topic string, consumers, rate, size int, 
 	})
 	wg.Go(func() {
 		for range count {
-			if _, answerErr = readFrame(producer); answerErr != nil {
+			if _, readErr = readFrame(producer); readErr != nil {
 				return
 			}
 		}
@@ -174,17 +174,17 @@ func FanOut(ctx context.Context, addr, topic string, consumers, rate, size int, 
 		total.Bytes += stats[i].Bytes
 		total.Latency.Merge(&stats[i].Latency)
 	}
-	return total, errors.Join(errors.Join(errs...), sendErr, answerErr)
+	return total, errors.Join(errors.Join(errs...), sendErr, readErr)
 }
 
 func consumeTimed(c *Conn, topic string, offset int64, count int, start, deadline time.Time, stats *Stats) error {
 	for int(stats.Requests) < count {
-		answer, err := c.Ask(fetchRequest(topic, 0, offset, 1<<20, 500), time.Until(deadline))
+		response, err := c.Ask(fetchRequest(topic, 0, offset, 1<<20, 500), time.Until(deadline))
 		if err != nil {
 			return fmt.Errorf("after %d of %d records: %w", stats.Requests, count, err)
 		}
 		now := time.Since(start)
-		p := answer.(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		p := response.(*kmsg.FetchResponse).Topics[0].Partitions[0]
 		if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 			return err
 		}

@@ -30,11 +30,11 @@ func (c *Conn) ReadHistory(ctx context.Context, topic string, ends []int64, rate
 		if len(request.Topics[0].Partitions) == 0 {
 			return stats, nil
 		}
-		answer, err := c.askInto(&buf, request)
+		response, err := c.askInto(&buf, request)
 		if err != nil {
 			return stats, err
 		}
-		for _, p := range answer.(*kmsg.FetchResponse).Topics[0].Partitions {
+		for _, p := range response.(*kmsg.FetchResponse).Topics[0].Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 				return stats, err
 			}
@@ -58,7 +58,7 @@ func (c *Conn) ReadHistory(ctx context.Context, topic string, ends []int64, rate
 	return stats, ctx.Err()
 }
 
-// askInto is Ask with a buffer that is used again. The answer points into it.
+// askInto is Ask with a buffer that is used again. The response points into it.
 func (c *Conn) askInto(buf *[]byte, request kmsg.Request) (kmsg.Response, error) {
 	c.SetDeadline(time.Now().Add(time.Minute))
 	if _, err := c.Write(frame(request)); err != nil {

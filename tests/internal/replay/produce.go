@@ -22,22 +22,22 @@ type Load struct {
 	Topic       string
 	Partitions  int // connection i writes to partition i modulo this
 	Connections int
-	InFlight    int // requests on one connection that are not answered yet
+	InFlight    int // requests on one connection that have no response yet
 	Records     int // per request
 	RecordSize  int // bytes of each record's value
 	Acks        int16
-	MaxBytes    int64         // ends the load once so many bytes of requests were answered; 0 does not
+	MaxBytes    int64         // ends the load once so many bytes of requests were acknowledged; 0 does not
 	Duration    time.Duration // ends the load after this time
 	Rate        int           // of Paced: requests per second, of all connections together
 }
 
 // Stats is what a load came to.
 type Stats struct {
-	Requests int64         // answered without an error
-	Bytes    int64         // of those requests, or of fetched answers
-	Elapsed  time.Duration // from the first request to the last answer
+	Requests int64         // completed without an error
+	Bytes    int64         // of those requests, or of fetch responses
+	Elapsed  time.Duration // from the first request to the last response
 	Dropped  int64         // connections that could not be made or broke
-	Latency  Histogram     // from the send of a request to its answer
+	Latency  Histogram     // from the send of a request to its response
 }
 
 // PerSecond is the rate of requests.
@@ -52,10 +52,10 @@ type loadConn struct {
 	conn     net.Conn
 	requests []byte // InFlight copies of the request
 	size     int    // of one request
-	answer   []byte // of one answer without an error
-	codePos  int    // place of the error code in an answer
+	response []byte // of one response without an error
+	codePos  int    // place of the error code in a response
 	sent     []time.Time
-	next     int // index in sent of the oldest request that is not answered
+	next     int // index in sent of the oldest request without a response
 	stats    Stats
 }
 
@@ -95,7 +95,7 @@ func Produce(ctx context.Context, load Load) (Stats, error) {
 	return total, errors.Join(errs...)
 }
 
-// openLoadConn connects and sends one request, whose answer is the pattern for all others.
+// openLoadConn connects and sends one request, whose response is the pattern for all others.
 func openLoadConn(load Load, partition int32, batch []byte) (*loadConn, error) {
 	conn, err := DialTLS(load.Addr, load.TLS, 10*time.Second)
 	if err != nil {
@@ -108,7 +108,7 @@ func openLoadConn(load Load, partition int32, batch []byte) (*loadConn, error) {
 		c.requests = append(c.requests, one...)
 	}
 	conn.SetDeadline(time.Now().Add(time.Minute))
-	if c.answer, err = firstAnswer(conn, request, one); err != nil {
+	if c.response, err = firstResponse(conn, request, one); err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("partition %d: %w", partition, err)
 	}
@@ -118,38 +118,38 @@ func openLoadConn(load Load, partition int32, batch []byte) (*loadConn, error) {
 	return c, nil
 }
 
-// firstAnswer sends the request until it is acknowledged. A broker may name a leader that
+// firstResponse sends the request until it is acknowledged. A broker may name a leader that
 // does not know of it yet.
-func firstAnswer(conn *Conn, request kmsg.Request, one []byte) ([]byte, error) {
+func firstResponse(conn *Conn, request kmsg.Request, one []byte) ([]byte, error) {
 	for deadline := time.Now().Add(30 * time.Second); ; {
 		if _, err := conn.Write(one); err != nil {
 			return nil, err
 		}
-		answer, err := readFrame(conn)
+		payload, err := readFrame(conn)
 		if err != nil {
 			return nil, err
 		}
-		response, err := decode(request, answer)
+		response, err := decode(request, payload)
 		if err != nil {
 			return nil, err
 		}
 		topics := response.(*kmsg.ProduceResponse).Topics
 		if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-			return nil, errors.New("an answer without the partition")
+			return nil, errors.New("a response without the partition")
 		}
 		err = kerr.ErrorForCode(topics[0].Partitions[0].ErrorCode)
 		if err == nil || !kerr.IsRetriable(err) || time.Now().After(deadline) {
-			return answer, err
+			return payload, err
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
 }
 
-// run keeps the pipeline full: as many answers as came in one read, so many requests go
-// out in one write. At the end it waits for the answers that are due.
+// run keeps the pipeline full: for the responses of one read, it sends as many requests
+// in one write. At the end it waits for the outstanding responses.
 func (c *loadConn) run(ctx context.Context, load Load, bytes *atomic.Int64) error {
 	defer c.conn.Close()
-	frameSize := 4 + len(c.answer)
+	frameSize := 4 + len(c.response)
 	in := make([]byte, max(frameSize*load.InFlight, 4096))
 	if err := c.send(load.InFlight); err != nil {
 		return err
@@ -159,31 +159,31 @@ func (c *loadConn) run(ctx context.Context, load Load, bytes *atomic.Int64) erro
 		n, err := c.conn.Read(in[have:])
 		if err != nil {
 			c.stats.Dropped++
-			return fmt.Errorf("after %d answers: %w", c.stats.Requests, err)
+			return fmt.Errorf("after %d responses: %w", c.stats.Requests, err)
 		}
 		have += n
 		now := time.Now()
-		answers := 0
-		for ; have-answers*frameSize >= frameSize; answers++ {
-			if err := c.check(in[answers*frameSize:][:frameSize]); err != nil {
+		responses := 0
+		for ; have-responses*frameSize >= frameSize; responses++ {
+			if err := c.check(in[responses*frameSize:][:frameSize]); err != nil {
 				return err
 			}
 			c.stats.Latency.Add(now.Sub(c.sent[c.next]))
 			c.next = (c.next + 1) % load.InFlight
 		}
-		have = copy(in, in[answers*frameSize:have])
-		c.stats.Requests += int64(answers)
-		c.stats.Bytes += int64(answers * c.size)
-		flying -= answers
-		total := bytes.Add(int64(answers * c.size))
-		if answers == 0 || ctx.Err() != nil || (load.MaxBytes > 0 && total >= load.MaxBytes) {
+		have = copy(in, in[responses*frameSize:have])
+		c.stats.Requests += int64(responses)
+		c.stats.Bytes += int64(responses * c.size)
+		flying -= responses
+		total := bytes.Add(int64(responses * c.size))
+		if responses == 0 || ctx.Err() != nil || (load.MaxBytes > 0 && total >= load.MaxBytes) {
 			continue
 		}
 		// The slots of sent that just became free are the ones before next.
-		if err := c.send(answers); err != nil {
+		if err := c.send(responses); err != nil {
 			return err
 		}
-		flying += answers
+		flying += responses
 	}
 	return nil
 }
@@ -197,18 +197,18 @@ func (c *loadConn) send(count int) error {
 	return err
 }
 
-// check refuses an answer of another size than the first one's, or with an error code.
-func (c *loadConn) check(answer []byte) error {
-	if size := binary.BigEndian.Uint32(answer); int(size) != len(c.answer) {
-		return fmt.Errorf("an answer of %d bytes, not %d as the first one", size, len(c.answer))
+// check rejects a response of another size than the first one's, or with an error code.
+func (c *loadConn) check(response []byte) error {
+	if size := binary.BigEndian.Uint32(response); int(size) != len(c.response) {
+		return fmt.Errorf("a response of %d bytes, not %d as the first one", size, len(c.response))
 	}
-	if code := int16(binary.BigEndian.Uint16(answer[4+c.codePos:])); code != 0 {
+	if code := int16(binary.BigEndian.Uint16(response[4+c.codePos:])); code != 0 {
 		return kerr.ErrorForCode(code)
 	}
 	return nil
 }
 
-// Paced sends requests when they are due, not when others are answered, and measures each from when it was due. So the
+// Paced sends requests when they are due, without waiting for responses, and measures each from when it was due. So the
 // latencies of brokers of different speed can be compared.
 func Paced(ctx context.Context, load Load) (Stats, error) {
 	batch := Batch(load.Records, load.RecordSize)
@@ -240,9 +240,9 @@ func Paced(ctx context.Context, load Load) (Stats, error) {
 		})
 		wg.Go(func() {
 			for n := range count {
-				answer, err := readFrame(c.conn)
+				response, err := readFrame(c.conn)
 				if err == nil {
-					err = c.check(append(binary.BigEndian.AppendUint32(nil, uint32(len(answer))), answer...))
+					err = c.check(append(binary.BigEndian.AppendUint32(nil, uint32(len(response))), response...))
 				}
 				errs[i] = err
 				if err != nil {
@@ -265,7 +265,7 @@ func Paced(ctx context.Context, load Load) (Stats, error) {
 }
 
 // Storm makes all connections at once, and each sends one request as soon as it is there.
-// Dropped counts those that got no good answer.
+// Dropped counts those that got no good response.
 func Storm(ctx context.Context, load Load) Stats {
 	batch := Batch(load.Records, load.RecordSize)
 	var wg sync.WaitGroup

@@ -134,7 +134,7 @@ func (l *load) produce(c *client, req kmsg.Request) {
 		began := time.Now()
 		err := c.call(req)
 		if at := 4 + 4 + 2 + len(topic) + 4 + 4; err == nil && (len(c.buf) < at+2 || c.buf[at] != 0 || c.buf[at+1] != 0) {
-			err = fmt.Errorf("a produce request was answered % x", c.buf)
+			err = fmt.Errorf("a produce request got the response % x", c.buf)
 		}
 		l.mu.Lock()
 		l.took = append(l.took, time.Since(began))

@@ -5,7 +5,7 @@
 //	go run ./tests/security/flood -broker apache-3.9.2
 //
 // The unauthenticated clients are a process of their own, with addresses of their own. They
-// share the machine with the broker, so they run only when nothing else needs a processor,
+// share the machine with the broker, so they run only when nothing else needs a CPU,
 // and open a limited number of connections per second. The table has their number and cost.
 //
 // It fails, for Barnabas, if the clients keep less than -keep of their throughput, one of
@@ -139,7 +139,7 @@ func run(o options, dir string) error {
 	defer load.stop()
 	time.Sleep(3 * time.Second) // to warm up
 	fmt.Printf("%s; %d clients that have logged in, half of them over TLS, each produce one record of 1 KiB after the other.\n", o.broker, o.clients)
-	fmt.Printf("%d unauthenticated clients from ten addresses, half of them at the TLS listener, open at most %d connections per second, when nothing else needs a processor.\n\n", o.connections, o.rate)
+	fmt.Printf("%d unauthenticated clients from ten addresses, half of them at the TLS listener, open at most %d connections per second, when nothing else needs a CPU.\n\n", o.connections, o.rate)
 	line := "%-14s %8s %8s %8s %6s %8s %8s %9s %9s %8s %8s %9s %8s %8s %8s\n"
 	fmt.Printf(line, "they send", "req/s", "req/s", "req/s", "kept", "µs/req", "µs/req", "p99", "p99", "RSS MB", "RSS MB", "clients", "opened", "broker", "their")
 	fmt.Printf(line, "", "before", "during", "after", "", "before", "during", "before", "during", "before", "highest", "held open", "a second", "CPU", "CPU")
@@ -178,7 +178,7 @@ func run(o options, dir string) error {
 // round is one measurement.
 type round struct {
 	alone, during, after seen
-	costAlone, cost      float64 // of the broker's processor time, in µs for one request
+	costAlone, cost      float64 // of the broker's CPU time, in µs for one request
 	memory, highest      float64 // MB
 	held                 int     // unauthenticated connections that the broker had open at a time
 	left                 int     // descriptors, once they were gone

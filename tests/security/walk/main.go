@@ -25,7 +25,7 @@ var tools = map[string]string{
 
 const (
 	toolsVersion = "3.9.2"
-	patience     = 10 * time.Minute
+	timeout      = 10 * time.Minute
 )
 
 func main() {
@@ -38,7 +38,7 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	cache, err := peers.OpenCache(os.Stderr)
 	if err != nil {

@@ -47,7 +47,7 @@ func (c *Cluster) Connect(addresses ...string) {
 }
 
 // WaitForBrokers waits until the broker at each address knows that there are so many. The last one to start is known to the others a moment after
-// it serves, and a client asks any of them and keeps the brokers of its first answer.
+// it serves, and a client asks any of them and keeps the brokers of its first response.
 func WaitForBrokers(t *testing.T, count int, addresses []string, options ...kgo.Opt) {
 	t.Helper()
 	deadline := time.Now().Add(2 * time.Minute)
@@ -65,7 +65,7 @@ func WaitForBrokers(t *testing.T, count int, addresses []string, options ...kgo.
 	}
 }
 
-// brokersAt asks the broker at an address how many there are, by a new client: a client keeps the brokers of its first answer.
+// brokersAt asks the broker at an address how many there are, by a new client: a client keeps the brokers of its first response.
 func brokersAt(ctx context.Context, address string, options []kgo.Opt) (int, error) {
 	client, err := kgo.NewClient(slices.Concat(options, []kgo.Opt{kgo.SeedBrokers(address), kgo.RetryTimeout(5 * time.Second)})...)
 	if err != nil {
@@ -85,17 +85,17 @@ func (c *Cluster) CreateTopic(name string, replicas ...[]int32) {
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: r})
 	}
 	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: kadm.StringPtr("2")}}
-	unanswered := false
+	lostResponse := false
 	c.WaitUntil("topic "+name+" is created", func() bool {
 		request := kmsg.NewPtrCreateTopicsRequest()
 		request.Topics = append(request.Topics, topic)
 		response, err := request.RequestWith(context.Background(), c.Client)
 		if err != nil {
-			unanswered = true
+			lostResponse = true
 			return false
 		}
 		err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
-		return err == nil || (unanswered && err == kerr.TopicAlreadyExists)
+		return err == nil || (lostResponse && err == kerr.TopicAlreadyExists)
 	})
 	metadata := kmsg.NewPtrMetadataRequest()
 	metadata.Version, metadata.Topics = 5, []kmsg.MetadataRequestTopic{{Topic: &name}}
@@ -157,7 +157,7 @@ func (c *Cluster) CheckRecords(topic string) {
 	}
 }
 
-// Partition describes one partition; ok is false while no broker answers.
+// Partition describes one partition; ok is false while no broker responds.
 func (c *Cluster) Partition(topic string, partition int32) (p kadm.PartitionDetail, ok bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()

@@ -27,7 +27,7 @@ func ReadRecords(b []byte) List {
 	return list
 }
 
-// cut is what is left of a batch. Apache fills answers of old versions up with the
+// cut is what is left of a batch. Apache fills responses of old versions up with the
 // beginning of a message that does not exist, at offset -1; that case is recognized.
 func cut(b []byte) any {
 	if bytes.HasPrefix([]byte("\xff\xff\xff\xff\xff\xff\xff\xff"), b[:min(len(b), 8)]) {
@@ -57,13 +57,13 @@ func readBatch(b []byte) any {
 		s.Set("ProducerId", h.ProducerID)
 		s.Set("producerEpoch", int64(h.ProducerEpoch))
 		s.Set("baseSequence", int64(h.BaseSequence))
-		s.Set("crcIsRight", protocol.CheckBatchCRC(b) == nil)
+		s.Set("crcIsValid", protocol.CheckBatchCRC(b) == nil)
 	} else {
 		s.Set("attributes", int64(b[17]))
 		if b[17]&7 == 0 {
 			s.Set("size", int64(len(b)))
 		}
-		s.Set("crcIsRight", protocol.CheckCRC(b) == nil)
+		s.Set("crcIsValid", protocol.CheckCRC(b) == nil)
 	}
 	records, err := protocol.ReadRecords(b)
 	if err != nil {

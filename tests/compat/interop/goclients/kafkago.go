@@ -52,7 +52,7 @@ func (k kafkaGo) produce(topic, codec string, records []record, options map[stri
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	// A topic that auto-creation has just begun is not written to by kafka-go itself: it
-	// answers unknown topic and leaves the retry to us.
+	// returns unknown topic and leaves the retry to us.
 	for {
 		err := w.WriteMessages(ctx, sent...)
 		if !errors.Is(err, kafka.UnknownTopicOrPartition) {

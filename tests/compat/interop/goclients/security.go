@@ -58,7 +58,7 @@ func readSecurity() (*security, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Also to a server that names no authority of ours: it has to refuse it itself.
+		// Also to a server that names no authority of ours: it has to reject it itself.
 		s.tls.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	}
 	return s, nil

@@ -69,7 +69,7 @@ func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
 		exporter.await(t, func() error {
 			log, err := os.ReadFile(exporter.LogPath)
 			if err == nil && !bytes.Contains(log, []byte("value with unsupported version 4")) {
-				return errors.New("the exporter does not refuse version 4, which docs/reference/works-with.md says")
+				return errors.New("the exporter does not reject version 4, which docs/reference/works-with.md says")
 			}
 			return err
 		})
@@ -83,7 +83,7 @@ func TestKaskadeListsRecordsAndLag(t *testing.T) {
 	b := startBroker(t, cache, peers.BrokerOptions{})
 	b.createOrders(t, nil)
 
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "python3", "testdata/topic_row.py", b.addr, orders)
 	dir := t.TempDir() // for its settings and its log

@@ -24,8 +24,8 @@ var (
 	kind      = flag.String("broker", string(peers.Barnabas), "the broker to test, such as apache-4.4.0")
 )
 
-// patience is the limit of each wait. A JVM needs minutes to start on a loaded machine.
-const patience = 5 * time.Minute
+// waitTimeout is the limit of each wait. A JVM needs minutes to start on a loaded machine.
+const waitTimeout = 5 * time.Minute
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -56,7 +56,7 @@ func startBroker(t *testing.T, cache *peers.Cache, options peers.BrokerOptions) 
 	b, err := cache.StartBroker(peers.Kind(*kind), options)
 	check(t, err)
 	t.Cleanup(func() { b.Close() })
-	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RetryTimeout(patience))
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RetryTimeout(waitTimeout))
 	check(t, err)
 	t.Cleanup(client.Close)
 	return &broker{b.Addr, client, kadm.NewClient(client)}
@@ -154,7 +154,7 @@ func watch(t *testing.T, p *peers.Process) peer {
 // await waits until condition returns nil. It fails the test with the last error if the process ends or the patience is spent.
 func (p peer) await(t *testing.T, condition func() error) {
 	t.Helper()
-	limit := time.After(patience)
+	limit := time.After(waitTimeout)
 	for err := condition(); err != nil; err = condition() {
 		select {
 		case <-p.Done():
@@ -168,7 +168,7 @@ func (p peer) await(t *testing.T, condition func() error) {
 
 // call sends an HTTP request to a port of 127.0.0.1, and returns the body of the response. A status other than 2xx is an error.
 func call(t *testing.T, method string, port int, path string, body []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, fmt.Sprint("http://127.0.0.1:", port, path), bytes.NewReader(body))
 	check(t, err)
@@ -178,9 +178,9 @@ func call(t *testing.T, method string, port int, path string, body []byte) ([]by
 		return nil, err
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
+	text, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode/100 != 2 {
-		err = fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, answer)
+		err = fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, text)
 	}
-	return answer, err
+	return text, err
 }

@@ -239,7 +239,7 @@ func (s *share) checkNoLag(at *site) error {
 		return err
 	}
 	if len(resp.Groups) != 1 || len(resp.Groups[0].Topics) != 1 {
-		return fmt.Errorf("the answer is %+v", resp)
+		return fmt.Errorf("the response is %+v", resp)
 	}
 	for _, p := range resp.Groups[0].Topics[0].Partitions {
 		if p.ErrorCode != 0 || p.Lag != 0 {
@@ -387,9 +387,9 @@ func (c *connect) addConnector(at *site, name string, config map[string]string) 
 			return err
 		}
 		defer resp.Body.Close()
-		answer, err := io.ReadAll(resp.Body)
+		text, err := io.ReadAll(resp.Body)
 		if resp.StatusCode >= http.StatusMultipleChoices {
-			return fmt.Errorf("%s: %s", resp.Status, answer)
+			return fmt.Errorf("%s: %s", resp.Status, text)
 		}
 		return err
 	})

@@ -20,13 +20,13 @@ import (
 )
 
 // jvm runs one of the programs in the folder java at one site. A line of its input names a file of properties, with which it starts
-// its application. The next line stops that application, and so on. It answers each line with "done". The process stays, because
+// its application. The next line stops that application, and so on. It replies to each line with "done". The process stays, because
 // twenty starts of a JVM would take most of the test's time.
 type jvm struct {
 	t        *testing.T
 	dir      string // its working directory, with its log
 	commands io.Writer
-	answers  chan struct{}
+	replies  chan struct{}
 	ended    chan struct{}
 }
 
@@ -42,7 +42,7 @@ func startJVM(t *testing.T, dir, classPath string, mainAndArgs ...string) *jvm {
 		"-cp", classPath}, mainAndArgs)...)
 	cmd.Dir, cmd.Stderr = dir, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	j := &jvm{t: t, dir: dir, answers: make(chan struct{}, 1), ended: make(chan struct{})}
+	j := &jvm{t: t, dir: dir, replies: make(chan struct{}, 1), ended: make(chan struct{})}
 	j.commands, err = cmd.StdinPipe()
 	check(t, err)
 	output, err := cmd.StdoutPipe()
@@ -52,7 +52,7 @@ func startJVM(t *testing.T, dir, classPath string, mainAndArgs ...string) *jvm {
 		defer close(j.ended)
 		for lines := bufio.NewScanner(output); lines.Scan(); {
 			if lines.Text() == "done" {
-				j.answers <- struct{}{}
+				j.replies <- struct{}{}
 			}
 		}
 		cmd.Wait()
@@ -80,11 +80,11 @@ func (j *jvm) stop() { j.send("") }
 func (j *jvm) send(line string) {
 	fmt.Fprintln(j.commands, line)
 	select {
-	case <-j.answers:
+	case <-j.replies:
 	case <-j.ended:
 		j.checkRuns()
-	case <-time.After(*patience):
-		j.t.Fatalf("the JVM in %s has not answered", j.dir)
+	case <-time.After(*waitTimeout):
+		j.t.Fatalf("the JVM in %s has not replied", j.dir)
 	}
 }
 

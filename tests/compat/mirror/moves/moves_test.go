@@ -26,13 +26,13 @@ import (
 var (
 	chosen = flag.String("applications", "", "all, or some of "+strings.Join(applicationNames, ","))
 	source = flag.String("source", string(peers.Apache44),
-		"the kind of brokers at the first site; barnabas needs less processor time")
-	failovers = flag.Int("failovers", 20, "how many failovers there are")
-	breakFor  = flag.Duration("break", 2*time.Minute, "how long the link is down before the first switch")
-	seed      = flag.Uint64("seed", 0, "of the moments of the failovers; 0 takes a new one")
-	patience  = flag.Duration("patience", 10*time.Minute, "how long one wait may take")
-	keepIn    = flag.String("dir", "", "a new folder in which data and logs stay")
-	planted   = flag.Bool("planted", false, "let offsets wait for no topic; the test of failovers must then fail")
+		"the kind of brokers at the first site; barnabas needs less CPU time")
+	failovers   = flag.Int("failovers", 20, "how many failovers there are")
+	breakFor    = flag.Duration("break", 2*time.Minute, "how long the link is down before the first switch")
+	seed        = flag.Uint64("seed", 0, "of the moments of the failovers; 0 takes a new one")
+	waitTimeout = flag.Duration("wait-timeout", 10*time.Minute, "how long one wait may take")
+	keepIn      = flag.String("dir", "", "a new folder in which data and logs stay")
+	planted     = flag.Bool("planted", false, "let offsets wait for no topic; the test of failovers must then fail")
 )
 
 const firstSite, secondSite = "first", "second"
@@ -78,7 +78,7 @@ func TestPlannedMoveIsExact(t *testing.T) {
 	m.promote()
 }
 
-// The first site goes on after each failover, as in a rehearsal. Its links are broken, so the second site cannot tell that from a
+// The first site goes on after each failover, as in a rehearsal. Its links are broken, so the second site cannot distinguish that from a
 // disaster. The planned move at the end shows that the rehearsals have left nothing behind.
 func TestNoInputLacksItsResultAfterFailover(t *testing.T) {
 	m := startMove(t, "east")
@@ -129,7 +129,7 @@ func startMove(t *testing.T, mirror string) *move {
 	m.first = startSite(t, cache, peers.Kind(*source), filepath.Join(dir, firstSite), 9100)
 	m.second = startSite(t, cache, peers.Barnabas, filepath.Join(dir, secondSite), 9200)
 	m.logf("both sites run")
-	m.grantRights()
+	m.grantPermissions()
 	for _, a := range m.applications {
 		a.prepare(m.first)
 	}
@@ -146,8 +146,8 @@ func startMove(t *testing.T, mirror string) *move {
 	return m
 }
 
-// grantRights gives the users their rights at the first site. The second gets only those that a mirror does not copy.
-func (m *move) grantRights() {
+// grantPermissions gives the users their permissions at the first site. The second gets only those that a mirror does not copy.
+func (m *move) grantPermissions() {
 	const allow = "barnabas acl create --allow-principal "
 	const prefixed = " --resource-pattern-type prefixed"
 	moveGuide.says(m.t, "give a user Read, Describe and DescribeConfigs on the topics, and Describe and DescribeConfigs on the groups")
@@ -232,7 +232,7 @@ func (m *move) breakLinks() {
 	m.operate(moveGuide.says(m.t, "barnabas mirror describe old"))
 }
 
-// loseFirstSite breaks and mends the links of single brokers at random, and then breaks all. So some partitions and groups are
+// loseFirstSite breaks and restores the links of single brokers at random, and then breaks all. So some partitions and groups are
 // far behind others, and some are just catching up.
 func (m *move) loseFirstSite(random *rand.Rand) {
 	isBroken := make([]bool, len(m.first.links))
@@ -249,7 +249,7 @@ func (m *move) loseFirstSite(random *rand.Rand) {
 	for _, a := range m.applications {
 		a.noteSwitch(m.first, byFailover)
 	}
-	m.setFed(false) // that leaves the processor to the second site
+	m.setFed(false) // that leaves the CPU to the second site
 }
 
 func (m *move) failOver() {
@@ -296,7 +296,7 @@ func (m *move) promote() {
 
 	plan := m.operate(moveGuide.says(m.t, "barnabas mirror promote old"))
 	if !strings.Contains(plan, "User:shop") {
-		m.t.Error("the plan does not name the principal that has lost its right to write")
+		m.t.Error("the plan does not name the principal that has lost its permission to write")
 	}
 	m.operate(moveGuide.says(m.t, "barnabas mirror promote old --restore-writes User:shop --execute"))
 	m.first.kill()
@@ -443,7 +443,7 @@ func await(t *testing.T, what string, try func() error) {
 	t.Helper()
 	began, loggedAt := time.Now(), time.Now()
 	for err := try(); err != nil; err = try() {
-		if time.Since(began) > *patience {
+		if time.Since(began) > *waitTimeout {
 			t.Fatalf("waited in vain for %s: %v", what, err)
 		}
 		if time.Since(loggedAt) > time.Minute {

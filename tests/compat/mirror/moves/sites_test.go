@@ -76,7 +76,7 @@ func startSite(t *testing.T, cache *peers.Cache, kind peers.Kind, dir string, fi
 		kgo.RequestTimeoutOverhead(time.Minute), kgo.UnknownTopicRetries(-1))
 	check(t, err)
 	t.Cleanup(s.client.Close)
-	s.run(fmt.Sprintf("barnabas cluster status --brokers %d --wait %v", brokersAtSite, *patience))
+	s.run(fmt.Sprintf("barnabas cluster status --brokers %d --wait %v", brokersAtSite, *waitTimeout))
 	return s
 }
 

@@ -63,7 +63,7 @@ func (s *site) fetch(ctx context.Context, topic kadm.TopicDetail, p kadm.Partiti
 		return nil, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, errors.Join(errors.New("the answer lacks the partition"), kerr.ErrorForCode(resp.ErrorCode))
+		return nil, errors.Join(errors.New("the response lacks the partition"), kerr.ErrorForCode(resp.ErrorCode))
 	}
 	fetched := &resp.Topics[0].Partitions[0]
 	return fetched, kerr.ErrorForCode(fetched.ErrorCode)
@@ -92,7 +92,7 @@ func (s *site) writeNumbers(topic string, numbers []int) error {
 		text := []byte(strconv.Itoa(n))
 		records = append(records, &kgo.Record{Topic: topic, Key: text, Value: text})
 	}
-	ctx, cancel := context.WithTimeout(s.t.Context(), *patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), *waitTimeout)
 	defer cancel()
 	return s.client.ProduceSync(ctx, records...).FirstErr()
 }

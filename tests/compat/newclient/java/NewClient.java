@@ -85,7 +85,7 @@ public class NewClient {
         }
     }
 
-    /** Counts words with group.protocol=streams, says when all is counted and committed, and ends when told to. */
+    /** Counts words with group.protocol=streams, says when all is counted and committed, and exits on request. */
     static void application() throws Exception {
         try (Admin admin = Admin.create(config())) {
             admin.createTopics(List.of(new NewTopic(TOPIC, 3, (short) 1), new NewTopic("counts-streams", 3, (short) 1))).all().get();
@@ -136,7 +136,7 @@ public class NewClient {
 
     interface Call { void run() throws Exception; }
 
-    /** Makes a call whose refusal is an answer too. */
+    /** Makes a call that the broker is allowed to reject. */
     static void call(String name, Call call) throws Exception {
         part("admin " + name);
         try {

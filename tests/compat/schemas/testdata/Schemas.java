@@ -95,7 +95,7 @@ public class Schemas {
         return new GenericDatumReader<>(writer, reader).read(null, DecoderFactory.get().binaryDecoder(data, null));
     }
 
-    /** Each line has the old schema, the new one and data of the old one in hex. The answer has the verdict of BACKWARD, and what became of the data. */
+    /** Each line has the old schema, the new one and data of the old one in hex. The output has the verdict of BACKWARD, and what became of the data. */
     static void judgePairs() throws Exception {
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line; (line = in.readLine()) != null;) {

@@ -15,7 +15,7 @@ field { name: "id" number: 1 type: TYPE_INT32 label: LABEL_OPTIONAL } field { na
 descriptor_pool.Default().Add(text_format.Parse(FILE, descriptor_pb2.FileDescriptorProto()))
 Order = message_factory.GetMessageClass(descriptor_pool.Default().FindMessageTypeByName("shop.Order"))
 ORDER = {"id": 7, "note": "a"}
-PADDING = bytes(5)  # AvroDeserializer 2.16.2 refuses data of fewer than 6 bytes, also if the id is in a header
+PADDING = bytes(5)  # AvroDeserializer 2.16.2 rejects data of fewer than 6 bytes, also if the id is in a header
 CONF = {"schema.id.serializer": header_schema_id_serializer}
 
 producer = Producer({"bootstrap.servers": bootstrap})

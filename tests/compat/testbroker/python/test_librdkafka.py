@@ -9,7 +9,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 
 from barnabas_test_broker import Record
 
-PATIENCE = 120  # seconds
+TIMEOUT = 120  # seconds
 SETTINGS = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
 IDEMPOTENT = {"enable.idempotence": True}
 
@@ -28,13 +28,13 @@ class App:
         self.clients = []
 
     def producer(self, config={}):
-        self.clients.append(Producer({**self.common, "linger.ms": 0, "message.timeout.ms": PATIENCE * 1000, **config}))
+        self.clients.append(Producer({**self.common, "linger.ms": 0, "message.timeout.ms": TIMEOUT * 1000, **config}))
         return self.clients[-1]
 
     def transactional(self):
         """Returns a producer that has written "one" in a transaction that is open."""
         producer = self.producer({"transactional.id": "shop", "transaction.timeout.ms": 600_000})
-        producer.init_transactions(PATIENCE)
+        producer.init_transactions(TIMEOUT)
         producer.begin_transaction()
         send(producer, "one")
         return producer
@@ -56,7 +56,7 @@ class App:
         consumer = self.consumer({"client.id": "reader", "enable.partition.eof": True})
         consumer.assign([TopicPartition("orders", partition, 0)])
         values = []
-        while not (message := consumer.poll(PATIENCE)).error():
+        while not (message := consumer.poll(TIMEOUT)).error():
             values.append(message.value().decode())
         assert message.error().code() == KafkaError._PARTITION_EOF
         return values
@@ -84,7 +84,7 @@ def begin_send(producer, value, partition=0):
     producer.produce("orders", value, partition=partition, on_delivery=lambda error, message: errors.append(error))
 
     def finish():
-        assert producer.flush(PATIENCE) == 0
+        assert producer.flush(TIMEOUT) == 0
         if errors[0]:
             raise KafkaException(errors[0])
 
@@ -96,7 +96,7 @@ def send(producer, value, partition=0):
 
 
 def receive(consumer):
-    message = consumer.poll(PATIENCE)
+    message = consumer.poll(TIMEOUT)
     assert message is not None and message.error() is None
     return message.value().decode()
 
@@ -108,7 +108,7 @@ def error_of(function, *args, **kwargs):
 
 
 def until(condition):
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.01)
@@ -118,7 +118,7 @@ def requests(broker, api):
     return [r for r in broker.requests() if r.api == api and r.client_id == "app"]
 
 
-def answered(broker, api, code):
+def has_error_response(broker, api, code):
     return any(f"ErrorCode:{code}" in (r.answer or "") for r in requests(broker, api))
 
 
@@ -149,14 +149,14 @@ def test_cut_before_the_effect_writes_once(broker, app):
 
 @pytest.mark.parametrize("failure", [{"cut": True, "after": True}, {"half_answer": True}], ids=["cut", "half answer"])
 @pytest.mark.parametrize("config, written", [(IDEMPOTENT, ["one"]), ({}, ["one", "one"])], ids=["idempotent", "plain"])
-def test_lost_answer_duplicates_unless_idempotent(broker, app, failure, config, written):
+def test_lost_response_duplicates_unless_idempotent(broker, app, failure, config, written):
     broker.add_rule(api="Produce", count=1, **failure)
     send(app.producer(config), "one")
     assert len(requests(broker, "Produce")) == 2
     assert app.written() == written
 
 
-def test_no_answer_is_retried_after_the_timeout(broker, app):
+def test_no_response_is_retried_after_the_timeout(broker, app):
     broker.add_rule(api="Produce", no_answer=True, count=1)
     send(app.producer({**IDEMPOTENT, "socket.timeout.ms": 1000}), "one")
     assert requests(broker, "Produce")[0].answer is None
@@ -164,7 +164,7 @@ def test_no_answer_is_retried_after_the_timeout(broker, app):
 
 
 @pytest.mark.parametrize("failure", ["delay_ms", "slow_ms"])
-def test_late_answer_is_waited_for(broker, app, failure):
+def test_late_response_is_waited_for(broker, app, failure):
     broker.add_rule(api="Produce", **{failure: 300})
     began = time.monotonic()
     send(app.producer(), "one")
@@ -272,14 +272,14 @@ def test_consumer_commits_to_the_new_coordinator(broker, app):
     coordinator = broker.cause("coordinatorMoves", group="billing")
     consumer.commit(asynchronous=False)
     assert requests(broker, "OffsetCommit")[-1].broker == coordinator
-    assert consumer.committed([TopicPartition("orders", 0)], PATIENCE)[0].offset == 1
+    assert consumer.committed([TopicPartition("orders", 0)], TIMEOUT)[0].offset == 1
 
 
 @cluster
 def test_transaction_commits_at_the_new_coordinator(broker, app):
     producer = app.transactional()
     coordinator = broker.cause("coordinatorMoves", transactional_id="shop")
-    producer.commit_transaction(PATIENCE)
+    producer.commit_transaction(TIMEOUT)
     assert requests(broker, "EndTxn")[-1].broker == coordinator
     assert receive(app.member()) == "one"
 
@@ -289,7 +289,7 @@ def test_producer_retries_until_replicas_are_in_sync(broker, app):
     for id in 2, 3:
         broker.cause("replicasOutOfSync", broker=id)
     finish = begin_send(app.producer(), "one")
-    until(lambda: answered(broker, "Produce", KafkaError.NOT_ENOUGH_REPLICAS))
+    until(lambda: has_error_response(broker, "Produce", KafkaError.NOT_ENOUGH_REPLICAS))
     broker.cause("replicasInSync", broker=2)
     finish()
     assert app.written() == ["one"]
@@ -300,7 +300,7 @@ def test_producer_retries_until_the_disk_has_room(broker, app):
     send(producer, "one")
     broker.cause("diskFull")
     finish = begin_send(producer, "two")
-    until(lambda: answered(broker, "Produce", KafkaError.KAFKA_STORAGE_ERROR))
+    until(lambda: has_error_response(broker, "Produce", KafkaError.KAFKA_STORAGE_ERROR))
     assert app.written() == ["one"]
     broker.cause("diskFreed")
     finish()
@@ -321,7 +321,7 @@ def test_expired_member_loses_its_partitions_and_reads_again(broker, app):
 def test_fenced_producer_gets_a_fatal_error(broker, app):
     producer = app.transactional()
     broker.cause("producerFenced", transactional_id="shop")
-    error = error_of(producer.commit_transaction, PATIENCE)
+    error = error_of(producer.commit_transaction, TIMEOUT)
     assert (error.code(), error.fatal()) == (KafkaError._FENCED, True)
     assert app.written() == []
 
@@ -333,7 +333,7 @@ def test_aborted_transaction_cannot_be_committed(broker, app, how):
         broker.cause("transactionAborted", transactional_id="shop")
     else:
         broker.advance(timedelta(minutes=11))
-    error = error_of(producer.commit_transaction, PATIENCE)
+    error = error_of(producer.commit_transaction, TIMEOUT)
     assert (error.code(), error.fatal()) == (KafkaError._FENCED, True)
     assert app.written() == []
 
@@ -345,7 +345,7 @@ def test_topic_has_the_given_records(kafka_broker, app):
     kafka_broker.create_topic("orders", ["one", Record(key=b"\xff", value={"amount": 2}, timestamp_ms=1700000000000, headers={"h": "v"})])
     consumer = app.member()
     assert receive(consumer) == "one"
-    m = consumer.poll(PATIENCE)
+    m = consumer.poll(TIMEOUT)
     assert (m.key(), m.value(), m.timestamp()[1], m.headers()) == (b"\xff", b'{"amount":2}', 1700000000000, [("h", b"v")])
 
 
@@ -354,7 +354,7 @@ def test_consumer_finds_old_records_deleted(kafka_broker, app):
     before = kafka_broker.now()
     kafka_broker.advance(timedelta(hours=2))
     assert kafka_broker.now() - before >= timedelta(hours=2)
-    assert app.consumer().get_watermark_offsets(TopicPartition("orders", 0), PATIENCE) == (1, 1)
+    assert app.consumer().get_watermark_offsets(TopicPartition("orders", 0), TIMEOUT) == (1, 1)
 
 
 # Older releases: the version of Produce shows which one librdkafka has seen.

@@ -14,7 +14,7 @@ def test_each_test_finds_the_broker_empty(kafka_broker, turn):
     kafka_broker.create_topic("orders")  # fails if it exists
 
 
-def test_refusal_has_the_message_of_the_broker(kafka_broker):
+def test_rejection_has_the_message_of_the_broker(kafka_broker):
     with pytest.raises(BrokerError, match="NO_SUCH_ERROR"):
         kafka_broker.add_rule(api="Produce", error="NO_SUCH_ERROR")
     with pytest.raises(TimeoutError, match="does not hold"):
@@ -36,8 +36,8 @@ def test_broker_ends_with_its_block():
 @pytest.mark.kafka_broker({"barnabas.http.listeners": "HTTP://127.0.0.1:0"})
 def test_listeners_have_the_schema_registry(kafka_broker):
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open("http://" + kafka_broker.listeners["HTTP"] + "/subjects") as answer:
-        assert json.load(answer) == []
+    with opener.open("http://" + kafka_broker.listeners["HTTP"] + "/subjects") as response:
+        assert json.load(response) == []
 
 
 def test_rule_names_only_what_its_request_has(kafka_broker):

@@ -37,7 +37,7 @@ func live(ctx context.Context, brokers []*peers.Broker) error {
 	return l.err
 }
 
-// life carries out the steps until one fails.
+// life runs the steps until one fails.
 type life struct {
 	ctx    context.Context
 	client *kgo.Client

@@ -53,7 +53,7 @@ def consume(group, topics, count, timeout, options):
 
 
 def create(topic, partitions):
-    admin = AdminClient(bootstrap)  # has to live until the answer
+    admin = AdminClient(bootstrap)  # has to live until the response
     for future in admin.create_topics([NewTopic(topic, partitions, 1)]).values():
         future.result()
 

@@ -55,7 +55,7 @@ def serve(produce, consume, create, transform=None):
             else:
                 raise ValueError("no such command: " + words[0])
             sys.stdout.write("OK\n")
-        except Exception as e:  # every failure is an answer
+        except Exception as e:  # every failure is reported in the response
             traceback.print_exc()
             sys.stdout.write(("ERR %s: %s" % (type(e).__name__, e)).replace("\n", " ") + "\n")
         sys.stdout.flush()

@@ -107,7 +107,7 @@ public final class Cluster implements AutoCloseable {
         }
     }
 
-    /** Stops brokers before controllers, which they tell that they stop. */
+    /** Stops brokers before controllers, because a broker notifies the controller of its shutdown. */
     @Override
     public void close() {
         for (Node node : nodes.values()) if (!controllerPorts.containsKey(node.id)) node.stop();

@@ -47,7 +47,7 @@ import org.mockito.Mockito;
 import scala.Option;
 
 /**
- * Objects of the types that Apache's tests find in their own JVM, for nodes that are processes. Their methods answer what a client can find out.
+ * Objects of the types that Apache's tests find in their own JVM, for nodes that are processes. Their methods return what a client can find out.
  * Every other call skips the test.
  */
 public final class Fakes {
@@ -146,7 +146,7 @@ public final class Fakes {
             "leaderLogIfLocal", (args, returns) -> now.leaderId.equals(Optional.of(node.id)) ? option(log(cluster, node, name)) : Option.empty())));
     }
 
-    /** The log of a replica, if the node has its directory. Only the leader tells its offsets. */
+    /** The log of a replica, if the node has its directory. Only the leader reports its offsets. */
     private static Optional<UnifiedLog> log(Cluster cluster, Node node, TopicPartition partition) {
         return node.logDirs().stream().map(dir -> new File(dir, partition.toString())).filter(File::exists).findFirst().map(dir -> fake(UnifiedLog.class, Map.of(
             "dir", (args, returns) -> dir,

@@ -23,7 +23,7 @@ import org.apache.kafka.server.IntegrationTestUtils;
 
 /** A process of Barnabas: one broker or controller of a test's cluster. It has the properties that the test gave Apache's node, and keeps its ports. */
 public final class Node {
-    /** A listener that every broker has beside those of the test, with the rights of a super user. */
+    /** A listener that every broker has beside those of the test, with the permissions of a super user. */
     static final String OWN = "SUITE";
     private static final String PROGRAM = System.getProperty("barnabas.program");
     private static final Path LOGS = Path.of(System.getProperty("barnabas.logs"));
@@ -150,7 +150,7 @@ public final class Node {
         return process != null && process.isAlive();
     }
 
-    /** What this broker says of topics and brokers. Tests wait for each broker to know of a change. A stopped broker keeps its last answer. */
+    /** What this broker says of topics and brokers. Tests wait for each broker to know of a change. A stopped broker keeps its last response. */
     MetadataResponse metadata() {
         if (!alive() && lastMetadata != null) return lastMetadata;
         try {
@@ -177,7 +177,7 @@ public final class Node {
         Runtime.getRuntime().addShutdownHook(new Thread(process::destroyForcibly));
     }
 
-    /** Waits until the process serves. If it refuses a Java class that the test names, the test is skipped. */
+    /** Waits until the process serves. If it rejects a Java class that the test names, the test is skipped. */
     void await() throws IOException, InterruptedException {
         for (long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(120);;) {
             String said = Files.readString(log);

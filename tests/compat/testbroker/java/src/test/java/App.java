@@ -29,7 +29,7 @@ import org.junit.jupiter.api.Timeout;
 abstract class App {
     static final TopicPartition ORDERS = new TopicPartition("orders", 0);
     static final Map<String, Object> NOT_IDEMPOTENT = Map.of("enable.idempotence", false);
-    static final Duration PATIENCE = Duration.ofMinutes(2);
+    static final Duration TIMEOUT = Duration.ofMinutes(2);
 
     private final List<Runnable> closers = new ArrayList<>();
 
@@ -111,7 +111,7 @@ abstract class App {
         return requests.get(requests.size() - 1).broker();
     }
 
-    void awaitAnswer(String api, Errors error) throws InterruptedException {
+    void awaitResponse(String api, Errors error) throws InterruptedException {
         while (requests(api).stream().noneMatch(r -> r.answer().contains("ErrorCode:" + error.code()))) {
             Thread.sleep(10);
         }
@@ -122,7 +122,7 @@ abstract class App {
     }
 
     static ConsumerRecord<String, String> receive(KafkaConsumer<String, String> consumer) {
-        return consumer.poll(PATIENCE).iterator().next();
+        return consumer.poll(TIMEOUT).iterator().next();
     }
 
     static void assertFails(Class<? extends Exception> cause, Future<?> sent) {

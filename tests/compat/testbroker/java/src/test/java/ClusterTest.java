@@ -83,7 +83,7 @@ class ClusterTest extends App {
         broker.cause(Event.replicasOutOfSync(2));
         broker.cause(Event.replicasOutOfSync(3));
         var sent = send(producer(), "one");
-        awaitAnswer("Produce", Errors.NOT_ENOUGH_REPLICAS);
+        awaitResponse("Produce", Errors.NOT_ENOUGH_REPLICAS);
         broker.cause(Event.replicasInSync(2));
         sent.get();
         assertEquals(List.of("one"), written());

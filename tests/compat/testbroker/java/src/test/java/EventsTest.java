@@ -53,7 +53,7 @@ class EventsTest extends App {
         send(producer, "one").get();
         broker.cause(Event.diskFull(1));
         var sent = send(producer, "two");
-        awaitAnswer("Produce", Errors.KAFKA_STORAGE_ERROR);
+        awaitResponse("Produce", Errors.KAFKA_STORAGE_ERROR);
         assertEquals(List.of("one"), written());
         broker.cause(Event.diskFreed(1));
         sent.get();

@@ -31,7 +31,7 @@ class ExtensionTest extends App {
     }
 
     @Test
-    void refusalHasTheMessageOfTheBroker() {
+    void rejectionHasTheMessageOfTheBroker() {
         assertMessage("NO_SUCH_ERROR", assertThrows(IllegalArgumentException.class, () -> broker.addRule(new Rule().api("Produce").error("NO_SUCH_ERROR"))));
         assertMessage("does not hold", assertThrows(AssertionError.class, () -> broker.await(new WaitCondition().topic("orders").records(1).timeout(Duration.ofMillis(1)))));
         assertMessage("no.such.key", assertThrows(IllegalStateException.class, new TestBroker().setting("no.such.key", 1)::bootstrap));

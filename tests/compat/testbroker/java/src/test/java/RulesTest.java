@@ -61,7 +61,7 @@ class RulesTest extends App {
 
     @ParameterizedTest
     @CsvSource({"cut, true, 1", "cut, false, 2", "halfAnswer, true, 1", "halfAnswer, false, 2"})
-    void lostAnswerDuplicatesUnlessIdempotent(String failure, boolean idempotent, int copies) throws Exception {
+    void lostResponseDuplicatesUnlessIdempotent(String failure, boolean idempotent, int copies) throws Exception {
         broker.addRule((failure.equals("cut") ? produce().cut().after() : produce().halfAnswer()).count(1));
         send(producer(Map.of("enable.idempotence", idempotent)), "one").get();
         assertEquals(2, requests("Produce").size());
@@ -69,7 +69,7 @@ class RulesTest extends App {
     }
 
     @Test
-    void noAnswerIsRetriedAfterTheTimeout() throws Exception {
+    void noResponseIsRetriedAfterTheTimeout() throws Exception {
         broker.addRule(produce().noAnswer().count(1));
         send(producer(Map.of("request.timeout.ms", 1000)), "one").get();
         assertEquals("", requests("Produce").get(0).answer());
@@ -78,7 +78,7 @@ class RulesTest extends App {
 
     @ParameterizedTest
     @ValueSource(strings = {"delay", "slow"})
-    void lateAnswerIsWaitedFor(String failure) throws Exception {
+    void lateResponseIsWaitedFor(String failure) throws Exception {
         var time = Duration.ofMillis(300);
         broker.addRule(failure.equals("delay") ? produce().delay(time) : produce().slow(time));
         var producer = producer();

@@ -21,11 +21,11 @@ import (
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
-// refusalColumns are what issues and auditors ask of every way in.
-var refusalColumns = []string{"wrong secret", "expired", "wrong realm", "wrong certificate", "replayed"}
+// rejectionColumns are what issues and auditors ask of every way in.
+var rejectionColumns = []string{"wrong secret", "expired", "wrong realm", "wrong certificate", "replayed"}
 
-// nothingToRefuse says why a row has nothing in a column; by the beginning of the row's name.
-var nothingToRefuse = map[string]map[string]string{
+// nothingToReject says why a row has nothing in a column; by the beginning of the row's name.
+var nothingToReject = map[string]map[string]string{
 	"wrong secret": {},
 	"expired":      {"PLAIN": "passwords have no end", "SCRAM": "passwords have no end"},
 	"wrong realm": {"PLAIN": "no realms", "SCRAM": "no realms", "delegation token": "no realms",
@@ -34,10 +34,10 @@ var nothingToRefuse = map[string]map[string]string{
 	"replayed":          {"PLAIN, plaintext": "a program that has read the password on its way has it: that is what TLS is for"},
 }
 
-// refusalCase is one thing that must not get in, and Kafka's own answer to it.
-type refusalCase struct {
+// rejectionCase is one thing that must not get in, and Kafka's own response to it.
+type rejectionCase struct {
 	row    string // beginning of the names of the rows it belongs to
-	column string // of the table of refusals; "" is none
+	column string // of the table of rejections; "" is none
 	name   string
 	want   string // "TLS" is any alert
 	run    func(w *world, r *row) error
@@ -55,7 +55,7 @@ func badCredentials(mechanism string) string {
 	return "58 Authentication failed during authentication due to invalid credentials with SASL mechanism " + mechanism
 }
 
-// onWire runs on a connection of our own, and then proves that a refused client is not
+// onWire runs on a connection of our own, and then proves that a rejected client is not
 // served.
 func onWire(f func(w *world, c *wire) error) func(*world, *row) error {
 	return func(w *world, r *row) error {
@@ -67,7 +67,7 @@ func onWire(f func(w *world, c *wire) error) func(*world, *row) error {
 		err = f(w, c)
 		switch served := c.served(); {
 		case err != nil && served == nil:
-			return fmt.Errorf("refused (%w) but served", err)
+			return fmt.Errorf("rejected (%w) but served", err)
 		case err == nil && served != nil:
 			return fmt.Errorf("let in and not served: %s", outcome(served))
 		}
@@ -75,33 +75,33 @@ func onWire(f func(w *world, c *wire) error) func(*world, *row) error {
 	}
 }
 
-func refusalCases(principals []*principal) []refusalCase {
+func rejectionCases(principals []*principal) []rejectionCase {
 	byName := map[string]*principal{}
 	for _, p := range principals {
 		byName[p.name] = p
 	}
-	var all refusalList
+	var all rejectionList
 	all.addPlainCases()
 	all.addSCRAMCases(byName)
 	all.addDelegationTokenCases(byName)
 	all.addKerberosCases()
 	all.addBearerCases()
 	all.addCertificateCases()
-	all = append(all, refusalCase{row: "", column: "replayed", name: "recorded connection, sent again", want: "closed", run: (*world).replay})
+	all = append(all, rejectionCase{row: "", column: "replayed", name: "recorded connection, sent again", want: "closed", run: (*world).replay})
 	for i := range all {
 		all[i].apache = apacheDiffers[all[i].name]
 	}
 	return all
 }
 
-// refusalList collects the cases, one mechanism after the other.
-type refusalList []refusalCase
+// rejectionList collects the cases, one mechanism after the other.
+type rejectionList []rejectionCase
 
-func (all *refusalList) add(row, name, want string, f func(w *world, c *wire) error) {
-	*all = append(*all, refusalCase{row: row, column: columnOf[name], name: name, want: want, run: onWire(f)})
+func (all *rejectionList) add(row, name, want string, f func(w *world, c *wire) error) {
+	*all = append(*all, rejectionCase{row: row, column: columnOf[name], name: name, want: want, run: onWire(f)})
 }
 
-func (all *refusalList) addPlainCases() {
+func (all *rejectionList) addPlainCases() {
 	all.add("PLAIN", "no login at all", "closed", func(w *world, c *wire) error { return c.served() })
 	all.add("PLAIN", "mechanism that is not enabled", "33 handshake", func(w *world, c *wire) error { return c.handshake("CRAM-MD5") })
 	all.add("PLAIN", "wrong password", badPassword, func(w *world, c *wire) error { return c.plain("", "plain-user", "wrong") })
@@ -110,7 +110,7 @@ func (all *refusalList) addPlainCases() {
 	all.add("PLAIN", "empty password", "58 Authentication failed: password not specified", func(w *world, c *wire) error { return c.plain("", "plain-user", "") })
 }
 
-func (all *refusalList) addSCRAMCases(byName map[string]*principal) {
+func (all *rejectionList) addSCRAMCases(byName map[string]*principal) {
 	for _, name := range []string{"scram-256", "scram-512"} {
 		mechanism, p := map[string]string{"scram-256": "SCRAM-SHA-256", "scram-512": "SCRAM-SHA-512"}[name], byName[name]
 		wrong := badCredentials(mechanism)
@@ -135,7 +135,7 @@ func (all *refusalList) addSCRAMCases(byName map[string]*principal) {
 	}
 }
 
-func (all *refusalList) addDelegationTokenCases(byName map[string]*principal) {
+func (all *rejectionList) addDelegationTokenCases(byName map[string]*principal) {
 	token := func(name string, change func(s *scramTry)) {
 		all.add("delegation token", name, badCredentials("SCRAM-SHA-256"), func(w *world, c *wire) error {
 			life := time.Hour
@@ -169,7 +169,7 @@ func (all *refusalList) addDelegationTokenCases(byName map[string]*principal) {
 	})
 }
 
-func (all *refusalList) addKerberosCases() {
+func (all *rejectionList) addKerberosCases() {
 	krb := func(name, want string, first func(w *world, c *wire) (*ticket, error), authzid string) {
 		all.add("GSSAPI", name, want, func(w *world, c *wire) error {
 			t, err := first(w, c)
@@ -222,7 +222,7 @@ func (all *refusalList) addKerberosCases() {
 	all.add("GSSAPI", "garbage", wrong, func(w *world, c *wire) error { return c.kerberos([]byte("`\x03abc"), nil, "") })
 }
 
-func (all *refusalList) addBearerCases() {
+func (all *rejectionList) addBearerCases() {
 	const bad = `58 {"status":"invalid_token"}` // Apache's brokers say no more either
 	jwt := func(name string, token func(i *issuer) string) {
 		all.add("OAUTHBEARER", name, bad, func(w *world, c *wire) error { return c.bearer("", token(w.issuer)) })
@@ -265,9 +265,9 @@ func (all *refusalList) addBearerCases() {
 	})
 }
 
-func (all *refusalList) addCertificateCases() {
+func (all *rejectionList) addCertificateCases() {
 	certificate := func(name, want string, files string, plaintext bool) {
-		*all = append(*all, refusalCase{row: "mTLS", column: columnOf[name], name: name, want: want, run: func(w *world, r *row) error {
+		*all = append(*all, rejectionCase{row: "mTLS", column: columnOf[name], name: name, want: want, run: func(w *world, r *row) error {
 			listener := r.listener
 			var shown *tls.Certificate
 			if files != "" {
@@ -287,7 +287,7 @@ func (all *refusalList) addCertificateCases() {
 			c, err := w.dial(listener, shown)
 			if plaintext {
 				var raw *replay.Conn
-				if raw, err = replay.Dial(w.addr[listener], patience); err == nil {
+				if raw, err = replay.Dial(w.addr[listener], requestTimeout); err == nil {
 					c = &wire{raw}
 				}
 			}
@@ -304,7 +304,7 @@ func (all *refusalList) addCertificateCases() {
 	certificate("certificate without its key", "TLS", "mtls-pem", false)
 	certificate("without TLS", "closed", "", true)
 	// A client that logs in may show a certificate on the TLS listener, and it must be a valid one.
-	*all = append(*all, refusalCase{row: "", column: "wrong certificate", name: "certificate of another CA before the login", want: "TLS", run: func(w *world, r *row) error {
+	*all = append(*all, rejectionCase{row: "", column: "wrong certificate", name: "certificate of another CA before the login", want: "TLS", run: func(w *world, r *row) error {
 		pair, err := tls.LoadX509KeyPair(w.keys.path("stranger.crt"), w.keys.path("stranger.key"))
 		if err != nil {
 			return err
@@ -319,7 +319,7 @@ func (all *refusalList) addCertificateCases() {
 }
 
 // of says whether a case belongs to a row.
-func (c *refusalCase) of(r *row) bool {
+func (c *rejectionCase) of(r *row) bool {
 	switch {
 	case c.row != "":
 		return strings.HasPrefix(r.name, c.row)
@@ -329,7 +329,7 @@ func (c *refusalCase) of(r *row) bool {
 	return c.column != "wrong certificate" || r.mechanism != ""
 }
 
-// columnOf are the cases that stand in the table of refusals.
+// columnOf are the cases that stand in the table of rejections.
 var columnOf = map[string]string{
 	"wrong password": "wrong secret", "wrong HMAC": "wrong secret", "session key that is not the ticket's": "wrong secret",
 	"signed by another key": "wrong secret", "certificate without its key": "wrong secret",
@@ -359,7 +359,7 @@ const notLeader = 6
 // replay records all that a client sends from the first byte of TLS to a record that it
 // writes, and sends it again. It must come to nothing.
 func (w *world) replay(r *row) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	topic := r.who.name + "-recorded"
 	if err := w.createTopic(ctx, topic); err != nil {
@@ -375,12 +375,12 @@ func (w *world) replay(r *row) error {
 	produce.Version, produce.Acks, produce.TimeoutMillis = 9, -1, 10_000
 	produce.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: replay.Batch(1, 100)}}}}
 	for code := int16(notLeader); code != 0; {
-		answer, err := c.Ask(produce, patience)
+		response, err := c.Ask(produce, requestTimeout)
 		if err != nil {
 			return err
 		}
 		// Apache's brokers show a topic a little before they lead it.
-		if code = answer.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode; code != 0 && code != notLeader {
+		if code = response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode; code != 0 && code != notLeader {
 			return fmt.Errorf("the record to replay: error %d", code)
 		}
 	}
@@ -393,7 +393,7 @@ func (w *world) replay(r *row) error {
 		return err
 	}
 	defer again.Close()
-	again.SetDeadline(time.Now().Add(patience))
+	again.SetDeadline(time.Now().Add(requestTimeout))
 	if _, err := again.Write(sent.Bytes()); err != nil {
 		return err
 	}
@@ -423,7 +423,7 @@ var apacheDiffers = map[string]string{
 }
 
 // fits says whether what came is what was wanted.
-func (r *refusalCase) fits(kind peers.Kind, got string) bool {
+func (r *rejectionCase) fits(kind peers.Kind, got string) bool {
 	if kind.IsApache() && r.apache != "" {
 		return got == r.apache
 	}
