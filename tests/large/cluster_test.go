@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 )
@@ -196,15 +197,17 @@ func (c *cluster) checkBrokers(t *testing.T) {
 	}
 }
 
-// eventually calls try until it returns nil.
-func (c *cluster) eventually(t *testing.T, what string, try func() error) {
+// waitWhileRunning waits until try returns nil. It fails the test at once if a broker exits.
+func (c *cluster) waitWhileRunning(t *testing.T, what string, try func() error) {
 	t.Helper()
-	end := time.Now().Add(waitTimeout)
-	pause := 20 * time.Millisecond
-	for {
+	pause := 100 * time.Millisecond
+	if *full {
+		pause = 5 * time.Second // a check of the full cluster is costly
+	}
+	testkit.Eventually(t, what, func() error {
 		err := try()
 		if err == nil {
-			return
+			return nil
 		}
 		for _, b := range c.brokers {
 			select {
@@ -214,13 +217,9 @@ func (c *cluster) eventually(t *testing.T, what string, try func() error) {
 			default:
 			}
 		}
-		if time.Now().After(end) {
-			t.Fatalf("%s: %.2000v", what, err)
-		}
-		if *full && pause >= time.Second {
+		if *full {
 			t.Logf("waiting for %s: %.300v", what, err)
 		}
-		time.Sleep(pause)
-		pause = min(pause*5/4, 5*time.Second)
-	}
+		return fmt.Errorf("%.2000s", err.Error())
+	}, testkit.Within(waitTimeout), testkit.Every(pause))
 }

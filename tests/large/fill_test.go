@@ -76,8 +76,8 @@ func inParallel(t *testing.T, count int, do func(n int) error) {
 }
 
 func (c *cluster) waitForBrokers(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
-	c.waitFor(t, command("cluster brokers", lines(1+brokerCount)))
-	c.waitFor(t, command("key status"))
+	c.waitForOutput(t, command("cluster brokers", lines(1+brokerCount)))
+	c.waitForOutput(t, command("key status"))
 }
 
 func createTopics(t *testing.T, admin *kadm.Client, partitions int, config map[string]*string, names ...string) {
@@ -142,7 +142,7 @@ func (c *cluster) createMirror(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 	c.mustRun(t, "mirror", "ignore", mirrorName, c.failed.prefix+"*")
 	copied := slices.Concat(c.mirrored.names(), c.failed.names())
 	records := recordsEach * (c.mirrored.count*c.partitionsEach + c.failed.count)
-	c.waitFor(t, command("consume --from-beginning --exit", times(recordValue, records)).with(copied...))
+	c.waitForOutput(t, command("consume --from-beginning --exit", times(recordValue, records)).with(copied...))
 
 	deleted, err := admin.DeleteTopics(t.Context(), c.failed.names()...)
 	must(t, err)
@@ -247,7 +247,7 @@ func (c *cluster) registerSchemas(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 		registry, err := sr.NewClient(options...)
 		must(t, err)
 		for n, subject := range subjects {
-			c.eventually(t, "a schema", func() error {
+			c.waitWhileRunning(t, "a schema", func() error {
 				_, err := registry.RegisterSchema(t.Context(), subject, sr.Schema{Schema: fmt.Sprintf(avroSchema, n)}, -1, -1)
 				return err
 			})
@@ -261,7 +261,7 @@ func (c *cluster) registerSchemas(t *testing.T, _ *kgo.Client, _ *kadm.Client) {
 // checkpoint with all topics there, and have all replicas in sync.
 func (c *cluster) waitForTasks(t *testing.T, _ *kgo.Client, admin *kadm.Client) {
 	tiered := c.topics.names()[c.topics.count-c.tiered:]
-	c.eventually(t, "tiered topics", func() error {
+	c.waitWhileRunning(t, "tiered topics", func() error {
 		local, err := admin.ListLocalLogStartOffsets(t.Context(), tiered...)
 		if err != nil {
 			return err
@@ -277,8 +277,8 @@ func (c *cluster) waitForTasks(t *testing.T, _ *kgo.Client, admin *kadm.Client) 
 		}
 		return nil
 	})
-	c.waitFor(t, command("cluster status", all(c.failed)))
-	c.waitFor(t, command("cluster info", has("0 without a leader, 0 under-replicated")))
-	c.waitFor(t, command("group list", all(c.mirroredGroups)))
-	c.waitFor(t, c.restoreCommand())
+	c.waitForOutput(t, command("cluster status", all(c.failed)))
+	c.waitForOutput(t, command("cluster info", has("0 without a leader, 0 under-replicated")))
+	c.waitForOutput(t, command("group list", all(c.mirroredGroups)))
+	c.waitForOutput(t, c.restoreCommand())
 }

@@ -123,7 +123,7 @@ func TestToolOutputIsComplete(t *testing.T) {
 	last := c.brokers[brokerCount-1]
 	c.brokers = c.brokers[:brokerCount-1]
 	must(t, last.Stop(waitTimeout))
-	c.waitFor(t, command("cluster info", has("0 without a leader, %d under-replicated", c.allPartitions())))
+	c.waitForOutput(t, command("cluster info", has("0 without a leader, %d under-replicated", c.allPartitions())))
 	t.Run("pages with a broker down", func(t *testing.T) { c.loadPages(t, c.visitsWithBrokerDown()) })
 	t.Run("commands with a broker down", func(t *testing.T) { c.runCommands(t, c.commandsWithBrokerDown()) })
 	c.checkBrokers(t)

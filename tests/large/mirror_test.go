@@ -40,7 +40,7 @@ func TestMirrorOfFullSize(t *testing.T) {
 		mirror("create", definition, topics).with("--from", c.sourceAddress),
 		mirror("create", definition+" "+execute, all(c.mirrored)).with("--from", c.sourceAddress),
 	})
-	c.waitFor(t, mirror("describe", "", both, has("; 0 problems"), without("unknown")))
+	c.waitForOutput(t, mirror("describe", "", both, has("; 0 problems"), without("unknown")))
 	wayBack := []string{"-b", c.sourceAddress, "--command-config", "plain.properties",
 		"--from", c.brokers[0].Addr, "--from-config", "client.properties"}
 	c.loadPages(t, []visit{get("/mirrors", has("Partitions: %s.", number(s.partitions())))})

@@ -148,10 +148,10 @@ func (c *cluster) mustRun(t *testing.T, args ...string) {
 	must(t, commandLine{}.judge(c.run(t, args...)))
 }
 
-// waitFor runs a command until it prints what it must.
-func (c *cluster) waitFor(t *testing.T, l commandLine) {
+// waitForOutput runs a command until it prints what it must.
+func (c *cluster) waitForOutput(t *testing.T, l commandLine) {
 	t.Helper()
-	c.eventually(t, l.line, func() error { return l.judge(c.run(t, l.args()...)) })
+	c.waitWhileRunning(t, l.line, func() error { return l.judge(c.run(t, l.args()...)) })
 }
 
 // keep saves the output for a person who looks at a held cluster.

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -129,14 +130,9 @@ func (w *world) grown(name string, before int64) error {
 	if w.kind.IsApache() {
 		return nil
 	}
-	now := w.counter(name)
-	for end := time.Now().Add(3 * time.Second); now <= before && time.Now().Before(end); now = w.counter(name) {
-		time.Sleep(50 * time.Millisecond)
-	}
-	if now <= before {
-		return fmt.Errorf("the broker has rejected nothing: %s is %d", name, now)
-	}
-	return nil
+	return testkit.Poll(context.Background(), fmt.Sprintf("%s to exceed %d", name, before), func() bool {
+		return w.counter(name) > before
+	}, testkit.Within(3*time.Second), testkit.Every(50*time.Millisecond))
 }
 
 func (w *world) close() {
@@ -281,16 +277,10 @@ func (w *world) createTopic(ctx context.Context, name string) error {
 	if _, err := adm.CreateTopic(ctx, 2, 1, nil, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		return fmt.Errorf("create topic %s: %w", name, err)
 	}
-	for {
-		if d, err := adm.ListTopics(ctx, name); err == nil && d[name].Err == nil && len(d[name].Partitions) == 2 {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+	return testkit.Poll(ctx, "topic "+name, func() bool {
+		d, err := adm.ListTopics(ctx, name)
+		return err == nil && d[name].Err == nil && len(d[name].Partitions) == 2
+	})
 }
 
 // endOffsets counts the records of the topics that begin with a name.

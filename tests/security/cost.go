@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
@@ -90,13 +91,12 @@ func (b *costBroker) deleteTopic(name string) error {
 	if err := conn.DeleteTopic(name, requestTimeout); err != nil {
 		return err
 	}
-	for range 100 {
-		if left, _ := filepath.Glob(filepath.Join(b.DataDir, name+"*")); len(left) == 0 {
-			return nil
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	return nil // it only takes room
+	// A timeout is harmless: the files only take disk space.
+	_ = testkit.Poll(context.Background(), "the deletion of the files", func() bool {
+		left, _ := filepath.Glob(filepath.Join(b.DataDir, name+"*"))
+		return len(left) == 0
+	}, testkit.Within(10*time.Second))
+	return nil
 }
 
 // used is the CPU time of a broker while something runs.
@@ -118,7 +118,10 @@ func (c *cost) run(ctx context.Context, apache bool) error {
 	if c.keys, err = newKeys(filepath.Join(c.dir, "keys")); err != nil {
 		return err
 	}
-	if err := errors.Join(c.cache.KeyTools(), c.keys.materials([]string{"client"})); err != nil {
+	if err := c.cache.KeyTools(); err != nil {
+		return err
+	}
+	if err := c.keys.materials([]string{"client"}); err != nil {
 		return err
 	}
 	// The same suite for all: AES-128-GCM, as TLS 1.3 has it.

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -22,6 +22,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -83,7 +84,7 @@ func startKDC(dir string) (*kdc, error) {
 		return nil, err
 	}
 	for _, p := range ports {
-		if err := waitFor(fmt.Sprintf("127.0.0.1:%d", p)); err != nil {
+		if err := waitForListener(fmt.Sprintf("127.0.0.1:%d", p)); err != nil {
 			k.stop()
 			return nil, err
 		}
@@ -91,16 +92,14 @@ func startKDC(dir string) (*kdc, error) {
 	return k, nil
 }
 
-func waitFor(addr string) error {
-	var err error
-	for range 400 {
-		var c net.Conn
-		if c, err = net.Dial("tcp", addr); err == nil {
-			return c.Close()
+func waitForListener(addr string) error {
+	return testkit.Poll(context.Background(), "a listener at "+addr, func() error {
+		c, err := net.Dial("tcp", addr)
+		if err != nil {
+			return err
 		}
-		time.Sleep(25 * time.Millisecond)
-	}
-	return err
+		return c.Close()
+	})
 }
 
 func (k *kdc) stop() {
@@ -135,8 +134,11 @@ func (k *kdc) add(principal, of, password string) error {
 		option = "-pw " + password
 	}
 	err := k.run("", "kadmin.local", "-r", of, "-q", fmt.Sprintf("addprinc %s %s@%s", option, principal, of))
-	return errors.Join(err, k.run("", "kadmin.local", "-r", of, "-q",
-		fmt.Sprintf("ktadd -norandkey -k %s %s@%s", k.keytab(principal, of), principal, of)))
+	if err != nil {
+		return err
+	}
+	return k.run("", "kadmin.local", "-r", of, "-q",
+		fmt.Sprintf("ktadd -norandkey -k %s %s@%s", k.keytab(principal, of), principal, of))
 }
 
 // kinit gets tickets for clients that read them from a file.

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/tests/internal/replay"
 )
 
@@ -238,19 +239,6 @@ func (r *rotation) newcomer(listener, client string) (serial string, err error) 
 	return c.Conn.Conn.(*tls.Conn).ConnectionState().PeerCertificates[0].SerialNumber.String(), nil
 }
 
-// until tries until it holds, for a minute. The broker looks at its files every ten seconds.
-func until(what string, holds func() (bool, error)) error {
-	var last error
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
-		ok, err := holds()
-		if ok {
-			return nil
-		}
-		last = err
-	}
-	return fmt.Errorf("%s: not within a minute (%v)", what, last)
-}
-
 // certificates replaces the broker's certificate in all three kinds of stores, then puts a
 // bad file there, then another authority.
 func (r *rotation) certificates(ctx context.Context) error {
@@ -263,7 +251,13 @@ func (r *rotation) certificates(ctx context.Context) error {
 		}
 		old[t] = serial
 	}
-	if err := errors.Join(k.issue("ca", "next", "broker", "rsa", 30), k.pkcs12("next", "next.p12"), k.jks("next", "next.jks")); err != nil {
+	if err := k.issue("ca", "next", "broker", "rsa", 30); err != nil {
+		return err
+	}
+	if err := k.pkcs12("next", "next.p12"); err != nil {
+		return err
+	}
+	if err := k.jks("next", "next.jks"); err != nil {
 		return err
 	}
 	for _, t := range storeTypes {
@@ -276,13 +270,14 @@ func (r *rotation) certificates(ctx context.Context) error {
 		}
 	}
 	for _, t := range storeTypes {
-		if err := until("the new certificate, "+t, func() (bool, error) {
+		// The broker checks its files every ten seconds.
+		if err := testkit.Poll(context.Background(), "the new certificate, "+t, func() bool {
 			serial, err := r.newcomer(t, principalOf(t))
 			if err != nil {
 				r.fail("%s: a newcomer was rejected while the certificate changed: %v", t, err)
 			}
-			return err == nil && serial != old[t], err
-		}); err != nil {
+			return err == nil && serial != old[t]
+		}, testkit.Every(200*time.Millisecond)); err != nil {
 			return err
 		}
 		old[t], _ = r.newcomer(t, principalOf(t))
@@ -310,13 +305,19 @@ func (r *rotation) certificates(ctx context.Context) error {
 		}
 	}
 	// Another authority: its clients get in, and no new ones of the old.
-	if err := errors.Join(k.authority("ca2"), k.issue("ca2", "client2", "mtls-pem", "ec", 30), k.join("trust.pem", "ca2.pem")); err != nil {
+	if err := k.authority("ca2"); err != nil {
 		return err
 	}
-	if err := until("the new authority", func() (bool, error) {
+	if err := k.issue("ca2", "client2", "mtls-pem", "ec", 30); err != nil {
+		return err
+	}
+	if err := k.join("trust.pem", "ca2.pem"); err != nil {
+		return err
+	}
+	if err := testkit.Poll(context.Background(), "the new authority", func() error {
 		_, err := r.newcomer("PEM", "client2")
-		return err == nil, err
-	}); err != nil {
+		return err
+	}, testkit.Every(200*time.Millisecond)); err != nil {
 		return err
 	}
 	if _, err := r.newcomer("PEM", "mtls-pem"); err == nil {

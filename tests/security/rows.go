@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -179,16 +181,21 @@ func (w *world) delegationToken(owner *principal, life time.Duration) (id, hmac 
 	if err != nil {
 		return "", "", fmt.Errorf("create a delegation token: %w", err)
 	}
-	for { // Apache's brokers learn of it a little later
+	// Apache's brokers learn of the token a little later.
+	err = testkit.Poll(ctx, "the delegation token", func() error {
 		all, err := adm.DescribeDelegationTokens(ctx)
 		if err != nil {
-			return "", "", fmt.Errorf("describe delegation tokens: %w", err)
+			return testkit.Permanent(fmt.Errorf("describe delegation tokens: %w", err))
 		}
 		for _, t := range all {
 			if t.TokenID == token.TokenID {
-				return token.TokenID, base64Text(token.HMAC), nil
+				return nil
 			}
 		}
-		time.Sleep(50 * time.Millisecond)
+		return errors.New("the broker does not list it")
+	})
+	if err != nil {
+		return "", "", err
 	}
+	return token.TokenID, base64Text(token.HMAC), nil
 }

@@ -11,10 +11,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // clusterNodes is how many brokers a cluster has.
@@ -82,14 +84,12 @@ func makeInternalTopics(addr string) error {
 		return err
 	}
 	defer client.Close()
-	for { // all brokers must be there
-		if list, err := kadm.NewClient(client).ListBrokers(ctx); err == nil && len(list) == 3 {
-			break
-		}
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		time.Sleep(100 * time.Millisecond)
+	err = testkit.Poll(ctx, "all three brokers", func() bool {
+		list, err := kadm.NewClient(client).ListBrokers(ctx)
+		return err == nil && len(list) == 3
+	})
+	if err != nil {
+		return err
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = 30_000

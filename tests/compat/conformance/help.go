@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/wire"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ptr is a pointer to a value.
@@ -29,8 +32,8 @@ func (t *T) topic(suffix string, partitions int32, configs ...string) (string, [
 // awaitTopic waits until a topic has its leaders. In a cluster it moves partitions that others lead to the broker that is asked.
 func (t *T) awaitTopic(name string, partitions int32) (id [16]byte) {
 	t.quiet(func() {
-		deadline, moved := time.Now().Add(60*time.Second), !wideTopics
-		for {
+		moved := !wideTopics
+		t.must(testkit.Poll(context.Background(), "the leaders of topic "+name, func() bool {
 			req := kmsg.NewPtrMetadataRequest()
 			rt := kmsg.NewMetadataRequestTopic()
 			rt.Topic = &name
@@ -47,15 +50,9 @@ func (t *T) awaitTopic(name string, partitions int32) (id [16]byte) {
 				moved = true
 				t.on("setup").do(at(0, moveToFirst(name, partitions)))
 			}
-			if ready && t.leads(name, partitions) {
-				id = a.uuid("Topics[0].TopicId")
-				return
-			}
-			if time.Now().After(deadline) {
-				t.fail("topic %s has no leaders", name)
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
+			id = a.uuid("Topics[0].TopicId")
+			return ready && t.leads(name, partitions)
+		}))
 	})
 	return id
 }
@@ -98,20 +95,16 @@ func (t *T) settle() {
 		c := t.on("setup")
 		t.settled++
 		c.do(at(1, settleQuota(t.name("settle"), float64(t.settled))))
-		for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+		t.must(testkit.Poll(context.Background(), "the changes to become visible", func() bool {
 			req := kmsg.NewPtrDescribeClientQuotasRequest()
 			req.Strict = true
 			e := kmsg.NewDescribeClientQuotasRequestComponent()
 			e.EntityType, e.Match = "user", ptr(t.name("settle"))
 			req.Components = append(req.Components, e)
 			a := c.do(at(1, req))
-			if v, _ := wire.At(asAny(a.Tree), "Entries[0].Values[0].Value").(float64); v == float64(t.settled) {
-				break
-			}
-			if time.Now().After(deadline) {
-				t.fail("changes do not show")
-			}
-		}
+			v, _ := wire.At(asAny(a.Tree), "Entries[0].Values[0].Value").(float64)
+			return v == float64(t.settled)
+		}))
 		c.do(at(1, settleQuota(t.name("settle"), 0)))
 		time.Sleep(30 * time.Millisecond) // what shows is acted on a moment later
 	})
@@ -133,19 +126,15 @@ func settleQuota(user string, value float64) *kmsg.AlterClientQuotasRequest {
 // awaitNoTopic waits until a topic is gone.
 func (t *T) awaitNoTopic(name string) {
 	t.quiet(func() {
-		for range 12000 {
+		t.must(testkit.Poll(context.Background(), "the deletion of topic "+name, func() bool {
 			req := kmsg.NewPtrMetadataRequest()
 			rt := kmsg.NewMetadataRequestTopic()
 			rt.Topic = &name
 			req.Topics = append(req.Topics, rt)
 			req.AllowAutoTopicCreation = false
 			a := t.on("setup").do(at(12, req))
-			if a.int("Topics[0].ErrorCode") == 3 {
-				return
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
-		t.fail("topic %s does not go away", name)
+			return a.int("Topics[0].ErrorCode") == 3
+		}))
 	})
 }
 
@@ -259,17 +248,13 @@ func (t *T) fill(topic string, partition int32, batches ...[]byte) {
 // producerID gets a producer id as a preparation.
 func (t *T) producerID() (id int64, epoch int16) {
 	t.quiet(func() {
-		for range 200 {
+		t.must(testkit.Poll(context.Background(), "a producer id", func() bool {
 			req := kmsg.NewPtrInitProducerIDRequest()
 			req.TransactionTimeoutMillis = 60000
 			a := t.on("setup").do(at(4, req))
-			if a.int("ErrorCode") == 0 {
-				id, epoch = a.int("ProducerId"), int16(a.int("ProducerEpoch"))
-				return
-			}
-			time.Sleep(20 * time.Millisecond)
-		}
-		t.fail("no producer id")
+			id, epoch = a.int("ProducerId"), int16(a.int("ProducerEpoch"))
+			return a.int("ErrorCode") == 0
+		}, testkit.Every(20*time.Millisecond)))
 	})
 	return id, epoch
 }

@@ -5,9 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/wire"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // script is a sequence of requests, on one connection or several, that is played against
@@ -80,6 +81,13 @@ func play(target *target, p playing, run string, number int) (events []event, er
 }
 
 func (t *T) fail(format string, args ...any) { panic(skipped{fmt.Sprintf(format, args...)}) }
+
+// must fails the script if err is not nil.
+func (t *T) must(err error) {
+	if err != nil {
+		t.fail("%v", err)
+	}
+}
 
 // name makes a name that no other script uses.
 func (t *T) name(s string) string { return t.prefix + s }
@@ -296,7 +304,7 @@ func asAny(s *wire.Struct) any {
 	return s
 }
 
-// onlyOurs leaves in a list of the response only what has the script's names. Answers about
+// onlyOurs leaves in a list of the response only what has the script's names. Responses about
 // everything that a broker has would depend on the scripts before.
 func (t *T) onlyOurs(req kmsg.Request, list, name string) *Response {
 	p := t.on("a").send(req)

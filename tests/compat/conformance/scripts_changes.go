@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/wire"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // set changes a key of a topic as a preparation.
@@ -284,13 +287,11 @@ var changeScripts = []script{
 		t.quiet(func() { t.on("setup").do(deleteTopic(topic)) })
 		t.awaitNoTopic(topic)
 		t.quiet(func() { // its directories go some time later
-			for range 300 {
+			// After a timeout, the next request records the difference.
+			_ = testkit.Poll(context.Background(), "an empty list of topics", func() bool {
 				list, _ := wire.At(asAny(t.on("setup").do(req).Tree), "Results[0].Topics").(wire.List)
-				if len(list) == 0 {
-					break
-				}
-				time.Sleep(50 * time.Millisecond)
-			}
+				return len(list) == 0
+			}, testkit.Within(15*time.Second))
 		})
 		t.do(req)
 	}},

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"slices"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/compat/internal/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/tests/compat/internal/wire"
 )
 
 // consumerMember makes the heartbeats of a member that speaks the consumer protocol (KIP-848).
@@ -75,16 +78,12 @@ func (m *consumerMember) confirm() *kmsg.ConsumerGroupHeartbeatRequest {
 // balance lets members send heartbeats until the group is stable, as a preparation.
 func (t *T) balance(members ...*consumerMember) {
 	t.quiet(func() {
-		for range 1000 {
+		t.must(testkit.Poll(context.Background(), "a stable group", func() bool {
 			for _, m := range members {
 				m.do(m.confirm())
 			}
-			if t.do(at(0, describeConsumerGroups(members[0].group))).str("Groups[0].GroupState") == "Stable" {
-				return
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		t.fail("the group does not become stable")
+			return t.do(at(0, describeConsumerGroups(members[0].group))).str("Groups[0].GroupState") == "Stable"
+		}, testkit.Every(10*time.Millisecond)))
 	})
 }
 
@@ -92,15 +91,11 @@ func (t *T) balance(members ...*consumerMember) {
 // resolved in the background.
 func (m *consumerMember) awaitTopics(count int) {
 	m.t.quiet(func() {
-		for range 1000 {
+		m.t.must(testkit.Poll(context.Background(), "the member's partitions", func() bool {
 			m.do(m.confirm())
-			if len(m.assigned) == count {
-				m.do(m.confirm())
-				return
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		m.t.fail("the member does not get its partitions")
+			return len(m.assigned) == count
+		}, testkit.Every(10*time.Millisecond)))
+		m.do(m.confirm())
 	})
 }
 
@@ -355,15 +350,14 @@ var consumerGroupScripts = []script{
 		join := func(member string) *kmsg.JoinGroupRequest { return joinGroupFor(group, member, topic) }
 		stable := func(member string, generation *int32) {
 			t.quiet(func() {
-				for range 1000 {
+				t.must(testkit.Poll(context.Background(), "a stable classic member", func() bool {
 					if code := t.do(heartbeat(group, member, *generation)).int("ErrorCode"); code == 0 {
-						return
+						return true
 					}
 					*generation = int32(t.do(join(member)).int("GenerationId"))
 					t.do(syncGroup(group, member, *generation))
-					time.Sleep(10 * time.Millisecond)
-				}
-				t.fail("the classic member does not become stable")
+					return false
+				}, testkit.Every(10*time.Millisecond)))
 			})
 		}
 		old := t.on("a").join(join(""))

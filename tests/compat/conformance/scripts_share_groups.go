@@ -1,9 +1,12 @@
 package main
 
 import (
+	"context"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // shareMember makes the requests of a member of a share group (KIP-932).
@@ -33,14 +36,13 @@ func (m *shareMember) do(req *kmsg.ShareGroupHeartbeatRequest) {
 func (m *shareMember) join(topic string) {
 	m.t.quiet(func() {
 		m.do(m.heartbeat(topic))
-		for range 1000 {
+		m.t.must(testkit.Poll(context.Background(), "the member's partitions", func() bool {
 			if a := m.t.do(at(1, describeShareGroups(m.group))); a.str("Groups[0].Members[0].Assignment.TopicPartitions[0].TopicName") == topic {
-				return
+				return true
 			}
-			time.Sleep(10 * time.Millisecond)
 			m.do(m.heartbeat())
-		}
-		m.t.fail("the member gets no partitions")
+			return false
+		}, testkit.Every(10*time.Millisecond)))
 	})
 }
 

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 const (
@@ -184,14 +187,12 @@ func (t *T) specialOffsets(topic string) {
 // awaitOffset waits until ListOffsets gives an offset for a timestamp.
 func (t *T) awaitOffset(topic string, timestamp, want int64) {
 	t.quiet(func() {
-		for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		t.must(testkit.Poll(context.Background(), sprintf("offset %d", want), func() error {
 			got := t.on("setup").do(at(9, listOffsets(topic, 0, timestamp))).int("Topics[0].Partitions[0].Offset")
-			if got == want {
-				return
+			if got != want {
+				return fmt.Errorf("timestamp %d has offset %d", timestamp, got)
 			}
-			if time.Now().After(deadline) {
-				t.fail("timestamp %d has offset %d, not %d", timestamp, got, want)
-			}
-		}
+			return nil
+		}))
 	})
 }

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/protocol"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/protocol"
 )
 
 // transactionScripts are about transactional producers. Where a response depends on whether the
@@ -200,18 +203,17 @@ type transactionalProducer struct {
 func (t *T) transactional(name string) *transactionalProducer {
 	p := &transactionalProducer{name: t.name(name), sequences: map[int32]int32{}}
 	t.quiet(func() {
-		for range 500 {
+		t.must(testkit.Poll(context.Background(), "a transactional producer", func() bool {
 			find := kmsg.NewPtrFindCoordinatorRequest()
 			find.CoordinatorKey, find.CoordinatorType = p.name, 1
 			if t.on("setup").do(at(1, find)).int("ErrorCode") == 0 {
 				if a := t.on("setup").do(at(4, p.init())); a.int("ErrorCode") == 0 {
 					p.id.ID, p.id.Epoch = a.int("ProducerId"), int16(a.int("ProducerEpoch"))
-					return
+					return true
 				}
 			}
-			time.Sleep(20 * time.Millisecond)
-		}
-		t.fail("no transactional producer")
+			return false
+		}, testkit.Every(20*time.Millisecond)))
 	})
 	return p
 }
@@ -219,14 +221,10 @@ func (t *T) transactional(name string) *transactionalProducer {
 // completed waits until the markers of a producer's transaction are written.
 func (t *T) completed(p *transactionalProducer) {
 	t.quiet(func() {
-		for range 1000 {
+		t.must(testkit.Poll(context.Background(), "the completion of the transaction", func() bool {
 			a := t.on("setup").do(at(0, p.describe()))
-			if state := a.str("TransactionStates[0].TransactionState"); strings.HasPrefix(state, "Complete") {
-				return
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
-		t.fail("the transaction is not completed")
+			return strings.HasPrefix(a.str("TransactionStates[0].TransactionState"), "Complete")
+		}))
 	})
 }
 

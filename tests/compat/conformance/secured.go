@@ -1,13 +1,16 @@
 package main
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/tests/compat/internal/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/tests/compat/internal/wire"
 )
 
 // In a secured run the brokers have an authorizer and a second listener that requires a login.
@@ -177,12 +180,9 @@ func (t *T) ensure(name string) (id [16]byte) {
 			t.fill(name, 0, records("a", "b", "c"))
 		}
 		t.offsetsTopic()
-		for range 100 {
-			if c.do(at(7, offsetCommit(name, "", -1, name, id, 0, 1))).int("Topics[0].Partitions[0].ErrorCode") != 14 {
-				break
-			}
-			time.Sleep(20 * time.Millisecond)
-		}
+		t.must(testkit.Poll(context.Background(), "the coordinator to load", func() bool {
+			return c.do(at(7, offsetCommit(name, "", -1, name, id, 0, 1))).int("Topics[0].Partitions[0].ErrorCode") != 14
+		}, testkit.Every(20*time.Millisecond)))
 	})
 	return id
 }

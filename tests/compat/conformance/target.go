@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/wire"
@@ -84,29 +86,28 @@ func (t *target) warmUp() error {
 		offsetsOf("x0"), offsetsOf("x1"), offsetsOf("x2"), offsetsOf("x3"), offsetsOf("x4"), // five partitions
 	} {
 		api := schema.Lookup(ask.key)
-		for i := 0; ; i++ {
+		err := testkit.Poll(context.Background(), "a successful "+api.Name, func() error {
 			c, err := dial(t.addr)
 			if err != nil {
-				return err
+				return testkit.Permanent(err)
 			}
 			c.write(encodeFrame(api, ask.version, 1, "conformance", wire.AppendRequest(nil, api, ask.version, ask.body)))
 			b, err := c.read(10 * time.Second)
 			c.close()
 			if err != nil {
-				return fmt.Errorf("%s: %w", api.Name, err)
+				return testkit.Permanent(err)
 			}
 			tree, err := wire.DecodeResponse(api, ask.version, b[4:])
 			if err != nil {
-				return err
+				return testkit.Permanent(err)
 			}
-			code := wire.At(tree, ask.path)
-			if code == int64(0) {
-				break
+			if code := wire.At(tree, ask.path); code != int64(0) {
+				return fmt.Errorf("error %v", code)
 			}
-			if i == 300 {
-				return fmt.Errorf("%s: error %v", api.Name, code)
-			}
-			time.Sleep(50 * time.Millisecond)
+			return nil
+		}, testkit.Every(50*time.Millisecond))
+		if err != nil {
+			return err
 		}
 	}
 	return nil

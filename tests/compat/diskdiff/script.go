@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
@@ -199,20 +200,19 @@ func produce(c *peers.Conn, s step) error {
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
 	resp := kmsg.NewPtrProduceResponse()
-	for range 200 {
+	return testkit.Poll(context.Background(), "a write to topic "+s.topic, func() error {
 		if err := c.Call(req, resp); err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
 		code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode)
 		if code == 0 {
 			return nil
 		}
 		if code != protocol.ErrUnknownTopicOrPartition && code != protocol.ErrNotLeaderOrFollower {
-			return code
+			return testkit.Permanent(code)
 		}
-		time.Sleep(20 * time.Millisecond) // not known everywhere yet
-	}
-	return errors.New("the topic does not come")
+		return code // the topic is not known everywhere yet
+	}, testkit.Every(20*time.Millisecond))
 }
 
 // partitionLeft is what is left of a partition once cleaner and retention have been there.

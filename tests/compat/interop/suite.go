@@ -10,9 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // suite is one run of all peers against one broker.
@@ -329,7 +331,7 @@ func (s *suite) newTopic(topic string) (partitions int, err error) {
 func (s *suite) waitForRecords(topic string, count int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	for {
+	return testkit.Poll(ctx, "the records of "+topic, func() error {
 		ends, err := s.admin.ListEndOffsets(ctx, topic)
 		if err == nil {
 			err = ends.Error()
@@ -339,30 +341,28 @@ func (s *suite) waitForRecords(topic string, count int) error {
 		if err == nil && sum == int64(count) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the end offsets of %s add up to %d, not %d: %v", topic, sum, count, err)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+		return errors.Join(fmt.Errorf("the end offsets add up to %d, want %d", sum, count), err)
+	}, testkit.Within(waitTimeout))
 }
 
 func (s *suite) partitions(topic string) (int, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	for {
+	var count int
+	err := testkit.Poll(ctx, "the metadata of "+topic, func() error {
 		details, err := s.admin.ListTopics(ctx, topic)
 		if err == nil {
 			err = details.Error()
 		}
 		if err == nil {
-			return len(details[topic].Partitions), nil
+			count = len(details[topic].Partitions)
 		}
-		if !s.kind.IsApache() || ctx.Err() != nil {
-			return 0, err
+		if !s.kind.IsApache() { // only Apache may respond before it knows the topic
+			return testkit.Permanent(err)
 		}
-		time.Sleep(20 * time.Millisecond) // only Apache may respond before it knows
-	}
+		return err
+	}, testkit.Within(waitTimeout))
+	return count, err
 }
 
 // committed checks with our own client what the group has committed.

@@ -14,11 +14,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // decoders are the options of Apache's DumpLogSegments for the topics of coordinators, with the kinds of records
@@ -273,23 +275,19 @@ func runStreams(ctx context.Context, addr string) error {
 		{SubtopologyID: "0", SourceTopics: []string{"read"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "streams-changelog", ReplicationFactor: 1}}},
 	}}
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
-	for {
+	return testkit.Poll(ctx, "the tasks of the streams member", func() error {
 		response, err := client.Broker(int(brokers[0].NodeID)).Request(ctx, req)
 		if err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
 		resp := response.(*kmsg.StreamsGroupHeartbeatResponse)
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
 		if len(resp.ActiveTasks) > 0 {
 			return nil
 		}
 		req.MemberEpoch, req.Topology, req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = resp.MemberEpoch, nil, nil, nil, nil
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+		return errors.New("no active tasks")
+	}, testkit.Within(waitTimeout), testkit.Every(100*time.Millisecond))
 }

@@ -9,9 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 // brokerConfig makes small segments and an eager cleaner.
@@ -173,22 +175,17 @@ func compact(ctx context.Context, addr string) error {
 	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return err
 	}
-	for range 600 {
+	return testkit.Poll(ctx, "the log cleaner", func() error {
 		s, err := readTopic(ctx, admin, addr, "compacted", nil)
 		if err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
 		if len(s[0].records) < count/2 {
 			// One more round may be under way; the state is captured when nothing changes.
-			return settled(ctx, admin, addr, len(s[0].records))
+			return testkit.Permanent(settled(ctx, admin, addr, len(s[0].records)))
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%d of %d records are still there: %w", len(s[0].records), count, ctx.Err())
-		case <-time.After(200 * time.Millisecond):
-		}
-	}
-	return errors.New("the cleaner has not come")
+		return fmt.Errorf("%d of %d records are still there", len(s[0].records), count)
+	}, testkit.Within(waitTimeout), testkit.Every(200*time.Millisecond))
 }
 
 // settled waits until the compacted topic has stopped getting smaller.

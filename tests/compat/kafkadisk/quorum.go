@@ -5,16 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
-	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
+	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
 const quorumSize = 3
@@ -241,7 +241,7 @@ func (q *quorum) waitForReplicas(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
+	return testkit.Poll(ctx, "all replicas", func() error {
 		topics, err := admin.ListTopicsWithInternal(ctx)
 		behind := 0
 		for _, t := range topics {
@@ -254,8 +254,6 @@ func (q *quorum) waitForReplicas(ctx context.Context) error {
 		if err == nil && behind == 0 {
 			return nil
 		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("%d partitions are not in sync after %v: %w", behind, waitTimeout, errors.Join(err, os.ErrDeadlineExceeded))
-		}
-	}
+		return errors.Join(fmt.Errorf("%d partitions are not in sync", behind), err)
+	}, testkit.Within(waitTimeout))
 }

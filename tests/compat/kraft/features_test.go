@@ -74,7 +74,7 @@ func (c *cluster) upgradeFeatures() {
 		c.Fatalf("upgrade to %v: %+v\n%s", want, updated, c.Logs())
 	}
 	for _, broker := range []int{1, 2} {
-		c.WaitUntil("both brokers have the new levels", func() bool {
+		c.WaitUntil("both brokers to have the new levels", func() bool {
 			reached := 0
 			for _, f := range versions(broker).FinalizedFeatures {
 				if level, ok := want[f.Name]; ok && f.MaxVersionLevel == level {

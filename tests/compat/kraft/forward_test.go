@@ -129,7 +129,7 @@ func (c *cluster) checkForwarding(address string) {
 	// An ACL for her name and her address lets the command pass. The controller's authorizer learns it a moment later.
 	c.expect(c.requester(c.Brokers[2].Addr)(grant), protocol.None)
 	var made kmsg.CreateTopicsResponseTopic
-	c.WaitUntil("alice has created her topic", func() bool {
+	c.WaitUntil("alice to create her topic", func() bool {
 		made = ask(create).(*kmsg.CreateTopicsResponse).Topics[0]
 		return made.ErrorCode != int16(protocol.ErrTopicAuthorizationFailed)
 	})
@@ -155,7 +155,7 @@ func (c *cluster) checkTokens(address string, ask func(kmsg.Request) kmsg.Respon
 		return ask(&kmsg.DescribeDelegationTokenRequest{}).(*kmsg.DescribeDelegationTokenResponse).TokenDetails
 	}
 	var renewed *kmsg.RenewDelegationTokenResponse
-	c.WaitUntil("the controller finds the token by its HMAC", func() bool {
+	c.WaitUntil("the controller to find the token by its HMAC", func() bool {
 		renewed = ask(&kmsg.RenewDelegationTokenRequest{HMAC: token.HMAC, RenewTimeMillis: 3_600_000}).(*kmsg.RenewDelegationTokenResponse)
 		return renewed.ErrorCode != int16(protocol.ErrDelegationTokenNotFound)
 	})
@@ -172,7 +172,7 @@ func (c *cluster) checkTokens(address string, ask func(kmsg.Request) kmsg.Respon
 		c.Fatal(err)
 	}
 	defer admin.Close()
-	c.WaitUntil("the super user has removed the token", func() bool {
+	c.WaitUntil("the super user to remove the token", func() bool {
 		_, err := adminapi.ExpireToken.Call(c.Context(), admin.SeedBrokers()[0], adminapi.TokenID{ID: second.TokenID})
 		return err == nil
 	})

@@ -37,7 +37,7 @@ func (c *cluster) checkMigrateCommands() {
 			}
 			// On a busy machine a broker may be late or out of sync for a moment, which the commands report.
 			last := ""
-			c.WaitUntil(fmt.Sprintf("migrate %s at broker %d has exit code %d and says %q", tt.args, id, tt.exit, tt.says), func() bool {
+			c.WaitUntil(fmt.Sprintf("migrate %s at broker %d to exit with %d and print %q", tt.args, id, tt.exit, tt.says), func() bool {
 				var out strings.Builder
 				streams := cli.Streams{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: os.Getenv}
 				exit := cli.Run(args, streams, nodecmd.Commands(args, streams, "test")...)

@@ -173,7 +173,7 @@ func TestBrokerUnderApacheControllers(t *testing.T) {
 // elect waits until the preferred leader of a partition leads.
 func (c *cluster) elect(topic string, partition, leader int32) {
 	c.Helper()
-	c.WaitUntil(fmt.Sprintf("broker %d leads partition %d", leader, partition), func() bool {
+	c.WaitUntil(fmt.Sprintf("broker %d to lead partition %d", leader, partition), func() bool {
 		var s kadm.TopicsSet
 		s.Add(topic, partition)
 		c.Admin.ElectLeaders(context.Background(), kadm.ElectPreferredReplica, s)
@@ -194,7 +194,7 @@ func (c *cluster) commitAndTransact(what string) {
 	for i := range groupCount {
 		offsets := kadm.Offsets{}
 		offsets.AddOffset("orders", 0, int64(len(c.Sent)+i), -1)
-		c.WaitUntil("offsets are committed", func() bool { return c.Admin.CommitAllOffsets(ctx, fmt.Sprint("group-", i), offsets) == nil })
+		c.WaitUntil("offsets to be committed", func() bool { return c.Admin.CommitAllOffsets(ctx, fmt.Sprint("group-", i), offsets) == nil })
 		c.committed[fmt.Sprint("group-", i)] = int64(len(c.Sent) + i)
 	}
 	for i := range groupCount {

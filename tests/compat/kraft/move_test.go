@@ -3,7 +3,6 @@
 package kraft_test
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -73,7 +72,10 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer open.Close()
-	if err := errors.Join(open.BeginTransaction(), open.ProduceSync(t.Context(), kgo.StringRecord("across the move")).FirstErr()); err != nil {
+	if err := open.BeginTransaction(); err != nil {
+		t.Fatal(err, c.Logs())
+	}
+	if err := open.ProduceSync(t.Context(), kgo.StringRecord("across the move")).FirstErr(); err != nil {
 		t.Fatal(err, c.Logs())
 	}
 	before := c.describeLeaders("orders", 2)
@@ -85,13 +87,13 @@ func TestMetadataMovesWhileBrokersRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.WaitUntil("cluster status shows that there is no controller", func() bool {
+	c.WaitUntil("cluster status to show that there is no controller", func() bool {
 		out, err := exec.Command(program, "cluster", "status", "--bootstrap-server", c.Brokers[1].Addr).CombinedOutput()
 		return err == nil && strings.Contains(string(out), "the metadata quorum has no leader")
 	})
 	start(controller, peers.Barnabas)
 	for id := int32(1); id <= 2; id++ {
-		c.WaitUntil(fmt.Sprintf("broker %d has moved", id), func() bool { return strings.Contains(c.log(id), "The metadata has moved") })
+		c.WaitUntil(fmt.Sprintf("broker %d to move", id), func() bool { return strings.Contains(c.log(id), "The metadata has moved") })
 	}
 	if after := c.describeLeaders("orders", 2); after != before {
 		t.Errorf("the leaders were %sand are %s", before, after)
@@ -143,7 +145,7 @@ func (c *cluster) checkMirror(cache *peers.Cache, program string) {
 // describeLeaders returns the leader and the leader epoch of the first count partitions of a topic.
 func (c *cluster) describeLeaders(topic string, count int32) (text string) {
 	for n := range count {
-		c.WaitUntil("the partition is described", func() bool {
+		c.WaitUntil("the partition to be described", func() bool {
 			p, ok := c.Partition(topic, n)
 			if ok {
 				text += fmt.Sprintf("broker %d in epoch %d; ", p.Leader, p.LeaderEpoch)

@@ -51,7 +51,7 @@ func (c *cluster) shareStates() {
 	if err := producer.ProduceSync(ctx, written...).FirstErr(); err != nil {
 		c.Fatal(err, c.Logs())
 	}
-	c.WaitUntil("the start offsets are set", func() bool {
+	c.WaitUntil("the start offsets to be set", func() bool {
 		resp, err := set.RequestWith(ctx, c.Client)
 		if err != nil || resp.ErrorCode != 0 {
 			return false
@@ -66,7 +66,7 @@ func (c *cluster) shareStates() {
 		return true
 	})
 
-	c.WaitUntil("our broker knows all start offsets", func() bool {
+	c.WaitUntil("our broker to know all start offsets", func() bool {
 		resp, err := describe.RequestWith(ctx, producer.SeedBrokers()[0])
 		if err != nil {
 			return false

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/batches"
 )
@@ -37,15 +38,6 @@ func must[T any](v T, err error) T {
 		panic(err)
 	}
 	return v
-}
-
-func await(t *testing.T, missing func() string) {
-	t.Helper()
-	for deadline := time.Now().Add(3 * time.Minute); missing() != ""; time.Sleep(200 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("waited in vain for", missing())
-		}
-	}
 }
 
 // Rules 9, 12 to 14, 16, 17 and 21 of docs/decisions/0009-mirror.md.
@@ -137,7 +129,7 @@ func valuesOf(round int) map[string]int {
 
 func (l *lines) awaitRound(t *testing.T, round int, readers []string) {
 	t.Helper()
-	await(t, func() string {
+	testkit.Eventually(t, fmt.Sprint("the records of round ", round), func() error {
 		missing := map[string]string{}
 		if l.count("written") < (round+1)*len(libraries) {
 			missing["producers"] = "written"
@@ -149,19 +141,22 @@ func (l *lines) awaitRound(t *testing.T, round int, readers []string) {
 				}
 			}
 		}
-		return strings.TrimPrefix(fmt.Sprint(missing), "map[]")
-	})
+		if len(missing) > 0 {
+			return fmt.Errorf("missing: %v", missing)
+		}
+		return nil
+	}, testkit.Within(3*time.Minute), testkit.Every(200*time.Millisecond))
 }
 
 // awaitEqual waits until both sides have the same bytes under the same topic ids, and the same committed offsets.
 func awaitEqual(t *testing.T, source, target *kgo.Client, groups []string) {
 	time.Sleep(2 * time.Second) // ten times the interval of the consumers' commits
 	ctx := t.Context()
-	await(t, func() string {
+	testkit.Eventually(t, "the target to equal the source", func() error {
 		for _, topic := range must(kadm.NewClient(source).ListTopics(ctx, topics...)) {
 			for p := range topic.Partitions {
 				if !bytes.Equal(must(batches.Read(ctx, source, 1, topic, p, 0)), must(batches.Read(ctx, target, 1, topic, p, 0))) {
-					return fmt.Sprint("the batches of ", topic.Topic, "-", p)
+					return fmt.Errorf("the batches of %s-%d differ", topic.Topic, p)
 				}
 			}
 		}
@@ -169,12 +164,12 @@ func awaitEqual(t *testing.T, source, target *kgo.Client, groups []string) {
 			copied := must(kadm.NewClient(target).FetchOffsets(ctx, name))
 			for _, o := range must(kadm.NewClient(source).FetchOffsets(ctx, name)).Sorted() {
 				if copied[o.Topic][o.Partition].At != o.At {
-					return "the offsets of " + name
+					return fmt.Errorf("the offsets of %s differ", name)
 				}
 			}
 		}
-		return ""
-	})
+		return nil
+	}, testkit.Within(3*time.Minute), testkit.Every(200*time.Millisecond))
 }
 
 // startSource starts a broker with a listener for SASL over TLS, and a user that may only read. It returns the flags for that login.

@@ -8,11 +8,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -33,7 +35,7 @@ const highestID = 8
 func fill(t *testing.T, c *sr.Client) {
 	ctx := t.Context()
 	register := func(subject string, s sr.Schema) {
-		await(t, func() error { _, err := c.RegisterSchema(ctx, subject, s, -1, -1); return err }) // Karapace elects itself first
+		testkit.Eventually(t, "the registration of a schema", func() error { _, err := c.RegisterSchema(ctx, subject, s, -1, -1); return err }, testkit.Within(startTimeout), testkit.Every(100*time.Millisecond)) // Karapace elects itself first
 	}
 	register("a-value", sr.Schema{Schema: avroOrder})
 	register("a-value", sr.Schema{Schema: strings.Replace(avroOrder, `"int"`, `"long"`, 1)})
@@ -95,17 +97,17 @@ func plain(schema string) string {
 // checkServes checks that a registry goes on where another one has ended.
 func checkServes(t *testing.T, c *sr.Client, want []string) {
 	var id int
-	await(t, func() (err error) { // when it has read the topic
+	testkit.Eventually(t, "the registry to read the topic", func() (err error) {
 		id, err = c.RegisterSchema(t.Context(), "same-value", sr.Schema{Schema: avroOrder}, -1, -1)
 		return err
-	})
+	}, testkit.Within(startTimeout), testkit.Every(100*time.Millisecond))
 	if got := served(t, c); id != 1 || !slices.Equal(got, want) {
 		t.Errorf("a known schema has the id %d. Served:\n%s\nwant:\n%s", id, strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	await(t, func() (err error) {
+	testkit.Eventually(t, "the registration of a new schema", func() (err error) {
 		id, err = c.RegisterSchema(t.Context(), "new-value", sr.Schema{Schema: `"double"`}, -1, -1)
 		return err
-	})
+	}, testkit.Within(startTimeout), testkit.Every(100*time.Millisecond))
 	if id != highestID+1 {
 		t.Errorf("a new schema has the id %d", id)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -69,7 +70,7 @@ func startBroker(t *testing.T, secured bool) *broker {
 	b.client, err = kgo.NewClient(kgo.SeedBrokers(b.Addr))
 	check(t, err)
 	t.Cleanup(b.client.Close)
-	await(t, func() error { return b.client.Ping(t.Context()) })
+	testkit.Eventually(t, "the broker", func() error { return b.client.Ping(t.Context()) }, testkit.Within(startTimeout), testkit.Every(100*time.Millisecond))
 	return b
 }
 
@@ -84,16 +85,8 @@ func registryAt(t *testing.T, port int, opts ...sr.ClientOpt) *sr.Client {
 	return c
 }
 
-// await repeats f until it succeeds.
-func await(t *testing.T, f func() error) {
-	t.Helper()
-	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		if err := f(); err == nil || time.Now().After(deadline) {
-			check(t, err)
-			return
-		}
-	}
-}
+// startTimeout limits the wait for a broker or for Karapace.
+const startTimeout = 3 * time.Minute
 
 // run returns the lines that a program prints.
 func run(t *testing.T, in io.Reader, env string, args ...string) []string {

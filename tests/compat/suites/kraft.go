@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -103,13 +105,11 @@ func addNodeLogin(config map[string]string) {
 
 // waitForBrokers waits until the broker at an address knows that there are so many.
 func waitForBrokers(address string, count int) error {
-	for deadline := time.Now().Add(10 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	return testkit.Poll(context.Background(), "all brokers", func() error {
 		known, err := peers.BrokersAt(address)
 		if len(known) == count {
 			return nil
 		}
-		if time.Now().After(deadline) {
-			return errors.Join(fmt.Errorf("%s knows the brokers %v, of %d", address, known, count), err)
-		}
-	}
+		return errors.Join(fmt.Errorf("%s knows the brokers %v, of %d", address, known, count), err)
+	}, testkit.Within(10*time.Minute), testkit.Every(100*time.Millisecond))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -123,15 +124,16 @@ func (p *partition) write(t *testing.T) {
 
 // awaitBorder waits until most records have left the disk, and returns the index of the first local one.
 func (p *partition) awaitBorder(t *testing.T) int {
-	for admin := kadm.NewClient(p.client(t)); ; time.Sleep(50 * time.Millisecond) {
+	admin := kadm.NewClient(p.client(t))
+	var border int
+	testkit.Eventually(t, "the deletion of local segments", func() bool {
 		starts, err := admin.ListLocalLogStartOffsets(p.ctx, topic)
 		check(t, err)
-		border := slices.IndexFunc(p.records, func(r *kgo.Record) bool { return r.Offset >= starts[topic][0].Offset })
-		if border > recordCount*5/8 {
-			t.Logf("%d of %d records are only in the object store", border, recordCount)
-			return border
-		}
-	}
+		border = slices.IndexFunc(p.records, func(r *kgo.Record) bool { return r.Offset >= starts[topic][0].Offset })
+		return border > recordCount*5/8
+	}, testkit.Within(8*time.Minute))
+	t.Logf("%d of %d records are only in the object store", border, recordCount)
+	return border
 }
 
 func line(r *kgo.Record) string {

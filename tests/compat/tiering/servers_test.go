@@ -25,6 +25,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/internal/base/keys"
 	"github.com/barnabas-broker/barnabas/internal/node/objectstore"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -294,13 +295,12 @@ func (c *cluster) wantRecords(topic string) {
 	}
 }
 
+// await is [testkit.Eventually] with the status of the cluster in the failure message.
 func (c *cluster) await(what string, holds func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(3 * time.Minute); !holds(); time.Sleep(200 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			status, _ := runBarnabas(c.t, c.program, "cluster", "status", "-b", c.addr)
-			c.t.Fatalf("waited in vain for %s:\n%s", what, status)
-		}
+	if err := testkit.Poll(context.Background(), what, holds, testkit.Within(3*time.Minute), testkit.Every(200*time.Millisecond)); err != nil {
+		status, _ := runBarnabas(c.t, c.program, "cluster", "status", "-b", c.addr)
+		c.t.Fatalf("%v\n%s", err, status)
 	}
 }
 

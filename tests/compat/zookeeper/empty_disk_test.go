@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -40,11 +41,11 @@ func TestLastReplicaInSyncDoesNotStartOnAnEmptyDisk(t *testing.T) {
 	must(err)
 	program, err := cache.Barnabas()
 	must(err)
-	waitUntil(t, "the election of broker 2", func() bool {
+	testkit.Eventually(t, "the election of broker 2", func() bool {
 		_ = exec.Command(program, "cluster", "elect", "orders", "--unclean", "--execute", "-b", two.Addr).Run() // it fails until there is a controller
 		p, ok := c.Partition("orders", 0)
 		return ok && p.Leader == 2
-	})
+	}, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
 	must(one.Start())
 	c.WaitForISR("orders", 1, 1, 2)
 	c.CheckRecords("orders")

@@ -270,7 +270,7 @@ func (m *migration) leaveZooKeeper(staleCopy []byte) string {
 	c.Brokers[2].Kill()
 	var text string
 	var err error
-	c.WaitUntil("the sessions of brokers that were killed have expired", func() bool {
+	c.WaitUntil("the sessions of brokers that were killed to expire", func() bool {
 		text, err = m.migrate("copy", m.properties(2))
 		return err == nil
 	})

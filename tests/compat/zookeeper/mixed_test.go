@@ -89,7 +89,7 @@ func TestBrokerAmongApacheBrokers(t *testing.T) {
 		if _, err := c.Admin.DeleteTopics(context.Background(), "temporary"); err != nil {
 			t.Fatal(err)
 		}
-		c.WaitUntil("the logs of ours are deleted", func() bool {
+		c.WaitUntil("the logs of ours to be deleted", func() bool {
 			left, err := filepath.Glob(filepath.Join(c.Brokers[2].DataDir, "temporary-[01]"))
 			return err == nil && len(left) == 0
 		})
@@ -287,7 +287,7 @@ func TestPausedLeaderAcknowledgesNothing(t *testing.T) {
 	}
 	defer conn.Close()
 	syscall.Kill(c.Brokers[1].Pid, syscall.SIGSTOP)
-	c.WaitUntil("the broker is paused", func() bool {
+	c.WaitUntil("the broker to be paused", func() bool {
 		state, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.Brokers[1].Pid))
 		return err == nil && strings.Contains(string(state), ") T ")
 	})

@@ -89,7 +89,7 @@ func TestOffsetsOfOldClientsAreInZooKeeper(t *testing.T) {
 		}
 	}
 	for broker := range c.Brokers {
-		c.WaitUntil("the ACLs are in force", func() bool {
+		c.WaitUntil("the ACLs to be in force", func() bool {
 			return strings.Contains(c.responseText(broker, fetchRequest("closed", []oldOffset{{topic: "orders"}})), "error 30") &&
 				strings.Contains(c.responseText(broker, fetchRequest("g", []oldOffset{{topic: "secret"}})), "error 29")
 		})

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/compat/internal/mixed"
@@ -82,7 +83,7 @@ func TestEncryptedPasswordsAreShared(t *testing.T) {
 			cluster, err := admin(user, time.Second).BrokerMetadata(context.Background())
 			return err == nil && len(cluster.Brokers) > 0 // Apache's broker responds before it knows of itself
 		}
-		waitUntil(t, what+": "+step.knows+" logs in", func() bool { return isKnown(step.knows) })
+		testkit.Eventually(t, "the login of "+step.knows+" ("+what+")", func() bool { return isKnown(step.knows) }, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
 		if step.knows != "adminplain" && isKnown("adminplain") {
 			t.Errorf("%s: the password of the file is still in force", what)
 		}
@@ -174,10 +175,10 @@ func TestControllerUsesItsChangedPassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	for partition := range int32(2) {
-		waitUntil(t, "the leader serves the partition", func() bool {
+		testkit.Eventually(t, "the leader to serve the partition", func() bool {
 			ends, err := admin.ListEndOffsets(t.Context(), "orders")
 			end, ok := ends.Lookup("orders", partition)
 			return err == nil && ok && end.Err == nil
-		})
+		}, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
 	}
 }

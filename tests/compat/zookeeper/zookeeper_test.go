@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 )
@@ -77,33 +78,24 @@ func TestBrokerOnZooKeeperWithApacheTools(t *testing.T) {
 	}
 	tool("kafka.admin.AclCommand", "--authorizer", "kafka.security.authorizer.AclAuthorizer", "--authorizer-properties", "zookeeper.connect="+connect,
 		"--add", "--allow-principal", "User:bob", "--operation", "Read", "--topic", "orders")
-	waitUntil(t, "bob reads by the ACL", func() bool {
+	testkit.Eventually(t, "bob to read by the ACL", func() bool {
 		out, err := readAsBob()
 		return err == nil && out == "first order\n"
-	})
+	}, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
 
 	broker.Kill()
 	if err := broker.Start(); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "bob reads after kill -9", func() bool {
+	testkit.Eventually(t, "bob to read after kill -9", func() bool {
 		out, err := readAsBob()
 		return err == nil && out == "first order\n"
-	})
+	}, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
 	if out := tool("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", broker.Addr, "--describe", "--topic", "orders"); !strings.Contains(out, "retention.ms=86400000") {
 		t.Errorf("the topic's settings are not there: %s", out)
 	}
 	log, err := os.ReadFile(broker.LogPath)
 	if err != nil || strings.Contains(string(log), " ERROR ") {
 		t.Errorf("the broker's log has errors, %v:\n%s", err, log)
-	}
-}
-
-func waitUntil(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !f(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not after two minutes", what)
-		}
 	}
 }

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/binary"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // Conn is one connection that asks and waits. For the questions around a load, not for
@@ -190,20 +193,16 @@ func (c *Conn) Led(name string, timeout time.Duration) (int, error) {
 
 // WaitLed waits until a topic has so many partitions with a leader.
 func (c *Conn) WaitLed(name string, partitions int, timeout time.Duration) error {
-	deadline := time.Now().Add(timeout)
-	for {
+	return testkit.Poll(context.Background(), "the leaders of "+name, func() error {
 		led, err := c.Led(name, timeout)
 		if err != nil {
-			return err
+			return testkit.Permanent(err)
 		}
 		if led >= partitions {
 			return nil
 		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("after %v %d of %d partitions of %s have a leader", timeout, led, partitions, name)
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
+		return fmt.Errorf("%d of %d partitions have a leader", led, partitions)
+	}, testkit.Within(timeout), testkit.Every(2*time.Millisecond))
 }
 
 // ProduceOnce sends one batch to a partition and returns the code of the response as an error.

@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // Load describes a load of Produce requests, each with one batch for one partition.
@@ -121,28 +123,31 @@ func openLoadConn(load Load, partition int32, batch []byte) (*loadConn, error) {
 // firstResponse sends the request until it is acknowledged. A broker may name a leader that
 // does not know of it yet.
 func firstResponse(conn *Conn, request kmsg.Request, one []byte) ([]byte, error) {
-	for deadline := time.Now().Add(30 * time.Second); ; {
-		if _, err := conn.Write(one); err != nil {
-			return nil, err
-		}
-		payload, err := readFrame(conn)
+	var payload []byte
+	err := testkit.Poll(context.Background(), "the first acknowledgement", func() error {
+		_, err := conn.Write(one)
 		if err != nil {
-			return nil, err
+			return testkit.Permanent(err)
+		}
+		payload, err = readFrame(conn)
+		if err != nil {
+			return testkit.Permanent(err)
 		}
 		response, err := decode(request, payload)
 		if err != nil {
-			return nil, err
+			return testkit.Permanent(err)
 		}
 		topics := response.(*kmsg.ProduceResponse).Topics
 		if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-			return nil, errors.New("a response without the partition")
+			return testkit.Permanent(errors.New("a response without the partition"))
 		}
 		err = kerr.ErrorForCode(topics[0].Partitions[0].ErrorCode)
-		if err == nil || !kerr.IsRetriable(err) || time.Now().After(deadline) {
-			return payload, err
+		if !kerr.IsRetriable(err) {
+			return testkit.Permanent(err)
 		}
-		time.Sleep(5 * time.Millisecond)
-	}
+		return err
+	}, testkit.Every(5*time.Millisecond))
+	return payload, err
 }
 
 // run keeps the pipeline full: for the responses of one read, it sends as many requests

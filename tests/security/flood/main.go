@@ -15,6 +15,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -25,6 +26,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/auth/tlsconf"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/tests/internal/procfs"
 )
@@ -241,12 +243,11 @@ func one(o options, t *target, load *load, what string) (r round, err error) {
 	load.take()
 	time.Sleep(o.measure)
 	r.after = load.take()
-	for range 200 {
-		if r.left = sample(t.Pid).OpenFiles - before.OpenFiles; r.left <= 10 {
-			break
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+	// After a timeout, r.left reports the connections that remain.
+	_ = testkit.Poll(context.Background(), "the broker to close the connections", func() bool {
+		r.left = sample(t.Pid).OpenFiles - before.OpenFiles
+		return r.left <= 10
+	}, testkit.Within(20*time.Second), testkit.Every(100*time.Millisecond))
 	if failed := load.failure(); failed != nil && err == nil {
 		err = fmt.Errorf("a client that has logged in: %w", failed)
 	}

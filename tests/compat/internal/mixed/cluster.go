@@ -3,6 +3,7 @@ package mixed
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -50,18 +52,13 @@ func (c *Cluster) Connect(addresses ...string) {
 // it serves, and a client asks any of them and keeps the brokers of its first response.
 func WaitForBrokers(t *testing.T, count int, addresses []string, options ...kgo.Opt) {
 	t.Helper()
-	deadline := time.Now().Add(2 * time.Minute)
 	for _, address := range addresses {
-		for {
-			known, err := brokersAt(t.Context(), address, options)
-			if known == count {
-				break
+		testkit.Eventually(t, fmt.Sprintf("%d brokers", count), func() error {
+			if known, err := brokersAt(t.Context(), address, options); known != count {
+				return errors.Join(fmt.Errorf("%s knows %d brokers", address, known), err)
 			}
-			if time.Now().After(deadline) {
-				t.Fatalf("%s knows %d brokers and not %d after two minutes, error %v", address, known, count, err)
-			}
-			time.Sleep(100 * time.Millisecond)
-		}
+			return nil
+		}, testkit.Within(2*time.Minute), testkit.Every(100*time.Millisecond))
 	}
 }
 
@@ -86,7 +83,7 @@ func (c *Cluster) CreateTopic(name string, replicas ...[]int32) {
 	}
 	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: kadm.StringPtr("2")}}
 	lostResponse := false
-	c.WaitUntil("topic "+name+" is created", func() bool {
+	c.WaitUntil("topic "+name+" to be created", func() bool {
 		request := kmsg.NewPtrCreateTopicsRequest()
 		request.Topics = append(request.Topics, topic)
 		response, err := request.RequestWith(context.Background(), c.Client)
@@ -100,7 +97,7 @@ func (c *Cluster) CreateTopic(name string, replicas ...[]int32) {
 	metadata := kmsg.NewPtrMetadataRequest()
 	metadata.Version, metadata.Topics = 5, []kmsg.MetadataRequestTopic{{Topic: &name}}
 	for id, broker := range c.Brokers {
-		c.WaitUntil(fmt.Sprintf("broker %d knows topic %s", id, name), func() bool {
+		c.WaitUntil(fmt.Sprintf("broker %d to know topic %s", id, name), func() bool {
 			conn, err := peers.Dial(broker.Addr, "test")
 			if err != nil {
 				return false
@@ -173,18 +170,16 @@ func (c *Cluster) Partition(topic string, partition int32) (p kadm.PartitionDeta
 func (c *Cluster) WaitForISR(topic string, partitions int32, isr ...int32) {
 	c.Helper()
 	for n := range partitions {
-		var last kadm.PartitionDetail
-		for try := 0; ; try++ {
+		err := testkit.Poll(context.Background(), fmt.Sprint("the ISR ", isr), func() error {
 			p, ok := c.Partition(topic, n)
 			slices.Sort(p.ISR)
-			last = p
-			if ok && slices.Equal(p.ISR, isr) {
-				break
+			if !ok || !slices.Equal(p.ISR, isr) {
+				return fmt.Errorf("partition %d has %+v", n, p)
 			}
-			if try == 400 {
-				c.Fatalf("partition %d has %+v, want the ISR %v\n%s", n, last, isr, c.Logs())
-			}
-			time.Sleep(200 * time.Millisecond)
+			return nil
+		}, testkit.Within(3*time.Minute), testkit.Every(200*time.Millisecond))
+		if err != nil {
+			c.Fatalf("%v\n%s", err, c.Logs())
 		}
 	}
 }
@@ -198,16 +193,12 @@ func (c *Cluster) WaitForLeader(topic string, partition int32, isLeader func(int
 	})
 }
 
-// WaitUntil waits until f is true.
+// WaitUntil is [testkit.Eventually] with the logs of the brokers in the failure message.
 func (c *Cluster) WaitUntil(what string, f func() bool) {
 	c.Helper()
-	for range 600 {
-		if f() {
-			return
-		}
-		time.Sleep(100 * time.Millisecond)
+	if err := testkit.Poll(context.Background(), what, f, testkit.Within(3*time.Minute), testkit.Every(100*time.Millisecond)); err != nil {
+		c.Fatalf("%v\n%s", err, c.Logs())
 	}
-	c.Fatalf("%s: not after a minute\n%s", what, c.Logs())
 }
 
 // Logs returns the end of each broker's log.

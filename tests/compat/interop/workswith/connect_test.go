@@ -40,7 +40,7 @@ func TestConnectResumesAfterKill(t *testing.T) {
 	}
 	// awaitTopic returns the offset of the last line.
 	awaitTopic := func(worker peer) (lastOffset int64) {
-		worker.await(t, func() error {
+		worker.waitWhileRunning(t, func() error {
 			records, err := b.read(t, "lines", 0, len(lines))
 			if err != nil {
 				return err
@@ -57,7 +57,7 @@ func TestConnectResumesAfterKill(t *testing.T) {
 	}
 	// The sink flushes its file before it commits.
 	awaitSink := func(worker peer, lastOffset int64) {
-		worker.await(t, func() error { return b.committed(t, "connect-sink", "lines", 0, lastOffset+1, math.MaxInt64) })
+		worker.waitWhileRunning(t, func() error { return b.committed(t, "connect-sink", "lines", 0, lastOffset+1, math.MaxInt64) })
 		got, err := os.ReadFile(output)
 		check(t, err)
 		if string(got) != strings.Join(lines, "") {
@@ -107,7 +107,7 @@ func workerConfig(addr string, port int) map[string]string {
 func putConnector(t *testing.T, worker peer, port int, name string, config map[string]string) {
 	body, err := json.Marshal(config)
 	check(t, err)
-	worker.await(t, func() error {
+	worker.waitWhileRunning(t, func() error {
 		_, err := call(t, "PUT", port, "/connectors/"+name+"/config", body)
 		return err
 	})

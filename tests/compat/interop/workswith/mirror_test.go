@@ -29,12 +29,12 @@ func TestMirrorMakerCopiesRecordsSettingsAndOffsets(t *testing.T) {
 	check(t, err)
 	mirror := watch(t, p)
 
-	mirror.await(t, func() error { return compareCopy(t, a, b, 0, 400) })
-	mirror.await(t, func() error { return compareCopy(t, a, b, 1, 300) })
-	mirror.await(t, func() error {
+	mirror.waitWhileRunning(t, func() error { return compareCopy(t, a, b, 0, 400) })
+	mirror.waitWhileRunning(t, func() error { return compareCopy(t, a, b, 1, 300) })
+	mirror.waitWhileRunning(t, func() error {
 		return hasSettings(t, b, map[string]string{"retention.ms": "86400000", "max.message.bytes": "500000"})
 	})
-	mirror.await(t, func() error { return b.committed(t, billing, mirrored, 0, 400, 400) })
+	mirror.waitWhileRunning(t, func() error { return b.committed(t, billing, mirrored, 0, 400, 400) })
 
 	a.produce(t, 0, 100)
 	a.commit(t, 0, 600)
@@ -43,11 +43,11 @@ func TestMirrorMakerCopiesRecordsSettingsAndOffsets(t *testing.T) {
 	check(t, err)
 	check(t, altered[0].Err)
 
-	mirror.await(t, func() error { return compareCopy(t, a, b, 0, 500) })
-	mirror.await(t, func() error {
+	mirror.waitWhileRunning(t, func() error { return compareCopy(t, a, b, 0, 500) })
+	mirror.waitWhileRunning(t, func() error {
 		return hasSettings(t, b, map[string]string{"retention.ms": "172800000", "max.message.bytes": "500000"})
 	})
-	mirror.await(t, func() error {
+	mirror.waitWhileRunning(t, func() error {
 		return errors.Join(b.committed(t, billing, mirrored, 0, 500, 500), b.committed(t, billing, mirrored, 1, 300, 300))
 	})
 }

@@ -40,7 +40,7 @@ func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
 		p, err := cache.StartGroupExporter(t.TempDir(), b.addr, port)
 		check(t, err)
 		exporter := watch(t, p)
-		exporter.await(t, func() error {
+		exporter.waitWhileRunning(t, func() error {
 			page, err := call(t, "GET", port, "/metrics", nil)
 			if err != nil {
 				return err
@@ -66,7 +66,7 @@ func TestGroupExporterHasOffsetsAndLag(t *testing.T) {
 	})
 	t.Run("Raft", func(t *testing.T) {
 		exporter := export(t, nil, ofPartitions)
-		exporter.await(t, func() error {
+		exporter.waitWhileRunning(t, func() error {
 			log, err := os.ReadFile(exporter.LogPath)
 			if err == nil && !bytes.Contains(log, []byte("value with unsupported version 4")) {
 				return errors.New("the exporter does not reject version 4, which docs/reference/works-with.md says")

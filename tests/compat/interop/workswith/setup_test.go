@@ -5,6 +5,7 @@ package workswith
 import (
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -151,19 +153,21 @@ func watch(t *testing.T, p *peers.Process) peer {
 	return peer{p}
 }
 
-// await waits until condition returns nil. It fails the test with the last error if the process ends or the patience is spent.
-func (p peer) await(t *testing.T, condition func() error) {
+// waitWhileRunning waits until condition returns nil. It fails the test at once if the process exits.
+func (p peer) waitWhileRunning(t *testing.T, condition func() error) {
 	t.Helper()
-	limit := time.After(waitTimeout)
-	for err := condition(); err != nil; err = condition() {
+	testkit.Eventually(t, "the peer", func() error {
+		err := condition()
+		if err == nil {
+			return nil
+		}
 		select {
 		case <-p.Done():
-			t.Fatalf("%v; the process has ended: %v", err, p.Err())
-		case <-limit:
-			t.Fatal(err)
-		case <-time.After(time.Second):
+			return testkit.Permanent(fmt.Errorf("the process has exited: %w", errors.Join(p.Err(), err)))
+		default:
+			return err
 		}
-	}
+	}, testkit.Within(waitTimeout), testkit.Every(time.Second))
 }
 
 // call sends an HTTP request to a port of 127.0.0.1, and returns the body of the response. A status other than 2xx is an error.

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -226,7 +227,7 @@ func (s *share) start(at *site, why occasion) {
 func (s *share) stop(at *site, why occasion) {
 	if why == byPromotion {
 		moveGuide.says(s.t, "Let share groups finish their records, and then stop them too.")
-		await(s.t, "the end of the share group's backlog", func() error { return s.checkNoLag(at) })
+		testkit.Eventually(s.t, "the end of the share group's backlog", func() error { return s.checkNoLag(at) }, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
 	}
 	s.job.stop(at, why)
 }
@@ -376,7 +377,7 @@ func (c *connect) start(at *site, why occasion) {
 func (c *connect) addConnector(at *site, name string, config map[string]string) {
 	body, err := json.Marshal(config)
 	check(c.t, err)
-	await(c.t, "the connector "+name, func() error {
+	testkit.Eventually(c.t, "the connector "+name, func() error {
 		c.jvmAt(at).checkRuns()
 		url := fmt.Sprintf("http://127.0.0.1:%d/connectors/%s/config", at.restPort, name)
 		req, err := http.NewRequestWithContext(c.t.Context(), http.MethodPut, url, bytes.NewReader(body))
@@ -392,7 +393,7 @@ func (c *connect) addConnector(at *site, name string, config map[string]string) 
 			return fmt.Errorf("%s: %s", resp.Status, text)
 		}
 		return err
-	})
+	}, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
 }
 
 func (c *connect) stop(at *site, why occasion) {
@@ -410,13 +411,13 @@ func (c *connect) noteSwitch(first *site, why occasion) {
 		return
 	}
 	// The workers' group has no offsets, so a broker deletes it some time after its last member. Its ACLs must still come along.
-	await(c.t, "the end of the workers' group", func() error {
+	testkit.Eventually(c.t, "the end of the workers' group", func() error {
 		groups, err := kadm.NewClient(first.client).ListGroups(c.t.Context())
 		if _, exists := groups[workersGroup]; exists {
 			return errors.New("it is still listed")
 		}
 		return err
-	})
+	}, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
 }
 
 func (c *connect) feed(_ *site, numbers []int) error {

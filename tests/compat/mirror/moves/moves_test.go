@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/internal/adminapi/mirrorapi"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 	"github.com/barnabas-broker/barnabas/internal/testkit/tools"
 	"github.com/barnabas-broker/barnabas/tests/internal/netns"
@@ -202,7 +203,7 @@ func (m *move) createMirror(line string) {
 
 // awaitMirror waits until the mirror has no problem, and each application has offsets that the first site had after a time.
 func (m *move) awaitMirror(since time.Time) {
-	m.await("the mirror", func() error {
+	m.waitWhileRunning("the mirror", func() error {
 		stdout, stderr, err := m.second.try("barnabas mirror describe -o json")
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, stderr)
@@ -339,7 +340,7 @@ func (m *move) checkExact(a application, fed []int, before map[string]tally) {
 }
 
 func (m *move) readResults(a application, at *site) (results map[string]tally) {
-	m.await("the results of "+a.common().name, func() (err error) {
+	m.waitWhileRunning("the results of "+a.common().name, func() (err error) {
 		results, err = a.results(at)
 		return err
 	})
@@ -350,7 +351,7 @@ func (m *move) readResults(a application, at *site) (results map[string]tally) {
 func (m *move) awaitResults(at *site) {
 	for _, a := range m.applications {
 		var summary []string
-		m.await("the results of "+a.common().name+" at the "+at.name+" site", func() error {
+		m.waitWhileRunning("the results of "+a.common().name+" at the "+at.name+" site", func() error {
 			inputs, err := a.inputs(at)
 			if err != nil {
 				return err
@@ -425,34 +426,21 @@ func (m *move) logf(format string, args ...any) {
 	m.t.Logf("%s %s", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
-// await is the function await, and also fails when an application has ended.
-func (m *move) await(what string, try func() error) {
+// waitWhileRunning waits until try returns nil. It fails the test at once if an application exits.
+func (m *move) waitWhileRunning(what string, try func() error) {
 	m.t.Helper()
-	await(m.t, what, func() error {
+	testkit.Eventually(m.t, what, func() error {
 		for _, a := range m.applications {
 			for _, j := range a.common().jvms {
 				j.checkRuns()
 			}
 		}
 		return try()
-	})
+	}, testkit.Within(*waitTimeout), testkit.Every(pollInterval))
 }
 
-// await calls try until it succeeds. Once a minute it logs why it still waits.
-func await(t *testing.T, what string, try func() error) {
-	t.Helper()
-	began, loggedAt := time.Now(), time.Now()
-	for err := try(); err != nil; err = try() {
-		if time.Since(began) > *waitTimeout {
-			t.Fatalf("waited in vain for %s: %v", what, err)
-		}
-		if time.Since(loggedAt) > time.Minute {
-			loggedAt = time.Now()
-			t.Logf("still waiting for %s: %v", what, err)
-		}
-		time.Sleep(2 * time.Second)
-	}
-}
+// pollInterval is long because the checks run commands or read whole topics.
+const pollInterval = 2 * time.Second
 
 func check(t *testing.T, err error) {
 	t.Helper()

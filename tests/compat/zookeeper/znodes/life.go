@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/internal/testkit/peers"
 )
 
@@ -51,12 +52,13 @@ func (l *life) note(what string, err error) {
 	}
 }
 
+// await is a step that waits for a condition. Like all steps, it is skipped after a failure.
 func (l *life) await(what string, reached func() bool) {
-	for try := 0; l.err == nil && !reached(); try++ {
-		if try == 600 || l.ctx.Err() != nil {
-			l.err = fmt.Errorf("%s: not after a minute", what)
-		}
-		time.Sleep(100 * time.Millisecond)
+	if l.err != nil {
+		return
+	}
+	if err := testkit.Poll(l.ctx, what, reached); err != nil {
+		l.err = err
 	}
 }
 

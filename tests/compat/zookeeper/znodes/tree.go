@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 )
 
 // readTree returns a line for every znode: whether it is ephemeral, and its text without what differs in every run. The
@@ -19,18 +22,19 @@ func readTree(address string) (map[string]string, error) {
 		return nil, err
 	}
 	defer conn.Close()
-	for try := 0; ; try++ { // a deleted topic leaves when all brokers have deleted it
+	// The znode of a deleted topic remains until all brokers have deleted the topic.
+	err = testkit.Poll(context.Background(), "the deletion of topics", func() error {
 		left, _, err := conn.Children("/admin/delete_topics")
 		if err != nil {
-			return nil, err
+			return testkit.Permanent(err)
 		}
-		if len(left) == 0 {
-			break
+		if len(left) > 0 {
+			return fmt.Errorf("%v remain", left)
 		}
-		if try == 600 {
-			return nil, fmt.Errorf("topics are still being deleted after a minute: %v", left)
-		}
-		time.Sleep(100 * time.Millisecond)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	tree := map[string]string{}
 	return tree, readBelow(conn, "/", tree)

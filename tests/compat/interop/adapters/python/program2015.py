@@ -1,5 +1,5 @@
-"""The program of 2015: one thread sends, one thread receives and prints, and nobody has
-created the topic. Arguments: the bootstrap address and how many rounds to send.
+"""The program of 2015: one thread sends, one thread receives and prints, and the topic does not
+exist yet. Arguments: the bootstrap address and how many rounds to send.
 
 It is what a user of kafka-python 0.9.4 would have written, except that it ends: once every
 message of this run was printed, or after a minute.
