@@ -98,7 +98,7 @@ const (
 
 func newAuditTopic(c *request.Context, topic string, p *brokerclient.Pool, ensure func(context.Context, string) error) *auditTopic {
 	s := &auditTopic{Context: c, topic: topic, ensure: ensure}
-	s.sender = brokerclient.NewSender(p, brokerclient.SenderOptions[auditLine]{Request: s.request, Answer: s.onResponse,
+	s.sender = brokerclient.NewSender(p, brokerclient.SenderOptions[auditLine]{Request: s.request, OnResponse: s.onResponse,
 		Together: func(taken []auditLine, next *auditLine) bool {
 			return taken[0].partition == next.partition && !taken[0].isAlone && !next.isAlone
 		}})

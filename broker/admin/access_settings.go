@@ -16,7 +16,7 @@ import (
 // does. A client could otherwise add itself to a group.
 var accessKeys = []string{config.PrincipalGroupsKey, config.PasswordMinLengthKey}
 
-// authorizeAccessKeys returns an error if a request affects one of accessKeys without the right to do so.
+// authorizeAccessKeys returns an error if a request affects one of accessKeys without the permission to do so.
 func (h *Handlers) authorizeAccessKeys(r *network.Request, resource metadata.ConfigResource, affects func(key string) bool) error {
 	i := slices.IndexFunc(accessKeys, affects)
 	if i < 0 || resource.Type != metadata.BrokerResource || h.Authorize(r, acl.Alter, acl.Cluster()) {
@@ -47,7 +47,7 @@ func (h *Handlers) mayEndAuditByDeletion(r *network.Request, topic string) bool 
 	return !isAudited || h.Authorize(r, acl.Alter, acl.Cluster())
 }
 
-// checkOwnKeyExists refuses a misspelled key of Barnabas, which would leave a protection off. Other unknown keys are stored, as
+// checkOwnKeyExists rejects a misspelled key of Barnabas, which would leave a protection off. Other unknown keys are stored, as
 // in Apache Kafka.
 func checkOwnKeyExists(resource metadata.ConfigResource, c metadata.ConfigChange) error {
 	isSet := c.Op != metadata.ConfigDelete && c.Value != nil
@@ -85,7 +85,7 @@ func (h *Handlers) checkAlteration(r *network.Request, a metadata.ConfigAlterati
 	})
 }
 
-// checkReplacement is like checkAlteration. It also asks for the right if the replacement repeats the present value. The
+// checkReplacement is like checkAlteration. It also requires the permission if the replacement repeats the present value. The
 // image may be behind the controller's, so that value could undo a change.
 func (h *Handlers) checkReplacement(r *network.Request, a metadata.ConfigReplacement) error {
 	for _, e := range a.Entries {

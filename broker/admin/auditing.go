@@ -52,8 +52,8 @@ func (h *Handlers) isFromOtherBroker(r *network.Request) bool {
 		h.Access.Authorize(r.Session.Principal, r.Session.Host, acl.ClusterAction, acl.Cluster()).Allowed
 }
 
-// lacksAllMutatingRights reports whether the client lacks every right with which a request of this API could change something.
-func (h *Handlers) lacksAllMutatingRights(r *network.Request) bool {
+// lacksAllMutatingPermissions reports whether the client lacks every permission with which a request of this API could change something.
+func (h *Handlers) lacksAllMutatingPermissions(r *network.Request) bool {
 	switch r.Key {
 	case protocol.KeyCreateDelegationToken, protocol.KeyRenewDelegationToken, protocol.KeyExpireDelegationToken:
 		return !h.opts.Tokens.Enabled() || !mayManageTokens(r) // a client needs no ACL for its own tokens
@@ -61,7 +61,7 @@ func (h *Handlers) lacksAllMutatingRights(r *network.Request) bool {
 	for _, right := range h.Rights[network.Slot(r.Key)] {
 		switch op := right.Operation; {
 		case op == acl.Describe, op == acl.DescribeConfigs, op == acl.Read && right.Resource == acl.TopicResource:
-			// Ignore these rights: none of them alone lets a client change anything.
+			// Ignore these permissions: none of them alone lets a client change anything.
 		case right.Resource == acl.ClusterResource:
 			if h.Decide(r, op, acl.Cluster()).Allowed {
 				return false
@@ -73,14 +73,14 @@ func (h *Handlers) lacksAllMutatingRights(r *network.Request) bool {
 	return true
 }
 
-// AuditBegin records an administrative request before it is carried out, if barnabas.audit.fail.closed is set. If it
-// returns an error, the request must not be carried out.
+// AuditBegin records an administrative request before it is executed, if barnabas.audit.fail.closed is set. If it
+// returns an error, the request must not be executed.
 func (h *Handlers) AuditBegin(r *network.Request) error {
 	if !h.Audit.FailClosed() || !h.isAdministrative(r) {
 		return nil
 	}
 	e := request.Event(r, audit.Administration, audit.Begun)
-	e.Changes, e.NoRight = requestedChangesForAudit(r.Msg), h.lacksAllMutatingRights(r)
+	e.Changes, e.NoPermission = requestedChangesForAudit(r.Msg), h.lacksAllMutatingPermissions(r)
 	h.nameTopicsDeletedByID(e.Changes, r.Msg, nil)
 	return h.Audit.Record(e)
 }
@@ -101,7 +101,7 @@ func (h *Handlers) AuditEnd(r *network.Request, resp kmsg.Response) {
 	denied := codes[protocol.ErrTopicAuthorizationFailed] + codes[protocol.ErrGroupAuthorizationFailed] + codes[protocol.ErrClusterAuthorizationFailed] +
 		codes[protocol.ErrDelegationTokenAuthorizationFailed]
 	if parts > 0 && parts == denied {
-		return // each refusal has its own event, and repeated refusals must not fill the disk
+		return // each denial has its own event, and repeated denials must not fill the disk
 	}
 	if failed := parts - codes[protocol.None]; failed > 0 {
 		e.Outcome = audit.Failed
@@ -112,9 +112,9 @@ func (h *Handlers) AuditEnd(r *network.Request, resp kmsg.Response) {
 			}
 		}
 	}
-	// Events with NoRight may be dropped by the rate limit, so set it only if the answer also shows that nothing changed.
-	// The rights alone do not prove that, because the request may just have removed its own client's rights.
-	e.NoRight = codes[protocol.None]+codes[protocol.ErrRequestTimedOut] == 0 && h.lacksAllMutatingRights(r)
+	// Events with NoPermission may be dropped by the rate limit, so set it only if the response also shows that nothing changed.
+	// The permissions alone do not prove that, because the request may just have removed its own client's permissions.
+	e.NoPermission = codes[protocol.None]+codes[protocol.ErrRequestTimedOut] == 0 && h.lacksAllMutatingPermissions(r)
 	h.Audit.RecordAsync(e)
 }
 
@@ -125,17 +125,17 @@ func (h *Handlers) nameTopicsDeletedByID(changes []audit.Change, msg kmsg.Reques
 	if !isDeletion {
 		return
 	}
-	answered := map[[16]byte]string{}
+	namesByID := map[[16]byte]string{}
 	if resp, ok := resp.(*kmsg.DeleteTopicsResponse); ok {
 		for _, t := range resp.Topics {
-			if t.ErrorCode == 0 { // a refusal can repeat a name that the client has chosen
-				answered[t.TopicID] = deref(t.Topic)
+			if t.ErrorCode == 0 { // a rejection can repeat a name that the client has chosen
+				namesByID[t.TopicID] = deref(t.Topic)
 			}
 		}
 	}
 	image := h.Image()
 	for i, t := range topicsToDelete(req) {
-		name := answered[t.TopicID]
+		name := namesByID[t.TopicID]
 		if topic := image.TopicByID(t.TopicID); topic != nil {
 			name = topic.Name
 		}
@@ -145,7 +145,7 @@ func (h *Handlers) nameTopicsDeletedByID(changes []audit.Change, msg kmsg.Reques
 	}
 }
 
-// countErrorCodes counts the error codes in all parts of an answer.
+// countErrorCodes counts the error codes in all parts of a response.
 func countErrorCodes(v reflect.Value, codes map[protocol.ErrorCode]int) (parts int) {
 	switch v.Kind() {
 	case reflect.Pointer:

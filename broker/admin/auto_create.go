@@ -43,7 +43,7 @@ func (h *Handlers) autoCreateTopics(ctx context.Context, names []string) map[str
 		case protocol.ErrInvalidReplicationFactor, protocol.ErrInvalidTopicException, protocol.ErrTopicAuthorizationFailed:
 			failed[res.Name] = code
 		case protocol.ErrPolicyViolation:
-			h.logRefusedCreation(res.Name, res.Err)
+			h.logRejectedCreation(res.Name, res.Err)
 			failed[res.Name] = code
 		default:
 			h.Logger.Warn("cannot create a topic on demand", "topic", res.Name, "err", res.Err)
@@ -53,19 +53,19 @@ func (h *Handlers) autoCreateTopics(ctx context.Context, names []string) map[str
 	return failed
 }
 
-// refusalLog limits the log lines about refused creations, because clients ask again and again.
-type refusalLog struct {
+// rejectionLog limits the log lines about rejected creations, because clients ask again and again.
+type rejectionLog struct {
 	mu    sync.Mutex
 	lines request.RetryLog
 }
 
-// logRefusedCreation logs the rule that refuses a topic, because a Metadata response has no place for a message.
-func (h *Handlers) logRefusedCreation(topic string, err error) {
-	h.refusals.mu.Lock()
-	isDue := h.refusals.lines.IsDue()
-	h.refusals.mu.Unlock()
+// logRejectedCreation logs the rule that rejects a topic, because a Metadata response has no place for a message.
+func (h *Handlers) logRejectedCreation(topic string, err error) {
+	h.rejections.mu.Lock()
+	isDue := h.rejections.lines.IsDue()
+	h.rejections.mu.Unlock()
 	if isDue {
-		h.Logger.Warn("A rule refuses the creation of a topic on demand", "topic", topic, "err", err)
+		h.Logger.Warn("a rule rejects the automatic creation of a topic", "topic", topic, "err", err)
 	}
 }
 

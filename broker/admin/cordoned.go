@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// checkCordonedDirs refuses a change of cordoned.log.dirs that would not do what it says. The schema does not check
+// checkCordonedDirs rejects a change of cordoned.log.dirs that would not do what it says. The schema does not check
 // this, because a stored directory that has left log.dirs would then block changes of other keys.
 func (h *Handlers) checkCordonedDirs(resource metadata.ConfigResource, c metadata.ConfigChange) error {
 	if resource.Type != metadata.BrokerResource || c.Name != metadata.CordonedDirsKey || c.Value == nil || c.Op == metadata.ConfigDelete {
@@ -18,7 +18,7 @@ func (h *Handlers) checkCordonedDirs(resource metadata.ConfigResource, c metadat
 	id, err := strconv.ParseInt(resource.Name, 10, 32)
 	broker := image.Broker(int32(id))
 	if err != nil || broker == nil {
-		return nil // the store refuses this resource
+		return nil // the store rejects this resource
 	}
 	// Without a dynamic value the store would edit the list of the controller's file, and not that of the broker's.
 	present, isDynamic := image.Config(resource.Type, resource.Name)[c.Name]

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-func TestBrokerRefusesTheDefaultOfEncryptionWithoutAKey(t *testing.T) {
+func TestBrokerRejectsTheDefaultOfEncryptionWithoutAKey(t *testing.T) {
 	draft := metadata.NewDraft(metadata.EmptyImage())
 	if err := draft.Apply(metadata.EmptyImage().RotationRecords(keys.New(), keys.New())[0]); err != nil {
 		t.Fatal(err)

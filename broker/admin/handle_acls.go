@@ -67,7 +67,7 @@ func (h *Handlers) HandleDescribeACLs(r *network.Request) {
 	r.Reply(resp)
 }
 
-// HandleCreateACLs, key 30, v0-v3 (KIP-140, KIP-290): creates ACLs. Each is created or refused on its own. Needs Alter on
+// HandleCreateACLs, key 30, v0-v3 (KIP-140, KIP-290): creates ACLs. Each is created or rejected on its own. Needs Alter on
 // the cluster.
 func (h *Handlers) HandleCreateACLs(r *network.Request) {
 	req := r.Msg.(*kmsg.CreateACLsRequest)

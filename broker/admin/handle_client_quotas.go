@@ -158,7 +158,7 @@ func deref(s *string) string {
 	return *s
 }
 
-// matchQuota reports whether an entity matches a filter, and returns its entry for the answer.
+// matchQuota reports whether an entity matches a filter, and returns its entry for the response.
 func matchQuota(entity metadata.QuotaEntity, filter map[string]kmsg.DescribeClientQuotasRequestComponent, strict bool) (kmsg.DescribeClientQuotasResponseEntry, bool) {
 	out := kmsg.NewDescribeClientQuotasResponseEntry()
 	matched := 0

@@ -103,7 +103,7 @@ func (h *Handlers) HandleDescribeTopicPartitions(r *network.Request) {
 	if c := req.Cursor; c != nil {
 		i, found := slices.BinarySearch(names, c.Topic)
 		if c.Partition < 0 || (!found && !all) {
-			refuseInvalidCursor(r, req)
+			rejectInvalidCursor(r, req)
 			return
 		}
 		names = names[i:]
@@ -158,8 +158,8 @@ func (h *Handlers) HandleDescribeTopicPartitions(r *network.Request) {
 	r.Reply(resp)
 }
 
-// refuseInvalidCursor answers a request with an invalid cursor.
-func refuseInvalidCursor(r *network.Request, req *kmsg.DescribeTopicPartitionsRequest) {
+// rejectInvalidCursor responds to a request with an invalid cursor.
+func rejectInvalidCursor(r *network.Request, req *kmsg.DescribeTopicPartitionsRequest) {
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	for i := range req.Topics {
 		out := kmsg.NewDescribeTopicPartitionsResponseTopic()
@@ -216,7 +216,7 @@ func (h *Handlers) HandleDescribeProducers(r *network.Request) {
 	r.Reply(resp)
 }
 
-// producerBytes is about how many bytes one producer takes in an answer.
+// producerBytes is about how many bytes one producer takes in a response.
 const producerBytes = 64
 
 func (h *Handlers) activeProducers(r *network.Request, topic string, n int32) ([]kmsg.DescribeProducersResponseTopicPartitionActiveProducer, error) {
@@ -229,7 +229,7 @@ func (h *Handlers) activeProducers(r *network.Request, topic string, n int32) ([
 	partition, err := h.HostedPartition(topic, n)
 	if err != nil {
 		if h.Image().Topic(topic) != nil {
-			return nil, err // the topic exists, so answer with the error code alone
+			return nil, err // the topic exists, so respond with the error code alone
 		}
 		return nil, &protocol.Error{Code: protocol.ErrUnknownTopicOrPartition, Message: *request.DefaultMessage(protocol.ErrUnknownTopicOrPartition)}
 	}
@@ -448,8 +448,8 @@ func (h *Handlers) HandleListPartitionReassignments(r *network.Request) {
 	r.Reply(resp)
 }
 
-// HandleUpdateFeatures, key 57, v0-v2 (KIP-584). Needs Alter on the cluster. If one update is refused, none is applied, and
-// the answer names the first refused update, as in Apache Kafka 4.x.
+// HandleUpdateFeatures, key 57, v0-v2 (KIP-584). Needs Alter on the cluster. If one update is rejected, none is applied, and
+// the response names the first rejected update, as in Apache Kafka 4.x.
 func (h *Handlers) HandleUpdateFeatures(r *network.Request) {
 	req := r.Msg.(*kmsg.UpdateFeaturesRequest)
 	resp := kmsg.NewPtrUpdateFeaturesResponse()

@@ -191,29 +191,29 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 	req := r.Msg.(*kmsg.IncrementalAlterConfigsRequest)
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	c := metadata.IncrementalAlterConfigs{ValidateOnly: req.ValidateOnly}
-	refused := make([]error, len(req.Resources)) // errors found before the store is asked, by index in the request
-	altered := make([]bool, len(req.Resources))  // true for loggers, which are not part of the command c
+	rejected := make([]error, len(req.Resources)) // errors found before the store is asked, by index in the request
+	altered := make([]bool, len(req.Resources))   // true for loggers, which are not part of the command c
 	for i, asked := range req.Resources {
 		res := metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName}
 		if hasDuplicateConfigKey(asked.Configs) {
-			refused[i] = protocol.Errorf(protocol.ErrInvalidRequest, "Error due to duplicate config keys")
+			rejected[i] = protocol.Errorf(protocol.ErrInvalidRequest, "Error due to duplicate config keys")
 			continue
 		}
-		if refused[i] = h.checkMayAlterConfig(r, res.Type, res.Name); refused[i] != nil {
+		if rejected[i] = h.checkMayAlterConfig(r, res.Type, res.Name); rejected[i] != nil {
 			continue
 		}
 		if res.Type == metadata.BrokerLoggerResource {
-			altered[i], refused[i] = true, h.alterLoggers(res.Name, asked.Configs, req.ValidateOnly)
+			altered[i], rejected[i] = true, h.alterLoggers(res.Name, asked.Configs, req.ValidateOnly)
 			continue
 		}
 		a := metadata.ConfigAlteration{Resource: res}
 		for _, e := range asked.Configs {
 			a.Changes = append(a.Changes, metadata.ConfigChange{Name: e.Name, Op: metadata.ConfigOp(e.Op), Value: e.Value})
 		}
-		if refused[i] = h.checkAlteration(r, a); refused[i] != nil {
+		if rejected[i] = h.checkAlteration(r, a); rejected[i] != nil {
 			continue
 		}
-		if refused[i] = rejectNodeStateChange(a); refused[i] == nil {
+		if rejected[i] = rejectNodeStateChange(a); rejected[i] == nil {
 			c.Alterations = append(c.Alterations, a)
 		}
 	}
@@ -221,7 +221,7 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 	var failed error
 	switch {
 	case hasUnknownConfigOp(c.Alterations):
-		// Answer as Apache Kafka does: its broker forwards an unknown operation, and its controller then fails to decode it.
+		// Respond as Apache Kafka does: its broker forwards an unknown operation, and its controller then fails to decode it.
 		failed = protocol.ErrUnknownServerError
 	case len(c.Alterations) > 0:
 		results, failed = h.Metadata.IncrementalAlterConfigs(commandContext(r), c)
@@ -230,7 +230,7 @@ func (h *Handlers) HandleIncrementalAlterConfigs(r *network.Request) {
 	for i, asked := range req.Resources {
 		out := kmsg.NewIncrementalAlterConfigsResponseResource()
 		out.ResourceType, out.ResourceName = asked.ResourceType, asked.ResourceName
-		err := refused[i]
+		err := rejected[i]
 		if err == nil && !altered[i] {
 			err = alterError(metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName})
 		}
@@ -280,20 +280,20 @@ func (h *Handlers) HandleAlterConfigs(r *network.Request) {
 	req := r.Msg.(*kmsg.AlterConfigsRequest)
 	resp := kmsg.NewPtrAlterConfigsResponse()
 	c := metadata.AlterConfigs{ValidateOnly: req.ValidateOnly}
-	refused := make([]error, len(req.Resources)) // errors found before the store is asked, by index in the request
+	rejected := make([]error, len(req.Resources)) // errors found before the store is asked, by index in the request
 	for i, asked := range req.Resources {
 		res := metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName}
-		if refused[i] = h.checkMayAlterConfig(r, res.Type, res.Name); refused[i] != nil {
+		if rejected[i] = h.checkMayAlterConfig(r, res.Type, res.Name); rejected[i] != nil {
 			continue
 		}
 		a := metadata.ConfigReplacement{Resource: res}
 		for _, e := range asked.Configs {
 			a.Entries = append(a.Entries, metadata.ConfigEntry{Name: e.Name, Value: e.Value})
 		}
-		if refused[i] = h.checkReplacement(r, a); refused[i] != nil {
+		if rejected[i] = h.checkReplacement(r, a); rejected[i] != nil {
 			continue
 		}
-		if refused[i] = keepNodeState(h.Image(), &a); refused[i] == nil {
+		if rejected[i] = keepNodeState(h.Image(), &a); rejected[i] == nil {
 			c.Replacements = append(c.Replacements, a)
 		}
 	}
@@ -306,7 +306,7 @@ func (h *Handlers) HandleAlterConfigs(r *network.Request) {
 	for i, asked := range req.Resources {
 		out := kmsg.NewAlterConfigsResponseResource()
 		out.ResourceType, out.ResourceName = asked.ResourceType, asked.ResourceName
-		err := refused[i]
+		err := rejected[i]
 		if err == nil {
 			err = alterError(metadata.ConfigResource{Type: metadata.ResourceType(asked.ResourceType), Name: asked.ResourceName})
 		}

@@ -33,7 +33,7 @@ type tokenIssuer interface {
 	Forward(ctx context.Context, r kmsg.Request) (kmsg.Response, error)
 }
 
-// forwardTokenRequest sends a copy of a request to the controller. It uses the newest version, whose answer has all fields.
+// forwardTokenRequest sends a copy of a request to the controller. It uses the newest version, whose response has all fields.
 func forwardTokenRequest[Response kmsg.Response](ctx context.Context, issuer tokenIssuer, copied kmsg.Request) (resp Response, err error) {
 	copied.SetVersion(copied.MaxVersion())
 	answer, err := issuer.Forward(ctx, copied)
@@ -109,7 +109,7 @@ func (h *Handlers) HandleCreateDelegationToken(r *network.Request) {
 	t.ExpiryTimestampMs = min(t.MaxTimestampMs, addMsSaturating(now, h.opts.Tokens.ExpiryTime.Milliseconds()))
 	release, ok := h.tokenRoom.reserve(h.Image, &t)
 	if !ok {
-		h.Logger.Warn("refused a delegation token: the requester's tokens use too much memory", "requester", t.Requester, "renewers", len(t.Renewers))
+		h.Logger.Warn("rejected a delegation token: the requester's tokens use too much memory", "requester", t.Requester, "renewers", len(t.Renewers))
 		fail(protocol.ErrPolicyViolation, 0)
 		return
 	}
@@ -172,7 +172,7 @@ type tokenLimits struct {
 }
 
 // reserve reports whether a new token is within the limits. If so, the token counts as pending until the caller calls
-// release, after the store has answered. The image is read under the lock, so a token is always in it or pending.
+// release, after the store has responded. The image is read under the lock, so a token is always in it or pending.
 func (room *tokenLimits) reserve(image func() *metadata.Image, t *metadata.DelegationToken) (release func(), ok bool) {
 	size, requester := estimatedTokenBytes(t), t.Requester
 	room.mu.Lock()
@@ -319,7 +319,7 @@ func (h *Handlers) setTokenExpiry(r *network.Request, t *metadata.DelegationToke
 // HandleDescribeDelegationToken, key 41, v0-v3 (KIP-48, KIP-373): the tokens that the principal owns, has requested or may
 // renew. Other tokens need Describe on the token or DescribeTokens on its owner.
 //
-// The answer has the HMACs, with which a client can log in. With barnabas.delegation.token.hide.hmac, only the owner, the
+// The response has the HMACs, with which a client can log in. With barnabas.delegation.token.hide.hmac, only the owner, the
 // requester and the renewers of a token get its HMAC. A dry run of the ACLs (barnabas.acl.dry.run) never reveals an HMAC
 // that the ACLs would deny.
 func (h *Handlers) HandleDescribeDelegationToken(r *network.Request) {
@@ -361,7 +361,7 @@ func (h *Handlers) describeTokens(r *network.Request, owners []kmsg.DescribeDele
 		tells := own || (granted && !h.opts.Tokens.HideHMAC)
 		if !own && tells && h.Audit.Enabled() {
 			e := request.Event(r, audit.Administration, audit.Succeeded)
-			e.Changes = []audit.Change{{Resource: "DelegationToken:" + t.ID, What: "tell its secret, owner=" + t.Owner}}
+			e.Changes = []audit.Change{{Resource: "DelegationToken:" + t.ID, What: "reveal its secret, owner=" + t.Owner}}
 			tells = h.Audit.Record(e) == nil
 		}
 		details = append(details, h.describeToken(t, tells))

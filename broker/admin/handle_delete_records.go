@@ -92,7 +92,7 @@ func (h *Handlers) checkRecordDeletion(r *network.Request, topic string, n int32
 	return &recordDeletion{partition: partition, log: l, leaderEpoch: role.LeaderEpoch, offset: offset}, nil
 }
 
-// deleteRemoteRecords raises the start offsets of tiered partitions in the metadata. It answers the deletions that fail, and returns
+// deleteRemoteRecords raises the start offsets of tiered partitions in the metadata. It completes the deletions that fail, and returns
 // all others.
 func (h *Handlers) deleteRemoteRecords(ctx context.Context, deletions []*recordDeletion) []*recordDeletion {
 	var tiered []*recordDeletion
@@ -108,7 +108,7 @@ func (h *Handlers) deleteRemoteRecords(ctx context.Context, deletions []*recordD
 	if len(changes) == 0 {
 		return deletions
 	}
-	results, err := h.Metadata.ChangeRemoteLogs(ctx, changes) // other stores refuse: their remote segments are those of Apache Kafka's plugin
+	results, err := h.Metadata.ChangeRemoteLogs(ctx, changes) // other stores reject this: their remote segments are those of Apache Kafka's plugin
 	if err != nil {
 		results = make([]error, len(changes))
 	}
@@ -118,7 +118,7 @@ func (h *Handlers) deleteRemoteRecords(ctx context.Context, deletions []*recordD
 	return slices.DeleteFunc(deletions, func(d *recordDeletion) bool { return d.out.ErrorCode != 0 })
 }
 
-// deleteRecords raises the log start offsets together, so that they share one write to the disk. It answers the deletions
+// deleteRecords raises the log start offsets together, so that they share one write to the disk. It completes the deletions
 // that fail, and returns the others.
 func deleteRecords(deletions []*recordDeletion) (done []*recordDeletion) {
 	changes := make([]log.StartChange, len(deletions))
@@ -137,7 +137,7 @@ func deleteRecords(deletions []*recordDeletion) (done []*recordDeletion) {
 	return done
 }
 
-// awaitFollowerDeletions waits for the followers and fills in the answers.
+// awaitFollowerDeletions waits for the followers and fills in the results.
 func (h *Handlers) awaitFollowerDeletions(ctx context.Context, deletions []*recordDeletion) {
 	changed := make(chan struct{}, 1)
 	for _, d := range deletions {
@@ -166,7 +166,7 @@ func (h *Handlers) awaitFollowerDeletions(ctx context.Context, deletions []*reco
 	}
 }
 
-// tryCompleteDeletion reports whether the deletion has a final outcome, and writes the outcome into the answer. It is final if all
+// tryCompleteDeletion reports whether the deletion has a final outcome, and writes the outcome into the response. It is final if all
 // replicas have deleted the records, or if this broker can no longer find out, for example because it is no longer the
 // leader.
 func (h *Handlers) tryCompleteDeletion(d *recordDeletion) bool {
@@ -180,7 +180,7 @@ func (h *Handlers) tryCompleteDeletion(d *recordDeletion) bool {
 	case low < d.offset && d.out.ErrorCode != 0:
 		return false
 	case low < d.offset:
-		// Prepare the answer for a timeout. As on Apache, it has the low watermark from the start of the wait.
+		// Prepare the response for a timeout. As on Apache, it has the low watermark from the start of the wait.
 		d.out.ErrorCode, d.out.LowWatermark = int16(protocol.ErrRequestTimedOut), low
 		return false
 	default:

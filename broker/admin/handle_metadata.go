@@ -83,7 +83,7 @@ func anyTopicID(topics []kmsg.MetadataRequestTopic) bool {
 	return false
 }
 
-// replyMetadataError answers with an error for the whole request. As on Apache, the answer has no brokers.
+// replyMetadataError responds with an error for the whole request. As on Apache, the response has no brokers.
 func (h *Handlers) replyMetadataError(r *network.Request, code protocol.ErrorCode, req *kmsg.MetadataRequest) {
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.AuthorizedOperations = request.OperationsNotAsked
@@ -122,7 +122,7 @@ func (h *Handlers) addTopicMetadataByID(r *network.Request, image *metadata.Imag
 	return h.metadataTopic(r, image, topic)
 }
 
-// addTopicMetadataByName adds the topics that the request names to the answer, and creates missing ones if the client may do so.
+// addTopicMetadataByName adds the topics that the request names to the response, and creates missing ones if the client may do so.
 // It returns the image that has the new topics.
 func (h *Handlers) addTopicMetadataByName(r *network.Request, image *metadata.Image, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) *metadata.Image {
 	mayCreate := (r.Version < 4 || req.AllowAutoTopicCreation) && h.Config().Broker().Topics.AutoCreateEnable
@@ -157,7 +157,7 @@ func (h *Handlers) addTopicMetadataByName(r *network.Request, image *metadata.Im
 		}
 		image = h.Image()
 	}
-	// Existing topics come first, as in Apache's answers.
+	// Existing topics come first, as in Apache's responses.
 	slices.SortStableFunc(req.Topics, func(a, c kmsg.MetadataRequestTopic) int {
 		known := func(name string) bool { return image.Topic(name) != nil && failed[name] == protocol.None }
 		return boolToInt(known(*c.Topic)) - boolToInt(known(*a.Topic))
@@ -186,36 +186,36 @@ func (h *Handlers) addTopicMetadataByName(r *network.Request, image *metadata.Im
 // autoCreateAndAudit calls autoCreateTopics, charges the new partitions to the client's quota, and writes an audit event. It returns
 // the error codes of topics that were not created.
 func (h *Handlers) autoCreateAndAudit(r *network.Request, names []string) map[string]protocol.ErrorCode {
-	refused, spent := map[string]protocol.ErrorCode{}, map[string]int{}
+	rejected, spent := map[string]protocol.ErrorCode{}, map[string]int{}
 	names = slices.DeleteFunc(names, func(name string) bool {
-		if _, twice := spent[name]; !twice && refused[name] == protocol.None {
+		if _, twice := spent[name]; !twice && rejected[name] == protocol.None {
 			n := h.autoCreatedTopicSpec(name)
 			if partitions := h.PartitionsOf(&n); request.MayCreate(r, partitions) {
 				spent[name] = partitions
 			} else {
-				refused[name] = protocol.ErrUnknownTopicOrPartition
+				rejected[name] = protocol.ErrUnknownTopicOrPartition
 			}
 		}
-		return refused[name] != protocol.None
+		return rejected[name] != protocol.None
 	})
 	if h.Audit.FailClosed() && h.AuditCreation(r, audit.Begun, names) != nil {
 		for _, name := range names {
-			refused[name] = protocol.ErrUnknownTopicOrPartition
+			rejected[name] = protocol.ErrUnknownTopicOrPartition
 		}
 		names = nil
 	}
 	if len(names) > 0 {
-		r.Await(func() { maps.Copy(refused, h.autoCreateTopics(commandContext(r), names)) })
+		r.Await(func() { maps.Copy(rejected, h.autoCreateTopics(commandContext(r), names)) })
 	}
 	unmade := 0
 	for name, partitions := range spent {
-		if refused[name] != protocol.None {
+		if rejected[name] != protocol.None {
 			unmade += partitions
 		}
 	}
 	request.NotCreated(r, unmade)
-	h.AuditCreation(r, audit.Succeeded, slices.DeleteFunc(names, func(name string) bool { return refused[name] != protocol.None }))
-	return refused
+	h.AuditCreation(r, audit.Succeeded, slices.DeleteFunc(names, func(name string) bool { return rejected[name] != protocol.None }))
+	return rejected
 }
 
 func boolToInt(b bool) int {

@@ -34,7 +34,7 @@ func (h *Handlers) HandleDescribeQuorum(r *network.Request) {
 		r.Reply(resp)
 		return
 	}
-	asksRight := len(req.Topics) == 1 && req.Topics[0].Topic == clusterMetadataTopic &&
+	checksPermission := len(req.Topics) == 1 && req.Topics[0].Topic == clusterMetadataTopic &&
 		len(req.Topics[0].Partitions) == 1 && req.Topics[0].Partitions[0].Partition == 0
 	for _, t := range req.Topics {
 		topic := kmsg.NewDescribeQuorumResponseTopic()
@@ -42,7 +42,7 @@ func (h *Handlers) HandleDescribeQuorum(r *network.Request) {
 		for _, p := range t.Partitions {
 			out := kmsg.NewDescribeQuorumResponseTopicPartition()
 			out.Partition = p.Partition
-			if asksRight {
+			if checksPermission {
 				describeQuorum(&out, store.Quorum())
 			} else {
 				out.ErrorCode, out.ErrorMessage = request.Explain(protocol.ErrUnknownTopicOrPartition)
@@ -51,7 +51,7 @@ func (h *Handlers) HandleDescribeQuorum(r *network.Request) {
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
-	if asksRight {
+	if checksPermission {
 		// Add the voters' addresses. Our voters do not replicate the metadata over Kafka's protocol, but their addresses
 		// still show an administrator which machines the voters run on.
 		addresses, name := store.ControllerAddresses(), h.Config().Broker().Metadata.ControllerListener
@@ -70,7 +70,7 @@ func (h *Handlers) HandleDescribeQuorum(r *network.Request) {
 	r.Reply(resp)
 }
 
-// describeQuorum fills in the answer for the partition of __cluster_metadata.
+// describeQuorum fills in the response for the partition of __cluster_metadata.
 func describeQuorum(out *kmsg.DescribeQuorumResponseTopicPartition, q metadata.Quorum) {
 	out.ErrorMessage = new(string)
 	out.LeaderID, out.LeaderEpoch, out.HighWatermark = q.LeaderID, q.LeaderEpoch, q.HighWatermark
@@ -111,7 +111,7 @@ func (h *Handlers) HandleDescribeControllers(r *network.Request) {
 }
 
 // HandleUnregisterBroker, key 64, v0 (KIP-500): removes the registration of a broker that will not come back. Needs Alter on
-// the cluster. A broker refuses to remove itself. Apache allows that, which leaves a running broker that the cluster does
+// the cluster. A broker rejects a request to remove itself. Apache allows that, which leaves a running broker that the cluster does
 // not know.
 func (h *Handlers) HandleUnregisterBroker(r *network.Request) {
 	req := r.Msg.(*kmsg.UnregisterBrokerRequest)

@@ -31,30 +31,30 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 	for _, t := range req.Topics {
 		names[t.Topic]++
 	}
-	var refused []kmsg.CreateTopicsResponseTopic
+	var rejected []kmsg.CreateTopicsResponseTopic
 	spent := map[string]int{} // partitions charged to the quota, by topic
 	for _, t := range req.Topics {
-		refuse := func(code protocol.ErrorCode, message string) {
+		reject := func(code protocol.ErrorCode, message string) {
 			out := newCreateTopicEntry(t.Topic)
 			out.ErrorCode, out.ErrorMessage = int16(code), &message
-			refused = append(refused, out)
+			rejected = append(rejected, out)
 		}
 		switch {
 		case t.Topic == "__cluster_metadata":
 			names[t.Topic]--
 			if names[t.Topic] > 0 {
-				continue // a repeated name gets only one entry in the answer
+				continue // a repeated name gets only one entry in the response
 			}
-			refuse(protocol.ErrInvalidRequest, "Creation of internal topic __cluster_metadata is prohibited.")
+			reject(protocol.ErrInvalidRequest, "Creation of internal topic __cluster_metadata is prohibited.")
 		case names[t.Topic] > 1:
 			c.Topics = append(c.Topics, topicSpecFromRequest(t)) // the store returns one error for all duplicates
 		case (!onCluster || h.IsProtected(t.Topic)) && !h.Authorize(r, acl.Create, acl.Topic(t.Topic)):
-			refuse(protocol.ErrTopicAuthorizationFailed, "Authorization failed.")
+			reject(protocol.ErrTopicAuthorizationFailed, "Authorization failed.")
 		default:
 			n := h.Config().WithTieringDefault(topicSpecFromRequest(t))
 			if h.Image().Topic(t.Topic) == nil { // only a topic that does not exist yet counts against the quota
 				if err := h.chargeMutationQuota(r, request.StrictCreateTopics, req.ValidateOnly, h.PartitionsOf(&n)); err != nil {
-					refuse(request.CodeOf(err), *request.MessageOf(err))
+					reject(request.CodeOf(err), *request.MessageOf(err))
 					continue
 				}
 				spent[t.Topic] = h.PartitionsOf(&n)
@@ -81,7 +81,7 @@ func (h *Handlers) HandleCreateTopics(r *network.Request) {
 	if !req.ValidateOnly {
 		request.RefundMutations(r, unmade)
 	}
-	resp.Topics = append(resp.Topics, refused...)
+	resp.Topics = append(resp.Topics, rejected...)
 	r.Reply(resp)
 }
 
@@ -286,7 +286,7 @@ func (h *Handlers) replyTopicDeletionDisabled(r *network.Request, req *kmsg.Dele
 	r.Reply(resp)
 }
 
-// errGrowsInternalTopic refuses what Apache Kafka accepts. The check is here and not in the controller, so that it also holds
+// errGrowsInternalTopic rejects what Apache Kafka accepts. The check is here and not in the controller, so that it also holds
 // under Apache Kafka's controllers.
 var errGrowsInternalTopic = protocol.Errorf(protocol.ErrInvalidPartitions, "The number of partitions of an internal topic cannot "+
 	"be changed: coordinators would no longer find the committed offsets, groups and transactions that it stores.")

@@ -35,11 +35,11 @@ type Options struct {
 // Handlers serves the APIs of this package.
 type Handlers struct {
 	*request.Context
-	opts      Options
-	creations internalTopicCreations
-	refusals  refusalLog
-	tokenRoom tokenLimits
-	wg        sync.WaitGroup // counts the goroutines that wait for enough brokers in order to create an internal topic
+	opts       Options
+	creations  internalTopicCreations
+	rejections rejectionLog
+	tokenRoom  tokenLimits
+	wg         sync.WaitGroup // counts the goroutines that wait for enough brokers in order to create an internal topic
 }
 
 // New returns handlers.

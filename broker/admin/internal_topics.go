@@ -88,10 +88,10 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 				logger = logger.With("drained", drained, "toUseDrained", metadata.UndrainCommand)
 			}
 			if code == protocol.ErrInvalidReplicationFactor && key != "" {
-				logger.Warn("An internal topic cannot be created until more brokers are available; clients that need it get COORDINATOR_NOT_AVAILABLE",
+				logger.Warn("an internal topic cannot be created until more brokers are available; clients that need it get COORDINATOR_NOT_AVAILABLE",
 					"topic", name, "brokers", eligibleBrokerCount(image), key, wanted)
 			} else {
-				logger.Warn("Cannot create an internal topic", "topic", name, "err", code)
+				logger.Warn("cannot create an internal topic", "topic", name, "err", code)
 			}
 		}
 		if key != "" {
@@ -106,7 +106,7 @@ func (h *Handlers) EnsureTopic(ctx context.Context, name string) error {
 	// The entry does not come first, because this may be the topic that stores it.
 	h.Audit.RecordDone(audit.OwnChange{API: "CreateTopics", Changes: []audit.Change{{Resource: "Topic:" + name, What: "create on demand"}}})
 	if lowered {
-		h.Logger.Info("An internal topic has one replica, because this is the only broker. After adding brokers, add replicas with barnabas cluster reassign",
+		h.Logger.Info("an internal topic has one replica, because this is the only broker. After adding brokers, add replicas with barnabas cluster reassign",
 			"topic", name, key, wanted)
 	}
 	// The partitions are empty, so the coordinator loads them at once. It is better to wait for that than to send an error:

@@ -15,7 +15,7 @@ func TestTokensThatAreBeingCreatedCountAgainstTheLimit(t *testing.T) {
 	for range maxRequesterTokenBytes / estimatedTokenBytes(token) {
 		release, ok := room.reserve(metadata.EmptyImage, token)
 		if !ok {
-			t.Fatalf("refused after %d tokens", len(releases))
+			t.Fatalf("rejected after %d tokens", len(releases))
 		}
 		releases = append(releases, release)
 	}

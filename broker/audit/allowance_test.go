@@ -109,9 +109,9 @@ func TestSuppressedEventFailsWhenLogFailsClosed(t *testing.T) {
 	m := &memory{}
 	l := New(Options{Sinks: []Sink{m}, FailClosed: true, Every: time.Hour})
 	defer l.Close()
-	large := Event{Kind: Administration, Outcome: Begun, NoRight: true, Changes: slices.Repeat([]Change{{}}, 100_000)}
+	large := Event{Kind: Administration, Outcome: Begun, NoPermission: true, Changes: slices.Repeat([]Change{{}}, 100_000)}
 	if err := l.Record(large); !errors.Is(err, ErrTooMany) || len(m.lines) != 0 {
-		t.Errorf("a large request without a right: %v, %d lines", err, len(m.lines))
+		t.Errorf("a large request without a permission: %v, %d lines", err, len(m.lines))
 	}
 	m.err = errors.New("disk full")
 	for n := range 2 * allowanceEvents {
@@ -121,7 +121,7 @@ func TestSuppressedEventFailsWhenLogFailsClosed(t *testing.T) {
 	}
 }
 
-func TestRefusalsCannotFloodABoundedLog(t *testing.T) {
+func TestDenialsCannotFloodABoundedLog(t *testing.T) {
 	m, now := &lockedMemory{}, time.Now()
 	l := New(Options{Sinks: []Sink{m}, DeletesOldest: true, Now: func() time.Time { return now }})
 	long := strings.Repeat("x", 30_000)
@@ -131,6 +131,6 @@ func TestRefusalsCannotFloodABoundedLog(t *testing.T) {
 	l.Summarize()
 	written := m.take()
 	if size := len(slices.Concat(written.lines...)); size > allowanceEvents*eventBytes || written.counted(t) != 1000 {
-		t.Errorf("%d bytes for %d refusals", size, written.counted(t))
+		t.Errorf("%d bytes for %d denials", size, written.counted(t))
 	}
 }

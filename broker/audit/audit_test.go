@@ -46,7 +46,7 @@ func TestRecordWaitsUntilTheEventIsStored(t *testing.T) {
 		l := New(Options{Sinks: []Sink{s, &memory{}}, FailClosed: true})
 		l.RecordAsync(Event{Kind: Administration})
 		result := make(chan error, 1)
-		for _, failure := range []error{nil, errors.New("no answer")} {
+		for _, failure := range []error{nil, errors.New("no response")} {
 			go func() { result <- l.Record(Event{Kind: Administration}) }()
 			synctest.Wait()
 			if len(result) > 0 {
@@ -67,21 +67,21 @@ func TestRecordWaitsUntilTheEventIsStored(t *testing.T) {
 	})
 }
 
-func TestRefusalsThatRepeatAreCounted(t *testing.T) {
+func TestRepeatedDenialsAreCounted(t *testing.T) {
 	now := time.Unix(1000, 0)
 	m := &memory{}
 	l := New(Options{Sinks: []Sink{m}, Now: func() time.Time { return now }})
-	refusal := Event{Kind: Authorization, Outcome: Denied, Principal: "User:alice", API: "Fetch", Operation: "Read", Resource: "Topic:LITERAL:t"}
+	denial := Event{Kind: Authorization, Outcome: Denied, Principal: "User:alice", API: "Fetch", Operation: "Read", Resource: "Topic:LITERAL:t"}
 	for range 100 {
-		if err := l.Record(refusal); err != nil {
+		if err := l.Record(denial); err != nil {
 			t.Fatal(err)
 		}
 	}
-	other := refusal
+	other := denial
 	other.Resource = "Topic:LITERAL:u"
 	l.Record(other)
 	now = now.Add(10 * time.Second)
-	l.Record(refusal)
+	l.Record(denial)
 	if len(m.lines) != 3 {
 		t.Fatalf("%d lines, want 3: %s", len(m.lines), m.lines)
 	}
@@ -132,7 +132,7 @@ func TestUsersThatWereTriedAreOnRecord(t *testing.T) {
 	}
 }
 
-func TestManyDifferentRefusalsAreBounded(t *testing.T) {
+func TestManyDifferentDenialsAreBounded(t *testing.T) {
 	now := time.Unix(1000, 0)
 	r := LogLimiter{Every: 10 * time.Second, Most: 10}
 	written := 0
@@ -146,7 +146,7 @@ func TestManyDifferentRefusalsAreBounded(t *testing.T) {
 	}
 }
 
-// TestFloodOfOneClientHidesNoOtherEvents refuses one user more often than there are entries for different events.
+// TestFloodOfOneClientHidesNoOtherEvents denies one user's requests more often than there are entries for different events.
 func TestFloodOfOneClientHidesNoOtherEvents(t *testing.T) {
 	m := &memory{}
 	l := New(Options{Sinks: []Sink{m}})
@@ -156,7 +156,7 @@ func TestFloodOfOneClientHidesNoOtherEvents(t *testing.T) {
 		l.Record(flood)
 	}
 	if n := len(m.lines); n != mostLines+1 {
-		t.Errorf("%d refusals of the flood are on record, want %d and one for the others", n, mostLines)
+		t.Errorf("%d denials of the flood are on record, want %d and one for the others", n, mostLines)
 	}
 	flood.API, flood.Resource = "DeleteTopics", "Topic:LITERAL:payroll"
 	others := []Event{

@@ -16,7 +16,7 @@ import (
 //
 //	{"seq":7,"time":…,"pos":2310,"key":"…","prev":"…","mac":"…"}
 //
-// The field mac is the HMAC-SHA-256 of all bytes before the comma in front of it. Each entry can be checked alone, so one
+// The value of "mac" is the HMAC-SHA-256 of all bytes before the comma in front of it. Each entry can be checked alone, so one
 // fault does not hide the next. An entry belongs to the chain if its field prev is the mac of the entry before it.
 type link struct {
 	Seq  int64  `json:"seq"` // from 1

@@ -14,7 +14,7 @@ import (
 
 const (
 	noteInterval = 10 * time.Second // how often a changed head is noted
-	stopPatience = 2 * time.Second  // how long a stop waits for the last note; the controllers may have stopped first
+	stopTimeout  = 2 * time.Second  // how long a stop waits for the last note; the controllers may have stopped first
 )
 
 // chainedFile is a File whose entries form a chain, and whose head is noted in a headStore.
@@ -138,15 +138,15 @@ func (c *chainedFile) start() {
 	})
 }
 
-func (c *chainedFile) noteOrLog(ctx context.Context, patience time.Duration) {
-	limited, cancel := context.WithTimeout(ctx, patience)
+func (c *chainedFile) noteOrLog(ctx context.Context, timeout time.Duration) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := c.note(limited); err != nil && ctx.Err() == nil {
 		c.logger.Warn("cannot note the head of the audit log in the metadata, or delete its old files", "err", err)
 	}
 }
 
-// note syncs the file, notes the head, and deletes the files that exceed the bound. One goroutine at a time calls it.
+// note syncs the file, stores the head, and deletes the files that exceed the bound. One goroutine at a time calls it.
 func (c *chainedFile) note(ctx context.Context) error {
 	head, err := c.sync()
 	if err != nil {
@@ -191,6 +191,6 @@ func (c *chainedFile) Close() error {
 	if err := c.File.Close(); err != nil {
 		return err
 	}
-	c.noteOrLog(context.Background(), stopPatience)
+	c.noteOrLog(context.Background(), stopTimeout)
 	return nil
 }

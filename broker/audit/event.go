@@ -8,7 +8,7 @@ type Kind string
 // The kinds of events.
 const (
 	Authentication Kind = "authentication" // a client authenticated, or failed to
-	Authorization  Kind = "authorization"  // a request was refused because a right is missing
+	Authorization  Kind = "authorization"  // a request was denied because a permission is missing
 	Administration Kind = "administration" // a request or the node itself changed the cluster, or tried to
 	Access         Kind = "access"         // a connection began to read or write a topic that has barnabas.audit.access
 )
@@ -18,7 +18,7 @@ type Outcome string
 
 // The outcomes.
 const (
-	Begun     Outcome = "begun" // the request is about to be carried out; written only with Options.FailClosed
+	Begun     Outcome = "begun" // the request is about to be executed; written only with Options.FailClosed
 	Succeeded Outcome = "succeeded"
 	Failed    Outcome = "failed"
 	Denied    Outcome = "denied"
@@ -58,7 +58,7 @@ type Event struct {
 
 	// The decision and its reason.
 	Rule   string `json:"rule,omitempty"`
-	Grant  string `json:"grant,omitempty"` // the command that would allow the refused request
+	Grant  string `json:"grant,omitempty"` // the command that would allow the denied request
 	DryRun bool   `json:"dryRun,omitempty"`
 	Reason string `json:"reason,omitempty"`
 
@@ -66,9 +66,9 @@ type Event struct {
 	// Repeated is the number of similar events that were not written since the last one that was.
 	Repeated int64 `json:"repeated,omitempty"`
 
-	// NoRight is true if the client lacks every permission that a request of this API needs in order to change anything. The
+	// NoPermission is true if the client lacks every permission that a request of this API needs in order to change anything. The
 	// Log rate-limits such events.
-	NoRight bool `json:"-"`
+	NoPermission bool `json:"-"`
 }
 
 // Change is one thing that an administrative request names.

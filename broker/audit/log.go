@@ -26,14 +26,14 @@ type Sink interface {
 
 // Options of a Log. The zero value writes nowhere.
 type Options struct {
-	// DeletesOldest is true if new events push old ones out of a sink. Refusals then have an allowance too.
+	// DeletesOldest is true if new events push old ones out of a sink. Denials then have an allowance too.
 	DeletesOldest bool
 	Sinks         []Sink
 	// FailClosed makes Record wait until the event is stored, and return an error if that fails. The caller must then not
 	// do what it wanted to record. Otherwise a failure is only logged and counted.
 	FailClosed bool
 	Node       int32
-	Every      time.Duration    // similar refusals are written at most once per this interval; default: 10 s
+	Every      time.Duration    // similar denials are written at most once per this interval; default: 10 s
 	Now        func() time.Time // default: time.Now
 	Logger     *slog.Logger     // default: log output is discarded
 }
@@ -57,7 +57,7 @@ type Log struct {
 // maxClientIDBytes is the length at which a client id is cut. One request can cause thousands of events that repeat it.
 const maxClientIDBytes = 256
 
-// mostLines is how many different refusals of one client are tracked; see LogLimiter.Most.
+// mostLines is how many different denials of one client are tracked; see LogLimiter.Most.
 const mostLines = 4096
 
 // New returns a Log.
@@ -77,8 +77,8 @@ func (l *Log) Enabled() bool { return l != nil && len(l.opts.Sinks) > 0 }
 // FailClosed reports whether an action must not be done if it cannot be recorded.
 func (l *Log) FailClosed() bool { return l.Enabled() && l.opts.FailClosed }
 
-// storePatience is how long Record waits for sinks that store a line at another node.
-const storePatience = 10 * time.Second
+// storeTimeout is how long Record waits for sinks that store a line at another node.
+const storeTimeout = 10 * time.Second
 
 // Record writes the event to every sink. With Options.FailClosed, it waits until all sinks have stored the event, and
 // returns an error if any of them fails. Use RecordAsync if the caller continues whether or not the event is stored.
@@ -89,7 +89,7 @@ func (l *Log) Record(e Event) error {
 	}
 	stored := make(chan error, 1)
 	l.writeRateLimited(e, func(err error) { stored <- err })
-	late := time.NewTimer(storePatience)
+	late := time.NewTimer(storeTimeout)
 	defer late.Stop()
 	select {
 	case err := <-stored:
@@ -98,7 +98,7 @@ func (l *Log) Record(e Event) error {
 		}
 		return nil
 	case <-late.C:
-		return fmt.Errorf("an audit event was not written within %v", storePatience)
+		return fmt.Errorf("an audit event was not written within %v", storeTimeout)
 	}
 }
 
@@ -109,14 +109,14 @@ func (l *Log) RecordAsync(e Event) {
 	}
 }
 
-// writeRateLimited writes the event to every sink, and calls stored when all have finished. Repeated refusals and failed
+// writeRateLimited writes the event to every sink, and calls stored when all have finished. Repeated denials and failed
 // authentications are written only once per Options.Every, with a count of the omitted ones. If such events come from one
 // address and differ only in their reason, the first few different reasons are written too. Successful logins and events
-// with NoRight are written only within their client's rate limit; see [eventAllowance].
+// with NoPermission are written only within their client's rate limit; see [eventAllowance].
 func (l *Log) writeRateLimited(e Event, stored func(error)) {
 	e.Time, e.Node = l.opts.Now(), l.opts.Node
 	e.ClientID = e.ClientID[:min(len(e.ClientID), maxClientIDBytes)]
-	if (e.NoRight || (e.Kind == Authentication && e.Outcome == Succeeded)) && !l.isWithinAllowance(&e) {
+	if (e.NoPermission || (e.Kind == Authentication && e.Outcome == Succeeded)) && !l.isWithinAllowance(&e) {
 		switch {
 		case e.Outcome == Begun:
 			stored(ErrTooMany) // stop the request: if the client gained a permission now, its change would go unrecorded

@@ -23,9 +23,9 @@ type LogLimiter struct {
 	places limit.FairShare[string] // limits each client's entries in seen; catch-all entries (see the constant other) are exempt
 	looked time.Time               // when seen was last searched for entries to forget
 
-	seed  maphash.Seed
-	since time.Time // start of the current interval; the next field is reset when a new one starts
-	told  int       // number of extra variants (see AllowVariant) written in the current interval
+	seed          maphash.Seed
+	since         time.Time // start of the current interval; the next field is reset when a new one starts
+	extraVariants int       // number of extra variants (see AllowVariant) written in the current interval
 }
 
 // logLineKey identifies a log line: lines with the same fields count as repetitions.
@@ -36,10 +36,10 @@ type logLineKey struct {
 }
 
 type repeatCount struct {
-	last     time.Time
-	skipped  int64
-	variants [maxVariants]uint64 // hashes of the variants written since the time in the field last
-	told     int
+	last          time.Time
+	skipped       int64
+	variants      [maxVariants]uint64 // hashes of the variants written since the time in the field last
+	extraVariants int
 }
 
 // maxVariants limits how many variants of one line are written per LogLimiter.Every. Variants have the same [logLineKey] but differ
@@ -134,20 +134,20 @@ func (r *LogLimiter) AllowVariant(client, kind, detail, variant string, now time
 		r.seed = maphash.MakeSeed()
 	}
 	if now.Sub(r.since) >= r.Every {
-		r.since, r.told = now, 0
+		r.since, r.extraVariants = now, 0
 	}
 	hash := maphash.String(r.seed, variant)
 	switch {
 	case ok:
-		e.told = 0
-	case slices.Contains(e.variants[:e.told], hash) || e.told == maxVariants || r.told >= r.Most:
+		e.extraVariants = 0
+	case slices.Contains(e.variants[:e.extraVariants], hash) || e.extraVariants == maxVariants || r.extraVariants >= r.Most:
 		return skipped, false
 	default:
 		e.skipped-- // allowLocked counted the line as skipped, but it is written after all
-		r.told++
+		r.extraVariants++
 	}
-	e.variants[e.told] = hash
-	e.told++
+	e.variants[e.extraVariants] = hash
+	e.extraVariants++
 	return skipped, true
 }
 

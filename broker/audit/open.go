@@ -35,7 +35,7 @@ func checkAndReadKeys(c config.Audit) (keys.Ring, error) {
 	return ring, nil
 }
 
-// Open opens the sink for barnabas.audit.log.file. With a key it waits until the controller answers or ctx ends, and the
+// Open opens the sink for barnabas.audit.log.file. With a key it waits until the controller responds or ctx ends, and the
 // store must stay open until the sink is closed. Without a key it returns a sink even if the file cannot be opened, and each
 // line tries again.
 func Open(ctx context.Context, c config.Audit, node int32, store metadata.Store, logger *slog.Logger) (Sink, error) {

@@ -59,7 +59,7 @@ type verifier struct {
 
 	at  fileLine
 	mac string // of entry Last
-	// stray is the first line since entry Last that does not continue the chain. The next genuine entry tells whether it
+	// stray is the first line since entry Last that does not continue the chain. The next genuine entry shows whether it
 	// stands in the place of an entry or was added.
 	stray *Fault
 }

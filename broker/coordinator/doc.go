@@ -3,22 +3,22 @@
 // A coordinator keeps its state in an internal topic. A key, such as a group id, belongs to the partition that its Java
 // hash selects, and the broker that leads the partition coordinates the key. A [Runtime] has a [Partition] for each
 // partition that this broker leads, and a [Machine] holds the state of one partition and the rules for changing it. The
-// machine makes the decisions: it gets an event and returns the records to write, the answers and other effects. The
+// machine makes the decisions: it gets an event and returns the records to write, the responses and other effects. The
 // runtime does the rest, in the same way for every kind of coordinator:
 //
 //  1. When this broker becomes the leader of a partition, the runtime reads the partition into a new machine. Then it waits
-//     until everything that it has read is replicated. Until then requests are refused with COORDINATOR_LOAD_IN_PROGRESS.
-//  2. Each event goes to the machine under the lock of the partition. Answers that depend on no record are given at once.
+//     until everything that it has read is replicated. Until then requests are rejected with COORDINATOR_LOAD_IN_PROGRESS.
+//  2. Each event goes to the machine under the lock of the partition. Responses that depend on no record are sent at once.
 //  3. The records that the machine returns are queued. At most one append of a partition is under way, and what is queued
 //     during that time forms the next batch. So many small writes share an append, and a single write is appended at once.
-//  4. The machine is told the outcome of each write when the batch is replicated, or has failed, and only then it returns
-//     the answers that depend on the write.
-//  5. When another broker becomes the leader, all unfinished writes fail and all requests are answered with
+//  4. The machine is notified of the outcome of each write when the batch is replicated, or has failed, and only then it returns
+//     the responses that depend on the write.
+//  5. When another broker becomes the leader, all unfinished writes fail and all requests fail with
 //     NOT_COORDINATOR, so that clients look for the new coordinator.
 //
-// Invariant: no request is answered from loaded state until all of that state is replicated, and a machine is told that a
+// Invariant: no request is served from loaded state until all of that state is replicated, and a machine is notified that a
 // write succeeded only after the write is replicated. The next coordinator may lack an unreplicated record and could then
-// decide differently: it could give a partition to a second member, or abort a transaction whose producer was told that it
+// decide differently: it could give a partition to a second member, or abort a transaction whose producer was notified that it
 // had committed.
 //
 // Invariant: each write gets exactly one outcome, and outcomes are delivered in the order in which the machine returned

@@ -16,7 +16,7 @@ const epochRetry = 100 * time.Millisecond
 
 // load loads the partition, and retries until it succeeds or the partition has resigned.
 func (p *Partition[M, W]) load() {
-	r, told := p.runtime, ""
+	r, lastLogged := p.runtime, ""
 	for {
 		keys, err := p.tryLoad()
 		r.endLoad(keys, err)
@@ -29,8 +29,8 @@ func (p *Partition[M, W]) load() {
 		case protocol.ErrNotLeaderOrFollower, protocol.ErrFencedLeaderEpoch, protocol.ErrUnknownLeaderEpoch:
 			pause = epochRetry
 		default:
-			if text := err.Error(); text != told {
-				told = text
+			if text := err.Error(); text != lastLogged {
+				lastLogged = text
 				r.opts.Logger.Error("cannot load the state of a coordinator, will try again", "topic", r.opts.Topic, "partition", p.id, "err", err)
 			}
 		}

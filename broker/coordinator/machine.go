@@ -23,7 +23,7 @@ type Machine[W Write] interface {
 	// Written receives the outcome of a write. If err is nil, offset is the offset of the write's first record. After
 	// [ErrResigned], the only further calls are Written for other writes, and Unload.
 	Written(w W, offset int64, err error) Actions[W]
-	// Unload answers all requests that still wait, because this broker no longer leads the partition. It is the last call,
+	// Unload responds to all requests that still wait, because this broker no longer leads the partition. It is the last call,
 	// and comes after the outcomes of all writes. Only the replies are used.
 	Unload() Actions[W]
 }
@@ -56,7 +56,7 @@ func RecordBytes(key, value []byte) int {
 type Actions[W Write] struct {
 	Writes  []W
 	Effects []func() // side effects, such as sending transaction markers; called in order, before the next append
-	Replies []func() // functions that answer requests
+	Replies []func() // functions that respond to requests
 	Reload  bool     // a failed write has made the state differ from the log: load the partition again
 }
 
@@ -93,7 +93,7 @@ type Storage interface {
 // Append is one batch for one partition.
 type Append struct {
 	Partition int32
-	// The leader epoch in which the coordinator made its decision; the storage refuses the batch in a later epoch.
+	// The leader epoch in which the coordinator made its decision; the storage rejects the batch in a later epoch.
 	LeaderEpoch int32
 	// Batch may be empty. Append then only waits until everything in the partition is replicated. The storage may use the
 	// bytes until it calls done.

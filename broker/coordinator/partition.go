@@ -83,7 +83,7 @@ func (p *Partition[M, W]) errorCodeLocked() protocol.ErrorCode {
 	return protocol.ErrNotCoordinator
 }
 
-// Do sends an event to the machine and carries out the actions that it returns. It returns an error code if the partition is
+// Do sends an event to the machine and executes the actions that it returns. It returns an error code if the partition is
 // not active.
 func (p *Partition[M, W]) Do(event any) protocol.ErrorCode {
 	p.mu.Lock()
@@ -171,7 +171,7 @@ func (p *Partition[M, W]) drainQueues() {
 		if continued || p.working {
 			return
 		}
-		p.working = true // the runtime is closed, so continue here: queued requests still need answers
+		p.working = true // the runtime is closed, so continue here: queued requests still need responses
 	}
 	p.working = false
 }
@@ -180,7 +180,7 @@ func (p *Partition[M, W]) drainQueues() {
 //
 // It runs the effects first, then the next append, and then the replies that were queued when the round began. If this
 // broker has the only replica, an append completes at once. With this order, the markers of a transaction and the record
-// that completes it are then written before the producer is answered, so its next transaction need not wait.
+// that completes it are then written before the producer gets its response, so its next transaction need not wait.
 func (p *Partition[M, W]) processQueuedLocked() bool {
 	effects, replies := p.effects, p.replies
 	p.effects, p.replies = nil, nil
@@ -265,7 +265,7 @@ func (p *Partition[M, W]) takeNextBatchLocked(maxBytes int) (Append, error) {
 	return a, nil
 }
 
-// onAppended tells the machine the outcome of the append that has just ended.
+// onAppended notifies the machine of the outcome of the append that has just ended.
 func (p *Partition[M, W]) onAppended(offset int64, err error) {
 	r := p.runtime
 	p.mu.Lock()

@@ -70,7 +70,7 @@ func New[M Machine[W], W Write](opts Options[M, W]) *Runtime[M, W] {
 	return r
 }
 
-// Close answers all waiting requests with NOT_COORDINATOR, and waits for the runtime's goroutines to end.
+// Close responds to all waiting requests with NOT_COORDINATOR, and waits for the runtime's goroutines to end.
 func (r *Runtime[M, W]) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -147,7 +147,7 @@ func (r *Runtime[M, W]) BecomeLeader(partition, leaderEpoch int32) {
 	r.running.Go(p.load)
 }
 
-// Resign drops a partition and answers its waiting requests with NOT_COORDINATOR. The call is ignored if leaderEpoch is
+// Resign drops a partition and responds to its waiting requests with NOT_COORDINATOR. The call is ignored if leaderEpoch is
 // older than the epoch passed to BecomeLeader. A leaderEpoch of -1 is never ignored.
 func (r *Runtime[M, W]) Resign(partition, leaderEpoch int32) {
 	r.mu.Lock()

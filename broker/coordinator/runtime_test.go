@@ -162,8 +162,8 @@ func newNumbers(s Storage, eager bool) *Runtime[*numbers, *setNumber] {
 
 // Clients raise numbers and read them, while appends fail, time out or do not end, and other brokers take over with what is
 // replicated and perhaps more. No client ever reads a lower number than one has read or has successfully set before, and each
-// request is answered once.
-func TestNothingIsAnsweredBeforeItIsReplicated(t *testing.T) {
+// request gets exactly one response.
+func TestNoResponseBeforeReplication(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	for round := range uint64(50) {
@@ -180,16 +180,16 @@ func simulate(t *testing.T, r *rand.Rand, eager bool) {
 		synctest.Wait()
 	}
 	lead()
-	tried, sure, asked, answered := map[string]int{}, map[string]int{}, 0, 0
+	tried, sure, asked, responded := map[string]int{}, map[string]int{}, 0, 0
 	once := func() func() {
 		asked++
 		done := false
 		return func() {
 			if done {
-				t.Error("a request is answered twice")
+				t.Error("a request got two responses")
 			}
 			done = true
-			answered++
+			responded++
 		}
 	}
 	for range 300 {
@@ -229,8 +229,8 @@ func simulate(t *testing.T, r *rand.Rand, eager bool) {
 			s.end(protocol.ErrNotEnoughReplicas)
 		default:
 			c.Close()
-			if answered != asked {
-				t.Errorf("%d of %d requests are answered after the coordinator has resigned", answered, asked)
+			if responded != asked {
+				t.Errorf("%d of %d requests have a response after the coordinator has resigned", responded, asked)
 			}
 			s.mu.Lock()
 			s.pending = nil
@@ -256,7 +256,7 @@ func TestEventsAreKeptDuringLoad(t *testing.T) {
 		c.BecomeLeader(0, 1)
 		synctest.Wait()
 		if code := c.Do("key", getNumber{}); code != protocol.ErrCoordinatorLoadInProgress {
-			t.Errorf("a request is answered %v before the log is replicated", code)
+			t.Errorf("a request gets %v before the log is replicated", code)
 		}
 		written := false
 		c.Deliver(0, &setNumber{"key", 7, func(err error) { written = err == nil }})
@@ -312,7 +312,7 @@ func TestRequestReturnsWhileOthersWrite(t *testing.T) {
 			return
 		}
 		queued := make(chan struct{})
-		go func() { // another client sends a request as soon as it has the answer to the one before
+		go func() { // another client sends a request as soon as it has the response to the one before
 			c.Do("key", &setNumber{"key", writes, next})
 			close(queued)
 		}()

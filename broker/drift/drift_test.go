@@ -78,7 +78,7 @@ func TestNewBrokersDifferEvenIfTheyAreMore(t *testing.T) {
 	}
 }
 
-// The entries are what Apache Kafka 3.9.2 answered. It hides super.users, and lacks the keys of Barnabas.
+// The entries are what Apache Kafka 3.9.2 returned. It hides super.users, and lacks the keys of Barnabas.
 func TestApacheBrokerDiffersOnlyInWhatItShows(t *testing.T) {
 	answer, err := os.ReadFile("testdata/apache-3.9.2.txt")
 	if err != nil {
@@ -146,7 +146,7 @@ type cluster struct {
 
 	mu       sync.Mutex
 	own      *config.Config
-	settings map[int32]Settings // a broker without an entry does not answer
+	settings map[int32]Settings // a broker without an entry does not respond
 	asked    atomic.Int64
 }
 
@@ -164,7 +164,7 @@ func newCluster(t *testing.T, own string, brokers int32) *cluster {
 			defer c.mu.Unlock()
 			c.asked.Add(1)
 			if c.settings[id] == nil {
-				return nil, errors.New("refused")
+				return nil, errors.New("unreachable")
 			}
 			return c.settings[id], nil
 		}})
@@ -218,9 +218,9 @@ func TestBrokerKeepsEverythingUntilItHasHeardTheOthers(t *testing.T) {
 		c.keeps("two of five run", log.Forever)
 		c.register(4, false)
 		c.start(3, "log.retention.hours=720")
-		c.keeps("a running broker does not answer", log.Forever)
+		c.keeps("a running broker does not respond", log.Forever)
 		c.register(4, true)
-		c.keeps("three of five have answered", 30*day)
+		c.keeps("three of five have responded", 30*day)
 		c.register(3, true)
 		c.keeps("the broker with the longest retention is down", 30*day)
 		c.apply(&metadata.RemoveBrokerRecord{ID: 3, Epoch: c.image.Broker(3).Epoch})
@@ -251,7 +251,7 @@ func TestRollingChangeEndsWithTheLastBroker(t *testing.T) {
 	})
 }
 
-func TestValueOfTheClusterNeedsNoAnswer(t *testing.T) {
+func TestValueOfTheClusterNeedsNoResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "", 2)
 		set := func(values map[string]string) {

@@ -33,8 +33,8 @@ func KeepAll() Floor {
 	return Floor{Age: log.Forever, Bytes: math.MaxInt64, Tombstones: log.Forever, CompactionLag: log.Forever, Offsets: log.Forever, NoDelete: true, NoCompact: true}
 }
 
-// unansweredPeerPlaceholder stands for a broker that has not answered yet. It may keep everything.
-func unansweredPeerPlaceholder() Settings {
+// unreachablePeerPlaceholder stands for a broker that has not responded yet. It may keep everything.
+func unreachablePeerPlaceholder() Settings {
 	forever := Value{Text: "-1"}
 	return Settings{keyAge: forever, keyBytes: forever, keyTombstones: forever, keyCompactionLag: forever, keyOffsets: forever, keyPolicy: {}}
 }

@@ -16,7 +16,7 @@ import (
 
 const (
 	askTimeout = 5 * time.Second
-	// While brokers differ or do not answer, the pause between two rounds doubles from minPause to maxPause. Otherwise it is
+	// While brokers differ or do not respond, the pause between two rounds doubles from minPause to maxPause. Otherwise it is
 	// idlePause: a broker's settings change only when it registers again or the metadata changes, and both start a round.
 	minPause  = 100 * time.Millisecond
 	maxPause  = 30 * time.Second
@@ -45,21 +45,21 @@ type Report struct {
 	// Unheard has the brokers whose present settings are not known, with the reason. Brokers that are down are listed only
 	// while Waiting is true.
 	Unheard map[int32]error
-	// Waiting is true from the start until every running broker, and with this one a majority of all brokers, has answered.
+	// Waiting is true from the start until every running broker, and with this one a majority of all brokers, has responded.
 	// Until then the floor keeps everything. A broker that is lost for good thus does not suspend retention, unless it is
 	// one of two.
 	Waiting bool
 }
 
 var (
-	errNotAsked = errors.New("it has not answered yet")
+	errNotAsked = errors.New("it has not responded yet")
 	errDown     = errors.New("it is down")
 )
 
 // peerState is what is known of another broker. It is kept while the broker is down, and dropped when the broker has left the
 // cluster.
 type peerState struct {
-	settings     Settings         // nil if the broker has never answered
+	settings     Settings         // nil if the broker has never responded
 	registration *metadata.Broker // the registration under which it gave the settings
 	err          error            // why the last request failed
 }
@@ -110,7 +110,7 @@ func (m *Monitor) Apply(d *metadata.Delta, image *metadata.Image) {
 }
 
 // Refresh waits until the other brokers have been asked again, or until ctx ends. It returns at once if all agree. A caller
-// that acts on a difference thus does not see one that has just been mended, or miss that of a broker that has just joined.
+// that acts on a difference thus does not see one that has just been fixed, or miss that of a broker that has just joined.
 func (m *Monitor) Refresh(ctx context.Context) {
 	if m.Report().allBrokersAgree() {
 		return
@@ -266,7 +266,7 @@ func (m *Monitor) compareLocked(image *metadata.Image) *Report {
 	// A broker that is alone waits again when others join: they may be the cluster whose records it is about to get.
 	m.informed = !r.Waiting && len(brokers) > 1
 	if r.Waiting {
-		r.Floor.raise(withClusterValues(unansweredPeerPlaceholder(), own))
+		r.Floor.raise(withClusterValues(unreachablePeerPlaceholder(), own))
 		for _, id := range down {
 			r.Unheard[id] = errDown
 		}
@@ -275,7 +275,7 @@ func (m *Monitor) compareLocked(image *metadata.Image) *Report {
 }
 
 // withClusterValues returns the settings of another broker with the values that are set for the cluster, as own has them.
-// Such a value holds for a broker that is down too, so it takes effect without that broker's answer.
+// Such a value holds for a broker that is down too, so it takes effect without that broker's response.
 func withClusterValues(other, own Settings) Settings {
 	s := maps.Clone(other)
 	for key, v := range other {

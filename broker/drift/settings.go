@@ -120,7 +120,7 @@ func Describe(ctx context.Context, broker kmsg.Requestor, name string) ([]config
 	case err != nil:
 		return nil, err
 	case len(resp.Resources) != 1:
-		return nil, fmt.Errorf("DescribeConfigs answered for %d resources instead of one", len(resp.Resources))
+		return nil, fmt.Errorf("DescribeConfigs returned %d resources instead of one", len(resp.Resources))
 	case resp.Resources[0].ErrorCode != 0:
 		return nil, protocol.ErrorCode(resp.Resources[0].ErrorCode)
 	}

@@ -18,7 +18,7 @@ import (
 //
 // Only a read makes a partition quiet, see fetch.updateActive. A partition that has returned records or an error stays active, so
 // a client that does not move its fetch offset gets them again, as from Apache Kafka. Nothing is lost with a response that is
-// throttled. Records are never sent without a read, and each read checks the client's rights.
+// throttled. Records are never sent without a read, and each read checks the client's permissions.
 
 // readView is all that a read depends on, apart from the partition and what the client has asked of it.
 type readView struct {
@@ -61,7 +61,7 @@ func (f *session) activeCount() int {
 }
 
 // isSuperseded reports whether the session has ended or has got a later request. The feed no longer serves this one, which is
-// answered with what it has. The caller holds the session's lock.
+// completed with what it has. The caller holds the session's lock.
 func (f *fetch) isSuperseded() bool {
 	return f.number != f.session.requests || f.session.feed.IsClosed()
 }
@@ -103,7 +103,7 @@ func (f *fetch) selectPartitions() {
 }
 
 // updateActive comes after each read of a request with a session. It lets the feed watch the partitions that were found, and makes
-// those quiet that have nothing for the client. It reports whether the request must be answered now. A follower must learn
+// those quiet that have nothing for the client. It reports whether the response must be sent now. A follower must learn
 // at once of a new log start, for which DeleteRecords waits, and of the first high watermark after an error or an election. It
 // must learn of each high watermark only if it serves consumers, as with Apache Kafka (KAFKA-9731), or if
 // [replication.Partition.IsAtMinISR].
@@ -133,7 +133,7 @@ func (f *fetch) updateActive() (urgent bool) {
 			continue
 		}
 		if p.highWatermark != res.out.HighWatermark || p.logStartOffset != res.out.LogStartOffset {
-			needsHighWatermark := s.feed.WakesForHighWatermark || p.highWatermark == notTold || (f.replica && res.source != nil && res.source.IsAtMinISR())
+			needsHighWatermark := s.feed.WakesForHighWatermark || p.highWatermark == notReported || (f.replica && res.source != nil && res.source.IsAtMinISR())
 			urgent = urgent || (f.replica && (needsHighWatermark || p.logStartOffset != res.out.LogStartOffset))
 		} else if res.isAtEnd && mayRest {
 			p.isActive = false

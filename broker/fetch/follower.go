@@ -12,7 +12,7 @@ import (
 )
 
 // earlyFollowerHold is how long a follower's fetch waits if it names a leader epoch that this broker does not know yet. If
-// this broker refused the fetch at once, an Apache Kafka follower would back off for a whole second.
+// this broker rejected the fetch at once, an Apache Kafka follower would back off for a whole second.
 const earlyFollowerHold = 100 * time.Millisecond
 
 // rackAwareSelector sends consumers to a replica in their own rack (KIP-392).

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// fetch is one Fetch request, from decoding to its answer.
+// fetch is one Fetch request, from decoding to its response.
 //
 // HandleFetch decodes the request and finds its partitions. The method fetch.tryComplete then reads all partitions and responds if
 // there is enough data. Otherwise it parks the request with a waiter, which calls fetch.tryComplete again when enough bytes have
@@ -29,7 +29,7 @@ type fetch struct {
 
 	session *session // nil if the request has no session
 	number  int64    // of this request in its session, from 1
-	full    bool     // the answer carries every partition
+	full    bool     // the response carries every partition
 
 	replica      bool
 	replicaID    int32
@@ -82,13 +82,13 @@ type fetchPartition struct {
 
 // fetchResult is the result of reading one partition.
 type fetchResult struct {
-	out     protocol.FetchResponsePartition
-	region  log.Region
-	source  *replication.Partition // the partition that was read, or nil if it was not found
-	refused bool                   // the partition is unknown or not authorized; such partitions come last in a response
-	isAtEnd bool                   // the read has succeeded, and the client has all records that it may read
-	from    int                    // records that were copied or converted are at r.Scratch[from:to]
-	to      int
+	out      protocol.FetchResponsePartition
+	region   log.Region
+	source   *replication.Partition // the partition that was read, or nil if it was not found
+	rejected bool                   // the partition is unknown or not authorized; such partitions come last in a response
+	isAtEnd  bool                   // the read has succeeded, and the client has all records that it may read
+	from     int                    // records that were copied or converted are at r.Scratch[from:to]
+	to       int
 
 	isRemote bool            // the records are from the object store, so no wait would add to them
 	pending  <-chan struct{} // closed when such records have arrived; nil unless the read has to wait for them
@@ -99,12 +99,12 @@ var fetches = sync.Pool{New: func() any { return &fetch{fetchBuffers: new(fetchB
 // HandleFetch, key 1, v0-v18: returns the records of each partition, starting at a given offset. Needs Read on each topic,
 // or ClusterAction for a replica.
 //
-//   - v3 limits the size of the whole answer, but always returns at least one batch (KIP-74).
+//   - v3 limits the size of the whole response, but always returns at least one batch (KIP-74).
 //   - v4 has the isolation level and the aborted transactions (KIP-98).
 //   - v7 has sessions (KIP-227).
 //   - v9 has the leader epoch that the client knows (KIP-320).
 //   - v11 has the client's rack, and may direct it to a follower (KIP-392).
-//   - v12 tells a reader where its log diverges from the leader's (KIP-595).
+//   - v12 reports where a reader's log diverges from the leader's (KIP-595).
 //   - v13 names topics by id (KIP-516).
 //   - v16 names the new leader if this broker is not the leader (KIP-951).
 func (h *Handlers) HandleFetch(r *network.Request) {
@@ -135,7 +135,7 @@ func (h *Handlers) HandleFetch(r *network.Request) {
 	f.tryComplete()
 }
 
-// release makes the memory of an answered request available to the next. Of a request that has waited it takes only the buffers,
+// release makes the memory of a completed request available to the next. Of a request that has waited it takes only the buffers,
 // because a timer or a wake-up call may still refer to the struct. They see that it has ended, and touch no buffer.
 func (f *fetch) release() {
 	b := f.fetchBuffers
@@ -192,7 +192,7 @@ func (f *fetch) loadSettings() {
 	}
 }
 
-// operation returns the right by which the request reads.
+// operation returns the ACL operation that the request needs in order to read.
 func (f *fetch) operation() acl.Operation {
 	if f.replica {
 		return acl.ClusterAction
@@ -202,7 +202,7 @@ func (f *fetch) operation() acl.Operation {
 
 // openSession sets f.partitions. A full fetch reads the partitions that it names, and may begin a session. An incremental
 // fetch (KIP-227) names only what changes in its session: it updates the session, whose active partitions are read then.
-// The argument is the result of findSession.
+// The caller passes the session that findSession returned.
 func (f *fetch) openSession(session *session) protocol.ErrorCode {
 	f.full = true
 	usesIDs := f.r.Version >= 13
@@ -257,7 +257,7 @@ func (f *fetch) openSession(session *session) protocol.ErrorCode {
 	f.session, f.full = session, false
 	session.requests++
 	f.number = session.requests
-	session.feed.Interrupt() // an earlier request that still waits is answered now
+	session.feed.Interrupt() // an earlier request that still waits gets its response now
 	return protocol.None
 }
 

@@ -34,7 +34,7 @@ func lowestSpecialTimestamp(version int16) int64 {
 // that a special timestamp selects, such as the earliest or the latest. Needs Describe on each topic, or ClusterAction.
 //
 // As on Apache 4.x, the response in v1 and later lists each topic and partition only once. A partition that the request
-// names twice gets INVALID_REQUEST, and topics without partitions are left out. In v0 each repetition gets an answer, up to
+// names twice gets INVALID_REQUEST, and topics without partitions are left out. In v0 each repetition gets a result, up to
 // a limit on the work.
 func (h *Handlers) HandleListOffsets(r *network.Request) {
 	req := r.Msg.(*kmsg.ListOffsetsRequest)
@@ -92,7 +92,7 @@ type pendingSearch struct {
 	err              error
 }
 
-// setSearchError completes the answer for a partition, and reports whether its search waits for the object store.
+// setSearchError completes the response for a partition, and reports whether its search waits for the object store.
 func setSearchError(out *kmsg.ListOffsetsResponseTopicPartition, err error) (isPending bool) {
 	out.ErrorCode = request.ErrorCode(err)
 	if err != nil {
@@ -103,7 +103,7 @@ func setSearchError(out *kmsg.ListOffsetsResponseTopicPartition, err error) (isP
 	return isPending
 }
 
-// finishSearches repeats searches until the object store has answered, or the request's time is over (KIP-1075).
+// finishSearches repeats searches until the object store has responded, or the request's time is over (KIP-1075).
 func (h *Handlers) finishSearches(r *network.Request, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse, pending []pendingSearch) {
 	timeout := h.Config().Broker().RemoteListOffsetsTimeout
 	if r.Version >= 10 && req.TimeoutMillis > 0 {

@@ -48,7 +48,7 @@ const (
 	hurriedPeriod = time.Second
 )
 
-// HurryFollowers answers waiting follower fetches now, so that their next request includes the
+// HurryFollowers responds to waiting follower fetches now, so that their next request includes the
 // partitions that this broker has just begun to lead.
 func (h *Handlers) HurryFollowers() {
 	h.hurryUntil.Store(time.Now().Add(hurriedPeriod).UnixNano())

@@ -15,14 +15,14 @@ import (
 	"github.com/barnabas-broker/barnabas/replication"
 )
 
-// inlineRegion is the size below which a region (a byte range of a log file) is copied into the answer instead of being sent
+// inlineRegion is the size below which a region (a byte range of a log file) is copied into the response instead of being sent
 // by sendfile. For so few bytes, a single write of everything is cheaper.
 const inlineRegion = 8 << 10
 
-// maxInline bounds the bytes that are copied into one answer for a consumer. The rest is sent by sendfile.
+// maxInline bounds the bytes that are copied into one response for a consumer. The rest is sent by sendfile.
 const maxInline = 1 << 20
 
-// readAllPartitions reads all partitions into f.results. It reports whether the answer can be sent: there are enough bytes or an error,
+// readAllPartitions reads all partitions into f.results. It reports whether the response can be sent: there are enough bytes or an error,
 // or there is nothing to wait for.
 func (f *fetch) readAllPartitions() bool {
 	f.results = f.results[:0]
@@ -43,7 +43,7 @@ func (f *fetch) readAllPartitions() bool {
 		}
 		switch {
 		case errors.Is(err, log.ErrRemoteUnavailable):
-			// The error waits like an empty answer. Consumers ask again at once, and the store needs time to come back.
+			// The error waits like an empty response. Consumers ask again at once, and the store needs time to come back.
 			f.failPartition(&f.partitions[i], res, err)
 			isPending = true
 		case err != nil:
@@ -58,8 +58,8 @@ func (f *fetch) readAllPartitions() bool {
 		size := int64(max(0, res.out.RecordsSize))
 		got += size
 		isPending = isPending || res.pending != nil
-		// Skip refused partitions: clamping to 0 here would hide a negative MaxBytes from the first partition that is read.
-		if !res.refused {
+		// Skip rejected partitions: clamping to 0 here would hide a negative MaxBytes from the first partition that is read.
+		if !res.rejected {
 			left = max(0, left-size)
 		}
 	}
@@ -81,8 +81,8 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	}
 	partition, err := f.authorizeAndFindPartition(image, p)
 	if err != nil {
-		// Apache checks its metadata before it reads, and puts the partitions that fail this check at the end of the answer.
-		res.refused = f.waiter == nil && err != protocol.ErrInconsistentTopicID
+		// Apache checks its metadata before it reads, and puts the partitions that fail this check at the end of the response.
+		res.rejected = f.waiter == nil && err != protocol.ErrInconsistentTopicID
 		return err
 	}
 	res.source = partition
@@ -121,7 +121,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 		return f.handleNegativeSizeLimit(l, p, res)
 	}
 	// With a hard limit (v0–v2) the first batch is still read whole. After conversion it is cut at the limit, and the cut
-	// message tells the client to ask for more.
+	// message makes the client ask for more.
 	data, err := f.readLog(l, p, res, most, minOneBatch || (f.hardLimit && most > 0))
 	if err != nil {
 		return err
@@ -132,7 +132,7 @@ func (f *fetch) readPartition(image *metadata.Image, p *fetchPartition, res *fet
 	}
 	f.setAbortedTransactions(&res.out, data.AbortedTransactions)
 	if data.FirstBatchTooBig && !f.hardLimit {
-		// The first batch does not fit, because other partitions have filled the answer. A part of it would be useless.
+		// The first batch does not fit, because other partitions have filled the response. A part of it would be useless.
 		// Apache leaves out the aborted transactions then, too.
 		data.Region.Release()
 		res.out.AbortedTransactions = nil
@@ -171,7 +171,7 @@ func (f *fetch) readLimit(l *log.Log, data *log.FetchData) int64 {
 	return l.LogEndOffset()
 }
 
-// handleNegativeSizeLimit handles a negative size limit. As with Apache, the answer is empty if there are no records to read, and an
+// handleNegativeSizeLimit handles a negative size limit. As with Apache, the response is empty if there are no records to read, and an
 // error otherwise.
 func (f *fetch) handleNegativeSizeLimit(l *log.Log, p *fetchPartition, res *fetchResult) error {
 	data, err := f.readLog(l, p, res, 1, true)
@@ -255,7 +255,7 @@ func (f *fetch) copyRegion(res *fetchResult) (err error) {
 
 // copyLargeRegion is copyRegion for a large region of an encrypted topic or of the object store, which sendfile cannot send.
 //
-// An answer without any records and without an error tells a client that there are none (KIP-74). So if no memory is left, the
+// A response without any records and without an error means to a client that there are none (KIP-74). So if no memory is left, the
 // first partition still gets as much as any fetch may copy. For a larger batch, or if such batches have used up the whole
 // limit, the fetch waits once for memory, and then gets an error that clients retry.
 func (f *fetch) copyLargeRegion(l *log.Log, p *fetchPartition, res *fetchResult, minOneBatch bool) error {
@@ -351,7 +351,7 @@ func (f *fetch) readDownConverted(l *log.Log, p *fetchPartition, res *fetchResul
 }
 
 // starvedWait is how long a fetch waits if it has found records but there is no memory to down-convert or decrypt them. It then reads
-// again and is answered. Without the wait, the client would repeat its fetch as fast as it can.
+// again and gets its response. Without the wait, the client would repeat its fetch as fast as it can.
 const starvedWait = 100 * time.Millisecond
 
 // noteNoConversionMemory is called when there was no memory to down-convert records. If the fetch is then parked, it waits for
@@ -422,7 +422,7 @@ func (f *fetch) appendConverted(batches []byte, magic int8, offset int64) ([]byt
 	return scratch, nil
 }
 
-// failPartition turns an error into a partition's answer.
+// failPartition turns an error into a partition's response.
 func (f *fetch) failPartition(p *fetchPartition, res *fetchResult, err error) {
 	res.region.Release()
 	code := request.CodeOf(err)

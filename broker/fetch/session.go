@@ -65,11 +65,11 @@ type session struct {
 	holders sessionHolders
 }
 
-// notTold is stored as a sessionPartition's high watermark to force the partition into the next response. It differs from
+// notReported is stored as a sessionPartition's high watermark to force the partition into the next response. It differs from
 // -1, which responses use for an unknown high watermark.
-const notTold = -2
+const notReported = -2
 
-// sessionPartition is one partition of a session, with the offsets that the client was last told.
+// sessionPartition is one partition of a session, with the offsets that were last sent to the client.
 type sessionPartition struct {
 	fetchPartition
 	highWatermark  int64
@@ -81,7 +81,7 @@ type sessionPartition struct {
 	isRemoved      bool
 }
 
-// isOfFollower reports whether a broker with the right to replicate has begun the session.
+// isOfFollower reports whether a broker with the permission to replicate has begun the session.
 func (f *session) isOfFollower() bool { return f.feed.Follower >= 0 }
 
 // lastUsed returns the time of the session's last request.
@@ -229,14 +229,14 @@ func (s *sessionCache) freeSlotLocked(now time.Time, claimant *session) bool {
 func (f *session) put(p fetchPartition) *sessionPartition {
 	member := f.partitions[p.key]
 	if member == nil {
-		member = &sessionPartition{highWatermark: notTold, logStartOffset: -1}
+		member = &sessionPartition{highWatermark: notReported, logStartOffset: -1}
 		f.order.MoveToEnd(&member.rank)
 		f.partitions[p.key] = member
 	} else {
 		f.memory -= member.sessionMemory()
 		if f.isOfFollower() && member.currentLeaderEpoch != p.currentLeaderEpoch {
 			// Send the offsets again: the follower ignores responses to requests that it sent in an earlier leader epoch.
-			member.highWatermark = notTold
+			member.highWatermark = notReported
 		}
 	}
 	f.memory += p.sessionMemory()
@@ -278,11 +278,11 @@ func (f *session) updateSentOffsets(out *protocol.FetchResponsePartition, p *ses
 		p.logStartOffset = out.LogStartOffset
 	}
 	if out.ErrorCode != protocol.None {
-		p.highWatermark = notTold // the partition must be sent again when it has recovered, whatever its offsets are then
+		p.highWatermark = notReported // the partition must be sent again when it has recovered, whatever its offsets are then
 		must = true
 	}
 	if out.DivergingEpoch != nil {
-		p.highWatermark = notTold // the follower truncates its log, and does not know yet which of its records are committed
+		p.highWatermark = notReported // the follower truncates its log, and does not know yet which of its records are committed
 	}
 	if must {
 		f.activate(p) // a later request may have made it quiet

@@ -32,7 +32,7 @@ type holder struct {
 	usage  usage
 }
 
-// sessionHolders are those for whom a session counts. The network tells apart clients of one principal, such as ANONYMOUS.
+// sessionHolders are those for whom a session counts. The network distinguishes clients of one principal, such as ANONYMOUS.
 type sessionHolders struct{ principal, network *holder }
 
 // holdersLocked returns the entries of a client in s.holders, or new ones that chargeLocked adds.

@@ -25,7 +25,7 @@ func createFor(s *sessionCache, user string, from netip.Addr, follower int32, pa
 	return s.create(list, auth.User(user), from, false, &replication.Feed{Follower: follower})
 }
 
-// createAllFor creates consumers' sessions until one is refused, and returns how many it got.
+// createAllFor creates consumers' sessions until one is rejected, and returns how many it got.
 func createAllFor(s *sessionCache, user string, from netip.Addr, partitions int) (count int) {
 	for count < 10_000 && createFor(s, user, from, noFollower, partitions) != nil {
 		count++

@@ -13,7 +13,7 @@ import (
 )
 
 // stream connects a [replication.StreamSender] to a follower's connection. It adds what a follower's Fetch has beside its
-// records: the check of the rights, the audit log, the throttle's count and the metrics.
+// records: the authorization, the audit log, the throttle's count and the metrics.
 type stream struct {
 	h      *Handlers
 	opened network.Request // what authorization and the audit log need of the request that has opened the stream
@@ -26,7 +26,7 @@ type stream struct {
 
 var errStreamNotAllowed = protocol.Errorf(protocol.ErrClusterAuthorizationFailed, "A replica stream needs ClusterAction on the cluster.")
 
-// OpenStream turns the connection of r into a replica stream; see [adminapi.OpenReplicaStream]. The caller answers r.
+// OpenStream turns the connection of r into a replica stream; see [adminapi.OpenReplicaStream]. The caller responds to r.
 func (h *Handlers) OpenStream(r *network.Request, in adminapi.ReplicaStream) error {
 	s := &stream{h: h, opened: network.Request{
 		Conn: r.Conn, API: r.API, Session: r.Session, Key: r.Key, Version: r.Version, CorrelationID: r.CorrelationID, ClientID: r.ClientID,
@@ -54,10 +54,10 @@ func (h *Handlers) OpenStream(r *network.Request, in adminapi.ReplicaStream) err
 }
 
 // isAllowed reports whether the principal may replicate now. It is asked for each frame in both directions. A dry run of the
-// ACLs does not count: the follower then uses Fetch, where each refusal is recorded.
+// ACLs does not count: the follower then uses Fetch, where each denial is recorded.
 func (s *stream) isAllowed() bool {
 	if s.h.Decide(&s.opened, acl.ClusterAction, acl.Cluster()).Refused() {
-		s.h.Authorize(&s.opened, acl.ClusterAction, acl.Cluster()) // logs and audits the refusal
+		s.h.Authorize(&s.opened, acl.ClusterAction, acl.Cluster()) // logs and audits the denial
 		return false
 	}
 	return true
@@ -73,7 +73,7 @@ func (s *stream) Receive(frame []byte) error {
 
 // Run implements [network.FrameHandler].
 func (s *stream) Run() {
-	s.sender.Run(s.ctx, s.send) // its error is a refusal, which has been logged, or the end of the connection
+	s.sender.Run(s.ctx, s.send) // its error is a denial, which has been logged, or the end of the connection
 	s.opened.Conn.Abort()
 	<-s.ctx.Done()
 	s.sender.Close()

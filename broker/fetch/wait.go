@@ -23,8 +23,8 @@ func (f *fetch) tryCompleteLocked() bool {
 		f.selectPartitions()
 		enough := f.readAllPartitions()
 		urgent := f.updateActive()
-		mustAnswer := enough || urgent || f.late.Load() || (f.hasFollowerSession() && f.mustEndFollowerWait())
-		if mustAnswer || !f.tryBeginWait() {
+		mustRespond := enough || urgent || f.late.Load() || (f.hasFollowerSession() && f.mustEndFollowerWait())
+		if mustRespond || !f.tryBeginWait() {
 			f.ended = true
 			return true
 		}
@@ -42,11 +42,11 @@ func (f *fetch) tryCompleteLocked() bool {
 
 // maxWaitingFetches limits how many fetches of one connection may wait. Each holds on to the records that it copies,
 // and all of them may complete at once, when it is too late to apply backpressure to the connection. Additional
-// fetches are answered with whatever is available. That cannot make a client spin, because their responses are queued
+// fetches complete with whatever is available. That cannot make a client spin, because their responses are queued
 // behind those of the waiting fetches.
 const maxWaitingFetches = 4
 
-// tryBeginWait reports whether the request may be parked. If so, it counts as waiting until it is answered, and the caller
+// tryBeginWait reports whether the request may be parked. If so, it counts as waiting until it gets its response, and the caller
 // must set f.waiter.
 func (f *fetch) tryBeginWait() bool {
 	if f.waiter != nil || f.c.WaitingFetches.Add(1) <= maxWaitingFetches {
@@ -73,7 +73,7 @@ func (f *fetch) park() bool {
 	}
 	missing, available := f.minBytes, int64(0)
 	if f.hasFollowerSession() {
-		missing = 1 // the leader must see each change, and the records of a throttled follower are no reason to answer
+		missing = 1 // the leader must see each change, and the records of a throttled follower are no reason to respond
 	}
 	f.waiter = replication.Wait(partitions, f.upTo, missing, func() { go f.tryComplete() })
 	if !f.hasFollowerSession() {

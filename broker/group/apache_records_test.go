@@ -9,7 +9,7 @@ import (
 )
 
 // Apache Kafka writes records of a consumer group that we do not use. Compaction keeps them if the group is deleted without them.
-// Apache Kafka then loads them as a consumer group, and refuses the records of a later share or streams group with that id.
+// Apache Kafka then loads them as a consumer group, and rejects the records of a later share or streams group with that id.
 func TestDeletedConsumerGroupLeavesNoRecordsOfApache(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"orders": 1})
 	s.save([]*write{{records: []record{

@@ -236,7 +236,7 @@ func TestChangesOfASubscriptionShareOneAssignment(t *testing.T) {
 				s, members := newSharers(t, map[string]int32{"in": 6, "other": 1}), newReaders(2)
 				beat, reload := s.protocolOf(kind)
 				subscribe := func(names ...string) {
-					members[0].names, members[0].tellsNames = names, true
+					members[0].names, members[0].revealsNames = names, true
 					for range 4 {
 						beat(members[0])
 						beat(members[1])

@@ -174,7 +174,7 @@ func (rackedTopics) AppendRacks(dst []string, _ protocol.UUID, partition int32) 
 }
 
 func TestConsumersGetPartitionsInTheirRacks(t *testing.T) {
-	const count = 70 // more racks than are told apart
+	const count = 70 // more racks than the assignor distinguishes
 	s, members := newConsumers(t, map[string]int32{"in": count}), newReaders(count)
 	s.core.cfg.Topics = func() Topics { return rackedTopics{s.topics} }
 	for i, m := range members {

@@ -11,9 +11,9 @@ import (
 // Each group counts in the broker's budget for its owner: the principal that has last made it grow. So a principal cannot
 // use another's share by filling that principal's groups.
 //
-// A request that may make a group grow first predicts by how much (growth.go), and is refused before it has any effect if
+// A request that may make a group grow first predicts by how much (growth.go), and is rejected before it has any effect if
 // the owner or the tenant has no room (core.admit). A request that needs no more than the group already counts is never
-// refused. At the end of the step, the group is measured again (memory.go). The count therefore follows from the state, and
+// rejected. At the end of the step, the group is measured again (memory.go). The count therefore follows from the state, and
 // a wrong prediction does not last.
 
 // Tenants applies the rules of tenants to groups. Its method must not block.
@@ -63,7 +63,7 @@ type growth struct {
 }
 
 // admit decides whether a request of the owner may make a group grow or, if there is no such group, create it. It returns the
-// bytes that it has counted. The error is a refusal of the budget or of a tenant's rule; see refusalCode.
+// bytes that it has counted. The error is a rejection by the budget or by a tenant's rule; see rejectionCode.
 func (c *core) admit(groupID, owner string, more growth) (bytes int64, err error) {
 	ch := c.charges[groupID]
 	isNew := ch == nil
@@ -115,7 +115,7 @@ func (c *core) admitMember(groupID, owner string, memberBytes int64) error {
 	return c.admitMemberBytes(groupID, owner, memberBytes, code)
 }
 
-// admitMemberBytes is admitMember with the code for a refusal.
+// admitMemberBytes is admitMember with the code for a rejection.
 func (c *core) admitMemberBytes(groupID, owner string, memberBytes int64, code protocol.ErrorCode) error {
 	_, err := c.admit(groupID, owner, growth{memberBytes: memberBytes})
 	if err == nil {
@@ -124,13 +124,13 @@ func (c *core) admitMemberBytes(groupID, owner string, memberBytes int64, code p
 	}
 	var explained *protocol.Error
 	if errors.As(err, &explained) {
-		return protocol.Errorf(refusalCode(err, code), "%s", explained.Message)
+		return protocol.Errorf(rejectionCode(err, code), "%s", explained.Message)
 	}
-	return protocol.Errorf(refusalCode(err, code), "The group cannot grow: %v.", err)
+	return protocol.Errorf(rejectionCode(err, code), "The group cannot grow: %v.", err)
 }
 
-// refusalCode returns the error code for a refusal of admit: lasting, unless the client only has to wait for a load.
-func refusalCode(err error, lasting protocol.ErrorCode) protocol.ErrorCode {
+// rejectionCode returns the error code for a rejection by admit: lasting, unless the client only has to wait for a load.
+func rejectionCode(err error, lasting protocol.ErrorCode) protocol.ErrorCode {
 	if errors.Is(err, limit.ErrUncounted) {
 		return protocol.ErrCoordinatorLoadInProgress
 	}

@@ -56,7 +56,7 @@ type budgeted struct {
 	owner  string // of the next requests
 }
 
-// instantShareStates keeps no states, and answers at once.
+// instantShareStates keeps no states, and responds at once.
 type instantShareStates struct{}
 
 func (instantShareStates) Initialize(_ string, _ int32, partitions []SharedPartition, done func([]error)) {
@@ -113,9 +113,9 @@ type offsetsOf struct {
 // commit returns the first error among the partitions.
 func (b *budgeted) commit(o offsetsOf) (code protocol.ErrorCode) {
 	metadata := func() *string { return new(strings.Repeat("m", o.metadataBytes)) }
-	note := func(answer int16) {
+	note := func(got int16) {
 		if code == protocol.None {
-			code = protocol.ErrorCode(answer)
+			code = protocol.ErrorCode(got)
 		}
 	}
 	if o.producerID > 0 {
@@ -223,9 +223,9 @@ func manyNames(n int) (names []string) {
 
 // waysToGrow are the ways in which a client can make the coordinator hold memory. Each call adds some.
 var waysToGrow = []struct {
-	name    string
-	refusal protocol.ErrorCode
-	grow    func(b *budgeted, name string, i int) protocol.ErrorCode
+	name      string
+	rejection protocol.ErrorCode
+	grow      func(b *budgeted, name string, i int) protocol.ErrorCode
 }{
 	{"groups with an offset", protocol.ErrInvalidCommitOffsetSize, func(b *budgeted, name string, _ int) protocol.ErrorCode {
 		return b.commit(offsetsOf{group: name, count: 1})
@@ -302,7 +302,7 @@ var waysToGrow = []struct {
 
 const smallBudgetBytes = 6 << 20
 
-// fill calls grow until it is refused, and returns the error code.
+// fill calls grow until it is rejected, and returns the error code.
 func (b *budgeted) fill(prefix string, grow func(b *budgeted, name string, i int) protocol.ErrorCode) protocol.ErrorCode {
 	b.t.Helper()
 	for i := range 5000 {
@@ -310,7 +310,7 @@ func (b *budgeted) fill(prefix string, grow func(b *budgeted, name string, i int
 			return code
 		}
 	}
-	b.t.Fatalf("nothing is refused; the budget counts %d bytes", b.budget.Usage().HeldBytes)
+	b.t.Fatalf("nothing is rejected; the budget counts %d bytes", b.budget.Usage().HeldBytes)
 	return protocol.None
 }
 
@@ -318,7 +318,7 @@ func TestEstimateIsNotBelowHeap(t *testing.T) {
 	for _, way := range waysToGrow {
 		t.Run(way.name, func(t *testing.T) {
 			b := newBudgeted(t, discardStorage{newMemoryStorage(1)}, smallBudgetBytes)
-			wantCode(t, "refusal", b.fill("group-", way.grow), way.refusal)
+			wantCode(t, "rejection", b.fill("group-", way.grow), way.rejection)
 			counted := b.held("User:mallory")
 			if counted > smallBudgetBytes*9/10 || counted < smallBudgetBytes/2 {
 				t.Errorf("the principal holds %d of %d bytes", counted, smallBudgetBytes)
@@ -406,7 +406,7 @@ func TestGroupsThatExistGoOnAboveTheBudget(t *testing.T) {
 	wantCode(t, "share join", b.joinShare("share", "m2", "orders"), protocol.None)
 	wantCode(t, "streams join", b.joinStreams("streams", "m", "orders", 1), protocol.None)
 
-	// Of a commit with old and new partitions, only the new ones are refused.
+	// Of a commit with old and new partitions, only the new ones are rejected.
 	commits := b.Stats().OffsetCommits
 	wantCode(t, "more partitions", b.commit(offsetsOf{group: "plain", count: 101}), protocol.ErrInvalidCommitOffsetSize)
 	if got := b.Stats().OffsetCommits - commits; got != 100 {

@@ -132,7 +132,7 @@ func TestHistory(t *testing.T) {
 
 // TestSegment writes what we leave in __consumer_offsets after the same history, and
 // more, as a segment file. testdata/ours.log is such a file; Apache Kafka 3.9.2 and 4.3.1,
-// given it as their own, answered as testdata/capture-ours.txt says.
+// given it as their own, responded as testdata/capture-ours.txt says.
 func TestSegment(t *testing.T) {
 	if *segment == "" {
 		t.Skip("needs -segment")

@@ -243,7 +243,7 @@ func (cg *consumerGroup) chooseAssignor() string {
 }
 
 // groupEpoch returns the epoch for the group's record and its description. While a change waits for its assignment, that is the
-// next epoch, which tells a later coordinator that the targets are stale. The members stay in the epoch of their targets.
+// next epoch, which shows a later coordinator that the targets are stale. The members stay in the epoch of their targets.
 func (cg *consumerGroup) groupEpoch() int32 {
 	if cg.deferred {
 		return cg.epoch + 1

@@ -22,8 +22,8 @@ type consumerHeartbeatEvent struct {
 }
 
 func (c *core) consumerHeartbeat(e consumerHeartbeatEvent) {
-	resp, records, err := c.consumerHeartbeatAnswer(&e)
-	c.answerMemberWhenReplicated(e.req.Group, records, err, func(err error) {
+	resp, records, err := c.consumerHeartbeatResponse(&e)
+	c.respondToMemberWhenReplicated(e.req.Group, records, err, func(err error) {
 		if err != nil {
 			resp = heartbeatFailed(e.req.Version, err)
 		}
@@ -38,7 +38,7 @@ func heartbeatFailed(version int16, err error) *kmsg.ConsumerGroupHeartbeatRespo
 	return resp
 }
 
-// codeAndMessage returns the error code and the message of an error for an answer.
+// codeAndMessage returns the error code and the message of an error for a response.
 func codeAndMessage(err error) (code int16, message *string) {
 	var explained *protocol.Error
 	if errors.As(err, &explained) {
@@ -47,7 +47,7 @@ func codeAndMessage(err error) (code int16, message *string) {
 	return int16(coordinator.CodeOf(err)), nil
 }
 
-// checkConsumerHeartbeat refuses requests that are invalid whatever the state of the group is.
+// checkConsumerHeartbeat rejects requests that are invalid whatever the state of the group is.
 func checkConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, assignors []string) error {
 	invalid := func(text string) error { return protocol.Errorf(protocol.ErrInvalidRequest, "%s", text) }
 	switch {
@@ -79,7 +79,7 @@ func checkConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, assignors [
 	return nil
 }
 
-func (c *core) consumerHeartbeatAnswer(e *consumerHeartbeatEvent) (*kmsg.ConsumerGroupHeartbeatResponse, []record, error) {
+func (c *core) consumerHeartbeatResponse(e *consumerHeartbeatEvent) (*kmsg.ConsumerGroupHeartbeatResponse, []record, error) {
 	req := e.req
 	g := c.groups[req.Group]
 	if err := checkConsumerHeartbeat(req, c.cfg.ConsumerAssignors); err != nil {
@@ -118,7 +118,7 @@ func (c *core) consumerHeartbeatAnswer(e *consumerHeartbeatEvent) (*kmsg.Consume
 	if err != nil {
 		return nil, nil, err
 	}
-	resp, records := c.reconcileConsumerAndAnswer(g, m, e, owned, changed, false)
+	resp, records := c.reconcileConsumerAndRespond(g, m, e, owned, changed, false)
 	return resp, records, nil
 }
 
@@ -254,7 +254,7 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 		if err != nil {
 			return nil, nil, err
 		}
-		resp, more := c.reconcileConsumerAndAnswer(g, known, e, partitionSet{}, changed, true)
+		resp, more := c.reconcileConsumerAndRespond(g, known, e, partitionSet{}, changed, true)
 		return resp, append(records, more...), nil
 	case replaced != nil && replaced.classic == nil && replaced.epoch != epochStaticLeave && c.now.monotonicMs < replaced.deadlineMs-c.staticTakeoverDelayMs(g):
 		return nil, nil, protocol.Errorf(protocol.ErrUnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.",
@@ -266,7 +266,7 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 	// The new member takes over the old member's target assignment, so the other members' targets do not change.
 	if replaced != nil {
 		records = append(records, g.replaceStaticConsumer(m, replaced)...)
-		m.refreshPatternMatches(e.topics, newPatternTopics(e.topics)) // the new member may be a different principal, with different rights
+		m.refreshPatternMatches(e.topics, newPatternTopics(e.topics)) // the new member may be a different principal, with different permissions
 		if slices.Equal(m.names, replaced.names) && m.pattern == replaced.pattern && m.assignor == replaced.assignor && m.subscribesToWholeTarget(e.topics) {
 			changed = memberChanged
 		}
@@ -276,13 +276,13 @@ func (c *core) consumerJoin(g *group, e *consumerHeartbeatEvent) (*kmsg.Consumer
 		changed = groupChanged // its target has no member now
 	}
 	cg.add(m)
-	resp, more := c.reconcileConsumerAndAnswer(g, m, e, partitionSet{}, changed, true)
+	resp, more := c.reconcileConsumerAndRespond(g, m, e, partitionSet{}, changed, true)
 	return resp, append(records, more...), nil
 }
 
 // staticTakeoverDelayMs decides when a new member may take over the instance id of a static member that has not left. That is
 // allowed once the old member has missed two heartbeats, and is presumed dead. The result is the time that remains of the
-// old member's session at that point. Apache Kafka refuses the new member until the session ends, and the Java client stops
+// old member's session at that point. Apache Kafka rejects the new member until the session ends, and the Java client stops
 // polling during that time.
 func (c *core) staticTakeoverDelayMs(g *group) int64 {
 	s := c.cfg.settings(g.id)
@@ -328,8 +328,8 @@ func (c *core) reconcileMember(g *group, m *consumerMember, topics Topics, owned
 	return records
 }
 
-// reconcileConsumerAndAnswer calls advance for a heartbeat, and also returns the answer.
-func (c *core) reconcileConsumerAndAnswer(g *group, m *consumerMember, e *consumerHeartbeatEvent, owned partitionSet, changed memberChange, joining bool) (*kmsg.ConsumerGroupHeartbeatResponse, []record) {
+// reconcileConsumerAndRespond calls advance for a heartbeat, and also returns the response.
+func (c *core) reconcileConsumerAndRespond(g *group, m *consumerMember, e *consumerHeartbeatEvent, owned partitionSet, changed memberChange, joining bool) (*kmsg.ConsumerGroupHeartbeatResponse, []record) {
 	before, epoch := m.assigned, m.epoch
 	g.consumer.releaseUnseenUnits(m, e.req.MemberEpoch, owned)
 	records := c.reconcileMember(g, m, e.topics, owned, changed, joining)
@@ -338,8 +338,8 @@ func (c *core) reconcileConsumerAndAnswer(g *group, m *consumerMember, e *consum
 	resp.Version = e.req.Version
 	resp.MemberID, resp.MemberEpoch = &m.id, m.epoch
 	resp.HeartbeatIntervalMillis = int32(c.heartbeatIntervalMs(g, m))
-	// The answer contains the assignment if it has changed, or if the request has all fields: a client sends all of
-	// them when it may have missed an answer.
+	// The response contains the assignment if it has changed, or if the request has all fields: a client sends all of
+	// them when it may have missed a response.
 	full := e.req.RebalanceTimeoutMillis != -1 && (e.req.SubscribedTopicNames != nil || e.req.SubscribedTopicRegex != nil) && owned != nil
 	if joining || full || e.req.MemberEpoch != epoch || !maps.Equal(before, m.assigned) {
 		resp.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{}
@@ -359,8 +359,8 @@ func (c *core) reconcileConsumerAndAnswer(g *group, m *consumerMember, e *consum
 // interval is a tenth of the configured one. A member then gets a partition soon after its previous owner has revoked it,
 // and learns sooner of changes caused by further new members.
 //
-// The short interval grows when writes are slow. librdkafka abandons a heartbeat that is not answered within the interval,
-// closes the connection and retries, so with too short an interval it might never get an answer.
+// The short interval grows when writes are slow. librdkafka abandons a heartbeat that gets no response within the interval,
+// closes the connection and retries, so with too short an interval it might never get a response.
 func (c *core) heartbeatIntervalMs(g *group, m *consumerMember) int64 {
 	interval := c.cfg.settings(g.id).ConsumerHeartbeatInterval.Milliseconds()
 	if m.state == memberWaits || g.consumer.deferred || c.now.monotonicMs-g.consumer.assignedMs < interval {
@@ -437,7 +437,7 @@ func (c *core) removeConsumers(g *group, members []*consumerMember) []record {
 	case g.consumer.topics != nil:
 		records = append(records, c.bumpEpochAndAssign(g, false)...)
 	// The group has had no heartbeat since it was loaded, and is now empty. Write a record anyway: after the next load, its
-	// timestamp tells when the group became empty.
+	// timestamp records when the group became empty.
 	case len(g.consumer.members) == 0:
 		records = append(records, g.consumerGroupRecords()...)
 	// The group was just loaded, and the next heartbeat looks up the topics and reassigns. That heartbeat may go to a

@@ -90,15 +90,15 @@ func (s *consumers) save(writes []*write, step func(any)) {
 
 // client is a member that follows the coordinator's assignments.
 type client struct {
-	id         string
-	instanceID *string
-	rack       *string
-	epoch      int32
-	names      []string
-	pattern    *string
-	owned      map[topicPartition]struct{}
-	tellsOwned bool
-	tellsNames bool // with each heartbeat
+	id           string
+	instanceID   *string
+	rack         *string
+	epoch        int32
+	names        []string
+	pattern      *string
+	owned        map[topicPartition]struct{}
+	reportsOwned bool
+	revealsNames bool // with each heartbeat
 }
 
 func (s *consumers) beat(m *client) *kmsg.ConsumerGroupHeartbeatResponse {
@@ -108,20 +108,20 @@ func (s *consumers) beat(m *client) *kmsg.ConsumerGroupHeartbeatResponse {
 		req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.SubscribedTopicRegex = 60_000, m.names, m.pattern
 		req.Topics, req.RackID = []kmsg.ConsumerGroupHeartbeatRequestTopic{}, m.rack
 		clear(m.owned)
-	} else if m.tellsOwned {
+	} else if m.reportsOwned {
 		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		for p := range m.owned {
 			req.Topics = append(req.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: p.topic, Partitions: []int32{p.partition}})
 		}
-		m.tellsOwned = false
+		m.reportsOwned = false
 	}
-	if m.tellsNames {
+	if m.revealsNames {
 		req.SubscribedTopicNames = m.names
 	}
 	var resp *kmsg.ConsumerGroupHeartbeatResponse
 	s.step(consumerHeartbeatEvent{req: req, topics: s.topics, done: func(r *kmsg.ConsumerGroupHeartbeatResponse) { resp = r }})
 	if resp == nil {
-		s.t.Fatal("a heartbeat has no answer")
+		s.t.Fatal("a heartbeat has no response")
 	}
 	if resp.ErrorCode != 0 {
 		return resp
@@ -134,7 +134,7 @@ func (s *consumers) beat(m *client) *kmsg.ConsumerGroupHeartbeatResponse {
 				m.owned[topicPartition{t.TopicID, n}] = struct{}{}
 			}
 		}
-		m.tellsOwned = true
+		m.reportsOwned = true
 	}
 	return resp
 }
@@ -201,11 +201,11 @@ func TestConsumerGroupSharesPartitions(t *testing.T) {
 		t.Errorf("the last member has %d partitions", len(b.owned))
 	}
 	if resp := s.beat(c); resp.ErrorCode != int16(protocol.ErrUnknownMemberID) {
-		t.Errorf("a member whose session is over is answered %d", resp.ErrorCode)
+		t.Errorf("a member whose session is over gets %d", resp.ErrorCode)
 	}
 }
 
-func TestConsumerGroupRefusals(t *testing.T) {
+func TestConsumerGroupRejections(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"clicks": 2})
 	name := "instance"
 	a := &client{id: "a", names: []string{"clicks"}, instanceID: &name}
@@ -246,7 +246,7 @@ func TestMemberInWrongEpochMustRejoin(t *testing.T) {
 	for epoch, than := range map[int32]string{1: "smaller", 9: "greater"} {
 		want := fmt.Sprintf("The streams group member has a %s member epoch (%d) than the one known by the group coordinator (5). The member must abandon all its partitions and rejoin.", than, epoch)
 		if err := fencedMemberEpochError("streams", epoch, 5); !strings.HasSuffix(err.Error(), want) {
-			t.Errorf("epoch %d of 5 is answered %q, want %q", epoch, err, want)
+			t.Errorf("epoch %d of 5 gets %q, want %q", epoch, err, want)
 		}
 	}
 }
@@ -460,7 +460,7 @@ func TestOffsetsOfPatternSurviveTakeover(t *testing.T) {
 	remove := []partitionOffset{{partition: p}}
 	s.step(deleteOffsetsEvent{groupID: "g", offsets: remove, done: func(protocol.ErrorCode) {}})
 	if remove[0].code != protocol.ErrGroupSubscribedToTopic {
-		t.Errorf("the removal of the offset is answered %v", remove[0].code)
+		t.Errorf("the removal of the offset gets %v", remove[0].code)
 	}
 	if resp := s.beat(m); resp.ErrorCode != 0 {
 		t.Fatal(resp.ErrorCode)
@@ -515,7 +515,7 @@ func TestOffsetsExpireFromEndOfSessionsAfterTakeover(t *testing.T) {
 }
 
 // A member that goes while nothing can be written does not come back with the next load.
-func TestMemberThatLeftUnwrittenStaysAway(t *testing.T) {
+func TestMemberThatLeftUnwrittenStaysRemoved(t *testing.T) {
 	leave := func(s *consumers, event any) {
 		for _, w := range s.core.step(eventTime{s.nowMs, s.nowMs}, event).writes {
 			s.step(writeResultEvent{write: w, code: protocol.ErrNotEnoughReplicas})
@@ -579,9 +579,9 @@ func TestEachRevocationHasItsTimeout(t *testing.T) {
 			s.nowMs += 1000
 			for _, m := range members {
 				if m.epoch > 0 {
-					m.tellsOwned = m != a && m.tellsOwned
+					m.reportsOwned = m != a && m.reportsOwned
 					if resp := s.beat(m); resp.ErrorCode != 0 {
-						t.Fatalf("member %s is refused with %d after %d ms", m.id, resp.ErrorCode, s.nowMs)
+						t.Fatalf("member %s is rejected with %d after %d ms", m.id, resp.ErrorCode, s.nowMs)
 					}
 				}
 			}
@@ -595,7 +595,7 @@ func TestEachRevocationHasItsTimeout(t *testing.T) {
 	s.beat(a)
 	pass(40_000)
 	s.beat(members[2])
-	a.tellsOwned = true
+	a.reportsOwned = true
 	s.beat(a) // has given up the first, and must give up more
 	pass(40_000)
 }
@@ -644,12 +644,12 @@ func TestHeartbeatWhoseWriteTimesOutIsRetriable(t *testing.T) {
 		}
 	}
 	if code != protocol.ErrCoordinatorNotAvailable {
-		t.Errorf("the member is answered %v", code)
+		t.Errorf("the member gets %v", code)
 	}
 }
 
-// librdkafka waits for the answer to a heartbeat for at most the interval that it last received.
-func TestHeartbeatIntervalLeavesTimeForTheAnswer(t *testing.T) {
+// librdkafka waits for the response to a heartbeat for at most the interval that it last received.
+func TestHeartbeatIntervalLeavesTimeForTheResponse(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2})
 	s.beat(&client{id: "m", names: []string{"a"}})
 	for i, want := range []int32{500, 4000, 5000} {
@@ -678,20 +678,20 @@ func TestFirstAssignorIsTheDefault(t *testing.T) {
 		switch g := s.core.groups["g"]; {
 		case tt.want == "":
 			if code != protocol.ErrUnsupportedAssignor {
-				t.Errorf("%+v: the member is answered %v", tt, code)
+				t.Errorf("%+v: the member gets %v", tt, code)
 			}
 		case code != protocol.None || g.consumer.chooseAssignor() != tt.want:
-			t.Errorf("%+v: the member is answered %v, and the group's assignor is %s", tt, code, g.consumer.chooseAssignor())
+			t.Errorf("%+v: the member gets %v, and the group's assignor is %s", tt, code, g.consumer.chooseAssignor())
 		}
 	}
 }
 
 // What a member subscribes to is compiled and matched while all groups of the partition wait.
-func TestPatternsThatAreTooLargeAreRefused(t *testing.T) {
+func TestPatternsThatAreTooLargeAreRejected(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2})
 	large := strings.Repeat("[a-z]{500}", 30)
 	if resp := s.beat(&client{id: "m", pattern: &large}); resp.ErrorCode != int16(protocol.ErrInvalidRegularExpression) {
-		t.Errorf("the member is answered %v", protocol.ErrorCode(resp.ErrorCode))
+		t.Errorf("the member gets %v", protocol.ErrorCode(resp.ErrorCode))
 	}
 }
 
@@ -744,7 +744,7 @@ func TestStaticMemberGetsNoHiddenTopicsWithItsPlace(t *testing.T) {
 		req.SubscribedTopicRegex, req.Topics = ptr(".*"), []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		s.step(consumerHeartbeatEvent{req: req, topics: someTopics{s.topics, visible}, done: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
 			if r.ErrorCode != 0 || len(r.Assignment.Topics) != len(visible) {
-				t.Errorf("%v may be described, the answer is %+v", visible, r)
+				t.Errorf("%v may be described, the response is %+v", visible, r)
 			}
 			if len(visible) == 2 && r.MemberEpoch != epoch {
 				t.Errorf("the restart begins epoch %d", r.MemberEpoch)
@@ -765,7 +765,7 @@ func TestMemberThatLeftAndGoesOnIsUnknown(t *testing.T) {
 		req.Version, req.Group, req.MemberID, req.SubscribedTopicNames, req.RebalanceTimeoutMillis = 1, "g", id, []string{"a"}, -1
 		s.step(consumerHeartbeatEvent{req: req, topics: s.topics, done: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
 			if code := protocol.ErrorCode(r.ErrorCode); code != want {
-				t.Errorf("member %s is answered %v, want %v", id, code, want)
+				t.Errorf("member %s gets %v, want %v", id, code, want)
 			}
 		}})
 	}

@@ -22,7 +22,7 @@ type RequestContext struct {
 	Verification any
 }
 
-// Topic is the result of looking up a topic that a request names, with the rights of the request's sender.
+// Topic is the result of looking up a topic that a request names, with the permissions of the request's sender.
 type Topic struct {
 	Name       string
 	ID         protocol.UUID

@@ -48,7 +48,7 @@ func anyTopic(name string, id protocol.UUID) Topic {
 	return t
 }
 
-// slot holds an answer that may come later.
+// slot holds a response that may come later.
 type slot[T any] struct {
 	t     *testing.T
 	value *T
@@ -56,7 +56,7 @@ type slot[T any] struct {
 
 func (s *slot[T]) set(v *T) {
 	if s.value != nil {
-		s.t.Error("answered twice")
+		s.t.Error("responded twice")
 	}
 	s.value = v
 }
@@ -65,7 +65,7 @@ func (s *slot[T]) get() *T {
 	s.t.Helper()
 	synctest.Wait()
 	if s.value == nil {
-		s.t.Fatal("not answered")
+		s.t.Fatal("no response")
 	}
 	return s.value
 }
@@ -293,8 +293,8 @@ func TestZooKeeperOffsetsStandApart(t *testing.T) {
 	})
 }
 
-// Java producers before 3.8 end when their offsets are answered with a code that they do not expect. They come again after these.
-func TestOldProducersKnowTheCodeOfAnUnansweredVerification(t *testing.T) {
+// Java producers before 3.8 fail fatally if an offset commit gets a code that they do not expect. They retry after these codes.
+func TestOldProducersKnowTheCodeOfAVerificationWithoutResponse(t *testing.T) {
 	for version, want := range map[int16]protocol.ErrorCode{
 		1: protocol.ErrCoordinatorNotAvailable, 4: protocol.ErrCoordinatorLoadInProgress, 5: protocol.ErrConcurrentTransactions,
 	} {

@@ -16,10 +16,10 @@ type eventTime struct {
 }
 
 // core holds the groups of one partition of __consumer_offsets. It makes decisions but has no side effects: step takes an
-// event and returns the actions that the shell (the code around the core, see shard) must carry out. The core has no
+// event and returns the actions that the shell (the code around the core, see shard) must execute. The core has no
 // goroutine, clock or I/O. Apart from events, its only input is the randomness for member ids.
 //
-// The two kinds of state change in opposite orders. Membership changes in memory first, and answers that carry an assignment
+// The two kinds of state change in opposite orders. Membership changes in memory first, and responses that carry an assignment
 // wait for the write (see savedState). A committed offset takes effect only after its write has succeeded.
 type core struct {
 	cfg      *Config
@@ -86,7 +86,7 @@ type write struct {
 
 	submitted bool // set by the shell when it adds the records to a batch for appending
 
-	// finish applies the outcome of the write to the core, and queues any answers in core.out. On failure, code is the error
+	// finish applies the outcome of the write to the core, and queues any responses in core.out. On failure, code is the error
 	// code of Append, not yet translated into a code for the client.
 	finish func(c *core, code protocol.ErrorCode)
 }
@@ -125,7 +125,7 @@ type (
 		producerID int64
 		committed  bool
 	}
-	// unloadEvent answers all waiting requests, because this broker no longer leads the partition.
+	// unloadEvent responds to all waiting requests, because this broker no longer leads the partition.
 	unloadEvent struct{}
 )
 
@@ -348,15 +348,15 @@ func (c *core) handleDeadlines(e tickEvent) {
 	c.finishChange(g)
 }
 
-// unload answers all waiting members. The core is not used after that.
+// unload responds to all waiting members. The core is not used after that.
 func (c *core) unload() {
 	for _, sg := range c.shares {
 		c.unloadShareGroup(sg)
 	}
 	for _, g := range c.groups {
 		for _, m := range g.members {
-			c.answerJoin(g, m, joinResult{memberID: m.id, code: protocol.ErrNotCoordinator})
-			c.answerSync(m, syncResult{code: protocol.ErrNotCoordinator})
+			c.respondToJoin(g, m, joinResult{memberID: m.id, code: protocol.ErrNotCoordinator})
+			c.respondToSync(m, syncResult{code: protocol.ErrNotCoordinator})
 		}
 	}
 }

@@ -10,10 +10,10 @@ import (
 const deletedTopicsMax = 16384
 
 // deletedTopics holds the ids of recently deleted topics. An offset commit looks up its topics before it reaches a core. If
-// a topic is deleted in between, the core has already removed the offsets of the topic, and must refuse this late commit.
+// a topic is deleted in between, the core has already removed the offsets of the topic, and must reject this late commit.
 // Ids are never reused, so a new topic with the same name is not affected.
 //
-// Invariant: an id is added before any core is told of the deletion.
+// Invariant: an id is added before any core is notified of the deletion.
 //
 // mu is a leaf lock: it may be taken while other locks of the package are held.
 type deletedTopics struct {
@@ -49,8 +49,8 @@ func (d *deletedTopics) has(id protocol.UUID) bool {
 	return gone
 }
 
-// markRefused sets the given error code on the offsets that belong to deleted topics.
-func (d *deletedTopics) markRefused(offsets []partitionOffset, code protocol.ErrorCode) {
+// markRejected sets the given error code on the offsets that belong to deleted topics.
+func (d *deletedTopics) markRejected(offsets []partitionOffset, code protocol.ErrorCode) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	if len(d.ids) == 0 {

@@ -15,7 +15,7 @@ import (
 
 // A commit looks at its topics before it comes to the group; the topic may be deleted in
 // between, and made anew.
-func TestCommitThatADeletionOvertakesIsRefused(t *testing.T) {
+func TestCommitThatADeletionOvertakesIsRejected(t *testing.T) {
 	for _, tt := range []struct {
 		version       int16
 		transactional bool
@@ -274,7 +274,7 @@ func TestDeletedTopicsAreBounded(t *testing.T) {
 		t.Error(len(d.ids), len(d.order))
 	}
 	offsets := []partitionOffset{{topicID: id(10)}, {topicID: id(11)}, {topicID: id(deletedTopicsMax + 10)}, {}}
-	d.markRefused(offsets, protocol.ErrUnknownTopicOrPartition)
+	d.markRejected(offsets, protocol.ErrUnknownTopicOrPartition)
 	for i, want := range []protocol.ErrorCode{0, 3, 3, 0} {
 		if offsets[i].code != want {
 			t.Errorf("offset %d: %v, want %v", i, offsets[i].code, want)

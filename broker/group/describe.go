@@ -14,7 +14,7 @@ const (
 	streamsGroupType  = "streams"
 )
 
-// describe fills the answer for one group; ok is false if it does not exist. As in Apache Kafka 4.x, the members'
+// describe fills the response for one group; ok is false if it does not exist. As in Apache Kafka 4.x, the members'
 // metadata is included only if the group is stable, and their assignments always.
 func (c *core) describe(groupID string, resp *kmsg.DescribeGroupsResponseGroup) (ok bool) {
 	g := c.groups[groupID]

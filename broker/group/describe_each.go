@@ -4,20 +4,20 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// describedGroup has the fields that the answers about consumer, share and streams groups have in common.
+// describedGroup has the fields that the responses about consumer, share and streams groups have in common.
 type describedGroup struct {
 	errorCode            *int16
 	errorMessage         **string
 	authorizedOperations *int32
 }
 
-// describeGroupsOfKind describes groups of one kind, in the order of the request. The callback begin creates the answer for a group,
+// describeGroupsOfKind describes groups of one kind, in the order of the request. The callback begin creates the response for a group,
 // and the callback look fills it in while the core is locked. That callback returns nil if there is no such group. Otherwise
-// it returns a function that completes the answer without the lock and returns the answer's approximate size. The argument
+// it returns a function that completes the response without the lock and returns the response's approximate size. The argument
 // operations is nil if the request does not ask for authorized operations.
 func describeGroupsOfKind[G any](c *Coordinator, ids []string, groups GroupFilter, operations func(groupID string) int32,
 	begin func(id string) (*G, describedGroup), look func(core *core, id string, out *G) (rest func() int)) []G {
-	answers := make([]G, 0, len(ids))
+	responses := make([]G, 0, len(ids))
 	var again repeatedEntryTracker
 	for _, id := range ids {
 		out, common := begin(id)
@@ -26,7 +26,7 @@ func describeGroupsOfKind[G any](c *Coordinator, ids []string, groups GroupFilte
 		case code != protocol.None:
 		case id == "":
 			code = protocol.ErrInvalidGroupID
-		case again.refusesGroup(id):
+		case again.rejectsGroup(id):
 			code = protocol.ErrInvalidRequest
 		default:
 			var rest func() int
@@ -47,7 +47,7 @@ func describeGroupsOfKind[G any](c *Coordinator, ids []string, groups GroupFilte
 		if code == protocol.None && operations != nil {
 			*common.authorizedOperations = operations(id)
 		}
-		answers = append(answers, *out)
+		responses = append(responses, *out)
 	}
-	return answers
+	return responses
 }

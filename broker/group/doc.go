@@ -4,7 +4,7 @@
 //
 // A [Coordinator] manages the groups whose partition of __consumer_offsets this broker leads. Package coordinator loads
 // these partitions and writes their records. For each partition, a pure state machine, the core, makes all decisions: it
-// takes an event and the time, and returns answers, records to write and its next deadline. It has no goroutine, clock or
+// takes an event and the time, and returns responses, records to write and its next deadline. It has no goroutine, clock or
 // I/O, so tests can drive it with recorded transcripts and simulations. The code around the core that does the I/O is called
 // the shell.
 //
@@ -19,6 +19,6 @@
 // after the method returns, except copies.
 //
 // State is written to __consumer_offsets in Apache Kafka's own record schemas. It is replicated before members are
-// told of it ([core.save]), and is read back from there when the broker becomes leader of a partition. The caller
+// notified of it ([core.save]), and is read back from there when the broker becomes leader of a partition. The caller
 // authorizes requests, creates the topic and finds the coordinator for clients.
 package group

@@ -34,7 +34,7 @@ func addCaptured(f *testing.F, add func(r *protocol.Record)) {
 	}
 }
 
-// FuzzLoad loads any key and value: it may refuse, but neither panic nor break the group.
+// FuzzLoad loads any key and value: it may reject them, but must neither panic nor break the group.
 func FuzzLoad(f *testing.F) {
 	addCaptured(f, func(r *protocol.Record) { f.Add(r.Key, r.Value) })
 	f.Fuzz(func(t *testing.T, key, value []byte) {

@@ -59,13 +59,13 @@ type protocolMetadata struct {
 	metadata []byte
 }
 
-// joinWaiter is a JoinGroup that has not been answered.
+// joinWaiter is a JoinGroup that waits for its response.
 type joinWaiter struct {
 	version int16
 	done    func(*kmsg.JoinGroupResponse)
 }
 
-// syncWaiter is a SyncGroup that has not been answered.
+// syncWaiter is a SyncGroup that waits for its response.
 type syncWaiter struct {
 	version int16
 	done    func(*kmsg.SyncGroupResponse)
@@ -76,8 +76,8 @@ type member struct {
 	id                 string
 	instanceID         string
 	isStatic           bool
-	isNew              bool // the member's first JoinGroup has not been answered yet
-	pendingSync        bool // its JoinGroup was answered, and it has not sent its SyncGroup yet
+	isNew              bool // the member's first JoinGroup has no response yet
+	pendingSync        bool // its JoinGroup has completed, and it has not sent its SyncGroup yet
 	removed            bool // see group.unlinkMember
 	clientID           string
 	clientHost         string
@@ -94,7 +94,7 @@ type member struct {
 }
 
 // sessionDeadline returns the time at which the member is removed unless it sends a request first; 0 means never. A member
-// whose JoinGroup or SyncGroup waits for an answer cannot send heartbeats, so its session does not end. Only a new member
+// whose JoinGroup or SyncGroup waits for a response cannot send heartbeats, so its session does not end. Only a new member
 // has a deadline even then, because its connection may be gone (see newMemberJoinTimeoutMs).
 func (m *member) sessionDeadline() int64 {
 	if !m.isNew && (m.join != nil || m.sync != nil) {
@@ -173,7 +173,7 @@ type group struct {
 	static        map[string]*member // by instance id
 	pending       map[string]int64   // ids handed out with MEMBER_ID_REQUIRED, and when they expire
 	protocolCount map[string]int     // how many members offer a protocol
-	awaitingJoin  int                // number of members with an unanswered JoinGroup
+	awaitingJoin  int                // number of members with a waiting JoinGroup
 	pendingSyncs  int                // number of members with pendingSync set
 
 	// Invariant: a classic group never waits without a deadline. joinDeadlineMs is set exactly in statePreparingRebalance,
@@ -233,7 +233,7 @@ func (g *group) add(m *member) {
 	delete(g.pending, m.id)
 }
 
-// remove removes a member, or a pending member id, from the group. The caller must answer the member's waiting requests.
+// remove removes a member, or a pending member id, from the group. The caller must respond to the member's waiting requests.
 func (g *group) remove(id string) {
 	delete(g.pending, id)
 	if m := g.byID[id]; m != nil {

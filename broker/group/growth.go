@@ -22,7 +22,7 @@ const (
 )
 
 // admitOffsets asks for the memory of the offsets that have no error. Offsets that take no more than those that they replace
-// are always admitted. If the others are refused, they get an error code. The result is the growth that the caller must
+// are always admitted. If the others are rejected, they get an error code. The result is the growth that the caller must
 // reserve.
 func (c *core) admitOffsets(groupID, owner string, offsets []partitionOffset,
 	growthOf func(*partitionOffset) offsetsSize) (more offsetsSize) {
@@ -47,7 +47,7 @@ func (c *core) admitOffsets(groupID, owner string, offsets []partitionOffset,
 			continue
 		}
 		if isNew || growthOf(o) != (offsetsSize{}) {
-			o.code = refusalCode(err, protocol.ErrInvalidCommitOffsetSize)
+			o.code = rejectionCode(err, protocol.ErrInvalidCommitOffsetSize)
 		}
 	}
 	return offsetsSize{}
@@ -120,7 +120,7 @@ func (c *core) admitJoin(g *group, e *joinEvent) protocol.ErrorCode {
 	case g.pending[req.MemberID] != 0:
 		more = next.heapBytes() + stringBytes(req.ProtocolType)
 	default:
-		c.noteMembers(g.id) // the member is unknown and will be refused, but its request can still remove a member
+		c.noteMembers(g.id) // the member is unknown and will be rejected, but its request can still remove a member
 		return protocol.None
 	}
 	return coordinator.CodeOf(c.admitMember(req.Group, e.rc.Owner, more))
@@ -130,7 +130,7 @@ func (c *core) admitJoin(g *group, e *joinEvent) protocol.ErrorCode {
 func (c *core) admitClassicConsumer(g *group, e *joinEvent, protocols []protocolMetadata) protocol.ErrorCode {
 	req := e.req
 	if len(protocols) == 0 {
-		return protocol.None // the request will be refused
+		return protocol.None // the request will be rejected
 	}
 	s, err := parseSubscription(protocols[0].metadata)
 	if err != nil {
@@ -296,8 +296,8 @@ func (c *core) admitShareOffsets(sg *shareGroup, e *shareOffsetsEvent) error {
 // admitStreamsHeartbeat asks for the memory of a valid heartbeat. old is the member that sends it or that it replaces, or nil.
 // topology is the one that the group has afterwards. g is nil if the group does not exist.
 //
-// The result is the task offsets that the member has afterwards. They are only a hint, and must not stop a member: if the new
-// ones are too many or are refused, it keeps those that it had.
+// It returns the task offsets that the member has afterwards. They are only a hint, and must not stop a member: if the new
+// ones are too many or are rejected, it keeps those that it had.
 func (c *core) admitStreamsHeartbeat(g *group, old *streamsMember, topology *streamsTopology, e *streamsHeartbeatEvent) (taskOffsets, error) {
 	if reported := e.req.TaskOffsets; reported != nil && len(reported) <= maxTasks {
 		stored := newTaskOffsets(reported, topology)

@@ -80,18 +80,18 @@ func (v visibleTopics) Names() []string {
 // pattern matches only topics that the client may describe.
 func (h *Handlers) HandleConsumerGroupHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.ConsumerGroupHeartbeatRequest)
-	refuse := func(code protocol.ErrorCode) {
+	reject := func(code protocol.ErrorCode) {
 		resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 		resp.ErrorCode = int16(code)
 		r.Reply(resp)
 	}
 	if !h.mayRead(r, req.Group) {
-		refuse(protocol.ErrGroupAuthorizationFailed)
+		reject(protocol.ErrGroupAuthorizationFailed)
 		return
 	}
 	for _, name := range req.SubscribedTopicNames {
 		if !h.Authorize(r, acl.Describe, acl.Topic(name)) {
-			refuse(protocol.ErrTopicAuthorizationFailed)
+			reject(protocol.ErrTopicAuthorizationFailed)
 			return
 		}
 	}
@@ -124,10 +124,10 @@ func (h *Handlers) redactUnauthorizedConsumerGroup(r *network.Request, g *kmsg.C
 	for _, m := range g.Members {
 		for _, t := range slices.Concat(m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions) {
 			if !h.Authorize(r, acl.Describe, acl.Topic(t.Topic)) {
-				refused := kmsg.NewConsumerGroupDescribeResponseGroup()
+				rejected := kmsg.NewConsumerGroupDescribeResponseGroup()
 				message := "The group has described topic(s) that the client is not authorized to describe."
-				refused.Group, refused.ErrorCode, refused.ErrorMessage = g.Group, int16(protocol.ErrTopicAuthorizationFailed), &message
-				*g = refused
+				rejected.Group, rejected.ErrorCode, rejected.ErrorMessage = g.Group, int16(protocol.ErrTopicAuthorizationFailed), &message
+				*g = rejected
 				return
 			}
 		}

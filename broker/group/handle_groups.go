@@ -157,9 +157,9 @@ func (h *Handlers) HandleOffsetCommit(r *network.Request) {
 	})
 }
 
-// omitsPartitionlessTopic reports whether an answer about offsets omits a topic that the request names without partitions. Apache
+// omitsPartitionlessTopic reports whether a response about offsets omits a topic that the request names without partitions. Apache
 // Kafka omits such a topic if it exists. A topic that the client may not read is treated like one that does not
-// exist, so that the answer does not reveal it.
+// exist, so that the response does not reveal it.
 func (h *Handlers) omitsPartitionlessTopic(r *network.Request, topic *metadata.Topic) bool {
 	return topic != nil && h.Decide(r, acl.Read, acl.Topic(topic.Name)).Allowed
 }
@@ -239,7 +239,7 @@ func (h *Handlers) HandleOffsetDelete(r *network.Request) {
 // mergeOffsetDeleteResults merges the results for each topic. Partitions that were rejected before the group was consulted (unknown or
 // not authorized) come first.
 func mergeOffsetDeleteResults(resp *kmsg.OffsetDeleteResponse) {
-	refused := func(p kmsg.OffsetDeleteResponseTopicPartition) bool {
+	rejected := func(p kmsg.OffsetDeleteResponseTopicPartition) bool {
 		return p.ErrorCode == int16(protocol.ErrUnknownTopicOrPartition) || p.ErrorCode == int16(protocol.ErrTopicAuthorizationFailed)
 	}
 	at := make(map[string]int, len(resp.Topics))
@@ -248,7 +248,7 @@ func mergeOffsetDeleteResults(resp *kmsg.OffsetDeleteResponse) {
 		for _, t := range resp.Topics {
 			first := len(t.Partitions) == 0 && want
 			for _, p := range t.Partitions {
-				if refused(p) != want {
+				if rejected(p) != want {
 					continue
 				}
 				first = true
@@ -264,7 +264,7 @@ func mergeOffsetDeleteResults(resp *kmsg.OffsetDeleteResponse) {
 				merged = append(merged, kmsg.OffsetDeleteResponseTopic{Topic: t.Topic})
 			}
 			for _, p := range t.Partitions {
-				if refused(p) == want {
+				if rejected(p) == want {
 					merged[i].Partitions = append(merged[i].Partitions, p)
 				}
 			}

@@ -10,18 +10,18 @@ import (
 // HandleShareGroupHeartbeat, key 76, v1 (KIP-932). Needs Read on the group and Describe on each topic.
 func (h *Handlers) HandleShareGroupHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareGroupHeartbeatRequest)
-	refuse := func(code protocol.ErrorCode) {
+	reject := func(code protocol.ErrorCode) {
 		resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 		resp.ErrorCode = int16(code)
 		r.Reply(resp)
 	}
 	if !h.mayRead(r, req.GroupID) {
-		refuse(protocol.ErrGroupAuthorizationFailed)
+		reject(protocol.ErrGroupAuthorizationFailed)
 		return
 	}
 	for _, name := range req.SubscribedTopicNames {
 		if !h.Authorize(r, acl.Describe, acl.Topic(name)) {
-			refuse(protocol.ErrTopicAuthorizationFailed)
+			reject(protocol.ErrTopicAuthorizationFailed)
 			return
 		}
 	}

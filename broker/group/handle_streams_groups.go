@@ -19,7 +19,7 @@ import (
 // It also creates the application's missing internal topics, if the principal may create them.
 func (h *Handlers) HandleStreamsGroupHeartbeat(r *network.Request) {
 	req := r.Msg.(*kmsg.StreamsGroupHeartbeatRequest)
-	refuse := func(code protocol.ErrorCode, message string) {
+	reject := func(code protocol.ErrorCode, message string) {
 		resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
 		resp.ErrorCode, resp.Status = int16(code), []kmsg.StreamsGroupHeartbeatResponseStatus{}
 		if message != "" {
@@ -28,24 +28,24 @@ func (h *Handlers) HandleStreamsGroupHeartbeat(r *network.Request) {
 		r.Reply(resp)
 	}
 	if !h.mayRead(r, req.Group) {
-		refuse(protocol.ErrGroupAuthorizationFailed, "")
+		reject(protocol.ErrGroupAuthorizationFailed, "")
 		return
 	}
 	if req.Topology != nil {
 		names := TopologyTopics(req.Topology.Subtopologies)
 		for _, name := range names {
 			if metadata.IsInternal(name) {
-				refuse(protocol.ErrStreamsInvalidTopology, "Use of Kafka internal topics "+name+" in a Kafka Streams topology is prohibited.")
+				reject(protocol.ErrStreamsInvalidTopology, "Use of Kafka internal topics "+name+" in a Kafka Streams topology is prohibited.")
 				return
 			}
 			if metadata.InvalidTopicName(name) != "" {
-				refuse(protocol.ErrStreamsInvalidTopology, "Topic names "+name+" are not valid topic names.")
+				reject(protocol.ErrStreamsInvalidTopology, "Topic names "+name+" are not valid topic names.")
 				return
 			}
 		}
 		for _, name := range names {
 			if !h.Authorize(r, acl.Describe, acl.Topic(name)) {
-				refuse(protocol.ErrTopicAuthorizationFailed, "")
+				reject(protocol.ErrTopicAuthorizationFailed, "")
 				return
 			}
 		}
@@ -146,10 +146,10 @@ func (h *Handlers) redactUnauthorizedStreamsGroup(r *network.Request, g *kmsg.St
 		}
 		for _, name := range names {
 			if !h.Authorize(r, acl.Describe, acl.Topic(name)) {
-				refused := kmsg.NewStreamsGroupDescribeResponseGroup()
+				rejected := kmsg.NewStreamsGroupDescribeResponseGroup()
 				message := "The described group uses topics that the client is not authorized to describe."
-				refused.Group, refused.ErrorCode, refused.ErrorMessage = g.Group, int16(protocol.ErrTopicAuthorizationFailed), &message
-				*g = refused
+				rejected.Group, rejected.ErrorCode, rejected.ErrorMessage = g.Group, int16(protocol.ErrTopicAuthorizationFailed), &message
+				*g = rejected
 				return
 			}
 		}
@@ -157,7 +157,7 @@ func (h *Handlers) redactUnauthorizedStreamsGroup(r *network.Request, g *kmsg.St
 }
 
 // HandleStreamsGroupTopologyDescriptionUpdate, key 93, v0 (KIP-1071). Needs Read on the group. Clients send it if a
-// heartbeat's answer asks for it.
+// heartbeat's response asks for it.
 func (h *Handlers) HandleStreamsGroupTopologyDescriptionUpdate(r *network.Request) {
 	req := r.Msg.(*kmsg.StreamsGroupTopologyDescriptionUpdateRequest)
 	resp := kmsg.NewPtrStreamsGroupTopologyDescriptionUpdateResponse()

@@ -16,7 +16,7 @@ type joinEvent struct {
 	done   func(*kmsg.JoinGroupResponse)
 }
 
-// joinResult is the answer to a JoinGroup, independent of the version.
+// joinResult is the response to a JoinGroup, independent of the version.
 type joinResult struct {
 	code           protocol.ErrorCode
 	memberID       string
@@ -81,8 +81,8 @@ func (g *group) memberList() []kmsg.JoinGroupResponseMember {
 	return list
 }
 
-// answerJoin answers a member's waiting JoinGroup, if there is one.
-func (c *core) answerJoin(g *group, m *member, r joinResult) {
+// respondToJoin responds to a member's waiting JoinGroup, if there is one.
+func (c *core) respondToJoin(g *group, m *member, r joinResult) {
 	w := m.join
 	if w == nil {
 		return
@@ -94,29 +94,29 @@ func (c *core) answerJoin(g *group, m *member, r joinResult) {
 
 func (c *core) join(e joinEvent) {
 	req := e.req
-	refuse := func(memberID string, code protocol.ErrorCode) {
+	reject := func(memberID string, code protocol.ErrorCode) {
 		r := joinFailed(memberID, code)
 		c.reply(func() { e.done(r.response(req.Version)) })
 	}
 	if t := int64(req.SessionTimeoutMillis); t < c.cfg.MinSessionTimeout.Milliseconds() || t > c.cfg.MaxSessionTimeout.Milliseconds() {
-		refuse(req.MemberID, protocol.ErrInvalidSessionTimeout)
+		reject(req.MemberID, protocol.ErrInvalidSessionTimeout)
 		return
 	}
 	if !joinStringsFitRecord(e) {
-		refuse(req.MemberID, protocol.ErrInvalidRequest)
+		reject(req.MemberID, protocol.ErrInvalidRequest)
 		return
 	}
 	if c.shares[req.Group] != nil {
-		refuse(req.MemberID, protocol.ErrInconsistentGroupProtocol)
+		reject(req.MemberID, protocol.ErrInconsistentGroupProtocol)
 		return
 	}
 	g := c.groups[req.Group]
 	if g == nil && req.MemberID != "" {
-		refuse(req.MemberID, protocol.ErrUnknownMemberID)
+		reject(req.MemberID, protocol.ErrUnknownMemberID)
 		return
 	}
 	if code := c.admitJoin(g, &e); code != protocol.None {
-		refuse(req.MemberID, code)
+		reject(req.MemberID, code)
 		return
 	}
 	g = c.getOrCreate(req.Group)
@@ -125,7 +125,7 @@ func (c *core) join(e joinEvent) {
 		c.classicJoinConsumerGroup(g, e)
 		return
 	case g.streams != nil && len(g.streams.members) > 0:
-		refuse(req.MemberID, protocol.ErrInconsistentGroupProtocol)
+		reject(req.MemberID, protocol.ErrInconsistentGroupProtocol)
 		return
 	case g.modernState() != nil:
 		c.convertEmptyToClassic(g)
@@ -133,16 +133,16 @@ func (c *core) join(e joinEvent) {
 	switch {
 	case !c.hasRoomFor(g, req.MemberID):
 		if m := g.member(req.MemberID); m != nil {
-			c.answerSync(m, syncResult{code: protocol.ErrUnknownMemberID})
+			c.respondToSync(m, syncResult{code: protocol.ErrUnknownMemberID})
 		}
 		g.remove(req.MemberID)
-		refuse("", protocol.ErrGroupMaxSizeReached)
+		reject("", protocol.ErrGroupMaxSizeReached)
 	case !g.supportsProtocols(req.ProtocolType, req.Protocols):
-		refuse(req.MemberID, protocol.ErrInconsistentGroupProtocol)
+		reject(req.MemberID, protocol.ErrInconsistentGroupProtocol)
 	case req.MemberID == "":
-		c.joinNewMember(g, e, refuse)
+		c.joinNewMember(g, e, reject)
 	default:
-		c.joinKnownMember(g, e, refuse)
+		c.joinKnownMember(g, e, reject)
 	}
 	c.tryCompleteJoin(g)
 	c.finishChange(g)
@@ -175,7 +175,7 @@ func joinStringsFitRecord(e joinEvent) bool {
 }
 
 // hasRoomFor reports whether group.max.size allows the member to join. During PreparingRebalance, only the members that have
-// already rejoined count towards the limit, so even a known member is refused if it rejoins after the group is full.
+// already rejoined count towards the limit, so even a known member is rejected if it rejoins after the group is full.
 func (c *core) hasRoomFor(g *group, memberID string) bool {
 	m := g.member(memberID)
 	switch g.state {
@@ -188,7 +188,7 @@ func (c *core) hasRoomFor(g *group, memberID string) bool {
 }
 
 // joinNewMember handles a JoinGroup without a member id.
-func (c *core) joinNewMember(g *group, e joinEvent, refuse func(string, protocol.ErrorCode)) {
+func (c *core) joinNewMember(g *group, e joinEvent, reject func(string, protocol.ErrorCode)) {
 	req := e.req
 	if req.InstanceID != nil {
 		id := *req.InstanceID + "-" + uuidText(c.memberID())
@@ -210,15 +210,15 @@ func (c *core) joinNewMember(g *group, e joinEvent, refuse func(string, protocol
 		g.pending = make(map[string]int64)
 	}
 	g.pending[id] = c.now.monotonicMs + min(int64(req.SessionTimeoutMillis), pendingMemberTimeoutMs)
-	refuse(id, protocol.ErrMemberIDRequired)
+	reject(id, protocol.ErrMemberIDRequired)
 }
 
 // joinKnownMember handles a JoinGroup with a member id.
-func (c *core) joinKnownMember(g *group, e joinEvent, refuse func(string, protocol.ErrorCode)) {
+func (c *core) joinKnownMember(g *group, e joinEvent, reject func(string, protocol.ErrorCode)) {
 	req := e.req
 	if _, ok := g.pending[req.MemberID]; ok {
 		if req.InstanceID != nil { // pending ids are given to dynamic members only
-			refuse(req.MemberID, protocol.ErrUnknownServerError)
+			reject(req.MemberID, protocol.ErrUnknownServerError)
 			return
 		}
 		c.addMember(g, req.MemberID, e)
@@ -226,14 +226,14 @@ func (c *core) joinKnownMember(g *group, e joinEvent, refuse func(string, protoc
 	}
 	m, code := g.validateMemberIDs(req.MemberID, req.InstanceID)
 	if code != protocol.None {
-		refuse(req.MemberID, code)
+		reject(req.MemberID, code)
 		return
 	}
 	switch g.state {
 	case statePreparingRebalance:
 		c.updateMember(g, m, e)
 	case stateCompletingRebalance:
-		// A member that joins again with the same protocols has missed the answer, and gets it again. Only changed
+		// A member that joins again with the same protocols has missed the response, and gets it again. Only changed
 		// protocols begin another rebalance.
 		if m.hasSameProtocols(req.Protocols) {
 			r := g.joinResult(m)
@@ -250,7 +250,7 @@ func (c *core) joinKnownMember(g *group, e joinEvent, refuse func(string, protoc
 		}
 		c.updateMember(g, m, e)
 	default:
-		refuse(req.MemberID, protocol.ErrUnknownMemberID)
+		reject(req.MemberID, protocol.ErrUnknownMemberID)
 	}
 }
 
@@ -284,9 +284,9 @@ func (c *core) updateMember(g *group, m *member, e joinEvent) {
 }
 
 func (c *core) setWaitingJoin(g *group, m *member, e joinEvent) {
-	// This request supersedes a JoinGroup that is still waiting. The old one must be answered anyway: it may be ahead of
+	// This request supersedes a JoinGroup that is still waiting. The old one must get a response anyway: it may be ahead of
 	// this one on the same connection, and would block its response.
-	c.answerJoin(g, m, joinFailed(m.id, protocol.ErrRebalanceInProgress))
+	c.respondToJoin(g, m, joinFailed(m.id, protocol.ErrRebalanceInProgress))
 	g.setProtocols(m, copyProtocols(e.req.Protocols))
 	m.rebalanceTimeoutMs = rebalanceTimeout(e.req)
 	m.sessionTimeoutMs = e.req.SessionTimeoutMillis
@@ -301,8 +301,8 @@ func (c *core) replaceStaticMember(g *group, m *member, newID string, e joinEven
 	oldID, oldLeaderID := m.id, g.leaderID
 	oldProtocols, oldRebalanceTimeoutMs, oldSessionTimeoutMs := m.protocols, m.rebalanceTimeoutMs, m.sessionTimeoutMs
 	oldMetadata, _ := m.metadataFor(g.protocol)
-	c.answerJoin(g, m, joinFailed(oldID, protocol.ErrFencedInstanceID))
-	c.answerSync(m, syncResult{code: protocol.ErrFencedInstanceID})
+	c.respondToJoin(g, m, joinFailed(oldID, protocol.ErrFencedInstanceID))
+	c.respondToSync(m, syncResult{code: protocol.ErrFencedInstanceID})
 	g.replaceStaticMemberID(m, newID)
 	c.setWaitingJoin(g, m, e)
 	c.extendSession(m)
@@ -321,7 +321,7 @@ func (c *core) replaceStaticMember(g *group, m *member, newID string, e joinEven
 	version := e.req.Version
 	c.writeGroup(g, func(m *member) []byte { return m.assignment }, func(c *core, code protocol.ErrorCode) {
 		if g.member(newID) != m {
-			return // the member was removed or replaced again during the write, which answered its JoinGroup
+			return // the member was removed or replaced again during the write, which completed its JoinGroup
 		}
 		if code != protocol.None {
 			if g.state == stateStable {
@@ -330,25 +330,25 @@ func (c *core) replaceStaticMember(g *group, m *member, newID string, e joinEven
 				g.replaceStaticMemberID(m, oldID)
 				c.extendSession(m)
 			}
-			c.answerJoin(g, m, joinResult{
+			c.respondToJoin(g, m, joinResult{
 				code: code, generation: g.generation, leaderID: oldLeaderID,
 				protocolType: g.protocolType, protocol: g.protocol, hasProtocol: g.hasProtocol,
 			})
 			return
 		}
 		if g.state != stateStable {
-			return // a rebalance has begun; the JoinGroup is answered when it completes
+			return // a rebalance has begun; the JoinGroup gets its response when it completes
 		}
 		r := g.joinResult(m)
 		if version >= 9 {
-			// KIP-814: a leader is told that it is the leader, but that it must skip the assignment.
+			// KIP-814: a leader is notified that it is the leader, but that it must skip the assignment.
 			r.skipAssignment = m.id == g.leaderID
 		} else {
 			// Before v9, a leader would compute an assignment that is then ignored. Report the old leader id instead: the
 			// client does not recognize that id as its own, and acts as a follower.
 			r.leaderID, r.members = oldLeaderID, nil
 		}
-		c.answerJoin(g, m, r)
+		c.respondToJoin(g, m, r)
 		c.extendSession(m)
 	})
 }

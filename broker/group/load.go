@@ -237,7 +237,7 @@ func (g *group) restore(rec *groupRecord) {
 }
 
 // activateGroups activates the loaded groups: their members' sessions start, and groups that exceed the current size limit
-// rebalance. The shell must carry out the returned actions.
+// rebalance. The shell must execute the returned actions.
 func (l *loader) activateGroups(now eventTime) actions {
 	c := l.core
 	c.now, c.out = now, actions{}

@@ -135,7 +135,7 @@ type memberBase[U assignable[U], S assignment[U, S]] struct {
 	epoch, previousEpoch int32
 	state                memberState
 	assigned             S
-	revoking             S // the units that the member has been told to give up
+	revoking             S // the units that the member has been asked to give up
 	target               S
 	// since maps each unit in the fields assigned and revoking to the epoch in which the member received it. The member may
 	// commit offsets for the unit with that epoch or any later one (KIP-1251).
@@ -156,8 +156,8 @@ func (a *memberBase[U, S]) deadline() int64 {
 	return a.deadlineMs
 }
 
-// checkEpoch refuses a member whose epoch is not the one that the coordinator knows. There is one exception: a member
-// that has missed the last answer may repeat its request with its previous epoch, if it reports only units that
+// checkEpoch rejects a member whose epoch is not the one that the coordinator knows. There is one exception: a member
+// that has missed the last response may repeat its request with its previous epoch, if it reports only units that
 // are assigned to it.
 func (a *memberBase[U, S]) checkEpoch(kind string, epoch int32, owned S) error {
 	switch {
@@ -182,7 +182,7 @@ func fencedMemberEpochError(kind string, epoch, known int32) error {
 
 // setRevocationDeadline sets the deadline by which a member must have given up the units that it is revoking: one rebalance
 // timeout from now. A running deadline is restarted only if the argument moved is true, which means that the member has just
-// been told to give up units.
+// been asked to give up units.
 func (a *memberBase[U, S]) setRevocationDeadline(nowMs int64, moved bool) {
 	switch {
 	case a.classic != nil: // the handlers of the classic requests set this member's deadline
@@ -311,7 +311,7 @@ func (r *memberTable[U, S, M]) find(groupID, memberID string, instanceID *string
 
 // reconcile moves a member one step towards its target, and reports whether the member's state has changed. The argument
 // owned holds the units that the member reports owning; it is the zero value if the heartbeat does not list them. The
-// optional callback mayHave can refuse a unit even if no other member owns it.
+// optional callback mayHave can withhold a unit even if no other member owns it.
 //
 // Two phases keep two members from owning a unit at the same time. First the member gives up the units that are not in its
 // target: it stays in its epoch, in memberMustRevoke, until it reports that it owns none of them. Only then does it enter
@@ -378,7 +378,7 @@ func (r *memberTable[U, S, M]) releaseUnseenUnits(m M, heard int32, owned S) {
 	has, lacks := a.assigned.split(owned)
 	known, unheard := has.exclusiveUnits(), lacks.exclusiveUnits()
 	for u := range unheard {
-		if a.since[u] <= heard { // the member has been told of this unit, and may be about to start processing it
+		if a.since[u] <= heard { // the member has been notified of this unit, and may be about to start processing it
 			known[u] = struct{}{}
 			delete(unheard, u)
 		}

@@ -98,7 +98,7 @@ func (c *core) commitMirrored(e mirroredCommitEvent) {
 		}
 		e.done(inUse, err)
 	}
-	c.deleted.markRefused(commit.offsets, protocol.ErrUnknownTopicID)
+	c.deleted.markRejected(commit.offsets, protocol.ErrUnknownTopicID)
 	c.rejectOversizedMetadata(commit.offsets)
 	more := c.admitCommit(g, &commit) // mirrored offsets have no owner until a client uses the group
 	w := c.offsetWrite(e.groupID, keyOffsetCommit, commit.offsets)

@@ -37,24 +37,24 @@ func (c *classicMemberState) subscriptionVersion() int16 {
 // upgradeToConsumerGroup changes a classic group and its members to the consumer protocol, and returns the records to write.
 // If it returns an error, the group has not changed.
 func (c *core) upgradeToConsumerGroup(g *group) ([]record, error) {
-	refuse := func(why string) ([]record, error) {
+	reject := func(why string) ([]record, error) {
 		return nil, protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a consumer group: %s.", g.id, why)
 	}
 	cg := newConsumerGroup(c.cfg)
 	if len(g.members) > 0 {
 		switch {
 		case g.protocolType != consumerProtocolType:
-			return refuse("its members are not consumers")
+			return reject("its members are not consumers")
 		case !c.cfg.ConsumerMigration.allowsUpgrade():
-			return refuse("group.consumer.migration.policy does not allow upgrading a classic group that has members")
+			return reject("group.consumer.migration.policy does not allow upgrading a classic group that has members")
 		case len(g.members) >= c.cfg.ConsumerMaxSize:
-			return refuse("it has too many members to become one")
+			return reject("it has too many members to become one")
 		}
 		cg.epoch = g.generation
 		for _, m := range g.members {
 			why := c.convertClassicMember(cg, g, m)
 			if why != "" {
-				return refuse(why)
+				return reject(why)
 			}
 		}
 	}
@@ -63,8 +63,8 @@ func (c *core) upgradeToConsumerGroup(g *group) ([]record, error) {
 		if m.join != nil && m.join.version < 8 {
 			code = protocol.ErrNotCoordinator // old clients do not expect REBALANCE_IN_PROGRESS here
 		}
-		c.answerJoin(g, m, joinFailed(m.id, code))
-		c.answerSync(m, syncResult{code: protocol.ErrRebalanceInProgress})
+		c.respondToJoin(g, m, joinFailed(m.id, code))
+		c.respondToSync(m, syncResult{code: protocol.ErrRebalanceInProgress})
 	}
 	records := g.tombstones()
 	g.clearClassicState()
@@ -176,7 +176,7 @@ func (c *core) shouldDowngradeToClassic(cg *consumerGroup) bool {
 
 // downgradeToClassicGroup changes a consumer group whose members all speak the classic protocol to a classic group.
 // The members have to join again, and one of them will compute the assignment. The group's record has no leader: this
-// tells a coordinator that loads it to begin a rebalance, because the stored assignment is not for the new
+// makes a coordinator that loads it begin a rebalance, because the stored assignment is not for the new
 // generation.
 func (c *core) downgradeToClassicGroup(g *group) []record {
 	cg := g.consumer

@@ -9,18 +9,18 @@ import (
 )
 
 // This file serves the members of a consumer group (KIP-848) that use the classic protocol. To them the group looks like a
-// classic one that has no leader: JoinGroup and SyncGroup are answered at once, the generation is the member's epoch, and a
-// Heartbeat tells a member to rejoin whenever it has partitions to give up or to take over.
+// classic one that has no leader: JoinGroup and SyncGroup get their responses at once, the generation is the member's epoch, and a
+// Heartbeat asks a member to rejoin whenever it has partitions to give up or to take over.
 
 // classicJoinConsumerGroup handles a JoinGroup for a consumer group that has members.
 func (c *core) classicJoinConsumerGroup(g *group, e joinEvent) {
-	resp, records, code := c.classicJoinConsumerAnswer(g, e)
+	resp, records, code := c.classicJoinConsumerResponse(g, e)
 	if code != protocol.None {
 		r := joinFailed(resp.memberID, code)
 		c.reply(func() { e.done(r.response(e.req.Version)) })
 		return
 	}
-	c.answerMemberWhenReplicated(g.id, records, nil, func(err error) {
+	c.respondToMemberWhenReplicated(g.id, records, nil, func(err error) {
 		if err != nil {
 			resp = joinFailed(e.req.MemberID, coordinator.CodeOf(err))
 		}
@@ -28,13 +28,13 @@ func (c *core) classicJoinConsumerGroup(g *group, e joinEvent) {
 	})
 }
 
-func (c *core) classicJoinConsumerAnswer(g *group, e joinEvent) (resp joinResult, records []record, code protocol.ErrorCode) {
+func (c *core) classicJoinConsumerResponse(g *group, e joinEvent) (resp joinResult, records []record, code protocol.ErrorCode) {
 	req, cg := e.req, g.consumer
-	refuse := func(code protocol.ErrorCode) (joinResult, []record, protocol.ErrorCode) {
+	reject := func(code protocol.ErrorCode) (joinResult, []record, protocol.ErrorCode) {
 		return joinResult{}, nil, code
 	}
 	if c.cfg.ConsumerMigration == MigrateNever { // the other policies only restrict converting a whole group
-		return refuse(protocol.ErrInconsistentGroupProtocol)
+		return reject(protocol.ErrInconsistentGroupProtocol)
 	}
 	id := req.MemberID
 	if id == "" {
@@ -45,29 +45,29 @@ func (c *core) classicJoinConsumerAnswer(g *group, e joinEvent) (resp joinResult
 		replaced = cg.static[*req.InstanceID]
 	}
 	if len(cg.members) >= c.cfg.ConsumerMaxSize && cg.members[id] == nil && replaced == nil {
-		return refuse(protocol.ErrGroupMaxSizeReached)
+		return reject(protocol.ErrGroupMaxSizeReached)
 	}
 	if req.ProtocolType != consumerProtocolType || len(req.Protocols) == 0 {
-		return refuse(protocol.ErrInconsistentGroupProtocol)
+		return reject(protocol.ErrInconsistentGroupProtocol)
 	}
 	protocols := copyProtocols(req.Protocols)
 	if !cg.classicProtocolFits(id, protocols) {
-		return refuse(protocol.ErrInconsistentGroupProtocol)
+		return reject(protocol.ErrInconsistentGroupProtocol)
 	}
 	if req.MemberID == "" && req.InstanceID == nil && req.Version >= 4 { // KIP-394, see joinNewMember
 		return joinResult{memberID: id}, nil, protocol.ErrMemberIDRequired
 	}
 	s, err := parseSubscription(protocols[0].metadata)
 	if err != nil {
-		return refuse(protocol.ErrInconsistentGroupProtocol)
+		return reject(protocol.ErrInconsistentGroupProtocol)
 	}
 	m := cg.members[id]
 	if req.InstanceID != nil && req.MemberID != "" {
 		switch {
 		case replaced == nil:
-			return refuse(protocol.ErrUnknownMemberID)
+			return reject(protocol.ErrUnknownMemberID)
 		case replaced.id != id:
-			return refuse(protocol.ErrFencedInstanceID)
+			return reject(protocol.ErrFencedInstanceID)
 		}
 	}
 	changed := memberChanged

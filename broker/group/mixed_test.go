@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// classicClient is a consumer of the classic protocol that follows the coordinator's answers. It computes the assignment if it is the leader.
+// classicClient is a consumer of the classic protocol that follows the coordinator's responses. It computes the assignment if it is the leader.
 type classicClient struct {
 	id          string
 	instanceID  *string
@@ -24,7 +24,7 @@ type classicClient struct {
 
 	joins  bool // has to join
 	syncs  bool // has joined
-	waits  bool // for an answer
+	waits  bool // for a response
 	leader bool
 	roster []kmsg.JoinGroupResponseMember
 }
@@ -133,7 +133,7 @@ func (s *consumers) assignClassic(roster []kmsg.JoinGroupResponseMember) []kmsg.
 func (s *consumers) heartbeatClassic(m *classicClient) (code protocol.ErrorCode) {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.Generation, req.InstanceID = 4, "g", m.id, m.generation, m.instanceID
-	s.step(heartbeatEvent{req: req, done: func(answer protocol.ErrorCode) { code = answer }})
+	s.step(heartbeatEvent{req: req, done: func(got protocol.ErrorCode) { code = got }})
 	switch code {
 	case protocol.ErrRebalanceInProgress:
 		m.joins = true
@@ -201,7 +201,7 @@ func (s *consumers) rounds(n int, old []*classicClient, recent []*client) (have 
 		}
 		for _, m := range recent {
 			if resp := s.beat(m); resp.ErrorCode != 0 {
-				s.t.Fatalf("%s is answered %d", m.id, resp.ErrorCode)
+				s.t.Fatalf("%s gets %d", m.id, resp.ErrorCode)
 			}
 			s.checkClients(old, recent)
 		}
@@ -391,8 +391,8 @@ func TestClassicMemberTakesOverNoPattern(t *testing.T) {
 	}
 }
 
-// A classic client that is about to get its assignment when the group changes to the consumer protocol is to join again. An
-// error on the protocol, of which it has had another answer, would end it.
+// A classic client that is about to get its assignment when the group changes to the consumer protocol must rejoin. An
+// error about the protocol, which an earlier response has already accepted, would be fatal for it.
 func TestSyncThatMeetsTheUpgradeIsRepeated(t *testing.T) {
 	s := newConsumers(t, map[string]int32{"a": 2})
 	generations := map[string]int32{}
@@ -425,7 +425,7 @@ func TestSyncThatMeetsTheUpgradeIsRepeated(t *testing.T) {
 		req.ProtocolType, req.Protocol = ptr(consumerProtocolType), ptr("cooperative-sticky")
 		s.step(syncEvent{req: req, done: func(r *kmsg.SyncGroupResponse) {
 			if code := protocol.ErrorCode(r.ErrorCode); code != protocol.ErrRebalanceInProgress {
-				t.Errorf("member %s is answered %v", m.instanceID, code)
+				t.Errorf("member %s gets %v", m.instanceID, code)
 			}
 		}})
 	}
@@ -448,7 +448,7 @@ func TestSlowStaticMemberIsFencedAfterTheDowngrade(t *testing.T) {
 	recent.epoch = epochLeave
 	s.beat(recent)
 	if code := s.commitClassic(slow); code != protocol.None {
-		t.Errorf("before the rebalance a commit is answered %v", code)
+		t.Errorf("before the rebalance a commit gets %v", code)
 	}
 	member := *slow
 	for range 65 {
@@ -463,10 +463,10 @@ func TestSlowStaticMemberIsFencedAfterTheDowngrade(t *testing.T) {
 		t.Fatal("the group is", s.core.groups["g"].state)
 	}
 	if code := s.commitClassic(&member); code != protocol.ErrIllegalGeneration {
-		t.Errorf("after the rebalance a commit is answered %v", code)
+		t.Errorf("after the rebalance a commit gets %v", code)
 	}
 	if code := s.heartbeatClassic(&member); code != protocol.ErrIllegalGeneration {
-		t.Errorf("after the rebalance a heartbeat is answered %v", code)
+		t.Errorf("after the rebalance a heartbeat gets %v", code)
 	}
 }
 
@@ -492,14 +492,14 @@ func TestSyncThatMeetsTheDowngradeIsRepeated(t *testing.T) {
 	req.ProtocolType, req.Protocol = ptr(consumerProtocolType), ptr("range")
 	s.step(syncEvent{req: req, done: func(r *kmsg.SyncGroupResponse) {
 		if code := protocol.ErrorCode(r.ErrorCode); code != protocol.ErrRebalanceInProgress {
-			t.Errorf("the member is answered %v", code)
+			t.Errorf("the member gets %v", code)
 		}
 	}})
 }
 
 // With group.consumer.migration.policy=disabled a consumer group is kept to its protocol, as by Apache Kafka 4.3 and later. The other
 // policies let classic members in.
-func TestClassicMemberIsRefusedWithoutMigration(t *testing.T) {
+func TestClassicMemberIsRejectedWithoutMigration(t *testing.T) {
 	for policy, want := range map[MigrationPolicy]protocol.ErrorCode{MigrateNever: protocol.ErrInconsistentGroupProtocol, MigrateUpgrade: protocol.None, MigrateDowngrade: protocol.None} {
 		s := newConsumers(t, map[string]int32{"orders": 2})
 		s.core.cfg.ConsumerMigration = policy
@@ -524,7 +524,7 @@ func TestClassicMemberGetsItsIDWithoutASubscription(t *testing.T) {
 	for _, want := range []protocol.ErrorCode{protocol.ErrMemberIDRequired, protocol.ErrInconsistentGroupProtocol} {
 		s.step(joinEvent{req: req, topics: s.topics, done: func(r *kmsg.JoinGroupResponse) {
 			if got := protocol.ErrorCode(r.ErrorCode); got != want {
-				t.Errorf("a join of member %q is answered %v, want %v", req.MemberID, got, want)
+				t.Errorf("a join of member %q gets %v, want %v", req.MemberID, got, want)
 			}
 			req.MemberID = r.MemberID
 		}})

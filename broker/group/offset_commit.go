@@ -44,23 +44,23 @@ type zooKeeperCommitEvent struct {
 }
 
 func (c *core) commit(e commitEvent) {
-	refuse := func(code protocol.ErrorCode) {
+	reject := func(code protocol.ErrorCode) {
 		setOffsetErrorCodes(e.offsets, code)
 		c.reply(e.done)
 	}
 	if len(e.groupID) > maxStringBytes {
-		refuse(protocol.ErrInvalidGroupID)
+		reject(protocol.ErrInvalidGroupID)
 		return
 	}
-	c.deleted.markRefused(e.offsets, e.unknownTopicCode())
+	c.deleted.markRejected(e.offsets, e.unknownTopicCode())
 	if c.shares[e.groupID] != nil {
-		refuse(protocol.ErrGroupIDNotFound)
+		reject(protocol.ErrGroupIDNotFound)
 		return
 	}
 	g := c.groups[e.groupID]
 	if g == nil {
 		if e.generation >= 0 {
-			refuse(unknownGroupCommitCode(&e))
+			reject(unknownGroupCommitCode(&e))
 			return
 		}
 		// Create a group that only stores offsets, for a consumer that assigns its own partitions.
@@ -78,7 +78,7 @@ func (c *core) commit(e commitEvent) {
 		}
 	}
 	if code != protocol.None {
-		refuse(code)
+		reject(code)
 		return
 	}
 	c.rejectOversizedMetadata(e.offsets)
@@ -276,7 +276,7 @@ func (c *core) zooKeeperCommit(e zooKeeperCommitEvent) {
 		c.reply(e.done)
 		return
 	}
-	c.deleted.markRefused(e.offsets, protocol.ErrUnknownTopicOrPartition)
+	c.deleted.markRejected(e.offsets, protocol.ErrUnknownTopicOrPartition)
 	c.rejectOversizedMetadata(e.offsets)
 	more := c.admitOffsets(e.groupID, e.owner, e.offsets, func(o *partitionOffset) offsetsSize {
 		old, exists := c.zooKeeper[e.groupID][o.partition]

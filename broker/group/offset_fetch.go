@@ -2,7 +2,7 @@ package group
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// fetchedOffset is the answer for one partition of an OffsetFetch.
+// fetchedOffset is the result for one partition of an OffsetFetch.
 type fetchedOffset struct {
 	offset      int64
 	leaderEpoch int32
@@ -44,7 +44,7 @@ func (g *group) committedPartitions() []partitionKey {
 	return list
 }
 
-// fetchZooKeeperOffset returns an offset that was committed with OffsetCommit v0. If there is none, the answer is
+// fetchZooKeeperOffset returns an offset that was committed with OffsetCommit v0. If there is none, the result is
 // UNKNOWN_TOPIC_OR_PARTITION, as Apache Kafka's is for a missing ZooKeeper node.
 func (c *core) fetchZooKeeperOffset(groupID string, p partitionKey, topicID protocol.UUID) fetchedOffset {
 	o, ok := c.zooKeeper[groupID][p]

@@ -25,7 +25,7 @@ type v0OffsetStore interface {
 // oldOffsetsTimeout is how long a request waits while the store of these offsets is unavailable.
 const oldOffsetsTimeout = 30 * time.Second
 
-// commitV0Offsets answers OffsetCommit v0 for a client that may read the group.
+// commitV0Offsets handles OffsetCommit v0 for a client that may read the group.
 func (h *Handlers) commitV0Offsets(r *network.Request, req *kmsg.OffsetCommitRequest, store v0OffsetStore) {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
@@ -62,13 +62,13 @@ func (h *Handlers) commitV0Offsets(r *network.Request, req *kmsg.OffsetCommitReq
 	r.Reply(resp)
 }
 
-// fetchV0Offsets answers OffsetFetch v0.
+// fetchV0Offsets handles OffsetFetch v0.
 func (h *Handlers) fetchV0Offsets(r *network.Request, req *kmsg.OffsetFetchRequest, store v0OffsetStore) {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Topics = make([]kmsg.OffsetFetchResponseTopic, len(req.Topics))
 	groupCode, lookUp := h.Filter(r, acl.Describe)(req.Group), h.Lookup(r, acl.Describe)
 	var partitions []protocol.TopicPartition
-	var answers []*kmsg.OffsetFetchResponseTopicPartition
+	var responses []*kmsg.OffsetFetchResponseTopicPartition
 	for i, t := range req.Topics {
 		code, count := groupCode, int32(0)
 		if code == protocol.None {
@@ -88,7 +88,7 @@ func (h *Handlers) fetchV0Offsets(r *network.Request, req *kmsg.OffsetFetchReque
 			case p < 0 || p >= count:
 				answer.ErrorCode = int16(protocol.ErrUnknownTopicOrPartition)
 			default:
-				partitions, answers = append(partitions, protocol.TopicPartition{Topic: t.Topic, Partition: p}), append(answers, answer)
+				partitions, responses = append(partitions, protocol.TopicPartition{Topic: t.Topic, Partition: p}), append(responses, answer)
 			}
 		}
 	}
@@ -97,7 +97,7 @@ func (h *Handlers) fetchV0Offsets(r *network.Request, req *kmsg.OffsetFetchReque
 	var offsets []int64
 	var errs []error
 	r.Await(func() { offsets, errs = store.ConsumerOffsets(ctx, req.Group, partitions) })
-	for i, answer := range answers {
+	for i, answer := range responses {
 		answer.Offset, answer.ErrorCode = offsets[i], request.ErrorCode(errs[i])
 	}
 	r.Reply(resp)

@@ -19,8 +19,8 @@ var (
 	ownersRuns = flag.Int("owners.runs", 200, "simulations of owners")
 )
 
-// slowClient is a KIP-848 client that takes its time. It has a partition from the answer that names it until it has
-// given it up some time after the answer that does not, and reports its partitions only if they differ from its last report.
+// slowClient is a KIP-848 client that takes its time. It has a partition from the response that names it until it has
+// given it up some time after the response that does not, and reports its partitions only if they differ from its last report.
 type slowClient struct {
 	id       string
 	instance *string
@@ -31,10 +31,10 @@ type slowClient struct {
 	has      partitionSet // it reads from these
 	target   partitionSet // it will have these, once it has given up the others
 	reported partitionSet // its last report to the coordinator
-	full     bool         // the next heartbeat reports everything, because an answer was lost
+	full     bool         // the next heartbeat reports everything, because a response was lost
 	changed  bool         // its subscription, since it was last sent
 	inFlight *kmsg.ConsumerGroupHeartbeatResponse
-	lost     *kmsg.ConsumerGroupHeartbeatRequest // had no answer, and may be sent again as it is
+	lost     *kmsg.ConsumerGroupHeartbeatRequest // had no response, and may be sent again as it is
 }
 
 // owners is a group of slow clients.
@@ -88,25 +88,25 @@ func (o *owners) request(m *slowClient) *kmsg.ConsumerGroupHeartbeatRequest {
 	return req
 }
 
-// send has the coordinator answer a heartbeat. The client may hear of it later, or never.
+// send delivers a heartbeat to the coordinator. The client may receive the response later, or never.
 func (o *owners) send(m *slowClient, mayLose bool) {
 	req := o.request(m)
 	m.lost = nil
 	var resp *kmsg.ConsumerGroupHeartbeatResponse
 	o.step(consumerHeartbeatEvent{req: req, topics: o.consumers.topics, done: func(r *kmsg.ConsumerGroupHeartbeatResponse) { resp = r }})
 	if resp == nil {
-		o.fatalf("a heartbeat has no answer")
+		o.fatalf("a heartbeat has no response")
 	}
 	if mayLose && o.rng.IntN(12) == 0 {
 		m.lost, m.full = req, true
-		o.note("%d ms: %s sends epoch %d, %v; the answer %d, %v is lost", o.nowMs, m.id, req.MemberEpoch, req.Topics, resp.MemberEpoch, resp.Assignment)
+		o.note("%d ms: %s sends epoch %d, %v; the response %d, %v is lost", o.nowMs, m.id, req.MemberEpoch, req.Topics, resp.MemberEpoch, resp.Assignment)
 		return
 	}
-	o.note("%d ms: %s sends epoch %d, %v; the answer is %d, %d, %v", o.nowMs, m.id, req.MemberEpoch, req.Topics, resp.ErrorCode, resp.MemberEpoch, resp.Assignment)
+	o.note("%d ms: %s sends epoch %d, %v; the response is %d, %d, %v", o.nowMs, m.id, req.MemberEpoch, req.Topics, resp.ErrorCode, resp.MemberEpoch, resp.Assignment)
 	m.inFlight = resp
 }
 
-// receive takes an answer. The client has at once what is new in it.
+// receive processes a response. The client owns newly assigned partitions at once.
 func (o *owners) receive(m *slowClient) {
 	resp := m.inFlight
 	m.inFlight = nil
@@ -248,7 +248,7 @@ func (o *owners) run() {
 // owner.
 func (o *owners) finishChange() {
 	o.join()
-	o.clients[len(o.clients)-1].instance = nil // without an instance id it cannot be refused with UNRELEASED_INSTANCE_ID
+	o.clients[len(o.clients)-1].instance = nil // without an instance id it cannot be rejected with UNRELEASED_INSTANCE_ID
 	for range 300 {
 		o.nowMs += 1500
 		for _, m := range slices.Clone(o.clients) {
@@ -285,7 +285,7 @@ func (o *owners) owned() (have, wanted int) {
 	return have, wanted
 }
 
-// A member that has missed the answer by which it got partitions, or that begins anew, does not keep them from others.
+// A member that has missed the response by which it got partitions, or that begins anew, does not keep them from others.
 func TestUnheardPartitionsGoToOthers(t *testing.T) {
 	for _, anew := range []bool{false, true} {
 		s := newConsumers(t, map[string]int32{"a": 2, "b": 2})
@@ -311,7 +311,7 @@ func TestUnheardPartitionsGoToOthers(t *testing.T) {
 			epoch = epochJoin
 		}
 		if resp := beat(epoch, []string{}); resp.ErrorCode != 0 || len(resp.Assignment.Topics) != 0 {
-			t.Fatalf("the answer is %+v, want no partitions", resp)
+			t.Fatalf("the response is %+v, want no partitions", resp)
 		}
 		heir := &client{id: "heir", names: []string{"b"}}
 		s.beat(heir)
@@ -322,7 +322,7 @@ func TestUnheardPartitionsGoToOthers(t *testing.T) {
 }
 
 // No partition is ever read by two members, whatever they subscribe to while they give partitions up, and whichever
-// answers they miss.
+// responses they miss.
 func TestPartitionsHaveOneOwner(t *testing.T) {
 	first, runs := uint64(time.Now().UnixNano()), *ownersRuns
 	if *ownersSeed != 0 {

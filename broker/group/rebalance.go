@@ -6,8 +6,8 @@ import (
 )
 
 // A rebalance has two phases. In PreparingRebalance the coordinator waits until all members have sent a JoinGroup,
-// and then answers them together; this begins a new generation. In CompletingRebalance the leader computes the
-// assignment and sends it in its SyncGroup, and the SyncGroup of each other member is answered with its part. The
+// and then responds to them together; this begins a new generation. In CompletingRebalance the leader computes the
+// assignment and sends it in its SyncGroup, and the SyncGroup of each other member returns its part. The
 // group is then Stable until the next rebalance.
 
 func (c *core) setState(g *group, s state) {
@@ -87,7 +87,7 @@ func (c *core) completeJoin(g *group) {
 		return
 	}
 	// The members of the new generation are final, and if there are any, the leader has a JoinGroup waiting. From here on,
-	// requests with the old generation are refused.
+	// requests with the old generation are rejected.
 	g.generation++
 	g.clearPendingSyncs()
 	if len(g.members) == 0 {
@@ -99,13 +99,13 @@ func (c *core) completeJoin(g *group) {
 		c.writeGroup(g, nil, func(*core, protocol.ErrorCode) {})
 		return
 	}
-	// The JoinGroups are answered without a write, because they give no member a partition. Only the assignment must be
+	// The JoinGroups get their responses without a write, because they give no member a partition. Only the assignment must be
 	// replicated first; see storeAssignment.
 	g.protocol, g.hasProtocol = g.selectProtocol(), true
 	g.subscribed, g.subscribedKnown = g.subscribedTopics()
 	c.setState(g, stateCompletingRebalance)
 	for _, m := range g.members {
-		c.answerJoin(g, m, g.joinResult(m))
+		c.respondToJoin(g, m, g.joinResult(m))
 		c.extendSession(m)
 		m.isNew, m.formerEpoch = false, 0
 		g.setPendingSync(m)
@@ -137,8 +137,8 @@ func (c *core) removeUnsyncedMembers(g *group) {
 	for _, m := range g.members {
 		if m.pendingSync {
 			// A static member may have rejoined, and its JoinGroup may still be waiting for the group record to be written.
-			c.answerJoin(g, m, joinFailed("", protocol.ErrUnknownMemberID))
-			c.answerSync(m, syncResult{code: protocol.ErrUnknownMemberID})
+			c.respondToJoin(g, m, joinFailed("", protocol.ErrUnknownMemberID))
+			c.respondToSync(m, syncResult{code: protocol.ErrUnknownMemberID})
 			g.unlinkMember(m)
 		}
 	}
@@ -158,8 +158,8 @@ func (c *core) removeMembers(g *group, members []*member, code protocol.ErrorCod
 // removeMember removes one member, as a step of removing several. The caller must call g.removeUnlinked after the last one. Until
 // then g.members may contain removed members, so members must be looked up by id.
 func (c *core) removeMember(g *group, m *member, code protocol.ErrorCode) {
-	c.answerJoin(g, m, joinFailed("", code))
-	c.answerSync(m, syncResult{code: code})
+	c.respondToJoin(g, m, joinFailed("", code))
+	c.respondToSync(m, syncResult{code: code})
 	g.unlinkMember(m)
 	switch g.state {
 	case stateStable, stateCompletingRebalance:

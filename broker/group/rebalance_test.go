@@ -11,7 +11,7 @@ import (
 )
 
 // A static member that never asked for its assignment comes back, and is removed for that
-// before the record of its return is written: it waits for an answer still.
+// before the record of its return is written: it still waits for a response.
 func TestMemberRemovedWhileItsReturnIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		storage := newMemoryStorage(1)

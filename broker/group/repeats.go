@@ -2,7 +2,7 @@ package group
 
 import "github.com/barnabas-broker/barnabas/broker/network"
 
-// repeatedEntryTracker tracks the groups and partitions that a request has mentioned so far. Like Apache Kafka, the broker answers repeated
+// repeatedEntryTracker tracks the groups and partitions that a request has mentioned so far. Like Apache Kafka, the broker serves repeated
 // entries, but only until the response is large. After that it rejects them with INVALID_REQUEST, because otherwise a small
 // request could produce a response of any size. The zero value is ready to use.
 type repeatedEntryTracker struct {
@@ -14,13 +14,13 @@ type requestEntryKey struct {
 	partition partitionKey // zero if the key stands for the whole group
 }
 
-// refusesGroup records that the request mentions the group, and reports whether to reject it as a repetition.
-func (n *repeatedEntryTracker) refusesGroup(id string) bool {
+// rejectsGroup records that the request mentions the group, and reports whether to reject it as a repetition.
+func (n *repeatedEntryTracker) rejectsGroup(id string) bool {
 	return n.Refuses(requestEntryKey{group: id})
 }
 
-// refusesPartition reports whether to reject a partition as a repetition. While the response is small, which is nearly
+// rejectsPartition reports whether to reject a partition as a repetition. While the response is small, which is nearly
 // always the case, it does not record the partition.
-func (n *repeatedEntryTracker) refusesPartition(group string, p partitionKey) bool {
+func (n *repeatedEntryTracker) rejectsPartition(group string, p partitionKey) bool {
 	return n.Full() && n.Refuses(requestEntryKey{group: group, partition: p})
 }

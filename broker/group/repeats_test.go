@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// What is named for a few bytes can be large in the answer, each time.
-func TestNamingAgainAndAgainDoesNotMakeTheAnswerLarge(t *testing.T) {
+// An entry of a few bytes in the request can be large in the response, once for each repetition.
+func TestRepeatedEntriesDoNotMakeTheResponseLarge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := testCoordinator(t, newMemoryStorage(1), Config{})
 		req := kmsg.NewPtrOffsetCommitRequest()
@@ -69,19 +69,19 @@ func TestNamingAgainAndAgainDoesNotMakeTheAnswerLarge(t *testing.T) {
 				}
 			}
 			for i, g := range resp.Groups {
-				refused := g.ErrorCode != 0
+				rejected := g.ErrorCode != 0
 				for _, topic := range g.Topics {
 					for _, p := range topic.Partitions {
-						refused = refused || p.ErrorCode != 0
+						rejected = rejected || p.ErrorCode != 0
 						size += len(*p.Metadata)
 					}
 				}
-				if (i < 10 && refused) || (i == times-1 && !refused) {
-					t.Errorf("%s: group %d refused: %v", what, i, refused)
+				if (i < 10 && rejected) || (i == times-1 && !rejected) {
+					t.Errorf("%s: group %d rejected: %v", what, i, rejected)
 				}
 			}
 			if size > most || size < network.MaxRepeated/2 {
-				t.Errorf("%s: an answer of %d bytes", what, size)
+				t.Errorf("%s: a response of %d bytes", what, size)
 			}
 		}
 
@@ -94,7 +94,7 @@ func TestNamingAgainAndAgainDoesNotMakeTheAnswerLarge(t *testing.T) {
 		c.DescribeGroups(testContext, &kmsg.DescribeGroupsRequest{Groups: append(slices.Repeat([]string{"h"}, times), "g", "h")}, nil, nil, s.set)
 		resp := s.get()
 		if size := len(resp.AppendTo(nil)); size > most+times*20 || size < network.MaxRepeated/2 {
-			t.Errorf("an answer of %d bytes", size)
+			t.Errorf("a response of %d bytes", size)
 		}
 		for i, want := range map[int]protocol.ErrorCode{0: 0, 9: 0, times: 0, times - 1: protocol.ErrInvalidRequest, times + 1: protocol.ErrInvalidRequest} {
 			wantCode(t, "describe", protocol.ErrorCode(resp.Groups[i].ErrorCode), want)

@@ -11,7 +11,7 @@ import (
 // The lookup function topics is called for every topic that the request names. If the result's Err is
 // TOPIC_AUTHORIZATION_FAILED or UNKNOWN_TOPIC_ID, all partitions of the topic get that error; UNKNOWN_TOPIC_OR_PARTITION is
 // returned in v0 and ignored in later versions. If the request asks for all topics, the function is called for every topic
-// with a committed offset. The answer then omits topics with TOPIC_AUTHORIZATION_FAILED and, in v10, topics without an id.
+// with a committed offset. The response then omits topics with TOPIC_AUTHORIZATION_FAILED and, in v10, topics without an id.
 func (c *Coordinator) OffsetFetch(rc RequestContext, req *kmsg.OffsetFetchRequest, groups GroupFilter, topics TopicLookup, done func(*kmsg.OffsetFetchResponse)) {
 	resp := kmsg.NewPtrOffsetFetchResponse()
 	resp.Version = req.Version
@@ -118,7 +118,7 @@ func (c *Coordinator) fetchRequestedOffsets(req *kmsg.OffsetFetchRequest, asked 
 					f = g.fetchCommittedOffset(p, t.ID, req.RequireStable)
 				}
 				if f.metadata != "" {
-					if again.refusesPartition(asked.Group, p) {
+					if again.rejectsPartition(asked.Group, p) {
 						f = fetchedOffset{offset: -1, leaderEpoch: -1, code: protocol.ErrInvalidRequest}
 					}
 					again.Spend(len(f.metadata))
@@ -129,9 +129,9 @@ func (c *Coordinator) fetchRequestedOffsets(req *kmsg.OffsetFetchRequest, asked 
 	})
 }
 
-// fetchAllOffsets answers for every partition that the group has committed.
+// fetchAllOffsets returns the offset of every partition that the group has committed.
 func (c *Coordinator) fetchAllOffsets(req *kmsg.OffsetFetchRequest, groupID string, topics TopicLookup, again *repeatedEntryTracker, out *kmsg.OffsetFetchResponseGroup) protocol.ErrorCode {
-	if again.refusesGroup(groupID) {
+	if again.rejectsGroup(groupID) {
 		return protocol.ErrInvalidRequest
 	}
 	var partitions []partitionKey
@@ -163,7 +163,7 @@ func (c *Coordinator) fetchAllOffsets(req *kmsg.OffsetFetchRequest, groupID stri
 	return code
 }
 
-// isListed reports whether the answer to a request for all topics includes this topic.
+// isListed reports whether the response to a request for all topics includes this topic.
 func (t *Topic) isListed(version int16) bool {
 	return t.Err != protocol.ErrTopicAuthorizationFailed && (version < 10 || !t.ID.IsZero())
 }

@@ -40,7 +40,7 @@ func (c *Coordinator) SyncGroup(rc RequestContext, req *kmsg.SyncGroupRequest, d
 	}
 }
 
-// SyncGroupLacksProtocol reports whether a request lacks the fields that are required since v5. Apache Kafka answers
+// SyncGroupLacksProtocol reports whether a request lacks the fields that are required since v5. Apache Kafka rejects
 // such a request with INCONSISTENT_GROUP_PROTOCOL even before it authorizes.
 func SyncGroupLacksProtocol(req *kmsg.SyncGroupRequest) bool {
 	return req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil)
@@ -48,7 +48,7 @@ func SyncGroupLacksProtocol(req *kmsg.SyncGroupRequest) bool {
 
 // Heartbeat serves Heartbeat v0-v4.
 func (c *Coordinator) Heartbeat(rc RequestContext, req *kmsg.HeartbeatRequest, done func(*kmsg.HeartbeatResponse)) {
-	answer := func(code protocol.ErrorCode) {
+	respond := func(code protocol.ErrorCode) {
 		resp := kmsg.NewPtrHeartbeatResponse()
 		resp.Version = req.Version
 		resp.ErrorCode = int16(code)
@@ -56,14 +56,14 @@ func (c *Coordinator) Heartbeat(rc RequestContext, req *kmsg.HeartbeatRequest, d
 	}
 	code := protocol.ErrInvalidGroupID
 	if req.Group != "" {
-		code = c.Do(req.Group, heartbeatEvent{req: req, done: answer})
+		code = c.Do(req.Group, heartbeatEvent{req: req, done: respond})
 		if code == protocol.ErrCoordinatorLoadInProgress {
-			answer(protocol.None) // the group is still loading; assume that the member is valid
+			respond(protocol.None) // the group is still loading; assume that the member is valid
 			return
 		}
 	}
 	if code != protocol.None {
-		answer(code)
+		respond(code)
 	}
 }
 
@@ -90,8 +90,8 @@ type offsetSlots struct {
 
 // add appends an offset to the list. If the topic has an error or lacks the partition, it sets *code instead.
 func (s *offsetSlots) add(topic *Topic, partition int32, code *int16, o offsetAndMetadata) {
-	if refused := topic.partitionCode(partition); refused != protocol.None {
-		*code = int16(refused)
+	if rejected := topic.partitionCode(partition); rejected != protocol.None {
+		*code = int16(rejected)
 		return
 	}
 	s.offsets = append(s.offsets, partitionOffset{partition: partitionKey{topic: topic.Name, partition: partition}, topicID: topic.ID, offset: o})
@@ -152,7 +152,7 @@ func (c *Coordinator) OffsetCommit(rc RequestContext, req *kmsg.OffsetCommitRequ
 }
 
 // TxnOffsetCommit serves TxnOffsetCommit v0-v6. The offsets stay pending until [Coordinator.TransactionCompleted] is called.
-// The argument topics is as in [Coordinator.OffsetCommit].
+// It uses topics as [Coordinator.OffsetCommit] does.
 func (c *Coordinator) TxnOffsetCommit(rc RequestContext, req *kmsg.TxnOffsetCommitRequest, topics TopicLookup, done func(*kmsg.TxnOffsetCommitResponse)) {
 	resp := kmsg.NewPtrTxnOffsetCommitResponse()
 	resp.Version = req.Version
@@ -202,7 +202,7 @@ func (c *Coordinator) TxnOffsetCommit(rc RequestContext, req *kmsg.TxnOffsetComm
 	}
 }
 
-// VerificationCode returns the error code of a TxnOffsetCommit answer if the transaction could not be verified.
+// VerificationCode returns the error code of a TxnOffsetCommit response if the transaction could not be verified.
 func VerificationCode(code protocol.ErrorCode, version int16) protocol.ErrorCode {
 	return compatibleTxnCommitCode(commitWriteCode(code), version)
 }
@@ -302,16 +302,16 @@ func (c *Coordinator) DeleteGroups(rc RequestContext, req *kmsg.DeleteGroupsRequ
 	}
 	for i := range resp.Groups {
 		out := &resp.Groups[i]
-		answer := func(code protocol.ErrorCode) {
+		respond := func(code protocol.ErrorCode) {
 			out.ErrorCode = int16(code)
 			finish()
 		}
 		code := groups.check(out.Group)
 		if code == protocol.None {
-			code = c.Do(out.Group, deleteGroupEvent{groupID: out.Group, done: answer})
+			code = c.Do(out.Group, deleteGroupEvent{groupID: out.Group, done: respond})
 		}
 		if code != protocol.None {
-			answer(code)
+			respond(code)
 		}
 	}
 	finish()
@@ -336,7 +336,7 @@ func (c *Coordinator) DescribeGroups(rc RequestContext, req *kmsg.DescribeGroups
 		*out = kmsg.NewDescribeGroupsResponseGroup()
 		out.Group = id
 		code := groups.check(id)
-		if code == protocol.None && again.refusesGroup(id) {
+		if code == protocol.None && again.rejectsGroup(id) {
 			code = protocol.ErrInvalidRequest
 		}
 		if code == protocol.None {

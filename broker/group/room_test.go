@@ -31,7 +31,7 @@ var kindsOfMembers = []struct {
 	}},
 }
 
-// joinMany returns how many of n new members are admitted before the first refusal, and its code.
+// joinMany returns how many of n new members are admitted before the first rejection, and its code.
 func (b *budgeted) joinMany(join func(*budgeted, string, string) protocol.ErrorCode, n int) (int, protocol.ErrorCode) {
 	for i := range n {
 		if code := join(b, "app", protocol.NewUUID().String()); code != protocol.None {

@@ -8,7 +8,7 @@ import (
 )
 
 // savedState tracks how much of a group's state has been written. The state changes in memory first and its records are written
-// afterwards, but the next coordinator knows only what was written. A member must not be told about state that is not
+// afterwards, but the next coordinator knows only what was written. A member must not learn of state that is not
 // written yet, or the next coordinator could give the same partition to another member.
 //
 // So every response that is derived from the state goes through core.save, even if it adds no records. core.save waits
@@ -69,12 +69,12 @@ func (c *core) saveMembers(g *group, records []record, finish func(protocol.Erro
 	c.finishChange(g)
 }
 
-// answerMemberWhenReplicated answers a request from a member of a consumer or streams group, once all the state that the answer depends on
-// is replicated. An error is answered immediately.
-func (c *core) answerMemberWhenReplicated(groupID string, records []record, err error, answer func(error)) {
+// respondToMemberWhenReplicated responds to a request from a member of a consumer or streams group, once all the state that the response depends on
+// is replicated. An error is returned immediately.
+func (c *core) respondToMemberWhenReplicated(groupID string, records []record, err error, respond func(error)) {
 	g := c.groups[groupID]
 	if err != nil {
-		c.reply(func() { answer(err) })
+		c.reply(func() { respond(err) })
 		if g != nil {
 			c.finishChange(g)
 		}
@@ -84,7 +84,7 @@ func (c *core) answerMemberWhenReplicated(groupID string, records []record, err 
 		if code != protocol.None {
 			err = coordinator.WriteCode(code)
 		}
-		c.reply(func() { answer(err) })
+		c.reply(func() { respond(err) })
 	})
 }
 

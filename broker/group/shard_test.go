@@ -18,13 +18,13 @@ func TestGatheredCommitsFitIntoTheTopic(t *testing.T) {
 		c := testCoordinator(t, storage, Config{})
 		for _, maxBytes := range []int{600, 300} {
 			storage.maxBytes, storage.hold, storage.appends = maxBytes, true, 0
-			var answers []*slot[kmsg.OffsetCommitResponse]
+			var responses []*slot[kmsg.OffsetCommitResponse]
 			for i := range 20 {
-				answers = append(answers, commit(t, c, 5, fmt.Sprint("g", i), "", -1, "orders", int64(i)))
+				responses = append(responses, commit(t, c, 5, fmt.Sprint("g", i), "", -1, "orders", int64(i)))
 			}
 			storage.hold = false
 			storage.release()
-			for i, a := range answers {
+			for i, a := range responses {
 				wantCode(t, fmt.Sprint("commit ", i), commitCode(t, a), protocol.None)
 			}
 			if storage.appends <= 2 || storage.appends >= 20 {

@@ -337,7 +337,7 @@ func (c *core) removeShareStates(sg *shareGroup, partitions []SharedPartition, a
 		}})
 }
 
-// unloadShareGroup answers all requests that are waiting on a share group.
+// unloadShareGroup responds to all requests that are waiting on a share group.
 func (c *core) unloadShareGroup(sg *shareGroup) {
 	for _, e := range sg.waiting {
 		c.reply(func() { e.done(shareHeartbeatFailed(e.req.Version, protocol.ErrNotCoordinator)) })
@@ -359,7 +359,7 @@ func (c *core) forgetDeletedShareTopics(sg *shareGroup, ids map[protocol.UUID]st
 }
 
 // startShareStateChange writes records of the group and then starts a change to its states. A state that is initialized gets
-// the group's epoch, and refuses lower ones from then on. So the epoch must be in the log first: otherwise the next
+// the group's epoch, and rejects lower ones from then on. So the epoch must be in the log first: otherwise the next
 // coordinator would have a lower one and could not initialize the state again.
 func (c *core) startShareStateChange(sg *shareGroup, records []record, w *shareStateChange) {
 	w.groupID, w.epoch = sg.id, sg.epoch

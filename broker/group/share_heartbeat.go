@@ -43,25 +43,25 @@ func (e *shareHeartbeat) check() error {
 }
 
 // shareGroupHeartbeat handles a heartbeat. If a subscription adds partitions for which the group has no state yet, the
-// heartbeat is answered when the states are initialized. So the member gets its partitions with the first answer, and
-// the group reads everything that is written after this answer.
+// heartbeat gets its response when the states are initialized. So the member gets its partitions with the first response, and
+// the group reads everything that is written after this response.
 func (c *core) shareGroupHeartbeat(e shareHeartbeat) {
-	refuse := func(err error) { c.reply(func() { e.done(shareHeartbeatFailed(e.req.Version, err)) }) }
+	reject := func(err error) { c.reply(func() { e.done(shareHeartbeatFailed(e.req.Version, err)) }) }
 	if err := e.check(); err != nil {
-		refuse(err)
+		reject(err)
 		return
 	}
 	sg := c.shares[e.req.GroupID]
 	switch {
 	case c.groups[e.req.GroupID] != nil || (sg == nil && e.req.MemberEpoch != epochJoin):
-		refuse(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a share group.", e.req.GroupID))
+		reject(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s is not a share group.", e.req.GroupID))
 		return
 	case sg != nil && sg.work != nil && sg.work.remove:
-		refuse(protocol.ErrCoordinatorNotAvailable)
+		reject(protocol.ErrCoordinatorNotAvailable)
 		return
 	}
 	if err := c.admitShareHeartbeat(sg, &e); err != nil {
-		refuse(err)
+		reject(err)
 		return
 	}
 	if sg == nil {
@@ -69,7 +69,7 @@ func (c *core) shareGroupHeartbeat(e shareHeartbeat) {
 	}
 	m, changed, err := c.updateShareMember(sg, &e)
 	if err != nil {
-		refuse(err)
+		reject(err)
 		return
 	}
 	if e.req.MemberEpoch == epochLeave {
@@ -109,11 +109,11 @@ func (c *core) shareGroupHeartbeat(e shareHeartbeat) {
 	if sg.unassigned && !sg.incomplete && c.shareWaitMs(sg) == 0 {
 		records = append(records, c.reassignShareGroup(sg)...)
 	}
-	c.answerShareMember(sg, m, &e, records)
+	c.respondToShareMember(sg, m, &e, records)
 }
 
 // onShareStatesInitialized handles the outcome of an initialization: it assigns the partitions that have a state now, and
-// answers the heartbeats that waited for them.
+// completes the heartbeats that waited for them.
 func (c *core) onShareStatesInitialized(sg *shareGroup, w *shareStateChange, errs []error) {
 	sg.incomplete, sg.failedResets = false, partitionSet{}
 	for i := range w.partitions {
@@ -148,7 +148,7 @@ func (c *core) onShareStatesInitialized(sg *shareGroup, w *shareStateChange, err
 			c.reply(func() { e.done(shareHeartbeatFailed(e.req.Version, protocol.ErrUnknownMemberID)) })
 			continue
 		}
-		c.answerShareMember(sg, m, e, records)
+		c.respondToShareMember(sg, m, e, records)
 		records = nil
 	}
 	if len(records) > 0 {
@@ -209,13 +209,13 @@ func (c *core) extendShareSession(sg *shareGroup, m *shareMember) {
 	m.deadlineMs = c.now.monotonicMs + c.cfg.settings(sg.id).ShareSessionTimeout.Milliseconds()
 }
 
-// minShareHeartbeatMs leaves time for an answer; see [core.heartbeatIntervalMs].
+// minShareHeartbeatMs leaves time for a response; see [core.heartbeatIntervalMs].
 const minShareHeartbeatMs = 500
 
-// answerShareMember moves a member to the group's epoch, and answers its heartbeat once the records are replicated.
-func (c *core) answerShareMember(sg *shareGroup, m *shareMember, e *shareHeartbeat, records []record) {
-	// The answer contains the assignment if the member joins, has missed the last answer, or gets other partitions.
-	tell := e.req.MemberEpoch == epochJoin || e.req.MemberEpoch != m.epoch || !maps.Equal(m.assigned, m.target)
+// respondToShareMember moves a member to the group's epoch, and responds to its heartbeat once the records are replicated.
+func (c *core) respondToShareMember(sg *shareGroup, m *shareMember, e *shareHeartbeat, records []record) {
+	// The response contains the assignment if the member joins, has missed the last response, or gets other partitions.
+	sendAssignment := e.req.MemberEpoch == epochJoin || e.req.MemberEpoch != m.epoch || !maps.Equal(m.assigned, m.target)
 	if m.epoch != sg.epoch {
 		m.previousEpoch, m.epoch, m.assigned = m.epoch, sg.epoch, m.target
 		records = append(records, sg.currentAssignmentRecord(m))
@@ -226,7 +226,7 @@ func (c *core) answerShareMember(sg *shareGroup, m *shareMember, e *shareHeartbe
 	if sg.unassigned && !sg.incomplete { // the member returns as soon as the assignment can be made
 		resp.HeartbeatIntervalMillis = int32(min(int64(resp.HeartbeatIntervalMillis), max(c.shareWaitMs(sg), minShareHeartbeatMs)))
 	}
-	if tell {
+	if sendAssignment {
 		resp.Assignment = &kmsg.ShareGroupHeartbeatResponseAssignment{}
 		for _, p := range m.assigned.sorted() {
 			topics := resp.Assignment.TopicPartitions

@@ -19,23 +19,23 @@ var errNotEmpty = protocol.Errorf(protocol.ErrNonEmptyGroup, "The group is not e
 
 // changeShareOffsets resets or removes the states of partitions, if the group has no members.
 func (c *core) changeShareOffsets(e shareOffsetsEvent) {
-	refuse := func(err error) { c.reply(func() { e.done(err, nil) }) }
+	reject := func(err error) { c.reply(func() { e.done(err, nil) }) }
 	sg := c.shares[e.groupID]
 	switch {
 	case sg == nil && (e.remove || c.groups[e.groupID] != nil):
-		refuse(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s not found.", e.groupID))
+		reject(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s not found.", e.groupID))
 		return
 	case sg == nil:
 	case len(sg.members) > 0:
-		refuse(errNotEmpty)
+		reject(errNotEmpty)
 		return
 	case sg.work != nil:
-		refuse(protocol.ErrCoordinatorNotAvailable)
+		reject(protocol.ErrCoordinatorNotAvailable)
 		return
 	}
 	if !e.remove {
 		if err := c.admitShareOffsets(sg, &e); err != nil {
-			refuse(err)
+			reject(err)
 			return
 		}
 	}

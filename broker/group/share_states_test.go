@@ -18,7 +18,7 @@ func newShareStateKeeper(t *testing.T, partitions int32) *shareStateKeeper {
 	return &shareStateKeeper{newSharers(t, map[string]int32{"jobs": partitions}), map[topicPartition]int32{}}
 }
 
-// work changes the states of the first partitions that the group has asked for. The coordinator of the others is away.
+// work changes the states of the first partitions that the group has asked for. The coordinator of the others is offline.
 func (k *shareStateKeeper) work(w *shareStateChange, most int) (errs []error) {
 	for i := range w.partitions {
 		p := w.partitions[i].key()
@@ -60,7 +60,7 @@ func (k *shareStateKeeper) crash() {
 	k.reload()
 }
 
-// The states of a share group are removed, with the group or by themselves. The coordinator of one state is away, or that of the group stops
+// The states of a share group are removed, with the group or by themselves. The coordinator of one state is offline, or that of the group stops
 // before the end. Each partition that a member gets afterwards must have a state, and a repeated removal leaves none.
 func TestShareMembersGetNoPartitionWithoutState(t *testing.T) {
 	for _, whole := range []bool{true, false} {
@@ -74,7 +74,7 @@ func TestShareMembersGetNoPartitionWithoutState(t *testing.T) {
 
 				var outcome error
 				remove := func() {
-					outcome = errors.New("not answered")
+					outcome = errors.New("no response")
 					if whole {
 						k.step(deleteGroupEvent{groupID: "g", done: func(c protocol.ErrorCode) {
 							outcome = nil
@@ -102,7 +102,7 @@ func TestShareMembersGetNoPartitionWithoutState(t *testing.T) {
 					remove()
 					k.workAll(100)
 					if outcome != nil || len(k.states) > 0 || (whole && k.core.shares["g"] != nil) {
-						t.Errorf("whole group %v, crash %v: the second removal is answered %v and leaves %d states", whole, crash, outcome, len(k.states))
+						t.Errorf("whole group %v, crash %v: the second removal gets %v and leaves %d states", whole, crash, outcome, len(k.states))
 					}
 				}
 				b := &client{id: "b", names: []string{"jobs"}}
@@ -134,7 +134,7 @@ func TestShareStatesStayIfRemovalCannotBeWritten(t *testing.T) {
 	k.step(deleteGroupEvent{groupID: "g", done: func(c protocol.ErrorCode) { code = c }})
 	k.fails = false
 	if len(k.sharers.work) > 0 || code != protocol.ErrCoordinatorNotAvailable || len(k.core.shares["g"].initialized) != 2 {
-		t.Errorf("the removal is answered %v, and the group has %d partitions", code, len(k.core.shares["g"].initialized))
+		t.Errorf("the removal gets %v, and the group has %d partitions", code, len(k.core.shares["g"].initialized))
 	}
 }
 
@@ -165,7 +165,7 @@ func TestShareStatesAreNotAheadOfTheirGroup(t *testing.T) {
 	}
 }
 
-// Leaders of partitions may still write states of a group that was deleted. The states of its successor must refuse that.
+// Leaders of partitions may still write states of a group that was deleted. The states of its successor must reject that.
 func TestShareStatesOfASuccessorHaveAHigherEpoch(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		k := newShareStateKeeper(t, 1)

@@ -51,12 +51,12 @@ func (s *sharers) finishWork() {
 	}
 }
 
-// send sends a heartbeat, which may be answered later.
-func (s *sharers) send(m *client) *shareAnswer {
-	answer := new(shareAnswer)
+// send sends a heartbeat, whose response may come later.
+func (s *sharers) send(m *client) *shareResponse {
+	answer := new(shareResponse)
 	req := kmsg.NewPtrShareGroupHeartbeatRequest()
 	req.Version, req.GroupID, req.MemberID, req.MemberEpoch = 1, "g", m.id, m.epoch
-	if m.epoch == 0 || m.tellsNames {
+	if m.epoch == 0 || m.revealsNames {
 		req.SubscribedTopicNames = m.names
 	}
 	s.step(shareHeartbeat{req: req, topics: s.topics, done: func(r *kmsg.ShareGroupHeartbeatResponse) {
@@ -77,8 +77,8 @@ func (s *sharers) send(m *client) *shareAnswer {
 	return answer
 }
 
-// shareAnswer is the answer to a heartbeat, once there is one.
-type shareAnswer struct {
+// shareResponse is the response to a heartbeat, once there is one.
+type shareResponse struct {
 	*kmsg.ShareGroupHeartbeatResponse
 }
 
@@ -86,7 +86,7 @@ func (s *sharers) beat(m *client) *kmsg.ShareGroupHeartbeatResponse {
 	answer := s.send(m)
 	s.finishWork()
 	if answer.ShareGroupHeartbeatResponse == nil {
-		s.t.Fatal("a heartbeat has no answer")
+		s.t.Fatal("a heartbeat has no response")
 	}
 	return answer.ShareGroupHeartbeatResponse
 }
@@ -99,7 +99,7 @@ func TestShareGroupWaitsForStates(t *testing.T) {
 	}
 	s.finishWork()
 	if a.epoch != 2 || len(a.owned) != 1 || len(b.owned) != 1 {
-		t.Errorf("the first answers have %d and %d partitions, epoch %d", len(a.owned), len(b.owned), a.epoch)
+		t.Errorf("the first responses have %d and %d partitions, epoch %d", len(a.owned), len(b.owned), a.epoch)
 	}
 	c := &client{id: "c", names: []string{"jobs"}}
 	s.beat(c)
@@ -127,7 +127,7 @@ func TestShareGroupWaitsForStates(t *testing.T) {
 	}
 }
 
-func TestShareGroupRefusals(t *testing.T) {
+func TestShareGroupRejections(t *testing.T) {
 	s := newSharers(t, map[string]int32{"jobs": 2})
 	if resp := s.beat(&client{id: "a", epoch: 3}); resp.ErrorCode != int16(protocol.ErrGroupIDNotFound) {
 		t.Errorf("no group: %d", resp.ErrorCode)
@@ -267,7 +267,7 @@ func TestMemberJoinsWhileShareOffsetsAreSet(t *testing.T) {
 			t.Error("the offsets were not set")
 		}
 		if answer.ShareGroupHeartbeatResponse == nil || len(m.owned) != 2 {
-			t.Errorf("with all partitions %v: the member has the answer %+v and %d partitions", all, answer.ShareGroupHeartbeatResponse, len(m.owned))
+			t.Errorf("with all partitions %v: the member has the response %+v and %d partitions", all, answer.ShareGroupHeartbeatResponse, len(m.owned))
 		}
 	}
 }
@@ -329,7 +329,7 @@ func TestShareGroupDeletionIsRepeated(t *testing.T) {
 		s.step(deleteGroupEvent{groupID: "g", done: func(c protocol.ErrorCode) { code = c }})
 		s.finishWork()
 		if code == protocol.None == fails || code == protocol.ErrGroupIDNotFound {
-			t.Errorf("writes fail: %v, the deletion is answered %v", fails, code)
+			t.Errorf("writes fail: %v, the deletion gets %v", fails, code)
 		}
 	}
 	if len(s.log) != 0 {

@@ -132,7 +132,7 @@ func TestFiltersOfTheCaller(t *testing.T) {
 		c.DescribeGroups(testContext, req, filter, nil, described.set)
 		for i, g := range described.get().Groups {
 			if g.Group != req.Groups[i] {
-				t.Errorf("group %d of the answer is %s, was asked for as %s", i, g.Group, req.Groups[i])
+				t.Errorf("group %d of the response is %s, was asked for as %s", i, g.Group, req.Groups[i])
 			}
 		}
 		del := &slot[kmsg.DeleteGroupsResponse]{t: t}
@@ -171,7 +171,7 @@ func (s *slowStorage) Append(w coordinator.Append, done func(int64, error)) {
 	s.wg.Go(func() { s.memoryStorage.Append(w, done) })
 }
 
-// Everything at once, for the race detector: every request is answered once, and the log
+// Everything at once, for the race detector: every request gets one response, and the log
 // in the end says what the coordinator says.
 func TestManyAtOnce(t *testing.T) {
 	storage := &slowStorage{memoryStorage: newMemoryStorage(3)}

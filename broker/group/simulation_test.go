@@ -47,7 +47,7 @@ type simulation struct {
 	queue   []*write // not yet in the log
 	log     [][]byte // batches
 	wakes   []timerRequest
-	asked   int // requests that must be answered
+	asked   int // requests that must get a response
 	replied int
 	step    int
 
@@ -87,15 +87,15 @@ func (s *simulation) feed(event any) {
 	}
 }
 
-// once guards an answer: it must come exactly once.
+// once guards a response: it must come exactly once.
 func (s *simulation) once() func() {
 	s.asked++
-	answered := false
+	responded := false
 	return func() {
-		if answered {
-			s.fatalf("answered twice")
+		if responded {
+			s.fatalf("responded twice")
 		}
-		answered = true
+		responded = true
 		s.replied++
 	}
 }
@@ -109,7 +109,7 @@ func (s *simulation) run(steps int) {
 	}
 	s.drain()
 	if s.asked != s.replied {
-		s.fatalf("%d asked, %d answered", s.asked, s.replied)
+		s.fatalf("%d requests, %d responses", s.asked, s.replied)
 	}
 }
 
@@ -234,7 +234,7 @@ func (s *simulation) commit(g string) {
 	s.feed(e)
 }
 
-// write takes the oldest writes through the log, which may refuse them. Those that come
+// write takes the oldest writes through the log, which may reject them. Those that come
 // together share a batch, as a shard gathers them.
 func (s *simulation) write() {
 	if len(s.queue) == 0 {

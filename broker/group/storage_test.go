@@ -19,7 +19,7 @@ type memoryStorage struct {
 	hold       bool  // appends are done when release is called
 	held       []func()
 	loadGate   chan struct{} // loads wait for it if set
-	maxBytes   int           // larger batches are refused; 0 is no bound
+	maxBytes   int           // larger batches are rejected; 0 is no bound
 }
 
 func newMemoryStorage(count int32) *memoryStorage {
@@ -35,8 +35,8 @@ func (m *memoryStorage) MaxBatchBytes(int32) int {
 	return m.maxBytes
 }
 
-func (m *memoryStorage) Append(w coordinator.Append, answer func(int64, error)) {
-	done := func(err error) { answer(0, err) }
+func (m *memoryStorage) Append(w coordinator.Append, respond func(int64, error)) {
+	done := func(err error) { respond(0, err) }
 	m.mu.Lock()
 	if len(w.Batch) > 0 {
 		m.appends++

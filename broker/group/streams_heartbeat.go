@@ -20,12 +20,12 @@ type streamsHeartbeatEvent struct {
 }
 
 func (c *core) streamsHeartbeat(e streamsHeartbeatEvent) {
-	resp, records, err := c.streamsHeartbeatAnswer(&e)
+	resp, records, err := c.streamsHeartbeatResponse(&e)
 	var missing []InternalTopic
 	if err == nil && c.groups[e.req.Group].streams != nil {
 		missing = c.groups[e.req.Group].streams.plan.missing
 	}
-	c.answerMemberWhenReplicated(e.req.Group, records, err, func(err error) {
+	c.respondToMemberWhenReplicated(e.req.Group, records, err, func(err error) {
 		if err != nil {
 			resp = streamsHeartbeatFailed(e.req.Version, err)
 		}
@@ -41,7 +41,7 @@ func streamsHeartbeatFailed(version int16, err error) *kmsg.StreamsGroupHeartbea
 	return resp
 }
 
-// checkStreamsHeartbeat refuses requests that are invalid whatever the state of the group is.
+// checkStreamsHeartbeat rejects requests that are invalid whatever the state of the group is.
 func checkStreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest) error {
 	invalid := func(format string, args ...any) error {
 		return protocol.Errorf(protocol.ErrInvalidRequest, format, args...)
@@ -92,7 +92,7 @@ func checkStreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest) error {
 	return nil
 }
 
-func (c *core) streamsHeartbeatAnswer(e *streamsHeartbeatEvent) (*kmsg.StreamsGroupHeartbeatResponse, []record, error) {
+func (c *core) streamsHeartbeatResponse(e *streamsHeartbeatEvent) (*kmsg.StreamsGroupHeartbeatResponse, []record, error) {
 	req := e.req
 	if err := checkStreamsHeartbeat(req); err != nil {
 		return nil, nil, err
@@ -126,7 +126,7 @@ func (c *core) streamsHeartbeatAnswer(e *streamsHeartbeatEvent) (*kmsg.StreamsGr
 	}
 	m.stored = stored
 	g.streams.noteProcess(m, req.ProcessID)
-	resp, records := c.reconcileStreamsAndAnswer(g, m, e, owned, m.applyHeartbeat(req), false)
+	resp, records := c.reconcileStreamsAndRespond(g, m, e, owned, m.applyHeartbeat(req), false)
 	return resp, records, nil
 }
 
@@ -267,13 +267,13 @@ func (c *core) streamsJoin(g *group, e *streamsHeartbeatEvent) (*kmsg.StreamsGro
 	sg.noteProcess(m, req.ProcessID)
 	m.applyHeartbeat(req)
 	m.topologyEpoch, m.stored = topology.epoch, stored
-	resp, more := c.reconcileStreamsAndAnswer(g, m, e, newTasks(), true, true)
+	resp, more := c.reconcileStreamsAndRespond(g, m, e, newTasks(), true, true)
 	return resp, append(records, more...), nil
 }
 
-// reconcileStreamsAndAnswer computes new targets if the members or the topics have changed, and then moves the member one step
-// towards its target. It returns the answer, and the records that must be replicated before it is sent.
-func (c *core) reconcileStreamsAndAnswer(g *group, m *streamsMember, e *streamsHeartbeatEvent, owned streamsTasks, changed, joining bool) (*kmsg.StreamsGroupHeartbeatResponse, []record) {
+// reconcileStreamsAndRespond computes new targets if the members or the topics have changed, and then moves the member one step
+// towards its target. It returns the response, and the records that must be replicated before it is sent.
+func (c *core) reconcileStreamsAndRespond(g *group, m *streamsMember, e *streamsHeartbeatEvent, owned streamsTasks, changed, joining bool) (*kmsg.StreamsGroupHeartbeatResponse, []record) {
 	sg := g.streams
 	before, epoch := m.assigned, m.epoch
 	sg.releaseUnseenUnits(m, e.req.MemberEpoch, owned)
@@ -316,7 +316,7 @@ func (c *core) reconcileStreamsAndAnswer(g *group, m *streamsMember, e *streamsH
 	}
 	resp.TopologyDescriptionRequired = c.cfg.StreamsDescriptions && sg.description == nil
 	if sg.outdated { // the member is waiting for its assignment, so shorten its heartbeat interval
-		soon := int32(streamsImpatienceMs)
+		soon := int32(streamsMissingTopicsHeartbeatMs)
 		if sg.plan.isReady() {
 			soon = int32(max(wait, 1))
 		}
@@ -341,8 +341,8 @@ func (sg *streamsGroup) waitMs(nowMs int64, settings *GroupSettings) int64 {
 	return max(sg.delayUntilMs-nowMs, sg.assignmentWaitMs(nowMs, settings.StreamsAssignmentInterval))
 }
 
-// streamsImpatienceMs is the heartbeat interval of a member that has no tasks because topics are missing.
-const streamsImpatienceMs = 500
+// streamsMissingTopicsHeartbeatMs is the heartbeat interval of a member that has no tasks because topics are missing.
+const streamsMissingTopicsHeartbeatMs = 500
 
 // planTasks plans the tasks again after the topics or the number of standbys have changed.
 func (sg *streamsGroup) planTasks(topics Topics, standbys int) {
@@ -393,7 +393,7 @@ func (sg *streamsGroup) mayCommit(e *commitEvent) protocol.ErrorCode {
 	})
 }
 
-// statuses returns the problems of the group that members are told of, never nil.
+// statuses returns the problems of the group that are reported to members, never nil.
 func (sg *streamsGroup) statuses(nowMs, waitMs int64) []kmsg.StreamsGroupHeartbeatResponseStatus {
 	list := []kmsg.StreamsGroupHeartbeatResponseStatus{}
 	add := func(code int8, detail string) {
@@ -427,7 +427,7 @@ func taskIDs(set taskSet) []kmsg.TaskIDs {
 	return list
 }
 
-// endpoints returns the address of each member that answers queries, with the partitions whose state it has.
+// endpoints returns the address of each member that serves queries, with the partitions whose state it has.
 func (sg *streamsGroup) endpoints(topics Topics) []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint {
 	list := []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint{}
 	for _, id := range slices.Sorted(maps.Keys(sg.members)) {
@@ -523,7 +523,7 @@ func (c *core) removeStreamsMembers(g *group, members []*streamsMember) []record
 	if g.streams.plan.isReady() && g.streams.waitMs(c.now.monotonicMs, &settings) == 0 {
 		records = append(records, c.reassignTasks(g, settings.StreamsStandbys)...)
 	} else {
-		// Write the group's records now. If the group is empty, their timestamp tells after the next load when it became
+		// Write the group's records now. If the group is empty, their timestamp shows after the next load when it became
 		// so. If not, their empty hash of the topics makes a coordinator of Apache Kafka compute new targets.
 		g.streams.outdated = true
 		records = append(records, g.streamsGroupRecords()...)

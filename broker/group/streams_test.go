@@ -29,14 +29,14 @@ func wordCount() *kmsg.StreamsGroupHeartbeatRequestTopology {
 
 // instance is a thread of a Streams application that follows the coordinator's assignments.
 type instance struct {
-	id, process string
-	instanceID  *string // of a static member
-	topology    *kmsg.StreamsGroupHeartbeatRequestTopology
-	offsets     []kmsg.TaskOffset // of the state on its disk; sent with each heartbeat
-	epoch       int32
-	tasks       streamsTasks
-	tells       bool
-	status      []int8
+	id, process  string
+	instanceID   *string // of a static member
+	topology     *kmsg.StreamsGroupHeartbeatRequestTopology
+	offsets      []kmsg.TaskOffset // of the state on its disk; sent with each heartbeat
+	epoch        int32
+	tasks        streamsTasks
+	reportsTasks bool
+	status       []int8
 
 	endpointEpoch int32
 	endpoints     []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint // as it was last received
@@ -52,19 +52,19 @@ func (s *consumers) beatStreams(m *instance) *kmsg.StreamsGroupHeartbeatResponse
 	req.Version = 1
 	req.Group, req.MemberID, req.InstanceID, req.MemberEpoch, req.RebalanceTimeoutMillis = "g", m.id, m.instanceID, m.epoch, -1
 	if m.epoch == epochJoin {
-		m.tasks, m.tells = streamsTasks{}, true
+		m.tasks, m.reportsTasks = streamsTasks{}, true
 		req.RebalanceTimeoutMillis, req.Topology, req.ProcessID, m.endpointEpoch = 60_000, m.topology, &m.process, -1
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: m.id, Port: 80}
 	}
 	req.EndpointInformationEpoch, req.TaskOffsets = m.endpointEpoch, m.offsets
-	if m.tells {
-		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks, m.tells = taskIDs(m.tasks.active), taskIDs(m.tasks.standby), []kmsg.TaskIDs{}, false
+	if m.reportsTasks {
+		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks, m.reportsTasks = taskIDs(m.tasks.active), taskIDs(m.tasks.standby), []kmsg.TaskIDs{}, false
 	}
 	var resp *kmsg.StreamsGroupHeartbeatResponse
 	var missing []InternalTopic
 	s.step(streamsHeartbeatEvent{req: req, topics: s.topics, done: func(r *kmsg.StreamsGroupHeartbeatResponse, m []InternalTopic) { resp, missing = r, m }})
 	if resp == nil {
-		s.t.Fatal("a heartbeat has no answer")
+		s.t.Fatal("a heartbeat has no response")
 	}
 	for _, topic := range missing {
 		s.topics.version++
@@ -83,16 +83,16 @@ func (s *consumers) beatStreams(m *instance) *kmsg.StreamsGroupHeartbeatResponse
 	}
 	if resp.ActiveTasks != nil {
 		tasks := streamsTasks{taskSetOf(resp.ActiveTasks), taskSetOf(resp.StandbyTasks)}
-		m.tells, m.tasks = req.MemberEpoch == epochJoin || !tasks.equal(m.tasks), tasks // as the Java client does
+		m.reportsTasks, m.tasks = req.MemberEpoch == epochJoin || !tasks.equal(m.tasks), tasks // as the Java client does
 	}
 	return resp
 }
 
-// missStreams is beatStreams for a member that does not get the answer. It says with the next heartbeat what it has.
+// missStreams is beatStreams for a member that does not get the response. It says with the next heartbeat what it has.
 func (s *consumers) missStreams(m *instance) (missed instance) {
 	missed = *m
 	s.beatStreams(&missed)
-	m.tells = true
+	m.reportsTasks = true
 	return missed
 }
 
@@ -128,7 +128,7 @@ func (s *consumers) settleStreams(members ...*instance) (active, standby int) {
 	for range 20 {
 		for _, m := range members {
 			if resp := s.beatStreams(m); resp.ErrorCode != 0 {
-				s.t.Fatalf("%s is answered %d: %v", m.id, resp.ErrorCode, resp.ErrorMessage)
+				s.t.Fatalf("%s gets %d: %v", m.id, resp.ErrorCode, resp.ErrorMessage)
 			}
 			s.checkTasks(members)
 		}
@@ -163,7 +163,7 @@ func TestStreamsGroupSharesTasks(t *testing.T) {
 	s := newStreamsApp(t, 0, map[string]int32{"words": 2})
 	a, b := newInstance("a", "one"), newInstance("b", "two")
 	if resp := s.beatStreams(a); resp.MemberEpoch != 1 || !slices.Equal(a.status, []int8{streamsAssignmentDelayed, StreamsMissingInternalTopics}) || resp.HeartbeatIntervalMillis >= 5000 {
-		t.Errorf("the first answer has epoch %d, status %v and the interval %d", resp.MemberEpoch, a.status, resp.HeartbeatIntervalMillis)
+		t.Errorf("the first response has epoch %d, status %v and the interval %d", resp.MemberEpoch, a.status, resp.HeartbeatIntervalMillis)
 	}
 	if s.topics.counts["again"] != 2 || s.topics.counts["counts"] != 2 {
 		t.Errorf("internal topics have the partitions %v", s.topics.counts)
@@ -205,7 +205,7 @@ func TestStreamsGroupSharesTasks(t *testing.T) {
 		t.Errorf("the new topology has %d of 2 tasks", active)
 	}
 	if resp := s.beatStreams(newInstance("d", "two")); resp.ErrorCode != int16(protocol.ErrInvalidRequest) {
-		t.Errorf("an old instance beside new ones is answered %d", resp.ErrorCode)
+		t.Errorf("an old instance beside new ones gets %d", resp.ErrorCode)
 	}
 }
 
@@ -279,7 +279,7 @@ func TestStreamsApplicationStartsAfterShutdown(t *testing.T) {
 	}
 }
 
-func TestStreamsGroupRefusals(t *testing.T) {
+func TestStreamsGroupRejections(t *testing.T) {
 	s := newStreamsApp(t, 0, map[string]int32{"words": 2, "clicks": 1})
 	s.settleStreams(newInstance("a", "one"))
 	for _, tt := range []struct {
@@ -298,16 +298,16 @@ func TestStreamsGroupRefusals(t *testing.T) {
 		}
 	}
 	if resp := s.beat(&client{id: "c", names: []string{"clicks"}}); resp.ErrorCode != int16(protocol.ErrGroupIDNotFound) {
-		t.Errorf("a consumer is answered %d", resp.ErrorCode)
+		t.Errorf("a consumer gets %d", resp.ErrorCode)
 	}
 	if code := s.joinClassic(&classicClient{names: []string{"clicks"}}); code != protocol.ErrInconsistentGroupProtocol {
-		t.Errorf("a classic consumer is answered %d", code)
+		t.Errorf("a classic consumer gets %d", code)
 	}
 	if resp := s.beatStreams(&instance{id: "a", epoch: epochLeave}); resp.ErrorCode != 0 {
 		t.Fatal(resp.ErrorCode)
 	}
 	if resp := s.beat(&client{id: "c", names: []string{"clicks"}}); resp.ErrorCode != 0 {
-		t.Errorf("a consumer is answered %d by the empty group", resp.ErrorCode)
+		t.Errorf("a consumer gets %d from the empty group", resp.ErrorCode)
 	}
 	s.reload()
 }
@@ -337,7 +337,7 @@ func TestStreamsTopologyNeedsItsTopics(t *testing.T) {
 	}
 }
 
-// A small request can describe a topology of millions of tasks. It is refused before they are made.
+// A small request can describe a topology of millions of tasks. It is rejected before they are made.
 func TestStreamsTasksAreCountedBeforeTheyAreMade(t *testing.T) {
 	topology := func(subtopologies, sources int, repeated bool) *kmsg.StreamsGroupHeartbeatRequestTopology {
 		topology := new(kmsg.StreamsGroupHeartbeatRequestTopology)
@@ -402,7 +402,7 @@ func TestRepartitionTopicsOfLongChain(t *testing.T) {
 		t.Fatalf("%d repartition topics are missing: %.200s", len(p.missing), p.detail)
 	}
 	if len(p.detail) > 2000 {
-		t.Errorf("each heartbeat is answered with a text of %d bytes", len(p.detail))
+		t.Errorf("each heartbeat gets a text of %d bytes", len(p.detail))
 	}
 }
 
@@ -587,7 +587,7 @@ func TestStreamsMembersAreAskedForTagsAndDescription(t *testing.T) {
 		s.step(streamsDescriptionEvent{req: req, done: func(e error) { err = e }})
 		return err
 	}
-	if err := describe("nobody", 0); !errors.Is(err, protocol.ErrUnknownMemberID) {
+	if err := describe("unknown", 0); !errors.Is(err, protocol.ErrUnknownMemberID) {
 		t.Error(err)
 	}
 	if err := describe("a", 7); !errors.Is(err, protocol.ErrInvalidRequest) {
@@ -651,7 +651,7 @@ func TestUnheardTasksGoToOthers(t *testing.T) {
 		if resp := s.beatStreams(m); resp.ErrorCode != 0 || !m.tasks.equal(before) {
 			t.Fatalf("error %d, tasks %v, want those from before", resp.ErrorCode, m.tasks)
 		}
-		m.tells = false
+		m.reportsTasks = false
 	}
 	s.beatStreams(heir)
 	if len(heir.tasks.active) != 2 {
@@ -683,9 +683,9 @@ func TestEachRevocationOfTasksHasItsTimeout(t *testing.T) {
 		for range ms / 1000 {
 			s.nowMs += 1000
 			for _, m := range members {
-				m.tells = m.tells && m != a
+				m.reportsTasks = m.reportsTasks && m != a
 				if resp := s.beatStreams(m); resp.ErrorCode != 0 {
-					t.Fatalf("member %s is refused with %d after %d ms", m.id, resp.ErrorCode, s.nowMs)
+					t.Fatalf("member %s is rejected with %d after %d ms", m.id, resp.ErrorCode, s.nowMs)
 				}
 			}
 			if g := s.core.groups["g"]; g.armedMs != 0 && g.armedMs <= s.nowMs {
@@ -697,7 +697,7 @@ func TestEachRevocationOfTasksHasItsTimeout(t *testing.T) {
 	pass(40_000)
 	members = append(members, c)
 	s.beatStreams(c)
-	a.tells = true
+	a.reportsTasks = true
 	s.beatStreams(a) // has given up the first tasks, and must give up more
 	if s.core.groups["g"].streams.members["a"].state != memberMustRevoke {
 		t.Fatal("there is nothing more to give up")

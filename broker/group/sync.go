@@ -40,8 +40,8 @@ func (r *syncResult) response(version int16) *kmsg.SyncGroupResponse {
 	return resp
 }
 
-// answerSync answers a member's waiting SyncGroup. It returns false if there is none.
-func (c *core) answerSync(m *member, r syncResult) bool {
+// respondToSync responds to a member's waiting SyncGroup. It returns false if there is none.
+func (c *core) respondToSync(m *member, r syncResult) bool {
 	w := m.sync
 	if w == nil {
 		return false
@@ -55,20 +55,20 @@ func (c *core) answerSync(m *member, r syncResult) bool {
 // assignment is replicated. In stateStable it gets the assignment that the group already has.
 func (c *core) sync(e syncEvent) {
 	req := e.req
-	answer := func(r syncResult) { c.reply(func() { e.done(r.response(req.Version)) }) }
+	respond := func(r syncResult) { c.reply(func() { e.done(r.response(req.Version)) }) }
 	g := c.groups[req.Group]
 	if g == nil {
-		answer(syncResult{code: protocol.ErrUnknownMemberID})
+		respond(syncResult{code: protocol.ErrUnknownMemberID})
 		return
 	}
 	if g.consumer != nil {
 		r := c.classicSyncConsumerGroup(g, req)
 		if r.code != protocol.None {
-			answer(r)
+			respond(r)
 			c.finishChange(g)
 			return
 		}
-		c.answerSyncWhenReplicated(g, r, answer)
+		c.respondToSyncWhenReplicated(g, r, respond)
 		return
 	}
 	m, code := g.validateMemberIDs(req.MemberID, req.InstanceID)
@@ -87,18 +87,18 @@ func (c *core) sync(e syncEvent) {
 		code = protocol.ErrUnknownMemberID
 	}
 	if code != protocol.None {
-		answer(syncResult{code: code})
+		respond(syncResult{code: code})
 		return
 	}
 	// The member belongs to the current generation, and the group is in stateCompletingRebalance or stateStable.
 	g.clearPendingSync(m)
 	if g.state == stateStable {
 		c.extendSession(m)
-		c.answerSyncWhenReplicated(g, g.syncResult(m), answer)
+		c.respondToSyncWhenReplicated(g, g.syncResult(m), respond)
 		return
 	}
-	// Answer an earlier SyncGroup that this one supersedes.
-	c.answerSync(m, syncResult{code: protocol.ErrRebalanceInProgress})
+	// Respond to an earlier SyncGroup that this one supersedes.
+	c.respondToSync(m, syncResult{code: protocol.ErrRebalanceInProgress})
 	m.sync = &syncWaiter{version: req.Version, done: e.done}
 	if m.id == g.leaderID {
 		c.storeAssignment(g, e.owner, req.GroupAssignment)
@@ -106,14 +106,14 @@ func (c *core) sync(e syncEvent) {
 	c.finishChange(g)
 }
 
-// answerSyncWhenReplicated answers a SyncGroup when everything that the answer depends on is replicated: the next coordinator
+// respondToSyncWhenReplicated responds to a SyncGroup when everything that the response depends on is replicated: the next coordinator
 // must know the same assignment.
-func (c *core) answerSyncWhenReplicated(g *group, r syncResult, answer func(syncResult)) {
+func (c *core) respondToSyncWhenReplicated(g *group, r syncResult, respond func(syncResult)) {
 	c.saveMembers(g, nil, func(code protocol.ErrorCode) {
 		if code != protocol.None {
 			r = syncResult{code: coordinator.WriteCode(code)}
 		}
-		answer(r)
+		respond(r)
 	})
 }
 
@@ -144,7 +144,7 @@ func (c *core) storeAssignment(g *group, owner string, assignment []kmsg.SyncGro
 	g.assigning = generation
 	w := c.writeGroup(g, func(m *member) []byte { return assigned[m.id] }, func(c *core, code protocol.ErrorCode) {
 		if g.state != stateCompletingRebalance || g.generation != generation {
-			return // a newer rebalance has already answered the waiting members
+			return // a newer rebalance has already responded to the waiting members
 		}
 		if code != protocol.None {
 			c.failSyncsAndRebalance(g, code)
@@ -157,7 +157,7 @@ func (c *core) storeAssignment(g *group, owner string, assignment []kmsg.SyncGro
 		}
 		c.setState(g, stateStable)
 		for _, m := range g.members {
-			if c.answerSync(m, g.syncResult(m)) {
+			if c.respondToSync(m, g.syncResult(m)) {
 				c.extendSession(m)
 			}
 		}
@@ -165,7 +165,7 @@ func (c *core) storeAssignment(g *group, owner string, assignment []kmsg.SyncGro
 	c.reserve(g.id, w, offsetsSize{heapBytes: reservedBytes})
 }
 
-// failSyncsAndRebalance answers the members that wait for their assignment with an error, and begins another
+// failSyncsAndRebalance sends an error to the members that wait for their assignment, and begins another
 // rebalance.
 func (c *core) failSyncsAndRebalance(g *group, code protocol.ErrorCode) {
 	c.failSyncs(g, code)
@@ -175,7 +175,7 @@ func (c *core) failSyncsAndRebalance(g *group, code protocol.ErrorCode) {
 func (c *core) failSyncs(g *group, code protocol.ErrorCode) {
 	for _, m := range g.members {
 		m.assignment = nil
-		if c.answerSync(m, syncResult{code: code}) {
+		if c.respondToSync(m, syncResult{code: code}) {
 			c.extendSession(m)
 		}
 	}

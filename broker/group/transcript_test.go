@@ -81,25 +81,25 @@ func firstDifference(want, got string) string {
 	return "end"
 }
 
-// world is something that answers requests.
+// world is something that serves requests.
 type world interface {
-	// ask sends a request; the answer comes into the returned box, now or later.
-	ask(req kmsg.Request) *answer
+	// ask sends a request; the response comes into the returned box, now or later.
+	ask(req kmsg.Request) *futureResponse
 	// finishChange waits until nothing more happens by itself.
-	finishChange(a *answer, patient bool)
+	finishChange(a *futureResponse, block bool)
 	// command runs what is not a request.
 	command(name string, args args) (string, error)
 	sleep(d time.Duration)
 }
 
-type answer struct {
+type futureResponse struct {
 	resp kmsg.Response
 	err  error
 	done chan struct{}
 }
 
-func (a *answer) set(r kmsg.Response) { a.resp = r; close(a.done) }
-func (a *answer) ready() bool {
+func (a *futureResponse) set(r kmsg.Response) { a.resp = r; close(a.done) }
+func (a *futureResponse) ready() bool {
 	select {
 	case <-a.done:
 		return true
@@ -129,7 +129,7 @@ type script struct {
 }
 
 type pendingStep struct {
-	answer *answer
+	answer *futureResponse
 	as     string
 }
 
@@ -198,7 +198,7 @@ func (s *script) run(t *testing.T, line string) string {
 	return s.show(p) + s.arrivals()
 }
 
-// arrivals names the waiting requests that have been answered by now.
+// arrivals names the waiting requests that have a response by now.
 func (s *script) arrivals() string {
 	var out string
 	for _, name := range slices.Sorted(maps.Keys(s.waiting)) {
@@ -214,7 +214,7 @@ func (s *script) arrivals() string {
 
 func (s *script) show(p *pendingStep) string {
 	if !p.answer.ready() {
-		return "no answer\n"
+		return "no response\n"
 	}
 	if p.answer.err != nil {
 		return "error " + p.answer.err.Error() + "\n"
@@ -596,8 +596,8 @@ func twoTopics(name string, id protocol.UUID) Topic {
 	return t
 }
 
-func (w *ourWorld) ask(req kmsg.Request) *answer {
-	a := &answer{done: make(chan struct{})}
+func (w *ourWorld) ask(req kmsg.Request) *futureResponse {
+	a := &futureResponse{done: make(chan struct{})}
 	switch r := req.(type) {
 	case *kmsg.JoinGroupRequest:
 		w.c.JoinGroup(testContext, r, noTopics{}, func(p *kmsg.JoinGroupResponse) { a.set(p) })
@@ -627,15 +627,15 @@ func (w *ourWorld) ask(req kmsg.Request) *answer {
 	return a
 }
 
-func (w *ourWorld) finishChange(a *answer, patient bool) {
+func (w *ourWorld) finishChange(a *futureResponse, block bool) {
 	synctest.Wait()
 	if a.ready() && a.resp != nil {
 		throughWire(w.t, a)
 	}
 }
 
-// throughWire encodes and decodes an answer: only what its version carries is left.
-func throughWire(t *testing.T, a *answer) {
+// throughWire encodes and decodes a response: only what its version carries is left.
+func throughWire(t *testing.T, a *futureResponse) {
 	wire := a.resp.AppendTo(nil)
 	again := kmsg.ResponseForKey(a.resp.Key())
 	again.SetVersion(a.resp.GetVersion())
@@ -779,8 +779,8 @@ func newApacheWorld(t *testing.T, address string) *apacheWorld {
 	return &apacheWorld{t: t, address: address}
 }
 
-func (w *apacheWorld) ask(req kmsg.Request) *answer {
-	a := &answer{done: make(chan struct{})}
+func (w *apacheWorld) ask(req kmsg.Request) *futureResponse {
+	a := &futureResponse{done: make(chan struct{})}
 	go func() {
 		defer close(a.done)
 		a.resp, a.err = roundTrip(w.address, req)
@@ -816,9 +816,9 @@ func roundTrip(address string, req kmsg.Request) (kmsg.Response, error) {
 	return resp, resp.ReadFrom(bytes.Clone(body[skip:]))
 }
 
-func (w *apacheWorld) finishChange(a *answer, patient bool) {
+func (w *apacheWorld) finishChange(a *futureResponse, block bool) {
 	d := 400 * time.Millisecond
-	if patient {
+	if block {
 		d = time.Minute
 	}
 	select {

@@ -82,7 +82,7 @@ func TestFailedWriteIsMadeUpFor(t *testing.T) {
 			s.fails = false
 			rounds(1)
 			if code != 0 {
-				t.Errorf("heartbeats are still answered %d", code)
+				t.Errorf("heartbeats still get %d", code)
 			}
 			for key := range s.log {
 				if strings.Contains(key, "member0.") {
@@ -90,7 +90,7 @@ func TestFailedWriteIsMadeUpFor(t *testing.T) {
 				}
 			}
 			if code := beat(0, false); code != 0 {
-				t.Errorf("the member that comes back is answered %d", code)
+				t.Errorf("the member that comes back gets %d", code)
 			}
 		})
 	}

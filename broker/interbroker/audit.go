@@ -10,10 +10,10 @@ import (
 
 // maxWaitingEvents is how many events may wait for the audit log. Further ones are dropped, so that a slow or missing
 // audit log never delays the listener or a change of the metadata. Successful logins may fill only half of the queue, so
-// that they leave room for refusals.
+// that they leave room for denials.
 const maxWaitingEvents = 2048
 
-// Audit writes the listener's logins and refusals to an audit log until stop is called. It begins with the events that were
+// Audit writes the listener's logins and denials to an audit log until stop is called. It begins with the events that were
 // queued before Audit was called. The function stop writes any events that are still queued before it returns.
 func (n *Network) Audit(to *audit.Log) (stop func()) {
 	stopped := make(chan struct{})

@@ -37,7 +37,7 @@ func TestLoginsWithoutSASLAreAudited(t *testing.T) {
 	}
 }
 
-func TestLoginsLeaveRoomForRefusals(t *testing.T) {
+func TestLoginsLeaveRoomForDenials(t *testing.T) {
 	n := NewNetwork(nil, NetworkOptions{})
 	defer n.Close()
 	for range maxWaitingEvents {

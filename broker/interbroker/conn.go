@@ -184,7 +184,7 @@ func (c *Conn) roundTrip(request kmsg.Request, reuse *reusedBuffer) (kmsg.Respon
 	return response, response.ReadFrom(body)
 }
 
-// receiver reads the socket of a Conn, and tells its OnReceive.
+// receiver reads the socket of a Conn, and calls its OnReceive.
 type receiver struct{ c *Conn }
 
 // Read implements io.Reader.

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol/schema"
 )
 
-// Any program at a node's address can answer the first requests of a connection.
-func TestAnswersBeforeTheLoginAreBounded(t *testing.T) {
+// Any program at a node's address can respond to the first requests of a connection.
+func TestResponsesBeforeTheLoginAreBounded(t *testing.T) {
 	ask := func(request kmsg.Request, body []byte) error {
 		ours, theirs := net.Pipe()
 		defer ours.Close()

@@ -55,19 +55,19 @@ func TestOnlyNodesOfTheClusterOpenStreams(t *testing.T) {
 	}
 	secret := testSecret(t, "a")
 	for name, tt := range map[string]struct {
-		options NetworkOptions
-		dialer  *Dialer
-		refused string // part of the error; empty if it gets in
+		options  NetworkOptions
+		dialer   *Dialer
+		rejected string // part of the error; empty if it gets in
 	}{
-		"plaintext, as a file says": {NetworkOptions{}, &Dialer{}, ""},
-		"plaintext without a right": {NetworkOptions{Authorize: func(auth.Principal, netip.Addr) error { return errors.New("nobody may") }}, &Dialer{}, "CLUSTER_AUTHORIZATION_FAILED"},
-		"a password":                {byPassword, logIn("broker", "broker-secret"), ""},
-		"a wrong password":          {byPassword, logIn("broker", "guess"), "Authentication failed"},
-		"a client's password":       {byPassword, logIn("alice", "alice-secret"), "CLUSTER_AUTHORIZATION_FAILED"},
-		"no password":               {byPassword, &Dialer{}, "EOF"},
-		"the secret":                {NetworkOptions{Secret: secret}, &Dialer{tls: testSecret(t, "a").Config}, ""},
-		"another secret":            {NetworkOptions{Secret: secret}, &Dialer{tls: testSecret(t, "b").Config}, "another barnabas.cluster.secret"},
-		"no secret":                 {NetworkOptions{Secret: secret}, &Dialer{}, "connect to"},
+		"plaintext, as a file says":    {NetworkOptions{}, &Dialer{}, ""},
+		"plaintext without permission": {NetworkOptions{Authorize: func(auth.Principal, netip.Addr) error { return errors.New("denied") }}, &Dialer{}, "CLUSTER_AUTHORIZATION_FAILED"},
+		"a password":                   {byPassword, logIn("broker", "broker-secret"), ""},
+		"a wrong password":             {byPassword, logIn("broker", "guess"), "Authentication failed"},
+		"a client's password":          {byPassword, logIn("alice", "alice-secret"), "CLUSTER_AUTHORIZATION_FAILED"},
+		"no password":                  {byPassword, &Dialer{}, "EOF"},
+		"the secret":                   {NetworkOptions{Secret: secret}, &Dialer{tls: testSecret(t, "a").Config}, ""},
+		"another secret":               {NetworkOptions{Secret: secret}, &Dialer{tls: testSecret(t, "b").Config}, "another barnabas.cluster.secret"},
+		"no secret":                    {NetworkOptions{Secret: secret}, &Dialer{}, "connect to"},
 		"a certificate of another kind": {NetworkOptions{Secret: secret},
 			&Dialer{tls: func() *tls.Config { return &tls.Config{InsecureSkipVerify: true} }}, "certificate"},
 	} {
@@ -82,13 +82,13 @@ func TestOnlyNodesOfTheClusterOpenStreams(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			conn, err := n.Dial(ctx, listener.Addr().String())
-			if tt.refused != "" {
+			if tt.rejected != "" {
 				if err == nil {
 					conn.Close()
 					t.Fatal("a stream was opened")
 				}
-				if !strings.Contains(err.Error(), tt.refused) {
-					t.Errorf("refused with %v, not %q", err, tt.refused)
+				if !strings.Contains(err.Error(), tt.rejected) {
+					t.Errorf("rejected with %v, not %q", err, tt.rejected)
 				}
 				return
 			}
@@ -139,7 +139,7 @@ func TestSecretIsChangedNodeByNode(t *testing.T) {
 	}
 }
 
-func TestAShortSecretIsRefused(t *testing.T) {
+func TestAShortSecretIsRejected(t *testing.T) {
 	if _, err := NewSecret(auth.NewSecret("changeit")); err == nil {
 		t.Error("taken")
 	}

@@ -35,7 +35,7 @@ const (
 	maxFrameBeforeLogin = 64 << 10
 )
 
-// Authenticator tells a Network how other nodes have to authenticate; see server.Authenticator.
+// Authenticator defines how other nodes have to authenticate; see server.Authenticator.
 type Authenticator interface {
 	TLS() *tls.Config
 	CertificatePrincipal(tls.ConnectionState) (auth.Principal, error)
@@ -54,7 +54,7 @@ type NetworkOptions struct {
 	// Authorize returns why a principal may not act for the cluster (ClusterAction), nil if it may. It is not called for
 	// nodes that know the secret. If it is nil, every principal may.
 	Authorize func(p auth.Principal, address netip.Addr) error
-	// Tools serves the requests of tools. If it is nil, they are refused.
+	// Tools serves the requests of tools. If it is nil, they are rejected.
 	Tools Tools
 	// AuthorizeTool returns why a principal may not use Tools, nil if it may. If it is nil, every principal may.
 	AuthorizeTool func(p auth.Principal, address netip.Addr) error
@@ -120,7 +120,7 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c, err := n.opts.Dialer.dial(ctx, address)
 	if err != nil {
 		if errors.Is(err, errOtherSecret) {
-			n.warnRateLimited("", address, "Cannot connect to another node of the cluster", "peer", address, "err", err)
+			n.warnRateLimited("", address, "cannot connect to another node of the cluster", "peer", address, "err", err)
 		}
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 // connection, the parameter client is the peer's network; otherwise it is empty.
 func (n *Network) warnRateLimited(client, peer, message string, args ...any) {
 	if repeated, ok := n.warned.Allow(client, "", peer, time.Now()); ok {
-		n.opts.Logger.Warn(message, append(args, "repeated", repeated)...)
+		n.opts.Logger.Warn(message, append(args, "repeated", repeated)...) //nolint:sloglint // Each caller passes a constant.
 	}
 }
 
@@ -157,7 +157,7 @@ func openStream(conn net.Conn) error {
 	case protocol.None:
 		return nil
 	case protocol.ErrClusterAuthorizationFailed:
-		return fmt.Errorf("%w: the principal that this node logs in as is not in super.users there, and has no right to ClusterAction", code)
+		return fmt.Errorf("%w: the principal that this node logs in as is not in super.users there, and lacks the ClusterAction permission", code)
 	default:
 		return code
 	}
@@ -195,7 +195,7 @@ func (n *Network) authenticateIncoming(conn net.Conn) {
 	if err == nil {
 		who = s.principal.String()
 		if isOpenStream(frame) {
-			accepted, err = n.answerOpenStream(s, frame)
+			accepted, err = n.serveOpenStream(s, frame)
 		} else {
 			frame, err = n.admitTool(s, frame)
 		}
@@ -208,7 +208,7 @@ func (n *Network) authenticateIncoming(conn net.Conn) {
 		if accepted != nil {
 			accepted.Close()
 		}
-		n.logRefusedConn(conn, who, err)
+		n.logRejectedConn(conn, who, err)
 		return
 	}
 	if accepted == nil {
@@ -227,9 +227,9 @@ func isDisconnect(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, platform.ErrConnectionReset) || errors.Is(err, platform.ErrBrokenPipe)
 }
 
-// logRefusedConn logs why a connection has not become a stream.
-func (n *Network) logRefusedConn(conn net.Conn, who string, err error) {
-	const message = "a connection to the controller listener is refused"
+// logRejectedConn logs why a connection has not become a stream.
+func (n *Network) logRejectedConn(conn net.Conn, who string, err error) {
+	const message = "a connection to the controller listener is rejected"
 	peer := conn.RemoteAddr().String()
 	if isDisconnect(err) || n.ctx.Err() != nil { // Close ends the logins that are under way
 		n.opts.Logger.Debug(message, "peer", peer, "principal", who, "err", err)
@@ -281,7 +281,7 @@ func (n *Network) authenticate(ctx context.Context, s *stream) (frame []byte, er
 	return n.readRequest(s, maxFrameBeforeLogin)
 }
 
-// readRequest returns the next request of a peer. It answers the frames of a SASL login that come before that.
+// readRequest returns the next request of a peer. It responds to the frames of a SASL login that come before that.
 func (n *Network) readRequest(s *stream, maxBytes int) ([]byte, error) {
 	// A SASL mechanism may report a failure in one reply and close the connection only at a later frame. This flag ensures
 	// that the failure is audited once.
@@ -316,7 +316,7 @@ func (n *Network) readRequest(s *stream, maxBytes int) ([]byte, error) {
 			_, err = s.Conn.Write(verdict.Answer)
 		case auth.ServeAPIVersions:
 			h, _ := protocol.ParseRequestHeader(frame) // the gate has parsed it
-			err = n.answerVersions(s, &h, false)
+			err = n.serveAPIVersions(s, &h, false)
 		default:
 			s.Conn.Write(verdict.Answer)
 			err = errors.Join(verdict.Err, errors.New("not authenticated"))
@@ -333,24 +333,24 @@ func isOpenStream(frame []byte) bool {
 	return (err == nil || errors.Is(err, protocol.ErrUnknownAPI)) && h.Key == openStreamKey
 }
 
-// answerOpenStream answers the request that turns the connection into a stream, and returns the stream.
-func (n *Network) answerOpenStream(s *stream, frame []byte) (net.Conn, error) {
+// serveOpenStream responds to the request that turns the connection into a stream, and returns the stream.
+func (n *Network) serveOpenStream(s *stream, frame []byte) (net.Conn, error) {
 	h, _ := protocol.ParseRequestHeader(frame) // see isOpenStream
 	// A node that knows the cluster secret is not passed to Authorize, neither now nor later in Recheck.
 	accepted, code := s.Conn, protocol.None
-	var refused error
+	var rejected error
 	if n.opts.Secret == nil {
 		accepted = s
-		if refused = n.registerStream(s); refused != nil {
+		if rejected = n.registerStream(s); rejected != nil {
 			code = protocol.ErrClusterAuthorizationFailed
-			n.auditDenial(s, acl.ClusterAction, refused)
+			n.auditDenial(s, acl.ClusterAction, rejected)
 		}
 	}
 	response := binary.BigEndian.AppendUint32([]byte{0, 0, 0, 6}, uint32(h.CorrelationID))
 	if _, err := s.Conn.Write(binary.BigEndian.AppendUint16(response, uint16(code))); err != nil {
 		return accepted, err
 	}
-	return accepted, refused
+	return accepted, rejected
 }
 
 func peerAddress(conn net.Conn) netip.Addr {

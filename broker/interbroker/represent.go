@@ -30,7 +30,7 @@ type Represented struct {
 }
 
 // versionWithGroups is our version of DefaultPrincipalData for a principal with groups, which follow the name as one
-// string. They are not a tagged field, because a broker that does not know them must refuse the client.
+// string. They are not a tagged field, because a broker that does not know them must reject the client.
 const versionWithGroups = 10_000
 
 // errBadEnvelope is the error for an Envelope request that does not identify a client.

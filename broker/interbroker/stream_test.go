@@ -83,7 +83,7 @@ func TestDelegationTokenOpensNoStream(t *testing.T) {
 	gate := &auth.GateOptions{Mechanisms: []auth.Mechanism{anyPassword{auth.Identity{Principal: auth.User("broker"), TokenID: "t"}}}, APIVersionsMax: 4, Now: time.Now}
 	_, address := listen(t, NetworkOptions{Authenticator: testAuthenticator{gate}})
 	if _, err := dial(t, &Dialer{mechanism: plain.Auth{User: "broker", Pass: "x"}.AsMechanism()}, address); !errors.Is(err, protocol.ErrClusterAuthorizationFailed) {
-		t.Errorf("answered %v", err)
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -23,12 +23,12 @@ import (
 // The first request after the login decides what a connection to the controller listener is. With openStreamKey it is a
 // stream between nodes. With any other key it belongs to a tool (KIP-919), and it never becomes a stream.
 //
-// A tool without the right gets the list of APIs and a refusal. Its bytes reach no handler, and its connection stays
+// An admin client without Alter on the cluster can only call ApiVersions. Its bytes reach no handler, and its connection stays
 // under the limits of a login.
 
 const (
 	maxToolRequestBytes = 16 << 20
-	// toolIdleLimit is how long a tool may take for one request and its answer, including the pause before the request.
+	// toolIdleLimit is how long a tool may take for one request and its response, including the pause before the request.
 	toolIdleLimit = 10 * time.Minute
 	// MaxAPIVersionsVersion is the highest version of ApiVersions that a controller listener serves.
 	MaxAPIVersionsVersion = 4
@@ -62,15 +62,15 @@ func (n *Network) checkTool(s *stream) error {
 	return n.opts.AuthorizeTool(s.principal, s.address)
 }
 
-// admitTool answers the requests of a peer until it has the right to be a tool, and returns the request that is not
-// answered yet. Without the right, only ApiVersions keeps the connection open.
+// admitTool responds to the requests of a peer until it is authorized as a tool, and returns the request that is not
+// handled yet. Without the permission, only ApiVersions keeps the connection open.
 func (n *Network) admitTool(s *stream, frame []byte) (_ []byte, err error) {
 	for {
 		denied := n.checkTool(s)
 		if denied == nil {
 			return frame, nil
 		}
-		if err := n.refuseTool(s, frame, denied); err != nil {
+		if err := n.rejectTool(s, frame, denied); err != nil {
 			return nil, err
 		}
 		if frame, err = n.readRequest(s, maxFrameBeforeLogin); err != nil {
@@ -79,28 +79,28 @@ func (n *Network) admitTool(s *stream, frame []byte) (_ []byte, err error) {
 	}
 }
 
-// refuseTool answers a request of a peer that may not be a tool. It returns an error unless the request is ApiVersions.
+// rejectTool responds to a request of a peer that may not be a tool. It returns an error unless the request is ApiVersions.
 // Every tool begins with DescribeCluster, so that request gets the reason.
-func (n *Network) refuseTool(s *stream, frame []byte, reason error) error {
+func (n *Network) rejectTool(s *stream, frame []byte, reason error) error {
 	h, err := protocol.ParseRequestHeader(frame)
 	if err != nil {
 		return err
 	}
 	if h.Key == protocol.KeyAPIVersions {
-		return n.answerVersions(s, &h, false)
+		return n.serveAPIVersions(s, &h, false)
 	}
 	n.auditDenial(s, acl.Alter, reason)
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	if h.Key == resp.Key() && h.Version >= 0 && h.Version <= resp.MaxVersion() {
 		resp.Version, resp.ErrorCode = h.Version, int16(protocol.ErrClusterAuthorizationFailed)
-		resp.ErrorMessage = new(protocol.CutMessage(fmt.Sprintf("The controller refuses %s: %v.", s.principal, reason)))
+		resp.ErrorMessage = new(protocol.CutMessage(fmt.Sprintf("The controller denies access to %s: %v.", s.principal, reason)))
 		header := append(binary.BigEndian.AppendUint32(nil, uint32(h.CorrelationID)), 0) // no tagged fields
 		writeFrame(s.Conn, resp.AppendTo(header))                                        // the connection is closed anyway
 	}
 	return fmt.Errorf("%s of a tool: %w", protocol.APIName(h.Key), reason)
 }
 
-// serveTool answers the requests of an admitted tool one by one, beginning with frame, and closes the connection.
+// serveTool handles the requests of an admitted tool one by one, beginning with frame, and closes the connection.
 func (n *Network) serveTool(s *stream, frame []byte) {
 	if displaced := n.tools.add(s.raw, s.address); displaced != nil {
 		displaced.Close()
@@ -112,7 +112,7 @@ func (n *Network) serveTool(s *stream, frame []byte) {
 	var err error
 	for err == nil {
 		s.SetDeadline(time.Now().Add(toolIdleLimit))
-		if err = n.answerTool(s, frame); err == nil {
+		if err = n.serveToolRequest(s, frame); err == nil {
 			frame, err = n.readRequest(s, maxToolRequestBytes)
 		}
 	}
@@ -120,11 +120,11 @@ func (n *Network) serveTool(s *stream, frame []byte) {
 		"principal", s.principal.String(), "err", err)
 }
 
-// answerTool answers one request. The right is checked for each, because an ACL or a credential may have been revoked.
-func (n *Network) answerTool(s *stream, frame []byte) error {
+// serveToolRequest handles one request. The permission is checked for each, because an ACL or a credential may have been revoked.
+func (n *Network) serveToolRequest(s *stream, frame []byte) error {
 	if denied := n.checkTool(s); denied != nil {
-		if err := n.refuseTool(s, frame, denied); err != nil {
-			n.logRefusedConn(s.raw, s.principal.String(), err)
+		if err := n.rejectTool(s, frame, denied); err != nil {
+			n.logRejectedConn(s.raw, s.principal.String(), err)
 			return err
 		}
 		return nil
@@ -134,7 +134,7 @@ func (n *Network) answerTool(s *stream, frame []byte) error {
 		return err
 	}
 	if h.Key == protocol.KeyAPIVersions {
-		return n.answerVersions(s, &h, true)
+		return n.serveAPIVersions(s, &h, true)
 	}
 	// Each request has a connection of its own, because a new login may change the principal between two requests.
 	inner, err := n.opts.Tools.Attach(s.principal, s.address, s.certificateID)
@@ -160,9 +160,9 @@ func copyFrame(to io.Writer, from io.Reader) error {
 	return err
 }
 
-// answerVersions answers ApiVersions. By openStreamKey in the answer, a node recognizes this controller as Barnabas; see
-// [Dialer.FindOut].
-func (n *Network) answerVersions(s *stream, h *protocol.RequestHeader, withFeatures bool) error {
+// serveAPIVersions handles ApiVersions. By openStreamKey in the response, a node recognizes this controller as Barnabas; see
+// [Dialer.DetectControllerKind].
+func (n *Network) serveAPIVersions(s *stream, h *protocol.RequestHeader, withFeatures bool) error {
 	response := protocol.APIVersionsResponse{FinalizedFeaturesEpoch: -1}
 	if n.opts.Tools != nil {
 		known := n.opts.Tools.Versions()

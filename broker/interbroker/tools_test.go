@@ -28,7 +28,7 @@ func TestUnreadResponseOfAToolStaysWithItsSender(t *testing.T) {
 		outer, tool := net.Pipe()
 		n := &Network{opts: NetworkOptions{Tools: pipedTools{conn: inner}}}
 		request := protocol.AppendRequestHeader(nil, &protocol.RequestHeader{Key: protocol.KeyDescribeACLs})
-		go n.answerTool(&stream{expiringConn: expiringConn{Conn: outer}}, request)
+		go n.serveToolRequest(&stream{expiringConn: expiringConn{Conn: outer}}, request)
 		if _, err := readFrame(server, size, nil); err != nil {
 			t.Fatal(err)
 		}

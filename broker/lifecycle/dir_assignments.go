@@ -63,7 +63,7 @@ func failedReplicasToReport(failed []failedReplica, most int) []protocol.TopicPa
 	return first
 }
 
-// AssignDirs tells the controller which data directories hold the replicas of this broker, if the metadata says otherwise.
+// AssignDirs reports to the controller which data directories hold the replicas of this broker, if the metadata says otherwise.
 // That happens after a disk was replaced, after a replica was moved, and when a broker with several directories has chosen
 // one for a new replica. Without AssignDirs, such a replica could not become leader, or it would stay leader when its disk
 // fails.

@@ -36,7 +36,7 @@ type dirMoves struct {
 	wanted   map[protocol.TopicPartition]string
 }
 
-// maxWantedDirs limits dirMoves.wanted. Further requests get the same answer but are not remembered; tools repeat them anyway.
+// maxWantedDirs limits dirMoves.wanted. Further requests get the same response but are not remembered; tools repeat them anyway.
 const maxWantedDirs = 10_000
 
 func newDirMoves(n *Node, threads int) *dirMoves {

@@ -6,10 +6,10 @@
 //  1. [Node.Register] gives it a broker epoch, which makes the controller reject the requests of its earlier processes. It is
 //     fenced: it leads nothing and joins no ISR. On ZooKeeper and standalone it is active at once.
 //  2. [Node.Unfence] sends heartbeats until the controller sees that the broker has the current metadata, and makes it active.
-//  3. [Node.KeepAlive] goes on with heartbeats. The controller fences a broker whose heartbeats stay away, and unfences it when
+//  3. [Node.KeepAlive] goes on with heartbeats. The controller fences a broker whose heartbeats stop, and unfences it when
 //     they return.
 //  4. [Node.Resign] begins a clean stop. The broker waits for the controller's permission while it serves as usual, because the
-//     wait may be long. Then it refuses records until its followers have copied all, and only then gives up its leaderships.
+//     wait may be long. Then it rejects records until its followers have copied all, and only then gives up its leaderships.
 //     In the other order the new leaders could lack records that were acknowledged with acks=1.
 //
 // Each step of a stop has a time limit. A broker that reaches one goes on with the next step, so a stop always ends.

@@ -26,7 +26,7 @@ func (n *Node) awaitPermissionToStop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	lastReason := ""
-	lastAnswer := time.Now()
+	lastResponse := time.Now()
 	for !n.hasPermissionToStop() {
 		reason, err := n.requestStop(ctx)
 		switch {
@@ -36,8 +36,8 @@ func (n *Node) awaitPermissionToStop(ctx context.Context) {
 			if lastReason == "" {
 				n.Logger.Warn("delaying the shutdown: the cluster needs this broker", "reason", reason, "atMost", limit.String())
 			}
-			lastReason, lastAnswer = reason, time.Now()
-		case n.isLastAlive() || time.Since(lastAnswer) > controllerSilenceLimit:
+			lastReason, lastResponse = reason, time.Now()
+		case n.isLastAlive() || time.Since(lastResponse) > controllerSilenceLimit:
 			// It is normal that no controller is left when a whole cluster is shut down. There is then no way to know whether
 			// the other brokers will return.
 			return

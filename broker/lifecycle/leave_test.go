@@ -34,7 +34,7 @@ func imageOfThree(t *testing.T, replicas, isr []int32, away int32) *metadata.Ima
 	return image
 }
 
-// laggingStore is a store whose image is old until a heartbeat has been answered.
+// laggingStore is a store whose image is old until a heartbeat has succeeded.
 type laggingStore struct {
 	metadatatest.FixedStore
 	current  *metadata.Image
@@ -67,7 +67,7 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 	defer replicas.Close()
 	var undecided metadata.BrokerHeartbeatResult
 	all := []int32{1, 2, 3}
-	inSync, oneAway := imageOfThree(t, all, all, 0), imageOfThree(t, all, []int32{1, 2}, 3)
+	inSync, oneOffline := imageOfThree(t, all, all, 0), imageOfThree(t, all, []int32{1, 2}, 3)
 	for _, tt := range []struct {
 		name     string
 		current  *metadata.Image
@@ -76,11 +76,11 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 		want     time.Duration
 	}{
 		{"all are in sync", inSync, 0, undecided, 0},
-		{"one has stopped", oneAway, 0, undecided, time.Minute},
-		{"the active controller has stopped", oneAway, 3, undecided, time.Minute},
-		{"the controller allows it", oneAway, 0, metadata.BrokerHeartbeatResult{MayStop: true}, 0},
-		{"the controller refuses", inSync, 0, metadata.BrokerHeartbeatResult{WaitReason: "another broker is stopping"}, time.Minute},
-		{"no controller answers", inSync, 1000, undecided, controllerSilenceLimit + stopRequestInterval},
+		{"one has stopped", oneOffline, 0, undecided, time.Minute},
+		{"the active controller has stopped", oneOffline, 3, undecided, time.Minute},
+		{"the controller allows it", oneOffline, 0, metadata.BrokerHeartbeatResult{MayStop: true}, 0},
+		{"the controller rejects the request", inSync, 0, metadata.BrokerHeartbeatResult{WaitReason: "another broker is stopping"}, time.Minute},
+		{"no controller responds", inSync, 1000, undecided, controllerSilenceLimit + stopRequestInterval},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1, Metadata: &laggingStore{metadatatest.FixedStore{Served: inSync}, tt.current, tt.failures, tt.answer},

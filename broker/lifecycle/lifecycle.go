@@ -23,7 +23,7 @@ const (
 	controlledShutdownTimeout = 20 * time.Second
 	// handOverTimeout bounds the wait for followers to copy all records of a stopping broker.
 	handOverTimeout = 3 * time.Second
-	// controllerRequestTimeout is how long a stopping broker waits for a controller that does not answer.
+	// controllerRequestTimeout is how long a stopping broker waits for a controller that does not respond.
 	controllerRequestTimeout = 3 * time.Second
 )
 
@@ -59,14 +59,14 @@ func (n *Node) Register(ctx context.Context) error {
 	}
 }
 
-// previousSessionPatience is how long the session of this broker's previous process normally lasts at most. The default
+// previousSessionTimeout is how long the session of this broker's previous process normally lasts at most. The default
 // timeouts are 9 s with controllers and 18 s with ZooKeeper.
-const previousSessionPatience = 30 * time.Second
+const previousSessionTimeout = 30 * time.Second
 
 // logRegistrationWait logs why the broker is not registered yet. The wait for the previous session is normal at first.
 func logRegistrationWait(logger *slog.Logger, err error, waited time.Duration) {
-	if errors.Is(err, protocol.ErrDuplicateBrokerRegistration) && waited < previousSessionPatience {
-		logger.Info("Waiting for the session of the previous broker with this id to expire")
+	if errors.Is(err, protocol.ErrDuplicateBrokerRegistration) && waited < previousSessionTimeout {
+		logger.Info("waiting for the session of the previous broker with this id to expire")
 		return
 	}
 	logger.Warn("this broker cannot register with the cluster yet", "err", err)
@@ -123,7 +123,7 @@ func (n *Node) finalizeFeatures(ctx context.Context) {
 		err = errors.Join(err, r.Err)
 	}
 	if err != nil {
-		n.Logger.Warn("Cannot finalize the features of a new cluster", "err", err)
+		n.Logger.Warn("cannot finalize the features of a new cluster", "err", err)
 	}
 }
 
@@ -165,10 +165,10 @@ func (n *Node) absentLogDirs(present []protocol.UUID) (absent []protocol.UUID) {
 	}
 	gone := slices.Concat(absent, failed)
 	if alone == 0 {
-		n.Logger.Warn("Data directories that this broker had are missing or were emptied; their replicas are copied again from other brokers",
+		n.Logger.Warn("data directories that this broker had are missing or were emptied; their replicas are copied again from other brokers",
 			"directoryIds", gone, "replicas", missing)
 	} else {
-		n.Logger.Warn("Data directories that this broker had are missing or were emptied; partitions without another in-sync replica stay offline",
+		n.Logger.Warn("data directories that this broker had are missing or were emptied; partitions without another in-sync replica stay offline",
 			"directoryIds", gone, "replicas", missing, "offline", alone)
 	}
 	n.opts.Logs.NoteAbsentDirs(gone)
@@ -222,7 +222,7 @@ func (n *Node) Unfence(ctx context.Context) error {
 			return nil
 		}
 		if failing.IsDue() {
-			n.Logger.Warn("Waiting for the controller to unfence this broker", "caughtUp", result.IsCaughtUp, "err", err)
+			n.Logger.Warn("waiting for the controller to unfence this broker", "caughtUp", result.IsCaughtUp, "err", err)
 		}
 		if errors.Is(err, protocol.ErrStaleBrokerEpoch) {
 			stale := n.Epoch()
@@ -247,7 +247,7 @@ func (n *Node) heartbeatLoop(ctx context.Context) {
 	interval := max(n.Config().Broker().Metadata.BrokerHeartbeatInterval, heartbeatRetryInterval)
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
-	var refused, fenced request.RetryLog
+	var rejected, fenced request.RetryLog
 	for {
 		select {
 		case <-ctx.Done():
@@ -263,7 +263,7 @@ func (n *Node) heartbeatLoop(ctx context.Context) {
 			n.repairRegistration(attempt)
 		}
 		cancel()
-		if err != nil && ctx.Err() == nil && refused.IsDue() {
+		if err != nil && ctx.Err() == nil && rejected.IsDue() {
 			n.Logger.Warn("heartbeat rejected by the controller", "err", err)
 		} else if err == nil && result.IsFenced && fenced.IsDue() {
 			n.Logger.Info("the controller keeps this broker fenced")
@@ -284,18 +284,18 @@ func (n *Node) Resign(ctx context.Context) {
 	if !n.isLastAlive() {
 		n.awaitFollowersCaughtUp(ctx)
 	}
-	// heartbeatLoop continues to send heartbeats until the process ends. Set the flag so that they also request the shutdown,
+	// heartbeatLoop continues to send heartbeats until the process exits. Set the flag so that they also request the shutdown,
 	// and the controller does not give this broker leaderships again.
 	n.heartbeats.Lock()
 	n.wantsShutdown = true
 	n.heartbeats.Unlock()
-	answered := time.Now()
-	for ctx.Err() == nil && !n.isLastAlive() && time.Since(answered) < controllerRequestTimeout {
+	responded := time.Now()
+	for ctx.Err() == nil && !n.isLastAlive() && time.Since(responded) < controllerRequestTimeout {
 		attempt, cancel := context.WithTimeout(ctx, controllerRequestTimeout)
 		result, err := n.heartbeat(attempt, func(*metadata.BrokerHeartbeat) {})
 		cancel()
 		if err == nil {
-			answered = time.Now()
+			responded = time.Now()
 			if result.ShouldShutDown {
 				return
 			}

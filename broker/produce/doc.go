@@ -1,5 +1,5 @@
 // Package produce serves the Produce API. It checks and authorizes the records for each partition,
-// appends them, and answers when the batches are replicated and synced as the client and the topic's
+// appends them, and responds when the batches are replicated and synced as the client and the topic's
 // settings require.
 //
 // Small requests that arrive in one read from a connection and go to the same partition are appended together (a "run"), so

@@ -57,7 +57,7 @@ var produces = sync.Pool{New: func() any { return new(produce) }}
 // one.
 //
 //   - v3 has record batches and transactions (KIP-98). Older versions have message sets.
-//   - v8 names the records that were refused (KIP-467).
+//   - v8 names the records that were rejected (KIP-467).
 //   - v10 names the new leader if this broker is not the leader (KIP-951).
 //   - v12 adds partitions to the transaction by writing to them (KIP-890).
 //   - v13 names topics by id (KIP-516).
@@ -118,17 +118,17 @@ func (p *produce) appendAll() {
 		if len(asked.Partitions) == 0 {
 			continue // Apache Kafka also omits such a topic from the response
 		}
-		topic, name, id, refusal := p.findAuthorizedTopic(image, asked)
+		topic, name, id, rejection := p.findAuthorizedTopic(image, asked)
 		p.resp.AddTopic(name, id)
 		if deniedTxn {
-			refusal = protocol.ErrTransactionalIDAuthorizationFailed
+			rejection = protocol.ErrTransactionalIDAuthorizationFailed
 		}
 		for i := range asked.Partitions {
 			out := p.resp.AddPartition(asked.Partitions[i].Index)
-			err := error(refusal)
+			err := error(rejection)
 			if requestErr != nil {
 				err = requestErr
-			} else if refusal == protocol.None {
+			} else if rejection == protocol.None {
 				err = p.append(image, topic, &asked.Partitions[i], out, &counts)
 			}
 			if err != nil && requestErr == nil { // the retry of a malformed request fails too
@@ -153,16 +153,16 @@ func (p *produce) appendAll() {
 	p.parkUntilAcked()
 }
 
-// findAuthorizedTopic finds the topic that the request names. refusal is the error code if the topic does not exist or the client may
+// findAuthorizedTopic finds the topic that the request names. rejection is the error code if the topic does not exist or the client may
 // not write to it.
-func (p *produce) findAuthorizedTopic(image *metadata.Image, asked *protocol.ProduceTopic) (topic *metadata.Topic, name string, id protocol.UUID, refusal protocol.ErrorCode) {
+func (p *produce) findAuthorizedTopic(image *metadata.Image, asked *protocol.ProduceTopic) (topic *metadata.Topic, name string, id protocol.UUID, rejection protocol.ErrorCode) {
 	topic = p.c.target.topicOf(image, p.r.Version, asked)
 	switch {
 	case topic != nil:
 		if !p.h.Authorize(p.r, acl.Write, acl.Topic(topic.Name)) {
-			refusal = protocol.ErrTopicAuthorizationFailed
+			rejection = protocol.ErrTopicAuthorizationFailed
 		}
-		return topic, topic.Name, topic.ID, refusal
+		return topic, topic.Name, topic.ID, rejection
 	case p.r.Version >= 13:
 		return nil, "", asked.ID, protocol.ErrUnknownTopicID
 	}
@@ -192,7 +192,7 @@ func (p *produce) checkBatchHeaders() error {
 }
 
 // checkCodecs returns the error for the whole request (v3–v6) if an existing partition gets a batch with an unknown
-// codec. In later versions the log refuses the batch, and only its partition gets an error.
+// codec. In later versions the log rejects the batch, and only its partition gets an error.
 func (p *produce) checkCodecs(image *metadata.Image) error {
 	for t := range p.req.Topics {
 		asked := &p.req.Topics[t]
@@ -201,8 +201,8 @@ func (p *produce) checkCodecs(image *metadata.Image) error {
 			if !protocol.HasUnknownCodec(records) {
 				continue
 			}
-			topic, _, _, refusal := p.findAuthorizedTopic(image, asked)
-			if refusal != protocol.None || p.c.target.partitionOf(p.h, image, topic, asked.Partitions[i].Index) == nil {
+			topic, _, _, rejection := p.findAuthorizedTopic(image, asked)
+			if rejection != protocol.None || p.c.target.partitionOf(p.h, image, topic, asked.Partitions[i].Index) == nil {
 				continue
 			}
 			if err := protocol.CheckProduceShape(records, p.r.Version); request.CodeOf(err) == protocol.ErrUnknownServerError {
@@ -300,12 +300,12 @@ func (p *produce) append(image *metadata.Image, topic *metadata.Topic, asked *pr
 	return p.onAppended(partition, &info, err, out)
 }
 
-// onAppended fills in a partition's answer after an append. If the append failed, it returns the error, which the caller
-// puts into the answer.
+// onAppended fills in a partition's response after an append. If the append failed, it returns the error, which the caller
+// puts into the response.
 func (p *produce) onAppended(partition *replication.Partition, info *log.AppendInfo, err error, out *protocol.ProduceResponsePartition) error {
 	if err != nil {
 		p.h.Metrics.CountFailedProduce(partition, err)
-		if l, logErr := partition.Log(); logErr == nil && refusedByLog(err) {
+		if l, logErr := partition.Log(); logErr == nil && rejectedByLog(err) {
 			out.LogStartOffset = l.LogStartOffset()
 		}
 		return err
@@ -331,7 +331,7 @@ func (p *produce) onAppended(partition *replication.Partition, info *log.AppendI
 	return nil
 }
 
-// failPartition puts an error into a partition's answer. size is the size of the refused records.
+// failPartition puts an error into a partition's response. size is the size of the rejected records.
 func (p *produce) failPartition(out *protocol.ProduceResponsePartition, err error, size int) {
 	p.failed = true
 	out.ErrorCode = request.CodeOf(err)
@@ -356,9 +356,9 @@ func (p *produce) failPartition(out *protocol.ProduceResponsePartition, err erro
 	}
 }
 
-// refusedByLog reports whether err is a rejection by the log itself for which Apache Kafka's response includes the log
+// rejectedByLog reports whether err is a rejection by the log itself for which Apache Kafka's response includes the log
 // start offset. Such a response has an error message only if the error concerns individual records.
-func refusedByLog(err error) bool {
+func rejectedByLog(err error) bool {
 	switch request.CodeOf(err) {
 	case protocol.ErrUnknownTopicOrPartition, protocol.ErrNotLeaderOrFollower, protocol.ErrMessageTooLarge,
 		protocol.ErrRecordListTooLarge, protocol.ErrCorruptMessage, protocol.ErrKafkaStorageError:

@@ -16,7 +16,7 @@ import (
 
 // coalescedRequests is a series of Produce requests of one connection that arrived in one socket read and write to the same partition.
 // Their records are appended together as soon as the read buffer holds no further request for the run. So a client that
-// keeps several small requests in flight costs only one append. The requests are answered in order, like all others.
+// keeps several small requests in flight costs only one append. The responses are sent in order, like all others.
 //
 // Invariant: the request bodies point into the connection's read buffer, so the run must be flushed before that buffer
 // changes.
@@ -25,10 +25,10 @@ type coalescedRequests struct {
 	acks      int16
 	produces  []*produce
 	group     []log.GroupAppend
-	answered  []*network.Request
+	responded []*network.Request
 }
 
-// maxRun bounds the requests of a run, and so the time until the first one gets its answer.
+// maxRun bounds the requests of a run, and so the time until the first one gets its response.
 const maxRun = 64
 
 var runs = sync.Pool{New: func() any { return new(coalescedRequests) }}
@@ -92,10 +92,10 @@ func (c *Connection) joinRun(p *produce) bool {
 	}
 	h, r := c.h, p.r
 	if r.Intercepted() {
-		return false // a run is answered with Conn.ReplyAll, which would bypass the request's interceptor
+		return false // the responses of a run are sent with Conn.ReplyAll, which would bypass the request's interceptor
 	}
 	if limits := h.Quotas.Limits(); limits.Any(quota.Produce) || limits.Any(quota.Request) {
-		return false // the throttle time of one answer may delay the next request
+		return false // the throttle time of one response may delay the next request
 	}
 	if h.ACLs != nil && h.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		return false // each authorization must be logged, which only produce.appendAll does
@@ -137,7 +137,7 @@ func (c *Connection) joinRun(p *produce) bool {
 	return true
 }
 
-// Flush ends the connection's run, if there is one: it appends the records of all its requests together and answers them.
+// Flush ends the connection's run, if there is one: it appends the records of all its requests together and responds to them.
 func (c *Connection) Flush() {
 	run := c.run
 	if run == nil {
@@ -166,16 +166,16 @@ func (c *Connection) Flush() {
 		}
 		r := p.r // encode releases p
 		p.encode()
-		run.answered = append(run.answered, r)
+		run.responded = append(run.responded, r)
 	}
-	c.conn.ReplyAll(run.answered)
+	c.conn.ReplyAll(run.responded)
 	run.release()
 }
 
 func (r *coalescedRequests) release() {
 	clear(r.produces)
 	clear(r.group)
-	clear(r.answered)
-	*r = coalescedRequests{produces: r.produces[:0], group: r.group[:0], answered: r.answered[:0]}
+	clear(r.responded)
+	*r = coalescedRequests{produces: r.produces[:0], group: r.group[:0], responded: r.responded[:0]}
 	runs.Put(r)
 }

@@ -128,18 +128,18 @@ func (p *produce) removeKnownSchemaIDs(subject string, ids map[schemaid.Name]boo
 // unknownSchemaError returns an error that lists the records with unknown schema ids. If any record has no id at all, the registry
 // was not queried and the other ids are unchecked. The error then lists only the records without an id.
 func (part *keysOrValues) unknownSchemaError(subject string, records []byte, limits *log.Config) error {
-	refused := &protocol.InvalidRecordsError{}
+	rejected := &protocol.InvalidRecordsError{}
 	index := int32(-1)
 	err := forEachRecord(records, limits, func(r *protocol.Record) error {
 		index++
 		data := part.of(r)
 		id := part.schemaID(r)
-		if data != nil && len(refused.Records) < maxNamedRecords {
+		if data != nil && len(rejected.Records) < maxNamedRecords {
 			if id == (schemaid.Name{}) {
-				refused.Records = append(refused.Records, protocol.RecordError{BatchIndex: index,
+				rejected.Records = append(rejected.Records, protocol.RecordError{BatchIndex: index,
 					Message: fmt.Sprintf("The %s does not begin with the id of a schema, and no header names one", part.name)})
 			} else if part.unknown[id] && !part.unknown[schemaid.Name{}] {
-				refused.Records = append(refused.Records, protocol.RecordError{BatchIndex: index,
+				rejected.Records = append(rejected.Records, protocol.RecordError{BatchIndex: index,
 					Message: fmt.Sprintf("The subject %s has no schema with the %s", subject, id)})
 			}
 		}
@@ -148,8 +148,8 @@ func (part *keysOrValues) unknownSchemaError(subject string, records []byte, lim
 	if err != nil {
 		return err
 	}
-	refused.Err = protocol.Errorf(protocol.ErrInvalidRecord, "%s (confluent.%s.schema.validation)", refused.Records[0].Message, part.name)
-	return refused
+	rejected.Err = protocol.Errorf(protocol.ErrInvalidRecord, "%s (confluent.%s.schema.validation)", rejected.Records[0].Message, part.name)
+	return rejected
 }
 
 // forEachRecord calls fn for each record of a batch or message set. It returns an error for data that it cannot parse, so that

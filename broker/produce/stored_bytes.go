@@ -8,11 +8,11 @@ import (
 
 // checkStoredBytes returns POLICY_VIOLATION if the topic belongs to a tenant that has reached max.stored.bytes.
 //
-// A batch that the log has already is not refused. Its producer has lost the first answer. After a refusal it would report
+// A batch that the log has already is not rejected. Its producer has lost the first response. After a rejection it would report
 // stored records as failed, and could use their sequence numbers for other records, which the log would drop as duplicates.
 func (h *Handlers) checkStoredBytes(partition *replication.Partition, records []byte) error {
-	refusal := h.FullTenants.Load().Refusal(partition.Topic)
-	if refusal == nil {
+	rejection := h.FullTenants.Load().Refusal(partition.Topic)
+	if rejection == nil {
 		return nil
 	}
 	plog, _, err := partition.Leader(-1)
@@ -22,7 +22,7 @@ func (h *Handlers) checkStoredBytes(partition *replication.Partition, records []
 	if batch, err := protocol.ParseRecordBatch(records); err == nil && plog.HasBatch(&batch) {
 		return nil
 	}
-	return refusal
+	return rejection
 }
 
 // countStoredBytes counts an append for the tenants of its topic, so that they are stopped before the next measurement.

@@ -35,7 +35,7 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 		end += len(p.req.Topics[t].Partitions)
 		topic := p.c.target.topicOf(image, p.r.Version, &p.req.Topics[t])
 		if topic == nil || metadata.IsInternal(topic.Name) || !p.h.Decide(p.r, acl.Write, acl.Topic(topic.Name)).Allowed {
-			continue // produce.append refuses this topic later
+			continue // produce.append rejects this topic later
 		}
 		for i := range p.req.Topics[t].Partitions {
 			asked := &p.req.Topics[t].Partitions[i]
@@ -66,7 +66,7 @@ func (p *produce) verifyTransaction(image *metadata.Image) error {
 }
 
 // startVerification starts the verification in the partition's log. If this broker does not lead the partition, begin records an error
-// so that the batch is refused. Without that error, a broker that became leader just before the append would append the
+// so that the batch is rejected. Without that error, a broker that became leader just before the append would append the
 // batch unverified.
 func (v *verifiedPartition) startVerification(hosted *replication.Partition, producer txn.Producer) {
 	if hosted == nil {
@@ -90,16 +90,18 @@ func (p *produce) verifyWithCoordinator(producer txn.Producer, unopened []protoc
 	} else if !p.h.Config().Broker().Transaction.PartitionVerificationEnable {
 		return
 	}
-	type answer struct {
+	type verifyResult struct {
 		code    protocol.ErrorCode
 		missing []protocol.TopicPartition
 	}
-	answers := make(chan answer, 1)
-	p.h.verify(w, unopened, func(code protocol.ErrorCode, missing []protocol.TopicPartition) { answers <- answer{code, missing} })
-	var got answer
-	// The result is nearly always available immediately. While this waits, the connection reads no further requests.
+	results := make(chan verifyResult, 1)
+	p.h.verify(w, unopened, func(code protocol.ErrorCode, missing []protocol.TopicPartition) {
+		results <- verifyResult{code, missing}
+	})
+	var got verifyResult
+	// The coordinator nearly always responds immediately. While this waits, the connection reads no further requests.
 	select {
-	case got = <-answers:
+	case got = <-results:
 	case <-p.r.Context().Done():
 		got.code = protocol.ErrNotCoordinator
 	}
@@ -136,7 +138,7 @@ func (p *produce) verificationError(code protocol.ErrorCode, isMissing bool) err
 }
 
 // verificationOf returns the verification with which a partition's transactional batch must be appended, or the error that
-// refuses the batch. It must be called for the partition that was most recently added to the response.
+// rejects the batch. It must be called for the partition that was most recently added to the response.
 func (p *produce) verificationOf(asked *protocol.ProducePartition) (*log.Verification, error) {
 	for p.passed < len(p.verified) && p.verified[p.passed].place < len(p.resp.Partitions)-1 {
 		p.passed++

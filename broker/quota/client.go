@@ -77,7 +77,7 @@ func (c *Client) lockSensor(m *Manager, kind Kind, user, clientID string, now ti
 
 // Record counts amount against the client's quota of the given kind, and returns how long the client must be throttled. For
 // the kind Request, that time is at most one quota window. ControllerMutation uses a token bucket, and Record spends the
-// tokens even if the balance is already negative (the client is "in debt"), whereas [Client.Admit] refuses.
+// tokens even if the balance is already negative (the client is "in debt"), whereas [Client.Admit] rejects the request.
 func (c *Client) Record(m *Manager, kind Kind, user, clientID string, amount float64, now time.Time) time.Duration {
 	s := c.lockSensor(m, kind, user, clientID, now)
 	if s == nil {

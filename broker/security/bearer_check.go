@@ -35,7 +35,7 @@ func (l *Listener) Bearer() *Bearer {
 // withdraws its key. Check does not block. The error is meant for the log, not for the client.
 func (b *Bearer) Check(peer auth.Peer, token string) (Login, error) {
 	peer = auth.Peer{Listener: peer.Listener, Address: peer.Address, TLS: peer.TLS} // the login outlives the request
-	peer.Admit = b.listener.manager.refuseNodePrincipal
+	peer.Admit = b.listener.manager.rejectNodePrincipal
 	who, err := b.validate(peer, token)
 	isValid := func() bool {
 		now, err := b.validate(peer, token)

@@ -83,7 +83,7 @@ func TestAudienceAndIssuerMustBeConfigured(t *testing.T) {
 
 const bearerLogin = "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;"
 
-func TestRefusalOfUnsignedTokensNamesTheKeyThatAllowsThem(t *testing.T) {
+func TestRejectionOfUnsignedTokensNamesTheKeyThatAllowsThem(t *testing.T) {
 	const key = "barnabas.oauthbearer.unsecured.allowed=true"
 	for _, settings := range [][]string{
 		{bearerLogin}, // Apache's default

@@ -47,7 +47,7 @@ func (m *Manager) Listen(ctx context.Context, cfg config.Listener) (*Listener, e
 		l.tls = l.files.Config()
 		for _, w := range l.files.Warnings() {
 			if !m.warned[w] {
-				m.logger.Warn(w, "listener", cfg.Name)
+				m.logger.Warn("problem with the TLS settings of a listener", "listener", cfg.Name, "problem", w)
 				m.warned[w] = true
 			}
 		}
@@ -100,7 +100,7 @@ func (l *Listener) CertificatePrincipal(state tls.ConnectionState) (auth.Princip
 	if err != nil || isBetweenNodes(l.config) {
 		return p, err
 	}
-	if err := l.manager.refuseNodePrincipal(p); err != nil {
+	if err := l.manager.rejectNodePrincipal(p); err != nil {
 		return auth.Principal{}, err
 	}
 	return p, nil

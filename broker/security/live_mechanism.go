@@ -38,7 +38,7 @@ func (m *liveMechanism) MaxTokenBytes() int { return (*m.current.Load()).MaxToke
 // Start begins an exchange.
 func (m *liveMechanism) Start(peer auth.Peer) auth.Exchange {
 	if !m.admitsNodes {
-		peer.Admit = m.manager.refuseNodePrincipal
+		peer.Admit = m.manager.rejectNodePrincipal
 	}
 	if !m.bindsSessions {
 		return (*m.current.Load()).Start(peer)

@@ -12,8 +12,8 @@ import (
 // listeners.
 func isBetweenNodes(l config.Listener) bool { return l.InterBroker || l.Controller }
 
-// refuseNodePrincipal returns an error for the principals of barnabas.node.principals.
-func (m *Manager) refuseNodePrincipal(p auth.Principal) error {
+// rejectNodePrincipal returns an error for the principals of barnabas.node.principals.
+func (m *Manager) rejectNodePrincipal(p auth.Principal) error {
 	if slices.Contains(m.nodePrincipals, p.String()) {
 		return fmt.Errorf("%v is in %s, and may use only the inter-broker and controller listeners", p, config.NodePrincipalsKey)
 	}
@@ -26,11 +26,11 @@ func (l *Listener) checkAnonymousPrincipals() error {
 	if isBetweenNodes(l.config) {
 		return nil
 	}
-	if err := l.manager.refuseNodePrincipal(l.anonymous.principal); err != nil {
+	if err := l.manager.rejectNodePrincipal(l.anonymous.principal); err != nil {
 		return fmt.Errorf("barnabas.anonymous.principal: %w", err)
 	}
 	for _, a := range l.anonymous.addresses {
-		if err := l.manager.refuseNodePrincipal(a.principal); err != nil {
+		if err := l.manager.rejectNodePrincipal(a.principal); err != nil {
 			return fmt.Errorf("barnabas.address.principals: %w", err)
 		}
 	}

@@ -77,7 +77,7 @@ func (m *Manager) newBearer(c *config.Config, listener, class string, file confi
 	return preparedMechanism{Mechanism: auth.NewOAuthBearer(v), check: keys.Load, run: keys.Run}, nil
 }
 
-// noExpectedClaimError returns the error for a listener that has no expected value for a claim. Kafka 4.4 also refuses to start in
+// noExpectedClaimError returns the error for a listener that has no expected value for a claim. Kafka 4.4 also fails to start in
 // this case; 4.3 only warned.
 func noExpectedClaimError(claim string) error {
 	return fmt.Errorf("sasl.oauthbearer.expected.%[1]s is not set. Set it, or accept tokens with any %[1]s by sasl.oauthbearer.allow.unverified.%[1]s=true", claim)
@@ -96,6 +96,6 @@ func (m *Manager) unsecuredBearer(listener string, options map[string]string, gr
 	}
 	v := bearer.Unsecured{PrincipalClaim: options[prefix+"PrincipalClaimName"], ScopeClaim: options[prefix+"ScopeClaimName"], GroupClaims: groupClaims,
 		RequiredScope: strings.Fields(options[prefix+"RequiredScope"]), ClockSkew: time.Duration(skewMs) * time.Millisecond, Now: m.opts.Clock.Now}
-	m.logger.Warn("OAUTHBEARER accepts unsigned tokens, so a client can claim to be any user", "listener", listener, "key", "barnabas.oauthbearer.unsecured.allowed")
+	m.logger.Warn("unsigned OAUTHBEARER tokens are accepted, so a client can claim to be any user", "listener", listener, "key", "barnabas.oauthbearer.unsecured.allowed")
 	return preparedMechanism{Mechanism: auth.NewOAuthBearer(v)}, nil
 }

@@ -32,7 +32,7 @@ func (l *Listener) Passwords() *Passwords {
 	if l.gate == nil {
 		return nil
 	}
-	p := &Passwords{turns: l.manager.hashing, admit: l.manager.refuseNodePrincipal}
+	p := &Passwords{turns: l.manager.hashing, admit: l.manager.rejectNodePrincipal}
 	for _, m := range l.gate.Mechanisms {
 		if hasPasswords(m.Name()) {
 			p.mechanisms = append(p.mechanisms, m.(*liveMechanism))

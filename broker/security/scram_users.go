@@ -131,7 +131,7 @@ func (m *Manager) createSeedCredential(ctx context.Context, store metadata.Store
 	return created, err
 }
 
-// retryCommand calls attempt again while the store has no controller or does not answer in time. Such an attempt may have
+// retryCommand calls attempt again while the store has no controller or does not respond in time. Such an attempt may have
 // taken effect, so each one first checks the image.
 func retryCommand(ctx context.Context, attempt func() error) error {
 	backoff := pace.Backoff{First: 20 * time.Millisecond, Max: time.Second}

@@ -100,7 +100,7 @@ func (p *sharedPartition) writeDeadLetters(dead []locks.DeadLetters, settings *c
 		w := deadLetterWriter{ctx: ctx, p: p, to: to, copies: settings.DeadLetterCopies}
 		if w.copies && isEncrypted && !queue.IsEncrypted() {
 			w.copies = false
-			p.h.Logger.Warn("Dead letters get no copies of encrypted records, because their queue is not encrypted", "topic", p.hosted.Topic, "queue", queue.Name)
+			p.h.Logger.Warn("dead letters get no copies of encrypted records, because their queue is not encrypted", "topic", p.hosted.Topic, "queue", queue.Name)
 		}
 		for i := range dead {
 			if err == nil {
@@ -109,7 +109,7 @@ func (p *sharedPartition) writeDeadLetters(dead []locks.DeadLetters, settings *c
 		}
 	}
 	if err != nil && p.h.Ctx.Err() == nil {
-		p.h.Logger.Error("Cannot write dead letters; the records are archived without them", "group", p.key.Group, "topic", p.hosted.TopicPartition.Topic,
+		p.h.Logger.Error("cannot write dead letters; the records are archived without them", "group", p.key.Group, "topic", p.hosted.TopicPartition.Topic,
 			"partition", p.key.Partition, "queue", settings.DeadLetterTopic, "first", dead[0].First, "last", dead[len(dead)-1].Last, "err", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata/tenant"
 )
 
-// The context has no metadata: the name is refused before the topic is looked up or created.
+// The context has no metadata: the name is rejected before the topic is looked up or created.
 func TestProtectedTopicIsNoDeadLetterQueue(t *testing.T) {
 	c, err := config.Load(config.Options{DefaultDataDir: "/data"})
 	if err != nil {

@@ -4,5 +4,5 @@
 //
 // The state of one group in one partition is a state machine without I/O, [locks.Partition]. The broker that leads the
 // partition holds it in memory while members read, and stores each change with the share coordinator (package sharestate),
-// which may be on another broker. A request that changes the state is answered when the change is stored.
+// which may be on another broker. A request that changes the state gets its response when the change is stored.
 package share

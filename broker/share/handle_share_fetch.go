@@ -60,14 +60,14 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 	req := r.Msg.(*kmsg.ShareFetchRequest)
 	f := &shareFetch{h: h, r: r, resp: kmsg.NewPtrShareFetchResponse(), wake: make(chan struct{}, 1), closed: make(chan struct{}),
 		topics: map[protocol.UUID]int{}, slots: map[sharestate.Key]int{}}
-	refuse := func(err error) {
+	reject := func(err error) {
 		f.resp.ErrorCode, f.resp.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
 		r.Reply(f.resp)
 	}
 	f.session = sessionRequest{shareMember: shareMember{stringOrEmpty(req.GroupID), stringOrEmpty(req.MemberID)}, client: shareClientOf(r), connection: r.Conn.ID(),
 		epoch: req.ShareSessionEpoch, fetches: true}
 	if !h.Authorize(r, acl.Read, acl.Group(f.session.group)) {
-		refuse(protocol.ErrGroupAuthorizationFailed)
+		reject(protocol.ErrGroupAuthorizationFailed)
 		return
 	}
 	acks := newShareAcks(h, r, req.IsRenewAck)
@@ -88,15 +88,15 @@ func (h *Handlers) HandleShareFetch(r *network.Request) {
 	}
 	switch {
 	case f.session.epoch == shareSessionOpens && len(acks.partitions) > 0:
-		refuse(protocol.Errorf(protocol.ErrInvalidRequest, "An initial request of a share session cannot have acknowledgements."))
+		reject(protocol.Errorf(protocol.ErrInvalidRequest, "An initial request of a share session cannot have acknowledgements."))
 		return
 	case req.ShareAcquireMode < 0 || req.ShareAcquireMode > 1:
-		refuse(protocol.Errorf(protocol.ErrInvalidRequest, "Unknown share acquire mode %d.", req.ShareAcquireMode))
+		reject(protocol.Errorf(protocol.ErrInvalidRequest, "Unknown share acquire mode %d.", req.ShareAcquireMode))
 		return
 	}
 	partitions, code := h.shared.findOrOpenSession(&f.session)
 	if code != protocol.None {
-		refuse(code)
+		reject(code)
 		return
 	}
 	f.settings = h.GroupSettings(f.session.group)
@@ -210,7 +210,7 @@ func (f *shareFetch) fetch() {
 	}
 }
 
-// findStates returns the partitions whose state is loaded and may be read, and answers the others with their errors.
+// findStates returns the partitions whose state is loaded and may be read, and sets the errors of the others.
 func (f *shareFetch) findStates(w *sessionWatch, active []*watchedPartition) []*watchedPartition {
 	usable := make([]*watchedPartition, 0, len(active))
 	for _, p := range active {
@@ -355,7 +355,7 @@ func (f *shareFetch) wait() bool {
 	return true
 }
 
-// failPartition answers a partition with an error.
+// failPartition sets the error of a partition in the response.
 func (f *shareFetch) failPartition(key sharestate.Key, err error) {
 	f.found = true
 	out := f.responsePartition(key)

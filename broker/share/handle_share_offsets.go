@@ -128,7 +128,7 @@ func (h *Handlers) describeShareTopic(r *network.Request, groupID string, asked 
 
 // describeSharePartition fills in the group's start offset and lag for a partition.
 func (h *Handlers) describeSharePartition(key sharestate.Key, topic string, out *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition, done func()) {
-	h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: key, once: true, done: func(a shareStateAnswer, err error) {
+	h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: key, once: true, done: func(a shareStateResult, err error) {
 		if err != nil || !a.found || a.summary.StartOffset < 0 {
 			if err != nil && !isRetriableCoordinatorError(err) {
 				out.ErrorCode, out.ErrorMessage = request.ErrorCode(err), request.MessageOf(err)
@@ -150,16 +150,16 @@ func (h *Handlers) describeSharePartition(key sharestate.Key, topic string, out 
 // on the group and on each topic.
 func (h *Handlers) HandleAlterShareGroupOffsets(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.AlterShareGroupOffsetsRequest), kmsg.NewPtrAlterShareGroupOffsetsResponse()
-	refuse := func(err error) {
+	reject := func(err error) {
 		resp.ErrorCode, resp.ErrorMessage, resp.Topics = request.ErrorCode(err), messageOrDefault(err), nil
 		r.Reply(resp)
 	}
 	switch {
 	case !h.Authorize(r, acl.Read, acl.Group(req.GroupID)):
-		refuse(protocol.ErrGroupAuthorizationFailed)
+		reject(protocol.ErrGroupAuthorizationFailed)
 		return
 	case req.GroupID == "":
-		refuse(protocol.ErrInvalidGroupID)
+		reject(protocol.ErrInvalidGroupID)
 		return
 	}
 	var partitions []group.SharedPartition
@@ -203,7 +203,7 @@ func (h *Handlers) HandleAlterShareGroupOffsets(r *network.Request) {
 	}
 	h.groups.SetShareOffsets(group.ContextOf(r), req.GroupID, partitions, func(err error, errs []error) {
 		if err != nil {
-			refuse(err)
+			reject(err)
 			return
 		}
 		for i, err := range errs {
@@ -229,25 +229,25 @@ func messageOrDefault(err error) *string {
 // have no members. Needs Delete on the group and Read on each topic.
 func (h *Handlers) HandleDeleteShareGroupOffsets(r *network.Request) {
 	req, resp := r.Msg.(*kmsg.DeleteShareGroupOffsetsRequest), kmsg.NewPtrDeleteShareGroupOffsetsResponse()
-	refuse := func(err error) {
+	reject := func(err error) {
 		resp.ErrorCode, resp.ErrorMessage, resp.Topics = request.ErrorCode(err), messageOrDefault(err), nil
 		r.Reply(resp)
 	}
 	switch {
 	case !h.Authorize(r, acl.Delete, acl.Group(req.GroupID)):
-		refuse(protocol.ErrGroupAuthorizationFailed)
+		reject(protocol.ErrGroupAuthorizationFailed)
 		return
 	case req.GroupID == "":
-		refuse(protocol.ErrInvalidGroupID)
+		reject(protocol.ErrInvalidGroupID)
 		return
 	}
 	shared, ok, code := h.groups.SharedPartitions(req.GroupID)
 	switch {
 	case code != protocol.None:
-		refuse(code)
+		reject(code)
 		return
 	case !ok:
-		refuse(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s not found.", req.GroupID))
+		reject(protocol.Errorf(protocol.ErrGroupIDNotFound, "Group %s not found.", req.GroupID))
 		return
 	}
 	var partitions []group.SharedPartition
@@ -286,7 +286,7 @@ func (h *Handlers) HandleDeleteShareGroupOffsets(r *network.Request) {
 	}
 	h.groups.DeleteShareOffsets(req.GroupID, partitions, func(err error, errs []error) {
 		if err != nil {
-			refuse(err)
+			reject(err)
 			return
 		}
 		for i, err := range errs {

@@ -13,7 +13,7 @@ import (
 )
 
 // shareStateRequests serves one request that another broker sends to the share coordinator. It makes one call for each
-// partition, and answers the request when all calls are done.
+// partition, and responds to the request when all calls are done.
 type shareStateRequests struct {
 	h     *Handlers
 	r     *network.Request
@@ -21,22 +21,22 @@ type shareStateRequests struct {
 	calls sync.WaitGroup
 }
 
-// do carries out a call. done is called before the request is answered.
-func (s *shareStateRequests) do(call shareStateCall, topic protocol.UUID, partition int32, done func(shareStateAnswer, error)) {
+// do executes a call. done is called before the response is sent.
+func (s *shareStateRequests) do(call shareStateCall, topic protocol.UUID, partition int32, done func(shareStateResult, error)) {
 	s.calls.Add(1)
 	call.key = sharestate.Key{Group: s.group, Topic: topic, Partition: partition}
-	call.done = func(a shareStateAnswer, err error) {
+	call.done = func(a shareStateResult, err error) {
 		done(a, err)
 		s.calls.Done()
 	}
 	t := s.h.Image().TopicByID(topic)
 	switch {
 	case !s.h.Authorize(s.r, acl.ClusterAction, acl.Cluster()):
-		call.done(shareStateAnswer{}, protocol.ErrClusterAuthorizationFailed)
+		call.done(shareStateResult{}, protocol.ErrClusterAuthorizationFailed)
 	case partition < 0:
-		call.done(shareStateAnswer{}, protocol.Errorf(protocol.ErrInvalidRequest, "The partition id cannot be a negative number."))
+		call.done(shareStateResult{}, protocol.Errorf(protocol.ErrInvalidRequest, "The partition id cannot be a negative number."))
 	case t == nil && call.api != protocol.KeyDeleteShareGroupState, t != nil && int(partition) >= len(t.Partitions):
-		call.done(shareStateAnswer{}, protocol.ErrUnknownTopicOrPartition)
+		call.done(shareStateResult{}, protocol.ErrUnknownTopicOrPartition)
 	default:
 		s.h.serveShareState(&call)
 	}
@@ -50,7 +50,7 @@ func stateErrorMessage(err error) *string {
 	return messageOrDefault(err)
 }
 
-// reply answers when all calls are done.
+// reply responds when all calls are done.
 func (s *shareStateRequests) reply(resp kmsg.Response) {
 	go func() {
 		s.calls.Wait()
@@ -70,7 +70,7 @@ func (h *Handlers) HandleInitializeShareGroupState(r *network.Request) {
 		for j, p := range t.Partitions {
 			out[j].Partition = p.Partition
 			call := shareStateCall{api: r.Key, epoch: p.StateEpoch, startOffset: p.StartOffset}
-			s.do(call, t.TopicID, p.Partition, func(_ shareStateAnswer, err error) {
+			s.do(call, t.TopicID, p.Partition, func(_ shareStateResult, err error) {
 				out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
 			})
 		}
@@ -89,7 +89,7 @@ func (h *Handlers) HandleReadShareGroupState(r *network.Request) {
 		resp.Topics[i].TopicID, resp.Topics[i].Partitions = t.TopicID, out
 		for j, p := range t.Partitions {
 			out[j].Partition = p.Partition
-			s.do(shareStateCall{api: r.Key, epoch: p.LeaderEpoch}, t.TopicID, p.Partition, func(a shareStateAnswer, err error) {
+			s.do(shareStateCall{api: r.Key, epoch: p.LeaderEpoch}, t.TopicID, p.Partition, func(a shareStateResult, err error) {
 				out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
 				if err != nil {
 					return
@@ -124,7 +124,7 @@ func (h *Handlers) HandleWriteShareGroupState(r *network.Request) {
 				u.Batches = append(u.Batches, locks.Batch{First: x.FirstOffset, Last: x.LastOffset, State: locks.DeliveryState(x.DeliveryState), Deliveries: x.DeliveryCount})
 			}
 			s.do(shareStateCall{api: r.Key, update: u}, t.TopicID, p.Partition,
-				func(_ shareStateAnswer, err error) {
+				func(_ shareStateResult, err error) {
 					out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
 				})
 		}
@@ -144,7 +144,7 @@ func (h *Handlers) HandleDeleteShareGroupState(r *network.Request) {
 		for j, p := range t.Partitions {
 			out[j].Partition = p.Partition
 			s.do(shareStateCall{api: r.Key}, t.TopicID, p.Partition,
-				func(_ shareStateAnswer, err error) {
+				func(_ shareStateResult, err error) {
 					out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
 				})
 		}
@@ -164,7 +164,7 @@ func (h *Handlers) HandleReadShareGroupStateSummary(r *network.Request) {
 		for j, p := range t.Partitions {
 			out[j] = kmsg.NewReadShareGroupStateSummaryResponseTopicPartition()
 			out[j].Partition = p.Partition
-			s.do(shareStateCall{api: r.Key}, t.TopicID, p.Partition, func(a shareStateAnswer, err error) {
+			s.do(shareStateCall{api: r.Key}, t.TopicID, p.Partition, func(a shareStateResult, err error) {
 				out[j].ErrorCode, out[j].ErrorMessage = request.ErrorCode(err), stateErrorMessage(err)
 				switch {
 				case err != nil:

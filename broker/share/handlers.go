@@ -48,7 +48,7 @@ func New(c *request.Context, opts Options) *Handlers {
 	h.states = sharestate.New(sharestate.Options{Storage: storage{internaltopic.Storage{Context: c, Topic: sharestate.Topic}},
 		HasTopic: func(id protocol.UUID) bool { return c.Image().TopicByID(id) != nil }, PruneInterval: opts.PruneInterval, Logger: opts.Logger,
 		Budget: opts.Budget})
-	h.calls = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[shareStateCall]{Request: shareStateRequest, Answer: answerShareStates,
+	h.calls = brokerclient.NewSender(opts.Peers, brokerclient.SenderOptions[shareStateCall]{Request: shareStateRequest, OnResponse: completeShareStateCalls,
 		Together: func(taken []shareStateCall, next *shareStateCall) bool {
 			return taken[0].api == next.api && taken[0].key.Group == next.key.Group
 		}})

@@ -183,7 +183,7 @@ func (p *sharedPartition) isIdleLocked() bool {
 }
 
 // invalidateIfIdle makes the next request load an idle partition again. The share coordinator may be on another broker, and
-// does not tell this one when a state has been reset.
+// does not notify this one when a state has been reset.
 func (p *sharedPartition) invalidateIfIdle() {
 	if !p.isLoaded() {
 		return
@@ -199,9 +199,9 @@ func (p *sharedPartition) invalidateIfIdle() {
 
 // verifyEpochIfBusy does for a partition that is not idle what refresh does for an idle one. It asks the share coordinator for the
 // stored state's epoch and, if that is higher, makes the next request load the state again. It calls done in any case. If
-// the coordinator does not answer, the state stays in memory; if it is stale, the coordinator refuses its next write.
+// the coordinator does not respond, the state stays in memory; if it is stale, the coordinator rejects its next write.
 func (p *sharedPartition) verifyEpochIfBusy(done func()) {
-	p.h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: p.key, once: true, done: func(a shareStateAnswer, err error) {
+	p.h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupStateSummary, key: p.key, once: true, done: func(a shareStateResult, err error) {
 		defer done()
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -504,7 +504,7 @@ func (p *sharedPartition) adaptToLogBounds(l *log.Log) {
 // reset initializes the state again. The next request then reloads it.
 func (p *sharedPartition) rewindStoredState(offset int64) {
 	p.h.callShareCoordinator(shareStateCall{api: protocol.KeyInitializeShareGroupState, key: p.key, epoch: p.epoch, startOffset: offset,
-		done: func(shareStateAnswer, error) {
+		done: func(shareStateResult, error) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			p.err = protocol.ErrNotLeaderOrFollower

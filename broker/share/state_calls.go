@@ -17,14 +17,14 @@ type shareStateCall struct {
 	epoch       int32 // the state epoch for Initialize, the leader epoch for Read
 	startOffset int64 // for Initialize
 	update      sharestate.Update
-	done        func(shareStateAnswer, error)
+	done        func(shareStateResult, error)
 
 	once  bool      // do not retry if the coordinator is unavailable
 	until time.Time // the deadline for retries
 }
 
-// shareStateAnswer is the result of a call that reads a state or its summary.
-type shareStateAnswer struct {
+// shareStateResult is the result of a call that reads a state or its summary.
+type shareStateResult struct {
 	state   locks.State
 	summary sharestate.Summary
 	found   bool // the state exists, so the field summary is valid
@@ -41,22 +41,22 @@ func (h *Handlers) callShareCoordinator(call shareStateCall) {
 	}
 	done := call.done
 	outcome := call
-	outcome.done = func(answer shareStateAnswer, err error) {
+	outcome.done = func(result shareStateResult, err error) {
 		if isRetriableCoordinatorError(err) && !call.once && time.Now().Before(call.until) && h.Ctx.Err() == nil {
 			time.AfterFunc(shareRetryPause, func() { h.callShareCoordinator(call) })
 			return
 		}
-		done(answer, err)
+		done(result, err)
 	}
 	partition, ok := h.states.PartitionFor(call.key)
 	p := h.Image().Partition(protocol.TopicPartition{Topic: sharestate.Topic, Partition: partition})
 	switch {
 	case !ok || p == nil:
-		outcome.done(shareStateAnswer{}, protocol.ErrCoordinatorNotAvailable)
+		outcome.done(shareStateResult{}, protocol.ErrCoordinatorNotAvailable)
 	case p.Leader == h.NodeID:
 		h.serveShareState(&outcome)
 	case p.Leader < 0 || !h.opts.Peers.IsClustered():
-		outcome.done(shareStateAnswer{}, protocol.ErrCoordinatorNotAvailable)
+		outcome.done(shareStateResult{}, protocol.ErrCoordinatorNotAvailable)
 	default:
 		h.calls.Add(p.Leader, outcome)
 	}
@@ -85,9 +85,9 @@ func shareStateError(err error) error {
 	return protocol.ErrUnknownServerError
 }
 
-// serveShareState carries out a call on this broker's own coordinator.
+// serveShareState executes a call on this broker's own coordinator.
 func (h *Handlers) serveShareState(call *shareStateCall) {
-	done := func(err error) { call.done(shareStateAnswer{}, err) }
+	done := func(err error) { call.done(shareStateResult{}, err) }
 	switch call.api {
 	case protocol.KeyInitializeShareGroupState:
 		h.states.Initialize(call.key, call.epoch, call.startOffset, func(err error) {
@@ -95,14 +95,14 @@ func (h *Handlers) serveShareState(call *shareStateCall) {
 			done(err)
 		})
 	case protocol.KeyReadShareGroupState:
-		h.states.Read(call.key, call.epoch, func(s locks.State, err error) { call.done(shareStateAnswer{state: s}, err) })
+		h.states.Read(call.key, call.epoch, func(s locks.State, err error) { call.done(shareStateResult{state: s}, err) })
 	case protocol.KeyWriteShareGroupState:
 		h.states.Write(call.key, call.update, done)
 	case protocol.KeyDeleteShareGroupState:
 		h.states.Delete(call.key, done)
 	case protocol.KeyReadShareGroupStateSummary:
 		h.states.Summarize(call.key, func(s sharestate.Summary, ok bool, err error) {
-			call.done(shareStateAnswer{summary: s, found: ok}, err)
+			call.done(shareStateResult{summary: s, found: ok}, err)
 		})
 	}
 }
@@ -110,13 +110,13 @@ func (h *Handlers) serveShareState(call *shareStateCall) {
 // readShareState reads a group's stored state for a partition that this broker leads.
 func (h *Handlers) readShareState(key sharestate.Key, leaderEpoch int32, done func(locks.State, error)) {
 	h.callShareCoordinator(shareStateCall{api: protocol.KeyReadShareGroupState, key: key, epoch: leaderEpoch,
-		done: func(a shareStateAnswer, err error) { done(a.state, shareStateError(err)) }})
+		done: func(a shareStateResult, err error) { done(a.state, shareStateError(err)) }})
 }
 
 // writeShareState stores a change to a group's state for a partition that this broker leads.
 func (h *Handlers) writeShareState(key sharestate.Key, u sharestate.Update, done func(error)) {
 	h.callShareCoordinator(shareStateCall{api: protocol.KeyWriteShareGroupState, key: key, update: u,
-		done: func(_ shareStateAnswer, err error) { done(shareStateError(err)) }})
+		done: func(_ shareStateResult, err error) { done(shareStateError(err)) }})
 }
 
 // shareStateRequest builds one request from calls that have the same API and group. Each call gets its own topic entry.
@@ -170,13 +170,13 @@ func shareStateRequest(calls []shareStateCall) kmsg.Request {
 	return req
 }
 
-// answerShareStates gives each call its part of the response. Apache Kafka does not answer in request order, and answers
-// only once for a partition that several calls name. It is then unknown which call the answer is for, so those calls are
+// completeShareStateCalls gives each call its part of the response. Apache Kafka does not respond in request order, and responds
+// only once for a partition that several calls name. It is then unknown which call the result is for, so those calls are
 // retried.
-func answerShareStates(calls []shareStateCall, response kmsg.Response, err error) {
+func completeShareStateCalls(calls []shareStateCall, response kmsg.Response, err error) {
 	if err != nil {
 		for i := range calls {
-			calls[i].done(shareStateAnswer{}, protocol.ErrNetworkException)
+			calls[i].done(shareStateResult{}, protocol.ErrNetworkException)
 		}
 		return
 	}
@@ -187,31 +187,31 @@ func answerShareStates(calls []shareStateCall, response kmsg.Response, err error
 	for _, call := range calls {
 		switch list := outcomes[call.key]; {
 		case len(list) == 0:
-			call.done(shareStateAnswer{}, protocol.ErrUnknownServerError)
-		// All summary calls for a key are identical, so one answer serves them all.
+			call.done(shareStateResult{}, protocol.ErrUnknownServerError)
+		// All summary calls for a key are identical, so one result serves them all.
 		case call.api == protocol.KeyReadShareGroupStateSummary:
-			call.done(list[0].answer, list[0].err)
+			call.done(list[0].result, list[0].err)
 		case len(list) != waiting[call.key]:
-			call.done(shareStateAnswer{}, protocol.ErrCoordinatorNotAvailable)
+			call.done(shareStateResult{}, protocol.ErrCoordinatorNotAvailable)
 		default:
 			outcomes[call.key] = list[1:]
 			waiting[call.key]--
-			call.done(list[0].answer, list[0].err)
+			call.done(list[0].result, list[0].err)
 		}
 	}
 }
 
 // shareStateOutcome is the result for one partition in a response.
 type shareStateOutcome struct {
-	answer shareStateAnswer
+	result shareStateResult
 	err    error
 }
 
 // shareStateOutcomes returns the outcomes in a response by key. The outcomes of one key keep their order.
 func shareStateOutcomes(group string, response kmsg.Response) map[sharestate.Key][]shareStateOutcome {
 	outcomes := map[sharestate.Key][]shareStateOutcome{}
-	add := func(topic protocol.UUID, partition int32, code int16, message *string, answer shareStateAnswer) {
-		o := shareStateOutcome{answer: answer}
+	add := func(topic protocol.UUID, partition int32, code int16, message *string, result shareStateResult) {
+		o := shareStateOutcome{result: result}
 		switch {
 		case code == 0:
 		case message != nil:
@@ -226,19 +226,19 @@ func shareStateOutcomes(group string, response kmsg.Response) map[sharestate.Key
 	case *kmsg.InitializeShareGroupStateResponse:
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateAnswer{})
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateResult{})
 			}
 		}
 	case *kmsg.WriteShareGroupStateResponse:
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateAnswer{})
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateResult{})
 			}
 		}
 	case *kmsg.DeleteShareGroupStateResponse:
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateAnswer{})
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateResult{})
 			}
 		}
 	case *kmsg.ReadShareGroupStateResponse:
@@ -248,14 +248,14 @@ func shareStateOutcomes(group string, response kmsg.Response) map[sharestate.Key
 				for _, b := range p.StateBatches {
 					state.Batches = append(state.Batches, locks.Batch{First: b.FirstOffset, Last: b.LastOffset, State: locks.DeliveryState(b.DeliveryState), Deliveries: b.DeliveryCount})
 				}
-				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateAnswer{state: state})
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateResult{state: state})
 			}
 		}
 	case *kmsg.ReadShareGroupStateSummaryResponse:
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				summary := sharestate.Summary{StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, StartOffset: p.StartOffset, Finished: p.DeliveryCompleteCount}
-				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateAnswer{summary: summary, found: p.StartOffset >= 0 || p.StateEpoch > 0})
+				add(t.TopicID, p.Partition, p.ErrorCode, p.ErrorMessage, shareStateResult{summary: summary, found: p.StartOffset >= 0 || p.StateEpoch > 0})
 			}
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// Apache Kafka's share coordinator answers in any order, with the partitions of a topic together, and once for a partition
+// Apache Kafka's share coordinator responds in any order, with the partitions of a topic together, and once for a partition
 // that the request names several times.
 func TestShareStatesAreFoundByTheirPartition(t *testing.T) {
 	a, b := protocol.UUID{1}, protocol.UUID{2}
@@ -22,7 +22,7 @@ func TestShareStatesAreFoundByTheirPartition(t *testing.T) {
 		{TopicID: b, Partitions: []state{{Partition: 1, StartOffset: 21}}},
 	}}
 	var calls []shareStateCall
-	answered := 0
+	responded := 0
 	for _, tt := range []struct {
 		topic     protocol.UUID
 		partition int32
@@ -32,22 +32,22 @@ func TestShareStatesAreFoundByTheirPartition(t *testing.T) {
 		{a, 0, 10, nil},
 		{b, 0, 20, nil},
 		{a, 1, 11, nil},
-		{b, 1, 0, protocol.ErrFencedLeaderEpoch}, // named twice and answered twice, as this program does
+		{b, 1, 0, protocol.ErrFencedLeaderEpoch}, // named twice with two results, as this program does
 		{b, 1, 21, nil},
-		{a, 2, 0, protocol.ErrCoordinatorNotAvailable}, // named twice and answered once: both are sent again
+		{a, 2, 0, protocol.ErrCoordinatorNotAvailable}, // named twice with one result: both are sent again
 		{a, 2, 0, protocol.ErrCoordinatorNotAvailable},
-		{a, 3, 0, protocol.ErrUnknownServerError}, // not answered
+		{a, 3, 0, protocol.ErrUnknownServerError}, // no result
 	} {
 		calls = append(calls, shareStateCall{api: protocol.KeyReadShareGroupState, key: sharestate.Key{Group: "g", Topic: tt.topic, Partition: tt.partition},
-			done: func(got shareStateAnswer, err error) {
-				answered++
+			done: func(got shareStateResult, err error) {
+				responded++
 				if got.state.StartOffset != tt.start || !errors.Is(err, tt.err) {
 					t.Errorf("topic %d, partition %d: start offset %d, %v; want %d, %v", tt.topic[0], tt.partition, got.state.StartOffset, err, tt.start, tt.err)
 				}
 			}})
 	}
-	answerShareStates(calls, response, nil)
-	if answered != len(calls) {
-		t.Errorf("%d of %d calls are answered", answered, len(calls))
+	completeShareStateCalls(calls, response, nil)
+	if responded != len(calls) {
+		t.Errorf("%d of %d calls have completed", responded, len(calls))
 	}
 }

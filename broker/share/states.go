@@ -45,7 +45,7 @@ func (s shareStates) Initialize(groupID string, epoch int32, partitions []group.
 		err := s.h.opts.EnsureTopic(ctx, sharestate.Topic)
 		s.forEachPartition(partitions, func(p *group.SharedPartition, done func(error)) {
 			call := shareStateCall{api: protocol.KeyInitializeShareGroupState, key: sharestate.Key{Group: groupID, Topic: p.TopicID, Partition: p.Partition},
-				epoch: epoch, startOffset: p.StartOffset, done: func(_ shareStateAnswer, err error) { done(err) }}
+				epoch: epoch, startOffset: p.StartOffset, done: func(_ shareStateResult, err error) { done(err) }}
 			switch {
 			case err != nil:
 				done(err)
@@ -69,7 +69,7 @@ func (s shareStates) Initialize(groupID string, epoch int32, partitions []group.
 func (s shareStates) Delete(groupID string, partitions []group.SharedPartition, done func([]error)) {
 	s.forEachPartition(partitions, func(p *group.SharedPartition, done func(error)) {
 		s.h.callShareCoordinator(shareStateCall{api: protocol.KeyDeleteShareGroupState, key: sharestate.Key{Group: groupID, Topic: p.TopicID, Partition: p.Partition},
-			done: func(_ shareStateAnswer, err error) { done(err) }})
+			done: func(_ shareStateResult, err error) { done(err) }})
 	}, done)
 }
 
@@ -81,9 +81,9 @@ func (s shareStates) forEachPartition(partitions []group.SharedPartition, f func
 	}
 	outcomes := make(chan outcome, len(partitions))
 	for i := range partitions {
-		var answered atomic.Bool
+		var responded atomic.Bool
 		f(&partitions[i], func(err error) {
-			if answered.CompareAndSwap(false, true) {
+			if responded.CompareAndSwap(false, true) {
 				outcomes <- outcome{i, err}
 			}
 		})

@@ -159,7 +159,7 @@ func (m *Manager) dropLocked(id protocol.UUID) {
 	}
 }
 
-// Subscription is what a client is asked to push: the answer to GetTelemetrySubscriptions.
+// Subscription is what a client is asked to push: the response to GetTelemetrySubscriptions.
 type Subscription struct {
 	ClientInstanceID protocol.UUID
 	ID               int32
@@ -167,8 +167,8 @@ type Subscription struct {
 	Interval         time.Duration
 }
 
-// Subscription answers GetTelemetrySubscriptions. A zero id is replaced by a new one. A client that repeats the request
-// before its push interval is over is refused, unless its last push failed with an error that makes clients request the
+// Subscription handles GetTelemetrySubscriptions. A zero id is replaced by a new one. A client that repeats the request
+// before its push interval is over is rejected, unless its last push failed with an error that makes clients request the
 // subscription again immediately.
 func (m *Manager) Subscription(id protocol.UUID, client Client) (Subscription, error) {
 	m.mu.Lock()
@@ -200,7 +200,7 @@ type Push struct {
 	Metrics          []byte
 }
 
-// Push answers PushTelemetry and hands the metrics, decompressed, to the receiver.
+// Push handles PushTelemetry and hands the metrics, decompressed, to the receiver.
 func (m *Manager) Push(p Push, client Client) error {
 	if p.ClientInstanceID.IsZero() || p.ClientInstanceID == (protocol.UUID{15: 1}) {
 		return protocol.Errorf(protocol.ErrInvalidRequest, "%s is not a valid client instance id", p.ClientInstanceID)

@@ -61,7 +61,7 @@ func wantCode(t *testing.T, what string, err error, want protocol.ErrorCode) {
 	}
 }
 
-func TestPushIsRefusedAsByApache(t *testing.T) {
+func TestPushIsRejectedAsByApache(t *testing.T) {
 	w := newTestManager(t)
 	w.subscribe("all", config.ClientSubscription{Metrics: []string{"*"}, IntervalMs: 1000})
 	client := Client{Connection: 1, ID: "c"}
@@ -284,7 +284,7 @@ func TestWalkMetricNames(t *testing.T) {
 	}
 }
 
-// A client needs no right to make thousands of instances, and they outlive its connection.
+// A client needs no permission to make thousands of instances, and they outlive its connection.
 func TestInstancesKeepNoLongNames(t *testing.T) {
 	m, long := newTestManager(t), strings.Repeat("n", 30_000)
 	s, err := m.Subscription(protocol.UUID{}, Client{ID: long, SoftwareName: long, SoftwareVersion: long})

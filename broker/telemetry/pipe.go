@@ -11,7 +11,7 @@ import (
 )
 
 // pipeReceiver writes metrics to a pipe or device, in the same format as fileReceiver. The reader of a pipe may stall, so a
-// single goroutine writes, and clients never wait for it. Metrics are refused while too much is queued.
+// single goroutine writes, and clients never wait for it. Metrics are rejected while too much is queued.
 type pipeReceiver struct {
 	// Constant.
 	file  *os.File

@@ -58,10 +58,10 @@ func (m *Monitor) beginAdmissions() {
 func (m *Monitor) AdmitGroup(groupID string, isNew bool, storedBytes int64) error {
 	m.mu.Lock()
 	err := m.admitGroupLocked(groupID, isNew, storedBytes)
-	isLogged := err != nil && m.refusals.IsDue()
+	isLogged := err != nil && m.rejections.IsDue()
 	m.mu.Unlock()
 	if isLogged { // the responses to commits and to JoinGroup have no message
-		m.broker.Logger.Warn("A rule for tenants refuses a group or its offsets", "group", groupID[:min(len(groupID), 200)], "err", err)
+		m.broker.Logger.Warn("a rule for tenants rejects a group or its offsets", "group", groupID[:min(len(groupID), 200)], "err", err)
 	}
 	return err
 }

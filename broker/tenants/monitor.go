@@ -39,11 +39,11 @@ type Monitor struct {
 	text   string // the value from which the rules come
 	rules  *tenant.Rules
 	stored bytesByPrefix // in the whole cluster, at the last measurement
-	silent int           // brokers that did not answer at the last measurement
+	silent int           // brokers that did not respond at the last measurement
 
 	admitted       admissions // since the last measurement began
 	admittedBefore admissions // before that; nil once that measurement is published
-	refusals       request.RetryLog
+	rejections     request.RetryLog
 
 	meters      map[string]*tenant.Meter // by prefix; replaced as a whole
 	writtenThen map[*tenant.Meter]int64  // the meters at the start of the last measurement
@@ -53,7 +53,7 @@ type Monitor struct {
 // peer is another broker that is alive.
 type peer struct {
 	conn     *brokerclient.Connection // nil after a failure
-	stored   bytesByPrefix            // its last answer
+	stored   bytesByPrefix            // its last response
 	err      error                    // of the last request
 	warnings request.RetryLog
 }
@@ -65,7 +65,7 @@ func New(c *request.Context) *Monitor {
 }
 
 // Apply takes the rules from an image, and reports whether it has new ones. A limit that was raised or removed ends its
-// refusals before Apply returns.
+// rejections before Apply returns.
 func (m *Monitor) Apply(image *metadata.Image) (hasNewRules bool) {
 	text := tenant.Stored(image)
 	m.mu.Lock()
@@ -79,7 +79,7 @@ func (m *Monitor) Apply(image *metadata.Image) (hasNewRules bool) {
 	m.publishLocked()
 	m.mu.Unlock()
 	if err != nil {
-		m.broker.Logger.Error("The rules for tenants cannot be read; topics cannot be changed, and stored bytes have no limit", "key", tenant.RulesKey, "err", err)
+		m.broker.Logger.Error("the rules for tenants cannot be read; topics cannot be changed, and stored bytes have no limit", "key", tenant.RulesKey, "err", err)
 	}
 	select {
 	case m.changed <- struct{}{}:
@@ -119,8 +119,8 @@ func (m *Monitor) Run(ctx context.Context, pool *brokerclient.Pool) {
 	m.keepPeers(nil)
 }
 
-// Measure finds the stored bytes of all tenants, and publishes those that are full. A broker that does not answer counts
-// with its last answer until it is fenced. Its partitions then have other leaders, which count them.
+// Measure finds the stored bytes of all tenants, and publishes those that are full. A broker that does not respond counts
+// with its last response until it is fenced. Its partitions then have other leaders, which count them.
 func (m *Monitor) Measure(ctx context.Context, pool *brokerclient.Pool) {
 	m.measuring.Lock()
 	defer m.measuring.Unlock()
@@ -157,7 +157,7 @@ func (m *Monitor) Measure(ctx context.Context, pool *brokerclient.Pool) {
 		}
 		silent++
 		if ctx.Err() == nil && p.warnings.IsDue() {
-			m.broker.Logger.Warn("Cannot ask a broker for the stored bytes of tenants; its last answer counts", "broker", id, "err", p.err)
+			m.broker.Logger.Warn("cannot ask a broker for the stored bytes of tenants; its last response is used", "broker", id, "err", p.err)
 		}
 	}
 	m.mu.Lock()

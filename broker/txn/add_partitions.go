@@ -11,9 +11,9 @@ type addPartitionsEvent struct {
 	partitions    []protocol.TopicPartition
 	clientVersion int16 // the client's transaction version (KIP-890)
 	verify        bool  // only check that the partitions are in the transaction; do not add them
-	// If patient is set, the event waits while the previous transaction is being completed. Otherwise it is answered with
+	// waitForPrevious makes the event wait while the previous transaction is being completed. Otherwise it fails with
 	// CONCURRENT_TRANSACTIONS, and the client retries.
-	patient bool
+	waitForPrevious bool
 	// reply receives one error code for all partitions. When verifying, it also receives the partitions that are not in the
 	// transaction.
 	reply func(code protocol.ErrorCode, missing []protocol.TopicPartition)
@@ -28,7 +28,7 @@ type deferredAdd struct {
 // maxDeferMs bounds how long an addPartitionsEvent waits. By then its sender has long given up.
 const maxDeferMs = 10_000
 
-// expireDeferred answers the events that have waited for too long with CONCURRENT_TRANSACTIONS, so that their senders
+// expireDeferred fails the events that have waited for too long with CONCURRENT_TRANSACTIONS, so that their senders
 // try again.
 func (c *core) expireDeferred(t *transaction) {
 	for len(t.deferred) > 0 && c.nowMs-t.deferred[0].sinceMs > maxDeferMs {
@@ -39,14 +39,14 @@ func (c *core) expireDeferred(t *transaction) {
 }
 
 func (c *core) addPartitions(e addPartitionsEvent) {
-	answer := func(code protocol.ErrorCode) { c.reply(func() { e.reply(code, nil) }) }
+	respond := func(code protocol.ErrorCode) { c.reply(func() { e.reply(code, nil) }) }
 	t := c.get(e.id)
 	switch {
 	case c.unloaded:
-		answer(protocol.ErrNotCoordinator)
+		respond(protocol.ErrNotCoordinator)
 		return
 	case t == nil:
-		answer(protocol.ErrInvalidProducerIDMapping)
+		respond(protocol.ErrInvalidProducerIDMapping)
 		return
 	case e.verify && t.state == Ongoing && t.producerID == e.producerID && t.epoch == e.producerEpoch && t.partitions.hasAll(e.partitions):
 		// This is safe even during a write. If the write ends the transaction, the marker makes the partition reject later
@@ -56,26 +56,26 @@ func (c *core) addPartitions(e addPartitionsEvent) {
 	case t.writing || (t.state.isPrepared() && t.isNextProducerEpoch(e.producerID, e.producerEpoch)):
 		// The producer's id and epoch cannot be checked yet: they may become current only when the pending write or the
 		// previous transaction completes.
-		if e.patient {
+		if e.waitForPrevious {
 			t.deferred = append(t.deferred, deferredAdd{e, c.nowMs})
 			return
 		}
-		answer(protocol.ErrConcurrentTransactions)
+		respond(protocol.ErrConcurrentTransactions)
 		return
 	case t.producerID != e.producerID:
-		answer(protocol.ErrInvalidProducerIDMapping)
+		respond(protocol.ErrInvalidProducerIDMapping)
 		return
 	case t.epoch != e.producerEpoch:
-		answer(protocol.ErrProducerFenced)
+		respond(protocol.ErrProducerFenced)
 		return
 	case t.state.isPrepared():
-		answer(protocol.ErrConcurrentTransactions)
+		respond(protocol.ErrConcurrentTransactions)
 		return
 	case e.verify:
 		c.verifyPartitions(t, &e)
 		return
 	case t.state == Ongoing && t.partitions.hasAll(e.partitions):
-		answer(protocol.None)
+		respond(protocol.None)
 		return
 	}
 	next := t.idState
@@ -85,10 +85,10 @@ func (c *core) addPartitions(e addPartitionsEvent) {
 	next.partitions = next.partitions.with(e.partitions...)
 	next.clientVersion = e.clientVersion
 	if code := c.admit(t, next.partitions); code != protocol.None {
-		answer(code)
+		respond(code)
 		return
 	}
-	c.write(t, next, answer)
+	c.write(t, next, respond)
 }
 
 // isNextProducerEpoch reports whether producerID and epoch are the values that the producer will use for its next transaction, which

@@ -8,7 +8,7 @@ import (
 )
 
 // Each transactional id counts in the broker's budget for its owner: the principal that has last sent InitProducerId for it.
-// A new id, and a transaction with unusually many partitions, are refused if the owner has no room.
+// A new id, and a transaction with unusually many partitions, are rejected if the owner has no room.
 
 // Upper bounds on the heap, in bytes.
 const (
@@ -17,7 +17,7 @@ const (
 	partitionBytes   = 16
 
 	// prepaidPartitionsBytes is the least that the partitions of a transactional id count. So an ordinary transaction of an id
-	// that exists is never refused.
+	// that exists is never rejected.
 	prepaidPartitionsBytes = 2048
 )
 

@@ -20,7 +20,7 @@ import (
 
 // memoryStorage is a __transaction_state in memory, and all partitions that get markers.
 type memoryStorage struct {
-	async bool // answers from another goroutine
+	async bool // responds from another goroutine
 
 	mu      sync.Mutex
 	batches map[int32][][]byte
@@ -39,10 +39,10 @@ func (s *memoryStorage) Append(a coordinator.Append, done func(int64, error)) {
 		s.batches[a.Partition] = append(s.batches[a.Partition], slices.Clone(a.Batch))
 		s.mu.Unlock()
 	}
-	s.answer(func(err error) { done(0, err) }, nil)
+	s.respond(func(err error) { done(0, err) }, nil)
 }
 
-func (s *memoryStorage) answer(done func(error), err error) {
+func (s *memoryStorage) respond(done func(error), err error) {
 	if s.async {
 		go done(err)
 	} else {
@@ -72,7 +72,7 @@ func (s *memoryStorage) WriteMarker(p protocol.TopicPartition, m Marker, done fu
 		s.markers[fmt.Sprintf("%s commit=%v", p, m.Commit)]++
 	}
 	s.mu.Unlock()
-	s.answer(done, err)
+	s.respond(done, err)
 }
 
 func startCoordinator(t *testing.T, s *memoryStorage) *Coordinator {
@@ -186,7 +186,7 @@ func TestAnotherCoordinatorGoesOn(t *testing.T) {
 		first.Resign(n, 5)
 	}
 	if got := endTxn(first, "tx", p.Producer, true); got.code != protocol.ErrNotCoordinator {
-		t.Errorf("the coordinator that resigned answers %v", got.code)
+		t.Errorf("the coordinator that resigned returns %v", got.code)
 	}
 	second := startCoordinator(t, s)
 	d, code := second.Describe("tx")
@@ -214,8 +214,8 @@ func startStuck(t *testing.T, s *stuckStorage) *Coordinator {
 	return c
 }
 
-// Every waiting request is answered when the leadership ends during an append.
-func TestResigningAnswersAllWaitingRequests(t *testing.T) {
+// Every waiting request gets its response when the leadership ends during an append.
+func TestResigningCompletesAllWaitingRequests(t *testing.T) {
 	s := &stuckStorage{memoryStorage: memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}}}
 	c := startStuck(t, s)
 	p := initProducer(c, "tx")
@@ -230,13 +230,13 @@ func TestResigningAnswersAllWaitingRequests(t *testing.T) {
 	}
 	for range 2 {
 		if code := <-codes; code != protocol.ErrNotCoordinator {
-			t.Errorf("answered %v", code)
+			t.Errorf("got %v", code)
 		}
 	}
 }
 
 // A decision stands while its outcome cannot be written, which is tried ten times a second and logged every ten seconds.
-func TestLogIsNotFloodedWhileReplicasAreAway(t *testing.T) {
+func TestLogIsNotFloodedWhileReplicasAreOffline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &stuckStorage{memoryStorage: memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}, failing: 1}, err: protocol.ErrNotEnoughReplicas}
 		var out bytes.Buffer
@@ -262,7 +262,7 @@ func TestLogIsNotFloodedWhileReplicasAreAway(t *testing.T) {
 	})
 }
 
-// stuckStorage does not answer while it is stuck, or answers with an error.
+// stuckStorage does not respond while it is stuck, or responds with an error.
 type stuckStorage struct {
 	memoryStorage
 	stuck atomic.Bool
@@ -277,7 +277,7 @@ func (s *stuckStorage) Append(a coordinator.Append, done func(int64, error)) {
 	}
 }
 
-// Partitions whose other replicas are away for long do not keep the rest from being loaded.
+// Partitions whose other replicas are offline for long do not keep the rest from being loaded.
 func TestUnreplicatedPartitionsDoNotDelayOtherLoads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &lonelyStorage{memoryStorage: memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}}}
@@ -291,7 +291,7 @@ func TestUnreplicatedPartitionsDoNotDelayOtherLoads(t *testing.T) {
 			id := fmt.Sprint(id)
 			if p, _ := c.PartitionFor(id); p == s.PartitionCount()-1 {
 				if got := initProducer(c, id); got.code != protocol.None {
-					t.Errorf("the last partition answers %v", got.code)
+					t.Errorf("the last partition returns %v", got.code)
 				}
 				if list, code := c.List(func(*Description) bool { return true }); code != protocol.None || len(list) != 1 {
 					t.Errorf("listed are %v, %v", list, code)
@@ -341,7 +341,7 @@ func TestLoadGoesOnInTheNextLeaderEpoch(t *testing.T) {
 	})
 }
 
-// A request that waits for a producer id is answered when the broker stops, although the controller is away.
+// A request that waits for a producer id gets its response when the broker stops, although the controller is offline.
 func TestCloseDoesNotWaitForProducerIDs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &memoryStorage{batches: map[int32][][]byte{}, markers: map[string]int{}}
@@ -355,11 +355,11 @@ func TestCloseDoesNotWaitForProducerIDs(t *testing.T) {
 		if err := c.WaitLoaded(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		answered := make(chan protocol.ErrorCode, 1)
-		c.InitProducerID(context.WithoutCancel(t.Context()), "", "id", 1000, NoProducer, func(_ Producer, code protocol.ErrorCode) { answered <- code })
+		responded := make(chan protocol.ErrorCode, 1)
+		c.InitProducerID(context.WithoutCancel(t.Context()), "", "id", 1000, NoProducer, func(_ Producer, code protocol.ErrorCode) { responded <- code })
 		synctest.Wait()
 		c.Close()
-		if code := <-answered; code == protocol.None {
+		if code := <-responded; code == protocol.None {
 			t.Error("a producer has got an id")
 		}
 	})
@@ -381,7 +381,7 @@ func TestResigningFencesNoProducer(t *testing.T) {
 	}
 	for range 2 {
 		if code := <-codes; code != protocol.ErrNotCoordinator {
-			t.Errorf("answered %v", code)
+			t.Errorf("got %v", code)
 		}
 	}
 }

@@ -61,7 +61,7 @@ type transaction struct {
 	idState
 
 	// Invariant: while the field writing is true, a record of this id is being written and no other state change may start.
-	// The field deferred holds the events that wait for the end of the write, or for the markers.
+	// deferred holds the events that wait for the end of the write, or for the markers.
 	writing  bool
 	deferred []deferredAdd
 
@@ -73,7 +73,7 @@ type transaction struct {
 }
 
 // core holds the transactional ids of one partition of __transaction_state. It makes decisions but has no side effects: step
-// takes an event and returns the actions for the caller to carry out.
+// takes an event and returns the actions for the caller to execute.
 type core struct {
 	cfg              *Config
 	account          *limit.Account // may be nil
@@ -136,7 +136,7 @@ type (
 	expireIDsEvent struct{}
 	// loadedEvent completes the transactions that an earlier coordinator had decided but not completed.
 	loadedEvent struct{}
-	// unloadEvent answers all waiting requests, because this broker no longer leads the partition.
+	// unloadEvent responds to all waiting requests, because this broker no longer leads the partition.
 	unloadEvent struct{}
 )
 
@@ -219,7 +219,7 @@ func (c *core) resumeDeferred(t *transaction) {
 	}
 }
 
-// unload answers all waiting requests. The core is not used after that.
+// unload responds to all waiting requests. The core is not used after that.
 func (c *core) unload() {
 	c.unloaded = true
 	for _, t := range c.transactions {

@@ -91,7 +91,7 @@ func describeRecord(t testing.TB, key, value []byte) string {
 }
 
 func (w *world) init(id string, pid int64, epoch int16) string {
-	answer := "no answer"
+	answer := "no response"
 	e := initProducerIDEvent{id: id, timeoutMs: 60_000, producerID: pid, producerEpoch: epoch, fresh: noID}
 	e.reply = func(r producerResult) {
 		if r.needsID {
@@ -107,7 +107,7 @@ func (w *world) init(id string, pid int64, epoch int16) string {
 }
 
 func (w *world) end(id string, pid int64, epoch int16, commit bool, version int16) string {
-	answer := "no answer"
+	answer := "no response"
 	e := endTxnEvent{id: id, producerID: pid, producerEpoch: epoch, commit: commit, clientVersion: version, fresh: noID}
 	e.reply = func(r producerResult) {
 		if r.needsID {
@@ -123,14 +123,14 @@ func (w *world) end(id string, pid int64, epoch int16, commit bool, version int1
 }
 
 func (w *world) add(id string, pid int64, epoch, version int16, partitions ...string) string {
-	answer := "no answer"
+	answer := "no response"
 	w.step(addPartitionsEvent{id: id, producerID: pid, producerEpoch: epoch, clientVersion: version, partitions: parsePartitions(partitions),
 		reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { answer = fmt.Sprint(int(code)) }})
 	return answer
 }
 
 func (w *world) verify(id string, pid int64, epoch int16, partitions ...string) string {
-	answer := "no answer"
+	answer := "no response"
 	w.step(addPartitionsEvent{id: id, producerID: pid, producerEpoch: epoch, partitions: parsePartitions(partitions), verify: true,
 		reply: func(code protocol.ErrorCode, missing []protocol.TopicPartition) {
 			answer = fmt.Sprintf("%d missing %d", code, len(missing))
@@ -256,7 +256,7 @@ func TestProducerBeginsAnewWithItsTransactionOpen(t *testing.T) {
 	w.add("tx", 1, 0, 2, "orders-0")
 	w.expect("first", w.init("tx", 1, 0), "51 pid -1 e-1")
 	w.expect("again", w.init("tx", 1, 0), "0 pid 1 e1")
-	w.expect("the answer was lost", w.init("tx", 1, 0), "0 pid 1 e1")
+	w.expect("the response was lost", w.init("tx", 1, 0), "0 pid 1 e1")
 }
 
 func TestOldClientKeepsItsEpoch(t *testing.T) {
@@ -335,7 +335,7 @@ func TestPatientRequestWaitsForTheTransactionBefore(t *testing.T) {
 	w.holdMarkers = true
 	w.end("tx", 1, 0, true, 2)
 	answer := "waits"
-	w.step(addPartitionsEvent{id: "tx", producerID: 1, producerEpoch: 1, clientVersion: 2, partitions: parsePartitions([]string{"a-0"}), patient: true,
+	w.step(addPartitionsEvent{id: "tx", producerID: 1, producerEpoch: 1, clientVersion: 2, partitions: parsePartitions([]string{"a-0"}), waitForPrevious: true,
 		reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { answer = fmt.Sprint(int(code)) }})
 	w.expect("while markers are written", answer, "waits")
 	w.release()
@@ -350,19 +350,19 @@ func TestPatientRequestsDoNotPileUp(t *testing.T) {
 	w.add("tx", 1, 0, 2, "a-0")
 	w.holdMarkers = true
 	w.end("tx", 1, 0, true, 2)
-	var answers []protocol.ErrorCode
+	var responses []protocol.ErrorCode
 	for range 100 {
 		w.nowMs += 1000
-		w.step(addPartitionsEvent{id: "tx", producerID: 1, producerEpoch: 1, clientVersion: 2, partitions: parsePartitions([]string{"a-0"}), patient: true,
-			reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { answers = append(answers, code) }})
+		w.step(addPartitionsEvent{id: "tx", producerID: 1, producerEpoch: 1, clientVersion: 2, partitions: parsePartitions([]string{"a-0"}), waitForPrevious: true,
+			reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { responses = append(responses, code) }})
 	}
 	w.step(abortTimedOutEvent{})
-	if n := len(w.core.transactions["tx"].deferred); n > 11 || len(answers) != 100-n || answers[0] != protocol.ErrConcurrentTransactions {
-		t.Errorf("%d of 100 requests still wait, answered are %v", n, answers)
+	if n := len(w.core.transactions["tx"].deferred); n > 11 || len(responses) != 100-n || responses[0] != protocol.ErrConcurrentTransactions {
+		t.Errorf("%d of 100 requests still wait, the responses are %v", n, responses)
 	}
 	w.release()
-	if len(answers) != 100 || answers[99] != protocol.None {
-		t.Errorf("answered are %v", answers)
+	if len(responses) != 100 || responses[99] != protocol.None {
+		t.Errorf("the responses are %v", responses)
 	}
 }
 
@@ -437,7 +437,7 @@ func (w *world) successor() *world {
 }
 
 // A coordinator that takes over sends the markers of decided transactions.
-func TestLoadedDecisionIsCarriedOut(t *testing.T) {
+func TestLoadedDecisionIsCompleted(t *testing.T) {
 	w := newWorld(t)
 	w.init("tx", -1, -1)
 	w.add("tx", 1, 0, 2, "a-0")
@@ -451,18 +451,18 @@ func TestLoadedDecisionIsCarriedOut(t *testing.T) {
 
 // The EndTxn response gives the new epoch while markers are still on their way to other brokers. A producer that aborts at once, under that
 // epoch, must get an error that it can retry, not PRODUCER_FENCED.
-func TestAbortRightBehindACommitIsNotFenced(t *testing.T) {
+func TestAbortJustAfterACommitIsNotFenced(t *testing.T) {
 	w := newWorld(t)
 	w.init("a", -1, -1)
 	w.add("a", 1, 0, epochBump, "t-0")
 	w.holdMarkers = true
 	w.end("a", 1, 0, true, epochBump)
 	if got := w.end("a", 1, 1, false, epochBump); !strings.HasPrefix(got, fmt.Sprint(int16(protocol.ErrConcurrentTransactions), " ")) {
-		t.Errorf("an abort before the markers are written is answered %q", got)
+		t.Errorf("an abort before the markers are written gets %q", got)
 	}
 	w.release()
 	if got := w.end("a", 1, 1, false, epochBump); !strings.HasPrefix(got, "0 ") {
-		t.Errorf("an abort after that is answered %q", got)
+		t.Errorf("an abort after that gets %q", got)
 	}
 }
 

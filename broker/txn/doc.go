@@ -4,11 +4,11 @@
 //
 // A [Coordinator] manages the transactional ids whose partition of __transaction_state this broker leads. Package
 // coordinator loads these partitions and writes their records. For each partition, a pure state machine, the core, makes all
-// decisions: it takes an event and the time, and returns records to write, markers to send and answers. It has no goroutine,
+// decisions: it takes an event and the time, and returns records to write, markers to send and responses. It has no goroutine,
 // clock or I/O, so a simulation test can drive it too.
 //
 // A decision is written to __transaction_state, in Apache Kafka's record schemas, and replicated before the producer
-// is answered and before a marker is sent. Each marker is sent again until it has been written; only then can the
+// gets its response and before a marker is sent. Each marker is sent again until it has been written; only then can the
 // producer's next transaction begin.
 //
 // Every request method takes a done function and calls it exactly once, now or later, from any goroutine and with no

@@ -14,44 +14,44 @@ type endTxnEvent struct {
 }
 
 func (c *core) endTransaction(e endTxnEvent) {
-	answer := func(r producerResult) { c.reply(func() { e.reply(r) }) }
+	respond := func(r producerResult) { c.reply(func() { e.reply(r) }) }
 	t := c.get(e.id)
 	switch {
 	case c.unloaded:
-		answer(producerErrorResult(protocol.ErrNotCoordinator))
+		respond(producerErrorResult(protocol.ErrNotCoordinator))
 	case t == nil:
-		answer(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
+		respond(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
 	case t.writing:
-		answer(producerErrorResult(protocol.ErrConcurrentTransactions))
+		respond(producerErrorResult(protocol.ErrConcurrentTransactions))
 	case e.clientVersion < epochBump:
-		c.endWithoutEpochBump(t, &e, answer)
+		c.endWithoutEpochBump(t, &e, respond)
 	default:
-		c.endWithEpochBump(t, &e, answer)
+		c.endWithEpochBump(t, &e, respond)
 	}
 }
 
 // endWithoutEpochBump handles EndTxn from a client whose epoch stays the same across transactions. A retried request and a request for
-// the next transaction carry the same epoch, so only the transaction's state can tell them apart.
-func (c *core) endWithoutEpochBump(t *transaction, e *endTxnEvent, answer func(producerResult)) {
+// the next transaction carry the same epoch, so only the transaction's state can distinguish them.
+func (c *core) endWithoutEpochBump(t *transaction, e *endTxnEvent, respond func(producerResult)) {
 	switch {
 	case t.producerID != e.producerID:
-		answer(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
+		respond(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
 	case t.epoch != e.producerEpoch:
-		answer(producerErrorResult(protocol.ErrProducerFenced))
+		respond(producerErrorResult(protocol.ErrProducerFenced))
 	case t.state == Ongoing:
-		c.prepareEnd(t, e, answer)
+		c.prepareEnd(t, e, respond)
 	case t.state == prepareStateFor(e.commit):
-		answer(producerErrorResult(protocol.ErrConcurrentTransactions))
+		respond(producerErrorResult(protocol.ErrConcurrentTransactions))
 	case t.state == prepareStateFor(e.commit).completeState():
-		answer(producerResult{producerID: t.producerID, producerEpoch: t.epoch})
+		respond(producerResult{producerID: t.producerID, producerEpoch: t.epoch})
 	default:
-		answer(producerErrorResult(protocol.ErrInvalidTxnState))
+		respond(producerErrorResult(protocol.ErrInvalidTxnState))
 	}
 }
 
 // endWithEpochBump handles EndTxn from a client that gets a new epoch with every end of a transaction. A retried request can be
 // recognized because it still carries the previous epoch.
-func (c *core) endWithEpochBump(t *transaction, e *endTxnEvent, answer func(producerResult)) {
+func (c *core) endWithEpochBump(t *transaction, e *endTxnEvent, respond func(producerResult)) {
 	isCurrent := e.producerID == t.producerID && e.producerEpoch == t.epoch
 	isRepeated := e.producerEpoch >= 0 && e.producerEpoch == t.lastEpoch &&
 		(e.producerID == t.producerID || (e.producerID == t.previousProducerID && e.producerEpoch == lastEpoch))
@@ -61,54 +61,54 @@ func (c *core) endWithEpochBump(t *transaction, e *endTxnEvent, answer func(prod
 	switch {
 	// The producer already ends its next transaction, while the markers of this one are outstanding.
 	case t.state.isPrepared() && isNext:
-		answer(producerErrorResult(protocol.ErrConcurrentTransactions))
+		respond(producerErrorResult(protocol.ErrConcurrentTransactions))
 	case e.producerID != t.producerID && !(isRepeated && t.state.isCompleted()):
-		answer(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
+		respond(producerErrorResult(protocol.ErrInvalidProducerIDMapping))
 	case t.state == Ongoing && isCurrent:
-		c.prepareEnd(t, e, answer)
+		c.prepareEnd(t, e, respond)
 		// The request is a retry. It succeeds only when the markers are written, and only if it asks for the same outcome.
 	case t.state.isPrepared() && isRepeated:
-		answer(producerErrorResult(protocol.ErrConcurrentTransactions))
+		respond(producerErrorResult(protocol.ErrConcurrentTransactions))
 	// A retry asks for the same outcome, so the coordinator has aborted this transaction after its timeout. Applications recover
 	// from PRODUCER_FENCED with a new producer, but not from INVALID_TXN_STATE (KAFKA-20785).
 	case t.state == CompleteAbort && isRepeated && e.commit:
-		answer(producerErrorResult(protocol.ErrProducerFenced))
+		respond(producerErrorResult(protocol.ErrProducerFenced))
 	case t.state.isCompleted() && isRepeated:
 		if t.state != prepareStateFor(e.commit).completeState() {
-			answer(producerErrorResult(protocol.ErrInvalidTxnState))
+			respond(producerErrorResult(protocol.ErrInvalidTxnState))
 			return
 		}
-		c.answerAlreadyEnded(t, e, answer)
+		c.respondAlreadyEnded(t, e, respond)
 	case (t.state.isCompleted() || t.state == Empty) && isCurrent:
 		if e.commit {
-			answer(producerErrorResult(protocol.ErrInvalidTxnState))
+			respond(producerErrorResult(protocol.ErrInvalidTxnState))
 			return
 		}
-		c.prepareEnd(t, e, answer) // no transaction is open, but the producer still gets a new epoch
+		c.prepareEnd(t, e, respond) // no transaction is open, but the producer still gets a new epoch
 	default:
-		answer(producerErrorResult(protocol.ErrProducerFenced))
+		respond(producerErrorResult(protocol.ErrProducerFenced))
 	}
 }
 
-// answerAlreadyEnded answers for a transaction that an earlier request or a timeout has already ended. If ending it used up the
+// respondAlreadyEnded responds for a transaction that an earlier request or a timeout has already ended. If ending it used up the
 // last epoch, the producer gets a new producer id.
-func (c *core) answerAlreadyEnded(t *transaction, e *endTxnEvent, answer func(producerResult)) {
+func (c *core) respondAlreadyEnded(t *transaction, e *endTxnEvent, respond func(producerResult)) {
 	if t.epoch <= lastEpoch {
-		answer(producerResult{producerID: t.producerID, producerEpoch: t.epoch})
+		respond(producerResult{producerID: t.producerID, producerEpoch: t.epoch})
 		return
 	}
 	if e.fresh == noID {
-		answer(producerResult{needsID: true})
+		respond(producerResult{needsID: true})
 		return
 	}
 	next := t.idState
 	next.rotateProducerID(e.fresh)
 	c.write(t, next, func(code protocol.ErrorCode) {
 		if code != protocol.None {
-			answer(producerErrorResult(code))
+			respond(producerErrorResult(code))
 			return
 		}
-		answer(producerResult{producerID: next.producerID, producerEpoch: next.epoch})
+		respond(producerResult{producerID: next.producerID, producerEpoch: next.epoch})
 	})
 }
 
@@ -118,9 +118,9 @@ func (m *idState) rotateProducerID(producerID int64) {
 	m.lastEpoch, m.epoch = lastEpoch, 0
 }
 
-// prepareEnd writes the producer's decision to commit or abort, answers, and then sends the markers. For clients of
+// prepareEnd writes the producer's decision to commit or abort, responds, and then sends the markers. For clients of
 // transaction version 2 it also raises the epoch.
-func (c *core) prepareEnd(t *transaction, e *endTxnEvent, answer func(producerResult)) {
+func (c *core) prepareEnd(t *transaction, e *endTxnEvent, respond func(producerResult)) {
 	next := t.idState
 	next.state, next.clientVersion = prepareStateFor(e.commit), e.clientVersion
 	if t.state != Ongoing {
@@ -131,7 +131,7 @@ func (c *core) prepareEnd(t *transaction, e *endTxnEvent, answer func(producerRe
 	if e.clientVersion >= epochBump {
 		if t.epoch >= lastEpoch {
 			if e.fresh == noID {
-				answer(producerResult{needsID: true})
+				respond(producerResult{needsID: true})
 				return
 			}
 			next.nextProducerID = e.fresh
@@ -147,7 +147,7 @@ func (c *core) prepareEnd(t *transaction, e *endTxnEvent, answer func(producerRe
 		if code != protocol.None {
 			result = producerErrorResult(code)
 		}
-		answer(result)
+		respond(result)
 	})
 }
 

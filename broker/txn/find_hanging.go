@@ -47,7 +47,7 @@ func (h *Handlers) FindHanging(candidates []hanging.Transaction) ([]hanging.Foun
 		Open: func(context.Context) ([]hanging.Transaction, error) { return h.OpenTransactions(), nil },
 		Request: func(ctx context.Context, broker int32, req kmsg.Request) (kmsg.Response, error) {
 			if broker == h.NodeID {
-				return h.answerLocally(req), nil
+				return h.serveLocally(req), nil
 			}
 			if _, ok := conns[broker]; !ok {
 				conn, err := h.opts.Peers.Connect(ctx, broker)
@@ -67,9 +67,9 @@ func (h *Handlers) FindHanging(candidates []hanging.Transaction) ([]hanging.Foun
 	return hanging.Find(ctx, c, candidates)
 }
 
-// answerLocally answers a request of [hanging.Find] from this broker's coordinator, with the fields that Find reads. A
+// serveLocally serves a request of [hanging.Find] from this broker's coordinator, with the fields that Find reads. A
 // standalone broker cannot connect to itself.
-func (h *Handlers) answerLocally(req kmsg.Request) kmsg.Response {
+func (h *Handlers) serveLocally(req kmsg.Request) kmsg.Response {
 	if req, ok := req.(*kmsg.ListTransactionsRequest); ok {
 		slices.Sort(req.ProducerIDFilters)
 		list, code := h.coordinator.List(func(d *Description) bool {

@@ -26,13 +26,13 @@ func newProducerIDs(c *request.Context, epoch func() int64) *producerIDs {
 	return &producerIDs{Context: c, epoch: epoch, turn: make(chan struct{}, 1)}
 }
 
-// producerIDPatience is how long a producer waits for an id while the controller is unavailable.
-const producerIDPatience = 30 * time.Second
+// producerIDTimeout is how long a producer waits for an id while the controller is unavailable.
+const producerIDTimeout = 30 * time.Second
 
 // nextID returns a producer id that has never been used. Every error wraps COORDINATOR_LOAD_IN_PROGRESS, whatever the cause,
 // because older Java clients retry after this code and give up after most others.
 func (p *producerIDs) nextID(ctx context.Context) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, producerIDPatience)
+	ctx, cancel := context.WithTimeout(ctx, producerIDTimeout)
 	defer cancel()
 	select {
 	case p.turn <- struct{}{}:

@@ -25,29 +25,29 @@ func fencedCode(r *network.Request, code protocol.ErrorCode, since int16) int16 
 	return int16(code)
 }
 
-// initTransactionalProducer answers an InitProducerId with a transactional id.
+// initTransactionalProducer handles an InitProducerId with a transactional id.
 func (h *Handlers) initTransactionalProducer(r *network.Request, req *kmsg.InitProducerIDRequest) {
-	answer := func(p Producer, code protocol.ErrorCode) {
+	respond := func(p Producer, code protocol.ErrorCode) {
 		resp := kmsg.NewPtrInitProducerIDResponse()
 		resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch = fencedCode(r, code, 4), p.ID, p.Epoch
 		r.Reply(resp)
 	}
 	id := *req.TransactionalID
 	if !h.Authorize(r, acl.Write, acl.TransactionalID(id)) {
-		answer(NoProducer, protocol.ErrTransactionalIDAuthorizationFailed)
+		respond(NoProducer, protocol.ErrTransactionalIDAuthorizationFailed)
 		return
 	}
 	if id != "" {
 		h.opts.EnsureTopic(r.Context(), StateTopic) // if this fails, the id has no coordinator and the response says so
 	}
 	owner := coordinator.OwnerOf(r.Session.Principal.String())
-	h.coordinator.InitProducerID(r.Context(), owner, id, req.TransactionTimeoutMillis, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, answer)
+	h.coordinator.InitProducerID(r.Context(), owner, id, req.TransactionTimeoutMillis, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, respond)
 }
 
 // HandleAddPartitionsToTxn, key 24, v0-v5 (KIP-98, KIP-890): add partitions to a transaction. Up to v3 the request comes
 // from clients and needs Write on the transactional id and on each topic. Later versions come from brokers and need
 // ClusterAction; they can also just verify that partitions are in the transaction. Some clients send these versions too, and
-// then need the same rights as for v3.
+// then need the same permissions as for v3.
 func (h *Handlers) HandleAddPartitionsToTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.AddPartitionsToTxnRequest)
 	if r.Version >= firstForBrokers {
@@ -76,7 +76,7 @@ func (h *Handlers) HandleAddPartitionsToTxn(r *network.Request) {
 		return
 	}
 	image := h.Image()
-	refused := map[protocol.TopicPartition]protocol.ErrorCode{}
+	rejected := map[protocol.TopicPartition]protocol.ErrorCode{}
 	var partitions []protocol.TopicPartition
 	for _, t := range req.Topics {
 		allowed := !metadata.IsInternal(t.Topic) && h.Authorize(r, acl.Write, acl.Topic(t.Topic))
@@ -84,15 +84,15 @@ func (h *Handlers) HandleAddPartitionsToTxn(r *network.Request) {
 			p := protocol.TopicPartition{Topic: t.Topic, Partition: n}
 			partitions = append(partitions, p)
 			if !allowed {
-				refused[p] = protocol.ErrTopicAuthorizationFailed
+				rejected[p] = protocol.ErrTopicAuthorizationFailed
 			} else if image.Partition(p) == nil {
-				refused[p] = protocol.ErrUnknownTopicOrPartition
+				rejected[p] = protocol.ErrUnknownTopicOrPartition
 			}
 		}
 	}
-	if len(refused) > 0 {
+	if len(rejected) > 0 {
 		reply(func(topic string, partition int32) protocol.ErrorCode {
-			if code, ok := refused[protocol.TopicPartition{Topic: topic, Partition: partition}]; ok {
+			if code, ok := rejected[protocol.TopicPartition{Topic: topic, Partition: partition}]; ok {
 				return code
 			}
 			return protocol.ErrOperationNotAttempted
@@ -166,7 +166,7 @@ func (h *Handlers) addPartitionsForBrokers(r *network.Request, req *kmsg.AddPart
 	left()
 }
 
-// mayAddPartitions reports whether the sender of a request of v4 or later has ClusterAction or, failing that, the rights
+// mayAddPartitions reports whether the sender of a request of v4 or later has ClusterAction or, failing that, the permissions
 // that v3 would need. With an authorizer, Apache Kafka accepts only ClusterAction. This broker is more lenient because, if a
 // cluster secret is configured, only brokers can have ClusterAction. A client that sends v4 or later would otherwise be
 // unable to use transactions.
@@ -212,56 +212,56 @@ func countdown(n int, done func()) func() {
 // transaction. Needs Write on the transactional id and Read on the group.
 func (h *Handlers) HandleAddOffsetsToTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.AddOffsetsToTxnRequest)
-	answer := func(code protocol.ErrorCode) {
+	respond := func(code protocol.ErrorCode) {
 		resp := kmsg.NewPtrAddOffsetsToTxnResponse()
 		resp.ErrorCode = fencedCode(r, code, 2)
 		r.Reply(resp)
 	}
 	switch {
 	case !h.Authorize(r, acl.Write, acl.TransactionalID(req.TransactionalID)):
-		answer(protocol.ErrTransactionalIDAuthorizationFailed)
+		respond(protocol.ErrTransactionalIDAuthorizationFailed)
 		return
 	case !h.Authorize(r, acl.Read, acl.Group(req.Group)):
-		answer(protocol.ErrGroupAuthorizationFailed)
+		respond(protocol.ErrGroupAuthorizationFailed)
 		return
 	}
 	h.opts.EnsureTopic(r.Context(), group.OffsetsTopic)
 	partition, ok := h.opts.Groups.PartitionFor(req.Group)
 	if !ok {
-		answer(protocol.ErrCoordinatorNotAvailable)
+		respond(protocol.ErrCoordinatorNotAvailable)
 		return
 	}
 	h.coordinator.AddPartitions(Partitions{
 		TransactionalID: req.TransactionalID, Producer: Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 		Partitions: []protocol.TopicPartition{{Topic: group.OffsetsTopic, Partition: partition}},
-	}, func(code protocol.ErrorCode, _ []protocol.TopicPartition) { answer(code) })
+	}, func(code protocol.ErrorCode, _ []protocol.TopicPartition) { respond(code) })
 }
 
 // HandleEndTxn, key 26, v0-v5 (KIP-98, KIP-890): commit or abort a transaction. Needs Write on
 // the transactional id.
 func (h *Handlers) HandleEndTxn(r *network.Request) {
 	req := r.Msg.(*kmsg.EndTxnRequest)
-	answer := func(p Producer, code protocol.ErrorCode) {
+	respond := func(p Producer, code protocol.ErrorCode) {
 		resp := kmsg.NewPtrEndTxnResponse()
 		resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch = fencedCode(r, code, 2), p.ID, p.Epoch
 		r.Reply(resp)
 	}
 	if !h.Authorize(r, acl.Write, acl.TransactionalID(req.TransactionalID)) {
-		answer(NoProducer, protocol.ErrTransactionalIDAuthorizationFailed)
+		respond(NoProducer, protocol.ErrTransactionalIDAuthorizationFailed)
 		return
 	}
 	version := int16(0)
 	if r.Version >= 5 {
 		version = 2
 	}
-	h.coordinator.EndTxn(r.Context(), req.TransactionalID, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, req.Commit, version, answer)
+	h.coordinator.EndTxn(r.Context(), req.TransactionalID, Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, req.Commit, version, respond)
 }
 
 // HandleTxnOffsetCommit, key 28, v0-v6 (KIP-98, KIP-447, KIP-890): commit a group's offsets
 // with a transaction. Needs Write on the transactional id, Read on the group and on each topic.
 func (h *Handlers) HandleTxnOffsetCommit(r *network.Request) {
 	req := r.Msg.(*kmsg.TxnOffsetCommitRequest)
-	refuse := func(code protocol.ErrorCode) {
+	reject := func(code protocol.ErrorCode) {
 		resp := kmsg.NewPtrTxnOffsetCommitResponse()
 		for _, t := range req.Topics {
 			topic := kmsg.NewTxnOffsetCommitResponseTopic()
@@ -276,17 +276,17 @@ func (h *Handlers) HandleTxnOffsetCommit(r *network.Request) {
 		r.Reply(resp)
 	}
 	if !h.Authorize(r, acl.Write, acl.TransactionalID(req.TransactionalID)) {
-		refuse(protocol.ErrTransactionalIDAuthorizationFailed)
+		reject(protocol.ErrTransactionalIDAuthorizationFailed)
 		return
 	}
 	if !h.Authorize(r, acl.Read, acl.Group(req.Group)) {
-		refuse(protocol.ErrGroupAuthorizationFailed)
+		reject(protocol.ErrGroupAuthorizationFailed)
 		return
 	}
 	h.opts.EnsureTopic(r.Context(), group.OffsetsTopic)
 	h.verifyOffsets(req, func(v *log.Verification, code protocol.ErrorCode) {
 		if code != protocol.None {
-			refuse(group.VerificationCode(code, r.Version))
+			reject(group.VerificationCode(code, r.Version))
 			return
 		}
 		ctx := group.ContextOf(r)
@@ -349,12 +349,12 @@ func (h *Handlers) HandleWriteTxnMarkers(r *network.Request) {
 	// Several markers for one producer share one entry in the response. Given several entries, Apache Kafka's coordinator
 	// reads only the last.
 	type place struct{ marker, topic int }
-	answers, places := map[int64]int{}, make([]place, len(req.Markers))
+	responses, places := map[int64]int{}, make([]place, len(req.Markers))
 	for i, m := range req.Markers {
-		at, ok := answers[m.ProducerID]
+		at, ok := responses[m.ProducerID]
 		if !ok {
 			at = len(resp.Markers)
-			answers[m.ProducerID] = at
+			responses[m.ProducerID] = at
 			marker := kmsg.NewWriteTxnMarkersResponseMarker()
 			marker.ProducerID = m.ProducerID
 			resp.Markers = append(resp.Markers, marker)

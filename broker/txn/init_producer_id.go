@@ -14,7 +14,7 @@ type initProducerIDEvent struct {
 	reply         func(producerResult)
 }
 
-// producerResult is the answer to an initProducerIDEvent or an endTxnEvent.
+// producerResult is the response to an initProducerIDEvent or an endTxnEvent.
 type producerResult struct {
 	code          protocol.ErrorCode
 	needsID       bool // the event must be sent again with an unused producer id
@@ -30,22 +30,22 @@ func producerErrorResult(code protocol.ErrorCode) producerResult {
 // fenced by a higher epoch. If it has left a transaction open, that transaction is aborted first: the new producer gets
 // CONCURRENT_TRANSACTIONS and retries until the markers are written.
 func (c *core) initProducerID(e initProducerIDEvent) {
-	answer := func(r producerResult) { c.reply(func() { e.reply(r) }) }
+	respond := func(r producerResult) { c.reply(func() { e.reply(r) }) }
 	if c.unloaded {
-		answer(producerErrorResult(protocol.ErrNotCoordinator))
+		respond(producerErrorResult(protocol.ErrNotCoordinator))
 		return
 	}
 	t := c.transactions[e.id]
 	if t == nil {
-		// The budget is asked first, so that a request that is refused uses up no producer id.
+		// The budget is asked first, so that a request that is rejected uses up no producer id.
 		t = &transaction{id: e.id, owner: e.owner, idState: newIDState(e.fresh)}
 		if code := c.admit(t, nil); code != protocol.None {
-			answer(producerErrorResult(code))
+			respond(producerErrorResult(code))
 			return
 		}
 		if e.fresh == noID {
 			c.remove(t)
-			answer(producerResult{needsID: true})
+			respond(producerResult{needsID: true})
 			return
 		}
 		c.transactions[e.id] = t
@@ -55,23 +55,23 @@ func (c *core) initProducerID(e initProducerIDEvent) {
 	isOwner := e.producerID != noID
 	switch {
 	case t.writing || t.state.isPrepared():
-		answer(producerErrorResult(protocol.ErrConcurrentTransactions))
+		respond(producerErrorResult(protocol.ErrConcurrentTransactions))
 	case isOwner && t.epoch != noID && !t.hasProducer(e.producerID, e.producerEpoch):
-		answer(producerErrorResult(protocol.ErrProducerFenced))
+		respond(producerErrorResult(protocol.ErrProducerFenced))
 	case t.state == Ongoing:
 		if isOwner && e.producerEpoch != t.epoch {
 			// A late request of an earlier session must not abort the transaction of the current one.
-			answer(producerErrorResult(protocol.ErrProducerFenced))
+			respond(producerErrorResult(protocol.ErrProducerFenced))
 			return
 		}
 		c.fenceProducer(t, isOwner, func(code protocol.ErrorCode) {
 			if code == protocol.None {
 				code = protocol.ErrConcurrentTransactions // until the markers are written
 			}
-			answer(producerErrorResult(code))
+			respond(producerErrorResult(code))
 		})
 	default:
-		c.assignProducerEpoch(t, &e, answer)
+		c.assignProducerEpoch(t, &e, respond)
 	}
 }
 
@@ -82,7 +82,7 @@ func (t *transaction) hasProducer(producerID int64, epoch int16) bool {
 }
 
 // assignProducerEpoch gives the producer its epoch. It must be called only while no transaction is open.
-func (c *core) assignProducerEpoch(t *transaction, e *initProducerIDEvent, answer func(producerResult)) {
+func (c *core) assignProducerEpoch(t *transaction, e *initProducerIDEvent, respond func(producerResult)) {
 	next := t.idState
 	next.state = Empty
 	next.partitions = nil
@@ -94,7 +94,7 @@ func (c *core) assignProducerEpoch(t *transaction, e *initProducerIDEvent, answe
 	case e.producerID != noID && e.producerEpoch == t.lastEpoch && t.epoch <= lastEpoch:
 		// The request is a retry, or the producer's transaction timed out. Either way the epoch has already been raised.
 	case e.producerID != noID && e.producerEpoch != t.epoch && e.producerEpoch != t.lastEpoch:
-		answer(producerErrorResult(protocol.ErrProducerFenced))
+		respond(producerErrorResult(protocol.ErrProducerFenced))
 		return
 	default:
 		next.lastEpoch = noID
@@ -106,7 +106,7 @@ func (c *core) assignProducerEpoch(t *transaction, e *initProducerIDEvent, answe
 			break
 		}
 		if e.fresh == noID {
-			answer(producerResult{needsID: true})
+			respond(producerResult{needsID: true})
 			return
 		}
 		next.previousProducerID, next.producerID, next.epoch = t.producerID, e.fresh, 0
@@ -115,9 +115,9 @@ func (c *core) assignProducerEpoch(t *transaction, e *initProducerIDEvent, answe
 	t.owner = e.owner
 	c.write(t, next, func(code protocol.ErrorCode) {
 		if code != protocol.None {
-			answer(producerErrorResult(code))
+			respond(producerErrorResult(code))
 			return
 		}
-		answer(producerResult{producerID: next.producerID, producerEpoch: next.epoch})
+		respond(producerResult{producerID: next.producerID, producerEpoch: next.epoch})
 	})
 }

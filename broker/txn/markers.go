@@ -21,7 +21,7 @@ func (h *Handlers) WriteMarker(p protocol.TopicPartition, m Marker, done func(er
 	}
 	written := func(err error) {
 		if errors.Is(err, protocol.ErrInvalidProducerEpoch) {
-			h.Logger.Warn("A transaction marker was rejected: the partition already has a newer producer epoch", "topic", p.Topic, "partition", p.Partition,
+			h.Logger.Warn("a transaction marker was rejected: the partition already has a newer producer epoch", "topic", p.Topic, "partition", p.Partition,
 				"producerId", m.ProducerID, "producerEpoch", m.ProducerEpoch, "err", err)
 			err = nil
 		}
@@ -60,15 +60,15 @@ func (h *Handlers) writeMarker(tp protocol.TopicPartition, m Marker, done func(e
 	})
 }
 
-// verificationTimeout is how long a write waits for the previous transaction to complete, and for the coordinator to answer.
+// verificationTimeout is how long a write waits for the previous transaction to complete, and for the coordinator to respond.
 const verificationTimeout = 2 * time.Second
 
 // Verify checks with the transaction's coordinator whether the producer may write to the partitions. From transaction
 // version 2 on, it also adds them to the transaction. It calls done once, within verificationTimeout.
 func (h *Handlers) Verify(w Write, partitions []protocol.TopicPartition, done func(code protocol.ErrorCode, missing []protocol.TopicPartition)) {
-	var answered atomic.Bool
-	answer := func(code protocol.ErrorCode, missing []protocol.TopicPartition) {
-		if !answered.CompareAndSwap(false, true) {
+	var responded atomic.Bool
+	respond := func(code protocol.ErrorCode, missing []protocol.TopicPartition) {
+		if !responded.CompareAndSwap(false, true) {
 			return
 		}
 		if code == protocol.ErrProducerFenced {
@@ -81,12 +81,12 @@ func (h *Handlers) Verify(w Write, partitions []protocol.TopicPartition, done fu
 		TransactionVersion: w.Version, Verify: w.Version < 2, Wait: true,
 	}, func(code protocol.ErrorCode, missing []protocol.TopicPartition) {
 		if code == protocol.ErrNotCoordinator && h.opts.Peers.IsClustered() {
-			h.verifyRemotely(remoteVerification{Write: w, partitions: partitions, done: answer, until: time.Now().Add(verificationTimeout)})
+			h.verifyRemotely(remoteVerification{Write: w, partitions: partitions, done: respond, until: time.Now().Add(verificationTimeout)})
 			return
 		}
-		answer(code, missing)
+		respond(code, missing)
 	})
-	if !answered.Load() {
-		time.AfterFunc(verificationTimeout, func() { answer(protocol.ErrConcurrentTransactions, nil) })
+	if !responded.Load() {
+		time.AfterFunc(verificationTimeout, func() { respond(protocol.ErrConcurrentTransactions, nil) })
 	}
 }

@@ -25,7 +25,7 @@ func TestMarkerFailsWhilePartitionHasNoLeader(t *testing.T) {
 	image, _ := draft.Finish(1)
 	h := &Handlers{Context: &request.Context{NodeID: 1, Metadata: metadatatest.FixedStore{Served: image}}}
 	for topic, want := range map[string]error{"offline": protocol.ErrLeaderNotAvailable, "deleted": nil} {
-		got := errors.New("no answer")
+		got := errors.New("no response")
 		h.WriteMarker(protocol.TopicPartition{Topic: topic}, Marker{}, func(err error) { got = err })
 		if !errors.Is(got, want) {
 			t.Errorf("marker for the %s partition: got %v, want %v", topic, got, want)

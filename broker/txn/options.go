@@ -54,7 +54,7 @@ type Options struct {
 	Budget     *limit.Budget // default: no limit
 }
 
-// Marker is the record that tells a partition whether a producer's transaction has committed or aborted.
+// Marker is the record that marks in a partition whether a producer's transaction has committed or aborted.
 type Marker struct {
 	ProducerID         int64
 	ProducerEpoch      int16

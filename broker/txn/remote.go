@@ -41,7 +41,7 @@ func markersRequest(items []remoteMarker) kmsg.Request {
 	return req
 }
 
-func answerMarkers(items []remoteMarker, response kmsg.Response, err error) {
+func completeMarkers(items []remoteMarker, response kmsg.Response, err error) {
 	codes := map[producerPartition]protocol.ErrorCode{}
 	if err == nil {
 		for _, m := range response.(*kmsg.WriteTxnMarkersResponse).Markers {
@@ -116,14 +116,14 @@ func verificationRequest(items []remoteVerification) kmsg.Request {
 // requests. Apache Kafka has it since 3.5.
 const firstForBrokers = 4
 
-func (h *Handlers) answerVerifications(items []remoteVerification, response kmsg.Response, err error) {
-	answers := map[string][]kmsg.AddPartitionsToTxnResponseTransaction{} // by transactional id, in their order
+func (h *Handlers) completeVerifications(items []remoteVerification, response kmsg.Response, err error) {
+	responses := map[string][]kmsg.AddPartitionsToTxnResponseTransaction{} // by transactional id, in their order
 	canVerify := true
 	if err == nil {
 		r := response.(*kmsg.AddPartitionsToTxnResponse)
 		canVerify = r.GetVersion() >= firstForBrokers
 		for _, t := range r.Transactions {
-			answers[t.TransactionalID] = append(answers[t.TransactionalID], t)
+			responses[t.TransactionalID] = append(responses[t.TransactionalID], t)
 		}
 		if r.ErrorCode != 0 {
 			err = protocol.ErrorCode(r.ErrorCode)
@@ -131,14 +131,14 @@ func (h *Handlers) answerVerifications(items []remoteVerification, response kmsg
 	}
 	if err != nil {
 		if skipped, ok := h.Refusals.Allow("", "ask about transactions", "", time.Now()); ok {
-			h.Logger.Warn("Cannot send a transaction request to another broker", "err", err, "repeated", skipped)
+			h.Logger.Warn("cannot send a transaction request to another broker", "err", err, "repeated", skipped)
 		}
 	}
 	for _, item := range items {
 		code, missing := protocol.ErrNetworkException, []protocol.TopicPartition(nil)
-		if list := answers[item.ID]; err == nil && len(list) > 0 {
+		if list := responses[item.ID]; err == nil && len(list) > 0 {
 			code, missing = verificationOutcome(&list[0], item.partitions)
-			answers[item.ID] = list[1:]
+			responses[item.ID] = list[1:]
 		} else if !canVerify && item.Version < 2 {
 			code = protocol.None // assume that the client has added the partitions, as Apache Kafka does
 		}
@@ -150,14 +150,14 @@ func (h *Handlers) answerVerifications(items []remoteVerification, response kmsg
 	}
 }
 
-// verificationOutcome extracts from an answer either an error, or the partitions that are not in the transaction. An answer
+// verificationOutcome extracts from a response either an error, or the partitions that are not in the transaction. A response
 // may not cover the requested partitions: if a request has several entries for the same transaction, Apache Kafka's
-// coordinator answers only the last entry, and repeats that answer for each of them.
+// coordinator handles only the last entry, and repeats its result for each of them.
 func verificationOutcome(answer *kmsg.AddPartitionsToTxnResponseTransaction, asked []protocol.TopicPartition) (code protocol.ErrorCode, missing []protocol.TopicPartition) {
-	answered := map[protocol.TopicPartition]bool{}
+	responded := map[protocol.TopicPartition]bool{}
 	for _, t := range answer.Topics {
 		for _, p := range t.Partitions {
-			answered[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = true
+			responded[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = true
 			switch c := protocol.ErrorCode(p.ErrorCode); c {
 			case protocol.None:
 			case protocol.ErrTransactionAbortable, protocol.ErrInvalidTxnState:
@@ -171,7 +171,7 @@ func verificationOutcome(answer *kmsg.AddPartitionsToTxnResponseTransaction, ask
 		}
 	}
 	for _, p := range asked {
-		if !answered[p] {
+		if !responded[p] {
 			return protocol.ErrCoordinatorNotAvailable, nil // this code makes the caller retry
 		}
 	}

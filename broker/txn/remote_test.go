@@ -14,13 +14,13 @@ func TestOldCoordinatorIsNotAsked(t *testing.T) {
 	code := protocol.ErrUnknownServerError
 	item := remoteVerification{Write: Write{ID: "tx"}, partitions: []protocol.TopicPartition{{Topic: "t"}},
 		done: func(c protocol.ErrorCode, _ []protocol.TopicPartition) { code = c }}
-	new(Handlers).answerVerifications([]remoteVerification{item}, response, nil)
+	new(Handlers).completeVerifications([]remoteVerification{item}, response, nil)
 	if code != protocol.None {
-		t.Errorf("the write is refused with %v", code)
+		t.Errorf("the write is rejected with %v", code)
 	}
 }
 
-// Apache brokers refuse the markers of partitions that have an old message.format.version, which took no records of the transaction either. Its
+// Apache brokers reject the markers of partitions that have an old message.format.version, which took no records of the transaction either. Its
 // producer would wait for ever.
 func TestOldMessageFormatsNeedNoMarker(t *testing.T) {
 	response := kmsg.NewPtrWriteTxnMarkersResponse()
@@ -33,7 +33,7 @@ func TestOldMessageFormatsNeedNoMarker(t *testing.T) {
 	for n := range items {
 		items[n] = remoteMarker{partition: protocol.TopicPartition{Topic: "t", Partition: int32(n)}, done: func(err error) { outcomes[n] = err }}
 	}
-	answerMarkers(items, response, nil)
+	completeMarkers(items, response, nil)
 	if outcomes[0] != nil || outcomes[1] != protocol.ErrNotLeaderOrFollower {
 		t.Errorf("outcomes %v", outcomes)
 	}

@@ -40,7 +40,7 @@ func (c *Coordinator) InitProducerID(ctx context.Context, owner, id string, time
 }
 
 // EndTxn serves EndTxn: the transaction of a producer commits or aborts. transactionVersion
-// is 2 for clients that take a new epoch from the answer, else 0.
+// is 2 for clients that take a new epoch from the response, else 0.
 func (c *Coordinator) EndTxn(ctx context.Context, id string, p Producer, commit bool, transactionVersion int16, done func(Producer, protocol.ErrorCode)) {
 	if id == "" {
 		done(NoProducer, protocol.ErrInvalidRequest)
@@ -54,10 +54,10 @@ func (c *Coordinator) EndTxn(ctx context.Context, id string, p Producer, commit 
 // withProducerID sends an event to the core. If the core replies that it needs an unused producer id, withProducerID
 // allocates one and sends the event again. Few requests need an id, and allocating one can require a metadata write.
 func (c *Coordinator) withProducerID(ctx context.Context, id string, done func(Producer, protocol.ErrorCode), event func(int64, func(producerResult)) any) {
-	answer := func(r producerResult) { done(Producer{ID: r.producerID, Epoch: r.producerEpoch}, r.code) }
+	respond := func(r producerResult) { done(Producer{ID: r.producerID, Epoch: r.producerEpoch}, r.code) }
 	code := c.Do(id, event(noID, func(r producerResult) {
 		if !r.needsID {
-			answer(r)
+			respond(r)
 			return
 		}
 		// Use a goroutine, because allocating an id may block and this callback must not.
@@ -67,20 +67,20 @@ func (c *Coordinator) withProducerID(ctx context.Context, id string, done func(P
 			defer context.AfterFunc(closed, cancel)()
 			fresh, err := c.producerID(ctx)
 			if err != nil {
-				c.logger.Warn("Cannot get a producer id", "transactionalId", id, "err", err)
-				answer(producerErrorResult(protocol.ErrCoordinatorNotAvailable))
+				c.logger.Warn("cannot get a producer id", "transactionalId", id, "err", err)
+				respond(producerErrorResult(protocol.ErrCoordinatorNotAvailable))
 				return
 			}
-			if code := c.Do(id, event(fresh, answer)); code != protocol.None {
-				answer(producerErrorResult(code))
+			if code := c.Do(id, event(fresh, respond)); code != protocol.None {
+				respond(producerErrorResult(code))
 			}
 		})
 		if !running {
-			answer(producerErrorResult(protocol.ErrNotCoordinator))
+			respond(producerErrorResult(protocol.ErrNotCoordinator))
 		}
 	}))
 	if code != protocol.None {
-		answer(producerErrorResult(code))
+		respond(producerErrorResult(code))
 	}
 }
 
@@ -92,7 +92,7 @@ type Partitions struct {
 	Partitions         []protocol.TopicPartition
 	TransactionVersion int16 // the client's transaction version; see EndTxn
 	Verify             bool  // only check that the partitions are in the transaction; do not add them
-	// Wait delays the answer until the previous transaction is complete. Without it, the answer during that time is
+	// Wait delays the response until the previous transaction is complete. Without it, the response during that time is
 	// CONCURRENT_TRANSACTIONS.
 	Wait bool
 }
@@ -106,7 +106,7 @@ func (c *Coordinator) AddPartitions(p Partitions, done func(code protocol.ErrorC
 	}
 	code := c.Do(p.TransactionalID, addPartitionsEvent{
 		id: p.TransactionalID, producerID: p.Producer.ID, producerEpoch: p.Producer.Epoch, partitions: p.Partitions,
-		clientVersion: p.TransactionVersion, verify: p.Verify, patient: p.Wait, reply: done,
+		clientVersion: p.TransactionVersion, verify: p.Verify, waitForPrevious: p.Wait, reply: done,
 	})
 	if code != protocol.None {
 		done(code, nil)

@@ -13,7 +13,7 @@ import (
 var simulationSeed = flag.Uint64("txn.seed", 0, "run only this seed of the simulation")
 
 // TestSimulation runs producers against the core. Their requests are delayed, duplicated and
-// overtake each other, answers are lost, producers crash and are started again, transactions
+// overtake each other, responses are lost, producers crash and are started again, transactions
 // time out, and the coordinator is lost and loaded again. No transaction may come out torn,
 // and none with another outcome than its producer received.
 func TestSimulation(t *testing.T) {
@@ -168,7 +168,7 @@ func (s *simulation) fail() {
 }
 
 // mark writes a marker, as the leader of a partition does: one of an epoch that has passed,
-// or under which records of a later transaction may stand, is refused.
+// or under which records of a later transaction may stand, is rejected.
 func (s *simulation) mark(p *simulatedPartition, m Marker) bool {
 	if m.ProducerEpoch < p.epoch[m.ProducerID] || (m.ProducerEpoch == p.epoch[m.ProducerID] && len(p.open[m.ProducerID]) > 0 && m.ProducerEpoch > 0) {
 		return false
@@ -191,11 +191,11 @@ func (s *simulation) mark(p *simulatedPartition, m Marker) bool {
 }
 
 // simulatedProducer is a client. It does one thing after the other, and repeats a request
-// whose answer does not come.
+// whose response does not come.
 type simulatedProducer struct {
 	s  *simulation
 	id Producer
-	// waiting is the number of the request whose answer counts.
+	// waiting is the number of the request whose response counts.
 	waiting int
 }
 
@@ -204,21 +204,21 @@ func (s *simulation) startProducer() {
 	p.begin()
 }
 
-// ask sends a request again and again until an answer that is no error to retry has come.
-func (p *simulatedProducer) ask(send func(answer func(producerResult)), then func(producerResult)) {
+// ask repeats a request until it gets a response that is not a retriable error.
+func (p *simulatedProducer) ask(send func(respond func(producerResult)), then func(producerResult)) {
 	p.waiting++
 	number := p.waiting
 	tries := 0
 	var try func()
 	try = func() {
 		if p.waiting != number || tries > 60 || p.s.over {
-			return // answered, or dead
+			return // the response has arrived, or the producer has crashed
 		}
 		tries++
 		p.s.request(func() {
 			send(func(r producerResult) {
 				if p.s.rand.IntN(10) == 0 || p.waiting != number {
-					return // the answer is lost, or late
+					return // the response is lost, or late
 				}
 				switch r.code {
 				case protocol.ErrConcurrentTransactions, protocol.ErrCoordinatorNotAvailable:
@@ -236,8 +236,8 @@ func (p *simulatedProducer) ask(send func(answer func(producerResult)), then fun
 func (p *simulatedProducer) begin() {
 	s := p.s
 	current := p.id
-	p.ask(func(answer func(producerResult)) {
-		e := initProducerIDEvent{id: "tx", timeoutMs: 50_000, producerID: current.ID, producerEpoch: current.Epoch, fresh: s.nextID, reply: answer}
+	p.ask(func(respond func(producerResult)) {
+		e := initProducerIDEvent{id: "tx", timeoutMs: 50_000, producerID: current.ID, producerEpoch: current.Epoch, fresh: s.nextID, reply: respond}
 		s.nextID++
 		s.step(e)
 	}, func(r producerResult) {
@@ -266,7 +266,7 @@ func (p *simulatedProducer) write(txn, count int, ok bool) {
 	number := s.rand.IntN(3)
 	partition := s.partitions[fmt.Sprint("p-", number)]
 	id, done := p.id, false
-	p.ask(func(answer func(producerResult)) {
+	p.ask(func(respond func(producerResult)) {
 		markers := partition.markers[id.ID]
 		s.step(addPartitionsEvent{id: "tx", producerID: id.ID, producerEpoch: id.Epoch, clientVersion: 2,
 			partitions: []protocol.TopicPartition{{Topic: "p", Partition: int32(number)}},
@@ -281,15 +281,15 @@ func (p *simulatedProducer) write(txn, count int, ok bool) {
 						s.records[txn]++
 					}
 				}
-				answer(producerResult{code: code})
+				respond(producerResult{code: code})
 			}})
 	}, func(r producerResult) { p.write(txn, count-1, r.code == protocol.None) })
 }
 
 func (p *simulatedProducer) end(txn int, commit bool) {
 	s, id := p.s, p.id
-	p.ask(func(answer func(producerResult)) {
-		e := endTxnEvent{id: "tx", producerID: id.ID, producerEpoch: id.Epoch, commit: commit, clientVersion: 2, fresh: s.nextID, reply: answer}
+	p.ask(func(respond func(producerResult)) {
+		e := endTxnEvent{id: "tx", producerID: id.ID, producerEpoch: id.Epoch, commit: commit, clientVersion: 2, fresh: s.nextID, reply: respond}
 		s.nextID++
 		s.step(e)
 	}, func(r producerResult) {

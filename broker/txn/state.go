@@ -33,7 +33,7 @@ func (s State) String() string {
 func (s State) isPrepared() bool  { return s == PrepareCommit || s == PrepareAbort }
 func (s State) isCompleted() bool { return s == CompleteCommit || s == CompleteAbort }
 
-// prepareStateFor is the state in which an outcome has been decided and not yet carried out.
+// prepareStateFor is the state in which an outcome has been decided and not yet applied.
 func prepareStateFor(commit bool) State {
 	if commit {
 		return PrepareCommit

@@ -122,7 +122,7 @@ var errMoved = errors.New("the controllers were replaced")
 func (a *apacheControllers) probeController(ctx context.Context, address string) (interbroker.ControllerKind, raftstore.Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, findOutTimeout)
 	defer cancel()
-	kind, err := a.dialer.FindOut(ctx, address)
+	kind, err := a.dialer.DetectControllerKind(ctx, address)
 	if kind != interbroker.BarnabasController {
 		return kind, raftstore.Peer{}, err
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // Up to version 14 and from version 15 on, Fetch has the follower's id in different fields. With the id in the wrong
-// field, Apache's brokers refuse the request or treat it as a consumer's.
+// field, Apache's brokers reject the request or treat it as a consumer's.
 func TestFollowerNamesItselfWhereTheLeaderLooks(t *testing.T) {
 	for _, version := range []int16{12, 13, 14, 15, 17} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -37,7 +37,7 @@ func TestFollowerNamesItselfWhereTheLeaderLooks(t *testing.T) {
 		r := kmsg.NewPtrFetchRequest()
 		r.Version, r.ReplicaState.ID, r.ReplicaState.Epoch = 17, 2, 5
 		if _, err := (Connection{conn, 10 * time.Second}).Fetch(ctx, r); err == nil {
-			t.Error("the leader has not answered")
+			t.Error("the leader has not responded")
 		}
 		want := [2]int32{2, -1}
 		if version >= 15 {

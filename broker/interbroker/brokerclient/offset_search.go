@@ -25,7 +25,7 @@ type OffsetSearcher struct {
 // NewOffsetSearcher returns a searcher.
 func NewOffsetSearcher(p *Pool) *OffsetSearcher {
 	s := &OffsetSearcher{p: p}
-	s.remote = NewSender(p, SenderOptions[OffsetSearch]{Request: offsetsRequest, Answer: s.completeSearches,
+	s.remote = NewSender(p, SenderOptions[OffsetSearch]{Request: offsetsRequest, OnResponse: s.completeSearches,
 		Together: func(taken []OffsetSearch, next *OffsetSearch) bool { return taken[0].Timestamp == next.Timestamp }})
 	return s
 }

@@ -14,8 +14,8 @@ import (
 type SenderOptions[T any] struct {
 	// Request builds one request from several items.
 	Request func([]T) kmsg.Request
-	// Answer handles the response, or the error if the request failed. It must deliver a result for every item.
-	Answer func([]T, kmsg.Response, error)
+	// OnResponse handles the response, or the error if the request failed. It must deliver a result for every item.
+	OnResponse func([]T, kmsg.Response, error)
 	// Together reports whether the next item may share a request with the items already taken, of which there is at least
 	// one. If Together is nil, any items may share a request.
 	Together func(taken []T, next *T) bool
@@ -53,12 +53,12 @@ func NewSender[T any](p *Pool, opts SenderOptions[T]) *Sender[T] {
 	return &Sender[T]{opts: opts, p: p}
 }
 
-// Add queues an item for a broker. SenderOptions.Answer is later called with the item, from another goroutine.
+// Add queues an item for a broker. SenderOptions.OnResponse is later called with the item, from another goroutine.
 func (s *Sender[T]) Add(broker int32, item T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		go s.opts.Answer([]T{item}, nil, protocol.ErrBrokerNotAvailable)
+		go s.opts.OnResponse([]T{item}, nil, protocol.ErrBrokerNotAvailable)
 		return
 	}
 	if s.peers == nil {
@@ -98,7 +98,7 @@ func (s *Sender[T]) drainQueue(broker int32, q *sendQueue[T]) {
 		q.waiting = slices.Delete(q.waiting, 0, n)
 		s.mu.Unlock()
 		response, err := s.roundTrip(broker, q, items)
-		s.opts.Answer(items, response, err)
+		s.opts.OnResponse(items, response, err)
 	}
 }
 

@@ -33,7 +33,7 @@ func (a *Acknowledgement) typeAt(offset int64) int8 {
 // RenewsLock reports whether the acknowledgement renews the lock of a record.
 func (a Acknowledgement) RenewsLock() bool { return slices.Contains(a.Types, Renew) }
 
-// CheckAcknowledgements refuses acknowledgements that are invalid whatever the state of the partition is. renews is
+// CheckAcknowledgements rejects acknowledgements that are invalid whatever the state of the partition is. renews is
 // true if the request may renew locks.
 func CheckAcknowledgements(acks []Acknowledgement, renews bool) error {
 	invalid := func(text string) error { return protocol.Errorf(protocol.ErrInvalidRequest, "%s", text) }
@@ -113,7 +113,7 @@ func (p *Partition) Acknowledge(member string, nowMs int64, acks []Acknowledgeme
 	return w, nil
 }
 
-// checkHeld refuses ranges that the member has not acquired.
+// checkHeld rejects ranges that the member has not acquired.
 func (p *Partition) checkHeld(member string, ranges []Range) error {
 	n := 0
 	for _, r := range ranges {
@@ -135,7 +135,7 @@ func (p *Partition) checkHeld(member string, ranges []Range) error {
 	return nil
 }
 
-// Stored tells the partition whether a Write was stored. If it was not, the member still holds the records, as it did before
+// Stored reports to the partition whether a Write was stored. If it was not, the member still holds the records, as it did before
 // its acknowledgement.
 func (p *Partition) Stored(w *Write, ok bool) {
 	if w.id == 0 {

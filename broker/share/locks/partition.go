@@ -327,7 +327,7 @@ func (p *Partition) LogEndsAt(offset int64) *Write {
 	return p.newWrite(lost)
 }
 
-// errNotOwner, errNotAcquired and errPastEnd refuse acknowledgements.
+// errNotOwner, errNotAcquired and errPastEnd reject acknowledgements.
 var (
 	errNotOwner    = protocol.Errorf(protocol.ErrInvalidRecordState, "Member is not the owner of offset")
 	errPastEnd     = protocol.Errorf(protocol.ErrInvalidRequest, "Batch record not found. The last offset in the request is past the acquired records.")

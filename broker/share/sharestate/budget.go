@@ -32,7 +32,7 @@ func (s *shard) CountLoaded() {
 	}
 }
 
-// checkRoom refuses an update that adds batches for which the budget has no room. An update that closes gaps is never refused.
+// checkRoom rejects an update that adds batches for which the budget has no room. An update that closes gaps is never rejected.
 func (s *shard) checkRoom(old *state, u *Update) error {
 	if old == nil || len(old.batches)+2*len(u.Batches) <= prepaidBatches {
 		return nil

@@ -18,9 +18,9 @@ func TestGapsCountInTheBudget(t *testing.T) {
 		t.Fatal(err)
 	}
 	k := Key{Group: "g"}
-	err := wait(t, func(done func(error)) { c.Initialize(k, 1, 0, done) })
+	err := callWhenLoaded(t, func(done func(error)) { c.Initialize(k, 1, 0, done) })
 	write := func(w locks.Write) error {
-		return wait(t, func(done func(error)) { c.Write(k, Update{Write: w, StateEpoch: 1}, done) })
+		return callWhenLoaded(t, func(done func(error)) { c.Write(k, Update{Write: w, StateEpoch: 1}, done) })
 	}
 	for offset := int64(1); err == nil && offset < 2000; offset += 2 {
 		err = write(locks.Write{Batches: []locks.Batch{{First: offset, Last: offset, State: locks.Acknowledged}}})
@@ -31,7 +31,7 @@ func TestGapsCountInTheBudget(t *testing.T) {
 	if err := write(locks.Write{StartOffset: 2000}); err != nil {
 		t.Errorf("closing the gaps: %v", err)
 	}
-	err = wait(t, func(done func(error)) { c.Delete(k, done) })
+	err = callWhenLoaded(t, func(done func(error)) { c.Delete(k, done) })
 	if held := budget.Usage().HeldBytes; err != nil || held != 0 {
 		t.Errorf("after the deletion: error %v with %d bytes", err, held)
 	}
@@ -46,12 +46,12 @@ func TestSeventeenthRangeCountsForAllShareGroups(t *testing.T) {
 	if err := c.WaitLoaded(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := wait(t, func(done func(error)) { c.Initialize(k, 1, 0, done) }); err != nil {
+	if err := callWhenLoaded(t, func(done func(error)) { c.Initialize(k, 1, 0, done) }); err != nil {
 		t.Fatal(err)
 	}
 	for ranges := int64(1); ranges <= 17; ranges++ {
 		w := locks.Write{Batches: []locks.Batch{{First: 2 * ranges, Last: 2 * ranges, State: locks.Acknowledged}}}
-		err := wait(t, func(done func(error)) { c.Write(k, Update{Write: w, StateEpoch: 1}, done) })
+		err := callWhenLoaded(t, func(done func(error)) { c.Write(k, Update{Write: w, StateEpoch: 1}, done) })
 		owners := budget.Usage().Owners
 		isCounted := len(owners) == 1 && owners[0].Owner == batchesOwner
 		if err != nil || isCounted != (ranges > 16) {

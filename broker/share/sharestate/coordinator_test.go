@@ -98,8 +98,8 @@ func start(t *testing.T, m *memory) *Coordinator {
 	return c
 }
 
-// wait calls f until it is not refused because the states are being loaded.
-func wait(t *testing.T, f func(done func(error))) error {
+// callWhenLoaded repeats f while the states are being loaded, and returns its first other result.
+func callWhenLoaded(t *testing.T, f func(done func(error))) error {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
 		result := make(chan error, 1)
@@ -111,22 +111,22 @@ func wait(t *testing.T, f func(done func(error))) error {
 }
 
 func read(t *testing.T, c *Coordinator, k Key, leaderEpoch int32) (found locks.State, err error) {
-	err = wait(t, func(done func(error)) {
+	err = callWhenLoaded(t, func(done func(error)) {
 		c.Read(k, leaderEpoch, func(s locks.State, err error) { found = s; done(err) })
 	})
 	return found, err
 }
 
-func TestStaleWritersAreRefused(t *testing.T) {
+func TestStaleWritersAreRejected(t *testing.T) {
 	c, k := start(t, &memory{}), Key{Group: "workers", Topic: protocol.UUID{1}}
 	write := func(stateEpoch, leaderEpoch int32) error {
 		u := Update{StateEpoch: stateEpoch, LeaderEpoch: leaderEpoch, Write: locks.Write{StartOffset: 3}}
-		return wait(t, func(done func(error)) { c.Write(k, u, done) })
+		return callWhenLoaded(t, func(done func(error)) { c.Write(k, u, done) })
 	}
 	if err := write(2, 5); !errors.Is(err, protocol.ErrInvalidRequest) {
 		t.Errorf("a write without a state: %v", err)
 	}
-	if err := wait(t, func(done func(error)) { c.Initialize(k, 2, locks.NoOffset, done) }); err != nil {
+	if err := callWhenLoaded(t, func(done func(error)) { c.Initialize(k, 2, locks.NoOffset, done) }); err != nil {
 		t.Fatal(err)
 	}
 	if s, err := read(t, c, k, 5); err != nil || s.Epoch != 2 || s.StartOffset != locks.NoOffset {
@@ -167,12 +167,12 @@ func TestStatesSimulation(t *testing.T) {
 			c.Close()
 			c = start(t, m)
 		case n == 1:
-			if err := wait(t, func(done func(error)) { c.Delete(k, done) }); err != nil {
+			if err := callWhenLoaded(t, func(done func(error)) { c.Delete(k, done) }); err != nil {
 				t.Fatal(err)
 			}
 			delete(want, k)
 		case w == nil:
-			if err := wait(t, func(done func(error)) { c.Initialize(k, 1, 0, done) }); err != nil {
+			if err := callWhenLoaded(t, func(done func(error)) { c.Initialize(k, 1, 0, done) }); err != nil {
 				t.Fatal(err)
 			}
 			want[k] = &model{}
@@ -194,7 +194,7 @@ func TestStatesSimulation(t *testing.T) {
 			m.mu.Lock()
 			m.fails = fails
 			m.mu.Unlock()
-			if err := wait(t, func(done func(error)) { c.Write(k, u, done) }); (err != nil) != fails {
+			if err := callWhenLoaded(t, func(done func(error)) { c.Write(k, u, done) }); (err != nil) != fails {
 				t.Fatal(fails, err)
 			}
 			if !fails {
@@ -258,26 +258,26 @@ func TestKeyIsParsed(t *testing.T) {
 	}
 }
 
-// What is read while a write is under way is answered with the outcome of that.
+// A read during a write returns the outcome of that write.
 func TestReadWaitsForWritesBeforeIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, k := &memory{}, Key{Group: "g", Topic: protocol.UUID{1}}
 		c := start(t, m)
-		if err := wait(t, func(done func(error)) { c.Initialize(k, 1, 7, done) }); err != nil {
+		if err := callWhenLoaded(t, func(done func(error)) { c.Initialize(k, 1, 7, done) }); err != nil {
 			t.Fatal(err)
 		}
 		m.hold = make(chan error)
-		answers := make(chan error, 2)
-		c.Write(k, Update{StateEpoch: 1, LeaderEpoch: 1, Write: locks.Write{StartOffset: 9}}, func(err error) { answers <- err })
+		responses := make(chan error, 2)
+		c.Write(k, Update{StateEpoch: 1, LeaderEpoch: 1, Write: locks.Write{StartOffset: 9}}, func(err error) { responses <- err })
 		synctest.Wait()
-		c.Read(k, 1, func(_ locks.State, err error) { answers <- err })
+		c.Read(k, 1, func(_ locks.State, err error) { responses <- err })
 		synctest.Wait()
-		if len(answers) > 0 {
-			t.Error("answered before the write has ended")
+		if len(responses) > 0 {
+			t.Error("responded before the write has ended")
 		}
 		m.hold <- protocol.ErrNotLeaderOrFollower
 		for range 2 {
-			if err := <-answers; err == nil {
+			if err := <-responses; err == nil {
 				t.Error("the state is given out though it could not be written")
 			}
 		}
@@ -291,7 +291,7 @@ func TestStatesOfDeletedTopicAreRemovedLater(t *testing.T) {
 	m, gone, kept := &memory{}, Key{Group: "g", Topic: protocol.UUID{1}}, Key{Group: "g", Topic: protocol.UUID{2}}
 	c := start(t, m)
 	for _, k := range []Key{gone, kept} {
-		if err := wait(t, func(done func(error)) { c.Initialize(k, 1, 7, done) }); err != nil {
+		if err := callWhenLoaded(t, func(done func(error)) { c.Initialize(k, 1, 7, done) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -300,7 +300,7 @@ func TestStatesOfDeletedTopicAreRemovedLater(t *testing.T) {
 	t.Cleanup(c.Close)
 	c.BecomeLeader(0, 1)
 	exists := func(k Key) (found bool) {
-		if err := wait(t, func(done func(error)) { c.Summarize(k, func(_ Summary, ok bool, err error) { found = ok; done(err) }) }); err != nil {
+		if err := callWhenLoaded(t, func(done func(error)) { c.Summarize(k, func(_ Summary, ok bool, err error) { found = ok; done(err) }) }); err != nil {
 			t.Fatal(err)
 		}
 		return found
@@ -321,14 +321,14 @@ func TestOldStatesAreDeleted(t *testing.T) {
 	c := start(t, m)
 	busy, quiet := Key{Group: "busy", Topic: protocol.UUID{1}}, Key{Group: "quiet", Topic: protocol.UUID{1}}
 	for _, k := range []Key{quiet, busy} {
-		if err := wait(t, func(done func(error)) { c.Initialize(k, 1, 7, done) }); err != nil {
+		if err := callWhenLoaded(t, func(done func(error)) { c.Initialize(k, 1, 7, done) }); err != nil {
 			t.Fatal(err)
 		}
 	}
 	const writes = 5 * snapshotEvery
 	for i := range int64(writes) {
 		u := Update{StateEpoch: 1, LeaderEpoch: 1, Write: locks.Write{StartOffset: 8 + i}}
-		if err := wait(t, func(done func(error)) { c.Write(busy, u, done) }); err != nil {
+		if err := callWhenLoaded(t, func(done func(error)) { c.Write(busy, u, done) }); err != nil {
 			t.Fatal(err)
 		}
 	}

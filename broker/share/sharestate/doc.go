@@ -6,7 +6,7 @@
 // a key selects that partition. The leader of a partition that a share group consumes reads the state from here and writes
 // its changes back.
 //
-// A request changes the state in memory first, and is answered when its records and all earlier ones are replicated. If they
+// A request changes the state in memory first, and gets its response when its records and all earlier ones are replicated. If they
 // cannot be written, the state is reloaded from the log.
 //
 // Every request method calls its done function exactly once, now or later, from any goroutine and

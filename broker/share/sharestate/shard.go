@@ -120,7 +120,7 @@ func (s *shard) handleRequest(e request) actions {
 		return actions{Replies: []func(){func() { e.done(err) }}}
 	}
 	if r == nil {
-		r = new(record) // wait for earlier writes, because the answer may depend on them
+		r = new(record) // wait for earlier writes, because the response may depend on them
 	}
 	return s.write(pendingWrite{*r, e.done})
 }

@@ -43,11 +43,11 @@ type Cluster struct {
 	Open func(ctx context.Context) ([]Transaction, error)
 }
 
-// Find returns those of the candidates that hang. It returns an error unless every coordinator has answered in full: a
+// Find returns those of the candidates that hang. It returns an error unless every coordinator has responded in full: a
 // transaction that only seems to have no coordinator must never be ended.
 //
 // The order of the questions matters. A coordinator calls a transaction complete only after its markers are written. So a
-// transaction that was open before the coordinators answered, and is unchanged afterwards, did not just end in between.
+// transaction that was open before the coordinators responded, and is unchanged afterwards, did not just end in between.
 func Find(ctx context.Context, c Cluster, candidates []Transaction) ([]Found, error) {
 	if len(candidates) == 0 {
 		return nil, nil
@@ -152,12 +152,12 @@ func (c Cluster) describeTransactions(ctx context.Context, broker int32, ids []s
 	if err != nil {
 		return nil, fmt.Errorf("describe the transactions of broker %d: %w", broker, err)
 	}
-	answers := resp.(*kmsg.DescribeTransactionsResponse).TransactionStates
-	if len(answers) != len(ids) {
-		return nil, fmt.Errorf("broker %d has described %d of %d transactional ids", broker, len(answers), len(ids))
+	responses := resp.(*kmsg.DescribeTransactionsResponse).TransactionStates
+	if len(responses) != len(ids) {
+		return nil, fmt.Errorf("broker %d has described %d of %d transactional ids", broker, len(responses), len(ids))
 	}
 	states := map[string]describedTransaction{}
-	for _, d := range answers {
+	for _, d := range responses {
 		switch code := protocol.ErrorCode(d.ErrorCode); code {
 		case protocol.None:
 			states[d.TransactionalID] = d

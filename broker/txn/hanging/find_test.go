@@ -14,8 +14,8 @@ import (
 var open = Transaction{Topic: "orders", Partition: 1, ProducerID: 7, StartOffset: 40}
 
 // clusterWith returns two coordinators, of which broker 2 has producer 7 in the given state, with the given partitions of
-// the topic orders. Without a state, neither knows the producer. refusal is the answer about one partition of the state topic.
-func clusterWith(state string, refusal protocol.ErrorCode, partitions ...int32) Cluster {
+// the topic orders. Without a state, neither knows the producer. rejection is the error code for one partition of the state topic.
+func clusterWith(state string, rejection protocol.ErrorCode, partitions ...int32) Cluster {
 	return Cluster{Coordinators: []int32{1, 2, 1, 2},
 		Open: func(context.Context) ([]Transaction, error) { return []Transaction{open}, nil },
 		Request: func(_ context.Context, broker int32, req kmsg.Request) (kmsg.Response, error) {
@@ -32,8 +32,8 @@ func clusterWith(state string, refusal protocol.ErrorCode, partitions ...int32) 
 				d := describedTransaction{TransactionalID: id, ErrorCode: int16(protocol.ErrTransactionalIDNotFound)}
 				if id == "billing" {
 					d = describedTransaction{TransactionalID: id, State: state, Topics: []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: "orders", Partitions: partitions}}}
-				} else if refusal != protocol.None && coordinator.PartitionOf(id, 4) == 3 {
-					d.ErrorCode = int16(refusal)
+				} else if rejection != protocol.None && coordinator.PartitionOf(id, 4) == 3 {
+					d.ErrorCode = int16(rejection)
 				}
 				resp.TransactionStates = append(resp.TransactionStates, d)
 			}

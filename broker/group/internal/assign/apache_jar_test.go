@@ -24,7 +24,7 @@ type apache struct {
 
 	runs   int  // how often each timed round runs the assignor at least; 0 for no timing
 	hashed bool // the assignor gets the members in the order of a hash map, and not in ours
-	nanos  int  // the processor time of one run for the last question
+	nanos  int  // the CPU time of one run for the last request
 }
 
 func startApache(t *testing.T, options ...string) *apache {
@@ -73,27 +73,27 @@ func digit(b bool) int32 {
 	return 0
 }
 
-// ask returns the lists of the answer to each question. Many questions at once save waiting.
-func (a *apache) ask(assignor string, questions ...string) (answers [][][]int32) {
+// ask returns the lists of the response to each request. Sending many requests at once saves round trips.
+func (a *apache) ask(assignor string, requests ...string) (responses [][][]int32) {
 	var text strings.Builder
-	for _, question := range questions {
-		fmt.Fprintln(&text, assignor, a.runs, digit(a.hashed), question)
+	for _, request := range requests {
+		fmt.Fprintln(&text, assignor, a.runs, digit(a.hashed), request)
 	}
 	written := make(chan error, 1)
 	go func() {
 		_, err := io.WriteString(a.in, text.String())
 		written <- err
 	}()
-	for range questions {
-		answers = append(answers, a.readAnswer())
+	for range requests {
+		responses = append(responses, a.readResponse())
 	}
 	if err := <-written; err != nil {
 		a.t.Fatal(err)
 	}
-	return answers
+	return responses
 }
 
-func (a *apache) readAnswer() (lists [][]int32) {
+func (a *apache) readResponse() (lists [][]int32) {
 	line, err := a.out.ReadString('\n')
 	if err != nil {
 		a.t.Fatal(err)

@@ -111,7 +111,7 @@ func comparePartitions(t *testing.T, assignor string) {
 			questions[i] = groupQuestion(groups[i])
 		}
 		java.hashed = true
-		hashedAnswers := java.ask(assignor, questions...)
+		hashedResults := java.ask(assignor, questions...)
 		java.hashed = false
 		for i, theirTargets := range java.ask(assignor, questions...) {
 			g, name := groups[i], fmt.Sprint(names[i], ", step ", step)
@@ -126,7 +126,7 @@ func comparePartitions(t *testing.T, assignor string) {
 				checkStep(t, name, ours, theirs)
 			}
 			sameOrder.add(ours, theirs)
-			otherOrder.add(ours, groupFigures(assignor, g, hashedAnswers[i]))
+			otherOrder.add(ours, groupFigures(assignor, g, hashedResults[i]))
 			if followsApache(i) {
 				targets = theirTargets
 			}
@@ -170,7 +170,7 @@ func taskFigures(app *Application, active, standby [][]int32) figures {
 	return f
 }
 
-// splitTasks sorts the lists of an answer into those of active tasks and those of standby tasks.
+// splitTasks sorts the lists of a response into those of active tasks and those of standby tasks.
 func splitTasks(answer [][]int32) (active, standby [][]int32) {
 	for pair := range slices.Chunk(answer, 2) {
 		active, standby = append(active, pair[0]), append(standby, pair[1])
@@ -196,7 +196,7 @@ func TestTasksAreAssignedAsWellAsByApache(t *testing.T) {
 			questions[i] = applicationQuestion(apps[i])
 		}
 		java.hashed = true
-		hashedAnswers := java.ask("sticky", questions...)
+		hashedResults := java.ask("sticky", questions...)
 		java.hashed = false
 		for i, answer := range java.ask("sticky", questions...) {
 			app, name := apps[i], fmt.Sprint(names[i], ", step ", step)
@@ -208,7 +208,7 @@ func TestTasksAreAssignedAsWellAsByApache(t *testing.T) {
 			checkStep(t, name, ours, theirs)
 			sameOrder.add(ours, theirs)
 
-			theirActive, theirStandby = splitTasks(hashedAnswers[i])
+			theirActive, theirStandby = splitTasks(hashedResults[i])
 			theirs = taskFigures(app, theirActive, theirStandby)
 			switch {
 			case !isWorse(ours, theirs):

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-var timed = flag.Bool("assign.timed", false, "compare the processor time for a large group with Apache Kafka's")
+var timed = flag.Bool("assign.timed", false, "compare the CPU time for a large group with Apache Kafka's")
 
 const largeMembers, largePartitions = 1000, 50_000
 

@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// MaxRacks is how many racks [Uniform] tells apart.
+// MaxRacks is how many racks [Uniform] distinguishes.
 const MaxRacks = 63
 
 // A partition is local if its owner is in a rack with one of its replicas, and remote otherwise.

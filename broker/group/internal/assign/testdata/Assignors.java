@@ -11,15 +11,15 @@ import org.apache.kafka.coordinator.group.modern.MemberSubscriptionAndAssignment
 import org.apache.kafka.coordinator.group.streams.assignor.*;
 
 /**
- * Runs Apache Kafka's assignors for apache_jar_test.go. A question and its answer are one line each, of words and numbers. A list
+ * Runs Apache Kafka's assignors for apache_jar_test.go. A request and its response are one line each, of words and numbers. A list
  * is its length and then its items. Partitions and tasks are numbered in one sequence, as in package assign.
  *
  * A question begins with the assignor, the number of timed runs, whether to take the members in the order of a hash map, and the
- * list of starts. The answer has the lists of each member, and then the nanoseconds of processor time for one timed run.
+ * list of starts. The response has the lists of each member, and then the nanoseconds of CPU time for one timed run.
  */
 public class Assignors {
     static StringTokenizer words;
-    static StringBuilder answer;
+    static StringBuilder response;
     static int[] starts;
     static int runs;
     static boolean hashed;
@@ -29,7 +29,7 @@ public class Assignors {
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = in.readLine()) != null; ) {
             words = new StringTokenizer(line);
-            answer = new StringBuilder();
+            response = new StringBuilder();
             String name = words.nextToken();
             runs = number();
             hashed = number() == 1;
@@ -40,7 +40,7 @@ public class Assignors {
                 case "simple" -> partitions(new SimpleAssignor());
                 default -> tasks();
             };
-            System.out.println(answer.append(time(assign)));
+            System.out.println(response.append(time(assign)));
         }
     }
 
@@ -153,7 +153,7 @@ public class Assignors {
     }
 
     static <K> void print(Map<K, Set<Integer>> sets, java.util.function.ToIntFunction<K> topic) {
-        answer.append(sets.values().stream().mapToInt(Set::size).sum()).append(' ');
-        sets.forEach((key, units) -> units.forEach(n -> answer.append(starts[topic.applyAsInt(key)] + n).append(' ')));
+        response.append(sets.values().stream().mapToInt(Set::size).sum()).append(' ');
+        sets.forEach((key, units) -> units.forEach(n -> response.append(starts[topic.applyAsInt(key)] + n).append(' ')));
     }
 }

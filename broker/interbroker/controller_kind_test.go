@@ -21,7 +21,7 @@ func TestOwnControllersAreFound(t *testing.T) {
 		"a login":   {NetworkOptions{Authenticator: testAuthenticator{gate}}, Dialer{mechanism: plain.Auth{User: "broker", Pass: "x"}.AsMechanism()}},
 	} {
 		_, address := listen(t, test.listener)
-		if kind, err := test.dialer.FindOut(t.Context(), address); err != nil || kind != BarnabasController {
+		if kind, err := test.dialer.DetectControllerKind(t.Context(), address); err != nil || kind != BarnabasController {
 			t.Errorf("%s: kind %d, %v", name, kind, err)
 		}
 	}
@@ -30,7 +30,7 @@ func TestOwnControllersAreFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	silent.Close()
-	if kind, err := new(Dialer).FindOut(t.Context(), silent.Addr().String()); err == nil || kind != UnknownController {
+	if kind, err := new(Dialer).DetectControllerKind(t.Context(), silent.Addr().String()); err == nil || kind != UnknownController {
 		t.Errorf("no controller: kind %d, %v", kind, err)
 	}
 }

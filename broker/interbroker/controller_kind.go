@@ -18,10 +18,10 @@ const (
 	ApacheController
 )
 
-// FindOut determines which kind of controller listens at address. Both kinds answer ApiVersions, and only an Apache Kafka
+// DetectControllerKind determines which kind of controller listens at address. Both kinds serve ApiVersions, and only an Apache Kafka
 // controller lists BrokerRegistration. Earlier versions of Barnabas close the connection on ApiVersions, so if that request
-// fails, FindOut tries to open a node-to-node stream ([Network.Dial]), which only Barnabas accepts.
-func (d *Dialer) FindOut(ctx context.Context, address string) (ControllerKind, error) {
+// fails, DetectControllerKind tries to open a node-to-node stream ([Network.Dial]), which only Barnabas accepts.
+func (d *Dialer) DetectControllerKind(ctx context.Context, address string) (ControllerKind, error) {
 	conn, err := d.Connect(ctx, address)
 	if err == nil {
 		defer conn.Close()

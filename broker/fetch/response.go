@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// replyError answers with an error for the whole request.
+// replyError responds with an error for the whole request.
 func (f *fetch) replyError(code protocol.ErrorCode) {
 	f.resp.ErrorCode = code
 	if code == protocol.ErrUnknownServerError && f.r.Version < 13 {
@@ -25,7 +25,7 @@ func (f *fetch) replyError(code protocol.ErrorCode) {
 	f.encodeAndSend()
 }
 
-// addResponsePartition adds an entry for the i-th partition to the answer. It begins a new topic if needed.
+// addResponsePartition adds an entry for the i-th partition to the response. It begins a new topic if needed.
 func (f *fetch) addResponsePartition(i int) *protocol.FetchResponsePartition {
 	p := &f.partitions[i]
 	last := len(f.resp.Topics) - 1
@@ -45,7 +45,7 @@ func (f *fetch) reply() {
 		f.replyThrottled()
 		return
 	}
-	bytes := f.answerPartitions()
+	bytes := f.addPartitionResponses()
 	if f.replica {
 		f.h.Metrics.ReplicationBytesOut.Add(bytes)
 	} else {
@@ -54,34 +54,34 @@ func (f *fetch) reply() {
 	f.encodeAndSend()
 }
 
-// answerPartitions adds the partitions to the response and records in the session which offsets the client was sent. It
+// addPartitionResponses adds the partitions to the response and records in the session which offsets the client was sent. It
 // returns the total size of the records.
-func (f *fetch) answerPartitions() (bytes int64) {
+func (f *fetch) addPartitionResponses() (bytes int64) {
 	if f.session != nil {
 		f.session.mu.Lock()
 		defer f.session.mu.Unlock()
 		f.resp.SessionID = f.session.id
 	}
-	refused := false
+	rejected := false
 	for i := range f.results {
-		if f.results[i].refused {
-			refused = true
+		if f.results[i].rejected {
+			rejected = true
 			continue
 		}
-		bytes += f.answerPartition(i)
+		bytes += f.addPartitionResponse(i)
 	}
 	for _, unknownID := range []bool{true, false} { // first unknown topic ids, then the other errors
 		for i := range f.results {
-			if refused && f.results[i].refused && (f.results[i].out.ErrorCode == protocol.ErrUnknownTopicID) == unknownID {
-				f.answerPartition(i)
+			if rejected && f.results[i].rejected && (f.results[i].out.ErrorCode == protocol.ErrUnknownTopicID) == unknownID {
+				f.addPartitionResponse(i)
 			}
 		}
 	}
 	return bytes
 }
 
-// chargeOrThrottle charges the size of the answer to the client's fetch quota. It returns true if the client must be throttled
-// first. In that case nothing is charged, and the answer must not contain any records.
+// chargeOrThrottle charges the size of the response to the client's fetch quota. It returns true if the client must be throttled
+// first. In that case nothing is charged, and the response must not contain any records.
 func (f *fetch) chargeOrThrottle() bool {
 	if f.replica || !f.h.HasFetchQuotas() {
 		return false
@@ -108,9 +108,9 @@ func (f *fetch) replyThrottled() {
 	f.encodeAndSend()
 }
 
-// answerPartition puts the i-th partition into the answer. An incremental answer leaves it out if it has nothing new for
-// the client. answerPartition returns the size of its records.
-func (f *fetch) answerPartition(i int) int64 {
+// addPartitionResponse puts the i-th partition into the response. An incremental response leaves it out if it has nothing new for
+// the client. addPartitionResponse returns the size of its records.
+func (f *fetch) addPartitionResponse(i int) int64 {
 	res := &f.results[i]
 	if f.session != nil {
 		if must := f.session.updateSentOffsets(&res.out, f.partitions[i].member, f.full); !must && !f.full {

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Apache's coordinator answers two questions about one transaction in the same request with the partitions of the second, twice.
-func TestPartitionsWithoutAnAnswerAreNotVerified(t *testing.T) {
+// If a request has two entries for one transaction, Apache's coordinator returns the partitions of the second one twice.
+func TestPartitionsWithoutAResultAreNotVerified(t *testing.T) {
 	answer := &kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: "tx", Topics: []kmsg.AddPartitionsToTxnResponseTransactionTopic{
 		{Topic: "orders", Partitions: []kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{{Partition: 1}}}}}
 	for partition, want := range []protocol.ErrorCode{protocol.ErrCoordinatorNotAvailable, protocol.None} {
@@ -19,8 +19,8 @@ func TestPartitionsWithoutAnAnswerAreNotVerified(t *testing.T) {
 	}
 }
 
-// Apache's coordinator answers in the order in which it has finished: a transaction that needs no write comes first.
-func TestAnswersAreFoundByTransactionalID(t *testing.T) {
+// Apache's coordinator responds in the order in which it has finished: a transaction that needs no write comes first.
+func TestResultsAreFoundByTransactionalID(t *testing.T) {
 	asked := []struct {
 		id        string
 		partition int32
@@ -38,7 +38,7 @@ func TestAnswersAreFoundByTransactionalID(t *testing.T) {
 			Topics: []kmsg.AddPartitionsToTxnResponseTransactionTopic{{Topic: "orders",
 				Partitions: []kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{{Partition: asked[i].partition, ErrorCode: int16(asked[i].code)}}}}})
 	}
-	new(Handlers).answerVerifications(items, response, nil)
+	new(Handlers).completeVerifications(items, response, nil)
 	for i, a := range asked {
 		if got[i] != a.code {
 			t.Errorf("%s, partition %d: got %v, want %v", a.id, a.partition, got[i], a.code)
@@ -46,7 +46,7 @@ func TestAnswersAreFoundByTransactionalID(t *testing.T) {
 	}
 }
 
-// The answers for two producers of one transactional id would be indistinguishable in one request.
+// The responses for two producers of one transactional id would be indistinguishable in one request.
 func TestFencedProducerIsAskedAboutAlone(t *testing.T) {
 	ask := func(id string, epoch int16) remoteVerification {
 		return remoteVerification{Write: Write{ID: id, Producer: Producer{ID: 7, Epoch: epoch}, Version: 2}}
