@@ -3,6 +3,7 @@ package group
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -53,23 +55,22 @@ func TestHistory(t *testing.T) {
 	}
 	ask := func(req kmsg.Request) kmsg.Response {
 		t.Helper()
-		for range 50 {
-			resp, err := roundTrip(*apache, req)
+		var resp kmsg.Response
+		testkit.Eventually(t, fmt.Sprintf("%T to succeed", req), func() bool {
+			var err error
+			resp, err = roundTrip(*apache, req)
 			if err != nil {
 				t.Fatalf("%T: %v", req, err)
 			}
-			if r, ok := resp.(*kmsg.InitProducerIDResponse); ok && r.ErrorCode != 0 {
-				time.Sleep(100 * time.Millisecond)
-				continue
+			switch r := resp.(type) {
+			case *kmsg.InitProducerIDResponse:
+				return r.ErrorCode == 0
+			case *kmsg.AddOffsetsToTxnResponse:
+				return r.ErrorCode == 0
 			}
-			if r, ok := resp.(*kmsg.AddOffsetsToTxnResponse); ok && r.ErrorCode != 0 {
-				time.Sleep(100 * time.Millisecond)
-				continue
-			}
-			return resp
-		}
-		t.Fatalf("%T keeps failing", req)
-		return nil
+			return true
+		}, testkit.Every(100*time.Millisecond))
+		return resp
 	}
 	t.Log(play(t, strings.ReplaceAll(history, "\n", "\n\n"), newApacheWorld(t, *apache)))
 

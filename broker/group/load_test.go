@@ -2,13 +2,13 @@ package group
 
 import (
 	"fmt"
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -64,9 +64,7 @@ func TestStatsWhileLoading(t *testing.T) {
 	c := New(Options{Storage: storage, Config: Config{MaxSize: 1}})
 	defer c.Close()
 	c.BecomeLeader(0, 0)
-	for c.Stats().PartitionsLoading > 0 {
-		runtime.Gosched()
-	}
+	testkit.Eventually(t, "the groups to be loaded", func() bool { return c.Stats().PartitionsLoading == 0 }, testkit.Every(0))
 	if s := c.Stats(); s.RebalancesBegun != groups || s.GroupsPreparing != groups {
 		t.Errorf("%+v", s)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/auth"
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -127,10 +128,9 @@ func TestHandshakesTakeTurns(t *testing.T) {
 		_, err := dial(t, &Dialer{tls: secret.Config}, address)
 		opened <- err
 	}()
-	for deadline := time.Now().Add(time.Minute); n.computes.Waiting() == 0; time.Sleep(time.Millisecond) {
-		if len(opened) > 0 || time.Now().After(deadline) {
-			t.Fatal("the handshake waits for no turn")
-		}
+	testkit.Eventually(t, "the handshake to queue for the semaphore", func() bool { return n.computes.Waiting() > 0 || len(opened) > 0 })
+	if n.computes.Waiting() == 0 {
+		t.Fatal("the handshake did not wait for the semaphore")
 	}
 	n.computes.Release()
 	if err := <-opened; err != nil {

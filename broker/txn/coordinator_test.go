@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -138,12 +139,10 @@ func TestManyProducersAtOnce(t *testing.T) {
 			})
 		}
 		all.Wait()
-		for { // the last markers may be on their way
-			if list, _ := c.List(func(d *Description) bool { return d.State != CompleteAbort }); len(list) == 0 {
-				break
-			}
-			time.Sleep(time.Millisecond)
-		}
+		testkit.Eventually(t, "the last markers", func() bool {
+			list, _ := c.List(func(d *Description) bool { return d.State != CompleteAbort })
+			return len(list) == 0
+		})
 		s.mu.Lock()
 		if s.markers["t-0 commit=true"] != producers*transactions/2 || s.markers["t-0 commit=false"] != producers*transactions/2 {
 			t.Errorf("markers: %v", s.markers)

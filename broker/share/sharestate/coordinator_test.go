@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/barnabas-broker/barnabas/broker/coordinator"
 	"github.com/barnabas-broker/barnabas/broker/share/locks"
+	"github.com/barnabas-broker/barnabas/internal/testkit"
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
@@ -101,13 +103,14 @@ func start(t *testing.T, m *memory) *Coordinator {
 // callWhenLoaded repeats f while the states are being loaded, and returns its first other result.
 func callWhenLoaded(t *testing.T, f func(done func(error))) error {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+	var err error
+	testkit.Eventually(t, "the states to be loaded", func() bool {
 		result := make(chan error, 1)
 		f(func(err error) { result <- err })
-		if err := <-result; !errors.Is(err, protocol.ErrCoordinatorLoadInProgress) || time.Now().After(deadline) {
-			return err
-		}
-	}
+		err = <-result
+		return !errors.Is(err, protocol.ErrCoordinatorLoadInProgress)
+	})
+	return err
 }
 
 func read(t *testing.T, c *Coordinator, k Key, leaderEpoch int32) (found locks.State, err error) {
@@ -305,11 +308,7 @@ func TestStatesOfDeletedTopicAreRemovedLater(t *testing.T) {
 		}
 		return found
 	}
-	for deadline := time.Now().Add(time.Minute); exists(gone); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the state of the deleted topic is still there")
-		}
-	}
+	testkit.Eventually(t, "the removal of the deleted topic's state", func() bool { return !exists(gone) })
 	if !exists(kept) {
 		t.Error("the state of the other topic is gone")
 	}
@@ -332,11 +331,12 @@ func TestOldStatesAreDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for deadline := time.Now().Add(time.Minute); m.size() > 2*snapshotEvery; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the log has %d batches after %d writes", m.size(), writes)
+	testkit.Eventually(t, "the log to be pruned", func() error {
+		if size := m.size(); size > 2*snapshotEvery {
+			return fmt.Errorf("the log has %d batches after %d writes", size, writes)
 		}
-	}
+		return nil
+	})
 	c.Close()
 	c = start(t, m)
 	for k, want := range map[Key]int64{busy: 7 + writes, quiet: 7} {
