@@ -58,15 +58,15 @@ func (h *Handlers) lacksAllMutatingPermissions(r *network.Request) bool {
 	case protocol.KeyCreateDelegationToken, protocol.KeyRenewDelegationToken, protocol.KeyExpireDelegationToken:
 		return !h.opts.Tokens.Enabled() || !mayManageTokens(r) // a client needs no ACL for its own tokens
 	}
-	for _, right := range h.Rights[network.Slot(r.Key)] {
-		switch op := right.Operation; {
-		case op == acl.Describe, op == acl.DescribeConfigs, op == acl.Read && right.Resource == acl.TopicResource:
+	for _, permission := range h.Rights[network.Slot(r.Key)] {
+		switch op := permission.Operation; {
+		case op == acl.Describe, op == acl.DescribeConfigs, op == acl.Read && permission.Resource == acl.TopicResource:
 			// Ignore these permissions: none of them alone lets a client change anything.
-		case right.Resource == acl.ClusterResource:
+		case permission.Resource == acl.ClusterResource:
 			if h.Decide(r, op, acl.Cluster()).Allowed {
 				return false
 			}
-		case h.ACLs != nil && h.ACLs.Options().AllowEveryoneIfNoACLFound, h.DecideAny(r, op, right.Resource).Allowed:
+		case h.ACLs != nil && h.ACLs.Options().AllowEveryoneIfNoACLFound, h.DecideAny(r, op, permission.Resource).Allowed:
 			return false
 		}
 	}

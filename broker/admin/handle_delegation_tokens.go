@@ -36,11 +36,11 @@ type tokenIssuer interface {
 // forwardTokenRequest sends a copy of a request to the controller. It uses the newest version, whose response has all fields.
 func forwardTokenRequest[Response kmsg.Response](ctx context.Context, issuer tokenIssuer, copied kmsg.Request) (resp Response, err error) {
 	copied.SetVersion(copied.MaxVersion())
-	answer, err := issuer.Forward(ctx, copied)
+	response, err := issuer.Forward(ctx, copied)
 	if err != nil {
 		return resp, err
 	}
-	return answer.(Response), nil
+	return response.(Response), nil
 }
 
 // CloseTokenSessions closes the connections that were authenticated by one of the tokens.
@@ -358,13 +358,13 @@ func (h *Handlers) describeTokens(r *network.Request, owners []kmsg.DescribeDele
 			// could use it to log in as the owner until the token expires, which may be after the dry run.
 			h.Authorize(r, acl.Describe, acl.DelegationToken(t.ID))
 		}
-		tells := own || (granted && !h.opts.Tokens.HideHMAC)
-		if !own && tells && h.Audit.Enabled() {
+		showsHMAC := own || (granted && !h.opts.Tokens.HideHMAC)
+		if !own && showsHMAC && h.Audit.Enabled() {
 			e := request.Event(r, audit.Administration, audit.Succeeded)
 			e.Changes = []audit.Change{{Resource: "DelegationToken:" + t.ID, What: "reveal its secret, owner=" + t.Owner}}
-			tells = h.Audit.Record(e) == nil
+			showsHMAC = h.Audit.Record(e) == nil
 		}
-		details = append(details, h.describeToken(t, tells))
+		details = append(details, h.describeToken(t, showsHMAC))
 	}
 	slices.SortFunc(details, func(x, y kmsg.DescribeDelegationTokenResponseTokenDetail) int {
 		return cmp.Or(cmp.Compare(x.IssueTimestamp, y.IssueTimestamp), cmp.Compare(x.TokenID, y.TokenID))

@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/config"
 )
 
-// testChain is the chain of node 1. It is its own headStore, and notes the head only when a test says so.
+// testChain is the chain of node 1. It is its own headStore, and saves the head only when a test says so.
 type testChain struct {
 	t        *testing.T
 	path     string
@@ -44,7 +44,7 @@ func newTestChain(t *testing.T, maxBytes int64) *testChain {
 
 func (c *testChain) load(context.Context) (string, error) { return c.noted, nil }
 
-func (c *testChain) note(_ context.Context, head string) error {
+func (c *testChain) save(_ context.Context, head string) error {
 	if c.noteErr == nil {
 		c.noted = head
 	}
@@ -69,7 +69,7 @@ func (c *testChain) write(count int) {
 
 func (c *testChain) writeAndNote(count int) {
 	c.write(count)
-	must(c.t, c.file.note(c.t.Context()))
+	must(c.t, c.file.saveHead(c.t.Context()))
 }
 
 func (c *testChain) files() []string {
@@ -248,8 +248,8 @@ func TestChainDeletesFilesOnlyAfterNote(t *testing.T) {
 	c.writeAndNote(1)
 	c.write(100)
 	c.noteErr = errors.New("no controller")
-	if c.file.note(t.Context()) == nil || c.wantFaults().First != 1 {
-		t.Fatal("files were deleted without a note")
+	if c.file.saveHead(t.Context()) == nil || c.wantFaults().First != 1 {
+		t.Fatal("files were deleted without saving the head")
 	}
 	c.noteErr = nil
 	for range 10 {
@@ -279,7 +279,7 @@ func TestChainBeginsBesideOldFileAndSurvivesNewKey(t *testing.T) {
 	c := newTestChain(t, -1)
 	c.replace(c.path, []byte(`{"seq":7,"kind":"access"}`+"\n"))
 	c.restart()
-	c.write(2) // the node is killed before its first note
+	c.write(2) // the node is killed before it first saves the head
 	c.ring = keys.Ring{keys.New(), c.ring[0]}
 	c.restart()
 	c.writeAndNote(1)

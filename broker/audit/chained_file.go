@@ -14,7 +14,7 @@ import (
 
 const (
 	noteInterval = 10 * time.Second // how often a changed head is noted
-	stopTimeout  = 2 * time.Second  // how long a stop waits for the last note; the controllers may have stopped first
+	stopTimeout  = 2 * time.Second  // how long a stop waits for the last saveHead; the controllers may have stopped first
 )
 
 // chainedFile is a File whose entries form a chain, and whose head is noted in a headStore.
@@ -29,7 +29,7 @@ type chainedFile struct {
 	heads    headStore
 	logger   *slog.Logger
 
-	rotated chan struct{} // capacity 1; wakes the goroutine that notes the head
+	rotated chan struct{} // capacity 1; wakes the goroutine that saves the head
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
@@ -61,7 +61,7 @@ func openChainedFile(ctx context.Context, f *File, k *chainKeys, maxBytes int64,
 	return c, f.open()
 }
 
-// resume moves the head along the entries that were written after the last note. If the files end before the head, the
+// resume moves the head along the entries that were written after the last saveHead. If the files end before the head, the
 // next entry follows the head nevertheless, and the gap stays visible. If the metadata has no head, as that of a new cluster,
 // the chain continues from the oldest entry in the files.
 func (c *chainedFile) resume(ctx context.Context, isNoted bool) error {
@@ -120,7 +120,7 @@ func (c *chainedFile) firstLink(path string) (link, bool) {
 	return link{}, false
 }
 
-// start notes the head now, after each rotation and at intervals, until Close.
+// start saves the head now, after each rotation and at intervals, until Close.
 func (c *chainedFile) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	c.cancel = cancel
@@ -128,7 +128,7 @@ func (c *chainedFile) start() {
 		ticker := time.NewTicker(noteInterval)
 		defer ticker.Stop()
 		for ctx.Err() == nil {
-			c.noteOrLog(ctx, noteInterval)
+			c.saveHeadOrLog(ctx, noteInterval)
 			select {
 			case <-ctx.Done():
 			case <-ticker.C:
@@ -138,16 +138,16 @@ func (c *chainedFile) start() {
 	})
 }
 
-func (c *chainedFile) noteOrLog(ctx context.Context, timeout time.Duration) {
+func (c *chainedFile) saveHeadOrLog(ctx context.Context, timeout time.Duration) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := c.note(limited); err != nil && ctx.Err() == nil {
-		c.logger.Warn("cannot note the head of the audit log in the metadata, or delete its old files", "err", err)
+	if err := c.saveHead(limited); err != nil && ctx.Err() == nil {
+		c.logger.Warn("cannot save the head of the audit log in the metadata, or delete its old files", "err", err)
 	}
 }
 
-// note syncs the file, stores the head, and deletes the files that exceed the bound. One goroutine at a time calls it.
-func (c *chainedFile) note(ctx context.Context) error {
+// saveHead syncs the file, saves the head, and deletes the files that exceed the bound. One goroutine at a time calls it.
+func (c *chainedFile) saveHead(ctx context.Context) error {
 	head, err := c.sync()
 	if err != nil {
 		return err
@@ -157,7 +157,7 @@ func (c *chainedFile) note(ctx context.Context) error {
 	c.mu.Lock()
 	c.head.First = head.First
 	c.mu.Unlock()
-	if err := c.heads.note(ctx, head.String()); err != nil {
+	if err := c.heads.save(ctx, head.String()); err != nil {
 		return err
 	}
 	return errors.Join(listErr, removeFiles(expired))
@@ -184,13 +184,13 @@ func (c *chainedFile) expiredFiles(head Head) (expired []rotatedFile, first int6
 	return expired, first, err
 }
 
-// Close closes the file and notes the head.
+// Close closes the file and saves the head.
 func (c *chainedFile) Close() error {
 	c.cancel()
 	c.running.Wait()
 	if err := c.File.Close(); err != nil {
 		return err
 	}
-	c.noteOrLog(context.Background(), stopTimeout)
+	c.saveHeadOrLog(context.Background(), stopTimeout)
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 type headStore interface {
 	// load returns the newest head, or "" if none has been noted.
 	load(ctx context.Context) (string, error)
-	// note stores the head. It writes nothing if the store has it already.
-	note(ctx context.Context, head string) error
+	// save stores the head. It writes nothing if the store has it already.
+	save(ctx context.Context, head string) error
 }
 
 // storedHead is the headStore in the metadata.
@@ -40,7 +40,7 @@ func (s storedHead) load(ctx context.Context) (string, error) {
 	}
 }
 
-func (s storedHead) note(ctx context.Context, head string) error {
+func (s storedHead) save(ctx context.Context, head string) error {
 	if s.value() == head {
 		return nil
 	}

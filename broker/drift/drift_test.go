@@ -80,12 +80,12 @@ func TestNewBrokersDifferEvenIfTheyAreMore(t *testing.T) {
 
 // The entries are what Apache Kafka 3.9.2 returned. It hides super.users, and lacks the keys of Barnabas.
 func TestApacheBrokerDiffersOnlyInWhatItShows(t *testing.T) {
-	answer, err := os.ReadFile("testdata/apache-3.9.2.txt")
+	response, err := os.ReadFile("testdata/apache-3.9.2.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var entries []config.Entry
-	for line := range strings.Lines(string(answer)) {
+	for line := range strings.Lines(string(response)) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		e := config.Entry{Name: f[0], IsSensitive: f[3] == "sensitive=true", Source: kmsg.ConfigSource(f[2][len("source=")] - '0')}
 		if f[1] != "<null>" {

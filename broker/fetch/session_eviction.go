@@ -97,9 +97,9 @@ func (s *sessionCache) evictLocked(now time.Time, claimant *session, r resource,
 	return true
 }
 
-// rivals returns the holders that compete when one session claims the place of another: their principals, or their networks if
+// competingHolders returns the holders that compete when one session claims the place of another: their principals, or their networks if
 // they have the same principal.
-func rivals(a, b *session) (ofA, ofB *holder) {
+func competingHolders(a, b *session) (ofA, ofB *holder) {
 	if a.holders.principal != b.holders.principal {
 		return a.holders.principal, b.holders.principal
 	}
@@ -111,7 +111,7 @@ func (f *session) yieldsShareTo(claimant *session, r resource, amount int64) boo
 	if f.isOfFollower() {
 		return false
 	}
-	own, other := rivals(f, claimant)
+	own, other := competingHolders(f, claimant)
 	return claimant.isOfFollower() || own.usage[r] > other.usage[r]+amount
 }
 
@@ -121,13 +121,13 @@ func (f *session) yieldsToLarger(claimant *session) bool {
 	if f.size >= claimant.size || (f.isOfFollower() && !claimant.isOfFollower()) {
 		return false
 	}
-	own, other := rivals(f, claimant)
+	own, other := competingHolders(f, claimant)
 	return own == other || own.usage[sessionSlots] > other.usage[sessionSlots]
 }
 
 // isGreedierThan reports whether the session is evicted before another: its holder has more, or it was unused for longer.
 func (f *session) isGreedierThan(other *session, r resource) bool {
-	own, others := rivals(f, other)
+	own, others := competingHolders(f, other)
 	if own.usage[r] != others.usage[r] {
 		return own.usage[r] > others.usage[r]
 	}

@@ -307,9 +307,9 @@ func TestOpenTransactionKeepsOffsetOfNewTopic(t *testing.T) {
 			c.TransactionCompleted(0, 5, true)
 			asked := kmsg.NewPtrOffsetFetchRequest()
 			asked.Version, asked.Group, asked.Topics = 7, "g", []kmsg.OffsetFetchRequestTopic{{Topic: "orders", Partitions: []int32{0}}}
-			answer := &slot[kmsg.OffsetFetchResponse]{t: t}
-			c.OffsetFetch(testContext, asked, nil, remade, answer.set)
-			if o := answer.get().Topics[0].Partitions[0].Offset; o != 7 {
+			response := &slot[kmsg.OffsetFetchResponse]{t: t}
+			c.OffsetFetch(testContext, asked, nil, remade, response.set)
+			if o := response.get().Topics[0].Partitions[0].Offset; o != 7 {
 				t.Errorf("with an offset of the old topic %v: the transaction has committed 7, and the group has %d", hasOld, o)
 			}
 		})

@@ -78,17 +78,17 @@ func (h *Handlers) fetchV0Offsets(r *network.Request, req *kmsg.OffsetFetchReque
 		out := &resp.Topics[i]
 		out.Topic, out.Partitions = t.Topic, make([]kmsg.OffsetFetchResponseTopicPartition, len(t.Partitions))
 		for j, p := range t.Partitions {
-			answer := &out.Partitions[j]
-			answer.Partition = p
-			answer.Offset = -1
-			answer.Metadata = new(string)
-			answer.ErrorCode = int16(code)
+			response := &out.Partitions[j]
+			response.Partition = p
+			response.Offset = -1
+			response.Metadata = new(string)
+			response.ErrorCode = int16(code)
 			switch {
 			case code != protocol.None:
 			case p < 0 || p >= count:
-				answer.ErrorCode = int16(protocol.ErrUnknownTopicOrPartition)
+				response.ErrorCode = int16(protocol.ErrUnknownTopicOrPartition)
 			default:
-				partitions, responses = append(partitions, protocol.TopicPartition{Topic: t.Topic, Partition: p}), append(responses, answer)
+				partitions, responses = append(partitions, protocol.TopicPartition{Topic: t.Topic, Partition: p}), append(responses, response)
 			}
 		}
 	}
@@ -97,8 +97,8 @@ func (h *Handlers) fetchV0Offsets(r *network.Request, req *kmsg.OffsetFetchReque
 	var offsets []int64
 	var errs []error
 	r.Await(func() { offsets, errs = store.ConsumerOffsets(ctx, req.Group, partitions) })
-	for i, answer := range responses {
-		answer.Offset, answer.ErrorCode = offsets[i], request.ErrorCode(errs[i])
+	for i, response := range responses {
+		response.Offset, response.ErrorCode = offsets[i], request.ErrorCode(errs[i])
 	}
 	r.Reply(resp)
 }

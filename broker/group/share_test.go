@@ -53,14 +53,14 @@ func (s *sharers) finishWork() {
 
 // send sends a heartbeat, whose response may come later.
 func (s *sharers) send(m *client) *shareResponse {
-	answer := new(shareResponse)
+	response := new(shareResponse)
 	req := kmsg.NewPtrShareGroupHeartbeatRequest()
 	req.Version, req.GroupID, req.MemberID, req.MemberEpoch = 1, "g", m.id, m.epoch
 	if m.epoch == 0 || m.revealsNames {
 		req.SubscribedTopicNames = m.names
 	}
 	s.step(shareHeartbeat{req: req, topics: s.topics, done: func(r *kmsg.ShareGroupHeartbeatResponse) {
-		answer.ShareGroupHeartbeatResponse = r
+		response.ShareGroupHeartbeatResponse = r
 		if r.ErrorCode != 0 {
 			return
 		}
@@ -74,7 +74,7 @@ func (s *sharers) send(m *client) *shareResponse {
 			}
 		}
 	}})
-	return answer
+	return response
 }
 
 // shareResponse is the response to a heartbeat, once there is one.
@@ -83,12 +83,12 @@ type shareResponse struct {
 }
 
 func (s *sharers) beat(m *client) *kmsg.ShareGroupHeartbeatResponse {
-	answer := s.send(m)
+	response := s.send(m)
 	s.finishWork()
-	if answer.ShareGroupHeartbeatResponse == nil {
+	if response.ShareGroupHeartbeatResponse == nil {
 		s.t.Fatal("a heartbeat has no response")
 	}
-	return answer.ShareGroupHeartbeatResponse
+	return response.ShareGroupHeartbeatResponse
 }
 
 func TestShareGroupWaitsForStates(t *testing.T) {
@@ -261,13 +261,13 @@ func TestMemberJoinsWhileShareOffsetsAreSet(t *testing.T) {
 		set := false
 		s.step(shareOffsetsEvent{groupID: "g", partitions: partitions, done: func(err error, _ []error) { set = err == nil }})
 		m := &client{id: "a", names: []string{"jobs"}}
-		answer := s.send(m)
+		response := s.send(m)
 		s.finishWork()
 		if !set {
 			t.Error("the offsets were not set")
 		}
-		if answer.ShareGroupHeartbeatResponse == nil || len(m.owned) != 2 {
-			t.Errorf("with all partitions %v: the member has the response %+v and %d partitions", all, answer.ShareGroupHeartbeatResponse, len(m.owned))
+		if response.ShareGroupHeartbeatResponse == nil || len(m.owned) != 2 {
+			t.Errorf("with all partitions %v: the member has the response %+v and %d partitions", all, response.ShareGroupHeartbeatResponse, len(m.owned))
 		}
 	}
 }

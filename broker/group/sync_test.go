@@ -14,14 +14,14 @@ func TestLeaderSendsTwoAssignments(t *testing.T) {
 		leader := join(t, c, 3, "g", "").get().MemberID
 		storage.hold = true
 		syncGroup(t, c, "g", leader, 1, map[string]string{leader: "first"})
-		answer := syncGroup(t, c, "g", leader, 1, map[string]string{leader: "second"})
+		response := syncGroup(t, c, "g", leader, 1, map[string]string{leader: "second"})
 		storage.hold = false
 		storage.release()
-		told := string(answer.get().MemberAssignment)
+		received := string(response.get().MemberAssignment)
 		c.Close()
 		c = testCoordinator(t, storage, Config{})
-		if known := string(syncGroup(t, c, "g", leader, 1, nil).get().MemberAssignment); known != told {
-			t.Errorf("the next coordinator has the assignment %q, the member received %q", known, told)
+		if known := string(syncGroup(t, c, "g", leader, 1, nil).get().MemberAssignment); known != received {
+			t.Errorf("the next coordinator has the assignment %q, the member received %q", known, received)
 		}
 	})
 }

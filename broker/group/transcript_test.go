@@ -129,8 +129,8 @@ type script struct {
 }
 
 type pendingStep struct {
-	answer *futureResponse
-	as     string
+	response *futureResponse
+	as       string
 }
 
 func play(t *testing.T, text string, w world) string {
@@ -177,7 +177,7 @@ func (s *script) run(t *testing.T, line string) string {
 		if p == nil {
 			t.Fatalf("%s: no request is waiting", line)
 		}
-		s.world.finishChange(p.answer, true)
+		s.world.finishChange(p.response, true)
 		return s.show(p)
 	}
 	req := s.request(name, a)
@@ -188,10 +188,10 @@ func (s *script) run(t *testing.T, line string) string {
 		}
 		return s.mask(out) + s.arrivals()
 	}
-	p := &pendingStep{answer: s.world.ask(req), as: a["as"]}
+	p := &pendingStep{response: s.world.ask(req), as: a["as"]}
 	_, background := a["bg"]
-	s.world.finishChange(p.answer, !background)
-	if background && !p.answer.ready() {
+	s.world.finishChange(p.response, !background)
+	if background && !p.response.ready() {
 		s.waiting[a["bg"]] = p
 		return "waits\n"
 	}
@@ -203,8 +203,8 @@ func (s *script) arrivals() string {
 	var out string
 	for _, name := range slices.Sorted(maps.Keys(s.waiting)) {
 		p := s.waiting[name]
-		s.world.finishChange(p.answer, false)
-		if p.answer.ready() {
+		s.world.finishChange(p.response, false)
+		if p.response.ready() {
 			delete(s.waiting, name)
 			out += name + ": " + s.show(p)
 		}
@@ -213,16 +213,16 @@ func (s *script) arrivals() string {
 }
 
 func (s *script) show(p *pendingStep) string {
-	if !p.answer.ready() {
+	if !p.response.ready() {
 		return "no response\n"
 	}
-	if p.answer.err != nil {
-		return "error " + p.answer.err.Error() + "\n"
+	if p.response.err != nil {
+		return "error " + p.response.err.Error() + "\n"
 	}
-	if r, ok := p.answer.resp.(*kmsg.JoinGroupResponse); ok && p.as != "" && r.MemberID != "" {
+	if r, ok := p.response.resp.(*kmsg.JoinGroupResponse); ok && p.as != "" && r.MemberID != "" {
 		s.names[p.as] = r.MemberID
 	}
-	return sortIndented(s.mask(showResponse(p.answer.resp)))
+	return sortIndented(s.mask(showResponse(p.response.resp)))
 }
 
 // sortIndented sorts runs of indented lines, once names stand in them.

@@ -65,11 +65,11 @@ func (d *Dialer) Connect(ctx context.Context, address string) (*Conn, error) {
 func (c *Conn) askVersions(ctx context.Context) error {
 	request := kmsg.NewPtrApiVersionsRequest()
 	request.Version, request.ClientSoftwareName, request.ClientSoftwareVersion = 3, "barnabas", "1"
-	answer, err := c.Request(ctx, request)
+	response, err := c.Request(ctx, request)
 	if err != nil {
 		return err
 	}
-	r := answer.(*kmsg.ApiVersionsResponse)
+	r := response.(*kmsg.ApiVersionsResponse)
 	if r.ErrorCode != 0 {
 		c.Close()
 		return protocol.ErrorCode(r.ErrorCode)

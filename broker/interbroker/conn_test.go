@@ -39,13 +39,13 @@ func TestConnectionsLogInAnewBeforeTheirSessionExpires(t *testing.T) {
 			if err != nil {
 				return
 			}
-			answer := kmsg.NewPtrApiVersionsResponse()
-			answer.Version, answer.ApiKeys = 3, []kmsg.ApiVersionsResponseApiKey{{ApiKey: 18, MaxVersion: 3}}
+			response := kmsg.NewPtrApiVersionsResponse()
+			response.Version, response.ApiKeys = 3, []kmsg.ApiVersionsResponseApiKey{{ApiKey: 18, MaxVersion: 3}}
 			switch v := gate.HandleFrame(frame); v.Do {
 			case auth.Reply:
 				conn.Write(v.Answer)
 			case auth.Serve:
-				body := answer.AppendTo(bytes.Clone(frame[4:8])) // behind the correlation id
+				body := response.AppendTo(bytes.Clone(frame[4:8])) // behind the correlation id
 				conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...))
 			default:
 				return

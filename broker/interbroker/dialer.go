@@ -156,11 +156,11 @@ func (d *Dialer) authenticate(ctx context.Context, conn net.Conn, address string
 func (c *Conn) logIn(ctx context.Context) error {
 	handshake := kmsg.NewPtrSASLHandshakeRequest()
 	handshake.Version, handshake.Mechanism = 1, c.mechanism.Name()
-	answer, err := c.roundTrip(handshake, nil)
+	response, err := c.roundTrip(handshake, nil)
 	if err != nil {
 		return err
 	}
-	if r := answer.(*kmsg.SASLHandshakeResponse); r.ErrorCode != 0 {
+	if r := response.(*kmsg.SASLHandshakeResponse); r.ErrorCode != 0 {
 		return fmt.Errorf("mechanism %s is not enabled on the other node, which offers %v", c.mechanism.Name(), r.SupportedMechanisms)
 	}
 	session, token, err := c.mechanism.Authenticate(ctx, c.host)
@@ -170,11 +170,11 @@ func (c *Conn) logIn(ctx context.Context) error {
 	for done := false; !done; {
 		request := kmsg.NewPtrSASLAuthenticateRequest()
 		request.Version, request.SASLAuthBytes = 1, token
-		answer, err := c.roundTrip(request, nil)
+		response, err := c.roundTrip(request, nil)
 		if err != nil {
 			return err
 		}
-		r := answer.(*kmsg.SASLAuthenticateResponse)
+		r := response.(*kmsg.SASLAuthenticateResponse)
 		if r.ErrorCode != 0 {
 			message := "SASL authentication failed"
 			if r.ErrorMessage != nil {

@@ -20,25 +20,25 @@ func TestResponsesBeforeTheLoginAreBounded(t *testing.T) {
 		go func() {
 			defer theirs.Close()
 			if frame, err := readFrame(theirs, 1<<20, nil); err == nil {
-				answer := append(bytes.Clone(frame[4:8]), body...) // behind the correlation id
-				theirs.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(answer))), answer...))
+				response := append(bytes.Clone(frame[4:8]), body...) // behind the correlation id
+				theirs.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(response))), response...))
 			}
 		}()
 		_, err := (&Conn{conn: ours}).Request(t.Context(), request)
 		return err
 	}
 	for _, request := range []kmsg.Request{&kmsg.ApiVersionsRequest{Version: 3}, &kmsg.SASLHandshakeRequest{Version: 1}, &kmsg.SASLAuthenticateRequest{Version: 1}} {
-		answer := request.ResponseKind()
-		answer.SetVersion(request.GetVersion())
-		body := answer.AppendTo(nil)
+		response := request.ResponseKind()
+		response.SetVersion(request.GetVersion())
+		body := response.AppendTo(nil)
 		if err := ask(request, body); err != nil {
-			t.Errorf("%T: %v", answer, err)
+			t.Errorf("%T: %v", response, err)
 		}
 		if err := ask(request, append(body, make([]byte, 1<<20)...)); !IsTooLarge(err) {
-			t.Errorf("%T of a megabyte: %v", answer, err)
+			t.Errorf("%T of a megabyte: %v", response, err)
 		}
 		if checked := (*schema.FieldError)(nil); !errors.As(ask(request, body[:len(body)-1]), &checked) {
-			t.Errorf("a short %T was decoded without a check", answer)
+			t.Errorf("a short %T was decoded without a check", response)
 		}
 	}
 }

@@ -127,11 +127,11 @@ func (d *Dialer) dialWithEnvelope(ctx context.Context, address string, who Repre
 	if err != nil {
 		return nil, err
 	}
-	answer, err := c.Request(ctx, who.envelopeRequest())
+	response, err := c.Request(ctx, who.envelopeRequest())
 	if err != nil {
 		return nil, fmt.Errorf("%s does not accept the client requests that this broker forwards: %w", address, err)
 	}
-	if code := protocol.ErrorCode(answer.(*kmsg.EnvelopeResponse).ErrorCode); code != protocol.None {
+	if code := protocol.ErrorCode(response.(*kmsg.EnvelopeResponse).ErrorCode); code != protocol.None {
 		c.Close()
 		return nil, fmt.Errorf("%s does not accept the client requests that this broker forwards: %w", address, code)
 	}

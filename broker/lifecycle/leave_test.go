@@ -17,12 +17,12 @@ import (
 )
 
 // imageOfThree returns the metadata of brokers 1 to 3 with one partition. The broker with the id away is fenced; 0 means none.
-func imageOfThree(t *testing.T, replicas, isr []int32, away int32) *metadata.Image {
+func imageOfThree(t *testing.T, replicas, isr []int32, offline int32) *metadata.Image {
 	topic := protocol.NewUUID()
 	records := []metadata.Record{&metadata.TopicRecord{Name: "orders", ID: topic}, &metadata.PartitionsRecord{TopicID: topic, Partitions: []*metadata.Partition{
 		{Replicas: replicas, ISR: isr, Leader: isr[0], Directories: make([]protocol.UUID, len(replicas))}}}}
 	for _, id := range []int32{1, 2, 3} {
-		records = append(records, &metadata.BrokerRecord{Broker: metadata.Broker{ID: id, Fenced: id == away}})
+		records = append(records, &metadata.BrokerRecord{Broker: metadata.Broker{ID: id, Fenced: id == offline}})
 	}
 	draft := metadata.NewDraft(metadata.EmptyImage())
 	for _, r := range records {
@@ -39,7 +39,7 @@ type laggingStore struct {
 	metadatatest.FixedStore
 	current  *metadata.Image
 	failures int // how many heartbeats fail first, as during the election of a controller
-	answer   metadata.BrokerHeartbeatResult
+	response metadata.BrokerHeartbeatResult
 }
 
 func (s *laggingStore) Heartbeat(context.Context, metadata.BrokerHeartbeat) (metadata.BrokerHeartbeatResult, error) {
@@ -48,7 +48,7 @@ func (s *laggingStore) Heartbeat(context.Context, metadata.BrokerHeartbeat) (met
 		return metadata.BrokerHeartbeatResult{}, protocol.ErrRequestTimedOut
 	}
 	s.Served = s.current
-	return s.answer, nil
+	return s.response, nil
 }
 
 // The broker follows the controller's decision. If there is none, it decides on current metadata and not on its old image,
@@ -72,7 +72,7 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 		name     string
 		current  *metadata.Image
 		failures int
-		answer   metadata.BrokerHeartbeatResult
+		response metadata.BrokerHeartbeatResult
 		want     time.Duration
 	}{
 		{"all are in sync", inSync, 0, undecided, 0},
@@ -83,7 +83,7 @@ func TestStopIsDecidedByTheControllerOrOnCurrentMetadata(t *testing.T) {
 		{"no controller responds", inSync, 1000, undecided, controllerSilenceLimit + stopRequestInterval},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1, Metadata: &laggingStore{metadatatest.FixedStore{Served: inSync}, tt.current, tt.failures, tt.answer},
+			n := &Node{opts: Options{Logs: logs}, Context: &request.Context{NodeID: 1, Metadata: &laggingStore{metadatatest.FixedStore{Served: inSync}, tt.current, tt.failures, tt.response},
 				Config: func() *config.Config { return c }, Replicas: replicas, Logger: slog.New(slog.DiscardHandler)}}
 			start := time.Now()
 			n.awaitPermissionToStop(t.Context())

@@ -289,13 +289,13 @@ func (n *Node) Resign(ctx context.Context) {
 	n.heartbeats.Lock()
 	n.wantsShutdown = true
 	n.heartbeats.Unlock()
-	responded := time.Now()
-	for ctx.Err() == nil && !n.isLastAlive() && time.Since(responded) < controllerRequestTimeout {
+	lastResponse := time.Now()
+	for ctx.Err() == nil && !n.isLastAlive() && time.Since(lastResponse) < controllerRequestTimeout {
 		attempt, cancel := context.WithTimeout(ctx, controllerRequestTimeout)
 		result, err := n.heartbeat(attempt, func(*metadata.BrokerHeartbeat) {})
 		cancel()
 		if err == nil {
-			responded = time.Now()
+			lastResponse = time.Now()
 			if result.ShouldShutDown {
 				return
 			}

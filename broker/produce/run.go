@@ -25,7 +25,7 @@ type coalescedRequests struct {
 	acks      int16
 	produces  []*produce
 	group     []log.GroupAppend
-	responded []*network.Request
+	completed []*network.Request
 }
 
 // maxRun bounds the requests of a run, and so the time until the first one gets its response.
@@ -166,16 +166,16 @@ func (c *Connection) Flush() {
 		}
 		r := p.r // encode releases p
 		p.encode()
-		run.responded = append(run.responded, r)
+		run.completed = append(run.completed, r)
 	}
-	c.conn.ReplyAll(run.responded)
+	c.conn.ReplyAll(run.completed)
 	run.release()
 }
 
 func (r *coalescedRequests) release() {
 	clear(r.produces)
 	clear(r.group)
-	clear(r.responded)
-	*r = coalescedRequests{produces: r.produces[:0], group: r.group[:0], responded: r.responded[:0]}
+	clear(r.completed)
+	*r = coalescedRequests{produces: r.produces[:0], group: r.group[:0], completed: r.completed[:0]}
 	runs.Put(r)
 }

@@ -312,11 +312,11 @@ func (h *Handlers) produceToLeader(ctx context.Context, to protocol.TopicPartiti
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = 12, -1, int32(shareStateTimeout.Milliseconds())
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: to.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.Partition, Records: batch}}}}
-	answer, err := conn.Request(ctx, req)
+	response, err := conn.Request(ctx, req)
 	if err != nil {
 		return protocol.ErrNetworkException
 	}
-	resp := answer.(*kmsg.ProduceResponse)
+	resp := response.(*kmsg.ProduceResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return protocol.ErrCorruptMessage
 	}

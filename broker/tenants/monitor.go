@@ -141,7 +141,7 @@ func (m *Monitor) Measure(ctx context.Context, pool *brokerclient.Pool) {
 	defer cancel()
 	var all sync.WaitGroup
 	for id, p := range m.peers {
-		all.Go(func() { p.err = p.ask(asking, pool, id) })
+		all.Go(func() { p.err = p.fetchLedBytes(asking, pool, id) })
 	}
 	all.Wait()
 	silent := 0
@@ -225,8 +225,8 @@ func (m *Monitor) ledBytesOf(topic *metadata.Topic) (size int64) {
 	return size
 }
 
-// ask gets the [Monitor.LedBytes] of a broker. The connection stays open, because each login costs time and an audit event.
-func (p *peer) ask(ctx context.Context, pool *brokerclient.Pool, id int32) error {
+// fetchLedBytes gets the [Monitor.LedBytes] of a broker. The connection stays open, because each login costs time and an audit event.
+func (p *peer) fetchLedBytes(ctx context.Context, pool *brokerclient.Pool, id int32) error {
 	if p.conn == nil {
 		conn, err := pool.Connect(ctx, id)
 		if err != nil {

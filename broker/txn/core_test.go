@@ -91,7 +91,7 @@ func describeRecord(t testing.TB, key, value []byte) string {
 }
 
 func (w *world) init(id string, pid int64, epoch int16) string {
-	answer := "no response"
+	response := "no response"
 	e := initProducerIDEvent{id: id, timeoutMs: 60_000, producerID: pid, producerEpoch: epoch, fresh: noID}
 	e.reply = func(r producerResult) {
 		if r.needsID {
@@ -100,14 +100,14 @@ func (w *world) init(id string, pid int64, epoch int16) string {
 			w.step(e)
 			return
 		}
-		answer = fmt.Sprintf("%d pid %d e%d", r.code, r.producerID, r.producerEpoch)
+		response = fmt.Sprintf("%d pid %d e%d", r.code, r.producerID, r.producerEpoch)
 	}
 	w.step(e)
-	return answer
+	return response
 }
 
 func (w *world) end(id string, pid int64, epoch int16, commit bool, version int16) string {
-	answer := "no response"
+	response := "no response"
 	e := endTxnEvent{id: id, producerID: pid, producerEpoch: epoch, commit: commit, clientVersion: version, fresh: noID}
 	e.reply = func(r producerResult) {
 		if r.needsID {
@@ -116,26 +116,26 @@ func (w *world) end(id string, pid int64, epoch int16, commit bool, version int1
 			w.step(e)
 			return
 		}
-		answer = fmt.Sprintf("%d pid %d e%d", r.code, r.producerID, r.producerEpoch)
+		response = fmt.Sprintf("%d pid %d e%d", r.code, r.producerID, r.producerEpoch)
 	}
 	w.step(e)
-	return answer
+	return response
 }
 
 func (w *world) add(id string, pid int64, epoch, version int16, partitions ...string) string {
-	answer := "no response"
+	response := "no response"
 	w.step(addPartitionsEvent{id: id, producerID: pid, producerEpoch: epoch, clientVersion: version, partitions: parsePartitions(partitions),
-		reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { answer = fmt.Sprint(int(code)) }})
-	return answer
+		reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { response = fmt.Sprint(int(code)) }})
+	return response
 }
 
 func (w *world) verify(id string, pid int64, epoch int16, partitions ...string) string {
-	answer := "no response"
+	response := "no response"
 	w.step(addPartitionsEvent{id: id, producerID: pid, producerEpoch: epoch, partitions: parsePartitions(partitions), verify: true,
 		reply: func(code protocol.ErrorCode, missing []protocol.TopicPartition) {
-			answer = fmt.Sprintf("%d missing %d", code, len(missing))
+			response = fmt.Sprintf("%d missing %d", code, len(missing))
 		}})
-	return answer
+	return response
 }
 
 func parsePartitions(names []string) []protocol.TopicPartition {
@@ -334,12 +334,12 @@ func TestPatientRequestWaitsForTheTransactionBefore(t *testing.T) {
 	w.add("tx", 1, 0, 2, "a-0")
 	w.holdMarkers = true
 	w.end("tx", 1, 0, true, 2)
-	answer := "waits"
+	response := "waits"
 	w.step(addPartitionsEvent{id: "tx", producerID: 1, producerEpoch: 1, clientVersion: 2, partitions: parsePartitions([]string{"a-0"}), waitForPrevious: true,
-		reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { answer = fmt.Sprint(int(code)) }})
-	w.expect("while markers are written", answer, "waits")
+		reply: func(code protocol.ErrorCode, _ []protocol.TopicPartition) { response = fmt.Sprint(int(code)) }})
+	w.expect("while markers are written", response, "waits")
 	w.release()
-	w.expect("after", answer, "0")
+	w.expect("after", response, "0")
 	w.expect("commit", w.end("tx", 1, 1, true, 2), "0 pid 1 e2")
 }
 

@@ -153,11 +153,11 @@ func (h *Handlers) completeVerifications(items []remoteVerification, response km
 // verificationOutcome extracts from a response either an error, or the partitions that are not in the transaction. A response
 // may not cover the requested partitions: if a request has several entries for the same transaction, Apache Kafka's
 // coordinator handles only the last entry, and repeats its result for each of them.
-func verificationOutcome(answer *kmsg.AddPartitionsToTxnResponseTransaction, asked []protocol.TopicPartition) (code protocol.ErrorCode, missing []protocol.TopicPartition) {
-	responded := map[protocol.TopicPartition]bool{}
-	for _, t := range answer.Topics {
+func verificationOutcome(response *kmsg.AddPartitionsToTxnResponseTransaction, asked []protocol.TopicPartition) (code protocol.ErrorCode, missing []protocol.TopicPartition) {
+	hasResult := map[protocol.TopicPartition]bool{}
+	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
-			responded[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = true
+			hasResult[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = true
 			switch c := protocol.ErrorCode(p.ErrorCode); c {
 			case protocol.None:
 			case protocol.ErrTransactionAbortable, protocol.ErrInvalidTxnState:
@@ -171,7 +171,7 @@ func verificationOutcome(answer *kmsg.AddPartitionsToTxnResponseTransaction, ask
 		}
 	}
 	for _, p := range asked {
-		if !responded[p] {
+		if !hasResult[p] {
 			return protocol.ErrCoordinatorNotAvailable, nil // this code makes the caller retry
 		}
 	}

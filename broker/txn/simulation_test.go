@@ -315,7 +315,7 @@ func (p *simulatedProducer) end(txn int, commit bool) {
 }
 
 func (s *simulation) check(seed uint64) {
-	for txn, told := range s.outcomes {
+	for txn, received := range s.outcomes {
 		got, records := "", 0
 		for name, p := range s.partitions {
 			result := p.result[txn]
@@ -328,10 +328,10 @@ func (s *simulation) check(seed uint64) {
 			}
 			got = result
 		}
-		if got != "" && told != "unknown" && got != told {
-			s.Errorf("seed %d: transaction %d was %s and the producer received %s", seed, txn, got, told)
+		if got != "" && received != "unknown" && got != received {
+			s.Errorf("seed %d: transaction %d was %s and the producer received %s", seed, txn, got, received)
 		}
-		if told == "committed" && records != s.records[txn] {
+		if received == "committed" && records != s.records[txn] {
 			s.Errorf("seed %d: %d of %d records of transaction %d have a marker", seed, records, s.records[txn], txn)
 		}
 	}

@@ -9,10 +9,10 @@ import (
 
 // If a request has two entries for one transaction, Apache's coordinator returns the partitions of the second one twice.
 func TestPartitionsWithoutAResultAreNotVerified(t *testing.T) {
-	answer := &kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: "tx", Topics: []kmsg.AddPartitionsToTxnResponseTransactionTopic{
+	response := &kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: "tx", Topics: []kmsg.AddPartitionsToTxnResponseTransactionTopic{
 		{Topic: "orders", Partitions: []kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{{Partition: 1}}}}}
 	for partition, want := range []protocol.ErrorCode{protocol.ErrCoordinatorNotAvailable, protocol.None} {
-		code, missing := verificationOutcome(answer, []protocol.TopicPartition{{Topic: "orders", Partition: int32(partition)}})
+		code, missing := verificationOutcome(response, []protocol.TopicPartition{{Topic: "orders", Partition: int32(partition)}})
 		if code != want || len(missing) > 0 {
 			t.Errorf("partition %d: %v, missing %v", partition, code, missing)
 		}

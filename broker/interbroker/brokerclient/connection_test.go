@@ -83,9 +83,9 @@ func serveFetch(listener net.Listener, version int16) *kmsg.FetchRequest {
 		}
 		versions := kmsg.NewPtrApiVersionsResponse()
 		versions.Version, versions.ApiKeys = h.Version, []kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.Fetch), MaxVersion: version}}
-		answer := versions.AppendTo(binary.BigEndian.AppendUint32(make([]byte, 4), uint32(h.CorrelationID)))
-		binary.BigEndian.PutUint32(answer, uint32(len(answer)-4))
-		if _, err := conn.Write(answer); err != nil {
+		response := versions.AppendTo(binary.BigEndian.AppendUint32(make([]byte, 4), uint32(h.CorrelationID)))
+		binary.BigEndian.PutUint32(response, uint32(len(response)-4))
+		if _, err := conn.Write(response); err != nil {
 			return nil
 		}
 	}

@@ -105,15 +105,15 @@ func comparePartitions(t *testing.T, assignor string) {
 		names, models = append(names, assignor+" "+name), append(models, newRandomGroup(r))
 	})
 	for step := range stepsPerSequence {
-		groups, questions := make([]*Group, len(models)), make([]string, len(models))
+		groups, requests := make([]*Group, len(models)), make([]string, len(models))
 		for i, model := range models {
 			groups[i] = model.step()
-			questions[i] = groupQuestion(groups[i])
+			requests[i] = groupQuestion(groups[i])
 		}
 		java.hashed = true
-		hashedResults := java.ask(assignor, questions...)
+		hashedResults := java.ask(assignor, requests...)
 		java.hashed = false
-		for i, theirTargets := range java.ask(assignor, questions...) {
+		for i, theirTargets := range java.ask(assignor, requests...) {
 			g, name := groups[i], fmt.Sprint(names[i], ", step ", step)
 			targets := groupAssignors[assignor](g)
 			checkPartitions(t, name, g, targets)
@@ -171,8 +171,8 @@ func taskFigures(app *Application, active, standby [][]int32) figures {
 }
 
 // splitTasks sorts the lists of a response into those of active tasks and those of standby tasks.
-func splitTasks(answer [][]int32) (active, standby [][]int32) {
-	for pair := range slices.Chunk(answer, 2) {
+func splitTasks(response [][]int32) (active, standby [][]int32) {
+	for pair := range slices.Chunk(response, 2) {
 		active, standby = append(active, pair[0]), append(standby, pair[1])
 	}
 	return active, standby
@@ -190,20 +190,20 @@ func TestTasksAreAssignedAsWellAsByApache(t *testing.T) {
 		names, models = append(names, name), append(models, newRandomApplication(r))
 	})
 	for step := range stepsPerSequence {
-		apps, questions := make([]*Application, len(models)), make([]string, len(models))
+		apps, requests := make([]*Application, len(models)), make([]string, len(models))
 		for i, model := range models {
 			apps[i] = model.step()
-			questions[i] = applicationQuestion(apps[i])
+			requests[i] = applicationQuestion(apps[i])
 		}
 		java.hashed = true
-		hashedResults := java.ask("sticky", questions...)
+		hashedResults := java.ask("sticky", requests...)
 		java.hashed = false
-		for i, answer := range java.ask("sticky", questions...) {
+		for i, response := range java.ask("sticky", requests...) {
 			app, name := apps[i], fmt.Sprint(names[i], ", step ", step)
 			active, standby := Tasks(app)
 			checkTasks(t, name, app, active, standby)
 			ours := taskFigures(app, active, standby)
-			theirActive, theirStandby := splitTasks(answer)
+			theirActive, theirStandby := splitTasks(response)
 			theirs := taskFigures(app, theirActive, theirStandby)
 			checkStep(t, name, ours, theirs)
 			sameOrder.add(ours, theirs)
