@@ -17,7 +17,7 @@ import (
 
 // BenchmarkProduceWithACLs measures what ten thousand ACLs add to a Produce request with one record. Two brokers, one
 // without an authorizer, run in one process and serve requests in short alternating turns, so that other load on the
-// machine affects both. It reports the processor time of a request, and the median of how many nanoseconds longer a turn
+// machine affects both. It reports the CPU time of a request, and the median of how many nanoseconds longer a turn
 // with ACLs took than the turn before it, with its 95 % confidence interval. Run it with -benchtime 400x, which is 400
 // turns.
 func BenchmarkProduceWithACLs(b *testing.B) {
@@ -50,11 +50,11 @@ func BenchmarkProduceWithACLs(b *testing.B) {
 			}
 			turn := func(br *broker.Broker) float64 {
 				source := &requestSource{left: requests, frames: frames, frame: len(frame)}
-				before := processorTime(b)
+				before := cpuTime(b)
 				br.Server().ServeConn(source)
-				took := processorTime(b) - before
-				if source.answers != requests {
-					b.Fatalf("%d answers to %d requests", source.answers, requests)
+				took := cpuTime(b) - before
+				if source.responses != requests {
+					b.Fatalf("%d responses to %d requests", source.responses, requests)
 				}
 				return took / requests
 			}
@@ -82,8 +82,8 @@ func BenchmarkProduceWithACLs(b *testing.B) {
 	}
 }
 
-// processorTime returns the processor time that the process has used, in nanoseconds.
-func processorTime(b *testing.B) float64 {
+// cpuTime returns the CPU time that the process has used, in nanoseconds.
+func cpuTime(b *testing.B) float64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		b.Fatal(err)
@@ -101,17 +101,17 @@ func tenThousandACLs(b *testing.B, conn net.Conn) {
 		if _, err := conn.Write(requestFrame(req)); err != nil {
 			b.Fatal(err)
 		}
-		answer := make([]byte, 4)
-		if _, err := io.ReadFull(conn, answer); err != nil {
+		response := make([]byte, 4)
+		if _, err := io.ReadFull(conn, response); err != nil {
 			b.Fatal(err)
 		}
-		answer = make([]byte, int(answer[0])<<24|int(answer[1])<<16|int(answer[2])<<8|int(answer[3]))
-		if _, err := io.ReadFull(conn, answer); err != nil {
+		response = make([]byte, int(response[0])<<24|int(response[1])<<16|int(response[2])<<8|int(response[3]))
+		if _, err := io.ReadFull(conn, response); err != nil {
 			b.Fatal(err)
 		}
 		resp := kmsg.NewPtrCreateACLsResponse()
 		resp.SetVersion(1)
-		if err := resp.ReadFrom(answer[4:]); err != nil {
+		if err := resp.ReadFrom(response[4:]); err != nil {
 			b.Fatal(err)
 		}
 		for _, r := range resp.Results {
@@ -126,7 +126,7 @@ func tenThousandACLs(b *testing.B, conn net.Conn) {
 		c.Principal, c.Host, c.Operation, c.PermissionType = "User:"+principal, "*", kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeAllow
 		return c
 	}
-	// Create the ACLs for the benchmark's own client first. Once other ACLs exist, a client without one is refused.
+	// Create the ACLs for the benchmark's own client first. Once other ACLs exist, a client without one is denied.
 	cluster := acl("ANONYMOUS", "kafka-cluster", kmsg.ACLResourcePatternTypeLiteral)
 	cluster.ResourceType, cluster.Operation = kmsg.ACLResourceTypeCluster, kmsg.ACLOperationAll
 	add(cluster, acl("ANONYMOUS", "bench", kmsg.ACLResourcePatternTypeLiteral))

@@ -128,7 +128,7 @@ func TestACLsWithNumbersThatMeanUnknownCloseTheConnection(t *testing.T) {
 		w := dial(t, b)
 		w.send(req)
 		if _, _, err := w.receive(); err == nil {
-			t.Errorf("%T is answered", req)
+			t.Errorf("%T got a response", req)
 		}
 	}
 }

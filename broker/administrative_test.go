@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// TestChangesOfTheClusterAreAdministrative checks that every API with a right to change something is in the audit log.
+// TestChangesOfTheClusterAreAdministrative checks that every API that needs a permission to change something is in the audit log.
 func TestChangesOfTheClusterAreAdministrative(t *testing.T) {
 	elsewhere := map[int16]string{
 		protocol.KeyMetadata:              "topics made on demand have events of their own",

@@ -15,7 +15,7 @@ import (
 )
 
 // The memory of a waiting fetch counts against the limit. If another request needs the memory, the waiting fetch is
-// answered early.
+// completed early.
 func TestFetchesThatWaitAreCounted(t *testing.T) {
 	b := brokertest.Start(t, "socket.request.max.bytes=200000", "queued.max.request.bytes=1000000")
 	w := dial(t, b)
@@ -37,7 +37,7 @@ func TestFetchesThatWaitAreCounted(t *testing.T) {
 	if held() < 200_000 {
 		t.Fatal("it has not waited")
 	}
-	// There is not enough memory for both. The first fetch is answered early, and the second takes too much memory to wait.
+	// There is not enough memory for both. The first fetch returns early, and the second takes too much memory to wait.
 	if resp := second.call(large(1500)).(*kmsg.FetchResponse); len(resp.Topics[0].Partitions) != 1500 {
 		t.Fatal(len(resp.Topics[0].Partitions))
 	}
@@ -47,13 +47,13 @@ func TestFetchesThatWaitAreCounted(t *testing.T) {
 	eventually(t, func() bool { return held() == 0 })
 }
 
-// While a request waits for memory, the answers to earlier requests on its connection are sent.
-func TestAnswersDoNotWaitForMemory(t *testing.T) {
+// While a request waits for memory, the responses to earlier requests on its connection are sent.
+func TestResponsesDoNotWaitForMemory(t *testing.T) {
 	b := brokertest.Start(t)
 	release := inspect.Broker(b).Server().HoldMemory()
 	defer release()
 	w := dial(t, b)
-	makeTopic(w, "answered")
+	makeTopic(w, "served")
 	metadata := kmsg.NewPtrMetadataRequest()
 	for range 2000 {
 		metadata.Topics = append(metadata.Topics, kmsg.NewMetadataRequestTopic())
@@ -61,7 +61,7 @@ func TestAnswersDoNotWaitForMemory(t *testing.T) {
 	}
 	frames := w.frame(kmsg.NewPtrApiVersionsRequest())
 	for range 3 { // which are appended together
-		frames = append(frames, w.frame(produceOf("answered", 1, recordsOf(t, 1)))...)
+		frames = append(frames, w.frame(produceOf("served", 1, recordsOf(t, 1)))...)
 	}
 	frames = append(frames, w.frame(metadata)...)
 	if _, err := w.conn.Write(frames); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// exchange sends the same frame and reads its answer, again and again, without allocating.
+// exchange sends the same frame and reads its response, again and again, without allocating.
 type exchange struct {
 	conn  net.Conn
 	frame []byte

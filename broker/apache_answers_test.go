@@ -10,18 +10,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The answer to a refused member has no protocol: null from v7 on, an empty string before.
-func TestARefusedJoinNamesNoProtocol(t *testing.T) {
+// The response to a rejected member has no protocol: null from v7 on, an empty string before.
+func TestARejectedJoinNamesNoProtocol(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
 	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.CoordinatorKey = "refused"
+	find.CoordinatorKey = "rejected"
 	for w.call(find).(*kmsg.FindCoordinatorResponse).ErrorCode != 0 { // makes the topic of offsets
 	}
 	for version := range int16(10) {
 		req := kmsg.NewPtrJoinGroupRequest()
 		req.SetVersion(version)
-		req.Group, req.MemberID, req.ProtocolType = "refused", "nobody-knows", "consumer"
+		req.Group, req.MemberID, req.ProtocolType = "rejected", "nobody-knows", "consumer"
 		req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 10_000, 10_000
 		p := kmsg.NewJoinGroupRequestProtocol()
 		p.Name = "range"

@@ -20,7 +20,7 @@ func (w *wire) apiVersions(clusterID *string, nodeID int32) *kmsg.ApiVersionsRes
 	return w.call(req).(*kmsg.ApiVersionsResponse)
 }
 
-// The answers are Apache Kafka 4.4.0's.
+// The responses are Apache Kafka 4.4.0's.
 func TestAPIVersionsChecksClusterAndNode(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
@@ -94,7 +94,7 @@ func TestDeleteGroupsOfVersion3HasNoMessages(t *testing.T) {
 	}
 }
 
-func TestRefusedTxnOffsetCommitKeepsTopicIDs(t *testing.T) {
+func TestRejectedTxnOffsetCommitKeepsTopicIDs(t *testing.T) {
 	w := dial(t, brokertest.Start(t, authorizerOption))
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
 	req.SetVersion(6)
@@ -109,7 +109,7 @@ func TestRefusedTxnOffsetCommitKeepsTopicIDs(t *testing.T) {
 	}
 }
 
-// The broker caches the encoded answer. The next answer must show a change of the metadata.
+// The broker caches the encoded response. The next response must show a change of the metadata.
 func TestAPIVersionsFollowsTheFeatures(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
@@ -139,7 +139,7 @@ func TestAPIVersionsFollowsTheFeatures(t *testing.T) {
 	}
 }
 
-// Answers to UpdateFeatures are those of Apache Kafka 4.4.0. What kafka-features.sh upgrade --release-version 4.4 sends is accepted.
+// Responses to UpdateFeatures are those of Apache Kafka 4.4.0. What kafka-features.sh upgrade --release-version 4.4 sends is accepted.
 func TestUpdateFeatures(t *testing.T) {
 	w := dial(t, brokertest.Start(t))
 	const up, down, unsafe = 1, 2, 3

@@ -44,47 +44,47 @@ type handlers struct {
 type api struct {
 	network.API
 
-	// needs lists every right (an ACL operation on a resource type) that the handler may check. A check for any other right
+	// needs lists every permission (an ACL operation on a resource type) that the handler may check. A check for any other permission
 	// is denied, so an incomplete list cannot go unnoticed.
 	needs []request.Right
-	// handle starts to process the request and must ensure that it is answered, now or later; see network.Request.
+	// handle starts to process the request and must ensure that it gets a response, now or later; see network.Request.
 	handle func(*handlers, *network.Request)
 }
 
-func newRight(op acl.Operation, resource acl.ResourceType) request.Right {
+func newPermission(op acl.Operation, resource acl.ResourceType) request.Right {
 	return request.Right{Operation: op, Resource: resource}
 }
 
 func needs(n ...request.Right) []request.Right { return n }
 
-// The rights that the rows of apiTable name. They never change.
+// The permissions that the rows of apiTable name. They never change.
 var (
-	mayReadTopic              = newRight(acl.Read, acl.TopicResource)
-	mayWriteTopic             = newRight(acl.Write, acl.TopicResource)
-	mayCreateTopic            = newRight(acl.Create, acl.TopicResource)
-	mayDeleteTopic            = newRight(acl.Delete, acl.TopicResource)
-	mayAlterTopic             = newRight(acl.Alter, acl.TopicResource)
-	mayDescribeTopic          = newRight(acl.Describe, acl.TopicResource)
-	mayDescribeTopicConfigs   = newRight(acl.DescribeConfigs, acl.TopicResource)
-	mayAlterTopicConfigs      = newRight(acl.AlterConfigs, acl.TopicResource)
-	mayReadGroup              = newRight(acl.Read, acl.GroupResource)
-	mayDescribeGroup          = newRight(acl.Describe, acl.GroupResource)
-	mayDeleteGroup            = newRight(acl.Delete, acl.GroupResource)
-	mayDescribeGroupConfigs   = newRight(acl.DescribeConfigs, acl.GroupResource)
-	mayAlterGroupConfigs      = newRight(acl.AlterConfigs, acl.GroupResource)
-	mayActAsBroker            = newRight(acl.ClusterAction, acl.ClusterResource)
-	mayCreateCluster          = newRight(acl.Create, acl.ClusterResource)
-	mayDeleteCluster          = newRight(acl.Delete, acl.ClusterResource)
-	mayAlterCluster           = newRight(acl.Alter, acl.ClusterResource)
-	mayDescribeCluster        = newRight(acl.Describe, acl.ClusterResource)
-	mayDescribeClusterConfigs = newRight(acl.DescribeConfigs, acl.ClusterResource)
-	mayAlterClusterConfigs    = newRight(acl.AlterConfigs, acl.ClusterResource)
-	mayWriteIdempotently      = newRight(acl.IdempotentWrite, acl.ClusterResource)
-	mayWriteTxn               = newRight(acl.Write, acl.TransactionalIDResource)
-	mayDescribeTxn            = newRight(acl.Describe, acl.TransactionalIDResource)
-	mayCreateTokens           = newRight(acl.CreateTokens, acl.UserResource)
-	mayDescribeTokens         = newRight(acl.DescribeTokens, acl.UserResource)
-	mayDescribeToken          = newRight(acl.Describe, acl.DelegationTokenResource)
+	mayReadTopic              = newPermission(acl.Read, acl.TopicResource)
+	mayWriteTopic             = newPermission(acl.Write, acl.TopicResource)
+	mayCreateTopic            = newPermission(acl.Create, acl.TopicResource)
+	mayDeleteTopic            = newPermission(acl.Delete, acl.TopicResource)
+	mayAlterTopic             = newPermission(acl.Alter, acl.TopicResource)
+	mayDescribeTopic          = newPermission(acl.Describe, acl.TopicResource)
+	mayDescribeTopicConfigs   = newPermission(acl.DescribeConfigs, acl.TopicResource)
+	mayAlterTopicConfigs      = newPermission(acl.AlterConfigs, acl.TopicResource)
+	mayReadGroup              = newPermission(acl.Read, acl.GroupResource)
+	mayDescribeGroup          = newPermission(acl.Describe, acl.GroupResource)
+	mayDeleteGroup            = newPermission(acl.Delete, acl.GroupResource)
+	mayDescribeGroupConfigs   = newPermission(acl.DescribeConfigs, acl.GroupResource)
+	mayAlterGroupConfigs      = newPermission(acl.AlterConfigs, acl.GroupResource)
+	mayActAsBroker            = newPermission(acl.ClusterAction, acl.ClusterResource)
+	mayCreateCluster          = newPermission(acl.Create, acl.ClusterResource)
+	mayDeleteCluster          = newPermission(acl.Delete, acl.ClusterResource)
+	mayAlterCluster           = newPermission(acl.Alter, acl.ClusterResource)
+	mayDescribeCluster        = newPermission(acl.Describe, acl.ClusterResource)
+	mayDescribeClusterConfigs = newPermission(acl.DescribeConfigs, acl.ClusterResource)
+	mayAlterClusterConfigs    = newPermission(acl.AlterConfigs, acl.ClusterResource)
+	mayWriteIdempotently      = newPermission(acl.IdempotentWrite, acl.ClusterResource)
+	mayWriteTxn               = newPermission(acl.Write, acl.TransactionalIDResource)
+	mayDescribeTxn            = newPermission(acl.Describe, acl.TransactionalIDResource)
+	mayCreateTokens           = newPermission(acl.CreateTokens, acl.UserResource)
+	mayDescribeTokens         = newPermission(acl.DescribeTokens, acl.UserResource)
+	mayDescribeToken          = newPermission(acl.Describe, acl.DelegationTokenResource)
 )
 
 // apiTable returns the APIs that this broker serves. Each API is served in all versions that Apache Kafka 3.9 or 4.4
@@ -172,7 +172,7 @@ func apiTable() []api {
 		{API: network.API{Key: protocol.KeyDeleteShareGroupOffsets}, handle: func(h *handlers, r *network.Request) { h.shares.HandleDeleteShareGroupOffsets(r) }, needs: needs(mayDeleteGroup, mayReadTopic)},
 		{API: network.API{Key: protocol.KeyStreamsGroupTopologyDescriptionUpdate}, handle: func(h *handlers, r *network.Request) { h.groupAPIs.HandleStreamsGroupTopologyDescriptionUpdate(r) }, needs: needs(mayReadGroup)},
 		{API: network.API{Key: protocol.KeyUnregisterController}, handle: func(h *handlers, r *network.Request) { h.admin.HandleUnregisterController(r) }, needs: needs(mayAlterCluster)},
-		{API: network.API{Key: protocol.KeyAdmin}, handle: (*handlers).handleAdmin, needs: rightsOfMethods()},
+		{API: network.API{Key: protocol.KeyAdmin}, handle: (*handlers).handleAdmin, needs: methodPermissions()},
 	}
 	for i := range rows {
 		row := &rows[i]

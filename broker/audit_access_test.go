@@ -41,7 +41,7 @@ func setAuditAccess(t *testing.T, b *brokertest.Broker, topic string) error {
 	return done[0].Err
 }
 
-// produceTogether sends requests in one write, so that the broker appends them together. It returns when all are answered.
+// produceTogether sends requests in one write, so that the broker appends them together. It returns when all have a response.
 func produceTogether(t *testing.T, w *wire, topic string) {
 	t.Helper()
 	if _, err := w.conn.Write(slices.Repeat(w.frame(produceRequestOf(topic, oneRecord(t, "k", "v"))), 3)); err != nil {
@@ -95,7 +95,7 @@ func TestAccessInFetchSessionIsRecorded(t *testing.T) {
 	wantAccesses(t, path, "Produce Write Topic:jobs", "Fetch Read Topic:jobs", "Fetch Read Topic:jobs")
 }
 
-func TestAccessThatCannotBeRecordedIsRefused(t *testing.T) {
+func TestAccessThatCannotBeRecordedIsRejected(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "audit")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -158,15 +158,15 @@ func TestAuditHeadIsNoSetting(t *testing.T) {
 	}
 
 	admin := kadm.NewClient(newClient(t, b))
-	wantRefused := func(done kadm.AlterConfigsResponses, err error) {
+	wantRejected := func(done kadm.AlterConfigsResponses, err error) {
 		t.Helper()
 		if err != nil || done[0].Err == nil {
 			t.Error(done, err)
 		}
 	}
-	wantRefused(admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: key}}))
-	wantRefused(admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: new("old")}}))
-	wantRefused(admin.AlterBrokerConfigsState(t.Context(), []kadm.AlterConfig{{Name: key, Value: new("old")}}))
+	wantRejected(admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: key}}))
+	wantRejected(admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: new("old")}}))
+	wantRejected(admin.AlterBrokerConfigsState(t.Context(), []kadm.AlterConfig{{Name: key, Value: new("old")}}))
 	if done, err := admin.AlterBrokerConfigsState(t.Context(), []kadm.AlterConfig{{Name: "max.connections", Value: new("99")}}); err != nil || done[0].Err != nil {
 		t.Error(done, err)
 	}

@@ -30,16 +30,16 @@ func TestAuditEntriesNameTheToken(t *testing.T) {
 		"listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")
 	storeACL(t, b, acl.Allow, "User:bob", acl.Create, acl.Topic("allowed"))
 	token := createToken(t, alice, "bob", -1, "alice")
-	creates(t, plainClient(t, b, "bob", "other"), "refused") // it must not hide the same refusal of the token
+	creates(t, plainClient(t, b, "bob", "other"), "denied") // it must not hide the same denial of the token
 	holder := saslClient(t, b, scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}.AsSha256Mechanism())
 	creates(t, holder, "allowed")
-	creates(t, holder, "refused")
+	creates(t, holder, "denied")
 	renewToken(t, alice, token.HMAC, 60_000)
 	expireToken(t, alice, token.HMAC, -1)
 
 	for _, kind := range []audit.Kind{audit.Authentication, audit.Authorization, audit.Administration} {
 		wantEvent(t, path, string(kind), func(e audit.Event) bool {
-			isAbout := e.Requester == "User:alice" || e.Resource == "Topic:LITERAL:refused" || len(e.Changes) > 0
+			isAbout := e.Requester == "User:alice" || e.Resource == "Topic:LITERAL:denied" || len(e.Changes) > 0
 			return e.Kind == kind && e.Principal == "User:bob" && e.Token == token.TokenID && isAbout
 		})
 	}
@@ -60,12 +60,12 @@ func TestAuditEntriesNameTheCertificate(t *testing.T) {
 	for range 2 {
 		config := f.client(t, "carl")
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
-		answer, err := client.Post("https://"+brokers[0].Address("HTTPS")+"/topics/jobs", "application/vnd.kafka.json.v2+json",
+		response, err := client.Post("https://"+brokers[0].Address("HTTPS")+"/topics/jobs", "application/vnd.kafka.json.v2+json",
 			strings.NewReader(`{"records":[{"value":1,"partition":0},{"value":1,"partition":1}]}`))
-		if err != nil || answer.StatusCode != http.StatusOK {
-			t.Fatal(answer, err)
+		if err != nil || response.StatusCode != http.StatusOK {
+			t.Fatal(response, err)
 		}
-		answer.Body.Close()
+		response.Body.Close()
 		serial := fmt.Sprintf("%X", config.Certificates[0].Leaf.SerialNumber.Bytes())
 		wantEvent(t, path, "the login", func(e audit.Event) bool { return e.Kind == audit.Authentication && e.Serial == serial })
 		for _, node := range []int32{1, 2} {

@@ -91,7 +91,7 @@ type auditLine struct {
 }
 
 const (
-	auditPatience   = 10 * time.Second // how long a line is retried, including across leader changes
+	auditTimeout    = 10 * time.Second // how long a line is retried, including across leader changes
 	auditRetryPause = 100 * time.Millisecond
 	auditMaxWaiting = 8 << 20 // bytes of waiting lines; further lines are dropped
 )
@@ -176,7 +176,7 @@ func (s *auditTopic) sendToLeader(l auditLine) {
 
 func (s *auditTopic) request(lines []auditLine) kmsg.Request {
 	r := kmsg.NewPtrProduceRequest()
-	r.Version, r.Acks, r.TimeoutMillis = 9, 1, int32(auditPatience.Milliseconds())
+	r.Version, r.Acks, r.TimeoutMillis = 9, 1, int32(auditTimeout.Milliseconds())
 	batch, err := encodeAuditBatch(lines...)
 	if err != nil {
 		batch = nil // the leader rejects null records, which fails the lines
@@ -218,10 +218,10 @@ func (s *auditTopic) onResponse(lines []auditLine, response kmsg.Response, err e
 	}
 }
 
-// retryOrFail schedules a retry of the line if the error is retriable and auditPatience has not run out. Otherwise it reports the
+// retryOrFail schedules a retry of the line if the error is retriable and auditTimeout has not run out. Otherwise it reports the
 // error to the line's done function.
 func (s *auditTopic) retryOrFail(l auditLine, err error) {
-	if time.Since(l.time) > auditPatience || s.Ctx.Err() != nil || !request.CodeOf(err).Retriable() {
+	if time.Since(l.time) > auditTimeout || s.Ctx.Err() != nil || !request.CodeOf(err).Retriable() {
 		l.done(err)
 		return
 	}
@@ -239,7 +239,7 @@ func (s *auditTopic) Close() error { return nil }
 
 // flushAndStop waits briefly for other brokers to accept the last lines, and then stops the sender.
 func (s *auditTopic) flushAndStop() {
-	for deadline := time.Now().Add(auditPatience / 5); s.waiting.Load() > 0 && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(auditTimeout / 5); s.waiting.Load() > 0 && time.Now().Before(deadline); {
 		time.Sleep(time.Millisecond)
 	}
 	s.sender.Close()

@@ -13,16 +13,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// auditAllowance is how many events of one API a client without a right may have caused since a time: 256, one for each
+// auditAllowance is how many events of one API a client without permission may have caused since a time: 256, one for each
 // second, and the summaries.
 func auditAllowance(since time.Time) int { return 256 + 2*int(time.Since(since).Seconds()) + 3 }
 
-func TestClientWithoutRightsCannotFillTheAuditLog(t *testing.T) {
+func TestClientWithoutPermissionsCannotFillTheAuditLog(t *testing.T) {
 	const times = 400
 	path := filepath.Join(t.TempDir(), "audit.log")
 	b := brokertest.Start(t, authorizerOption, "barnabas.audit.log.file="+path)
 	w, most := dial(t, b), map[string]int{}
-	for key := range refusals {
+	for key := range denials {
 		if (!admin.IsAdministrative(key) && key != protocol.KeyWriteTxnMarkers) || kmsg.RequestForKey(key) == nil {
 			continue
 		}
@@ -50,17 +50,17 @@ func TestClientWithoutRightsCannotFillTheAuditLog(t *testing.T) {
 	}
 }
 
-// With barnabas.audit.fail.closed the beginning of a request is recorded before the request is refused.
-func TestBeginningsOfRefusedRequestsAreBounded(t *testing.T) {
+// With barnabas.audit.fail.closed the beginning of a request is recorded before the request is denied.
+func TestBeginningsOfDeniedRequestsAreBounded(t *testing.T) {
 	const times = 400
-	for _, hasRight := range []bool{false, true} {
+	for _, hasPermission := range []bool{false, true} {
 		path := filepath.Join(t.TempDir(), "audit.log")
 		options := []string{authorizerOption, "barnabas.audit.log.file=" + path, "barnabas.audit.fail.closed=true"}
-		if hasRight {
+		if hasPermission {
 			options = append(options, "super.users=User:ANONYMOUS")
 		}
-		w, began, answered := dial(t, brokertest.Start(t, options...)), time.Now(), 0
-		for ; answered < times; answered++ {
+		w, began, responses := dial(t, brokertest.Start(t, options...)), time.Now(), 0
+		for ; responses < times; responses++ {
 			w.send(sweepRequest(protocol.KeyDeleteRecords, 2, "orders"))
 			if _, _, err := w.receive(); err != nil {
 				break
@@ -72,8 +72,8 @@ func TestBeginningsOfRefusedRequestsAreBounded(t *testing.T) {
 				begun++
 			}
 		}
-		if begun != answered || (hasRight && begun != times) || (!hasRight && begun > auditAllowance(began)) {
-			t.Errorf("with the right %v: %d requests are answered, and %d beginnings recorded", hasRight, answered, begun)
+		if begun != responses || (hasPermission && begun != times) || (!hasPermission && begun > auditAllowance(began)) {
+			t.Errorf("with the permission %v: %d requests got a response, and %d beginnings were recorded", hasPermission, responses, begun)
 		}
 	}
 }

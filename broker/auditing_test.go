@@ -35,7 +35,7 @@ func events(t *testing.T, path string) (found []audit.Event) {
 	return found
 }
 
-func TestARefusalIsRecordedWithTheCommandThatWouldAllowIt(t *testing.T) {
+func TestADenialIsRecordedWithTheCommandThatWouldAllowIt(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	w := dial(t, brokertest.Start(t, authorizerOption, "barnabas.audit.log.file="+path))
 	for range 5 {
@@ -164,7 +164,7 @@ func TestAdministrativeChangesAreRecordedWithoutSecrets(t *testing.T) {
 	}
 }
 
-func TestUnrecordedChangeIsRefusedWhenAuditFailsClosed(t *testing.T) {
+func TestUnrecordedChangeIsRejectedWhenAuditFailsClosed(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "d")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func TestUnrecordedChangeIsRefusedWhenAuditFailsClosed(t *testing.T) {
 	w := dial(t, b)
 	w.send(sweepRequest(protocol.KeyCreateTopics, 5, "orders"))
 	if _, _, err := w.receive(); err == nil {
-		t.Error("the request is answered")
+		t.Error("the request got a response")
 	}
 	if inspect.Broker(b).Store().Image().Topic("orders") != nil {
 		t.Error("the topic is there")

@@ -80,7 +80,7 @@ func (i *issuer) token(subject, audience string, lifetime time.Duration, groups 
 	return text + "." + base64URL(signature)
 }
 
-var errRefused = errors.New("authentication failed")
+var errRejected = errors.New("authentication failed")
 
 func TestAnAccessTokenIsAPrincipal(t *testing.T) {
 	i := newIssuer(t)
@@ -97,14 +97,14 @@ func TestAnAccessTokenIsAPrincipal(t *testing.T) {
 	}{
 		{"alice", i.token("alice", "kafka", time.Hour), nil},
 		{"bob", i.token("bob", "kafka", time.Hour), kerr.TopicAuthorizationFailed},
-		{"another-audience", i.token("alice", "other", time.Hour), errRefused},
-		{"expired", i.token("alice", "kafka", -time.Hour), errRefused},
-		{"another-issuers-key", newIssuer(t).token("alice", "kafka", time.Hour), errRefused},
-		{"unsigned", base64URL([]byte(`{"alg":"none"}`)) + "." + base64URL([]byte(`{"sub":"alice"}`)) + ".", errRefused},
+		{"another-audience", i.token("alice", "other", time.Hour), errRejected},
+		{"expired", i.token("alice", "kafka", -time.Hour), errRejected},
+		{"another-issuers-key", newIssuer(t).token("alice", "kafka", time.Hour), errRejected},
+		{"unsigned", base64URL([]byte(`{"alg":"none"}`)) + "." + base64URL([]byte(`{"sub":"alice"}`)) + ".", errRejected},
 	} {
 		c := saslClient(t, b, oauth.Auth{Token: tt.token}.AsMechanism())
 		err := creates(t, c, tt.name)
-		if tt.want == errRefused && err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		if tt.want == errRejected && err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			continue // in words of the client's own
 		}
 		if !errors.Is(err, tt.want) {
@@ -123,11 +123,11 @@ func TestAnAccessTokenIsAPrincipal(t *testing.T) {
 	}
 }
 
-// After a refused token, the client should send one more message, which many clients do not. The audit log must have the
-// refusal in both cases.
-func TestARefusedTokenIsRecordedThoughItsClientLeaves(t *testing.T) {
+// After a rejected token, the client should send one more message, which many clients do not. The audit log must have the
+// rejection in both cases.
+func TestARejectedTokenIsRecordedThoughItsClientLeaves(t *testing.T) {
 	i := newIssuer(t)
-	for _, answers := range []bool{false, true} {
+	for _, replies := range []bool{false, true} {
 		path := filepath.Join(t.TempDir(), "audit.log")
 		b := brokertest.Start(t, append(saslOptions("SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER",
 			"listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
@@ -139,18 +139,18 @@ func TestARefusedTokenIsRecordedThoughItsClientLeaves(t *testing.T) {
 		show := kmsg.NewPtrSASLAuthenticateRequest()
 		show.SetVersion(1)
 		show.SASLAuthBytes = []byte("n,,\x01auth=Bearer " + newIssuer(t).token("alice", "kafka", time.Hour) + "\x01\x01")
-		if told := w.call(show).(*kmsg.SASLAuthenticateResponse); told.ErrorCode != 0 || !strings.Contains(string(told.SASLAuthBytes), "invalid_token") {
-			t.Fatalf("%+v", told)
+		if resp := w.call(show).(*kmsg.SASLAuthenticateResponse); resp.ErrorCode != 0 || !strings.Contains(string(resp.SASLAuthBytes), "invalid_token") {
+			t.Fatalf("%+v", resp)
 		}
-		if answers {
+		if replies {
 			show.SASLAuthBytes = []byte{1}
-			if told := w.call(show).(*kmsg.SASLAuthenticateResponse); told.ErrorCode != int16(protocol.ErrSASLAuthenticationFailed) {
-				t.Fatalf("%+v", told)
+			if resp := w.call(show).(*kmsg.SASLAuthenticateResponse); resp.ErrorCode != int16(protocol.ErrSASLAuthenticationFailed) {
+				t.Fatalf("%+v", resp)
 			}
 		}
 		w.conn.Close()
 		if e := events(t, path); len(e) != 1 || e[0].Outcome != audit.Failed || e[0].Mechanism != "OAUTHBEARER" || !strings.Contains(e[0].Reason, "signature") {
-			t.Errorf("answers %v: %+v", answers, e)
+			t.Errorf("client replies: %v: %+v", replies, e)
 		}
 	}
 }

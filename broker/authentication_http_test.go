@@ -24,23 +24,23 @@ func TestAccessTokenIsALoginByHTTP(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Header.Set("Authorization", header)
-		answer, err := client.Do(r)
+		response, err := client.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
-		io.Copy(io.Discard, answer.Body)
-		if challenges := strings.Join(answer.Header.Values("WWW-Authenticate"), " "); answer.StatusCode == 401 && !strings.Contains(challenges, "Bearer") {
+		defer response.Body.Close()
+		io.Copy(io.Discard, response.Body)
+		if challenges := strings.Join(response.Header.Values("WWW-Authenticate"), " "); response.StatusCode == 401 && !strings.Contains(challenges, "Bearer") {
 			t.Errorf("the challenges are %q", challenges)
 		}
-		return answer.StatusCode
+		return response.StatusCode
 	}
 	for _, tt := range []struct {
 		name, header string
 		want         int
 	}{
 		{"a super user", "Bearer " + i.token("alice", "kafka", time.Hour), 200},
-		{"a user without rights", "bearer " + i.token("bob", "kafka", time.Hour), 403},
+		{"a user without permissions", "bearer " + i.token("bob", "kafka", time.Hour), 403},
 		{"another audience", "Bearer " + i.token("alice", "other", time.Hour), 401},
 		{"expired", "Bearer " + i.token("alice", "kafka", -time.Hour), 401},
 		{"expired by less than the clock skew", "Bearer " + i.token("alice", "kafka", -2*time.Second), 401},

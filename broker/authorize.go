@@ -27,7 +27,7 @@ func NewAuthorizer(c config.Authorization) (acl.Authorizer, error) {
 		DryRun: c.DryRun, Groups: groups, ProtectedTopics: c.ProtectedTopics, BrokersProveSecret: c.BrokersProveSecret}), nil
 }
 
-// checkBrokersAreKnown returns an error if there are other brokers, and this one would refuse their writes to the protected
+// checkBrokersAreKnown returns an error if there are other brokers, and this one would deny their writes to the protected
 // topics. A broker that is alone writes these topics without a request.
 func (b *Broker) checkBrokersAreKnown() error {
 	if !b.opts.Clustered || b.ACLs == nil || !b.ACLs.CannotTellBrokersFromClients() {
@@ -36,7 +36,7 @@ func (b *Broker) checkBrokersAreKnown() error {
 	for _, other := range b.Image().Brokers() {
 		if other.ID != b.NodeID {
 			return fmt.Errorf("only brokers may write %s, but with allow.everyone.if.no.acl.found=true and no ACL on the cluster "+
-				"nothing tells a broker from a client: add the brokers' user to super.users, or set barnabas.cluster.secret if the "+
+				"nothing distinguishes a broker from a client: add the brokers' user to super.users, or set barnabas.cluster.secret if the "+
 				"inter-broker listener is PLAINTEXT", strings.Join(b.ACLs.Options().ProtectedTopics, " and "))
 		}
 	}
@@ -50,13 +50,13 @@ func (b *Broker) applySecurityChanges(d *metadata.Delta, image *metadata.Image) 
 		b.admin.CloseTokenSessions(removed)
 	}
 	if b.ACLs != nil && ApplyRights(b.ACLs, d.ACLsAdded, d.ACLsRemoved, d.Before, image) {
-		b.RightsChanges.Add(1)
+		b.PermissionChanges.Add(1)
 		b.fetches.WakeSessions()
 		b.shares.WakeSessions()
 	}
 }
 
-// ApplyRights applies a change of the ACLs, and the change of the groups of principals between two images, to an authorizer
+// ApplyPermissions applies a change of the ACLs, and the change of the groups of principals between two images, to an authorizer
 // in one step. It reports whether there was a change.
 func ApplyRights(a *acl.StandardAuthorizer, added, removed []*metadata.ACL, before, after *metadata.Image) bool {
 	old, wasSet := before.Config(metadata.BrokerResource, "")[config.PrincipalGroupsKey]

@@ -65,9 +65,9 @@ func TestATopicThatComesWhileItsDeletionIsAskedForNeedsDelete(t *testing.T) {
 	}
 }
 
-// If a client may not describe a topic, a request that names the topic without partitions gets the same answer whether the
+// If a client may not describe a topic, a request that names the topic without partitions gets the same response whether the
 // topic exists or not.
-func TestTopicsWithoutPartitionsDoNotTellWhatIsThere(t *testing.T) {
+func TestTopicsWithoutPartitionsDoNotRevealWhatExists(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
 	store := inspect.Broker(b).Store()
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
@@ -100,7 +100,7 @@ func TestTopicsWithoutPartitionsDoNotTellWhatIsThere(t *testing.T) {
 			hidden, missing := w.call(request(hiddenName)), w.call(request(missingName))
 			there := bytes.ReplaceAll(hidden.AppendTo(nil), []byte(hiddenName), []byte(missingName))
 			if !bytes.Equal(there, missing.AppendTo(nil)) {
-				t.Errorf("group %s: the answer reveals that it exists: %+v; for a missing one: %+v", group, hidden, missing)
+				t.Errorf("group %s: the response reveals that it exists: %+v; for a missing one: %+v", group, hidden, missing)
 			}
 		}
 	}
@@ -108,13 +108,13 @@ func TestTopicsWithoutPartitionsDoNotTellWhatIsThere(t *testing.T) {
 	mine.SetVersion(7)
 	mine.Group, mine.Generation, mine.Topics = "g", -1, []kmsg.OffsetCommitRequestTopic{{Topic: "mine"}}
 	if resp := w.call(mine).(*kmsg.OffsetCommitResponse); len(resp.Topics) != 0 {
-		t.Errorf("%+v, want no answer for a topic that is known", resp)
+		t.Errorf("%+v, want no response for a topic that is known", resp)
 	}
 }
 
-// If either of two rights would be enough and the client has neither, the audit log has the refusal. In a dry run it has
-// the refusal that would have followed.
-func TestDenialWithTwoPossibleRightsIsReported(t *testing.T) {
+// If either of two permissions would be enough and the client has neither, the audit log has the denial. In a dry run it has
+// the denial that would have followed.
+func TestDenialWithTwoPossiblePermissionsIsReported(t *testing.T) {
 	for name, dryRun := range map[string]bool{"in force": false, "dry run": true} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "audit.log")
@@ -150,15 +150,15 @@ func TestDenialWithTwoPossibleRightsIsReported(t *testing.T) {
 			if dryRun {
 				want = append(want, "Metadata Create", "Produce Write", "DeleteTopics Delete")
 			}
-			var told []string
+			var reported []string
 			for _, e := range events(t, path) {
 				if e.Kind == audit.Authorization && e.Outcome == audit.Denied && e.DryRun == dryRun && e.Grant != "" {
-					told = append(told, e.API+" "+e.Operation)
+					reported = append(reported, e.API+" "+e.Operation)
 				}
 			}
 			for _, api := range want {
-				if !slices.Contains(told, api) {
-					t.Errorf("%s is not reported: %q", api, told)
+				if !slices.Contains(reported, api) {
+					t.Errorf("%s is not reported: %q", api, reported)
 				}
 			}
 		})
@@ -202,7 +202,7 @@ func TestSecretIsWithheldIfAuditFails(t *testing.T) {
 
 // A principal that may do everything with groups and transactional ids, but nothing with topics, cannot find out which
 // topics exist.
-func TestRightsToGroupsDoNotTellWhichTopicsThereAre(t *testing.T) {
+func TestGroupPermissionsDoNotRevealWhichTopicsExist(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
 	store := inspect.Broker(b).Store()
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}}})
@@ -217,7 +217,7 @@ func TestRightsToGroupsDoNotTellWhichTopicsThereAre(t *testing.T) {
 	w := dial(t, b)
 	w.call(makesOffsets)
 	for _, api := range w.call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
-		if refusals[api.ApiKey] == nil || api.ApiKey == protocol.KeyJoinGroup { // which makes names
+		if denials[api.ApiKey] == nil || api.ApiKey == protocol.KeyJoinGroup { // which makes names
 			continue
 		}
 		for version := api.MinVersion; version <= api.MaxVersion; version++ {
@@ -225,13 +225,13 @@ func TestRightsToGroupsDoNotTellWhichTopicsThereAre(t *testing.T) {
 			missing := sweepCall(t, b, sweepRequest(api.ApiKey, version, missingName))
 			there := bytes.ReplaceAll(hidden.AppendTo(nil), []byte(hiddenName), []byte(missingName))
 			if !bytes.Equal(there, missing.AppendTo(nil)) {
-				t.Errorf("%s v%d: the answer reveals that the resource exists: %+v; for a missing one: %+v", protocol.APIName(api.ApiKey), version, hidden, missing)
+				t.Errorf("%s v%d: the response reveals that the resource exists: %+v; for a missing one: %+v", protocol.APIName(api.ApiKey), version, hidden, missing)
 			}
 		}
 	}
 }
 
-// Fetch sessions and waiting fetches do not keep the rights with which they began: both are refused when the ACL is gone.
+// Fetch sessions and waiting fetches do not keep the permissions with which they began: both are denied when the ACL is gone.
 func TestAnACLThatIsGoneEndsTheFetchesUnderIt(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
 	store := inspect.Broker(b).Store()

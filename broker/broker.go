@@ -64,7 +64,7 @@ type Options struct {
 	// that are configured with port 0, by listener name.
 	Ports map[string]int
 	// ScramPepper is a secret for fake SCRAM salts. For a user that does not exist, the broker sends a fake salt, so that
-	// clients cannot tell which users exist. The salt is derived from delegation.token.secret.key or, if that is not set,
+	// clients cannot find out which users exist. The salt is derived from delegation.token.secret.key or, if that is not set,
 	// from ScramPepper. ScramPepper should stay the same across restarts, because real salts do too. The default is random.
 	ScramPepper auth.Secret
 }
@@ -91,7 +91,7 @@ type Broker struct {
 	node       *lifecycle.Node
 	cluster    *ClusterMetrics
 	auditTopic *auditTopic // nil without barnabas.audit.topic
-	processor  cpuMeter
+	cpu        cpuMeter
 	drift      *drift.Monitor
 	tenants    *tenants.Monitor
 	budget     *limit.Budget // for the state of all coordinators
@@ -181,7 +181,7 @@ func (b *Broker) applyToReplicas(d *metadata.Delta, image *metadata.Image) {
 	b.warnOfUnauditedTopics(d)
 	b.telemetry.Apply(d, image)
 	if b.tenants.Apply(image) && b.opts.Store.Supports(metadata.TenantRules) != nil {
-		b.Logger.Warn("While ZooKeeper or Apache Kafka's controllers keep the metadata, topics are not checked against the rules for tenants", "key", tenant.RulesKey)
+		b.Logger.Warn("while ZooKeeper or Apache Kafka's controllers keep the metadata, topics are not checked against the rules for tenants", "key", tenant.RulesKey)
 	}
 	first := d.Before.Version() == 0 && !b.ready.Load()
 	b.applyDeltaToLocalReplicas(d, image)
@@ -222,7 +222,7 @@ func (b *Broker) coordinatorOf(topic string) topicCoordinator {
 	return nil
 }
 
-// applyToCoordinators tells the coordinators which partitions of their topics this broker leads now.
+// applyToCoordinators reports to the coordinators which partitions of their topics this broker leads now.
 func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 	var deleted []group.Topic
 	for _, t := range d.TopicsDeleted {
@@ -261,7 +261,7 @@ func (b *Broker) applyToCoordinators(d *metadata.Delta, image *metadata.Image) {
 	}
 }
 
-// notifyCoordinatorOfLeader tells a coordinator which broker leads one of its partitions now. before is the leader epoch that was
+// notifyCoordinatorOfLeader reports to a coordinator which broker leads one of its partitions now. before is the leader epoch that was
 // known until now, -1 if none was.
 //
 // A broker that was cut off learns of several changes at once. If the leader epoch rose by more than one, another broker
@@ -289,7 +289,7 @@ func (b *Broker) applyBrokerConfig(d *metadata.Delta, image *metadata.Image) {
 	}
 	next, notes := b.opts.Config.WithDynamic(image.Config(metadata.BrokerResource, b.nodeName()), image.Config(metadata.BrokerResource, ""))
 	for _, n := range notes {
-		b.Logger.Warn(n.Message, "key", n.Setting.Name)
+		b.Logger.Warn("problem with a dynamic setting", "key", n.Setting.Name, "reason", n.Message)
 	}
 	b.live.Store(next)
 	b.logs.Cordon(next.CordonedDirs())
@@ -309,7 +309,7 @@ func (b *Broker) nodeName() string { return fmt.Sprint(b.NodeID) }
 func (b *Broker) Ready() bool { return b.ready.Load() }
 
 // ReplicasBehind returns how many of this broker's replicas are not in sync. Once the count has reached 0, it stays 0 until the
-// next start. Its purpose is to tell a rolling update when to continue, not to monitor replication.
+// next start. Its purpose is to signal to a rolling update when to continue, not to monitor replication.
 func (b *Broker) ReplicasBehind() int {
 	if !b.opts.Clustered || b.caughtUp.Load() {
 		return 0

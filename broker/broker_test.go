@@ -53,7 +53,7 @@ func (w *wire) send(req kmsg.Request) {
 	}
 }
 
-// receive reads the next answer's correlation id and body.
+// receive reads the next response's correlation id and body.
 func (w *wire) receive() (int32, []byte, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(w.conn, size[:]); err != nil {
@@ -93,7 +93,7 @@ func (w *wire) responseTo(req kmsg.Request, correlationID int32) kmsg.Response {
 	return resp
 }
 
-func TestAVersionsRequestThatWeDoNotKnowIsAnsweredInTheFirstForm(t *testing.T) {
+func TestAVersionsRequestOfAnUnknownVersionGetsAV0Response(t *testing.T) {
 	w := dial(t, brokertest.Start(t))
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.SetVersion(4)
@@ -123,7 +123,7 @@ func TestBodyWithMoreTagsThanBytesClosesTheConnection(t *testing.T) {
 	dial(t, b).call(kmsg.NewPtrApiVersionsRequest())
 }
 
-func TestMetadataThatCreatesATopicNamesItsLeaderInTheSameAnswer(t *testing.T) {
+func TestMetadataThatCreatesATopicNamesItsLeaderInTheSameResponse(t *testing.T) {
 	w := dial(t, brokertest.Start(t))
 	for version := int16(0); version <= 13; version++ {
 		name := fmt.Sprintf("new-%d", version)
@@ -140,8 +140,8 @@ func TestMetadataThatCreatesATopicNamesItsLeaderInTheSameAnswer(t *testing.T) {
 	}
 }
 
-// A client that asks for a topic that has just been deleted first gets the answer that the topic does not exist. The next
-// answer has the new topic with its leader.
+// A client that asks for a topic that has just been deleted first learns that the topic does not exist. The next
+// response has the new topic with its leader.
 func TestMetadataReportsDeletedTopicBeforeRecreatingIt(t *testing.T) {
 	w := dial(t, brokertest.Start(t))
 	for version := int16(0); version <= 13; version++ {
@@ -180,7 +180,7 @@ func oneRecord(t *testing.T, key, value string) []byte {
 	return batch
 }
 
-func TestManyPipelinedRequestsAreAllAnswered(t *testing.T) {
+func TestManyPipelinedRequestsAreAllServed(t *testing.T) {
 	w := dial(t, brokertest.Start(t))
 	var all []byte
 	const count = 5000
@@ -194,7 +194,7 @@ func TestManyPipelinedRequestsAreAllAnswered(t *testing.T) {
 			t.Fatal(err)
 		}
 		if id != int32(i+1) {
-			t.Fatalf("answer %d has correlation id %d", i, id)
+			t.Fatalf("response %d has correlation id %d", i, id)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func TestTenantsGroupsAndOffsetsAreLimitedOverAllBrokers(t *testing.T) {
 			inspect.Broker(b).MeasureTenants(t.Context())
 		}
 	}
-	// The second commit is refused although no measurement has seen the first.
+	// The second commit is rejected although no measurement has seen the first.
 	commit("shop.1", 2, 4000, protocol.None)
 	commit("shop.1", 3, 4000, protocol.ErrInvalidCommitOffsetSize)
 	commit("shop.2", 1, 0, protocol.None)

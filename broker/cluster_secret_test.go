@@ -21,11 +21,11 @@ import (
 
 // With a cluster secret, a client on a PLAINTEXT listener cannot act as a broker, even if it sends a broker id. On the
 // same port, a node that knows the secret can.
-func TestBrokerRightsRequireClusterSecret(t *testing.T) {
+func TestBrokerPermissionsRequireClusterSecret(t *testing.T) {
 	text := strings.Repeat("secret", 8)
 	_, follower := startReplicated(t, "barnabas.cluster.secret="+text)
 	if p := follower.fetch(0); protocol.ErrorCode(p.ErrorCode) != protocol.ErrTopicAuthorizationFailed {
-		t.Errorf("a client that says it is broker 2 is answered with error %v", protocol.ErrorCode(p.ErrorCode))
+		t.Errorf("a client that says it is broker 2 got error %v", protocol.ErrorCode(p.ErrorCode))
 	}
 	secret, err := interbroker.NewSecret(auth.NewSecret(text))
 	if err != nil {
@@ -36,9 +36,9 @@ func TestBrokerRightsRequireClusterSecret(t *testing.T) {
 	follower.session, follower.next = 0, 0
 	r := follower.request(0, 0)
 	r.MaxWaitMillis = 0
-	answer := follower.call(r).(*kmsg.FetchResponse)
-	if len(answer.Topics) != 1 || answer.Topics[0].Partitions[0].ErrorCode != 0 {
-		t.Errorf("broker 2 is answered %+v", answer)
+	response := follower.call(r).(*kmsg.FetchResponse)
+	if len(response.Topics) != 1 || response.Topics[0].Partitions[0].ErrorCode != 0 {
+		t.Errorf("broker 2 got %+v", response)
 	}
 }
 
@@ -61,19 +61,19 @@ func TestACLsDoNotKeepNodesFromEachOther(t *testing.T) {
 		p.Timestamp = -2
 		list.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "replicated", Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
 		if code := protocol.ErrorCode(who.call(list).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].ErrorCode); code != want {
-			t.Errorf("ListOffsets is answered with %v, want %v", code, want)
+			t.Errorf("ListOffsets returned %v, want %v", code, want)
 		}
 		produce := produceRequestOf("replicated", oneRecord(t, "k", "v"))
 		produce.Acks = 1
 		if code := protocol.ErrorCode(who.call(produce).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode); code != want {
-			t.Errorf("Produce is answered with %v, want %v", code, want)
+			t.Errorf("Produce returned %v, want %v", code, want)
 		}
 	}
 }
 
 // Without an authorizer, a client can get a delegation token for any owner, even for the principal of the nodes. Such a
-// token does not give it the rights of a broker.
-func TestDelegationTokenGivesNoBrokerRights(t *testing.T) {
+// token does not give it the permissions of a broker.
+func TestDelegationTokenGivesNoBrokerPermissions(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", tokenKey, "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0",
 		"security.inter.broker.protocol=PLAINTEXT", "barnabas.cluster.secret="+strings.Repeat("secret", 8), "authorizer.class.name=")...)
 	address := kgo.SeedBrokers(b.Address("SASL_PLAINTEXT"))
@@ -92,7 +92,7 @@ func TestDelegationTokenGivesNoBrokerRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code := protocol.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code != protocol.ErrClusterAuthorizationFailed {
-		t.Errorf("a request that only brokers may make is answered with %v", code)
+		t.Errorf("a request that only brokers may make returned %v", code)
 	}
 }
 
@@ -135,13 +135,13 @@ func TestClientsAddPartitionsAsBrokersDo(t *testing.T) {
 				return protocol.ErrorCode(resp.Transactions[0].Topics[0].Partitions[0].ErrorCode)
 			}
 			if code := add("orders", true); code != protocol.ErrClusterAuthorizationFailed {
-				t.Errorf("a client that only verifies is answered %v", code)
+				t.Errorf("a client that only verifies got %v", code)
 			}
 			if code := add("orders", false); code != tt.orders {
-				t.Errorf("answered %v, want %v", code, tt.orders)
+				t.Errorf("got %v, want %v", code, tt.orders)
 			}
 			if code := add("other", false); code != tt.other {
-				t.Errorf("a topic without an ACL: answered %v, want %v", code, tt.other)
+				t.Errorf("a topic without an ACL: got %v, want %v", code, tt.other)
 			}
 		})
 	}

@@ -47,7 +47,7 @@ func TestABurstOfConnectionsIsServedWhole(t *testing.T) {
 	}
 }
 
-// askOnce connects, asks for ApiVersions, reads the answer and closes.
+// askOnce connects, asks for ApiVersions, reads the response and closes.
 func askOnce(address string) error {
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
@@ -71,7 +71,7 @@ func TestAConnectionPastTheLimitWaitsUntilAnotherCloses(t *testing.T) {
 	third.send(kmsg.NewPtrApiVersionsRequest())
 	third.conn.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
 	if n, err := third.conn.Read(make([]byte, 1)); n > 0 || err == io.EOF {
-		t.Fatalf("the third was answered or closed: %d %v", n, err)
+		t.Fatalf("the third was served or closed: %d %v", n, err)
 	}
 	third.conn.SetReadDeadline(time.Now().Add(time.Minute))
 	first.conn.Close()

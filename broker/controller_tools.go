@@ -38,14 +38,14 @@ type ControllerToolsOptions struct {
 	NodeID   int32
 	Listener string         // the name of the controller listener
 	Config   *config.Config // the static configuration
-	// BySecret is true if the listener lets in only peers that know the cluster secret. They have the rights of a node.
+	// BySecret is true if the listener lets in only peers that know the cluster secret. They have the permissions of a node.
 	BySecret bool
 	ReadOnly bool // leaves out the APIs that change the cluster
 	Logger   *slog.Logger
 	Loggers  *loggers.Registry
 }
 
-// ControllerTools serves tools on a controller listener (KIP-919), with the handlers and the rights of a broker's APIs.
+// ControllerTools serves tools on a controller listener (KIP-919), with the handlers and the permissions of a broker's APIs.
 // It needs no broker. It implements interbroker.Tools; the listener authenticates the tools.
 type ControllerTools struct {
 	opts    ControllerToolsOptions

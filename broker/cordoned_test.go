@@ -63,7 +63,7 @@ func TestCordonedDirectoryGetsNoNewReplicas(t *testing.T) {
 
 	cordon(t, b, add, used+"/", protocol.None)
 	adm := adminOf(t, b)
-	if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "refused"); !errors.Is(err, kerr.InvalidReplicationFactor) {
+	if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "rejected"); !errors.Is(err, kerr.InvalidReplicationFactor) {
 		t.Errorf("a topic while all directories are cordoned: %v", err)
 	}
 	produceKB(t, b, "new", 1, 1)
@@ -112,7 +112,7 @@ func TestCordonedBrokerGetsNoNewReplicas(t *testing.T) {
 	var out strings.Builder
 	streams := cli.Streams{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}
 	if code := cli.Run([]string{"cluster", "balance", "--execute", "-b", b.Address()}, streams); code != 0 {
-		t.Errorf("cluster balance plans moves that are refused:\n%s", &out)
+		t.Errorf("cluster balance plans moves that are rejected:\n%s", &out)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// These tests cover answers in which this broker differed from Apache Kafka. tests/compat/conformance found the differences.
+// These tests cover responses in which this broker differed from Apache Kafka. tests/compat/conformance found the differences.
 
 // newTopic creates a topic of one partition and returns its id.
 func newTopic(t *testing.T, b *brokertest.Broker, name string, configs ...metadata.ConfigEntry) [16]byte {
@@ -79,7 +79,7 @@ func TestAnIDInAFetchSessionStaysBoundToItsName(t *testing.T) {
 	}
 }
 
-func TestTheOrderOfAFetchSessionChangesByIncrementalAnswersOnly(t *testing.T) {
+func TestTheOrderOfAFetchSessionChangesByIncrementalResponsesOnly(t *testing.T) {
 	b := brokertest.Start(t)
 	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "turns", Partitions: 2, ReplicationFactor: 1}}})
 	if err != nil || made[0].Err != nil {
@@ -132,7 +132,7 @@ func TestAMaxMessageBytesOfZeroLetsNothingThrough(t *testing.T) {
 	}
 }
 
-func TestIncrementalAlterConfigsAnswersInTheOrderOfTheRequest(t *testing.T) {
+func TestIncrementalAlterConfigsRespondsInTheOrderOfTheRequest(t *testing.T) {
 	b := brokertest.Start(t)
 	newTopic(t, b, "there")
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -150,7 +150,7 @@ func TestIncrementalAlterConfigsAnswersInTheOrderOfTheRequest(t *testing.T) {
 	}
 }
 
-func TestAQuotaFilterForTheDefaultWithANameIsRefused(t *testing.T) {
+func TestAQuotaFilterForTheDefaultWithANameIsRejected(t *testing.T) {
 	b := brokertest.Start(t)
 	req := kmsg.NewPtrDescribeClientQuotasRequest()
 	c := kmsg.NewDescribeClientQuotasRequestComponent()
@@ -161,7 +161,7 @@ func TestAQuotaFilterForTheDefaultWithANameIsRefused(t *testing.T) {
 	}
 }
 
-func TestAQuotaEntityThatNamesATypeTwiceIsAnsweredWithTheLast(t *testing.T) {
+func TestAQuotaEntityThatNamesATypeTwiceReturnsTheLast(t *testing.T) {
 	b := brokertest.Start(t)
 	req := kmsg.NewPtrAlterClientQuotasRequest()
 	e := kmsg.NewAlterClientQuotasRequestEntry()
@@ -180,7 +180,7 @@ func TestAQuotaEntityThatNamesATypeTwiceIsAnsweredWithTheLast(t *testing.T) {
 	}
 }
 
-func TestAnEmptySaltedPasswordIsRefused(t *testing.T) {
+func TestAnEmptySaltedPasswordIsRejected(t *testing.T) {
 	b := brokertest.Start(t)
 	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	u := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
@@ -251,7 +251,7 @@ func TestUnregisterBrokerKeepsTheOneThatIsAsked(t *testing.T) {
 }
 
 // Codes and messages are those of Apache Kafka 4.4.0, except for the removal of a running node.
-func TestRemoveRaftVoterRefusals(t *testing.T) {
+func TestRemoveRaftVoterRejections(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
 	quorum := kmsg.NewPtrDescribeQuorumRequest()
@@ -282,8 +282,8 @@ func TestRemoveRaftVoterRefusals(t *testing.T) {
 	}
 }
 
-// The fields of refusals besides the error code. tests/compat/conformance -secured found them.
-func TestRefusalsHaveApachesForm(t *testing.T) {
+// The fields of rejections besides the error code. tests/compat/conformance -secured found them.
+func TestDenialsHaveApachesForm(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
 	newTopic(t, b, "hidden")
 	w := dial(t, b)
@@ -320,7 +320,7 @@ func TestRefusalsHaveApachesForm(t *testing.T) {
 	}
 }
 
-func TestNullRecordsAreRefusedForTheirPartitionAlone(t *testing.T) {
+func TestNullRecordsAreRejectedForTheirPartitionAlone(t *testing.T) {
 	b := brokertest.Start(t)
 	newTopic(t, b, "nulls")
 	req := kmsg.NewPtrProduceRequest()
@@ -350,7 +350,7 @@ func TestNullRecordsAreRefusedForTheirPartitionAlone(t *testing.T) {
 
 // An error message that quotes a name from the request can be longer than the longest string that a response can hold. It
 // must be cut.
-func TestAnErrorMessageFitsIntoItsAnswer(t *testing.T) {
+func TestAnErrorMessageFitsIntoItsResponse(t *testing.T) {
 	b := brokertest.Start(t)
 	newTopic(t, b, "there")
 	long := strings.Repeat("o", 1<<15-1)

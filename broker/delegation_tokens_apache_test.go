@@ -18,7 +18,7 @@ import (
 var apacheTokens = flag.String("broker.apache.tokens", "",
 	"host:port of a SASL_PLAINTEXT listener of Apache Kafka 3.9 that saslOptions and a delegation.token.secret.key describe")
 
-// tokenScript sends every kind of token request that can be refused, in every version. It returns the answers, with times
+// tokenScript sends every kind of token request that can be rejected, in every version. It returns the responses, with times
 // relative to the creation of the token.
 func tokenScript(t *testing.T, address string) []string {
 	client := func(user, password string) *kgo.Client {
@@ -37,7 +37,7 @@ func tokenScript(t *testing.T, address string) []string {
 	expire.HMAC, expire.ExpiryPeriodMillis = s.renewable.HMAC, -1
 	e := s.request(s.bob, 2, expire).(*kmsg.ExpireDelegationTokenResponse)
 	s.record("expire: %d, %d", e.ErrorCode, s.hoursSinceIssue(e.ExpiryTimestamp))
-	return s.answers
+	return s.responses
 }
 
 // tokenSession is the state of one run of tokenScript.
@@ -46,11 +46,11 @@ type tokenSession struct {
 	alice, bob *kgo.Client
 	renewable  *kmsg.CreateDelegationTokenResponse // alice's token, which bob may renew
 	carols     *kmsg.CreateDelegationTokenResponse // the token that alice has created for carol
-	answers    []string
+	responses  []string
 }
 
 func (s *tokenSession) record(format string, args ...any) {
-	s.answers = append(s.answers, fmt.Sprintf(format, args...))
+	s.responses = append(s.responses, fmt.Sprintf(format, args...))
 }
 
 // request sends req in the given version, whichever version the client would choose.
@@ -192,13 +192,13 @@ type pinned struct {
 func (p *pinned) SetVersion(int16)  { p.Request.SetVersion(p.version) }
 func (p *pinned) MaxVersion() int16 { return p.version }
 
-func TestApacheAnswersForTokensAsWeDo(t *testing.T) {
+func TestApacheRespondsToTokenRequestsAsWeDo(t *testing.T) {
 	if *apacheTokens == "" {
 		t.Skip("needs -broker.apache.tokens")
 	}
 	ours := tokenScript(t, brokertest.Start(t, saslOptions("SASL_PLAINTEXT", tokenKey)...).Address())
 	apaches := tokenScript(t, *apacheTokens)
-	t.Logf("%d answers", len(ours))
+	t.Logf("%d responses", len(ours))
 	for i := range ours {
 		if ours[i] != apaches[i] {
 			t.Errorf("ours:    %s\nApache's: %s", ours[i], apaches[i])

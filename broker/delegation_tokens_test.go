@@ -29,7 +29,7 @@ func plainClient(t *testing.T, b *brokertest.Broker, user, password string) *kgo
 	return saslClient(t, b, plain.Auth{User: user, Pass: password}.AsMechanism())
 }
 
-// ask sends a request and returns its answer, whatever the error code is.
+// ask sends a request and returns its response, whatever the error code is.
 func ask[R kmsg.Response](t *testing.T, c *kgo.Client, req kmsg.Request) R {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -181,7 +181,7 @@ func TestATokenLogsInAsItsOwner(t *testing.T) {
 	}
 }
 
-func TestATokenThatHasExpiredIsRefusedAndSwept(t *testing.T) {
+func TestATokenThatHasExpiredIsRejectedAndSwept(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", tokenKey)...)
 	alice := plainClient(t, b, "alice", "secret")
 	token := createToken(t, alice, "", -1)
@@ -306,7 +306,7 @@ func TestTokensOfOthersNeedACLs(t *testing.T) {
 }
 
 // In a dry run of the ACLs, DescribeDelegationToken lists the tokens of other principals, and the audit log records the
-// refusal. The answer leaves out the HMACs of these tokens: with them, a client could still log in as their owners after
+// denial. The response leaves out the HMACs of these tokens: with them, a client could still log in as their owners after
 // the dry run.
 func TestDryRunHidesTokenSecrets(t *testing.T) {
 	record := filepath.Join(t.TempDir(), "audit")
@@ -321,14 +321,14 @@ func TestDryRunHidesTokenSecrets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var refused int
+	var denied int
 	for line := range strings.Lines(string(lines)) {
 		if strings.Contains(line, alices.TokenID) && strings.Contains(line, `"dryRun":true`) && strings.Contains(line, `"grant":`) {
-			refused++
+			denied++
 		}
 	}
-	if refused != 1 {
-		t.Errorf("%d refusals on record, want 1: %s", refused, lines)
+	if denied != 1 {
+		t.Errorf("%d denials on record, want 1: %s", denied, lines)
 	}
 	errs, err := inspect.Broker(b).Store().CreateACLs(t.Context(), []metadata.ACL{{ResourceType: 7, ResourceName: "User:alice", PatternType: 3,
 		Principal: "User:bob", Host: "*", Operation: 14, Permission: 3}})

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
-// Apache Kafka 4.4.0 gives these answers.
-func TestDeleteRecordsIsRefusedOnlyForCompactionAlone(t *testing.T) {
+// Apache Kafka 4.4.0 gives these responses.
+func TestDeleteRecordsIsRejectedOnlyForCompactionAlone(t *testing.T) {
 	client := newClient(t, brokertest.Start(t))
 	admin := kadm.NewClient(client)
 	for _, tt := range []struct {

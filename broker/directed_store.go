@@ -19,13 +19,13 @@ import (
 // controllerDirectedStore is a metadata store for a cluster whose controller sends commands to each broker, as in ZooKeeper
 // clusters. With other stores, a broker derives the roles of its replicas from the metadata.
 type controllerDirectedStore interface {
-	// Direct registers the function f, which carries out the controller's commands. f is called with the commands that are
+	// Direct registers the function f, which executes the controller's commands. f is called with the commands that are
 	// currently in force, and then with all later ones. It returns an error for each command, or nil if all succeeded.
 	Direct(f func(*metadata.Image, []metadata.ReplicaCommand) []error)
 	// MayBeReplaced reports whether another broker may have taken over this broker's partitions without this broker
 	// knowing.
 	MayBeReplaced() bool
-	// HandleRequest answers one of the requests that brokers of such a cluster send each other.
+	// HandleRequest serves one of the requests that brokers of such a cluster send each other.
 	HandleRequest(ctx context.Context, r kmsg.Request) kmsg.Response
 }
 
@@ -45,7 +45,7 @@ func controllerDirectedAPITable() []api {
 		protocol.KeyAlterPartition, protocol.KeyAllocateProducerIDs} {
 		s := schema.Lookup(key)
 		rows = append(rows, api{API: network.API{Key: key, Name: s.Name, Min: s.Min, Max: s.Max}, handle: (*handlers).handleInterBrokerRequest,
-			needs: needs(newRight(acl.ClusterAction, acl.ClusterResource))})
+			needs: needs(newPermission(acl.ClusterAction, acl.ClusterResource))})
 	}
 	return rows
 }
@@ -72,7 +72,7 @@ func setErrorCode(resp kmsg.Response, code protocol.ErrorCode) {
 	reflect.ValueOf(resp).Elem().FieldByName("ErrorCode").SetInt(int64(code))
 }
 
-// applyControllerCommands carries out commands of the controller and returns an error for each, in the same order.
+// applyControllerCommands executes commands of the controller and returns an error for each, in the same order.
 func (b *Broker) applyControllerCommands(image *metadata.Image, asked []metadata.ReplicaCommand) []error {
 	errs := make([]error, len(asked))
 	before := make([]int32, len(asked)) // for each command, the replica's previous leader epoch, or -1 if there was no replica

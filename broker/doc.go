@@ -5,6 +5,6 @@
 // on them: partitions, coordinators, fetch sessions, waiting requests. It knows nothing of HTTP or schemas.
 //
 // Each connection has one goroutine that reads the requests and starts their handlers in the order of arrival. A handler
-// answers at once, or later from any goroutine. The connection sends the answers in the order of the requests. A handler may
+// responds at once, or later from any goroutine. The connection sends the responses in the order of the requests. A handler may
 // block the connection's goroutine only for disk I/O or for a call to the metadata store.
 package broker

@@ -18,7 +18,7 @@ import (
 )
 
 // With barnabas.durable, and with flush.messages=1, every acknowledgement waits for a sync of the log. Many producers
-// share one sync, and each gets its answer.
+// share one sync, and each gets its response.
 func TestDurableAcknowledgementsAreGivenToAll(t *testing.T) {
 	for _, option := range []string{"barnabas.durable=on", "barnabas.durable=auto", "log.flush.interval.messages=1", "log.flush.interval.messages=7"} {
 		t.Run(option, func(t *testing.T) {

@@ -132,7 +132,7 @@ func TestEncryptedRecordIsCopiedOnlyToEncryptedDeadLetterQueue(t *testing.T) {
 	}
 }
 
-// A backup and the registry take an empty answer for the end of the partition.
+// A backup and the registry take an empty response for the end of the partition.
 func TestFetchWithoutMemoryToDecryptIsNeverEmpty(t *testing.T) {
 	b := startWithKey(t, "message.max.bytes=3000000")
 	client := newClient(t, b, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(3_000_000))

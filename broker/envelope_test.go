@@ -76,7 +76,7 @@ func TestRepresentedConnectionCountsForItsClient(t *testing.T) {
 	}
 }
 
-// Both brokers refuse the record. The one that the HTTP client has not connected to must name the same listener.
+// Both brokers deny the record. The one that the HTTP client has not connected to must name the same listener.
 func TestOtherBrokerRecordsListenerAndAddressOfHTTPClient(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	brokers := brokertest.StartCluster(t, 2, authorizerOption, "super.users=User:root", "barnabas.address.principals=127.0.0.0/8=User:root",
@@ -95,21 +95,21 @@ func TestOtherBrokerRecordsListenerAndAddressOfHTTPClient(t *testing.T) {
 		r, _ := http.NewRequestWithContext(t.Context(), "POST", url, strings.NewReader(`{"records":[{"value":1}]}`))
 		r.Header.Set("Content-Type", "application/vnd.kafka.json.v2+json")
 		r.Header.Set("X-Forwarded-For", "192.0.2.1")
-		answer, err := http.DefaultClient.Do(r)
+		response, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		body, _ := io.ReadAll(answer.Body)
-		answer.Body.Close()
-		if answer.StatusCode != http.StatusForbidden {
-			t.Fatalf("status %d: %s", answer.StatusCode, body)
+		body, _ := io.ReadAll(response.Body)
+		response.Body.Close()
+		if response.StatusCode != http.StatusForbidden {
+			t.Fatalf("status %d: %s", response.StatusCode, body)
 		}
 	}
-	refusals := slices.DeleteFunc(events(t, path), func(e audit.Event) bool { return e.API != "Produce" })
-	if len(refusals) != 2 {
-		t.Fatalf("the refusals are %+v", refusals)
+	denials := slices.DeleteFunc(events(t, path), func(e audit.Event) bool { return e.API != "Produce" })
+	if len(denials) != 2 {
+		t.Fatalf("the denials are %+v", denials)
 	}
-	for _, e := range refusals {
+	for _, e := range denials {
 		if e.Listener != "HTTP" || e.Peer != "192.0.2.1" {
 			t.Errorf("%+v", e)
 		}

@@ -23,7 +23,7 @@ func APIKeys() (keys []int16) {
 	return keys
 }
 
-// FollowController carries out what a controller on ZooKeeper commands, for tests.
+// FollowController executes the commands of a controller on ZooKeeper, for tests.
 func (b *Broker) FollowController(image *metadata.Image, commands []metadata.ReplicaCommand) []error {
 	return b.applyControllerCommands(image, commands)
 }
@@ -141,9 +141,9 @@ func (b *Broker) Panics() (ended, held int64) {
 	return b.Sockets.Metrics.Panics.Load(), b.Sockets.WorkBytes()
 }
 
-// SlowClosed returns how many connections were closed because of slow requests and answers.
-func (b *Broker) SlowClosed() (requests, answers int64) {
-	return b.Sockets.Metrics.SlowRequests.Load(), b.Sockets.Metrics.StalledAnswers.Load()
+// SlowClosed returns how many connections were closed because of slow requests and responses.
+func (b *Broker) SlowClosed() (requests, responses int64) {
+	return b.Sockets.Metrics.SlowRequests.Load(), b.Sockets.Metrics.StalledResponses.Load()
 }
 
 // OffsetsMaxBatchBytes is the largest batch that a partition of the offsets topic takes.

@@ -26,11 +26,11 @@ func createMoving(t *testing.T, b *brokertest.Broker, brokers ...int32) {
 }
 
 // waitForMoving waits until the metadata of one broker shows the expected state of the partition.
-func waitForMoving(t *testing.T, b *brokertest.Broker, what string, isSo func(*metadata.Partition) bool) {
+func waitForMoving(t *testing.T, b *brokertest.Broker, what string, holds func(*metadata.Partition) bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
 		p := inspect.Store(b).Image().Topic("moving").Partitions[0]
-		if isSo(p) {
+		if holds(p) {
 			return
 		}
 		if time.Now().After(deadline) {

@@ -64,7 +64,7 @@ func (f *testFollower) request(offset int64, leaderEpoch int32) *kmsg.FetchReque
 	return r
 }
 
-// fetch sends requests for records from offset on until an answer has the partition, and returns that.
+// fetch sends requests for records from offset on until a response has the partition, and returns that.
 func (f *testFollower) fetch(offset int64) kmsg.FetchResponseTopicPartition {
 	f.t.Helper()
 	for {
@@ -130,26 +130,26 @@ func TestDeleteRecordsWaitsForTheFollower(t *testing.T) {
 		dial(t, b).produceTo("replicated", 1)
 	}()
 	f.fetch(0)
-	f.answered(f.request(1, 0))
+	f.fetchOnce(f.request(1, 0))
 	<-done
 	for _, timeout := range []time.Duration{0, 10 * time.Millisecond} {
 		if got := deleteRecords(t, b, -1, timeout); protocol.ErrorCode(got.ErrorCode) != protocol.ErrRequestTimedOut || got.LowWatermark != 0 {
 			t.Errorf("before the follower has deleted: error %v, low watermark %d", protocol.ErrorCode(got.ErrorCode), got.LowWatermark)
 		}
 	}
-	answer := make(chan kmsg.DeleteRecordsResponseTopicPartition)
-	go func() { answer <- deleteRecords(t, b, 1, time.Minute) }()
+	response := make(chan kmsg.DeleteRecordsResponseTopicPartition)
+	go func() { response <- deleteRecords(t, b, 1, time.Minute) }()
 	if got := f.fetch(1); got.LogStartOffset != 1 {
 		t.Errorf("the follower hears of log start offset %d", got.LogStartOffset)
 	}
 	select {
-	case got := <-answer:
-		t.Errorf("answered before the follower had deleted: %+v", got)
+	case got := <-response:
+		t.Errorf("the leader responded before the follower had deleted: %+v", got)
 	case <-time.After(10 * time.Millisecond):
 	}
 	f.logStart = 1
 	f.send(f.request(1, 0))
-	if got := <-answer; got.ErrorCode != 0 || got.LowWatermark != 1 {
+	if got := <-response; got.ErrorCode != 0 || got.LowWatermark != 1 {
 		t.Errorf("error %d, low watermark %d", got.ErrorCode, got.LowWatermark)
 	}
 }
@@ -163,24 +163,24 @@ func TestDeleteRecordsDoesNotWaitForAFencedBroker(t *testing.T) {
 		dial(t, b).produceTo("replicated", 1)
 	}()
 	f.fetch(0)
-	f.answered(f.request(1, 0))
+	f.fetchOnce(f.request(1, 0))
 	<-done
-	answer := make(chan kmsg.DeleteRecordsResponseTopicPartition)
-	go func() { answer <- deleteRecords(t, b, 1, time.Minute) }()
+	response := make(chan kmsg.DeleteRecordsResponseTopicPartition)
+	go func() { response <- deleteRecords(t, b, 1, time.Minute) }()
 	if got := f.fetch(1); got.LogStartOffset != 1 {
 		t.Errorf("log start offset %d", got.LogStartOffset)
 	}
 	if _, err := inspect.Broker(b).Store().Heartbeat(context.Background(), metadata.BrokerHeartbeat{ID: 2, Epoch: f.epoch, WantFence: true}); err != nil {
 		t.Fatal(err)
 	}
-	if got := <-answer; got.ErrorCode != 0 || got.LowWatermark != 1 {
+	if got := <-response; got.ErrorCode != 0 || got.LowWatermark != 1 {
 		t.Errorf("error %d, low watermark %d", got.ErrorCode, got.LowWatermark)
 	}
 }
 
 // A waiting fetch of a follower does not include the partitions that the broker has begun to lead since. So the broker
-// answers it early.
-func TestWaitingFollowerIsAnsweredWhenTheBrokerLeadsMore(t *testing.T) {
+// responds to it early.
+func TestWaitingFollowerGetsAResponseWhenTheBrokerLeadsMore(t *testing.T) {
 	b, f := startReplicated(t)
 	f.fetch(0)
 	f.send(f.request(0, 0)) // would wait for a minute
@@ -193,7 +193,7 @@ func TestWaitingFollowerIsAnsweredWhenTheBrokerLeadsMore(t *testing.T) {
 	}
 }
 
-func TestLeaderRefusesFollowers(t *testing.T) {
+func TestLeaderRejectsFollowers(t *testing.T) {
 	_, f := startReplicated(t)
 	for _, tt := range []struct {
 		name        string
@@ -248,7 +248,7 @@ func TestFollowerThatRegistersAgainJoinsTheISR(t *testing.T) {
 }
 
 // A follower may learn of a leader epoch before the leader does. Its fetch waits until the leader knows the epoch, and is
-// not refused.
+// not rejected.
 func TestEarlyFollowerIsHeld(t *testing.T) {
 	b, f := startReplicated(t)
 	store, ctx := inspect.Broker(b).Store(), context.Background()
@@ -310,7 +310,7 @@ func TestConsumerIsSentToTheFollowerInItsRack(t *testing.T) {
 }
 
 // The follower names only partitions whose state has changed. It also gets the records that had no room in the last
-// answer, and those that are appended later.
+// response, and those that are appended later.
 func TestFollowerGetsAllPartitionsOfItsSession(t *testing.T) {
 	const partitions, rounds = 5, 3
 	b, f := startReplicatedPartitions(t, partitions)
@@ -361,7 +361,7 @@ func TestFollowerGetsAllPartitionsOfItsSession(t *testing.T) {
 	}
 }
 
-// A follower may learn of a new topic before the leader does. The partition is refused once, but stays in the session.
+// A follower may learn of a new topic before the leader does. The partition is rejected once, but stays in the session.
 func TestFollowerOfATopicThatTheLeaderHearsOfLater(t *testing.T) {
 	b, f := startReplicated(t)
 	request := func(topics ...kmsg.FetchRequestTopic) *kmsg.FetchResponse {
@@ -382,11 +382,11 @@ func TestFollowerOfATopicThatTheLeaderHearsOfLater(t *testing.T) {
 		return kmsg.FetchRequestTopic{Topic: name, Partitions: []kmsg.FetchRequestTopicPartition{p}}
 	}
 	resp := request(topicNamed("replicated"), topicNamed("later"))
-	refused := false
+	rejected := false
 	for _, topic := range resp.Topics {
-		refused = refused || (topic.Topic == "later" && topic.Partitions[0].ErrorCode != 0)
+		rejected = rejected || (topic.Topic == "later" && topic.Partitions[0].ErrorCode != 0)
 	}
-	if !refused {
+	if !rejected {
 		t.Fatalf("%+v", resp.Topics)
 	}
 	created, err := inspect.Broker(b).Store().CreateTopics(context.Background(), metadata.CreateTopics{Topics: []metadata.NewTopic{{

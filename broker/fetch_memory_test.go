@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A fetch that waits keeps the records that it has copied. An answer that the client does not read also keeps those that
+// A fetch that waits keeps the records that it has copied. A response that the client does not read also keeps those that
 // were converted.
 func TestWaitingFetchesOfAConnectionTakeBoundedMemory(t *testing.T) {
 	liveBytes := func() int64 {
@@ -94,7 +94,7 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 	}
 	var stalled []*wire
 	unread := 0
-	stall := func(user string) { // reads only the size of the answer
+	stall := func(user string) { // reads only the size of the response
 		w := attach(user)
 		w.send(fetchFrom(3, 0, 0))
 		var size [4]byte
@@ -125,7 +125,7 @@ func TestConvertedRecordsTakeBoundedMemory(t *testing.T) {
 	if unread > limit+oneBatch {
 		t.Fatalf("all clients hold %d bytes, want at most %d", unread, limit)
 	}
-	// Without memory, an old fetch is answered without records and long before its deadline. New clients need no memory.
+	// Without memory, an old fetch returns without records and long before its deadline. New clients need no memory.
 	if size := records(w, fetchFrom(3, 0, 1<<30)); size != 0 {
 		t.Errorf("%d bytes were converted beyond the limit", size)
 	}

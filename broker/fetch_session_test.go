@@ -52,10 +52,10 @@ func (c *sessionClient) request(named ...kmsg.FetchRequestTopicPartition) *kmsg.
 func (c *sessionClient) fetch(r *kmsg.FetchRequest) []kmsg.FetchResponseTopicPartition {
 	c.t.Helper()
 	c.send(r)
-	return c.answer()
+	return c.readResponse()
 }
 
-func (c *sessionClient) answer() []kmsg.FetchResponseTopicPartition {
+func (c *sessionClient) readResponse() []kmsg.FetchResponseTopicPartition {
 	c.t.Helper()
 	resp := &kmsg.FetchResponse{Version: 11}
 	_, body, err := c.receive()
@@ -119,9 +119,9 @@ func TestFetchOfASessionReadsOnlyThePartitionThatHasChanged(t *testing.T) {
 	before := inspect.Broker(b).PartitionsFetched()
 	c.wait(1)
 	dial(t, b).produceToPartition("wide", 7_777)
-	got := c.answer()
+	got := c.readResponse()
 	if len(got) != 1 || got[0].Partition != 7_777 || len(got[0].RecordBatches) == 0 {
-		t.Fatalf("the answer has %+v", got)
+		t.Fatalf("the response has %+v", got)
 	}
 	if reads := inspect.Broker(b).PartitionsFetched() - before; reads != 1 {
 		t.Errorf("the fetch has read %d partitions", reads)
@@ -139,11 +139,11 @@ func TestWaitingSessionCountsTheBytesOfAllItsPartitions(t *testing.T) {
 		w.produceToPartition("wide", partition)
 	}
 	size := 0
-	for _, p := range c.answer() {
+	for _, p := range c.readResponse() {
 		size += len(p.RecordBatches)
 	}
 	if want := 6 * len(oneRecord(t, "k", "v")); size != want {
-		t.Errorf("the answer has %d bytes, want %d", size, want)
+		t.Errorf("the response has %d bytes, want %d", size, want)
 	}
 }
 
@@ -183,8 +183,8 @@ func TestWaitingSessionLearnsOfChangesAtOnce(t *testing.T) {
 			if err := tt.change(t, b, kadm.NewClient(alice)); err != nil {
 				t.Fatal(err)
 			}
-			if got := c.answer(); len(got) != 1 || protocol.ErrorCode(got[0].ErrorCode) != tt.want {
-				t.Errorf("the answer has %+v, want %v", got, tt.want)
+			if got := c.readResponse(); len(got) != 1 || protocol.ErrorCode(got[0].ErrorCode) != tt.want {
+				t.Errorf("the response has %+v, want %v", got, tt.want)
 			}
 		})
 	}
@@ -202,35 +202,35 @@ func TestLaterFetchOfASessionEndsTheWaitOfTheEarlierOne(t *testing.T) {
 	earlier := *c
 	c.wire = dial(t, b) // on the same connection, the later fetch would not start
 	c.wait(1)
-	if got := earlier.answer(); len(got) != 0 {
-		t.Errorf("the first answer has %+v", got)
+	if got := earlier.readResponse(); len(got) != 0 {
+		t.Errorf("the first response has %+v", got)
 	}
 	dial(t, b).produceToPartition("t", 0)
-	if got := c.answer(); len(got) != 1 {
-		t.Errorf("the second answer has %+v", got)
+	if got := c.readResponse(); len(got) != 1 {
+		t.Errorf("the second response has %+v", got)
 	}
 }
 
 // sessionModel is what a client knows of its session, and the order in which KIP-227 has the broker read its partitions.
 type sessionModel struct {
-	asked []kmsg.FetchRequestTopicPartition
-	told  map[int32][2]int64 // high watermark and log start offset
+	asked    []kmsg.FetchRequestTopicPartition
+	reported map[int32][2]int64 // high watermark and log start offset
 }
 
 func (m *sessionModel) index(partition int32) int {
 	return slices.IndexFunc(m.asked, func(p kmsg.FetchRequestTopicPartition) bool { return p.Partition == partition })
 }
 
-// expect turns the answer to a fetch of all partitions without a session into the answer that the session must get.
+// expect turns the response to a fetch of all partitions without a session into the response that the session must get.
 func (m *sessionModel) expect(all []kmsg.FetchResponseTopicPartition) (want []kmsg.FetchResponseTopicPartition) {
 	for _, p := range all {
 		offsets := [2]int64{p.HighWatermark, p.LogStartOffset}
-		if told, ok := m.told[p.Partition]; !ok || told != offsets || p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
+		if reported, ok := m.reported[p.Partition]; !ok || reported != offsets || p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
 			want = append(want, p)
 		}
-		m.told[p.Partition] = offsets
+		m.reported[p.Partition] = offsets
 		if p.ErrorCode != 0 {
-			delete(m.told, p.Partition)
+			delete(m.reported, p.Partition)
 		}
 		i := m.index(p.Partition)
 		if len(p.RecordBatches) > 0 {
@@ -241,14 +241,14 @@ func (m *sessionModel) expect(all []kmsg.FetchResponseTopicPartition) (want []km
 	return want
 }
 
-// A session that skips its quiet partitions answers as if it had read them all.
-func TestSessionAnswersLikeAFetchOfAllItsPartitions(t *testing.T) {
+// A session that skips its quiet partitions responds as if it had read them all.
+func TestSessionRespondsLikeAFetchOfAllItsPartitions(t *testing.T) {
 	const partitions = 6 // the session also asks for one more
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	b := brokertest.Start(t, "transactional.id.expiration.ms=2000000000", "log.retention.ms=3600000")
-	m := sessionModel{asked: newWideTopic(t, b, "t", partitions), told: map[int32][2]int64{}}
+	m := sessionModel{asked: newWideTopic(t, b, "t", partitions), reported: map[int32][2]int64{}}
 	txn, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.TransactionalID("id"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 	if err != nil {
 		t.Fatal(err)
@@ -284,14 +284,14 @@ func TestSessionAnswersLikeAFetchOfAllItsPartitions(t *testing.T) {
 		}
 		next := c.request()
 		named := partitionAt(r.Int32N(partitions+1), 0)
-		named.FetchOffset = max(0, m.told[named.Partition][0]-int64(r.IntN(8)/7))
+		named.FetchOffset = max(0, m.reported[named.Partition][0]-int64(r.IntN(8)/7))
 		switch i := m.index(named.Partition); {
 		case i >= 0 && len(m.asked) > 1 && r.IntN(12) == 0:
 			next.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: []int32{named.Partition}}}
 			m.asked = slices.Delete(m.asked, i, i+1)
-			delete(m.told, named.Partition)
+			delete(m.reported, named.Partition)
 		case i >= 0:
-			if _, ok := m.told[named.Partition]; !ok {
+			if _, ok := m.reported[named.Partition]; !ok {
 				ends, _ := admin.ListEndOffsets(t.Context(), "t")
 				named.FetchOffset = ends["t"][named.Partition].Offset
 			}

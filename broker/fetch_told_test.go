@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// answered sends one request and returns the answer for the partition, nil if the answer leaves it out.
-func (f *testFollower) answered(r *kmsg.FetchRequest) *kmsg.FetchResponseTopicPartition {
+// fetchOnce sends one request and returns the response for the partition, nil if the response leaves it out.
+func (f *testFollower) fetchOnce(r *kmsg.FetchRequest) *kmsg.FetchResponseTopicPartition {
 	f.t.Helper()
 	r.MaxWaitMillis = 10
 	resp := f.call(r).(*kmsg.FetchResponse)
@@ -37,31 +37,31 @@ func startFollowed(t *testing.T) (*brokertest.Broker, *testFollower) {
 		dial(t, b).produceTo("replicated", 1)
 	}()
 	f.fetch(0)
-	if got := f.answered(f.request(1, 0)); got == nil || got.HighWatermark != 1 {
+	if got := f.fetchOnce(f.request(1, 0)); got == nil || got.HighWatermark != 1 {
 		t.Fatalf("%+v", got)
 	}
 	<-done
 	return b, f
 }
 
-// A follower does not use the high watermark of an answer that makes it truncate its log, so it needs the high watermark again. Otherwise
+// A follower does not use the high watermark of a response that makes it truncate its log, so it needs the high watermark again. Otherwise
 // consumers that read from this follower would miss the last committed records until more are produced.
 func TestFollowerGetsTheHighWatermarkAgainAfterATruncation(t *testing.T) {
 	_, f := startFollowed(t)
 	r := f.request(3, 0)
 	r.Topics[0].Partitions[0].LastFetchedEpoch = 0
-	if got := f.answered(r); got == nil || got.DivergingEpoch.EndOffset != 1 {
+	if got := f.fetchOnce(r); got == nil || got.DivergingEpoch.EndOffset != 1 {
 		t.Fatalf("%+v", got)
 	}
-	if got := f.answered(f.request(1, 0)); got == nil || got.HighWatermark != 1 {
+	if got := f.fetchOnce(f.request(1, 0)); got == nil || got.HighWatermark != 1 {
 		t.Errorf("after the truncation: %+v", got)
 	}
-	if got := f.answered(f.request(1, 0)); got != nil {
+	if got := f.fetchOnce(f.request(1, 0)); got != nil {
 		t.Errorf("the follower knows the high watermark and gets %+v", got)
 	}
 }
 
-// A follower that has begun a leader epoch ignores answers of the one before. So it needs the high watermark again in each leader epoch.
+// A follower that has begun a leader epoch ignores responses of the one before. So it needs the high watermark again in each leader epoch.
 func TestFollowerGetsTheHighWatermarkInEachLeaderEpoch(t *testing.T) {
 	b, f := startFollowed(t)
 	store, ctx := inspect.Broker(b).Store(), context.Background()
@@ -79,7 +79,7 @@ func TestFollowerGetsTheHighWatermarkInEachLeaderEpoch(t *testing.T) {
 	if epoch == 0 {
 		t.Fatal("there is no new leader epoch")
 	}
-	if got := f.answered(f.request(1, epoch)); got == nil || got.ErrorCode != 0 || got.HighWatermark != 1 {
+	if got := f.fetchOnce(f.request(1, epoch)); got == nil || got.ErrorCode != 0 || got.HighWatermark != 1 {
 		t.Errorf("in leader epoch %d: %+v", epoch, got)
 	}
 }

@@ -10,9 +10,9 @@ import (
 )
 
 // A read returns whole batches of one segment, but a waiting fetch counts bytes by position. So the positions may promise
-// more than a read returns. As in Kafka, such a fetch is answered with what the read returns, and does not wait for its
+// more than a read returns. As in Kafka, such a fetch completes with what the read returns, and does not wait for its
 // deadline.
-func TestAFetchWhoseMinBytesOnlyAPieceOfABatchWouldFillIsAnswered(t *testing.T) {
+func TestAFetchWhoseMinBytesOnlyAPieceOfABatchWouldFillIsServed(t *testing.T) {
 	b := brokertest.Start(t)
 	produceN(t, b, "pieces", 1)
 	w := dial(t, b)
@@ -109,6 +109,6 @@ func TestAFetchWaitsForATopicThatWasUnknownWhenItsSessionBegan(t *testing.T) {
 	eventually(t, func() bool { return inspect.Broker(b).RequestsOf(protocol.KeyFetch) > before })
 	writes.produceTo("late", 1)
 	if _, _, err := reads.receive(); err != nil {
-		t.Errorf("no answer though there is a record: %v", err)
+		t.Errorf("no response though there is a record: %v", err)
 	}
 }

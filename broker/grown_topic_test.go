@@ -55,7 +55,7 @@ func TestAWriterThatHasNotBegunIsNotStalled(t *testing.T) {
 	eventually(t, func() bool { return inspect.Broker(b).Server().Connections() == 1 })
 	inspect.Broker(b).Server().BeginWriting(11 * time.Minute)
 	inspect.Broker(b).Server().Sweep(0)
-	if _, answers := inspect.Broker(b).SlowClosed(); answers != 0 {
+	if _, responses := inspect.Broker(b).SlowClosed(); responses != 0 {
 		t.Error("it is closed")
 	}
 }

@@ -19,7 +19,7 @@ import (
 // Methods returns the handlers of BarnabasAdmin. The parts around the broker add theirs between Open and Start.
 func (b *Broker) Methods() *adminapi.Mux { return &b.methods }
 
-// registerMethods adds the methods that the broker answers itself.
+// registerMethods adds the methods that the broker serves itself.
 func (b *Broker) registerMethods() {
 	adminapi.Handle(&b.methods, adminapi.HiddenSettings, withoutRequest(func() []adminapi.Setting { return drift.Hidden(b.Config()) }))
 	adminapi.Handle(&b.methods, adminapi.TenantBytes, withoutRequest(b.tenants.LedBytes))
@@ -45,15 +45,15 @@ func (b *Broker) registerMethods() {
 // requestKey is the key under which the context of a method has its *network.Request.
 type requestKey struct{}
 
-func withoutRequest[Out any](answer func() Out) adminapi.Handler[adminapi.None, Out] {
-	return func(context.Context, adminapi.Filter, adminapi.None) (Out, error) { return answer(), nil }
+func withoutRequest[Out any](result func() Out) adminapi.Handler[adminapi.None, Out] {
+	return func(context.Context, adminapi.Filter, adminapi.None) (Out, error) { return result(), nil }
 }
 
-// rightsOfMethods returns every right that a method may check. The [adminapi.Mux] keeps each method to its own.
-func rightsOfMethods() (rights []request.Right) {
+// methodPermissions returns every permission that a method may check. The [adminapi.Mux] keeps each method to its own.
+func methodPermissions() (permissions []request.Right) {
 	add := func(op acl.Operation, resource acl.ResourceType) {
-		if right := newRight(op, resource); op != 0 && !slices.Contains(rights, right) {
-			rights = append(rights, right)
+		if permission := newPermission(op, resource); op != 0 && !slices.Contains(permissions, permission) {
+			permissions = append(permissions, permission)
 		}
 	}
 	for _, m := range adminapi.Methods() {
@@ -65,10 +65,10 @@ func rightsOfMethods() (rights []request.Right) {
 			add(f.Operation, f.Resource)
 		}
 	}
-	return rights
+	return permissions
 }
 
-// handleAdmin, key 20000, v0: a method of package adminapi, whose table has the rights that it needs.
+// handleAdmin, key 20000, v0: a method of package adminapi, whose table has the permissions that it needs.
 func (h *handlers) handleAdmin(r *network.Request) {
 	req, caller := r.Msg.(*protocol.AdminRequest), &methodCaller{h: h, r: r}
 	ctx := context.WithValue(request.OnBehalfOf(r.Context(), r), requestKey{}, r)
@@ -134,7 +134,7 @@ func (c *methodCaller) Audit(changes []adminapi.Change, act func() error) error 
 	return err
 }
 
-// Request implements [kmsg.Requestor]. It calls a method of this broker with the rights of the client.
+// Request implements [kmsg.Requestor]. It calls a method of this broker with the permissions of the client.
 func (c *methodCaller) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return c.h.methods.Serve(ctx, c, req.(*protocol.AdminRequest))
 }

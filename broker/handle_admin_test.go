@@ -22,18 +22,18 @@ func callMethod(t *testing.T, b *brokertest.Broker, m *adminapi.Info, name strin
 	return sweepCall(t, b, sweep.MethodRequest(m, name)).(*protocol.AdminResponse)
 }
 
-func isRefusal(resp *protocol.AdminResponse) bool {
+func isDenial(resp *protocol.AdminResponse) bool {
 	code := protocol.ErrorCode(resp.ErrorCode)
 	return (code == protocol.ErrClusterAuthorizationFailed || code == protocol.ErrTopicAuthorizationFailed) && len(resp.Body) == 0
 }
 
-// checkMethodIsRefused also checks that the call has no effect, and does not tell whether a name exists.
-func checkMethodIsRefused(t *testing.T, b *brokertest.Broker, m *adminapi.Info, lacking string) {
+// checkMethodIsDenied also checks that the call has no effect, and does not reveal whether a name exists.
+func checkMethodIsDenied(t *testing.T, b *brokertest.Broker, m *adminapi.Info, lacking string) {
 	t.Helper()
 	store := inspect.Store(b)
 	before := store.Image().Version()
 	hidden, missing := callMethod(t, b, m, hiddenName), callMethod(t, b, m, missingName)
-	if !isRefusal(hidden) || !bytes.Equal(hidden.AppendTo(nil), missing.AppendTo(nil)) {
+	if !isDenial(hidden) || !bytes.Equal(hidden.AppendTo(nil), missing.AppendTo(nil)) {
 		t.Errorf("%s without %s: %+v; for a missing name: %+v", m.Name, lacking, hidden, missing)
 	}
 	if after := store.Image().Version(); after != before {
@@ -41,7 +41,7 @@ func checkMethodIsRefused(t *testing.T, b *brokertest.Broker, m *adminapi.Info, 
 	}
 }
 
-func TestEachMethodNeedsEachOfItsRights(t *testing.T) {
+func TestEachMethodNeedsEachOfItsPermissions(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
 	store := inspect.Store(b)
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}}})
@@ -49,25 +49,25 @@ func TestEachMethodNeedsEachOfItsRights(t *testing.T) {
 		t.Fatal(err, made)
 	}
 	for _, m := range adminapi.Methods() {
-		checkMethodIsRefused(t, b, m, "any right")
+		checkMethodIsDenied(t, b, m, "any permission")
 	}
 
-	// With all rights, each method has a handler. Only the console's is still refused.
+	// With all permissions, each method has a handler. Only the console's is still denied.
 	names := map[acl.ResourceType]string{acl.ClusterResource: acl.Cluster().Name, acl.TopicResource: "*"}
 	for kind, name := range names {
 		allowAnonymous(t, store, kind, name, acl.All)
 	}
 	for _, m := range adminapi.Methods() {
 		resp := callMethod(t, b, m, hiddenName)
-		if isRefusal(resp) != m.ConsoleOnly || protocol.ErrorCode(resp.ErrorCode) == protocol.ErrUnsupportedEndpointType {
-			t.Errorf("%s with all rights: %+v", m.Name, resp)
+		if isDenial(resp) != m.ConsoleOnly || protocol.ErrorCode(resp.ErrorCode) == protocol.ErrUnsupportedEndpointType {
+			t.Errorf("%s with all permissions: %+v", m.Name, resp)
 		}
 	}
 
-	// A denial of one right is enough.
+	// A denial of one permission is enough.
 	needing := map[adminapi.Right][]*adminapi.Info{}
 	for _, m := range adminapi.Methods() {
-		add := func(right adminapi.Right) { needing[right] = append(needing[right], m) }
+		add := func(permission adminapi.Right) { needing[permission] = append(needing[permission], m) }
 		for _, op := range m.OnCluster {
 			add(adminapi.Right{Operation: op, Resource: acl.ClusterResource})
 		}
@@ -75,18 +75,18 @@ func TestEachMethodNeedsEachOfItsRights(t *testing.T) {
 			add(adminapi.Right{Operation: m.OnTopics, Resource: acl.TopicResource})
 		}
 	}
-	for right, methods := range needing {
+	for permission, methods := range needing {
 		b := brokertest.Start(t, authorizerOption)
 		for kind, name := range names {
 			allowAnonymous(t, inspect.Store(b), kind, name, acl.All)
 		}
-		denial := metadata.ACL{ResourceType: right.Resource, ResourceName: names[right.Resource], PatternType: acl.Literal,
-			Principal: "User:ANONYMOUS", Host: "*", Operation: right.Operation, Permission: acl.Deny}
+		denial := metadata.ACL{ResourceType: permission.Resource, ResourceName: names[permission.Resource], PatternType: acl.Literal,
+			Principal: "User:ANONYMOUS", Host: "*", Operation: permission.Operation, Permission: acl.Deny}
 		if errs, err := inspect.Store(b).CreateACLs(t.Context(), []metadata.ACL{denial}); err != nil || errs[0] != nil {
 			t.Fatal(err, errs)
 		}
 		for _, m := range methods {
-			checkMethodIsRefused(t, b, m, fmt.Sprint(right))
+			checkMethodIsDenied(t, b, m, fmt.Sprint(permission))
 		}
 		b.Stop()
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 // handleAPIVersions, key 18, v0-v5 (KIP-35, KIP-511, KIP-584, KIP-1242): the APIs and versions that this broker serves. An
-// unknown version of ApiVersions gets an answer in the format of v0 with the supported range, so that the client can retry.
-// If an authenticated client sends a cluster id or node id that differs from this broker's, the answer tells it to bootstrap
+// unknown version of ApiVersions gets a response in the format of v0 with the supported range, so that the client can retry.
+// If an authenticated client sends a cluster id or node id that differs from this broker's, the response makes it bootstrap
 // again. Needs no ACL.
 func (h *handlers) handleAPIVersions(r *network.Request) {
 	var resp protocol.APIVersionsResponse
@@ -48,15 +48,15 @@ func (h *handlers) handleAPIVersions(r *network.Request) {
 	r.ReplyEncoded()
 }
 
-// apiVersionsBytes is enough room for the body of an answer to ApiVersions.
+// apiVersionsBytes is enough room for the body of a response to ApiVersions.
 const apiVersionsBytes = 1024
 
-// apiVersionsResponse returns the answer that lists the APIs and features of this broker. Nearly every connection begins
-// with this request, so the answer is cached, and the caller must not modify it. Only the features and their
+// apiVersionsResponse returns the response that lists the APIs and features of this broker. Nearly every connection begins
+// with this request, so the response is cached, and the caller must not modify it. Only the features and their
 // epoch, which is the version of the image, change while the broker runs.
 func (h *handlers) apiVersionsResponse(image *metadata.Image) *protocol.APIVersionsResponse {
 	known := h.apiVersions.Load()
-	// Tools raise each feature that is listed, and Apache Kafka's controllers would refuse the whole request with ours.
+	// Tools raise each feature that is listed, and Apache Kafka's controllers would reject the whole request with ours.
 	hasLevels := h.Metadata.Supports(metadata.Levels) == nil
 	listsLevels := len(known.SupportedFeatures) > 0 && known.SupportedFeatures[0].Name == metadata.LevelFeature
 	if known.FinalizedFeaturesEpoch == image.Version() && listsLevels == hasLevels {
@@ -78,7 +78,7 @@ func (h *handlers) apiVersionsResponse(image *metadata.Image) *protocol.APIVersi
 	return resp
 }
 
-// supportedVersions returns the part of the answer to ApiVersions that does not depend on the metadata.
+// supportedVersions returns the part of the response to ApiVersions that does not depend on the metadata.
 func (h *handlers) supportedVersions() *protocol.APIVersionsResponse {
 	resp := &protocol.APIVersionsResponse{FinalizedFeaturesEpoch: -1, APIs: make([]protocol.APIVersionRange, 0, len(h.table))}
 	for i := range h.table {
@@ -97,10 +97,10 @@ func (h *handlers) supportedVersions() *protocol.APIVersionsResponse {
 //
 //   - eligible.leader.replicas.version 1 makes the controller keep eligible leader replicas (KIP-966).
 //   - kraft.version (KIP-853) is listed because kafka-features.sh upgrade --release-version changes all features of a
-//     release or none. No answer depends on it. Level 1 allows controllers to join and leave, which is always possible here.
-//   - metadata.version tells clients which release of Apache Kafka the cluster corresponds to: 7 is 3.3-IV3, 33 is
-//     4.4-IV2. No answer depends on it.
-//   - transaction.version tells clients how to run transactions. At level 2 and above they follow KIP-890.
+//     release or none. No response depends on it. Level 1 allows controllers to join and leave, which is always possible here.
+//   - metadata.version shows clients which release of Apache Kafka the cluster corresponds to: 7 is 3.3-IV3, 33 is
+//     4.4-IV2. No response depends on it.
+//   - transaction.version determines how clients run transactions. At level 2 and above they follow KIP-890.
 //   - group.version 1 stands for consumer groups (KIP-848), and streams.version 1 for streams groups (KIP-1071). Both
 //     are served at level 0 too.
 //   - share.version 1 stands for share groups (KIP-932), which are served at level 0 too. Their dead letter queues need
@@ -118,7 +118,7 @@ func SupportedFeatures() []metadata.FeatureRange {
 }
 
 // handleSASLHandshake, key 17, v0-v1. It only gets handshakes that do not belong to an authentication; package network
-// handles the others before they get here. As on Apache, the answer is ILLEGAL_SASL_STATE, and the connection stays open.
+// handles the others before they get here. As on Apache, the response is ILLEGAL_SASL_STATE, and the connection stays open.
 func (h *handlers) handleSASLHandshake(r *network.Request) {
 	var req protocol.SASLHandshakeRequest
 	if err := req.Decode(r.Version, r.Body); err != nil {

@@ -10,17 +10,17 @@ import (
 )
 
 // envelopeAPI describes the Envelope API. It is not a row of [apiTable], because only other brokers use it: ApiVersions does
-// not list it, and a client that sends it is refused.
+// not list it, and a client that sends it is denied.
 var envelopeAPI = api{
 	API:    network.API{Key: protocol.KeyEnvelope, Name: "Envelope"},
 	handle: (*handlers).handleEnvelope,
-	needs:  needs(newRight(acl.ClusterAction, acl.ClusterResource)),
+	needs:  needs(newPermission(acl.ClusterAction, acl.ClusterResource)),
 }
 
 // handleEnvelope, key 58, v0: another broker declares that it will send all later requests on this connection on behalf of a
 // client that has logged in to that broker's web console or REST API. Those requests are authorized as that client. Needs ClusterAction.
 // Unless the brokers authenticate with a cluster secret, the other broker must also be a super user. Otherwise it could gain
-// rights by naming a client that has more rights than it does. A session of a delegation token is refused, because the
+// permissions by naming a client that has more permissions than it does. A session of a delegation token is denied, because the
 // new session would outlive the token.
 func (h *handlers) handleEnvelope(r *network.Request) {
 	resp := kmsg.NewPtrEnvelopeResponse()

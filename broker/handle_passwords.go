@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// passwordSalts answers [adminapi.PasswordSalts]. The list is empty for a user that does not exist.
+// passwordSalts handles [adminapi.PasswordSalts]. The list is empty for a user that does not exist.
 func (b *Broker) passwordSalts(_ context.Context, _ adminapi.Filter, in adminapi.User) (salts []adminapi.PasswordSalt, err error) {
 	if err := b.opts.Store.Supports(metadata.OldPasswords); err != nil {
 		return nil, err
@@ -22,7 +22,7 @@ func (b *Broker) passwordSalts(_ context.Context, _ adminapi.Filter, in adminapi
 	return salts, nil
 }
 
-// changePassword answers [adminapi.ChangePassword].
+// changePassword handles [adminapi.ChangePassword].
 func (b *Broker) changePassword(ctx context.Context, _ adminapi.Filter, in adminapi.PasswordChange) (out adminapi.OldPassword, err error) {
 	if len(in.Keys) == 0 {
 		return out, protocol.Errorf(protocol.ErrInvalidRequest, "The request has no new password.")
@@ -36,7 +36,7 @@ func (b *Broker) changePassword(ctx context.Context, _ adminapi.Filter, in admin
 	return out, err
 }
 
-// expireOldPassword answers [adminapi.ExpireOldPassword].
+// expireOldPassword handles [adminapi.ExpireOldPassword].
 func (b *Broker) expireOldPassword(ctx context.Context, _ adminapi.Filter, in adminapi.OldPasswordExpiry) (out adminapi.OldPassword, err error) {
 	out.ExpiryMs, err = b.opts.Store.ChangePassword(ctx, metadata.PasswordChange{User: in.User, KeepOldMs: in.AfterMs})
 	return out, err

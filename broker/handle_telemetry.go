@@ -57,7 +57,7 @@ func (h *handlers) handlePushTelemetry(r *network.Request) {
 		Terminating: req.Terminating, Codec: req.CompressionType, Metrics: req.Metrics,
 	}, telemetryClientAttributes(r))
 	if err != nil {
-		h.Logger.Debug("metrics of a client refused", "clientId", r.ClientID, "err", err)
+		h.Logger.Debug("rejected the metrics of a client", "clientId", r.ClientID, "err", err)
 	}
 	resp.ErrorCode = request.ErrorCode(err)
 	r.Reply(resp)

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A broker without a replica of a partition answers that it is not the leader, as Apache Kafka 3.9.2 does. If it answered
+// A broker without a replica of a partition responds that it is not the leader, as Apache Kafka 3.9.2 does. If it responded
 // that the partition does not exist, clients would discard the records after a few retries.
-func TestBrokerWithoutReplicaAnswersNotLeader(t *testing.T) {
+func TestBrokerWithoutReplicaReturnsNotLeader(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -37,7 +37,7 @@ func TestBrokerWithoutReplicaAnswersNotLeader(t *testing.T) {
 		produce.Version = 10
 		produced := w.call(produce).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 		if n == 0 && produced.CurrentLeader.LeaderID != topics["orders"].Partitions[0].Leader {
-			t.Errorf("the answer to a produce names %+v as the leader", produced.CurrentLeader)
+			t.Errorf("the response to a produce names %+v as the leader", produced.CurrentLeader)
 		}
 		for name, code := range map[string]int16{
 			"Produce": produced.ErrorCode,
@@ -52,13 +52,13 @@ func TestBrokerWithoutReplicaAnswersNotLeader(t *testing.T) {
 				Partitions: []int32{n}}}}).(*kmsg.DescribeProducersResponse).Topics[0].Partitions[0].ErrorCode,
 		} {
 			if protocol.ErrorCode(code) != want {
-				t.Errorf("%s of partition %d is answered %v, want %v", name, n, protocol.ErrorCode(code), want)
+				t.Errorf("%s of partition %d returned %v, want %v", name, n, protocol.ErrorCode(code), want)
 			}
 		}
 	}
 }
 
-// If a topic is deleted while a fetch waits for its records, the answer says so, as in Apache Kafka. The replica
+// If a topic is deleted while a fetch waits for its records, the response says so, as in Apache Kafka. The replica
 // disappears shortly before the topic leaves the metadata.
 func TestFetchThatWaitsHearsOfTheDeletion(t *testing.T) {
 	b := brokertest.Start(t)
@@ -75,16 +75,16 @@ func TestFetchThatWaitsHearsOfTheDeletion(t *testing.T) {
 		w := dial(t, b)
 		fetch := fetchOf("orders", 0, 1000)
 		fetch.MaxWaitMillis = 60_000
-		answer := make(chan protocol.ErrorCode)
+		response := make(chan protocol.ErrorCode)
 		go func() {
-			answer <- protocol.ErrorCode(w.call(fetch).(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode)
+			response <- protocol.ErrorCode(w.call(fetch).(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode)
 		}()
 		time.Sleep(20 * time.Millisecond) // it is to wait
 		if _, err := admin.DeleteTopic(t.Context(), "orders"); err != nil {
 			t.Fatal(err)
 		}
-		if code := <-answer; code != protocol.ErrUnknownTopicOrPartition {
-			t.Fatalf("answered %v", code)
+		if code := <-response; code != protocol.ErrUnknownTopicOrPartition {
+			t.Fatalf("got %v", code)
 		}
 	}
 }

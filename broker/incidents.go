@@ -18,7 +18,7 @@ func (h *handlers) incidentEntries(r *network.Request, names []string) (entries 
 	if !slices.Contains(names, incident.ListName) {
 		return nil
 	}
-	open, _ := adminapi.Incidents.All(r.Context(), &methodCaller{h: h, r: r}, adminapi.None{}) // a refusal lists nothing
+	open, _ := adminapi.Incidents.All(r.Context(), &methodCaller{h: h, r: r}, adminapi.None{}) // a denied call lists nothing
 	for _, i := range open {
 		value, _ := json.Marshal(i) // no field can fail
 		entries = append(entries, protocol.DocumentEntries(incident.ListName, string(value))...)

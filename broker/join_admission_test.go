@@ -22,7 +22,7 @@ func TestWaitingJoinDoesNotBlockOtherRequests(t *testing.T) {
 		join.Protocols = append(join.Protocols, protocols)
 		w := dialAddress(t, b.address)
 		w.send(join)
-		// It gets no answer yet, and holds no memory.
+		// It gets no response yet, and holds no memory.
 		describe := kmsg.NewPtrDescribeGroupsRequest()
 		describe.Groups = []string{"g"}
 		eventually(t, func() bool {

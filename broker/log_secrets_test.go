@@ -90,7 +90,7 @@ func (b *loggedBroker) client(t *testing.T, options ...kgo.Opt) *kgo.Client {
 }
 
 // With every logger at TRACE, no secret that a broker reads, receives or creates appears in its log, in the audit log, in
-// the error for a bad value, or in any answer except the one that is meant to have it.
+// the error for a bad value, or in any response except the one that is meant to have it.
 func TestNoSecretIsLogged(t *testing.T) {
 	p := &secretProbe{secrets: map[string][]byte{}}
 	auditFile := filepath.Join(t.TempDir(), "audit")
@@ -122,7 +122,7 @@ func TestNoSecretIsLogged(t *testing.T) {
 	for _, bad := range []string{plainJAASKey + "=" + p.secret("bad JAAS at start"), plainJAASKey + `=x.Y required user_a="` + p.secret("module at start") + `";`, "ssl.keystore.key=" + p.secret("key at start"),
 		"listeners=SSL://127.0.0.1:0", "num.partitions=none", "delegation.token.master.key=" + p.secret("old key")} {
 		err := startError(t, append(append([]string{}, options...), bad))
-		fmt.Fprintf(&p.answers, "%s: %v\n", bad[:strings.IndexByte(bad, '=')], err)
+		fmt.Fprintf(&p.responses, "%s: %v\n", bad[:strings.IndexByte(bad, '=')], err)
 	}
 
 	auditText, err := os.ReadFile(auditFile)
@@ -136,7 +136,7 @@ func TestNoSecretIsLogged(t *testing.T) {
 	for what, value := range p.secrets {
 		for form, text := range map[string]string{"as it is": string(value), "in base 64": base64.StdEncoding.EncodeToString(value), "in hexadecimal": hex.EncodeToString(value),
 			"as numbers": strings.Trim(fmt.Sprint(value), "[]")} {
-			for where, place := range map[string]string{"the log": log, "the record": string(auditText), "an answer": p.answers.String()} {
+			for where, place := range map[string]string{"the log": log, "the record": string(auditText), "a response": p.responses.String()} {
 				if i := strings.Index(place, text); i >= 0 {
 					t.Errorf("the %s is in %s %s: ...%s", what, where, form, place[max(0, i-300):min(len(place), i+200)])
 				}
@@ -151,10 +151,10 @@ func plainJAAS(password string) string {
 	return `org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="` + password + `" user_bob="other";`
 }
 
-// secretProbe sends secrets to a broker, and keeps the secrets and the broker's answers.
+// secretProbe sends secrets to a broker, and keeps the secrets and the broker's responses.
 type secretProbe struct {
-	secrets map[string][]byte // by description
-	answers strings.Builder
+	secrets   map[string][]byte // by description
+	responses strings.Builder
 }
 
 // secret returns a new secret with the given description.
@@ -164,9 +164,9 @@ func (p *secretProbe) secret(what string) string {
 	return s
 }
 
-func (p *secretProbe) keepAnswer(resp kmsg.Response, err error) {
+func (p *secretProbe) keepResponse(resp kmsg.Response, err error) {
 	text, _ := json.Marshal(resp)
-	fmt.Fprintf(&p.answers, "%s %v\n", text, err)
+	fmt.Fprintf(&p.responses, "%s %v\n", text, err)
 }
 
 // failLogins sends logins that fail at each step, and bytes that are not a login at all. The audit log may have every user name that was
@@ -174,11 +174,11 @@ func (p *secretProbe) keepAnswer(resp kmsg.Response, err error) {
 func (p *secretProbe) failLogins(t *testing.T, b *loggedBroker) {
 	for _, token := range []string{"\x00alice\x00" + p.secret("wrong password"), "\x00a password for a name\x00x", p.secret("no PLAIN"), "x\x00alice\x00" + p.secret("for another")} {
 		w := dialAddress(t, b.address)
-		p.keepAnswer(w.call(handshake("PLAIN", 1)), nil)
+		p.keepResponse(w.call(handshake("PLAIN", 1)), nil)
 		req := kmsg.NewPtrSASLAuthenticateRequest()
 		req.SetVersion(2)
 		req.SASLAuthBytes = []byte(token)
-		p.keepAnswer(w.call(req), nil)
+		p.keepResponse(w.call(req), nil)
 	}
 	for _, bytes := range [][]byte{
 		append([]byte{0, 17, 0, 1, 0, 0, 0, 1, 0xff, 0xff, 0, 60}, p.secret("mechanism that is none")...),
@@ -202,16 +202,16 @@ func (p *secretProbe) useSCRAM(t *testing.T, b *loggedBroker, alice *kgo.Client)
 	setSCRAM(t, alice, "alice", p.secret("scram password"))
 	for _, password := range []string{string(p.secrets["scram password"]), p.secret("wrong scram password")} {
 		c := b.client(t, kgo.SASL(scram.Auth{User: "alice", Pass: password}.AsSha256Mechanism()))
-		p.keepAnswer(kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), c))
+		p.keepResponse(kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), c))
 	}
 	for _, mechanism := range []int8{1, 2, 9} { // good, good, and no mechanism
 		req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 		u := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
 		u.Name, u.Mechanism, u.Iterations, u.Salt, u.SaltedPassword = "carol", mechanism, 4096, []byte(p.secret("salt")), []byte(p.secret("salted password"))
 		req.Upsertions = append(req.Upsertions, u)
-		p.keepAnswer(req.RequestWith(t.Context(), alice))
+		p.keepResponse(req.RequestWith(t.Context(), alice))
 	}
-	p.keepAnswer(kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(t.Context(), alice))
+	p.keepResponse(kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(t.Context(), alice))
 }
 
 // sendMalformedRequests sends a SCRAM credential in a request that is cut short or has extra bytes at its end. The client is allowed to send such a
@@ -236,7 +236,7 @@ func (p *secretProbe) sendMalformedRequests(t *testing.T, b *loggedBroker) {
 	}
 }
 
-// useDelegationTokens creates, renews and expires a token. Only the answers that create or list a token may have its HMAC.
+// useDelegationTokens creates, renews and expires a token. Only the responses that create or list a token may have its HMAC.
 func (p *secretProbe) useDelegationTokens(t *testing.T, b *loggedBroker, alice *kgo.Client) {
 	token := createToken(t, alice, "", -1, "bob")
 	if token.ErrorCode != 0 {
@@ -246,7 +246,7 @@ func (p *secretProbe) useDelegationTokens(t *testing.T, b *loggedBroker, alice *
 	renewToken(t, alice, token.HMAC, 60_000)
 	renewToken(t, alice, []byte(p.secret("no HMAC")), 60_000)
 	byToken := b.client(t, kgo.SASL(scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}.AsSha256Mechanism()))
-	p.keepAnswer(kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), byToken))
+	p.keepResponse(kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), byToken))
 	expireToken(t, alice, token.HMAC, -1)
 	expireToken(t, alice, []byte(p.secret("expired HMAC")), -1)
 }
@@ -264,7 +264,7 @@ func (p *secretProbe) alterSecretSettings(t *testing.T, alice *kgo.Client) {
 		old.ValidateOnly = true
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		p.keepAnswer(old.RequestWith(ctx, alice))
+		p.keepResponse(old.RequestWith(ctx, alice))
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		r := kmsg.NewIncrementalAlterConfigsRequestResource()
 		r.ResourceType, r.ResourceName = t, name
@@ -272,7 +272,7 @@ func (p *secretProbe) alterSecretSettings(t *testing.T, alice *kgo.Client) {
 		c.Name, c.Value = key, &value
 		r.Configs = append(r.Configs, c)
 		req.Resources = append(req.Resources, r)
-		p.keepAnswer(req.RequestWith(ctx, alice))
+		p.keepResponse(req.RequestWith(ctx, alice))
 	}
 	const brokers = kmsg.ConfigResourceTypeBroker
 	set(brokers, "1", plainJAASKey, plainJAAS(string(p.secrets["password of alice"]))+" ")
@@ -295,6 +295,6 @@ func (p *secretProbe) alterSecretSettings(t *testing.T, alice *kgo.Client) {
 		r := kmsg.NewDescribeConfigsRequestResource()
 		r.ResourceType, r.ResourceName = c.kind, c.name
 		req.Resources = append(req.Resources, r)
-		p.keepAnswer(req.RequestWith(t.Context(), alice))
+		p.keepResponse(req.RequestWith(t.Context(), alice))
 	}
 }

@@ -30,7 +30,7 @@ func lengthen(v, list reflect.Value, name string) {
 }
 
 // A request has the name of a topic or group once, and many partitions below it. Error messages, the log and the audit
-// log repeat the name for each partition. The client needs no right for that.
+// log repeat the name for each partition. The client needs no permission for that.
 func TestLongNameIsNotMultipliedByItsElements(t *testing.T) {
 	const elements, nameBytes = 4000, 30_000
 	b := brokertest.Start(t, authorizerOption, "barnabas.audit.log.file="+filepath.Join(t.TempDir(), "audit.log"))
@@ -39,7 +39,7 @@ func TestLongNameIsNotMultipliedByItsElements(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return m.TotalAlloc
 	}
-	for _, key := range slices.Sorted(maps.Keys(refusals)) {
+	for _, key := range slices.Sorted(maps.Keys(denials)) {
 		if kmsg.RequestForKey(key) == nil || key == protocol.KeySASLHandshake || key == protocol.KeySASLAuthenticate {
 			continue
 		}

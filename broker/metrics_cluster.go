@@ -133,10 +133,10 @@ func WriteZooKeeperMetrics(w *exposition.Writer, status metadata.ZooKeeperStatus
 	w.Counter(session+"zookeepersyncconnects_total", "Connections to ZooKeeper that got a session.", status.Connects)
 	w.Counter(session+"zookeeperdisconnects_total", "Lost connections to ZooKeeper.", status.Disconnects)
 	w.Counter(session+"zookeeperexpires_total", "ZooKeeper sessions that expired or were given up.", status.Expirations)
-	w.Counter(session+"zookeeperauthfailures_total", "Logins that ZooKeeper refused.", status.AuthFailures)
+	w.Counter(session+"zookeeperauthfailures_total", "Logins that ZooKeeper rejected.", status.AuthFailures)
 	w.Gauge(session+"sessionstate", "1 for the state of the ZooKeeper session: CONNECTED or CONNECTING.")
 	w.Bool(status.IsConnected, "state", "CONNECTED")
 	w.Bool(!status.IsConnected, "state", "CONNECTING")
-	w.Gauge("barnabas_zookeeper_unreadable_znodes", "Znodes with ACLs, users, quotas or tokens that cannot be read, and grant no right.",
+	w.Gauge("barnabas_zookeeper_unreadable_znodes", "Znodes with ACLs, users, quotas or tokens that cannot be read, and grant no permission.",
 		int64(len(status.Unreadable)))
 }

@@ -71,7 +71,7 @@ func (b *Broker) writeTrafficMetrics(w *exposition.Writer, topics bool) {
 		w.Counter("barnabas_replication_received_bytes_total", "Bytes of a topic's records received from leaders.")
 		byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.ReplicationBytesIn })
 	}
-	w.Counter("kafka_server_brokertopicmetrics_bytesrejected_total", "Bytes of records refused because a batch was larger than max.message.bytes.", m.BytesRejected.Load())
+	w.Counter("kafka_server_brokertopicmetrics_bytesrejected_total", "Bytes of records rejected because a batch was larger than max.message.bytes.", m.BytesRejected.Load())
 	w.Counter("kafka_server_brokertopicmetrics_totalproducerequests_total", "Produce requests, counted once for each partition that had records for a log on this broker.", m.Produces.Load())
 	byTopic(func(t *replication.Traffic) *atomic.Int64 { return &t.Produces })
 	w.Counter("kafka_server_brokertopicmetrics_totalfetchrequests_total", "Fetch requests, counted once for each partition read; a request that waits for records reads its partitions again.", m.Fetches.Load())
@@ -123,7 +123,7 @@ func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 	used(func(name string, a *network.APIMetrics) {
 		w.Total(a.Finished(), float64(a.Nanos.Load())/1e6, "request", name)
 	})
-	w.Gauge("barnabas_broker_requests_in_flight", "Requests that have been read but not yet answered, including delayed ones such as waiting fetches.")
+	w.Gauge("barnabas_broker_requests_in_flight", "Requests that have been read but have no response yet, including delayed ones such as waiting fetches.")
 	used(func(name string, a *network.APIMetrics) { w.Int(a.InFlight(), "api", name) })
 	bounds := make([]float64, len(network.LatencyBuckets))
 	for i, bound := range network.LatencyBuckets {
@@ -147,7 +147,7 @@ func (b *Broker) writeRequestMetrics(w *exposition.Writer) {
 // writeCapacityMetrics writes how much load the broker could still take. Apache has separate threads for the network and for
 // handling requests. Here the same threads do both, so the idle metrics for the two thread pools have the same value.
 func (b *Broker) writeCapacityMetrics(w *exposition.Writer) {
-	idle := b.processor.idleShare()
+	idle := b.cpu.idleShare()
 	w.Gauge("kafka_network_socketserver_networkprocessoravgidle_percent", "Idle fraction, from 0 to 1, of the CPU time available to the broker in the last minute or two.")
 	w.Float(idle)
 	w.Gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", "Same as the idle fraction of the network processors, because the threads that serve connections also handle requests.")
@@ -182,7 +182,7 @@ func (b *Broker) writeConnectionMetrics(w *exposition.Writer) {
 	w.Counter("barnabas_broker_bad_frames_total", "Connections closed because the client sent something that is not a valid request.", m.BadFrames.Load())
 	w.Counter("barnabas_broker_slow_connections_closed_total", "Connections closed because a request arrived too slowly, or the client did not read its response.")
 	w.Int(m.SlowRequests.Load(), "of", "request")
-	w.Int(m.StalledAnswers.Load(), "of", "answer")
+	w.Int(m.StalledResponses.Load(), "of", "answer")
 	w.Counter("barnabas_broker_panics_total", "Panics while a request was decoded or a client authenticated. They end the connection; the log says where.", m.Panics.Load())
 	w.Gauge("kafka_server_kafkaserver_brokerstate", "1 starting, 3 running, 7 shutting down.")
 	switch {
@@ -246,7 +246,7 @@ func (b *Broker) writeLogMetrics(w *exposition.Writer) {
 		w.Bool(d.Err != nil, "logDirectory", d.Path)
 	}
 	w.Gauge("kafka_log_logmanager_offlinelogdirectorycount", "Log directories that failed.", offline)
-	w.Gauge("barnabas_log_dir_full", "1 if the directory refuses writes because too little disk space is free.")
+	w.Gauge("barnabas_log_dir_full", "1 if the directory rejects writes because too little disk space is free.")
 	for _, d := range dirs {
 		w.Bool(d.Full != nil, "dir", d.Path)
 	}

@@ -13,18 +13,18 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-// lagPatience is how long a scrape waits for the leaders of partitions. Prometheus gives up after 10 s.
-const lagPatience = 3 * time.Second
+// lagTimeout is how long a scrape waits for the leaders of partitions. Prometheus gives up after 10 s.
+const lagTimeout = 3 * time.Second
 
 // maxLagScrapes limits how many scrapes may wait for the same leader at once. Without a limit they would pile up behind a
-// leader that never answers.
+// leader that never responds.
 const maxLagScrapes = 4
 
 // endOffsetCache finds the high watermarks of partitions, whichever broker leads them. Only the leader knows the high
 // watermark: this broker may have no replica, or one that is behind.
 type endOffsetCache struct {
 	mu sync.Mutex
-	// waiting counts, for each leader, the scrapes that wait for its answer.
+	// waiting counts, for each leader, the scrapes that wait for its response.
 	waiting map[int32]int
 }
 
@@ -38,7 +38,7 @@ func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
 		o := &offsets[i]
 		w.Int(o.Offset, "consumergroup", o.Group, "topic", o.Topic, "partition", strconv.Itoa(int(o.Partition)))
 	}
-	w.Gauge("kafka_consumergroup_lag", "Records between a group's committed offset and the high watermark of the partition's leader, on the broker that coordinates the group. Missing while the leader does not answer.")
+	w.Gauge("kafka_consumergroup_lag", "Records between a group's committed offset and the high watermark of the partition's leader, on the broker that coordinates the group. Missing while the leader does not respond.")
 	for i := range offsets {
 		o := &offsets[i]
 		if end := ends[protocol.TopicPartition{Topic: o.Topic, Partition: o.Partition}]; end >= 0 {
@@ -47,7 +47,7 @@ func (b *Broker) writeConsumerLagMetrics(w *exposition.Writer) {
 	}
 }
 
-// HighWatermarks returns the high watermarks of the partitions of committed offsets; -1 where the leader does not answer. It
+// HighWatermarks returns the high watermarks of the partitions of committed offsets; -1 where the leader does not respond. It
 // may wait for other brokers. They are read after the offsets: one that was read before the last commit would make the lag
 // appear too small.
 func (b *Broker) HighWatermarks(offsets []group.CommittedOffset) map[protocol.TopicPartition]int64 {
@@ -106,16 +106,16 @@ func (l *endOffsetCache) fillHighWatermarks(b *Broker, ends map[protocol.TopicPa
 			}})
 		}
 	}
-	answered := make(chan struct{})
+	done := make(chan struct{})
 	go func() { // this goroutine cannot leak, because the requests have a timeout
 		all.Wait()
-		close(answered)
+		close(done)
 	}()
-	patience := time.NewTimer(lagPatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(lagTimeout)
+	defer timeout.Stop()
 	select {
-	case <-answered:
-	case <-patience.C:
+	case <-done:
+	case <-timeout.C:
 	}
 	mu.Lock()
 	defer mu.Unlock()

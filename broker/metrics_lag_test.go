@@ -15,7 +15,7 @@ import (
 )
 
 // A scrape with the committed offsets of 1,000 groups in 100 partitions each. Prometheus scrapes every 15 s to every
-// minute, so 150 ms of processor time are at most one hundredth of a core.
+// minute, so 150 ms of CPU time are at most one hundredth of a core.
 func BenchmarkScrapeOfConsumerLag(b *testing.B) {
 	broker := brokertest.Start(b, "offsets.topic.num.partitions=5")
 	cl, err := kgo.NewClient(kgo.SeedBrokers(broker.Address()))
@@ -38,13 +38,13 @@ func BenchmarkScrapeOfConsumerLag(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	size, began := 0, processorTime(b)
+	size, began := 0, cpuTime(b)
 	for b.Loop() {
 		var out exposition.Writer
 		inspect.Broker(broker).WriteMetrics(&out, true)
 		size = len(out.Bytes())
 	}
-	b.ReportMetric((processorTime(b)-began)/1e6/float64(b.N), "processor-ms/op")
+	b.ReportMetric((cpuTime(b)-began)/1e6/float64(b.N), "cpu-ms/op")
 	b.ReportMetric(float64(size)/1e6, "MB")
 }
 

@@ -12,7 +12,7 @@ import (
 const throttledMost = 20
 
 func (b *Broker) writeSecurityMetrics(w *exposition.Writer, detailed bool) {
-	w.Counter("barnabas_broker_authorizations_refused_total", "Authorizations denied, including those that were allowed only because of a dry run.", b.Metrics.RefusedAuthorizations.Load())
+	w.Counter("barnabas_broker_authorizations_refused_total", "Authorizations denied, including those that were allowed only because of a dry run.", b.Metrics.DeniedAuthorizations.Load())
 	w.Counter("barnabas_broker_authentications_total", "Successful authentications by certificate or SASL, including re-authentications.", b.Sockets.Metrics.Authentications.Load())
 	w.Counter("barnabas_broker_authentications_failed_total", "Authentications that failed.", b.Sockets.Metrics.FailedAuthentications.Load())
 	w.Counter("barnabas_broker_sessions_expired_total", "Connections closed because their session had expired.", b.Sockets.Metrics.ExpiredSessions.Load())
@@ -68,10 +68,10 @@ func (b *Broker) writeSecurityMetrics(w *exposition.Writer, detailed bool) {
 func (b *Broker) writeCertExpiryMetrics(w *exposition.Writer) {
 	w.Gauge("barnabas_tls_certificate_expiry_timestamp_seconds", "When the earliest certificate in a listener's stores expires, in seconds since 1970, by use: key, chain or trusted.")
 	for _, l := range b.listeners {
-		told := map[string]bool{}
+		written := map[string]bool{}
 		for _, e := range l.security.Expiries() { // sorted by expiry, earliest first
-			if !told[e.Role] {
-				told[e.Role] = true
+			if !written[e.Role] {
+				written[e.Role] = true
 				w.Int(e.NotAfter.Unix(), "listener", l.name, "role", e.Role)
 			}
 		}

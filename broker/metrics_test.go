@@ -97,7 +97,7 @@ func TestMetricsCountWhatClientsDid(t *testing.T) {
 	}
 }
 
-// A follower waits for new records nearly all the time. That must not look like slow answers to consumers.
+// A follower waits for new records nearly all the time. That must not look like slow responses to consumers.
 func TestFetchesOfFollowersAreCountedApart(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
@@ -219,9 +219,9 @@ func metricsMarkdown(broker, process string) []byte {
 
 <!-- Written by go test ./broker -run Document -update. Do not edit. -->
 
-The administration port, ` + "`barnabas.admin.listener`" + ` (127.0.0.1:9644), answers:
+The administration port, ` + "`barnabas.admin.listener`" + ` (127.0.0.1:9644), serves:
 
-| path | answer |
+| path | response |
 |---|---|
 | ` + "`/metrics`" + ` | metrics in Prometheus' text format |
 | ` + "`/metrics?partitions=false`" + ` | the same without those of each topic and partition, of which there may be many thousands |
@@ -230,9 +230,9 @@ The administration port, ` + "`barnabas.admin.listener`" + ` (127.0.0.1:9644), a
 | ` + "`/readyz`" + ` | 200 while clients are served, and after a start as soon as all replicas here are in sync; else 503 |
 | ` + "`/debug/pprof/`" + ` | profiles for ` + "`go tool pprof`" + ` |
 
-It answers GET and HEAD only and changes nothing. It asks for no password: leave it on the loopback interface, or
+It serves GET and HEAD only and changes nothing. It asks for no password: leave it on the loopback interface, or
 put something before it that does. Requests whose Host header is neither an address of this port nor the
-name of this machine are refused with 421, so that no web page can read it through a name of its own.
+name of this machine are rejected with 421, so that no web page can read it through a name of its own.
 Where the port is bound to an address that other machines reach, they get metrics and probes. Profiles and ACLs are
 for this machine, at localhost: use ssh or ` + "`kubectl port-forward`" + `. Both ends of the connection must be loopback addresses,
 and the request must have no header of a proxy, such as X-Forwarded-For. That keeps out a sidecar that connects to the address
@@ -266,7 +266,7 @@ stand by topic beside that of all topics: sum what has a topic, or take the one 
 	}
 	table("# HELP barnabas_info The program's version.\n# TYPE barnabas_info gauge\n" +
 		"# HELP barnabas_broker_ready 1 while clients are served.\n# TYPE barnabas_broker_ready gauge\n" + broker)
-	b.WriteString("\nAPIs that nobody has called since the start are left out of the metrics by API. What is from `kafka_log_log_size` on, and what has the label `topic` in BrokerTopicMetrics, is left out with `partitions=false`.\n\n## Process\n\n")
+	b.WriteString("\nAPIs that have not been called since the start are left out of the metrics by API. What is from `kafka_log_log_size` on, and what has the label `topic` in BrokerTopicMetrics, is left out with `partitions=false`.\n\n## Process\n\n")
 	table(process)
 	return b.Bytes()
 }

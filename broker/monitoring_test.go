@@ -59,14 +59,14 @@ func TestMetricsNeedALoginOnTheirListener(t *testing.T) {
 		if tt.user != "" {
 			r.SetBasicAuth(tt.user, tt.password)
 		}
-		answer, err := client.Do(r)
+		response, err := client.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		text, _ := io.ReadAll(answer.Body)
-		answer.Body.Close()
-		if answer.StatusCode != tt.status || !strings.Contains(string(text), tt.text) {
-			t.Errorf("%s %s as %q: status %d, want %d with %q: %.200s", tt.method, tt.path, tt.user, answer.StatusCode, tt.status, tt.text, text)
+		text, _ := io.ReadAll(response.Body)
+		response.Body.Close()
+		if response.StatusCode != tt.status || !strings.Contains(string(text), tt.text) {
+			t.Errorf("%s %s as %q: status %d, want %d with %q: %.200s", tt.method, tt.path, tt.user, response.StatusCode, tt.status, tt.text, text)
 		}
 	}
 }

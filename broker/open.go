@@ -47,7 +47,7 @@ func Open(ctx context.Context, opts Options) (_ *Broker, err error) {
 		opts.Loggers = loggers.New(slog.LevelInfo)
 	}
 	b := &Broker{handlers: new(handlers), opts: opts, logs: opts.Logs, opened: time.Now()}
-	b.processor.begin()
+	b.cpu.begin()
 	b.logs.Cordon(opts.Config.CordonedDirs())
 	b.buildHandlerContext()
 	b.buildAPITable()
@@ -97,7 +97,7 @@ func (b *Broker) buildAPITable() {
 	if b.opts.Store.Supports(metadata.UnfinalizedGroups) != nil {
 		b.requireFeatures()
 	}
-	b.refuseDisabledProtocols()
+	b.rejectDisabledProtocols()
 	if b.opts.Intercept != nil {
 		b.interceptAll(b.opts.Intercept)
 	}

@@ -22,10 +22,10 @@ func TestARequestThatComesTooSlowlyClosesItsConnection(t *testing.T) {
 	}
 	inspect.Broker(b).Server().Sweep(time.Minute + 3*time.Second)
 	if _, _, err := slow.receive(); err == nil {
-		t.Fatal("it was answered")
+		t.Fatal("the request got a response")
 	}
-	if requests, answers := inspect.Broker(b).SlowClosed(); requests != 1 || answers != 0 {
-		t.Errorf("counted %d and %d", requests, answers)
+	if requests, responses := inspect.Broker(b).SlowClosed(); requests != 1 || responses != 0 {
+		t.Errorf("counted %d and %d", requests, responses)
 	}
 	other.call(kmsg.NewPtrApiVersionsRequest())
 }
@@ -45,7 +45,7 @@ func TestPartsOfARequestAreNoSignOfLife(t *testing.T) {
 		select {
 		case err := <-ended:
 			if err == nil {
-				t.Fatal("it was answered")
+				t.Fatal("the request got a response")
 			}
 			return
 		case <-time.After(200 * time.Millisecond): // a client that sends a byte that often
@@ -57,7 +57,7 @@ func TestPartsOfARequestAreNoSignOfLife(t *testing.T) {
 	}
 }
 
-func TestAClientThatTakesNoAnswerIsClosed(t *testing.T) {
+func TestAClientThatReadsNoResponseIsClosed(t *testing.T) {
 	b := brokertest.Start(t, "connections.max.idle.ms=-1")
 	other := dial(t, b)
 	makeTopic(other, "unread")
@@ -65,7 +65,7 @@ func TestAClientThatTakesNoAnswerIsClosed(t *testing.T) {
 	for range 20 {
 		other.call(produceOf("unread", 1, batch))
 	}
-	other.conn.Close() // its last answer may seem to be under way still when minutes are skipped
+	other.conn.Close() // its last response may seem to be under way still when minutes are skipped
 	eventually(t, func() bool { return inspect.Broker(b).Server().Connections() == 0 })
 	w := dial(t, b)
 	// More than fits into the socket buffers.
@@ -74,13 +74,13 @@ func TestAClientThatTakesNoAnswerIsClosed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, func() bool { _, answers := inspect.Broker(b).Server().Waiting(); return answers == 1 })
+	eventually(t, func() bool { _, responses := inspect.Broker(b).Server().Waiting(); return responses == 1 })
 	inspect.Broker(b).Server().Sweep(9 * time.Minute)
-	if _, answers := inspect.Broker(b).SlowClosed(); answers != 0 {
+	if _, responses := inspect.Broker(b).SlowClosed(); responses != 0 {
 		t.Fatal("closed too early")
 	}
 	inspect.Broker(b).Server().Sweep(11 * time.Minute)
-	if _, answers := inspect.Broker(b).SlowClosed(); answers != 1 {
+	if _, responses := inspect.Broker(b).SlowClosed(); responses != 1 {
 		t.Fatal("it is still there")
 	}
 	eventually(t, func() bool { _, err := w.conn.Write([]byte{0}); return err != nil })

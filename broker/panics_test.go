@@ -37,18 +37,18 @@ func TestAPanicInAnAuthenticationEndsItsConnectionAndNoOther(t *testing.T) {
 		w := dialAddress(t, b.address)
 		w.send(handshake("PLAIN", 1))
 		if _, _, err := w.receive(); err == nil {
-			t.Fatal("it was answered")
+			t.Fatal("the request got a response")
 		}
 		other.call(kmsg.NewPtrMetadataRequest())
 	}
 	eventually(t, func() bool {
 		ended, _ := b.Broker().Panics()
 		cost := b.Broker().Unauthenticated()
-		return ended == 5 && cost.Connections == 0 && cost.Bytes == 0 && b.Broker().Server().Processors() == 0
+		return ended == 5 && cost.Connections == 0 && cost.Bytes == 0 && b.Broker().Server().CPUSlots() == 0
 	})
 	over()
 	if resp := dialAddress(t, b.address).authenticate("alice", "secret"); resp.ErrorCode != 0 {
-		t.Fatalf("a valid login is refused: %+v", resp)
+		t.Fatalf("a valid login is rejected: %+v", resp)
 	}
 	if text := b.log.String(); !strings.Contains(text, "internal error (panic)") || strings.Contains(text, "a-secret") {
 		t.Error("the log says too little, or too much")

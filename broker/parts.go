@@ -57,14 +57,14 @@ func (b *Broker) Parts() Parts {
 
 // Load says how busy a broker is. The numbers of requests count from its start.
 type Load struct {
-	IdleShare                                  float64 // of the processor time in the last minute or two, from 0 to 1
+	IdleShare                                  float64 // of the CPU time in the last minute or two, from 0 to 1
 	Produces, ConsumerFetches, FollowerFetches int64
 }
 
 // Load returns the present figures.
 func (b *Broker) Load() Load {
 	return Load{
-		IdleShare:       b.processor.idleShare(),
+		IdleShare:       b.cpu.idleShare(),
 		Produces:        b.Sockets.Metrics.APIs[network.Slot(protocol.KeyProduce)].Requests(),
 		ConsumerFetches: b.fetches.ByConsumers.Requests(),
 		FollowerFetches: b.fetches.ByFollowers.Requests(),

@@ -22,17 +22,17 @@ func TestNothingIsBegunBehindARequestThatClosesTheConnection(t *testing.T) {
 	bad := recordsOf(t, 1)
 	bad[len(bad)-1] ^= 1
 	corrupt := produceOf("behind", 0, bad)
-	unanswered := produceOf("behind", 0, recordsOf(t, 1))
+	withoutAcks := produceOf("behind", 0, recordsOf(t, 1))
 	for name, first := range map[string][]byte{
 		"cut short": cut, "failed with acks=0": w.frame(failing),
-		"failed with acks=0 among its like": append(w.frame(corrupt), w.frame(unanswered)...),
+		"failed with acks=0 among its like": append(w.frame(corrupt), w.frame(withoutAcks)...),
 	} {
 		other := dial(t, b)
 		if _, err := other.conn.Write(append(first, other.frame(good)...)); err != nil {
 			t.Fatal(err)
 		}
 		if id, _, err := other.receive(); err == nil {
-			t.Fatalf("%s: request %d was answered", name, id)
+			t.Fatalf("%s: request %d got a response", name, id)
 		}
 	}
 	list := kmsg.NewPtrListOffsetsRequest()
@@ -49,8 +49,8 @@ func TestNothingIsBegunBehindARequestThatClosesTheConnection(t *testing.T) {
 	}
 }
 
-// Requests before an invalid frame are answered, even if they still wait when the frame arrives.
-func TestRequestsBeforeABadFrameAreAnswered(t *testing.T) {
+// Requests before an invalid frame get their responses, even if they still wait when the frame arrives.
+func TestRequestsBeforeABadFrameAreServed(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
 	makeTopic(w, "before")
@@ -63,7 +63,7 @@ func TestRequestsBeforeABadFrameAreAnswered(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id, _, err := w.receive(); err != nil || id != first+1 {
-		t.Fatalf("answer to request %d: %v; want %d", id, err, first+1)
+		t.Fatalf("response to request %d: %v; want %d", id, err, first+1)
 	}
 	if _, _, err := w.receive(); err == nil {
 		t.Error("the connection is still open")
@@ -71,7 +71,7 @@ func TestRequestsBeforeABadFrameAreAnswered(t *testing.T) {
 }
 
 // The same holds for an authenticated client on a SASL listener.
-func TestRequestsBeforeOneThatIsTooLargeAreAnswered(t *testing.T) {
+func TestRequestsBeforeOneThatIsTooLargeAreServed(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", "socket.request.max.bytes=100000")...)
 	w := dial(t, b)
 	if resp := w.authenticate("alice", "secret"); resp.ErrorCode != 0 {
@@ -85,7 +85,7 @@ func TestRequestsBeforeOneThatIsTooLargeAreAnswered(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id, _, err := w.receive(); err != nil || id != w.next {
-		t.Fatalf("answer to request %d: %v; want %d", id, err, w.next)
+		t.Fatalf("response to request %d: %v; want %d", id, err, w.next)
 	}
 	if _, _, err := w.receive(); err == nil {
 		t.Error("the connection is still open")

@@ -122,7 +122,7 @@ func TestGroupsOfATokenDecide(t *testing.T) {
 		w.showToken(member)
 		next := w.quietSession()
 		if !w.showToken(i.token("carl", "kafka", time.Hour, "ops", "guests")) {
-			t.Fatal("a re-authentication with other groups is refused")
+			t.Fatal("a re-authentication with other groups is rejected")
 		}
 		w.wantFetchCode(next(), protocol.ErrTopicAuthorizationFailed)
 
@@ -295,11 +295,11 @@ func TestNodesLogInWithTokensAndPassGroupsOn(t *testing.T) {
 			t.Errorf("%+v: %s %s", tt, resp.Status, body)
 		}
 	}
-	for _, refused := range []string{config.TokenEndpointKey + "=http://issuer.invalid", config.TokenEndpointKey + "=", "sasl.oauthbearer.assertion.file=a.jwt",
+	for _, rejected := range []string{config.TokenEndpointKey + "=http://issuer.invalid", config.TokenEndpointKey + "=", "sasl.oauthbearer.assertion.file=a.jwt",
 		"sasl.login.callback.handler.class=com.example.Login", "sasl.oauthbearer.jwt.retriever.class=org.apache.kafka.common.security.oauthbearer.JwtBearerJwtRetriever"} {
-		key, _, _ := strings.Cut(refused, "=")
-		if err := startError(t, options("node.id=3", refused)); !strings.Contains(fmt.Sprint(err), key) {
-			t.Errorf("%s: %v", refused, err)
+		key, _, _ := strings.Cut(rejected, "=")
+		if err := startError(t, options("node.id=3", rejected)); !strings.Contains(fmt.Sprint(err), key) {
+			t.Errorf("%s: %v", rejected, err)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func TestPartitionThatFailsWhileServedIsAProblem(t *testing.T) {
 	image := inspect.Broker(b).Store().Image()
 	commands := metadata.Diff(metadata.EmptyImage(), image).ReplicaCommands(image.Brokers()[0].ID)
 	if errs := inspect.Broker(b).FollowController(image, commands); len(errs) != 1 || errs[0] != protocol.ErrKafkaStorageError {
-		t.Errorf("a controller on ZooKeeper that asks is answered %v", errs)
+		t.Errorf("the commands of a controller on ZooKeeper returned %v", errs)
 	}
 }
 
@@ -104,7 +104,10 @@ func TestPartitionWithoutADirectoryIsAProblem(t *testing.T) {
 	createTopic(t, b, "t")
 	b.Stop()
 	path := filepath.Join(dir, "t-0")
-	if err := errors.Join(os.RemoveAll(path), os.WriteFile(path, nil, 0o644), os.RemoveAll(filepath.Join(dir, ".barnabas-manifest"))); err != nil {
+	if err := os.RemoveAll(path); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.WriteFile(path, nil, 0o644), os.RemoveAll(filepath.Join(dir, ".barnabas-manifest"))); err != nil {
 		t.Fatal(err)
 	}
 	b.Restart()

@@ -12,17 +12,17 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
-// cpuMeter measures the idle share of the available processor time. It replaces the idle share of Apache Kafka's
+// cpuMeter measures the idle share of the available CPU time. It replaces the idle share of Apache Kafka's
 // thread pools as the measure of how much more load a broker could take. In this broker the same threads read, handle and
-// answer requests, and they use processor time only while there is work.
+// handle requests, and they use CPU time only while there is work.
 type cpuMeter struct {
 	mu           sync.Mutex
-	older, newer processorSample // two samples, taken at least meterWindow apart
+	older, newer cpuSample // two samples, taken at least meterWindow apart
 }
 
-type processorSample struct {
+type cpuSample struct {
 	at   time.Time
-	used time.Duration // processor time of the process, since its start
+	used time.Duration // CPU time of the process, since its start
 }
 
 // meterWindow is the shortest time over which the idle share is averaged. If the share is read at least once per window, it
@@ -30,14 +30,14 @@ type processorSample struct {
 const meterWindow = time.Minute
 
 // begin starts measuring.
-func (m *cpuMeter) begin() { m.newer = sampleProcessor(); m.older = m.newer }
+func (m *cpuMeter) begin() { m.newer = sampleCPU(); m.older = m.newer }
 
 // idleShare returns the idle share, from 0 to 1.
 func (m *cpuMeter) idleShare() float64 {
-	return m.idleShareAt(sampleProcessor(), availableCPUs())
+	return m.idleShareAt(sampleCPU(), availableCPUs())
 }
 
-func (m *cpuMeter) idleShareAt(now processorSample, processors float64) float64 {
+func (m *cpuMeter) idleShareAt(now cpuSample, cpus float64) float64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now.at.Sub(m.newer.at) >= meterWindow {
@@ -48,12 +48,12 @@ func (m *cpuMeter) idleShareAt(now processorSample, processors float64) float64 
 		return 1
 	}
 	used := (now.used - m.older.used).Seconds() / elapsed.Seconds()
-	return min(1, max(0, 1-used/processors))
+	return min(1, max(0, 1-used/cpus))
 }
 
-func sampleProcessor() processorSample {
+func sampleCPU() cpuSample {
 	used, _ := platform.ProcessorTime() // 0 if the system does not report it; the broker then appears fully idle
-	return processorSample{at: time.Now(), used: used}
+	return cpuSample{at: time.Now(), used: used}
 }
 
 // availableCPUs returns how many processors the process may use, which can be a fraction. It reads the cgroup CPU limit itself,

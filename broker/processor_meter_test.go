@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-func TestProcessorMeterAveragesTheLastMinutes(t *testing.T) {
+func TestCPUMeterAveragesTheLastMinutes(t *testing.T) {
 	start := time.Now()
-	at := func(seconds, used float64) processorSample {
-		return processorSample{at: start.Add(time.Duration(seconds * 1e9)), used: time.Duration(used * 1e9)}
+	at := func(seconds, used float64) cpuSample {
+		return cpuSample{at: start.Add(time.Duration(seconds * 1e9)), used: time.Duration(used * 1e9)}
 	}
 	m := cpuMeter{older: at(0, 0), newer: at(0, 0)}
 	for _, step := range []struct {
@@ -30,7 +30,7 @@ func TestProcessorMeterAveragesTheLastMinutes(t *testing.T) {
 	}
 }
 
-func TestProcessorLimitIsTheLowestOfAllGroups(t *testing.T) {
+func TestCPULimitIsTheLowestOfAllGroups(t *testing.T) {
 	root := t.TempDir()
 	for dir, content := range map[string]string{"": "", "a": "150000 100000\n", "a/b": "max 100000\n", "c": "max 100000\n"} {
 		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {

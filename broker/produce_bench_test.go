@@ -37,14 +37,14 @@ func BenchmarkProduce(b *testing.B) {
 			b.ReportAllocs()
 			b.ResetTimer()
 			go func() {
-				answer := make([]byte, 4<<10)
+				response := make([]byte, 4<<10)
 				for range b.N {
-					if _, err := io.ReadFull(conn, answer[:4]); err != nil {
+					if _, err := io.ReadFull(conn, response[:4]); err != nil {
 						failed <- err
 						return
 					}
-					n := binary.BigEndian.Uint32(answer)
-					if _, err := io.ReadFull(conn, answer[:n]); err != nil {
+					n := binary.BigEndian.Uint32(response)
+					if _, err := io.ReadFull(conn, response[:n]); err != nil {
 						failed <- err
 						return
 					}

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-broker/barnabas/log"
 )
 
-// BenchmarkProduceAlone measures the cost of a Produce request in the broker itself: requests come from memory, answers
+// BenchmarkProduceAlone measures the cost of a Produce request in the broker itself: requests come from memory, responses
 // are discarded, and appended records are not written to disk. pipeline is the number of requests in one read.
 func BenchmarkProduceAlone(b *testing.B) {
 	for _, pipeline := range []int{1, 5} {
@@ -40,22 +40,22 @@ func BenchmarkProduceAlone(b *testing.B) {
 				b.ResetTimer()
 				broker.Server().ServeConn(source)
 				b.StopTimer()
-				if source.answers != b.N {
-					b.Fatalf("%d answers to %d requests", source.answers, b.N)
+				if source.responses != b.N {
+					b.Fatalf("%d responses to %d requests", source.responses, b.N)
 				}
 			})
 		}
 	}
 }
 
-// requestSource is a connection that delivers a number of requests. It counts the answers without an error.
+// requestSource is a connection that delivers a number of requests. It counts the responses without an error.
 type requestSource struct {
 	net.Conn
-	frames  []byte // of one pipeline
-	frame   int    // bytes of one of them
-	at      int    // place in frames
-	left    int
-	answers int
+	frames    []byte // of one pipeline
+	frame     int    // bytes of one of them
+	at        int    // place in frames
+	left      int
+	responses int
 }
 
 func (s *requestSource) Read(p []byte) (int, error) {
@@ -79,7 +79,7 @@ func (s *requestSource) Write(p []byte) (int, error) {
 	for at := 0; at < len(p); at += 4 + int(binary.BigEndian.Uint32(p[at:])) {
 		code := 4 + 4 + 1 + 1 + 1 + len("bench") + 1 + 4
 		if p[at+code] == 0 && p[at+code+1] == 0 {
-			s.answers++
+			s.responses++
 		}
 	}
 	return len(p), nil

@@ -12,8 +12,8 @@ import (
 )
 
 // randomRequest returns a Produce request of some kind in most cases, otherwise a request that shows the effect of earlier
-// ones. It reports whether there will be an answer.
-func randomRequest(t *testing.T, r *rand.Rand, now int64) (req kmsg.Request, answered bool) {
+// ones. It reports whether there will be a response.
+func randomRequest(t *testing.T, r *rand.Rand, now int64) (req kmsg.Request, hasResponse bool) {
 	t.Helper()
 	topic := []string{"a", "a", "a", "b", "nowhere"}[r.IntN(5)]
 	partition := int32(r.IntN(8))
@@ -63,12 +63,12 @@ func randomRequest(t *testing.T, r *rand.Rand, now int64) (req kmsg.Request, ans
 	return produce, produce.Acks != 0
 }
 
-// Requests have the same answers and effects whether they arrive one by one or all at once.
-func TestAPipelineIsAnsweredAsItsRequestsAreOneByOne(t *testing.T) {
+// Requests have the same responses and effects whether they arrive one by one or all at once.
+func TestAPipelineIsServedAsItsRequestsAreOneByOne(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	now := time.Now().UnixMilli()
-	var answers [2][][]byte
+	var responses [2][][]byte
 	for pipelined := range 2 {
 		r := rand.New(rand.NewPCG(seed, 1))
 		w := dial(t, brokertest.Start(t, "num.partitions=3"))
@@ -82,13 +82,13 @@ func TestAPipelineIsAnsweredAsItsRequestsAreOneByOne(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				answers[pipelined] = append(answers[pipelined], body)
+				responses[pipelined] = append(responses[pipelined], body)
 			}
 		}
 		for i := range 600 {
-			req, answered := randomRequest(t, r, now)
+			req, hasResponse := randomRequest(t, r, now)
 			all = append(all, w.frame(req)...)
-			if answered {
+			if hasResponse {
 				due++
 			}
 			if pipelined == 0 || i%200 == 199 {
@@ -100,18 +100,18 @@ func TestAPipelineIsAnsweredAsItsRequestsAreOneByOne(t *testing.T) {
 			}
 		}
 	}
-	if len(answers[0]) != len(answers[1]) {
-		t.Fatalf("%d answers and %d", len(answers[0]), len(answers[1]))
+	if len(responses[0]) != len(responses[1]) {
+		t.Fatalf("%d responses and %d", len(responses[0]), len(responses[1]))
 	}
-	for i := range answers[0] {
-		if !bytes.Equal(answers[0][i], answers[1][i]) {
-			t.Fatalf("answer %d:\n%x one by one\n%x in a pipeline", i, answers[0][i], answers[1][i])
+	for i := range responses[0] {
+		if !bytes.Equal(responses[0][i], responses[1][i]) {
+			t.Fatalf("response %d:\n%x one by one\n%x in a pipeline", i, responses[0][i], responses[1][i])
 		}
 	}
 }
 
-// Requests before an invalid frame are carried out and answered.
-func TestRequestsBeforeBadFrameAreAnswered(t *testing.T) {
+// Requests before an invalid frame are executed and get their responses.
+func TestRequestsBeforeBadFrameAreServed(t *testing.T) {
 	b := brokertest.Start(t)
 	w := dial(t, b)
 	makeTopic(w, "a")
@@ -122,7 +122,7 @@ func TestRequestsBeforeBadFrameAreAnswered(t *testing.T) {
 	w.conn.Write(append(all, 6, 0x40, 0, 1)) // a frame of 100 MiB and a byte
 	for i := range 5 {
 		if _, _, err := w.receive(); err != nil {
-			t.Fatalf("answer %d: %v", i, err)
+			t.Fatalf("response %d: %v", i, err)
 		}
 	}
 	if _, _, err := w.receive(); err == nil {

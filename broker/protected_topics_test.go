@@ -29,24 +29,24 @@ func startWithWideACLs(t *testing.T, options ...string) (*brokertest.Broker, *kg
 func TestWildcardACLsCannotChangeAuditTopic(t *testing.T) {
 	b, client := startWithWideACLs(t, "barnabas.audit.topic=audit")
 	admin, ctx := kadm.NewClient(client), t.Context()
-	refused := func(what string, err error) {
+	wantDenied := func(what string, err error) {
 		t.Helper()
 		if !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	refused("Produce", client.ProduceSync(ctx, &kgo.Record{Topic: "audit", Value: []byte("{}")}).FirstErr())
+	wantDenied("Produce", client.ProduceSync(ctx, &kgo.Record{Topic: "audit", Value: []byte("{}")}).FirstErr())
 	erased, err := admin.DeleteRecords(ctx, kadm.Offsets{"audit": {0: {Topic: "audit", At: -1}}})
-	refused("DeleteRecords", errors.Join(err, erased.Error()))
+	wantDenied("DeleteRecords", errors.Join(err, erased.Error()))
 	altered, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: new("1")}}, "audit")
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused("IncrementalAlterConfigs", altered[0].Err)
+	wantDenied("IncrementalAlterConfigs", altered[0].Err)
 	grown, err := admin.CreatePartitions(ctx, 1, "audit")
-	refused("CreatePartitions", errors.Join(err, grown.Error()))
+	wantDenied("CreatePartitions", errors.Join(err, grown.Error()))
 	_, err = admin.DeleteTopic(ctx, "audit")
-	refused("DeleteTopics", err)
+	wantDenied("DeleteTopics", err)
 
 	allowAnonymous(t, inspect.Store(b), acl.TopicResource, "audit", acl.Delete)
 	if _, err = admin.DeleteTopic(ctx, "audit"); err != nil {
@@ -62,7 +62,7 @@ func TestOpenClusterTakesNoClientForABroker(t *testing.T) {
 		t.Errorf("Produce: %v", err)
 	}
 
-	// A second broker would be refused like that client, so it is told at its start.
+	// A second broker would be denied like that client, so it reports the problem at startup.
 	_, err = inspect.Store(b).RegisterBroker(t.Context(), metadata.BrokerRegistration{ID: 2, Incarnation: protocol.NewUUID(), Fenced: true,
 		PreviousEpoch: -1, Features: inspect.Broker(b).Image().Broker(1).Features, LogDirs: []protocol.UUID{protocol.NewUUID()},
 		Endpoints: []metadata.Endpoint{{Name: "PLAINTEXT", Host: "127.0.0.1", Port: 1}}})

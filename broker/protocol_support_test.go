@@ -43,7 +43,7 @@ func protocolSupportDocument() []byte {
 
 <!-- Written by go test ./broker -run Document -update from the tables in broker/apis.go and internal/adminapi. Do not edit. -->
 
-What this broker serves, as its own ApiVersions answer says it (` + "`barnabas cluster api-versions`" + ` asks any
+What this broker serves, as its own ApiVersions response lists it (` + "`barnabas cluster api-versions`" + ` asks any
 broker). The column "Apache" has the versions that Apache Kafka 3.9 or 4.4 serves, both taken together: it goes down to
 what 3.9 still speaks and up to what 4.4 does. The last column lists every authorization that the handler
 may ask for; which of them it asks for depends on the request.

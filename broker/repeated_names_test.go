@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestAResourceNamedAgainAndAgainDoesNotMakeAnAnswerLarge(t *testing.T) {
+func TestAResourceNamedAgainAndAgainDoesNotMakeAResponseLarge(t *testing.T) {
 	b := brokertest.Start(t)
 	newTopic(t, b, "t")
 	w := dial(t, b)
@@ -38,7 +38,7 @@ func TestAResourceNamedAgainAndAgainDoesNotMakeAnAnswerLarge(t *testing.T) {
 			t.Errorf("%v: the last has %v", kind, protocol.ErrorCode(last.ErrorCode))
 		}
 		if size := len(resp.AppendTo(nil)); size > 2*network.MaxRepeated {
-			t.Errorf("%v: an answer of %d bytes", kind, size)
+			t.Errorf("%v: a response of %d bytes", kind, size)
 		}
 	}
 	// Another number is not this broker's, however it is cut.
@@ -51,7 +51,7 @@ func TestAResourceNamedAgainAndAgainDoesNotMakeAnAnswerLarge(t *testing.T) {
 	}
 }
 
-func TestAPartitionNamedAgainAndAgainDoesNotTellItsProducersEachTime(t *testing.T) {
+func TestAPartitionNamedAgainAndAgainDoesNotListItsProducersEachTime(t *testing.T) {
 	b := brokertest.Start(t)
 	newTopic(t, b, "t")
 	w := dial(t, b)
@@ -76,11 +76,11 @@ func TestAPartitionNamedAgainAndAgainDoesNotTellItsProducersEachTime(t *testing.
 		t.Errorf("the last has %v", protocol.ErrorCode(last.ErrorCode))
 	}
 	if size := len(resp.AppendTo(nil)); size > 2*network.MaxRepeated+times*128 {
-		t.Errorf("an answer of %d bytes", size)
+		t.Errorf("a response of %d bytes", size)
 	}
 }
 
-// Each partition number takes four bytes in the request and some hundred bytes in the answer.
+// Each partition number takes four bytes in the request and some hundred bytes in the response.
 func TestElementsOfARequestAreLimited(t *testing.T) {
 	b := startLogged(t, "listeners=PLAINTEXT://127.0.0.1:0", "socket.request.max.bytes=20000000", "queued.max.request.bytes=20000000")
 	naming := func(partitions int) *kmsg.OffsetFetchRequest {
@@ -101,7 +101,7 @@ func TestElementsOfARequestAreLimited(t *testing.T) {
 	}
 	go w.conn.Write(w.frame(naming(2_100_000)))
 	if _, _, err := w.receive(); err == nil {
-		t.Fatal("2,100,000 were answered")
+		t.Fatal("2,100,000 were served")
 	}
 	eventually(t, func() bool { return strings.Contains(b.log.String(), "2100001 elements would take") })
 	if resp := dialAddress(t, b.address).call(naming(1)).(*kmsg.OffsetFetchResponse); resp.ErrorCode != 0 {
@@ -109,7 +109,7 @@ func TestElementsOfARequestAreLimited(t *testing.T) {
 	}
 }
 
-func TestATransactionNamedAgainAndAgainDoesNotTellItsPartitionsEachTime(t *testing.T) {
+func TestATransactionNamedAgainAndAgainDoesNotListItsPartitionsEachTime(t *testing.T) {
 	b := brokertest.Start(t)
 	const partitions, times = 500, 3000
 	made, err := inspect.Broker(b).Store().CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{
@@ -148,6 +148,6 @@ func TestATransactionNamedAgainAndAgainDoesNotTellItsPartitionsEachTime(t *testi
 		t.Errorf("the last has %v", code)
 	}
 	if size := len(resp.AppendTo(nil)); size > 2*network.MaxRepeated {
-		t.Errorf("an answer of %d bytes", size)
+		t.Errorf("a response of %d bytes", size)
 	}
 }

@@ -27,7 +27,7 @@ func TestRepetitionsDoNotMultiplyWork(t *testing.T) {
 		protocol.KeyWriteTxnMarkers: "writes as many batches as it names", protocol.KeyShareGroupHeartbeat: "waits for a topic to be made",
 	}
 	brokers := []*brokertest.Broker{topicOf(t, 1), topicOf(t, size)}
-	for _, key := range slices.Sorted(maps.Keys(refusals)) {
+	for _, key := range slices.Sorted(maps.Keys(denials)) {
 		known := schema.Lookup(key)
 		newest := kmsg.RequestForKey(key)
 		if newest == nil || skipped[key] != "" {

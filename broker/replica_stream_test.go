@@ -97,14 +97,14 @@ func TestStreamSendsRecordsAndTakesAcknowledgements(t *testing.T) {
 	}
 }
 
-// After a refusal the connection still takes requests.
-func TestStreamIsRefused(t *testing.T) {
+// After a rejection the connection still takes requests.
+func TestStreamIsRejected(t *testing.T) {
 	for name, tt := range map[string]struct {
 		options []string
 		change  func(*adminapi.ReplicaStream)
 		want    protocol.ErrorCode
 	}{
-		"without the right":   {[]string{authorizerOption}, nil, protocol.ErrClusterAuthorizationFailed},
+		"without permission":  {[]string{authorizerOption}, nil, protocol.ErrClusterAuthorizationFailed},
 		"in a dry run":        {[]string{authorizerOption, "barnabas.acl.dry.run=true"}, nil, protocol.ErrClusterAuthorizationFailed},
 		"by the setting":      {[]string{"barnabas.replica.stream.enable=false"}, nil, protocol.ErrInvalidRequest},
 		"for another version": {nil, func(s *adminapi.ReplicaStream) { s.Version++ }, protocol.ErrInvalidRequest},
@@ -124,7 +124,7 @@ func TestStreamIsRefused(t *testing.T) {
 	}
 }
 
-func TestStreamEndsWithItsRight(t *testing.T) {
+func TestStreamEndsWithItsPermission(t *testing.T) {
 	for _, direction := range []string{"records", "acknowledgements"} {
 		t.Run(direction, func(t *testing.T) {
 			b, f := startReplicated(t, authorizerOption)
@@ -143,8 +143,8 @@ func TestStreamEndsWithItsRight(t *testing.T) {
 				f.put(protocol.FollowerMessage{Kind: protocol.StreamAcknowledge, Subscription: 1})
 			}
 			f.wantClosed()
-			if inspect.Broker(b).Metrics.RefusedAuthorizations.Load() == 0 {
-				t.Error("the refusal is not recorded")
+			if inspect.Broker(b).Metrics.DeniedAuthorizations.Load() == 0 {
+				t.Error("the denial is not recorded")
 			}
 		})
 	}

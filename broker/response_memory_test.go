@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxTemporaryMemory is the most memory that a request of up to 1 MB may take until it is answered.
+// maxTemporaryMemory is the most memory that a request of up to 1 MB may take until it has its response.
 const maxTemporaryMemory = 64 << 20
 
 // fill gives every list in a request one element, and sets all strings and numbers to values that name existing things.
@@ -109,7 +109,7 @@ func lists(v reflect.Value) (found []reflect.Value) {
 
 var allRequests = flag.Bool("memory.all", false, "measure the memory of requests of every API, which takes two minutes")
 
-// Small requests with large answers: every answer either is an error or stays within the memory budget of a response.
+// Small requests with large responses: every response either is an error or stays within the memory budget of a response.
 func TestRequestsTakeBoundedMemory(t *testing.T) {
 	for _, kind := range []kmsg.ConfigResourceType{kmsg.ConfigResourceTypeBroker, 16, 32} {
 		t.Run("DescribeConfigs of type "+strconv.Itoa(int(kind)), func(t *testing.T) {
@@ -147,7 +147,7 @@ func TestAllRequestsTakeBoundedMemory(t *testing.T) {
 	}
 	b := topicOf(t, 100)
 	defer debug.SetGCPercent(debug.SetGCPercent(5))
-	for _, key := range slices.Sorted(maps.Keys(refusals)) {
+	for _, key := range slices.Sorted(maps.Keys(denials)) {
 		first := kmsg.RequestForKey(key)
 		if first == nil || key == protocol.KeySASLHandshake || key == protocol.KeySASLAuthenticate {
 			continue
@@ -204,7 +204,7 @@ func TestDescribeConfigsResponseOfAllVersions(t *testing.T) {
 func discardResponse(t *testing.T, w *wire) {
 	var size [4]byte
 	if _, err := io.ReadFull(w.conn, size[:]); err != nil {
-		return // the request was refused
+		return // the request was rejected
 	}
 	if _, err := io.CopyN(io.Discard, w.conn, int64(binary.BigEndian.Uint32(size[:]))); err != nil {
 		t.Error(err)

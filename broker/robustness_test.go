@@ -53,7 +53,7 @@ func (l leaks) check(t *testing.T) {
 		stacks[:runtime.Stack(stacks, true)])
 }
 
-// A client that requests much data and reads no answers delays only itself. The broker keeps a bounded part of its answers
+// A client that requests much data and reads no responses delays only itself. The broker keeps a bounded part of its responses
 // in memory, and frees everything afterwards.
 func TestASlowReaderHoldsUpItselfAlone(t *testing.T) {
 	b := brokertest.Start(t)
@@ -93,7 +93,7 @@ func TestASlowReaderHoldsUpItselfAlone(t *testing.T) {
 }
 
 // A client that sends a whole pipeline before it reads any response gets all responses, in order. This also holds if the
-// broker has few or no slabs to read requests into and to answer from.
+// broker has few or no slabs to read requests into and to send responses from.
 func TestAPipelineIsReadLate(t *testing.T) {
 	for _, slabs := range []int64{1024, 1, 0} {
 		t.Run(fmt.Sprint(slabs, " slabs"), func(t *testing.T) {
@@ -135,7 +135,7 @@ func TestAPipelineIsReadLate(t *testing.T) {
 			for i := range count {
 				id, _, err := w.receive()
 				if err != nil || id != first+int32(i)+1 {
-					t.Fatalf("answer %d: %d %v", i, id, err)
+					t.Fatalf("response %d: %d %v", i, id, err)
 				}
 			}
 			if err := <-sent; err != nil {
@@ -145,7 +145,7 @@ func TestAPipelineIsReadLate(t *testing.T) {
 	}
 }
 
-// Clients that continue to send requests and read no answers share a bounded number of slabs, and take little other
+// Clients that continue to send requests and read no responses share a bounded number of slabs, and take little other
 // memory. A client that connects later is served nevertheless.
 func TestClientsThatDoNotReadShareTheSlabs(t *testing.T) {
 	b := brokertest.Start(t, "socket.send.buffer.bytes=16384")
@@ -285,7 +285,7 @@ func TestClientsThatVanishInARebalanceLeaveNothing(t *testing.T) {
 		name   string
 		vanish func(group string)
 	}{
-		{"before the answer to a first join", func(group string) {
+		{"before the response to a first join", func(group string) {
 			w := dial(t, b)
 			w.send(joinRequest(group, ""))
 			w.conn.Close()

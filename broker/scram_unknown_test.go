@@ -39,11 +39,11 @@ func saltAndIterationsOf(t *testing.T, address, mechanism, user string) (salt, i
 		if _, err := io.ReadFull(c, size[:]); err != nil {
 			t.Fatal(err)
 		}
-		answer := make([]byte, binary.BigEndian.Uint32(size[:]))
-		if _, err := io.ReadFull(c, answer); err != nil {
+		response := make([]byte, binary.BigEndian.Uint32(size[:]))
+		if _, err := io.ReadFull(c, response); err != nil {
 			t.Fatal(err)
 		}
-		return answer
+		return response
 	}
 	handshake := []byte{0, 17, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0, byte(len(mechanism))}
 	exchange(append(handshake, mechanism...))
@@ -82,7 +82,7 @@ func TestUsersThatDoNotExistHaveOneSaltOnAllListeners(t *testing.T) {
 	}
 }
 
-// The salt of an unknown user has the same form as that of an existing one. The answer also names the number of iterations
+// The salt of an unknown user has the same form as that of an existing one. The response also names the number of iterations
 // that most existing users have.
 func TestUsersThatDoNotExistLookLikeThoseThatDo(t *testing.T) {
 	b := brokertest.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "inter.broker.listener.name=SASL_PLAINTEXT",

@@ -95,7 +95,7 @@ func TestBrokersUseTheirChangedPasswordToo(t *testing.T) {
 	}
 }
 
-func TestABadKeyStoreIsRefusedWhereItIsSet(t *testing.T) {
+func TestABadKeyStoreIsRejectedWhereItIsSet(t *testing.T) {
 	f := newTLSFiles(t)
 	b := brokertest.Start(t, sslOptions(f, "requested")...)
 	alice := saslClient(t, b, nil, kgo.DialTLSConfig(f.client(t, "alice")))
@@ -166,7 +166,7 @@ func eventually(t *testing.T, holds func() bool) {
 	}
 }
 
-// Apache refuses this too: its DynamicListenerConfig accepts such keys only for new listeners.
+// Apache rejects this too: its DynamicListenerConfig accepts such keys only for new listeners.
 func TestTheMechanismsOfAnOpenListenerAreNotAltered(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
 	alice := plainClient(t, b, "alice", "secret")
@@ -184,7 +184,7 @@ func TestTheMechanismsOfAnOpenListenerAreNotAltered(t *testing.T) {
 
 // security.profile=strict applies to settings that are changed while the broker runs, and to settings that are stored when
 // it starts.
-func TestTheStrictProfileRefusesWeakSettingsThatAreAltered(t *testing.T) {
+func TestTheStrictProfileRejectsWeakSettingsThatAreAltered(t *testing.T) {
 	const key = "listener.name.ssl.ssl.client.auth"
 	f, data := newTLSFiles(t), "log.dirs="+t.TempDir()
 	b := brokertest.Start(t, sslOptions(f, "required", "security.profile=strict", data)...)

@@ -66,7 +66,7 @@ func TestRecordsStayInTheirTopic(t *testing.T) {
 						break
 					}
 				}
-				if random.IntN(2) == 0 { // reads what there is; the others close with answers unread
+				if random.IntN(2) == 0 { // reads what there is; the others close with responses unread
 					w.conn.(*net.TCPConn).CloseWrite()
 					io.Copy(io.Discard, w.conn)
 				}
@@ -116,8 +116,8 @@ func TestRecordsStayInTheirTopic(t *testing.T) {
 	}
 }
 
-// An answer to a principal without rights has no names that the request did not have.
-func TestAnswersHideNamesWithoutDescribe(t *testing.T) {
+// A response to a principal without permissions has no names that the request did not have.
+func TestResponsesHideNamesWithoutDescribe(t *testing.T) {
 	b, alice := brokerWithACLs(t)
 	adm := kadm.NewClient(alice)
 	acls := kadm.NewACLs().Allow("User:hidden-user").AllowHosts("10.9.8.7").Topics("hidden-topic").Groups("hidden-group").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
@@ -134,8 +134,8 @@ func TestAnswersHideNamesWithoutDescribe(t *testing.T) {
 	if _, err := adm.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: kmsg.StringPtr("hidden-user")}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e9}}}}); err != nil {
 		t.Fatal(err)
 	}
-	// tells reports whether the answer to a user has the hidden name. An empty request asks for everything.
-	tells := func(user, password string, req kmsg.Request) bool {
+	// reveals reports whether the response to a user has the hidden name. An empty request asks for everything.
+	reveals := func(user, password string, req kmsg.Request) bool {
 		w := dial(t, b)
 		defer w.conn.Close()
 		w.authenticate(user, password)
@@ -168,17 +168,17 @@ func TestAnswersHideNamesWithoutDescribe(t *testing.T) {
 		}
 		for version := k.MinVersion; version <= k.MaxVersion; version++ {
 			for _, req := range []kmsg.Request{sweepRequest(k.ApiKey, version, "t"), all(k.ApiKey, version)} { // bob may read and write t
-				if tells("bob", "other", req) {
+				if reveals("bob", "other", req) {
 					t.Errorf("%s v%d reveals the secret", protocol.APIName(k.ApiKey), version)
 				}
 			}
 		}
-		if tells("alice", "secret", all(k.ApiKey, k.MaxVersion)) {
+		if reveals("alice", "secret", all(k.ApiKey, k.MaxVersion)) {
 			toAlice++
 		}
 	}
 	if toAlice < 5 { // topics, groups, ACLs, credentials, quotas
-		t.Errorf("only %d requests tell alice of what is hidden", toAlice)
+		t.Errorf("only %d requests reveal the hidden names to alice", toAlice)
 	}
 }
 
@@ -192,11 +192,11 @@ func TestEachTopicOfARequestIsAuthorized(t *testing.T) {
 	}
 	bob := dial(t, b)
 	bob.authenticate("bob", "other")
-	refused := map[string]protocol.ErrorCode{"t": 0, "u": protocol.ErrTopicAuthorizationFailed, "v": protocol.ErrTopicAuthorizationFailed}
+	wantCodes := map[string]protocol.ErrorCode{"t": 0, "u": protocol.ErrTopicAuthorizationFailed, "v": protocol.ErrTopicAuthorizationFailed}
 	orders := [][]string{{"t", "u", "v"}, {"u", "t", "v"}, {"v", "u", "t"}}
 	for _, names := range orders {
 		check := func(api, topic string, code int16) {
-			if protocol.ErrorCode(code) != refused[topic] {
+			if protocol.ErrorCode(code) != wantCodes[topic] {
 				t.Errorf("%s of %v: %s is %v", api, names, topic, protocol.ErrorCode(code))
 			}
 		}
@@ -226,33 +226,33 @@ func TestEachTopicOfARequestIsAuthorized(t *testing.T) {
 			epochs.Topics = append(epochs.Topics, kmsg.OffsetForLeaderEpochRequestTopic{Topic: name, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{ep}})
 			meta.Topics = append(meta.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(name)})
 		}
-		answered := map[string]int{}
+		returned := map[string]int{}
 		for _, out := range bob.call(produce).(*kmsg.ProduceResponse).Topics {
 			check("Produce", out.Topic, out.Partitions[0].ErrorCode)
-			answered["Produce"]++
+			returned["Produce"]++
 		}
 		for _, out := range bob.call(fetch).(*kmsg.FetchResponse).Topics {
 			check("Fetch", out.Topic, out.Partitions[0].ErrorCode)
 			if out.Topic != "t" && len(out.Partitions[0].RecordBatches) > 0 {
 				t.Errorf("Fetch of %v: records of %s", names, out.Topic)
 			}
-			answered["Fetch"]++
+			returned["Fetch"]++
 		}
 		for _, out := range bob.call(offsets).(*kmsg.ListOffsetsResponse).Topics {
 			check("ListOffsets", out.Topic, out.Partitions[0].ErrorCode)
-			answered["ListOffsets"]++
+			returned["ListOffsets"]++
 		}
 		for _, out := range bob.call(epochs).(*kmsg.OffsetForLeaderEpochResponse).Topics {
 			check("OffsetForLeaderEpoch", out.Topic, out.Partitions[0].ErrorCode)
-			answered["OffsetForLeaderEpoch"]++
+			returned["OffsetForLeaderEpoch"]++
 		}
 		for _, out := range bob.call(meta).(*kmsg.MetadataResponse).Topics {
 			check("Metadata", *out.Topic, out.ErrorCode)
-			answered["Metadata"]++
+			returned["Metadata"]++
 		}
 		for _, api := range []string{"Produce", "Fetch", "ListOffsets", "OffsetForLeaderEpoch", "Metadata"} {
-			if answered[api] != len(names) {
-				t.Errorf("%s of %v: %d topics in the answer", api, names, answered[api])
+			if returned[api] != len(names) {
+				t.Errorf("%s of %v: %d topics in the response", api, names, returned[api])
 			}
 		}
 	}
@@ -267,7 +267,7 @@ func TestEachTopicOfARequestIsAuthorized(t *testing.T) {
 	}
 }
 
-// A listener answers only requests of Kafka's protocol. It takes the address of a client from the connection, not from a
+// A listener serves only requests of Kafka's protocol. It takes the address of a client from the connection, not from a
 // header that a proxy would send.
 func TestListenerIgnoresProxyHeaders(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit")
@@ -287,8 +287,8 @@ func TestListenerIgnoresProxyHeaders(t *testing.T) {
 		w := dial(t, b)
 		w.conn.Write(append(prefix, create(w)...))
 		w.conn.(*net.TCPConn).CloseWrite()
-		if answer, err := io.ReadAll(w.conn); len(answer) > 0 {
-			t.Errorf("%s: %q, %v", name, answer, err)
+		if response, err := io.ReadAll(w.conn); len(response) > 0 {
+			t.Errorf("%s: %q, %v", name, response, err)
 		}
 	}
 	if inspect.Broker(b).Store().Image().Topic("by-nobody") != nil {
@@ -369,7 +369,7 @@ func TestFetchSessionBelongsToItsPrincipal(t *testing.T) {
 	}
 }
 
-func TestFetchAllocatesOnlyItsAnswer(t *testing.T) {
+func TestFetchAllocatesOnlyItsResponse(t *testing.T) {
 	b, _ := brokerWithACLs(t)
 	w := dial(t, b)
 	w.authenticate("alice", "secret")
@@ -424,21 +424,21 @@ func TestClientNamesAreEscapedInLog(t *testing.T) {
 	if err := b.Close(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	refusals := 0
+	denials := 0
 	for line := range strings.Lines(b.log.String()) {
 		var record struct{ Level, Msg string }
 		if err := json.Unmarshal([]byte(line), &record); err != nil || strings.ContainsAny(line[:len(line)-1], "\n\r\x1b\x00") {
 			t.Errorf("%v: %q", err, line)
 		}
 		if strings.HasPrefix(record.Msg, "Principal = ") {
-			refusals++
+			denials++
 			if strings.ContainsAny(record.Msg, "\n\r\x1b\u2028") {
 				t.Errorf("%q", record.Msg)
 			}
 		}
 	}
-	if refusals < len(names) {
-		t.Errorf("only %d refusals are in the log", refusals)
+	if denials < len(names) {
+		t.Errorf("only %d denials are in the log", denials)
 	}
 	for _, e := range events(t, audit) {
 		if e.Principal != "User:ANONYMOUS" && e.Principal != "" {

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-broker/barnabas/metadata"
 )
 
-// SecurityFacts returns the broker's part of the answer to [adminapi.SecurityFacts].
+// SecurityFacts returns the broker's part of the response to [adminapi.SecurityFacts].
 func (b *Broker) SecurityFacts() *facts.Broker {
 	c := b.Config()
 	f := &facts.Broker{

@@ -84,7 +84,7 @@ func TestTransactionalProduceNeedsTransactionalIDWrite(t *testing.T) {
 	b, alice := brokerWithACLs(t)
 	bob := dial(t, b)
 	bob.authenticate("bob", "other")
-	for name, id := range map[string]*string{"no id": nil, "an id without rights": kmsg.StringPtr("other"), "an empty id": kmsg.StringPtr("")} {
+	for name, id := range map[string]*string{"no id": nil, "an id without permissions": kmsg.StringPtr("other"), "an empty id": kmsg.StringPtr("")} {
 		batch, err := protocol.AppendBatch(nil, protocol.BatchOptions{Transactional: true, Producer: &protocol.Producer{ID: 1}}, protocol.Record{Value: []byte("x")})
 		if err != nil {
 			t.Fatal(err)
@@ -150,7 +150,7 @@ func TestUnauthenticatedFrameSizeIsLimited(t *testing.T) {
 
 // In Apache Kafka, a JAAS line can load any class. Here it is only data, and only known login modules are accepted. For
 // AlterConfigs see TestPasswordsChangeWithoutARestart.
-func TestUnknownLoginModuleIsRefused(t *testing.T) {
+func TestUnknownLoginModuleIsRejected(t *testing.T) {
 	const key = "listener.name.sasl_plaintext.plain.sasl.jaas.config"
 	if startError(t, saslOptions("SASL_PLAINTEXT", key+`=org.example.OtherLoginModule required user_alice="secret";`)) == nil {
 		t.Error("the broker started")
@@ -199,12 +199,12 @@ func TestOffsetsOfTimestampsOutsideTheLog(t *testing.T) {
 	}
 }
 
-// The table that dispatches the APIs also lists the rights that each one needs. The sweep (see refusals) calls every
+// The table that dispatches the APIs also lists the permissions that each one needs. The sweep (see denials) calls every
 // advertised API as a principal without ACLs.
 func TestEveryAPIIsInTheAuthorizationSweep(t *testing.T) {
 	w := dial(t, brokertest.Start(t))
 	for _, k := range w.call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
-		if _, ok := refusals[k.ApiKey]; !ok {
+		if _, ok := denials[k.ApiKey]; !ok {
 			t.Errorf("%s is served and not in the sweep of principals without ACLs", protocol.APIName(k.ApiKey))
 		}
 	}
@@ -307,8 +307,8 @@ func TestStreamsGroupDescribeHidesTopics(t *testing.T) {
 	if seen := member.call(describe).(*kmsg.StreamsGroupDescribeResponse).Groups[0]; seen.TopologyDescription == nil || len(seen.Members) != 1 {
 		t.Fatalf("for a user that may see everything: %+v", seen)
 	}
-	refused := bob.call(describe).(*kmsg.StreamsGroupDescribeResponse).Groups[0]
-	if protocol.ErrorCode(refused.ErrorCode) != protocol.ErrTopicAuthorizationFailed || refused.Topology != nil || len(refused.Members) != 0 || refused.TopologyDescription != nil {
-		t.Errorf("for a user that may not see the topic: %+v", refused)
+	denied := bob.call(describe).(*kmsg.StreamsGroupDescribeResponse).Groups[0]
+	if protocol.ErrorCode(denied.ErrorCode) != protocol.ErrTopicAuthorizationFailed || denied.Topology != nil || len(denied.Members) != 0 || denied.TopologyDescription != nil {
+		t.Errorf("for a user that may not see the topic: %+v", denied)
 	}
 }

@@ -79,7 +79,7 @@ func has(events []auditEvent, want auditEvent) bool {
 	return false
 }
 
-func TestARefusedLoginWaitsForItsAnswerWithoutAGoroutine(t *testing.T) {
+func TestARejectedLoginWaitsForItsResponseWithoutAGoroutine(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", "connection.failed.authentication.delay.ms=60000")...)
 	before := runtime.NumGoroutine()
 	for range 100 {
@@ -92,7 +92,7 @@ func TestARefusedLoginWaitsForItsAnswerWithoutAGoroutine(t *testing.T) {
 	}
 }
 
-func TestARefusedClientSeesTheAnswerWhateverElseItHasSent(t *testing.T) {
+func TestARejectedClientSeesTheResponseWhateverElseItHasSent(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT", "connection.failed.authentication.delay.ms=20")...)
 	for range 50 {
 		w := dial(t, b)
@@ -109,7 +109,7 @@ func TestARefusedClientSeesTheAnswerWhateverElseItHasSent(t *testing.T) {
 			t.Fatalf("%v, correlation id %d, % x", err, got, body)
 		}
 		if _, _, err := w.receive(); err == nil {
-			t.Fatal("another answer")
+			t.Fatal("another response")
 		}
 	}
 }
@@ -298,7 +298,7 @@ func TestAnonymousPrincipalOfASASLListener(t *testing.T) {
 	if err := creates(t, c, "by-bob-too"); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Fatal(err)
 	}
-	// The anonymous principal's rights end when a client begins to log in, also if the login fails.
+	// The anonymous principal's permissions end when a client begins to log in, also if the login fails.
 	w = dial(t, b)
 	if resp := w.authenticate("bob", "wrong"); resp.ErrorCode == 0 {
 		t.Fatal(resp)

@@ -148,7 +148,7 @@ func TestShareFetchOfManyPartitions(t *testing.T) {
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: i})
 	}
 	if topics := w.call(req).(*kmsg.ShareFetchResponse).Topics; len(topics) != 1 || len(topics[0].Partitions) != partitions {
-		t.Errorf("%d topics in the answer", len(topics))
+		t.Errorf("%d topics in the response", len(topics))
 	}
 }
 

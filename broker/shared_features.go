@@ -30,24 +30,24 @@ func (h *handlers) requireFeatures() {
 				handle(h, r)
 				return
 			}
-			h.refuseAsUnsupported(r)
+			h.rejectAsUnsupported(r)
 		}
 	}
 }
 
-// refuseDisabledProtocols makes the broker reject the members of consumer and streams groups if the operator has left their
+// rejectDisabledProtocols makes the broker reject the members of consumer and streams groups if the operator has left their
 // protocol out of group.coordinator.rebalance.protocols.
-func (h *handlers) refuseDisabledProtocols() {
-	refused := h.Config().RefusedGroupProtocols()
+func (h *handlers) rejectDisabledProtocols() {
+	disabled := h.Config().RefusedGroupProtocols()
 	protocols := map[int16]string{protocol.KeyConsumerGroupHeartbeat: "consumer", protocol.KeyStreamsGroupHeartbeat: "streams"}
 	for i := range h.table {
-		if slices.Contains(refused, protocols[h.table[i].Key]) {
-			h.table[i].handle = (*handlers).refuseAsUnsupported
+		if slices.Contains(disabled, protocols[h.table[i].Key]) {
+			h.table[i].handle = (*handlers).rejectAsUnsupported
 		}
 	}
 }
 
-func (*handlers) refuseAsUnsupported(r *network.Request) {
+func (*handlers) rejectAsUnsupported(r *network.Request) {
 	resp := r.Msg.ResponseKind()
 	setErrorCode(resp, protocol.ErrUnsupportedVersion)
 	r.Reply(resp)

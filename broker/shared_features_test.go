@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/protocol"
 )
 
-func TestGroupProtocolThatIsLeftOutIsRefused(t *testing.T) {
+func TestGroupProtocolThatIsLeftOutIsRejected(t *testing.T) {
 	const unsupported = int16(protocol.ErrUnsupportedVersion)
 	for protocols, want := range map[string][2]bool{"classic": {true, true}, "classic,consumer": {false, true}, "classic,streams": {true, false}} {
 		w := dial(t, brokertest.Start(t, "group.coordinator.rebalance.protocols="+protocols))

@@ -16,7 +16,7 @@ func (b *Broker) Start(ctx context.Context) error {
 	if err := b.applyAndSubscribeMetadata(ctx); err != nil {
 		return err
 	}
-	b.warnOfUnheededCordon()
+	b.warnOfIgnoredCordon()
 	if err := b.checkBrokersAreKnown(); err != nil {
 		return err
 	}
@@ -61,11 +61,11 @@ func (b *Broker) register(ctx context.Context) (err error) {
 	return err
 }
 
-// warnOfUnheededCordon warns if all data directories are cordoned, and the controller does not know it.
-func (b *Broker) warnOfUnheededCordon() {
+// warnOfIgnoredCordon warns if all data directories are cordoned, and the controller does not know it.
+func (b *Broker) warnOfIgnoredCordon() {
 	image, c := b.Image(), b.Config()
 	if self := image.Broker(b.NodeID); self != nil && !image.IsCordoned(self) && len(c.CordonedDirs()) == len(c.Broker().LogDirs) {
-		b.Logger.Warn("All data directories are cordoned, but only controllers of Barnabas keep new replicas away from such a broker", "key", metadata.CordonedDirsKey)
+		b.Logger.Warn("all data directories are cordoned, but only controllers of Barnabas keep new replicas away from such a broker", "key", metadata.CordonedDirsKey)
 	}
 }
 

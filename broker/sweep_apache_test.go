@@ -36,8 +36,8 @@ func dialApache(t *testing.T) *wire {
 	return w
 }
 
-// Apache gives the answers that the sweep expects from this broker.
-func TestApacheRefusesAPrincipalWithoutACLsAsWeDo(t *testing.T) {
+// Apache gives the responses that the sweep expects from this broker.
+func TestApacheDeniesAPrincipalWithoutACLsAsWeDo(t *testing.T) {
 	if *apacheListener == "" {
 		t.Skip("needs -broker.apache")
 	}
@@ -47,7 +47,7 @@ func TestApacheRefusesAPrincipalWithoutACLsAsWeDo(t *testing.T) {
 	asked := 0
 	defer func() { t.Logf("%d requests asked", asked) }()
 	for _, api := range dialApache(t).call(versions).(*kmsg.ApiVersionsResponse).ApiKeys {
-		want := refusals[api.ApiKey]
+		want := denials[api.ApiKey]
 		if want == nil || (api.ApiKey >= protocol.KeyCreateDelegationToken && api.ApiKey <= protocol.KeyDescribeDelegationToken) {
 			continue // any authenticated client may use tokens; delegation_tokens_apache_test.go compares them
 		}

@@ -20,11 +20,11 @@ import (
 
 const authorizerOption = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-// refusals has, for each API, the answer to a principal without ACLs (apis.md §6). It is an error code that some part of
-// the answer must have, and no part may have another one. It is None if the answer silently leaves out names, or if the
-// API needs no rights.
-var refusals = map[int16]func(version int16) protocol.ErrorCode{
-	protocol.KeyAdmin:           nil, // each method has rights of its own; see TestEachMethodNeedsEachOfItsRights
+// denials has, for each API, the response to a principal without ACLs (apis.md §6). It is an error code that some part of
+// the response must have, and no part may have another one. It is None if the response silently leaves out names, or if the
+// API needs no permissions.
+var denials = map[int16]func(version int16) protocol.ErrorCode{
+	protocol.KeyAdmin:           nil, // each method has permissions of its own; see TestEachMethodNeedsEachOfItsPermissions
 	protocol.KeyProduce:         always(protocol.ErrTopicAuthorizationFailed),
 	protocol.KeyFetch:           always(protocol.ErrTopicAuthorizationFailed),
 	protocol.KeyListOffsets:     always(protocol.ErrTopicAuthorizationFailed),
@@ -104,7 +104,7 @@ var refusals = map[int16]func(version int16) protocol.ErrorCode{
 	protocol.KeyDescribeShareGroupOffsets:             always(protocol.ErrGroupAuthorizationFailed),
 	protocol.KeyAlterShareGroupOffsets:                always(protocol.ErrGroupAuthorizationFailed),
 	protocol.KeyDeleteShareGroupOffsets:               always(protocol.ErrGroupAuthorizationFailed),
-	protocol.KeyGetTelemetrySubscriptions:             nil, // any client may ask, and each answer is different
+	protocol.KeyGetTelemetrySubscriptions:             nil, // any client may ask, and each response is different
 	protocol.KeyPushTelemetry:                         nil,
 	protocol.KeyListConfigResources:                   always(protocol.ErrClusterAuthorizationFailed),
 	protocol.KeyDescribeTopicPartitions:               always(protocol.ErrTopicAuthorizationFailed),
@@ -123,13 +123,13 @@ func from(first int16, code protocol.ErrorCode) func(int16) protocol.ErrorCode {
 	}
 }
 
-// Names of equal length, so that two answers can be compared byte for byte.
+// Names of equal length, so that two responses can be compared byte for byte.
 const (
 	hiddenName  = "name-that-is-there"
 	missingName = "name-that-is-not-x"
 )
 
-func TestAPrincipalWithoutACLsIsRefusedByEveryAPIInEveryVersion(t *testing.T) {
+func TestAPrincipalWithoutACLsIsDeniedByEveryAPIInEveryVersion(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
 	store := inspect.Broker(b).Store()
 	made, err := store.CreateTopics(t.Context(), metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: hiddenName, Partitions: 1, ReplicationFactor: 1}}})
@@ -138,7 +138,7 @@ func TestAPrincipalWithoutACLsIsRefusedByEveryAPIInEveryVersion(t *testing.T) {
 	}
 	versions := kmsg.NewPtrApiVersionsRequest()
 	for _, api := range dial(t, b).call(versions).(*kmsg.ApiVersionsResponse).ApiKeys {
-		want, known := refusals[api.ApiKey]
+		want, known := denials[api.ApiKey]
 		if !known {
 			t.Errorf("%s: the sweep does not know what a principal without ACLs gets", protocol.APIName(api.ApiKey))
 		}
@@ -150,20 +150,20 @@ func TestAPrincipalWithoutACLsIsRefusedByEveryAPIInEveryVersion(t *testing.T) {
 				before := store.Image().Version()
 				hidden := sweepCall(t, b, sweepRequest(api.ApiKey, version, hiddenName))
 				missing := sweepCall(t, b, sweepRequest(api.ApiKey, version, missingName))
-				checkRefusal(t, hidden, want(version))
+				checkRejection(t, hidden, want(version))
 				if after := store.Image().Version(); after != before {
 					t.Errorf("the metadata went from version %d to %d", before, after)
 				}
 				there := bytes.ReplaceAll(hidden.AppendTo(nil), []byte(hiddenName), []byte(missingName))
 				if !bytes.Equal(there, missing.AppendTo(nil)) {
-					t.Errorf("the answer reveals that the resource exists: %+v; for a missing one: %+v", hidden, missing)
+					t.Errorf("the response reveals that the resource exists: %+v; for a missing one: %+v", hidden, missing)
 				}
 			})
 		}
 	}
 }
 
-// A Produce request with acks=0 has no response, so the broker refuses it by closing the connection.
+// A Produce request with acks=0 has no response, so the broker denies it by closing the connection.
 func TestAProduceWithoutAcksThatIsNotAllowedClosesItsConnection(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
 	w := dial(t, b)
@@ -186,22 +186,22 @@ func sweepRequest(key, version int16, name string) kmsg.Request {
 	return sweep.Request(key, version, name)
 }
 
-// checkRefusal checks that some part of an answer has the error code want, and that all other parts have that code or
-// none. If want is None, the answer must not have any names.
-func checkRefusal(t *testing.T, resp kmsg.Response, want protocol.ErrorCode) {
+// checkRejection checks that some part of a response has the error code want, and that all other parts have that code or
+// none. If want is None, the response must not have any names.
+func checkRejection(t *testing.T, resp kmsg.Response, want protocol.ErrorCode) {
 	t.Helper()
 	seen := map[protocol.ErrorCode]int{}
 	errorCodes(reflect.ValueOf(resp).Elem(), seen)
 	for code, count := range seen {
 		if code != want && code != protocol.None {
-			t.Errorf("%d parts of the answer carry %v, want %v: %+v", count, code, want, resp)
+			t.Errorf("%d parts of the response carry %v, want %v: %+v", count, code, want, resp)
 		}
 	}
 	if want != protocol.None && seen[want] == 0 {
-		t.Errorf("no part of the answer carries %v: %+v", want, resp)
+		t.Errorf("no part of the response carries %v: %+v", want, resp)
 	}
 	if bytes.Contains(resp.AppendTo(nil), []byte(hiddenName)) && want == protocol.None {
-		t.Errorf("the answer names what the principal may not know: %+v", resp)
+		t.Errorf("the response names what the principal may not know: %+v", resp)
 	}
 }
 
@@ -226,9 +226,9 @@ func errorCodes(v reflect.Value, seen map[protocol.ErrorCode]int) {
 	}
 }
 
-// A principal with an ACL for everything on every resource is never refused. So the table lists all rights that the
+// A principal with an ACL for everything on every resource is never denied. So the table lists all permissions that the
 // handlers ask for.
-func TestAPrincipalWithAllACLsIsRefusedByNoAPI(t *testing.T) {
+func TestAPrincipalWithAllACLsIsDeniedByNoAPI(t *testing.T) {
 	b := brokertest.Start(t, authorizerOption)
 	store := inspect.Broker(b).Store()
 	var acls []metadata.ACL
@@ -240,7 +240,7 @@ func TestAPrincipalWithAllACLsIsRefusedByNoAPI(t *testing.T) {
 	}
 	createTopic(t, b, hiddenName)
 	for _, api := range dial(t, b).call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {
-		if refusals[api.ApiKey] == nil || api.ApiKey == protocol.KeyDeleteACLs {
+		if denials[api.ApiKey] == nil || api.ApiKey == protocol.KeyDeleteACLs {
 			continue // the ACLs themselves stay
 		}
 		for version := api.MinVersion; version <= api.MaxVersion; version++ {

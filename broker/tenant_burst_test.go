@@ -24,7 +24,7 @@ func TestTenantIsStoppedNearItsStoredBytes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := brokertest.Start(t)
-			checkRefusal(t, sweepCall(t, b, creationOf(1, 1, c.setting, "shop.a")), protocol.None)
+			checkRejection(t, sweepCall(t, b, creationOf(1, 1, c.setting, "shop.a")), protocol.None)
 			w, began := dial(t, b), time.Now().UnixMilli()
 			batchAt := func(timestamp int64, producer *protocol.Producer) []byte {
 				record := protocol.Record{Timestamp: timestamp, Value: []byte(strings.Repeat("v", c.valueSize))}

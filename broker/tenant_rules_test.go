@@ -74,7 +74,7 @@ const sweptRules = "shop. min.replicas=2 min.insync.replicas=2 max.topics=2 max.
 
 // wayAround is a request that breaks a rule.
 type wayAround struct {
-	rule string // part of the refusal
+	rule string // part of the rejection
 	req  kmsg.Request
 }
 
@@ -115,7 +115,7 @@ func waysAroundRules(t *testing.T) []wayAround {
 	}
 }
 
-// cannotBreakRules has a reason for each API that checks a right to change a topic and has no request in waysAroundRules.
+// cannotBreakRules has a reason for each API that checks a permission to change a topic and has no request in waysAroundRules.
 var cannotBreakRules = map[int16]string{
 	protocol.KeyAdmin:                 "a new key of a topic changes nothing that a rule limits",
 	protocol.KeyInitProducerID:        "only asks whether the client may write to any topic",
@@ -126,7 +126,7 @@ var cannotBreakRules = map[int16]string{
 func TestNoAPIGetsAroundARule(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3, "min.insync.replicas=2")
 	for _, req := range []kmsg.Request{creationOf(2, 2, "retention.ms=1000", "shop.a"), creationOf(1, 3, "", "full.a")} {
-		checkRefusal(t, sweepCall(t, brokers[0], req), protocol.None)
+		checkRejection(t, sweepCall(t, brokers[0], req), protocol.None)
 	}
 	setTenantRules(t, brokers[0], sweptRules)
 	store, ways := inspect.Store(brokers[0]), waysAroundRules(t)
@@ -139,9 +139,9 @@ func TestNoAPIGetsAroundARule(t *testing.T) {
 				sweepWayAround(t, brokers, way, api)
 			}
 		}
-		for _, right := range inspect.Broker(brokers[0]).Rights[network.Slot(api.ApiKey)] {
+		for _, permission := range inspect.Broker(brokers[0]).Rights[network.Slot(api.ApiKey)] {
 			changes := []acl.Operation{acl.Create, acl.Alter, acl.AlterConfigs, acl.Write}
-			if right.Resource == acl.TopicResource && slices.Contains(changes, right.Operation) && !isSwept && cannotBreakRules[api.ApiKey] == "" {
+			if permission.Resource == acl.TopicResource && slices.Contains(changes, permission.Operation) && !isSwept && cannotBreakRules[api.ApiKey] == "" {
 				t.Errorf("%s changes topics, and the sweep does not try it", protocol.APIName(api.ApiKey))
 			}
 		}
@@ -149,7 +149,7 @@ func TestNoAPIGetsAroundARule(t *testing.T) {
 	after := store.Image()
 	if after.TopicCount() != before.TopicCount() || after.PartitionCount() != before.PartitionCount() ||
 		!reflect.DeepEqual(after.Config(metadata.TopicResource, "shop.a"), before.Config(metadata.TopicResource, "shop.a")) {
-		t.Error("a refused request has changed the metadata")
+		t.Error("a rejected request has changed the metadata")
 	}
 }
 
@@ -167,7 +167,7 @@ func sweepWayAround(t *testing.T, brokers []*brokertest.Broker, way wayAround, a
 		}
 		way.req.SetVersion(version)
 		resp := sweepCall(t, b, way.req)
-		checkRefusal(t, resp, protocol.ErrPolicyViolation)
+		checkRejection(t, resp, protocol.ErrPolicyViolation)
 		if hasMessage && !strings.Contains(string(resp.AppendTo(nil)), way.rule) {
 			t.Errorf("%T v%d does not name %s: %q", resp, version, way.rule, resp.AppendTo(nil))
 		}
@@ -181,7 +181,7 @@ func TestRequestsAtOnceShareOneLimit(t *testing.T) {
 	for i := range writers {
 		names = append(names, fmt.Sprint("p.", i))
 	}
-	checkRefusal(t, sweepCall(t, brokers[0], creationOf(1, 1, "", names...)), protocol.None)
+	checkRejection(t, sweepCall(t, brokers[0], creationOf(1, 1, "", names...)), protocol.None)
 	setTenantRules(t, brokers[0], "t. max.topics=5, p. max.partitions=16")
 	var all sync.WaitGroup
 	for i := range writers {
@@ -223,11 +223,11 @@ func expectMetrics(t *testing.T, b *brokertest.Broker, lines ...string) {
 func TestOnlyAlterConfigsOnTheClusterChangesRules(t *testing.T) {
 	b, _ := startWithWideACLs(t)
 	set := alterationOf(kmsg.ConfigResourceTypeBroker, "", kmsg.IncrementalAlterConfigOpSet, tenant.RulesKey, "* max.topics=1")
-	checkRefusal(t, sweepCall(t, b, set), protocol.ErrClusterAuthorizationFailed)
+	checkRejection(t, sweepCall(t, b, set), protocol.ErrClusterAuthorizationFailed)
 	allowAnonymous(t, inspect.Store(b), acl.ClusterResource, acl.Cluster().Name, acl.AlterConfigs)
-	checkRefusal(t, sweepCall(t, b, set), protocol.None)
+	checkRejection(t, sweepCall(t, b, set), protocol.None)
 	set.Resources[0].Configs[0].Value = new("* max.topic=1")
-	checkRefusal(t, sweepCall(t, b, set), protocol.ErrInvalidConfig)
+	checkRejection(t, sweepCall(t, b, set), protocol.ErrInvalidConfig)
 }
 
 func TestStreamsGroupCannotCreateTopicsPastARule(t *testing.T) {
@@ -252,7 +252,7 @@ func TestStoredBytesAreCountedOverAllBrokers(t *testing.T) {
 	for i, replicas := range [][]int32{{1, 2}, {2, 3}, {1}} {
 		create.Topics[i].ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
 	}
-	checkRefusal(t, sweepCall(t, brokers[0], create), protocol.None)
+	checkRejection(t, sweepCall(t, brokers[0], create), protocol.None)
 	batch := oneRecord(t, "k", "v")
 	segment := len(batch) + log.SegmentOverhead
 	setTenantRules(t, brokers[0], fmt.Sprint("shop. min.replicas=3 max.stored.bytes=", 4*segment))
@@ -304,7 +304,7 @@ func TestFullTenantAcknowledgesABatchThatItHas(t *testing.T) {
 	w.produceBatch("shop.a", batchAt(0))
 	setTenantRules(t, b, "shop. max.stored.bytes=0")
 	w.produceBatch("shop.a", batchAt(0))
-	checkRefusal(t, w.call(produceRequestOf("shop.a", batchAt(1))), protocol.ErrPolicyViolation)
+	checkRejection(t, w.call(produceRequestOf("shop.a", batchAt(1))), protocol.ErrPolicyViolation)
 	client := newClient(t, b)
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "shop.a"}).FirstErr(); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("a client gets %v", err)

@@ -26,8 +26,8 @@ func setQuota(t *testing.T, b *brokertest.Broker, key string, value float64) {
 	}
 }
 
-// A client that is over its quota gets its answer at once, and its next request waits (KIP-219).
-func TestAClientOverItsQuotaIsAnsweredAndThenSilenced(t *testing.T) {
+// A client that is over its quota gets its response at once, and its next request waits (KIP-219).
+func TestAClientOverItsQuotaIsServedAndThenMuted(t *testing.T) {
 	b := brokertest.Start(t)
 	createTopic(t, b, "t")
 	setQuota(t, b, "producer_byte_rate", 100_000)
@@ -46,7 +46,7 @@ func TestAClientOverItsQuotaIsAnsweredAndThenSilenced(t *testing.T) {
 	}
 	w.call(kmsg.NewPtrApiVersionsRequest())
 	if took := time.Since(began); took < time.Duration(resp.ThrottleMillis)*time.Millisecond {
-		t.Errorf("the next request was answered after %v, before the %d ms were over", took, resp.ThrottleMillis)
+		t.Errorf("the next request was served after %v, before the %d ms were over", took, resp.ThrottleMillis)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestFollowersHaveNoQuotaOnRequestTime(t *testing.T) {
 	}
 }
 
-func TestTopicsOverTheMutationQuotaAreRefusedOrSilencedByVersion(t *testing.T) {
+func TestTopicsOverTheMutationQuotaAreRejectedOrMutedByVersion(t *testing.T) {
 	b := brokertest.Start(t)
 	setQuota(t, b, "controller_mutation_rate", 1)
 	create := func(w *wire, version int16, name string, partitions int32) (protocol.ErrorCode, int32) {
@@ -222,7 +222,7 @@ func TestConnectionsOverTheRateOfTheirAddressAreClosed(t *testing.T) {
 			served++
 		}
 	}
-	// The quota of one a second allows ten in ten windows. The wait for a refusal takes time, in which more are allowed.
+	// The quota of one a second allows ten in ten windows. The wait for a rejection takes time, in which more are allowed.
 	if served < 10 || served > 12 {
 		t.Errorf("%d connections of 13 were served", served)
 	}
@@ -241,8 +241,8 @@ func TestTheLargestFetchQuotaLimitsNothing(t *testing.T) {
 	}
 }
 
-// A request for far too many partitions is refused and must not use up the quota for years.
-func TestRefusedRequestUsesNoMutationQuota(t *testing.T) {
+// A request for far too many partitions is rejected and must not use up the quota for years.
+func TestRejectedRequestUsesNoMutationQuota(t *testing.T) {
 	b := brokertest.Start(t)
 	createTopic(t, b, "t")
 	setQuota(t, b, "controller_mutation_rate", 1)

@@ -10,7 +10,7 @@ import (
 )
 
 // A request with timeout 0 succeeds if the broker does not have to wait for anything.
-func TestATimeoutOfZeroIsEnoughForWhatIsAnsweredAtOnce(t *testing.T) {
+func TestATimeoutOfZeroIsEnoughForWhatIsServedAtOnce(t *testing.T) {
 	b := brokertest.Start(t)
 	produceN(t, b, "elected", 1)
 	w := dial(t, b)

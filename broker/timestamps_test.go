@@ -12,7 +12,7 @@ import (
 )
 
 // A record with a timestamp in the next year would keep its segment until then, whatever retention.ms is.
-func TestRecordsFarInTheFutureAreRefused(t *testing.T) {
+func TestRecordsFarInTheFutureAreRejected(t *testing.T) {
 	b := brokertest.Start(t)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Address()), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 
 // After a change of leaders, a producer may still send to the old leader. It must get NOT_LEADER_OR_FOLLOWER and continue
 // at the new one. INVALID_TXN_STATE would end the producer.
-func TestFollowerAnswersTransactionalProducerWithNotLeader(t *testing.T) {
+func TestFollowerRespondsToTransactionalProducerWithNotLeader(t *testing.T) {
 	brokers := brokertest.StartCluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

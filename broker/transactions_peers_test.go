@@ -25,7 +25,7 @@ func TestCoordinatorTakesNoUnknownPartition(t *testing.T) {
 		codes = append(codes, protocol.ErrorCode(topic.Partitions[0].ErrorCode))
 	}
 	if len(codes) != 2 || codes[0] != protocol.ErrUnknownTopicOrPartition || codes[1] != protocol.ErrOperationNotAttempted {
-		t.Errorf("answered %v", codes)
+		t.Errorf("got %v", codes)
 	}
 	if got := p.describe(); got != "0 Empty e0 []" {
 		t.Errorf("the transaction is %s", got)
@@ -33,9 +33,9 @@ func TestCoordinatorTakesNoUnknownPartition(t *testing.T) {
 }
 
 // When leaders move, Apache's coordinator sends the markers of a transaction again, in several parts that may be in one
-// request. If the answer has several entries for a producer, the coordinator reads only the last one, and would wait
+// request. If the response has several entries for a producer, the coordinator reads only the last one, and would wait
 // forever for the partitions of the others.
-func TestMarkersAreAnsweredOnceForEachProducer(t *testing.T) {
+func TestMarkersGetOneResultForEachProducer(t *testing.T) {
 	b := brokertest.Start(t)
 	for _, topic := range []string{"a", "b", "c"} {
 		createTopic(t, b, topic)
@@ -61,6 +61,6 @@ func TestMarkersAreAnsweredOnceForEachProducer(t *testing.T) {
 		}
 	}
 	if read[7] != "a:0 c:0 unknown:3 " || read[8] != "b:0 " {
-		t.Errorf("answered %v", read)
+		t.Errorf("got %v", read)
 	}
 }

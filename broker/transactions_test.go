@@ -115,7 +115,7 @@ func (p *transactor) commitOffset(version int16, offset int64) int16 {
 	return p.call(req).(*kmsg.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
 }
 
-// end sends EndTxn. From version 5 on, the answer has the next epoch of the producer.
+// end sends EndTxn. From version 5 on, the response has the next epoch of the producer.
 func (p *transactor) end(version int16, commit bool) string {
 	req := kmsg.NewPtrEndTxnRequest()
 	req.SetVersion(version)
@@ -182,8 +182,8 @@ func expectAll(t *testing.T, list ...expectation) {
 	}
 }
 
-// The answers are those that Apache Kafka 4.3.1 gave.
-func TestTransactionsAreAnsweredAsByApache(t *testing.T) {
+// The responses are those that Apache Kafka 4.3.1 gave.
+func TestTransactionResponsesMatchApache(t *testing.T) {
 	b := brokertest.Start(t)
 	createTopic(t, b, "orders")
 	a := newTransactor(t, b, "tx")
@@ -294,10 +294,10 @@ func TestVerificationCanBeTurnedOff(t *testing.T) {
 	p := newTransactor(t, b, "tx")
 	p.init(4)
 	if code := p.produce(9, "orders"); code != 0 {
-		t.Errorf("Produce v9 is answered %d", code)
+		t.Errorf("Produce v9 returned %d", code)
 	}
 	if code := p.commitOffset(3, 1); code != 0 {
-		t.Errorf("TxnOffsetCommit v3 is answered %d", code)
+		t.Errorf("TxnOffsetCommit v3 returned %d", code)
 	}
 }
 

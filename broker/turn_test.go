@@ -10,7 +10,7 @@ import (
 )
 
 // A client that does not read its responses does not delay the authentication of other clients.
-func TestAnAnswerThatWaitsForItsSocketTakesNoTurn(t *testing.T) {
+func TestAResponseThatWaitsForItsSocketHoldsNoCPUSlot(t *testing.T) {
 	b := brokertest.Start(t, saslOptions("SASL_PLAINTEXT")...)
 	client, server := net.Pipe()
 	client.SetDeadline(time.Now().Add(time.Minute))
@@ -24,8 +24,8 @@ func TestAnAnswerThatWaitsForItsSocketTakesNoTurn(t *testing.T) {
 	if _, err := client.Read(make([]byte, 1)); err != nil { // the rest is being written
 		t.Fatal(err)
 	}
-	if turns := inspect.Broker(b).Server().Processors(); turns != 0 {
-		t.Errorf("the answer to a handshake waits with %d turns", turns)
+	if slots := inspect.Broker(b).Server().CPUSlots(); slots != 0 {
+		t.Errorf("the response to a handshake holds %d CPU slots while it waits", slots)
 	}
 	client.Close()
 	<-ended

@@ -27,7 +27,7 @@ var (
 	clientsPerListener = flag.Uint64("unauthenticated.count", 300, "how many unauthenticated clients each listener gets")
 )
 
-// hidden is part of every name that exists on the broker. No request has it, so no answer may have it.
+// hidden is part of every name that exists on the broker. No request has it, so no response may have it.
 const hidden = "hidden"
 
 // byteStream is the sequence of bytes that an unauthenticated client sends: whole requests of every API and version, handshakes,
@@ -197,30 +197,30 @@ func (s *byteStream) sendTo(conn net.Conn) {
 	}
 }
 
-// check returns an error if the answers break a rule.
-func (s *byteStream) check(answers []byte) error {
-	if bytes.Contains(answers, []byte(hidden)) {
+// check returns an error if the responses break a rule.
+func (s *byteStream) check(responses []byte) error {
+	if bytes.Contains(responses, []byte(hidden)) {
 		return errors.New("an unauthenticated client received a name")
 	}
 	handshakes, raw := false, false
-	for len(answers) > 0 {
-		if len(answers) < 4 {
-			return fmt.Errorf("half an answer: % x", answers)
+	for len(responses) > 0 {
+		if len(responses) < 4 {
+			return fmt.Errorf("half a response: % x", responses)
 		}
-		size := int(binary.BigEndian.Uint32(answers))
-		if size < 0 || size > len(answers)-4 {
-			return fmt.Errorf("half an answer: % x", answers)
+		size := int(binary.BigEndian.Uint32(responses))
+		if size < 0 || size > len(responses)-4 {
+			return fmt.Errorf("half a response: % x", responses)
 		}
-		answer := answers[4 : 4+size]
-		answers = answers[4+size:]
+		response := responses[4 : 4+size]
+		responses = responses[4+size:]
 		if s.corrupted || raw {
-			continue // the answer cannot be matched to a request; the broker's counters show that none was served
+			continue // the response cannot be matched to a request; the broker's counters show that none was served
 		}
 		if size < 4 {
 			raw = true // a bare token
 			continue
 		}
-		req, ok := s.whole[int32(binary.BigEndian.Uint32(answer))]
+		req, ok := s.whole[int32(binary.BigEndian.Uint32(response))]
 		key := int16(-1)
 		if ok {
 			key = req.Key()
@@ -232,20 +232,20 @@ func (s *byteStream) check(answers []byte) error {
 			handshakes = true
 		case key == protocol.KeyAPIVersions, key == protocol.KeySASLAuthenticate:
 		case !handshakes:
-			return fmt.Errorf("%s was answered before a handshake: % x", protocol.APIName(key), answer)
-		case len(answers) > 0:
-			return fmt.Errorf("%s was answered, and more after it: % x", protocol.APIName(key), answer)
-		case len(answer) > 40 && !bytes.Contains(answer, []byte{0, byte(protocol.ErrIllegalSASLState)}) && !namesNoPartition(req, answer):
-			return fmt.Errorf("%s was answered with something else than a refusal: % x", protocol.APIName(key), answer)
+			return fmt.Errorf("%s got a response before a handshake: % x", protocol.APIName(key), response)
+		case len(responses) > 0:
+			return fmt.Errorf("%s got a response, and more after it: % x", protocol.APIName(key), response)
+		case len(response) > 40 && !bytes.Contains(response, []byte{0, byte(protocol.ErrIllegalSASLState)}) && !namesNoPartition(req, response):
+			return fmt.Errorf("%s got a response other than a rejection: % x", protocol.APIName(key), response)
 		}
 	}
 	return nil
 }
 
-// namesNoPartition reports whether the topics in an answer have no partitions. In such an answer the error codes belong to
+// namesNoPartition reports whether the topics in a response have no partitions. In such a response the error codes belong to
 // the partitions, so there are none.
-func namesNoPartition(req kmsg.Request, answer []byte) bool {
-	resp, body := req.ResponseKind(), answer[4:]
+func namesNoPartition(req kmsg.Request, response []byte) bool {
+	resp, body := req.ResponseKind(), response[4:]
 	resp.SetVersion(req.GetVersion())
 	if resp.IsFlexible() {
 		body = body[1:]
@@ -332,24 +332,24 @@ func TestNoRequestIsServedBeforeAuthentication(t *testing.T) {
 				}
 				s.sendTo(over)
 				end()
-				answers, err := io.ReadAll(over)
+				responses, err := io.ReadAll(over)
 				conn.Close()
 				if errors.Is(err, os.ErrDeadlineExceeded) {
 					t.Fatalf("-unauthenticated.seed %d: the connection stays open; sent % x", seed, s.bytes)
 				}
 				if broken {
-					s.corrupted, answers = true, nil
+					s.corrupted, responses = true, nil
 				}
 				if over == conn && len(tt.tls) > 0 && name != "SASL_SSL or without" {
-					if len(answers) > 0 && answers[0] != 21 { // alerts alone
-						t.Fatalf("-unauthenticated.seed %d: answered % x without TLS", seed, answers)
+					if len(responses) > 0 && responses[0] != 21 { // alerts alone
+						t.Fatalf("-unauthenticated.seed %d: the broker sent % x without TLS", seed, responses)
 					}
-					answers = nil
+					responses = nil
 				}
-				if name == "SSL" && len(answers) > 0 {
-					t.Fatalf("-unauthenticated.seed %d: answered % x without a certificate", seed, answers)
+				if name == "SSL" && len(responses) > 0 {
+					t.Fatalf("-unauthenticated.seed %d: the broker sent % x without a certificate", seed, responses)
 				}
-				if err := s.check(answers); err != nil {
+				if err := s.check(responses); err != nil {
 					t.Fatalf("-unauthenticated.seed %d: %v; sent % x", seed, err, s.bytes)
 				}
 				for key := int16(0); key < 128; key++ {

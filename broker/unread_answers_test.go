@@ -17,14 +17,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// answerMemory is the memory for unsent records of the brokers in this file.
-const answerMemory = 8 << 20
+// responseMemory is the memory for unsent records of the brokers in this file.
+const responseMemory = 8 << 20
 
 // startWithEncryptedRecords starts a broker with two encrypted topics: "small" has 40 batches of 100 KB, and "large" one
 // of 1.5 MB.
 func startWithEncryptedRecords(t *testing.T) *brokertest.Broker {
 	b := startWithKey(t, "barnabas.encryption=true", "message.max.bytes=2000000", "socket.request.max.bytes=2000000",
-		fmt.Sprint("queued.max.request.bytes=", 2*answerMemory))
+		fmt.Sprint("queued.max.request.bytes=", 2*responseMemory))
 	w := dial(t, b)
 	makeTopic(w, "small")
 	makeTopic(w, "large")
@@ -56,8 +56,8 @@ func fetchOfBytes(topic string, offset int64, most int32) *kmsg.FetchRequest {
 	return fetch
 }
 
-// beginAnswer sends a request and reads only the size of its answer.
-func beginAnswer(w *wire, req kmsg.Request) int64 {
+// beginResponse sends a request and reads only the size of its response.
+func beginResponse(w *wire, req kmsg.Request) int64 {
 	w.t.Helper()
 	w.send(req)
 	var size [4]byte
@@ -67,7 +67,7 @@ func beginAnswer(w *wire, req kmsg.Request) int64 {
 	return int64(binary.BigEndian.Uint32(size[:]))
 }
 
-func TestUnreadAnswersLeaveMemoryToOtherPrincipals(t *testing.T) {
+func TestUnreadResponsesLeaveMemoryToOtherPrincipals(t *testing.T) {
 	for name, c := range map[string]struct{ principals, want int }{
 		"one principal":   {1, 1_000_000},
 		"four principals": {4, 200_000},
@@ -75,12 +75,12 @@ func TestUnreadAnswersLeaveMemoryToOtherPrincipals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := startWithEncryptedRecords(t)
 			for host := range 60 {
-				beginAnswer(attachFrom(t, b, fmt.Sprint("idle", host%c.principals), host), fetchOfBytes("small", 0, 4<<20))
+				beginResponse(attachFrom(t, b, fmt.Sprint("idle", host%c.principals), host), fetchOfBytes("small", 0, 4<<20))
 			}
 			server := inspect.Broker(b).Server()
 			ofIdle := server.Converted()
 			for topic, want := range map[string]int{"small": c.want, "large": 1_500_000} {
-				// The broker frees the memory of an answer a moment after its client has read it.
+				// The broker frees the memory of a response a moment after its client has read it.
 				eventually(t, func() bool { return server.Converted() <= ofIdle })
 				w := attachFrom(t, b, "reader of "+topic, 100)
 				got := w.call(fetchOfBytes(topic, 0, 1<<20)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
@@ -92,15 +92,15 @@ func TestUnreadAnswersLeaveMemoryToOtherPrincipals(t *testing.T) {
 	}
 }
 
-func TestUnreadAnswersAreClosedOnlyWhenMemoryIsShort(t *testing.T) {
+func TestUnreadResponsesAreClosedOnlyWhenMemoryIsShort(t *testing.T) {
 	b := startWithEncryptedRecords(t)
 	server := inspect.Broker(b).Server()
 	paused := attachFrom(t, b, "paused", 0)
-	rest := beginAnswer(paused, fetchOfBytes("small", 0, 200_000))
+	rest := beginResponse(paused, fetchOfBytes("small", 0, 200_000))
 	server.Sweep(time.Minute)
 
 	for host := range 20 {
-		beginAnswer(attachFrom(t, b, "idle", host), fetchOfBytes("small", 0, 4<<20))
+		beginResponse(attachFrom(t, b, "idle", host), fetchOfBytes("small", 0, 4<<20))
 	}
 	fetchAsIdle := func() int {
 		w := attachFrom(t, b, "idle", 100)
@@ -117,19 +117,19 @@ func TestUnreadAnswersAreClosedOnlyWhenMemoryIsShort(t *testing.T) {
 	}
 }
 
-// The consumers together ask for several times the memory, and all answers are under way at once.
+// The consumers together ask for several times the memory, and all responses are under way at once.
 func TestManyConsumersOfOnePrincipalAllGetRecords(t *testing.T) {
 	b := startWithEncryptedRecords(t)
 	rests, sum := map[*wire]int64{}, int64(0)
 	for host := range 40 {
 		w := attachFrom(t, b, "app", host)
-		rests[w] = beginAnswer(w, fetchOfBytes("small", 0, 1<<20))
+		rests[w] = beginResponse(w, fetchOfBytes("small", 0, 1<<20))
 		if rests[w] < 100_000 {
 			t.Errorf("consumer %d gets %d bytes", host, rests[w])
 		}
 		sum += rests[w]
 	}
-	if sum < answerMemory/2 {
+	if sum < responseMemory/2 {
 		t.Errorf("only %d bytes are under way", sum)
 	}
 	for w, rest := range rests {
@@ -143,9 +143,9 @@ func TestManyConsumersOfOnePrincipalAllGetRecords(t *testing.T) {
 func TestFirstBatchesOfUnreadFetchesStayWithinTheLimit(t *testing.T) {
 	b := startWithEncryptedRecords(t)
 	for host := range 100 {
-		beginAnswer(attachFrom(t, b, "idle", host), fetchOfBytes("small", 0, 1<<20))
+		beginResponse(attachFrom(t, b, "idle", host), fetchOfBytes("small", 0, 1<<20))
 	}
-	if held := inspect.Broker(b).Server().UnsentBytes(); held > answerMemory+200_000 {
+	if held := inspect.Broker(b).Server().UnsentBytes(); held > responseMemory+200_000 {
 		t.Errorf("unread responses hold %d bytes", held)
 	}
 }
@@ -199,7 +199,7 @@ func TestEncryptedFetchExceedsItsMemoryBy41BytesForEachBatch(t *testing.T) {
 		w.produceBatch("jobs", batch)
 	}
 	size := int64(len(batch))
-	batches := beginAnswer(attachFrom(t, b, "reader", 1), fetchOfBytes("jobs", 0, 1<<20)) / size
+	batches := beginResponse(attachFrom(t, b, "reader", 1), fetchOfBytes("jobs", 0, 1<<20)) / size
 	if held := inspect.Broker(b).Server().Converted(); batches != granted/size || held != batches*(size+41) || held <= granted {
 		t.Errorf("%d batches of %d bytes hold %d bytes", batches, size, held)
 	}

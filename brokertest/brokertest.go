@@ -49,7 +49,7 @@ type Broker struct {
 	disk    disk
 
 	stopped atomic.Bool
-	lagging atomic.Bool // leaders refuse this broker's replica fetches; see ReplicasOutOfSync
+	lagging atomic.Bool // leaders reject this broker's replica fetches; see ReplicasOutOfSync
 
 	// To access the fields below, call Broker.lock or hold cluster.changing exclusively.
 	mu     sync.Mutex

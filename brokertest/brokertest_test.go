@@ -27,7 +27,7 @@ func admin(t testing.TB, b *brokertest.Broker) *kadm.Client {
 	return kadm.NewClient(cl)
 }
 
-func TestATopicIsThereWithItsLeaderWhenItsCreationIsAnswered(t *testing.T) {
+func TestATopicIsThereWithItsLeaderWhenItsCreationReturns(t *testing.T) {
 	b := brokertest.Start(t)
 	adm := admin(t, b)
 	if _, err := adm.CreateTopic(context.Background(), 3, 1, nil, "at-once"); err != nil {
@@ -70,7 +70,7 @@ func TestEnvironmentNamesKerberosConfiguration(t *testing.T) {
 	for variable, value := range map[string]string{"KRB5_CONFIG": conf, "KAFKA_OPTS": "-Djava.security.krb5.conf=" + conf} {
 		t.Run(variable, func(t *testing.T) {
 			t.Setenv(variable, value)
-			t.Setenv("JAVA_TOOL_OPTIONS", "-Djdk.tls.client.protocols=TLSv1.3") // is for the application, and is not refused
+			t.Setenv("JAVA_TOOL_OPTIONS", "-Djdk.tls.client.protocols=TLSv1.3") // is for the application, and is not rejected
 			b, err := brokertest.Open("listeners=SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=GSSAPI", "sasl.kerberos.service.name=kafka",
 				`listener.name.sasl_plaintext.gssapi.sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab="`+keytab+`" principal="kafka/localhost";`)
 			if err == nil {

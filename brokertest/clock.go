@@ -71,14 +71,14 @@ func (c *cluster) advanceClock(d time.Duration) (err error) {
 }
 
 // awaitRetentionSettings waits until the running brokers have compared their settings. Until then a broker of a new cluster deletes
-// nothing, and Advance would skip its retention. A broker that is stopped cannot answer, and is not waited for.
+// nothing, and Advance would skip its retention. A broker that is stopped cannot respond, and is not waited for.
 func (c *cluster) awaitRetentionSettings(ctx context.Context) error {
 	running := c.runningBrokers()
 	for _, b := range running {
 		err := retryUntilOK(ctx, func() error {
 			report := inspect.Broker(b).Parts().Drift.Report()
-			lacksAnswer := slices.ContainsFunc(running, func(other *Broker) bool { return report.Unheard[other.id()] != nil })
-			if report.Waiting && (lacksAnswer || len(report.Unheard) == 0) {
+			lacksResponse := slices.ContainsFunc(running, func(other *Broker) bool { return report.Unheard[other.id()] != nil })
+			if report.Waiting && (lacksResponse || len(report.Unheard) == 0) {
 				return fmt.Errorf("broker %d has yet to compare its settings with the others", b.id())
 			}
 			return nil

@@ -68,7 +68,7 @@ func TestClockRemovesTombstonesOnAllReplicas(t *testing.T) {
 		l, err := inspect.Broker(b).Replicas.Get("orders", 0).Log()
 		return err != nil || l.CompactionBounds().RemovedBelow < 2
 	}
-	producer := patient(t, b)
+	producer := retryingClient(t, b)
 	for round := 0; slices.ContainsFunc(b.Brokers(), keepsTombstone); round++ {
 		err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("other"), Value: []byte("new")}).FirstErr()
 		if err != nil || round == 20 {
@@ -137,8 +137,8 @@ func TestClockAbortsTransactionsAndThenForgetsTheirIDs(t *testing.T) {
 func TestClockEndsLocksOfShareGroups(t *testing.T) {
 	b := brokertest.Start(t, "offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1",
 		"group.share.heartbeat.interval.ms=100", "group.share.min.heartbeat.interval.ms=100")
-	poll(t, shareConsumer(t, b), 1)                                                // and never acknowledges
-	b.AddRule(brokertest.Rule{API: "ShareFetch", ClientID: "kgo", NoAnswer: true}) // or it would get the record again itself
+	poll(t, shareConsumer(t, b), 1)                                                  // and never acknowledges
+	b.AddRule(brokertest.Rule{API: "ShareFetch", ClientID: "kgo", NoResponse: true}) // or it would get the record again itself
 	for ctx := limited(t); b.Rules()[0].Applied == 0 && ctx.Err() == nil; {
 		time.Sleep(time.Millisecond)
 	}
@@ -156,7 +156,7 @@ func TestClockExpiresTokens(t *testing.T) {
 		prefix+`plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";`,
 		prefix+`scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;`,
 		prefix+`oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;`)
-	alice := kadm.NewClient(patient(t, b, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())))
+	alice := kadm.NewClient(retryingClient(t, b, kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism())))
 	token, err := alice.CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{})
 	if err != nil {
 		t.Fatal(err)
@@ -173,7 +173,7 @@ func TestClockExpiresTokens(t *testing.T) {
 	}{{23 * time.Hour, true}, {2 * time.Hour, false}} {
 		b.Advance(step.advance)
 		for name, login := range logins {
-			if _, err := patient(t, b, login, kgo.RequestRetries(0)).Request(t.Context(), kmsg.NewPtrMetadataRequest()); (err == nil) != step.valid {
+			if _, err := retryingClient(t, b, login, kgo.RequestRetries(0)).Request(t.Context(), kmsg.NewPtrMetadataRequest()); (err == nil) != step.valid {
 				t.Errorf("%s after %v more: %v", name, step.advance, err)
 			}
 		}

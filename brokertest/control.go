@@ -26,7 +26,7 @@ const maxControlBytes = 64 << 20
 
 // Control returns the HTTP API of a broker, for tests that run in another process. It is described in docs/guides/testing.md and at
 // GET /openapi.json. Calling Control turns on the recording of requests. The API is meant for loopback listeners, and
-// refuses a request whose Host header names any other host.
+// rejects a request whose Host header names any other host.
 func (b *Broker) Control() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /rules", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, b.Rules()) })
@@ -92,7 +92,7 @@ type (
 	}
 )
 
-// postHandler returns a handler that calls f with the body of the request, and answers with status and f's result.
+// postHandler returns a handler that calls f with the body of the request, and responds with status and f's result.
 func postHandler[T any](status int, f func(context.Context, T) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var asked T

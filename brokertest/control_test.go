@@ -19,9 +19,9 @@ import (
 
 // post sends a request to the control API.
 func post(t *testing.T, b *brokertest.Broker, path, body string) (status int, text string) {
-	answer := httptest.NewRecorder()
-	b.Control().ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost"+path, strings.NewReader(body)))
-	return answer.Code, strings.TrimSpace(answer.Body.String())
+	response := httptest.NewRecorder()
+	b.Control().ServeHTTP(response, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost"+path, strings.NewReader(body)))
+	return response.Code, strings.TrimSpace(response.Body.String())
 }
 
 func TestTopicsFromOneDocument(t *testing.T) {
@@ -62,7 +62,7 @@ func TestClockAndEventsOverHTTP(t *testing.T) {
 	}
 }
 
-func TestControlAPIRefusesWhatMakesNoSense(t *testing.T) {
+func TestControlAPIRejectsInvalidInput(t *testing.T) {
 	b := brokertest.Start(t)
 	b.CreateTopics(orders())
 	for _, tt := range [][3]string{
@@ -87,7 +87,7 @@ func TestControlAPIRefusesWhatMakesNoSense(t *testing.T) {
 		{"/topics", `{"topics":[{"name":"t","records":[{"text":"a"}]}]}`, "unknown field"},
 		{"/rules", `{"partition":0,"cut":true}`, "needs a topic"},
 		{"/rules", `{"principal":"alice","cut":true}`, "User:alice"},
-		{"/rules", `{"halfAnswer":true,"slowMs":1}`, "one of"},
+		{"/rules", `{"halfResponse":true,"slowMs":1}`, "one of"},
 		{"/rules", `{"slowMs":-1}`, "between 0 and"},
 	} {
 		if status, text := post(t, b, tt[0], tt[1]); status != http.StatusBadRequest || !strings.Contains(text, tt[2]) {

@@ -14,7 +14,7 @@ type disk struct {
 	full atomic.Bool
 }
 
-// Usage reports no free space while the disk is full. The broker then refuses records, as it does on a real disk.
+// Usage reports no free space while the disk is full. The broker then rejects records, as it does on a real disk.
 func (d *disk) Usage(name string) (total, usable int64, err error) {
 	if d.full.Load() {
 		return 1 << 30, 0, nil

@@ -161,7 +161,7 @@ func copyIdentifyingFields(to, from reflect.Value) {
 }
 
 // noErrorResponse lists the APIs whose error responses errorResponse cannot build, and the APIs that only brokers use among
-// themselves. A Rule cannot answer them with an error.
+// themselves. A Rule cannot respond to them with an error.
 var noErrorResponse = map[int16]bool{
 	protocol.KeyLeaderAndISR: true, protocol.KeyStopReplica: true, protocol.KeyUpdateMetadata: true, protocol.KeyControlledShutdown: true,
 	protocol.KeyWriteTxnMarkers: true, protocol.KeyCreateACLs: true, protocol.KeyDeleteACLs: true, protocol.KeyAlterReplicaLogDirs: true,

@@ -37,11 +37,11 @@ func TestWriteErrorResponses(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "java", "-cp", classPath, "testdata/ErrorResponses.java")
 	cmd.Stdin = strings.NewReader(strings.Join(requests, ""))
 	cmd.Stderr = os.Stderr
-	answered, err := cmd.Output()
+	output, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(apacheErrorResponses, answered, 0o644); err != nil {
+	if err := os.WriteFile(apacheErrorResponses, output, 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -75,7 +75,7 @@ func (c *cluster) expireSessions(ctx context.Context, e Event) (int32, error) {
 	if err != nil {
 		return noBroker, err
 	}
-	// The classic members leave together, so that none of them is told of a rebalance first.
+	// The classic members leave together, so that none of them is notified of a rebalance first.
 	classic := &kmsg.LeaveGroupRequest{Group: e.Group}
 	for _, m := range members {
 		if e.ClientID != "" && m.clientID != e.ClientID {

@@ -28,8 +28,8 @@ func orders(values ...string) brokertest.Topic {
 	return topic
 }
 
-// patient returns a client that retries soon, and waits for answers as long as franz-go does by default.
-func patient(t testing.TB, b *brokertest.Broker, options ...kgo.Opt) *kgo.Client {
+// retryingClient returns a client that retries soon, and waits for responses as long as franz-go does by default.
+func retryingClient(t testing.TB, b *brokertest.Broker, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	return client(t, b, append([]kgo.Opt{kgo.SeedBrokers(b.Addresses()...), kgo.ProduceRequestTimeout(10 * time.Second),
 		kgo.RequestTimeoutOverhead(10 * time.Second), kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond })}, options...)...)
@@ -37,7 +37,7 @@ func patient(t testing.TB, b *brokertest.Broker, options ...kgo.Opt) *kgo.Client
 
 func consumer(t testing.TB, b *brokertest.Broker, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	return patient(t, b, append([]kgo.Opt{kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100 * time.Millisecond)}, options...)...)
+	return retryingClient(t, b, append([]kgo.Opt{kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100 * time.Millisecond)}, options...)...)
 }
 
 // shareConsumer creates a topic with a record, and returns a member of a share group that will get it.
@@ -47,7 +47,7 @@ func shareConsumer(t *testing.T, b *brokertest.Broker) *kgo.Client {
 	alter := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	alter.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "billing",
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}}}}
-	if _, err := alter.RequestWith(t.Context(), patient(t, b)); err != nil {
+	if _, err := alter.RequestWith(t.Context(), retryingClient(t, b)); err != nil {
 		t.Fatal(err)
 	}
 	return consumer(t, b, kgo.ShareGroup("billing"))
@@ -77,7 +77,7 @@ func send(t *testing.T, cl *kgo.Client, value string) {
 // beginTransaction returns a producer that has written a record in a transaction with a timeout of ten minutes.
 func beginTransaction(t *testing.T, b *brokertest.Broker) *kgo.Client {
 	t.Helper()
-	producer := patient(t, b, kgo.TransactionalID("shop"), kgo.TransactionTimeout(10*time.Minute), kgo.RequestRetries(1000))
+	producer := retryingClient(t, b, kgo.TransactionalID("shop"), kgo.TransactionTimeout(10*time.Minute), kgo.RequestRetries(1000))
 	if err := producer.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
@@ -85,17 +85,17 @@ func beginTransaction(t *testing.T, b *brokertest.Broker) *kgo.Client {
 	return producer
 }
 
-// answered reports whether a broker has answered a request of an API with an error.
-func answered(b *brokertest.Broker, broker int32, api string, err *kerr.Error) bool {
+// responded reports whether a broker has responded to a request of an API with an error.
+func responded(b *brokertest.Broker, broker int32, api string, err *kerr.Error) bool {
 	code := regexp.MustCompile(fmt.Sprintf(`ErrorCode:%d\b`, err.Code))
 	return slices.ContainsFunc(b.Requests(), func(r brokertest.Request) bool {
-		return r.Broker == broker && r.API == api && code.MatchString(r.Answer)
+		return r.Broker == broker && r.API == api && code.MatchString(r.Response)
 	})
 }
 
-func awaitAnswer(t *testing.T, b *brokertest.Broker, broker int32, api string, err *kerr.Error) {
+func awaitErrorResponse(t *testing.T, b *brokertest.Broker, broker int32, api string, err *kerr.Error) {
 	t.Helper()
-	for ctx := limited(t); !answered(b, broker, api, err); time.Sleep(20 * time.Millisecond) {
+	for ctx := limited(t); !responded(b, broker, api, err); time.Sleep(20 * time.Millisecond) {
 		if ctx.Err() != nil {
 			t.Fatalf("broker %d has not answered %s with %s", broker, api, err.Message)
 		}
@@ -112,7 +112,7 @@ func TestClientsMeetEventsOfACluster(t *testing.T) {
 	b.RecordRequests(t)
 	b.CreateTopics(orders())
 	// Without a refresh of its metadata, the producer learns of a new leader only from the old one.
-	producer, reader := patient(t, b, kgo.ClientID("producer")), consumer(t, b, kgo.ClientID("reader"), kgo.ConsumerGroup("billing"), kgo.DisableAutoCommit(),
+	producer, reader := retryingClient(t, b, kgo.ClientID("producer")), consumer(t, b, kgo.ClientID("reader"), kgo.ConsumerGroup("billing"), kgo.DisableAutoCommit(),
 		kgo.HeartbeatInterval(200*time.Millisecond), kgo.FetchMaxWait(time.Second), kgo.RequestRetries(1000))
 	flows := func(t *testing.T) {
 		t.Helper()
@@ -130,15 +130,15 @@ func TestClientsMeetEventsOfACluster(t *testing.T) {
 			t.Fatalf("broker %d is to lead; it was %+v, and is %+v", leader, before, now)
 		}
 		flows(t)
-		if !answered(b, before.Leader, "Produce", kerr.NotLeaderForPartition) {
-			t.Error("the old leader has not refused the record")
+		if !responded(b, before.Leader, "Produce", kerr.NotLeaderForPartition) {
+			t.Error("the old leader has not rejected the record")
 		}
 	})
 	t.Run("the coordinator of a group moves", func(t *testing.T) {
 		before := kadm.NewClient(producer).FindGroupCoordinators(t.Context(), "billing")["billing"].NodeID
 		member, generation := reader.GroupMetadata()
 		b.Cause(brokertest.Event{Kind: brokertest.CoordinatorMoves, Group: "billing"})
-		awaitAnswer(t, b, before, "Heartbeat", kerr.NotCoordinator)
+		awaitErrorResponse(t, b, before, "Heartbeat", kerr.NotCoordinator)
 		flows(t)
 		if err := reader.CommitUncommittedOffsets(t.Context()); err != nil {
 			t.Error(err)
@@ -151,7 +151,7 @@ func TestClientsMeetEventsOfACluster(t *testing.T) {
 		shop := beginTransaction(t, b)
 		before := kadm.NewClient(producer).FindTxnCoordinators(t.Context(), "shop")["shop"].NodeID
 		b.Cause(brokertest.Event{Kind: brokertest.CoordinatorMoves, TransactionalID: "shop"})
-		if err := shop.EndTransaction(t.Context(), kgo.TryCommit); err != nil || !answered(b, before, "EndTxn", kerr.NotCoordinator) {
+		if err := shop.EndTransaction(t.Context(), kgo.TryCommit); err != nil || !responded(b, before, "EndTxn", kerr.NotCoordinator) {
 			t.Errorf("the commit: %v", err)
 		}
 	})
@@ -164,7 +164,7 @@ func TestClientsMeetEventsOfACluster(t *testing.T) {
 		}
 		done := make(chan error, 1)
 		producer.Produce(limited(t), kgo.StringRecord("waits"), func(_ *kgo.Record, err error) { done <- err })
-		awaitAnswer(t, b, 3, "Produce", kerr.NotEnoughReplicas)
+		awaitErrorResponse(t, b, 3, "Produce", kerr.NotEnoughReplicas)
 		b.Cause(brokertest.Event{Kind: brokertest.ReplicasInSync, Broker: 1})
 		b.Cause(brokertest.Event{Kind: brokertest.ReplicasInSync, Broker: 2})
 		if err := <-done; err != nil || len(partition(b).ISR) != 3 {
@@ -209,11 +209,11 @@ func TestClientsMeetEventsOfACluster(t *testing.T) {
 func TestProducerWaitsForItsOnlyBroker(t *testing.T) {
 	b := brokertest.Start(t)
 	b.CreateTopics(orders())
-	producer := patient(t, b)
+	producer := retryingClient(t, b)
 	send(t, producer, "before")
 	b.Cause(brokertest.Event{Kind: brokertest.BrokerDown})
-	if err := patient(t, b).Ping(t.Context()); err == nil {
-		t.Error("a broker that is down answers")
+	if err := retryingClient(t, b).Ping(t.Context()); err == nil {
+		t.Error("a broker that is down responds")
 	}
 	done := make(chan error, 1)
 	producer.Produce(limited(t), kgo.StringRecord("while it is down"), func(_ *kgo.Record, err error) { done <- err })
@@ -229,8 +229,8 @@ func TestProducerWaitsForSpaceOnAFullDisk(t *testing.T) {
 	b.CreateTopics(orders("before"))
 	b.Cause(brokertest.Event{Kind: brokertest.DiskFull})
 	done := make(chan error, 1)
-	patient(t, b).Produce(limited(t), kgo.StringRecord("waits"), func(_ *kgo.Record, err error) { done <- err })
-	awaitAnswer(t, b, 1, "Produce", kerr.KafkaStorageError)
+	retryingClient(t, b).Produce(limited(t), kgo.StringRecord("waits"), func(_ *kgo.Record, err error) { done <- err })
+	awaitErrorResponse(t, b, 1, "Produce", kerr.KafkaStorageError)
 	if got := poll(t, consumer(t, b), 1); !slices.Equal(got, []string{"before"}) {
 		t.Errorf("the consumer gets %q", got)
 	}
@@ -251,7 +251,7 @@ func TestConsumerLosesItsPartitionsWithItsSession(t *testing.T) {
 			t.Errorf("%s, a client that is no member: %d %s", heartbeat, status, text)
 		}
 		b.Cause(brokertest.Event{Kind: brokertest.SessionExpires, Group: "billing", ClientID: "kgo"})
-		awaitAnswer(t, b, 1, heartbeat, kerr.UnknownMemberID)
+		awaitErrorResponse(t, b, 1, heartbeat, kerr.UnknownMemberID)
 		if got := poll(t, member, 1); !slices.Equal(got, []string{"one"}) { // again, because it was not committed
 			t.Errorf("%s: %q", heartbeat, got)
 		}
@@ -264,7 +264,7 @@ func TestMemberOfAShareGroupLosesItsSession(t *testing.T) {
 	b.RecordRequests(t)
 	poll(t, shareConsumer(t, b), 1)
 	b.Cause(brokertest.Event{Kind: brokertest.SessionExpires, Group: "billing"})
-	awaitAnswer(t, b, 1, "ShareGroupHeartbeat", kerr.UnknownMemberID)
+	awaitErrorResponse(t, b, 1, "ShareGroupHeartbeat", kerr.UnknownMemberID)
 }
 
 func TestProducerLosesItsTransaction(t *testing.T) {
@@ -295,14 +295,20 @@ func TestProducerLosesItsTransaction(t *testing.T) {
 		if err := next(); !errors.Is(err, tt.err) {
 			t.Errorf("%+v: %v", tt, err)
 		}
-		err := errors.Join(producer.EndTransaction(t.Context(), kgo.TryAbort), producer.BeginTransaction())
+		err := producer.EndTransaction(t.Context(), kgo.TryAbort)
 		if err == nil {
-			err = errors.Join(write(), commit())
+			err = producer.BeginTransaction()
+		}
+		if err == nil {
+			err = write()
+		}
+		if err == nil {
+			err = commit()
 		}
 		if (err == nil) != tt.goesOn {
 			t.Errorf("%+v: the next transaction: %v", tt, err)
 		}
-		send(t, patient(t, b), "last")
+		send(t, retryingClient(t, b), "last")
 		if got := poll(t, consumer(t, b, kgo.FetchIsolationLevel(kgo.ReadCommitted())), 1); got[0] == "in a transaction" {
 			t.Errorf("%+v: the consumer gets %q", tt, got)
 		}

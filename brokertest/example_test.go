@@ -45,7 +45,7 @@ func ExampleOpen() {
 	// Output: order 7 is paid
 }
 
-// A rule shows what an application does when the broker refuses its records.
+// A rule shows what an application does when the broker rejects its records.
 func ExampleBroker_AddRule() {
 	broker, err := brokertest.Open()
 	if err != nil {

@@ -17,11 +17,11 @@ import (
 func TestOpenAPIDescribesTheControlAPI(t *testing.T) {
 	control := httptest.NewServer(brokertest.Start(t).Control())
 	defer control.Close()
-	answer, err := http.Get(control.URL + "/openapi.json")
+	response, err := http.Get(control.URL + "/openapi.json")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
+	defer response.Body.Close()
 	var document struct {
 		Paths      map[string]map[string]any `json:"paths"`
 		Components struct {
@@ -30,7 +30,7 @@ func TestOpenAPIDescribesTheControlAPI(t *testing.T) {
 			} `json:"schemas"`
 		} `json:"components"`
 	}
-	if err := json.NewDecoder(answer.Body).Decode(&document); err != nil {
+	if err := json.NewDecoder(response.Body).Decode(&document); err != nil {
 		t.Fatal(err)
 	}
 	for path, methods := range document.Paths {
@@ -39,13 +39,13 @@ func TestOpenAPIDescribesTheControlAPI(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			answer, err := http.DefaultClient.Do(r)
+			response, err := http.DefaultClient.Do(r)
 			if err != nil {
 				t.Fatal(err)
 			}
-			text, _ := io.ReadAll(answer.Body)
-			answer.Body.Close()
-			if answer.StatusCode == http.StatusMethodNotAllowed || strings.Contains(string(text), "404 page not found") {
+			text, _ := io.ReadAll(response.Body)
+			response.Body.Close()
+			if response.StatusCode == http.StatusMethodNotAllowed || strings.Contains(string(text), "404 page not found") {
 				t.Errorf("%s %s is described and does not exist", method, path)
 			}
 		}

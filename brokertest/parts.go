@@ -7,40 +7,40 @@ import (
 	"github.com/barnabas-broker/barnabas/broker/network"
 )
 
-// partInterval is the shortest time between two pieces of a slow answer.
+// partInterval is the shortest time between two pieces of a slow response.
 const partInterval = 10 * time.Millisecond
 
-// sendInParts sends half of an intercepted answer, or all of it slowly. The parameter kept is the request's entry in the
-// recording, or nil if recording is off.
+// sendInParts sends half of an intercepted response, or all of it slowly. It records the response in kept, which is
+// nil if recording is off.
 func (a *activeRule) sendInParts(r *network.Request, kept *recordedRequest) {
-	answer, err := frameWithFileRecords(r)
-	r.DropAnswer()
+	response, err := frameWithFileRecords(r)
+	r.DropResponse()
 	time.Sleep(a.Rule.Delay)
 	switch {
 	case err != nil:
 		r.HangUp(err)
 		return
-	case a.Rule.HalfAnswer:
-		sendPart(r, answer[:len(answer)/2])
+	case a.Rule.HalfResponse:
+		sendPart(r, response[:len(response)/2])
 		r.HangUp(fmt.Errorf("rule %d of the test", a.ID))
 		return
 	}
-	began, parts := time.Now(), min(len(answer), max(2, int(a.Rule.Slow/partInterval)))
+	began, parts := time.Now(), min(len(response), max(2, int(a.Rule.Slow/partInterval)))
 	for i := range parts {
 		time.Sleep(time.Until(began.Add(a.Rule.Slow / time.Duration(parts-1) * time.Duration(i))))
 		if kept != nil && i == parts-1 {
-			r.Encoded = answer
-			kept.noteAnswer(r)
+			r.Encoded = response
+			kept.recordResponse(r)
 			r.Encoded = nil
 		}
-		if !sendPart(r, answer[len(answer)*i/parts:len(answer)*(i+1)/parts]) {
+		if !sendPart(r, response[len(response)*i/parts:len(response)*(i+1)/parts]) {
 			break
 		}
 	}
 	r.ReplyNothing()
 }
 
-// sendPart sends bytes once the answers to earlier requests are sent. It reports false if the connection is closed.
+// sendPart sends bytes once the responses to earlier requests are sent. It reports false if the connection is closed.
 func sendPart(r *network.Request, part []byte) bool {
 	for {
 		if sent, open := r.SendPart(part); sent || !open {
@@ -50,22 +50,22 @@ func sendPart(r *network.Request, part []byte) bool {
 	}
 }
 
-// frameWithFileRecords returns the frame of an answer, with the records that would be sent from log files.
+// frameWithFileRecords returns the frame of a response, with the records that would be sent from log files.
 func frameWithFileRecords(r *network.Request) ([]byte, error) {
-	var answer []byte
+	var response []byte
 	from := 0
 	for i := range r.Attachments {
 		a := &r.Attachments[i]
-		answer = append(append(answer, r.Encoded[from:a.At]...), r.Scratch[a.From:a.To]...)
+		response = append(append(response, r.Encoded[from:a.At]...), r.Scratch[a.From:a.To]...)
 		from = a.At
 		if a.Region.Size() == 0 {
 			continue
 		}
 		records := make([]byte, a.Region.Size())
 		if n, err := a.Region.ReadAt(records, 0); n < len(records) {
-			return nil, fmt.Errorf("read the records of an answer: %w", err)
+			return nil, fmt.Errorf("read the records of a response: %w", err)
 		}
-		answer = append(answer, records...)
+		response = append(response, records...)
 	}
-	return append(answer, r.Encoded[from:]...), nil
+	return append(response, r.Encoded[from:]...), nil
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/barnabas-broker/barnabas/brokertest"
 )
 
-// Three requests are sent at once. The rule is for the second, so the first answer is whole.
-func TestBytesOfHalfAndSlowAnswers(t *testing.T) {
+// Three requests are sent at once. The rule is for the second, so the first response is whole.
+func TestBytesOfHalfAndSlowResponses(t *testing.T) {
 	b := brokertest.Start(t)
 	exchange := func(rule *brokertest.Rule) []byte {
 		b.RemoveRules()
@@ -31,7 +31,7 @@ func TestBytesOfHalfAndSlowAnswers(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		var requests, answers []byte
+		var requests, responses []byte
 		for i, r := range []kmsg.Request{kmsg.NewPtrApiVersionsRequest(), kmsg.NewPtrMetadataRequest(), kmsg.NewPtrApiVersionsRequest()} {
 			requests = append(requests, new(kmsg.RequestFormatter).AppendRequest(nil, r, int32(i))...)
 		}
@@ -39,18 +39,18 @@ func TestBytesOfHalfAndSlowAnswers(t *testing.T) {
 		conn.SetDeadline(time.Now().Add(2 * time.Minute))
 		for range 3 {
 			size, _ := io.ReadAll(io.LimitReader(conn, 4))
-			answers = append(answers, size...)
+			responses = append(responses, size...)
 			if len(size) == 4 {
 				body, _ := io.ReadAll(io.LimitReader(conn, int64(binary.BigEndian.Uint32(size))))
-				answers = append(answers, body...)
+				responses = append(responses, body...)
 			}
 		}
-		return answers
+		return responses
 	}
 	whole := exchange(nil)
 	first := 4 + int(binary.BigEndian.Uint32(whole))
-	if half := exchange(&brokertest.Rule{API: "Metadata", HalfAnswer: true}); !slices.Equal(half, whole[:first+(len(whole)-2*first)/2]) {
-		t.Errorf("%d of %d bytes came; the first answer has %d", len(half), len(whole), first)
+	if half := exchange(&brokertest.Rule{API: "Metadata", HalfResponse: true}); !slices.Equal(half, whole[:first+(len(whole)-2*first)/2]) {
+		t.Errorf("%d of %d bytes came; the first response has %d", len(half), len(whole), first)
 	}
 	began := time.Now()
 	if slow := exchange(&brokertest.Rule{API: "Metadata", Slow: 100 * time.Millisecond}); !slices.Equal(slow, whole) || time.Since(began) < 99*time.Millisecond {
@@ -58,8 +58,8 @@ func TestBytesOfHalfAndSlowAnswers(t *testing.T) {
 	}
 }
 
-func TestConsumerMeetsHalfAndSlowAnswers(t *testing.T) {
-	for _, rule := range []brokertest.Rule{{HalfAnswer: true}, {Slow: 50 * time.Millisecond}} {
+func TestConsumerMeetsHalfAndSlowResponses(t *testing.T) {
+	for _, rule := range []brokertest.Rule{{HalfResponse: true}, {Slow: 50 * time.Millisecond}} {
 		b := brokertest.Start(t)
 		b.RecordRequests(t)
 		values := []string{"small", strings.Repeat("sent from the log file ", 10_000)}
@@ -76,7 +76,7 @@ func TestRuleOfAPartition(t *testing.T) {
 	b := brokertest.Start(t)
 	b.CreateTopics(brokertest.Topic{Name: "orders", Partitions: 2}, brokertest.Topic{Name: "other", Partitions: 2})
 	b.AddRule(brokertest.Rule{API: "Produce", Topic: "orders", Partition: new(int32(0)), Error: "INVALID_RECORD"})
-	producer := patient(t, b, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	producer := retryingClient(t, b, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for r, want := range map[*kgo.Record]error{{Topic: "orders"}: kerr.InvalidRecord, {Topic: "orders", Partition: 1}: nil, {Topic: "other"}: nil} {
 		if err := producer.ProduceSync(t.Context(), r).FirstErr(); !errors.Is(err, want) {
 			t.Errorf("%s-%d: %v", r.Topic, r.Partition, err)
@@ -90,7 +90,7 @@ func TestRuleOfAPrincipal(t *testing.T) {
 	b.CreateTopics(orders())
 	b.AddRule(brokertest.Rule{API: "Produce", Principal: "User:alice", Error: "TOPIC_AUTHORIZATION_FAILED"})
 	for user, want := range map[string]error{"alice": kerr.TopicAuthorizationFailed, "bob": nil} {
-		producer := patient(t, b, kgo.SASL(plain.Auth{User: user, Pass: "secret"}.AsMechanism()))
+		producer := retryingClient(t, b, kgo.SASL(plain.Auth{User: user, Pass: "secret"}.AsMechanism()))
 		if err := producer.ProduceSync(t.Context(), kgo.StringRecord("one")).FirstErr(); !errors.Is(err, want) {
 			t.Errorf("%s: %v", user, err)
 		}

@@ -24,7 +24,7 @@ type apacheRelease struct {
 // had three-part numbers.
 var lastOfSeries = map[string]string{"0.8": "0.8.2", "0.9": "0.9.0", "0.10": "0.10.2", "0.11": "0.11.0"}
 
-// earlierDefaults are the settings that decide answers and whose default has changed: each value was the default before
+// earlierDefaults are the settings that affect responses and whose default has changed: each value was the default before
 // the given release. The newer of two changes of a setting comes first. The values are those of the class Defaults in
 // Apache Kafka's jars, or of the KIP.
 var earlierDefaults = []struct {
@@ -88,16 +88,16 @@ func (r *apacheRelease) versionsOf(key int16) (low, high int16, ok bool) {
 	return low, high, ok
 }
 
-// handler returns the function that should serve a request: normally handle, but for ApiVersions one that answers as the
+// handler returns the function that should serve a request: normally handle, but for ApiVersions one that responds as the
 // release does. If the release does not support the request, handler closes the connection and returns nil.
 func (r *apacheRelease) handler(req *network.Request, handle func(*network.Request)) func(*network.Request) {
 	low, high, ok := r.versionsOf(req.Key)
 	if req.Key == protocol.KeyProduce && r.isAtLeast(4, 0) {
-		low = 3 // Kafka 4 advertises lower versions, because librdkafka needs that, but refuses them
+		low = 3 // Kafka 4 advertises lower versions, because librdkafka needs that, but rejects them
 	}
 	switch {
 	case ok && req.Key == protocol.KeyAPIVersions:
-		return r.answerAPIVersions
+		return r.handleAPIVersions
 	case !ok || req.Version < low || req.Version > high:
 		req.HangUp(fmt.Errorf("version %d of %s is not known to Apache Kafka %s", req.Version, req.APIName(), r.name))
 		return nil
@@ -105,7 +105,7 @@ func (r *apacheRelease) handler(req *network.Request, handle func(*network.Reque
 	return handle
 }
 
-func (r *apacheRelease) answerAPIVersions(req *network.Request) {
+func (r *apacheRelease) handleAPIVersions(req *network.Request) {
 	_, high, _ := r.versionsOf(protocol.KeyAPIVersions)
 	resp := protocol.APIVersionsResponse{FinalizedFeaturesEpoch: -1}
 	version := req.Version

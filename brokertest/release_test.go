@@ -29,12 +29,12 @@ func TestAPIVersionsAreThoseOfEachRelease(t *testing.T) {
 		}
 		t.Run(release, func(t *testing.T) {
 			cl := client(t, brokertest.Start(t, "as="+release), kgo.RequestTimeoutOverhead(time.Minute))
-			answer, err := kmsg.NewPtrApiVersionsRequest().RequestWith(t.Context(), cl.SeedBrokers()[0])
+			response, err := kmsg.NewPtrApiVersionsRequest().RequestWith(t.Context(), cl.SeedBrokers()[0])
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !kversion.FromApiVersionsResponse(answer).Equal(want) {
-				t.Errorf("the broker lists %v\nThe highest versions of the release are:\n%v", answer.ApiKeys, want)
+			if !kversion.FromApiVersionsResponse(response).Equal(want) {
+				t.Errorf("the broker lists %v\nThe highest versions of the release are:\n%v", response.ApiKeys, want)
 			}
 		})
 	}
@@ -52,7 +52,7 @@ func TestFranzGoWorksWithOlderReleases(t *testing.T) {
 			options := []kgo.Opt{kgo.AllowAutoTopicCreation(), kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("g"), kgo.FetchMaxWait(100 * time.Millisecond),
 				kgo.ProduceRequestTimeout(time.Minute), kgo.RequestTimeoutOverhead(time.Minute)}
 			if release == "0.9" {
-				// The client cannot ask for versions, and the release refuses its default session timeout of 45 seconds.
+				// The client cannot ask for versions, and the release rejects its default session timeout of 45 seconds.
 				options = append(options, kgo.MaxVersions(kversion.V0_9_0()), kgo.SessionTimeout(30*time.Second))
 			}
 			for _, value := range []string{"one", "two"} {
@@ -89,7 +89,7 @@ func TestOlderReleaseHasItsVersionsAfterLogin(t *testing.T) {
 	}
 }
 
-func TestOlderReleaseAnswersByItsDefaults(t *testing.T) {
+func TestOlderReleaseRespondsByItsDefaults(t *testing.T) {
 	large, future := &kgo.Record{Value: make([]byte, 1_010_000)}, &kgo.Record{Timestamp: time.Now().Add(48 * time.Hour)}
 	for _, tt := range []struct {
 		options string
@@ -119,7 +119,7 @@ func TestOlderReleaseLimitsSessionTimeouts(t *testing.T) {
 	}
 }
 
-func TestUnknownReleaseIsRefused(t *testing.T) {
+func TestUnknownReleaseIsRejected(t *testing.T) {
 	if b, err := brokertest.Open("as=5.7"); err == nil || !strings.Contains(err.Error(), "no such release") {
 		t.Errorf("a release that does not exist: %v", err)
 		b.Close()
@@ -144,10 +144,10 @@ func TestRequestsAreRecorded(t *testing.T) {
 		t.Fatalf("%d produce requests are recorded: %v", len(produces), b.Requests())
 	}
 	first, last := produces[0], produces[len(produces)-1]
-	if first.Rule != id || !strings.Contains(first.Answer, "ErrorCode:6") || !strings.Contains(first.Message, "Records:") {
+	if first.Rule != id || !strings.Contains(first.Response, "ErrorCode:6") || !strings.Contains(first.Message, "Records:") {
 		t.Errorf("the request to which the rule applied: %v", first)
 	}
-	if last.Rule != 0 || last.Answer == "" || strings.Contains(last.Answer, "ErrorCode") {
+	if last.Rule != 0 || last.Response == "" || strings.Contains(last.Response, "ErrorCode") {
 		t.Errorf("the request that was served: %v", last)
 	}
 	b.Reset()
@@ -163,15 +163,15 @@ func TestAwaitSeesRecordsAndGroups(t *testing.T) {
 	defer control.Close()
 	wait := func(condition string, status int, text string) {
 		t.Helper()
-		answer, err := http.Post(control.URL+"/wait", "application/json", strings.NewReader(condition))
+		response, err := http.Post(control.URL+"/wait", "application/json", strings.NewReader(condition))
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
+		defer response.Body.Close()
 		body := make([]byte, 500)
-		n, _ := answer.Body.Read(body)
-		if answer.StatusCode != status || !strings.Contains(string(body[:n]), text) {
-			t.Errorf("%s: status %d, want %d with %q: %s", condition, answer.StatusCode, status, text, body[:n])
+		n, _ := response.Body.Read(body)
+		if response.StatusCode != status || !strings.Contains(string(body[:n]), text) {
+			t.Errorf("%s: status %d, want %d with %q: %s", condition, response.StatusCode, status, text, body[:n])
 		}
 	}
 	wait(`{"topic":"orders","records":2,"timeoutMs":50}`, 504, "topic orders has 0 records")

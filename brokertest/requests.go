@@ -19,7 +19,7 @@ import (
 const (
 	keptRequests  = 200     // requests kept per client
 	keptClients   = 100     // clients kept; the least recently active is dropped first
-	keptBytes     = 8 << 10 // larger requests and answers are kept only as their size
+	keptBytes     = 8 << 10 // larger requests and responses are kept only as their size
 	maxTextLength = 1000    // limit on the text of a described message
 	maxElements   = 5       // list elements shown in a described message
 )
@@ -32,8 +32,8 @@ type Request struct {
 	API      string        // Kafka's name for the API, such as "Produce"
 	Version  int16         // version of the request
 	Message  string        // the fields of the request, without those that are 0 or empty
-	Answer   string        // the fields of the answer; "" if there was none
-	Took     time.Duration // time until the answer was ready; 0 if there was none
+	Response string        // the fields of the response; "" if there was none
+	Took     time.Duration // time until the response was ready; 0 if there was none
 	Rule     int           // id of the rule that applied; 0 if none did
 }
 
@@ -43,10 +43,10 @@ func (r Request) String() string {
 	if r.Rule != 0 {
 		line += fmt.Sprintf(" | rule %d", r.Rule)
 	}
-	if r.Answer == "" {
-		return line + " | no answer"
+	if r.Response == "" {
+		return line + " | no response"
 	}
-	return fmt.Sprintf("%s | after %v: %s", line, r.Took.Round(10*time.Microsecond), r.Answer)
+	return fmt.Sprintf("%s | after %v: %s", line, r.Took.Round(10*time.Microsecond), r.Response)
 }
 
 // MarshalJSON implements [json.Marshaler].
@@ -58,10 +58,10 @@ func (r Request) MarshalJSON() ([]byte, error) {
 		API      string    `json:"api"`
 		Version  int16     `json:"version"`
 		Message  string    `json:"message"`
-		Answer   string    `json:"answer,omitempty"`
+		Response string    `json:"response,omitempty"`
 		TookMs   float64   `json:"tookMs,omitempty"`
 		Rule     int       `json:"rule,omitempty"`
-	}{r.Time, r.Broker, r.ClientID, r.API, r.Version, r.Message, r.Answer, float64(r.Took.Microseconds()) / 1000, r.Rule})
+	}{r.Time, r.Broker, r.ClientID, r.API, r.Version, r.Message, r.Response, float64(r.Took.Microseconds()) / 1000, r.Rule})
 }
 
 // recordedRequest is a request in the form in which it is kept. It is decoded when a test asks for it.
@@ -71,16 +71,16 @@ type recordedRequest struct {
 	key      int16
 	body     message
 
-	// The answer, guarded by requestRecorder.mu.
-	answered bool
-	answer   message
+	// The response, guarded by requestRecorder.mu.
+	responded bool
+	response  message
 }
 
-// message is the body of a request or an answer.
+// message is the body of a request or a response.
 type message struct {
 	bytes   []byte // nil if there were more than keptBytes
 	size    int
-	records []network.Attachment // for an answer, the parts that were sent directly from log files
+	records []network.Attachment // for a response, the parts that were sent directly from log files
 }
 
 // requestRecorder keeps the newest requests of each client.
@@ -91,7 +91,7 @@ type requestRecorder struct {
 	clients map[string][]*recordedRequest // by client id; the oldest first
 }
 
-// begin records a request that is about to be handled, and arranges to record its answer too. It returns nil if recording is
+// begin records a request that is about to be handled, and arranges to record its response too. It returns nil if recording is
 // off.
 func (rec *requestRecorder) begin(r *network.Request) *recordedRequest {
 	if !rec.on.Load() {
@@ -101,7 +101,7 @@ func (rec *requestRecorder) begin(r *network.Request) *recordedRequest {
 	if len(r.Body) <= keptBytes {
 		k.body.bytes = slices.Clone(r.Body)
 	}
-	k.installAnswerHook(r)
+	k.installResponseHook(r)
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	if rec.clients == nil {
@@ -121,22 +121,22 @@ func (rec *requestRecorder) begin(r *network.Request) *recordedRequest {
 	return k
 }
 
-// installAnswerHook installs a hook that records the request's answer just before it is sent. It does not block.
-func (k *recordedRequest) installAnswerHook(r *network.Request) {
-	r.InterceptAnswer(func() {
-		k.noteAnswer(r)
-		r.SendAnswer()
+// installResponseHook installs a hook that records the request's response just before it is sent. It does not block.
+func (k *recordedRequest) installResponseHook(r *network.Request) {
+	r.InterceptResponse(func() {
+		k.recordResponse(r)
+		r.SendResponse()
 	})
 }
 
-func (k *recordedRequest) noteAnswer(r *network.Request) {
+func (k *recordedRequest) recordResponse(r *network.Request) {
 	k.recorder.mu.Lock()
 	defer k.recorder.mu.Unlock()
-	if k.answered = len(r.Encoded) > 0; k.answered {
+	if k.responded = len(r.Encoded) > 0; k.responded {
 		k.Took = time.Since(k.Time)
-		k.answer = message{size: len(r.Encoded)}
+		k.response = message{size: len(r.Encoded)}
 		if len(r.Encoded) <= keptBytes {
-			k.answer.bytes, k.answer.records = slices.Clone(r.Encoded), slices.Clone(r.Attachments)
+			k.response.bytes, k.response.records = slices.Clone(r.Encoded), slices.Clone(r.Attachments)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func (rec *requestRecorder) all() []Request {
 	for _, list := range rec.clients {
 		for _, k := range list {
 			r := k.Request
-			r.Message, r.Answer = k.describe()
+			r.Message, r.Response = k.describe()
 			all = append(all, r)
 		}
 	}
@@ -170,23 +170,23 @@ func (rec *requestRecorder) clear() {
 	rec.clients = nil
 }
 
-// describe decodes the request and its answer.
-func (k *recordedRequest) describe() (message, answer string) {
+// describe decodes the request and its response.
+func (k *recordedRequest) describe() (message, responseText string) {
 	request := kmsg.RequestForKey(k.key)
 	if request == nil {
 		return fmt.Sprintf("{%d bytes}", k.body.size), ""
 	}
 	request.SetVersion(k.Version)
 	message = k.body.describe(request.ReadFrom, request)
-	if !k.answered {
+	if !k.responded {
 		return message, ""
 	}
 	response := request.ResponseKind()
 	response.SetVersion(k.Version)
-	return message, k.answer.withoutHeader(response.IsFlexible() && k.key != int16(kmsg.ApiVersions)).describe(response.ReadFrom, response)
+	return message, k.response.withoutHeader(response.IsFlexible() && k.key != int16(kmsg.ApiVersions)).describe(response.ReadFrom, response)
 }
 
-// withoutHeader returns the body of an answer, with zeros for the records that were sent from log files.
+// withoutHeader returns the body of a response, with zeros for the records that were sent from log files.
 func (m message) withoutHeader(flexible bool) message {
 	if m.bytes == nil {
 		return m
@@ -260,7 +260,7 @@ func writeNonZeroFields(w *strings.Builder, v reflect.Value) {
 }
 
 // RecordRequests records the requests of all clients until the test ends. If the test fails, the requests are written to its
-// log, with their answers and the rules that applied. The newest 200 requests of each client are kept.
+// log, with their responses and the rules that applied. The newest 200 requests of each client are kept.
 func (b *Broker) RecordRequests(t testing.TB) {
 	b.recorder.on.Store(true)
 	t.Cleanup(func() {

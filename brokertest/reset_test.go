@@ -56,7 +56,7 @@ func TestResetEmptiesOnlyDirectoriesOfTheTest(t *testing.T) {
 			t.Errorf("%s: a directory that is not the test's is emptied", key)
 		}
 		if err := produceOne(t.Context(), t, b); err != nil {
-			t.Errorf("%s: after the refusal: %v", key, err)
+			t.Errorf("%s: after the rejection: %v", key, err)
 		}
 		b.Stop()
 		if left, err := os.ReadDir(dir); err != nil || len(left) == 0 {
@@ -100,7 +100,7 @@ func TestResetLeavesNoRemovedFileOpen(t *testing.T) {
 func TestResetEndsFailures(t *testing.T) {
 	for _, rule := range []Rule{
 		{API: "Produce", Delay: time.Hour}, {API: "Produce", Delay: time.Hour, After: true},
-		{API: "Produce", NoAnswer: true}, {API: "Produce", NoAnswer: true, After: true},
+		{API: "Produce", NoResponse: true}, {API: "Produce", NoResponse: true, After: true},
 		{API: "Fetch", Delay: time.Hour, After: true},
 	} {
 		b := Start(t)

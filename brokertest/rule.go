@@ -36,17 +36,17 @@ type Rule struct {
 	Probability float64 `json:"probability,omitempty"` // chance that the rule applies to a matching request; default: 1
 	Seed        uint64  `json:"seed,omitempty"`        // seed for Probability; the same seed chooses the same requests
 
-	// After makes the broker carry out the request before it fails it, so records are written and offsets are committed.
-	// Without After, a request that gets Error, Cut or NoAnswer has no effect. With HalfAnswer, Slow or only a Delay, the
-	// request is always carried out.
+	// After makes the broker execute the request before it fails it, so records are written and offsets are committed.
+	// Without After, a request that gets Error, Cut or NoResponse has no effect. With HalfResponse, Slow or only a Delay, the
+	// request is always executed.
 	After bool `json:"after,omitempty"`
 
-	// What the client gets instead of the answer: at most one of these five.
-	Error      string        `json:"error,omitempty"`      // Kafka's name of an error, such as "NOT_LEADER_OR_FOLLOWER"
-	Cut        bool          `json:"cut,omitempty"`        // a closed connection
-	NoAnswer   bool          `json:"noAnswer,omitempty"`   // nothing; the connection stays open
-	HalfAnswer bool          `json:"halfAnswer,omitempty"` // the first half of the answer's bytes, then a closed connection
-	Slow       time.Duration `json:"-"`                    // the answer in pieces that are spread over this time; "slowMs" in JSON
+	// What the client gets instead of the response: at most one of these five.
+	Error        string        `json:"error,omitempty"`        // Kafka's name of an error, such as "NOT_LEADER_OR_FOLLOWER"
+	Cut          bool          `json:"cut,omitempty"`          // a closed connection
+	NoResponse   bool          `json:"noResponse,omitempty"`   // nothing; the connection stays open
+	HalfResponse bool          `json:"halfResponse,omitempty"` // the first half of the response's bytes, then a closed connection
+	Slow         time.Duration `json:"-"`                      // the response in pieces that are spread over this time; "slowMs" in JSON
 
 	Delay time.Duration `json:"-"` // wait this long before any of the above; "delayMs" in JSON
 }
@@ -122,16 +122,16 @@ type activeRule struct {
 func newRule(r Rule) (*activeRule, error) {
 	a := &activeRule{ActiveRule: ActiveRule{Rule: r}, key: -1, random: rand.New(rand.NewPCG(r.Seed, 0))}
 	actions := 0
-	for _, is := range []bool{r.Error != "", r.Cut, r.NoAnswer, r.HalfAnswer, r.Slow != 0} {
+	for _, is := range []bool{r.Error != "", r.Cut, r.NoResponse, r.HalfResponse, r.Slow != 0} {
 		if is {
 			actions++
 		}
 	}
 	switch {
 	case actions > 1:
-		return nil, errors.New("a rule may have only one of error, cut, noAnswer, halfAnswer and slowMs")
+		return nil, errors.New("a rule may have only one of error, cut, noResponse, halfResponse and slowMs")
 	case actions == 0 && r.Delay == 0:
-		return nil, errors.New("a rule needs one of error, cut, noAnswer, halfAnswer, slowMs and delayMs")
+		return nil, errors.New("a rule needs one of error, cut, noResponse, halfResponse, slowMs and delayMs")
 	case r.Count < 0 || r.Delay < 0 || r.Slow < 0 || r.Broker < 0 || r.Probability < 0 || r.Probability > 1:
 		return nil, errors.New("the numbers of a rule must not be negative, and probability must be between 0 and 1")
 	case r.Partition != nil && (r.Topic == "" || *r.Partition < 0):
@@ -162,7 +162,7 @@ func newRule(r Rule) (*activeRule, error) {
 			return nil, errors.New("NONE is not an error: a client would treat the request as successful")
 		}
 		if noErrorResponse[a.key] {
-			return nil, fmt.Errorf("a rule cannot answer %s with an error; it can cut the connection", r.API)
+			return nil, fmt.Errorf("a rule cannot respond to %s with an error; it can cut the connection", r.API)
 		}
 	}
 	return a, nil
@@ -274,28 +274,28 @@ func (rs *rules) intercept(r *network.Request, handle func(*network.Request), ke
 		r.Reply(&kmsg.FetchResponse{ErrorCode: int16(protocol.ErrFetchSessionIDNotFound)})
 	case rule == nil:
 		handle(r)
-	case rule.Rule.HalfAnswer || rule.Rule.Slow > 0:
-		r.InterceptAnswer(func() {
+	case rule.Rule.HalfResponse || rule.Rule.Slow > 0:
+		r.InterceptResponse(func() {
 			r.Conn.Mute(rule.Rule.Delay + rule.Rule.Slow)
 			go rule.sendInParts(r, kept)
 		})
 		handle(r)
 	case rule.Rule.After:
-		r.InterceptAnswer(func() {
+		r.InterceptResponse(func() {
 			if kept != nil {
-				kept.installAnswerHook(r)
+				kept.installResponseHook(r)
 			}
 			if rule.Rule.Delay == 0 {
 				rule.failRequest(r, message)
 				return
 			}
-			r.Conn.Mute(rule.Rule.Delay) // like Apache Kafka, read no further request until the answer is sent
+			r.Conn.Mute(rule.Rule.Delay) // like Apache Kafka, read no further request until the response is sent
 			time.AfterFunc(rule.Rule.Delay, func() { rule.failRequest(r, message) })
 		})
 		handle(r)
 	case rule.Rule.Delay > 0 && !r.Delay(rule.Rule.Delay):
 		r.ReplyNothing() // the broker is stopping
-	case rule.Rule.Error == "" && !rule.Rule.Cut && !rule.Rule.NoAnswer:
+	case rule.Rule.Error == "" && !rule.Rule.Cut && !rule.Rule.NoResponse:
 		handle(r)
 	default:
 		rule.failRequest(r, message)
@@ -304,14 +304,14 @@ func (rs *rules) intercept(r *network.Request, handle func(*network.Request), ke
 
 // failRequest ends a request in the way that the rule defines.
 func (a *activeRule) failRequest(r *network.Request, message kmsg.Request) {
-	if a.Rule.After && (a.Rule.Error != "" || a.Rule.Cut || a.Rule.NoAnswer) {
-		r.DropAnswer()
+	if a.Rule.After && (a.Rule.Error != "" || a.Rule.Cut || a.Rule.NoResponse) {
+		r.DropResponse()
 	}
 	produce, isProduce := message.(*kmsg.ProduceRequest)
 	switch {
 	case a.Rule.Cut, a.Rule.Error != "" && isProduce && produce.Acks == 0: // such a producer gets no response, so a closed connection is the only way to report an error
 		r.HangUp(fmt.Errorf("rule %d of the test", a.ID))
-	case a.Rule.NoAnswer:
+	case a.Rule.NoResponse:
 		r.NeverReply()
 	case a.Rule.Error != "":
 		response := errorResponse(message, a.code)
@@ -330,15 +330,15 @@ func (a *activeRule) failRequest(r *network.Request, message kmsg.Request) {
 		r.Encoded = encoded
 		r.ReplyEncoded()
 	default:
-		r.SendAnswer()
+		r.SendResponse()
 	}
 }
 
 // match returns the rule that applies to a request, or nil.
 //
 // In a fetch session, the client lists all its partitions only in the first request. For a later request, match therefore
-// cannot tell whether a rule for a topic applies, or which partitions should get an error. In that case it sets sessionEnds.
-// The broker then answers that it does not know the session, as it would after evicting it, and the client starts a new
+// cannot determine whether a rule for a topic applies, or which partitions should get an error. In that case it sets sessionEnds.
+// The broker then responds that it does not know the session, as it would after evicting it, and the client starts a new
 // session with all partitions.
 func (rs *rules) match(r *network.Request, message kmsg.Request) (rule *activeRule, sessionEnds bool) {
 	fetch, isFetch := message.(*kmsg.FetchRequest)

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// client returns a client that waits 200 ms for the answer to a produce request.
+// client returns a client that waits 200 ms for the response to a produce request.
 func client(t testing.TB, b *brokertest.Broker, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(b.Address()), kgo.DefaultProduceTopic("orders"), kgo.ProducerLinger(0),
@@ -65,11 +65,11 @@ func TestProducerMeetsRules(t *testing.T) {
 		{"an error after the effect", brokertest.Rule{Error: "REQUEST_TIMED_OUT", Count: 1, After: true}, nil, 1, 2},
 		{"cut before the effect", brokertest.Rule{Cut: true, Count: 1}, nil, 1, 1},
 		{"cut after the effect", brokertest.Rule{Cut: true, Count: 1, After: true}, nil, 1, 2},
-		{"no answer before the effect", brokertest.Rule{NoAnswer: true, Count: 1}, nil, 1, 1},
-		{"no answer after the effect", brokertest.Rule{NoAnswer: true, Count: 1, After: true}, nil, 1, 2},
-		{"half an answer", brokertest.Rule{HalfAnswer: true, Count: 1}, nil, 1, 2},
-		{"an answer that is too slow", brokertest.Rule{Slow: time.Second, Count: 1}, nil, 1, 2},
-		{"a late answer", brokertest.Rule{Delay: time.Second, Count: 1, After: true}, nil, 1, 2},
+		{"no response before the effect", brokertest.Rule{NoResponse: true, Count: 1}, nil, 1, 1},
+		{"no response after the effect", brokertest.Rule{NoResponse: true, Count: 1, After: true}, nil, 1, 2},
+		{"half a response", brokertest.Rule{HalfResponse: true, Count: 1}, nil, 1, 2},
+		{"a response that is too slow", brokertest.Rule{Slow: time.Second, Count: 1}, nil, 1, 2},
+		{"a late response", brokertest.Rule{Delay: time.Second, Count: 1, After: true}, nil, 1, 2},
 		{"a short delay", brokertest.Rule{Delay: time.Millisecond, Count: 1}, nil, 1, 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestRuleForATopicAppliesToRunningConsumer(t *testing.T) {
 		}
 		fetches := cl.PollFetches(t.Context())
 		for fetches.NumRecords() == 0 && errors.Is(fetches.Err(), kerr.KafkaStorageError) && b.Rules()[0].Applied > 0 {
-			fetches = cl.PollFetches(t.Context()) // a rule counts a request before the client has the answer
+			fetches = cl.PollFetches(t.Context()) // a rule counts a request before the client has the response
 		}
 		if records := fetches.Records(); len(records) != 1 || records[0].Topic != topic {
 			t.Fatalf("received %v: %v", records, fetches.Err())
@@ -161,7 +161,7 @@ func TestRuleAppliesToItsClientOnly(t *testing.T) {
 
 func TestRuleAppliesToItsGroupOnly(t *testing.T) {
 	b := brokertest.Start(t, "offsets.topic.num.partitions=1")
-	broker := patient(t, b).Broker(1)
+	broker := retryingClient(t, b).Broker(1)
 	b.AddRule(brokertest.Rule{Group: "billing", Delay: time.Microsecond})
 	for group, applies := range map[string]int{"billing": 1, "other": 0} {
 		for _, tt := range []struct {
@@ -235,7 +235,7 @@ func TestControlAPI(t *testing.T) {
 		{"POST", "/rules", `{"api":"Produce","cut":true,"after":true,"count":1}`, "", 201},
 		{"POST", "/rules", `{"api":"Fetch","delayMs":20}`, "localhost:1", 201},
 		{"POST", "/rules", `{"api":"Fetch"}`, "", 400},
-		{"POST", "/rules", `{"api":"Fetch","cut":true,"noAnswer":true}`, "", 400},
+		{"POST", "/rules", `{"api":"Fetch","cut":true,"noResponse":true}`, "", 400},
 		{"POST", "/rules", `{"api":"Fetching","cut":true}`, "", 400},
 		{"POST", "/rules", `{"error":"NO_SUCH_ERROR"}`, "", 400},
 		{"POST", "/rules", `{"error":"NONE"}`, "", 400},

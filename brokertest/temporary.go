@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/platform"
 )
 
-// tempDir is a directory that is removed when this process ends. A lock on a file in it tells other processes that it
+// tempDir is a directory that is removed when this process exits. A lock on a file in it shows other processes that it
 // is in use. If the process is killed, the directory stays, and a later process removes it.
 type tempDir struct {
 	path string

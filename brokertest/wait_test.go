@@ -13,27 +13,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// awaitRefusal checks that a condition does not hold, for the given reason. A check that is cut short by the timeout gives no
+// checkWaitTimesOut checks that a condition does not hold, for the given reason. A check that is cut short by the timeout gives no
 // reason, so the timeout grows until there is one.
-func awaitRefusal(t *testing.T, b *brokertest.Broker, condition map[string]any, reason string) {
+func checkWaitTimesOut(t *testing.T, b *brokertest.Broker, condition map[string]any, reason string) {
 	t.Helper()
-	answer := httptest.NewRecorder()
+	response := httptest.NewRecorder()
 	for timeoutMs := 50; timeoutMs < 30_000; timeoutMs *= 2 {
 		condition["timeoutMs"] = timeoutMs
 		body, err := json.Marshal(condition)
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer = httptest.NewRecorder()
-		b.Control().ServeHTTP(answer, httptest.NewRequest("POST", "http://localhost/wait", strings.NewReader(string(body))))
-		if answer.Code != http.StatusGatewayTimeout {
+		response = httptest.NewRecorder()
+		b.Control().ServeHTTP(response, httptest.NewRequest("POST", "http://localhost/wait", strings.NewReader(string(body))))
+		if response.Code != http.StatusGatewayTimeout {
 			break
 		}
-		if strings.Contains(answer.Body.String(), reason) {
+		if strings.Contains(response.Body.String(), reason) {
 			return
 		}
 	}
-	t.Fatalf("%v: status %d, want %q: %s", condition, answer.Code, reason, answer.Body)
+	t.Fatalf("%v: status %d, want %q: %s", condition, response.Code, reason, response.Body)
 }
 
 // beginWithRecord begins a transaction and writes one record in it.
@@ -59,7 +59,7 @@ func commitOffset(t *testing.T, b *brokertest.Broker, offset int64) {
 	t.Helper()
 	var offsets kadm.Offsets
 	offsets.AddOffset("orders", 0, offset, -1)
-	if err := kadm.NewClient(patient(t, b)).CommitAllOffsets(t.Context(), "billing", offsets); err != nil {
+	if err := kadm.NewClient(retryingClient(t, b)).CommitAllOffsets(t.Context(), "billing", offsets); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -67,24 +67,24 @@ func commitOffset(t *testing.T, b *brokertest.Broker, offset int64) {
 func TestAwaitCountsNoMarkersOrAbortedRecords(t *testing.T) {
 	b := brokertest.Start(t, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1")
 	b.CreateTopics(orders())
-	producer := patient(t, b, kgo.TransactionalID("tx"))
+	producer := retryingClient(t, b, kgo.TransactionalID("tx"))
 	noLag := brokertest.Condition{Group: "billing", Lag: new(int64(0))}
 
 	// The record has offset 0, and its marker offset 1.
 	beginWithRecord(t, producer)
 	commitOffset(t, b, 0)
-	awaitRefusal(t, b, map[string]any{"topic": "orders", "records": 1}, "topic orders has 0 records, and 1 in or behind an open transaction")
-	awaitRefusal(t, b, map[string]any{"group": "billing", "lag": 0}, "the lag is 1 records")
+	checkWaitTimesOut(t, b, map[string]any{"topic": "orders", "records": 1}, "topic orders has 0 records, and 1 in or behind an open transaction")
+	checkWaitTimesOut(t, b, map[string]any{"group": "billing", "lag": 0}, "the lag is 1 records")
 	endTransaction(t, producer, kgo.TryCommit)
 	b.Await(brokertest.Condition{Topic: "orders", Records: 1})
-	awaitRefusal(t, b, map[string]any{"group": "billing", "lag": 0}, "the lag is 1 records")
+	checkWaitTimesOut(t, b, map[string]any{"group": "billing", "lag": 0}, "the lag is 1 records")
 	commitOffset(t, b, 1)
 	b.Await(noLag)
 
 	beginWithRecord(t, producer)
 	endTransaction(t, producer, kgo.TryAbort)
 	b.Await(noLag)
-	awaitRefusal(t, b, map[string]any{"topic": "orders", "records": 2}, "topic orders has 1 records")
+	checkWaitTimesOut(t, b, map[string]any{"topic": "orders", "records": 2}, "topic orders has 1 records")
 }
 
 func TestAwaitCountsWhatCompactionHasLeft(t *testing.T) {
@@ -94,7 +94,7 @@ func TestAwaitCountsWhatCompactionHasLeft(t *testing.T) {
 	b.CreateTopics(topic)
 	b.Await(brokertest.Condition{Topic: "orders", Records: 3})
 	b.Advance(8 * day)
-	awaitRefusal(t, b, map[string]any{"topic": "orders", "records": 2}, "topic orders has 1 records")
+	checkWaitTimesOut(t, b, map[string]any{"topic": "orders", "records": 2}, "topic orders has 1 records")
 	commitOffset(t, b, 0)
 	b.Await(brokertest.Condition{Group: "billing", Lag: new(int64(1))})
 }
@@ -103,7 +103,7 @@ func TestAwaitCountsWhatCompactionHasLeft(t *testing.T) {
 func TestAwaitCountsNoMarkerForShareGroup(t *testing.T) {
 	b := brokertest.Start(t, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "share.coordinator.state.topic.num.partitions=1")
 	b.CreateTopics(orders())
-	producer := patient(t, b, kgo.TransactionalID("tx"))
+	producer := retryingClient(t, b, kgo.TransactionalID("tx"))
 	beginWithRecord(t, producer)
 	endTransaction(t, producer, kgo.TryCommit)
 	b.Await(brokertest.Condition{Topic: "orders", Records: 1})
@@ -111,12 +111,12 @@ func TestAwaitCountsNoMarkerForShareGroup(t *testing.T) {
 		req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
 		req.GroupID = "billing"
 		req.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "orders", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}}}}
-		if resp, err := req.RequestWith(t.Context(), patient(t, b)); err != nil || resp.ErrorCode != 0 {
+		if resp, err := req.RequestWith(t.Context(), retryingClient(t, b)); err != nil || resp.ErrorCode != 0 {
 			t.Fatal(resp, err)
 		}
 	}
 	startAt(0)
-	awaitRefusal(t, b, map[string]any{"group": "billing", "lag": 0}, "the lag is 1 records")
+	checkWaitTimesOut(t, b, map[string]any{"group": "billing", "lag": 0}, "the lag is 1 records")
 	startAt(1)
 	b.Await(brokertest.Condition{Group: "billing", Lag: new(int64(0))})
 }

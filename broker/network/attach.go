@@ -10,7 +10,7 @@ import (
 )
 
 // Represented is a client on whose behalf another part of this process, or another broker, sends requests. The client has
-// already authenticated with that sender. Its requests get the same rights, quotas and audit events as those of a directly
+// already authenticated with that sender. Its requests get the same permissions, quotas and audit events as those of a directly
 // connected client.
 type Represented struct {
 	Principal auth.Principal

@@ -11,28 +11,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// refusalMemoryBytes is how much memory the decoded request of an unauthenticated client may take. The request is
-// decoded only to refuse it with a response of its own API.
-const refusalMemoryBytes = 64 << 10
+// rejectionMemoryBytes is how much memory the decoded request of an unauthenticated client may take. The request is
+// decoded only to reject it with a response of its own API.
+const rejectionMemoryBytes = 64 << 10
 
-var errNoRefusalResponse = errors.New("the request cannot be decoded, or has a version that is not served")
+var errNoRejectionResponse = errors.New("the request cannot be decoded, or has a version that is not served")
 
-// refusalResponse makes the response to a request that arrived where a SASL token was expected. As on Apache Kafka it is
+// rejectionResponse makes the response to a request that arrived where a SASL token was expected. As on Apache Kafka it is
 // a response of the request's own API, with v.Code for every resource that the request names. A request that cannot be
 // decoded gets no response: its connection is closed at once.
-func (c *Conn) refusalResponse(frame []byte, v *auth.Verdict) error {
+func (c *Conn) rejectionResponse(frame []byte, v *auth.Verdict) error {
 	h := v.Header
 	a := c.handler.API(h.Key)
 	if a == nil || !a.Serves(h.Version) || h.BodyPos > len(frame) {
-		return errNoRefusalResponse
+		return errNoRejectionResponse
 	}
 	body := frame[h.BodyPos:]
-	if _, err := schema.Check(h.Key, h.Version, body, schema.Limits{MemoryBytes: refusalMemoryBytes}); err != nil {
+	if _, err := schema.Check(h.Key, h.Version, body, schema.Limits{MemoryBytes: rejectionMemoryBytes}); err != nil {
 		return err
 	}
 	req := protocol.RequestForKey(h.Key)
 	if req == nil {
-		return errNoRefusalResponse
+		return errNoRejectionResponse
 	}
 	req.SetVersion(h.Version)
 	if err := req.ReadFrom(append([]byte(nil), body...)); err != nil {
@@ -43,17 +43,17 @@ func (c *Conn) refusalResponse(frame []byte, v *auth.Verdict) error {
 	}
 	resp := req.ResponseKind()
 	resp.SetVersion(h.Version)
-	fillRefusal(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem(), v.Code, v.Err.Error())
+	fillRejection(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem(), v.Code, v.Err.Error())
 	if fetch, ok := resp.(*kmsg.FetchResponse); ok && h.Version >= 13 {
 		fetch.Topics = nil
 	}
 	r := &Request{Key: h.Key, Version: h.Version, CorrelationID: h.CorrelationID}
-	answer, err := protocol.AppendResponse(r.BeginResponse(resp.IsFlexible()), resp)
+	response, err := protocol.AppendResponse(r.BeginResponse(resp.IsFlexible()), resp)
 	if err != nil {
 		return err
 	}
-	binary.BigEndian.PutUint32(answer, uint32(len(answer)-4))
-	v.Answer = answer
+	binary.BigEndian.PutUint32(response, uint32(len(response)-4))
+	v.Answer = response
 	return nil
 }
 
@@ -61,9 +61,9 @@ func (c *Conn) refusalResponse(frame []byte, v *auth.Verdict) error {
 var identifyingFields = map[string]bool{"Topic": true, "TopicID": true, "Name": true, "Partition": true, "Group": true, "ResourceType": true, "ResourceName": true,
 	"SessionID": true, "Type": true, "TransactionalID": true, "ProducerID": true, "Feature": true, "User": true}
 
-// fillRefusal fills in a response, or a part of one, from the same part of the request: the error code, the message, and
+// fillRejection fills in a response, or a part of one, from the same part of the request: the error code, the message, and
 // one entry for each resource that the request lists.
-func fillRefusal(resp, req reflect.Value, code protocol.ErrorCode, message string) {
+func fillRejection(resp, req reflect.Value, code protocol.ErrorCode, message string) {
 	if f := resp.Addr().MethodByName("Default"); f.IsValid() {
 		f.Call(nil)
 	}
@@ -86,9 +86,9 @@ func fillRefusal(resp, req reflect.Value, code protocol.ErrorCode, message strin
 			out.Set(reflect.MakeSlice(out.Type(), in.Len(), in.Len()))
 			for n := range in.Len() {
 				if in.Index(n).Kind() == reflect.Struct {
-					fillRefusal(out.Index(n), in.Index(n), code, message)
+					fillRejection(out.Index(n), in.Index(n), code, message)
 				} else {
-					fillRefusalElement(out.Index(n), in.Index(n), code, message)
+					fillRejectionElement(out.Index(n), in.Index(n), code, message)
 				}
 			}
 		case !identifyingFields[name]:
@@ -104,9 +104,9 @@ func fillRefusal(resp, req reflect.Value, code protocol.ErrorCode, message strin
 	}
 }
 
-// fillRefusalElement is fillRefusal for a request that lists bare names or numbers instead of structs.
-func fillRefusalElement(resp, req reflect.Value, code protocol.ErrorCode, message string) {
-	fillRefusal(resp, reflect.ValueOf(struct{}{}), code, message)
+// fillRejectionElement is fillRejection for a request that lists bare names or numbers instead of structs.
+func fillRejectionElement(resp, req reflect.Value, code protocol.ErrorCode, message string) {
+	fillRejection(resp, reflect.ValueOf(struct{}{}), code, message)
 	for i := range resp.NumField() {
 		if out := resp.Field(i); identifyingFields[resp.Type().Field(i).Name] && out.Type() == req.Type() {
 			out.Set(req)

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-broker/barnabas/auth"
 )
 
-// Authenticator tells a listener how its clients have to authenticate: by a TLS handshake, by SASL, by both or not at
+// Authenticator defines how the clients of a listener have to authenticate: by a TLS handshake, by SASL, by both or not at
 // all. Many connections may call its methods at the same time. The results may change while the listener is open.
 type Authenticator interface {
 	// TLS returns the configuration of the TLS handshake, nil on a listener without TLS.

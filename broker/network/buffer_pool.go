@@ -13,7 +13,7 @@ import (
 // buffer.
 const bufferSize = 64 << 10
 
-// smallBufferSize is the size of the buffers for reading and for answers when the pool is exhausted.
+// smallBufferSize is the size of the buffers for reading and for responses when the pool is exhausted.
 const smallBufferSize = 4 << 10
 
 // maxBuffers limits how many buffers the connections of a server hold at a time: 64 MiB together.

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// maxInFlight bounds the requests of one connection that have no answer yet. While a client is at this limit, its next
+	// maxInFlight bounds the requests of one connection that have no response yet. While a client is at this limit, its next
 	// request is not read.
 	maxInFlight = 1024
-	// maxUnsent bounds the bytes of one connection's answers that wait for its socket. Above it nothing more is read
+	// maxUnsent bounds the bytes of one connection's responses that wait for its socket. Above it nothing more is read
 	// from the connection.
 	maxUnsent = 1 << 20
 	// maxUnsentMemory limits the bytes of responses that one connection holds in memory. That includes responses waiting
@@ -46,7 +46,7 @@ type Session struct {
 }
 
 // Client returns the key under which the session's use of a shared resource is counted. After a login that is the
-// principal, so that more addresses give no more. Without one, the principal does not tell clients apart, and their
+// principal, so that more addresses give no more. Without one, the principal does not distinguish clients, and their
 // networks do.
 func (s *Session) Client() limit.Client {
 	isLoggedInElsewhere := s.IsRepresented() && s.Principal.WithoutGroups() != auth.Anonymous
@@ -83,9 +83,9 @@ type Conn struct {
 	raw syscall.RawConn // nil where the transport is not a bare TCP socket, and everywhere but on Linux
 
 	gate *auth.Gate // the SASL state machine, nil without SASL; used by the reading goroutine alone
-	// hasProcessor is true while the connection holds a slot for CPU-heavy authentication work; see acquireProcessor. Only
+	// hasCPUSlot is true while the connection holds a slot for CPU-heavy authentication work; see acquireCPUSlot. Only
 	// the reading goroutine uses it.
-	hasProcessor    bool
+	hasCPUSlot      bool
 	authTimer       Timer                // the authentication deadline; also used by closeLater and linger
 	authPending     atomic.Bool          // if true, authTimer closes the connection when it fires
 	failureReported atomic.Bool          // a failed authentication has been logged
@@ -132,17 +132,17 @@ type Conn struct {
 
 	mu       sync.Mutex
 	room     sync.Cond // waits on mu; signaled when requests in flight or unsent bytes decrease, or the connection closes
-	head     *Request  // the head of the request queue: the oldest request whose answer has not moved to Conn.out
+	head     *Request  // the head of the request queue: the oldest request whose response has not moved to Conn.out
 	tail     *Request
 	inFlight int
 	inline   *Request     // the request whose handler is running on the reading goroutine
-	out      outputBuffer // answers in order, not yet taken by a writer
-	spare    outputBuffer // swapped with Conn.out when a writer takes the answers, so that buffers are reused
+	out      outputBuffer // responses in order, not yet taken by a writer
+	spare    outputBuffer // swapped with Conn.out when a writer takes the responses, so that buffers are reused
 	writing  bool         // a goroutine is in writeLoop or about to enter it. Invariant: never more than one
 	sent     int64        // coarse time of the last write progress, or of the last start of a writer
 	unsent   int          // bytes in the output buffer or being written
 	held     int          // bytes of responses in memory: ready in the queue, in the output buffer or being written
-	hangUp   *Request     // the request that closes the connection, after the answers before it are sent; nil if none does
+	hangUp   *Request     // the request that closes the connection, after the responses before it are sent; nil if none does
 	closed   bool
 }
 
@@ -322,7 +322,7 @@ func (c *Conn) readAndMeasureRate() error {
 	return nil
 }
 
-// closeOnBadFrame closes the connection because of bytes that are not a valid request. The requests before them are answered
+// closeOnBadFrame closes the connection because of bytes that are not a valid request. The requests before them get their responses
 // first, as by a broker that handles one request at a time.
 func (c *Conn) closeOnBadFrame(err error) error {
 	var bad *badFrameError
@@ -341,7 +341,7 @@ func (c *Conn) closeOnBadFrame(err error) error {
 	if err := c.enqueue(r); err != nil {
 		return err
 	}
-	c.closeAfterEarlierAnswers(r)
+	c.closeAfterEarlierResponses(r)
 	return c.discardInput()
 }
 
@@ -360,7 +360,7 @@ func (c *Conn) discardInput() error {
 	}
 }
 
-// close closes the connection. It calls the onClose functions of requests that have no answer yet; their answers are
+// close closes the connection. It calls the onClose functions of requests that have no response yet; their responses are
 // dropped.
 func (c *Conn) close() {
 	c.mu.Lock()
@@ -369,10 +369,10 @@ func (c *Conn) close() {
 		return
 	}
 	c.closed = true
-	var told []func()
+	var callbacks []func()
 	for r := c.head; r != nil; r = r.next {
 		if r.onClose != nil && !r.done {
-			told = append(told, r.onClose)
+			callbacks = append(callbacks, r.onClose)
 			r.onClose = nil
 		}
 	}
@@ -383,13 +383,13 @@ func (c *Conn) close() {
 	c.mu.Unlock()
 
 	nc.Close()
-	for _, f := range told {
+	for _, f := range callbacks {
 		f()
 	}
 	c.server.removeConn(c)
 }
 
-// OnClose calls f if the connection closes before the request is answered. If the connection is closed already, OnClose
+// OnClose calls f if the connection closes before the request has a response. If the connection is closed already, OnClose
 // reports false and f is never called.
 func (r *Request) OnClose(f func()) bool {
 	c := r.Conn

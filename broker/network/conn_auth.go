@@ -24,7 +24,7 @@ var errNotAuthenticated = errors.New("the client has not authenticated")
 // do to check that the port is open. As on Apache Kafka this does not count as a failed authentication.
 var errNothingSaid = fmt.Errorf("the client has closed the connection: %w", io.EOF)
 
-// errTokenGone refuses a login by a delegation token that was removed during the login.
+// errTokenGone rejects a login by a delegation token that was removed during the login.
 var errTokenGone = errors.New("the delegation token has been removed")
 
 // beginAuthentication starts the authentication that the listener requires. It performs the TLS handshake immediately. For
@@ -90,8 +90,8 @@ func (c *Conn) handshake(config *tls.Config) (_ tls.ConnectionState, err error) 
 	c.mu.Unlock()
 	ctx, cancel := context.WithTimeout(c.server.ctx, time.Duration(c.server.authTimeout.Load()))
 	defer cancel()
-	c.acquireProcessor()
-	defer c.releaseProcessor()
+	c.acquireCPUSlot()
+	defer c.releaseCPUSlot()
 	err = tlsconf.ExplainHandshake(t.HandshakeContext(ctx))
 	under.over = true
 	if !under.heard && (errors.Is(err, io.EOF) || errors.Is(err, platform.ErrConnectionReset)) {
@@ -226,7 +226,7 @@ func (c *Conn) authenticate(frame []byte) (bool, error) {
 	return false, errNotAuthenticated
 }
 
-// passFrameToGate passes a frame to the gate. For an unauthenticated client it holds a processor slot (see acquireProcessor), but
+// passFrameToGate passes a frame to the gate. For an unauthenticated client it holds a CPU slot (see acquireCPUSlot), but
 // only during this call, because the following steps may block on the client's socket.
 func (c *Conn) passFrameToGate(frame []byte, served bool) (v auth.Verdict) {
 	var err error
@@ -237,19 +237,19 @@ func (c *Conn) passFrameToGate(frame []byte, served bool) (v auth.Verdict) {
 	}()
 	defer fault.Recover(&err)
 	if !served {
-		c.acquireProcessor()
-		c.hasProcessor = true
-		defer func() { c.hasProcessor = false; c.releaseProcessor() }()
+		c.acquireCPUSlot()
+		c.hasCPUSlot = true
+		defer func() { c.hasCPUSlot = false; c.releaseCPUSlot() }()
 	}
 	return c.gate.HandleFrame(frame)
 }
 
-// runSlowAuthWork runs slow work for the gate, such as hashing a password. It releases the processor slot during the work, so that
+// runSlowAuthWork runs slow work for the gate, such as hashing a password. It releases the CPU slot during the work, so that
 // other clients can use it.
 func (c *Conn) runSlowAuthWork(work func()) {
-	if c.hasProcessor {
-		c.releaseProcessor()
-		defer c.acquireProcessor()
+	if c.hasCPUSlot {
+		c.releaseCPUSlot()
+		defer c.acquireCPUSlot()
 	}
 	work()
 }
@@ -260,7 +260,7 @@ func (c *Conn) isClosed() bool {
 	return c.closed
 }
 
-// replyToAuthentication sends the gate's answer to a step of an authentication.
+// replyToAuthentication sends the gate's response to a step of an authentication.
 func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool) error {
 	switch {
 	case v.Authenticated != nil:
@@ -288,7 +288,7 @@ func (c *Conn) replyToAuthentication(frame []byte, v *auth.Verdict, served bool)
 	}
 	c.server.Metrics.countStart(r)
 	r.Encoded = append(r.Encoded[:0], v.Answer...)
-	c.markAnswered(r)
+	c.markResponded(r)
 	return nil
 }
 
@@ -304,12 +304,12 @@ func (c *Conn) authPlaceholderRequest(frame []byte) *Request {
 	return r
 }
 
-// closeAfterFailedAuth closes the connection after connection.failed.authentication.delay.ms, and sends the gate's answer just
+// closeAfterFailedAuth closes the connection after connection.failed.authentication.delay.ms, and sends the gate's response just
 // before closing. During the delay nothing is read and the connection holds no buffer.
 func (c *Conn) closeAfterFailedAuth(frame []byte, v *auth.Verdict) error {
 	c.authenticationFailed(cmp.Or(v.Mechanism, BySASL), auth.Principal{}, v.Err)
 	if v.Answer == nil && v.Code != protocol.None {
-		if err := c.refusalResponse(frame, v); err != nil {
+		if err := c.rejectionResponse(frame, v); err != nil {
 			return errNotAuthenticated
 		}
 	}

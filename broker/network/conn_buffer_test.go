@@ -19,7 +19,7 @@ func readResponse(t *testing.T, conn net.Conn, correlationID int32) {
 	t.Helper()
 	var response [8]byte
 	if _, err := io.ReadFull(conn, response[:]); err != nil || int32(binary.BigEndian.Uint32(response[4:])) != correlationID {
-		t.Fatalf("% x %v, want the answer to %d", response, err, correlationID)
+		t.Fatalf("% x %v, want the response to %d", response, err, correlationID)
 	}
 }
 
@@ -51,7 +51,7 @@ func TestLargeRequestsWaitForMemory(t *testing.T) {
 			large.Write(largeFrame(1+id, 3<<20))
 		}
 	}()
-	readResponse(t, large, 0) // what is answered does not wait
+	readResponse(t, large, 0) // a response that is ready does not wait
 	awaitWaiting()
 	s.Testing().Sweep(time.Hour)
 	small.Write(largeFrame(0, largeRequest/2))

@@ -68,10 +68,10 @@ func (c *Conn) maxHeldResponseBytes() int {
 	return maxUnsentMemory
 }
 
-// markAnswered marks r as answered. Its answer is sent after those of all earlier requests. If the handler answered in the
-// reading goroutine, that goroutine sends the answer once it has parsed everything that has arrived. Otherwise complete
+// markResponded records that r has its response. The response is sent after those of all earlier requests. If the handler responded in the
+// reading goroutine, that goroutine sends the response once it has parsed everything that has arrived. Otherwise markResponded
 // starts a goroutine that writes.
-func (c *Conn) markAnswered(r *Request) {
+func (c *Conn) markResponded(r *Request) {
 	if r.intercept != nil {
 		r.runInterceptor()
 		return
@@ -88,7 +88,7 @@ func (c *Conn) markAnswered(r *Request) {
 	r.done = true
 	r.onClose = nil
 	if c.head == r {
-		c.moveAnswersToOutputLocked()
+		c.moveResponsesToOutputLocked()
 		if c.inline != r {
 			c.startWriterLocked()
 		}
@@ -100,35 +100,35 @@ func (c *Conn) markAnswered(r *Request) {
 // ReplyAll sends the responses to requests that the handler has deferred in order to batch them. The requests must have no
 // reserved memory and no attachments, and the Encoded field of each must be a complete frame. Only the connection's
 // [ConnHandler] may call it.
-func (c *Conn) ReplyAll(answered []*Request) {
-	if len(answered) == 0 {
+func (c *Conn) ReplyAll(requests []*Request) {
+	if len(requests) == 0 {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, r := range answered {
+	for _, r := range requests {
 		c.held += r.heldBytes()
 		r.done = true
 		r.onClose = nil
 	}
 	if c.head.done {
-		c.moveAnswersToOutputLocked()
+		c.moveResponsesToOutputLocked()
 	}
 }
 
-// closeAfterEarlierAnswers closes the connection once the answers before r are sent.
-func (c *Conn) closeAfterEarlierAnswers(r *Request) {
+// closeAfterEarlierResponses closes the connection once the responses before r are sent.
+func (c *Conn) closeAfterEarlierResponses(r *Request) {
 	c.ending.Store(true)
 	c.mu.Lock()
 	if c.hangUp == nil {
 		c.hangUp = r
 	}
 	c.mu.Unlock()
-	c.markAnswered(r)
+	c.markResponded(r)
 }
 
-// moveAnswersToOutputLocked moves the responses at the head of the queue to c.out. It stops at the first request without a response.
-func (c *Conn) moveAnswersToOutputLocked() {
+// moveResponsesToOutputLocked moves the responses at the head of the queue to c.out. It stops at the first request without a response.
+func (c *Conn) moveResponsesToOutputLocked() {
 	now := time.Now()
 	var finished finishedRequests
 	for r := c.head; r != nil && r.done; r = c.head {

@@ -54,8 +54,8 @@ func (m *convertedMemory) count(before, after int64) {
 	m.guaranteed.Add(min(after, m.guarantee()) - min(before, m.guarantee()))
 }
 
-// ReserveConverted reserves up to size more bytes for records in the answer, and returns how many it has got, which may
-// be 0. It never waits. The request holds them until its answer has been written, or until HoldConverted changes the
+// ReserveConverted reserves up to size more bytes for records in the response, and returns how many it has got, which may
+// be 0. It never waits. The request holds them until its response has been written, or until HoldConverted changes the
 // amount.
 func (r *Request) ReserveConverted(size int64) int64 {
 	c, all := r.Conn, &r.Conn.server.converted

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// logIn returns the error code of the answer to a login by PLAIN.
+// logIn returns the error code of the response to a login by PLAIN.
 func logIn(t *testing.T, address, user, password string) uint16 {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)

@@ -12,7 +12,7 @@ import (
 )
 
 // dispatch parses one frame, checks it and passes it to the handler. If it returns an error, the connection is closed after
-// the answers that are ready have been sent.
+// the responses that are ready have been sent.
 func (c *Conn) dispatch(frame []byte) error {
 	missingBytes, err := c.startRequest(frame, 0)
 	for missingBytes > 0 {
@@ -110,7 +110,7 @@ func (r *Request) decode() (err error) {
 		return err
 	}
 	if memory > FreeMemory {
-		r.Conn.awaitQueueRoom() // a client that does not read its answers must not hold memory while it waits
+		r.Conn.awaitQueueRoom() // a client that does not read its responses must not hold memory while it waits
 		pool := clientWork
 		if r.isBetweenNodes() {
 			pool = nodeWork
@@ -138,7 +138,7 @@ func (r *Request) CheckCopied(bytes int) error {
 func (r *Request) workMemory(decodedBytes int64, elements int) (int64, error) {
 	work := decodedBytes + elementMemory*int64(elements)
 	if work > r.Conn.server.maxWorkBytes {
-		return 0, fmt.Errorf("answering %d elements would take about %d MiB", elements, work>>20)
+		return 0, fmt.Errorf("handling %d elements would take about %d MiB", elements, work>>20)
 	}
 	if work > max(maxWork, maxWork>>20*int64(len(r.Body))) {
 		return 0, fmt.Errorf("the request has too many elements for its size: %d elements in %d bytes", elements, len(r.Body))
@@ -180,11 +180,11 @@ func (r *Request) CheckRepeated(bytes int) error {
 	return nil
 }
 
-// elementMemory is roughly the memory that one array element of a request takes until the request is answered. A few bytes
-// that name a partition, a group or a resource become a struct, an entry of an index, and a part of the answer.
+// elementMemory is roughly the memory that one array element of a request takes until the request has its response. A few bytes
+// that name a partition, a group or a resource become a struct, an entry of an index, and a part of the response.
 const elementMemory = 256
 
-// maxWork is how much memory the elements of a request of up to 1 MB may take until it is answered. The limit grows in
+// maxWork is how much memory the elements of a request of up to 1 MB may take until it has its response. The limit grows in
 // proportion for larger requests. Requests with names of three characters, or with partition numbers, stay below it.
 const maxWork = 64 << 20
 

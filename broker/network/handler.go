@@ -25,12 +25,12 @@ type Handler interface {
 type ConnHandler interface {
 	// API returns the API that the connection's listener serves under a key, nil if there is none.
 	API(key int16) *API
-	// Handle starts to process a request. It answers the request at once or later; see [Request].
+	// Handle starts to process a request. It responds at once or later; see [Request].
 	Handle(r *Request)
 	// Flush processes the requests that Handle has held back in order to batch them. It is called before the buffer that
 	// contains them is reused, and before the connection waits.
 	Flush()
-	// BeforeReply is called with each answer that is given to [Request.Reply].
+	// BeforeReply is called with each response that is given to [Request.Reply].
 	BeforeReply(r *Request, resp kmsg.Response)
 	// Close is called once, when nothing more will be read from the connection.
 	Close()

@@ -57,7 +57,7 @@ func serveLogins(t *testing.T, h Handler, listeners ...Authenticator) (s *Server
 	return s, addresses
 }
 
-// holdsBack is a Handler that answers requests when it is flushed.
+// holdsBack is a Handler that responds to requests when it is flushed.
 type holdsBack struct {
 	correlations
 	held    []*Request

@@ -66,7 +66,7 @@ func stall(conn net.Conn, frame []byte, held *atomic.Int64) {
 	held.Add(int64(-sent))
 }
 
-// call sends a request at once, and returns how long its answer took on the clock of the test.
+// call sends a request at once, and returns how long its response took on the clock of the test.
 func call(t *testing.T, conn net.Conn, body int) time.Duration {
 	t.Helper()
 	began := time.Now()

@@ -4,34 +4,34 @@ import "time"
 
 // The methods of this file let tests make requests fail, see package brokertest. A normal broker does not call them.
 
-// InterceptAnswer arranges for f to be called when the handler responds, instead of the response being sent. The request
-// has already taken effect by then. f must not block. It must lead to a call of SendAnswer, or of DropAnswer followed by
+// InterceptResponse arranges for f to be called when the handler responds, instead of the response being sent. The request
+// has already taken effect by then. f must not block. It must lead to a call of SendResponse, or of DropResponse followed by
 // another response. f is not called if the handler closes the connection.
-func (r *Request) InterceptAnswer(f func()) { r.intercept = f }
+func (r *Request) InterceptResponse(f func()) { r.intercept = f }
 
-// Intercepted reports whether a function given to InterceptAnswer is still to be called.
+// Intercepted reports whether a function given to InterceptResponse is still to be called.
 func (r *Request) Intercepted() bool { return r.intercept != nil }
 
 func (r *Request) runInterceptor() {
 	f := r.intercept
 	r.intercept = nil
 	r.Conn.mu.Lock()
-	r.onClose = nil // the handler set this callback, but now considers the request answered
+	r.onClose = nil // the handler set this callback, but now considers the request complete
 	r.Conn.mu.Unlock()
 	f()
 }
 
-// SendAnswer sends the answer that was intercepted.
-func (r *Request) SendAnswer() { r.Conn.markAnswered(r) }
+// SendResponse sends the response that was intercepted.
+func (r *Request) SendResponse() { r.Conn.markResponded(r) }
 
-// DropAnswer drops the answer that was intercepted. The caller must then give the request another answer.
-func (r *Request) DropAnswer() {
+// DropResponse drops the response that was intercepted. The caller must then give the request another response.
+func (r *Request) DropResponse() {
 	r.releaseAttachments()
 	clear(r.Attachments)
 	r.Encoded, r.Attachments, r.Scratch = r.Encoded[:0], r.Attachments[:0], r.Scratch[:0]
 }
 
-// NeverReply leaves the request without an answer. As with an Apache Kafka broker whose handler hangs, no further
+// NeverReply leaves the request without a response. As with an Apache Kafka broker whose handler hangs, no further
 // request of the connection is begun, and the connection stays open until the client closes it.
 func (r *Request) NeverReply() {
 	r.Conn.ending.Store(true)
@@ -40,7 +40,7 @@ func (r *Request) NeverReply() {
 	}
 }
 
-// Delay sends the answers that are ready, and waits before the request is handled. Only the handler may call it, from
+// Delay sends the responses that are ready, and waits before the request is handled. Only the handler may call it, from
 // the reading goroutine. It reports false if the broker closed the connection during the delay.
 func (r *Request) Delay(d time.Duration) bool {
 	r.Conn.Mute(d)

@@ -9,16 +9,16 @@ import (
 // errClosingLater ends the read loop of a connection that a timer will close.
 var errClosingLater = errors.New("the connection is about to be closed")
 
-// lingerAt are the delays between the checks of a connection whose last answer has been sent. It is closed when a check
+// lingerAt are the delays between the checks of a connection whose last response has been sent. It is closed when a check
 // finds that the client has closed its side, and at the latest after the last check.
 var lingerAt = [...]time.Duration{20 * time.Millisecond, 80 * time.Millisecond, 300 * time.Millisecond, 600 * time.Millisecond}
 
-// lingerMaxBytes is how much a client may still send between the last answer and the close.
+// lingerMaxBytes is how much a client may still send between the last response and the close.
 const lingerMaxBytes = 256 << 10
 
-// closeLater closes the connection after the delay. If there is an answer, it is sent just before closing. During the delay
+// closeLater closes the connection after the delay. If there is a response, it is sent just before closing. During the delay
 // the connection has a timer, but no goroutine and no buffer.
-func (c *Conn) closeLater(r *Request, answer []byte, delay time.Duration) error {
+func (c *Conn) closeLater(r *Request, response []byte, delay time.Duration) error {
 	c.handler.Flush() // held-back requests point into the buffer that is released below
 	c.start, c.end = 0, 0
 	c.releaseBuffers()
@@ -28,30 +28,30 @@ func (c *Conn) closeLater(r *Request, answer []byte, delay time.Duration) error 
 	c.authPending.Store(false)
 	c.server.Timers.Stop(&c.authTimer)
 	c.server.Timers.Start(&c.authTimer, time.Now().Add(delay), func() {
-		if answer == nil {
+		if response == nil {
 			c.close()
 			return
 		}
-		go c.answerAndClose(r, answer) // use a goroutine, because the write may block behind earlier answers
+		go c.respondAndClose(r, response) // use a goroutine, because the write may block behind earlier responses
 	})
 	return errClosingLater
 }
 
-// answerAndClose sends an answer and closes the connection.
-func (c *Conn) answerAndClose(r *Request, answer []byte) {
+// respondAndClose sends a response and closes the connection.
+func (c *Conn) respondAndClose(r *Request, response []byte) {
 	if c.enqueue(r) != nil {
 		return
 	}
 	c.server.Metrics.countStart(r)
-	r.Encoded = append(r.Encoded[:0], answer...)
+	r.Encoded = append(r.Encoded[:0], response...)
 	c.lingers.Store(true)
-	c.closeAfterEarlierAnswers(r)
+	c.closeAfterEarlierResponses(r)
 	c.flush()
 }
 
-// lingeringClose closes a connection whose last answer has been sent. It shuts down the sending direction at once, and closes the
+// lingeringClose closes a connection whose last response has been sent. It shuts down the sending direction at once, and closes the
 // socket when the client has closed its side or after a second. If the socket were closed with unread bytes in it, the
-// operating system would reset the connection, and the client might never see the answer.
+// operating system would reset the connection, and the client might never see the response.
 //
 // The caller has set c.writing, and no goroutine writes to the connection any more.
 func (c *Conn) lingeringClose() {

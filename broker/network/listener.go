@@ -57,7 +57,7 @@ func (l *Listener) Addr() *net.TCPAddr { return l.net.Addr().(*net.TCPAddr) }
 func (l *Listener) Open() int { return l.server.connections.openCount(l.name) }
 
 // keepAliveSeconds is how long a connection may be silent before TCP probes it, and also the time between probes. After
-// keepAliveProbes unanswered probes, the client's host is considered gone.
+// keepAliveProbes unacknowledged probes, the client's host is considered gone.
 const (
 	keepAliveSeconds = 15
 	keepAliveProbes  = 9
@@ -88,7 +88,7 @@ func (l *Listener) bind(ctx context.Context, port int) error {
 }
 
 // RefuseDuring closes the listeners' sockets, calls wait, and binds them again. A client that connects in between is
-// refused and asks another broker at once; at a bound socket it would wait for an answer. A socket whose port the system
+// refused and asks another broker at once; at a bound socket it would wait for a response. A socket whose port the system
 // chose stays open: no client knows it yet, and another process could get it. RefuseDuring must be called before
 // [Server.Serve], and not concurrently with other methods.
 func (s *Server) RefuseDuring(ctx context.Context, wait func(context.Context) error) error {

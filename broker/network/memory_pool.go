@@ -7,7 +7,7 @@ import (
 
 // MemoryPool limits the total memory held by the requests of all connections. For decoded requests the limit is
 // queued.max.request.bytes or, if that is not set, a default (see requestMemoryLimit). A connection whose next request does not
-// fit stops reading until other requests have been answered. A request is always admitted if the pool is otherwise empty.
+// fit stops reading until other requests have completed. A request is always admitted if the pool is otherwise empty.
 //
 // Waiting requests are admitted in arrival order. Each takes a ticket number, and only the request whose number equals the
 // field turn may acquire memory.

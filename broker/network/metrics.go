@@ -42,7 +42,7 @@ type Metrics struct {
 	RefusedConnections atomic.Int64 // refused by a connection limit
 	BadFrames          atomic.Int64
 	SlowRequests       atomic.Int64 // connections closed because a request arrived too slowly
-	StalledAnswers     atomic.Int64 // connections closed because the client did not read its responses
+	StalledResponses   atomic.Int64 // connections closed because the client did not read its responses
 	Panics             atomic.Int64 // panics that ended a connection
 
 	Authentications       atomic.Int64 // successful authentications
@@ -75,7 +75,7 @@ func (a *APIMetrics) Requests() (n int64) {
 	return n
 }
 
-// Finished returns how many requests were answered.
+// Finished returns how many requests have completed.
 func (a *APIMetrics) Finished() (n int64) {
 	for i := range a.Buckets {
 		n += a.Buckets[i].Load()

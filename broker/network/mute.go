@@ -13,7 +13,7 @@ func (c *Conn) Mute(d time.Duration) {
 	}
 }
 
-// waitWhileMuted sends the answers that are ready, and waits until the connection may be read. The reading goroutine calls it
+// waitWhileMuted sends the responses that are ready, and waits until the connection may be read. The reading goroutine calls it
 // before it begins a request.
 func (c *Conn) waitWhileMuted() error {
 	if err := c.flush(); err != nil {

@@ -10,7 +10,7 @@ import (
 
 // sendfileSlice is how many bytes one sendfile call may send. It is large enough that the cost of the calls does not matter,
 // and small enough that a fast client does not block the poller's callback for long. Smaller slices cost up to a third more
-// processor time, and writing from a memory-mapped file instead costs up to 50% more.
+// CPU time, and writing from a memory-mapped file instead costs up to 50% more.
 const sendfileSlice = 256 << 10
 
 // errRegionShort means that a log file ended before the end of a region that it should contain.
@@ -30,11 +30,11 @@ type outputBuffer struct {
 
 func (o *outputBuffer) empty() bool { return o.size == 0 && !o.hangUp }
 
-// maxKeptOutput is the size up to which a connection keeps its output buffer while there are no answers. Larger outputs
+// maxKeptOutput is the size up to which a connection keeps its output buffer while there are no responses. Larger outputs
 // use a pooled buffer.
 const maxKeptOutput = 4 << 10
 
-// add appends the answer of r, taking over its regions, and returns its size.
+// add appends the response of r, taking over its regions, and returns its size.
 func (o *outputBuffer) add(r *Request) (size int) {
 	o.converted += r.converted
 	if r.reserved != nil {

@@ -9,7 +9,7 @@ import (
 type Pressure struct {
 	Refused     int64      // connections that a limit has refused since the start
 	LastRefused netip.Addr // the address of the last of them
-	Unread      int64      // connections that were closed since the start for the memory of their unread answers
+	Unread      int64      // connections that were closed since the start for the memory of their unread responses
 	LastUnread  *Session   // of the last of them; nil if there is none
 	// Waiting is true if a limit is keeping a listener from accepting its next connection. The fields below are set only
 	// in that case.

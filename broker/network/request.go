@@ -44,11 +44,11 @@ type Request struct {
 
 	ResponseBudget // the cost of the response so far; see Charge
 
-	// onClose, if set, is called when the connection closes before the answer, with no
+	// onClose, if set, is called when the connection closes before the response, with no
 	// lock held; it runs at most once. Guarded by conn.mu.
 	onClose func()
 
-	intercept func() // see InterceptAnswer
+	intercept func() // see InterceptResponse
 
 	countedIn *APIMetrics // see CountIn
 
@@ -60,7 +60,7 @@ type Request struct {
 	uncounted bool // a queue placeholder for an invalid frame; not counted in metrics
 
 	next     *Request   // the next request in the connection's queue; guarded by conn.mu
-	done     bool       // answered; guarded by conn.mu
+	done     bool       // the response is ready; guarded by conn.mu
 	admitted WorkMemory // the memory that this request holds; guarded by conn.mu once it is in the queue
 }
 
@@ -72,7 +72,7 @@ type Attachment struct {
 	From, To int // the range in Request.Scratch, used if Region is empty
 }
 
-// Size returns how many bytes go into the answer.
+// Size returns how many bytes go into the response.
 func (a *Attachment) Size() int { return int(a.Region.Size()) + a.To - a.From }
 
 var requests = sync.Pool{New: func() any { return new(Request) }}
@@ -80,7 +80,7 @@ var requests = sync.Pool{New: func() any { return new(Request) }}
 // Context returns the context for work done for the request. It ends when the server stops.
 func (r *Request) Context() context.Context { return r.Conn.server.ctx }
 
-// Reply answers with resp, whose version is set here. For strings that are too long, see [protocol.AppendResponse].
+// Reply responds with resp, whose version is set here. For strings that are too long, see [protocol.AppendResponse].
 func (r *Request) Reply(resp kmsg.Response) {
 	resp.SetVersion(r.Version)
 	r.Conn.handler.BeforeReply(r, resp)
@@ -112,7 +112,7 @@ func (r *Request) BeginResponse(flexible bool) []byte {
 	return b
 }
 
-// ReplyEncoded answers with Encoded and Attachments. Encoded begins with four bytes for the
+// ReplyEncoded responds with Encoded and Attachments. Encoded begins with four bytes for the
 // size, as BeginResponse leaves them.
 func (r *Request) ReplyEncoded() {
 	size := len(r.Encoded) - 4
@@ -120,13 +120,13 @@ func (r *Request) ReplyEncoded() {
 		size += r.Attachments[i].Size()
 	}
 	binary.BigEndian.PutUint32(r.Encoded, uint32(size))
-	r.Conn.markAnswered(r)
+	r.Conn.markResponded(r)
 }
 
-// ReplyNothing ends a request that has no answer, a produce with acks=0.
+// ReplyNothing ends a request that has no response, a produce with acks=0.
 func (r *Request) ReplyNothing() {
 	r.Encoded = r.Encoded[:0]
-	r.Conn.markAnswered(r)
+	r.Conn.markResponded(r)
 }
 
 // HangUp ends the request by closing its connection, as Kafka does for errors that no response can carry.
@@ -136,10 +136,10 @@ func (r *Request) HangUp(reason error) {
 	r.Encoded = r.Encoded[:0]
 	r.Conn.logger().Warn("closing the connection", "api", r.APIName(), "version", r.Version,
 		"correlationId", r.CorrelationID, "clientId", r.ClientID, "reason", reason)
-	r.Conn.closeAfterEarlierAnswers(r)
+	r.Conn.closeAfterEarlierResponses(r)
 }
 
-// CountIn also counts the request in m, beside the metrics of its API. A handler may call it once, before it answers.
+// CountIn also counts the request in m, beside the metrics of its API. A handler may call it once, before it responds.
 func (r *Request) CountIn(m *APIMetrics) {
 	m.countStart(r.Version)
 	r.countedIn = m
@@ -159,7 +159,7 @@ const maxResponseMemory = 20 << 20
 
 // Charge accounts for bytes that are added to the response. They count against the request's ResponseBudget and against the memory
 // that all requests share, but Charge never waits. It reports whether the response may grow further; if not, the handler
-// refuses the remaining elements with ErrResponseTooLarge.
+// rejects the remaining elements with ErrResponseTooLarge.
 func (r *Request) Charge(size int) bool {
 	r.Spend(size)
 	if size > 0 {
@@ -183,7 +183,7 @@ func (r *Request) DetachMemory() (admitted WorkMemory) {
 	return admitted
 }
 
-// reset prepares the request for its next use. It keeps small answer buffers.
+// reset prepares the request for its next use. It keeps small response buffers.
 func (r *Request) reset() {
 	encoded, scratch := r.Encoded, r.Scratch
 	if cap(encoded) > 16<<10 {

@@ -119,14 +119,14 @@ func (r *Request) releaseReservation() {
 
 // dropResponse ends a request for whose response of size bytes there is no memory.
 func (r *Request) dropResponse(size int) {
-	r.DropAnswer()
+	r.DropResponse()
 	r.Encoded, r.intercept = nil, nil
 	if r.build != nil && r.build.missingBytes.CompareAndSwap(0, int64(size)) {
 		r.ReplyNothing()
 		return
 	}
 	r.Conn.reportUnread("closing a connection: unread responses leave no memory for its next response", int64(size))
-	r.Conn.closeAfterEarlierAnswers(r)
+	r.Conn.closeAfterEarlierResponses(r)
 }
 
 // countResponse counts the memory of a complete response, which has held bytes in memory. If it reports false, the caller

@@ -232,7 +232,7 @@ func (s *Server) CloseConnections(reason string, match func(*Session) bool) {
 	for _, c := range selected {
 		if reason != "" {
 			session := c.session.Load()
-			c.logger().Info("closing a connection: "+reason, "principal", session.Principal.String(), "token", session.TokenID)
+			c.logger().Info("closing a connection", "reason", reason, "principal", session.Principal.String(), "token", session.TokenID)
 		}
 		c.close()
 	}

@@ -43,7 +43,7 @@ func (noRequests) Flush()                                     {}
 func (noRequests) BeforeReply(*Request, kmsg.Response)        {}
 func (noRequests) Close()                                     {}
 
-// correlations is a Handler that answers each request with its correlation id.
+// correlations is a Handler that responds to each request with its correlation id.
 type correlations struct{ noRequests }
 
 func (correlations) Connect(*Conn) ConnHandler { return correlations{} }

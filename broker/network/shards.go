@@ -13,7 +13,7 @@ const shardCount = 16
 // shard returns the part of such a counter that the connection writes.
 func (c *Conn) shard() int { return int(c.id % shardCount) }
 
-// writerGroup counts the goroutines that write answers for the connections of one shard.
+// writerGroup counts the goroutines that write responses for the connections of one shard.
 type writerGroup struct {
 	_ cpu.CacheLinePad
 	sync.WaitGroup

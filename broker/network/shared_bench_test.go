@@ -36,7 +36,7 @@ func BenchmarkSharedBuffers(b *testing.B) {
 	}
 }
 
-// BenchmarkSharedWriters counts the start and the end of a goroutine that writes an answer.
+// BenchmarkSharedWriters counts the start and the end of a goroutine that writes a response.
 func BenchmarkSharedWriters(b *testing.B) {
 	var writers sync.WaitGroup
 	for b.Loop() {

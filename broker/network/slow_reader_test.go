@@ -10,14 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// decoded is a Handler that answers requests of all APIs that kmsg decodes.
+// decoded is a Handler that serves requests of all APIs that kmsg decodes.
 type decoded struct{ correlations }
 
 func (decoded) Connect(*Conn) ConnHandler { return decoded{} }
 
 func (decoded) API(key int16) *API { return &API{Key: key, Name: protocol.APIName(key), Max: 1} }
 
-// A request that waits until its client takes earlier answers holds no memory that others need.
+// A request that waits until its client takes earlier responses holds no memory that others need.
 func TestMemoryDoesNotWaitForSlowReaders(t *testing.T) {
 	s, _ := startServer(t, decoded{})
 	metadata := kmsg.NewPtrMetadataRequest()

@@ -62,7 +62,7 @@ func (p *receiveRateMeter) tooSlow(now int64) bool {
 }
 
 // sweepConnections closes three kinds of connections: those that were idle for connections.max.idle.ms, those whose
-// request arrives too slowly, and those whose client does not read its answers.
+// request arrives too slowly, and those whose client does not read its responses.
 func (s *Server) sweepConnections(now int64) {
 	settings := s.settings.Load()
 	idle, stall := int64(settings.ConnectionsMaxIdle/time.Second), int64(maxResponseStall/time.Second)
@@ -89,7 +89,7 @@ func (s *Server) sweepConnections(now int64) {
 		c.close()
 	}
 	for _, c := range stalled {
-		s.Metrics.StalledAnswers.Add(1)
+		s.Metrics.StalledResponses.Add(1)
 		c.logger().Info("closing a connection: the client has read no part of a response for 10 minutes")
 		c.close()
 	}

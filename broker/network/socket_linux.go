@@ -19,7 +19,7 @@ func rawSocket(tcp *net.TCPConn) syscall.RawConn {
 
 func readSocket(fd int, b []byte) (int, error) { return unix.Read(fd, b) }
 
-// sendMore sends b, and tells the kernel that more data follows at once.
+// sendMore sends b, and notifies the kernel that more data follows at once.
 func sendMore(fd int, b []byte) (int, error) {
 	return unix.SendmsgN(fd, b, nil, nil, unix.MSG_MORE|unix.MSG_NOSIGNAL)
 }

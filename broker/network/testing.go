@@ -60,8 +60,8 @@ func (t Testing) Connections() int {
 }
 
 // Waiting returns how many connections wait for the rest of a request, and how many wait for their client to read an
-// answer.
-func (t Testing) Waiting() (requests, answers int) {
+// response.
+func (t Testing) Waiting() (requests, responses int) {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	for c := range t.s.conns {
@@ -70,11 +70,11 @@ func (t Testing) Waiting() (requests, answers int) {
 		}
 		c.mu.Lock()
 		if c.writing {
-			answers++
+			responses++
 		}
 		c.mu.Unlock()
 	}
-	return requests, answers
+	return requests, responses
 }
 
 // UnsentBytes returns the bytes of the responses that all connections have in memory, whether they are reserved or not.
@@ -89,8 +89,8 @@ func (t Testing) UnsentBytes() (sum int) {
 	return sum
 }
 
-// Processors returns how many of the CPU slots for unauthenticated clients are in use.
-func (t Testing) Processors() int { return t.s.unauthenticated.processors.InUse() }
+// CPUSlots returns how many of the CPU slots for unauthenticated clients are in use.
+func (t Testing) CPUSlots() int { return t.s.unauthenticated.cpuSlots.InUse() }
 
 // HoldMemory takes all the memory that requests may have until release is called.
 func (t Testing) HoldMemory() (release func()) {
@@ -111,7 +111,7 @@ func (t Testing) Converted() int64 { return t.s.converted.held.Load() }
 // ServeConn serves requests from nc, which need not be a socket, until it ends.
 func (t Testing) ServeConn(nc net.Conn) { newConn(t.s, t.s.listeners[0], nc, 0).serve() }
 
-// ServeFullConn is like ServeConn, for a connection with so many unsent answers that it must send some before it can start
+// ServeFullConn is like ServeConn, for a connection with so many unsent responses that it must send some before it can start
 // another request.
 func (t Testing) ServeFullConn(nc net.Conn) {
 	c := newConn(t.s, t.s.listeners[0], nc, 0)

@@ -23,9 +23,9 @@ const stalledAge = time.Second
 type unauthenticatedClients struct {
 	limits unauthenticatedLimits
 	now    func() time.Time
-	// processors is a semaphore that limits how many CPUs work for unauthenticated clients. Its slots are for short steps
+	// cpuSlots is a semaphore that limits how many CPUs work for unauthenticated clients. Its slots are for short steps
 	// only. Long work, such as hashing a password, has a separate limit: see auth.Peer.Aside.
-	processors *limit.FairSemaphore
+	cpuSlots *limit.FairSemaphore
 
 	shed    atomic.Int64 // connections closed to make room for others
 	refused atomic.Int64 // connections closed right after they were accepted
@@ -47,7 +47,7 @@ type unauthenticatedLimits struct {
 const authTimeout = 10 * time.Second
 
 func newUnauthenticatedClients(concurrency int) *unauthenticatedClients {
-	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: 64 << 20}, now: time.Now, processors: limit.NewFairSemaphore(concurrency, math.MaxInt),
+	return &unauthenticatedClients{limits: unauthenticatedLimits{connections: 2048, connectionsPerIP: 1024, bytes: 64 << 20}, now: time.Now, cpuSlots: limit.NewFairSemaphore(concurrency, math.MaxInt),
 		listeners: map[*Listener]*list.List{}, addresses: map[netip.Addr]*list.List{}}
 }
 
@@ -197,14 +197,14 @@ func (u *unauthenticatedClients) heldMemory() int64 {
 	return int64(u.memory.Len())
 }
 
-// acquireProcessor waits for one of the slots that limit CPU use by unauthenticated clients.
-func (c *Conn) acquireProcessor() {
-	c.server.unauthenticated.processors.Acquire(limit.ByNetwork(c.listener.name, c.address()))
+// acquireCPUSlot waits for one of the slots that limit CPU use by unauthenticated clients.
+func (c *Conn) acquireCPUSlot() {
+	c.server.unauthenticated.cpuSlots.Acquire(limit.ByNetwork(c.listener.name, c.address()))
 }
 
-func (c *Conn) releaseProcessor() { c.server.unauthenticated.processors.Release() }
+func (c *Conn) releaseCPUSlot() { c.server.unauthenticated.cpuSlots.Release() }
 
-// handshakeConn is the socket underneath a TLS connection. During the handshake it releases the processor slot while it
+// handshakeConn is the socket underneath a TLS connection. During the handshake it releases the CPU slot while it
 // waits for bytes from the client.
 type handshakeConn struct {
 	net.Conn
@@ -218,9 +218,9 @@ func (h *handshakeConn) Read(b []byte) (int, error) {
 	if h.over {
 		return h.Conn.Read(b)
 	}
-	h.conn.releaseProcessor()
+	h.conn.releaseCPUSlot()
 	n, err := h.Conn.Read(b)
 	h.heard = h.heard || n > 0
-	h.conn.acquireProcessor()
+	h.conn.acquireCPUSlot()
 	return n, err
 }

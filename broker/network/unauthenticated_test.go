@@ -21,7 +21,7 @@ func waiting(u *unauthenticatedClients, l *Listener, ip string) *Conn {
 	return c
 }
 
-func TestAStalledClientGivesItsPlaceAndABurstIsNotTurnedAway(t *testing.T) {
+func TestAStalledClientGivesItsPlaceAndABurstIsNotRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUnauthenticatedClients(1)
 		u.limits = unauthenticatedLimits{connections: 4, connectionsPerIP: 3}
@@ -59,7 +59,7 @@ func TestAStalledClientGivesItsPlaceAndABurstIsNotTurnedAway(t *testing.T) {
 	})
 }
 
-func TestAClosedSocketWithUnreadBytesLosesNoAnswer(t *testing.T) {
+func TestAClosedSocketWithUnreadBytesLosesNoResponse(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -87,11 +87,11 @@ func TestAClosedSocketWithUnreadBytesLosesNoAnswer(t *testing.T) {
 		n, _, _ := unix.Recvfrom(int(fd), make([]byte, 10_000), unix.MSG_PEEK)
 		return n == 10_000
 	})
-	server.Write([]byte("the answer"))
+	server.Write([]byte("the response"))
 	c.lingeringClose()
 	client.Write(make([]byte, 100))
 	buf := make([]byte, 100)
-	if n, err := client.Read(buf); err != nil || string(buf[:n]) != "the answer" {
+	if n, err := client.Read(buf); err != nil || string(buf[:n]) != "the response" {
 		t.Fatal(n, err)
 	}
 	if n, err := client.Read(buf); n != 0 || err == nil {

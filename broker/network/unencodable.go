@@ -34,7 +34,7 @@ func unencodableBody(req kmsg.Request, err error) ([]byte, bool) {
 	}
 	encode := func(code protocol.ErrorCode) ([]byte, error) {
 		resp := req.ResponseKind()
-		fillRefusal(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem(), code, cause.Message)
+		fillRejection(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem(), code, cause.Message)
 		resp.SetVersion(req.GetVersion())
 		return protocol.AppendResponse(nil, resp)
 	}

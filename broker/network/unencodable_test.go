@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// longIDs is a Handler that answers with a member id or a topic name that no response can carry.
+// longIDs is a Handler that responds with a member id or a topic name that no response can carry.
 type longIDs struct{ noRequests }
 
 func (longIDs) Connect(*Conn) ConnHandler { return longIDs{} }
@@ -54,7 +54,7 @@ func TestUnencodableResponseFailsOnlyItsRequest(t *testing.T) {
 			t.Fatalf("v%d: %+v, %v", version, resp, err)
 		}
 	}
-	// The answer to a request for all topics has no place for an error, and would look like a cluster without topics.
+	// The response to a request for all topics has no place for an error, and would look like a cluster without topics.
 	if _, err := call(&kmsg.MetadataRequest{Version: 4}); err != io.EOF {
 		t.Errorf("got %v, want the end of the connection", err)
 	}

@@ -10,8 +10,8 @@ import (
 // responses while that memory is short. A client that goes on reading may take any time.
 const maxUnreadWhenShort = 10 * time.Second
 
-// unreadAnswers describes a connection whose answers have made no progress for longer than maxUnreadWhenShort.
-type unreadAnswers struct {
+// unreadResponses describes a connection whose responses have made no progress for longer than maxUnreadWhenShort.
+type unreadResponses struct {
 	conn     *Conn
 	size     int64 // bytes that the connection holds
 	ofClient int64 // bytes that all connections of its client hold
@@ -33,19 +33,17 @@ func (s *Server) closeUnread(now int64) {
 		return
 	}
 	for _, u := range pickUnread(s.findUnread(now), use) {
-		u.conn.reportUnread(unreadMessage, u.size)
+		u.conn.reportUnread(u.size)
 		u.conn.close()
 	}
 }
-
-const unreadMessage = "closing a connection: its unread answers hold memory that other requests need"
 
 // closeBlockingResponses closes connections that do not read, if other requests need their [responseMemory]. It runs every
 // second.
 func (s *Server) closeBlockingResponses(now int64) {
 	for v, size := range s.responses.blocking() {
 		if v.conn != nil && v.unreadFor(now) > int64(maxUnreadWhenShort/time.Second) {
-			v.conn.reportUnread(unreadMessage, size)
+			v.conn.reportUnread(size)
 			v.conn.close()
 		}
 	}
@@ -63,20 +61,21 @@ func (v *responseReservation) unreadFor(now int64) int64 {
 }
 
 // reportUnread counts and logs a connection that is closed because of the memory of unread responses.
-func (c *Conn) reportUnread(message string, size int64) {
+func (c *Conn) reportUnread(size int64) {
 	s, session := c.server, c.session.Load()
 	s.lastUnread.Store(session)
 	s.closedUnread.Add(1)
-	s.Metrics.StalledAnswers.Add(1)
+	s.Metrics.StalledResponses.Add(1)
 	principal := session.Principal.String()
-	if skipped, ok := s.options.Repeats.Allow(principal, "unread answers", c.listener.name, time.Now()); ok {
-		c.logger().Info(message, "principal", principal, "bytes", size, "repeated", skipped)
+	if skipped, ok := s.options.Repeats.Allow(principal, "unread responses", c.listener.name, time.Now()); ok {
+		c.logger().Info("closing a connection: its unread responses hold memory that other requests need",
+			"principal", principal, "bytes", size, "repeated", skipped)
 	}
 }
 
 // findUnread returns the connections that may be closed for their memory. A response that waits behind an earlier
 // pipelined request counts too: the client chooses the timeout of that request.
-func (s *Server) findUnread(now int64) (found []unreadAnswers) {
+func (s *Server) findUnread(now int64) (found []unreadResponses) {
 	ofClient := map[*clientMemory]int64{} // read once, so that the connections of a client sort together
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,7 +94,7 @@ func (s *Server) findUnread(now int64) (found []unreadAnswers) {
 		if _, ok := ofClient[client]; !ok {
 			ofClient[client] = client.converted.Load()
 		}
-		found = append(found, unreadAnswers{conn: c, size: size, ofClient: ofClient[client], seconds: seconds})
+		found = append(found, unreadResponses{conn: c, size: size, ofClient: ofClient[client], seconds: seconds})
 	}
 	return found
 }
@@ -106,8 +105,8 @@ func (s *Server) findUnread(now int64) (found []unreadAnswers) {
 // A client must not be able to end the connections of others by using up its own share. So a starved client displaces
 // only clients that hold at least as much as it does, and an excess that is due to clients above their half displaces
 // only those.
-func pickUnread(unread []unreadAnswers, use convertedUse) (picked []unreadAnswers) {
-	slices.SortFunc(unread, func(a, b unreadAnswers) int {
+func pickUnread(unread []unreadResponses, use convertedUse) (picked []unreadResponses) {
+	slices.SortFunc(unread, func(a, b unreadResponses) int {
 		return cmp.Or(cmp.Compare(b.ofClient, a.ofClient), cmp.Compare(b.seconds, a.seconds))
 	})
 	excess, freed := max(0, use.held-use.limit), int64(0)

@@ -11,7 +11,7 @@ import (
 
 func TestPickUnread(t *testing.T) {
 	// The sizes name the connections. One client holds 600 bytes, and another 30.
-	unread := []unreadAnswers{
+	unread := []unreadResponses{
 		{size: 30, ofClient: 30, seconds: 99},
 		{size: 190, ofClient: 600, seconds: 11},
 		{size: 200, ofClient: 600, seconds: 30},
@@ -46,7 +46,7 @@ func TestSlowReaderIsNotUnread(t *testing.T) {
 	c.session.Store(&Session{Listener: &Listener{}})
 	s.conns[c] = struct{}{}
 	defer delete(s.conns, c)
-	s.coarseNow.Add(100) // the time before an answer does not count
+	s.coarseNow.Add(100) // the time before a response does not count
 	(&Request{Conn: c}).HoldConverted(1)
 	for range 100 {
 		if found := s.findUnread(s.coarseNow.Add(10)); len(found) > 0 {
@@ -59,7 +59,7 @@ func TestSlowReaderIsNotUnread(t *testing.T) {
 	}
 }
 
-func TestAddressesTellClientsApartOnlyWithoutLogin(t *testing.T) {
+func TestAddressesDistinguishClientsOnlyWithoutLogin(t *testing.T) {
 	direct, attached := &Listener{}, &Listener{attached: true}
 	for name, c := range map[string]struct {
 		session Session

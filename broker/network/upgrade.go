@@ -19,7 +19,7 @@ type FrameHandler interface {
 var errCannotUpgrade = errors.New("the connection belongs to a client of another broker")
 
 // Upgrade makes r the last request of its connection. All later frames go to the handler that newHandler returns. Only the
-// handler of r may call it, before it returns, and it must then answer r. Its API must not be pipelined.
+// handler of r may call it, before it returns, and it must then respond to r. Its API must not be pipelined.
 //
 // The client cannot log in again, so the connection is closed when its session expires.
 func (r *Request) Upgrade(newHandler func() FrameHandler) error {
@@ -46,7 +46,7 @@ func (r *Request) Upgrade(newHandler func() FrameHandler) error {
 func (c *Conn) Push(frame []byte, attachments []Attachment) error {
 	r := Request{Conn: c, Encoded: frame, Attachments: attachments}
 	c.mu.Lock()
-	for c.writing && !c.closed { // the answer to the last request is still being sent
+	for c.writing && !c.closed { // the response to the last request is still being sent
 		c.room.Wait()
 	}
 	if c.closed {

@@ -25,7 +25,7 @@ func (c *Conn) watchCredential(field *auth.Validity, v auth.Validity) {
 }
 
 // closeInvalid closes the connections whose certificate or password is no longer in force. It does so at the second check
-// that fails, so that a client that changes its own password still gets the answer.
+// that fails, so that a client that changes its own password still gets the response.
 func (s *Server) closeInvalid() {
 	if !s.watchesCredentials.Load() {
 		return

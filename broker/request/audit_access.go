@@ -39,7 +39,7 @@ func (c *Context) AuditsAccess(image *metadata.Image, topic string) bool {
 }
 
 // AuditAccess records the first read or write of a topic by a connection, if the topic has barnabas.audit.access. Handlers call
-// it after they have authorized op, and before they touch records. If it returns an error, they must answer with that.
+// it after they have authorized op, and before they touch records. If it returns an error, they must respond with that.
 //
 // For a follower op is ClusterAction, and there is no error: replication must not depend on the audit log.
 func (c *Context) AuditAccess(r *network.Request, image *metadata.Image, op acl.Operation, topic string) error {

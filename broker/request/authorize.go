@@ -15,13 +15,13 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// Right is one kind of authorization: an operation on a type of resource.
+// Permission is one kind of authorization: an operation on a type of resource.
 type Right struct {
 	Operation acl.Operation
 	Resource  acl.ResourceType
 }
 
-// Rights lists, by [network.Slot], every right that the API's handler may check. A check for any other right is denied, so an
+// Permissions lists, by [network.Slot], every permission that the API's handler may check. A check for any other permission is denied, so an
 // incomplete entry in the table of APIs cannot go unnoticed.
 type Rights [network.APISlots][]Right
 
@@ -29,16 +29,16 @@ type Rights [network.APISlots][]Right
 // principal only through a delegation token, which decideByClusterSecret checks for.
 var NodePrincipal = auth.Principal{Type: "Node", Name: "cluster"}
 
-// Authorize reports whether the request's principal may do op to resource. A refusal is logged
+// Authorize reports whether the request's principal may do op to resource. A denial is logged
 // with the ACL that would allow it, and recorded by the audit log. Handlers use it where a
-// refusal becomes an error code.
+// denial becomes an error code.
 func (c *Context) Authorize(r *network.Request, op acl.Operation, resource acl.Resource) bool {
 	d := c.Decide(r, op, resource)
 	if d.Refused() {
-		c.reportRefusal(r, op, resource, d)
+		c.reportDenial(r, op, resource, d)
 	} else if c.ACLs != nil && c.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		a := newACLAction(r, op, resource)
-		c.Logger.Debug(string(a.AppendLog(nil, d)))
+		c.Logger.Debug(string(a.AppendLog(nil, d))) //nolint:sloglint // The line of Apache Kafka's authorizer log.
 	}
 	return d.Allowed
 }
@@ -46,11 +46,11 @@ func (c *Context) Authorize(r *network.Request, op acl.Operation, resource acl.R
 // Decide returns the decision on op and resource for the request's principal. It writes nothing to the log and the audit
 // log. Handlers use it in two cases:
 //
-//   - An answer leaves out what the principal may not see. Handlers then check Allowed.
-//   - One of several rights is enough. Handlers then check !Refused(), which is also false if only an ACL dry run
-//     lets the request pass, and call Authorize for the last right.
+//   - A response leaves out what the principal may not see. Handlers then check Allowed.
+//   - One of several permissions is enough. Handlers then check !Refused(), which is also false if only an ACL dry run
+//     lets the request pass, and call Authorize for the last permission.
 func (c *Context) Decide(r *network.Request, op acl.Operation, resource acl.Resource) acl.Decision {
-	if !c.isRightListed(r, op, resource.Type) {
+	if !c.isPermissionListed(r, op, resource.Type) {
 		return acl.Decision{}
 	}
 	return c.decide(r, op, resource)
@@ -58,7 +58,7 @@ func (c *Context) Decide(r *network.Request, op acl.Operation, resource acl.Reso
 
 // DecideAny is like Decide, but asks whether op is allowed on at least one resource of the given type.
 func (c *Context) DecideAny(r *network.Request, op acl.Operation, t acl.ResourceType) acl.Decision {
-	if !c.isRightListed(r, op, t) {
+	if !c.isPermissionListed(r, op, t) {
 		return acl.Decision{}
 	}
 	return c.Access.AuthorizeAny(r.Session.Principal, r.Session.Host, op, t)
@@ -102,15 +102,15 @@ func (c *Context) decideByClusterSecret(r *network.Request, op acl.Operation) (d
 	return acl.Decision{Allowed: isNode}, isNode || op == acl.ClusterAction
 }
 
-func (c *Context) isRightListed(r *network.Request, op acl.Operation, t acl.ResourceType) bool {
-	for _, right := range c.Rights[network.Slot(r.Key)] {
-		if right == (Right{op, t}) {
+func (c *Context) isPermissionListed(r *network.Request, op acl.Operation, t acl.ResourceType) bool {
+	for _, permission := range c.Rights[network.Slot(r.Key)] {
+		if permission == (Right{op, t}) {
 			return true
 		}
 	}
 	// This is a bug in the broker, but a client can trigger it once for each partition in a request, so the log line is
 	// rate-limited.
-	if skipped, ok := c.Refusals.Allow("", "unlisted right", r.API.Name+" "+op.String(), time.Now()); ok {
+	if skipped, ok := c.Refusals.Allow("", "unlisted permission", r.API.Name+" "+op.String(), time.Now()); ok {
 		c.Logger.Error("a handler checked a permission that its entry in the API table does not list", "api", r.API.Name,
 			"operation", op.String(), "resource", t.String(), "repeated", skipped)
 	}
@@ -132,14 +132,14 @@ func (c *Context) Operations(r *network.Request, resource acl.Resource) int32 {
 // OperationsNotAsked is the value of an authorized-operations field that the client did not ask for.
 const OperationsNotAsked = -2147483648
 
-func (c *Context) reportRefusal(r *network.Request, op acl.Operation, resource acl.Resource, d acl.Decision) {
-	c.logRefusal(newACLAction(r, op, resource), d, func(kind audit.Kind, outcome audit.Outcome) audit.Event { return Event(r, kind, outcome) })
+func (c *Context) reportDenial(r *network.Request, op acl.Operation, resource acl.Resource, d acl.Decision) {
+	c.logDenial(newACLAction(r, op, resource), d, func(kind audit.Kind, outcome audit.Outcome) audit.Event { return Event(r, kind, outcome) })
 }
 
-// logRefusal logs and audits a refusal, together with the command that would allow the request. If a client repeats the
+// logDenial logs and audits a denial, together with the command that would allow the request. If a client repeats the
 // request, at most one line is logged every ten seconds.
-func (c *Context) logRefusal(a acl.Action, d acl.Decision, event func(audit.Kind, audit.Outcome) audit.Event) {
-	c.Metrics.RefusedAuthorizations.Add(1)
+func (c *Context) logDenial(a acl.Action, d acl.Decision, event func(audit.Kind, audit.Outcome) audit.Event) {
+	c.Metrics.DeniedAuthorizations.Add(1)
 	if c.OnRefusal != nil {
 		c.OnRefusal(a, d)
 	}
@@ -157,6 +157,7 @@ func (c *Context) logRefusal(a acl.Action, d acl.Decision, event func(audit.Kind
 		if a.Principal.Groups != "" {
 			logger = logger.With("memberOf", fmt.Sprintf("%.1000s", strings.Join(a.Principal.GroupNames(), "|")))
 		}
+		//nolint:sloglint // The line of Apache Kafka's authorizer log.
 		logger.Info(string(a.AppendLog(nil, d)), "grant", aclGrantCommand(&a, d), "dryRun", d.DryRun, "repeated", skipped)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-broker/barnabas/internal/base/limit"
 )
 
-// Caller is the client behind one request that does not use Kafka's protocol, such as an HTTP request. It has the rights
+// Caller is the client behind one request that does not use Kafka's protocol, such as an HTTP request. It has the permissions
 // of its principal, as on every other listener.
 type Caller struct {
 	Context    *Context
@@ -20,7 +20,7 @@ type Caller struct {
 	Listener   string
 	Connection uint64
 	API        string // the name of the operation, for logs
-	Anonymous  bool   // the caller has not logged in, so its principal does not tell it from other callers
+	Anonymous  bool   // the caller has not logged in, so its principal does not distinguish it from other callers
 	IsNode     bool   // the caller is this node, which applies its own configuration and may do everything
 
 	Certificate auth.CertificateID // that the caller has sent, for the audit log
@@ -42,12 +42,12 @@ func (c *Caller) UseTime(clientID string, d time.Duration) time.Duration {
 	return client.Record(c.Context.Quotas, quota.Request, c.Principal.Name, clientID, d.Seconds()*100, time.Now())
 }
 
-// May reports whether the caller may do op to a resource. A refusal is logged and recorded.
+// May reports whether the caller may do op to a resource. A denial is logged and recorded.
 func (c *Caller) May(op acl.Operation, resource acl.Resource) bool {
 	d := c.decide(op, resource)
 	if d.Refused() {
 		a := acl.Action{Principal: c.Principal, Host: c.Host, Operation: op, Resource: resource, API: c.API, RefCount: 1}
-		c.Context.logRefusal(a, d, c.newAuditEvent)
+		c.Context.logDenial(a, d, c.newAuditEvent)
 	}
 	return d.Allowed
 }
@@ -78,7 +78,7 @@ func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 	}
 	x := c.Context
 	dryRun := x.ACLs != nil && x.ACLs.Options().DryRun
-	x.Metrics.RefusedAuthorizations.Add(1)
+	x.Metrics.DeniedAuthorizations.Add(1)
 	if x.Audit.Enabled() {
 		e := c.newAuditEvent(audit.Authorization, audit.Denied)
 		e.Operation = op.Name()
@@ -88,7 +88,7 @@ func (c *Caller) MayAsSuper(op acl.Operation, what string) bool {
 		x.Audit.RecordAsync(e)
 	}
 	if skipped, ok := x.Refusals.Allow(c.Principal.String()+" "+limit.NetworkOf(c.Host).String(), op.String()+" "+c.API, what, time.Now()); ok {
-		x.Logger.Info("refused an operation that is reserved for super users", "principal", c.Principal.String(), "host", acl.HostText(c.Host),
+		x.Logger.Info("denied an operation that is reserved for super users", "principal", c.Principal.String(), "host", acl.HostText(c.Host),
 			"operation", op.String(), "resource", what, "api", c.API, "dryRun", dryRun, "repeated", skipped)
 	}
 	return dryRun

@@ -6,7 +6,7 @@ import "sync"
 const deletedNamesMax = 1024
 
 // DeletedNames holds the names of topics that were deleted and have not been created again. A client that requests
-// metadata for such a topic most likely knew the old topic. As in Apache Kafka, the first response tells it that the topic
+// metadata for such a topic most likely knew the old topic. As in Apache Kafka, the first response reports that the topic
 // is gone, before it can see a new topic with the same name.
 type DeletedNames struct {
 	mu    sync.Mutex

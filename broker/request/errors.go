@@ -29,10 +29,10 @@ func CodeOf(err error) protocol.ErrorCode {
 	return protocol.ErrUnknownServerError
 }
 
-// ErrorCode is CodeOf for answers that hold the code as a number.
+// ErrorCode is CodeOf for responses that hold the code as a number.
 func ErrorCode(err error) int16 { return int16(CodeOf(err)) }
 
-// MessageOf returns the message for an answer that has a field for one: the message of a *protocol.Error, otherwise nil.
+// MessageOf returns the message for a response that has a field for one: the message of a *protocol.Error, otherwise nil.
 // The texts of other errors are not meant for clients.
 func MessageOf(err error) *string {
 	var e *protocol.Error
@@ -63,6 +63,6 @@ func (c *Context) LogDamage(err error, topic string, partition int32, offset int
 		return
 	}
 	if skipped, ok := c.Refusals.Allow("", "damaged batch", damaged.Path, time.Now()); ok {
-		c.Logger.Error("A damaged batch is not served", "topic", topic, "partition", partition, "offset", offset, "err", err, "repeated", skipped)
+		c.Logger.Error("a damaged batch is not served", "topic", topic, "partition", partition, "offset", offset, "err", err, "repeated", skipped)
 	}
 }

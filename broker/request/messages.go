@@ -2,7 +2,7 @@ package request
 
 import "github.com/barnabas-broker/barnabas/protocol"
 
-// DefaultMessage returns the message for an error code. It is used if the answer has a field for a message and the error
+// DefaultMessage returns the message for an error code. It is used if the response has a field for a message and the error
 // has none.
 func DefaultMessage(code protocol.ErrorCode) *string {
 	text, ok := defaultMessages[code]

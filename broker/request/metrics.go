@@ -33,7 +33,7 @@ type Metrics struct {
 	ProduceConversion atomic.Int64
 	FetchConversion   atomic.Int64
 
-	RefusedAuthorizations atomic.Int64
+	DeniedAuthorizations atomic.Int64
 }
 
 // CountFailedProduce counts a failed append if Apache Kafka would count it. Errors that are normal during restarts and

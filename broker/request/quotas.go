@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ChargeQuota charges an amount to one of the client's quotas. If the client is over the quota, the answer carries the throttle
+// ChargeQuota charges an amount to one of the client's quotas. If the client is over the quota, the response carries the throttle
 // time, and the broker stops reading from the connection for that time (KIP-219).
 func ChargeQuota(r *network.Request, kind quota.Kind, amount float64) {
 	c := ClientOf(r)
@@ -21,7 +21,7 @@ func ChargeQuota(r *network.Request, kind quota.Kind, amount float64) {
 }
 
 // UseTime charges the time of a request to the request-time quota: from its arrival until its handler returned, without any
-// wait after that. The request's own answer may have been sent by then, so the next answer on the connection carries the
+// wait after that. The request's own response may have been sent by then, so the next response on the connection carries the
 // throttle time.
 func (c *Client) UseTime(conn *network.Conn, began time.Time) {
 	if !c.Context.Quotas.Limits().Any(quota.Request) {
@@ -39,7 +39,7 @@ func ExemptFromQuota(r *network.Request) { r.Exempt, ClientOf(r).Exempt = true, 
 // Wait raises the throttle time of the request to at least d.
 func Wait(r *network.Request, d time.Duration) { r.Throttle = max(r.Throttle, d) }
 
-// ThrottleMs returns the throttle time of the answer in milliseconds, and stops reading from the connection for that time.
+// ThrottleMs returns the throttle time of the response in milliseconds, and stops reading from the connection for that time.
 // It is called once, before the connection's next request can start: when the response is encoded, or when a request of a
 // pipelined API begins to wait.
 func ThrottleMs(r *network.Request) int32 {
@@ -53,7 +53,7 @@ func ThrottleMs(r *network.Request) int32 {
 	return int32(r.Throttle.Milliseconds())
 }
 
-// SetThrottle puts the throttle time into an answer that has a field for it.
+// SetThrottle puts the throttle time into a response that has a field for it.
 func SetThrottle(r *network.Request, resp kmsg.Response) {
 	if ms := ThrottleMs(r); ms > 0 {
 		if t, ok := resp.(kmsg.SetThrottleResponse); ok {
